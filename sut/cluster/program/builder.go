@@ -28,9 +28,6 @@ const assertions = "enable_antithesis_sdk"
 // assertionsSDK is a release of the SDK that compiles with that tag. Some older ones do not.
 const assertionsSDK = "github.com/antithesishq/antithesis-sdk-go@v0.9.0-default-no-op"
 
-// stripped is the flag of "go build" for programs without debug information.
-const stripped = "-ldflags=-s -w"
-
 const (
 	keepUnused = 7 * 24 * time.Hour // for programs in the cache that are stored under their digest
 	keepOutput = 600                // bytes of a failed build's output that the error contains
@@ -110,6 +107,15 @@ func (o Options) goarch() string {
 	return cmp.Or(o.GOARCH, runtime.GOARCH)
 }
 
+// stripped is the flag of "go build" for programs without debug information. The simulation needs the
+// names of functions to report coverage.
+func (o Options) stripped() string {
+	if o.GOOS == Simulated {
+		return "-ldflags=-w"
+	}
+	return "-ldflags=-s -w"
+}
+
 // builder runs the go command.
 type builder struct {
 	Options
@@ -169,7 +175,7 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 	// overwrite that file, so callers get a copy.
 	last := filepath.Join(b.Cache, entry+"last", name)
 	path, err = b.store(name, entry, func(_, out string) error {
-		if err := b.build(ctx, tree, last, pkg, v, "-ldflags=-s -w -X main.version="+version); err != nil {
+		if err := b.build(ctx, tree, last, pkg, v, b.stripped()+" -X main.version="+version); err != nil {
 			return err
 		}
 		return copyFile(out, last)
@@ -210,7 +216,7 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		entry += "-signals-" + assertions + "-" + o.Digest()
+		entry += "-names-signals-" + assertions + "-" + o.Digest()
 	}
 	path := filepath.Join(b.Cache, entry, name)
 	built := func() bool {
@@ -235,7 +241,7 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 		}
 		tree := b.treeWith(ctx, version)
 		if tree != "" && b.GOOS != Simulated {
-			return b.build(ctx, tree, out, natsPackage, variant{}, stripped)
+			return b.build(ctx, tree, out, natsPackage, variant{}, b.stripped())
 		}
 		if err := writeModule(dir, tree, version); err != nil {
 			return fmt.Errorf("write a temporary module: %w", err)
@@ -243,14 +249,14 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 		if b.GOOS == Simulated {
 			return b.buildRequired(ctx, dir, out)
 		}
-		return b.build(ctx, dir, out, natsPackage, variant{}, "-mod=mod", stripped)
+		return b.build(ctx, dir, out, natsPackage, variant{}, "-mod=mod", b.stripped())
 	})
 }
 
 // buildSource builds the nats-server in the folder tree. It may use the empty folder dir.
 func (b *builder) buildSource(ctx context.Context, tree, dir, out string) error {
 	if b.GOOS != Simulated {
-		return b.build(ctx, tree, out, ".", variant{}, stripped)
+		return b.build(ctx, tree, out, ".", variant{}, b.stripped())
 	}
 	err := errors.Join(writeModule(dir, "", "v2.0.0"),
 		copyFile(filepath.Join(dir, "go.sum"), filepath.Join(tree, "go.sum")))
@@ -271,7 +277,7 @@ func (b *builder) buildRequired(ctx context.Context, dir, out string) error {
 	if err := b.addSignals(ctx, dir); err != nil {
 		return err
 	}
-	return b.build(ctx, dir, out, ".", variant{}, "-mod=mod", stripped)
+	return b.build(ctx, dir, out, ".", variant{}, "-mod=mod", b.stripped())
 }
 
 // treeWith returns this tree if its go.mod has the same release of nats-server, so that nothing must

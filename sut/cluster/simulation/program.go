@@ -10,10 +10,15 @@ import (
 	"github.com/tetratelabs/wazero"
 	"github.com/tetratelabs/wazero/api"
 	"github.com/tetratelabs/wazero/experimental"
+
+	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
 )
 
 // A Program is a compiled module. Any number of machines and worlds can run it at the same time.
 type Program struct {
+	// Functions names the function of each bit of [Machine.Coverage].
+	Functions []string
+
 	rt       wazero.Runtime
 	compiled wazero.CompiledModule
 	wasm     []byte
@@ -31,6 +36,9 @@ type instance struct {
 	mem   *memory
 }
 
+// covered begins the names of the functions whose coverage is recorded.
+var covered = []string{"main.", "github.com/nats-io/nats-server/v2/", "github.com/unibus/unibus/sut/"}
+
 // maxIdleMemory is the size from which an instance is not reused: its memory cannot shrink.
 const maxIdleMemory = 1 << 30
 
@@ -47,6 +55,19 @@ func LoadFile(ctx context.Context, path string) (*Program, error) {
 // Load compiles a wasip1 module that was built with package overlay. The directory cache keeps the
 // machine code; "" keeps none.
 func Load(ctx context.Context, wasm []byte, cache string) (*Program, error) {
+	rewritten, err := rewrite.Module(wasm, covered...)
+	if err != nil {
+		return nil, fmt.Errorf("load a program for the simulation: %w", err)
+	}
+	p, err := compile(ctx, rewritten.Wasm, cache)
+	if err != nil {
+		return nil, err
+	}
+	p.wasm, p.Functions = wasm, rewritten.Functions
+	return p, nil
+}
+
+func compile(ctx context.Context, wasm []byte, cache string) (*Program, error) {
 	const workers = 2
 	cfg := wazero.NewRuntimeConfig().WithDebugInfoEnabled(false)
 	if cache != "" {
@@ -56,7 +77,7 @@ func Load(ctx context.Context, wasm []byte, cache string) (*Program, error) {
 		}
 		cfg = cfg.WithCompilationCache(c)
 	}
-	p := &Program{rt: wazero.NewRuntimeWithConfig(ctx, cfg), wasm: wasm}
+	p := &Program{rt: wazero.NewRuntimeWithConfig(ctx, cfg)}
 	err := hostModules(ctx, p.rt)
 	if err != nil {
 		return nil, fmt.Errorf("define host functions: %w", err)

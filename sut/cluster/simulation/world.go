@@ -19,6 +19,7 @@ import (
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
+	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
 )
 
 // Epoch is the true time at which every run begins.
@@ -106,6 +107,7 @@ type Machine struct {
 	answer      []byte // to the last control call
 	delays      map[uint32]delay
 	lastDelay   uint32
+	coverage    rewrite.Coverage
 
 	started   int64 // when the running program was started
 	rules     []*rule
@@ -274,6 +276,18 @@ func (m *Machine) Running() bool { return m.running != nil }
 // runs.
 func (m *Machine) ExitCode() int { return m.exit }
 
+// Coverage returns the functions of Program that have run on the machine, in all its starts.
+func (m *Machine) Coverage() *rewrite.Coverage {
+	m.updateCoverage()
+	return &m.coverage
+}
+
+func (m *Machine) updateCoverage() {
+	if m.running != nil {
+		m.coverage.Add(rewrite.CoverageIn(m.running.mem.bytes()))
+	}
+}
+
 // Start runs Program with an empty memory and the disk as it is.
 func (m *Machine) Start() error {
 	if m.running != nil {
@@ -345,6 +359,7 @@ func (m *Machine) end(tell bool) {
 			m.closeFile(f)
 		}
 	}
+	m.updateCoverage()
 	m.Program.release(m.running)
 	m.running, m.listeners, m.files, m.delays = nil, nil, nil, nil
 	m.generation++

@@ -42,6 +42,8 @@ func main() {
 		for ; ; time.Sleep(time.Second) {
 			fmt.Println(rand.Text())
 		}
+	case "language":
+		language()
 	case "busy":
 		for began := time.Now(); time.Since(began) >= 0; {
 		}

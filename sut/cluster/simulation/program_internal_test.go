@@ -1,0 +1,98 @@
+package simulation
+
+import (
+	"bytes"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+)
+
+// guests compiles testdata/guest as Go has written it, and rewritten.
+func guests(tb testing.TB) (original, rewritten *Program) {
+	tb.Helper()
+	path, err := program.Module(tb.Context(), "./sut/cluster/simulation/testdata/guest", program.Options{})
+	if err != nil {
+		tb.Fatal(err)
+	}
+	wasm, err := os.ReadFile(path)
+	if err != nil {
+		tb.Fatal(err)
+	}
+	if original, err = compile(tb.Context(), wasm, ""); err != nil {
+		tb.Fatal(err)
+	}
+	if rewritten, err = LoadFile(tb.Context(), path); err != nil {
+		tb.Fatal(err)
+	}
+	return original, rewritten
+}
+
+// runLanguage runs the guest until it has used many features of Go. The caller closes the world.
+func runLanguage(tb testing.TB, p *Program, seed uint64) (m *Machine, output string) {
+	tb.Helper()
+	var log strings.Builder
+	w := New(p, seed, 1, LAN)
+	m, w.Log = w.Machines[0], &log
+	m.Args = []string{"guest", "language"}
+	if err := m.Start(); err != nil {
+		tb.Fatal(err)
+	}
+	if w.Run(time.Minute); !strings.HasSuffix(log.String(), " done\n") {
+		tb.Fatalf("the guest has failed:\n%s", &log)
+	}
+	return m, log.String()
+}
+
+func TestRewrittenProgram(t *testing.T) {
+	original, rewritten := guests(t)
+	t.Run("does the same", func(t *testing.T) {
+		for seed := range uint64(3) {
+			a, want := runLanguage(t, original, seed)
+			b, got := runLanguage(t, rewritten, seed)
+			if got != want {
+				t.Errorf("seed %d: it prints\n%s\nwant\n%s", seed, got, want)
+			}
+			clear(rewrite.CoverageIn(b.running.mem.bytes())[:])
+			if !bytes.Equal(a.running.mem.bytes(), b.running.mem.bytes()) {
+				t.Errorf("seed %d: the memories differ", seed)
+			}
+			a.w.Close()
+			b.w.Close()
+		}
+	})
+	t.Run("records its coverage", func(t *testing.T) { // a function that was not rewritten records none
+		m, _ := runLanguage(t, rewritten, 1)
+		m.Kill()
+		for name, want := range map[string]bool{"main.tangled": true, "main.panics.func1": true, "main.echo": false} {
+			if i := slices.Index(rewritten.Functions, name); i < 0 || m.Coverage().Has(i) != want {
+				t.Errorf("%s has the bit %d; want covered = %v", name, i, want)
+			}
+		}
+	})
+}
+
+func TestLoadRefusesOtherFiles(t *testing.T) {
+	const header = "\x00asm\x01\x00\x00\x00"
+	for _, file := range []string{"", "#!/bin/sh\n", header + "\x0a\x7f", header + "\x0a\x02\x01\x09"} {
+		if _, err := Load(t.Context(), []byte(file), ""); err == nil {
+			t.Errorf("%q was loaded", file)
+		}
+	}
+}
+
+func BenchmarkRewrite(b *testing.B) {
+	original, rewritten := guests(b)
+	for name, p := range map[string]*Program{"original": original, "rewritten": rewritten} {
+		b.Run(name, func(b *testing.B) {
+			for b.Loop() {
+				m, _ := runLanguage(b, p, 1)
+				m.w.Close()
+			}
+		})
+	}
+}
