@@ -419,7 +419,7 @@ func (m *Machine) exhaustMemory(agent.ExhaustMemoryParams) (r agent.ExhaustMemor
 	if !m.Running() {
 		return r, errNotRunning
 	}
-	r.Kills, r.Usage = 1, m.running.mem.size
+	r.Kills, r.Usage = 1, m.running.mem.used
 	m.Kill()
 	m.outOfMemory = true
 	return r, nil

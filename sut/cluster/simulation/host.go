@@ -3,6 +3,7 @@ package simulation
 import (
 	"context"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/tetratelabs/wazero"
@@ -47,6 +48,14 @@ var network = []hostFunc{
 			what |= newSeed
 		}
 		return what
+	}},
+	// grow lets the program use its memory up to an address. The result is -1 if that is too much.
+	{"grow", "l", func(c *call) errno {
+		if !c.running.grow(c.args[0]) {
+			return math.MaxUint32
+		}
+		c.running.mem.use(c.args[0])
+		return 0
 	}},
 	// disk_delay begins an operation on a file. The result is a token for disk_wait, or 0 if the disk
 	// is not slow.
@@ -109,7 +118,9 @@ func (h hostFunc) bind(result bool) api.GoModuleFunc {
 		}
 		e := errNoSystem
 		if h.f != nil {
-			e = h.f(&call{m, m.running.mem.bytes(), stack})
+			c := &m.running.call
+			*c = call{m, m.running.mem.bytes(), stack}
+			e = h.f(c)
 		}
 		if result {
 			stack[0] = uint64(e)

@@ -34,6 +34,7 @@ type instance struct {
 	mod   api.Module
 	start api.Function
 	mem   *memory
+	call  call // the present host call; to allocate each one is slow
 }
 
 // covered begins the names of the functions whose coverage is recorded.
@@ -109,6 +110,7 @@ func (p *Program) instantiate() (*instance, error) {
 	if err != nil {
 		return nil, fmt.Errorf("instantiate the module: %w", err)
 	}
+	in.mem.use(in.mem.size)
 	in.mod, in.start = mod, mod.ExportedFunction("_start")
 	return in, nil
 }
@@ -128,12 +130,19 @@ func (p *Program) instance(im *image) (in *instance, err error) {
 	if im == nil {
 		im = p.fresh
 	}
-	if im.size > in.mem.size {
-		const pageBits = 16
-		in.mod.Memory().Grow(uint32((im.size - in.mem.size) >> pageBits))
-	}
+	in.grow(im.size()) // another instance had that much
 	in.mem.load(im)
 	return in, nil
+}
+
+// grow makes the memory at least that large. It returns false beyond the limit of WebAssembly.
+func (in *instance) grow(size uint64) bool {
+	const wasmPage = 64 << 10
+	if size <= in.mem.size {
+		return true
+	}
+	_, ok := in.mod.Memory().Grow(uint32((size - in.mem.size) / wasmPage))
+	return ok
 }
 
 func (p *Program) release(in *instance) {
@@ -141,6 +150,7 @@ func (p *Program) release(in *instance) {
 		_ = in.mod.Close(context.Background()) // only frees memory
 		return
 	}
+	in.mem.from, in.call = nil, call{}
 	p.mu.Lock()
 	p.idle = append(p.idle, in)
 	p.mu.Unlock()

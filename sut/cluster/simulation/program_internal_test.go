@@ -65,6 +65,16 @@ func TestRewrittenProgram(t *testing.T) {
 			b.w.Close()
 		}
 	})
+	t.Run("reuses its memory", func(t *testing.T) {
+		first, _ := runLanguage(t, rewritten, 1)
+		want, size := slices.Clone(first.running.mem.bytes()), first.running.mem.size
+		first.w.Close()
+		second, _ := runLanguage(t, rewritten, 1)
+		defer second.w.Close()
+		if mem := second.running.mem; !bytes.Equal(mem.bytes(), want) || mem.size != size {
+			t.Errorf("the same run leaves another memory, of %d bytes after %d", mem.size, size)
+		}
+	})
 	t.Run("records its coverage", func(t *testing.T) { // a function that was not rewritten records none
 		m, _ := runLanguage(t, rewritten, 1)
 		m.Kill()

@@ -6,6 +6,7 @@
 //
 //   - waits: it returns to the host instead of blocking in a host call, so that its memory is its whole state;
 //   - schedules goroutines: each choice comes from the machine's seed;
+//   - gets memory: it asks the host;
 //   - receives signals: os/signal works;
 //   - uses the network: TCP connections go to the host;
 //   - waits for a slow disk: one goroutine waits, not the whole program.
@@ -72,6 +73,10 @@ var patches = []patch{
 		"\t\tif sched_yield() != 0 {\n\t\t\tthrow(\"sched_yield failed\")\n\t\t}\n\t\tGosched()\n",
 		"\t\tsimNoteWait(n, ns)\n"},
 	{"number of signals", "runtime/os_wasm.go", "const _NSIG = 0", "const _NSIG = 32"},
+	// The host reuses memories. A program must not see how large the last one has made them.
+	{"first size of the memory", "runtime/os_wasm.go", "uintptr(currentMemory()) * physPageSize", "bloc"},
+	{"growth of the memory", "runtime/mem_wasm.go", "growMemory(int32(grow))",
+		"simGrow(uint64(blocMax + grow*physPageSize))"},
 	{"random scheduling", "runtime/proc.go", "const randomizeScheduler = raceenabled", "const randomizeScheduler = true"},
 	// Elsewhere the sysmon thread does this when goroutines keep each other running.
 	{"look at the network while busy", "runtime/proc.go", "\tif pp.schedtick%61 == 0 && !sched.runq.empty() {\n",
