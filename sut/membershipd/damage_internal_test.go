@@ -25,9 +25,10 @@ import (
 
 const damagedMsgs = 600 // of 32 KiB: more than two blocks
 
-// fillStream makes a stream of three replicas in account CONTROL and returns how many messages it
-// holds.
-func (c *inProcess) fillStream(name string) {
+func (c *inProcess) fillStream(name string) { c.fillStreamWith(name, damagedMsgs) }
+
+// fillStreamWith makes a stream of three replicas in account CONTROL.
+func (c *inProcess) fillStreamWith(name string, messages int) {
 	c.t.Helper()
 	js := NewPatientJetStream(c.t, c.nodes[0].running.Load().nc)
 	ctx, cancel := context.WithTimeout(context.Background(), settleWait)
@@ -38,7 +39,7 @@ func (c *inProcess) fillStream(name string) {
 	}
 	body := make([]byte, 32<<10)
 	_, _ = rand.Read(body) // never fails
-	for range damagedMsgs {
+	for range messages {
 		if _, err := js.Publish(ctx, name, body); err != nil {
 			c.t.Fatal(err)
 		}
@@ -70,6 +71,11 @@ func flipInFirstBlock(t *testing.T, dataDir, account, stream string) {
 	}
 	// by number
 	path := slices.MinFunc(blocks, func(a, b string) int { return cmp.Or(cmp.Compare(len(a), len(b)), cmp.Compare(a, b)) })
+	flipIn(t, path)
+}
+
+func flipIn(t *testing.T, path string) {
+	t.Helper()
 	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
@@ -136,6 +142,41 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 	untilTrue(t, "n2 runs", func() bool { return c.nodes[1].running.Load() != nil && c.holds(1, "DMG") > 0 })
 	if n := c.holds(1, "DMG"); n == damagedMsgs {
 		t.Logf("the server kept all %d messages in spite of the damage: the audit is no longer needed", n)
+	}
+}
+
+// TestStreamIsRecreatedWhileMetaLogIsDamaged holds that a node which takes over the log of the meta
+// group drops its copy of a stream that was deleted meanwhile, and no other copy.
+func TestStreamIsRecreatedWhileMetaLogIsDamaged(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("runs a cluster")
+	}
+	c := newInProcess(t, nil)
+	c.startAll()
+	c.fillStreamWith("AGAIN", 5)
+	untilTrue(t, "n2 has the old messages", func() bool { return c.holds(1, "AGAIN") == 5 })
+	c.stop(1)
+	snapshots, err := filepath.Glob(filepath.Join(c.confs[1].DataDir, "jetstream/*/_js_/_meta_/snapshots/snap.*"))
+	if err != nil || len(snapshots) == 0 {
+		t.Fatalf("the meta group has no snapshot: %v", err)
+	}
+	flipIn(t, snapshots[0])
+	c.ready(0, 2)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	untilTrue(t, "the stream is deleted", func() bool { // no node answers the first request if n2 led it
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		return errors.Is(js.DeleteStream(ctx, "AGAIN"), jetstream.ErrStreamNotFound)
+	})
+	c.fillStreamWith("AGAIN", 2)
+	c.stop(0) // with snapshots in which the deletion does not show
+	c.stop(2)
+	c.startAll()
+	untilTrue(t, "n2 has only the new messages", func() bool { return c.holds(1, "AGAIN") == 2 })
+	moved, err := filepath.Glob(filepath.Join(c.confs[1].DataDir, "damaged/*/jetstream/*/streams/*"))
+	if err != nil || len(moved) != 1 || filepath.Base(moved[0]) != "AGAIN" {
+		t.Errorf("these streams were moved out of the store: %q (%v)", moved, err)
 	}
 }
 

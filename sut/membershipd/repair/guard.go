@@ -42,6 +42,8 @@ type Guard struct {
 	reason atomic.Pointer[string]
 	status atomic.Pointer[health.Store]
 
+	superseded map[string]bool // directories that were moved out of the store, and need no repair
+
 	mu    sync.Mutex
 	notes map[string]kept // by directory
 }
@@ -57,7 +59,7 @@ type Config struct {
 
 // New returns a guard that has not looked at anything yet.
 func New(cfg Config, log *slog.Logger) *Guard {
-	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}}
+	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}, superseded: map[string]bool{}}
 	g.status.Store(&health.Store{Policy: cfg.Policy})
 	return g
 }

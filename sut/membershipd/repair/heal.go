@@ -10,11 +10,15 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
 
 // heal repairs one stream or Raft log. An error says what is still missing for it.
 func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) {
+	if g.superseded[d.Dir] {
+		return nil
+	}
 	if d.kept == nil {
 		if d.kept, err = g.keep(d); err != nil {
 			return err
@@ -37,7 +41,33 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 		d.found = left
 		return errors.New("it does not verify after the repair")
 	}
+	if d.log && d.Name == streams.MetaGroup {
+		if err := g.dropSuperseded(ctx, d.Stream); err != nil {
+			return err
+		}
+	}
 	return g.settle(d)
+}
+
+// dropSuperseded moves the copies of streams out of the store that were deleted and created again while
+// this node was away. The server then gets the new streams from their leaders.
+func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
+	old, err := store.Superseded(ctx, g.cfg.DataDir, meta)
+	if err != nil {
+		return err
+	}
+	for _, s := range old {
+		d := &damage{Stream: s, log: s.Owner() != "", why: "its stream was deleted and created again"}
+		if d.kept, err = g.keep(d); err != nil {
+			return err
+		}
+		if err := s.MoveInto(g.aside(d)); err != nil {
+			return err
+		}
+		g.superseded[s.Dir] = true
+		g.log.Warn("an old copy was moved out of the store", "what", d.String(), "to", d.kept.dir)
+	}
+	return nil
 }
 
 func (g *Guard) aside(d *damage) string { return filepath.Join(g.cfg.DataDir, d.kept.dir) }
