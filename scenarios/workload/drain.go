@@ -98,6 +98,9 @@ func (c *Client) state(ctx context.Context, stream string) (state, error) {
 	if err != nil {
 		return state{}, fmt.Errorf("ask for %s: %w", stream, err)
 	}
+	if err := led(s.CachedInfo()); err != nil {
+		return state{}, err
+	}
 	st := s.CachedInfo().State
 	return state{first: st.FirstSeq, last: st.LastSeq, msgs: st.Msgs, missing: st.NumDeleted}, nil
 }

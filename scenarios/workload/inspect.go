@@ -108,8 +108,8 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 		return nil, err
 	}
 	info := s.CachedInfo()
-	if info.Cluster != nil && info.Cluster.Leader == "" && info.Config.Replicas > 1 {
-		return nil, fmt.Errorf("%s has no leader", target)
+	if err := led(info); err != nil {
+		return nil, err
 	}
 	cfg := info.Config
 	cfg.Metadata = nil // servers from 2.11 on write their own version into it
@@ -124,6 +124,14 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 		m.Leader = info.Cluster.Leader
 	}
 	return m, nil
+}
+
+// led returns an error for a stream without a leader. Any replica describes it then, even an empty one.
+func led(info *jetstream.StreamInfo) error {
+	if info.Cluster != nil && info.Cluster.Leader == "" && info.Config.Replicas > 1 {
+		return fmt.Errorf("%s has no leader", info.Config.Name)
+	}
+	return nil
 }
 
 // LeadFrom makes a node the leader of a stream. The leader steps down, in favour of that node where
