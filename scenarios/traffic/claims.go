@@ -145,9 +145,14 @@ func SettingsClaims(r *engine.Run) []reports.Claim {
 			check.KVLinearizable{Target: Settings, Keys: ControlKeys, MinOps: 10}),
 		engine.Claim("control-durable", "Each setting ends with its last acknowledged value.",
 			check.KVDurable{Target: Settings, MinKeys: ControlKeys}),
-		engine.Claim("control-audited", "The audit trail has every confirmed change of a setting once, with its author.",
-			check.Audited{Target: Settings, MinChanges: 5}),
+		Audited(),
 	}
+}
+
+// Audited is about a [workload.Control].
+func Audited() reports.Claim {
+	return engine.Claim("control-audited", "The audit trail has every confirmed change of a setting once, with its "+
+		"author.", check.Audited{Target: Settings, MinChanges: 5})
 }
 
 // ReplicasAgree claims that the nodes' own files hold the same orders and settings.

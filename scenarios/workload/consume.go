@@ -132,6 +132,7 @@ type Refusals struct {
 	Nak        float64 // share that is refused each time; the server delivers it again at once
 	Term       float64 // share that is terminated: the server must not deliver it again
 	Ignore     float64 // share that is never answered: the server delivers it again after BackOff
+	IgnoreOnce float64 // share whose first delivery is not answered
 	MaxDeliver int     // how often the server delivers a message; 0 means without end
 	// BackOff is how long the server waits for an answer to the first delivery, the second and so on;
 	// nil means 5 s each time. It must be shorter than MaxDeliver.
@@ -145,13 +146,13 @@ var answers = map[string]string{"nak": "-NAK", "term": "+TERM"}
 const noAnswer = "none"
 
 // choose returns how a client answers a message; "" is an ack.
-func (r Refusals) choose(x float64) string {
+func (r Refusals) choose(x float64, delivery uint64) string {
 	switch {
 	case x < r.Nak:
 		return "nak"
 	case x < r.Nak+r.Term:
 		return "term"
-	case x < r.Nak+r.Term+r.Ignore:
+	case x < r.Nak+r.Term+r.Ignore, x < r.Nak+r.Term+r.Ignore+r.IgnoreOnce && delivery == 1:
 		return noAnswer
 	}
 	return ""
@@ -266,7 +267,7 @@ func (w *PullConsumer) delivery(c *Client, m jetstream.Msg) history.Delivery {
 // ack asks for a confirmation. Without one the ack may still have succeeded, unless the error
 // proves that it was never sent.
 func (w *PullConsumer) ack(ctx context.Context, c *Client, m jetstream.Msg, d history.Delivery) {
-	d.Said = w.refusals.choose(c.RandFor("answer " + d.Value).Float64())
+	d.Said = w.refusals.choose(c.RandFor("answer "+d.Value).Float64(), d.Count)
 	if d.Said == noAnswer {
 		d.Said, d.Ack = "", history.Failed
 		c.env.Recorder.Delivery(d)

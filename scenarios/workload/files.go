@@ -29,6 +29,7 @@ type Files struct {
 	Target  string  // the object store; "" means "files"
 	Clients int     // 0 means 3
 	Rate    float64 // operations a second and client; 0 means 3
+	Bytes   int     // of an object; 0 means six chunks
 
 	kept []map[string]bool // names that each client has put and not deleted
 	Group
@@ -105,7 +106,7 @@ func (w *Files) put(ctx context.Context, c *Client, store jetstream.ObjectStore,
 	return c.Do(ctx, op, fileTimeout, func(ctx context.Context) error {
 		meta := jetstream.ObjectMeta{Name: op.Key, Description: op.Value, Opts: &jetstream.ObjectMetaOptions{
 			ChunkSize: fileChunk}}
-		_, err := store.Put(ctx, meta, strings.NewReader(string(payload(op.Value, fileSize))))
+		_, err := store.Put(ctx, meta, strings.NewReader(string(payload(op.Value, cmp.Or(w.Bytes, fileSize)))))
 		return err
 	})
 }

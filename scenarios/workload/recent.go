@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -19,6 +20,8 @@ type Recent struct {
 	Target  string  // the stream; "" means "RECENT"
 	Rate    float64 // messages a second and publisher; 0 means 10
 	MaxMsgs int     // at first; 0 means 40
+	// SameLimit makes the updates of the stream change only its description.
+	SameLimit bool
 
 	publishers *Streams
 	Group      // the client that purges
@@ -32,7 +35,8 @@ func (w *Recent) Name() string { return "purges of " + cmp.Or(w.Target, "RECENT"
 // Setup implements Workload.
 func (w *Recent) Setup(ctx context.Context, e *Env) error {
 	w.Target, w.MaxMsgs = cmp.Or(w.Target, "RECENT"), cmp.Or(w.MaxMsgs, 40)
-	w.publishers = &Streams{Label: "recent", Target: w.Target, Subjects: []string{"recent.>"}, Rate: cmp.Or(w.Rate, 10),
+	label := strings.ToLower(w.Target)
+	w.publishers = &Streams{Label: label, Target: w.Target, Subjects: []string{label + ".>"}, Rate: cmp.Or(w.Rate, 10),
 		adjust: func(cfg *jetstream.StreamConfig) { cfg.MaxMsgs = int64(w.MaxMsgs) }}
 	if err := w.publishers.Setup(ctx, e); err != nil {
 		return err
@@ -49,9 +53,12 @@ func (w *Recent) Run(ctx context.Context, e *Env) error {
 	go func() { published <- w.publishers.Run(ctx, e) }()
 	c := w.Members[0]
 	for n := 0; await.Sleep(ctx, trimEvery); n++ {
-		if n%2 == 0 {
+		switch {
+		case n%2 == 0:
 			w.purge(ctx, c)
-		} else {
+		case w.SameLimit:
+			w.edit(ctx, c, w.MaxMsgs)
+		default:
 			w.edit(ctx, c, w.MaxMsgs>>(n/2%3)) // all, a half, a quarter
 		}
 	}
@@ -83,7 +90,7 @@ func (w *Recent) edit(ctx context.Context, c *Client, limit int) {
 			return err
 		}
 		cfg := s.CachedInfo().Config
-		cfg.MaxMsgs = int64(limit)
+		cfg.MaxMsgs, cfg.Description = int64(limit), "updated at "+time.Now().Format(time.TimeOnly)
 		_, err = c.JS.UpdateStream(ctx, cfg)
 		return err
 	})

@@ -1,6 +1,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,16 +19,19 @@ import (
 
 // Limits of Logins.
 const (
-	coldUsers   = 18               // a third of them is disabled at first
-	coldWithin  = 20 * time.Second // for a node that was started to take connections at all
-	coldRetry   = 20 * time.Millisecond
-	coldLogins  = 3 // side by side
-	coldEnabled = "acl-cold"
+	coldWithin = 20 * time.Second // for a node that was started to take connections at all
+	coldRetry  = 20 * time.Millisecond
+	coldLogins = 3 // side by side
 )
+
+// LoginPrefix begins the names of the users of Logins.
+const LoginPrefix = "acl-cold"
 
 // Logins has users with access, disabled users, replaced keys and unknown ones. They log in when a
 // scenario calls At.
 type Logins struct {
+	Users int // a third of them is disabled at first; 0 means 18
+
 	env     *workload.Env
 	admin   *admin
 	users   []*user
@@ -54,8 +58,8 @@ func (w *Logins) Setup(ctx context.Context, e *workload.Env) error {
 	if w.unknown, err = newUser("unknown-user"); err != nil {
 		return err
 	}
-	for i := range coldUsers {
-		u, err := newUser(fmt.Sprintf("%s-%02d", coldEnabled, i))
+	for i := range cmp.Or(w.Users, 18) {
+		u, err := newUser(fmt.Sprintf("%s-%02d", LoginPrefix, i))
 		if err != nil {
 			return err
 		}

@@ -3,6 +3,7 @@
 package access
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -26,16 +27,20 @@ import (
 const (
 	aclUsers = 14
 	// users whose rights never change, so that every seed has a reader and a writer, each in a room
-	aclFixed   = 2
-	aclWorkers = 4                      // that try things side by side
-	aclThink   = 8 * time.Millisecond   // a worker's pause between two attempts
-	aclEvery   = 250 * time.Millisecond // a change of some user's rights
-	settleFor  = 20 * time.Second       // for every node to confirm the last change, at the end
-	setupFor   = 30 * time.Second
+	aclFixed  = 2
+	aclThink  = 8 * time.Millisecond   // a worker's pause between two attempts
+	aclEvery  = 250 * time.Millisecond // a change of some user's rights
+	settleFor = 20 * time.Second       // for every node to confirm the last change, at the end
+	setupFor  = 30 * time.Second
 )
+
+// MatrixPrefix begins the names of the users of a Matrix.
+const MatrixPrefix = "acl-u"
 
 // Matrix has users who try everything at every node while their roles, rooms and keys change.
 type Matrix struct {
+	Workers int // that try things side by side; 0 means 4
+
 	env       *workload.Env
 	admin     *admin // makes the changes
 	witnesses []*witness
@@ -58,6 +63,7 @@ func (w *Matrix) Name() string { return "users who try everything" }
 // Setup implements Workload: streams, roles, rooms and users.
 func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	w.env, w.sessions, w.old = e, map[string]*session{}, map[string]nkeys.KeyPair{}
+	w.Workers = cmp.Or(w.Workers, 4)
 	ctx, cancel := context.WithTimeout(ctx, setupFor)
 	defer cancel()
 	for _, n := range e.Cluster.Nodes() {
@@ -174,7 +180,7 @@ func (w *Matrix) makeUsers(ctx context.Context, rng *rand.Rand) error {
 		}
 	}
 	for i := range aclUsers {
-		u, err := newUser(fmt.Sprintf("acl-u%02d", i))
+		u, err := newUser(fmt.Sprintf("%s%02d", MatrixPrefix, i))
 		if err != nil {
 			return err
 		}
@@ -216,13 +222,13 @@ func (w *Matrix) Run(ctx context.Context, e *workload.Env) error {
 	if w.admin == nil {
 		return workload.ErrNotSetUp
 	}
-	errs := make([]error, aclWorkers+1)
+	errs := make([]error, w.Workers+1)
 	var wg sync.WaitGroup
-	for i := range aclWorkers {
+	for i := range w.Workers {
 		rng := rand.New(rand.NewPCG(e.Seed, workload.Hash(fmt.Sprintf("acl worker %d", i))))
 		wg.Go(func() { errs[i] = w.work(ctx, rng) })
 	}
-	wg.Go(func() { errs[aclWorkers] = w.changes(ctx, rand.New(rand.NewPCG(e.Seed, workload.Hash("acl changes")))) })
+	wg.Go(func() { errs[w.Workers] = w.changes(ctx, rand.New(rand.NewPCG(e.Seed, workload.Hash("acl changes")))) })
 	wg.Wait()
 	return errors.Join(errs...)
 }
@@ -346,7 +352,7 @@ func (w *Matrix) WaitConfirmed(ctx context.Context) error {
 // TryAll tries everything as every user at every node. The workload must be paused.
 func (w *Matrix) TryAll(ctx context.Context) {
 	var g errgroup.Group
-	g.SetLimit(aclWorkers)
+	g.SetLimit(w.Workers)
 	for _, u := range w.users {
 		for _, v := range w.witnesses {
 			g.Go(func() error {
