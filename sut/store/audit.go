@@ -16,6 +16,8 @@ type Audited struct {
 	Damaged []Damage // damage that a crash cannot explain, in order of block and offset
 	Holes   []Hole   // in which messages may be missing
 	Last    uint64   // the highest sequence
+	// IndexAhead means that a crash has taken messages which index.db still counts.
+	IndexAhead bool
 }
 
 // Audit verifies the checksum of every record of a stopped stream or Raft log. It compares each
@@ -105,6 +107,7 @@ func (r *recovery) auditBlocks(ctx context.Context, out *Audited) error {
 	r.collectDamage()
 	for _, d := range r.damage {
 		if d.Crash {
+			out.IndexAhead = out.IndexAhead || d.Kind == BehindIndex
 			continue
 		}
 		out.Damaged = append(out.Damaged, d)

@@ -97,6 +97,9 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	size, took := int64(0), time.Since(began)
 	for _, d := range all {
 		size += d.found.Bytes
+		if err := g.dropIndexAhead(d); err != nil {
+			return nil, err
+		}
 	}
 	if err := g.reviewKept(all); err != nil {
 		return nil, err
@@ -118,4 +121,15 @@ func (g *Guard) auditOne(ctx context.Context, d *damage) {
 	case err != nil:
 		d.found.Damaged = append(d.found.Damaged, store.Damage{Kind: store.Unreadable, Why: err.Error()})
 	}
+}
+
+// dropIndexAhead removes the index of a replica that has lost its end in a crash. A server that syncs
+// always would take the missing messages for deleted, and never get them from the leader.
+func (g *Guard) dropIndexAhead(d *damage) error {
+	if !d.found.IndexAhead || d.Config.Replicas < 2 || len(d.found.Holes) > 0 { // a repair removes it last
+		return nil
+	}
+	g.log.Warn("a stream ends before its index does: the server gets the rest again", "stream", d.Target(), "last",
+		d.found.Last)
+	return d.DropCaches()
 }

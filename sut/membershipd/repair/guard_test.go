@@ -241,6 +241,23 @@ func TestDifferentMessages(t *testing.T) {
 	}
 }
 
+// TestIndexAhead cuts the last message off a replica, as a power failure can. The server must then
+// know that it lacks the message.
+func TestIndexAhead(t *testing.T) {
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.edit(0, messages, func(b []byte, off int) []byte { return b[:off] })
+	_, done := n.start(0, repair.PolicyRepair)
+	n.await(done)
+	n.setReplicas(0, 1) // for a single server
+	js, err := jetstream.New(dial(t, startServer(t, n.dirs[0])))
+	must(t, err)
+	s, err := js.Stream(t.Context(), stream)
+	must(t, err)
+	if last := s.CachedInfo().State.LastSeq; last != messages-1 {
+		t.Errorf("the stream ends at %d, want %d", last, messages-1)
+	}
+}
+
 // TestLostMessage damages the same message everywhere. The nodes keep all others, and report
 // the loss until a person removes the directory.
 func TestLostMessage(t *testing.T) {
