@@ -127,15 +127,16 @@ func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect st
 // askOthers asks all nodes once.
 func (c *Monitor) askOthers(ctx context.Context, nc *nats.Conn) (offsets []offset) {
 	asked := c.now()
-	for _, m := range streams.AskAll(ctx, nc, Subject, nil) {
+	streams.Ask(ctx, nc, Subject, nil, answersWithin, func(m *nats.Msg) bool {
 		var a answer
 		if json.Unmarshal(m.Data, &a) != nil || a.Node == c.name || !streams.ValidName(a.Node) ||
 			slices.ContainsFunc(offsets, func(o offset) bool { return o.node == a.Node }) {
-			continue
+			return false
 		}
-		// The answers took at most AnswersWithin, which is far below Tolerance.
+		// The answers took at most answersWithin, which is far below Tolerance.
 		offsets = append(offsets, offset{a.Node, a.Ready, asked.Round(0).Sub(a.Time)})
-	}
+		return len(offsets) == c.size()-1
+	})
 	return offsets
 }
 

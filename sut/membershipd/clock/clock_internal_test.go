@@ -129,6 +129,7 @@ func TestClockLeaves(t *testing.T) {
 		"told not to look":                  {false, [][]offset{both, both, both}, false},
 		"once, and the end":                 {true, [][]offset{both}, false},
 		"from the first word":               {true, [][]offset{both, both}, true},
+		"ahead of both, once":               {true, [][]offset{{{"n2", true, time.Hour}, {"n3", true, time.Hour}}}, true},
 		"ahead for a moment":                {true, [][]offset{ahead, nil, same}, true},
 		"ahead of a node that is not ready": {true, [][]offset{{{"n2", false, time.Hour}}, same}, true},
 		"another one is behind":             {true, [][]offset{{{"n2", true, time.Hour}, {"n3", true, 0}}, same}, false},

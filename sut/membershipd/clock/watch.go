@@ -17,15 +17,15 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
-	compareInterval = 5 * time.Second           // between two questions of a running node
-	jumpInterval    = 100 * time.Millisecond    // between two checks whether the clock jumped
-	confirmAfter    = time.Second               // after which an outvoted node asks again before it stops
-	keepFor         = 4 * compareInterval       // age at which an answer is no longer reported
-	slowAnswer      = 2 * streams.AnswersWithin // a question that took longer says nothing: this process was suspended
+	compareInterval = 5 * time.Second        // between two questions of a running node
+	jumpInterval    = 100 * time.Millisecond // between two checks whether the clock jumped
+	confirmAfter    = time.Second            // after which an outvoted node asks again before it stops
+	keepFor         = 4 * compareInterval    // age at which an answer is no longer reported
+	answersWithin   = 800 * time.Millisecond // of a question, unless all have come before
+	slowAnswer      = 2 * answersWithin      // a question that took longer says nothing: this process was suspended
 
 	// in the data directory, from the moment a clock goes wrong until the streams with an age are
 	// resynced
@@ -161,7 +161,7 @@ func (c *Monitor) follow(ctx context.Context, due <-chan bool) error {
 		switch why := outvoted(offsets, c.size()); {
 		case why == "" || !c.leave:
 			again = nil
-		case again != nil:
+		case again != nil || ahead: // as a leader it would send snapshots without the messages that it has deleted
 			return fmt.Errorf("%w: %s", ErrWrong, why)
 		default:
 			again = time.After(confirmAfter)

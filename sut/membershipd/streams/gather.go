@@ -7,18 +7,6 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// AnswersWithin is how long AskAll waits for answers.
-const AnswersWithin = 800 * time.Millisecond
-
-// AskAll publishes a question to all subscribers and collects the answers for AnswersWithin.
-func AskAll(ctx context.Context, nc *nats.Conn, subject string, body []byte) (answers []*nats.Msg) {
-	Ask(ctx, nc, subject, body, AnswersWithin, func(m *nats.Msg) bool {
-		answers = append(answers, m)
-		return false
-	})
-	return answers
-}
-
 // Ask passes on the answers of all nodes until one is enough, or the time is over.
 func Ask(ctx context.Context, nc *nats.Conn, subject string, body []byte, within time.Duration,
 	enough func(*nats.Msg) bool) {
