@@ -506,6 +506,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 		return nil, fmt.Errorf("listen for questions about the time: %w", err)
 	}
 	tasks.Go(func() { d.failOn(d.clocks.Watch(ctx, nc)) })
+	tasks.Go(func() { d.failOn(d.clocks.CorrectDeliveries(ctx, srv)) })
 	context.AfterFunc(ctx, func() { _ = errors.Join(asked.Unsubscribe(), timed.Unsubscribe()) })
 	tasks.Go(func() {
 		n.audit.RecordRepairs(ctx, api.Repairs{Node: d.cfg.Name, Key: s.publicKey, Started: d.started,
