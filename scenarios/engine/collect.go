@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/replicas"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
+	"github.com/unibus/unibus/sut/store"
 )
 
 // Time limits that also hold after an interrupt.
@@ -145,7 +147,9 @@ func (r *Run) readStore(ctx context.Context, n cluster.Node, dir string, now tim
 	for _, replica := range found {
 		r.Rec.Replica(replica)
 	}
-	if err != nil {
+	if errors.Is(err, store.ErrNoStore) { // a power failure can take all of it; the claims judge that
+		r.Note("the node has no store", err.Error(), n.ID())
+	} else if err != nil {
 		return fmt.Errorf("read the store of %s: %w", n.ID(), err)
 	}
 	return nil
