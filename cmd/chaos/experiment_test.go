@@ -44,7 +44,7 @@ faults: [{fault: power-failure, target: all}]
 	if _, err := os.Stat(filepath.Join(options.Out, "shop", "report.html")); err != nil {
 		t.Errorf("the run has no report: %v", err)
 	}
-	search := exploreFlags{subject: explore.Subject{Experiment: shop}, out: filepath.Join(dir, "findings"),
+	search := exploreFlags{target: explore.Target{Experiment: shop}, out: filepath.Join(dir, "findings"),
 		opts: explore.Options{Seed: 1, Runs: 2, Workers: 1, Kinds: explore.Kinds()}}
 	out.Reset()
 	if err := search.explore(t.Context(), &out); err != nil || !strings.Contains(out.String(), "2 runs") {

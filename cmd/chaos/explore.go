@@ -1,13 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -17,31 +17,35 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
-	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // exploreFlags are common to the commands that use exact simulated runs.
 type exploreFlags struct {
-	subject explore.Subject
-	shard   string
-	opts    explore.Options
-	out     string
+	target explore.Target
+	shard  string
+	opts   explore.Options
+	out    string
+	json   bool
 }
 
 func exploreCmd() *cobra.Command {
 	f := &exploreFlags{}
+	plain, optional := explore.Workloads(cluster.NATSServer)
+	all, _ := explore.Workloads(cluster.Membershipd)
 	cmd := &cobra.Command{
 		Use: "explore", Short: "Search for unknown faults: random faults on simulated clusters, each run exact",
 		Args: cobra.NoArgs,
-		Long: `explore runs random faults on a simulated three-node cluster, one seed after the other. It
-continues from moments at which the nodes logged something new. For each claim that fails it
-writes a finding: a small file that repeats the run exactly.
+		Long: `explore runs random faults on simulated clusters, each with two of the workloads. It continues
+from moments at which a run reached a new function of the server, log line or combination of faults.
+For each claim that fails it writes a finding: a small file that repeats the run exactly.
+OUT/exploration.json has the totals, and the functions that no run has reached.
+
+Workloads:            ` + strings.Join(plain, ", ") + `
+  with membershipd:   ` + strings.Join(all[len(plain):], ", ") + `
+  only when named:    ` + strings.Join(optional, ", ") + ` (they show known bugs)
 
 It needs neither Docker nor privileges. Exit codes: 0 no finding, 1 findings, 2 bad input, 3
 interrupted before the first run ended.`,
@@ -50,20 +54,27 @@ interrupted before the first run ended.`,
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
   chaos explore -f chaos.yaml                   your configuration, streams and test clients
   chaos explore --faults kill,pause,isolate     leave out what you know to fail
-  chaos explore --for 1h --shard 2/4            one of four jobs that share the seeds
+  chaos explore --workloads kv --faults-for 20s one feature, with longer outages
+  chaos explore --for 1h --shard 2/4            one of four jobs; 'chaos merge' joins them
   chaos replay findings/stream-intact-acked-missing.json   the same run again, with logs and a report
   chaos shrink findings/stream-intact-acked-missing.json   the fewest faults that fail in the same way
   chaos why findings/stream-intact-acked-missing.json      when the failure became likely`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.explore(cmd.Context(), cmd.OutOrStdout()) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.subject.Build, "sut", string(cluster.Membershipd),
+	fl.StringVar(&f.target.Build, "sut", string(cluster.Membershipd),
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
-	fl.StringVar(&f.subject.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
-	fl.StringVarP(&f.subject.Experiment, "file", "f", "",
+	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
+	fl.StringVarP(&f.target.Experiment, "file", "f", "",
 		"`experiment` whose cluster, streams and test clients are used; see 'chaos init'")
-	cmd.MarkFlagsMutuallyExclusive("file", "sut")
-	cmd.MarkFlagsMutuallyExclusive("file", "sync")
+	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes: 3 (the default), or 1 for a single nats-server")
+	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil, "`names` of workloads, comma separated; see above")
+	for _, inFile := range []string{"sut", "sync", "nodes", "workloads"} {
+		cmd.MarkFlagsMutuallyExclusive("file", inFile)
+	}
+	fl.DurationVar(&f.opts.FaultsFor, "faults-for", explore.DefaultFaultsFor, "virtual `time` of the faults in each run")
+	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
+	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
 	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
 	fl.DurationVar(&f.opts.For, "for", 10*time.Minute, "`duration` of the search; 0 for no limit")
 	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs; 0 for no limit")
@@ -75,108 +86,77 @@ interrupted before the first run ended.`,
 	return cmd
 }
 
-func (f *exploreFlags) explore(ctx context.Context, out io.Writer) error {
+func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	sh, err := runner.ParseShard(f.shard, os.Getenv)
-	if err != nil {
+	if err := cmp.Or(err, f.opts.Check()); err != nil {
 		return err
 	}
-	if len(f.opts.Kinds) == 0 {
-		return errors.New("--faults has no kind of fault")
+	out := stdout
+	if f.json {
+		out = io.Discard
 	}
-	for _, kind := range f.opts.Kinds {
-		if !slices.Contains(explore.Kinds(), kind) {
-			return fmt.Errorf("--faults: %q is none of %s", kind, strings.Join(explore.Kinds(), ", "))
-		}
-	}
-	if sh.Count > 0 {
-		f.opts.Seed, f.opts.Step = f.opts.Seed+uint64(sh.Index-1), uint64(sh.Count)
-	}
-	setup, err := prepare(ctx, f.subject, out)
+	setup, err := prepare(ctx, f.target, out)
 	if err != nil {
 		return err
 	}
 	last := time.Now()
-	f.opts.Report = func(p explore.Progress) {
+	f.opts.Shard, f.opts.Shards = sh.Index, sh.Count
+	f.opts.Report = func(s explore.Summary) {
 		if time.Since(last) >= 5*time.Second {
 			last = time.Now()
-			printExplored(out, p)
+			_, _ = fmt.Fprintln(out, s)
 		}
 	}
-	f.opts.Found = func(found explore.Finding) error {
-		path := filepath.Join(f.out, found.Claim+"-"+found.Code+".json")
-		if err := errors.Join(os.MkdirAll(f.out, 0o755), found.Write(path)); err != nil {
-			return err
-		}
-		_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n        chaos replay %s\n", found.Claim, found.Code, found.Detail, path)
-		return nil
+	f.opts.Found = func(found explore.Finding) error { return saveFinding(out, f.out, found) }
+	s, err := explore.Explore(ctx, setup, f.opts)
+	if err == nil && f.json {
+		err = printJSON(stdout, s)
 	}
-	p, err := explore.Explore(ctx, setup, f.opts)
-	printExplored(out, p)
-	for _, why := range slices.Sorted(maps.Keys(p.Why)) {
-		_, _ = fmt.Fprintf(out, "not judged in %d runs: %s\n", p.Why[why], why)
-	}
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case p.Findings > 0:
-		return reports.StatusFail.Errorf("%d claims failed; see %s", p.Findings, f.out)
-	case p.Runs == 0:
+	}
+	return saveSummary(out, f.out, s)
+}
+
+func saveFinding(out io.Writer, dir string, f explore.Finding) error {
+	path := explore.FindingFile(dir, f.Name())
+	_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n        chaos replay %s\n", f.Claim, f.Code, f.Detail, path)
+	return f.Write(path)
+}
+
+// saveSummary also prints it, and returns the verdict.
+func saveSummary(out io.Writer, dir string, s explore.Summary) error {
+	if s.Runs == 0 {
 		return reports.StatusInconclusive.Errorf("no run has ended")
+	}
+	_, _ = fmt.Fprintln(out, s)
+	for _, why := range slices.Sorted(maps.Keys(s.NotJudged)) {
+		_, _ = fmt.Fprintf(out, "not judged in %d runs: %s\n", s.NotJudged[why], why)
+	}
+	printFailed(out, s.Failed, s.Runs)
+	if err := s.Write(dir); err != nil {
+		return err
+	}
+	if len(s.Failed) > 0 {
+		return reports.StatusFail.Errorf("%d findings; see %s", len(s.Failed), dir)
 	}
 	return nil
 }
 
-func printExplored(out io.Writer, p explore.Progress) {
-	perMinute := float64(p.Runs) / max(p.Elapsed.Minutes(), 1e-9)
-	_, _ = fmt.Fprintf(out, "%7v  %d runs (%.0f a minute), %.1f virtual hours, %d different log lines, %d findings, %d "+
-		"runs not judged in full\n",
-		p.Elapsed.Round(time.Second), p.Runs, perMinute, p.Virtual.Hours(), p.Reached, p.Findings, p.Open)
+func printFailed(out io.Writer, failed map[string]int, runs int) {
+	for _, name := range slices.Sorted(maps.Keys(failed)) {
+		_, _ = fmt.Fprintf(out, "failed in %d of %d runs: %s\n", failed[name], runs, name)
+	}
 }
 
-// prepare builds the harness and the build under test for the simulation.
-func prepare(ctx context.Context, of explore.Subject, out io.Writer) (s explore.Setup, err error) {
-	opts := program.Options{GOOS: program.Simulated, Log: out}
-	// without TLS: it is slow in the simulation, and irrelevant here
-	s.Job = simulated.Job{Scenario: explore.ScenarioName, RunID: explore.ScenarioName, Seed: 1, Sync: of.Sync,
-		PlainText: true, Density: simulated.Density,
-		Harness: runner.Harness(buildinfo.Version(version)), Env: reports.Environment{Backend: inside.Name}}
-	var b cluster.Build
-	if of.Experiment != "" {
-		b, err = prepareExperiment(ctx, &of, &s.Job, opts)
-	} else {
-		b, err = program.Resolve(ctx, of.Build, opts)
-	}
-	if err != nil {
-		return s, err
-	}
-	of.Build = b.Name() // a finding is replayed from any folder
-	s.Subject, s.Job.Build, s.Job.NATSServer = of, b, b
-	if s.Runner, err = simulated.NewRunner(ctx, opts); err != nil {
-		return s, err
-	}
-	return s, s.Runner.Add(ctx, b)
-}
-
-// prepareExperiment takes the build and the cluster from the file of an experiment.
-func prepareExperiment(ctx context.Context, of *explore.Subject, job *simulated.Job, opts program.Options) (
-	b cluster.Build, err error) {
-	if of.Experiment, err = filepath.Abs(of.Experiment); err != nil {
-		return b, err
-	}
-	x, err := experiment.Read(of.Experiment)
-	if err != nil {
-		return b, err
-	}
-	x.App = nil // it cannot run on simulated machines
-	if job.Experiment, job.Files, err = x.Simulated(); err != nil {
-		return b, err
-	}
-	job.PlainText = false // as the configuration says
-	return program.Server(ctx, x.Server(), opts)
+func prepare(ctx context.Context, t explore.Target, out io.Writer) (explore.Setup, error) {
+	s, err := explore.Prepare(ctx, t, out)
+	s.Harness = runner.Harness(buildinfo.Version(version))
+	return s, err
 }
 
 func replayCmd() *cobra.Command {
-	var out, log string
+	var out, log, sut string
 	runs := 0
 	cmd := &cobra.Command{
 		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
@@ -185,13 +165,14 @@ run: --runs repeats the same faults with other random events, and shows whether 
 
 Exit codes: 0 it fails again in the same way, 3 it does not.`,
 		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs
-  chaos replay findings/stream-intact-acked-missing.json --runs 20`,
+  chaos replay findings/stream-intact-acked-missing.json --runs 20 --sut ../nats-server`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			f, err := explore.ReadFinding(args[0])
 			if err != nil {
 				return err
 			}
-			setup, err := prepare(cmd.Context(), f.Subject, cmd.OutOrStdout())
+			f.Build = cmp.Or(sut, f.Build)
+			setup, err := prepare(cmd.Context(), f.Target, cmd.OutOrStdout())
 			if err != nil {
 				return err
 			}
@@ -213,6 +194,7 @@ Exit codes: 0 it fails again in the same way, 3 it does not.`,
 		},
 	}
 	cmd.Flags().StringVar(&out, "out", "", "`directory` for a bundle with a report")
+	cmd.Flags().StringVar(&sut, "sut", "", "another `build` than that of the finding")
 	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes")
 	cmd.Flags().IntVar(&runs, "runs", 0,
 		"`number` of runs with the same faults and other random events, instead of the same run")
@@ -221,15 +203,20 @@ Exit codes: 0 it fails again in the same way, 3 it does not.`,
 
 func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
 	printFinding(out, f)
-	c, err := explore.Often(ctx, s, f, runs)
-	if err != nil {
-		return err
+	failed := map[string]int{}
+	for res, err := range explore.Variations(ctx, s, f.Run, runs) {
+		if err != nil {
+			return err
+		}
+		for _, o := range res.Failed {
+			failed[o.Name()]++
+		}
 	}
-	if c.Failed == 0 {
-		return reports.StatusInconclusive.Errorf("the claim holds in all %d runs", c.Runs)
+	printFailed(out, failed, runs)
+	if failed[f.Name()] == 0 {
+		return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
 	}
-	_, err = fmt.Fprintf(out, "the claim fails in %d of %d runs\n", c.Failed, c.Runs)
-	return err
+	return nil
 }
 
 func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) error {
@@ -251,7 +238,8 @@ func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) e
 }
 
 func printFinding(out io.Writer, f explore.Finding) {
-	_, _ = fmt.Fprintf(out, "%s on %s, after %d faults:\n", f.Claim, f.Build, len(f.Faults))
+	_, _ = fmt.Fprintf(out, "%s on %s, with the workloads %v and %d faults:\n", f.Claim, f.Build, f.Workloads,
+		len(f.Faults))
 	for _, x := range f.Faults {
 		_, _ = fmt.Fprintln(out, "  "+x.String())
 	}
@@ -263,12 +251,12 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	setup, err := prepare(ctx, f.Subject, out)
+	setup, err := prepare(ctx, f.Target, out)
 	if err != nil {
 		return err
 	}
-	small, err := explore.Shrink(ctx, setup, f, func(tries int, left []explore.Fault) {
-		_, _ = fmt.Fprintf(out, "try %d: %d faults are left\n", tries, len(left))
+	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
+		_, _ = fmt.Fprintf(out, "try %d: %d workloads and %d faults are left\n", tries, len(left.Workloads), len(left.Faults))
 	})
 	if errors.Is(err, explore.ErrPasses) {
 		return reports.StatusInconclusive.Errorf("%w", err)
@@ -299,7 +287,7 @@ made the failure likely.`,
 				return errors.New("--moments and --branches must be at least 1")
 			}
 			out := cmd.OutOrStdout()
-			setup, err := prepare(cmd.Context(), f.Subject, out)
+			setup, err := prepare(cmd.Context(), f.Target, out)
 			if err != nil {
 				return err
 			}

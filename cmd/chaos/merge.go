@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -12,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -19,15 +21,18 @@ func mergeCmd() *cobra.Command {
 	var out string
 	cmd := &cobra.Command{
 		Use:   "merge --out DIR SHARD...",
-		Short: "Join the shards of a run into one folder, after verifying them",
+		Short: "Join the shards of a run, or of an exploration, into one folder",
 		Long: `Verifies every bundle of every shard, copies them into DIR (new or empty), and writes one index.
 All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
 Every planned scenario must have exactly one.
 
-Exit code 0: joined. 2: refused.`,
+For the shards of 'chaos explore' it adds up the totals, and keeps the smallest finding of each kind.
+
+Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused.`,
 		Example: `  chaos run --seed 7 --run-id nightly-42 --shard 1/3 --out part-1      on one machine each
   chaos merge --out proofs part-1 part-2 part-3
-  chaos gate proofs`,
+  chaos gate proofs
+  chaos merge --out findings shard-1 shard-2                           after 'chaos explore --shard'`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || out == "" {
 				return fmt.Errorf("merge: name --out DIR and the shards")
@@ -43,13 +48,15 @@ Exit code 0: joined. 2: refused.`,
 }
 
 func merge(w io.Writer, out string, shards []string) error {
+	if _, err := os.Stat(filepath.Join(shards[0], explore.SummaryFile)); err == nil {
+		return mergeFindings(w, out, shards)
+	}
 	whole, err := reports.Join(shards, scenarios.SetsSync)
 	if err != nil {
 		return err
 	}
-	found, err := os.ReadDir(out)
-	if err == nil && slices.ContainsFunc(found, func(e os.DirEntry) bool { return e.Name() != runner.LockFile }) {
-		return fmt.Errorf("%s is not empty", out)
+	if err := checkEmpty(out); err != nil {
+		return err
 	}
 	lock, err := runner.Lock(out)
 	if err != nil {
@@ -67,4 +74,25 @@ func merge(w io.Writer, out string, shards []string) error {
 	_, err = fmt.Fprintf(w, "%s: %d bundles of %d shards; %s\n", out, len(whole.Bundles), len(shards),
 		filepath.Join(out, reports.IndexHTML))
 	return err
+}
+
+func mergeFindings(w io.Writer, out string, shards []string) error {
+	whole, found, err := explore.Merge(shards)
+	if err := cmp.Or(err, checkEmpty(out)); err != nil {
+		return err
+	}
+	for _, f := range found {
+		if err := saveFinding(w, out, f); err != nil {
+			return err
+		}
+	}
+	return saveSummary(w, out, whole)
+}
+
+func checkEmpty(dir string) error {
+	found, err := os.ReadDir(dir)
+	if err == nil && slices.ContainsFunc(found, func(e os.DirEntry) bool { return e.Name() != runner.LockFile }) {
+		return fmt.Errorf("%s is not empty", dir)
+	}
+	return nil
 }

@@ -3,205 +3,224 @@
 package explore
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"math/rand/v2"
-	"regexp"
 	"slices"
+	"strings"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 const (
-	// maxMoments is how many snapshots are kept to continue from.
-	maxMoments = 24
-	// momentTries is how many runs continue from a moment before another one takes its place.
-	momentTries = 12
-	// fromRoot is how many of ten runs start at the beginning, whatever is new elsewhere.
-	fromRoot = 4
+	// DefaultFaultsFor is how long the faults of a run go on.
+	DefaultFaultsFor = 5 * time.Second
+	maxFaultsFor     = 30 * time.Second // the clients' timeouts allow no more
+
+	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
+	// each of them more often.
+	workloadsAtOnce = 2
+	runsOfCluster   = 12 // that begin where its load begins
+	runsOfMoment    = 3  // that continue from a moment at which something was new
+	maxMoments      = 3  // of one cluster
 )
 
 // Options of Explore. A limit of 0 is no limit.
 type Options struct {
-	Seed    uint64        // of the first run
-	Step    uint64        // from one run's seed to the next; 0 means 1
-	Workers int           // 0 means 1
-	Kinds   []string      // of faults; at least one of [Kinds]
-	For     time.Duration // real time
-	Runs    int
-	Stale   int // end after so many runs in a row that reached nothing new
-	Report  func(Progress)
-	Found   func(Finding) error // a run in which a claim does not hold, the first for each claim and code
-}
+	Seed          uint64        // of the first run
+	Shard, Shards int           // only every Shards-th seed is used, from the Shard-th on; 0 means 1
+	Workers       int           // 0 means 1
+	Kinds         []string      // of faults; nil means all [Kinds]
+	Workloads     []string      // nil means the usual [Workloads]
+	FaultsFor     time.Duration // in each run; 0 means DefaultFaultsFor
 
-// Progress says how far an exploration is.
-type Progress struct {
+	For      time.Duration // real time
 	Runs     int
-	Virtual  time.Duration // that all runs together lasted
-	Reached  int           // different log lines of the nodes, apart from their figures
+	Stale    int // end after so many runs in a row that reached nothing new
 	Findings int
-	Open     int            // runs in which a claim could not be judged
-	Why      map[string]int // how many of them had a claim and a reason, such as "replicas-agree: unreadable"
-	Elapsed  time.Duration
+
+	Report func(Summary)       // after each run
+	Found  func(Finding) error // a run in which a claim does not hold, the first for each claim and code
 }
 
-// An explorer runs random plans. It goes on from moments at which a run reached something new.
+// Check returns what is wrong with the options for any target.
+func (o Options) Check() error {
+	if o.FaultsFor != 0 && (o.FaultsFor < time.Second || o.FaultsFor > maxFaultsFor) {
+		return fmt.Errorf("faults go on for 1s to %v, not for %v", maxFaultsFor, o.FaultsFor)
+	}
+	return cmp.Or(allKnown("fault", o.Kinds, Kinds()),
+		allKnown("workload", o.Workloads, slices.Concat(Workloads(cluster.Membershipd))))
+}
+
+func allKnown(noun string, given, known []string) error {
+	for _, name := range given {
+		if !slices.Contains(known, name) {
+			return fmt.Errorf("the %s %q is none of %s", noun, name, strings.Join(known, ", "))
+		}
+	}
+	return nil
+}
+
+// An explorer runs random plans. It goes on from moments at which a run reached something new: a
+// function of the server, a log line, or a combination of faults.
 type explorer struct {
-	*player
-	opts  Options
-	began time.Time
+	Setup
+	opts    Options
+	began   time.Time
+	reached reached
 
 	mu      sync.Mutex
-	next    uint64 // seed of the next run
-	at      Progress
+	next    uint64   // seed
+	deck    []string // workloads that have not had their turn
+	begun   int      // runs
 	stale   int
-	lines   map[string]bool
-	moments []*origin
-	known   map[string]bool // findings by claim and code
-	err     error
-}
-
-// An origin is a moment with how often runs continued from it.
-type origin struct {
-	moment
-	tries int
+	summary Summary
 }
 
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
 // Finding.
-func Explore(ctx context.Context, s Setup, opts Options) (Progress, error) {
-	p, err := newPlayer(ctx, s)
-	if err != nil {
-		return Progress{}, err
+func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
+	if err := cmp.Or(opts.Check(), allKnown("workload", opts.Workloads, slices.Concat(s.workloads()))); err != nil {
+		return Summary{}, err
 	}
-	e := &explorer{player: p, opts: opts, began: time.Now(), next: opts.Seed, lines: map[string]bool{},
-		known: map[string]bool{}, at: Progress{Why: map[string]int{}}}
-	var wg sync.WaitGroup
+	if len(opts.Kinds) == 0 {
+		opts.Kinds = Kinds()
+	}
+	if len(opts.Workloads) == 0 {
+		opts.Workloads, _ = s.workloads()
+	}
+	opts.Shard, opts.Shards = max(1, opts.Shard), max(1, opts.Shards)
+	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + uint64(opts.Shard-1),
+		reached: reached{texts: map[string]bool{}},
+		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
+			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{}}}
+	workers, running := errgroup.WithContext(ctx)
 	for range max(1, opts.Workers) {
-		wg.Go(func() {
-			for e.more(ctx) {
-				if err := e.one(ctx); err != nil && ctx.Err() == nil {
-					e.stop(err)
-				}
+		workers.Go(func() (err error) {
+			for err == nil && e.wanted(0) {
+				err = e.exploreCluster(running)
 			}
+			return err
 		})
 	}
-	wg.Wait()
-	return e.at, e.err
+	if err := workers.Wait(); ctx.Err() == nil {
+		return e.summary, err
+	}
+	return e.summary, nil
 }
 
-// more reports whether another run is wanted.
-func (e *explorer) more(ctx context.Context) bool {
+// wanted reports whether more runs are wanted, and counts n of them as begun.
+func (e *explorer) wanted(n int) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	o := e.opts
-	return ctx.Err() == nil && e.err == nil && (o.Runs == 0 || e.at.Runs < o.Runs) &&
-		(o.For == 0 || time.Since(e.began) < o.For) && (o.Stale == 0 || e.stale < o.Stale)
+	below := func(have, limit int) bool { return limit == 0 || have < limit }
+	more := below(e.begun, e.opts.Runs) && below(e.stale, e.opts.Stale) && below(len(e.summary.Failed), e.opts.Findings) &&
+		(e.opts.For == 0 || time.Since(e.began) < e.opts.For)
+	if more {
+		e.begun += n
+	}
+	return more
 }
 
-func (e *explorer) stop(err error) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.err == nil {
-		e.err = err
-	}
-}
-
-// one does one run.
-func (e *explorer) one(ctx context.Context) error {
-	from, seed := e.pick()
-	fresh, total, kept := 0, 0, false
-	obs := observer{
-		line: func(line string) {
-			if e.isNew(line) {
-				fresh++
-				total++
-			}
-		},
-		pause: func(m func() moment, at Offset) {
-			if fresh > 0 && !kept && at < Offset(FaultsFor) { // a snapshot costs a tenth of a run
-				e.keep(m())
-				kept = true
-			}
-			fresh = 0
-		},
-	}
-	res, err := e.continueFrom(ctx, from, seed, e.drawFrom(from, seed, e.opts.Kinds), obs)
-	if err != nil {
-		return err
-	}
-	return e.count(res, from.at, total)
-}
-
-// pick chooses where the next run starts, and its seed.
-func (e *explorer) pick() (moment, uint64) {
+func (e *explorer) seed() uint64 {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	seed := e.next
-	e.next += max(1, e.opts.Step)
-	rng := rand.New(rand.NewPCG(seed, 1))
-	if len(e.moments) == 0 || rng.IntN(10) < fromRoot {
-		return e.root, seed
-	}
-	i := rng.IntN(len(e.moments))
-	m := e.moments[i]
-	if m.tries++; m.tries == momentTries {
-		e.moments = slices.Delete(e.moments, i, i+1)
-	}
-	return m.moment, seed
+	e.next += uint64(e.opts.Shards)
+	return seed
 }
 
-func (e *explorer) keep(m moment) {
+// drawStart deals the workloads like cards, so that each has its turn soon.
+func (e *explorer) drawStart() Start {
+	s := Start{Seed: e.seed(), FaultsFor: Offset(cmp.Or(e.opts.FaultsFor, DefaultFaultsFor))}
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.moments) == maxMoments {
-		e.moments = slices.Delete(e.moments, 0, 1)
+	if len(e.deck) == 0 {
+		for _, i := range rand.New(rand.NewPCG(s.Seed, 1)).Perm(len(e.opts.Workloads)) {
+			e.deck = append(e.deck, e.opts.Workloads[i])
+		}
 	}
-	e.moments = append(e.moments, &origin{moment: m})
+	n := min(workloadsAtOnce, len(e.deck))
+	s.Workloads, e.deck = slices.Clone(e.deck[:n]), e.deck[n:]
+	return s
 }
 
-// figures are what differs between two log lines that say the same.
-var figures = regexp.MustCompile(`[0-9A-Za-z+/=_-]{16,}|[0-9]+(\.[0-9]+)?(ns|µs|ms|s|m|h)?`)
-
-func (e *explorer) isNew(line string) bool {
-	key := figures.ReplaceAllString(line, "0")
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.lines[key] {
-		return false
+// exploreCluster forms a cluster, and does a number of runs on copies of it.
+func (e *explorer) exploreCluster(ctx context.Context) error {
+	p, err := newPlayer(ctx, e.Setup, e.drawStart())
+	if err != nil {
+		return err
 	}
-	e.lines[key] = true
-	return true
+	todo, moments := slices.Repeat([]moment{p.root}, runsOfCluster), 0
+	if !p.loaded {
+		todo = todo[:1] // the claims say why
+	}
+	for i := 0; len(todo) > 0 && e.wanted(1); i++ {
+		// What the first run reaches is new because of its workloads, not because of its faults.
+		next, err := e.run(ctx, p, todo[0], i > 0 && moments < maxMoments)
+		if err != nil {
+			return err
+		}
+		if todo = todo[1:]; next != nil {
+			todo, moments = append(slices.Repeat([]moment{*next}, runsOfMoment), todo...), moments+1
+		}
+	}
+	return nil
+}
+
+// run does one run. If it may keep a moment, it returns the first one at which something was new.
+func (e *explorer) run(ctx context.Context, p *player, from moment, mayKeep bool) (kept *moment, err error) {
+	news, seed := 0, e.seed()
+	obs := observer{
+		line: func(line string) { news += e.reached.addLine(line) },
+		pause: func(w *simulation.World, in *injector, at Offset, take func() moment) {
+			news += e.reached.addState(in.state())
+			for _, m := range w.Machines[:nodes] {
+				news += e.reached.addFunctions(m.Coverage())
+			}
+			if news > 0 && mayKeep && kept == nil && at < from.run.FaultsFor-Offset(time.Second) {
+				kept = new(take())
+			}
+		},
+	}
+	res, err := p.continueFrom(ctx, from, seed, p.drawFrom(from, seed, e.opts.Kinds), obs)
+	if err != nil {
+		return nil, err
+	}
+	return kept, e.count(res, from.at, news)
 }
 
 // count adds a run to the totals and hands on what it found.
-func (e *explorer) count(r Result, from Offset, fresh int) error {
+func (e *explorer) count(r Result, from Offset, news int) error {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.at.Runs++
-	e.at.Virtual += r.Virtual - time.Duration(from)
-	e.at.Reached, e.at.Elapsed = len(e.lines), time.Since(e.began)
-	if e.stale++; fresh > 0 {
+	if e.stale++; news > 0 {
 		e.stale = 0
 	}
-	if len(r.Open) > 0 && len(r.Failed) == 0 {
-		e.at.Open++
+	s, functions := &e.summary, e.runner.Functions(e.job.Build)
+	s.Runs++
+	s.Virtual += Offset(r.Virtual) - from
+	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.reached.unreached(functions)
+	if len(r.Failed) == 0 {
 		for _, why := range r.Open {
-			e.at.Why[why]++
+			s.NotJudged[why]++
 		}
 	}
-	defer func() {
-		if e.opts.Report != nil {
-			e.opts.Report(e.at)
-		}
-	}()
 	for _, f := range r.Failed {
-		if key := f.Claim + "/" + f.Code; !e.known[key] {
-			e.known[key] = true
-			e.at.Findings++
-			if e.opts.Found != nil {
-				return e.opts.Found(e.finding(r, f))
+		if s.Failed[f.Name()]++; s.Failed[f.Name()] == 1 && e.opts.Found != nil {
+			if err := e.opts.Found(e.finding(r, f)); err != nil {
+				return err
 			}
 		}
+	}
+	if e.opts.Report != nil {
+		e.opts.Report(*s)
 	}
 	return nil
 }

@@ -15,14 +15,14 @@ func TestPlans(t *testing.T) {
 	kinds := map[string]bool{}
 	for seed := range uint64(200) {
 		from := time.Duration(seed%4) * time.Second
-		plan := func() []Fault { return draw(rand.New(rand.NewPCG(seed, 0)), Kinds(), from, FaultsFor) }
+		plan := func() []Fault { return draw(rand.New(rand.NewPCG(seed, 0)), Kinds(), from, DefaultFaultsFor) }
 		fs := plan()
 		if !reflect.DeepEqual(fs, plan()) {
 			t.Fatalf("seed %d gives two plans", seed)
 		}
 		for _, f := range fs {
 			kinds[f.Kind] = true
-			if f.Node < 1 || f.Node > nodes || f.At < Offset(from) || f.For <= 0 || f.At+f.For > Offset(FaultsFor) {
+			if f.Node < 1 || f.Node > nodes || f.At < Offset(from) || f.For <= 0 || f.At+f.For > Offset(DefaultFaultsFor) {
 				t.Errorf("seed %d: %v", seed, f)
 			}
 		}
@@ -33,10 +33,10 @@ func TestPlans(t *testing.T) {
 }
 
 func TestFindingIsSmallAndExact(t *testing.T) {
-	f := Finding{Format: FindingFormat, Subject: Subject{Build: "nats-server@v2.15.3"}, Hash: "x",
+	f := Finding{Format: FindingFormat, Target: Target{Build: "nats-server@v2.15.3"}, Hash: "x",
 		Failure: Failure{"converged", "not-converged", "why"},
-		Run: Run{[]Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
-			draw(rand.New(rand.NewPCG(3, 0)), Kinds(), 0, FaultsFor)}}
+		Run: Run{Start{7, []string{"kv"}, Offset(DefaultFaultsFor)}, []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
+			draw(rand.New(rand.NewPCG(3, 0)), Kinds(), 0, DefaultFaultsFor)}}
 	path := t.TempDir() + "/f.json"
 	if err := f.Write(path); err != nil {
 		t.Fatal(err)
@@ -74,6 +74,36 @@ func TestTraps(t *testing.T) {
 	} {
 		if got := step.in.onDisk(step.node, step.path); got != step.want {
 			t.Errorf("step %d: %v, want %v", i, got, step.want)
+		}
+	}
+}
+
+func TestImpossibleRunsAreRefused(t *testing.T) {
+	seed := []Reseed{{}}
+	for what, run := range map[string]Run{
+		"no seed":          {},
+		"a fourth node":    {Reseeds: seed, Faults: []Fault{{Kind: Kill, Node: 4}}},
+		"unknown fault":    {Reseeds: seed, Faults: []Fault{{Kind: "flood", Node: 1}}},
+		"unknown workload": {Reseeds: seed, Start: Start{Workloads: []string{"mqtt"}}},
+	} {
+		if run.check() == nil {
+			t.Errorf("%s: the run is accepted", what)
+		}
+	}
+}
+
+func TestLogLinesAreNewOnce(t *testing.T) {
+	r := reached{texts: map[string]bool{}}
+	for _, c := range []struct {
+		line string
+		want int
+	}{
+		{"00:00:28.8 RAFT [fjFyEjc1 - _meta_] Catchup of 'BUS > A' took 3.2s on n1", 1},
+		{"00:01:02.1 RAFT [44jzkV9D - S-R3F-rcULHn2w] Catchup of 'BUS > kv' took 17µs on n2", 0},
+		{"00:01:02.1 RAFT [44jzkV9D - _meta_] Catchup of 'BUS > A' stalled on n2", 1},
+	} {
+		if got := r.addLine(c.line); got != c.want {
+			t.Errorf("%s: %d new, want %d", c.line, got, c.want)
 		}
 	}
 }

@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -18,59 +19,75 @@ import (
 )
 
 // FindingFormat names the layout of a finding.
-const FindingFormat = "unibus-finding/2"
+const FindingFormat = "unibus-finding/3"
 
 // A Finding is a run that fails, small enough for an issue. It gives the same run on every machine,
 // as long as the build and the toolchain are the same.
 type Finding struct {
 	Format string `json:"format"`
-	Subject
+	Target
 	Digest string `json:"digest"` // of the build as a module for the simulation
 	Hash   string `json:"hash"`   // of the whole run
 	Failure
 	Run
 }
 
-func (p *player) finding(r Result, f Failure) Finding {
-	return Finding{FindingFormat, p.Subject, p.Job.Build.Digest, r.Hash, f, r.Run}
+func (s Setup) finding(r Result, f Failure) Finding {
+	return Finding{FindingFormat, s.Target, s.job.Build.Digest, r.Hash, f, r.Run}
 }
+
+// FindingFile is where a folder has the finding with a [Failure.Name].
+func FindingFile(dir, name string) string { return filepath.Join(dir, filepath.Base(name+".json")) }
 
 // Write saves the finding.
-func (f Finding) Write(file string) error {
-	b, err := json.MarshalIndent(f, "", " ")
-	if err == nil {
-		err = os.WriteFile(file, append(b, '\n'), 0o644)
-	}
-	if err != nil {
-		return fmt.Errorf("write the finding: %w", err)
-	}
-	return nil
-}
+func (f Finding) Write(file string) error { return writeJSON(file, f) }
 
 // ReadFinding reads what Write has written.
-func ReadFinding(file string) (Finding, error) {
-	var f Finding
-	b, err := os.ReadFile(file)
-	if err == nil {
-		err = history.DecodeJSON(b, &f)
+func ReadFinding(file string) (f Finding, err error) {
+	if err := readJSON(file, &f); err != nil {
+		return f, err
 	}
-	if err == nil && f.Format != FindingFormat {
-		err = fmt.Errorf("its format is %q, this version reads %q", f.Format, FindingFormat)
+	if f.Format != FindingFormat {
+		return f, fmt.Errorf("%s has the format %q, this version reads %q", file, f.Format, FindingFormat)
 	}
-	if err != nil {
-		return f, fmt.Errorf("read the finding %s: %w", file, err)
+	if err := f.check(); err != nil {
+		return f, fmt.Errorf("%s: %w", file, err)
 	}
 	return f, nil
 }
 
-// fails reports whether the claim of the finding fails in a run, for the same reason.
-func (f Finding) fails(r Result) bool {
-	for _, o := range r.Failed {
-		if o.Claim == f.Claim && o.Code == f.Code {
-			return true
-		}
+// check returns what is wrong with a run that a person may have edited.
+func (r Run) check() error {
+	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
+		return errors.New("the run has no seed for its beginning")
 	}
-	return false
+	opts := Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor)}
+	for _, f := range r.Faults {
+		if f.Node < 1 || f.Node > nodes || f.At < 0 || f.For < 0 || f.Step < 0 {
+			return fmt.Errorf("this fault is not possible: %v", f)
+		}
+		opts.Kinds = append(opts.Kinds, f.Kind)
+	}
+	return opts.Check()
+}
+
+func writeJSON(file string, v any) error {
+	b, err := json.MarshalIndent(v, "", " ")
+	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(file), 0o755)); err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	return os.WriteFile(file, append(b, '\n'), 0o644)
+}
+
+func readJSON(file string, v any) error {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	if err := history.DecodeJSON(b, v); err != nil {
+		return fmt.Errorf("read %s: %w", file, err)
+	}
+	return nil
 }
 
 // ErrPasses means that a finding does not fail here.
@@ -82,16 +99,18 @@ func Replay(ctx context.Context, s Setup, f Finding, log io.Writer, out string) 
 	began, obs := time.Now(), observer{log: log}
 	if out != "" {
 		obs.ended = func(harness *simulation.Machine) error {
-			_, err := simulated.Judge(harness, s.Job, filepath.Join(out, ScenarioName), began)
+			job := s.job
+			job.Harness = s.Harness
+			_, err := simulated.Judge(harness, job, filepath.Join(out, ScenarioName), began)
 			return err
 		}
 	}
-	p, err := newPlayer(ctx, s)
+	p, err := newPlayer(ctx, s, f.Start)
 	if err != nil {
 		return Result{}, err
 	}
 	res, err := p.repeat(ctx, f.Run, obs)
-	if err == nil && !f.fails(res) {
+	if err == nil && res.like(f.Failure) == nil {
 		err = ErrPasses
 	}
 	return res, err

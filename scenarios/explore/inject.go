@@ -64,6 +64,20 @@ func newInjector(faults []Fault) *injector {
 	return in
 }
 
+// state names the faults that are in force. It does not tell the nodes apart.
+func (in *injector) state() string {
+	byNode := make([]string, nodes)
+	for i := range byNode {
+		for _, kind := range Kinds() {
+			if in.holds[effect{i + 1, kind}] > 0 {
+				byNode[i] += kind + " "
+			}
+		}
+	}
+	slices.Sort(byNode)
+	return strings.Join(byNode, "|")
+}
+
 // until is when the next step is due.
 func (in *injector) until() (Offset, bool) {
 	if in.next == len(in.steps) {
@@ -118,7 +132,7 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 		in.holds[effect{f.Node, Kill}]++
 		m.Kill()
 		if len(m.Disk.Faults()) == 0 { // a bad disk may refuse the damage
-			return flipBit(m.Disk, f.Step)
+			return flipBit(m.Disk, f.File, f.Step)
 		}
 	case DiskFull, WriteError, SyncError, SlowSync:
 		in.holds[effect{f.Node, f.Kind}]++
@@ -127,13 +141,9 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	return nil
 }
 
-// checked are parts of the names of files that have checksums. Messages are damaged most often.
-var checked = []string{".blk", ".blk", "/snapshots/", "/meta.", "/index.db", "/access/"}
-
-// flipBit inverts a bit on a disk. n chooses the kind of file, the file, and the bit in it.
-func flipBit(d *simulation.Disk, n int) error {
-	kind, n := checked[n%len(checked)], n/len(checked)
-	files := slices.DeleteFunc(d.Files("/"), func(path string) bool { return !strings.Contains(path, kind) })
+// flipBit inverts a bit in a file whose path contains part. n chooses the file, and the bit in it.
+func flipBit(d *simulation.Disk, part string, n int) error {
+	files := slices.DeleteFunc(d.Files("/"), func(path string) bool { return !strings.Contains(path, part) })
 	if len(files) == 0 {
 		return nil
 	}

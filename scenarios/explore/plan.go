@@ -7,20 +7,39 @@ import (
 	"math/rand/v2"
 	"slices"
 	"time"
+
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // A Run says exactly what happens in a run. Two runs of the same builds with equal values are equal
 // byte for byte.
 type Run struct {
+	Start
 	// Reseeds are the moments at which the random numbers of the machines and the network begin anew.
 	// The first one is at 0.
 	Reseeds []Reseed `json:"reseeds"`
 	Faults  []Fault  `json:"faults"`
 }
 
-// damages reports whether a file of a node is damaged in the run.
-func (r Run) damages() bool {
-	return slices.ContainsFunc(r.Faults, func(f Fault) bool { return f.Kind == Damage })
+// A Start is a cluster whose load has just begun.
+type Start struct {
+	Seed      uint64   `json:"seed"` // of all that has happened until then, and of the clients' choices
+	Workloads []string `json:"workloads,omitempty"`
+	FaultsFor Offset   `json:"faults_for"` // then the cluster must recover
+}
+
+// survives reports whether a build promises to survive one more fault in the run.
+func (r Run) survives(kind cluster.Kind, f Fault) bool {
+	// Only membershipd repairs damage, and only that of one of several replicas.
+	if f.Kind == Damage && (kind != cluster.Membershipd || slices.Contains(r.Workloads, rescaling) ||
+		slices.ContainsFunc(r.Faults, func(o Fault) bool { return o.Kind == Damage })) {
+		return false
+	}
+	// It takes both other nodes to outvote a clock by which messages expire.
+	expires := func(f Fault) bool { return f.Ahead > Offset(maxAge-maxRun) && slices.Contains(r.Workloads, aging) }
+	return !slices.ContainsFunc(r.Faults, func(o Fault) bool {
+		return o.Node != f.Node && overlap(o, f) && (o.Kind == ClockJump && f.Kind == ClockJump || expires(o) || expires(f))
+	})
 }
 
 // A Reseed is a moment at which a run continues with other random events.
@@ -70,7 +89,7 @@ type Fault struct {
 	At    Offset `json:"at"`
 	For   Offset `json:"for"`
 	Keep  int    `json:"keep,omitempty"`  // PowerOff, Crash: percent; -1 for a crash of the program alone
-	File  string `json:"file,omitempty"`  // Crash
+	File  string `json:"file,omitempty"`  // Crash, Damage
 	Step  int    `json:"step,omitempty"`  // Crash: counted from At on; Damage: which bit
 	Ahead Offset `json:"ahead,omitempty"` // ClockJump
 }
@@ -89,7 +108,7 @@ func (f Fault) String() string {
 	case ClockJump:
 		s += fmt.Sprintf(" %v ahead", f.Ahead)
 	case Damage:
-		s += fmt.Sprintf(" of bit %d", f.Step)
+		s += fmt.Sprintf(" of bit %d in %q", f.Step, f.File)
 	}
 	return s + fmt.Sprintf(", for %v", time.Duration(f.For).Round(time.Millisecond))
 }
@@ -97,6 +116,9 @@ func (f Fault) String() string {
 // pairs are files that nats-server writes one after the other and that belong together. A crash
 // between the two has found more bugs than any other fault.
 var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat"}
+
+// checked are parts of the names of files that have checksums. Messages are damaged most often.
+var checked = []string{".blk", ".blk", "/_meta_/msgs/", "/snapshots/", "/meta.", "/index.db", "/access/"}
 
 // A mix is what kinds of faults a run draws, and how often. Each run has a mix of its own, because
 // frequent faults hide what rare ones would show.
@@ -136,7 +158,7 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 	m := drawMix(rng, kinds)
 	var fs []Fault
 	for at := from + upTo(rng, m.gap); at < until; at += upTo(rng, 2*m.gap) {
-		f := drawOne(rng, m.kinds[rng.IntN(len(m.kinds))], at)
+		f := drawOne(rng, m.kinds[rng.IntN(len(m.kinds))], at, until)
 		f.For = min(f.For, Offset(until)-f.At)
 		if f.Kind == Crash && !slices.Contains(kinds, PowerOff) {
 			f.Keep = -1
@@ -144,11 +166,7 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 		if f.Kind == ClockJump && f.For < shortestJump {
 			continue
 		}
-		if slices.ContainsFunc(fs, func(o Fault) bool {
-			// while two of three clocks are wrong, no node can know which messages are too old
-			alone := !m.majority || o.Kind == ClockJump && f.Kind == ClockJump
-			return alone && o.Node != f.Node && overlap(o, f)
-		}) {
+		if !m.majority && slices.ContainsFunc(fs, func(o Fault) bool { return o.Node != f.Node && overlap(o, f) }) {
 			continue
 		}
 		fs = append(fs, f)
@@ -168,9 +186,9 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 	return fs
 }
 
-func drawOne(rng *rand.Rand, kind string, at time.Duration) Fault {
+func drawOne(rng *rand.Rand, kind string, at, longest time.Duration) Fault {
 	f := Fault{Kind: kind, Node: 1 + rng.IntN(nodes), At: Offset(at.Truncate(time.Microsecond)),
-		For: Offset((100*time.Millisecond + upTo(rng, 5*time.Second)).Round(time.Microsecond))}
+		For: Offset((100*time.Millisecond + upTo(rng, longest)).Round(time.Microsecond))}
 	keep := []int{0, 50, 100}[rng.IntN(3)]
 	switch kind {
 	case PowerOff:
@@ -183,7 +201,7 @@ func drawOne(rng *rand.Rand, kind string, at time.Duration) Fault {
 	case ClockJump:
 		f.Ahead = Offset(upTo(rng, 2*time.Hour).Round(time.Second))
 	case Damage:
-		f.Step = rng.IntN(1 << 30)
+		f.File, f.Step = checked[rng.IntN(len(checked))], rng.IntN(1<<30)
 	}
 	return f
 }

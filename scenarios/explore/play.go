@@ -4,7 +4,6 @@ package explore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"math/rand/v2"
@@ -14,7 +13,6 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/simulated"
-	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -35,39 +33,29 @@ type moment struct {
 	injector *injector // what is in force, and how it ends
 }
 
-// A Setup is what all runs of an exploration share: the build under test, and how it runs.
-type Setup struct {
-	Subject
-	Runner *simulated.Runner
-	Job    simulated.Job
-}
-
-// A Subject is what is explored, as the command line names it.
-type Subject struct {
-	Build      string `json:"build"` // "membershipd", "nats-server@v2.15.3", a folder
-	Sync       string `json:"sync,omitempty"`
-	Experiment string `json:"experiment,omitempty"` // a file that says more; "" for none
-}
-
 // A player runs one cluster with one load.
 type player struct {
 	Setup
-	root  moment        // the load has just begun
-	begin time.Duration // the same moment, as World.Now
-	size  int           // of the cluster
+	root   moment        // the load has just begun
+	begin  time.Duration // the same moment, as World.Now
+	size   int           // of the cluster
+	loaded bool          // false if the harness ended before the load began
 }
 
 // newPlayer forms the cluster and begins the load. All runs continue from there.
-func newPlayer(ctx context.Context, s Setup) (*player, error) {
+func newPlayer(ctx context.Context, s Setup, start Start) (*player, error) {
 	p := &player{Setup: s}
-	w, harness, err := s.Runner.World(s.Job)
+	p.job.Seed, p.job.Sync = start.Seed, s.Sync
+	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
+		Nodes: s.Nodes}
+	w, harness, err := s.runner.World(p.job)
 	if err != nil {
 		return nil, err
 	}
 	defer w.Close()
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
-		begun = begun || strings.HasPrefix(at.Phase, FaultsPhase)
+		begun = begun || strings.HasPrefix(at.Phase, faultsPhase)
 	}}
 	harness.OnLine = output.Line
 	if err := harness.Start(); err != nil {
@@ -79,16 +67,16 @@ func newPlayer(ctx context.Context, s Setup) (*player, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
 	}
-	if !begun {
-		return nil, fmt.Errorf("the cluster did not form: %s", output.Text())
+	if err := output.Check(harness, maxRun); !begun && err != nil {
+		return nil, fmt.Errorf("form a cluster with the seed %d: %w", start.Seed, err)
 	}
-	p.begin = w.Now()
+	p.begin, p.loaded = w.Now(), begun
 	for _, m := range w.Machines[:nodes] {
 		if m.Running() {
 			p.size++
 		}
 	}
-	p.root = moment{snapshot: w.Snapshot(), run: Run{}, injector: newInjector(nil)}
+	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: newInjector(nil)}
 	return p, nil
 }
 
@@ -96,8 +84,9 @@ func newPlayer(ctx context.Context, s Setup) (*player, error) {
 type observer struct {
 	log   io.Writer                               // receives all output of the nodes
 	line  func(line string)                       // a node has written a line
-	pause func(m func() moment, at Offset)        // the end of a slice; m takes a snapshot
 	ended func(harness *simulation.Machine) error // the harness has ended, and its files can be read
+	// pause is called at the end of each slice; take makes a snapshot.
+	pause func(w *simulation.World, in *injector, at Offset, take func() moment)
 }
 
 // continueFrom plays a run from a moment on, with other random events and more faults, and judges
@@ -107,16 +96,13 @@ func (p *player) continueFrom(ctx context.Context, m moment, seed uint64, more [
 	if err != nil {
 		return Result{}, err
 	}
-	run := Run{Reseeds: append(slices.Clone(m.run.Reseeds), Reseed{m.at, seed}),
+	run := Run{Start: m.run.Start, Reseeds: append(slices.Clone(m.run.Reseeds), Reseed{m.at, seed}),
 		Faults: append(slices.Clone(m.run.Faults), more...)}
 	return p.play(ctx, w, m.injector.clone(m.at, more), run, nil, obs)
 }
 
 // repeat plays a run exactly as before.
 func (p *player) repeat(ctx context.Context, run Run, obs observer) (Result, error) {
-	if len(run.Reseeds) == 0 || run.Reseeds[0].At != 0 {
-		return Result{}, errors.New("the run has no seed for its beginning")
-	}
 	w, err := p.root.snapshot.Branch(run.Reseeds[0].Seed)
 	if err != nil {
 		return Result{}, err
@@ -164,7 +150,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 		w.RunUntil(time.Duration(until-now()), ended)
 		if obs.pause != nil && now()%Offset(slice) == 0 {
-			obs.pause(func() moment { return momentOf(w, in, run, now()) }, now())
+			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
 		}
 	}
 	res := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now())}
@@ -181,24 +167,23 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 
 func momentOf(w *simulation.World, in *injector, run Run, at Offset) moment {
 	begun := slices.DeleteFunc(slices.Clone(run.Faults), func(f Fault) bool { return f.At >= at })
-	return moment{w.Snapshot(), at, Run{Reseeds: run.Reseeds, Faults: begun}, in.clone(at, nil)}
+	return moment{w.Snapshot(), at, Run{run.Start, run.Reseeds, begun}, in.clone(at, nil)}
 }
 
 // next is the end of the slice that o is in.
 func (o Offset) next(slice time.Duration) Offset { return (o/Offset(slice) + 1) * Offset(slice) }
 
-// drawFrom makes the faults of a new run that continues from a moment. Only membershipd promises to
-// survive damage, and no more than one damaged node.
+// drawFrom makes the faults of a new run that continues from a moment.
 func (p *player) drawFrom(m moment, seed uint64, kinds []string) []Fault {
-	damaged := p.Job.Build.Kind != cluster.Membershipd || m.run.damages()
-	var fs []Fault
-	for _, f := range draw(rand.New(rand.NewPCG(seed, 0)), kinds, time.Duration(m.at), FaultsFor) {
-		if f.Kind == Damage && damaged {
-			continue
-		}
-		f.Node = 1 + (f.Node-1)%p.size
-		damaged = damaged || f.Kind == Damage
-		fs = append(fs, f)
+	if !p.loaded {
+		return nil
 	}
-	return fs
+	run := m.run
+	run.Faults = slices.Clone(run.Faults)
+	for _, f := range draw(rand.New(rand.NewPCG(seed, 0)), kinds, time.Duration(m.at), time.Duration(run.FaultsFor)) {
+		if f.Node = 1 + (f.Node-1)%p.size; !slices.Contains(run.Faults, f) && run.survives(p.job.Build.Kind, f) {
+			run.Faults = append(run.Faults, f)
+		}
+	}
+	return run.Faults[len(m.run.Faults):]
 }

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"fmt"
 	"path"
+	"strings"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -22,6 +23,7 @@ type Result struct {
 	Run     Run
 	Hash    string        // equal hashes mean equal runs
 	Virtual time.Duration // since the load began
+	Claims  []string      // all that were judged
 	Failed  []Failure     // claims that do not hold; none for a good run
 	Open    []string      // claims that the run shows nothing about
 }
@@ -33,6 +35,22 @@ type Failure struct {
 	Detail string `json:"detail"`
 }
 
+// Name is the same for failures of the same claim for the same reason.
+func (f Failure) Name() string { return f.Claim + "-" + f.Code }
+
+// like returns the failure with the same name as f, or nil.
+func (r Result) like(f Failure) *Failure {
+	for i := range r.Failed {
+		if r.Failed[i].Name() == f.Name() {
+			return &r.Failed[i]
+		}
+	}
+	return nil
+}
+
+// HarnessClaim fails when the harness itself has an error. Such a run can be replayed like any other.
+const HarnessClaim = "harness"
+
 // judge checks all claims on the history that the harness has recorded.
 func (r *Result) judge(harness *simulation.Machine) error {
 	ev, h, err := evidence(harness)
@@ -40,24 +58,30 @@ func (r *Result) judge(harness *simulation.Machine) error {
 		return err
 	}
 	if len(ev.Errors) > 0 {
-		return fmt.Errorf("the harness failed: %s", ev.Errors[0])
+		r.Failed = []Failure{{HarnessClaim, "error", ev.Errors[0]}}
+		return nil
 	}
-	damaged := r.Run.damages()
 	for _, c := range ev.Claims {
-		if damaged && c.ID == rescaledIntact {
-			continue // the stream may have had one replica
-		}
+		r.Claims = append(r.Claims, c.ID)
 		res, err := c.Spec.Run(h)
 		switch {
 		case err != nil:
 			return fmt.Errorf("check %s: %w", c.ID, err)
 		case res.Verdict == check.Fail:
-			r.Failed = append(r.Failed, Failure{c.ID, res.Code, res.Reason})
+			r.Failed = append(r.Failed, Failure{c.ID, res.Code, detail(res)})
 		case res.Verdict == check.Inconclusive:
 			r.Open = append(r.Open, c.ID+": "+res.Code)
 		}
 	}
 	return nil
+}
+
+// detail is the reason of a failure, with its first witness.
+func detail(res check.Result) string {
+	if len(res.Witnesses) == 0 || strings.Contains(res.Reason, res.Witnesses[0].Text) {
+		return res.Reason
+	}
+	return res.Reason + " First: " + res.Witnesses[0].Text
 }
 
 // evidence reads what the harness has written.

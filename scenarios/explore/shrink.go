@@ -9,14 +9,19 @@ import (
 	"time"
 )
 
-// shortest is the length below which the time of a fault is not reduced any further.
-const shortest = Offset(50 * time.Millisecond)
+const (
+	// shortest is the length below which the time of a fault is not reduced any further.
+	shortest = Offset(50 * time.Millisecond)
+	// variations is how many runs may show that a workload is not needed. Without it the whole run is
+	// another one.
+	variations = 9
+)
 
-// Shrink looks for a smaller run that fails in the same way: fewer faults, then shorter ones. Each
-// try is exact, so a fault that remains is needed. Report is called after each try with the faults
-// that are left.
-func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, faults []Fault)) (Finding, error) {
-	p, err := newPlayer(ctx, setup)
+// Shrink looks for a smaller run that fails in the same way: fewer workloads, fewer faults, then
+// shorter ones. Each try is exact, so a fault that remains is needed. Report is called after each try
+// with the smallest run so far.
+func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
+	p, err := newPlayer(ctx, setup, f.Start)
 	if err != nil {
 		return f, err
 	}
@@ -26,40 +31,56 @@ func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, 
 	} else if !ok {
 		return f, ErrPasses
 	}
-	if err := s.removeFaults(ctx); err != nil {
-		return s.best, err
-	}
-	if err := s.shortenFaults(ctx); err != nil {
-		return s.best, err
+	for _, step := range []func(context.Context) error{s.removeWorkloads, s.removeFaults, s.shortenFaults} {
+		if err := step(ctx); err != nil {
+			return s.best, fmt.Errorf("try %d: %w", s.tries+1, err)
+		}
 	}
 	return s.best, nil
 }
 
 type shrinker struct {
-	*player
-	best   Finding
-	tries  int
-	report func(int, []Fault)
+	*player // of best
+	best    Finding
+	tries   int
+	report  func(int, Run)
 }
 
 // try plays a run and keeps it if it fails in the same way.
 func (s *shrinker) try(ctx context.Context, run Run) (bool, error) {
-	s.tries++
 	res, err := s.repeat(ctx, run, observer{})
-	if err != nil {
-		return false, fmt.Errorf("try %d: %w", s.tries, err)
+	return err == nil && s.keep(res), err
+}
+
+func (s *shrinker) keep(res Result) bool {
+	same := res.like(s.best.Failure)
+	if same != nil {
+		s.best = s.finding(res, *same)
 	}
-	fails := s.best.fails(res)
-	if fails {
-		s.best.Run, s.best.Hash = run, res.Hash
-		for _, o := range res.Failed {
-			if o.Claim == s.best.Claim {
-				s.best.Failure = o
+	s.tries++
+	s.report(s.tries, s.best.Run)
+	return same != nil
+}
+
+// removeWorkloads leaves out all workloads that the failure does not need.
+func (s *shrinker) removeWorkloads(ctx context.Context) error {
+	_, err := Reduce(s.best.Workloads, func(names []string) (bool, error) {
+		run := s.best.Run
+		run.Workloads = names
+		for res, err := range Variations(ctx, s.Setup, run, variations) {
+			if err != nil || s.keep(res) {
+				return err == nil, err
+			}
+			if !slices.Contains(res.Claims, s.best.Claim) {
+				break // the claim is about a workload that is left out
 			}
 		}
+		return false, nil
+	})
+	if err == nil {
+		s.player, err = newPlayer(ctx, s.Setup, s.best.Start)
 	}
-	s.report(s.tries, s.best.Faults)
-	return fails, nil
+	return err
 }
 
 // removeFaults leaves out all faults that the failure does not need.

@@ -5,6 +5,9 @@ package explore
 import (
 	"context"
 	"fmt"
+	"iter"
+
+	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 // A Chance says how likely a failure is from a moment on.
@@ -19,26 +22,26 @@ type Chance struct {
 // faults and other random events. Where the share of failing runs jumps, something happened that
 // made the failure likely.
 func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report func(Chance)) error {
-	p, err := newPlayer(ctx, s)
+	p, err := newPlayer(ctx, s, f.Start)
 	if err != nil {
 		return err
 	}
 	var taken []moment
-	end := Offset(FaultsFor)
+	end := f.FaultsFor
 	every := end / Offset(moments)
 	every -= every % Offset(slice)
 	every = max(every, Offset(slice))
 	res, err := p.repeat(ctx, f.Run, observer{
-		pause: func(m func() moment, at Offset) {
+		pause: func(_ *simulation.World, _ *injector, at Offset, take func() moment) {
 			if at <= end && at%every == 0 {
-				taken = append(taken, m())
+				taken = append(taken, take())
 			}
 		},
 	})
 	if err != nil {
 		return err
 	}
-	if !f.fails(res) {
+	if res.like(f.Failure) == nil {
 		return ErrPasses
 	}
 	taken = append([]moment{p.root}, taken...)
@@ -53,14 +56,27 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 	return nil
 }
 
-// Often repeats the faults of a finding with other random events. A changed build has another run
-// anyway: this shows whether it still fails.
-func Often(ctx context.Context, s Setup, f Finding, runs int) (Chance, error) {
-	p, err := newPlayer(ctx, s)
-	if err != nil {
-		return Chance{}, err
+// Variations repeats the workloads and faults of a run n times, with other random events. Every few
+// runs it forms another cluster, because it may matter which node leads. It ends after an error.
+func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, error] {
+	const sameCluster = 3
+	return func(yield func(Result, error) bool) {
+		var p *player
+		for i := range uint64(n) {
+			var res Result
+			var err error
+			if start := run.Start; i%sameCluster == 0 {
+				start.Seed += i
+				p, err = newPlayer(ctx, s, start)
+			}
+			if err == nil {
+				res, err = p.continueFrom(ctx, p.root, i+1, run.Faults, observer{})
+			}
+			if !yield(res, err) || err != nil {
+				return
+			}
+		}
 	}
-	return p.chance(ctx, f, p.root, runs)
 }
 
 // chance continues from a moment several times.
@@ -71,7 +87,7 @@ func (p *player) chance(ctx context.Context, f Finding, m moment, runs int) (Cha
 		if err != nil {
 			return c, fmt.Errorf("run %d from %v: %w", i+1, m.at, err)
 		}
-		if f.fails(res) {
+		if res.like(f.Failure) != nil {
 			c.Failed++
 		}
 	}

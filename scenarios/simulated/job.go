@@ -8,6 +8,7 @@ package simulated
 
 import (
 	"encoding/json"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -40,6 +41,7 @@ type Job struct {
 	Scenario   string              `json:"scenario"`
 	Experiment json.RawMessage     `json:"experiment,omitempty"` // an experiment.File instead of a scenario's name
 	Files      map[string][]byte   `json:"files,omitempty"`      // that the experiment needs
+	Explore    *Exploration        `json:"explore,omitempty"`
 	RunID      string              `json:"run_id"`
 	Seed       uint64              `json:"seed"`
 	Full       bool                `json:"full"`
@@ -52,9 +54,16 @@ type Job struct {
 	NATSServer cluster.Build       `json:"nats_server"` // for negative controls
 	Previous   []cluster.Build     `json:"previous"`    // what upgrades start from
 	NoPrevious string              `json:"no_previous"` // why one is missing
-	Harness    reports.Build       `json:"harness"`
+	Harness    reports.Build       `json:"-"`           // stays outside: a run must not depend on how this program was built
 	Plan       reports.Plan        `json:"plan"`
 	Env        reports.Environment `json:"environment"`
+}
+
+// An Exploration is a scenario whose faults come from outside the simulation: see package explore.
+type Exploration struct {
+	Workloads []string      `json:"workloads"`
+	FaultsFor time.Duration `json:"faults_for"`
+	Nodes     int           `json:"nodes"` // 0 means 3
 }
 
 // Program is the name of a build in a world: the program's name, "@", and its digest.

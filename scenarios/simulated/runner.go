@@ -116,6 +116,22 @@ func (r *Runner) Add(ctx context.Context, b cluster.Build) error {
 	return nil
 }
 
+// Functions names the functions in the coverage of a build that was added.
+func (r *Runner) Functions(b cluster.Build) []string {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.programs[Program(b)].Functions
+}
+
+// Close frees all programs. No scenario may run any more.
+func (r *Runner) Close(ctx context.Context) error {
+	err := r.harness.Close(ctx)
+	for _, p := range r.programs {
+		err = errors.Join(err, p.Close(ctx))
+	}
+	return err
+}
+
 // Run runs the scenario s, which the job names, and judges it. The bundle goes to a folder below
 // out. Progress may be nil.
 func (r *Runner) Run(ctx context.Context, s engine.Scenario, job Job, out string, progress func(engine.Progress)) (
@@ -266,6 +282,7 @@ func Judge(harness *simulation.Machine, job Job, dir string, began time.Time) (r
 	if err != nil {
 		return reports.Proof{}, err
 	}
+	ev.Harness = job.Harness
 	ev.Started = began.UTC() // the machines' clocks begin in the same second in every run
 	from := path.Join(OutDir, job.Scenario)
 	for _, name := range harness.Root.Files(from) {

@@ -84,6 +84,9 @@ func readJob() (job simulated.Job, err error) {
 // scenario returns the one that the job names or contains.
 func scenario(job simulated.Job) (engine.Scenario, error) {
 	if job.Experiment == nil {
+		if job.Explore != nil {
+			return explore.Scenario(*job.Explore), nil
+		}
 		return find(job.Scenario)
 	}
 	for name, content := range job.Files {
@@ -95,8 +98,8 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 	if err := json.Unmarshal(job.Experiment, f); err != nil {
 		return engine.Scenario{}, fmt.Errorf("read the experiment: %w", err)
 	}
-	if job.Scenario == explore.ScenarioName {
-		return explore.Experiment(f), nil
+	if job.Explore != nil {
+		return explore.Experiment(f, *job.Explore), nil
 	}
 	return f.Scenario(), nil
 }
@@ -110,7 +113,7 @@ func find(name string) (engine.Scenario, error) {
 			all = append(all, *b.Control)
 		}
 	}
-	for _, s := range append(all, explore.Scenario()) {
+	for _, s := range all {
 		if s.Name == name {
 			return s, nil
 		}
@@ -126,7 +129,7 @@ func settings(job simulated.Job) engine.Settings {
 		FullHealth: job.FullHealth,
 		Density:    job.Density,
 		Previous:   map[cluster.Kind]cluster.Build{}, NoPrevious: job.NoPrevious, OutDir: simulated.OutDir,
-		Harness: job.Harness, Plan: job.Plan, Env: job.Env, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
+		Plan: job.Plan, Env: job.Env, Log: slog.New(slog.NewTextHandler(io.Discard, nil)),
 		Progress: func(p engine.Progress) { _ = progress.Encode(p) }, // only a display
 	}
 	for _, b := range job.Previous {

@@ -1,0 +1,56 @@
+package explore_test
+
+import (
+	"path/filepath"
+	"slices"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// TestFindReplayShrink goes the whole way with a server that loses messages when its power fails.
+func TestFindReplayShrink(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds nats-server")
+	}
+	ctx := t.Context()
+	s, err := explore.Prepare(ctx, explore.Target{Build: "nats-server@" + program.LatestServer, Nodes: 1, Sync: "2m"}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var found []explore.Finding
+	opts := explore.Options{Runs: 6, Workloads: []string{"appends", "kv"}, Kinds: []string{explore.Pause},
+		Found: func(f explore.Finding) error { found = append(found, f); return nil }}
+	sum, err := explore.Explore(ctx, s, opts)
+	if err != nil || sum.Runs != opts.Runs || len(found) > 0 {
+		t.Fatalf("with harmless faults: %v, %+v, %v", sum, found, err)
+	}
+	const server = "github.com/nats-io/nats-server/v2/server."
+	if !slices.Contains(sum.Unreached, server+"(*raft).runAsLeader") ||
+		slices.Contains(sum.Unreached, server+"(*client).parse") {
+		t.Error("a single server parses, and has no Raft group; the coverage says otherwise")
+	}
+
+	opts.Runs, opts.Findings, opts.Kinds = 100, 1, []string{explore.PowerOff, explore.Pause}
+	if sum, err = explore.Explore(ctx, s, opts); err != nil || len(found) == 0 {
+		t.Fatalf("with power failures: %v, %v", sum, err)
+	}
+	small, err := explore.Shrink(ctx, s, found[0], func(int, explore.Run) {})
+	if err != nil || len(small.Workloads) != 1 || len(small.Faults) == 0 {
+		t.Fatalf("%+v shrinks to %+v (%v)", found[0], small, err)
+	}
+
+	s.Harness = reports.Build{Kind: "chaos", Version: "built on another machine"}
+	for _, f := range []explore.Finding{found[0], small} {
+		out := t.TempDir()
+		if res, err := explore.Replay(ctx, s, f, nil, out); err != nil || res.Hash != f.Hash {
+			t.Errorf("the replay has the hash %s, want %s (%v)", res.Hash, f.Hash, err)
+		}
+		p, err := reports.ReadProof(filepath.Join(out, explore.ScenarioName))
+		if err != nil || p.Status != reports.StatusFail || p.Evidence.Harness != s.Harness {
+			t.Errorf("the report says %q, by %v (%v)", p.Status, p.Evidence.Harness, err)
+		}
+	}
+}

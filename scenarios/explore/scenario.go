@@ -1,0 +1,173 @@
+// Package explore searches for unknown bugs. It runs random plans of faults on simulated clusters,
+// continues from moments at which something new happened, and checks what clients saw. Each run is
+// exact: a finding of a few hundred bytes repeats it.
+//
+//	cluster with a few workloads ── snapshot ──┬── run: random faults ── restart of all nodes ── claims
+//	                                           ├── run ── something new ── snapshot ──┬── run
+//	cluster with other workloads ── ...        └── ...                                └── ...
+//
+// The harness runs [Scenario] on a simulated machine. The rest of the package runs outside the
+// simulation, and injects the faults.
+package explore
+
+import (
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	// ScenarioName is the scenario that the harness runs while an explorer injects the faults.
+	ScenarioName = "explore"
+	// faultsPhase begins the name of the step during which the explorer injects faults.
+	faultsPhase = "random faults"
+	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
+	restartOneIn = 3
+	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin.
+	readWithin = 2 * time.Minute
+)
+
+// Scenario puts some workloads on a cluster, and waits while faults are injected.
+func Scenario(x simulated.Exploration) engine.Scenario {
+	var chosen []load
+	return engine.Scenario{
+		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
+		Doc:   "random faults under light traffic, injected by 'chaos explore'",
+		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: x.Nodes,
+		Steps: func(p *engine.Plan) []engine.Step {
+			chosen = selectLoads(p.Kind, x.Workloads)
+			return steps(chosen, x.FaultsFor)
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			cs, replicas := []reports.Claim{engine.Converged(r)}, []string{}
+			for _, l := range chosen {
+				cs, replicas = append(append(cs, l.claims...), l.recovers()), append(replicas, l.replicas...)
+			}
+			if len(replicas) > 0 && x.Nodes != 1 {
+				cs = append(cs, engine.ReplicasAgree(replicas...))
+			}
+			return cs
+		},
+	}
+}
+
+// Experiment is the same with a user's cluster, streams and test clients. The faults of the file are
+// not used.
+func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
+	s, own := f.Scenario(), load{name: "load"}
+	for _, target := range f.ReadBack() {
+		own.before = append(own.before, engine.MoreWrites(target, 1))
+	}
+	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
+	s.Steps = func(*engine.Plan) []engine.Step {
+		own.clients = f.Clients()
+		return steps([]load{own}, x.FaultsFor)
+	}
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		return append(f.DataClaims(r), engine.Converged(r), own.recovers())
+	}
+	return s
+}
+
+// steps start the clients, wait while faults are injected, and then until all clients have recovered.
+func steps(chosen []load, faultsFor time.Duration) []engine.Step {
+	var clients []workload.Workload
+	var before, after []engine.Step
+	for _, l := range chosen {
+		var unread error
+		for _, c := range l.clients {
+			clients = append(clients, readBack{c, &unread})
+		}
+		if l.writes != "" {
+			before = append(before, l.measured(engine.MoreWrites(l.writes, 1)))
+		}
+		for _, s := range l.before {
+			before = append(before, l.measured(s))
+		}
+		after = append(after, l.measured(engine.Do("read back", func(context.Context, *engine.Run) error {
+			return engine.ClusterFailed(unread)
+		})))
+		after = append(after, l.after...)
+	}
+	return slices.Concat([]engine.Step{
+		engine.StartAll(), engine.Converge("first start"),
+		engine.Supervise(), // a node whose clock is wrong exits by design
+		engine.StartLoad(clients...), engine.Hold(faultsPhase, faultsFor),
+	}, before, []engine.Step{
+		engine.PauseLoad(), engine.Converge("after the faults"), restartSometimes(chosen), engine.ReadBackWithin(readWithin),
+	}, after, []engine.Step{
+		engine.Converge("at the end"), // a node that ended because its clock was wrong may still be catching up
+	})
+}
+
+// readBack keeps why a workload could not read its data back.
+type readBack struct {
+	workload.Workload
+	err *error
+}
+
+func (w readBack) Drain(ctx context.Context, e *workload.Env) error {
+	err := w.Workload.Drain(ctx, e)
+	*w.err = errors.Join(*w.err, err)
+	return err
+}
+
+const failures = "failures" // a figure of measurements
+
+// measured records whether the cluster does what a step waits for. The run goes on either way.
+func (l load) measured(s engine.Step) engine.Step {
+	return engine.Do(s.Name, func(ctx context.Context, r *engine.Run) error {
+		err, why := s.Do(ctx, r), ""
+		if errors.Is(err, engine.ErrClusterFailed) {
+			why = strings.TrimPrefix(err.Error(), engine.ErrClusterFailed.Error()+": ")
+		} else if err != nil {
+			return err
+		}
+		r.Measure(l.name+": "+s.Name, why, map[string]any{failures: err != nil})
+		return nil
+	})
+}
+
+// recovers is the claim of liveness. Without it a cluster that serves no client would break no claim.
+func (l load) recovers() reports.Claim {
+	return engine.Claim(l.name+"-recovers", "After the faults the clients are served again, and read everything back.",
+		check.Measured{Names: []string{l.name + ": "}, Bounds: []check.Bound{check.AtMost(failures, 0)}})
+}
+
+// restartSometimes kills all nodes and starts them once more: some damage shows only then. The seed of
+// the run decides whether it does, and which node starts first.
+func restartSometimes(chosen []load) engine.Step {
+	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
+		if rand.IntN(restartOneIn) > 0 {
+			return nil
+		}
+		ids := cluster.IDs(r.Cluster)
+		rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+		steps := []engine.Step{engine.StopAll(syscall.SIGKILL), engine.Start(0, ids[0])}
+		for _, l := range chosen {
+			if l.alone != nil {
+				steps = append(steps, engine.Do(l.name, func(ctx context.Context, _ *engine.Run) error {
+					return l.alone(ctx, ids[0])
+				}))
+			}
+		}
+		for _, s := range append(steps, engine.Start(0, ids[1:]...), engine.Converge("started once more")) {
+			if err := s.Do(ctx, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}

@@ -1,0 +1,98 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"path/filepath"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/cluster/simulation/inside"
+)
+
+// A Target is what is explored, as the command line names it.
+type Target struct {
+	Build      string `json:"build"`            // "membershipd", "nats-server@v2.15.3", a folder
+	Mutant     string `json:"mutant,omitempty"` // a seeded bug of membershipd
+	Sync       string `json:"sync,omitempty"`
+	Nodes      int    `json:"nodes,omitempty"`      // 0 means 3
+	Experiment string `json:"experiment,omitempty"` // a file that says all this instead; "" for none
+}
+
+// A Setup is a target that is built and compiled. Its Sync and Nodes can still be changed.
+type Setup struct {
+	Target
+	Harness reports.Build // what reports say about this program
+
+	runner *simulated.Runner
+	job    simulated.Job
+}
+
+// Prepare builds the harness and the target for the simulation. It writes what it builds to log.
+func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) {
+	if t.Nodes != 0 && t.Nodes != 1 && t.Nodes != nodes {
+		return s, fmt.Errorf("a simulated cluster has 1 or %d nodes, not %d", nodes, t.Nodes)
+	}
+	opts := program.Options{GOOS: program.Simulated, Log: log}
+	s.Target = t
+	s.job = simulated.Job{Scenario: ScenarioName, RunID: ScenarioName, Density: simulated.Density,
+		PlainText: true, // TLS is slow in the simulation, and irrelevant here
+		Env:       reports.Environment{Backend: inside.Name}}
+	var b cluster.Build
+	switch {
+	case t.Experiment != "":
+		b, err = s.readExperiment(ctx, opts)
+	case t.Mutant != "":
+		b, err = program.Mutant(ctx, t.Mutant, opts)
+	default:
+		b, err = program.Resolve(ctx, t.Build, opts)
+	}
+	if err != nil {
+		return s, err
+	}
+	if t.Nodes == 1 && b.Kind == cluster.Membershipd {
+		return s, errors.New("membershipd needs three nodes; a single node must be a nats-server")
+	}
+	s.Build = b.Name() // a finding is replayed from any folder
+	b.Source = ""      // no path of this machine may get into the simulation: it would change the run
+	s.job.Build, s.job.NATSServer = b, b
+	if s.runner, err = simulated.NewRunner(ctx, opts); err != nil {
+		return s, err
+	}
+	return s, s.runner.Add(ctx, b)
+}
+
+// readExperiment takes the build and the cluster from the file of an experiment.
+func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b cluster.Build, err error) {
+	if s.Experiment, err = filepath.Abs(s.Experiment); err != nil {
+		return b, err
+	}
+	x, err := experiment.Read(s.Experiment)
+	if err != nil {
+		return b, err
+	}
+	x.App = nil // it cannot run on simulated machines
+	if s.job.Experiment, s.job.Files, err = x.Simulated(); err != nil {
+		return b, err
+	}
+	s.job.PlainText = false // as the configuration says
+	return program.Server(ctx, x.Server(), opts)
+}
+
+// Close frees the compiled programs.
+func (s Setup) Close(ctx context.Context) error { return s.runner.Close(ctx) }
+
+// workloads names those that the target can have. An experiment has its own clients.
+func (s Setup) workloads() (usual, optional []string) {
+	if s.Experiment != "" {
+		return nil, nil
+	}
+	return Workloads(s.job.Build.Kind)
+}

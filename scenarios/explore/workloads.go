@@ -1,0 +1,249 @@
+package explore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/scenarios/workload/access"
+	"github.com/unibus/unibus/scenarios/workload/sampler"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// A load is a workload that a run can have, with the claims about it. They must hold whatever the
+// faults are. A run does the share [simulated.Density] of the rates.
+type load struct {
+	name     string
+	clients  []workload.Workload
+	claims   []reports.Claim
+	replicas []string // whose files must agree at the end
+	optional bool     // it fails on every build because of a known bug, so it runs only when it is named
+
+	writes string        // a target that must take writes again after the faults; "" for none
+	before []engine.Step // before the clients stop
+	after  []engine.Step // after everything was read back
+	// alone is called while only one node has started again; nil for nothing.
+	alone func(context.Context, ...cluster.NodeID) error
+}
+
+// loads returns new clients for all workloads that a kind of build can have.
+func loads(kind cluster.Kind) []load {
+	all := []load{stream(kind), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(),
+		rescale(), recreate(), limits(), largeObjects()}
+	if kind == cluster.Membershipd {
+		all = append(all, settings(), permissions(), matrix(), users(), logins())
+	}
+	return all
+}
+
+// Workloads names those that a kind of build can have. The optional ones run only when they are named.
+func Workloads(kind cluster.Kind) (usual, optional []string) {
+	for _, l := range loads(kind) {
+		if l.optional {
+			optional = append(optional, l.name)
+		} else {
+			usual = append(usual, l.name)
+		}
+	}
+	return usual, optional
+}
+
+func selectLoads(kind cluster.Kind, names []string) []load {
+	return slices.DeleteFunc(loads(kind), func(l load) bool { return !slices.Contains(names, l.name) })
+}
+
+// maxStale is how old a value may be that a deposed leader returns, in seconds.
+const maxStale = 60
+
+func publishers(stream, subject string, n int) *workload.Streams {
+	return &workload.Streams{Target: stream, Subjects: []string{subject + ".>"}, Publishers: n, Rate: 30, PayloadBytes: 64}
+}
+
+// aging is the workload whose messages expire after maxAge.
+const aging, maxAge = "stream", time.Hour
+
+func stream(kind cluster.Kind) load {
+	const name = traffic.OrdersStream
+	orders := publishers(name, "orders", 2)
+	if kind == cluster.Membershipd {
+		orders.MaxAge = maxAge // plain nats-server expires messages while a clock is wrong
+	}
+	return load{
+		name: aging, writes: name, replicas: []string{traffic.OrdersReplicas},
+		clients: []workload.Workload{orders, &workload.OrderedConsumer{Target: name, Clients: 1},
+			&workload.Described{Streams: []string{name}}},
+		claims: []reports.Claim{traffic.StreamIntact(1), traffic.Kept(name, true), traffic.Followed(name, 1)},
+	}
+}
+
+func keyValue() load {
+	const name = traffic.OrdersBucket
+	return load{
+		name: "kv", writes: name, replicas: []string{traffic.BucketReplicas},
+		clients: []workload.Workload{&workload.KV{Target: name, Clients: 2, Keys: 2, Rate: 40},
+			&workload.Watcher{Target: name, Clients: 1}},
+		claims: append(registers("kv", name, "key"), traffic.Watched(name, 1)),
+	}
+}
+
+// registers are the claims about keys or settings.
+func registers(id, target, noun string) []reports.Claim {
+	return []reports.Claim{
+		engine.Claim(id+"-durable", "Each "+noun+" ends with its last acknowledged value.",
+			check.KVDurable{Target: target, MinKeys: 1}),
+		engine.Claim(id+"-linearizable", "The writes to each "+noun+" are linearizable, and no compare-and-set succeeded "+
+			"twice.", check.KVLinearizable{Target: target, Keys: 1, MinOps: 1, StaleSeconds: maxStale}),
+	}
+}
+
+func workQueue() load {
+	const name = traffic.JobsStream
+	return load{
+		name: "work-queue", writes: name,
+		clients: []workload.Workload{&workload.WorkQueue{Target: name, Clients: 1, Rate: 30,
+			Refusals: workload.Refusals{IgnoreOnce: 0.2, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}}},
+		claims: []reports.Claim{traffic.Queued(name)},
+	}
+}
+
+func appends() load {
+	const name = traffic.LedgerStream
+	return load{
+		name: "appends", writes: name, replicas: []string{"BUS/" + name},
+		clients: []workload.Workload{&workload.Appends{Target: name, Clients: 2, Rate: 20}},
+		claims:  []reports.Claim{traffic.Appended(name)},
+	}
+}
+
+func purges() load { return trimmed("purges", &workload.Recent{Target: "RECENT", SameLimit: true}) }
+
+// limits changes how many messages a stream keeps. Each replica applies that at another message.
+func limits() load {
+	l := trimmed("limits", &workload.Recent{Target: "LIMITED"})
+	l.optional = true
+	return l
+}
+
+func trimmed(name string, w *workload.Recent) load {
+	w.MaxMsgs, w.Rate = 8, 15
+	accounting := check.StreamAccounting{Target: w.Target, MinAcked: 1, MaxMsgs: w.MaxMsgs}
+	return load{name: name, writes: w.Target, clients: []workload.Workload{w}, claims: []reports.Claim{
+		engine.Claim(name+"-exact", "Purges and limits remove the oldest messages, and nothing else.", accounting)}}
+}
+
+func objects() load { return stored(&workload.Files{Target: "objects", Bytes: 200}) }
+
+// largeObjects have several chunks. nats.go reorders them if it repeats one during an election.
+func largeObjects() load {
+	l := stored(&workload.Files{Target: "large-objects"})
+	l.optional = true
+	return l
+}
+
+func stored(w *workload.Files) load {
+	w.Clients, w.Rate = 1, 50
+	return load{name: w.Target, writes: w.Target, clients: []workload.Workload{w}, claims: []reports.Claim{
+		engine.Claim(w.Target+"-intact", "A deleted object is never found again, and every other one is read whole.",
+			check.KeyRemoval{Target: w.Target})}}
+}
+
+func consumers() load {
+	const name = "READ"
+	return load{name: "consumers", writes: name, clients: []workload.Workload{&workload.Durables{Target: name, Rate: 10}}}
+}
+
+func mirror() load {
+	const origin, name = "SALES", "SALES_MIRROR"
+	return load{
+		name: "mirror", writes: origin, replicas: []string{"BUS/" + origin, "BUS/" + name},
+		clients: []workload.Workload{publishers(origin, "sales", 1), &workload.Copy{Target: name, Mirror: origin}},
+		claims: []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
+			"same sequences.", check.StreamCopy{Target: name, Origins: []string{origin}, Mirror: true, MinMessages: 1})},
+	}
+}
+
+// rescaling is the workload whose stream has one replica at times.
+const rescaling = "rescale"
+
+func rescale() load {
+	const name = "RESCALED"
+	return load{
+		name: rescaling, writes: name,
+		clients: []workload.Workload{&workload.Rescaled{Streams: *publishers(name, "rescaled", 1)}},
+		claims: []reports.Claim{engine.Claim("rescaled-intact", "No acknowledged message is lost while the number of a "+
+			"stream's replicas changes.", check.StreamAccounting{Target: name, MinAcked: 1})},
+	}
+}
+
+func recreate() load {
+	const name, within = "TEMP", time.Minute
+	recreation := check.Recreation{Target: name}
+	deleted := engine.Do("wait until a stream was read back and deleted", func(ctx context.Context, r *engine.Run) error {
+		return r.Until(ctx, within, "deletion of a stream", func(context.Context) (done bool) {
+			r.Rec.Last(func(h *history.History) { done = check.Judge(recreation, h).Verdict != check.Inconclusive })
+			return done
+		})
+	})
+	return load{
+		name: "recreate", before: []engine.Step{deleted},
+		clients: []workload.Workload{&workload.ShortLived{Target: name, Clients: 1, Messages: 3, Rate: 60}},
+		claims: []reports.Claim{engine.Claim("streams-start-empty", "A stream that is deleted and created again has none "+
+			"of the old messages, and loses none of its own.", recreation)},
+	}
+}
+
+func settings() load {
+	return load{
+		name: "settings", writes: traffic.Settings, replicas: []string{traffic.SettingsReplicas},
+		clients: []workload.Workload{&workload.Control{Clients: 2, Keys: 2, Rate: 20}, &sampler.Health{Hz: 10}},
+		claims:  append(registers("control", traffic.Settings, "setting"), traffic.Audited(), traffic.NoFalseReady()),
+	}
+}
+
+// enforced is the claim about the users whose names begin with a prefix.
+func enforced(id string, prefixes ...string) []reports.Claim {
+	return []reports.Claim{engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they "+
+		"allow once it has confirmed the change.", check.ACL{Users: prefixes, MaxUnsettled: 1})}
+}
+
+func permissions() load {
+	return load{name: "permissions", clients: []workload.Workload{&access.Canaries{Number: 1}},
+		claims: enforced("changes-enforced", access.CanaryPrefix)}
+}
+
+func matrix() load {
+	return load{name: "acl", clients: []workload.Workload{&access.Matrix{Workers: 1}},
+		claims: enforced("acl-enforced", access.MatrixPrefix)}
+}
+
+func logins() load {
+	w := &access.Logins{Users: 3}
+	change := engine.Do("change users", func(ctx context.Context, _ *engine.Run) error {
+		return engine.ClusterFailed(w.Change(ctx))
+	})
+	logIn := engine.Do("log in at every node", func(ctx context.Context, r *engine.Run) error {
+		return w.At(ctx, cluster.IDs(r.Cluster)...)
+	})
+	return load{name: "logins", clients: []workload.Workload{w}, before: []engine.Step{change}, alone: w.At,
+		after: []engine.Step{logIn}, claims: enforced("logins-enforced", access.LoginPrefix)}
+}
+
+func users() load {
+	const mark = "logins"
+	w := &access.Adders{}
+	logIn := engine.Do("log in with every key at every node", func(ctx context.Context, r *engine.Run) error {
+		return w.Logins(ctx, r.Env)
+	})
+	return load{
+		name: "users", writes: check.TargetUsers, replicas: []string{traffic.UsersReplicas},
+		clients: []workload.Workload{w}, after: []engine.Step{engine.Mark(mark), logIn},
+		claims: []reports.Claim{engine.Claim("users-intact", "Every confirmed user exists with its one key and logs in. No "+
+			"other key does.", check.Users{Prefix: access.AddPrefix, Logins: engine.Window(mark, ""), Nodes: []string{"n1"}})},
+	}
+}
