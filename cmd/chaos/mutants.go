@@ -16,6 +16,7 @@ func mutantsCmd() *cobra.Command {
 	f := newOptions()
 	var words string
 	var list bool
+	var runs int
 	cmd := &cobra.Command{
 		Use: "mutants", Short: "Build membershipd with seeded bugs and show that the harness finds each", Args: cobra.NoArgs,
 		Long: `mutants builds membershipd once for each seeded bug (sut/membershipd/internal/mutant), runs the
@@ -24,10 +25,12 @@ named for it fails for a reason that is named for it; any other failure, one of 
 included, is not. Then the clean build must pass the same scenarios. The table is written to
 OUT/mutants.md and OUT/mutants.json.
 
+With --explore no scenario runs. 'chaos explore' must find each bug by itself, and any claim counts.
+
 Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the clean build failed,
 2 bad input, 3 interrupted, or a run said nothing.`,
 		Example: "  chaos mutants\n  chaos mutants --mutant healthz-cached,cas-ignored --seed 7\n" +
-			"  chaos mutants --backend simulation\n  chaos mutants --list",
+			"  chaos mutants --backend simulation\n  chaos mutants --explore 300\n  chaos mutants --list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := regress.SelectSeeded(regress.SeededBugs(), words)
 			if err != nil {
@@ -35,6 +38,9 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 			}
 			if list {
 				return listMutants(cmd.OutOrStdout(), all, f.JSON)
+			}
+			if runs > 0 {
+				return trackrecord.ExploreMutants(cmd.Context(), f, all, runs, cmd.OutOrStdout())
 			}
 			return trackrecord.Mutants(cmd.Context(), f, all, cmd.OutOrStdout())
 		},
@@ -48,6 +54,9 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker where an "+
 		"engine answers, else simulation")
 	fl.BoolVar(&f.JSON, "json", false, "print JSON lines")
+	fl.IntVar(&runs, "explore", 0, "search with up to this `number` of random simulated runs instead of the scenarios")
+	cmd.MarkFlagsMutuallyExclusive("explore", "backend")
+	cmd.MarkFlagsMutuallyExclusive("explore", "json")
 	return cmd
 }
 
