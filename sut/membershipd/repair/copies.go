@@ -33,6 +33,8 @@ type question struct {
 	Log    bool   `json:"log"`
 	After  uint64 `json:"after"`
 	Before uint64 `json:"before"`
+	// Created leaves out copies of another stream with the same name; zero for any.
+	Created time.Time `json:"created,omitzero"`
 }
 
 func (q question) wholeLog() bool { return q.Log && q.Before == 0 }
@@ -72,7 +74,7 @@ func (g *Guard) Answer(m *nats.Msg) {
 func (g *Guard) testify(q question) answer {
 	a := answer{testimony: testimony{Node: g.cfg.Name}}
 	s, ok := store.Find(g.cfg.DataDir, q.Target, q.Log)
-	if !ok {
+	if !ok || !q.Created.IsZero() && !q.Created.Equal(s.Config.Created) {
 		return a
 	}
 	a.Holds = true

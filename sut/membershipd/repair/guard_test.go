@@ -241,6 +241,21 @@ func TestDifferentMessages(t *testing.T) {
 	}
 }
 
+// TestScaledStream damages a copy that says it is the only one, while another node has the stream too.
+func TestScaledStream(t *testing.T) {
+	n := newNodes(t, jetstream.StreamConfig{})
+	want := n.digest(0)
+	n.setReplicas(0, 1)
+	n.flip(0, 57)
+	_, other := n.start(1, repair.PolicyRepair)
+	n.await(other)
+	g, done := n.start(0, repair.PolicyRepair)
+	n.await(done)
+	if lost := g.Status().Lost; len(lost) > 0 || n.digest(0) != want {
+		t.Errorf("n1 does not have everything, and reports %q", lost)
+	}
+}
+
 // TestIndexAhead cuts the last message off a replica, as a power failure can. The server must then
 // know that it lacks the message.
 func TestIndexAhead(t *testing.T) {

@@ -160,15 +160,10 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 	if h.Before == h.After+1 && !e.logged { // no message stood there, but the record of a deletion
 		return d.Fill(ctx, h, nil, g.aside(d))
 	}
-	if !e.logged && e.replicas != 1 {
-		said, err := peers.ask(ctx, question{Target: d.target(), After: h.After, Before: h.Before}, func(a answer) bool {
-			return a.Whole
-		})
-		if err != nil {
+	if !e.logged && mutant.Planted != mutant.RepairAlone {
+		var err error
+		if e.others, err = peers.testimonies(ctx, d, h, e.replicas); err != nil {
 			return err
-		}
-		for _, a := range said {
-			e.others = append(e.others, a.testimony)
 		}
 	}
 	do, with := decide(e)
@@ -200,6 +195,27 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 	// the copies had all of it together
 	d.kept.Lost = slices.DeleteFunc(d.kept.Lost, func(l gap) bool { return l.After == h.After })
 	return g.note(d.kept)
+}
+
+// testimonies asks the others about a hole. It does so for a single replica, too: while a stream is
+// scaled, each of its copies may say that it is the only one.
+func (o *others) testimonies(ctx context.Context, d *damage, h store.Hole, replicas int) (all []testimony, err error) {
+	if o.size == 1 {
+		return nil, nil
+	}
+	q, whole := question{Target: d.target(), After: h.After, Before: h.Before}, func(a answer) bool { return a.Whole }
+	first := o.nc == nil
+	if replicas == 1 {
+		q.Created = d.Config.Created
+	}
+	said, err := o.ask(ctx, q, whole)
+	if err == nil && replicas == 1 && first && !slices.ContainsFunc(said, whole) {
+		said, err = o.ask(ctx, q, whole) // the routes may have been missing, and the node will not wait
+	}
+	for _, a := range said {
+		all = append(all, a.testimony)
+	}
+	return all, err
 }
 
 // expected is how many nodes must have answered before messages count as lost.

@@ -13,8 +13,8 @@
 //	no              no             yes              Merge: takes what any copy has, and reports what is lost
 //	no              no             no               Wait: asks again, and says for whom it waits
 //
-// [decide] is this table. A stream with one replica has no other copies, so Merge keeps all that
-// verifies. A damaged Raft log is replaced as a whole where no node has the single entries any
+// [decide] is this table. A stream with one replica waits for no other copy, and Merge keeps all
+// that verifies. A damaged Raft log is replaced as a whole where no node has the single entries any
 // more: by one that goes at least as far, or by the longest if all nodes have answered. Where its end
 // is damaged, nothing tells how far it went, and all must answer.
 //
