@@ -25,7 +25,8 @@ named for it fails for a reason that is named for it; any other failure, one of 
 included, is not. Then the clean build must pass the same scenarios. The table is written to
 OUT/mutants.md and OUT/mutants.json.
 
-With --explore no scenario runs. 'chaos explore' must find each bug by itself, and any claim counts.
+With --explore no scenario runs. 'chaos explore' must find each bug by itself. Any claim counts
+that holds in the same run of the clean build.
 
 Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the clean build failed,
 2 bad input, 3 interrupted, or a run said nothing.`,

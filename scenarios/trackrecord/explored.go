@@ -13,15 +13,20 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // ExploreMutants searches each build with a seeded bug by random faults alone, in at most so many runs.
 // The search knows nothing about the bug.
 func ExploreMutants(ctx context.Context, f *runner.Options, all []regress.SeededBug, runs int, out io.Writer) error {
 	note := f.Notes(out)
+	clean, err := explore.Prepare(ctx, explore.Target{Build: string(cluster.Membershipd)}, nil)
+	if err != nil {
+		return err
+	}
 	var missed []string
 	for _, bug := range all {
-		sum, found, err := exploreMutant(ctx, bug, explore.Options{Seed: f.Seed, Runs: runs, Findings: 1,
+		sum, found, err := exploreMutant(ctx, clean, bug, explore.Options{Seed: f.Seed, Runs: runs,
 			Workers: min(f.Procs, runtime.GOMAXPROCS(0))})
 		switch {
 		case ctx.Err() != nil:
@@ -46,19 +51,28 @@ func ExploreMutants(ctx context.Context, f *runner.Options, all []regress.Seeded
 	return nil
 }
 
-// exploreMutant returns the first finding, or nil. An error of the harness is none.
-func exploreMutant(ctx context.Context, bug regress.SeededBug, opts explore.Options) (
+// exploreMutant returns the first finding that the clean build does not have, or nil. An error of the
+// harness is none.
+func exploreMutant(ctx context.Context, clean explore.Setup, bug regress.SeededBug, opts explore.Options) (
 	sum explore.Summary, first *explore.Finding, err error) {
 	setup, err := explore.Prepare(ctx, explore.Target{Mutant: bug.Name}, nil)
 	if err != nil {
 		return sum, nil, err
 	}
+	searching, stop := context.WithCancel(ctx)
+	defer stop()
 	opts.Found = func(f explore.Finding) error {
-		if first == nil && f.Claim != explore.HarnessClaim {
-			first = &f
+		if first != nil || f.Claim == explore.HarnessClaim {
+			return nil
 		}
+		_, err := explore.Replay(ctx, clean, f, nil, "")
+		if !errors.Is(err, explore.ErrPasses) {
+			return err
+		}
+		first = &f
+		stop()
 		return nil
 	}
-	sum, err = explore.Explore(ctx, setup, opts)
+	sum, err = explore.Explore(searching, setup, opts)
 	return sum, first, errors.Join(err, setup.Close(ctx))
 }
