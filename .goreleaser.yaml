@@ -117,8 +117,21 @@ dockers:
     goarch: arm64
     image_templates: ["ghcr.io/unibus/membershipd:{{ .Version }}-arm64"]
     build_flag_templates: [--platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
+  - &chaos-image
+    <<: *image
+    ids: [chaos]
+    image_templates: ["ghcr.io/unibus/chaos:{{ .Version }}-amd64"]
+    dockerfile: sut/deploy/packages/chaos.Dockerfile
+  - <<: *chaos-image
+    goarch: arm64
+    image_templates: ["ghcr.io/unibus/chaos:{{ .Version }}-arm64"]
+    build_flag_templates: [--platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
 
 docker_manifests:
+  - name_template: "ghcr.io/unibus/chaos:{{ .Version }}"
+    image_templates:
+      - "ghcr.io/unibus/chaos:{{ .Version }}-amd64"
+      - "ghcr.io/unibus/chaos:{{ .Version }}-arm64"
   - name_template: "ghcr.io/unibus/membershipd:{{ .Version }}"
     image_templates:
       - "ghcr.io/unibus/membershipd:{{ .Version }}-amd64"

@@ -65,15 +65,34 @@ jobs:
     timeout-minutes: 90
     strategy:
       fail-fast: false
-      matrix: { seed: [1, 2] }
+      matrix:
+        include: [{ shard: 1, faults: 5s }, { shard: 2, faults: 20s }]
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version-file: go.mod }
-      - run: make explore FOR=60m SEED=${{ github.run_number }}${{ matrix.seed }}0000
+      - run: make bin/chaos
+      - run: >-
+          bin/chaos explore --for 1h --seed ${{ github.run_number }}000000
+          --shard ${{ matrix.shard }}/2 --faults-for ${{ matrix.faults }}
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: "findings-${{ matrix.seed }}", path: findings, if-no-files-found: ignore, retention-days: 90 }
+        with: { name: "explored-${{ matrix.shard }}", path: findings, retention-days: 30 }
+  findings:
+    needs: explore
+    if: always()
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version-file: go.mod }
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: { pattern: explored-*, path: parts }
+      - run: make bin/chaos && bin/chaos merge --out findings parts/explored-* >> "$GITHUB_STEP_SUMMARY"
+      - if: always()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: { name: findings, path: findings, retention-days: 90 }
   # Follows the runbook of sut/deploy/cluster on three Debian hosts. Making their system needs root.
   deploy-rehearsal:
     runs-on: ubuntu-24.04
@@ -90,7 +109,7 @@ jobs:
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: proofs-deploy-rehearsal, path: proofs, retention-days: 30 }
   report:
-    needs: [membershipd, gate, nats-server, explore, deploy-rehearsal]
+    needs: [membershipd, gate, nats-server, explore, findings, deploy-rehearsal]
     # A job that takes too long is cancelled.
     if: >-
       always() && github.event_name == 'schedule' &&
