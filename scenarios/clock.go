@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -60,11 +61,18 @@ func ClockRunning() engine.Scenario {
 		Name: "clock-running", Family: "clock", Seconds: 90, Nightly: true,
 		Doc: "the clock of the node that leads streams with a maximum age jumps an hour ahead and is corrected, and the " +
 			"node leads again: no message expires too early",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapClock},
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapClock, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w := aged.workload()
 			return slices.Concat(startAged(w), []engine.Step{
-				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), faults.Leader(minutesReplicas)), engine.Mark("wrong"),
+				// A clean stop compacts the Raft logs. They would bring expired messages back.
+				engine.PauseLoad(), engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.Converge("after a restart"),
+				engine.ResumeLoad(), leadAll(w, faults.Leader(minutesReplicas)), engine.MoreOps(traffic.OpsBetween),
+				// Both other nodes would stop membershipd before it expires anything.
+				engine.Choose("leader", faults.Leader(minutesReplicas)),
+				engine.Inject("cut", faults.Isolate(), faults.Follower(minutesReplicas)),
+				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), engine.Chosen("leader")), engine.Mark("wrong"),
+				engine.Hold("a follower is isolated", time.Second), engine.Heal("cut"),
 				engine.Hold("clock an hour ahead", clockWrongFor), countAged(w, "wrong"), engine.Mark("wrong-end"),
 				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
