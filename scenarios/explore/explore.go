@@ -214,7 +214,7 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	}
 	for _, f := range r.Failed {
 		if s.Failed[f.Name()]++; s.Failed[f.Name()] == 1 && e.opts.Found != nil {
-			if err := e.opts.Found(e.finding(r, f)); err != nil {
+			if err := e.opts.Found(e.Finding(r, f)); err != nil {
 				return err
 			}
 		}

@@ -32,7 +32,8 @@ type Finding struct {
 	Run
 }
 
-func (s Setup) finding(r Result, f Failure) Finding {
+// Finding describes one failure of a run.
+func (s Setup) Finding(r Result, f Failure) Finding {
 	return Finding{FindingFormat, s.Target, s.job.Build.Digest, r.Hash, f, r.Run}
 }
 
@@ -110,7 +111,7 @@ func Replay(ctx context.Context, s Setup, f Finding, log io.Writer, out string) 
 		return Result{}, err
 	}
 	res, err := p.repeat(ctx, f.Run, obs)
-	if err == nil && res.like(f.Failure) == nil {
+	if err == nil && res.Like(f.Failure) == nil {
 		err = ErrPasses
 	}
 	return res, err

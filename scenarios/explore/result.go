@@ -38,8 +38,8 @@ type Failure struct {
 // Name is the same for failures of the same claim for the same reason.
 func (f Failure) Name() string { return f.Claim + "-" + f.Code }
 
-// like returns the failure with the same name as f, or nil.
-func (r Result) like(f Failure) *Failure {
+// Like returns the failure with the same name as f, or nil.
+func (r Result) Like(f Failure) *Failure {
 	for i := range r.Failed {
 		if r.Failed[i].Name() == f.Name() {
 			return &r.Failed[i]

@@ -53,9 +53,9 @@ func (s *shrinker) try(ctx context.Context, run Run) (bool, error) {
 }
 
 func (s *shrinker) keep(res Result) bool {
-	same := res.like(s.best.Failure)
+	same := res.Like(s.best.Failure)
 	if same != nil {
-		s.best = s.finding(res, *same)
+		s.best = s.Finding(res, *same)
 	}
 	s.tries++
 	s.report(s.tries, s.best.Run)

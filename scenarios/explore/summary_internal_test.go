@@ -10,7 +10,8 @@ import (
 func shard(t *testing.T, s Summary, faults int) string {
 	t.Helper()
 	dir := t.TempDir()
-	f := Finding{Format: FindingFormat, Failure: Failure{Claim: "converged", Code: "late"}, Run: Run{Reseeds: []Reseed{{}}}}
+	f := Finding{Format: FindingFormat, Failure: Failure{Claim: "converged", Code: "late"},
+		Run: Run{Reseeds: []Reseed{{}}}}
 	for range faults {
 		f.Faults = append(f.Faults, Fault{Kind: Kill, Node: 1})
 	}

@@ -54,7 +54,7 @@ type Job struct {
 	NATSServer cluster.Build       `json:"nats_server"` // for negative controls
 	Previous   []cluster.Build     `json:"previous"`    // what upgrades start from
 	NoPrevious string              `json:"no_previous"` // why one is missing
-	Harness    reports.Build       `json:"-"`           // stays outside: a run must not depend on how this program was built
+	Harness    reports.Build       `json:"-"`           // a run must not depend on how this program was built
 	Plan       reports.Plan        `json:"plan"`
 	Env        reports.Environment `json:"environment"`
 }
