@@ -327,6 +327,7 @@ func TestPolicies(t *testing.T) {
 		t.Errorf("the status lists %+v", g.Status())
 	}
 
+	n = newNodes(t, jetstream.StreamConfig{}) // the guard that still waits would answer, and knows of no loss
 	n.setReplicas(1, 1)
 	n.flip(1, 57)
 	g, done = n.start(1, repair.PolicyRepair)
