@@ -43,6 +43,7 @@ func nodeKill() engine.Scenario {
 					engine.Hold("not waiting for convergence", hastyPause))
 			}
 			steps = append(steps, engine.Converge("after the last kill"),
+				engine.Hold("requests from the last election time out", 2*time.Second),
 				engine.MoreOps(traffic.OpsBetween), engine.Mark("kills-end"))
 			return traffic.UnderLoad(traffic.Standard(p), steps...)
 		},
