@@ -103,7 +103,6 @@ func (f *bucketWatcher) run(ctx context.Context) {
 
 // follow returns when the consumer is lost.
 func (f *bucketWatcher) follow(ctx context.Context) error {
-	asked := time.Now()
 	info, err := f.look(ctx)
 	if err != nil {
 		return fmt.Errorf("look at the stream: %w", err)
@@ -122,9 +121,7 @@ func (f *bucketWatcher) follow(ctx context.Context) error {
 		return fmt.Errorf("create a consumer: %w", err)
 	}
 	defer c.stop() //nolint:contextcheck // also after ctx has ended
-	if c.pending == 0 {
-		f.cache.caughtUp(f.bucket, asked)
-	}
+	f.confirm(ctx, c)
 	err = f.applyUpdates(ctx, c)
 	if mutant.Planted == mutant.IndexLostOnReconnect {
 		mutant.Lost.Store(true)
@@ -223,9 +220,8 @@ func (f *bucketWatcher) applyUpdates(ctx context.Context, c *consumer) error {
 				return err
 			}
 			f.cache.Apply(batch)
-			// later only the leader's word counts: the consumer may live on an isolated node
-			if c.pending == 0 && !f.cache.isSynced(f.bucket) {
-				f.cache.caughtUp(f.bucket, c.made)
+			if !f.cache.isSynced(f.bucket) {
+				f.confirm(ctx, c)
 			}
 		case <-f.hints:
 			soon.Reset(followHint)
@@ -237,14 +233,20 @@ func (f *bucketWatcher) applyUpdates(ctx context.Context, c *consumer) error {
 			if time.Since(c.heard) > followSilence {
 				return errors.New("the consumer is silent")
 			}
-			if asked := time.Now(); c.pending == 0 && f.fetch(ctx) {
-				f.cache.caughtUp(f.bucket, asked)
-			}
+			f.confirm(ctx, c)
 		case <-look.C:
 			if f.replaced(ctx) {
 				return errors.New("the stream was replaced")
 			}
 		}
+	}
+}
+
+// confirm asks the leader whether the index is complete, once the consumer has nothing more. The
+// consumer cannot know that: it may read a replica that is behind, or still empty.
+func (f *bucketWatcher) confirm(ctx context.Context, c *consumer) {
+	if asked := time.Now(); c.pending == 0 && f.fetch(ctx) {
+		f.cache.caughtUp(f.bucket, asked)
 	}
 }
 
@@ -290,14 +292,13 @@ type consumer struct {
 	done    context.CancelFunc
 	seq     uint64 // consumer sequence of the last delivered message
 	pending uint64 // messages to come
-	made    time.Time
 	heard   time.Time
 }
 
 // consume starts after a revision. After 0 it starts with the last message of each key.
 func (f *bucketWatcher) consume(ctx context.Context, after uint64) (*consumer, error) {
 	life, done := context.WithCancel(ctx)
-	c := &consumer{f: f, msgs: make(chan *nats.Msg, followQueue), done: done, made: time.Now(), heard: time.Now()}
+	c := &consumer{f: f, msgs: make(chan *nats.Msg, followQueue), done: done, heard: time.Now()}
 	inbox := f.js.NC.NewInbox()
 	sub, err := f.js.NC.Subscribe(inbox, func(m *nats.Msg) {
 		select {
