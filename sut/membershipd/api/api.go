@@ -251,6 +251,9 @@ func (a *Server) reauthorize(who caller) (caller, error) {
 		return who, nil
 	}
 	known, err := a.identities.Identify(who.key)
+	if errors.Is(err, users.ErrNotLoaded) {
+		return caller{}, control.Errorf(control.Unavailable, "%v; try again", err)
+	}
 	if err != nil {
 		return caller{}, control.Errorf(control.Denied, "unknown caller: %v", err)
 	}

@@ -55,6 +55,10 @@ type Cache struct {
 
 	connections atomic.Pointer[Connections] // nil until the server runs
 
+	// complete says that the index has had all users at some time: from disk, or from every bucket. Before
+	// that it may have a user, and lack the later record that disables it.
+	complete atomic.Bool
+
 	kicked  atomic.Uint64
 	rewinds atomic.Uint64
 	applied *appliedRevisions
@@ -113,6 +117,7 @@ func (p *Cache) Load(key string) error {
 	}
 	p.index, p.lineage, p.saved, p.noted = x, p.store.Lineage(), p.store.Ready(), p.store.Confirmed()
 	if p.saved {
+		p.complete.Store(true)
 		p.ondisk, _ = x.Revisions()
 		p.log.Info("users loaded from disk", "users", x.Stats().Users,
 			"took", time.Since(start).Round(time.Millisecond))
@@ -317,6 +322,7 @@ func (p *Cache) caughtUp(b access.Bucket, at time.Time) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.synced[b] = true
+	p.complete.CompareAndSwap(false, p.allSynced())
 	if p.saved || p.saving || !p.allSynced() || time.Since(p.tried) < saveRetry {
 		return
 	}
@@ -408,27 +414,37 @@ func (p *Cache) disconnect(cid uint64) {
 
 // login returns what the owner of a key may do now.
 func (p *Cache) login(key string) (access.Login, error) {
-	if p.Stale() {
-		return access.Login{}, errStale
+	if err := p.usable(); err != nil {
+		return access.Login{}, err
 	}
 	return p.index.Login(key)
 }
 
 // unsure reports whether this node has neither a copy of the users on disk, nor read them since it
 // started.
-func (p *Cache) unsure() bool {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return !p.saved && !p.allSynced()
+func (p *Cache) unsure() bool { return !p.complete.Load() }
+
+// usable returns why the index must not decide about a user.
+func (p *Cache) usable() error {
+	switch {
+	case p.unsure():
+		return ErrNotLoaded
+	case p.Stale():
+		return errStale
+	}
+	return nil
 }
 
 // caller returns who the owner of a key is to the control API. It is cheaper than login.
 func (p *Cache) caller(key string) (name, control string, err error) {
-	if p.Stale() {
-		return "", "", errStale
+	if err := p.usable(); err != nil {
+		return "", "", err
 	}
 	return p.index.Caller(key)
 }
+
+// ErrNotLoaded means that a node cannot tell yet who a user is. Another node may.
+var ErrNotLoaded = errors.New("this node has not read all users yet")
 
 var errStale = errors.New("this node's users are older than --auth-max-staleness")
 

@@ -1,6 +1,7 @@
 package users
 
 import (
+	"errors"
 	"log/slog"
 	"strings"
 	"testing"
@@ -112,4 +113,21 @@ func FuzzStaticKeys(f *testing.F) {
 			}
 		}
 	})
+}
+
+// A node with an empty disk may have read a user, and not yet that it was disabled.
+func TestNoLoginBeforeAllBucketsAreRead(t *testing.T) {
+	b := newBus(t)
+	key := b.login("alice", access.RoleAdmin).user.Key
+	b.cache.complete.Store(false)
+	for bucket := range access.Bucket(access.NumBuckets) {
+		_, errLogin := b.cache.login(key)
+		if _, _, err := b.cache.caller(key); !errors.Is(err, ErrNotLoaded) || !errors.Is(errLogin, ErrNotLoaded) {
+			t.Errorf("after %d buckets: the login says %v, the control API %v", bucket, errLogin, err)
+		}
+		b.cache.caughtUp(bucket, time.Now())
+	}
+	if _, err := b.cache.login(key); err != nil {
+		t.Errorf("after all buckets: %v", err)
+	}
 }

@@ -45,6 +45,7 @@ func newBus(t *testing.T) *bus {
 	t.Helper()
 	log := slog.New(slog.DiscardHandler)
 	b := &bus{t: t, cache: New(Config{Node: "n1", Dir: t.TempDir(), Enforce: true}, log)}
+	b.cache.complete.Store(true)
 	auth := NewIdentities("", nil, b.cache).Authenticator(log, func(bool) {})
 	auth.AcceptTokens(func(ctx context.Context, token string) (string, time.Time, error) { return b.tokens(ctx, token) })
 	port, err := loopback.Reserve()
