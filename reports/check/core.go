@@ -22,6 +22,9 @@ type CoreDelivered struct {
 	// they received nothing. Without them only subscribers that received something are known.
 	Clients    []string `json:"clients,omitempty"`
 	MinClients int      `json:"min_clients,omitempty"` // subscribers that received something; 0 means any number
+	// Echo judges only whether senders receive their own messages. No fault excuses such a loss: the
+	// message comes before the PONG, on the same connection.
+	Echo bool `json:"echo,omitempty"`
 }
 
 // settleTime is how long subscriptions take to spread, and messages to arrive.
@@ -47,7 +50,7 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 		"deliveries to connected subscribers did not happen, although a server had accepted the message")
 	for _, op := range sent {
 		for _, s := range subscribers {
-			if !s.mustReceive(op) {
+			if !c.mustReceive(s, op) {
 				continue
 			}
 			lost.of++
@@ -69,7 +72,10 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 }
 
 // mustReceive reports whether nothing excuses that the subscriber misses the message.
-func (s *subscriber) mustReceive(op *history.Op) bool {
+func (c CoreDelivered) mustReceive(s *subscriber, op *history.Op) bool {
+	if c.Echo {
+		return s.client == op.Client
+	}
 	return slices.ContainsFunc(s.spans, func(on Span) bool {
 		return on.From <= op.Invoke-settleTime && op.Complete+settleTime <= on.To
 	})
@@ -158,7 +164,7 @@ func (c CoreDelivered) dropCore(h *history.History, rng *rand.Rand) string {
 	rng.Shuffle(len(sent), func(i, j int) { sent[i], sent[j] = sent[j], sent[i] })
 	for _, op := range sent {
 		for _, s := range subscribers {
-			if s.received[op.Value] && s.mustReceive(op) {
+			if s.received[op.Value] && c.mustReceive(s, op) {
 				h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
 					return d.Client == s.client && d.Target == c.Target && d.Value == op.Value
 				})
@@ -175,7 +181,7 @@ func (c CoreDelivered) silenceSubscriber(h *history.History, rng *rand.Rand) str
 	subscribers, sent := c.subscribers(h), c.accepted(h, w)
 	i := pick(rng, subscribers, func(s **subscriber) bool {
 		return hasPrefix((*s).client, c.Clients) && len((*s).received) > 0 &&
-			slices.ContainsFunc(sent, func(op *history.Op) bool { return (*s).mustReceive(op) })
+			slices.ContainsFunc(sent, func(op *history.Op) bool { return c.mustReceive(*s, op) })
 	})
 	if i < 0 {
 		return ""

@@ -50,7 +50,12 @@ func TestCoreDelivered(t *testing.T) {
 	deaf := func(h *history.History) {
 		h.Conns = append(h.Conns, history.Conn{Client: "s-1", At: sec, State: "connected", Node: "n1"})
 	}
+	echo, own := check.CoreDelivered{Target: "chat", Echo: true}, op(func(op *history.Op) { op.Client = "s" })
 	runTable(t, []tableCase{
+		{"the echo arrived", echo, chatWorld(own), pass},
+		{"the echo is lost, the sender left right after", echo, chatWorld(both(own, lose, conn(12*sec+2*ms, "closed"))),
+			fail(check.CodeSkipped)},
+		{"another client's message is no echo", echo, chatWorld(lose), open(check.CodeTooFewArrived)},
 		{"arrived", c, chatWorld(nil), pass},
 		{"lost", c, chatWorld(lose), fail(check.CodeSkipped)},
 		{"lost by one of another subject", c, chatWorld(both(lose,

@@ -24,12 +24,12 @@ type listeners struct{ Group }
 
 // subscribe connects the clients and waits until the servers know their subscriptions. A
 // disconnected client subscribes when it connects.
-func (w *listeners) subscribe(ctx context.Context, e *Env, label string, n int,
+func (g *Group) subscribe(ctx context.Context, e *Env, label string, n int,
 	f func(c *Client) (*nats.Subscription, error)) error {
-	if err := w.Connect(ctx, e, label, n); err != nil {
+	if err := g.Connect(ctx, e, label, n); err != nil {
 		return err
 	}
-	for _, c := range w.Members {
+	for _, c := range g.Members {
 		if _, err := f(c); err != nil {
 			return fmt.Errorf("subscribe %s: %w", c.Name, err)
 		}
@@ -63,11 +63,13 @@ func (w *Subscribers) Name() string { return "core subscribers" }
 
 // Setup implements Workload.
 func (w *Subscribers) Setup(ctx context.Context, e *Env) error {
-	return w.subscribe(ctx, e, "sub", w.Clients, func(c *Client) (*nats.Subscription, error) {
-		return c.nc.Subscribe(EventSubject, func(m *nats.Msg) {
-			e.Recorder.Delivery(history.Delivery{Client: c.Name, Node: c.nc.ConnectedServerName(), Kind: "core",
-				Target: EventSubject, Key: m.Subject, Value: idOf(m.Data)})
-		})
+	return w.subscribe(ctx, e, "sub", w.Clients, (*Client).receiveEvents)
+}
+
+func (c *Client) receiveEvents() (*nats.Subscription, error) {
+	return c.nc.Subscribe(EventSubject, func(m *nats.Msg) {
+		c.env.Recorder.Delivery(history.Delivery{Client: c.Name, Node: c.nc.ConnectedServerName(), Kind: "core",
+			Target: EventSubject, Key: m.Subject, Value: idOf(m.Data)})
 	})
 }
 
@@ -76,6 +78,7 @@ func (w *Subscribers) Setup(ctx context.Context, e *Env) error {
 type Senders struct {
 	Clients int
 	Rate    float64 // messages a second and client, open loop
+	Echo    bool    // they also subscribe
 	Group
 }
 
@@ -86,6 +89,9 @@ func (w *Senders) Name() string { return "core publishers" }
 
 // Setup implements Workload.
 func (w *Senders) Setup(ctx context.Context, e *Env) error {
+	if w.Echo {
+		return w.subscribe(ctx, e, "send", w.Clients, (*Client).receiveEvents)
+	}
 	return w.Connect(ctx, e, "send", w.Clients)
 }
 
