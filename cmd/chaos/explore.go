@@ -72,7 +72,10 @@ interrupted before the first run ended.`,
 	for _, inFile := range []string{"sut", "sync", "nodes", "workloads"} {
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
 	}
-	fl.DurationVar(&f.opts.FaultsFor, "faults-for", explore.DefaultFaultsFor, "virtual `time` of the faults in each run")
+	fl.DurationVar(&f.opts.FaultsFor, "faults-for", 0,
+		"virtual `time` of the faults in each run (default 5s, and 15s in some clusters)")
+	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
+		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
 	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
 	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
 	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
@@ -238,8 +241,8 @@ func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) e
 }
 
 func printFinding(out io.Writer, f explore.Finding) {
-	_, _ = fmt.Fprintf(out, "%s on %s, with the workloads %v and %d faults:\n", f.Claim, f.Build, f.Workloads,
-		len(f.Faults))
+	_, _ = fmt.Fprintf(out, "%s on %s (%s), with the workloads %v and %d faults:\n", f.Claim, f.Build,
+		cmp.Or(f.Stage, explore.Running), f.Workloads, len(f.Faults))
 	for _, x := range f.Faults {
 		_, _ = fmt.Fprintln(out, "  "+x.String())
 	}

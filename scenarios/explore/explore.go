@@ -19,9 +19,11 @@ import (
 )
 
 const (
-	// DefaultFaultsFor is how long the faults of a run go on.
-	DefaultFaultsFor = 5 * time.Second
-	maxFaultsFor     = 30 * time.Second // the clients' timeouts allow no more
+	// Faults go on for shortFaults in most clusters. An election can take 9 s, so some bugs need longFaults.
+	shortFaults  = 5 * time.Second
+	longFaults   = 15 * time.Second
+	longOneIn    = 8
+	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
 	// each of them more often.
@@ -38,7 +40,8 @@ type Options struct {
 	Workers       int           // 0 means 1
 	Kinds         []string      // of faults; nil means all [Kinds]
 	Workloads     []string      // nil means the usual [Workloads]
-	FaultsFor     time.Duration // in each run; 0 means DefaultFaultsFor
+	FaultsFor     time.Duration // in each run; 0 means that each cluster draws it
+	Stages        []string      // nil means all [Stages]
 
 	For      time.Duration // real time
 	Runs     int
@@ -54,7 +57,7 @@ func (o Options) Check() error {
 	if o.FaultsFor != 0 && (o.FaultsFor < time.Second || o.FaultsFor > maxFaultsFor) {
 		return fmt.Errorf("faults go on for 1s to %v, not for %v", maxFaultsFor, o.FaultsFor)
 	}
-	return cmp.Or(allKnown("fault", o.Kinds, Kinds()),
+	return cmp.Or(allKnown("fault", o.Kinds, Kinds()), allKnown("stage", o.Stages, Stages()),
 		allKnown("workload", o.Workloads, slices.Concat(Workloads(cluster.Membershipd))))
 }
 
@@ -91,6 +94,10 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	}
 	if len(opts.Kinds) == 0 {
 		opts.Kinds = Kinds()
+	}
+	if len(opts.Stages) == 0 {
+		// A first start is the same with all workloads, so it is drawn less often.
+		opts.Stages = append(slices.Repeat([]string{Running, Restarted}, 4), FirstStart)
 	}
 	if len(opts.Workloads) == 0 {
 		opts.Workloads, _ = s.workloads()
@@ -138,16 +145,23 @@ func (e *explorer) seed() uint64 {
 
 // drawStart deals the workloads like cards, so that each has its turn soon.
 func (e *explorer) drawStart() Start {
-	s := Start{Seed: e.seed(), FaultsFor: Offset(cmp.Or(e.opts.FaultsFor, DefaultFaultsFor))}
+	s := Start{Seed: e.seed(), FaultsFor: Offset(shortFaults)}
+	rng := rand.New(rand.NewPCG(s.Seed, 1))
+	s.Stage = e.opts.Stages[rng.IntN(len(e.opts.Stages))]
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if len(e.deck) == 0 {
-		for _, i := range rand.New(rand.NewPCG(s.Seed, 1)).Perm(len(e.opts.Workloads)) {
+		for _, i := range rng.Perm(len(e.opts.Workloads)) {
 			e.deck = append(e.deck, e.opts.Workloads[i])
 		}
 	}
 	n := min(workloadsAtOnce, len(e.deck))
 	s.Workloads, e.deck = slices.Clone(e.deck[:n]), e.deck[n:]
+	if rng.IntN(longOneIn) == 0 ||
+		slices.ContainsFunc(selectLoads(e.job.Build.Kind, s.Workloads), func(l load) bool { return l.long }) {
+		s.FaultsFor = Offset(longFaults)
+	}
+	s.FaultsFor = cmp.Or(Offset(e.opts.FaultsFor), s.FaultsFor)
 	return s
 }
 

@@ -15,14 +15,14 @@ func TestPlans(t *testing.T) {
 	kinds := map[string]bool{}
 	for seed := range uint64(200) {
 		from := time.Duration(seed%4) * time.Second
-		plan := func() []Fault { return draw(rand.New(rand.NewPCG(seed, 0)), Kinds(), from, DefaultFaultsFor) }
+		plan := func() []Fault { return draw(rand.New(rand.NewPCG(seed, 0)), Kinds(), from, shortFaults) }
 		fs := plan()
 		if !reflect.DeepEqual(fs, plan()) {
 			t.Fatalf("seed %d gives two plans", seed)
 		}
 		for _, f := range fs {
 			kinds[f.Kind] = true
-			if f.Node < 1 || f.Node > nodes || f.At < Offset(from) || f.For <= 0 || f.At+f.For > Offset(DefaultFaultsFor) {
+			if f.Node < 1 || f.Node > nodes || f.At < Offset(from) || f.For <= 0 || f.At+f.For > Offset(shortFaults) {
 				t.Errorf("seed %d: %v", seed, f)
 			}
 		}
@@ -35,8 +35,8 @@ func TestPlans(t *testing.T) {
 func TestFindingIsSmallAndExact(t *testing.T) {
 	f := Finding{Format: FindingFormat, Target: Target{Build: "nats-server@v2.15.3"}, Hash: "x",
 		Failure: Failure{"converged", "not-converged", "why"},
-		Run: Run{Start{7, []string{"kv"}, Offset(DefaultFaultsFor)}, []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
-			draw(rand.New(rand.NewPCG(3, 0)), Kinds(), 0, DefaultFaultsFor)}}
+		Run: Run{Start{7, []string{"kv"}, Running, Offset(shortFaults)}, []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
+			draw(rand.New(rand.NewPCG(3, 0)), Kinds(), 0, shortFaults)}}
 	path := t.TempDir() + "/f.json"
 	if err := f.Write(path); err != nil {
 		t.Fatal(err)

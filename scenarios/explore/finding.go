@@ -62,7 +62,8 @@ func (r Run) check() error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
 		return errors.New("the run has no seed for its beginning")
 	}
-	opts := Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor)}
+	opts := Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor),
+		Stages: []string{cmp.Or(r.Stage, Running)}}
 	for _, f := range r.Faults {
 		if f.Node < 1 || f.Node > nodes || f.At < 0 || f.For < 0 || f.Step < 0 {
 			return fmt.Errorf("this fault is not possible: %v", f)

@@ -120,14 +120,17 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	case Pause:
 		in.holds[effect{f.Node, Pause}]++
 		m.Signal(syscall.SIGSTOP)
-	case Isolate:
-		in.holds[effect{f.Node, Isolate}]++
-		w.Isolate(m, true)
+	case Isolate, CutLink:
+		in.holds[effect{f.Node, f.Kind}]++
+		in.cutLinks(w)
 	case SlowLink:
 		in.holds[effect{f.Node, SlowLink}]++
 		links(w, m, simulation.Link{Latency: 40 * time.Millisecond, Jitter: 40 * time.Millisecond, Loss: 0.03})
 	case ClockJump:
 		m.Clock.OffsetSeconds = int64(time.Duration(f.Ahead) / time.Second)
+	case Wipe:
+		in.holds[effect{f.Node, Kill}]++
+		m.ReplaceDisk()
 	case Damage:
 		in.holds[effect{f.Node, Kill}]++
 		m.Kill()
@@ -170,7 +173,7 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 	case Stop:
 		m.Kill()
 		return in.start(m, f.Node)
-	case Kill, PowerOff, Damage:
+	case Kill, PowerOff, Damage, Wipe:
 		return in.start(m, f.Node)
 	case DiskFull, WriteError, SyncError, SlowSync:
 		if !in.release(f.Node, f.Kind) {
@@ -184,10 +187,9 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 		if in.release(f.Node, Pause) {
 			m.Signal(syscall.SIGCONT)
 		}
-	case Isolate:
-		if in.release(f.Node, Isolate) {
-			w.Isolate(m, false)
-		}
+	case Isolate, CutLink:
+		in.release(f.Node, f.Kind)
+		in.cutLinks(w)
 	case SlowLink:
 		if in.release(f.Node, SlowLink) {
 			links(w, m, simulation.LAN)
@@ -220,6 +222,18 @@ func (in *injector) release(node int, kind string) bool {
 	e := effect{node, kind}
 	in.holds[e]--
 	return in.holds[e] == 0
+}
+
+// cutLinks cuts the links of all faults in force, and heals the others. Two faults may share a link.
+func (in *injector) cutLinks(w *simulation.World) {
+	cuts := func(a, b int) bool {
+		return in.holds[effect{a + 1, Isolate}] > 0 || in.holds[effect{a + 1, CutLink}] > 0 && b == (a+1)%nodes
+	}
+	for a, from := range w.Machines {
+		for b, to := range w.Machines {
+			w.Link(from, to).Cut = a != b && (cuts(a, b) || cuts(b, a))
+		}
+	}
 }
 
 // links changes all ways to and from a machine, apart from cuts.

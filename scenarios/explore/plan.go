@@ -21,18 +21,19 @@ type Run struct {
 	Faults  []Fault  `json:"faults"`
 }
 
-// A Start is a cluster whose load has just begun.
+// A Start is a cluster at the moment when the faults begin.
 type Start struct {
 	Seed      uint64   `json:"seed"` // of all that has happened until then, and of the clients' choices
 	Workloads []string `json:"workloads,omitempty"`
-	FaultsFor Offset   `json:"faults_for"` // then the cluster must recover
+	Stage     string   `json:"stage,omitempty"` // "" means Running
+	FaultsFor Offset   `json:"faults_for"`      // then the cluster must recover
 }
 
 // survives reports whether a build promises to survive one more fault in the run.
 func (r Run) survives(kind cluster.Kind, f Fault) bool {
-	// Only membershipd repairs damage, and only that of one of several replicas.
-	if f.Kind == Damage && (kind != cluster.Membershipd || slices.Contains(r.Workloads, rescaling) ||
-		slices.ContainsFunc(r.Faults, func(o Fault) bool { return o.Kind == Damage })) {
+	// Only membershipd repairs a store, and only one of several replicas.
+	if f.losesData() && (kind != cluster.Membershipd || slices.Contains(r.Workloads, rescaling) ||
+		slices.ContainsFunc(r.Faults, Fault.losesData)) {
 		return false
 	}
 	// It takes both other nodes to outvote a clock by which messages expire.
@@ -48,7 +49,7 @@ type Reseed struct {
 	Seed uint64 `json:"seed"`
 }
 
-// An Offset is a time since the load began.
+// An Offset is a time since the [Start].
 type Offset time.Duration
 
 // MarshalText writes "1.25s".
@@ -71,9 +72,11 @@ const (
 	Crash     = "crash"         // Kill or PowerOff, at the Step-th change to a file whose path contains File
 	Pause     = "pause"         // the daemon stands still
 	Isolate   = "isolate"       // no packet reaches or leaves the host
+	CutLink   = "cut-link"      // no packet passes between the host and the next one; the third reaches both
 	SlowLink  = "slow-link"     // the host's packets arrive late, and some are lost
 	ClockJump = "clock-forward" // the host's wall clock is ahead by Ahead
 	Damage    = "damage"        // the daemon is killed, and a bit of what it has stored flips
+	Wipe      = "wipe"          // the daemon is killed, and starts again on an empty disk
 	// While a disk is full or fails, the daemon may end. It is started again afterwards.
 	DiskFull   = "disk-full"
 	WriteError = "write-error"
@@ -93,6 +96,8 @@ type Fault struct {
 	Step  int    `json:"step,omitempty"`  // Crash: counted from At on; Damage: which bit
 	Ahead Offset `json:"ahead,omitempty"` // ClockJump
 }
+
+func (f Fault) losesData() bool { return f.Kind == Damage || f.Kind == Wipe }
 
 // String describes the fault in one line.
 func (f Fault) String() string {
@@ -114,8 +119,8 @@ func (f Fault) String() string {
 }
 
 // pairs are files that nats-server writes one after the other and that belong together. A crash
-// between the two has found more bugs than any other fault.
-var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat"}
+// between the two has found more bugs than any other fault. The empty name stands for any file.
+var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat", ""}
 
 // checked are parts of the names of files that have checksums. Messages are damaged most often.
 var checked = []string{".blk", ".blk", "/_meta_/msgs/", "/snapshots/", "/meta.", "/index.db", "/access/"}
@@ -130,13 +135,14 @@ type mix struct {
 
 // Kinds lists the kinds of faults.
 func Kinds() []string {
-	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, SlowLink, ClockJump, DiskFull, WriteError, SyncError,
-		SlowSync, Damage}
+	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, CutLink, SlowLink, ClockJump, DiskFull, WriteError,
+		SyncError, SlowSync, Damage, Wipe}
 }
 
 func drawMix(rng *rand.Rand, allowed []string) mix {
 	badDisk := []string{DiskFull, WriteError, SyncError, SlowSync}[rng.IntN(4)]
-	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, SlowLink, ClockJump, badDisk, Damage}
+	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, CutLink, SlowLink, ClockJump, badDisk, Damage,
+		Wipe}
 	all = slices.DeleteFunc(all, func(kind string) bool { return !slices.Contains(allowed, kind) })
 	if len(all) == 0 {
 		all = allowed
@@ -170,17 +176,13 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 			continue
 		}
 		fs = append(fs, f)
-		if f.Kind == PowerOff && m.majority && rng.IntN(2) == 0 { // all hosts lose their power
-			for range nodes - 1 {
-				f.Node = f.Node%nodes + 1
-				fs = append(fs, f)
-			}
+		if !m.majority || rng.IntN(2) == 0 {
+			continue
 		}
-		if f.Kind == Crash && rng.IntN(2) == 0 { // the same step on another node, as when both carry out the same request
+		// Nodes fail together: they share their power, or crash at the same step of the same request.
+		for range 1 + rng.IntN(nodes-1) {
 			f.Node = f.Node%nodes + 1
-			if m.majority {
-				fs = append(fs, f)
-			}
+			fs = append(fs, f)
 		}
 	}
 	return fs

@@ -47,7 +47,7 @@ func newPlayer(ctx context.Context, s Setup, start Start) (*player, error) {
 	p := &player{Setup: s}
 	p.job.Seed, p.job.Sync = start.Seed, s.Sync
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
-		Nodes: s.Nodes}
+		Stage: start.Stage, Nodes: s.Nodes}
 	w, harness, err := s.runner.World(p.job)
 	if err != nil {
 		return nil, err

@@ -35,20 +35,38 @@ const (
 	faultsPhase = "random faults"
 	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
 	restartOneIn = 3
+	// trafficFor is how long clients work outside the faults, at the stages that need that.
+	trafficFor = 3 * time.Second
 	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin.
 	readWithin = 2 * time.Minute
 )
 
+// Stages in the life of a cluster at which the faults begin.
+const (
+	FirstStart = "first-start" // the nodes have empty disks; the clients come after the faults
+	Running    = "running"     // the clients have just begun
+	// Restarted is after some traffic and a clean stop, which compacts the Raft logs. A complete log
+	// repairs much that goes wrong in a stream's files.
+	Restarted = "restarted"
+)
+
+// Stages lists the stages.
+func Stages() []string { return []string{FirstStart, Running, Restarted} }
+
 // Scenario puts some workloads on a cluster, and waits while faults are injected.
 func Scenario(x simulated.Exploration) engine.Scenario {
 	var chosen []load
+	var admins []string
+	for _, l := range selectLoads(cluster.Membershipd, x.Workloads) {
+		admins = append(admins, l.admins...)
+	}
 	return engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
 		Doc:   "random faults under light traffic, injected by 'chaos explore'",
-		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: x.Nodes,
+		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: x.Nodes, FirstAdmins: admins,
 		Steps: func(p *engine.Plan) []engine.Step {
 			chosen = selectLoads(p.Kind, x.Workloads)
-			return steps(chosen, x.FaultsFor)
+			return steps(chosen, x)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			cs, replicas := []reports.Claim{engine.Converged(r)}, []string{}
@@ -73,7 +91,7 @@ func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
 	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
 	s.Steps = func(*engine.Plan) []engine.Step {
 		own.clients = f.Clients()
-		return steps([]load{own}, x.FaultsFor)
+		return steps([]load{own}, x)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return append(f.DataClaims(r), engine.Converged(r), own.recovers())
@@ -82,7 +100,7 @@ func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
 }
 
 // steps start the clients, wait while faults are injected, and then until all clients have recovered.
-func steps(chosen []load, faultsFor time.Duration) []engine.Step {
+func steps(chosen []load, x simulated.Exploration) []engine.Step {
 	var clients []workload.Workload
 	var before, after []engine.Step
 	for _, l := range chosen {
@@ -101,15 +119,26 @@ func steps(chosen []load, faultsFor time.Duration) []engine.Step {
 		})))
 		after = append(after, l.after...)
 	}
-	return slices.Concat([]engine.Step{
-		engine.StartAll(), engine.Converge("first start"),
-		engine.Supervise(), // a node whose clock is wrong exits by design
-		engine.StartLoad(clients...), engine.Hold(faultsPhase, faultsFor),
-	}, before, []engine.Step{
+	return slices.Concat(untilHealed(x, engine.StartLoad(clients...)), before, []engine.Step{
 		engine.PauseLoad(), engine.Converge("after the faults"), restartSometimes(chosen), engine.ReadBackWithin(readWithin),
 	}, after, []engine.Step{
 		engine.Converge("at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
+}
+
+// untilHealed are the steps until the faults are over and the clients work.
+func untilHealed(x simulated.Exploration, startLoad engine.Step) []engine.Step {
+	steps := []engine.Step{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
+	formed, faults := engine.Converge("first start"), engine.Hold(faultsPhase, x.FaultsFor)
+	work := engine.Hold("no fault", trafficFor)
+	switch x.Stage {
+	case FirstStart:
+		return append(steps, faults, formed, startLoad, work)
+	case Restarted:
+		return append(steps, formed, startLoad, work, engine.StopAll(syscall.SIGTERM), engine.StartAll(),
+			engine.WaitHealthy(), work, faults)
+	}
+	return append(steps, formed, startLoad, faults)
 }
 
 // readBack keeps why a workload could not read its data back.

@@ -24,6 +24,8 @@ type load struct {
 	claims   []reports.Claim
 	replicas []string // whose files must agree at the end
 	optional bool     // it fails on every build because of a known bug, so it runs only when it is named
+	admins   []string // in the seed file
+	long     bool     // its claims need long outages
 
 	writes string        // a target that must take writes again after the faults; "" for none
 	before []engine.Step // before the clients stop
@@ -35,9 +37,9 @@ type load struct {
 // loads returns new clients for all workloads that a kind of build can have.
 func loads(kind cluster.Kind) []load {
 	all := []load{stream(kind), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(),
-		rescale(), recreate(), limits(), largeObjects()}
+		rescale(), recreate(), core(), limits(), largeObjects()}
 	if kind == cluster.Membershipd {
-		all = append(all, settings(), permissions(), matrix(), users(), logins())
+		all = append(all, seedFile(), settings(), permissions(), matrix(), users(), logins())
 	}
 	return all
 }
@@ -198,10 +200,24 @@ func recreate() load {
 	}
 }
 
+func core() load {
+	return load{
+		name: "core", writes: workload.EventSubject,
+		clients: []workload.Workload{&workload.Senders{Clients: 3, Rate: 50, Echo: true}},
+		claims: []reports.Claim{engine.Claim("core-delivered", "A subscriber receives each of its own messages that the "+
+			"server accepted.", check.CoreDelivered{Target: workload.EventSubject, Clients: []string{"send-"}, Echo: true})},
+	}
+}
+
+func seedFile() load {
+	admins := []string{"first-admin", "second-admin"}
+	return load{name: "seed-file", admins: admins, clients: []workload.Workload{&access.Seeded{Admin: admins[1]}}}
+}
+
 func settings() load {
 	return load{
-		name: "settings", writes: traffic.Settings, replicas: []string{traffic.SettingsReplicas},
-		clients: []workload.Workload{&workload.Control{Clients: 2, Keys: 2, Rate: 20}, &sampler.Health{Hz: 10}},
+		name: "settings", long: true, writes: traffic.Settings, replicas: []string{traffic.SettingsReplicas},
+		clients: []workload.Workload{&workload.Control{Clients: 3, Keys: 2, Rate: 15}, &sampler.Health{Hz: 10}},
 		claims:  append(registers("control", traffic.Settings, "setting"), traffic.Audited(), traffic.NoFalseReady()),
 	}
 }

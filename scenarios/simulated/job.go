@@ -62,6 +62,7 @@ type Job struct {
 // An Exploration is a scenario whose faults come from outside the simulation: see package explore.
 type Exploration struct {
 	Workloads []string      `json:"workloads"`
+	Stage     string        `json:"stage"`
 	FaultsFor time.Duration `json:"faults_for"`
 	Nodes     int           `json:"nodes"` // 0 means 3
 }

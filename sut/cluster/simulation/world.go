@@ -405,6 +405,12 @@ func (m *Machine) powerOff(loss cluster.PowerLoss) cluster.Dropped {
 	return m.Disk.fs.PowerFail(loss)
 }
 
+// ReplaceDisk kills the program, and gives the machine an empty disk without faults.
+func (m *Machine) ReplaceDisk() {
+	m.Kill()
+	m.Disk.fs = newDisk(m.Disk.device, m.trueTime).fs
+}
+
 // trace adds an arrived segment to the hash of the run.
 func (w *World) trace(id int, s segment) {
 	var b [25]byte
