@@ -1,6 +1,7 @@
 package regress
 
 import (
+	"fmt"
 	"syscall"
 	"time"
 
@@ -17,7 +18,8 @@ const (
 	damageAt = 1.0 / 3 // of a block
 	// headStart makes the node with the damaged snapshot the first candidate of the election. It waits
 	// 4 to 9 s.
-	headStart = 3500 * time.Millisecond
+	headStart      = 3500 * time.Millisecond
+	snapshotRounds = 3
 )
 
 var needsStorage = []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage}
@@ -109,7 +111,6 @@ func snapshotScenario(name string, damaged bool) engine.Scenario {
 		Doc: "one bit is flipped in a stopped node's snapshot of the meta group, and this node starts first: no stream or " +
 			"replica is deleted",
 		Steps: func(p *engine.Plan) []engine.Step {
-			ids := p.ShuffledNodes()
 			later := &workload.Streams{Label: "later", Target: "LATER", Subjects: []string{"later.>"},
 				Rate: traffic.PublishRate, PayloadBytes: traffic.PayloadBytes}
 			steps := []engine.Step{
@@ -119,28 +120,30 @@ func snapshotScenario(name string, damaged bool) engine.Scenario {
 				engine.StartAll(), engine.Converge("second start"), engine.SettleRoutes(), engine.StartLoad(later),
 				engine.MoreOps(50),
 				engine.PauseLoad(), engine.Converge("before the damage"), // the later stream is in the log, behind the snapshot
-				engine.Inspect(engine.Before, traffic.OrdersStream), engine.Mark("damage"), engine.StopAll(syscall.SIGKILL),
+				engine.Inspect(engine.Before, traffic.OrdersStream), engine.Mark("damage"),
 			}
-			if damaged {
-				steps = append(steps, engine.Inject("damaged", faults.DamageFile(faults.BitFlip(0.5), faults.MetaSnapshot()),
-					faults.Nodes(ids[0])),
-					engine.Heal("damaged"))
-			}
-			return append(steps, engine.Start(0, ids[0]), engine.Hold("the damaged node alone", headStart),
-				engine.Start(0, ids[1:]...),
-				engine.Mark("damage-end"), engine.WaitHealthy(), engine.Hold("orphaned streams are deleted", orphansAfter),
-				engine.Inspect(engine.After, traffic.OrdersStream), engine.ReadBack())
+			steps = append(steps, untilDiverged(snapshotRounds, func(i int) []engine.Step {
+				ids, round := p.ShuffledNodes(), []engine.Step{engine.StopAll(syscall.SIGKILL)}
+				if name := fmt.Sprintf("damaged-%d", i); damaged {
+					flip := faults.DamageFile(faults.BitFlip(0.5), faults.MetaSnapshot())
+					round = append(round, engine.Inject(name, flip, faults.Nodes(ids[0])), engine.Heal(name))
+				}
+				return append(round, engine.Start(0, ids[0]), engine.Hold("the damaged node alone", headStart),
+					engine.Start(0, ids[1:]...), engine.WaitHealthy(), engine.Hold("orphaned streams are deleted", orphansAfter))
+			})...)
+			return append(steps, engine.Mark("damage-end"), engine.Inspect(engine.After, traffic.OrdersStream),
+				engine.ReadBack())
 		},
-		Claims: func(r *engine.Run) []reports.Claim {
+		Claims: func(*engine.Run) []reports.Claim {
 			cs := []reports.Claim{
 				engine.StreamKept(traffic.OrdersStream), replicasIdentical(traffic.OrdersReplicas), traffic.StreamIntact(100),
 				engine.Claim("all-ready", "Every node is ready at the end.",
 					check.HealthCheck{Probe: "ready", Nodes: []string{"n1", "n2", "n3"},
-						Window: engine.Window("damage-end", ""), Want: check.WantEnds200}),
+						Window: engine.Window("damage", ""), Want: check.WantEnds200}),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 200, Marks: []string{"damage", "damage-end"}}),
 			}
 			if damaged {
-				cs = append(cs, engine.FaultsInForce(r))
+				cs = append(cs, roundInForce(1))
 			}
 			return cs
 		},

@@ -16,9 +16,7 @@ import (
 )
 
 const (
-	quickKills   = 60 // one every second, none waits for health
-	quickDown    = 200 * time.Millisecond
-	patientKills = 8 // each waits for health
+	quickPause = 300 * time.Millisecond // between two kills; all of them take less time than an election
 
 	divergeRounds = 4
 	divergeKills  = 3 // in a round
@@ -111,24 +109,22 @@ func casSerialized(minAcked int) reports.Claim {
 		check.CASSerialized{Target: traffic.OrdersBucket, MinAcked: minAcked})
 }
 
-// streamForgotten: a node that is killed while it catches up with the meta group returns with an
-// old state of it, and leads.
+// streamForgotten: a node that has just started becomes the meta leader. It sends its state to the
+// others before it has applied its log.
 func streamForgotten() PublishedBug {
-	patient := forgottenScenario("forgotten-control", patientKills, engine.WaitHealthy())
 	return PublishedBug{
 		ID: "forgotten", Title: "an R3 stream is forgotten when single nodes are killed faster than they catch up",
 		Source:   "nats-io/nats-server#5644 and the meta fixes of 2.10.18 to 2.10.23",
 		Affected: []string{"v2.10.17"}, Fixed: []string{"v2.10.23"}, Seeds: 3,
 		Signatures: Signatures{{"stream-kept", streamLost}},
-		Scenario:   forgottenScenario("forgotten", quickKills, engine.Hold("not waiting for health", time.Second-quickDown)),
-		Control:    &patient, ControlNote: "each kill waits for health",
+		Scenario:   forgottenScenario(),
 	}
 }
 
-func forgottenScenario(name string, kills int, afterKill engine.Step) engine.Scenario {
+func forgottenScenario() engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 90, Needs: lifecycleOnly,
-		Doc: "random nodes are killed one after the other: the stream still exists",
+		Name: prefix + "forgotten", Family: family, Only: cluster.NATSServer, Seconds: 40, Needs: lifecycleOnly,
+		Doc: "the meta leader is killed, then each node in turn before another one is elected: the stream still exists",
 		Steps: func(p *engine.Plan) []engine.Step {
 			orders := traffic.Orders()
 			orders.Publishers = 8
@@ -136,10 +132,14 @@ func forgottenScenario(name string, kills int, afterKill engine.Step) engine.Sce
 				engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(orders), engine.MoreOps(50),
 				engine.Inspect(engine.Before, traffic.OrdersStream), engine.Mark("kills"),
 			}
-			for i := range kills {
+			victims := []faults.Selector{faults.Leader(faults.MetaGroup)}
+			for _, id := range p.ShuffledNodes() {
+				victims = append(victims, faults.Nodes(id))
+			}
+			for i, on := range victims {
 				kill := fmt.Sprintf("kill-%d", i+1)
-				steps = append(steps, engine.Inject(kill, faults.Kill(), randomNode(p)), engine.Hold("one node down", quickDown),
-					engine.Heal(kill), afterKill)
+				steps = append(steps, engine.Inject(kill, faults.Kill(), on), engine.Heal(kill),
+					engine.Hold("not waiting for health", quickPause))
 			}
 			return append(steps, engine.Mark("kills-end"), engine.WaitHealthy(),
 				engine.Inspect(engine.After, traffic.OrdersStream), engine.StopLoad())
@@ -153,20 +153,14 @@ func forgottenScenario(name string, kills int, afterKill engine.Step) engine.Sce
 	}
 }
 
-func randomNode(p *engine.Plan) faults.Selector {
-	all := engine.AllNodes()
-	return faults.Nodes(all[p.Rand.IntN(len(all))])
-}
-
 // replicasDiverge: the last kill of each round hits the bucket's leader while writes are in flight,
 // and then no client writes. Later writes would repair a replica that its next leader did not bring
 // up to date.
 func replicasDiverge() PublishedBug {
-	var d divergence
 	return PublishedBug{
 		ID: "5644", Title: "replicas of a bucket diverge when single nodes are killed under compare-and-set",
 		Source:   "nats-io/nats-server#5644 and related issues",
-		Affected: []string{"v2.10.23", "v2.10.17"}, Fixed: []string{"v2.10.24"}, Seeds: 3,
+		Affected: []string{"v2.10.23", "v2.10.17"}, Fixed: []string{"v2.10.24"}, Seeds: 3, RealOnly: true,
 		Signatures: Signatures{
 			{"replicas-agree", []string{check.CodeReplicasDiffer, check.CodeReplicaMissing}},
 			{"cas-serialized", []string{check.CodeCASViolation}},
@@ -178,23 +172,19 @@ func replicasDiverge() PublishedBug {
 			Doc: "one node after the other is killed under compare-and-set, every third time the bucket's leader: the " +
 				"replicas become identical",
 			Steps: func(p *engine.Plan) []engine.Step {
-				d = divergence{}
 				steps := []engine.Step{
 					engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(compareAndSet()), engine.MoreOps(50),
 					engine.Inspect(engine.Before, traffic.BucketStream), engine.Mark("kills"),
 				}
-				for round := range divergeRounds {
-					steps = append(steps, d.round(p, round)...)
-				}
+				steps = append(steps, untilDiverged(divergeRounds, func(i int) []engine.Step { return divergeRound(p, i) })...)
 				return append(steps, engine.Mark("kills-end"), engine.Inspect(engine.After, traffic.BucketStream),
 					engine.ResumeLoad(), engine.StopLoad(), engine.Settle("at the end", 5*time.Second))
 			},
-			Claims: func(r *engine.Run) []reports.Claim {
+			Claims: func(*engine.Run) []reports.Claim {
 				return []reports.Claim{
 					engine.ReplicasAgree(traffic.BucketReplicas), casSerialized(50), traffic.KVDurable(),
 					engine.StreamKept(traffic.BucketStream),
-					engine.Claim("faults-in-force", "Every fault was measured absent, then in force, then gone.",
-						check.Faults{Min: max(d.kills, divergeKills)}), // later rounds are skipped once replicas differ
+					roundInForce(divergeKills),
 					engine.EnoughTraffic(check.Preconditions{MinOps: 300, Marks: []string{"kills", "kills-end"}}),
 				}
 			},
@@ -202,57 +192,18 @@ func replicasDiverge() PublishedBug {
 	}
 }
 
-// divergence is the state of such a run.
-type divergence struct {
-	kills int
-	found bool // the replicas did not become identical in time; another round could repair or hide that
-}
-
-func (d *divergence) round(p *engine.Plan, round int) []engine.Step {
-	var steps []engine.Step
-	if round > 0 {
-		steps = append(steps, engine.ResumeLoad(), engine.MoreOps(20))
+func divergeRound(p *engine.Plan, round int) []engine.Step {
+	steps := []engine.Step{engine.ResumeLoad(), engine.MoreOps(20)}
+	for k := 1; k <= divergeKills; k++ {
+		name, on := fmt.Sprintf("kill-%d-%d", round, k), faults.Nodes(p.ShuffledNodes()[0])
+		next := engine.Hold("not waiting for health", divergeUp+time.Duration(p.Rand.Int64N(int64(divergeMore))))
+		if k == divergeKills {
+			on, next = faults.Leader(traffic.BucketReplicas), engine.PauseLoad()
+		}
+		steps = append(steps, engine.Inject(name, faults.Kill(), on), engine.Hold("one node down", divergeDown),
+			engine.Heal(name), next)
 	}
-	for k := range divergeKills {
-		on, last := randomNode(p), k == divergeKills-1
-		pause := divergeUp + time.Duration(p.Rand.Int64N(int64(divergeMore)))
-		if last {
-			on = faults.Leader(traffic.BucketReplicas)
-		}
-		name := fmt.Sprintf("kill-%d", round*divergeKills+k+1)
-		kill := engine.Inject(name, faults.Kill(), on)
-		inject := kill.Do
-		kill.Do = func(ctx context.Context, r *engine.Run) error {
-			d.kills++
-			return inject(ctx, r)
-		}
-		steps = append(steps, kill, engine.Hold("one node down", divergeDown), engine.Heal(name))
-		if !last {
-			steps = append(steps, engine.Hold("not waiting for health", pause))
-		}
-	}
-	steps = append(steps, engine.PauseLoad(), engine.WaitHealthy(),
-		engine.Do(fmt.Sprintf("wait up to %v for identical replicas", settleTimeout),
-			func(ctx context.Context, r *engine.Run) error {
-				converged, err := r.WaitConverged(ctx, fmt.Sprintf("round %d", round+1), settleTimeout)
-				d.found = !converged
-				return err
-			}))
-	return d.unlessFound(steps)
-}
-
-// unlessFound skips steps once the replicas have diverged.
-func (d *divergence) unlessFound(steps []engine.Step) []engine.Step {
-	for i := range steps {
-		do := steps[i].Do
-		steps[i].Do = func(ctx context.Context, r *engine.Run) error {
-			if d.found {
-				return nil
-			}
-			return do(ctx, r)
-		}
-	}
-	return steps
+	return append(steps, engine.WaitHealthy())
 }
 
 // editedStream: a server that replays the meta group's log forgets that a stream was added once it
