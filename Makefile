@@ -79,11 +79,13 @@ soak: bin/chaos ## N rounds of random faults (or of SCENARIO), each on a new clu
 faults: bin/chaos ## every fault of the catalogue on a real cluster, with what was measured
 	@$(CHAOS) faults --sut $(SUT) --out $(OUT) --procs $(PROCS) --backend $(BACKEND) $(if $(SEED),--seed $(SEED))
 
-track-record: bin/chaos ## catch published bugs of nats-server again, rewrite the table (BUG=6888)
-	@$(CHAOS) track-record --out $(OUT)/track-record $(if $(filter command,$(firstword $(origin PROCS))),--procs $(PROCS)) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
+track-record: bin/chaos ## catch published bugs of nats-server again, rewrite the table (BUG=6888 BACKEND=simulation REPEAT=10)
+	@$(CHAOS) track-record --out $(OUT)/track-record --backend $(BACKEND) $(if $(REPEAT),--repeat $(REPEAT)) \
+		$(if $(filter command,$(firstword $(origin PROCS))),--procs $(PROCS)) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
 
 mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness must find all of them (MUTANT=cas-ignored)
-	@$(CHAOS) mutants --out $(OUT)/mutants $(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
+	@$(CHAOS) mutants --out $(OUT)/track-record --backend $(BACKEND) \
+		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
 bench: bin/chaos ## speed, as ratios measured in one run
 	@$(CHAOS) bench

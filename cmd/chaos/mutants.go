@@ -22,8 +22,8 @@ func mutantsCmd() *cobra.Command {
 		Long: `mutants builds membershipd once for each seeded bug (sut/membershipd/internal/mutant), runs the
 scenario that must see it, and prints which claim did. A bug is caught only if a claim that is
 named for it fails for a reason that is named for it; any other failure, one of the harness
-included, is not. Then the clean build must pass the same scenarios. The table is written to
-OUT/mutants.md and OUT/mutants.json.
+included, is not. Then the clean build must pass the same scenarios. The results join those of
+'chaos track-record' in OUT/track-record.md, which compares real with simulated clusters.
 
 With --explore no scenario runs. 'chaos explore' must find each bug by itself. Any claim counts
 that holds in the same run of the clean build.
@@ -50,7 +50,7 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 	fl.StringVar(&words, "mutant", "", "seeded bugs, comma separated (default all; see --list)")
 	fl.BoolVar(&list, "list", false, "list the bugs with the claims that must catch them, and run nothing")
 	fl.Uint64Var(&f.Seed, "seed", 1, "seed of victims, orders and times")
-	fl.StringVar(&f.Out, "out", "proofs/mutants", "folder for the table and the bundles")
+	fl.StringVar(&f.Out, "out", "proofs/track-record", "folder for the table and the bundles")
 	fl.IntVar(&f.Procs, "procs", 3, "clusters at once")
 	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker where an "+
 		"engine answers, else simulation")

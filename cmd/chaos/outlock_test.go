@@ -29,7 +29,7 @@ func TestOneRunAtATime(t *testing.T) {
 	out := t.TempDir()
 	bundle := filepath.Join(out, "noop-faults")
 	writeBundle(t, bundle, false)
-	write(t, "{}", out, "mutants.json")
+	write(t, "{}", out, "track-record.json")
 	lock, err := runner.Lock(out)
 	if err != nil {
 		t.Fatal(err)

@@ -22,12 +22,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// Files of the table of seeded bugs.
-const (
-	mutantsMarkdown = "mutants.md"
-	mutantsJSON     = "mutants.json"
-	cleanBuild      = "(none)" // in the place of a bug's name: the build that has none
-)
+const cleanBuild = "(none)" // in the place of a bug's name: the build that has none
 
 // mutantRow is one run: a build with a seeded bug, or the clean one, in one scenario.
 type mutantRow struct {
@@ -128,7 +123,7 @@ func mutantFolder(job regress.SeededBug) string {
 }
 
 func (m *mutantRun) run(ctx context.Context, job regress.SeededBug, row *mutantRow) (reports.Proof, error) {
-	dir := filepath.Join(m.flags.Out, mutantFolder(job))
+	dir := bundleFolder(m.flags.Out, mutantFolder(job), m.flags.Backend)
 	row.Bundle = filepath.Join(dir, job.Scenario)
 	// One scenario takes one cluster, whatever procs is: it tells the proof how many others were
 	// beside it, which is what timing figures are held against.
@@ -188,7 +183,7 @@ func (m *mutantRun) verdict(ctx context.Context, failed error) error {
 			"\n%d of %d seeded bugs caught, the clean build passes %d of %d scenarios, in %v; table: %s\n",
 			bugs-len(missed), bugs,
 			len(m.rows)-bugs-len(dirty), len(m.rows)-bugs, time.Since(m.began).Round(time.Second),
-			filepath.Join(m.flags.Out, mutantsMarkdown))
+			filepath.Join(m.flags.Out, trackMarkdown))
 	}
 	switch {
 	case ctx.Err() != nil:
@@ -201,34 +196,27 @@ func (m *mutantRun) verdict(ctx context.Context, failed error) error {
 	return nil
 }
 
+// write adds the bugs to the track record. The clean build in the same scenario is the control of each.
 func (m *mutantRun) write() error {
-	b, err := json.MarshalIndent(m.rows, "", "  ")
+	table, err := readTrack(m.flags.Out)
 	if err != nil {
-		return fmt.Errorf("encode the table: %w", err)
-	}
-	if err := os.MkdirAll(m.flags.Out, 0o755); err != nil {
-		return fmt.Errorf("make the folder for the table: %w", err)
-	}
-	if err := replaceFile(filepath.Join(m.flags.Out, mutantsJSON), append(b, '\n')); err != nil {
 		return err
 	}
-	return replaceFile(filepath.Join(m.flags.Out, mutantsMarkdown), []byte(mutantTable(m.rows)))
-}
-
-func mutantTable(rows []mutantRow) string {
-	var b strings.Builder
-	b.WriteString("| seeded bug | scenario | caught by | in | witness |\n|---|---|---|---|---|\n")
-	for _, r := range rows {
-		what, by := r.Bug+": "+r.Mistake, fmt.Sprintf("`%s` (%s)", r.Claim, r.Code)
-		switch {
-		case r.Bug == cleanBuild && r.Caught:
-			what, by = "none: the clean build", "passes"
-		case r.Bug == cleanBuild:
-			what, by = "none: the clean build", "**does not pass**: "+r.Reason
-		case !r.Caught:
-			by = "**not caught**: " + r.Reason
+	for _, r := range m.rows {
+		if r.Bug == cleanBuild {
+			continue
 		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %.0f s | %s |\n", cell(what), r.Scenario, cell(by), r.Seconds, cell(r.Witness))
+		row := trackRow{Bug: r.Bug, Title: r.Mistake, Source: "scenario " + r.Scenario, Version: seededBuild,
+			Backend: m.flags.Backend, Ran: true, Runs: 1, Finding: r.Finding, Seed: r.Seed, Date: m.began, Seconds: r.Seconds}
+		if r.Caught {
+			row.Shown = 1
+		}
+		for _, c := range m.rows {
+			if c.Bug == cleanBuild && c.Scenario == r.Scenario {
+				row.Controls = []trackControl{{string(cluster.Membershipd), c.Finding, c.Seed, m.began, c.Seconds}}
+			}
+		}
+		table.merge([]trackRow{row})
 	}
-	return b.String()
+	return table.write(m.flags.Out)
 }

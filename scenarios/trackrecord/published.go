@@ -90,6 +90,14 @@ func Run(ctx context.Context, f *Options, w io.Writer) error {
 	if program.Available() != nil {
 		bugs = withoutDaemon(bugs, w)
 	}
+	if f.Backend == inside.Name && f.Bugs == "" {
+		bugs = slices.DeleteFunc(bugs, func(b regress.PublishedBug) bool {
+			if b.RealOnly {
+				_, _ = fmt.Fprintf(w, "%s is left out: it has shown on real clusters only; --bug %[1]s tries it\n", b.ID)
+			}
+			return b.RealOnly
+		})
+	}
 	return runner.WithLock(out, func() error { return trackInto(ctx, f, &trackBook{out: out, w: w}, bugs) })
 }
 
@@ -321,11 +329,7 @@ func (t *tracker) log(b regress.PublishedBug, version string, seed uint64, f reg
 // run runs a scenario on a release.
 func (t *tracker) run(ctx context.Context, b regress.PublishedBug, sc engine.Scenario, version string,
 	seed uint64) (reports.Proof, error) {
-	folder := b.ID + "-" + version
-	if t.f.Backend == inside.Name { // beside the bundle of the real cluster
-		folder += "-simulated"
-	}
-	p, err := t.releases.Run(ctx, version, sc, seed, b.Sync, filepath.Join(t.book.out, folder))
+	p, err := t.releases.Run(ctx, version, sc, seed, b.Sync, bundleFolder(t.book.out, b.ID+"-"+version, t.f.Backend))
 	if ctx.Err() != nil {
 		return p, reports.StatusInconclusive.Errorf("interrupted; what was seen before is in the table")
 	}

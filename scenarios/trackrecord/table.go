@@ -23,6 +23,17 @@ const (
 	trackFormat   = "unibus-track-record/1"
 )
 
+// seededBuild is in the place of a release, in the row of a seeded bug.
+const seededBuild = "membershipd with the bug"
+
+// bundleFolder keeps the bundle of a simulated run beside that of a real one.
+func bundleFolder(out, name, backend string) string {
+	if backend == inside.Name {
+		name += "-simulated"
+	}
+	return filepath.Join(out, name)
+}
+
 // trackTable is the content of the file of the track record.
 type trackTable struct {
 	Format string     `json:"format"`
@@ -61,6 +72,9 @@ type trackControl struct {
 // command returns the command that repeats the run.
 func (r trackRow) command() string {
 	c := fmt.Sprintf("chaos track-record --bug %s --version %s --seed %d", r.Bug, r.Version, r.Seed)
+	if r.Version == seededBuild {
+		c = fmt.Sprintf("chaos mutants --mutant %s --seed %d", r.Bug, r.Seed)
+	}
 	if r.simulated() {
 		c += " --backend " + inside.Name
 	}
@@ -117,6 +131,9 @@ func sortRows(rows []trackRow) {
 	for i, b := range regress.PublishedBugs() {
 		order[b.ID] = i
 	}
+	for _, b := range regress.SeededBugs() {
+		order[b.Name] = len(order)
+	}
 	slices.SortStableFunc(rows, func(a, b trackRow) int { return order[a.Bug] - order[b.Bug] })
 }
 
@@ -155,8 +172,8 @@ func replaceFile(path string, content []byte) error {
 
 func (t trackTable) document() string {
 	var b strings.Builder
-	b.WriteString("# Track record\n\nPublished bugs of nats-server, caught again by this harness: three nodes, R3. " +
-		"Written by `chaos track-record`.\n\n")
+	b.WriteString("# Track record\n\nPublished bugs of nats-server and seeded bugs of membershipd, on three nodes. " +
+		"Written by `chaos track-record` and `chaos mutants`.\n\n")
 	b.WriteString(t.markdown())
 	b.WriteString(t.agreement())
 	return b.String()
