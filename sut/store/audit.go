@@ -15,9 +15,16 @@ type Audited struct {
 	Bytes   int64    // read
 	Damaged []Damage // damage that a crash cannot explain, in order of block and offset
 	Holes   []Hole   // in which messages may be missing
+	First   uint64   // the lowest sequence of a message, deleted or not; 0 for none
 	Last    uint64   // the highest sequence
 	// IndexAhead means that a crash has taken messages which index.db still counts.
 	IndexAhead bool
+}
+
+// Emptied reports whether nothing is left of the messages up to a sequence, not even a damaged record.
+func (a Audited) Emptied(upTo uint64) bool {
+	unwritten := len(a.Damaged) > 0 && (a.Damaged[0].zeros || a.Damaged[0].Kind == EmptyBlock)
+	return (a.First == 0 || a.First > upTo) && (len(a.Holes) == 0 || unwritten)
 }
 
 // Audit verifies the checksum of every record of a stopped stream or Raft log. It compares each
@@ -80,6 +87,9 @@ func (r *recovery) auditBlocks(ctx context.Context, out *Audited) error {
 		}
 		b := r.blocks[0]
 		out.Bytes += b.fileSize
+		if out.First == 0 && len(b.recs) > 0 {
+			out.First = b.recs[0].seq
+		}
 		for len(missing) > 0 && missing[0].Block < b.index {
 			found.damage(missing[0])
 			missing = missing[1:]

@@ -41,6 +41,8 @@ type Damage struct {
 	// Crash means that a killed process can explain the damage, and that no acknowledged message is
 	// lost.
 	Crash bool `json:"crash,omitempty"`
+
+	zeros bool // it begins like a page that never reached the disk
 }
 
 // Copy is one node's replica of a stream.

@@ -127,6 +127,7 @@ func (r *recovery) readBlock(f blockFile) error {
 	}
 	for _, g := range gaps {
 		d := Damage{Block: f.index, Kind: Checksum, Offset: int64(g.off), Length: int64(g.size), Seq: g.seq, Why: g.why}
+		d.zeros = bytes.HasPrefix(l.buf[g.off:], make([]byte, fixedLen))
 		if g.overrun && l.why == "" {
 			d.Kind = Torn
 		}

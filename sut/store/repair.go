@@ -49,6 +49,27 @@ func (s Stream) Cut(ctx context.Context, h Hole, aside string) error {
 	return s.rewrite(ctx, h, before, &fetched{}, aside)
 }
 
+// Extend makes a stopped stream end at a sequence, unless it goes that far. The messages in between count
+// as deleted. Call [Stream.DropCaches] afterwards.
+func (s Stream) Extend(ctx context.Context, last uint64, aside string) error {
+	found, err := s.Audit(ctx)
+	if err != nil || found.Last >= last {
+		return err
+	}
+	w := &writer{stream: s.Name, dir: blockDir(s.Dir), index: 1}
+	files, err := blockFiles(w.dir)
+	if err != nil {
+		return fmt.Errorf("extend %s: %w", s.Target(), err)
+	}
+	if n := len(files); n > 0 {
+		w.index = files[n-1].index + 1
+	}
+	if err := errors.Join(w.add(raw{seq: last | tombstoneBit, ts: time.Now().UnixNano()}), w.close()); err != nil {
+		return fmt.Errorf("extend %s: %w", s.Target(), err)
+	}
+	return s.replace(nil, w.done, aside)
+}
+
 // DropCaches removes index.db and similar files of a stopped stream. They do not match repaired
 // blocks, and the server writes new ones. Call it last: an interrupted repair must find its damage
 // again, and some damage shows only in index.db.
@@ -78,7 +99,7 @@ func (s Stream) DropMetadata(aside string) error {
 func (s Stream) rewrite(ctx context.Context, h Hole, keep func(raw) bool, more *fetched, aside string) error {
 	dir := blockDir(s.Dir)
 	files, err := blockFiles(dir)
-	if err != nil {
+	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil { // a crash during a purge may leave none
 		return fmt.Errorf("repair %s: %w", s.Target(), err)
 	}
 	files = slices.DeleteFunc(files, func(f blockFile) bool { return f.index < h.First || f.index > h.Last })

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -22,10 +23,11 @@ const jetstreamDir = "jetstream"
 type damage struct {
 	store.Stream
 
-	log   bool
-	found store.Audited
-	why   string // "" for what the audit found
-	kept  *kept  // what the repair replaced; nil before it
+	log     bool
+	found   store.Audited
+	emptied bool   // the server has removed all messages that its Raft snapshot counts, or has never got them
+	why     string // "" for what the audit found
+	kept    *kept  // what the repair replaced; nil before it
 }
 
 func (d *damage) String() string {
@@ -94,12 +96,18 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
+	logOf := map[string][]store.Stream{}
+	for _, l := range logs {
+		owner := l.Owner()
+		logOf[owner] = append(logOf[owner], l)
+	}
 	size, took := int64(0), time.Since(began)
 	for _, d := range all {
 		size += d.found.Bytes
 		if err := g.dropIndexAhead(d); err != nil {
 			return nil, err
 		}
+		d.compareWithSnapshot(logOf[d.Target()])
 	}
 	if err := g.reviewKept(all); err != nil {
 		return nil, err
@@ -132,4 +140,25 @@ func (g *Guard) dropIndexAhead(d *damage) error {
 	g.log.Warn("a stream ends before its index does: the server gets the rest again", "stream", d.Target(), "last",
 		d.found.Last)
 	return d.DropCaches()
+}
+
+// compareWithSnapshot finds a stream that has forgotten its last sequence. When a stream becomes empty,
+// nats-server removes its blocks before it has synced that number. After a power failure the replica then
+// waits for a leader to send the messages of its Raft snapshot. If all replicas do, none ever leads.
+func (d *damage) compareWithSnapshot(logs []store.Stream) {
+	if d.log || len(logs) != 1 || d.found.First > 0 && len(d.found.Holes) == 0 {
+		return
+	}
+	snap, err := logs[0].Snapshot()
+	state, errState := streamState(snap)
+	if err != nil || errState != nil { // the audit of the log reports it
+		return
+	}
+	d.emptied = d.found.Emptied(state.LastSeq)
+	if len(d.found.Damaged) > 0 || state.Msgs == 0 || d.found.Last >= state.LastSeq {
+		return
+	}
+	d.why = fmt.Sprintf("it is empty and ends at %d, its Raft snapshot at %d", d.found.Last, state.LastSeq)
+	d.found.Damaged = []store.Damage{{Kind: store.MissingBlock, Why: d.why}}
+	d.found.Holes = []store.Hole{{After: d.found.Last, First: 1, Last: math.MaxUint32}}
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 	"path/filepath"
 	"slices"
 
@@ -74,6 +75,9 @@ func (g *Guard) aside(d *damage) string { return filepath.Join(g.cfg.DataDir, d.
 
 func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error {
 	replicas := d.Config.Replicas
+	if d.emptied { // it may be a new replica, with the configuration from before the scaling
+		replicas = 0
+	}
 	if d.Err != nil { // the metadata do not verify
 		replicas = 0
 		if err := d.DropMetadata(g.aside(d)); err != nil {
@@ -94,7 +98,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 				return err
 			}
 			d.kept.Cut = true
-			h.Before, h.Last = max(*logged, h.After)+1, h.First
+			h.Before, h.Last = max(*logged, h.After)+1, math.MaxUint32 // no later block is left
 			d.found.Holes = []store.Hole{h}
 		}
 		if h.Before == 0 { // at least one message followed; the server fetches all that did if there are replicas
@@ -106,6 +110,12 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 		e := evidence{logged: logged != nil && h.After >= *logged, replicas: replicas, nodes: g.expected()}
 		if err := g.healHole(ctx, peers, d, h, e); err != nil {
 			return err
+		}
+		// No node has more of the snapshot's last messages, so the server must not wait for them.
+		if logged != nil && !e.logged && h.Before == *logged+1 {
+			if err := d.Extend(ctx, *logged, g.aside(d)); err != nil {
+				return err
+			}
 		}
 		d.found.Holes = d.found.Holes[1:]
 	}
@@ -175,7 +185,7 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 	case wait:
 		return e.missing()
 	}
-	if do == merge { // the loss must be known after a crash
+	if do == merge && !d.emptied { // the loss must be known after a crash
 		d.kept.Lost = append(d.kept.Lost, gap{h.After, h.Before})
 		if err := g.note(d.kept); err != nil {
 			return err

@@ -1,0 +1,84 @@
+package repair_test
+
+import (
+	"bytes"
+	"crypto/sha256"
+	"encoding/binary"
+	"encoding/hex"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/minio/highwayhash"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/repair"
+)
+
+// empty leaves a node with one block, and with a Raft snapshot that counts all messages.
+func (n *nodes) empty(i int, block []byte) {
+	n.t.Helper()
+	const group = "S-R3F-test"
+	key := sha256.Sum256([]byte(group))
+	sum := func(b []byte) []byte { return binary.LittleEndian.AppendUint64(nil, highwayhash.Sum64(b, key[:])) }
+	meta := []byte(`{"name":"` + group + `","metadata":{"type":"stream","account":"$G","stream":"` + stream + `"}}`)
+	// Term 1, index 1, no members, and the magic number and version of a stream's state.
+	snapshot := []byte{0: 1, 8: 1, 20: 42, 21: 1}
+	for _, v := range []uint64{messages, 1, 1, messages, 0, 0} { // count, bytes, first, last, failed, deleted
+		snapshot = binary.AppendUvarint(snapshot, v)
+	}
+	msgs, log := filepath.Join(n.copyOf(i).Dir, "msgs"), filepath.Join(n.dirs[i], "jetstream", "$SYS", "_js_", group)
+	must(n.t, os.RemoveAll(msgs))
+	for path, content := range map[string][]byte{
+		msgs + "/9.blk": block, log + "/meta.inf": meta, log + "/meta.sum": hex.AppendEncode(nil, sum(meta)),
+		log + "/snapshots/snap.1.1": append(snapshot, sum(snapshot)...),
+	} {
+		must(n.t, os.MkdirAll(filepath.Dir(path), 0o700))
+		must(n.t, os.WriteFile(path, content, 0o600))
+	}
+}
+
+// All nodes lose power after workers have emptied a queue. No block has its last sequence.
+func TestEmptiedEverywhere(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	for i, block := range [][]byte{nil, nil, make([]byte, 30)} {
+		n.empty(i, block)
+	}
+	var guards [3]*repair.Guard
+	var done [3]<-chan error
+	for i := range n.dirs {
+		guards[i], done[i] = n.start(i, repair.PolicyRepair)
+	}
+	for i, g := range guards {
+		n.await(done[i])
+		found, err := n.copyOf(i).Audit(t.Context())
+		if lost := g.Status().Lost; err != nil || found.Last != messages || len(lost) > 0 {
+			t.Errorf("n%d ends at %d, want %d; it reports as lost: %v (%v)", i+1, found.Last, messages, lost, err)
+		}
+	}
+}
+
+// A replica that was killed before it caught up looks the same. Its messages are not deleted.
+func TestEmptyReplicaGetsItsMessages(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.empty(0, nil)
+	g, done := n.start(0, repair.PolicyRepair)
+	n.waits(g, done, "0 of 2 other nodes answer")
+	n.start(1, repair.PolicyRepair)
+	if n.await(done); n.digest(0) != n.digest(1) {
+		t.Error("n1 does not have everything")
+	}
+}
+
+// A block that was written and does not verify may have had messages.
+func TestUnreadableIsNotEmptied(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.empty(0, bytes.Repeat([]byte{1, 0, 0, 0}, 20))
+	g, done := n.start(0, repair.PolicySalvage)
+	if n.await(done); len(g.Status().Lost) != 1 {
+		t.Errorf("the node reports no loss: %+v", g.Status())
+	}
+}
