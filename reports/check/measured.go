@@ -15,6 +15,9 @@ import (
 // in Data.
 const KindMeasured = "measured"
 
+// FigureFailed is true if a step did not succeed. The event's detail says why.
+const FigureFailed = "step_failed"
+
 // Measured judges what steps of the scenario measured. Every event with a fitting name must satisfy
 // every bound and pair.
 type Measured struct {
@@ -92,6 +95,8 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			case i < len(c.Needs):
 				j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%s: %s is %g, %s is needed.", measurement(e),
 					b.Figure, v, b))
+			case b.Figure == FigureFailed:
+				beyond.add(atTime(e.At), "%s failed: %s", e.Name, e.Detail)
 			default:
 				beyond.add(atTime(e.At), "%s: %s is %g, wanted %s", measurement(e), b.Figure, v, b)
 			}

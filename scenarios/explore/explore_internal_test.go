@@ -2,6 +2,7 @@ package explore
 
 import (
 	"encoding/json"
+	"errors"
 	"math/rand/v2"
 	"reflect"
 	"testing"
@@ -35,7 +36,8 @@ func TestPlans(t *testing.T) {
 func TestFindingIsSmallAndExact(t *testing.T) {
 	f := Finding{Format: FindingFormat, Target: Target{Build: "nats-server@v2.15.3"}, Hash: "x",
 		Failure: Failure{"converged", "not-converged", "why"},
-		Run: Run{Start{7, []string{"kv"}, Running, Offset(shortFaults)}, []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
+		Run: Run{Start{7, []string{"kv"}, Running, Offset(shortFaults)},
+			[]Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
 			draw(rand.New(rand.NewPCG(3, 0)), Kinds(), 0, shortFaults)}}
 	path := t.TempDir() + "/f.json"
 	if err := f.Write(path); err != nil {
@@ -81,6 +83,7 @@ func TestTraps(t *testing.T) {
 func TestImpossibleRunsAreRefused(t *testing.T) {
 	seed := []Reseed{{}}
 	for what, run := range map[string]Run{
+		"unknown stage":    {Reseeds: seed, Start: Start{Stage: "late"}},
 		"no seed":          {},
 		"a fourth node":    {Reseeds: seed, Faults: []Fault{{Kind: Kill, Node: 4}}},
 		"unknown fault":    {Reseeds: seed, Faults: []Fault{{Kind: "flood", Node: 1}}},
@@ -105,5 +108,30 @@ func TestLogLinesAreNewOnce(t *testing.T) {
 		if got := r.addLine(c.line); got != c.want {
 			t.Errorf("%s: %d new, want %d", c.line, got, c.want)
 		}
+	}
+}
+
+// A link stays cut until the last fault that cuts it has ended.
+func TestOverlappingCuts(t *testing.T) {
+	in := newInjector([]Fault{{Kind: Isolate, Node: 1, For: 1}, {Kind: CutLink, Node: 3, For: 2}})
+	w := simulation.New(nil, 1, nodes, simulation.LAN)
+	defer w.Close()
+	cut := func(a, b int) bool { return w.Link(w.Machines[a-1], w.Machines[b-1]).Cut }
+	for at, want := range [][3]bool{{true, true, false}, {false, true, false}, {}} {
+		err := in.apply(w, Offset(at))
+		if got := [3]bool{cut(1, 2), cut(1, 3), cut(3, 2)}; err != nil || got != want {
+			t.Errorf("at %d the links 1-2, 1-3 and 3-2 are cut: %v, want %v (%v)", at, got, want, err)
+		}
+	}
+}
+
+func TestWipe(t *testing.T) {
+	w := simulation.New(nil, 1, nodes, simulation.LAN)
+	defer w.Close()
+	root := w.Machines[0].Root
+	err := errors.Join(root.Write("/data/old", nil), newInjector([]Fault{{Kind: Wipe, Node: 1, For: 1}}).apply(w, 0),
+		root.Write("/data/new", nil))
+	if got := w.Machines[0].Disk.Files("/"); err != nil || !reflect.DeepEqual(got, []string{"/new"}) {
+		t.Errorf("the disk has %v (%v)", got, err)
 	}
 }

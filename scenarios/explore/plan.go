@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -106,7 +107,7 @@ func (f Fault) String() string {
 	case PowerOff:
 		s += fmt.Sprintf(", %d %% of what was not synced survives", f.Keep)
 	case Crash:
-		s += fmt.Sprintf(" before change %d to %q", f.Step, f.File)
+		s += fmt.Sprintf(" before change %d to %s", f.Step, cmp.Or(f.File, "any file"))
 		if f.Keep >= 0 {
 			s += fmt.Sprintf(", with a power failure that keeps %d %%", f.Keep)
 		}
@@ -196,7 +197,7 @@ func drawOne(rng *rand.Rand, kind string, at, longest time.Duration) Fault {
 	case PowerOff:
 		f.Keep = keep
 	case Crash:
-		f.File, f.Step, f.Keep = pairs[rng.IntN(len(pairs))], 1+rng.IntN(1+rng.IntN(20)), keep
+		f.File, f.Step, f.Keep = pairs[rng.IntN(len(pairs))], 1+rng.IntN(1+rng.IntN(20)), min(keep, 50)
 		if rng.IntN(2) == 0 {
 			f.Keep = -1
 		}

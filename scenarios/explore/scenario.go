@@ -36,7 +36,7 @@ const (
 	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
 	restartOneIn = 3
 	// trafficFor is how long clients work outside the faults, at the stages that need that.
-	trafficFor = 3 * time.Second
+	trafficFor = 4 * time.Second
 	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin.
 	readWithin = 2 * time.Minute
 )
@@ -153,8 +153,6 @@ func (w readBack) Drain(ctx context.Context, e *workload.Env) error {
 	return err
 }
 
-const failures = "failures" // a figure of measurements
-
 // measured records whether the cluster does what a step waits for. The run goes on either way.
 func (l load) measured(s engine.Step) engine.Step {
 	return engine.Do(s.Name, func(ctx context.Context, r *engine.Run) error {
@@ -164,7 +162,7 @@ func (l load) measured(s engine.Step) engine.Step {
 		} else if err != nil {
 			return err
 		}
-		r.Measure(l.name+": "+s.Name, why, map[string]any{failures: err != nil})
+		r.Measure(l.name+": "+s.Name, why, map[string]any{check.FigureFailed: err != nil})
 		return nil
 	})
 }
@@ -172,7 +170,7 @@ func (l load) measured(s engine.Step) engine.Step {
 // recovers is the claim of liveness. Without it a cluster that serves no client would break no claim.
 func (l load) recovers() reports.Claim {
 	return engine.Claim(l.name+"-recovers", "After the faults the clients are served again, and read everything back.",
-		check.Measured{Names: []string{l.name + ": "}, Bounds: []check.Bound{check.AtMost(failures, 0)}})
+		check.Measured{Names: []string{l.name + ": "}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
 }
 
 // restartSometimes kills all nodes and starts them once more: some damage shows only then. The seed of

@@ -9,9 +9,13 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-var update = flag.Bool("update", false, "rewrite the findings in testdata, so that they repeat exactly with this tree")
+var (
+	update = flag.Bool("update", false, "rewrite the findings in testdata, so that they repeat exactly with this tree")
+	older  = flag.Bool("older", false, "also build older releases of nats-server, and repeat their findings")
+)
 
 // Any change of the harness makes another run of a finding. So the tests repeat its faults.
 const (
@@ -48,7 +52,9 @@ func TestFindings(t *testing.T) {
 			if f.Build == daemon {
 				return
 			}
-			mustFail(t, built.setup(t, f.Target), f, file)
+			if *older || strings.HasSuffix(f.Build, "@"+program.LatestServer) {
+				mustFail(t, built.setup(t, f.Target), f, file)
+			}
 			if !strings.Contains(string(readme), file) {
 				t.Error("the track record in ../README.md does not link to this finding")
 			}
@@ -92,6 +98,9 @@ func mustPass(t *testing.T, s explore.Setup, f explore.Finding) {
 
 func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 	t.Helper()
+	if res, err := explore.Replay(t.Context(), s, f, nil, ""); err == nil && res.Hash == f.Hash {
+		return
+	}
 	for res, err := range explore.Variations(t.Context(), s, f.Run, untilFailure) {
 		same := res.Like(f.Failure)
 		if same != nil && *update {
