@@ -135,3 +135,13 @@ func TestWipe(t *testing.T) {
 		t.Errorf("the disk has %v (%v)", got, err)
 	}
 }
+
+// A replay has all faults from the beginning. A run that continued from a snapshot got some of them later.
+// Both must take steps that are due at the same time in the same order.
+func TestBranchAndReplayAgree(t *testing.T) {
+	early, late := Fault{Kind: WriteError, Node: 1, For: 5}, Fault{Kind: Kill, Node: 1, At: 3, For: 2}
+	branch := newInjector([]Fault{early}).clone(2, []Fault{late})
+	if replay := newInjector([]Fault{early, late}); !reflect.DeepEqual(branch.steps, replay.steps[1:]) {
+		t.Errorf("the branch has the steps %v, its replay %v", branch.steps, replay.steps[1:])
+	}
+}

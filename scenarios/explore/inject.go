@@ -57,11 +57,16 @@ type trap struct {
 
 func newInjector(faults []Fault) *injector {
 	in := &injector{holds: map[effect]int{}}
+	in.add(faults)
+	return in
+}
+
+// add plans more faults. Steps at the same time keep the order of their faults: a replay depends on it.
+func (in *injector) add(faults []Fault) {
 	for _, f := range faults {
 		in.steps = append(in.steps, step{f.At, f, false}, step{f.At + f.For, f, true})
 	}
 	slices.SortStableFunc(in.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
-	return in
 }
 
 // state names the faults that are in force. It does not tell the nodes apart.
@@ -280,8 +285,7 @@ func (in *injector) onDisk(node int, path string) simulation.Crash {
 // clone copies an injector, for another world that continues from the same snapshot. Faults in
 // force at that time end as planned. Later ones are replaced by more.
 func (in *injector) clone(at Offset, more []Fault) *injector {
-	out := newInjector(more)
-	out.holds = maps.Clone(in.holds)
+	out := &injector{holds: maps.Clone(in.holds)}
 	for _, t := range in.armed {
 		c := *t
 		out.armed = append(out.armed, &c)
@@ -291,6 +295,6 @@ func (in *injector) clone(at Offset, more []Fault) *injector {
 			out.steps = append(out.steps, s)
 		}
 	}
-	slices.SortStableFunc(out.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	out.add(more)
 	return out
 }
