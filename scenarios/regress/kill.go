@@ -192,10 +192,13 @@ func replicasDiverge() PublishedBug {
 	}
 }
 
-func divergeRound(p *engine.Plan, round int) []engine.Step {
-	steps := []engine.Step{engine.ResumeLoad(), engine.MoreOps(20)}
+func divergeRound(p *engine.Plan, round int) (steps []engine.Step) {
+	if round > 1 {
+		steps = append(steps, engine.ResumeLoad(), engine.MoreOps(20))
+	}
+	all := engine.AllNodes()
 	for k := 1; k <= divergeKills; k++ {
-		name, on := fmt.Sprintf("kill-%d-%d", round, k), faults.Nodes(p.ShuffledNodes()[0])
+		name, on := fmt.Sprintf("kill-%d-%d", round, k), faults.Nodes(all[p.Rand.IntN(len(all))])
 		next := engine.Hold("not waiting for health", divergeUp+time.Duration(p.Rand.Int64N(int64(divergeMore))))
 		if k == divergeKills {
 			on, next = faults.Leader(traffic.BucketReplicas), engine.PauseLoad()
