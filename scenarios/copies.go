@@ -21,7 +21,7 @@ const (
 	salesStream   = "SALES"         // sources the orders and the refunds
 	bucketMirror  = "KV_mirror"     // of the bucket
 
-	copiesMoved   = 30 * time.Second // at most; an election of the meta group may come first
+	copiesMoved   = 30 * time.Second // at most
 	copiesDownFor = 5 * time.Second
 	copiesFor     = 40 * time.Second // in which a mirror may be cut off from its origin
 	// maxOldRead is in seconds. A mirror may need 20 s to notice that it is cut off.
@@ -61,8 +61,8 @@ func Copies() engine.Scenario {
 				&workload.Copy{Target: bucketMirror, Mirror: traffic.BucketStream},
 			}
 			return traffic.UnderLoad(clients,
-				engine.Choose("origins", ordersLeader()),
-				traffic.MakeLeaderOf("origins", refundsStream, traffic.BucketStream),
+				engine.Choose("origins", faults.Follower(faults.MetaGroup)), // no leader can be moved without a meta leader
+				traffic.MakeLeaderOf("origins", traffic.OrdersStream, refundsStream, traffic.BucketStream),
 				engine.Choose("copies", ordersFollower()),
 				traffic.MakeLeaderOf("copies", mirrorStream, salesStream, bucketMirror),
 				engine.Inject("origins-leader", faults.Kill(), engine.Chosen("origins")), moveCopies(),

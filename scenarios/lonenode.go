@@ -124,6 +124,7 @@ func LoneLeader() engine.Scenario {
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(100),
 				engine.Choose("survivor", faults.MetaLeader()),
+				traffic.MakeLeaderOf("survivor", traffic.OrdersStream), // a follower would notice that its leader is gone
 				engine.Inject("peers-killed", faults.Kill(), engine.NotChosen("survivor")),
 				engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end"),
 				engine.Heal("peers-killed"), engine.Converge("the peers are back"),

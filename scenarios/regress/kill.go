@@ -269,7 +269,7 @@ func scaleScenario(name string, underLoad bool) engine.Scenario {
 		Doc: "a stream gets three replicas instead of one, and all nodes are killed: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
 			orders := traffic.Orders()
-			orders.Replicas = 1
+			orders.Replicas, orders.Publishers = 1, 16 // a message must come during the change
 			steps := []engine.Step{
 				engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(orders), engine.MoreOps(100),
 			}

@@ -171,8 +171,8 @@ func mirrorReads() PublishedBug {
 
 func healthzAlone() PublishedBug {
 	return PublishedBug{
-		ID: "healthz-alone", Title: "/healthz of a meta leader without peers turns back to 200", Source: foundHere,
-		Affected: []string{"v2.15.2"}, Fixed: []string{"v2.15.3", thisDaemon},
+		ID: "healthz-alone", Title: "/healthz of a leader stays 200 for 10 to 20 s without peers", Source: foundHere,
+		Affected: []string{"v2.15.2", "v2.15.3"}, Fixed: []string{thisDaemon},
 		Scenario:   reuse(scenarios.LoneLeader(), "healthz-alone"),
 		Signatures: Signatures{{"never-ready-alone", []string{check.CodeReadyNoQuorum}}},
 	}
