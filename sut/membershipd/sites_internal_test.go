@@ -127,7 +127,7 @@ func (s *twoSites) start(t *testing.T, name string, sites Sites) *siteServer {
 		t.Fatal(err)
 	}
 	o.Cluster, o.NoLog, o.LeafNode.ReconnectInterval = server.ClusterOpts{}, true, 20*time.Millisecond
-	n := &siteServer{cache: users.New(users.Config{Node: name, Dir: t.TempDir(), Enforce: true}, log)}
+	n := &siteServer{cache: loadedCache(t, name, log)}
 	auth := users.NewIdentities("", s.keys, n.cache).Authenticator(log, func(bool) {})
 	o.CustomClientAuthentication = auth
 	if n.srv, err = server.NewServer(o); err != nil {
@@ -154,6 +154,20 @@ func (s *twoSites) start(t *testing.T, name string, sites Sites) *siteServer {
 		t.Fatal(err)
 	}
 	return n
+}
+
+// loadedCache starts from an empty copy on disk. Without a copy it would admit no user before it has
+// read the buckets, and these servers have none.
+func loadedCache(t *testing.T, node string, log *slog.Logger) *users.Cache {
+	t.Helper()
+	dir := t.TempDir()
+	disk := access.NewStore(dir)
+	defer disk.Close()
+	cache := users.New(users.Config{Node: node, Dir: dir, Enforce: true}, log)
+	if err := errors.Join(disk.Save(access.NewIndex(), access.Lineage{}), cache.Load("")); err != nil {
+		t.Fatal(err)
+	}
+	return cache
 }
 
 func as(t *testing.T, key nkeys.KeyPair) nats.Option {
