@@ -75,6 +75,8 @@ jobs:
       - run: >-
           bin/chaos explore --for 1h --seed ${{ github.run_number }}000000
           --shard ${{ matrix.shard }}/2 --faults-for ${{ matrix.faults }}
+      - if: always() && matrix.shard == 1
+        run: go test -timeout 20m ./scenarios/regress -older
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: "explored-${{ matrix.shard }}", path: findings, retention-days: 30 }
