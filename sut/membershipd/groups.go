@@ -71,9 +71,6 @@ func (d *Daemon) followGroups(ctx context.Context, p sso.Person) error {
 	if u, ok := x.User(name); ok && known && u.Role == role {
 		return nil
 	}
-	if x.Deleted(access.Users, name) > 0 {
-		return fmt.Errorf("the user %s was deleted: an administrator can add it again", name)
-	}
 	n := d.running.Load()
 	if n == nil || n.bus == nil {
 		return errors.New("the node is starting")
@@ -85,7 +82,7 @@ func (d *Daemon) followGroups(ctx context.Context, p sso.Person) error {
 	if known {
 		_, err = c.SetUserRole(ctx, name, role)
 	} else {
-		_, err = c.AddUser(ctx, control.UserAddRequest{Name: name, Key: p.Key, Role: role})
+		_, err = c.AddUser(ctx, control.UserAddRequest{Name: name, Key: p.Key, Role: role, UnlessDeleted: true})
 	}
 	if err != nil {
 		return fmt.Errorf("give %s the role %s: %w", name, role, err)

@@ -1,24 +1,27 @@
 package membershipd
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/sso"
+	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
 // testGroups logs people in whose users follow their groups at the issuer.
 func (c *inProcess) testGroups(t *testing.T, admin *control.Client) {
 	d := c.nodes[1]
 	d.cfg.OIDCRoles = []string{"ops:monitor", "traders:member"}
-	logIn := func(name string, groups ...string) error {
+	logInAt := func(d *Daemon, name string, groups ...string) error {
 		key, err := sso.Key(name)
 		if err != nil {
 			t.Fatal(err)
 		}
 		return d.followGroups(t.Context(), sso.Person{Name: name, Key: key, Groups: groups})
 	}
+	logIn := func(name string, groups ...string) error { return logInAt(d, name, groups...) }
 	wantRole := func(user, role string) {
 		t.Helper()
 		u, err := admin.User(t.Context(), user)
@@ -43,6 +46,11 @@ func (c *inProcess) testGroups(t *testing.T, admin *control.Client) {
 	untilTrue(t, "the node knows of the deletion", func() bool { return d.users.Index().Deleted(access.Users, user) > 0 })
 	if err := logIn(name, "ops"); err == nil {
 		t.Error("a deleted user is back")
+	}
+	behind := &Daemon{cfg: d.cfg, users: users.New(users.Config{}, d.log)}
+	behind.running.Store(d.running.Load())
+	if err := logInAt(behind, name, "ops"); err == nil || !strings.Contains(err.Error(), "was deleted") {
+		t.Errorf("a deleted user logs in at a node that has not read the deletion: %v", err)
 	}
 
 	key, err := sso.Key("heidi@example.com")

@@ -276,9 +276,7 @@ func (s *Seeder) add(ctx context.Context, state seedState, expect uint64) (bool,
 				return plan{key: u.Name, record: access.User{Schema: access.Schema, Name: u.Name, Key: u.Key,
 					Role: u.Role, Created: time.Now().UTC()}}, nil
 			}
-			if s.api.users.Index().Deleted(access.Users, u.Name) > 0 {
-				return plan{}, control.Errorf(control.Conflict, "the user %q was deleted meanwhile", u.Name)
-			}
+			u.UnlessDeleted = true
 			return s.api.planAdd(u, nil)
 		})
 		var e *control.Error

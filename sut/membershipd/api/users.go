@@ -92,6 +92,10 @@ func (a *Server) planAdd(req control.UserAddRequest, before *batch) (plan, error
 		}
 		return plan{}, control.Errorf(control.Conflict, "the user %q exists with another key", req.Name)
 	}
+	if req.UnlessDeleted && x.Deleted(access.Users, req.Name) > 0 {
+		return plan{}, control.Errorf(control.Conflict, "the user %q was deleted; an administrator can add it again",
+			req.Name)
+	}
 	if q, ok := x.QuarantinedUser(req.Name); ok {
 		return plan{}, control.Errorf(control.Conflict, "the record of the user %q is quarantined: %s", req.Name, q.Why)
 	}

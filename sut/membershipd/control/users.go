@@ -69,6 +69,8 @@ type UserAddRequest struct {
 	Disabled bool `json:"disabled,omitempty"`
 	// Expires is when the user may not log in any more; zero for never.
 	Expires time.Time `json:"expires,omitzero"`
+	// UnlessDeleted makes it a conflict if a user of this name was deleted.
+	UnlessDeleted bool `json:"unless_deleted,omitempty"`
 }
 
 // UserImportRequest adds many users in order, like as many requests for one. It stops at the first
