@@ -29,7 +29,7 @@ Exit codes: 0 every bug showed and every control was clean, 1 a control was not 
 input, 3 a bug did not show, or a run said nothing.`,
 		Example: `  chaos track-record
   chaos track-record --bug 6888 --seed 7
-  chaos track-record --bug 5644 --version v2.10.17 --repeat 5`,
+  chaos track-record --bug 5644 --version v2.10.24 --repeat 5`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if list {
 				return listBugs(cmd.OutOrStdout())

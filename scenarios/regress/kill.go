@@ -19,10 +19,6 @@ const (
 	quickPause = 300 * time.Millisecond // between two kills; all of them take less time than an election
 
 	divergeRounds = 4
-	divergeKills  = 3 // in a round
-	divergeDown   = 500 * time.Millisecond
-	divergeUp     = time.Second
-	divergeMore   = 1500 * time.Millisecond // at random
 
 	casFor     = 20 * time.Second
 	casClients = 8
@@ -153,30 +149,30 @@ func forgottenScenario() engine.Scenario {
 	}
 }
 
-// replicasDiverge: the last kill of each round hits the bucket's leader while writes are in flight,
-// and then no client writes. Later writes would repair a replica that its next leader did not bring
-// up to date.
+// replicasDiverge: a node that replays its log forgets how many updates it had refused. So it applies
+// its last entries again. It refuses an update the second time, but stores a put twice.
+// 2.10.25 takes a snapshot after each refusal, which makes it rare.
 func replicasDiverge() PublishedBug {
 	return PublishedBug{
-		ID: "5644", Title: "replicas of a bucket diverge when single nodes are killed under compare-and-set",
+		ID: "5644", Title: "replicas of a bucket diverge when its leader is killed under compare-and-set",
 		Source:   "nats-io/nats-server#5644 and related issues",
-		Affected: []string{"v2.10.23", "v2.10.17"}, Fixed: []string{"v2.10.24"}, Seeds: 3, RealOnly: true,
+		Affected: []string{"v2.10.24"}, Fixed: []string{"v2.10.29"}, Seeds: 3,
 		Signatures: Signatures{
 			{"replicas-agree", []string{check.CodeReplicasDiffer, check.CodeReplicaMissing}},
 			{"cas-serialized", []string{check.CodeCASViolation}},
 			{"kv-durable", []string{check.CodeAckedMissing, check.CodeWrongValue}},
-			{"stream-kept", streamLost},
 		},
 		Scenario: engine.Scenario{
-			Name: prefix + "5644", Family: family, Only: cluster.NATSServer, Seconds: 90, Needs: lifecycleOnly, MinDensity: 1,
-			Doc: "one node after the other is killed under compare-and-set, every third time the bucket's leader: the " +
-				"replicas become identical",
-			Steps: func(p *engine.Plan) []engine.Step {
+			Name: prefix + "5644", Family: family, Only: cluster.NATSServer, Seconds: 45, Needs: lifecycleOnly, MinDensity: 1,
+			Doc: "the bucket's leader is killed under puts and conflicting updates: the replicas become identical",
+			Steps: func(*engine.Plan) []engine.Step {
+				writers := compareAndSet()
+				writers.Mix.Put = writers.Mix.Update
 				steps := []engine.Step{
-					engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(compareAndSet()), engine.MoreOps(50),
+					engine.StartUntilFormed(), engine.Converge("first start"), engine.StartLoad(writers), engine.MoreOps(50),
 					engine.Inspect(engine.Before, traffic.BucketStream), engine.Mark("kills"),
 				}
-				steps = append(steps, untilDiverged(divergeRounds, func(i int) []engine.Step { return divergeRound(p, i) })...)
+				steps = append(steps, untilDiverged(divergeRounds, divergeRound)...)
 				return append(steps, engine.Mark("kills-end"), engine.Inspect(engine.After, traffic.BucketStream),
 					engine.ResumeLoad(), engine.StopLoad(), engine.Settle("at the end", 5*time.Second))
 			},
@@ -184,7 +180,7 @@ func replicasDiverge() PublishedBug {
 				return []reports.Claim{
 					engine.ReplicasAgree(traffic.BucketReplicas), casSerialized(50), traffic.KVDurable(),
 					engine.StreamKept(traffic.BucketStream),
-					roundInForce(divergeKills),
+					roundInForce(1),
 					engine.EnoughTraffic(check.Preconditions{MinOps: 300, Marks: []string{"kills", "kills-end"}}),
 				}
 			},
@@ -192,21 +188,12 @@ func replicasDiverge() PublishedBug {
 	}
 }
 
-func divergeRound(p *engine.Plan, round int) (steps []engine.Step) {
-	if round > 1 {
-		steps = append(steps, engine.ResumeLoad(), engine.MoreOps(20))
+func divergeRound(round int) []engine.Step {
+	kill := fmt.Sprintf("kill-%d", round)
+	return []engine.Step{
+		engine.ResumeLoad(), engine.MoreOps(500), engine.PauseLoad(),
+		engine.Inject(kill, faults.Kill(), faults.Leader(traffic.BucketReplicas)), engine.Heal(kill), engine.WaitHealthy(),
 	}
-	all := engine.AllNodes()
-	for k := 1; k <= divergeKills; k++ {
-		name, on := fmt.Sprintf("kill-%d-%d", round, k), faults.Nodes(all[p.Rand.IntN(len(all))])
-		next := engine.Hold("not waiting for health", divergeUp+time.Duration(p.Rand.Int64N(int64(divergeMore))))
-		if k == divergeKills {
-			on, next = faults.Leader(traffic.BucketReplicas), engine.PauseLoad()
-		}
-		steps = append(steps, engine.Inject(name, faults.Kill(), on), engine.Hold("one node down", divergeDown),
-			engine.Heal(name), next)
-	}
-	return append(steps, engine.WaitHealthy())
 }
 
 // editedStream: a server that replays the meta group's log forgets that a stream was added once it

@@ -36,7 +36,6 @@ type PublishedBug struct {
 	Scenario   engine.Scenario
 	Signatures Signatures
 	Seeds      int    // how many seeds are tried, for a bug that is a race; 0 means one
-	RealOnly   bool   // no simulated run has shown it
 	Sync       string // nats-server's sync_interval; "" means always, so that no loss is due to a late sync
 
 	// Control is the same scenario without its cause. It must be clean on the releases that have the

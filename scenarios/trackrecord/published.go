@@ -22,7 +22,6 @@ import (
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // Options of [Run].
@@ -89,14 +88,6 @@ func Run(ctx context.Context, f *Options, w io.Writer) error {
 	}
 	if program.Available() != nil {
 		bugs = withoutDaemon(bugs, w)
-	}
-	if f.Backend == inside.Name && f.Bugs == "" {
-		bugs = slices.DeleteFunc(bugs, func(b regress.PublishedBug) bool {
-			if b.RealOnly {
-				_, _ = fmt.Fprintf(w, "%s is left out: it has shown on real clusters only; --bug %[1]s tries it\n", b.ID)
-			}
-			return b.RealOnly
-		})
 	}
 	return runner.WithLock(out, func() error { return trackInto(ctx, f, &trackBook{out: out, w: w}, bugs) })
 }
