@@ -315,8 +315,7 @@ var wasi = []hostFunc{
 		case f.kind == fileDir || f.kind == fileData:
 			return wasiError(c.stat(c.u32(1), f.node))
 		}
-		clear(c.mem[c.u32(1):][:64])
-		c.mem[c.u32(1)+16] = wasiCharacterDevice
+		clear(c.mem[c.u32(1):][:64]) // no type, like a pipe: nats-server colours its log on a character device
 		return 0
 	}},
 	{"fd_fdstat_get", "ii", func(c *call) errno {
