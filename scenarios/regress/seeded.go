@@ -47,7 +47,7 @@ func SeededBugs() []SeededBug {
 			fails("never-ready-alone", check.CodeReadyNoQuorum)},
 		{"healthz-process", "/healthz is 200 whenever the process runs", "lone-node-leader",
 			fails("never-ready-alone", check.CodeReadyNoQuorum)},
-		{"index-lost-on-reconnect", "a node ignores changes of users after its feed was interrupted", "user-add",
+		{"index-lost-on-reconnect", "a node ignores changes of users after its feed was interrupted", "user-add-partition",
 			fails("users-intact", check.CodeAckedMissing, check.CodeTwoOwners, check.CodeWrongValue, check.CodeWronglyRefused,
 				check.CodeForbidden)},
 		{"lame-duck-drops", "a stopping node drops messages that clients had published", "graceful-stop",
