@@ -142,6 +142,15 @@ func (c *inProcess) start(i int) {
 			c.t.Errorf("%s ended: %v", c.confs[i].Name, err)
 		}
 	}()
+	// Tests read the status directly. Like /statusz, they must not do so before Run has set the node up.
+	untilTrue(c.t, "the node has a status, or has ended", func() bool {
+		select {
+		case <-done:
+			return true
+		default:
+			return !d.eval.View().At.IsZero()
+		}
+	})
 	c.nodes[i] = d
 	c.stops[i] = func() {
 		cancel()
