@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -15,12 +16,15 @@ import (
 
 // playHolder writes to the folder that it is given, says so, and waits.
 func playHolder() {
-	if _, err := runner.Lock(os.Args[1]); err != nil {
+	lock, err := runner.Lock(os.Args[1])
+	if err != nil {
 		_, _ = fmt.Fprintln(os.Stdout, err)
 		os.Exit(exitUsage)
 	}
 	_, _ = fmt.Fprintln(os.Stdout, "locked")
-	select {}
+	time.Sleep(commandBound) // the runtime would end an empty select as a deadlock
+	_ = lock.Close()         // not earlier, by the garbage collector
+	os.Exit(0)
 }
 
 // TestOneRunAtATime: while a run writes to a folder, other runs are refused and its files stay;

@@ -107,7 +107,8 @@ func TestMain(m *testing.M) {
 		}
 		defer leave() // without a reference, its file would be closed by the garbage collector
 		_, _ = os.Stdout.WriteString("inside\n")
-		select {}
+		time.Sleep(time.Minute) // the runtime would end an empty select as a deadlock
+		return
 	}
 	os.Exit(m.Run())
 }
