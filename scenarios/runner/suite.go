@@ -59,16 +59,18 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 	if err != nil {
 		return err
 	}
+	ginkgo, err := program.Ginkgo(ctx, program.Options{Source: s.cfg.Source})
+	if err != nil {
+		return err
+	}
 	logPath := filepath.Join(s.cfg.OutDir, "ginkgo.log")
 	log, err := os.Create(logPath)
 	if err != nil {
 		return fmt.Errorf("open the suite's log: %w", err)
 	}
 	procs := min(s.opts.Procs, len(s.list))
-	args := []string{"tool", "ginkgo", "run", "--procs=" + strconv.Itoa(procs), "--keep-going", "--no-color", "--succinct",
-		"--timeout=12h",
-		"--junit-report=junit.xml", "--output-dir=" + s.cfg.OutDir, tests}
-	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd := exec.CommandContext(ctx, ginkgo, "run", "--procs="+strconv.Itoa(procs), "--keep-going", "--no-color",
+		"--succinct", "--timeout=12h", "--junit-report=junit.xml", "--output-dir="+s.cfg.OutDir, tests)
 	cmd.Dir = s.cfg.Source
 	cmd.Env = append(dir.env(), suite.ConfigEnv+"="+cfg, suite.ProgressEnv+"="+socket)
 	cmd.Stdout, cmd.Stderr = log, log

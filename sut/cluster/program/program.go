@@ -289,6 +289,13 @@ func Tests(ctx context.Context, pkg string, o Options) (string, error) {
 	return tool(ctx, pkg, o, variant{test: true})
 }
 
+// Ginkgo builds the ginkgo command for this host, and returns the path. "go tool" has other flags, and
+// would compile the standard library again.
+func Ginkgo(ctx context.Context, o Options) (string, error) {
+	o.GOOS = ""
+	return tool(ctx, "github.com/onsi/ginkgo/v2/ginkgo", o, variant{})
+}
+
 func tool(ctx context.Context, pkg string, o Options, v variant) (string, error) {
 	b, err := newBuilder(o)
 	if err != nil {
