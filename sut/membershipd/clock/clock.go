@@ -112,6 +112,7 @@ func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect st
 		}
 		if held == "" && (silent >= silenceLimit || unclear >= unclearLimit) {
 			c.log.Warn("cannot tell whether this node's clock is right: start", "answers", len(offsets))
+			c.unconfirmed.add(c.now())
 			return true, nil
 		}
 		select {

@@ -73,7 +73,8 @@ func TestOutvoted(t *testing.T) {
 }
 
 // asked returns one answer for each question, and ends ctx with the last one.
-func (c *Monitor) asked(t *testing.T, answers ...[]offset) (ctx context.Context, due chan bool) {
+func (c *Monitor) asked(t *testing.T, answers ...[]offset) (ctx context.Context, due chan struct{}) {
+	c.now, c.unconfirmed = time.Now, &unconfirmed{}
 	ctx, cancel := context.WithCancel(t.Context())
 	c.ask = func() []offset {
 		a := answers[0]
@@ -82,9 +83,9 @@ func (c *Monitor) asked(t *testing.T, answers ...[]offset) (ctx context.Context,
 		}
 		return a
 	}
-	all := make(chan bool, len(answers))
+	all := make(chan struct{}, len(answers))
 	for range answers[1:] { // the first question needs no signal
-		all <- false
+		all <- struct{}{}
 	}
 	return ctx, all
 }
@@ -149,19 +150,52 @@ func TestClockLeaves(t *testing.T) {
 	}
 }
 
-// TestClockBack requires that a node stops whose clock was right again before the others answered.
-func TestClockBack(t *testing.T) {
-	noted := 0
-	k := Monitor{size: func() int { return 3 }, leave: true, log: slog.New(slog.DiscardHandler),
-		note: func(string) { noted++ }}
-	same := []offset{{"n2", true, 0}, {"n3", true, 0}}
-	ctx, due := k.asked(t, same, nil, same)
-	<-due
-	<-due
-	due <- true
-	due <- false
-	if err := k.follow(ctx, due); !errors.Is(err, ErrWrong) || noted != 1 {
-		t.Errorf("%v, after %d notes", err, noted)
+// TestClockSetBack requires that a node resyncs whose clock was ahead while no other node answered.
+func TestClockSetBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		ahead, lasts      time.Duration
+		confirmed, killed bool
+		resync            bool
+	}{
+		"for a moment":             {ahead: time.Hour, lasts: 3 * jumpInterval, resync: true},
+		"for a minute":             {ahead: time.Hour, lasts: time.Minute, resync: true},
+		"for longer than its jump": {ahead: time.Minute, lasts: 2 * time.Minute, resync: true},
+		"until the node is killed": {ahead: time.Hour, lasts: 3 * jumpInterval, killed: true, resync: true},
+		"like all other clocks":    {ahead: time.Hour, lasts: time.Minute, confirmed: true},
+		"like all, and killed":     {ahead: time.Hour, lasts: time.Minute, confirmed: true, killed: true},
+		"behind":                   {ahead: -time.Hour, lasts: time.Minute},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			var off atomic.Int64
+			cfg := Config{DataDir: t.TempDir(), ClusterSize: func() int { return 3 },
+				Now: func() time.Time { return time.Now().Add(time.Duration(off.Load())) }}
+			m := New(cfg, slog.New(slog.DiscardHandler))
+			m.note, m.ask = m.noteInTime, func() []offset {
+				if off.Load() != 0 && !c.confirmed {
+					return nil
+				}
+				return []offset{{"n2", true, 0}}
+			}
+			ctx, kill := context.WithTimeout(t.Context(), c.lasts+time.Minute)
+			defer kill()
+			time.AfterFunc(time.Second, func() { off.Store(int64(c.ahead)) })
+			time.AfterFunc(time.Second+c.lasts+jumpInterval/2, func() {
+				if off.Store(0); c.killed {
+					kill()
+				}
+			})
+			due := make(chan struct{}, 1)
+			go m.metronome(ctx, due)
+			if err := m.follow(ctx, due); errors.Is(err, ErrWrong) != (c.resync && !c.killed) {
+				t.Errorf("%s: the node ends with %v", name, err)
+			}
+			for _, want := range []bool{c.resync, false} {
+				m = New(cfg, m.log)
+				if got, err := m.WasWrong(); got != want || errors.Join(err, m.ClearNote()) != nil {
+					t.Errorf("%s: the next start resyncs: %t, want %t (%v)", name, got, want, err)
+				}
+			}
+		})
 	}
 }
 
@@ -170,29 +204,28 @@ func TestClockBack(t *testing.T) {
 func TestClockMetronome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var off atomic.Int64
-		due := make(chan bool, 1)
-		go metronome(t.Context(), func() time.Time { return time.Now().Add(time.Duration(off.Load())) }, due)
-		wait := func(what string, least, most time.Duration, back bool) {
+		due := make(chan struct{}, 1)
+		now := func() time.Time { return time.Now().Add(time.Duration(off.Load())) }
+		go New(Config{DataDir: t.TempDir(), Now: now}, slog.New(slog.DiscardHandler)).metronome(t.Context(), due)
+		wait := func(what string, least, most time.Duration) {
 			t.Helper()
 			began := time.Now()
-			if got := <-due; got != back {
-				t.Errorf("%s: back is %v", what, got)
-			}
+			<-due
 			if d := time.Since(began); d < least || d > most {
 				t.Errorf("%s: after %v", what, d)
 			}
 		}
-		wait("now and then", compareInterval-jumpInterval, compareInterval+jumpInterval, false)
+		wait("now and then", compareInterval-jumpInterval, compareInterval+jumpInterval)
 		off.Store(int64(time.Hour))
-		wait("a jump ahead", 0, jumpInterval, false)
+		wait("a jump ahead", 0, jumpInterval)
 		off.Store(0)
-		wait("back again", 0, jumpInterval, true)
+		wait("back again", 0, jumpInterval)
 		off.Store(int64(time.Hour))
-		wait("another jump ahead", 0, jumpInterval, false)
+		wait("another jump ahead", 0, jumpInterval)
 		off.Store(-int64(time.Hour))
-		wait("a longer jump back", 0, jumpInterval, false)
+		wait("a longer jump back", 0, jumpInterval)
 		off.Add(int64(Tolerance))
-		wait("too small a jump", compareInterval-jumpInterval, compareInterval+jumpInterval, false)
+		wait("too small a jump", compareInterval-jumpInterval, compareInterval+jumpInterval)
 	})
 }
 

@@ -50,6 +50,8 @@ type Monitor struct {
 	ask   func() []offset  // asks all other nodes once
 	note  func(why string) // for the next start
 
+	unconfirmed *unconfirmed
+
 	mu    sync.Mutex
 	at    time.Time
 	heard []offset
@@ -68,18 +70,19 @@ type Config struct {
 // New returns a Monitor for this node.
 func New(c Config, log *slog.Logger) *Monitor {
 	return &Monitor{name: c.Name, dir: c.DataDir, size: c.ClusterSize, leave: c.OnClock != Ignore, log: log, now: c.Now,
-		fatal: c.Fatal}
+		fatal: c.Fatal, unconfirmed: loadUnconfirmed(filepath.Join(c.DataDir, unconfirmedFile), log)}
 }
 
 // Watch compares until ctx ends or the others outvote this node. In that case it writes a note for
 // the next start and returns an error.
 func (c *Monitor) Watch(ctx context.Context, nc *nats.Conn) error {
 	c.ask, c.note = func() []offset { return c.askOthers(ctx, nc) }, c.noteInTime
-	due := make(chan bool, 1)
-	go metronome(ctx, c.now, due)
+	due := make(chan struct{}, 1)
+	go c.metronome(ctx, due)
 	err := c.follow(ctx, due)
 	if err != nil {
 		c.note(err.Error())
+		c.unconfirmed.clear() // or a node whose resync fails would stop again and again
 	}
 	return err
 }
@@ -98,16 +101,13 @@ func (c *Monitor) noteInTime(why string) {
 }
 
 // metronome signals due every compareInterval, and at once when the clock jumps against monotonic
-// time. The signal is true when the clock has jumped ahead and back: it may be right again before the
-// others answer.
-func metronome(ctx context.Context, now func() time.Time, due chan bool) {
+// time. It records a jump ahead: the clock may be right again before the others answer.
+func (c *Monitor) metronome(ctx context.Context, due chan<- struct{}) {
 	t := time.NewTicker(jumpInterval)
 	defer t.Stop()
 	began := time.Now()
-	ahead := func() time.Duration { return now().Round(0).Sub(began.Round(0)) - time.Since(began) }
+	ahead := func() time.Duration { return c.now().Round(0).Sub(began.Round(0)) - time.Since(began) }
 	was, asked := ahead(), began
-	var jumped time.Time     // when the clock last jumped ahead
-	var before time.Duration // how far it was ahead until then
 	for {
 		select {
 		case <-ctx.Done():
@@ -118,17 +118,14 @@ func metronome(ctx context.Context, now func() time.Time, due chan bool) {
 		if (is-was).Abs() <= Tolerance && time.Since(asked) < compareInterval {
 			continue
 		}
-		back := is < was-Tolerance && (is-before).Abs() <= Tolerance && time.Since(jumped) < compareInterval
 		if is > was+Tolerance {
-			before, jumped = was, time.Now()
+			c.unconfirmed.add(c.now())
 		}
 		was, asked = is, time.Now()
 		select {
-		case unread := <-due:
-			back = back || unread
+		case due <- struct{}{}:
 		default:
 		}
-		due <- back
 	}
 }
 
@@ -136,12 +133,15 @@ func metronome(ctx context.Context, now func() time.Time, due chan bool) {
 // again. It returns an error when the node must stop: while the others outvote it, or when its clock
 // was ahead and is right again. By then, streams with an age may have deleted messages. The node may be
 // stopped or killed before that, so the note is written as soon as its clock is ahead.
-func (c *Monitor) follow(ctx context.Context, due <-chan bool) error {
-	wrong, ahead, back := false, false, false
+func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
+	wrong, ahead := false, false
 	var again <-chan time.Time // set while an outvoted node is about to ask again
 	for {
+		asked := c.now()
 		offsets := c.compare()
 		same, why := judge(offsets)
+		c.unconfirmed.compared(asked, same)
+		back := c.unconfirmed.after(c.now())
 		if !ahead && (back || !same && slices.ContainsFunc(offsets, func(o offset) bool { return o.by > Tolerance })) {
 			ahead = true
 			if c.leave {
@@ -170,7 +170,7 @@ func (c *Monitor) follow(ctx context.Context, due <-chan bool) error {
 		case <-ctx.Done():
 			return nil
 		case <-again:
-		case back = <-due:
+		case <-due:
 		}
 	}
 }
@@ -245,7 +245,7 @@ func (c *Monitor) WasWrong() (bool, error) {
 	case err == nil:
 		return true, nil
 	case errors.Is(err, fs.ErrNotExist):
-		return false, nil
+		return c.unconfirmed.after(c.now()), nil
 	default:
 		return false, fmt.Errorf("read the note about this node's clock: %w", err)
 	}
@@ -253,7 +253,8 @@ func (c *Monitor) WasWrong() (bool, error) {
 
 // ClearNote removes the note after a resync.
 func (c *Monitor) ClearNote() error {
-	if err := os.Remove(c.notePath()); err != nil {
+	c.unconfirmed.clear()
+	if err := os.Remove(c.notePath()); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return fmt.Errorf("remove the note about this node's clock: %w", err)
 	}
 	return durable.SyncDir(c.dir)
