@@ -104,9 +104,12 @@ const (
 // judge applies cut links and network faults to a packet, and counts it unless it is accepted.
 func (w *World) judge(p packet) (v verdict) {
 	if from, to := w.host(p.from), w.host(p.to); from >= 0 && to >= 0 {
-		if l := w.link(from, to); l.Cut {
+		switch l := w.link(from, to); {
+		case l.Cut:
 			l.Dropped++
 			return drop
+		case l.Reject:
+			return reject
 		}
 	}
 	w.eachRule(p, func(r *rule, out bool) bool {

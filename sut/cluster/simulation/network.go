@@ -9,6 +9,7 @@ import (
 // segment arrives late, and after a cut it arrives when the link is healed.
 type Link struct {
 	Cut     bool
+	Reject  bool // each packet is answered with a RST
 	Latency time.Duration
 	Jitter  time.Duration // the median of what is added to Latency; a few packets get much more
 	Loss    float64       // share of lost segments, from 0 to 1

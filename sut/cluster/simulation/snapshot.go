@@ -83,6 +83,7 @@ func (m *Machine) copy(w *World, disks copyDisks) *Machine {
 	c := *m
 	c.w, c.running, c.OnLine, c.OnDisk = w, nil, nil, nil
 	c.Root, c.Disk = disks.copy(m.Root, c.trueTime), disks.copy(m.Disk, c.trueTime)
+	c.ownDisk = disks.copy(m.ownDisk, c.trueTime)
 	c.line, c.files, c.listeners = slices.Clone(m.line), make([]*file, len(m.files)), maps.Clone(m.listeners)
 	for i, f := range m.files {
 		if f != nil {

@@ -6,6 +6,7 @@
 package simulation
 
 import (
+	"cmp"
 	"container/heap"
 	"context"
 	"crypto/sha256"
@@ -87,6 +88,7 @@ type Machine struct {
 
 	id          int
 	w           *World
+	ownDisk     *Disk     // while Disk is a copy of another machine's
 	running     *instance // nil when no program runs
 	exit        int       // code of the last program that ended; -1 for none
 	time        int64     // the machine's own progress; ahead of the world's while the program computes
@@ -409,6 +411,19 @@ func (m *Machine) powerOff(loss cluster.PowerLoss) cluster.Dropped {
 func (m *Machine) ReplaceDisk() {
 	m.Kill()
 	m.Disk.fs = newDisk(m.Disk.device, m.trueTime).fs
+}
+
+// UseDiskOf kills the program, and gives the machine a copy of another machine's disk. If other is m,
+// it gets its own disk back.
+func (m *Machine) UseDiskOf(other *Machine) {
+	m.Kill()
+	if m.ownDisk != nil {
+		m.Disk.fs, m.ownDisk = m.ownDisk.fs, nil
+	}
+	if other != m {
+		m.ownDisk = &Disk{fs: m.Disk.fs}
+		m.Disk.fs = cmp.Or(other.ownDisk, other.Disk).fs.Clone(m.trueTime)
+	}
 }
 
 // trace adds an arrived segment to the hash of the run.
