@@ -136,6 +136,47 @@ func TestWipe(t *testing.T) {
 	}
 }
 
+// A reset hits both ways of a node's links, and no others.
+func TestReset(t *testing.T) {
+	in := newInjector([]Fault{{Kind: Reset, Node: 1, For: 1}})
+	w := simulation.New(nil, 1, nodes, simulation.LAN)
+	defer w.Close()
+	rejects := func(a, b int) bool { return w.Link(w.Machines[a-1], w.Machines[b-1]).Reject }
+	for at, want := range [][3]bool{{true, true, false}, {}} {
+		err := in.apply(w, Offset(at))
+		if got := [3]bool{rejects(1, 2), rejects(3, 1), rejects(2, 3)}; err != nil || got != want {
+			t.Errorf("at %d the links 1-2, 3-1 and 2-3 reject: %v, want %v (%v)", at, got, want, err)
+		}
+	}
+}
+
+// A node gets its own disk back, also after a snapshot. What it wrote to the copy is gone.
+func TestWrongDisk(t *testing.T) {
+	const down = 2 // these machines have no program to start
+	in := newInjector([]Fault{{Kind: Kill, Node: 1, For: down}, {Kind: WrongDisk, Node: 1, For: 1}})
+	w := simulation.New(nil, 1, nodes, simulation.LAN)
+	write := func(node int, name string) error { return w.Machines[node-1].Root.Write("/data/"+name, nil) }
+	has := func(node int, want ...string) {
+		t.Helper()
+		if got := w.Machines[node-1].Disk.Files("/"); !reflect.DeepEqual(got, want) {
+			t.Errorf("n%d has %v, want %v", node, got, want)
+		}
+	}
+	if err := errors.Join(write(1, "first"), write(2, "second"), in.apply(w, 0), write(1, "new")); err != nil {
+		t.Fatal(err)
+	}
+	has(1, "/new", "/second")
+	w, err := w.Snapshot().Branch(2)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := in.apply(w, 1); err != nil {
+		t.Fatal(err)
+	}
+	has(1, "/first")
+	has(2, "/second")
+}
+
 // A replay has all faults from the beginning. A run that continued from a snapshot got some of them later.
 // Both must take steps that are due at the same time in the same order.
 func TestBranchAndReplayAgree(t *testing.T) {

@@ -3,6 +3,7 @@ package explore_test
 import (
 	"path/filepath"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/reports"
@@ -44,9 +45,12 @@ func TestFindReplayShrink(t *testing.T) {
 
 	s.Harness = reports.Build{Kind: "chaos", Version: "built on another machine"}
 	for _, f := range []explore.Finding{found[0], small} {
-		out := t.TempDir()
-		if res, err := explore.Replay(ctx, s, f, nil, out); err != nil || res.Hash != f.Hash {
+		out, log := t.TempDir(), &strings.Builder{}
+		if res, err := explore.Replay(ctx, s, f, log, out); err != nil || res.Hash != f.Hash {
 			t.Errorf("the replay has the hash %s, want %s (%v)", res.Hash, f.Hash, err)
+		}
+		if !strings.HasPrefix(strings.TrimSpace(log.String()), "0.0") {
+			t.Errorf("the log does not begin at the first start: %.100s", log)
 		}
 		p, err := reports.ReadProof(filepath.Join(out, explore.ScenarioName))
 		if err != nil || p.Status != reports.StatusFail || p.Evidence.Harness != s.Harness {

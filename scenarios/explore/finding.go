@@ -107,7 +107,7 @@ func Replay(ctx context.Context, s Setup, f Finding, log io.Writer, out string) 
 			return err
 		}
 	}
-	p, err := newPlayer(ctx, s, f.Start)
+	p, err := newPlayer(ctx, s, f.Start, log)
 	if err != nil {
 		return Result{}, err
 	}

@@ -125,7 +125,7 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	case Pause:
 		in.holds[effect{f.Node, Pause}]++
 		m.Signal(syscall.SIGSTOP)
-	case Isolate, CutLink:
+	case Isolate, CutLink, Reset:
 		in.holds[effect{f.Node, f.Kind}]++
 		in.cutLinks(w)
 	case SlowLink:
@@ -136,6 +136,10 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	case Wipe:
 		in.holds[effect{f.Node, Kill}]++
 		m.ReplaceDisk()
+	case WrongDisk:
+		in.holds[effect{f.Node, WrongDisk}]++
+		m.UseDiskOf(w.Machines[f.Node%nodes])
+		return in.restart(m, f.Node)
 	case Damage:
 		in.holds[effect{f.Node, Kill}]++
 		m.Kill()
@@ -188,11 +192,16 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 		if f.Kind != SlowSync {
 			return in.restart(m, f.Node)
 		}
+	case WrongDisk:
+		if in.release(f.Node, WrongDisk) {
+			m.UseDiskOf(m)
+			return in.restart(m, f.Node)
+		}
 	case Pause:
 		if in.release(f.Node, Pause) {
 			m.Signal(syscall.SIGCONT)
 		}
-	case Isolate, CutLink:
+	case Isolate, CutLink, Reset:
 		in.release(f.Node, f.Kind)
 		in.cutLinks(w)
 	case SlowLink:
@@ -237,6 +246,7 @@ func (in *injector) cutLinks(w *simulation.World) {
 	for a, from := range w.Machines {
 		for b, to := range w.Machines {
 			w.Link(from, to).Cut = a != b && (cuts(a, b) || cuts(b, a))
+			w.Link(from, to).Reject = a != b && in.holds[effect{a + 1, Reset}]+in.holds[effect{b + 1, Reset}] > 0
 		}
 	}
 }

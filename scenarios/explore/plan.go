@@ -37,11 +37,26 @@ func (r Run) survives(kind cluster.Kind, f Fault) bool {
 		slices.ContainsFunc(r.Faults, Fault.losesData)) {
 		return false
 	}
+	// Only membershipd knows whose disk it has. An empty one belongs to no node.
+	if f.Kind == WrongDisk && (kind != cluster.Membershipd || r.Stage == FirstStart) {
+		return false
+	}
+	if slices.ContainsFunc(r.Faults, func(o Fault) bool { return mixUpDisks(o, f) || mixUpDisks(f, o) }) {
+		return false
+	}
 	// It takes both other nodes to outvote a clock by which messages expire.
-	expires := func(f Fault) bool { return f.Ahead > Offset(maxAge-maxRun) && slices.Contains(r.Workloads, aging) }
+	ages := slices.ContainsFunc(r.Workloads, func(name string) bool { return slices.Contains(aging, name) })
+	expires := func(f Fault) bool { return ages && f.Ahead > Offset(maxAge-maxRun) }
 	return !slices.ContainsFunc(r.Faults, func(o Fault) bool {
 		return o.Node != f.Node && overlap(o, f) && (o.Kind == ClockJump && f.Kind == ClockJump || expires(o) || expires(f))
 	})
+}
+
+// mixUpDisks reports whether a may copy a disk that b has emptied, or b may begin and end on different
+// disks.
+func mixUpDisks(a, b Fault) bool {
+	_, badDisk := diskFaults[b.Kind]
+	return a.Kind == WrongDisk && (b.losesData() || badDisk && overlap(a, b))
 }
 
 // A Reseed is a moment at which a run continues with other random events.
@@ -74,10 +89,12 @@ const (
 	Pause     = "pause"         // the daemon stands still
 	Isolate   = "isolate"       // no packet reaches or leaves the host
 	CutLink   = "cut-link"      // no packet passes between the host and the next one; the third reaches both
+	Reset     = "reset"         // the connections of the host are reset, and new ones refused
 	SlowLink  = "slow-link"     // the host's packets arrive late, and some are lost
 	ClockJump = "clock-forward" // the host's wall clock is ahead by Ahead
 	Damage    = "damage"        // the daemon is killed, and a bit of what it has stored flips
 	Wipe      = "wipe"          // the daemon is killed, and starts again on an empty disk
+	WrongDisk = "wrong-disk"    // the daemon is killed, and started on a copy of the next node's disk
 	// While a disk is full or fails, the daemon may end. It is started again afterwards.
 	DiskFull   = "disk-full"
 	WriteError = "write-error"
@@ -136,14 +153,28 @@ type mix struct {
 
 // Kinds lists the kinds of faults.
 func Kinds() []string {
-	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, CutLink, SlowLink, ClockJump, DiskFull, WriteError,
-		SyncError, SlowSync, Damage, Wipe}
+	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, CutLink, Reset, SlowLink, ClockJump, DiskFull,
+		WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
+}
+
+// threats are the faults for workloads that few faults can harm.
+var threats = map[string][]string{"expiry": {ClockJump, Isolate}, "placement": {Reset}}
+
+// focus narrows the kinds of faults to the threats of a workload, in one run of three.
+func focus(rng *rand.Rand, kinds, workloads []string) []string {
+	for _, w := range workloads {
+		few := slices.DeleteFunc(slices.Clone(threats[w]), func(kind string) bool { return !slices.Contains(kinds, kind) })
+		if len(few) > 0 && rng.IntN(3) == 0 {
+			return few
+		}
+	}
+	return kinds
 }
 
 func drawMix(rng *rand.Rand, allowed []string) mix {
 	badDisk := []string{DiskFull, WriteError, SyncError, SlowSync}[rng.IntN(4)]
-	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, CutLink, SlowLink, ClockJump, badDisk, Damage,
-		Wipe}
+	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, CutLink, Reset, SlowLink, ClockJump, badDisk,
+		Damage, Wipe, WrongDisk}
 	all = slices.DeleteFunc(all, func(kind string) bool { return !slices.Contains(allowed, kind) })
 	if len(all) == 0 {
 		all = allowed
@@ -177,6 +208,10 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 			continue
 		}
 		fs = append(fs, f)
+		if f.Kind == ClockJump && slices.Contains(kinds, Isolate) && rng.IntN(2) == 0 {
+			// A host without a network has no time source, and no peer tells it that its clock is wrong.
+			fs = append(fs, Fault{Kind: Isolate, Node: f.Node, At: f.At, For: f.For})
+		}
 		if !m.majority || rng.IntN(2) == 0 {
 			continue
 		}

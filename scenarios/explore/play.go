@@ -42,8 +42,8 @@ type player struct {
 	loaded bool          // false if the harness ended before the load began
 }
 
-// newPlayer forms the cluster and begins the load. All runs continue from there.
-func newPlayer(ctx context.Context, s Setup, start Start) (*player, error) {
+// newPlayer forms the cluster and begins the load. All runs continue from there. Log may be nil.
+func newPlayer(ctx context.Context, s Setup, start Start, log io.Writer) (*player, error) {
 	p := &player{Setup: s}
 	p.job.Seed, p.job.Sync = start.Seed, s.Sync
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
@@ -53,6 +53,7 @@ func newPlayer(ctx context.Context, s Setup, start Start) (*player, error) {
 		return nil, err
 	}
 	defer w.Close()
+	w.Log = log
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
 		begun = begun || strings.HasPrefix(at.Phase, faultsPhase)
@@ -178,9 +179,9 @@ func (p *player) drawFrom(m moment, seed uint64, kinds []string) []Fault {
 	if !p.loaded {
 		return nil
 	}
-	run := m.run
+	run, rng := m.run, rand.New(rand.NewPCG(seed, 0))
 	run.Faults = slices.Clone(run.Faults)
-	for _, f := range draw(rand.New(rand.NewPCG(seed, 0)), kinds, time.Duration(m.at), time.Duration(run.FaultsFor)) {
+	for _, f := range draw(rng, focus(rng, kinds, run.Workloads), time.Duration(m.at), time.Duration(run.FaultsFor)) {
 		if f.Node = 1 + (f.Node-1)%p.size; !slices.Contains(run.Faults, f) && run.survives(p.job.Build.Kind, f) {
 			run.Faults = append(run.Faults, f)
 		}

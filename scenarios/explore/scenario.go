@@ -37,6 +37,9 @@ const (
 	restartOneIn = 3
 	// trafficFor is how long clients work outside the faults, at the stages that need that.
 	trafficFor = 4 * time.Second
+	// maxIdle is the period of slow timers in the servers. A cluster is idle for a random part of it,
+	// or the faults would always meet these timers at the same point.
+	maxIdle = 10 * time.Second
 	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin.
 	readWithin = 2 * time.Minute
 )
@@ -138,7 +141,7 @@ func untilHealed(x simulated.Exploration, startLoad engine.Step) []engine.Step {
 		return append(steps, formed, startLoad, work, engine.StopAll(syscall.SIGTERM), engine.StartAll(),
 			engine.WaitHealthy(), work, faults)
 	}
-	return append(steps, formed, startLoad, faults)
+	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, faults)
 }
 
 // readBack keeps why a workload could not read its data back.

@@ -2,7 +2,9 @@ package explore
 
 import (
 	"context"
+	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -39,7 +41,7 @@ func loads(kind cluster.Kind) []load {
 	all := []load{stream(kind), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(),
 		rescale(), recreate(), core(), limits(), largeObjects()}
 	if kind == cluster.Membershipd {
-		all = append(all, seedFile(), settings(), permissions(), matrix(), users(), logins())
+		all = append(all, seedFile(), settings(), permissions(), matrix(), users(), logins(), expiry(), placement())
 	}
 	return all
 }
@@ -67,8 +69,10 @@ func publishers(stream, subject string, n int) *workload.Streams {
 	return &workload.Streams{Target: stream, Subjects: []string{subject + ".>"}, Publishers: n, Rate: 30, PayloadBytes: 64}
 }
 
-// aging is the workload whose messages expire after maxAge.
-const aging, maxAge = "stream", time.Hour
+// aging are the workloads whose messages expire after maxAge.
+var aging = []string{"stream", "expiry"}
+
+const maxAge = 30 * time.Minute
 
 func stream(kind cluster.Kind) load {
 	const name = traffic.OrdersStream
@@ -77,11 +81,58 @@ func stream(kind cluster.Kind) load {
 		orders.MaxAge = maxAge // plain nats-server expires messages while a clock is wrong
 	}
 	return load{
-		name: aging, writes: name, replicas: []string{traffic.OrdersReplicas},
+		name: "stream", writes: name, replicas: []string{traffic.OrdersReplicas},
 		clients: []workload.Workload{orders, &workload.OrderedConsumer{Target: name, Clients: 1},
 			&workload.Described{Streams: []string{name}}},
 		claims: []reports.Claim{traffic.StreamIntact(1), traffic.Kept(name, true), traffic.Followed(name, 1)},
 	}
+}
+
+// expiry has messages that outlive a run among others that expire all the time. Plain nats-server
+// deletes both while a clock is wrong.
+func expiry() load {
+	const name = "EXPIRING"
+	w := &workload.Aging{Streams: []workload.AgingStream{{Name: name, MaxAge: maxAge, ShortLived: true}}, Messages: 5}
+	return load{name: "expiry", clients: []workload.Workload{aged{w}}, replicas: []string{"BUS/" + name}}
+}
+
+// aged publishes its messages before the faults begin, and must find all of them at the end.
+type aged struct{ *workload.Aging }
+
+func (w aged) Setup(ctx context.Context, e *workload.Env) error {
+	if err := w.Aging.Setup(ctx, e); err != nil {
+		return err
+	}
+	return w.Publish(ctx)
+}
+
+func (w aged) Drain(ctx context.Context, _ *workload.Env) error {
+	left, err := w.Count(ctx, w.Streams[0].Name, readWithin)
+	if err == nil && left != w.Messages {
+		err = fmt.Errorf("%d of %d messages are left, and none was old enough to expire", left, w.Messages)
+	}
+	return err
+}
+
+// placement creates streams as soon as all nodes are ready. Plain nats-server refuses that for up
+// to ten seconds after a route came back.
+func placement() load {
+	const name, noPeers = "PLACED", "10005" // the code of "no suitable peers for placement"
+	create := engine.Do("create a stream each second", func(ctx context.Context, r *engine.Run) error {
+		refused, err := 0, r.Env.CreateStreams(ctx, name, time.Second, 4*time.Second)
+		r.Rec.Last(func(h *history.History) {
+			for _, op := range h.Ops {
+				if strings.HasPrefix(op.Target, name) && strings.Contains(op.Err, noPeers) {
+					refused++
+				}
+			}
+		})
+		r.Measure(name, "", map[string]any{"refused": refused})
+		return err
+	})
+	return load{name: "placement", before: []engine.Step{engine.WaitHealthy(), create}, claims: []reports.Claim{
+		engine.Claim("stream-placed", "Once all nodes are ready, a new stream finds its peers within three seconds.",
+			check.Measured{Names: []string{name}, Bounds: []check.Bound{check.AtMost("refused", 3)}})}}
 }
 
 func keyValue() load {

@@ -84,8 +84,15 @@ func (w *Aging) Publish(ctx context.Context) error {
 		for n := range w.Messages {
 			c := w.Members[n%len(w.Members)]
 			id := s.Name + "." + c.value(n)
-			if _, out := s.publish(ctx, c, id); out != history.OK {
-				return fmt.Errorf("the message %s of %s was not acknowledged", id, s.Name)
+			// The client's node may not know of a new stream yet.
+			err := pace.Until(ctx, APITimeout, shortEvery, func(ctx context.Context) error {
+				if _, out := s.publish(ctx, c, id); out != history.OK {
+					return fmt.Errorf("the message %s of %s was not acknowledged", id, s.Name)
+				}
+				return nil
+			})
+			if err != nil {
+				return err
 			}
 			w.published[s.Name] = append(w.published[s.Name], id)
 		}
