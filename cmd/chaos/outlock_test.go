@@ -22,8 +22,8 @@ func playHolder() {
 		os.Exit(exitUsage)
 	}
 	_, _ = fmt.Fprintln(os.Stdout, "locked")
-	time.Sleep(commandBound) // the runtime would end an empty select as a deadlock
-	_ = lock.Close()         // not earlier, by the garbage collector
+	<-time.After(commandBound) // the runtime would end an empty select as a deadlock
+	_ = lock.Close()           // not earlier, by the garbage collector
 	os.Exit(0)
 }
 

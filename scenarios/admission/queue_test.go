@@ -107,7 +107,7 @@ func TestMain(m *testing.M) {
 		}
 		defer leave() // without a reference, its file would be closed by the garbage collector
 		_, _ = os.Stdout.WriteString("inside\n")
-		time.Sleep(time.Minute) // the runtime would end an empty select as a deadlock
+		<-time.After(time.Minute) // the runtime would end an empty select as a deadlock
 		return
 	}
 	os.Exit(m.Run())
