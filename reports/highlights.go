@@ -24,7 +24,9 @@ type highlights struct {
 func Headline(proofs []Proof) string {
 	var all highlights
 	for _, p := range proofs {
-		all.add(highlightsOf(p))
+		if p.Evidence.Variant == "" { // a negative control says nothing about the build
+			all.add(highlightsOf(p))
+		}
 	}
 	return all.String()
 }
