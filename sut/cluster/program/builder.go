@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster/simulation/overlay"
 	"github.com/unibus/unibus/sut/flock"
 )
@@ -31,7 +30,6 @@ const assertionsSDK = "github.com/antithesishq/antithesis-sdk-go@v0.9.0-default-
 const (
 	keepUnused = 7 * 24 * time.Hour // for programs in the cache that are stored under their digest
 	keepOutput = 600                // bytes of a failed build's output that the error contains
-	lockPoll   = 100 * time.Millisecond
 )
 
 // Options configure a build. The zero value builds for this host, from the source tree of the
@@ -314,19 +312,7 @@ func writeModule(dir, tree, version string) error {
 
 // lock waits until no other caller builds an entry of the cache, until the returned file is closed.
 func (b *builder) lock(ctx context.Context, entry string) (*os.File, error) {
-	f, err := os.OpenFile(filepath.Join(b.Cache, "."+entry+".lock"), os.O_CREATE|os.O_RDWR, 0o644)
-	if err != nil {
-		return nil, fmt.Errorf("lock the cache: %w", err)
-	}
-	var locked bool
-	await.Until(ctx, lockPoll, func() bool {
-		locked, err = flock.Try(f)
-		return locked || err != nil
-	})
-	if !locked {
-		return nil, errors.Join(cmp.Or(err, ctx.Err()), f.Close())
-	}
-	return f, nil
+	return flock.Wait(ctx, filepath.Join(b.Cache, "."+entry+".lock"))
 }
 
 func (b *builder) log(name, version string) {

@@ -12,6 +12,7 @@ import (
 	"github.com/tetratelabs/wazero/experimental"
 
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
+	"github.com/unibus/unibus/sut/flock"
 )
 
 // A Program is a compiled module. Any number of machines and worlds can run it at the same time.
@@ -50,7 +51,13 @@ func LoadFile(ctx context.Context, path string) (*Program, error) {
 	if err != nil {
 		return nil, fmt.Errorf("load a program for the simulation: %w", err)
 	}
-	return Load(ctx, wasm, filepath.Join(filepath.Dir(path), "machine-code"))
+	cache := filepath.Join(filepath.Dir(path), "machine-code")
+	lock, err := flock.Wait(ctx, cache+".lock") // of several processes, one compiles
+	if err != nil {
+		return nil, fmt.Errorf("load a program for the simulation: %w", err)
+	}
+	defer func() { _ = lock.Close() }() // nothing was written
+	return Load(ctx, wasm, cache)
 }
 
 // Load compiles a wasip1 module that was built with package overlay. The directory cache keeps the
