@@ -149,6 +149,7 @@ type mix struct {
 	kinds    []string
 	gap      time.Duration // mean time between two faults
 	majority bool          // more than one node may be hit at the same time
+	lasting  bool          // no fault ends before the others
 }
 
 // Kinds lists the kinds of faults.
@@ -157,8 +158,8 @@ func Kinds() []string {
 		WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
 }
 
-// threats are the faults for workloads that few faults can harm.
-var threats = map[string][]string{"expiry": {ClockJump, Isolate}, "placement": {Reset}}
+// threats are the faults for workloads with a claim that few faults can break.
+var threats = map[string][]string{"expiry": {ClockJump, Isolate}, "placement": {Reset}, "settings": {Kill, Pause}}
 
 // focus narrows the kinds of faults to the threats of a workload, in one run of three.
 func focus(rng *rand.Rand, kinds, workloads []string) []string {
@@ -179,7 +180,8 @@ func drawMix(rng *rand.Rand, allowed []string) mix {
 	if len(all) == 0 {
 		all = allowed
 	}
-	m := mix{gap: 500*time.Millisecond + upTo(rng, 4*time.Second), majority: rng.IntN(2) == 0}
+	m := mix{gap: 500*time.Millisecond + upTo(rng, 4*time.Second), majority: rng.IntN(2) == 0,
+		lasting: rng.IntN(4) == 0}
 	for _, k := range all {
 		if rng.IntN(2) == 0 {
 			m.kinds = append(m.kinds, k)
@@ -197,7 +199,9 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 	var fs []Fault
 	for at := from + upTo(rng, m.gap); at < until; at += upTo(rng, 2*m.gap) {
 		f := drawOne(rng, m.kinds[rng.IntN(len(m.kinds))], at, until)
-		f.For = min(f.For, Offset(until)-f.At)
+		if left := Offset(until) - f.At; m.lasting || f.For > left {
+			f.For = left
+		}
 		if f.Kind == Crash && !slices.Contains(kinds, PowerOff) {
 			f.Keep = -1
 		}

@@ -266,9 +266,11 @@ func seedFile() load {
 }
 
 func settings() load {
+	// An outage counts only while a write is tried each second.
+	mix := workload.Mix{Put: 60, Create: 5, Update: 25, Get: 10}
 	return load{
 		name: "settings", long: true, writes: traffic.Settings, replicas: []string{traffic.SettingsReplicas},
-		clients: []workload.Workload{&workload.Control{Clients: 3, Keys: 2, Rate: 15}, &sampler.Health{Hz: 10}},
+		clients: []workload.Workload{&workload.Control{Clients: 3, Keys: 2, Rate: 15, Mix: mix}, &sampler.Health{Hz: 10}},
 		claims:  append(registers("control", traffic.Settings, "setting"), traffic.Audited(), traffic.NoFalseReady()),
 	}
 }
