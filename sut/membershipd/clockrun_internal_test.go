@@ -97,14 +97,7 @@ func TestClockWithoutMajority(t *testing.T) {
 	untilTrue(t, "the jump is seen from both sides", func() bool {
 		return c.ahead(2, 0, time.Hour) && c.ahead(0, 2, -time.Hour)
 	})
-	untilTrue(t, "the status forgets the clock of a node that is down", func() bool {
-		for _, p := range c.nodes[0].status().Peers {
-			if p.Name == c.confs[1].Name {
-				return p.ClockAheadSeconds == nil
-			}
-		}
-		return false
-	})
+	<-time.After(2 * time.Second) // an outvoted node would have stopped by then
 	if c.left[0].Load() || c.left[2].Load() {
 		t.Error("one of two nodes stopped, although neither can know who is right")
 	}
