@@ -57,8 +57,8 @@ explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m)
 
 # The slowest packages come first, and most tests wait more than they compute. 'make lint' runs vet.
 # GOGC trades memory for about a tenth of the processor time.
-GO_TEST = GOGC=400 $(GO) test -vet=off -timeout 20m -p 4
-SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker
+GO_TEST = GOGC=400 $(GO) test -vet=off -timeout 20m -p 4 -parallel 4
+SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./sut/membershipd/repair ./sut/store
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
 test: ## the tests
