@@ -31,7 +31,7 @@ that holds in the same run of the clean build.
 Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the clean build failed,
 2 bad input, 3 interrupted, or a run said nothing.`,
 		Example: "  chaos mutants\n  chaos mutants --mutant healthz-cached,cas-ignored --seed 7\n" +
-			"  chaos mutants --backend simulation\n  chaos mutants --explore 300\n  chaos mutants --list",
+			"  chaos mutants --backend simulation\n  chaos mutants --explore 400\n  chaos mutants --list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			all, err := regress.SelectSeeded(regress.SeededBugs(), words)
 			if err != nil {
