@@ -76,13 +76,21 @@ func ExampleCluster_Received() {
 func test(f func(t testing.TB)) {
 	result := testing.Benchmark(func(b *testing.B) {
 		if b.N == 1 { // the first run
-			f(b)
+			f(printing{b})
 		}
 	})
 	if result.N > 0 {
 		fmt.Println("PASS")
 	}
 }
+
+// printing shows why an example fails. A benchmark would drop that.
+type printing struct{ testing.TB }
+
+func (p printing) Error(args ...any)                 { fmt.Println(args...); p.Fail() }
+func (p printing) Fatal(args ...any)                 { fmt.Println(args...); p.FailNow() }
+func (p printing) Errorf(format string, args ...any) { p.Error(fmt.Sprintf(format, args...)) }
+func (p printing) Fatalf(format string, args ...any) { p.Fatal(fmt.Sprintf(format, args...)) }
 
 func createOrders(t testing.TB, js jetstream.JetStream) {
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.*"},

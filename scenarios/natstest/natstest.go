@@ -17,6 +17,8 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"errors"
+	"fmt"
 	"io"
 	"os"
 	"regexp"
@@ -25,11 +27,13 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -251,4 +255,52 @@ func (c *Cluster) wait() {
 	if p := observe.WaitConverged(ctx, c.cluster, observe.Want{}); !p.OK {
 		c.t.Fatalf("the cluster has not converged after %v: %s", convergeWithin, p.Why)
 	}
+	var g workload.Group // a client at each node
+	defer g.Close()
+	err := g.Connect(ctx, c.env, "probe", len(c.cluster.Nodes()))
+	if err == nil && len(g.Members) > 1 {
+		err = errors.Join(awaitRoutes(ctx, g.Members), awaitPlacement(ctx, g.Members[0].JS, len(g.Members)))
+	}
+	if err != nil {
+		c.t.Fatalf("the cluster is healthy, but does not serve: %v", err)
+	}
+}
+
+// awaitRoutes sends a request between each two clients. JetStream can be healthy a second before all
+// routes are up. Answers are lost until then.
+func awaitRoutes(ctx context.Context, clients []*workload.Client) error {
+	answer := func(m *nats.Msg) { _ = m.Respond(nil) } // the request is repeated
+	for i, to := range clients {
+		inbox := nats.NewInbox()
+		if _, err := to.JS.Conn().Subscribe(inbox, answer); err != nil {
+			return err
+		}
+		for _, from := range clients[:i] {
+			if err := pace.Until(ctx, convergeWithin, receivePoll, func(context.Context) error {
+				_, err := from.JS.Conn().Request(inbox, nil, time.Second)
+				return err
+			}); err != nil {
+				return fmt.Errorf("send a request from node to node: %w", err)
+			}
+		}
+	}
+	return nil
+}
+
+// awaitPlacement creates a stream and deletes it. After a route has come up, nats-server takes that peer
+// for offline for up to ten seconds. Other refusals are up to the configuration.
+func awaitPlacement(ctx context.Context, js jetstream.JetStream, nodes int) error {
+	const name, maxReplicas = "NATSTEST_PROBE", 5
+	return pace.Until(ctx, convergeWithin, receivePoll, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, workload.APITimeout)
+		defer cancel()
+		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Replicas: min(nodes, maxReplicas)})
+		if err == nil {
+			return js.DeleteStream(ctx, name)
+		}
+		if refusal, ok := errors.AsType[*jetstream.APIError](err); ok && !strings.Contains(refusal.Description, "offline") {
+			return nil
+		}
+		return err
+	})
 }
