@@ -159,7 +159,8 @@ func prepare(ctx context.Context, t explore.Target, out io.Writer) (explore.Setu
 }
 
 func replayCmd() *cobra.Command {
-	var out, log, sut string
+	var log, sut string
+	var out explore.Output
 	runs := 0
 	cmd := &cobra.Command{
 		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
@@ -168,8 +169,12 @@ run: --runs repeats the same faults with other random events, and shows whether 
 
 Exit codes: 0 it fails again in the same way, 3 it does not.`,
 		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs
+  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --traffic
   chaos replay findings/stream-intact-acked-missing.json --runs 20 --sut ../nats-server`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if out.Traffic && log == "" {
+				return errors.New("--traffic needs --log FILE")
+			}
 			f, err := explore.ReadFinding(args[0])
 			if err != nil {
 				return err
@@ -182,23 +187,23 @@ Exit codes: 0 it fails again in the same way, 3 it does not.`,
 			if runs > 0 {
 				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
-			var w io.Writer
 			if log != "" {
 				file, err := os.Create(log)
 				if err != nil {
 					return err
 				}
 				defer func() { err = errors.Join(err, file.Close()) }()
-				w = file
+				out.Log = file
 			}
 			printFinding(cmd.OutOrStdout(), f)
-			res, err := explore.Replay(cmd.Context(), setup, f, w, out)
+			res, err := explore.Replay(cmd.Context(), setup, f, out)
 			return replayed(cmd.OutOrStdout(), f, res, err)
 		},
 	}
-	cmd.Flags().StringVar(&out, "out", "", "`directory` for a bundle with a report")
+	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")
 	cmd.Flags().StringVar(&sut, "sut", "", "another `build` than that of the finding")
 	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes")
+	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all that nodes and clients send each other to --log")
 	cmd.Flags().IntVar(&runs, "runs", 0,
 		"`number` of runs with the same faults and other random events, instead of the same run")
 	return cmd

@@ -167,7 +167,7 @@ func (e *explorer) drawStart() Start {
 
 // exploreCluster forms a cluster, and does a number of runs on copies of it.
 func (e *explorer) exploreCluster(ctx context.Context) error {
-	p, err := newPlayer(ctx, e.Setup, e.drawStart(), nil)
+	p, err := newPlayer(ctx, e.Setup, e.drawStart(), Output{})
 	if err != nil {
 		return err
 	}

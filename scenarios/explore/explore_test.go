@@ -46,11 +46,15 @@ func TestFindReplayShrink(t *testing.T) {
 	s.Harness = reports.Build{Kind: "chaos", Version: "built on another machine"}
 	for _, f := range []explore.Finding{found[0], small} {
 		out, log := t.TempDir(), &strings.Builder{}
-		if res, err := explore.Replay(ctx, s, f, log, out); err != nil || res.Hash != f.Hash {
+		res, err := explore.Replay(ctx, s, f, explore.Output{Log: log, Traffic: true, Dir: out})
+		if err != nil || res.Hash != f.Hash {
 			t.Errorf("the replay has the hash %s, want %s (%v)", res.Hash, f.Hash, err)
 		}
 		if !strings.HasPrefix(strings.TrimSpace(log.String()), "0.0") {
 			t.Errorf("the log does not begin at the first start: %.100s", log)
+		}
+		if text := log.String(); !strings.Contains(text, `> n1:4222 "CONNECT {...}`) || strings.Contains(text, `"sig\"`) {
+			t.Error("the log does not show the clients' logins, or shows their credentials")
 		}
 		p, err := reports.ReadProof(filepath.Join(out, explore.ScenarioName))
 		if err != nil || p.Status != reports.StatusFail || p.Evidence.Harness != s.Harness {

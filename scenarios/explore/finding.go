@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -95,19 +96,34 @@ func readJSON(file string, v any) error {
 // ErrPasses means that a finding does not fail here.
 var ErrPasses = errors.New("the claim holds in this run")
 
-// Replay repeats the run of a finding. It writes the nodes' output to log, and a bundle with a
-// report to a folder below out; nil and "" for none. It returns ErrPasses if the claim holds.
-func Replay(ctx context.Context, s Setup, f Finding, log io.Writer, out string) (Result, error) {
-	began, obs := time.Now(), observer{log: log}
-	if out != "" {
+// Output says what a replay writes. None of it changes the run.
+type Output struct {
+	Log     io.Writer // receives the output of all machines; nil for none
+	Traffic bool      // Log also receives all that the machines send each other
+	Dir     string    // for a bundle with a report; "" for none
+}
+
+// login is the line of the NATS protocol that has passwords and tokens.
+var login = regexp.MustCompile(`CONNECT \{[^\r]*`)
+
+// logSegment writes one line, which begins like those of the machines.
+func (o Output) logSegment(s simulation.Segment) {
+	data := login.ReplaceAll(s.Data, []byte("CONNECT {...}"))
+	_, _ = fmt.Fprintf(o.Log, "%12.6f %s > %s %q\n", s.At.Seconds(), s.From, s.To, data) // as the world does
+}
+
+// Replay repeats the run of a finding. It returns ErrPasses if the claim holds.
+func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error) {
+	began, obs := time.Now(), observer{}
+	if out.Dir != "" {
 		obs.ended = func(harness *simulation.Machine) error {
 			job := s.job
 			job.Harness = s.Harness
-			_, err := simulated.Judge(harness, job, filepath.Join(out, ScenarioName), began)
+			_, err := simulated.Judge(harness, job, filepath.Join(out.Dir, ScenarioName), began)
 			return err
 		}
 	}
-	p, err := newPlayer(ctx, s, f.Start, log)
+	p, err := newPlayer(ctx, s, f.Start, out)
 	if err != nil {
 		return Result{}, err
 	}

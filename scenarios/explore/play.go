@@ -5,7 +5,6 @@ package explore
 import (
 	"context"
 	"fmt"
-	"io"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -42,8 +41,8 @@ type player struct {
 	loaded bool          // false if the harness ended before the load began
 }
 
-// newPlayer forms the cluster and begins the load. All runs continue from there. Log may be nil.
-func newPlayer(ctx context.Context, s Setup, start Start, log io.Writer) (*player, error) {
+// newPlayer forms the cluster and begins the load. All runs continue from there, and write to out.
+func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, error) {
 	p := &player{Setup: s}
 	p.job.Seed, p.job.Sync = start.Seed, s.Sync
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
@@ -53,7 +52,9 @@ func newPlayer(ctx context.Context, s Setup, start Start, log io.Writer) (*playe
 		return nil, err
 	}
 	defer w.Close()
-	w.Log = log
+	if w.Log = out.Log; out.Traffic {
+		w.OnSegment = out.logSegment
+	}
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
 		begun = begun || strings.HasPrefix(at.Phase, faultsPhase)
@@ -83,7 +84,6 @@ func newPlayer(ctx context.Context, s Setup, start Start, log io.Writer) (*playe
 
 // An observer looks at a run while it is played. Everything in it may be nil.
 type observer struct {
-	log   io.Writer                               // receives all output of the nodes
 	line  func(line string)                       // a node has written a line
 	ended func(harness *simulation.Machine) error // the harness has ended, and its files can be read
 	// pause is called at the end of each slice; take makes a snapshot.
@@ -118,7 +118,6 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	var harness *simulation.Machine
 	output := &simulated.Output{}
 	hooks := func() {
-		w.Log = obs.log
 		harness = w.Machines[nodes]
 		harness.OnLine = output.Line
 		for i := range nodes {

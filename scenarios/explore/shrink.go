@@ -21,7 +21,7 @@ const (
 // shorter ones. Each try is exact, so a fault that remains is needed. Report is called after each try
 // with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
-	p, err := newPlayer(ctx, setup, f.Start, nil)
+	p, err := newPlayer(ctx, setup, f.Start, Output{})
 	if err != nil {
 		return f, err
 	}
@@ -78,7 +78,7 @@ func (s *shrinker) removeWorkloads(ctx context.Context) error {
 		return false, nil
 	})
 	if err == nil {
-		s.player, err = newPlayer(ctx, s.Setup, s.best.Start, nil)
+		s.player, err = newPlayer(ctx, s.Setup, s.best.Start, Output{})
 	}
 	return err
 }

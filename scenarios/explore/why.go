@@ -22,7 +22,7 @@ type Chance struct {
 // faults and other random events. Where the share of failing runs jumps, something happened that
 // made the failure likely.
 func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report func(Chance)) error {
-	p, err := newPlayer(ctx, s, f.Start, nil)
+	p, err := newPlayer(ctx, s, f.Start, Output{})
 	if err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, 
 			var err error
 			if start := run.Start; i%sameCluster == 0 {
 				start.Seed += i
-				p, err = newPlayer(ctx, s, start, nil)
+				p, err = newPlayer(ctx, s, start, Output{})
 			}
 			if err == nil {
 				res, err = p.continueFrom(ctx, p.root, i+1, run.Faults, observer{})

@@ -98,7 +98,7 @@ func mustPass(t *testing.T, s explore.Setup, f explore.Finding) {
 
 func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 	t.Helper()
-	if res, err := explore.Replay(t.Context(), s, f, nil, ""); err == nil && res.Hash == f.Hash {
+	if res, err := explore.Replay(t.Context(), s, f, explore.Output{}); err == nil && res.Hash == f.Hash {
 		return
 	}
 	for res, err := range explore.Variations(t.Context(), s, f.Run, untilFailure) {

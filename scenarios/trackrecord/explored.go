@@ -65,7 +65,7 @@ func exploreMutant(ctx context.Context, clean explore.Setup, bug regress.SeededB
 		if first != nil || f.Claim == explore.HarnessClaim {
 			return nil
 		}
-		_, err := explore.Replay(ctx, clean, f, nil, "")
+		_, err := explore.Replay(ctx, clean, f, explore.Output{})
 		if !errors.Is(err, explore.ErrPasses) {
 			return err
 		}

@@ -40,6 +40,9 @@ type World struct {
 	Programs map[string]*Program
 	// Log receives the machines' output. Each line begins with its time and machine. Nil drops it.
 	Log io.Writer
+	// OnSegment is called with all data that arrives over TCP. It must not change the data. Branches
+	// keep it, like Log.
+	OnSegment func(Segment)
 	// Executables puts the file of each program at /proc/self/exe. Programs read it slowly.
 	Executables bool
 	// Step is how far a machine's time advances with each host call: virtual time for computing.
@@ -54,6 +57,13 @@ type World struct {
 	links []Link
 	rand  *rand.Rand
 	sum   hash.Hash
+}
+
+// A Segment is what one write to a TCP connection has sent.
+type Segment struct {
+	At       time.Duration // when it arrived, as [World.Now]
+	From, To string        // the name of a machine, and the port: "m0:4222"
+	Data     []byte
 }
 
 // Stats counts what a world has done.
@@ -437,6 +447,14 @@ func (w *World) trace(id int, s segment) {
 	_, _ = w.sum.Write(s.data)
 	w.Stats.Segments++
 	w.Stats.Bytes += len(s.data)
+	if w.OnSegment != nil && s.kind == segmentData {
+		w.OnSegment(Segment{w.Now(), w.endName(id ^ 1), w.endName(id), s.data})
+	}
+}
+
+func (w *World) endName(id int) string {
+	e := w.ends[id]
+	return fmt.Sprintf("%s:%d", w.Machines[e.machine].Name, uint16(e.local))
 }
 
 // Hash identifies the run so far: all network traffic with its times, and the present contents of
