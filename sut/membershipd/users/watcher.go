@@ -412,6 +412,8 @@ func (c *consumer) control(m *nats.Msg) error {
 		if err := c.f.js.NC.Publish(stalled, nil); err != nil {
 			return err
 		}
+	} else {
+		c.pending = 0 // the consumer is idle; nats-server counts too many while its replica catches up
 	}
 	if last := m.Header.Get(lastConsumerSeq); last != "" && last != fmt.Sprint(c.seq) {
 		return fmt.Errorf("the consumer is at %s, but %d was delivered", last, c.seq)
