@@ -197,7 +197,7 @@ func (j *Judgement) judgeMeta(f Facts) {
 	case !m.IsLeader && !f.connected(m.Leader):
 		j.refuse("there is no route to the meta leader %s", m.Leader)
 	case !m.IsLeader && !fresh(m.age(m.Leader), SeenLimit):
-		j.refuse("the meta leader %s was last heard of %s ago", m.Leader, ago(m.age(m.Leader)))
+		j.refuse("the meta leader %s %s", m.Leader, lastHeard(m.age(m.Leader)))
 	case !m.Current:
 		j.refuse("this node's copy of the meta group is %d entries behind", m.Lag)
 	}
@@ -355,7 +355,7 @@ func (b BucketFacts) outage(f Facts) string {
 	case !g.IsLeader && !f.connected(g.Leader):
 		return fmt.Sprintf("there is no route to its leader %s", g.Leader)
 	case !g.IsLeader && !fresh(g.age(g.Leader), SeenLimit):
-		return fmt.Sprintf("its leader %s was last heard of %s ago", g.Leader, ago(g.age(g.Leader)))
+		return fmt.Sprintf("its leader %s %s", g.Leader, lastHeard(g.age(g.Leader)))
 	case g.Size != b.Replicas:
 		return fmt.Sprintf("its group has %d members, and %d are configured", g.Size, b.Replicas)
 	case !g.Current:
@@ -426,6 +426,13 @@ func (f Facts) firstStart(have int) string {
 }
 
 func fresh(age, limit time.Duration) bool { return age >= 0 && age <= limit }
+
+func lastHeard(age time.Duration) string {
+	if age < 0 {
+		return "has sent nothing since its route came up"
+	}
+	return "was last heard of " + ago(age) + " ago"
+}
 
 func ago(age time.Duration) string {
 	if age < 0 {

@@ -26,6 +26,7 @@ type Observer struct {
 	beats    *Heartbeats
 	told     func(node string, route uint64) bool // PeerStats.Reported
 	lastGood map[string]time.Time                 // by Raft group: when its replica was last current, or its lag 0
+	noRoute  map[string]time.Time                 // by node: when this one last had no route to it
 	clock    func() time.Time
 }
 
@@ -33,7 +34,7 @@ type Observer struct {
 func NewObserver(name string, srv *server.Server, remote *Remote, beats *Heartbeats,
 	told func(node string, route uint64) bool) *Observer {
 	return &Observer{name: name, srv: srv, assets: streams.All(), remote: remote, beats: beats, told: told,
-		lastGood: map[string]time.Time{}, clock: time.Now}
+		lastGood: map[string]time.Time{}, noRoute: map[string]time.Time{}, clock: time.Now}
 }
 
 // Observe fills in the facts that come from the embedded server.
@@ -71,7 +72,8 @@ func (o *Observer) group(name string, g server.RaftzGroup) health.Group {
 	for id, p := range g.Peers {
 		p.Name = cmp.Or(p.Name, id) // a server forgets names when it restarts
 		age := health.Never
-		if d, err := time.ParseDuration(p.LastSeen); err == nil {
+		// A node that lost its routes may have restarted. Its earlier messages do not show that it still leads.
+		if d, err := time.ParseDuration(p.LastSeen); err == nil && d <= o.clock().Sub(o.noRoute[p.Name]) {
 			age = max(d, 0)
 		}
 		out.MemberAge[p.Name] = age
@@ -126,6 +128,9 @@ func (o *Observer) peers(meta health.Group) []health.PeerFacts {
 			age = health.Never
 		}
 		route, connected := routes[n]
+		if !connected {
+			o.noRoute[n] = o.clock()
+		}
 		out = append(out, health.PeerFacts{Name: n, Age: age, Connected: connected, Told: connected &&
 			o.told(n, route.Rid)})
 	}
