@@ -34,7 +34,7 @@ func checkers() []Checker {
 		KVLinearizable{}, KVDurable{}, CASSerialized{}, StaleReads{}, KeyRemoval{},
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
-		ACL{}, Effect{}, Users{}, Audited{},
+		ACL{}, Effect{}, Users{}, Audited{}, ControlAPI{},
 		Faults{}, Preconditions{}, Measured{}, Assertions{},
 	}
 }

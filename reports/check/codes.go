@@ -188,6 +188,8 @@ const (
 		"within the stated time."
 	promiseUsers = "unibus (daemon documentation, user add): idempotent, atomic and durable; a name that belongs to " +
 		"another key is refused."
+	promiseAPI = "unibus (documentation of the control API): each request has the effect and the answer that are " +
+		"described there, whichever node takes it."
 	promiseMoved = "The scenario's own bound: another node serves every client again, without a restart of the " +
 		"client."
 )

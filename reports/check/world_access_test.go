@@ -69,6 +69,7 @@ func (w *world) access() {
 		w.step1(c, &at)
 	}
 	w.admissions()
+	w.calls()
 }
 
 // change records a change that takes effect 2 ms after its request and is confirmed 3 ms later.
@@ -232,6 +233,7 @@ func accessClaims() []check.Checker {
 	return []check.Checker{
 		check.ACL{MinCases: 50, MinAllowed: 5, MinRefused: 20, MinUsers: 1, MinChanges: 4, Users: []string{"canary"}},
 		check.ACL{Nodes: []string{"n3"}, Users: []string{"canary"}, MaxUnsettled: 0.9},
+		check.ControlAPI{},
 		check.Effect{Users: []string{"canary"}, MaxP99: 0.1},
 		check.Users{Prefix: "add-", Logins: check.Window{From: "logins"}, Nodes: []string{"n1", "n2", "n3"},
 			MinConfirmed: 1},

@@ -75,6 +75,9 @@ const (
 	// subject ("publish a.b", "login"), Value the public key that proved who it is. OK means that
 	// it was allowed and had its effect, Failed that the node refused it.
 	Access Kind = "access"
+	// Admin is a call of membershipd's control API: Value has the method, the request and the answer, Key
+	// the prefix of all names that it is about.
+	Admin Kind = "admin"
 )
 
 // Op is one operation of one client. Exactly one attempt: a retry is a new Op (for a publish, with
