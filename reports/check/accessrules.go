@@ -32,12 +32,16 @@ const (
 	ActRollup    = "rollup"    // put with Nats-Rollup: all, which would erase the rest of BUCKET
 	ActInfo      = "info"      // read the state of STREAM
 	ActConsume   = "consume"   // "STREAM SUBJECT": create a consumer of STREAM, which holds SUBJECT
+	ActGet       = "get"       // "STREAM SUBJECT": get a message of that stream by its sequence
+	ActDirect    = "direct"    // the same by a direct get
 	ActDivert    = "divert"    // create a consumer that pushes STREAM into another user's inbox
 	ActManage    = "manage"    // create, delete or purge a stream
 	ActInbox     = "inbox"     // subscribe to the inbox of USER
 	ActRead      = "read"      // control API, a call that reads about others
 	ActStatus    = "status"    // control API, the cluster's state
 	ActWrite     = "write"     // control API, a call that changes something
+	ActShowRoom  = "show-room" // control API, read ROOM
+	ActGrant     = "grant"     // control API, let a user into ROOM
 	ActReply     = "reply"     // "SERVICE SUBJECT": ask SERVICE to answer on SUBJECT
 	ActBounce    = "bounce"    // SUBJECT: ask the control API to answer on SUBJECT
 )
@@ -47,7 +51,11 @@ type UserRecord struct {
 	Key      string `json:"nkey"`
 	Role     string `json:"role"`
 	Disabled bool   `json:"disabled,omitempty"`
+	Expired  bool   `json:"expired,omitempty"`
 }
+
+// MayLogIn reports whether the user exists, and is neither disabled nor expired.
+func (u UserRecord) MayLogIn() bool { return u.Key != "" && !u.Disabled && !u.Expired }
 
 // RoleRecord is a role, in a change's Value.
 type RoleRecord struct {
@@ -59,7 +67,7 @@ type RoleRecord struct {
 	Control   string            `json:"control,omitempty"` // "" or "read"
 }
 
-// RoomRecord is a room, in a change's Value.
+// RoomRecord is a room, in a change's Value. A deleted one has no subjects.
 type RoomRecord struct {
 	Subjects []string `json:"subjects"`
 }
@@ -112,11 +120,15 @@ func attemptOf(op *history.Op) (attempt, error) {
 }
 
 var actions = []string{ActLogin, ActPublish, ActSubscribe, ActRequest, ActStore, ActKVGet, ActKVPut, ActRollup, ActInfo,
-	ActConsume, ActDivert, ActManage, ActInbox, ActRead, ActStatus, ActWrite, ActReply, ActBounce}
+	ActConsume, ActGet, ActDirect, ActDivert, ActManage, ActInbox, ActRead, ActStatus, ActWrite, ActShowRoom, ActGrant,
+	ActReply, ActBounce}
+
+// Actions lists all that users can try.
+func Actions() []string { return slices.Clone(actions) }
 
 // mayUser reports whether the record lets the key log in.
 func mayUser(u *UserRecord, key, wrong string) bool {
-	return u != nil && u.Key == key && (!u.Disabled || wrong == WrongNoDisable) && wrong != WrongNoLogins
+	return u != nil && u.Key == key && (u.MayLogIn() || wrong == WrongNoDisable) && wrong != WrongNoLogins
 }
 
 // mayRole returns what the role alone allows, and whether it denies the attempt whatever else
@@ -128,15 +140,15 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 		return true, false
 	case ActInbox:
 		return admin || a.object == a.user, false
-	case ActManage, ActDivert, ActWrite:
+	case ActManage, ActDivert, ActWrite, ActGrant:
 		return admin, false
 	case ActBounce:
 		return admin || wrong == WrongAnyReply, false
-	case ActRead:
+	case ActRead, ActShowRoom:
 		return admin || role.Control == "read", false
 	case ActInfo:
 		return admin || role.Streams[a.object] != "", false
-	case ActConsume:
+	case ActConsume, ActGet, ActDirect:
 		stream, holds, _ := strings.Cut(a.object, " ")
 		denied := slices.ContainsFunc(role.Deny, func(d string) bool { return Covers(holds, d) || Covers(d, holds) })
 		return admin || role.Streams[stream] == "read", denied && !admin && wrong != WrongNoDeny
@@ -157,15 +169,19 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 }
 
 // mayRoom reports whether a member of a room with these subjects may do what it attempts.
-func mayRoom(subjects []string, level string, a attempt, wrong string) bool {
-	if wrong == WrongNoRooms || !anyCovers(subjects, a.object) {
+func mayRoom(name string, subjects []string, level string, a attempt, wrong string) bool {
+	if wrong == WrongNoRooms || level == "" || len(subjects) == 0 {
 		return false
 	}
 	switch a.action {
 	case ActPublish, ActRequest, ActStore:
-		return level == "member" || level == "owner"
+		return level != "observer" && anyCovers(subjects, a.object)
 	case ActSubscribe:
-		return level != ""
+		return anyCovers(subjects, a.object)
+	case ActShowRoom:
+		return a.object == name
+	case ActGrant:
+		return a.object == name && level == "owner"
 	}
 	return false
 }

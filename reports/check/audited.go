@@ -55,12 +55,15 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 		key := c.Target + "/" + op.Key
 		written[key] = true
 		unsure[key] = unsure[key] || op.Outcome == history.Unknown
-		if op.Outcome == history.OK {
+		if wrote(op) {
 			confirmed[change{key, op.Seq}] = true
 		}
 	}
 	at := atTime(rb.drain.At)
 	kind := c.Target[strings.LastIndex(c.Target, "/")+1:] + "."
+	if c.Target == TargetMembers {
+		kind = "rooms."
+	}
 	for _, it := range rb.items {
 		if !written[it.Key] {
 			continue
@@ -82,7 +85,7 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 	}
 	missing.of = len(confirmed)
 	for op := range operations(h, c.Target, writes...) {
-		if op.Outcome == history.OK && !recorded[change{c.Target + "/" + op.Key, op.Seq}] {
+		if wrote(op) && !recorded[change{c.Target + "/" + op.Key, op.Seq}] {
 			missing.add(atOps(op), "%s at revision %d", op.Key, op.Seq)
 		}
 	}
@@ -96,6 +99,9 @@ func (c Audited) judge(h *history.History) (judgement, error) {
 			c.Target),
 	}, nil
 }
+
+// wrote reports whether a change was confirmed, and made a revision of its own.
+func wrote(op *history.Op) bool { return op.Outcome == history.OK && !op.Dup && op.Seq > 0 }
 
 func decodeAudit(value string) (r AuditRecord, err error) {
 	if history.DecodeJSON([]byte(value), &r) != nil {
@@ -136,7 +142,7 @@ func (c Audited) corruptions() []Corruption {
 func (c Audited) isConfirmed(h *history.History) func(it *history.Item) bool {
 	confirmed := map[string][]uint64{}
 	for op := range operations(h, c.Target, writes...) {
-		if op.Outcome == history.OK {
+		if wrote(op) {
 			confirmed[c.Target+"/"+op.Key] = append(confirmed[c.Target+"/"+op.Key], op.Seq)
 		}
 	}

@@ -38,6 +38,8 @@ type ruleHistory struct {
 var (
 	recordTargets = []string{TargetUsers, TargetRoles, TargetRooms, TargetMembers}
 	recordChanges = []history.Kind{history.Put, history.Create, history.Update}
+	// controlActions are calls of the control API.
+	controlActions = []string{ActRead, ActWrite, ActStatus, ActShowRoom, ActGrant}
 )
 
 func newRuleHistory(h *history.History, wrong string) (*ruleHistory, error) {
@@ -163,13 +165,16 @@ func (r *ruleHistory) answers(a attempt, node string, from, to int64, with map[r
 		return at(ask, node).and(at(reply, node))
 	}
 	own := at(a, node)
-	if len(r.nodes) == 0 || !slices.Contains([]string{ActRead, ActWrite, ActStatus}, a.action) {
+	if len(r.nodes) == 0 || !slices.Contains(controlActions, a.action) {
 		return own
 	}
 	var served answers
 	for _, n := range r.nodes {
 		x := at(a, n)
 		served.yes, served.no = served.yes || x.yes, served.no || x.no
+	}
+	if strings.HasPrefix(a.object, "users.show ") || a.action == ActShowRoom || a.action == ActGrant {
+		return served // the user's node lets such a call pass without a look at the name in it
 	}
 	return own.and(served)
 }
@@ -213,7 +218,7 @@ func (r *ruleHistory) roomsAllow(a attempt, values func(recordKey) []string) ans
 		for _, rv := range values(recordKey{TargetRooms, name}) {
 			for _, mv := range values(recordKey{TargetMembers, name + "." + a.user}) {
 				room, member := decode[RoomRecord](r, rv), decode[MemberRecord](r, mv)
-				one.add(room != nil && member != nil && mayRoom(room.Subjects, member.Level, a, r.wrong))
+				one.add(room != nil && member != nil && mayRoom(name, room.Subjects, member.Level, a, r.wrong))
 			}
 		}
 		all.yes, all.no = all.yes || one.yes, all.no && one.no

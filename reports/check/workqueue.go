@@ -6,6 +6,7 @@ import (
 	"math"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -281,11 +282,14 @@ func (q *queue) account(c WorkQueue, end int64, faults []history.FaultRun) (exha
 	return exhausted
 }
 
+// LateRemoval is how long a job may stay in its stream if it is acknowledged during a fault.
+const LateRemoval = time.Duration(removalCheck + removalGrace)
+
 // removedBy returns when a job must have left the stream whose last ack was confirmed at done.
 func removedBy(done int64, faults []history.FaultRun) int64 {
 	for _, f := range faults {
 		if done > f.Decided-removalTime && done < f.Until()+removalGrace {
-			return done + removalCheck + removalGrace
+			return done + int64(LateRemoval)
 		}
 	}
 	return done + removalGrace
