@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -76,6 +77,41 @@ func TestTraps(t *testing.T) {
 	} {
 		if got := step.in.onDisk(step.node, step.path); got != step.want {
 			t.Errorf("step %d: %v, want %v", i, got, step.want)
+		}
+	}
+}
+
+// Clients reach a node in a partition, and none that is isolated.
+func TestCutLinks(t *testing.T) {
+	for kind, want := range map[string][]bool{Isolate: {true, true, true}, Partition: {true, true, false},
+		CutLink: {true, false, false}} {
+		w := simulation.New(nil, 1, nodes+1, simulation.LAN)
+		if err := newInjector([]Fault{{Kind: kind, Node: 1, For: 1}}).apply(w, 0); err != nil {
+			t.Fatal(err)
+		}
+		for i, other := range w.Machines[1:] {
+			if out, in := w.Link(w.Machines[0], other).Cut, w.Link(other, w.Machines[0]).Cut; out != want[i] || in != out {
+				t.Errorf("%s: the links to machine %d are cut: %v and %v, want %v", kind, i+1, out, in, want[i])
+			}
+		}
+		w.Close()
+	}
+}
+
+func TestTwoDamagedNodesNeedASoundThird(t *testing.T) {
+	first, second := Fault{Kind: Damage, Node: 1}, Fault{Kind: Damage, Node: 2}
+	for _, c := range []struct {
+		before []Fault
+		next   Fault
+		want   bool
+	}{
+		{[]Fault{first}, second, true},
+		{[]Fault{first}, Fault{Kind: Wipe, Node: 2}, false},
+		{[]Fault{first, {Kind: Pause, Node: 3}}, second, false},
+		{[]Fault{first, second}, Fault{Kind: Pause, Node: 3}, false},
+	} {
+		if got := (Run{Faults: c.before}).survives(cluster.Membershipd, c.next); got != c.want {
+			t.Errorf("%v after %v: survives is %v", c.next, c.before, got)
 		}
 	}
 }

@@ -125,7 +125,7 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	case Pause:
 		in.holds[effect{f.Node, Pause}]++
 		m.Signal(syscall.SIGSTOP)
-	case Isolate, CutLink, Reset:
+	case Isolate, Partition, CutLink, Reset:
 		in.holds[effect{f.Node, f.Kind}]++
 		in.cutLinks(w)
 	case SlowLink:
@@ -201,7 +201,7 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 		if in.release(f.Node, Pause) {
 			m.Signal(syscall.SIGCONT)
 		}
-	case Isolate, CutLink, Reset:
+	case Isolate, Partition, CutLink, Reset:
 		in.release(f.Node, f.Kind)
 		in.cutLinks(w)
 	case SlowLink:
@@ -241,7 +241,8 @@ func (in *injector) release(node int, kind string) bool {
 // cutLinks cuts the links of all faults in force, and heals the others. Two faults may share a link.
 func (in *injector) cutLinks(w *simulation.World) {
 	cuts := func(a, b int) bool {
-		return in.holds[effect{a + 1, Isolate}] > 0 || in.holds[effect{a + 1, CutLink}] > 0 && b == (a+1)%nodes
+		return in.holds[effect{a + 1, Isolate}] > 0 || in.holds[effect{a + 1, Partition}] > 0 && b < nodes ||
+			in.holds[effect{a + 1, CutLink}] > 0 && b == (a+1)%nodes
 	}
 	for a, from := range w.Machines {
 		for b, to := range w.Machines {

@@ -33,8 +33,13 @@ type Start struct {
 // survives reports whether a build promises to survive one more fault in the run.
 func (r Run) survives(kind cluster.Kind, f Fault) bool {
 	// Only membershipd repairs a store, and only one of several replicas.
-	if f.losesData() && (kind != cluster.Membershipd || slices.Contains(r.Workloads, rescaling) ||
-		slices.ContainsFunc(r.Faults, Fault.losesData)) {
+	if f.losesData() && (kind != cluster.Membershipd || slices.Contains(r.Workloads, rescaling)) {
+		return false
+	}
+	// Two damaged nodes depend on the third, which any other fault could keep from being current.
+	all := append(slices.Clone(r.Faults), f)
+	if lost := slices.DeleteFunc(slices.Clone(all), func(f Fault) bool { return !f.losesData() }); len(lost) > 1 &&
+		(len(all) > 2 || lost[0].Kind != Damage || lost[1].Kind != Damage || r.Stage == FirstStart) {
 		return false
 	}
 	// Only membershipd knows whose disk it has. An empty one belongs to no node.
@@ -88,6 +93,7 @@ const (
 	Crash     = "crash"         // Kill or PowerOff, at the Step-th change to a file whose path contains File
 	Pause     = "pause"         // the daemon stands still
 	Isolate   = "isolate"       // no packet reaches or leaves the host
+	Partition = "partition"     // no packet passes between the host and the other nodes; clients reach it
 	CutLink   = "cut-link"      // no packet passes between the host and the next one; the third reaches both
 	Reset     = "reset"         // the connections of the host are reset, and new ones refused
 	SlowLink  = "slow-link"     // the host's packets arrive late, and some are lost
@@ -154,8 +160,8 @@ type mix struct {
 
 // Kinds lists the kinds of faults.
 func Kinds() []string {
-	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, CutLink, Reset, SlowLink, ClockJump, DiskFull,
-		WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
+	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink, ClockJump,
+		DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
 }
 
 // threats are the faults for workloads with a claim that few faults can break.
@@ -174,8 +180,8 @@ func focus(rng *rand.Rand, kinds, workloads []string) []string {
 
 func drawMix(rng *rand.Rand, allowed []string) mix {
 	badDisk := []string{DiskFull, WriteError, SyncError, SlowSync}[rng.IntN(4)]
-	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, CutLink, Reset, SlowLink, ClockJump, badDisk,
-		Damage, Wipe, WrongDisk}
+	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
+		ClockJump, badDisk, Damage, Wipe, WrongDisk}
 	all = slices.DeleteFunc(all, func(kind string) bool { return !slices.Contains(allowed, kind) })
 	if len(all) == 0 {
 		all = allowed

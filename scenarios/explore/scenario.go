@@ -11,6 +11,7 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"math/rand/v2"
@@ -19,6 +20,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -40,8 +42,9 @@ const (
 	// maxIdle is the period of slow timers in the servers. A cluster is idle for a random part of it,
 	// or the faults would always meet these timers at the same point.
 	maxIdle = 10 * time.Second
-	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin.
-	readWithin = 2 * time.Minute
+	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin, and a work
+	// queue minutes for the removal of jobs.
+	readWithin = 2*time.Minute + check.LateRemoval
 )
 
 // Stages in the life of a cluster at which the faults begin.
@@ -132,16 +135,16 @@ func steps(chosen []load, x simulated.Exploration) []engine.Step {
 // untilHealed are the steps until the faults are over and the clients work.
 func untilHealed(x simulated.Exploration, startLoad engine.Step) []engine.Step {
 	steps := []engine.Step{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
-	formed, faults := engine.Converge("first start"), engine.Hold(faultsPhase, x.FaultsFor)
+	formed, hold := engine.Converge("first start"), engine.Hold(faultsPhase, x.FaultsFor)
 	work := engine.Hold("no fault", trafficFor)
 	switch x.Stage {
 	case FirstStart:
-		return append(steps, faults, formed, startLoad, work)
+		return append(steps, hold, formed, startLoad, work)
 	case Restarted:
 		return append(steps, formed, startLoad, work, engine.StopAll(syscall.SIGTERM), engine.StartAll(),
-			engine.WaitHealthy(), work, faults)
+			engine.WaitHealthy(), work, hold)
 	}
-	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, faults)
+	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, hold)
 }
 
 // readBack keeps why a workload could not read its data back.
@@ -176,8 +179,9 @@ func (l load) recovers() reports.Claim {
 		check.Measured{Names: []string{l.name + ": "}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
 }
 
-// restartSometimes kills all nodes and starts them once more: some damage shows only then. The seed of
-// the run decides whether it does, and which node starts first.
+// restartSometimes kills all nodes and starts them once more: some damage shows only then. A
+// membershipd that syncs always may lose its power instead. The seed of the run decides all this, and
+// which node starts first.
 func restartSometimes(chosen []load) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
 		if rand.IntN(restartOneIn) > 0 {
@@ -185,7 +189,13 @@ func restartSometimes(chosen []load) engine.Step {
 		}
 		ids := cluster.IDs(r.Cluster)
 		rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-		steps := []engine.Step{engine.StopAll(syscall.SIGKILL), engine.Start(0, ids[0])}
+		end := engine.StopAll(syscall.SIGKILL)
+		if r.Plan.Kind == cluster.Membershipd && cmp.Or(r.Settings.Sync, "always") == "always" && rand.IntN(2) == 0 {
+			end = engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {
+				return faults.PowerFailure(cluster.PowerLoss{})(ids...).Inject(ctx, r.Cluster)
+			})
+		}
+		steps := []engine.Step{end, engine.Start(0, ids[0])}
 		for _, l := range chosen {
 			if l.alone != nil {
 				steps = append(steps, engine.Do(l.name, func(ctx context.Context, _ *engine.Run) error {
