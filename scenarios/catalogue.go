@@ -34,7 +34,8 @@ func All() []engine.Scenario {
 		clocks(), limits(), []engine.Scenario{
 			randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), gracefulStop(),
 			foreignData(), seedImport(), rollingUpgrade(false), rollingUpgrade(true), certRotation(), secrets.Scenario(),
-			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), authColdStart(), rehearsal.Scenario(),
+			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), acl.ControlAPI(), authColdStart(),
+			rehearsal.Scenario(),
 		},
 		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),
 	)

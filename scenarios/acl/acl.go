@@ -1,4 +1,5 @@
-// Package acl has the scenario of permissions, and claims that others make about them.
+// Package acl has the scenarios of permissions and of the control API, and claims
+// that others make about them.
 package acl
 
 import (
@@ -24,13 +25,6 @@ const (
 	effectAlone  = 0.1
 	effectShared = 3.0
 )
-
-// aclActions are what users try.
-var aclActions = []string{
-	check.ActLogin, check.ActPublish, check.ActSubscribe, check.ActRequest, check.ActStore, check.ActKVGet, check.ActKVPut,
-	check.ActRollup, check.ActInfo, check.ActConsume, check.ActManage, check.ActInbox, check.ActRead, check.ActStatus,
-	check.ActWrite, check.ActDivert, check.ActReply, check.ActBounce,
-}
 
 // Scenario has users try everything at every node, while their permissions change. A model of the rules,
 // written independently of the daemon, says what must be allowed.
@@ -64,13 +58,13 @@ func aclClaims(r *engine.Run) []reports.Claim {
 	if r.Settings.Env.Clusters == 1 {
 		effect = effectAlone
 	}
-	matrix := check.ACL{Window: engine.Window("confirmed", ""), Actions: aclActions, Nodes: []string{"n1", "n2", "n3"},
-		MinCases: aclAttempts / 2, MaxUnsettled: 0.05}
+	matrix := check.ACL{Window: engine.Window("confirmed", ""), Actions: check.Actions(),
+		Nodes: []string{"n1", "n2", "n3"}, MinCases: aclAttempts / 2, MaxUnsettled: 0.05}
 	return []reports.Claim{
 		engine.Claim("acl-enforced", "While permissions change and nodes are killed, a node allows nothing that the rules "+
 			"forbid, and refuses nothing that they allow once it has confirmed the change.",
-			check.ACL{Actions: aclActions, MinCases: aclAttempts, MinAllowed: aclAttempts / 10, MinRefused: aclAttempts / 2,
-				MinEach: 10, MinUsers: 10, MinChanges: 50, MaxUnsettled: 0.7}),
+			check.ACL{Actions: check.Actions(), MinCases: aclAttempts, MinAllowed: aclAttempts / 10,
+				MinRefused: aclAttempts / 2, MinEach: 10, MinUsers: 10, MinChanges: 50, MaxUnsettled: 0.7}),
 		engine.Claim("acl-matrix", "Once every node has confirmed every change, each user may do exactly what the rules "+
 			"allow, at every node.", matrix),
 		engine.Claim("change-in-effect", fmt.Sprintf("A change is in effect on every node that confirmed it: the 99th "+

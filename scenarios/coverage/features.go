@@ -122,11 +122,13 @@ func features() []feature {
 		{"users and permissions of membershipd", judged(check.ACL{}, check.Effect{}), "",
 			func(w workload.Workload) string {
 				switch w.(type) {
-				case *access.Matrix, *access.Canaries:
+				case *access.Matrix, *access.Canaries, *access.Churn:
 					return w.Name()
 				}
 				return ""
 			}},
+		{"control API of membershipd", judged(check.ControlAPI{}), "",
+			clients(func(*access.Calls) string { return check.TargetAPI })},
 		{"settings and audit of membershipd", append(register, check.Audited{}), "",
 			clients(func(*workload.Control) string { return workload.ControlTarget })},
 

@@ -10,11 +10,13 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/scenarios/workload/sampler"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -41,7 +43,7 @@ func loads(kind cluster.Kind) []load {
 	all := []load{stream(kind), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(),
 		rescale(), recreate(), core(), limits(), largeObjects()}
 	if kind == cluster.Membershipd {
-		all = append(all, seedFile(), settings(), permissions(), matrix(), users(), logins(), expiry(), placement())
+		all = append(all, seedFile(), settings(), permissions(), users(), logins(), controlAPI(), expiry(), placement())
 	}
 	return all
 }
@@ -159,10 +161,25 @@ func workQueue() load {
 	const name = traffic.JobsStream
 	return load{
 		name: "work-queue", writes: name,
-		clients: []workload.Workload{&workload.WorkQueue{Target: name, Clients: 1, Rate: 30,
-			Refusals: workload.Refusals{IgnoreOnce: 0.2, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}}},
+		clients: []workload.Workload{patient{&workload.WorkQueue{Target: name, Clients: 1, Rate: 30,
+			Refusals: workload.Refusals{IgnoreOnce: 0.2, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}}}},
 		claims: []reports.Claim{traffic.Queued(name)},
 	}
+}
+
+// patient reads a work queue once more if it has jobs that were acknowledged. nats-server removes them
+// late after a fault. The checker allows for that, but the history does not have an explorer's faults.
+type patient struct{ *workload.WorkQueue }
+
+func (w patient) Drain(ctx context.Context, e *workload.Env) error {
+	err, late := w.WorkQueue.Drain(ctx, e), false
+	e.Recorder.Last(func(h *history.History) {
+		late = check.Judge(check.WorkQueue{Target: w.Target}, h).Code == check.CodeNotRemoved
+	})
+	if err != nil || !late || !await.Sleep(ctx, check.LateRemoval) {
+		return err
+	}
+	return w.WorkQueue.Drain(ctx, e)
 }
 
 func appends() load {
@@ -275,20 +292,13 @@ func settings() load {
 	}
 }
 
-// enforced is the claim about the users whose names begin with a prefix.
-func enforced(id string, prefixes ...string) []reports.Claim {
-	return []reports.Claim{engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they "+
-		"allow once it has confirmed the change.", check.ACL{Users: prefixes, MaxUnsettled: 1})}
-}
-
 func permissions() load {
-	return load{name: "permissions", clients: []workload.Workload{&access.Canaries{Number: 1}},
-		claims: enforced("changes-enforced", access.CanaryPrefix)}
+	return load{name: "permissions", clients: []workload.Workload{&access.Churn{}}, claims: acl.ChurnClaims()}
 }
 
-func matrix() load {
-	return load{name: "acl", clients: []workload.Workload{&access.Matrix{Workers: 1}},
-		claims: enforced("acl-enforced", access.MatrixPrefix)}
+func controlAPI() load {
+	return load{name: "control-api", writes: check.TargetAPI, clients: []workload.Workload{&access.Calls{}},
+		claims: []reports.Claim{acl.Linearizable()}}
 }
 
 func logins() load {
@@ -300,7 +310,7 @@ func logins() load {
 		return w.At(ctx, cluster.IDs(r.Cluster)...)
 	})
 	return load{name: "logins", clients: []workload.Workload{w}, before: []engine.Step{change}, alone: w.At,
-		after: []engine.Step{logIn}, claims: enforced("logins-enforced", access.LoginPrefix)}
+		after: []engine.Step{logIn}, claims: []reports.Claim{acl.Enforced("logins-enforced", access.LoginPrefix)}}
 }
 
 func users() load {

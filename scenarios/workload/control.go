@@ -142,7 +142,7 @@ func controlOp(ctx context.Context, c *Client, op *history.Op) error {
 // Drain implements Workload: it lists its settings until two lists are equal, and reads the audit
 // trail.
 func (w *Control) Drain(ctx context.Context, _ *Env) error {
-	return errors.Join(w.drainSettings(ctx), w.DrainAudit(ctx, ControlTarget))
+	return errors.Join(w.drainSettings(ctx), w.DrainAudit(ctx))
 }
 
 func (w *Control) drainSettings(ctx context.Context) error {
@@ -170,32 +170,35 @@ const listTimeout = 45 * time.Second
 // another leader first.
 const auditWait = 30 * time.Second
 
-// DrainAudit reads the audit trail back once it has the last confirmed change of the target.
-func (g *Group) DrainAudit(ctx context.Context, target string) error {
+// DrainAudit reads the audit trail back once it has the last confirmed change of each kind.
+func (g *Group) DrainAudit(ctx context.Context) error {
 	c, err := g.Connected()
 	if err != nil {
 		return err
 	}
-	last := uint64(0)
+	last := map[string]uint64{} // revision, by target
 	c.env.Recorder.Last(func(h *history.History) {
 		for i := range h.Ops {
-			if op := &h.Ops[i]; op.Target == target && op.Outcome == history.OK {
-				last = max(last, op.Seq)
+			if op := &h.Ops[i]; strings.HasPrefix(op.Target, "control/") && op.Outcome == history.OK && !op.Dup {
+				last[op.Target] = max(last[op.Target], op.Seq)
 			}
 		}
 	})
 	began := time.Now()
 	return g.DrainList(ctx, check.TargetAudit, func(ctx context.Context, c *Client) ([]history.Item, error) {
-		items, newest, err := c.auditTrail(ctx, target)
-		if err == nil && newest < last && time.Since(began) < auditWait {
-			err = fmt.Errorf("the trail has %s up to revision %d of %d", target, newest, last)
+		items, newest, err := c.auditTrail(ctx)
+		for target, revision := range last {
+			if err == nil && newest[target] < revision && time.Since(began) < auditWait {
+				err = fmt.Errorf("the trail has %s up to revision %d of %d", target, newest[target], revision)
+			}
 		}
 		return items, err
 	})
 }
 
-// auditTrail returns all records of the trail, and the newest revision of the target.
-func (c *Client) auditTrail(ctx context.Context, target string) (items []history.Item, newest uint64, err error) {
+// auditTrail returns all records of the trail, and the newest revision of each target.
+func (c *Client) auditTrail(ctx context.Context) (items []history.Item, newest map[string]uint64, err error) {
+	newest = map[string]uint64{}
 	for after := uint64(0); ; {
 		var page struct {
 			Records []struct {
@@ -206,13 +209,11 @@ func (c *Client) auditTrail(ctx context.Context, target string) (items []history
 			More bool
 		}
 		if err := c.Call(ctx, "audit.list", map[string]uint64{"after": after}, &page); err != nil {
-			return nil, 0, err
+			return nil, nil, err
 		}
 		for _, r := range page.Records {
 			of := "control/" + strings.TrimPrefix(r.Bucket, "UNIBUS_")
-			if of == target {
-				newest = max(newest, r.Revision)
-			}
+			newest[of] = max(newest[of], r.Revision)
 			items = append(items, history.Item{Target: check.TargetAudit, Seq: r.Seq, Key: of + "/" + r.Name,
 				Value: check.Encode(check.AuditRecord{Revision: r.Revision, What: r.What, Who: r.Who})})
 		}

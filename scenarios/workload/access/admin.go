@@ -155,6 +155,11 @@ func (a *admin) put(ctx context.Context, change history.Op, method string, req a
 }
 
 func (a *admin) role(ctx context.Context, name string, r check.RoleRecord) error {
+	op := history.Op{Kind: history.Put, Target: check.TargetRoles, Key: name, Value: check.Encode(r)}
+	return a.put(ctx, op, "roles.put", roleRequest(name, r))
+}
+
+func roleRequest(name string, r check.RoleRecord) map[string]any {
 	type grant struct {
 		Name   string `json:"name"`
 		Access string `json:"access"`
@@ -166,9 +171,16 @@ func (a *admin) role(ctx context.Context, name string, r check.RoleRecord) error
 		slices.SortFunc(gs, func(a, b grant) int { return strings.Compare(a.Name, b.Name) })
 		return gs
 	}
-	op := history.Op{Kind: history.Put, Target: check.TargetRoles, Key: name, Value: check.Encode(r)}
-	return a.put(ctx, op, "roles.put", map[string]any{"name": name, "publish": r.Publish, "subscribe": r.Subscribe,
-		"deny": r.Deny, "streams": grants(r.Streams), "buckets": grants(r.Buckets), "control": r.Control})
+	return map[string]any{"name": name, "publish": r.Publish, "subscribe": r.Subscribe, "deny": r.Deny,
+		"streams": grants(r.Streams), "buckets": grants(r.Buckets), "control": r.Control}
+}
+
+// levelRequest gives a user a level in a room; "" removes it.
+func levelRequest(room, user, level string) (method string, req map[string]any) {
+	if level == "" {
+		return "rooms.revoke", map[string]any{"room": room, "user": user}
+	}
+	return "rooms.grant", map[string]any{"room": room, "user": user, "level": level}
 }
 
 // room creates a room. Its owner becomes a member.
@@ -182,11 +194,8 @@ func (a *admin) member(ctx context.Context, u *user, room, level string) (histor
 	do := func(ctx context.Context) history.Op {
 		op := history.Op{Kind: history.Put, Target: check.TargetMembers, Key: room + "." + u.name,
 			Value: check.Encode(check.MemberRecord{Level: level})}
-		if level == "" {
-			recordChange(ctx, a.c, &op, "rooms.revoke", map[string]string{"room": room, "user": u.name})
-		} else {
-			recordChange(ctx, a.c, &op, "rooms.grant", map[string]string{"room": room, "user": u.name, "level": level})
-		}
+		method, req := levelRequest(room, u.name, level)
+		recordChange(ctx, a.c, &op, method, req)
 		return op
 	}
 	op, err := a.confirm(ctx, do)
@@ -332,25 +341,31 @@ func (a *admin) enable(ctx context.Context, u *user) (history.Op, error) {
 	return a.update(ctx, u, "users.enable", to, nil)
 }
 
-// delete deletes the user. That also ends its memberships, and is recorded so.
-func (a *admin) delete(ctx context.Context, u *user) (history.Op, error) {
-	var left []history.Op
-	for _, room := range u.rooms() {
-		op := history.Op{Kind: history.Update, Client: a.c.Name, Target: check.TargetMembers, Key: room + "." + u.name,
+// delete deletes the user.
+func (a *admin) delete(ctx context.Context, u *user) (op history.Op, err error) {
+	a.ending(u.rooms(), u.name, func() history.Op {
+		if op, err = a.update(ctx, u, "users.delete", check.UserRecord{Disabled: true}, nil); err != nil {
+			return history.Op{} // an earlier attempt may have done it
+		}
+		return op
+	})
+	return op, err
+}
+
+// ending makes a change that also ends a user's memberships in some rooms, and records that.
+func (a *admin) ending(rooms []string, user string, change func() history.Op) {
+	var ends []history.Op
+	for _, room := range rooms {
+		op := history.Op{Kind: history.Update, Client: a.c.Name, Target: check.TargetMembers, Key: room + "." + user,
 			Value: check.Encode(check.MemberRecord{})}
 		a.env.Recorder.Invoke(&op)
-		left = append(left, op)
+		ends = append(ends, op)
 	}
-	done, err := a.update(ctx, u, "users.delete", check.UserRecord{Disabled: true}, nil)
-	for _, op := range left {
-		if err != nil {
-			a.env.Recorder.Abandon(&op)
-			continue
-		}
-		op.Outcome, op.Applied = history.OK, done.Applied
+	done := change()
+	for _, op := range ends {
+		op.Outcome, op.Err, op.Applied = done.Outcome, done.Err, done.Applied
 		a.env.Recorder.Complete(&op)
 	}
-	return done, err
 }
 
 // rotate replaces the user's key, and returns the old one.

@@ -18,6 +18,7 @@ import (
 const CanaryPrefix = "canary-"
 
 const (
+	canaryCount = 2
 	canaryPause = 60 * time.Millisecond // between two changes of a canary
 	probePause  = 5 * time.Millisecond  // between two attempts of a probe
 	probeFor    = 3 * time.Second       // after the confirmation
@@ -26,8 +27,6 @@ const (
 // Canaries are users who each try one thing at every node without a pause, while their permission
 // for it changes. They measure how soon a change takes effect.
 type Canaries struct {
-	Number int // 0 means 2
-
 	env       *workload.Env
 	witnesses []*witness
 	canaries  []*canary
@@ -64,7 +63,7 @@ func (w *Canaries) Setup(ctx context.Context, e *workload.Env) error {
 	for _, n := range e.Cluster.Nodes() {
 		w.witnesses = append(w.witnesses, newWitness(ctx, e, n))
 	}
-	for i := range cmp.Or(w.Number, 2) {
+	for i := range canaryCount {
 		a, err := newAdmin(ctx, e, "canary-admin", i)
 		if err != nil {
 			return err

@@ -3,12 +3,12 @@
 package access
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -25,7 +25,8 @@ import (
 
 // Sizes and times of Matrix.
 const (
-	aclUsers = 14
+	aclUsers   = 14
+	aclWorkers = 4 // that try things side by side
 	// users whose rights never change, so that every seed has a reader and a writer, each in a room
 	aclFixed  = 2
 	aclThink  = 8 * time.Millisecond   // a worker's pause between two attempts
@@ -34,13 +35,11 @@ const (
 	setupFor  = 30 * time.Second
 )
 
-// MatrixPrefix begins the names of the users of a Matrix.
-const MatrixPrefix = "acl-u"
+// matrixPrefix begins the names of the users of a Matrix.
+const matrixPrefix = "acl-u"
 
 // Matrix has users who try everything at every node while their roles, rooms and keys change.
 type Matrix struct {
-	Workers int // that try things side by side; 0 means 4
-
 	env       *workload.Env
 	admin     *admin // makes the changes
 	witnesses []*witness
@@ -63,7 +62,6 @@ func (w *Matrix) Name() string { return "users who try everything" }
 // Setup implements Workload: streams, roles, rooms and users.
 func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	w.env, w.sessions, w.old = e, map[string]*session{}, map[string]nkeys.KeyPair{}
-	w.Workers = cmp.Or(w.Workers, 4)
 	ctx, cancel := context.WithTimeout(ctx, setupFor)
 	defer cancel()
 	for _, n := range e.Cluster.Nodes() {
@@ -73,7 +71,7 @@ func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	if w.admin, err = newAdmin(ctx, e, "acl-admin", 0); err != nil {
 		return err
 	}
-	if err := w.makeStreams(ctx); err != nil {
+	if err := makeStreams(ctx, w.admin.c); err != nil {
 		return err
 	}
 	rng := rand.New(rand.NewPCG(e.Seed, workload.Hash("acl setup")))
@@ -83,9 +81,9 @@ func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	return w.makeUsers(ctx, rng)
 }
 
-func (w *Matrix) makeStreams(ctx context.Context) error {
+func makeStreams(ctx context.Context, c *workload.Client) error {
 	for _, s := range []jetstream.StreamConfig{
-		{Name: aclStream, Subjects: []string{"acl.orders.>"}, Replicas: 3, MaxMsgs: 1000},
+		{Name: aclStream, Subjects: []string{"acl.orders.>"}, Replicas: 3, MaxMsgs: 1000, AllowDirect: true},
 		{Name: aclVictim, Subjects: []string{"aclx.victim"}, Storage: jetstream.MemoryStorage, Replicas: 1},
 		{Name: "KV_" + aclBucket, Subjects: []string{"$KV." + aclBucket + ".>"}, Replicas: 3, MaxMsgsPerSubject: 1,
 			AllowRollup: true, AllowDirect: true, DenyDelete: true},
@@ -95,7 +93,7 @@ func (w *Matrix) makeStreams(ctx context.Context) error {
 		err := pace.Until(ctx, setupFor, changeRetry, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
-			_, err := w.admin.c.JS.CreateOrUpdateStream(ctx, s)
+			_, err := c.JS.CreateOrUpdateStream(ctx, s)
 			return err
 		})
 		if err != nil {
@@ -164,6 +162,8 @@ func drawRole(rng *rand.Rand) check.RoleRecord {
 	return r
 }
 
+var roomSubjects = [][]string{{"acl.room.a.>"}, {"acl.room.b.x"}, {"acl.room.c.*.x", "acl.news.secret.x"}}
+
 func (w *Matrix) makeUsers(ctx context.Context, rng *rand.Rand) error {
 	owner, err := newUser("acl-owner")
 	if err != nil {
@@ -174,13 +174,13 @@ func (w *Matrix) makeUsers(ctx context.Context, rng *rand.Rand) error {
 		return err
 	}
 	w.rooms = []string{"acl-a", "acl-b", "acl-c"}
-	for i, subjects := range [][]string{{"acl.room.a.>"}, {"acl.room.b.x"}, {"acl.room.c.*.x", "acl.news.secret.x"}} {
+	for i, subjects := range roomSubjects {
 		if err := w.admin.room(ctx, w.rooms[i], owner.name, check.RoomRecord{Subjects: subjects}); err != nil {
 			return err
 		}
 	}
 	for i := range aclUsers {
-		u, err := newUser(fmt.Sprintf("%s%02d", MatrixPrefix, i))
+		u, err := newUser(fmt.Sprintf("%s%02d", matrixPrefix, i))
 		if err != nil {
 			return err
 		}
@@ -222,13 +222,13 @@ func (w *Matrix) Run(ctx context.Context, e *workload.Env) error {
 	if w.admin == nil {
 		return workload.ErrNotSetUp
 	}
-	errs := make([]error, w.Workers+1)
+	errs := make([]error, aclWorkers+1)
 	var wg sync.WaitGroup
-	for i := range w.Workers {
+	for i := range aclWorkers {
 		rng := rand.New(rand.NewPCG(e.Seed, workload.Hash(fmt.Sprintf("acl worker %d", i))))
 		wg.Go(func() { errs[i] = w.work(ctx, rng) })
 	}
-	wg.Go(func() { errs[w.Workers] = w.changes(ctx, rand.New(rand.NewPCG(e.Seed, workload.Hash("acl changes")))) })
+	wg.Go(func() { errs[aclWorkers] = w.changes(ctx, rand.New(rand.NewPCG(e.Seed, workload.Hash("acl changes")))) })
 	wg.Wait()
 	return errors.Join(errs...)
 }
@@ -271,11 +271,18 @@ func (w *Matrix) tries(user string) []string {
 	if other == user {
 		other = w.users[1].name
 	}
+	return attempts(user, other, w.rooms...)
+}
+
+// attempts lists what a user can try, with the name of another user and those of rooms.
+func attempts(user, other string, rooms ...string) []string {
 	keys := []string{
-		check.ActLogin, check.ActStatus, check.ActRead + " users.list",
+		check.ActLogin, check.ActStatus, check.ActRead + " users.list", check.ActRead + " users.show " + other,
 		check.ActInbox + " " + other, check.ActInbox + " " + user,
 		check.ActInfo + " " + aclStream, check.ActInfo + " " + aclVictim,
-		check.ActConsume + " " + aclStream + " acl.orders.>", check.ActDivert + " " + aclStream,
+		check.ActConsume + " " + aclStream + " acl.orders.>", check.ActGet + " " + aclStream + " acl.orders.>",
+		check.ActDirect + " " + aclStream + " acl.orders.>",
+		check.ActDivert + " " + aclStream, check.ActDivert + " " + aclStream + " durable",
 		check.ActManage + " create " + aclScratch, check.ActManage + " delete " + aclVictim,
 		check.ActManage + " purge " + aclVictim, check.ActStore + " acl.orders.x",
 		check.ActRequest + " acl.svc.x", check.ActRequest + " acl.svc.x.y",
@@ -299,7 +306,16 @@ func (w *Matrix) tries(user string) []string {
 		"cluster.scale"} {
 		keys = append(keys, check.ActWrite+" "+s)
 	}
+	for _, room := range rooms {
+		keys = append(keys, check.ActShowRoom+" "+room, check.ActGrant+" "+room)
+	}
 	return keys
+}
+
+// aboutRooms reports whether the level in a room can decide about an attempt.
+func aboutRooms(key string) bool {
+	action, object, _ := strings.Cut(key, " ")
+	return action == check.ActShowRoom || action == check.ActGrant || strings.HasPrefix(object, "acl.room.")
 }
 
 // changes changes the permissions of one user after the other.
@@ -352,7 +368,7 @@ func (w *Matrix) WaitConfirmed(ctx context.Context) error {
 // TryAll tries everything as every user at every node. The workload must be paused.
 func (w *Matrix) TryAll(ctx context.Context) {
 	var g errgroup.Group
-	g.SetLimit(w.Workers)
+	g.SetLimit(aclWorkers)
 	for _, u := range w.users {
 		for _, v := range w.witnesses {
 			g.Go(func() error {

@@ -49,6 +49,9 @@ type session struct {
 	mu   sync.Mutex
 	conn *wire.Conn
 	sid  int
+	// kept has the ids of the subscriptions that stay, by subject. If it is nil, each one ends with its
+	// attempt.
+	kept map[string]int
 }
 
 // aclSerial makes ids and reply subjects unique in this process.
@@ -72,6 +75,7 @@ func (s *session) drop() {
 	if s.conn != nil {
 		_ = s.conn.Close()
 		s.conn = nil
+		clear(s.kept)
 	}
 }
 
@@ -165,6 +169,9 @@ func (s *session) attempt(key string) error {
 	case check.ActPublish:
 		return s.publish(obj, id)
 	case check.ActSubscribe:
+		if s.kept != nil {
+			return s.listen(obj, id)
+		}
 		return s.subscribe(obj, concrete(obj), id)
 	case check.ActInbox:
 		return s.subscribe("_INBOX_"+obj+".>", "_INBOX_"+obj+".x", id)
@@ -186,9 +193,15 @@ func (s *session) attempt(key string) error {
 		return s.api(s.request("$JS.API.STREAM.INFO."+obj, "", nil))
 	case check.ActConsume:
 		stream, _, _ := strings.Cut(obj, " ")
-		return s.api(s.request("$JS.API.CONSUMER.CREATE."+stream+"."+id, "", consumer(stream, id, "")))
+		return s.api(s.request("$JS.API.CONSUMER.CREATE."+stream+"."+id, "", consumer(stream, "name", id, "")))
+	case check.ActGet:
+		stream, _, _ := strings.Cut(obj, " ")
+		return s.api(s.request("$JS.API.STREAM.MSG.GET."+stream, "", []byte(`{"seq":1}`)))
+	case check.ActDirect:
+		stream, _, _ := strings.Cut(obj, " ")
+		return s.found(s.request("$JS.API.DIRECT.GET."+stream, "", []byte(`{"seq":1}`)))
 	case check.ActDivert:
-		return s.diverted(s.request("$JS.API.CONSUMER.CREATE."+obj, "", consumer(obj, "", "_INBOX_victim."+id)))
+		return s.divert(obj, id)
 	case check.ActManage:
 		return s.manage(obj)
 	case check.ActReply:
@@ -197,9 +210,16 @@ func (s *session) attempt(key string) error {
 	case check.ActBounce:
 		return s.answered("unibus.v1.cluster.status", obj, id)
 	case check.ActRead, check.ActWrite:
-		return s.control(s.request("unibus.v1."+obj, "", []byte("{}")))
+		if method, name, ok := strings.Cut(obj, " "); ok {
+			return s.control(method, fmt.Sprintf(`{"name":%q}`, name))
+		}
+		return s.control(obj, "{}")
 	case check.ActStatus:
-		return s.control(s.request("unibus.v1.cluster.status", "", []byte("{}")))
+		return s.control("cluster.status", "{}")
+	case check.ActShowRoom:
+		return s.control("rooms.show", fmt.Sprintf(`{"name":%q}`, obj))
+	case check.ActGrant:
+		return s.control("rooms.grant", fmt.Sprintf(`{"room":%q,"user":"no-such-user","level":"member"}`, obj))
 	}
 	return fmt.Errorf("no such action: %q", key)
 }
@@ -218,12 +238,12 @@ func concrete(pattern string) string {
 	return strings.Join(ts, ".")
 }
 
-// consumer is a request for an ephemeral consumer in memory.
-func consumer(stream, name, deliver string) []byte {
+// consumer is a request for a short-lived consumer in memory. Its name is the value of nameField.
+func consumer(stream, nameField, name, deliver string) []byte {
 	cfg := map[string]any{"ack_policy": "none", "deliver_policy": "new", "mem_storage": true, "num_replicas": 1,
 		"inactive_threshold": aclExpires.Nanoseconds()}
 	if name != "" {
-		cfg["name"] = name
+		cfg[nameField] = name
 	}
 	if deliver != "" {
 		cfg["deliver_subject"] = deliver
@@ -284,7 +304,29 @@ func (s *session) subscribe(subject, sample, id string) error {
 			_ = s.conn.Send(fmt.Sprintf("UNSUB %d\r\n", sid)) // a dead connection has no subscriptions
 		}
 	}()
-	refused, err := roundTrip(s.conn, fmt.Sprintf("SUB %s %d\r\n", subject, sid), nil)
+	return s.receives(fmt.Sprintf("SUB %s %d\r\n", subject, sid), sample, id)
+}
+
+// listen succeeds if a subscription receives a message. It uses that of an earlier attempt, while
+// that works. A failure proves nothing: the node ends such a subscription whenever the rights change.
+func (s *session) listen(subject, id string) error {
+	text := ""
+	if s.kept[subject] == 0 {
+		s.sid++
+		s.kept[subject], text = s.sid, fmt.Sprintf("SUB %s %d\r\n", subject, s.sid)
+	}
+	err := s.receives(text, subject, id)
+	if _, denied := errors.AsType[*denial](err); !denied {
+		return err
+	}
+	_ = s.conn.Send(fmt.Sprintf("UNSUB %d\r\n", s.kept[subject])) // a dead connection has no subscriptions
+	delete(s.kept, subject)
+	return fmt.Errorf("%w: %s", errUndecided, err.Error())
+}
+
+// receives sends text, and lets the witness publish the id on the subject sample.
+func (s *session) receives(text, sample, id string) error {
+	refused, err := roundTrip(s.conn, text, nil)
 	switch {
 	case refused != "":
 		return &denial{refused}
@@ -384,9 +426,15 @@ func (s *session) api(m wire.Message, err error) error {
 	return err
 }
 
-// diverted also accepts an answer that refuses the consumer.
-func (s *session) diverted(m wire.Message, err error) error {
-	r, err := s.answer(m, err)
+// divert creates a consumer that delivers to another user. obj is "STREAM" or "STREAM durable". An
+// answer with an error is a refusal, too.
+func (s *session) divert(obj, id string) error {
+	stream, durable := strings.CutSuffix(obj, " durable")
+	subject, name := "$JS.API.CONSUMER.CREATE."+stream, ""
+	if durable {
+		subject, name = "$JS.API.CONSUMER.DURABLE.CREATE."+stream+"."+id, id
+	}
+	r, err := s.answer(s.request(subject, "", consumer(stream, "durable_name", name, "_INBOX_victim."+id)))
 	if err == nil && r.Error != nil {
 		return &denial{r.Error.Description}
 	}
@@ -406,8 +454,9 @@ func (s *session) manage(obj string) error {
 }
 
 // control requires an answer of the control API. Any but "denied" means that the call was allowed.
-// The request is invalid on purpose.
-func (s *session) control(m wire.Message, err error) error {
+// The request must not change anything.
+func (s *session) control(method, request string) error {
+	m, err := s.request("unibus.v1."+method, "", []byte(request))
 	if err != nil {
 		return err
 	}

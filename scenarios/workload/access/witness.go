@@ -37,6 +37,7 @@ func roundTrip(c *wire.Conn, s string, receive func(wire.Message)) (refused stri
 			return refused, err
 		case m.Kind == wire.Pong:
 			return refused, nil
+		case endsSubscription(m):
 		case m.Kind == wire.Error && strings.HasPrefix(strings.ToLower(string(m.Data)), "permissions violation"):
 			refused = string(m.Data)
 		case m.Kind == wire.Error:
@@ -47,6 +48,12 @@ func roundTrip(c *wire.Conn, s string, receive func(wire.Message)) (refused stri
 	}
 }
 
+// endsSubscription reports whether the node has ended a subscription because the user's rights have
+// changed. That is no answer to what the user tries at the moment.
+func endsSubscription(m wire.Message) bool {
+	return m.Kind == wire.Error && strings.Contains(string(m.Data), " (sid ")
+}
+
 // receive reads until a message fits.
 func receive(c *wire.Conn, within time.Duration, fits func(wire.Message) bool) (wire.Message, error) {
 	_ = c.SetDeadline(time.Now().Add(within)) // fails only on a closed connection, which the next read reports
@@ -55,7 +62,7 @@ func receive(c *wire.Conn, within time.Duration, fits func(wire.Message) bool) (
 		switch {
 		case err != nil:
 			return m, err
-		case m.Kind == wire.Error:
+		case m.Kind == wire.Error && !endsSubscription(m):
 			return m, fmt.Errorf("%w: %s", wire.ErrReported, m.Data)
 		case m.Kind == wire.Delivered && fits(m):
 			return m, nil

@@ -1,0 +1,72 @@
+package acl
+
+import (
+	"fmt"
+	"path"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload/access"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	apiCalls    = 100              // before, between and after the faults
+	apiFaultFor = 10 * time.Second // longer than an election
+)
+
+// ControlAPI calls every method for users, roles and rooms at random, while the leader of the users
+// fails.
+func ControlAPI() engine.Scenario {
+	return engine.Scenario{
+		Name: "control-api", Family: "acl", Only: cluster.Membershipd, Nightly: true, Seconds: 70,
+		Doc: "administrators change users, roles and rooms at random while a leader is isolated, frozen and killed: a " +
+			"model gives the same answers, and each change is enforced and audited",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
+		Steps: func(*engine.Plan) []engine.Step {
+			calls := engine.MoreWrites(check.TargetAPI, apiCalls)
+			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"),
+				engine.StartLoad(&access.Calls{}, &access.Churn{}), calls}
+			for i, fault := range []faults.Constructor{faults.Isolate(), faults.Pause(), faults.Kill()} {
+				name := fmt.Sprintf("fault-%d", i+1)
+				steps = append(steps, engine.Inject(name, fault, faults.Leader(traffic.UsersReplicas)),
+					engine.Hold("the leader fails", apiFaultFor), engine.Heal(name), calls)
+			}
+			return append(steps, engine.PauseLoad(), engine.Converge("after the faults"), engine.ReadBackWithin(time.Minute),
+				engine.Converge("at the end"))
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			return append(ChurnClaims(), Linearizable(), engine.ReplicasAgree(traffic.UsersReplicas), engine.Converged(r),
+				engine.FaultsInForce(r),
+				engine.EnoughTraffic(check.Preconditions{MinOps: 4 * apiCalls, MinBefore: apiCalls, MinDuring: apiCalls,
+					MinAfter: apiCalls}))
+		},
+	}
+}
+
+// Linearizable is the claim about [access.Calls].
+func Linearizable() reports.Claim {
+	return engine.Claim("api-linearizable", "Calls about users, roles and rooms are linearizable: a model of the API "+
+		"gives the same answers.", check.ControlAPI{})
+}
+
+// Enforced is the claim about the users whose names begin with a prefix.
+func Enforced(id, prefix string) reports.Claim {
+	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
+		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
+}
+
+// ChurnClaims are those about [access.Churn].
+func ChurnClaims() []reports.Claim {
+	claims := []reports.Claim{Enforced("changes-enforced", access.ChurnPrefix)}
+	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
+		kind := path.Base(target)
+		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail has every confirmed change of the "+kind+
+			" once, with its author.", check.Audited{Target: target}))
+	}
+	return claims
+}

@@ -1,0 +1,260 @@
+package access
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/check/controlapi"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+)
+
+const (
+	roundPause  = 20 * time.Millisecond
+	roundWait   = 500 * time.Millisecond // for a slow call; the other clients then go on without it
+	firstRounds = 25                     // in Setup: most calls about no records are refused
+	// maxUnanswered changes end the use of a set of records. Each one can double the checker's work.
+	maxUnanswered = 4
+)
+
+// Calls are administrators at all nodes who call the control API at random. They share a few names and
+// keys, so that many calls conflict. [check.ControlAPI] judges the answers.
+//
+// In each round some of them call at the same time. All changes in flight are about one kind of record.
+type Calls struct {
+	workload.Group
+
+	env  *workload.Env
+	sets []*recordSet // the last one is in use
+
+	mu       sync.Mutex
+	inFlight map[*workload.Client]controlapi.Call
+	wg       sync.WaitGroup
+}
+
+// A recordSet is the records whose names have one prefix.
+type recordSet struct {
+	prefix     string
+	keys       []string
+	revisions  map[string]uint64 // by name, as last seen
+	unanswered int
+}
+
+var _ workload.Workload = (*Calls)(nil)
+
+// Name implements Workload.
+func (w *Calls) Name() string { return "random calls of the control API" }
+
+// Setup implements Workload.
+func (w *Calls) Setup(ctx context.Context, e *workload.Env) error {
+	w.env, w.inFlight = e, map[*workload.Client]controlapi.Call{}
+	err := w.Connect(ctx, e, "caller", len(e.Cluster.Nodes()))
+	for i := 0; i < firstRounds && err == nil; i++ {
+		err = w.round(ctx)
+	}
+	return err
+}
+
+// Run implements Workload.
+func (w *Calls) Run(ctx context.Context, e *workload.Env) (err error) {
+	defer w.wg.Wait()
+	for err == nil && await.Sleep(ctx, e.Pause(roundPause)) {
+		err = w.round(ctx)
+	}
+	return err
+}
+
+// Drain implements Workload: it reads every record, at one node after the other.
+func (w *Calls) Drain(ctx context.Context, _ *workload.Env) error {
+	for _, s := range w.sets {
+		for _, kind := range []string{controlapi.Users, controlapi.Roles, controlapi.Rooms} {
+			for i, name := range s.names(kind) {
+				call := controlapi.Call{Method: kind + ".show", Request: controlapi.Request{Name: name}}
+				w.call(ctx, w.Members[i%len(w.Members)], s, call)
+			}
+		}
+	}
+	return nil
+}
+
+// round lets some of the idle clients call. The choices do not come from the seed of the run, so that
+// the branches of a simulated run differ.
+func (w *Calls) round(ctx context.Context) error {
+	done, err := w.start(ctx)
+	if err == nil {
+		await.AtMost(roundWait, done.Wait)
+	}
+	return err
+}
+
+func (w *Calls) start(ctx context.Context) (*sync.WaitGroup, error) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if len(w.sets) == 0 || w.sets[len(w.sets)-1].unanswered >= maxUnanswered {
+		s, err := newRecordSet(fmt.Sprintf("api%d-", len(w.sets)))
+		if err != nil {
+			return nil, err
+		}
+		w.sets = append(w.sets, s)
+	}
+	s, kind := w.sets[len(w.sets)-1], pick(kindsOfRecords...)
+	for _, call := range w.inFlight {
+		if !call.Reads() {
+			kind = call.Kind()
+		}
+	}
+	done, first := &sync.WaitGroup{}, controlapi.Call{}
+	for _, i := range rand.Perm(len(w.Members))[:1+rand.IntN(len(w.Members))] {
+		c := w.Members[i]
+		if _, busy := w.inFlight[c]; busy {
+			continue
+		}
+		call := s.draw(kind)
+		if first.Method == "" {
+			first = call
+		} else if rand.IntN(3) == 0 { // a race for one record
+			call = controlapi.Call{Method: first.Method, Request: s.request(first.Method, first.Request.Name)}
+		}
+		w.inFlight[c] = call
+		done.Add(1)
+		w.wg.Go(func() {
+			defer done.Done()
+			w.call(ctx, c, s, call)
+		})
+	}
+	return done, nil
+}
+
+func newRecordSet(prefix string) (*recordSet, error) {
+	s := &recordSet{prefix: prefix, revisions: map[string]uint64{}}
+	for range s.names(controlapi.Users) {
+		id, err := workload.NewIdentity()
+		if err != nil {
+			return nil, err
+		}
+		s.keys = append(s.keys, id.Public())
+	}
+	return s, nil
+}
+
+// names are all that records of a kind can have. Two of the users look alike.
+func (s *recordSet) names(kind string) (names []string) {
+	for _, n := range map[string][]string{controlapi.Users: {"ann", "bob", "b0b", "eve"},
+		controlapi.Roles: {"clerk", "trader"}, controlapi.Rooms: {"desk", "floor"}}[kind] {
+		names = append(names, s.prefix+n)
+	}
+	return names
+}
+
+// Entries are repeated to make them more likely.
+var (
+	kindsOfRecords = []string{controlapi.Users, controlapi.Users, controlapi.Users, controlapi.Roles, controlapi.Rooms,
+		controlapi.Members, controlapi.Members}
+	changeMethods = map[string][]string{
+		controlapi.Users: {"users.add", "users.add", "users.add", "users.import", "users.disable", "users.enable",
+			"users.delete", "users.rotate", "users.setrole", "users.setexpiry"},
+		controlapi.Roles:   {"roles.put", "roles.put", "roles.delete"},
+		controlapi.Rooms:   {"rooms.create", "rooms.create", "rooms.update", "rooms.update", "rooms.delete"},
+		controlapi.Members: {"rooms.grant", "rooms.grant", "rooms.revoke"},
+	}
+	readMethods = []string{"users.show", "users.list", "roles.show", "roles.list", "rooms.show", "rooms.show", "rooms.list"}
+)
+
+func pick[T any](of ...T) T { return of[rand.IntN(len(of))] }
+
+// draw returns a change of that kind of record, or any read.
+func (s *recordSet) draw(kind string) controlapi.Call {
+	method := pick(changeMethods[kind]...)
+	if rand.IntN(4) == 0 {
+		method = pick(readMethods...)
+	}
+	return controlapi.Call{Method: method, Request: s.request(method, "")}
+}
+
+// request draws a request about the record with that name, or about any for "".
+func (s *recordSet) request(method, name string) controlapi.Request {
+	kind, verb, _ := strings.Cut(method, ".")
+	r := controlapi.Request{Name: cmp.Or(name, pick(s.names(kind)...))}
+	user, role := pick(s.names(controlapi.Users)...), pick(append(s.names(controlapi.Roles), controlapi.BuiltinRole)...)
+	subjects := []string{pick("api.a.>", "api.b.>")}
+	switch verb {
+	case "add", "import":
+		r.Key, r.Role, r.UnlessDeleted = pick(s.keys...), role, rand.IntN(4) == 0
+	case "rotate":
+		r.Key = pick(s.keys...)
+	case "setrole":
+		r.Role = role
+	case "setexpiry":
+		r.Expires = pick("", "2100-01-01T00:00:00Z")
+	case "put":
+		r.Publish = subjects
+	case "create":
+		r.Owner, r.Subjects = user, subjects
+	case "update":
+		r.Owner, r.Subjects = pick("", user), pick(nil, subjects)
+	case "grant":
+		return controlapi.Request{Room: r.Name, User: user, Level: pick("member", "observer", "owner")}
+	case "revoke":
+		return controlapi.Request{Room: r.Name, User: user}
+	case "list":
+		return controlapi.Request{Prefix: s.prefix, After: pick("", r.Name), Limit: rand.IntN(3)}
+	}
+	conditional := []string{"disable", "enable", "rotate", "setrole", "setexpiry", "put", "update"}
+	if (slices.Contains(conditional, verb) || method == "users.delete") && rand.IntN(3) == 0 {
+		r.Expect = new(s.revisions[r.Name])
+	}
+	return r
+}
+
+// call makes and records one call, which the client's own node answers.
+func (w *Calls) call(ctx context.Context, c *workload.Client, s *recordSet, call controlapi.Call) {
+	op := history.Op{Kind: history.Admin, Target: check.TargetAPI, Key: s.prefix, Value: check.Encode(call)}
+	c.Do(ctx, &op, changeTimeout, func(ctx context.Context) (err error) {
+		if call.Answer, op.Applied, err = ask(ctx, c, op.Node, call); err == nil {
+			op.Value = check.Encode(call)
+		}
+		return err
+	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	delete(w.inFlight, c)
+	if call.Answer.Revision > 0 {
+		s.revisions[call.Request.Name] = call.Answer.Revision
+	}
+	if op.Outcome == history.Unknown && !call.Reads() {
+		s.unanswered++
+	}
+}
+
+// ask returns the answer of a node, and the nodes that have confirmed a change.
+func ask(ctx context.Context, c *workload.Client, node string, call controlapi.Call) (a controlapi.Answer,
+	applied string, err error) {
+	method := strings.TrimSuffix(call.Method+"."+node, ".")
+	switch {
+	case strings.HasSuffix(call.Method, ".show"):
+		a.Records = make([]controlapi.Record, 1)
+		return a, "", c.Call(ctx, method, call.Request, &a.Records[0])
+	case call.Reads():
+		var page struct {
+			Users, Roles, Rooms []controlapi.Record
+			Next                string
+		}
+		err = c.Call(ctx, method, call.Request, &page)
+		return controlapi.Answer{Records: slices.Concat(page.Users, page.Roles, page.Rooms), Next: page.Next}, "", err
+	}
+	var got change
+	if call.Method == "users.import" {
+		err = c.Call(ctx, method, map[string]any{"users": []controlapi.Request{call.Request}}, &got)
+	} else {
+		err = c.Call(ctx, method, call.Request, &got)
+	}
+	return controlapi.Answer{Changed: got.Changed, Revision: got.Revision}, strings.Join(got.Applied, ","), err
+}
