@@ -16,6 +16,9 @@ import (
 // have made at least three attempts, one of them to each target that was written in the window:
 // each stream elects its own leader, and one stream without a leader is no outage of the node.
 //
+// An outage may have ended unseen while all clients waited for answers, and another one may have
+// begun. So the grace begins anew for a node that became ready at such a time.
+//
 // Nor may a node report ready while it lets nobody log in, see [lockouts].
 type HealthTruth struct {
 	Window       Window   `json:"window"`
@@ -39,6 +42,9 @@ const (
 type outage struct {
 	Span
 	tried map[string][]int64
+	all   []int64 // of all targets
+	// unseen has, by node, when it became ready although no client had begun a write for a while.
+	unseen map[string][]int64
 }
 
 // Name implements Checker.
@@ -145,25 +151,59 @@ func (c HealthTruth) outages(h *history.History, w Span) ([]outage, int) {
 			o.tried[op.Target] = append(o.tried[op.Target], op.Invoke)
 		}
 	}
+	out = slices.DeleteFunc(out, func(o outage) bool { return o.length() <= c.grace() })
 	for i := range out {
 		for _, t := range out[i].tried {
 			slices.Sort(t)
+			out[i].all = append(out[i].all, t...)
 		}
+		slices.Sort(out[i].all)
+		out[i].unseen = out[i].readyUnseen(h)
 	}
-	return slices.DeleteFunc(out, func(o outage) bool { return o.length() <= c.grace() }), tried
+	return out, tried
 }
 
 func (c HealthTruth) grace() int64 { return nanos(cmp.Or(c.GraceSeconds, defaultTruthGrace)) }
 
 // outageAt returns the outage in which x must not report ready, or nil.
 func (c HealthTruth) outageAt(outages []outage, x history.Health) *outage {
+	inGrace := func(from int64) bool { return x.At >= from && x.At <= from+c.grace() }
 	i := slices.IndexFunc(outages, func(o outage) bool {
-		return o.Has(x.At) && x.At > o.From+c.grace() && x.At+x.Took < o.To && o.triedAfter(x.At+x.Took) >= outageWrites
+		return o.Has(x.At) && !inGrace(o.From) && !slices.ContainsFunc(o.unseen[x.Node], inGrace) && x.At+x.Took < o.To &&
+			o.triedAfter(x.At+x.Took) >= outageWrites
 	})
 	if i < 0 {
 		return nil
 	}
 	return &outages[i]
+}
+
+// readyUnseen finds the moments of [outage.unseen].
+func (o outage) readyUnseen(h *history.History) map[string][]int64 {
+	unseen, last := map[string][]int64{}, map[string]history.Health{}
+	for _, x := range h.Health {
+		if x.Probe != "ready" || !o.Has(x.At) {
+			continue
+		}
+		if before, ok := last[x.Node]; ok && !is200(before) && is200(x) && !o.busy(Span{before.At, x.At}) {
+			unseen[x.Node] = append(unseen[x.Node], x.At)
+		}
+		last[x.Node] = x
+	}
+	return unseen
+}
+
+// busy reports whether, at each moment of s, a client had begun a write within idleTries.
+func (o outage) busy(s Span) bool {
+	until := s.From - 1
+	from, _ := slices.BinarySearch(o.all, s.From-idleTries)
+	for _, t := range o.all[from:] {
+		if t > until+1 || until >= s.To {
+			break
+		}
+		until = t + idleTries
+	}
+	return until >= s.To
 }
 
 // triedAfter counts the failed writes from t on. It is 0 if one of the targets was not tried.
@@ -192,8 +232,14 @@ func (c HealthTruth) corruptions() []Corruption {
 func (c HealthTruth) readyInOutage(h *history.History, rng *rand.Rand) string {
 	w, _ := c.Window.Span(h)
 	outages, _ := c.outages(h, w)
+	last := map[string]int64{} // sample, by node
 	return change(rng, &h.Health, func(x *history.Health) bool {
-		return x.Probe == "ready" && w.Has(x.At) && c.outageAt(outages, *x) != nil
+		if x.Probe != "ready" || !w.Has(x.At) {
+			return false
+		}
+		o, since := c.outageAt(outages, *x), Span{last[x.Node], x.At}
+		last[x.Node] = x.At
+		return o != nil && o.busy(since)
 	}, func(x *history.Health) string {
 		x.Code = 200
 		return fmt.Sprintf("made %s answer 200 in an outage, at %d ns", x.Node, x.At)
