@@ -36,6 +36,10 @@ func (r Run) survives(kind cluster.Kind, f Fault) bool {
 	if f.losesData() && (kind != cluster.Membershipd || slices.Contains(r.Workloads, rescaling)) {
 		return false
 	}
+	// The first meta leader adds its peers one by one. Without its disk the others may never elect another.
+	if f.Kind == Wipe && r.Stage == FirstStart {
+		return false
+	}
 	// Two damaged nodes depend on the third, which any other fault could keep from being current.
 	all := append(slices.Clone(r.Faults), f)
 	if lost := slices.DeleteFunc(slices.Clone(all), func(f Fault) bool { return !f.losesData() }); len(lost) > 1 &&
