@@ -165,7 +165,8 @@ var (
 		controlapi.Rooms:   {"rooms.create", "rooms.create", "rooms.update", "rooms.update", "rooms.delete"},
 		controlapi.Members: {"rooms.grant", "rooms.grant", "rooms.revoke"},
 	}
-	readMethods = []string{"users.show", "users.list", "roles.show", "roles.list", "rooms.show", "rooms.show", "rooms.list"}
+	readMethods = []string{"users.show", "users.list", "roles.show", "roles.list", "rooms.show", "rooms.show",
+		"rooms.list"}
 )
 
 func pick[T any](of ...T) T { return of[rand.IntN(len(of))] }

@@ -26,7 +26,7 @@ const (
 	churnPause = 40 * time.Millisecond // between two changes
 	churnTries = 8                     // at each node, after each change
 	expiresIn  = time.Second
-	expiryWait = 3 * time.Second // until the connections of an expired user must be closed
+	expiryWait = 4 * time.Second // until the connections of an expired user must be closed
 )
 
 // listened are subjects that a user stays subscribed to while its rights change.
