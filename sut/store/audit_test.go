@@ -105,6 +105,7 @@ func TestAuditOfRaftGroups(t *testing.T) {
 	fi, err := os.Stat(snaps[0])
 	must(t, err)
 	flip(t, snaps[0], fi.Size()/2, 1)
+	must(t, os.WriteFile(snaps[0]+".tmp", nil, 0o600)) // what a crash leaves of the next one is no damage
 	groups, err := store.RaftGroups(nodes[1].dir)
 	must(t, err)
 	damaged := 0

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 )
@@ -18,7 +19,6 @@ import (
 const (
 	snapshotHead = 20
 	snapshotsDir = "snapshots" // below a raft group
-	snapshotGlob = "snap.*"
 	maxSnapshot  = 1 << 30
 )
 
@@ -94,8 +94,10 @@ func (s Stream) auditSnapshots(ctx context.Context, out *Audited) error {
 	return nil
 }
 
+// snapshotFiles leaves out a snapshot that a crash has interrupted. nats-server removes it.
 func (s Stream) snapshotFiles() ([]string, error) {
-	return filepath.Glob(filepath.Join(s.Dir, snapshotsDir, snapshotGlob))
+	files, err := filepath.Glob(filepath.Join(s.Dir, snapshotsDir, "snap.*"))
+	return slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, ".tmp") }), err
 }
 
 func (s Stream) auditSnapshot(path string, out *Audited) error {
