@@ -212,9 +212,9 @@ func (x *Index) apply(r Record) []Effect {
 	before := x.readsOf(r.Bucket, r.Key)
 	switch r.Bucket {
 	case Users:
-		admins := x.roleUsers[RoleAdmin]
+		old := x.users[r.Key]
 		effects, err = x.applyUser(r)
-		if admins > 0 && x.roleUsers[RoleAdmin] == 0 {
+		if old != nil && old.Administers() && x.roleUsers[RoleAdmin] == 0 {
 			assert.Unreachable("The last administrator is gone", map[string]any{"user": r.Key, "revision": r.Revision})
 		}
 	case Roles:
