@@ -66,6 +66,7 @@ func TestControlAPI(t *testing.T) {
 	missedByN1 := disable(changed)
 	missedByN1.Applied = "n2,n3"
 	other := callOf("users.add", `{"name":"eve","nkey":"E","role":"member"}`, `{"changed":true,"revision":10}`)
+	promote := callOf("users.setrole", `{"name":"bob","role":"admin"}`, changed)
 	race := func(a, b string) []history.Op {
 		return []history.Op{between(callOf("users.add", `{"name":"eve","nkey":"E","role":"member"}`, a), 1000, 1100),
 			between(callOf("users.add", `{"name":"eve","nkey":"F","role":"member"}`, b), 1010, 1020)}
@@ -96,6 +97,8 @@ func TestControlAPI(t *testing.T) {
 		row("names that look alike", wrong, callOf("users.add", `{"name":"b0b","nkey":"E","role":"member"}`, changed)),
 		row("an unknown role", wrong, callOf("users.setrole", `{"name":"bob","role":"boss"}`, changed)),
 		row("a role in use is deleted", wrong, callOf("roles.delete", `{"name":"clerk"}`, changed)),
+		row("the last administrator stays", pass, promote, disable("conflict")),
+		row("the last administrator is deleted", wrong, promote, callOf("users.delete", bob, changed)),
 		row("an owner is deleted", wrong, callOf("users.delete", `{"name":"ann"}`, changed)),
 		row("an owner leaves", wrong, callOf("rooms.revoke", `{"room":"desk","user":"ann"}`, changed)),
 		row("a new user inherits nothing", pass, append(again, show(enabled))...),

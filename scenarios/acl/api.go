@@ -30,7 +30,7 @@ func ControlAPI() engine.Scenario {
 		Steps: func(*engine.Plan) []engine.Step {
 			calls := engine.MoreWrites(check.TargetAPI, apiCalls)
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"),
-				engine.StartLoad(&access.Calls{}, &access.Churn{}), calls}
+				engine.StartLoad(&access.Churn{}, &access.Calls{}), calls}
 			for i, fault := range []faults.Constructor{faults.Isolate(), faults.Pause(), faults.Kill()} {
 				name := fmt.Sprintf("fault-%d", i+1)
 				steps = append(steps, engine.Inject(name, fault, faults.Leader(traffic.UsersReplicas)),

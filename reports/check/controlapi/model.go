@@ -28,8 +28,12 @@ const (
 	NotFound = "not_found"
 )
 
-// BuiltinRole exists without a record.
-const BuiltinRole = "member"
+// Roles that exist without a record. If a call uses RoleAdmin, the cluster must have no administrators
+// but those that the calls make.
+const (
+	RoleMember = "member"
+	RoleAdmin  = "admin"
+)
 
 const levelOwner = "owner"
 
@@ -117,7 +121,7 @@ func (s state) get(kind, name string) (entry, bool) {
 
 func (s state) has(kind, name string) bool {
 	_, ok := s.get(kind, name)
-	return ok || kind == Roles && name == BuiltinRole
+	return ok || kind == Roles && (name == RoleMember || name == RoleAdmin)
 }
 
 // all returns the records of a kind that fit, in the order of their names. Nil fits all.
@@ -262,8 +266,17 @@ func changeUser(change func(*decision, *entry)) func(*decision) {
 	return func(d *decision) {
 		u := d.existing()
 		change(d, &u)
+		d.keepAdmin(u)
 		d.put(u)
 	}
+}
+
+func administers(u entry) bool { return u.Role == RoleAdmin && !u.Disabled && u.Expires == "" }
+
+// keepAdmin refuses to make next of the user that the request names, if that is the last administrator.
+func (d *decision) keepAdmin(next entry) {
+	admins := d.all(Users, administers)
+	d.refuse(len(admins) == 1 && admins[0].Name == d.Request.Name && !administers(next), Conflict)
 }
 
 func (d *decision) setKey(u *entry) {
@@ -281,6 +294,7 @@ func (d *decision) deleteUser() {
 	owned := d.all(Rooms, func(r entry) bool { return r.Owner == name })
 	if u, ok := d.get(Users, name); ok {
 		d.expect(u, true)
+		d.keepAdmin(entry{})
 		d.refuseAcross(len(owned) > 0, Conflict)
 	}
 	if d.remove(func(_, user string) bool { return user == name }); d.want.Changed {

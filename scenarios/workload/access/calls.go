@@ -32,7 +32,6 @@ const (
 type Calls struct {
 	workload.Group
 
-	env  *workload.Env
 	sets []*recordSet // the last one is in use
 
 	mu       sync.Mutex
@@ -44,6 +43,7 @@ type Calls struct {
 type recordSet struct {
 	prefix     string
 	keys       []string
+	roles      []string          // that users may get
 	revisions  map[string]uint64 // by name, as last seen
 	unanswered int
 }
@@ -53,10 +53,22 @@ var _ workload.Workload = (*Calls)(nil)
 // Name implements Workload.
 func (w *Calls) Name() string { return "random calls of the control API" }
 
-// Setup implements Workload.
+// Setup implements Workload. Set up other workloads that add administrators first.
 func (w *Calls) Setup(ctx context.Context, e *workload.Env) error {
-	w.env, w.inFlight = e, map[*workload.Client]controlapi.Call{}
-	err := w.Connect(ctx, e, "caller", len(e.Cluster.Nodes()))
+	w.inFlight = map[*workload.Client]controlapi.Call{}
+	first, err := newRecordSet("api0-")
+	if err != nil {
+		return err
+	}
+	var admins controlapi.Record
+	if err := e.Control(ctx, "roles.show", controlapi.Request{Name: controlapi.RoleAdmin}, &admins); err != nil {
+		return fmt.Errorf("count the administrators: %w", err)
+	}
+	if admins.Users == 0 { // otherwise the model cannot know who is the last one
+		first.roles = append(first.roles, controlapi.RoleAdmin, controlapi.RoleAdmin)
+	}
+	w.sets = []*recordSet{first}
+	err = w.Connect(ctx, e, "caller", len(e.Cluster.Nodes()))
 	for i := 0; i < firstRounds && err == nil; i++ {
 		err = w.round(ctx)
 	}
@@ -98,7 +110,7 @@ func (w *Calls) round(ctx context.Context) error {
 func (w *Calls) start(ctx context.Context) (*sync.WaitGroup, error) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if len(w.sets) == 0 || w.sets[len(w.sets)-1].unanswered >= maxUnanswered {
+	if w.sets[len(w.sets)-1].unanswered >= maxUnanswered {
 		s, err := newRecordSet(fmt.Sprintf("api%d-", len(w.sets)))
 		if err != nil {
 			return nil, err
@@ -135,6 +147,7 @@ func (w *Calls) start(ctx context.Context) (*sync.WaitGroup, error) {
 
 func newRecordSet(prefix string) (*recordSet, error) {
 	s := &recordSet{prefix: prefix, revisions: map[string]uint64{}}
+	s.roles = append(s.names(controlapi.Roles), controlapi.RoleMember)
 	for range s.names(controlapi.Users) {
 		id, err := workload.NewIdentity()
 		if err != nil {
@@ -184,7 +197,7 @@ func (s *recordSet) draw(kind string) controlapi.Call {
 func (s *recordSet) request(method, name string) controlapi.Request {
 	kind, verb, _ := strings.Cut(method, ".")
 	r := controlapi.Request{Name: cmp.Or(name, pick(s.names(kind)...))}
-	user, role := pick(s.names(controlapi.Users)...), pick(append(s.names(controlapi.Roles), controlapi.BuiltinRole)...)
+	user, role := pick(s.names(controlapi.Users)...), pick(s.roles...)
 	subjects := []string{pick("api.a.>", "api.b.>")}
 	switch verb {
 	case "add", "import":

@@ -122,17 +122,34 @@ func (w *Churn) wakeProbers() {
 	}
 }
 
-// Drain implements Workload: the user expires while it is connected. Then Drain reads the audit trail.
+// Drain implements Workload. It makes the changes whose effect takes a healthy cluster, or time: the user
+// loses a stream that it consumes, and expires. Then Drain reads the audit trail.
 func (w *Churn) Drain(ctx context.Context, _ *workload.Env) error {
 	if err := w.restore(ctx); err != nil {
 		return err
 	}
 	p := pick(w.probers...)
+	w.probe(ctx, p) // it has the present key afterwards
+	w.loseStream(ctx, p)
 	w.probe(ctx, p)
 	w.setExpiry(ctx, time.Now().Add(expiresIn))
 	await.Sleep(ctx, expiresIn+expiryWait)
 	w.probe(ctx, p)
 	return w.DrainAudit(ctx)
+}
+
+// loseStream takes a stream away from the user, which then listens to its push consumer again.
+func (w *Churn) loseStream(ctx context.Context, p *prober) {
+	to := w.record
+	to.Role = w.name
+	if p.session == nil || !w.putUser(ctx, "users.setrole", to, map[string]any{"role": to.Role}) ||
+		!w.putRole(ctx, check.RoleRecord{Streams: map[string]string{aclStream: "read"}}) {
+		return
+	}
+	p.session.push(ctx)
+	if w.putRole(ctx, check.RoleRecord{}) {
+		p.session.receivePushed(ctx)
+	}
 }
 
 // Close implements Workload.
@@ -165,7 +182,7 @@ func (w *Churn) change(ctx context.Context) error {
 		to.Role = pick(w.name, w.name, w.name, "member", check.AdminRole)
 		w.putUser(ctx, "users.setrole", to, map[string]any{"role": to.Role})
 	case 6, 7, 8:
-		w.putRole(ctx)
+		w.putRole(ctx, drawRole(w.rng))
 	case 9:
 		w.roomDeleted = w.put(ctx, "rooms.delete", check.TargetRooms, check.RoomRecord{}, map[string]any{"name": w.name})
 	case 10, 11:
@@ -183,7 +200,7 @@ func (w *Churn) restore(ctx context.Context) (err error) {
 		w.users++
 		w.use(fmt.Sprintf("%s%d", ChurnPrefix, w.users), nil)
 		w.record, w.roomDeleted = check.UserRecord{}, true
-		if !w.putRole(ctx) {
+		if !w.putRole(ctx, drawRole(w.rng)) {
 			w.use("", nil)
 			return nil
 		}
@@ -240,8 +257,7 @@ func (w *Churn) putUser(ctx context.Context, method string, to check.UserRecord,
 	return ok
 }
 
-func (w *Churn) putRole(ctx context.Context) bool {
-	r := drawRole(w.rng)
+func (w *Churn) putRole(ctx context.Context, r check.RoleRecord) bool {
 	return w.put(ctx, "roles.put", check.TargetRoles, r, roleRequest(w.name, r))
 }
 

@@ -280,7 +280,7 @@ func attempts(user, other string, rooms ...string) []string {
 		check.ActLogin, check.ActStatus, check.ActRead + " users.list", check.ActRead + " users.show " + other,
 		check.ActInbox + " " + other, check.ActInbox + " " + user,
 		check.ActInfo + " " + aclStream, check.ActInfo + " " + aclVictim,
-		check.ActConsume + " " + aclStream + " acl.orders.>", check.ActGet + " " + aclStream + " acl.orders.>",
+		consumeOrders, check.ActGet + " " + aclStream + " acl.orders.>",
 		check.ActDirect + " " + aclStream + " acl.orders.>",
 		check.ActDivert + " " + aclStream, check.ActDivert + " " + aclStream + " durable",
 		check.ActManage + " create " + aclScratch, check.ActManage + " delete " + aclVictim,
@@ -289,6 +289,7 @@ func attempts(user, other string, rooms ...string) []string {
 		check.ActReply + " acl.svc.x acl.news.*", check.ActReply + " acl.svc.x acl.free.*",
 		check.ActReply + " acl.svc.x acl.room.a.*",
 		check.ActBounce + " acl.news.*", check.ActBounce + " acl.room.a.*",
+		check.ActReply + " acl.svc.x " + witnessInbox + "*", check.ActBounce + " " + witnessInbox + "*",
 	}
 	for _, s := range []string{"acl.news.x", "acl.news.x.y", "acl.news.secret.x", "acl.free.x", "acl.room.a.x",
 		"acl.room.a.x.y", "acl.room.b.x", "acl.room.b.x.y", "acl.room.c.k.x"} {

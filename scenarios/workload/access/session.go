@@ -224,6 +224,39 @@ func (s *session) attempt(key string) error {
 	return fmt.Errorf("no such action: %q", key)
 }
 
+// consumeOrders is the attempt to read the stream of orders with a consumer.
+const consumeOrders = check.ActConsume + " " + aclStream + " acl.orders.>"
+
+// push logs in again, and creates a consumer that delivers new orders to the user's inbox.
+func (s *session) push(ctx context.Context) {
+	s.afterLogin(ctx, consumeOrders, func() error {
+		return s.api(s.request("$JS.API.CONSUMER.CREATE."+aclStream, "", consumer(aclStream, "", "", s.inbox()+".push")))
+	})
+}
+
+// receivePushed logs in again, and succeeds if that consumer still delivers.
+func (s *session) receivePushed(ctx context.Context) {
+	s.afterLogin(ctx, consumeOrders, func() error {
+		id := fmt.Sprintf("acl-%d", aclSerial.Add(1))
+		s.sid++ // a consumer does not deliver to a subscription with wildcards
+		if err := s.conn.Send(fmt.Sprintf("SUB %s.push %d\r\n", s.inbox(), s.sid)); err != nil {
+			return err
+		}
+		s.witness.publish("acl.orders.x", id)
+		_, err := receive(s.conn, time.Second, func(m wire.Message) bool { return string(m.Data) == id })
+		return err
+	})
+}
+
+// afterLogin records an attempt on a new connection.
+func (s *session) afterLogin(ctx context.Context, key string, attempt func() error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.drop(); s.connect(ctx) == history.OK && s.conn != nil {
+		s.record(key, attempt)
+	}
+}
+
 // concrete returns a subject that matches the pattern.
 func concrete(pattern string) string {
 	ts := strings.Split(pattern, ".")

@@ -85,8 +85,9 @@ type witness struct {
 
 // Subjects of the witness. All core messages of users are below witnessAll.
 const (
-	witnessAll = "acl.>"
-	witnessSvc = "acl.svc."
+	witnessAll   = "acl.>"
+	witnessSvc   = "acl.svc."
+	witnessInbox = "_INBOX_witness."
 )
 
 // newWitness creates a witness that lives until it is closed.
@@ -114,7 +115,8 @@ func (v *witness) listen(ctx context.Context) {
 	closeConn := func() { _ = conn.Close() }
 	defer closeConn()
 	defer context.AfterFunc(ctx, closeConn)()
-	if refused, err := roundTrip(conn, "SUB "+witnessAll+" 1\r\n", nil); refused != "" || err != nil {
+	subscribe := "SUB " + witnessAll + " 1\r\nSUB " + witnessInbox + "* 2\r\n"
+	if refused, err := roundTrip(conn, subscribe, nil); refused != "" || err != nil {
 		return
 	}
 	_ = conn.SetDeadline(time.Time{}) // fails only on a closed connection, which the next read reports
