@@ -5,9 +5,11 @@ import (
 	"errors"
 	"math/rand/v2"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -112,6 +114,31 @@ func TestTwoDamagedNodesNeedASoundThird(t *testing.T) {
 	} {
 		if got := (Run{Faults: c.before}).survives(cluster.Membershipd, c.next); got != c.want {
 			t.Errorf("%v after %v: survives is %v", c.next, c.before, got)
+		}
+	}
+}
+
+func TestReactions(t *testing.T) {
+	const s = Offset(time.Second)
+	long := Fault{Kind: Partition, Node: 2, At: s, For: 14 * s}
+	for name, c := range map[string]struct {
+		run  Run
+		want int
+	}{
+		"a long fault":              {Run{Faults: []Fault{long}}, 3},
+		"another one follows late":  {Run{Faults: []Fault{long, {Kind: Kill, Node: 1, At: 12 * s}}}, 3},
+		"another one follows soon":  {Run{Faults: []Fault{long, {Kind: Kill, Node: 1, At: 4 * s}}}, 0},
+		"the cluster forms":         {Run{Start: Start{Stage: FirstStart}, Faults: []Fault{long}}, 0},
+		"a clock is a little ahead": {Run{Faults: []Fault{{Kind: ClockJump, Node: 2, For: 14 * s, Ahead: s}}}, 1},
+	} {
+		got := c.run.reactions()
+		if len(got) != c.want {
+			t.Errorf("%s: %d reactions, want %d", name, len(got), c.want)
+		}
+		for _, r := range got {
+			if others := r.Check.Want == check.WantAlways200; slices.Contains(r.Check.Nodes, "n2") == others {
+				t.Errorf("%s: %v must answer %s", name, r.Check.Nodes, r.Check.Want)
+			}
 		}
 	}
 }

@@ -3,7 +3,9 @@
 package explore
 
 import (
+	"cmp"
 	"context"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -127,6 +129,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	}
 	hooks()
 	now := func() Offset { return Offset(w.Now() - p.begin) }
+	told := !slices.Contains(run.Workloads, healthLoad) // only that one needs to know the faults
 	ended := func() bool { return !harness.Running() }
 	for harness.Running() && now() < Offset(maxRun) {
 		if err := ctx.Err(); err != nil {
@@ -143,6 +146,13 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 		if err := in.apply(w, now()); err != nil {
 			return Result{}, err
+		}
+		if !told && now() >= run.FaultsFor {
+			told = true
+			b, err := json.Marshal(run.reactions())
+			if err := cmp.Or(err, harness.Root.Write(reactionsFile, b)); err != nil {
+				return Result{}, fmt.Errorf("tell the harness about the faults: %w", err)
+			}
 		}
 		until := now().next(slice)
 		if at, ok := in.until(); ok && at < until {
@@ -180,7 +190,11 @@ func (p *player) drawFrom(m moment, seed uint64, kinds []string) []Fault {
 	}
 	run, rng := m.run, rand.New(rand.NewPCG(seed, 0))
 	run.Faults = slices.Clone(run.Faults)
-	for _, f := range draw(rng, focus(rng, kinds, run.Workloads), time.Duration(m.at), time.Duration(run.FaultsFor)) {
+	drawn := draw(rng, focus(rng, kinds, run.Workloads), time.Duration(m.at), time.Duration(run.FaultsFor))
+	if slices.Contains(run.Workloads, healthLoad) && m.at == 0 && rng.IntN(2) == 0 {
+		drawn = drawAlone(rng, kinds, time.Duration(run.FaultsFor))
+	}
+	for _, f := range drawn {
 		if f.Node = 1 + (f.Node-1)%p.size; !slices.Contains(run.Faults, f) && run.survives(p.job.Build.Kind, f) {
 			run.Faults = append(run.Faults, f)
 		}

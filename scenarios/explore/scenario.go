@@ -78,6 +78,9 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 			cs, replicas := []reports.Claim{engine.Converged(r)}, []string{}
 			for _, l := range chosen {
 				cs, replicas = append(append(cs, l.claims...), l.recovers()), append(replicas, l.replicas...)
+				if l.moreClaims != nil {
+					cs = append(cs, l.moreClaims()...)
+				}
 			}
 			if len(replicas) > 0 && x.Nodes != 1 {
 				cs = append(cs, engine.ReplicasAgree(replicas...))
@@ -142,9 +145,9 @@ func untilHealed(x simulated.Exploration, startLoad engine.Step) []engine.Step {
 		return append(steps, hold, formed, startLoad, work)
 	case Restarted:
 		return append(steps, formed, startLoad, work, engine.StopAll(syscall.SIGTERM), engine.StartAll(),
-			engine.WaitHealthy(), work, hold)
+			engine.WaitHealthy(), work, engine.Mark(faultsMark), hold)
 	}
-	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, hold)
+	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, engine.Mark(faultsMark), hold)
 }
 
 // readBack keeps why a workload could not read its data back.

@@ -34,6 +34,8 @@ type load struct {
 	writes string        // a target that must take writes again after the faults; "" for none
 	before []engine.Step // before the clients stop
 	after  []engine.Step // after everything was read back
+	// moreClaims returns those that depend on the run, after it; nil for none.
+	moreClaims func() []reports.Claim
 	// alone is called while only one node has started again; nil for nothing.
 	alone func(context.Context, ...cluster.NodeID) error
 }
@@ -43,7 +45,8 @@ func loads(kind cluster.Kind) []load {
 	all := []load{stream(kind), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(),
 		rescale(), recreate(), core(), limits(), largeObjects()}
 	if kind == cluster.Membershipd {
-		all = append(all, seedFile(), settings(), permissions(), users(), logins(), controlAPI(), expiry(), placement())
+		all = append(all, seedFile(), settings(), permissions(), users(), logins(), controlAPI(), health(), expiry(),
+			placement())
 	}
 	return all
 }
