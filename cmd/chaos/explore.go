@@ -73,7 +73,7 @@ interrupted before the first run ended.`,
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
 	}
 	fl.DurationVar(&f.opts.FaultsFor, "faults-for", 0,
-		"virtual `time` of the faults in each run (default 5s, and 15s in some clusters)")
+		"virtual `time` of the faults in each run (default 5s, and up to 15s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
 	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")

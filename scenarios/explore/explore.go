@@ -19,10 +19,7 @@ import (
 )
 
 const (
-	// Faults go on for shortFaults in most clusters. An election can take 9 s, so some bugs need longFaults.
-	shortFaults  = 5 * time.Second
-	longFaults   = 15 * time.Second
-	longOneIn    = 8
+	longOneIn    = 8                // clusters gets longFaults
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
@@ -157,9 +154,11 @@ func (e *explorer) drawStart() Start {
 	}
 	n := min(workloadsAtOnce, len(e.deck))
 	s.Workloads, e.deck = slices.Clone(e.deck[:n]), e.deck[n:]
-	if rng.IntN(longOneIn) == 0 ||
-		slices.ContainsFunc(selectLoads(e.job.Build.Kind, s.Workloads), func(l load) bool { return l.long }) {
+	if rng.IntN(longOneIn) == 0 {
 		s.FaultsFor = Offset(longFaults)
+	}
+	for _, l := range selectLoads(e.job.Build.Kind, s.Workloads) {
+		s.FaultsFor = max(s.FaultsFor, Offset(l.outage))
 	}
 	s.FaultsFor = cmp.Or(Offset(e.opts.FaultsFor), s.FaultsFor)
 	return s

@@ -18,6 +18,8 @@ import (
 const (
 	// healthLoad is the workload that judges how the health endpoints react to a fault.
 	healthLoad = "health"
+	// healthFaults is long enough for a node to notice a fault, and for some polls after that.
+	healthFaults = 10 * time.Second
 	// reactionsFile is on the machine of the harness, which does not know the faults. The explorer writes
 	// it when they have ended.
 	reactionsFile = "/reactions.json"
@@ -52,6 +54,6 @@ func health() load {
 		}
 		return nil
 	})
-	return load{name: healthLoad, long: true, clients: []workload.Workload{&sampler.Health{Hz: 10}},
+	return load{name: healthLoad, outage: healthFaults, clients: []workload.Workload{&sampler.Health{Hz: 10}},
 		after: []engine.Step{read}, moreClaims: func() []reports.Claim { return claims }}
 }

@@ -35,6 +35,9 @@ const (
 	ScenarioName = "explore"
 	// faultsPhase begins the name of the step during which the explorer injects faults.
 	faultsPhase = "random faults"
+	// Faults go on for shortFaults in most clusters. An election can take 9 s, so some bugs need longFaults.
+	shortFaults = 5 * time.Second
+	longFaults  = 15 * time.Second
 	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
 	restartOneIn = 3
 	// trafficFor is how long clients work outside the faults, at the stages that need that.

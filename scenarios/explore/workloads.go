@@ -26,10 +26,10 @@ type load struct {
 	name     string
 	clients  []workload.Workload
 	claims   []reports.Claim
-	replicas []string // whose files must agree at the end
-	optional bool     // it fails on every build because of a known bug, so it runs only when it is named
-	admins   []string // in the seed file
-	long     bool     // its claims need long outages
+	replicas []string      // whose files must agree at the end
+	optional bool          // it fails on every build because of a known bug, so it runs only when it is named
+	admins   []string      // in the seed file
+	outage   time.Duration // that its claims need; 0 for none
 
 	writes string        // a target that must take writes again after the faults; "" for none
 	before []engine.Step // before the clients stop
@@ -289,7 +289,7 @@ func settings() load {
 	// An outage counts only while a write is tried each second.
 	mix := workload.Mix{Put: 60, Create: 5, Update: 25, Get: 10}
 	return load{
-		name: "settings", long: true, writes: traffic.Settings, replicas: []string{traffic.SettingsReplicas},
+		name: "settings", outage: longFaults, writes: traffic.Settings, replicas: []string{traffic.SettingsReplicas},
 		clients: []workload.Workload{&workload.Control{Clients: 3, Keys: 2, Rate: 15, Mix: mix}, &sampler.Health{Hz: 10}},
 		claims:  append(registers("control", traffic.Settings, "setting"), traffic.Audited(), traffic.NoFalseReady()),
 	}
