@@ -40,6 +40,7 @@ func powerFailures() []engine.Scenario {
 // powerFailure cuts the power of all nodes twice: at first all unsynced data is lost, then half of
 // it.
 func powerFailure() engine.Scenario {
+	const kvOps = 100 // that the claims need
 	return engine.Scenario{
 		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 75, PowerFS: true,
 		Sync: "always", MinDensity: 1,
@@ -50,12 +51,13 @@ func powerFailure() engine.Scenario {
 				return []engine.Step{
 					engine.PowerFail(name, faults.All(), keepPercent), engine.Hold("no power", powerOffFor), engine.Heal(name),
 					engine.Converge("after " + name), engine.MoreOps(traffic.OpsBetween),
+					engine.MoreWrites(traffic.OrdersBucket, kvOps/2), // on slow disks most of them conflict
 				}
 			}
 			return traffic.UnderLoad(traffic.Standard(p), slices.Concat(cut("all-lost", allLost), cut("half-lost", halfLost))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			return append(traffic.StandardClaims(r, 200, 100,
+			return append(traffic.StandardClaims(r, 200, kvOps,
 				check.Preconditions{MinOps: 400, MinBefore: 100, MinDuring: 1, MinAfter: 20}),
 				engine.ConsumersAgree(traffic.JobsConsumer))
 		},
