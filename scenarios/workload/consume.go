@@ -297,9 +297,16 @@ func (w *PullConsumer) undelivered(ctx context.Context, c *Client, last uint64) 
 		return err
 	}
 	ci := cons.CachedInfo()
-	if ci.NumPending > 0 || ci.NumAckPending > 0 || ci.Delivered.Stream < last {
+	if ci.NumPending > 0 || ci.NumAckPending > 0 || ci.Delivered.Stream < last && !isEmptyQueue(ctx, c, w.Target) {
 		return fmt.Errorf("%d messages to deliver, %d to ack, delivered up to %d of %d", ci.NumPending, ci.NumAckPending,
 			ci.Delivered.Stream, last)
 	}
 	return nil
+}
+
+// isEmptyQueue reports whether a stream is a work queue without jobs. In a crash its consumer can forget
+// that it has delivered the last ones.
+func isEmptyQueue(ctx context.Context, c *Client, stream string) bool {
+	s, err := c.JS.Stream(ctx, stream)
+	return err == nil && s.CachedInfo().Config.Retention == jetstream.WorkQueuePolicy && s.CachedInfo().State.Msgs == 0
 }
