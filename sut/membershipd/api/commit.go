@@ -111,6 +111,8 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b 
 			switch {
 			case errFresh != nil:
 				return p, 0, errFresh
+			case fresh && a.wasDone(ctx, b, before):
+				return tried, before.revision + 1, nil
 			case fresh:
 				return p, p.revision, err
 			}
@@ -157,6 +159,16 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b 
 type attempt struct {
 	m        *nats.Msg
 	revision uint64
+}
+
+// wasDone reports whether the real leader has accepted an attempt that a deposed one refused. The next
+// decision then takes the caller's own change for that of another.
+func (a *Server) wasDone(ctx context.Context, b access.Bucket, before attempt) bool {
+	if before.m == nil {
+		return false
+	}
+	stored, err := a.writtenInstead(ctx, b, before)
+	return err == nil && before.matches(stored)
 }
 
 // deniedAfterAttempt is for a caller who lost its rights after an attempt was refused. A deposed

@@ -119,6 +119,27 @@ func TestRightsAreThoseOfTheMoment(t *testing.T) {
 	wantControl(t, err, control.NotFound)
 }
 
+// The real leader can accept a write that a deposed one refuses. The caller must hear that it was done.
+func TestRefusedAndDone(t *testing.T) {
+	a, ctx := newCluster(t, 0).node("n2"), t.Context()
+	p := plan{key: "clerk", record: access.Role{Schema: access.Schema, Name: "clerk"}}
+	var written uint64
+	got, err := a.commit(ctx, self, "roles.put", access.Roles, func(who caller) (plan, error) {
+		if written > 0 {
+			return plan{}, control.Errorf(control.Conflict, "the role exists")
+		}
+		revisions, _ := a.users.Index().Revisions()
+		m, err := a.message(who, "roles.put", access.Roles, p, revisions[access.Roles])
+		if err == nil {
+			written, err = a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil) // commit's own write is then refused
+		}
+		return p, err
+	})
+	if err != nil || !got.Changed || got.Revision != written {
+		t.Errorf("got %+v and %v, want a change at revision %d", got, err, written)
+	}
+}
+
 // TestDeniedAfterAnAttempt revokes rights after a refused attempt. The caller may only hear
 // "denied" if the attempt was certainly not done.
 func TestDeniedAfterAnAttempt(t *testing.T) {
