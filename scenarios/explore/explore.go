@@ -19,7 +19,7 @@ import (
 )
 
 const (
-	longOneIn    = 8                // clusters gets longFaults
+	longOneIn    = 8                // one cluster in so many gets longFaults
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits

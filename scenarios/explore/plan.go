@@ -174,7 +174,7 @@ var threats = map[string][]string{"expiry": {ClockJump, Isolate}, "placement": {
 // focus narrows the kinds of faults to the threats of a workload, in one run of three.
 func focus(rng *rand.Rand, kinds, workloads []string) []string {
 	for _, w := range workloads {
-		few := slices.DeleteFunc(slices.Clone(threats[w]), func(kind string) bool { return !slices.Contains(kinds, kind) })
+		few := among(threats[w], kinds)
 		if len(few) > 0 && rng.IntN(3) == 0 {
 			return few
 		}
@@ -182,11 +182,16 @@ func focus(rng *rand.Rand, kinds, workloads []string) []string {
 	return kinds
 }
 
+// among returns those of the kinds that are allowed, in their order.
+func among(kinds, allowed []string) []string {
+	return slices.DeleteFunc(slices.Clone(kinds), func(kind string) bool { return !slices.Contains(allowed, kind) })
+}
+
 func drawMix(rng *rand.Rand, allowed []string) mix {
 	badDisk := []string{DiskFull, WriteError, SyncError, SlowSync}[rng.IntN(4)]
 	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
 		ClockJump, badDisk, Damage, Wipe, WrongDisk}
-	all = slices.DeleteFunc(all, func(kind string) bool { return !slices.Contains(allowed, kind) })
+	all = among(all, allowed)
 	if len(all) == 0 {
 		all = allowed
 	}

@@ -23,7 +23,7 @@ var reactedTo = []string{Partition, Kill, Pause, ClockJump, DiskFull, WriteError
 
 // drawAlone makes one fault that lasts long enough for its reactions, if one of these kinds has any.
 func drawAlone(rng *rand.Rand, kinds []string, until time.Duration) []Fault {
-	kinds = slices.DeleteFunc(slices.Clone(reactedTo), func(kind string) bool { return !slices.Contains(kinds, kind) })
+	kinds = among(reactedTo, kinds)
 	if len(kinds) == 0 {
 		return nil
 	}
