@@ -16,8 +16,8 @@ import (
 // have made at least three attempts, one of them to each target that was written in the window:
 // each stream elects its own leader, and one stream without a leader is no outage of the node.
 //
-// An outage may have ended unseen while all clients waited for answers, and another one may have
-// begun. So the grace begins anew for a node that became ready at such a time.
+// A leader may be deposed before it has served any client. Clients then see two outages as one. So the
+// grace begins anew when a node becomes ready. [HealthCheck] judges the times without any quorum.
 //
 // Nor may a node report ready while it lets nobody log in, see [lockouts].
 type HealthTruth struct {
@@ -41,10 +41,8 @@ const (
 // target.
 type outage struct {
 	Span
-	tried map[string][]int64
-	all   []int64 // of all targets
-	// unseen has, by node, when it became ready although no client had begun a write for a while.
-	unseen map[string][]int64
+	tried       map[string][]int64
+	becameReady map[string][]int64 // by node
 }
 
 // Name implements Checker.
@@ -155,10 +153,8 @@ func (c HealthTruth) outages(h *history.History, w Span) ([]outage, int) {
 	for i := range out {
 		for _, t := range out[i].tried {
 			slices.Sort(t)
-			out[i].all = append(out[i].all, t...)
 		}
-		slices.Sort(out[i].all)
-		out[i].unseen = out[i].readyUnseen(h)
+		out[i].becameReady = becameReady(h, out[i].Span)
 	}
 	return out, tried
 }
@@ -169,8 +165,8 @@ func (c HealthTruth) grace() int64 { return nanos(cmp.Or(c.GraceSeconds, default
 func (c HealthTruth) outageAt(outages []outage, x history.Health) *outage {
 	inGrace := func(from int64) bool { return x.At >= from && x.At <= from+c.grace() }
 	i := slices.IndexFunc(outages, func(o outage) bool {
-		return o.Has(x.At) && !inGrace(o.From) && !slices.ContainsFunc(o.unseen[x.Node], inGrace) && x.At+x.Took < o.To &&
-			o.triedAfter(x.At+x.Took) >= outageWrites
+		return o.Has(x.At) && !inGrace(o.From) && !slices.ContainsFunc(o.becameReady[x.Node], inGrace) &&
+			x.At+x.Took < o.To && o.triedAfter(x.At+x.Took) >= outageWrites
 	})
 	if i < 0 {
 		return nil
@@ -178,32 +174,19 @@ func (c HealthTruth) outageAt(outages []outage, x history.Health) *outage {
 	return &outages[i]
 }
 
-// readyUnseen finds the moments of [outage.unseen].
-func (o outage) readyUnseen(h *history.History) map[string][]int64 {
-	unseen, last := map[string][]int64{}, map[string]history.Health{}
+// becameReady returns when the answer of each node changed to 200.
+func becameReady(h *history.History, s Span) map[string][]int64 {
+	changes, unready := map[string][]int64{}, map[string]bool{}
 	for _, x := range h.Health {
-		if x.Probe != "ready" || !o.Has(x.At) {
+		if x.Probe != "ready" || !s.Has(x.At) {
 			continue
 		}
-		if before, ok := last[x.Node]; ok && !is200(before) && is200(x) && !o.busy(Span{before.At, x.At}) {
-			unseen[x.Node] = append(unseen[x.Node], x.At)
+		if unready[x.Node] && is200(x) {
+			changes[x.Node] = append(changes[x.Node], x.At)
 		}
-		last[x.Node] = x
+		unready[x.Node] = !is200(x)
 	}
-	return unseen
-}
-
-// busy reports whether, at each moment of s, a client had begun a write within idleTries.
-func (o outage) busy(s Span) bool {
-	until := s.From - 1
-	from, _ := slices.BinarySearch(o.all, s.From-idleTries)
-	for _, t := range o.all[from:] {
-		if t > until+1 || until >= s.To {
-			break
-		}
-		until = t + idleTries
-	}
-	return until >= s.To
+	return changes
 }
 
 // triedAfter counts the failed writes from t on. It is 0 if one of the targets was not tried.
@@ -228,22 +211,20 @@ func (c HealthTruth) corruptions() []Corruption {
 	}
 }
 
-// readyInOutage makes a node report ready in an outage.
+// readyInOutage makes a node report ready throughout an outage.
 func (c HealthTruth) readyInOutage(h *history.History, rng *rand.Rand) string {
 	w, _ := c.Window.Span(h)
 	outages, _ := c.outages(h, w)
-	last := map[string]int64{} // sample, by node
-	return change(rng, &h.Health, func(x *history.Health) bool {
-		if x.Probe != "ready" || !w.Has(x.At) {
-			return false
-		}
-		o, since := c.outageAt(outages, *x), Span{last[x.Node], x.At}
-		last[x.Node] = x.At
-		return o != nil && o.busy(since)
-	}, func(x *history.Health) string {
-		x.Code = 200
-		return fmt.Sprintf("made %s answer 200 in an outage, at %d ns", x.Node, x.At)
+	i := pick(rng, h.Health, func(x *history.Health) bool {
+		return x.Probe == "ready" && w.Has(x.At) && c.outageAt(outages, *x) != nil
 	})
+	if i < 0 {
+		return ""
+	}
+	node, o := h.Health[i].Node, c.outageAt(outages, h.Health[i])
+	changeAll(&h.Health, func(x *history.Health) bool { return x.Probe == "ready" && x.Node == node && o.Has(x.At) },
+		func(x *history.Health) { x.Code = 200 })
+	return fmt.Sprintf("made %s answer 200 in the outage that began at %d ns", node, o.From)
 }
 
 // outageWhileReady makes all writes around a 200 fail, for three times the grace.
