@@ -188,7 +188,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	if !d.disk.wait(ctx) {
 		return nil
 	}
-	if met, err := d.waitForPeers(ctx); !met {
+	if met, err := d.waitForPeers(ctx, secrets); !met {
 		return err
 	}
 	if right, err := d.clocks.WaitUntilRight(ctx, last, d.connector(secrets), d.guard.SetReason); !right {
@@ -227,9 +227,9 @@ func (d *Daemon) release(directory func() error) {
 	end()
 }
 
-// waitForPeers waits for the other nodes before the first start. It returns false if ctx ended
+// waitForPeers waits for the other nodes if this one has no store. It returns false if ctx ended
 // first.
-func (d *Daemon) waitForPeers(ctx context.Context) (bool, error) {
+func (d *Daemon) waitForPeers(ctx context.Context, s secrets) (bool, error) {
 	fresh, err := storeIsNew(d.cfg)
 	if err != nil || !fresh {
 		return err == nil, err
@@ -240,7 +240,10 @@ func (d *Daemon) waitForPeers(ctx context.Context) (bool, error) {
 	d.log.Info("the store is new: wait for all nodes", "cluster_size", d.clusterSize())
 	met, err := r.wait(ctx)
 	d.meeting.Store(nil)
-	return met, err
+	if !met || len(r.present()) > 0 { // several empty nodes: the cluster is forming
+		return met, err
+	}
+	return d.guard.WaitUntilReplicated(ctx, d.connector(s))
 }
 
 // resyncStreams fetches again what this node may have deleted while its clock was wrong. It returns

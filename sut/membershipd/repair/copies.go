@@ -35,6 +35,8 @@ type question struct {
 	Before uint64 `json:"before"`
 	// Created leaves out copies of another stream with the same name; zero for any.
 	Created time.Time `json:"created,omitzero"`
+	// AllLogs asks where each Raft log ends, instead of all this.
+	AllLogs bool `json:"all_logs,omitempty"`
 }
 
 func (q question) wholeLog() bool { return q.Log && q.Before == 0 }
@@ -42,6 +44,7 @@ func (q question) wholeLog() bool { return q.Log && q.Before == 0 }
 // answer is a testimony. For a log as a whole it says where the log ends.
 type answer struct {
 	testimony
+	raftLogs
 
 	End store.Position `json:"end"`
 }
@@ -73,6 +76,10 @@ func (g *Guard) Answer(m *nats.Msg) {
 
 func (g *Guard) testify(q question) answer {
 	a := answer{testimony: testimony{Node: g.cfg.Name}}
+	if q.AllLogs {
+		a.raftLogs = g.raftLogs(context.Background())
+		return a
+	}
 	s, ok := store.Find(g.cfg.DataDir, q.Target, q.Log)
 	if !ok || !q.Created.IsZero() && !q.Created.Equal(s.Config.Created) {
 		return a
@@ -134,6 +141,10 @@ type others struct {
 
 	nc   *nats.Conn
 	stop func()
+}
+
+func (g *Guard) others(connect streams.Connector) *others {
+	return &others{connect: connect, answer: g.Answer, self: g.cfg.Name, size: g.cfg.ClusterSize()}
 }
 
 func (o *others) conn() (*nats.Conn, error) {

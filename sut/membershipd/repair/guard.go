@@ -134,7 +134,7 @@ func list(damaged []*damage) (out []string) {
 // given yet. It returns false when ctx ended before.
 func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damaged []*damage,
 	repair func(context.Context, *others, *damage) error) (bool, error) {
-	peers := &others{connect: connect, answer: g.Answer, self: g.cfg.Name, size: g.cfg.ClusterSize()}
+	peers := g.others(connect)
 	defer peers.close()
 	defer g.SetReason("")
 	t := time.NewTicker(askAgain)

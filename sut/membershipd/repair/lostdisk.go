@@ -1,0 +1,109 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+const (
+	// replicatedWithin is how long a node with an empty disk waits. Another node may be gone for good.
+	replicatedWithin = time.Minute
+	// firstPatience is short because the first question may leave before the routes are there.
+	firstPatience = 100 * time.Millisecond
+)
+
+// raftLogs is a node's answer about all its Raft logs.
+type raftLogs struct {
+	Members []string                  `json:"members,omitempty"` // the [store.PeerID] of each node that it knows
+	Ends    map[string]store.Position `json:"ends,omitempty"`    // by name, without the empty logs
+}
+
+// WaitUntilReplicated holds back a node that has lost its disk. It returns false if ctx ended first.
+//
+// The node may have acknowledged entries that only one other node has now. nats-server counts its votes
+// again as soon as it has got any entry back. It could then elect a node that lacks the entries, and that
+// leader would delete them everywhere. So it waits until the other nodes have caught up with each other.
+func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connector) (bool, error) {
+	if g.cfg.Policy == PolicySalvage {
+		return true, nil
+	}
+	peers := g.others(connect)
+	defer peers.close()
+	defer g.SetReason("")
+	var goal map[string]store.Position
+	giveUp := time.Now().Add(replicatedWithin)
+	for patience := firstPatience; ctx.Err() == nil; patience = min(2*patience, askWithin) {
+		round, cancel := context.WithTimeout(ctx, patience)
+		said, err := peers.ask(round, question{AllLogs: true}, g.isNewTo)
+		why := fmt.Sprintf("%d of %d other nodes answer", len(said), peers.size-1)
+		if len(said) == peers.size-1 {
+			if goal == nil {
+				goal = longest(said)
+			}
+			why = behind(said, goal)
+		}
+		if err != nil || why == "" || slices.ContainsFunc(said, g.isNewTo) {
+			cancel()
+			return err == nil, err
+		}
+		g.SetReason("this node's disk is empty, and its votes could lose acknowledged writes: " + why)
+		<-round.Done()
+		cancel()
+		if time.Now().After(giveUp) {
+			g.log.Warn("this node starts on an empty disk, although its votes could lose acknowledged writes", "why", why)
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+// isNewTo reports whether another node has a store that does not know this node. A new member has
+// acknowledged nothing.
+func (g *Guard) isNewTo(a answer) bool {
+	return len(a.Members) > 0 && !slices.Contains(a.Members, store.PeerID(g.cfg.Name))
+}
+
+// longest returns where the longest copy of each Raft log ends.
+func longest(said []answer) map[string]store.Position {
+	ends := map[string]store.Position{}
+	for _, a := range said {
+		for name, end := range a.Ends {
+			if end.Covers(ends[name]) {
+				ends[name] = end
+			}
+		}
+	}
+	return ends
+}
+
+// behind describes a Raft log that has not reached the goal, or returns "". nats-server does not count
+// the votes of an empty log, so that does no harm.
+func behind(said []answer, goal map[string]store.Position) string {
+	for _, a := range said {
+		for _, name := range slices.Sorted(maps.Keys(a.Ends)) {
+			if !a.Ends[name].Covers(goal[name]) {
+				return fmt.Sprintf("%s has not caught up in the Raft group %s", a.Node, name)
+			}
+		}
+	}
+	return ""
+}
+
+// raftLogs reads the files. It leaves out a log that it cannot read: its stream may just have been deleted.
+func (g *Guard) raftLogs(ctx context.Context) raftLogs {
+	all := raftLogs{Ends: map[string]store.Position{}}
+	all.Members, _, _ = store.Peers(g.cfg.DataDir)
+	logs, _ := store.RaftGroups(g.cfg.DataDir)
+	for _, l := range logs {
+		if end, err := l.End(ctx); err == nil && end.Index > 0 {
+			all.Ends[l.Name] = end
+		}
+	}
+	return all
+}
