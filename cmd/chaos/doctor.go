@@ -65,23 +65,25 @@ func examine(ctx context.Context) []finding {
 		fs = append(fs, line("Docker engine", false, err.Error()+"; scenarios run in the simulation"))
 		have, backend = inside.Missing(), inside.Name
 	} else {
-		fs = append(fs, line("Docker engine", true, engine))
+		fs = append(fs, line("Docker engine", true, engine), owned())
 	}
 	if !source.OK {
 		have, backend = process.Missing(), process.Name
 	}
-	fs = append(fs, owned(), line("processors", runtime.NumCPU() >= 2,
+	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
 		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
 	for _, e := range faults.Catalogue() {
 		why := have.Missing(e.Needs()...)
-		f := finding{What: "fault " + e.Name, OK: why == "", Note: e.Doc, How: e.Mechanism}
+		f := finding{What: "fault " + e.Name, OK: why == "", Note: e.Doc}
 		if why != "" {
-			f.Note, f.How = "NOT RUN here: "+why, ""
+			f.Note = "NOT RUN here: " + why
+		} else if backend != inside.Name {
+			f.How = e.Mechanism
 		}
 		fs = append(fs, f)
 	}
 	for _, s := range scenarios.All() {
-		why := have.Missing(s.Needs...)
+		why := runner.Cannot(backend, s)
 		note := s.Doc
 		if why != "" {
 			note = "NOT RUN here: " + why
