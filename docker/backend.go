@@ -94,6 +94,9 @@ func Available(ctx context.Context) error {
 
 // Engine returns the engine's name and version.
 func Engine(ctx context.Context) (string, error) {
+	if runtime.GOOS == "windows" {
+		return "", errors.New("on Windows, containers need chaos to run in WSL")
+	}
 	ctx, cancel := context.WithTimeout(ctx, answerTimeout)
 	defer cancel()
 	type answer struct {

@@ -142,13 +142,13 @@ func TestLifeOfACluster(t *testing.T) {
 
 	t.Run("another certificate", func(t *testing.T) { rekey(t, n1) })
 	t.Run("pause and continue", func(t *testing.T) {
-		if err := n1.Signal(t.Context(), syscall.SIGSTOP); err != nil {
+		if err := n1.Signal(t.Context(), cluster.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		if s := mustState(t, n1); !s.Paused || !s.Running {
 			t.Errorf("a paused node says %+v", s)
 		}
-		if err := n1.Signal(t.Context(), syscall.SIGCONT); err != nil {
+		if err := n1.Signal(t.Context(), cluster.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		if s := mustState(t, n1); s.Paused || s.StartTime != before.StartTime {

@@ -151,9 +151,9 @@ func (n *fakeNode) Signal(_ context.Context, sig syscall.Signal) error {
 		n.state = cluster.State{ExitCode: code}
 	case sig == syscall.SIGTERM && !n.stubborn:
 		n.state = cluster.State{}
-	case sig == syscall.SIGSTOP:
+	case sig == cluster.SIGSTOP:
 		n.state.Paused = true
-	case sig == syscall.SIGCONT:
+	case sig == cluster.SIGCONT:
 		n.state.Paused = false
 	}
 	return nil

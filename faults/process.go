@@ -91,13 +91,13 @@ func Pause() Constructor {
 		},
 		inject: func(ctx context.Context, n cluster.Node, hitting func()) error {
 			hitting()
-			return n.Signal(ctx, syscall.SIGSTOP)
+			return n.Signal(ctx, cluster.SIGSTOP)
 		},
 		heal: func(ctx context.Context, n cluster.Node, before, now cluster.State) error {
 			if !now.Running || !sameProcess(before, now) {
 				return nil // the paused process has ended
 			}
-			if err := n.Signal(ctx, syscall.SIGCONT); !errors.Is(err, cluster.ErrNotRunning) {
+			if err := n.Signal(ctx, cluster.SIGCONT); !errors.Is(err, cluster.ErrNotRunning) {
 				return err
 			}
 			return nil

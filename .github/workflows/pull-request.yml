@@ -34,6 +34,18 @@ jobs:
         with: { go-version-file: go.mod }
       - run: go install github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
       - run: make lint
+  other-systems:
+    strategy:
+      fail-fast: false
+      matrix: { os: [windows-2025, macos-15] }
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version-file: go.mod }
+      - run: go run ./cmd/chaos run --backend simulation
+      - run: go run ./cmd/chaos replay scenarios/regress/testdata/update-crash.json --runs 20
   chaos:
     runs-on: ubuntu-24.04
     timeout-minutes: 30

@@ -10,11 +10,11 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/proc"
 )
 
 // Queue is shared by all processes that use the same folder. Use [Machine] for one with useful
@@ -99,7 +99,7 @@ func (q Queue) claimDir() error {
 	if err != nil {
 		return fmt.Errorf("open the queue: %w", err)
 	}
-	if sys, ok := st.Sys().(*syscall.Stat_t); !st.IsDir() || ok && int(sys.Uid) != os.Getuid() {
+	if !st.IsDir() || !proc.Owns(st) {
 		return fmt.Errorf("open the queue: %s is not a folder of this user: remove it", q.Dir)
 	}
 	return nil

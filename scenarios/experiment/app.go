@@ -22,6 +22,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/proc"
 )
 
 // Names in the history.
@@ -147,7 +148,7 @@ func (a *application) live(ctx context.Context, rec *history.Recorder, log *os.F
 	defer func() { _ = out.Close() }() // read to its end
 	cmd := exec.Command("sh", "-c", guard, "sh", a.App.Run)
 	cmd.Dir, cmd.Env, cmd.ExtraFiles, cmd.Stdout, cmd.Stderr = a.dir, env, []*os.File{watched}, in, log
-	cmd.SysProcAttr = ownGroup()
+	cmd.SysProcAttr = proc.OwnGroup()
 	err = cmd.Start()
 	_, _ = watched.Close(), in.Close() // the application has its own
 	if err != nil {
@@ -157,9 +158,9 @@ func (a *application) live(ctx context.Context, rec *history.Recorder, log *os.F
 	rec.Event(history.Event{Kind: "note", Name: "the application starts"})
 	ended, end := context.WithCancel(context.WithoutCancel(ctx))
 	stop := context.AfterFunc(ctx, func() {
-		_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGTERM)
+		_ = proc.SignalGroup(cmd.Process.Pid, syscall.SIGTERM)
 		if await.Sleep(ended, appStop) {
-			_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL)
+			_ = proc.SignalGroup(cmd.Process.Pid, syscall.SIGKILL)
 		}
 	})
 	defer stop()
@@ -167,7 +168,7 @@ func (a *application) live(ctx context.Context, rec *history.Recorder, log *os.F
 	reader.Go(func() { a.read(out, rec, log) })
 	err = cmd.Wait()
 	end()
-	_ = syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) // what the application left behind
+	_ = proc.SignalGroup(cmd.Process.Pid, syscall.SIGKILL) // what the application left behind
 	_ = hold.Close()
 	reader.Wait()
 	if ctx.Err() != nil {

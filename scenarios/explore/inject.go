@@ -124,7 +124,7 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 		in.armed = append(in.armed, &trap{fault: f, left: f.Step})
 	case Pause:
 		in.holds[effect{f.Node, Pause}]++
-		m.Signal(syscall.SIGSTOP)
+		m.Signal(cluster.SIGSTOP)
 	case Isolate, Partition, CutLink, Reset:
 		in.holds[effect{f.Node, f.Kind}]++
 		in.cutLinks(w)
@@ -199,7 +199,7 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 		}
 	case Pause:
 		if in.release(f.Node, Pause) {
-			m.Signal(syscall.SIGCONT)
+			m.Signal(cluster.SIGCONT)
 		}
 	case Isolate, Partition, CutLink, Reset:
 		in.release(f.Node, f.Kind)

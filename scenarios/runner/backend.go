@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 
 	"github.com/unibus/unibus/docker"
@@ -37,6 +38,9 @@ func (s *session) chooseBackend(ctx context.Context, otherwise string) error {
 	}
 	switch s.cfg.Backend {
 	case process.Name:
+		if runtime.GOOS == "windows" {
+			return fmt.Errorf("--backend process: %w", process.ErrWindows)
+		}
 		s.note("child processes on 127.0.0.1, not containers (%s)%s", why, s.leftOut())
 		return nil
 	case inside.Name:

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/sut/proc"
 )
 
 // childGrace is how long a child may take to remove its cluster after Ctrl-C.
@@ -115,7 +116,7 @@ func (o Options) args() []string {
 // this process alone, which passes one interrupt on: a second one would end the command before it
 // has cleaned up.
 func interruptOnce(cmd *exec.Cmd, grace time.Duration) {
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGINT) }
+	cmd.SysProcAttr = proc.OwnGroup()
+	cmd.Cancel = func() error { return proc.SignalGroup(cmd.Process.Pid, syscall.SIGINT) }
 	cmd.WaitDelay = grace
 }

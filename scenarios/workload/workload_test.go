@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"testing"
 	"time"
 
@@ -266,12 +265,12 @@ func TestPausedNode(t *testing.T) {
 	run(ctx, t, b, ws, func() {
 		b.awaitOK(ctx, t, history.Publish, 20)
 		n := b.Nodes()[0]
-		if err := n.Signal(ctx, syscall.SIGSTOP); err != nil {
+		if err := n.Signal(ctx, cluster.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 		paused = b.rec.Now()
 		eventually(ctx, t, "unknown outcomes", func() bool { return b.ops("", history.Unknown) >= 5 })
-		if err := n.Signal(ctx, syscall.SIGCONT); err != nil {
+		if err := n.Signal(ctx, cluster.SIGCONT); err != nil {
 			t.Fatal(err)
 		}
 		b.awaitOK(ctx, t, history.Publish, 20)

@@ -183,6 +183,13 @@ type Endpoints struct {
 	Routes  string // host:port for the other nodes; "" if the harness cannot reach it
 }
 
+// These signals of [Node.Signal] have the numbers of Linux on every host. macOS has other numbers for them,
+// and Windows has none.
+const (
+	SIGCONT syscall.Signal = 18
+	SIGSTOP syscall.Signal = 19
+)
+
 // Node is one member of a cluster. Its methods are safe for concurrent use.
 type Node interface {
 	ID() NodeID

@@ -6,7 +6,6 @@ import (
 	"io"
 	"os"
 	"strings"
-	"syscall"
 	"testing"
 	"text/template"
 	"time"
@@ -312,11 +311,11 @@ func TestRulesOnALostQuorum(t *testing.T) {
 	alone, frozen := b.Nodes()[0], b.Nodes()[1:]
 	for _, n := range frozen {
 		defer func() {
-			if err := n.Signal(t.Context(), syscall.SIGCONT); err != nil {
+			if err := n.Signal(t.Context(), cluster.SIGCONT); err != nil {
 				t.Error(err)
 			}
 		}()
-		if err := n.Signal(t.Context(), syscall.SIGSTOP); err != nil {
+		if err := n.Signal(t.Context(), cluster.SIGSTOP); err != nil {
 			t.Fatal(err)
 		}
 	}

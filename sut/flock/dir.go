@@ -87,10 +87,12 @@ func (d *Dir) Remove() error {
 			errs = append(errs, os.RemoveAll(filepath.Join(d.Path, e.Name())))
 		}
 	}
-	if err = errors.Join(errs...); err == nil {
-		err = os.RemoveAll(d.Path)
+	err = errors.Join(errs...)
+	locked := err == nil && os.RemoveAll(d.Path) != nil // Windows removes no open file
+	if err = errors.Join(err, d.Lock.Close()); locked {
+		err = errors.Join(err, os.RemoveAll(d.Path))
 	}
-	if err = errors.Join(err, d.Lock.Close()); err != nil {
+	if err != nil {
 		return fmt.Errorf("remove directory: %w", err)
 	}
 	return nil

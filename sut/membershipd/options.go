@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/proc"
 )
 
 // Settings of the embedded server without a flag.
@@ -111,7 +112,7 @@ const sourceShare = 2
 
 // maxConnections limits the clients of this node, including those that have not logged in.
 func maxConnections() int {
-	return min(server.DEFAULT_MAX_CONNECTIONS, descriptorLimit()/connectionShare)
+	return min(server.DEFAULT_MAX_CONNECTIONS, proc.FileLimit()/connectionShare)
 }
 
 func setLameDuck(o *server.Options, d time.Duration) {

@@ -2,8 +2,4 @@
 
 package membershipd
 
-import "math"
-
-func descriptorLimit() int { return math.MaxInt }
-
 func ownLike(string, string) error { return nil }

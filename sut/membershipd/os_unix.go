@@ -4,22 +4,10 @@ package membershipd
 
 import (
 	"io/fs"
-	"math"
 	"os"
 	"path/filepath"
 	"syscall"
-
-	"golang.org/x/sys/unix"
 )
-
-// descriptorLimit returns how many files and connections this process can open.
-func descriptorLimit() int {
-	var l unix.Rlimit
-	if unix.Getrlimit(unix.RLIMIT_NOFILE, &l) != nil {
-		return math.MaxInt
-	}
-	return int(min(l.Cur, math.MaxInt))
-}
 
 // ownLike gives a directory and all in it the owner of another one, if this process is root's.
 func ownLike(dir, other string) error {

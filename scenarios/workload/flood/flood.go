@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/wire"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/proc"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -38,13 +39,7 @@ const (
 )
 
 // MaxConnections is how many connections this process can open, by its limit on files.
-func MaxConnections() int {
-	var l syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &l); err != nil || l.Cur > 1<<20 {
-		return 1 << 20
-	}
-	return max(0, int(l.Cur)-descriptorRest)
-}
+func MaxConnections() int { return max(0, proc.FileLimit()-descriptorRest) }
 
 // Idle is idle connections of the harness's user, spread over the nodes. They only answer PINGs.
 type Idle struct {

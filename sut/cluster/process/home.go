@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/proc"
 )
 
 const (
@@ -105,7 +106,7 @@ func endLeftovers(dir string) int {
 			continue
 		}
 		l, err := processState(pid)
-		if err == nil && l.start == start && !l.zombie && syscall.Kill(pid, syscall.SIGKILL) == nil {
+		if err == nil && l.start == start && !l.zombie && proc.SignalGroup(pid, syscall.SIGKILL) == nil {
 			ended++
 		}
 	}

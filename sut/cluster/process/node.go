@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/datadir"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
+	"github.com/unibus/unibus/sut/proc"
 )
 
 const (
@@ -220,11 +221,16 @@ func (n *node) Command(ctx context.Context, args ...string) (output string, exit
 	return out.String(), cmd.ProcessState.ExitCode(), nil
 }
 
+// signals are those of [cluster.Node], with their numbers on this system.
+var signals = map[syscall.Signal]syscall.Signal{
+	syscall.SIGKILL: syscall.SIGKILL, syscall.SIGTERM: syscall.SIGTERM, syscall.SIGHUP: syscall.SIGHUP,
+	cluster.SIGSTOP: proc.SIGSTOP, cluster.SIGCONT: proc.SIGCONT,
+}
+
 // Signal implements cluster.Node.
 func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
-	switch sig {
-	case syscall.SIGKILL, syscall.SIGTERM, syscall.SIGSTOP, syscall.SIGCONT, syscall.SIGHUP:
-	default:
+	native, ok := signals[sig]
+	if !ok {
 		return fmt.Errorf("signal %s: %v is none of SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP", n.id, sig)
 	}
 	n.mu.Lock()
@@ -233,7 +239,7 @@ func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
 	if !l.running() {
 		return fmt.Errorf("signal %s: %w", n.id, cluster.ErrNotRunning)
 	}
-	if err := l.cmd.Process.Signal(sig); err != nil {
+	if err := l.cmd.Process.Signal(native); err != nil {
 		if errors.Is(err, os.ErrProcessDone) || errors.Is(err, syscall.ESRCH) {
 			err = cluster.ErrNotRunning
 		}
@@ -256,7 +262,7 @@ func (c *child) await(ctx context.Context, sig syscall.Signal) error {
 	for {
 		if sig != syscall.SIGKILL {
 			p, err := processState(c.cmd.Process.Pid)
-			if err == nil && p.stopped == (sig == syscall.SIGSTOP) && p.paused == p.stopped {
+			if err == nil && p.stopped == (sig == cluster.SIGSTOP) && p.paused == p.stopped {
 				return nil
 			}
 		}

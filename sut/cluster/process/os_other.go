@@ -11,11 +11,13 @@ import (
 	"strings"
 	"syscall"
 	"time"
+
+	"github.com/unibus/unibus/sut/proc"
 )
 
 // attributes put the daemon into a process group of its own. It survives a killed harness until
 // Sweep kills it.
-func attributes() *syscall.SysProcAttr { return &syscall.SysProcAttr{Setpgid: true} }
+func attributes() *syscall.SysProcAttr { return proc.OwnGroup() }
 
 // procState is the system's state of a process.
 type procState struct {

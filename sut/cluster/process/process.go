@@ -14,6 +14,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"sync"
 
@@ -71,6 +72,9 @@ var (
 	_ cluster.Rekeyed    = (*node)(nil)
 )
 
+// ErrWindows means that this host cannot pause or stop real nodes.
+var ErrWindows = errors.New("on Windows, child processes need chaos to run in WSL; or use the simulation")
+
 // New makes a backend. It holds a thread until Close.
 func New(opts Options) *Backend {
 	if opts.Dir == "" {
@@ -108,6 +112,9 @@ func (b *Backend) Close() error {
 func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cluster, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, err
+	}
+	if runtime.GOOS == "windows" {
+		return nil, ErrWindows
 	}
 	spec.Size = cmp.Or(spec.Size, cluster.DefaultSize)
 	if err := checkSpec(spec); err != nil {

@@ -346,7 +346,7 @@ func killAndRestart(t *testing.T, n cluster.Node) {
 
 func pause(t *testing.T, n cluster.Node) {
 	before := state(t, n)
-	signal(t, n, syscall.SIGSTOP)
+	signal(t, n, cluster.SIGSTOP)
 	paused := state(t, n)
 	if !paused.Running || !paused.Paused || paused.StartTime != before.StartTime {
 		t.Errorf("paused node: %+v", paused)
@@ -356,7 +356,7 @@ func pause(t *testing.T, n cluster.Node) {
 	if _, _, err := observe.Get(ctx, n.Endpoints().Ready); err == nil {
 		t.Error("a paused node answered")
 	}
-	signal(t, n, syscall.SIGCONT)
+	signal(t, n, cluster.SIGCONT)
 	if s := state(t, n); s.Paused || s.StartTime != before.StartTime {
 		t.Errorf("continued node: %+v", s)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
@@ -149,12 +150,8 @@ func (m *Machine) state(agent.None) (cluster.State, error) {
 	return s, nil
 }
 
-func (m *Machine) signalProgram(name string) (none agent.None, _ error) {
-	s, ok := control.Signals[name]
-	switch {
-	case !ok:
-		return none, agent.BadRequest("unknown signal %q", name)
-	case !m.Running():
+func (m *Machine) signalProgram(s syscall.Signal) (none agent.None, _ error) {
+	if !m.Running() {
 		return none, errNotRunning
 	}
 	m.Signal(s)

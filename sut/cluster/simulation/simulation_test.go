@@ -161,13 +161,13 @@ func TestSignals(t *testing.T) {
 	m := w.Machines[0]
 	lines := start(t, m, "signals")
 	w.Run(time.Minute)
-	m.Signal(syscall.SIGSTOP)
+	m.Signal(cluster.SIGSTOP)
 	m.Signal(syscall.SIGTERM)
 	w.Run(time.Minute)
 	if !m.Running() || len(*lines) != 1 {
 		t.Fatalf("a stopped program has gone on: %q", *lines)
 	}
-	m.Signal(syscall.SIGCONT)
+	m.Signal(cluster.SIGCONT)
 	w.Run(time.Second)
 	if m.Running() || m.ExitCode() != 3 || strings.Join(*lines, "|") != "waiting|got terminated" {
 		t.Errorf("exit code %d after %q", m.ExitCode(), *lines)

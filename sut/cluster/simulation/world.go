@@ -386,9 +386,9 @@ func (m *Machine) Signal(s syscall.Signal) {
 		m.time = max(m.time, m.w.now)
 		m.exit = 128 + int(s)
 		m.end(true)
-	case s == syscall.SIGSTOP:
+	case s == cluster.SIGSTOP:
 		m.stopped = true
-	case s == syscall.SIGCONT:
+	case s == cluster.SIGCONT:
 		m.stopped, m.wakeAt = false, -1
 		m.w.wake(m, m.w.now)
 	default:

@@ -16,8 +16,8 @@ import (
 const (
 	Reset      agent.Method[agent.None, agent.None]               = "reset" // an empty data disk and an empty log
 	Start      agent.Method[StartParams, agent.None]              = "start"
-	State      agent.Method[agent.None, cluster.State]            = "state"       // without Started
-	Signal     agent.Method[string, agent.None]                   = "signal-name" // a key of Signals
+	State      agent.Method[agent.None, cluster.State]            = "state" // without Started
+	Signal     agent.Method[syscall.Signal, agent.None]           = "signal-program"
 	PowerFail  agent.Method[cluster.PowerLoss, cluster.Dropped]   = "power-fail"
 	PowerState agent.Method[agent.None, cluster.PowerState]       = "power-state"
 	SetFault   agent.Method[cluster.DiskFault, agent.None]        = "set-disk-fault"
@@ -30,13 +30,6 @@ type StartParams struct {
 	Program string   `json:"program"` // as the world knows it
 	Args    []string `json:"args"`    // without the program's name
 	Env     []string `json:"env"`
-}
-
-// Signals are those that a harness can send. Their numbers differ between a program in the
-// simulation and its host.
-var Signals = map[string]syscall.Signal{
-	"KILL": syscall.SIGKILL, "TERM": syscall.SIGTERM, "STOP": syscall.SIGSTOP, "CONT": syscall.SIGCONT,
-	"HUP": syscall.SIGHUP,
 }
 
 // Answer is what a method returns.

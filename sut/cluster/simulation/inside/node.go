@@ -140,15 +140,10 @@ func (n *node) Start(ctx context.Context) error {
 
 // Signal returns when the signal has taken effect; SIGTERM and SIGHUP are only sent.
 func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
-	for name, s := range control.Signals {
-		if s == sig {
-			if _, err := control.Signal.Call(ctx, n, name); err != nil {
-				return fmt.Errorf("signal %s: %w", n.id, err)
-			}
-			return nil
-		}
+	if _, err := control.Signal.Call(ctx, n, sig); err != nil {
+		return fmt.Errorf("signal %s: %w", n.id, err)
 	}
-	return fmt.Errorf("signal %s: %v is not one that a harness sends", n.id, sig)
+	return nil
 }
 
 func (n *node) kill(ctx context.Context) error { return n.Signal(ctx, syscall.SIGKILL) }

@@ -1,3 +1,5 @@
+//go:build !unix
+
 package wire
 
 // setReceiveBuffer does nothing: the simulated network has buffers of one size.
