@@ -57,12 +57,7 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 	}
 	p, seq, err := a.decideAndWrite(ctx, who, what, b, decide)
 	if err == nil && !p.unchanged {
-		a.users.Hint(b, seq)
-		a.users.Announce(a.js.NC, revisionOf(b, seq))
-		a.changed()
-		local, cancel := context.WithTimeout(ctx, followersWait)
-		_ = a.users.WaitApplied(local, b, seq) // the answer says which nodes have applied it
-		cancel()
+		a.announce(ctx, b, seq)
 	}
 	release()
 	if err != nil {
@@ -73,9 +68,16 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 		nil
 }
 
-func revisionOf(b access.Bucket, seq uint64) (r access.Revisions) {
-	r[b] = seq
-	return r
+// announce tells all nodes of a change, and waits a while until this one has applied it.
+func (a *Server) announce(ctx context.Context, b access.Bucket, seq uint64) {
+	var revisions access.Revisions
+	revisions[b] = seq
+	a.users.Hint(b, seq)
+	a.users.Announce(a.js.NC, revisions)
+	a.changed()
+	ctx, cancel := context.WithTimeout(ctx, followersWait)
+	defer cancel()
+	_ = a.users.WaitApplied(ctx, b, seq) // the answer says which nodes have applied it
 }
 
 // lockBucket makes this node's writes to a bucket take turns.
@@ -118,7 +120,7 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b 
 			}
 			continue
 		}
-		m, err := a.message(who, what, b, p, revisions[b])
+		m, err := a.message(who, what, b, p, &streams.Expect{Seq: revisions[b], Whole: true})
 		if err != nil {
 			return p, 0, err
 		}
@@ -249,8 +251,8 @@ func unreadableBucket(b access.Bucket, err error) error {
 	return control.Errorf(control.Unavailable, "the %s cannot be read: %v", b, err)
 }
 
-// message encodes a plan as a write that expects the bucket to end at that revision.
-func (a *Server) message(who caller, what string, b access.Bucket, p plan, revision uint64) (*nats.Msg, error) {
+// message encodes a plan as a write.
+func (a *Server) message(who caller, what string, b access.Bucket, p plan, expect *streams.Expect) (*nats.Msg, error) {
 	h := who.headers(what, a.node)
 	var body []byte
 	if p.record == nil {
@@ -265,8 +267,7 @@ func (a *Server) message(who caller, what string, b access.Bucket, p plan, revis
 				len(body), access.MaxRecord)
 		}
 	}
-	return streams.NewMsg(streams.KeySubject(users.BucketNames[b], p.key), h, body,
-		&streams.Expect{Seq: revision, Whole: true}), nil
+	return streams.NewMsg(streams.KeySubject(users.BucketNames[b], p.key), h, body, expect), nil
 }
 
 func (a *Server) writeFailed(b access.Bucket, err error) error {

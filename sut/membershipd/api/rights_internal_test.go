@@ -129,7 +129,8 @@ func TestRefusedAndDone(t *testing.T) {
 			return plan{}, control.Errorf(control.Conflict, "the role exists")
 		}
 		revisions, _ := a.users.Index().Revisions()
-		m, err := a.message(who, "roles.put", access.Roles, p, revisions[access.Roles])
+		m, err := a.message(who, "roles.put", access.Roles, p,
+			&streams.Expect{Seq: revisions[access.Roles], Whole: true})
 		if err == nil {
 			written, err = a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil) // commit's own write is then refused
 		}

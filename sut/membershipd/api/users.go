@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"reflect"
 	"slices"
 	"strings"
@@ -20,7 +19,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-const importChain = 250 // users that are written without waiting for each other
+const importBatch = 250 // users that are written at once
 
 func (a *Server) userEndpoints() []endpoint {
 	return []endpoint{
@@ -166,7 +165,7 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	}
 	var resp control.UserImportResponse
 	for resp.Done < len(req.Users) && err == nil {
-		part := req.Users[resp.Done:min(resp.Done+importChain, len(req.Users))]
+		part := req.Users[resp.Done:min(resp.Done+importBatch, len(req.Users))]
 		var n int
 		n, err = a.importPart(ctx, who, part, &resp)
 		resp.Done += n
@@ -186,10 +185,16 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	return resp, nil
 }
 
-// importPart writes users until one is refused. It returns how many exist now, from the first on.
+// importPart adds the users before the first one that is refused, all or none. It decides as
+// [Server.commit] does. It returns how many exist now.
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
 	var before attempt
+	var tried int // messages of that attempt
+	added := func(n int, last uint64) {
+		resp.Revision, resp.Changed, resp.Added = last, true, resp.Added+n
+		a.announce(ctx, access.Users, last)
+	}
 	for {
 		revisions, _ := a.users.Index().Revisions()
 		revision := revisions[access.Users]
@@ -201,88 +206,81 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 			return 0, control.Errorf(control.Unknown, "permission was revoked during the import; some users were added")
 		}
 		who = now
-		msgs, ends, refused := a.planImport(who, users, revision)
+		msgs, done, refused := a.planImport(who, users, revision)
 		if len(msgs) == 0 {
-			if fresh, err := a.upToDate(ctx, access.Users, revision); err != nil || !fresh {
-				if err != nil {
-					return 0, err
-				}
+			switch fresh, err := a.upToDate(ctx, access.Users, revision); {
+			case err != nil:
+				return 0, err
+			case !fresh:
 				continue
+			case a.wasDone(ctx, access.Users, before):
+				added(tried, before.revision+uint64(tried)) //nolint:gosec // a length
 			}
 			resp.Revision = max(resp.Revision, revision)
-			return len(ends), refused
+			return done, refused
 		}
-		written, stored, last, err := a.js.PublishChain(ctx, msgs)
-		if last > 0 {
-			resp.Revision, resp.Changed, resp.Added = last, true, resp.Added+stored
-			a.users.Hint(access.Users, last)
-			a.users.Announce(a.js.NC, revisionOf(access.Users, last))
-			a.changed()
-			if e := a.users.WaitApplied(ctx, access.Users, last); e != nil && err == nil {
-				err = control.Errorf(control.Unavailable, "%v", e)
-			}
+		last, err := a.js.PublishBatch(ctx, msgs)
+		if err == nil {
+			added(len(msgs), last)
+			return done, refused
 		}
-		switch {
-		case err == nil:
-			return len(ends), refused
-		case streams.NotSent(err) && written == 0 && await.Sleep(ctx, raceWait):
-			continue
-		case streams.HasCode(err, streams.CodeWrongSequence, streams.CodeInProcess) && written == 0:
-			before = attempt{m: msgs[0], revision: revision}
-			if err := a.afterRace(ctx, access.Users, revision); err != nil {
-				return 0, err
-			}
-			continue
-		case streams.HasCode(err, streams.CodeWrongSequence, streams.CodeInProcess):
-			return doneUpTo(ends, written), nil // another change came between: plan the rest again
+		before, tried = attempt{m: msgs[0], revision: revision}, len(msgs)
+		if err := a.afterRefusedBatch(ctx, before, err); err != nil {
+			return 0, err
 		}
-		if isFull(err) {
-			_, err = a.refusedFull(ctx, access.Users, attempt{m: msgs[written], revision: revision + uint64(written)})
-			return doneUpTo(ends, written), err // without an error: plan the rest again
-		}
-		return doneUpTo(ends, written), a.writeFailed(access.Users, err)
 	}
 }
 
-// planImport returns the messages to write. ends has an element for each accepted user: the number
-// of messages after which it exists. refused is the error of the next user.
-func (a *Server) planImport(who caller, users []control.UserAddRequest, revision uint64) (msgs []*nats.Msg, ends []int,
+// afterRefusedBatch returns nil if the import can be planned again.
+func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) error {
+	switch {
+	case streams.NotSent(why) && await.Sleep(ctx, raceWait):
+		return nil
+	case streams.HasCode(why, streams.CodeNoBatches): // an older release has created the bucket
+		if err := a.js.AllowBatches(ctx, streams.BucketStream(streams.BucketUsers)); err != nil {
+			return unreadableBucket(access.Users, err)
+		}
+		return nil
+	case streams.HasCode(why, streams.CodeWrongSequence, streams.CodeInProcess, streams.CodeIncompleteBatch):
+		return a.afterRace(ctx, access.Users, w.revision)
+	case isFull(why):
+		_, err := a.refusedFull(ctx, access.Users, w)
+		return err
+	}
+	return a.writeFailed(access.Users, why)
+}
+
+// planImport returns the messages to write, and how many users exist after them. refused is the error of
+// the next user.
+func (a *Server) planImport(who caller, users []control.UserAddRequest, revision uint64) (msgs []*nats.Msg, done int,
 	refused error) {
 	before := &batch{names: map[string]string{}, keys: map[string]string{}}
-	for _, req := range users {
+	expect := &streams.Expect{Seq: revision, Whole: true} // of the first message, for the whole batch
+	for i, req := range users {
 		if err := checkAdd(req); err != nil {
-			return msgs, ends, err
+			return msgs, i, err
+		}
+		if before.keys[req.Key] == req.Name {
+			continue // the same user again
 		}
 		p, err := a.planAdd(req, before)
 		if err != nil {
-			return msgs, ends, err
+			return msgs, i, err
 		}
-		if !p.unchanged {
-			m, err := a.message(who, "users.import", access.Users, p, revision+uint64(len(msgs)))
-			if err != nil {
-				return msgs, ends, err
-			}
-			if err := a.checkSpace(streams.BucketUsers, m, roomToAdd); err != nil {
-				return msgs, ends, err
-			}
-			// require that the name is free: a concurrent write may take it, and the rest of the
-			// chain is still stored
-			m.Header.Set(streams.HeaderExpectSeq, fmt.Sprint(a.users.Index().Deleted(access.Users, req.Name)))
-			msgs = append(msgs, m)
-			before.add(req)
+		if p.unchanged {
+			continue
 		}
-		ends = append(ends, len(msgs))
+		m, err := a.message(who, "users.import", access.Users, p, expect)
+		if err == nil {
+			err = a.checkSpace(streams.BucketUsers, m, roomToAdd)
+		}
+		if err != nil {
+			return msgs, i, err
+		}
+		msgs, expect = append(msgs, m), nil
+		before.add(req)
 	}
-	return msgs, ends, nil
-}
-
-// doneUpTo counts the users that exist after so many messages.
-func doneUpTo(ends []int, written int) int {
-	n := 0
-	for n < len(ends) && ends[n] <= written {
-		n++
-	}
-	return n
+	return msgs, len(users), nil
 }
 
 // changeUser rewrites a user's record with what change does to a copy.

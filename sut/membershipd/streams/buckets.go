@@ -124,6 +124,8 @@ func (b BucketSpec) streamConfig(replicas int) jetstream.StreamConfig {
 		DenyDelete:        true,
 		AllowRollup:       false,
 		AllowDirect:       false,
+
+		AllowAtomicPublish: b.name == BucketUsers, // for imports
 	}
 }
 

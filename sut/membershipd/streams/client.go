@@ -5,11 +5,11 @@ package streams
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -24,13 +24,18 @@ const (
 	CodeWrongSequence    = 10071 // the last sequence is not the expected one
 	CodeStoreFailed      = 10077 // not stored; the description says why
 	CodeInProcess        = 10164 // another write to the same subject is in progress; checked before anything is stored
+	CodeNoBatches        = 10174 // the stream does not allow atomic batches
+	CodeIncompleteBatch  = 10176 // the leader has not got all messages of a batch, and stores none
 )
 
 // Headers of JetStream.
 const (
-	HeaderExpectSeq     = "Nats-Expected-Last-Subject-Sequence"
+	headerExpectSeq     = "Nats-Expected-Last-Subject-Sequence"
 	headerExpectSubject = "Nats-Expected-Last-Subject-Sequence-Subject"
 	headerExpectLast    = "Nats-Expected-Last-Sequence"
+	headerBatchID       = "Nats-Batch-Id"
+	headerBatchSeq      = "Nats-Batch-Sequence"
+	headerBatchCommit   = "Nats-Batch-Commit"
 )
 
 var errNotConnected = errors.New("the control plane's connection to the embedded server is down")
@@ -270,7 +275,7 @@ func (e *Expect) set(h nats.Header) {
 	case e.Whole:
 		h.Set(headerExpectLast, strconv.FormatUint(e.Seq, 10))
 	default:
-		h.Set(HeaderExpectSeq, strconv.FormatUint(e.Seq, 10))
+		h.Set(headerExpectSeq, strconv.FormatUint(e.Seq, 10))
 		if e.Subject != "" {
 			h.Set(headerExpectSubject, e.Subject)
 		}
@@ -310,57 +315,33 @@ func (a pubAck) sequence() (uint64, error) {
 	return a.Seq, nil
 }
 
-// PublishChain writes messages that each expect the previous one to be the last of the stream. It
-// returns how many were stored from the first on without a gap, how many in total, and the highest
-// sequence. If some are missing, err is the first refusal, or why the wait ended.
-//
-// A concurrent write can take the sequence of one message, which is then refused. The next message
-// still finds the sequence that it expects, and is stored.
-func (a Client) PublishChain(ctx context.Context, msgs []*nats.Msg) (done, stored int, last uint64, err error) {
+// PublishBatch writes all messages or none, and returns the sequence of the last one. Only the first may
+// expect a last sequence. The stream needs [Client.AllowBatches].
+func (a Client) PublishBatch(ctx context.Context, msgs []*nats.Msg) (uint64, error) {
 	if !a.NC.IsConnected() {
-		return 0, 0, 0, errNotConnected
+		return 0, errNotConnected
 	}
-	inbox := a.NC.NewInbox()
-	sub, err := a.NC.SubscribeSync(inbox + ".*")
-	if err != nil {
-		return 0, 0, 0, err
-	}
-	defer sub.Unsubscribe() //nolint:errcheck // nothing more is expected
+	id, last := rand.Text(), msgs[len(msgs)-1]
+	last.Header.Set(headerBatchCommit, "1")
 	for i, m := range msgs {
-		m.Reply = inbox + "." + strconv.Itoa(i)
+		m.Header.Set(headerBatchID, id)
+		m.Header.Set(headerBatchSeq, strconv.Itoa(i+1))
+		if m == last {
+			break
+		}
 		if err := a.NC.PublishMsg(m); err != nil {
-			return 0, 0, 0, err
+			return 0, err
 		}
 	}
-	acked := make([]bool, len(msgs))
-	var refused error
-	for range msgs {
-		m, err := sub.NextMsgWithContext(ctx)
-		if err != nil {
-			return done, stored, last, errors.Join(refused, err)
-		}
-		var ack pubAck
-		seq, err := uint64(0), a.decode(m, &ack)
-		if err == nil {
-			seq, err = ack.sequence()
-		}
-		i, _ := strconv.Atoi(strings.TrimPrefix(m.Subject, inbox+"."))
-		if err != nil {
-			if refused == nil {
-				refused = err
-			}
-			continue
-		}
-		if i < 0 || i >= len(msgs) {
-			continue
-		}
-		acked[i], stored, last = true, stored+1, max(last, seq)
-		for done < len(msgs) && acked[done] {
-			done++
-		}
+	return a.Publish(ctx, last.Subject, last.Header, last.Data, nil)
+}
+
+// AllowBatches changes a stream that has refused a batch with [CodeNoBatches].
+func (a Client) AllowBatches(ctx context.Context, stream string) error {
+	info, err := a.StreamInfo(ctx, stream)
+	if err != nil {
+		return err
 	}
-	if done < len(msgs) && refused == nil {
-		refused = errors.New("some writes got no answer")
-	}
-	return done, stored, last, refused
+	info.Config.AllowAtomicPublish = true
+	return a.updateStream(ctx, info.Config)
 }
