@@ -54,6 +54,7 @@ type Request struct {
 	Prefix        string   `json:"prefix,omitempty"`
 	After         string   `json:"after,omitempty"`
 	Limit         int      `json:"limit,omitempty"`
+	Second        *Request `json:"second,omitempty"` // user of an import, with the role [RoleMember]
 }
 
 // A Record is a user, a role or a room, as the API shows it.
@@ -78,9 +79,10 @@ type Answer struct {
 	Revision uint64   `json:"revision,omitempty"`
 	Records  []Record `json:"records,omitempty"`
 	Next     string   `json:"next,omitempty"`
+	Done     int      `json:"done,omitempty"` // users of an import, if it has a second one
 }
 
-// A Call is a request with its answer. An import has one user.
+// A Call is a request with its answer. An import of two users has no revision.
 type Call struct {
 	Method  string  `json:"method"` // such as "users.add"
 	Request Request `json:"request"`
@@ -222,7 +224,7 @@ func (d *decision) remove(member func(room, user string) bool) {
 
 var methods = map[string]func(*decision){
 	"users.add":       (*decision).addUser,
-	"users.import":    (*decision).addUser,
+	"users.import":    (*decision).importUsers,
 	"users.disable":   changeUser(func(_ *decision, u *entry) { u.Disabled = true }),
 	"users.enable":    changeUser(func(_ *decision, u *entry) { u.Disabled = false }),
 	"users.setexpiry": changeUser(func(d *decision, u *entry) { u.Expires = d.Request.Expires }),
@@ -260,6 +262,19 @@ func (d *decision) addUser() {
 	d.setKey(&u)
 	d.setRole(&u)
 	d.put(u)
+}
+
+// importUsers adds both users in one step, or only the first if the second one is refused.
+func (d *decision) importUsers() {
+	if d.addUser(); d.Request.Second == nil {
+		return
+	}
+	second := &decision{Call: Call{Method: d.Method, Request: *d.Request.Second}, state: d.state}
+	second.addUser()
+	d.want.Done, d.want.Revision = 1, 0
+	if !second.certain {
+		d.state, d.want.Done, d.want.Changed = second.state, 2, d.want.Changed || second.want.Changed
+	}
 }
 
 func changeUser(change func(*decision, *entry)) func(*decision) {

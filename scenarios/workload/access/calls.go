@@ -172,7 +172,7 @@ var (
 	kindsOfRecords = []string{controlapi.Users, controlapi.Users, controlapi.Users, controlapi.Roles, controlapi.Rooms,
 		controlapi.Members, controlapi.Members}
 	changeMethods = map[string][]string{
-		controlapi.Users: {"users.add", "users.add", "users.add", "users.import", "users.disable", "users.enable",
+		controlapi.Users: {"users.add", "users.add", "users.import", "users.import", "users.disable", "users.enable",
 			"users.delete", "users.rotate", "users.setrole", "users.setexpiry"},
 		controlapi.Roles:   {"roles.put", "roles.put", "roles.delete"},
 		controlapi.Rooms:   {"rooms.create", "rooms.create", "rooms.update", "rooms.update", "rooms.delete"},
@@ -202,6 +202,9 @@ func (s *recordSet) request(method, name string) controlapi.Request {
 	switch verb {
 	case "add", "import":
 		r.Key, r.Role, r.UnlessDeleted = pick(s.keys...), role, rand.IntN(4) == 0
+		if verb == "import" && rand.IntN(3) > 0 {
+			r.Second = &controlapi.Request{Name: user, Key: pick(s.keys...), Role: controlapi.RoleMember}
+		}
 	case "rotate":
 		r.Key = pick(s.keys...)
 	case "setrole":
@@ -253,6 +256,8 @@ func ask(ctx context.Context, c *workload.Client, node string, call controlapi.C
 	applied string, err error) {
 	method := strings.TrimSuffix(call.Method+"."+node, ".")
 	switch {
+	case call.Method == "users.import":
+		return askImport(ctx, c, method, call.Request)
 	case strings.HasSuffix(call.Method, ".show"):
 		a.Records = make([]controlapi.Record, 1)
 		return a, "", c.Call(ctx, method, call.Request, &a.Records[0])
@@ -265,10 +270,23 @@ func ask(ctx context.Context, c *workload.Client, node string, call controlapi.C
 		return controlapi.Answer{Records: slices.Concat(page.Users, page.Roles, page.Rooms), Next: page.Next}, "", err
 	}
 	var got change
-	if call.Method == "users.import" {
-		err = c.Call(ctx, method, map[string]any{"users": []controlapi.Request{call.Request}}, &got)
-	} else {
-		err = c.Call(ctx, method, call.Request, &got)
-	}
+	err = c.Call(ctx, method, call.Request, &got)
 	return controlapi.Answer{Changed: got.Changed, Revision: got.Revision}, strings.Join(got.Applied, ","), err
+}
+
+func askImport(ctx context.Context, c *workload.Client, method string, r controlapi.Request) (a controlapi.Answer,
+	applied string, err error) {
+	users := []controlapi.Request{r}
+	if users[0].Second = nil; r.Second != nil {
+		users = append(users, *r.Second)
+	}
+	var got struct {
+		change
+		Done int
+	}
+	err = c.Call(ctx, method, map[string]any{"users": users}, &got)
+	if a.Changed, a.Revision = got.Changed, got.Revision; r.Second != nil {
+		a.Revision, a.Done = 0, got.Done
+	}
+	return a, strings.Join(got.Applied, ","), err
 }
