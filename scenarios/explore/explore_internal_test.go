@@ -111,6 +111,8 @@ func TestTwoDamagedNodesNeedASoundThird(t *testing.T) {
 		{[]Fault{first}, Fault{Kind: Wipe, Node: 2}, false},
 		{[]Fault{first, {Kind: Pause, Node: 3}}, second, false},
 		{[]Fault{first, second}, Fault{Kind: Pause, Node: 3}, false},
+		{[]Fault{first, second}, Fault{Kind: Kill, Node: 3}, false},
+		{[]Fault{first, second}, Fault{Kind: Kill, Node: 3, At: inFlight}, true},
 	} {
 		if got := (Run{Faults: c.before}).survives(cluster.Membershipd, c.next); got != c.want {
 			t.Errorf("%v after %v: survives is %v", c.next, c.before, got)

@@ -40,10 +40,7 @@ func (r Run) survives(kind cluster.Kind, f Fault) bool {
 	if f.Kind == Wipe && r.Stage == FirstStart {
 		return false
 	}
-	// Two damaged nodes depend on the third, which any other fault could keep from being current.
-	all := append(slices.Clone(r.Faults), f)
-	if lost := slices.DeleteFunc(slices.Clone(all), func(f Fault) bool { return !f.losesData() }); len(lost) > 1 &&
-		(len(all) > 2 || lost[0].Kind != Damage || lost[1].Kind != Damage || r.Stage == FirstStart) {
+	if !r.keepsACopy(f) {
 		return false
 	}
 	// Only membershipd knows whose disk it has. An empty one belongs to no node.
@@ -60,6 +57,22 @@ func (r Run) survives(kind cluster.Kind, f Fault) bool {
 		return o.Node != f.Node && overlap(o, f) && (o.Kind == ClockJump && f.Kind == ClockJump || expires(o) || expires(f))
 	})
 }
+
+// keepsACopy reports whether some node still has everything after one more fault. Two damaged nodes depend on
+// the third. It may only be killed afterwards: any earlier fault could keep it from being current.
+func (r Run) keepsACopy(next Fault) bool {
+	all := append(slices.Clone(r.Faults), next)
+	lost := slices.DeleteFunc(slices.Clone(all), func(f Fault) bool { return !f.losesData() })
+	if len(lost) < 2 {
+		return true
+	}
+	return len(lost) == 2 && r.Stage != FirstStart && !slices.ContainsFunc(all, func(f Fault) bool {
+		return f.Kind != Damage && (f.Kind != Kill || f.At < max(lost[0].At, lost[1].At)+inFlight)
+	})
+}
+
+// inFlight is how long a packet can take between two nodes without a fault.
+const inFlight = Offset(60 * time.Millisecond)
 
 // mixUpDisks reports whether a may copy a disk that b has emptied, or b may begin and end on different
 // disks.
@@ -235,8 +248,11 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 			continue
 		}
 		// Nodes fail together: they share their power, or crash at the same step of the same request.
-		for range 1 + rng.IntN(nodes-1) {
+		for n := range 1 + rng.IntN(nodes-1) {
 			f.Node = f.Node%nodes + 1
+			if left := Offset(until) - f.At - inFlight; f.Kind == Damage && n > 0 && left > 0 && slices.Contains(kinds, Kill) {
+				f = Fault{Kind: Kill, Node: f.Node, At: f.At + inFlight, For: left} // the last good copy comes back last
+			}
 			fs = append(fs, f)
 		}
 	}

@@ -192,7 +192,9 @@ func (p *player) drawFrom(m moment, seed uint64, kinds []string) []Fault {
 	run.Faults = slices.Clone(run.Faults)
 	drawn := draw(rng, focus(rng, kinds, run.Workloads), time.Duration(m.at), time.Duration(run.FaultsFor))
 	if slices.Contains(run.Workloads, healthLoad) && m.at == 0 && rng.IntN(2) == 0 {
-		drawn = drawAlone(rng, kinds, time.Duration(run.FaultsFor))
+		if known := among(reactedTo, kinds); len(known) > 0 {
+			drawn = drawAlone(rng, known, time.Duration(run.FaultsFor))
+		}
 	}
 	for _, f := range drawn {
 		if f.Node = 1 + (f.Node-1)%p.size; !slices.Contains(run.Faults, f) && run.survives(p.job.Build.Kind, f) {

@@ -21,12 +21,8 @@ const (
 // reactedTo are the faults for which [Run.reactions] knows the answers.
 var reactedTo = []string{Partition, Kill, Pause, ClockJump, DiskFull, WriteError, SyncError}
 
-// drawAlone makes one fault that lasts long enough for its reactions, if one of these kinds has any.
+// drawAlone makes one fault that lasts long enough for its reactions.
 func drawAlone(rng *rand.Rand, kinds []string, until time.Duration) []Fault {
-	kinds = among(reactedTo, kinds)
-	if len(kinds) == 0 {
-		return nil
-	}
 	f := drawOne(rng, kinds[rng.IntN(len(kinds))], upTo(rng, time.Second), until)
 	f.For = Offset(until) - f.At
 	return []Fault{f}
