@@ -170,14 +170,14 @@ func workQueue() load {
 	}
 }
 
-// patient reads a work queue once more if it has jobs that were acknowledged. nats-server removes them
+// patient reads a work queue once more if jobs are left. nats-server removes acknowledged ones
 // late after a fault. The checker allows for that, but the history does not have an explorer's faults.
 type patient struct{ *workload.WorkQueue }
 
 func (w patient) Drain(ctx context.Context, e *workload.Env) error {
 	err, late := w.WorkQueue.Drain(ctx, e), false
 	e.Recorder.Last(func(h *history.History) {
-		late = check.Judge(check.WorkQueue{Target: w.Target}, h).Code == check.CodeNotRemoved
+		late = slices.ContainsFunc(h.Items, func(it history.Item) bool { return it.Target == w.Target })
 	})
 	if err != nil || !late || !await.Sleep(ctx, check.LateRemoval) {
 		return err
