@@ -24,7 +24,7 @@ const (
 )
 
 // avoided are the bugs of nats-server that membershipd must not have.
-var avoided = []string{"clock-redelivery", "consumer-vanishes", "create-crash", "update-crash"}
+var avoided = []string{"clock-redelivery", "consumer-vanishes", "create-crash", "job-stays", "update-crash"}
 
 // TestFindings holds that the findings in testdata still fail. Those of membershipd are fixed, and must
 // pass.

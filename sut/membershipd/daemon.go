@@ -500,6 +500,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.users.Persist(ctx, nc) })
 	tasks.Go(func() { d.failOn(d.users.Refresh(ctx, nc)) })
 	ready := func() bool { return d.eval.View().Ready }
+	tasks.Go(func() { d.failOn(repair.RecheckAcks(ctx, srv, ready)) })
 	asked, err := nc.Subscribe(repair.Subject, d.guard.Answer)
 	if err != nil {
 		return nil, fmt.Errorf("listen for questions about copies: %w", err)
