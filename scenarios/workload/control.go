@@ -142,7 +142,7 @@ func controlOp(ctx context.Context, c *Client, op *history.Op) error {
 // Drain implements Workload: it lists its settings until two lists are equal, and reads the audit
 // trail.
 func (w *Control) Drain(ctx context.Context, _ *Env) error {
-	return errors.Join(w.drainSettings(ctx), w.DrainAudit(ctx))
+	return errors.Join(w.drainSettings(ctx), w.DrainAudit(ctx, 0))
 }
 
 func (w *Control) drainSettings(ctx context.Context) error {
@@ -170,8 +170,9 @@ const listTimeout = 45 * time.Second
 // another leader first.
 const auditWait = 30 * time.Second
 
-// DrainAudit reads the audit trail back once it has the last confirmed change of each kind.
-func (g *Group) DrainAudit(ctx context.Context) error {
+// DrainAudit reads the audit trail back once it has the last confirmed change of each kind. A pageSize of 0
+// leaves that to the node.
+func (g *Group) DrainAudit(ctx context.Context, pageSize int) error {
 	c, err := g.Connected()
 	if err != nil {
 		return err
@@ -186,7 +187,7 @@ func (g *Group) DrainAudit(ctx context.Context) error {
 	})
 	began := time.Now()
 	return g.DrainList(ctx, check.TargetAudit, func(ctx context.Context, c *Client) ([]history.Item, error) {
-		items, newest, err := c.auditTrail(ctx)
+		items, newest, err := c.auditTrail(ctx, pageSize)
 		for target, revision := range last {
 			if err == nil && newest[target] < revision && time.Since(began) < auditWait {
 				err = fmt.Errorf("the trail has %s up to revision %d of %d", target, newest[target], revision)
@@ -197,7 +198,8 @@ func (g *Group) DrainAudit(ctx context.Context) error {
 }
 
 // auditTrail returns all records of the trail, and the newest revision of each target.
-func (c *Client) auditTrail(ctx context.Context) (items []history.Item, newest map[string]uint64, err error) {
+func (c *Client) auditTrail(ctx context.Context, pageSize int) (items []history.Item, newest map[string]uint64,
+	err error) {
 	newest = map[string]uint64{}
 	for after := uint64(0); ; {
 		var page struct {
@@ -208,7 +210,11 @@ func (c *Client) auditTrail(ctx context.Context) (items []history.Item, newest m
 			Next uint64
 			More bool
 		}
-		if err := c.Call(ctx, "audit.list", map[string]uint64{"after": after}, &page); err != nil {
+		req := struct {
+			After uint64 `json:"after"`
+			Limit int    `json:"limit,omitempty"` // older releases do not know it
+		}{after, pageSize}
+		if err := c.Call(ctx, "audit.list", req, &page); err != nil {
 			return nil, nil, err
 		}
 		for _, r := range page.Records {

@@ -25,6 +25,7 @@ const (
 	churnHall  = ChurnPrefix + "hall"  // a second room, which never changes
 	churnPause = 40 * time.Millisecond // between two changes
 	churnTries = 8                     // at each node, after each change
+	auditPage  = 20                    // records at most, so that a short trail has several pages
 	expiresIn  = time.Second
 	expiryWait = 4 * time.Second // until the connections of an expired user must be closed
 )
@@ -135,7 +136,7 @@ func (w *Churn) Drain(ctx context.Context, _ *workload.Env) error {
 	w.setExpiry(ctx, time.Now().Add(expiresIn))
 	await.Sleep(ctx, expiresIn+expiryWait)
 	w.probe(ctx, p)
-	return w.DrainAudit(ctx)
+	return w.DrainAudit(ctx, 1+rand.IntN(auditPage))
 }
 
 // loseStream takes a stream away from the user, which then listens to its push consumer again.

@@ -1,6 +1,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -15,7 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// auditPage is how many records of the trail a request looks at.
+// auditPage is how many records of the trail a request looks at, at most.
 const auditPage = 500
 
 // auditList reads the trail from its stream's leader.
@@ -23,6 +24,9 @@ func (a *Server) auditList(ctx context.Context, _ caller, data []byte) (any, err
 	var req control.AuditRequest
 	if err := decode(data, &req); err != nil {
 		return nil, err
+	}
+	if req.Limit < 0 || req.Limit > auditPage {
+		return nil, control.Errorf(control.Invalid, "the limit is %d: want 0 to %d", req.Limit, auditPage)
 	}
 	if req.User != "" {
 		if err := firstInvalid(access.CheckName("user", req.User)); err != nil {
@@ -56,7 +60,7 @@ func (a *Server) readTrail(ctx context.Context, req control.AuditRequest) (contr
 	if first > last {
 		return resp, nil
 	}
-	resp.Next = min(last, first+auditPage-1)
+	resp.Next = min(last, first+uint64(cmp.Or(req.Limit, auditPage))-1) //nolint:gosec // it is not negative
 	resp.More = resp.Next < last
 	resp.Records = make([]control.AuditRecord, resp.Next-first+1)
 	g, ctx := errgroup.WithContext(ctx)

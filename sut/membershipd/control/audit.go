@@ -26,6 +26,7 @@ type AuditRequest struct {
 	After uint64    `json:"after,omitempty"` // only later positions
 	Since time.Time `json:"since,omitzero"`  // only later records; ignored with After
 	User  string    `json:"user,omitempty"`  // only changes by this user or of this user
+	Limit int       `json:"limit,omitempty"` // of the records that are looked at; 0 means 500, which is the most
 }
 
 // AuditResponse is a page of the trail. More follows After Next.
