@@ -131,7 +131,7 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	case SlowLink:
 		in.holds[effect{f.Node, SlowLink}]++
 		links(w, m, simulation.Link{Latency: 40 * time.Millisecond, Jitter: 40 * time.Millisecond, Loss: 0.03})
-	case ClockJump:
+	case ClockJump, ClockBack:
 		m.Clock.OffsetSeconds = int64(time.Duration(f.Ahead) / time.Second)
 	case Wipe:
 		in.holds[effect{f.Node, Kill}]++
@@ -155,7 +155,11 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 
 // flipBit inverts a bit in a file whose path contains part. n chooses the file, and the bit in it.
 func flipBit(d *simulation.Disk, part string, n int) error {
-	files := slices.DeleteFunc(d.Files("/"), func(path string) bool { return !strings.Contains(path, part) })
+	before, after, _ := strings.Cut(part, "*")
+	files := slices.DeleteFunc(d.Files("/"), func(path string) bool {
+		_, rest, found := strings.Cut(path, before)
+		return !found || !strings.Contains(rest, after)
+	})
 	if len(files) == 0 {
 		return nil
 	}
@@ -208,7 +212,7 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 		if in.release(f.Node, SlowLink) {
 			links(w, m, simulation.LAN)
 		}
-	case ClockJump:
+	case ClockJump, ClockBack:
 		m.Clock.OffsetSeconds = 0
 	}
 	return nil

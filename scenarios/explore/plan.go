@@ -50,11 +50,15 @@ func (r Run) survives(kind cluster.Kind, f Fault) bool {
 	if slices.ContainsFunc(r.Faults, func(o Fault) bool { return mixUpDisks(o, f) || mixUpDisks(f, o) }) {
 		return false
 	}
+	// A node that ran with a clock that was behind may remove expired messages late.
+	if f.Kind == ClockBack && slices.Contains(r.Workloads, "expiry") {
+		return false
+	}
 	// It takes both other nodes to outvote a clock by which messages expire.
 	ages := slices.ContainsFunc(r.Workloads, func(name string) bool { return slices.Contains(aging, name) })
 	expires := func(f Fault) bool { return ages && f.Ahead > Offset(maxAge-maxRun) }
 	return !slices.ContainsFunc(r.Faults, func(o Fault) bool {
-		return o.Node != f.Node && overlap(o, f) && (o.Kind == ClockJump && f.Kind == ClockJump || expires(o) || expires(f))
+		return o.Node != f.Node && overlap(o, f) && (o.movesClock() && f.movesClock() || expires(o) || expires(f))
 	})
 }
 
@@ -115,6 +119,7 @@ const (
 	Reset     = "reset"         // the connections of the host are reset, and new ones refused
 	SlowLink  = "slow-link"     // the host's packets arrive late, and some are lost
 	ClockJump = "clock-forward" // the host's wall clock is ahead by Ahead
+	ClockBack = "clock-back"    // the same with a negative Ahead
 	Damage    = "damage"        // the daemon is killed, and a bit of what it has stored flips
 	Wipe      = "wipe"          // the daemon is killed, and starts again on an empty disk
 	WrongDisk = "wrong-disk"    // the daemon is killed, and started on a copy of the next node's disk
@@ -135,8 +140,10 @@ type Fault struct {
 	Keep  int    `json:"keep,omitempty"`  // PowerOff, Crash: percent; -1 for a crash of the program alone
 	File  string `json:"file,omitempty"`  // Crash, Damage
 	Step  int    `json:"step,omitempty"`  // Crash: counted from At on; Damage: which bit
-	Ahead Offset `json:"ahead,omitempty"` // ClockJump
+	Ahead Offset `json:"ahead,omitempty"` // ClockJump, ClockBack
 }
+
+func (f Fault) movesClock() bool { return f.Kind == ClockJump || f.Kind == ClockBack }
 
 func (f Fault) losesData() bool { return f.Kind == Damage || f.Kind == Wipe }
 
@@ -153,6 +160,8 @@ func (f Fault) String() string {
 		}
 	case ClockJump:
 		s += fmt.Sprintf(" %v ahead", f.Ahead)
+	case ClockBack:
+		s += fmt.Sprintf(" by %v", -f.Ahead)
 	case Damage:
 		s += fmt.Sprintf(" of bit %d in %q", f.Step, f.File)
 	}
@@ -163,8 +172,9 @@ func (f Fault) String() string {
 // between the two has found more bugs than any other fault. The empty name stands for any file.
 var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat", ""}
 
-// checked are parts of the names of files that have checksums. Messages are damaged most often.
-var checked = []string{".blk", ".blk", "/_meta_/msgs/", "/snapshots/", "/meta.", "/index.db", "/access/"}
+// checked are parts of the names of files that have checksums; a star stands for any text. Messages are damaged
+// most often.
+var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.", "/index.db", "/access/"}
 
 // A mix is what kinds of faults a run draws, and how often. Each run has a mix of its own, because
 // frequent faults hide what rare ones would show.
@@ -178,7 +188,7 @@ type mix struct {
 // Kinds lists the kinds of faults.
 func Kinds() []string {
 	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink, ClockJump,
-		DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
+		ClockBack, DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
 }
 
 // threats are the faults for workloads with a claim that few faults can break.
@@ -202,8 +212,9 @@ func among(kinds, allowed []string) []string {
 
 func drawMix(rng *rand.Rand, allowed []string) mix {
 	badDisk := []string{DiskFull, WriteError, SyncError, SlowSync}[rng.IntN(4)]
+	badClock := []string{ClockJump, ClockJump, ClockBack}[rng.IntN(3)]
 	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
-		ClockJump, badDisk, Damage, Wipe, WrongDisk}
+		badClock, badDisk, Damage, Wipe, WrongDisk}
 	all = among(all, allowed)
 	if len(all) == 0 {
 		all = allowed
@@ -233,14 +244,14 @@ func draw(rng *rand.Rand, kinds []string, from, until time.Duration) []Fault {
 		if f.Kind == Crash && !slices.Contains(kinds, PowerOff) {
 			f.Keep = -1
 		}
-		if f.Kind == ClockJump && f.For < shortestJump {
+		if f.movesClock() && f.For < shortestJump {
 			continue
 		}
 		if !m.majority && slices.ContainsFunc(fs, func(o Fault) bool { return o.Node != f.Node && overlap(o, f) }) {
 			continue
 		}
 		fs = append(fs, f)
-		if f.Kind == ClockJump && slices.Contains(kinds, Isolate) && rng.IntN(2) == 0 {
+		if f.movesClock() && slices.Contains(kinds, Isolate) && rng.IntN(2) == 0 {
 			// A host without a network has no time source, and no peer tells it that its clock is wrong.
 			fs = append(fs, Fault{Kind: Isolate, Node: f.Node, At: f.At, For: f.For})
 		}
@@ -273,6 +284,8 @@ func drawOne(rng *rand.Rand, kind string, at, longest time.Duration) Fault {
 		}
 	case ClockJump:
 		f.Ahead = Offset(upTo(rng, 2*time.Hour).Round(time.Second))
+	case ClockBack:
+		f.Ahead = -Offset(upTo(rng, 2*time.Hour).Round(time.Second))
 	case Damage:
 		f.File, f.Step = checked[rng.IntN(len(checked))], rng.IntN(1<<30)
 	}

@@ -19,7 +19,7 @@ const (
 )
 
 // reactedTo are the faults for which [Run.reactions] knows the answers.
-var reactedTo = []string{Partition, Kill, Pause, ClockJump, DiskFull, WriteError, SyncError}
+var reactedTo = []string{Partition, Kill, Pause, ClockJump, ClockBack, DiskFull, WriteError, SyncError}
 
 // drawAlone makes one fault that lasts long enough for its reactions.
 func drawAlone(rng *rand.Rand, kinds []string, until time.Duration) []Fault {
@@ -56,7 +56,7 @@ func (r Run) reactions() (all []reaction) {
 	}
 	add("others-take-clients", "While one node fails, /readyz of the others stays 200.", "traffic", check.WantAlways200,
 		others, 0)
-	if f.Kind != ClockJump || f.Ahead > wrongClock {
+	if !f.movesClock() || max(f.Ahead, -f.Ahead) > wrongClock {
 		add("victim-not-healthy", "A node that fails says so on /healthz.", "ready", check.WantNever200, victim, reactWithin)
 		add("victim-takes-no-clients", "A node that fails says so on /readyz.", "traffic", check.WantNever200, victim,
 			reactWithin)
