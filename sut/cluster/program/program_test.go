@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+	"testing/fstest"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -164,20 +165,51 @@ func TestNATSServerIsBuiltOnceFromThisModule(t *testing.T) {
 	}
 }
 
+// clone has as much of nats-server's source as a build looks at. The real one takes half a minute.
+var clone = fstest.MapFS{
+	"go.mod": {Data: []byte("module github.com/nats-io/nats-server/v2\n\ngo 1.21\n")},
+	"go.sum": {},
+	"main.go": {Data: []byte(`package main
+
+import "github.com/nats-io/nats-server/v2/server"
+
+func main() {
+	s := &server.Server{}
+	_ = server.Run(s)
+}`)},
+	"server/const.go": {Data: []byte(`package server
+
+const (
+	VERSION = "2.99.0-dev"
+)
+
+type Server struct{}
+
+func Run(*Server) error { panic("an uncommitted change") }
+
+func (*Server) Noticef(string, ...any) {}
+func (*Server) Errorf(string, ...any)  {}
+func (*Server) Reload() error          { return nil }
+func (*Server) Shutdown()              {}
+func (*Server) WaitForShutdown()       {}`)},
+}
+
 // Developers of nats-server test their own clone, also in the simulation.
 func TestSourceOfNATSServer(t *testing.T) {
 	needGo(t)
-	tree, err := exec.CommandContext(t.Context(), "go", "list", "-m", "-f", "{{.Dir}}",
-		"github.com/nats-io/nats-server/v2").Output()
+	tree := t.TempDir()
+	if err := os.CopyFS(tree, clone); err != nil {
+		t.Fatal(err)
+	}
+	b, err := program.Resolve(t.Context(), tree, program.Options{GOOS: program.Simulated})
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := program.Resolve(t.Context(), strings.TrimSpace(string(tree)), program.Options{GOOS: program.Simulated})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := "nats-server@" + program.LatestServer; b.String() != want || !program.IsModule(b.Path) {
+	if want := "nats-server@v2.99.0-dev"; b.String() != want || !program.IsModule(b.Path) {
 		t.Errorf("got %s at %s, want a module for the simulation of %s", b, b.Path, want)
+	}
+	if module, err := os.ReadFile(b.Path); !strings.Contains(string(module), "an uncommitted change") {
+		t.Errorf("the module is not made of that source: %v", err)
 	}
 }
 
