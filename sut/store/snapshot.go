@@ -24,6 +24,8 @@ const (
 
 // A Snapshot is the newest snapshot of a Raft log, with the name of its file.
 type Snapshot struct {
+	Position // of the last entry that it replaces
+
 	Name string // "" for none
 	Data []byte
 }
@@ -51,7 +53,7 @@ func (s Stream) Snapshot() (Snapshot, error) {
 		return Snapshot{}, err
 	}
 	b, err := readFile(newest.path, maxSnapshot)
-	return Snapshot{filepath.Base(newest.path), b}, err
+	return Snapshot{newest.Position, filepath.Base(newest.path), b}, err
 }
 
 type snapshot struct {

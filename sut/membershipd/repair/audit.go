@@ -23,9 +23,10 @@ const jetstreamDir = "jetstream"
 type damage struct {
 	store.Stream
 
-	log     bool
-	found   store.Audited
-	emptied bool   // the server has removed all messages that its Raft snapshot counts, or has never got them
+	log   bool
+	found store.Audited
+	// removed means that the server itself may have removed the missing messages, or has never got them.
+	removed bool
 	why     string // "" for what the audit found
 	kept    *kept  // what the repair replaced; nil before it
 }
@@ -107,7 +108,7 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 		if err := g.dropIndexAhead(d); err != nil {
 			return nil, err
 		}
-		d.compareWithSnapshot(logOf[d.Target()])
+		d.compareWithLog(ctx, logOf[d.Target()])
 	}
 	if err := g.reviewKept(all); err != nil {
 		return nil, err
@@ -142,10 +143,12 @@ func (g *Guard) dropIndexAhead(d *damage) error {
 	return d.DropCaches()
 }
 
-// compareWithSnapshot finds a stream that has forgotten its last sequence. When a stream becomes empty,
-// nats-server removes its blocks before it has synced that number. After a power failure the replica then
-// waits for a leader to send the messages of its Raft snapshot. If all replicas do, none ever leads.
-func (d *damage) compareWithSnapshot(logs []store.Stream) {
+// compareWithLog explains missing blocks. nats-server removes a block as soon as it has no messages. It has
+// not synced the writes that removed them by then, so a power failure can take these back.
+//
+// A stream that became empty may then have forgotten its last sequence, too. The replica waits for a leader
+// to send the messages of its Raft snapshot. If all replicas do, none ever leads.
+func (d *damage) compareWithLog(ctx context.Context, logs []store.Stream) {
 	if d.log || len(logs) != 1 || d.found.First > 0 && len(d.found.Holes) == 0 {
 		return
 	}
@@ -154,7 +157,10 @@ func (d *damage) compareWithSnapshot(logs []store.Stream) {
 	if err != nil || errState != nil { // the audit of the log reports it
 		return
 	}
-	d.emptied = d.found.Emptied(state.LastSeq)
+	end, _ := logs[0].End(ctx) // zero for a damaged log
+	wholeBlocks := len(d.found.Damaged) > 0 &&
+		!slices.ContainsFunc(d.found.Damaged, func(x store.Damage) bool { return x.Kind != store.MissingBlock })
+	d.removed = d.found.Emptied(state.LastSeq) || wholeBlocks && end.Index > snap.Index
 	if len(d.found.Damaged) > 0 || state.Msgs == 0 || d.found.Last >= state.LastSeq {
 		return
 	}

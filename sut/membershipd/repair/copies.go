@@ -98,7 +98,7 @@ func (g *Guard) testify(q question) answer {
 		return a
 	}
 	// A log lacks no entry. A stream may: its messages can be deleted.
-	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lost(q)
+	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q)
 	return a
 }
 

@@ -18,7 +18,16 @@ import (
 // empty leaves a node with one block, and with a Raft snapshot that counts all messages.
 func (n *nodes) empty(i int, block []byte) {
 	n.t.Helper()
-	const group = "S-R3F-test"
+	msgs := filepath.Join(n.copyOf(i).Dir, "msgs")
+	must(n.t, os.RemoveAll(msgs))
+	must(n.t, os.Mkdir(msgs, 0o700))
+	must(n.t, os.WriteFile(msgs+"/9.blk", block, 0o600))
+	n.addLog(i, "S-R3F-test")
+}
+
+// addLog gives the stream a Raft log with a snapshot that counts all messages, and returns its directory.
+func (n *nodes) addLog(i int, group string) string {
+	n.t.Helper()
 	key := sha256.Sum256([]byte(group))
 	sum := func(b []byte) []byte { return binary.LittleEndian.AppendUint64(nil, highwayhash.Sum64(b, key[:])) }
 	meta := []byte(`{"name":"` + group + `","metadata":{"type":"stream","account":"$G","stream":"` + stream + `"}}`)
@@ -27,14 +36,37 @@ func (n *nodes) empty(i int, block []byte) {
 	for _, v := range []uint64{messages, 1, 1, messages, 0, 0} { // count, bytes, first, last, failed, deleted
 		snapshot = binary.AppendUvarint(snapshot, v)
 	}
-	msgs, log := filepath.Join(n.copyOf(i).Dir, "msgs"), filepath.Join(n.dirs[i], "jetstream", "$SYS", "_js_", group)
-	must(n.t, os.RemoveAll(msgs))
+	log := filepath.Join(n.dirs[i], "jetstream", "$SYS", "_js_", group)
 	for path, content := range map[string][]byte{
-		msgs + "/9.blk": block, log + "/meta.inf": meta, log + "/meta.sum": hex.AppendEncode(nil, sum(meta)),
+		log + "/meta.inf": meta, log + "/meta.sum": hex.AppendEncode(nil, sum(meta)),
 		log + "/snapshots/snap.1.1": append(snapshot, sum(snapshot)...),
 	} {
 		must(n.t, os.MkdirAll(filepath.Dir(path), 0o700))
 		must(n.t, os.WriteFile(path, content, 0o600))
+	}
+	return log
+}
+
+// A block is missing on all nodes. That is a loss, unless entries of the Raft log may have removed it.
+func TestMissingBlock(t *testing.T) {
+	t.Parallel()
+	for logGoesOn, want := range map[bool]int{false: 1, true: 0} {
+		n := newNodes(t, jetstream.StreamConfig{})
+		var guards [3]*repair.Guard
+		var done [3]<-chan error
+		for i := range n.dirs {
+			msgs := filepath.Join(n.copyOf(i).Dir, "msgs")
+			if log := n.addLog(i, stream); logGoesOn { // logs have the format of streams
+				must(t, os.CopyFS(log+"/msgs", os.DirFS(msgs)))
+			}
+			must(t, os.Remove(msgs+"/2.blk"))
+			guards[i], done[i] = n.start(i, repair.PolicyRepair)
+		}
+		for i, g := range guards {
+			if n.await(done[i]); len(g.Status().Lost) != want {
+				t.Errorf("the log goes on: %t; n%d reports as lost: %v", logGoesOn, i+1, g.Status().Lost)
+			}
+		}
 	}
 }
 
@@ -80,5 +112,25 @@ func TestUnreadableIsNotEmptied(t *testing.T) {
 	g, done := n.start(0, repair.PolicySalvage)
 	if n.await(done); len(g.Status().Lost) != 1 {
 		t.Errorf("the node reports no loss: %+v", g.Status())
+	}
+}
+
+// The same block is missing on two nodes. All their other records verify, but neither has a whole copy.
+func TestSameBlockMissingTwice(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	want := n.digest(2)
+	var guards [2]*repair.Guard
+	var done [2]<-chan error
+	for i := range guards {
+		must(t, os.Remove(filepath.Join(n.copyOf(i).Dir, "msgs", "2.blk")))
+		guards[i], done[i] = n.start(i, repair.PolicyRepair)
+	}
+	n.waits(guards[0], done[0], "1 of 2 other nodes answer")
+	n.start(2, repair.PolicyRepair)
+	for i := range guards {
+		if n.await(done[i]); n.digest(i) != want {
+			t.Errorf("n%d does not have everything", i+1)
+		}
 	}
 }

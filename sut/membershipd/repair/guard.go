@@ -45,7 +45,8 @@ type Guard struct {
 	superseded map[string]bool // directories that were moved out of the store, and need no repair
 
 	mu    sync.Mutex
-	notes map[string]kept // by directory
+	notes map[string]kept  // by directory
+	holes map[string][]gap // that are not repaired yet, by target
 }
 
 // Config is what a guard needs to know of its node.
@@ -59,7 +60,8 @@ type Config struct {
 
 // New returns a guard that has not looked at anything yet.
 func New(cfg Config, log *slog.Logger) *Guard {
-	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}, superseded: map[string]bool{}}
+	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}, holes: map[string][]gap{},
+		superseded: map[string]bool{}}
 	g.status.Store(&health.Store{Policy: cfg.Policy})
 	return g
 }
@@ -107,6 +109,7 @@ func (g *Guard) Repair(ctx context.Context, connect streams.Connector) (bool, er
 		return true, nil
 	}
 	for _, d := range damaged {
+		g.setHoles(d.target(), d.found.Holes)
 		g.log.Error("the store is damaged", "what", d.String(), "on_corruption", g.cfg.Policy)
 	}
 	g.updateStatus(func(s *health.Store) { s.Damaged = list(damaged) })

@@ -218,6 +218,7 @@ func (n *nodes) digest(i int) string {
 
 // TestDifferentMessages damages each copy at another place. All three become whole again.
 func TestDifferentMessages(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	want := n.digest(0)
 	for i, seqs := range [][]uint64{{1, 57, 58, messages - 2}, {2, 59, 200}, {3, 201, messages - 1}} {
@@ -243,6 +244,7 @@ func TestDifferentMessages(t *testing.T) {
 
 // TestScaledStream damages a copy that says it is the only one, while another node has the stream too.
 func TestScaledStream(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	want := n.digest(0)
 	n.setReplicas(0, 1)
@@ -259,6 +261,7 @@ func TestScaledStream(t *testing.T) {
 // TestIndexAhead cuts the last message off a replica, as a power failure can. The server must then
 // know that it lacks the message.
 func TestIndexAhead(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.edit(0, messages, func(b []byte, off int) []byte { return b[:off] })
 	_, done := n.start(0, repair.PolicyRepair)
@@ -276,6 +279,7 @@ func TestIndexAhead(t *testing.T) {
 // TestLostMessage damages the same message everywhere. The nodes keep all others, and report
 // the loss until a person removes the directory.
 func TestLostMessage(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	for i := range n.dirs {
 		n.flip(i, 57)
@@ -315,6 +319,7 @@ func TestLostMessage(t *testing.T) {
 
 // TestPolicies: a person can have a node go on without those that are away, or not go on at all.
 func TestPolicies(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.flip(0, 57)
 	g, done := n.start(0, repair.PolicyHalt)
@@ -340,6 +345,7 @@ func TestPolicies(t *testing.T) {
 // TestDamagedEndOfLog: a node cannot know which entries it had at the damaged end of a Raft log. It
 // takes no log that may lack one before it has heard of all.
 func TestDamagedEndOfLog(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.makeLogs()
 	n.flip(0, messages)
@@ -360,6 +366,7 @@ func TestDamagedEndOfLog(t *testing.T) {
 // TestLogOfDeletedStream: a node does not wait for a Raft log that no other node has. It keeps what is
 // before the damage.
 func TestLogOfDeletedStream(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.makeLogs()
 	n.flip(0, 300)
@@ -377,6 +384,7 @@ func TestLogOfDeletedStream(t *testing.T) {
 
 // TestMetadata: a pair of files that do not agree goes, and the server writes it anew.
 func TestMetadata(t *testing.T) {
+	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
 	want := n.digest(0)
 	meta := filepath.Join(n.copyOf(0).Dir, "meta.inf")

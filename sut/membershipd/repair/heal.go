@@ -66,6 +66,7 @@ func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
 			return err
 		}
 		g.superseded[s.Dir] = true
+		g.setHoles(d.target(), nil)
 		g.log.Warn("an old copy was moved out of the store", "what", d.String(), "to", d.kept.dir)
 	}
 	return nil
@@ -75,7 +76,7 @@ func (g *Guard) aside(d *damage) string { return filepath.Join(g.cfg.DataDir, d.
 
 func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error {
 	replicas := d.Config.Replicas
-	if d.emptied { // it may be a new replica, with the configuration from before the scaling
+	if d.removed { // it may be a new replica, with the configuration from before the scaling
 		replicas = 0
 	}
 	if d.Err != nil { // the metadata do not verify
@@ -185,7 +186,7 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 	case wait:
 		return e.missing()
 	}
-	if do == merge && !d.emptied { // the loss must be known after a crash
+	if do == merge && !d.removed { // the loss must be known after a crash
 		d.kept.Lost = append(d.kept.Lost, gap{h.After, h.Before})
 		if err := g.note(d.kept); err != nil {
 			return err

@@ -1,10 +1,12 @@
 package repair
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
+	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/store"
 )
 
 const (
@@ -84,6 +87,7 @@ func (g *Guard) note(k *kept) error {
 
 // settle reports a repair. It removes what was replaced if the copy has all of that now.
 func (g *Guard) settle(d *damage) error {
+	g.setHoles(d.target(), nil)
 	g.updateStatus(func(s *health.Store) { s.Repaired = append(slices.Clone(s.Repaired), d.String()) })
 	g.log.Warn("a damaged copy was repaired", "what", d.String())
 	if d.kept.loss() != "" {
@@ -120,18 +124,28 @@ func (g *Guard) remember(k kept) {
 	g.notes[k.dir] = k
 }
 
-// lost is true where this node's copy verifies only because a gap in it was closed.
-func (g *Guard) lost(q question) bool {
+// setHoles records what the audit has found in a copy, until that is repaired.
+func (g *Guard) setHoles(target string, holes []store.Hole) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.holes[target] = nil
+	for _, h := range holes {
+		g.holes[target] = append(g.holes[target], gap{h.After, cmp.Or(h.Before, math.MaxUint64)})
+	}
+}
+
+// lacks reports whether this node's copy lacks messages of a range, although its records there may verify.
+// A whole block may be missing, or a repair has closed a gap.
+func (g *Guard) lacks(q question) bool {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	gaps := slices.Clone(g.holes[q.Target])
 	for _, k := range g.notes {
-		if k.Target == q.Target && slices.ContainsFunc(k.Lost, func(l gap) bool {
-			return l.After < q.Before-1 && l.Before > q.After+1
-		}) {
-			return true
+		if k.Target == q.Target {
+			gaps = append(gaps, k.Lost...)
 		}
 	}
-	return false
+	return slices.ContainsFunc(gaps, func(l gap) bool { return l.After < q.Before-1 && l.Before > q.After+1 })
 }
 
 // reviewKept looks through what earlier repairs kept. It removes what the store has again, now that

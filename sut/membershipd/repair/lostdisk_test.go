@@ -45,6 +45,7 @@ func (n *nodes) startEmpty(name, policy string) (*repair.Guard, <-chan error) {
 
 // TestLostDisk: n1 may have acknowledged the entry that only n2 has now.
 func TestLostDisk(t *testing.T) {
+	t.Parallel()
 	n := laggingThird(t)
 	g, done := n.startEmpty("n1", repair.PolicyRepair)
 	n.waits(g, done, "1 of 2 other nodes answer")
@@ -63,6 +64,7 @@ func TestLostDisk(t *testing.T) {
 }
 
 func TestEmptyDiskThatDoesNotWait(t *testing.T) {
+	t.Parallel()
 	n := laggingThird(t)
 	_, newMember := n.startEmpty("n4", repair.PolicyRepair)
 	n.await(newMember)
