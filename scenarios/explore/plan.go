@@ -174,7 +174,8 @@ var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.id
 
 // checked are parts of the names of files that have checksums; a star stands for any text. Messages are damaged
 // most often.
-var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.", "/index.db", "/access/"}
+var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.",
+	"/index.db", "/access/"}
 
 // A mix is what kinds of faults a run draws, and how often. Each run has a mix of its own, because
 // frequent faults hide what rare ones would show.
