@@ -55,7 +55,7 @@ const (
 	headerWho  = "Unibus-Who"
 	headerWhat = "Unibus-What"
 	headerNode = "Unibus-Node"
-	headerID   = "Unibus-Id" // of one attempt
+	headerID   = "Unibus-Id" // of one write of a setting, or one change
 	headerUser = "Unibus-User"
 )
 
@@ -127,6 +127,7 @@ type caller struct {
 	control string // access.ControlNone, ControlRead or ControlWrite
 	need    need   // rights that the request requires
 	own     bool   // this node itself, whose rights cannot be revoked
+	change  string // id of the change that it makes, in all attempts; see [attempt.matches]
 }
 
 func (c caller) headers(what, node string) nats.Header {
@@ -257,7 +258,7 @@ func (a *Server) reauthorize(who caller) (caller, error) {
 	if err != nil {
 		return caller{}, control.Errorf(control.Denied, "unknown caller: %v", err)
 	}
-	now := caller{key: who.key, name: known.Name, control: known.Control, need: who.need}
+	now := caller{key: who.key, name: known.Name, control: known.Control, need: who.need, change: who.change}
 	if !now.may(now.need) {
 		return caller{}, control.Errorf(control.Denied, "this key may not do that")
 	}

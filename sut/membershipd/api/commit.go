@@ -1,7 +1,6 @@
 package api
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -11,6 +10,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nuid"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
@@ -96,6 +96,7 @@ func (a *Server) lockBucket(ctx context.Context, b access.Bucket) (release func(
 // decideAndWrite repeats until the write succeeds or the decision is final.
 func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b access.Bucket,
 	decide func(who caller) (plan, error)) (plan, uint64, error) {
+	who.change = nuid.Next()
 	var tried plan
 	var before attempt
 	for {
@@ -198,13 +199,9 @@ func (a *Server) writtenInstead(ctx context.Context, b access.Bucket, w attempt)
 	return a.js.Next(ctx, streams.BucketStream(bucket), w.revision+1, streams.KeySubject(bucket, ">"))
 }
 
+// matches reports whether a record is the attempt's own. Two requests can write equal records.
 func (w attempt) matches(m streams.Stored) bool {
-	for _, h := range []string{headerWho, headerWhat, headerNode} {
-		if w.m.Header.Get(h) != m.Header.Get(h) {
-			return false
-		}
-	}
-	return m.Seq == w.revision+1 && w.m.Subject == m.Subject && bytes.Equal(w.m.Data, m.Data)
+	return m.Seq == w.revision+1 && m.Header.Get(headerID) == w.m.Header.Get(headerID)
 }
 
 // publishAudited writes a message that expects the bucket to end at that revision. Before that it
@@ -254,6 +251,7 @@ func unreadableBucket(b access.Bucket, err error) error {
 // message encodes a plan as a write.
 func (a *Server) message(who caller, what string, b access.Bucket, p plan, expect *streams.Expect) (*nats.Msg, error) {
 	h := who.headers(what, a.node)
+	h.Set(headerID, who.change)
 	var body []byte
 	if p.record == nil {
 		h.Set("KV-Operation", "DEL")

@@ -119,25 +119,29 @@ func TestRightsAreThoseOfTheMoment(t *testing.T) {
 	wantControl(t, err, control.NotFound)
 }
 
-// The real leader can accept a write that a deposed one refuses. The caller must hear that it was done.
+// The real leader can accept a write that a deposed one refuses. The caller must hear that it was done. An
+// equal write of another request is not the caller's.
 func TestRefusedAndDone(t *testing.T) {
-	a, ctx := newCluster(t, 0).node("n2"), t.Context()
-	p := plan{key: "clerk", record: access.Role{Schema: access.Schema, Name: "clerk"}}
-	var written uint64
-	got, err := a.commit(ctx, self, "roles.put", access.Roles, func(who caller) (plan, error) {
-		if written > 0 {
-			return plan{}, control.Errorf(control.Conflict, "the role exists")
+	for _, own := range []bool{true, false} {
+		a, ctx := newCluster(t, 0).node("n2"), t.Context()
+		p := plan{key: "clerk", record: access.Role{Schema: access.Schema, Name: "clerk"}}
+		var written uint64
+		got, err := a.commit(ctx, self, "roles.put", access.Roles, func(who caller) (plan, error) {
+			if written > 0 {
+				return plan{unchanged: true, revision: written}, nil
+			}
+			if !own {
+				who.change = "another"
+			}
+			m, err := a.message(who, "roles.put", access.Roles, p, nil)
+			if err == nil {
+				written, err = a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil) // commit's own write is then refused
+			}
+			return p, err
+		})
+		if err != nil || got.Changed != own || got.Revision != written {
+			t.Errorf("got %+v and %v, want changed: %t at revision %d", got, err, own, written)
 		}
-		revisions, _ := a.users.Index().Revisions()
-		m, err := a.message(who, "roles.put", access.Roles, p,
-			&streams.Expect{Seq: revisions[access.Roles], Whole: true})
-		if err == nil {
-			written, err = a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil) // commit's own write is then refused
-		}
-		return p, err
-	})
-	if err != nil || !got.Changed || got.Revision != written {
-		t.Errorf("got %+v and %v, want a change at revision %d", got, err, written)
 	}
 }
 
@@ -154,8 +158,8 @@ func TestDeniedAfterAnAttempt(t *testing.T) {
 		t.Fatalf("%+v, %v", stored, err)
 	}
 	why := control.Errorf(control.Denied, "not any more")
-	with := func(node string) *nats.Msg {
-		h := nats.Header{headerWho: stored.Header[headerWho], headerWhat: stored.Header[headerWhat], headerNode: {node}}
+	with := func(id string) *nats.Msg {
+		h := nats.Header{headerID: {id}}
 		return streams.NewMsg(stored.Subject, h, stored.Data, &streams.Expect{Seq: ch.Revision - 1, Whole: true})
 	}
 	for what, tc := range map[string]struct {
@@ -164,9 +168,9 @@ func TestDeniedAfterAnAttempt(t *testing.T) {
 		code   control.Code
 	}{
 		"nothing was tried":           {attempt{}, 0, control.Denied},
-		"it was done":                 {attempt{with(stored.Header.Get(headerNode)), ch.Revision - 1}, ch.Revision, ""},
-		"another write took its turn": {attempt{with("n9"), ch.Revision - 1}, 0, control.Denied},
-		"nothing has come yet":        {attempt{with("n1"), ch.Revision}, 0, control.Unknown},
+		"it was done":                 {attempt{with(stored.Header.Get(headerID)), ch.Revision - 1}, ch.Revision, ""},
+		"another write took its turn": {attempt{with("other"), ch.Revision - 1}, 0, control.Denied},
+		"nothing has come yet":        {attempt{with("other"), ch.Revision}, 0, control.Unknown},
 	} {
 		t.Run(what, func(t *testing.T) {
 			seq, err := a.deniedAfterAttempt(ctx, access.Users, tc.before, why)
@@ -178,6 +182,6 @@ func TestDeniedAfterAnAttempt(t *testing.T) {
 	}
 	ctx, cancel := context.WithDeadline(ctx, time.Now())
 	defer cancel()
-	_, err = a.deniedAfterAttempt(ctx, access.Users, attempt{with("n1"), ch.Revision - 1}, why)
+	_, err = a.deniedAfterAttempt(ctx, access.Users, attempt{with("other"), ch.Revision - 1}, why)
 	wantControl(t, err, control.Unknown) // the bucket cannot be read
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nuid"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
@@ -189,6 +190,7 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 // [Server.commit] does. It returns how many exist now.
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
+	who.change = nuid.Next()
 	var before attempt
 	var tried int // messages of that attempt
 	added := func(n int, last uint64) {
