@@ -101,15 +101,18 @@ func (w *writer) cluster(ctx context.Context, c *control.Client, streams []strin
 			return fmt.Errorf("stream %s: %w", name, err)
 		}
 	}
-	access, err := c.Export(ctx)
+	var access control.File
+	var settings []control.Setting
+	err := insist(ctx, func() (err error) {
+		if access, err = c.Export(ctx); err == nil {
+			settings, err = c.List(ctx)
+		}
+		return err
+	})
 	if err != nil {
 		return err
 	}
 	text, err := access.YAML()
-	if err != nil {
-		return err
-	}
-	settings, err := c.List(ctx)
 	if err != nil {
 		return err
 	}

@@ -99,7 +99,8 @@ func StreamNames(ctx context.Context, c *control.Client) ([]string, error) {
 			Total   int      `json:"total"`
 			Streams []string `json:"streams"`
 		}
-		if err := call(ctx, c, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page); err != nil {
+		ask := func() error { return call(ctx, c, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page) }
+		if err := insist(ctx, ask); err != nil {
 			return nil, err
 		}
 		names = append(names, page.Streams...)
