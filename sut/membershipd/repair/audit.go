@@ -143,6 +143,12 @@ func (g *Guard) dropIndexAhead(d *damage) error {
 	return d.DropCaches()
 }
 
+// lacksOnlyBlocks reports whether whole blocks are missing, and nothing else is damaged.
+func (d *damage) lacksOnlyBlocks() bool {
+	return len(d.found.Damaged) > 0 &&
+		!slices.ContainsFunc(d.found.Damaged, func(x store.Damage) bool { return x.Kind != store.MissingBlock })
+}
+
 // compareWithLog explains missing blocks. nats-server removes a block as soon as it has no messages. It has
 // not synced the writes that removed them by then, so a power failure can take these back.
 //
@@ -157,10 +163,11 @@ func (d *damage) compareWithLog(ctx context.Context, logs []store.Stream) {
 	if err != nil || errState != nil { // the audit of the log reports it
 		return
 	}
-	end, _ := logs[0].End(ctx) // zero for a damaged log
-	wholeBlocks := len(d.found.Damaged) > 0 &&
-		!slices.ContainsFunc(d.found.Damaged, func(x store.Damage) bool { return x.Kind != store.MissingBlock })
-	d.removed = d.found.Emptied(state.LastSeq) || wholeBlocks && end.Index > snap.Index
+	d.removed = d.found.Emptied(state.LastSeq)
+	if !d.removed && d.lacksOnlyBlocks() {
+		end, _ := logs[0].End(ctx) // zero for a damaged log
+		d.removed = end.Index > snap.Index
+	}
 	if len(d.found.Damaged) > 0 || state.Msgs == 0 || d.found.Last >= state.LastSeq {
 		return
 	}
