@@ -25,8 +25,8 @@ func (a *Server) auditList(ctx context.Context, _ caller, data []byte) (any, err
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
-	if req.Limit < 0 || req.Limit > auditPage {
-		return nil, control.Errorf(control.Invalid, "the limit is %d: want 0 to %d", req.Limit, auditPage)
+	if err := checkLimit(req.Limit, auditPage); err != nil {
+		return nil, err
 	}
 	if req.User != "" {
 		if err := firstInvalid(access.CheckName("user", req.User)); err != nil {

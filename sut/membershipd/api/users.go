@@ -412,8 +412,8 @@ func page(data []byte) (control.PageRequest, error) {
 	if err := decode(data, &req); err != nil {
 		return req, err
 	}
-	if req.Limit < 0 || req.Limit > control.MaxListPage {
-		return req, control.Errorf(control.Invalid, "the limit is %d: want 0 to %d", req.Limit, control.MaxListPage)
+	if err := checkLimit(req.Limit, control.MaxListPage); err != nil {
+		return req, err
 	}
 	if req.Limit == 0 {
 		req.Limit = control.MaxListPage
@@ -423,6 +423,13 @@ func page(data []byte) (control.PageRequest, error) {
 
 // pageBytes ends a page. An answer of more than 1 MiB would never reach the client.
 const pageBytes = 512 << 10
+
+func checkLimit(limit, most int) error {
+	if limit < 0 || limit > most {
+		return control.Errorf(control.Invalid, "the limit is %d: want 0 to %d", limit, most)
+	}
+	return nil
+}
 
 // paginate returns a page of a list that is sorted by name.
 func paginate[T any](all []T, name func(T) string, req control.PageRequest) (part []T, next string) {
