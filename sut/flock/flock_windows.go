@@ -7,7 +7,7 @@ import (
 	"golang.org/x/sys/windows"
 )
 
-// try locks a byte far beyond the end of the file, because nobody else may read a locked byte.
+// try locks a byte far beyond the end of the file. Windows keeps other processes from reading a locked byte.
 func try(f *os.File) (bool, error) {
 	err := windows.LockFileEx(windows.Handle(f.Fd()), windows.LOCKFILE_EXCLUSIVE_LOCK|windows.LOCKFILE_FAIL_IMMEDIATELY,
 		0, 1, 0, &windows.Overlapped{OffsetHigh: 1})
