@@ -24,7 +24,7 @@ const (
 
 // loneNodes leave one node without its peers.
 func loneNodes() []engine.Scenario {
-	return []engine.Scenario{loneNode("n1"), loneNode("n2"), loneNode("n3"), LoneLeader()}
+	return []engine.Scenario{loneNode("n1"), loneNode("n2"), loneNode("n3"), LoneLeader(), frozenPeers()}
 }
 
 // loneNode has a node alone in three situations: on an empty store, after the cluster had run, and
@@ -132,10 +132,6 @@ func LoneLeader() engine.Scenario {
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			var survivor []string
-			for _, id := range r.Chosen["survivor"] {
-				survivor = append(survivor, string(id))
-			}
 			var reason []string
 			if r.Plan.Kind == cluster.Membershipd {
 				reason = noQuorum
@@ -143,7 +139,7 @@ func LoneLeader() engine.Scenario {
 			left := engine.Window("left", "left-end")
 			return []reports.Claim{
 				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: survivor, Window: left, GraceSeconds: quorumGrace, ReasonContains: reason}),
+					check.HealthCheck{Nodes: chosenNodes(r, "survivor"), Window: left, GraceSeconds: quorumGrace, ReasonContains: reason}),
 				refusesWrites("no-ack-left", "No new write is acknowledged.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
 				engine.FaultsInForce(r),
@@ -152,4 +148,43 @@ func LoneLeader() engine.Scenario {
 			}
 		},
 	}
+}
+
+// frozenPeers freezes both peers of the meta leader. Their routes stay open, so only their silence
+// shows that the quorum is lost.
+func frozenPeers() engine.Scenario {
+	return engine.Scenario{
+		Name: "lone-node-frozen", Family: "lone-node", Only: cluster.Membershipd, Seconds: 50, Nightly: true,
+		Doc:   "both peers of the meta leader freeze: it is not ready until they run again",
+		Needs: []cluster.Capability{cluster.CapLifecycle},
+		Steps: func(*engine.Plan) []engine.Step {
+			return []engine.Step{
+				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Control()), engine.MoreOps(60),
+				engine.Choose("survivor", faults.MetaLeader()),
+				engine.Inject("peers-frozen", faults.Pause(), engine.NotChosen("survivor")),
+				engine.Mark("left"), engine.Hold("both peers are frozen", noQuorumFor), engine.Mark("left-end"),
+				engine.Heal("peers-frozen"), engine.Converge("the peers run again"),
+				engine.MoreOps(60), engine.StopLoad(), engine.Converge("at the end"),
+			}
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			left := engine.Window("left", "left-end")
+			return append(traffic.SettingsClaims(r),
+				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
+					check.HealthCheck{Nodes: chosenNodes(r, "survivor"), Window: left, GraceSeconds: quorumGrace}),
+				engine.Claim("no-ack-left", "No new write is acknowledged.", check.NoAck{Window: left, MinAttempts: 3}),
+				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),
+				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: 3, MinAfter: 20,
+					Marks: []string{"left", "left-end"}, Drained: []string{traffic.Settings}}),
+			)
+		},
+	}
+}
+
+// chosenNodes names the nodes that [engine.Choose] has picked.
+func chosenNodes(r *engine.Run, choice string) (names []string) {
+	for _, id := range r.Chosen[choice] {
+		names = append(names, string(id))
+	}
+	return names
 }

@@ -41,7 +41,8 @@ func r1SPOF() engine.Scenario {
 			writers.Mix = workload.Mix{Put: 1}
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start at R1"), engine.StartLoad(writers), engine.MoreOps(r1Ops),
-				engine.Inject("kill", faults.Kill(), settingsHolder()), engine.Hold("its last answers arrive", r1LastAnswers),
+				engine.Choose("holder", settingsHolder()), engine.Choose("others", engine.NotChosen("holder")),
+				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")), engine.Hold("its last answers arrive", r1LastAnswers),
 				engine.Mark("down"), engine.Hold("the node with the settings is down", r1DownFor), engine.Mark("returns"),
 				engine.Heal("kill"), engine.MoreOps(r1Ops), engine.Mark("returned"),
 				engine.Inject("wipe", faults.KillAndWipe(), settingsHolder()), engine.Hold("its disk is lost", r1WipedFor),
@@ -59,8 +60,9 @@ func r1SPOF() engine.Scenario {
 				engine.Claim("errors-not-timeouts", "While the node is down no write is acknowledged, and clients get errors.",
 					check.NoAck{Window: down, GraceSeconds: 1, Targets: []string{traffic.Settings}, MinAttempts: r1Attempts,
 						MaxSilenceSeconds: longestSilence}),
-				neverReady("not-ready-while-down", "While the node is down no node is ready, from 5 s on.",
-					check.HealthCheck{Nodes: []string{"n1", "n2", "n3"}, Window: down, GraceSeconds: quorumGrace}),
+				neverReady("not-ready-while-down", "While the node is down the others are not ready, from 5 s on, and say why.",
+					check.HealthCheck{Nodes: chosenNodes(r, "others"), Window: down, GraceSeconds: quorumGrace,
+						ReasonContains: []string{"no route to its leader"}}),
 				engine.Claim("recovers-with-node", "Once the node is back, settings can be written again.",
 					check.Availability{Window: engine.Window("returns", "returned"), Targets: []string{traffic.Settings},
 						WithinSeconds: writesReturn, MinOK: 5}),

@@ -17,12 +17,12 @@ func namesOf(list []engine.Scenario) (names []string) {
 
 func TestSelect(t *testing.T) {
 	for words, want := range map[string][]string{
-		"node-kill":                        {"node-kill"},
-		"r1-to-r3, node-kill":              {"r1-to-r3", "node-kill"},
-		"lone-node":                        {"lone-node-n1", "lone-node-n2", "lone-node-n3", "lone-node-leader"},
-		"partition":                        {"partition"}, // a name wins over the family
-		"lone-node-n2,lone-node":           {"lone-node-n2", "lone-node-n1", "lone-node-n3", "lone-node-leader"},
-		"node-kill,node-kill , node-kill ": {"node-kill"},
+		"node-kill":                          {"node-kill"},
+		"r1-to-r3, node-kill":                {"r1-to-r3", "node-kill"},
+		"dataplane-failover":                 {"dataplane-kill", "dataplane-pause"},
+		"partition":                          {"partition"}, // a name wins over the family
+		"dataplane-pause,dataplane-failover": {"dataplane-pause", "dataplane-kill"},
+		"node-kill,node-kill , node-kill ":   {"node-kill"},
 	} {
 		if got, err := Select(All(), words, false); err != nil || !slices.Equal(namesOf(got), want) {
 			t.Errorf("%q selects %v (%v), want %v", words, namesOf(got), err, want)
