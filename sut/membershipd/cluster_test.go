@@ -34,9 +34,7 @@ const (
 	waitLong = 60 * time.Second // for what needs elections, on a loaded machine
 	waitPoll = 30 * time.Millisecond
 	waitAsk  = 20 * time.Second // for answers that a process gives at once when it is scheduled
-	// /healthz after the loss of a quorum: 5 s are promised, and claimed by scenarios, which wait
-	// for a machine with room
-	turnsIn   = 15 * time.Second
+
 	testShape = 3
 
 	childEnv = "MEMBERSHIPD_TEST_NODE" // set for a child process that runs a node
@@ -319,19 +317,6 @@ func (c *testCluster) converge(t *testing.T, replicas int, nodes ...int) {
 	}
 }
 
-func (c *testCluster) index(t *testing.T, name string) int {
-	t.Helper()
-	for i, m := range c.configs {
-		if m.Name == name {
-			return i
-		}
-	}
-	t.Fatalf("there is no node %q", name)
-	return 0
-}
-
-func others(i int) (int, int) { return (i + 1) % testShape, (i + 2) % testShape }
-
 // dial connects to these nodes with that key.
 func (c *testCluster) dial(t *testing.T, key nkeys.KeyPair, nodes ...int) *control.Client {
 	t.Helper()
@@ -385,8 +370,8 @@ func wantCode(t *testing.T, err error, want control.Code) {
 	}
 }
 
-// TestClusterLife is a cluster's life from an empty store: alone, two, three; writes; loss and
-// return of the quorum; stop and restart.
+// TestClusterLife is a cluster's life from an empty store: alone, two, three; writes; stop and
+// restart. The tests of package simulated cover the loss of the quorum, and scaling.
 func TestClusterLife(t *testing.T) {
 	t.Parallel()
 	c := newTestCluster(t)
@@ -405,7 +390,6 @@ func TestClusterLife(t *testing.T) {
 	c.testAuditTrail(t)
 	c.testBackup(t)
 	c.testOwnNode(t)
-	c.testQuorumLoss(t)
 	c.testStopAndRestart(t)
 	c.testRecovery(t)
 	c.testMembers(t)
@@ -566,45 +550,6 @@ func (c *testCluster) auditRecords(t *testing.T, i int) int {
 	return -1
 }
 
-// testQuorumLoss leaves the meta leader alone, which is the node that is most easily wrong about
-// itself; then stops the others instead of killing them.
-func (c *testCluster) testQuorumLoss(t *testing.T) {
-	t.Run("quorum loss", func(t *testing.T) {
-		left := c.index(t, c.status(t, 0).MetaLeader)
-		a, b := others(left)
-		client := c.dial(t, c.admin, left)
-		c.nodes[a].killAndWait()
-		c.nodes[b].killAndWait()
-		if took := c.untilHTTP(t, left, "healthz", 503, "no quorum: 1 of 3 nodes"); took > turnsIn {
-			t.Errorf("it took %s to notice", took)
-		}
-		c.wantUnavailable(t, client)
-		c.neverReady(t, left, 6*time.Second, "no quorum") // plain nats-server answers 200 again in this time
-		c.start(t, a)
-		c.untilHTTP(t, left, "healthz", 200, "ok")
-		c.untilHTTP(t, a, "healthz", 200, "ok")
-		if s := c.status(t, left); s.Posture.State != health.PostureDegraded || s.Quorum.Have != 2 {
-			t.Errorf("two of three: %+v", s)
-		}
-		c.wantSetting(t, client, "a", "two")
-		c.put(t, client, "two-of-three", "yes")
-		c.start(t, b)
-		c.converge(t, 3, 0, 1, 2)
-	})
-	t.Run("peers that hang", func(t *testing.T) {
-		left := c.index(t, c.status(t, 0).MetaLeader)
-		a, b := others(left)
-		c.nodes[a].signal(syscall.SIGSTOP)
-		c.nodes[b].signal(syscall.SIGSTOP)
-		if took := c.untilHTTP(t, left, "healthz", 503, ""); took > turnsIn {
-			t.Errorf("it took %s to notice", took)
-		}
-		c.nodes[a].signal(syscall.SIGCONT)
-		c.nodes[b].signal(syscall.SIGCONT)
-		c.converge(t, 3, 0, 1, 2)
-	})
-}
-
 // testOwnNode asks the node that it is connected to, and no other: not one that hangs either, which
 // has its place among those that answer until it is missed.
 func (c *testCluster) testOwnNode(t *testing.T) {
@@ -659,75 +604,18 @@ func (c *testCluster) testStopAndRestart(t *testing.T) {
 		if took := c.nodes[0].stop(t); took > limit {
 			t.Errorf("with two others it took %s to stop", took)
 		}
+		client := c.dial(t, c.admin, 2)
+		c.put(t, client, "two-of-three", "yes")
 		c.nodes[1].killAndWait()
+		c.untilHTTP(t, 2, "healthz", 503, "no quorum: 1 of 3 nodes")
+		c.wantUnavailable(t, client)
 		if took := c.nodes[2].stop(t); took > limit {
 			t.Errorf("alone it took %s to stop", took)
 		}
 		c.startAll(t)
 		c.converge(t, 3, 0, 1, 2)
-		client := c.dial(t, c.user, 2)
+		client = c.dial(t, c.user, 2)
 		c.wantSetting(t, client, "a", "two")
 		c.wantSetting(t, client, "two-of-three", "yes")
 	})
-}
-
-// TestScaleUp adds replicas to the buckets of a running cluster, from one to three.
-func TestScaleUp(t *testing.T) {
-	t.Parallel()
-	c := newTestCluster(t)
-	for i := range c.configs {
-		c.configs[i].Replicas = 1
-	}
-	c.startAll(t)
-	c.converge(t, 1, 0, 1, 2)
-	s := c.status(t, 0)
-	if s.Posture.State != health.PostureDegraded || !strings.Contains(s.Posture.Why, "R1") {
-		t.Errorf("posture at R1: %+v", s.Posture)
-	}
-	client := c.dial(t, c.admin, 0, 1, 2)
-	const settings = 20
-	for i := range settings {
-		c.put(t, client, fmt.Sprintf("k%d", i), fmt.Sprintf("v%d", i))
-	}
-	holder := c.holder(t)
-	a, b := others(holder)
-	c.nodes[holder].killAndWait()
-	for _, i := range []int{a, b} {
-		if took := c.untilHTTP(t, i, "healthz", 503, ""); took > turnsIn {
-			t.Errorf("%s took %s to notice that the holder is gone", c.configs[i].Name, took)
-		}
-	}
-	// and not only while the meta leader is elected
-	c.untilHTTP(t, a, "healthz", 503, "UNIBUS_settings: there is no route to its leader")
-	c.start(t, holder)
-	c.converge(t, 1, 0, 1, 2)
-	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
-	defer cancel()
-	if _, err := client.Scale(ctx, 3); err != nil {
-		t.Fatalf("scale: %v", err)
-	}
-	c.converge(t, 3, 0, 1, 2)
-	c.nodes[holder].killAndWait()
-	for _, i := range []int{a, b} {
-		if _, ok := until(turnsIn, func() bool { return c.status(t, i).Quorum.Have == 2 }); !ok {
-			t.Errorf("%s has not noticed that the holder is gone", c.configs[i].Name)
-		}
-	}
-	c.converge(t, 3, a, b)
-	survivors := c.dial(t, c.admin, a, b)
-	for i := range settings {
-		c.wantSetting(t, survivors, fmt.Sprintf("k%d", i), fmt.Sprintf("v%d", i))
-	}
-	c.put(t, survivors, "after", "all")
-}
-
-func (c *testCluster) holder(t *testing.T) int {
-	t.Helper()
-	for _, b := range c.status(t, 0).Buckets {
-		if b.Name == streams.BucketSettings {
-			return c.index(t, b.Leader)
-		}
-	}
-	t.Fatal("no settings bucket")
-	return 0
 }
