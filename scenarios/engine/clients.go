@@ -11,7 +11,7 @@ import (
 )
 
 const (
-	stopTimeout  = 20 * time.Second  // for a workload to record its operations in flight
+	stopTimeout  = time.Minute       // for a workload to finish its operations in flight; a read can take 30 s
 	drainTimeout = 180 * time.Second // for reading one workload's data back
 	// readBackTimeout is for workloads that were paused: the cluster may no longer serve.
 	readBackTimeout = 15 * time.Second
