@@ -193,7 +193,9 @@ func Kinds() []string {
 }
 
 // threats are the faults for workloads with a claim that few faults can break.
-var threats = map[string][]string{"expiry": {ClockJump, Isolate}, "placement": {Reset}, "settings": {Kill, Pause}}
+var threats = map[string][]string{
+	"expiry": {ClockJump, Isolate}, "placement": {Reset}, "settings": {Kill, Pause}, "work-queue": {ClockJump, Kill},
+}
 
 // focus narrows the kinds of faults to the threats of a workload, in one run of three.
 func focus(rng *rand.Rand, kinds, workloads []string) []string {
