@@ -83,6 +83,19 @@ func TestTraps(t *testing.T) {
 	}
 }
 
+// A long run may compute more than a short one.
+func TestBusyLoop(t *testing.T) {
+	w := simulation.New(nil, 1, nodes+1, simulation.LAN)
+	defer w.Close()
+	w.Machines[1].CPUTime = 2 * time.Second
+	if w.Run(10 * time.Second); busyLoop(w) == nil {
+		t.Error("2 s of 10 s are no busy loop")
+	}
+	if w.Run(time.Minute); busyLoop(w) != nil {
+		t.Errorf("2 s of 70 s: %+v", busyLoop(w))
+	}
+}
+
 // Clients reach a node in a partition, and none that is isolated.
 func TestCutLinks(t *testing.T) {
 	for kind, want := range map[string][]bool{Isolate: {true, true, true}, Partition: {true, true, false},

@@ -23,6 +23,11 @@ const (
 	slice = 250 * time.Millisecond
 	// maxRun ends a run that does not end, in virtual time after the load began.
 	maxRun = 15 * time.Minute
+
+	// A node spins if it has computed for more than cpuBurst and cpuShare of the run. One that works
+	// needs about 0.2 %. The run then ends, because each virtual second would take many real ones.
+	cpuBurst = time.Second
+	cpuShare = 0.05
 )
 
 // A moment is a world between two events, with how it came about. Any number of runs can continue
@@ -159,6 +164,9 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			until = at
 		}
 		w.RunUntil(time.Duration(until-now()), ended)
+		if failed := busyLoop(w); failed != nil {
+			return Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now()), Failed: failed}, nil
+		}
 		if obs.pause != nil && now()%Offset(slice) == 0 {
 			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
 		}
@@ -173,6 +181,17 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 	}
 	return res, res.judge(harness)
+}
+
+// busyLoop returns a failure if a node spins.
+func busyLoop(w *simulation.World) []Failure {
+	for _, m := range w.Machines[:nodes] {
+		if m.CPUTime > cpuBurst+time.Duration(cpuShare*float64(w.Now())) {
+			return []Failure{{"nodes-go-idle", "busy-loop", fmt.Sprintf("%s is in a busy loop: it has computed for %v of %v.",
+				m.Name, m.CPUTime.Round(time.Millisecond), w.Now().Round(time.Millisecond))}}
+		}
+	}
+	return nil
 }
 
 func momentOf(w *simulation.World, in *injector, run Run, at Offset) moment {

@@ -227,6 +227,8 @@ func TestProgramThatNeverPausesEnds(t *testing.T) {
 	w.Run(time.Minute)
 	if m := w.Machines[0]; m.Running() {
 		t.Errorf("it still runs: %q", *lines)
+	} else if m.CPUTime.Round(time.Second) != 30*time.Second {
+		t.Errorf("it was ended after it had computed for %v", m.CPUTime)
 	}
 }
 

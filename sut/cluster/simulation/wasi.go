@@ -66,6 +66,7 @@ func (c *call) put64(ptr int, v uint64)    { binary.LittleEndian.PutUint64(c.mem
 
 // work lets the machine's time pass while it computes.
 func (m *Machine) work(steps int64) {
+	m.CPUTime += time.Duration(steps) * m.w.Step
 	if l := &m.limits.cpu; l.on && m.limited(l) {
 		m.time += m.throttle(steps)
 		return

@@ -93,6 +93,9 @@ type Machine struct {
 	OnDisk func(DiskStep) Crash
 	// DiskSteps counts the changes to Disk so far.
 	DiskSteps int
+	// CPUTime is how long the machine's programs have computed in virtual time. Unlike Busy, it is the
+	// same whenever a run is repeated.
+	CPUTime time.Duration
 	// Busy is how long the machine's programs have computed in real time, for measurements.
 	Busy time.Duration
 
