@@ -57,8 +57,8 @@ const (
 )
 
 // ErrDiskLost stops a daemon whose disk failed to sync, or hangs. After a failed sync the kernel
-// may have dropped writes without a report. The next start reads what is on disk, once the disk
-// takes writes again.
+// may have dropped writes without a report. The next start writes the latest files again, once the
+// disk works.
 var ErrDiskLost = errors.New("the disk lost writes")
 
 // ErrJetStreamLost stops a daemon whose embedded server disabled JetStream, for example on a full
@@ -188,6 +188,9 @@ func (d *Daemon) Run(ctx context.Context) error {
 	if !d.disk.wait(ctx) {
 		return nil
 	}
+	if err := d.rewriteAfterFailure(); err != nil {
+		return err
+	}
 	if met, err := d.waitForPeers(ctx, secrets); !met {
 		return err
 	}
@@ -200,7 +203,10 @@ func (d *Daemon) Run(ctx context.Context) error {
 	if there, err := d.resyncStreams(ctx, secrets); !there {
 		return err
 	}
-	return d.runServer(ctx, life, secrets)
+	if err = d.runServer(ctx, life, secrets); err != nil {
+		d.noteFailure()
+	}
+	return err
 }
 
 // await waits for the tasks, but at most taskGrace: one of them may wait for a hanging disk.
