@@ -1,6 +1,7 @@
 package regress
 
 import (
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -190,6 +191,45 @@ func acksScenario(name, sync string) engine.Scenario {
 					check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"}, MinDeliveries: 200}),
 				traffic.StreamIntact(100), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 300, Marks: []string{"power", "power-end"}, Drained: ordersRead}),
+			}
+		},
+	}
+}
+
+// cachedPagesTrusted: Linux keeps the pages of a failed fsync in its cache, and never writes them. A
+// server that starts again reads them there, and appends behind them.
+func cachedPagesTrusted() PublishedBug {
+	return PublishedBug{
+		ID: "fsync-restart", Title: "a power failure loses messages that were acknowledged after a failed fsync",
+		Source: foundHere, Affected: []string{"v2.15.3"}, Fixed: []string{thisDaemon},
+		Signatures: Signatures{ackedLost}, Scenario: failedSyncScenario("fsync-restart"),
+	}
+}
+
+func failedSyncScenario(name string) engine.Scenario {
+	return engine.Scenario{
+		Name: prefix + name, Family: family, Seconds: 50, PowerFS: true, MinDensity: 0.5,
+		Needs: append(slices.Clone(needsPower), cluster.CapDiskFaults),
+		Doc: "fsync fails for a moment under a stream with one replica, the node restarts, and later loses power: no " +
+			"acknowledged message is lost",
+		Steps: func(*engine.Plan) []engine.Step {
+			orders, holder := traffic.Orders(), engine.Chosen("eio")
+			orders.Replicas, orders.PayloadBytes = 1, 10_000 // the next message must not write the same pages again
+			return []engine.Step{
+				engine.StartUntilFormed(), engine.Supervise(), engine.Converge("first start"), engine.StartLoad(orders),
+				engine.MoreWrites(traffic.OrdersStream, 40),
+				engine.Inject("eio", faults.FsyncError(), faults.ReplicaOf(traffic.OrdersReplicas)),
+				engine.Hold("fsync fails", 3*time.Second), engine.Heal("eio"), engine.Hold("fsync works", 5*time.Second),
+				engine.Inject("restart", faults.Kill(), holder), engine.Heal("restart"),
+				engine.MoreWrites(traffic.OrdersStream, 40), engine.PauseLoad(),
+				engine.Mark("power"), engine.PowerFail("power", holder, 0), engine.Heal("power"), engine.Mark("power-end"),
+				engine.WaitHealthy(), engine.Settle("after the power failure", settleTimeout), engine.ReadBack(),
+			}
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			return []reports.Claim{
+				traffic.StreamIntact(80), engine.FaultsInForce(r),
+				engine.EnoughTraffic(check.Preconditions{MinOps: 80, Marks: []string{"power", "power-end"}, Drained: ordersRead}),
 			}
 		},
 	}

@@ -69,7 +69,7 @@ func PublishedBugs() []PublishedBug {
 		damagedSnapshot(), powerLossEverywhere(), powerLossOfOne(), catchUpDropped(), casOnAbsentKey(), editedStream(),
 		firstSequence(), idsForgotten(),
 		acksForgotten(), slowCatchUp(), expiredTooEarly(), healthzAlone(), staleReads(), mirrorReads(), rollup(),
-		expectedID(), placement(), scaledUnderLoad(),
+		expectedID(), placement(), scaledUnderLoad(), cachedPagesTrusted(),
 	}
 	for i, b := range bugs {
 		command := func(set engine.Settings) string {
