@@ -139,7 +139,8 @@ func LoneLeader() engine.Scenario {
 			left := engine.Window("left", "left-end")
 			return []reports.Claim{
 				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: chosenNodes(r, "survivor"), Window: left, GraceSeconds: quorumGrace, ReasonContains: reason}),
+					check.HealthCheck{Nodes: chosenNodes(r, "survivor"), Window: left, GraceSeconds: quorumGrace,
+						ReasonContains: reason}),
 				refusesWrites("no-ack-left", "No new write is acknowledged.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
 				engine.FaultsInForce(r),

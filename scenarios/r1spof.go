@@ -42,7 +42,8 @@ func r1SPOF() engine.Scenario {
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start at R1"), engine.StartLoad(writers), engine.MoreOps(r1Ops),
 				engine.Choose("holder", settingsHolder()), engine.Choose("others", engine.NotChosen("holder")),
-				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")), engine.Hold("its last answers arrive", r1LastAnswers),
+				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")),
+				engine.Hold("its last answers arrive", r1LastAnswers),
 				engine.Mark("down"), engine.Hold("the node with the settings is down", r1DownFor), engine.Mark("returns"),
 				engine.Heal("kill"), engine.MoreOps(r1Ops), engine.Mark("returned"),
 				engine.Inject("wipe", faults.KillAndWipe(), settingsHolder()), engine.Hold("its disk is lost", r1WipedFor),
