@@ -22,7 +22,7 @@ var byHand = []string{
 	"make the third node the leader of the copies", "wait until 12.5s after the last reset",
 	"supervise the daemons: one that exits with an error is restarted", "publish to the streams with a maximum age",
 	"make one node the leader of all these streams", "count the messages: before", "count the messages: wrong",
-	"count the messages: corrected",
+	"count the messages: corrected", "wait for 40 more writes to ORDERS",
 }
 
 // TestStepsOfPublishedBugs notices steps that have got another name.
