@@ -64,6 +64,9 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 		return control.Change{}, err
 	}
 	applied, pending := a.waitFollowers(ctx, b, seq)
+	if p.unchanged && b == access.Members {
+		applied, pending = a.waitRoomsAndUsers(ctx, applied, pending)
+	}
 	return control.Change{Revision: seq, Changed: !p.unchanged, Differs: p.differs, Applied: applied, Pending: pending},
 		nil
 }
@@ -313,6 +316,19 @@ func (a *Server) waitFollowers(ctx context.Context, b access.Bucket, revision ui
 		case <-mine:
 		}
 	}
+}
+
+// waitRoomsAndUsers moves the nodes to pending that lack a change of rooms or users. A membership ends
+// with its room or its user, and such a node may still grant it.
+func (a *Server) waitRoomsAndUsers(ctx context.Context, applied, pending []string) ([]string, []string) {
+	revisions, _ := a.users.Index().Revisions()
+	for _, b := range []access.Bucket{access.Rooms, access.Users} {
+		_, behind := a.waitFollowers(ctx, b, revisions[b])
+		pending = append(pending, behind...)
+	}
+	slices.Sort(pending)
+	pending = slices.Compact(pending)
+	return slices.DeleteFunc(applied, func(node string) bool { return slices.Contains(pending, node) }), pending
 }
 
 func (a *Server) sorted(applied, pending []string, self bool) ([]string, []string) {
