@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
@@ -149,4 +150,33 @@ func mustEncode(t *testing.T, v any) []byte {
 		t.Fatal(err)
 	}
 	return b
+}
+
+// A node that has missed the deletion of a room still grants its memberships.
+func TestRevokeInARoomThatWasCreatedAgain(t *testing.T) {
+	c := newCluster(t, 0)
+	a := c.node("n1")
+	alone := a.health
+	a.health = func() health.Snapshot {
+		s := alone()
+		s.Peers = []health.Peer{{Name: "n2"}}
+		return s
+	}
+	c.add(a, "olga", access.RoleMember)
+	c.add(a, "mike", access.RoleMember)
+	create := control.RoomCreateRequest{Name: "desk", Owner: "olga", Subjects: []string{"desk.>"}}
+	grant := control.RoomGrantRequest{Room: "desk", User: "mike", Level: access.LevelMember}
+	c.change(a.roomCreate, create)
+	t.Run("while n2 runs", func(t *testing.T) {
+		(&cluster{t: t, js: c.js}).node("n2")
+		untilTrue(t, "n2 knows the member", func() bool {
+			return slices.Contains(c.change(a.roomGrant, grant).Applied, "n2")
+		})
+	})
+	c.change(a.roomDelete, control.RoomRequest{Name: "desk"})
+	c.change(a.roomCreate, create)
+	ch := c.change(a.roomRevoke, control.RoomRevokeRequest{Room: "desk", User: "mike"})
+	if ch.Changed || !slices.Equal(ch.Applied, []string{"n1"}) || !slices.Equal(ch.Pending, []string{"n2"}) {
+		t.Errorf("got %+v, want no change, and n2 pending", ch)
+	}
 }

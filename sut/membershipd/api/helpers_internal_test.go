@@ -127,6 +127,7 @@ func (c *cluster) nodeIn(name, dir string) *Server {
 	var tasks sync.WaitGroup
 	known.Watch(ctx, &tasks, c.js)
 	tasks.Go(func() { known.Persist(ctx, c.js.NC) })
+	tasks.Go(func() { _ = known.Refresh(ctx, c.js.NC) })
 	tasks.Go(func() { _ = trail.Run(ctx) })
 	c.t.Cleanup(func() {
 		stop()
