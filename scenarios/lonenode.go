@@ -46,7 +46,7 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 				engine.Hold("alone on an empty store", loneFor),
 				engine.Mark("empty-second"), engine.Start(0, second), engine.Hold("two of three on empty stores", twoEmptyFor),
 				engine.Mark("empty-third"), engine.Start(0, third), engine.Converge("third node on empty stores"),
-				engine.StartLoad(traffic.Orders()), engine.MoreOps(150),
+				engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1),
 
 				engine.StopAll(syscall.SIGTERM),
 				engine.Mark("ran-alone"), engine.Start(0, id), engine.Hold("alone after the cluster had run", loneFor),
