@@ -32,9 +32,10 @@ func Others(ids ...cluster.NodeID) []cluster.NodeID {
 }
 
 // JoinIDs is a list of nodes for names and texts.
-func JoinIDs(ids []cluster.NodeID) string { return strings.Join(nodeNames(ids), ", ") }
+func JoinIDs(ids []cluster.NodeID) string { return strings.Join(NodeNames(ids), ", ") }
 
-func nodeNames(ids []cluster.NodeID) []string {
+// NodeNames returns the nodes as checkers and the history name them.
+func NodeNames(ids []cluster.NodeID) []string {
 	var names []string
 	for _, id := range ids {
 		names = append(names, string(id))
