@@ -120,10 +120,7 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	if p.minority == none {
 		return cs
 	}
-	var nodes []string
-	for _, id := range p.minority.nodes(r.Chosen[p.name]) {
-		nodes = append(nodes, string(id))
-	}
+	nodes := engine.NodeNames(p.minority.nodes(r.Chosen[p.name]))
 	return append(cs,
 		neverReady(p.name+"-minority-not-ready", "A node without a quorum is not ready, from 5 s on.",
 			check.HealthCheck{Nodes: nodes, Window: p.window(), GraceSeconds: quorumGrace}),

@@ -202,13 +202,13 @@ func cachedPagesTrusted() PublishedBug {
 	return PublishedBug{
 		ID: "fsync-restart", Title: "a power failure loses messages that were acknowledged after a failed fsync",
 		Source: foundHere, Affected: []string{"v2.15.3"}, Fixed: []string{thisDaemon},
-		Signatures: Signatures{ackedLost}, Scenario: failedSyncScenario("fsync-restart"),
+		Signatures: Signatures{ackedLost}, Scenario: failedSyncScenario(),
 	}
 }
 
-func failedSyncScenario(name string) engine.Scenario {
+func failedSyncScenario() engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Seconds: 50, PowerFS: true, MinDensity: 0.5,
+		Name: prefix + "fsync-restart", Family: family, Seconds: 50, PowerFS: true, MinDensity: 0.5,
 		Needs: append(slices.Clone(needsPower), cluster.CapDiskFaults),
 		Doc: "fsync fails for a moment under a stream with one replica, the node restarts, and later loses power: no " +
 			"acknowledged message is lost",
