@@ -46,6 +46,16 @@ const FenceKey = "_fence"
 // Revisions holds the last applied revision of each bucket.
 type Revisions [NumBuckets]uint64
 
+// Reached reports whether no bucket is behind its revision in want.
+func (r Revisions) Reached(want Revisions) bool {
+	for b := range r {
+		if r[b] < want[b] {
+			return false
+		}
+	}
+	return true
+}
+
 // Effect names users whose permissions may have changed: one user, all users with a role, or all
 // members of a room.
 type Effect struct {

@@ -63,10 +63,14 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 	if err != nil {
 		return control.Change{}, err
 	}
-	applied, pending := a.waitFollowers(ctx, b, seq)
+	var want access.Revisions
+	want[b] = seq
 	if p.unchanged && b == access.Members {
-		applied, pending = a.waitRoomsAndUsers(ctx, applied, pending)
+		// A membership also ends with its room or its user. A node that lacks that change still grants it.
+		mine, _ := a.users.Index().Revisions()
+		want[access.Rooms], want[access.Users] = mine[access.Rooms], mine[access.Users]
 	}
+	applied, pending := a.waitFollowers(ctx, want)
 	return control.Change{Revision: seq, Changed: !p.unchanged, Differs: p.differs, Applied: applied, Pending: pending},
 		nil
 }
@@ -294,9 +298,9 @@ func (a *Server) afterRace(ctx context.Context, b access.Bucket, revision uint64
 	return nil
 }
 
-// waitFollowers waits until the nodes that are up have applied a revision. It returns which have
-// and which have not.
-func (a *Server) waitFollowers(ctx context.Context, b access.Bucket, revision uint64) (applied, pending []string) {
+// waitFollowers waits until the nodes that are up have applied the revisions. It returns which
+// have and which have not.
+func (a *Server) waitFollowers(ctx context.Context, want access.Revisions) (applied, pending []string) {
 	ctx, cancel := context.WithTimeout(ctx, followersWait)
 	defer cancel()
 	peers := map[string]bool{}
@@ -304,9 +308,9 @@ func (a *Server) waitFollowers(ctx context.Context, b access.Bucket, revision ui
 		peers[p.Name] = p.Current
 	}
 	for {
-		done, rest, wait, changed := a.users.Behind(peers, b, revision)
+		done, rest, wait, changed := a.users.Behind(peers, want)
 		_, mine := a.users.Index().Revisions()
-		self := a.users.OnDisk()[b] >= revision
+		self := a.users.OnDisk().Reached(want)
 		if self && !wait || ctx.Err() != nil {
 			return a.sorted(done, rest, self)
 		}
@@ -316,19 +320,6 @@ func (a *Server) waitFollowers(ctx context.Context, b access.Bucket, revision ui
 		case <-mine:
 		}
 	}
-}
-
-// waitRoomsAndUsers moves the nodes to pending that lack a change of rooms or users. A membership ends
-// with its room or its user, and such a node may still grant it.
-func (a *Server) waitRoomsAndUsers(ctx context.Context, applied, pending []string) ([]string, []string) {
-	revisions, _ := a.users.Index().Revisions()
-	for _, b := range []access.Bucket{access.Rooms, access.Users} {
-		_, behind := a.waitFollowers(ctx, b, revisions[b])
-		pending = append(pending, behind...)
-	}
-	slices.Sort(pending)
-	pending = slices.Compact(pending)
-	return slices.DeleteFunc(applied, func(node string) bool { return slices.Contains(pending, node) }), pending
 }
 
 func (a *Server) sorted(applied, pending []string, self bool) ([]string, []string) {

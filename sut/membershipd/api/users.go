@@ -182,7 +182,7 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 		}
 		resp.Error = e
 	}
-	resp.Applied, resp.Pending = a.waitFollowers(ctx, access.Users, resp.Revision)
+	resp.Applied, resp.Pending = a.waitFollowers(ctx, access.Revisions{access.Users: resp.Revision})
 	return resp, nil
 }
 

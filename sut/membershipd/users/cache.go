@@ -137,10 +137,10 @@ func (p *Cache) Rewinds() uint64 { return p.rewinds.Load() }
 // Sessions counts the open connections of users.
 func (p *Cache) Sessions() int { return p.sessions.count() }
 
-// Behind lists which nodes have applied a revision. See appliedRevisions.behind.
-func (p *Cache) Behind(nodes map[string]bool, b access.Bucket, revision uint64) (done, pending []string, wait bool,
+// Behind lists which nodes have applied the revisions. See appliedRevisions.behind.
+func (p *Cache) Behind(nodes map[string]bool, want access.Revisions) (done, pending []string, wait bool,
 	changed <-chan struct{}) {
-	return p.applied.behind(nodes, b, revision)
+	return p.applied.behind(nodes, want)
 }
 
 // Connections are those of the embedded server.
@@ -634,15 +634,15 @@ func (a *appliedRevisions) onWritten(f func(access.Revisions)) {
 	a.written = f
 }
 
-// behind lists which nodes have applied the revision. nodes maps names to whether the node is up.
+// behind lists which nodes have applied the revisions. nodes maps names to whether the node is up.
 // wait means that a pending node is worth waiting for.
-func (a *appliedRevisions) behind(nodes map[string]bool, b access.Bucket, revision uint64) (done, pending []string,
+func (a *appliedRevisions) behind(nodes map[string]bool, want access.Revisions) (done, pending []string,
 	wait bool, changed <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for n, there := range nodes {
 		told, ok := a.nodes[n]
-		if ok && told.revision[b] >= revision {
+		if ok && told.revision.Reached(want) {
 			done = append(done, n)
 			continue
 		}

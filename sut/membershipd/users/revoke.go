@@ -141,16 +141,16 @@ func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers fu
 func (p *Cache) awaitPeers(ctx context.Context, peers func() map[string]bool) {
 	limited, cancel := context.WithTimeout(ctx, peersWait)
 	defer cancel()
-	revisions, _ := p.index.Revisions()
-	for _, b := range []access.Bucket{access.Users, access.Roles} {
-		for waits := true; waits && limited.Err() == nil; {
-			var changed <-chan struct{}
-			if _, _, waits, changed = p.Behind(peers(), b, revisions[b]); waits {
-				select {
-				case <-limited.Done():
-				case <-changed:
-				}
-			}
+	mine, _ := p.index.Revisions()
+	want := access.Revisions{access.Users: mine[access.Users], access.Roles: mine[access.Roles]}
+	for limited.Err() == nil {
+		_, _, wait, changed := p.Behind(peers(), want)
+		if !wait {
+			break
+		}
+		select {
+		case <-limited.Done():
+		case <-changed:
 		}
 	}
 	select {
