@@ -9,13 +9,17 @@ concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 jobs:
+  # The simulation patches the standard library, so each supported Go release needs its own run.
   test:
+    strategy:
+      fail-fast: false
+      matrix: { go: [oldstable, stable] }
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: "${{ matrix.go }}" }
       - run: make test
   race:
     runs-on: ubuntu-24.04

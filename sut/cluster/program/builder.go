@@ -16,7 +16,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/cluster/simulation/overlay"
 	"github.com/unibus/unibus/sut/flock"
 )
 
@@ -118,7 +117,7 @@ func (o Options) stripped() string {
 type builder struct {
 	Options
 
-	overlay *overlay.Overlay // adapts the standard library to the simulator; nil until it is needed
+	toolchain toolchain // of builds for the simulation; the zero value is the go command in the PATH
 }
 
 func newBuilder(o Options) (*builder, error) {
@@ -210,11 +209,10 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 	}
 	entry := fmt.Sprintf("%s-%s-%s-%s", name, version, b.goos(), b.goarch())
 	if b.GOOS == Simulated {
-		o, err := b.patched(ctx)
-		if err != nil {
+		if err := b.useOwnToolchain(ctx); err != nil {
 			return "", err
 		}
-		entry += "-names-signals-" + assertions + "-" + o.Digest()
+		entry += "-names-signals-" + assertions + "-" + b.toolchain.name()
 	}
 	path := filepath.Join(b.Cache, entry, name)
 	built := func() bool {
@@ -247,6 +245,9 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 		if b.GOOS == Simulated {
 			return b.buildRequired(ctx, dir, out)
 		}
+		if err := b.requireNewerGo(ctx, dir); err != nil {
+			return err
+		}
 		return b.build(ctx, dir, out, natsPackage, variant{}, "-mod=mod", b.stripped())
 	})
 }
@@ -255,6 +256,9 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 func (b *builder) buildSource(ctx context.Context, tree, dir, out string) error {
 	if b.GOOS != Simulated {
 		return b.build(ctx, tree, out, ".", variant{}, b.stripped())
+	}
+	if err := b.useOwnToolchain(ctx); err != nil {
+		return err
 	}
 	err := errors.Join(writeModule(dir, "", "v2.0.0"),
 		copyFile(filepath.Join(dir, "go.sum"), filepath.Join(tree, "go.sum")))
@@ -270,6 +274,9 @@ func (b *builder) buildSource(ctx context.Context, tree, dir, out string) error 
 // buildRequired builds the nats-server that the module in dir requires, for the simulation.
 func (b *builder) buildRequired(ctx context.Context, dir, out string) error {
 	if _, err := b.run(ctx, dir, "mod", "edit", "-require="+assertionsSDK); err != nil {
+		return err
+	}
+	if err := b.requireNewerGo(ctx, dir); err != nil {
 		return err
 	}
 	if err := b.addSignals(ctx, dir); err != nil {
@@ -376,7 +383,10 @@ func (b *builder) build(ctx context.Context, dir, out, pkg string, v variant, fl
 	args = slices.Concat(args, []string{"-trimpath", "-buildvcs=false", "-o", out}, flags, v.flags)
 	tags := v.tags
 	if b.GOOS == Simulated {
-		file, err := b.writeOverlay(ctx)
+		if err := b.useToolchain(ctx, dir); err != nil {
+			return err
+		}
+		file, err := b.toolchain.writeOverlay(b.Cache)
 		if err != nil {
 			return err
 		}
@@ -398,9 +408,9 @@ var unavailable = []string{
 // run runs the go command and returns its output. The caller's flags and workspaces do not change
 // the result.
 func (b *builder) run(ctx context.Context, dir string, args ...string) (string, error) {
-	cmd := exec.CommandContext(ctx, "go", args...)
+	cmd := b.toolchain.command(ctx, args...)
 	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GO111MODULE=on", "GOOS="+b.goos(),
+	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GO111MODULE=on", "GOOS="+b.goos(),
 		"GOARCH="+b.goarch())
 	out, err := cmd.Output()
 	switch {
@@ -430,37 +440,6 @@ func stderrOf(err error) string {
 
 func lastLine(text string) string {
 	return strings.TrimSpace(text[strings.LastIndexByte(text, '\n')+1:])
-}
-
-// patched returns the standard library for the simulator, made from that of the go command.
-func (b *builder) patched(ctx context.Context) (*overlay.Overlay, error) {
-	if b.overlay != nil {
-		return b.overlay, nil
-	}
-	dir, err := b.source(ctx) // its go.mod may choose another toolchain
-	if err != nil {
-		dir = b.Cache
-	}
-	root, err := b.run(ctx, dir, "env", "GOROOT")
-	if err != nil {
-		return nil, fmt.Errorf("find the standard library: %w", err)
-	}
-	b.overlay, err = overlay.New(root)
-	return b.overlay, err
-}
-
-// writeOverlay writes the patched files to the cache and returns the path for "go build -overlay".
-func (b *builder) writeOverlay(ctx context.Context) (string, error) {
-	o, err := b.patched(ctx)
-	if err != nil {
-		return "", err
-	}
-	dir := filepath.Join(b.Cache, "overlay-"+o.Digest())
-	file := filepath.Join(dir, overlay.File)
-	if _, err := os.Stat(file); err == nil {
-		return file, nil
-	}
-	return file, o.Write(dir)
 }
 
 // treeVersion returns the version of the daemon's sources. Commits that do not change them keep the

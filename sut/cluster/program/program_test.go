@@ -270,3 +270,37 @@ func TestDowngradable(t *testing.T) {
 		}
 	}
 }
+
+// TestDownloadedToolchain builds for the simulation with a Go release in the module cache. The go command
+// puts it there if the installed one is too old.
+func TestDownloadedToolchain(t *testing.T) {
+	root, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
+	if err != nil {
+		t.Fatal(err)
+	}
+	modules := t.TempDir()
+	downloaded := filepath.Join(modules, "toolchain")
+	if err := os.Symlink(strings.TrimSpace(string(root)), downloaded); err != nil {
+		t.Fatal(err)
+	}
+	const guest = "./sut/cluster/simulation/testdata/guest"
+	build := func() string {
+		path, err := program.Module(t.Context(), guest, program.Options{Cache: t.TempDir()})
+		if err != nil {
+			t.Fatal(err)
+		}
+		digest, err := program.Digest(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return digest
+	}
+	want := build()
+	t.Setenv("PATH", filepath.Join(downloaded, "bin")+string(filepath.ListSeparator)+os.Getenv("PATH"))
+	t.Setenv("GOROOT", downloaded)
+	t.Setenv("GOMODCACHE", modules)
+	t.Setenv("GOTOOLCHAIN", "local")
+	if got := build(); got != want {
+		t.Errorf("the program is %s, want %s as with the installed release", got, want)
+	}
+}

@@ -144,11 +144,12 @@ func New(goroot string) (*Overlay, error) {
 	return o, nil
 }
 
-// Digest identifies the contents. It changes with the Go release and with the patches.
+// Digest identifies the patched files and the place of their GOROOT.
 func (o *Overlay) Digest() string {
 	h := sha256.New()
+	_, _ = fmt.Fprintln(h, o.src) // a hash takes everything
 	for _, name := range slices.Sorted(maps.Keys(o.files)) {
-		_, _ = fmt.Fprintf(h, "%s %d\n%s", name, len(o.files[name]), o.files[name]) // a hash takes everything
+		_, _ = fmt.Fprintf(h, "%s %d\n%s", name, len(o.files[name]), o.files[name])
 	}
 	return hex.EncodeToString(h.Sum(nil)[:8])
 }

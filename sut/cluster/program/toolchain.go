@@ -1,0 +1,120 @@
+package program
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/unibus/unibus/sut/cluster/simulation/overlay"
+)
+
+// A toolchain is a Go release that builds for the simulation. The go command switches to a newer release
+// if a module asks for one. It would then ignore the overlay of the older one without a word.
+type toolchain struct {
+	root, version string
+	overlay       *overlay.Overlay
+}
+
+// name changes with the Go release, its place and the patches.
+func (t toolchain) name() string { return t.version + "-" + t.overlay.Digest() }
+
+func (t toolchain) command(ctx context.Context, args ...string) *exec.Cmd {
+	if t.root == "" {
+		return exec.CommandContext(ctx, "go", args...)
+	}
+	cmd := exec.CommandContext(ctx, filepath.Join(t.root, "bin", "go"), args...)
+	cmd.Env = append(os.Environ(), "GOROOT="+t.root)
+	return cmd
+}
+
+// writeOverlay writes the patched files to the cache and returns the path for "go build -overlay".
+func (t toolchain) writeOverlay(cache string) (string, error) {
+	dir := filepath.Join(cache, "overlay-"+t.name())
+	file := filepath.Join(dir, overlay.File)
+	if _, err := os.Stat(file); err == nil {
+		return file, nil
+	}
+	return file, t.overlay.Write(dir)
+}
+
+// useOwnToolchain selects the Go release of this source tree. An old nats-server would accept an older one.
+func (b *builder) useOwnToolchain(ctx context.Context) error {
+	dir, err := b.source(ctx)
+	if err != nil {
+		dir = b.Cache
+	}
+	return b.useToolchain(ctx, dir)
+}
+
+// useToolchain selects the Go release that the module in dir needs, unless a newer one is selected.
+func (b *builder) useToolchain(ctx context.Context, dir string) error {
+	var env struct{ GOROOT, GOVERSION, GOMODCACHE string }
+	out, err := b.run(ctx, dir, "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE")
+	if err == nil {
+		err = json.Unmarshal([]byte(out), &env)
+	}
+	if err != nil {
+		return fmt.Errorf("find the standard library: %w", err)
+	}
+	t := toolchain{root: env.GOROOT}
+	t.version, _, _ = strings.Cut(env.GOVERSION, " ")
+	if strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
+		if t.root, err = b.copyToolchain(ctx, t); err != nil {
+			return fmt.Errorf("copy %s out of the module cache: %w", t.version, err)
+		}
+	}
+	if t.overlay, err = overlay.New(t.root); err != nil {
+		return fmt.Errorf("%s: %w", t.version, err)
+	}
+	b.toolchain = t
+	return nil
+}
+
+// copyToolchain returns the root of a copy in the cache. The go command downloads releases to its module
+// cache, and refuses overlays there.
+func (b *builder) copyToolchain(ctx context.Context, t toolchain) (string, error) {
+	lock, err := b.lock(ctx, t.version)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = lock.Close() }() // nothing was written
+	root := filepath.Join(b.Cache, t.version)
+	if _, err := os.Stat(root); err == nil {
+		return root, nil
+	}
+	partial := root + ".partial"
+	if err := os.RemoveAll(partial); err != nil {
+		return "", err
+	}
+	if err := os.CopyFS(partial, os.DirFS(t.root)); err != nil {
+		return "", err
+	}
+	return root, os.Rename(partial, root)
+}
+
+var needsNewerGo = regexp.MustCompile(`requires go >= (\S+)`)
+
+// requireNewerGo makes the module in dir ask for the Go release that its nats-server needs. The go command
+// switches releases only for the main module.
+func (b *builder) requireNewerGo(ctx context.Context, dir string) error {
+	_, err := b.run(ctx, dir, "list", "-mod=mod", natsPackage)
+	if err == nil {
+		return nil
+	}
+	need := needsNewerGo.FindStringSubmatch(err.Error())
+	if need == nil {
+		return err
+	}
+	if _, err := b.run(ctx, dir, "mod", "edit", "-go="+need[1]); err != nil {
+		return err
+	}
+	if _, err := b.run(ctx, dir, "list", "-mod=mod", natsPackage); err != nil {
+		return fmt.Errorf("%w; install Go %s or later, or let Go download it with GOTOOLCHAIN=auto", err, need[1])
+	}
+	return nil
+}
