@@ -153,13 +153,16 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	return nil
 }
 
+// hasPart reports whether a path contains part. One star in part stands for any text.
+func hasPart(path, part string) bool {
+	before, after, _ := strings.Cut(part, "*")
+	_, rest, found := strings.Cut(path, before)
+	return found && strings.Contains(rest, after)
+}
+
 // flipBit inverts a bit in a file whose path contains part. n chooses the file, and the bit in it.
 func flipBit(d *simulation.Disk, part string, n int) error {
-	before, after, _ := strings.Cut(part, "*")
-	files := slices.DeleteFunc(d.Files("/"), func(path string) bool {
-		_, rest, found := strings.Cut(path, before)
-		return !found || !strings.Contains(rest, after)
-	})
+	files := slices.DeleteFunc(d.Files("/"), func(path string) bool { return !hasPart(path, part) })
 	if len(files) == 0 {
 		return nil
 	}
@@ -278,7 +281,7 @@ func (in *injector) watch(w *simulation.World) {
 
 func (in *injector) onDisk(node int, path string) simulation.Crash {
 	for _, t := range in.armed {
-		if t.closed || t.fault.Node != node || !strings.Contains(path, t.fault.File) {
+		if t.closed || t.fault.Node != node || !hasPart(path, t.fault.File) {
 			continue
 		}
 		if t.left--; t.left > 0 {

@@ -138,7 +138,7 @@ type Fault struct {
 	At    Offset `json:"at"`
 	For   Offset `json:"for"`
 	Keep  int    `json:"keep,omitempty"`  // PowerOff, Crash: percent; -1 for a crash of the program alone
-	File  string `json:"file,omitempty"`  // Crash, Damage
+	File  string `json:"file,omitempty"`  // Crash, Damage: a part of the path; a star stands for any text
 	Step  int    `json:"step,omitempty"`  // Crash: counted from At on; Damage: which bit
 	Ahead Offset `json:"ahead,omitempty"` // ClockJump, ClockBack
 }
@@ -169,11 +169,12 @@ func (f Fault) String() string {
 }
 
 // pairs are files that nats-server writes one after the other and that belong together. A crash
-// between the two has found more bugs than any other fault. The empty name stands for any file.
-var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat", ""}
+// between the two has found more bugs than any other fault. The names with a star are the Raft logs of
+// streams and consumers. The empty name stands for any file.
+var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
+	"/S-R*.blk", "/C-R*.blk", ""}
 
-// checked are parts of the names of files that have checksums; a star stands for any text. Messages are damaged
-// most often.
+// checked are parts of the names of files that have checksums. Messages are damaged most often.
 var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.",
 	"/index.db", "/access/"}
 
