@@ -16,9 +16,9 @@ import (
 
 const pollInterval = 100 * time.Millisecond
 
-// Progress is how far a cluster has converged: all nodes are ready, every stream has a leader, and
-// all replicas are current and equal. With membershipd, its six buckets have R replicas, and every
-// node accepts new streams.
+// Progress is how far a cluster has converged: all nodes are ready and members of the meta group,
+// every stream has a leader, and all replicas are current and equal. With membershipd, its six buckets
+// have R replicas, and every node accepts new streams.
 type Progress struct {
 	OK        bool
 	Ready     []string // nodes whose ready endpoint answered 200
@@ -85,9 +85,25 @@ func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]b
 	if p.Why != "" {
 		return p
 	}
-	p.Current, p.Identical, p.Why = agreement(All(ctx, c), agreed)
+	views := All(ctx, c)
+	p.Current, p.Identical, p.Why = agreement(views, agreed)
+	p.Why = cmp.Or(p.Why, membership(views))
 	p.OK = p.Why == ""
 	return p
+}
+
+// membership reports a meta group that lacks a node. nats-server calls such a node healthy.
+func membership(vs []View) (why string) {
+	following := map[string]int{}
+	for _, v := range vs {
+		following[v.MetaLeader]++
+	}
+	for _, v := range vs {
+		if n := following[v.MetaLeader]; v.MetaLeader == string(v.Node) && v.MetaSize < n {
+			return fmt.Sprintf("%d nodes follow the meta leader %s, but its group has %d members", n, v.Node, v.MetaSize)
+		}
+	}
+	return ""
 }
 
 // buckets checks the control plane and returns the first unmet condition.

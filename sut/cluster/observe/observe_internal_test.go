@@ -247,6 +247,11 @@ func TestWaitConverged(t *testing.T) {
 				}
 			}))
 		}, false, `sees bucket UNIBUS_0 at R3 with leader ""`},
+		"a node is no member": {Want{}, func(c *fakeCluster) {
+			for _, n := range c.nodes {
+				n.jsz = always(`{"meta_cluster":{"leader":"n2","cluster_size":2}}`)
+			}
+		}, false, "3 nodes follow the meta leader n2, but its group has 2 members"},
 		"copies differ": {Want{}, func(c *fakeCluster) {
 			for i, n := range c.nodes {
 				n.jsz = always(meta("n1", orders(string(n.id), "n1", uint64(5+i))))
