@@ -228,6 +228,9 @@ func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs i
 }
 
 func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) error {
+	for _, o := range res.Failed {
+		_, _ = fmt.Fprintf(out, "FAIL    %s (%s): %s\n", o.Claim, o.Code, o.Detail)
+	}
 	if errors.Is(err, explore.ErrPasses) {
 		return reports.StatusInconclusive.Errorf("%w; the finding is from another build or Go release", err)
 	}
@@ -237,9 +240,6 @@ func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) e
 	same := "the run is the same, byte for byte"
 	if res.Hash != f.Hash {
 		same = "the run differs from the recorded one, and fails in the same way"
-	}
-	for _, o := range res.Failed {
-		_, _ = fmt.Fprintf(out, "FAIL    %s (%s): %s\n", o.Claim, o.Code, o.Detail)
 	}
 	_, err = fmt.Fprintf(out, "%s (%s)\n", same, res.Hash)
 	return err

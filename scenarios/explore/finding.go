@@ -94,7 +94,7 @@ func readJSON(file string, v any) error {
 }
 
 // ErrPasses means that a finding does not fail here.
-var ErrPasses = errors.New("the claim holds in this run")
+var ErrPasses = errors.New("this run does not fail in the same way")
 
 // Output says what a replay writes. None of it changes the run.
 type Output struct {
@@ -112,7 +112,7 @@ func (o Output) logSegment(s simulation.Segment) {
 	_, _ = fmt.Fprintf(o.Log, "%12.6f %s > %s %q\n", s.At.Seconds(), s.From, s.To, data) // as the world does
 }
 
-// Replay repeats the run of a finding. It returns ErrPasses if the claim holds.
+// Replay repeats the run of a finding. It returns ErrPasses if the run lacks its failure.
 func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error) {
 	began, obs := time.Now(), observer{}
 	if out.Dir != "" {
