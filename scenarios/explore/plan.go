@@ -170,9 +170,9 @@ func (f Fault) String() string {
 
 // pairs are files that nats-server writes one after the other and that belong together. A crash
 // between the two has found more bugs than any other fault. The names with a star are the Raft logs of
-// streams and consumers. The empty name stands for any file.
+// streams, consumers and the meta group. The empty name stands for any file.
 var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
-	"/S-R*.blk", "/C-R*.blk", ""}
+	"/S-R*.blk", "/C-R*.blk", "/_meta_/*.blk", ""}
 
 // checked are parts of the names of files that have checksums. Messages are damaged most often.
 var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.",
