@@ -74,6 +74,9 @@ type PeerFacts struct {
 	Told      bool // it published its statistics since the newest route to it came up
 }
 
+// Running reports whether the node has a route to this one, and sends heartbeats.
+func (p PeerFacts) Running() bool { return p.Connected && fresh(p.Age, SeenLimit) }
+
 // BucketFacts is what this node knows of a bucket or the audit stream.
 type BucketFacts struct {
 	Name      string
@@ -133,7 +136,7 @@ func (j *Judgement) judgePeers(f Facts) {
 	for _, p := range f.Peers {
 		_, member := f.Meta.MemberAge[p.Name]
 		joins := f.Meta.Exists && !f.Meta.Fresh && !member
-		current := p.Connected && fresh(p.Age, SeenLimit) && !joins
+		current := p.Running() && !joins
 		if f.Meta.IsLeader {
 			current = current && fresh(f.Meta.age(p.Name), SeenLimit)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -16,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/store"
 )
 
 const (
@@ -88,16 +90,17 @@ type Bootstrap struct {
 	kicks  chan struct{}
 	onWant func()
 
-	members int // to wait for
-	begun   time.Time
+	members   int // to wait for
+	begun     time.Time
+	addMember func(peer string) error
 }
 
 // NewBootstrap returns a Bootstrap for a cluster that should have that many members. It calls onWant
-// when the target grows.
+// when the target grows, and addMember with the Raft ID of a node that the meta group lacks.
 func NewBootstrap(js Client, log *slog.Logger, facts func() (health.Facts, bool), members int, want *ReplicaTarget,
-	onWant func()) *Bootstrap {
+	onWant func(), addMember func(peer string) error) *Bootstrap {
 	return &Bootstrap{js: js, log: log, facts: facts, want: want, kicks: make(chan struct{}, 1), onWant: onWant,
-		members: members, begun: time.Now()}
+		members: members, begun: time.Now(), addMember: addMember}
 }
 
 // Kick looks at the streams now.
@@ -160,6 +163,10 @@ func (b *Bootstrap) step(ctx context.Context) (todo bool, err error) {
 	if !LeadsMeta(f) {
 		return true, nil
 	}
+	if node := leftOut(f); node != "" {
+		b.log.Info("adding a node to the new cluster", "peer", node)
+		return true, b.addMember(store.PeerID(node))
+	}
 	ctx, cancel := context.WithTimeout(ctx, bootstrapTimeout)
 	defer cancel()
 	errs := make([]error, len(needy))
@@ -169,6 +176,22 @@ func (b *Bootstrap) step(ctx context.Context) (todo bool, err error) {
 	}
 	wg.Wait()
 	return true, errors.Join(errs...)
+}
+
+// leftOut returns a running node that is no member of a cluster without buckets, or "". If the first
+// meta leader crashes while it adds a node, nats-server 2.15 refuses that node for five minutes.
+func leftOut(f health.Facts) string {
+	if slices.ContainsFunc(f.Buckets, func(b health.BucketFacts) bool { return b.Replicas > 0 }) {
+		return "" // an administrator may have removed the node
+	}
+	for _, p := range f.Peers {
+		_, byName := f.Meta.MemberAge[p.Name]
+		_, byID := f.Meta.MemberAge[store.PeerID(p.Name)]
+		if p.Running() && !byName && !byID {
+			return p.Name
+		}
+	}
+	return ""
 }
 
 // LeadsMeta reports whether this node may create streams: it leads the meta group, has applied all

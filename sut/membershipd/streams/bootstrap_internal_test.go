@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/store"
 )
 
 func TestBackoff(t *testing.T) {
@@ -69,12 +70,35 @@ func TestWaitsForMembers(t *testing.T) {
 	for _, a := range All() {
 		whole.Buckets = append(whole.Buckets, health.BucketFacts{Name: a.Label, Replicas: 3})
 	}
-	b := NewBootstrap(Client{}, nil, func() (health.Facts, bool) { return whole, true }, 5, NewReplicaTarget(3), nil)
+	b := NewBootstrap(Client{}, nil, func() (health.Facts, bool) { return whole, true }, 5, NewReplicaTarget(3), nil, nil)
 	if todo, err := b.step(t.Context()); !todo || err != nil {
 		t.Errorf("with 3 of 5 members it does not wait: %v", err)
 	}
 	b.begun = b.begun.Add(-formWithin)
 	if todo, err := b.step(t.Context()); todo || err != nil {
 		t.Errorf("it waits for ever: %v", err)
+	}
+}
+
+func TestLeftOut(t *testing.T) {
+	for name, c := range map[string]struct {
+		change func(*health.Facts)
+		want   string
+	}{
+		"it runs":           {func(*health.Facts) {}, "n3"},
+		"it is a member":    {func(f *health.Facts) { f.Meta.MemberAge["n3"] = 0 }, ""},
+		"a member by ID":    {func(f *health.Facts) { f.Meta.MemberAge[store.PeerID("n3")] = health.Never }, ""},
+		"it has no route":   {func(f *health.Facts) { f.Peers[1].Connected = false }, ""},
+		"it is silent":      {func(f *health.Facts) { f.Peers[1].Age = health.Never }, ""},
+		"there are buckets": {func(f *health.Facts) { f.Buckets = []health.BucketFacts{{Replicas: 3}} }, ""},
+	} {
+		f := health.Facts{
+			Meta:  health.Group{MemberAge: map[string]time.Duration{"n2": 0}},
+			Peers: []health.PeerFacts{{Name: "n2", Connected: true}, {Name: "n3", Connected: true}},
+		}
+		c.change(&f)
+		if got := leftOut(f); got != c.want {
+			t.Errorf("%s: %q is left out, want %q", name, got, c.want)
+		}
 	}
 }

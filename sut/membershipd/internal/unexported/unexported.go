@@ -64,6 +64,18 @@ func stepdownRaftNodes(srv *server.Server)
 //go:linkname shutdownRaftNodes github.com/nats-io/nats-server/v2/server.(*Server).shutdownRaftNodes
 func shutdownRaftNodes(srv *server.Server)
 
+// AddPeer proposes a new member to a Raft group that the server leads.
+func AddPeer(srv *server.Server, group, peer string) error {
+	node := lookupRaftNode(srv, group)
+	if node == nil {
+		return fmt.Errorf("the Raft group %s does not run", group)
+	}
+	return node.ProposeAddPeer(peer)
+}
+
+//go:linkname lookupRaftNode github.com/nats-io/nats-server/v2/server.(*Server).lookupRaftNode
+func lookupRaftNode(srv *server.Server, group string) server.RaftNode
+
 // sourceWait is long enough for a leader to answer. A mirror pauses for another ten seconds after
 // its first request that had no answer.
 const sourceWait = 2 * time.Second
