@@ -19,12 +19,14 @@ var (
 
 // Any change of the harness makes another run of a finding. So the tests repeat its faults.
 const (
-	untilFailure = 60 // runs
+	untilFailure = 150 // runs; the rarest finding fails in about one of ten
 	withoutBug   = 4
 )
 
 // avoided are the bugs of nats-server that membershipd must not have.
-var avoided = []string{"clock-redelivery", "consumer-vanishes", "create-crash", "job-stays", "update-crash"}
+var avoided = []string{
+	"clock-redelivery", "consumer-vanishes", "create-crash", "job-stays", "member-refused", "update-crash",
+}
 
 // TestFindings holds that the findings in testdata still fail. Those of membershipd are fixed, and must
 // pass.
