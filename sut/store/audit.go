@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -25,6 +26,12 @@ type Audited struct {
 func (a Audited) Emptied(upTo uint64) bool {
 	unwritten := len(a.Damaged) > 0 && (a.Damaged[0].zeros || a.Damaged[0].Kind == EmptyBlock)
 	return (a.First == 0 || a.First > upTo) && (len(a.Holes) == 0 || unwritten)
+}
+
+// OnlyEndDamaged reports whether all damage follows the last readable record.
+func (a Audited) OnlyEndDamaged() bool {
+	return len(a.Holes) == 1 && a.Holes[0].Before == 0 && a.Holes[0].After == a.Last &&
+		!slices.ContainsFunc(a.Damaged, func(d Damage) bool { return !d.Last })
 }
 
 // Audit verifies the checksum of every record of a stopped stream or Raft log. It compares each

@@ -363,6 +363,48 @@ func TestDamagedEndOfLog(t *testing.T) {
 	}
 }
 
+// unwritten makes a log end as after a power failure during the fsync of an entry.
+func (n *nodes) unwritten(i int, seq uint64) {
+	n.t.Helper()
+	n.edit(i, seq, func(b []byte, off int) []byte { return append(b[:off], make([]byte, 200)...) })
+	must(n.t, os.Remove(filepath.Join(n.copyOf(i).Dir, "msgs", "index.db")))
+}
+
+// TestPowerFailureDuringSync: the ends of several logs are damaged. All nodes start, and the damaged ones
+// have every entry that any node can read.
+func TestPowerFailureDuringSync(t *testing.T) {
+	t.Parallel()
+	for name, third := range map[string]func(n *nodes){
+		"the third log is behind": func(n *nodes) {
+			n.edit(2, messages-5, func(b []byte, off int) []byte { return b[:off] })
+			must(n.t, os.Remove(filepath.Join(n.copyOf(2).Dir, "msgs", "index.db")))
+		},
+		"the third log is damaged": func(n *nodes) { n.unwritten(2, messages-5) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			n := newNodes(t, jetstream.StreamConfig{})
+			n.makeLogs()
+			n.unwritten(0, messages-1)
+			n.unwritten(1, messages)
+			third(n)
+			var started []<-chan error
+			for i := range n.dirs {
+				_, done := n.start(i, repair.PolicyRepair)
+				started = append(started, done)
+			}
+			for _, done := range started {
+				n.await(done)
+			}
+			for i := range 2 {
+				if end, err := n.copyOf(i).End(t.Context()); err != nil || end.Index != messages-1 {
+					t.Errorf("the log of n%d ends at %+v, want %d: %v", i+1, end, messages-1, err)
+				}
+			}
+		})
+	}
+}
+
 // TestLogOfDeletedStream: a node does not wait for a Raft log that no other node has. It keeps what is
 // before the damage.
 func TestLogOfDeletedStream(t *testing.T) {

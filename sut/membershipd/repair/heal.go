@@ -250,9 +250,8 @@ func (g *Guard) healLog(ctx context.Context, peers *others, d *damage) error {
 	if filled, err := g.fillLog(ctx, peers, d); filled || err != nil {
 		return err
 	}
-	endDamaged := slices.ContainsFunc(d.found.Holes, func(h store.Hole) bool { return h.Before == 0 })
-	_, err := g.adoptLog(ctx, peers, d.Stream, endDamaged, filepath.Join(g.aside(d), "log"))
-	if !errors.Is(err, errNoOther) {
+	_, err := g.adoptLog(ctx, peers, d.Stream, d.found, filepath.Join(g.aside(d), "log"))
+	if !errors.Is(err, errKeepOwn) {
 		return err
 	}
 	if err := d.DropSnapshots(g.aside(d)); err != nil {
@@ -266,9 +265,9 @@ func (g *Guard) healLog(ctx context.Context, peers *others, d *damage) error {
 	return d.DropCaches()
 }
 
-// errNoOther means that no other node has a certain Raft log: its stream was deleted while this node
-// was away, or the others have lost their disks.
-var errNoOther = errors.New("no other node has this Raft log")
+// errKeepOwn means that the readable part of a Raft log is the best that the cluster has. Either no
+// other node has this log, as after its stream was deleted, or none has as many entries.
+var errKeepOwn = errors.New("no other node has a better Raft log")
 
 // adoptLog replaces a Raft log by one that goes at least as far, as Raft does for a member that
 // lags. If all nodes have answered, the longest will do: what this node has beyond it was not
@@ -277,32 +276,44 @@ var errNoOther = errors.New("no other node has this Raft log")
 // Where the end is damaged, nothing tells how far the log went. This node may have acknowledged an
 // entry there that only one other node has. With a log without that entry it would vote for a leader
 // that lacks it, too. So all nodes must answer.
-func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, endDamaged bool, aside string) (string,
-	error) {
+//
+// A power failure can damage the end on several nodes at once. The only whole log may then be far
+// behind. So the node with the most readable entries cuts off its end, and the others wait for it.
+func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, found store.Audited,
+	aside string) (from string, err error) {
 	own, err := log.End(ctx)
 	if err != nil {
 		return "", err
 	}
+	endDamaged := slices.ContainsFunc(found.Holes, func(h store.Hole) bool { return h.Before == 0 })
 	whole := func(a answer) bool { return a.Whole && !endDamaged && a.End.Covers(own) }
 	said, err := peers.ask(ctx, question{Target: log.Name, Log: true}, whole)
 	if err != nil {
 		return "", err
 	}
-	e, best := evidence{nodes: g.expected()}, answer{}
+	e := evidence{nodes: g.expected()}
+	var best, longest answer // of the whole logs, and of all
 	for _, a := range said {
 		if a.Whole && a.End.Covers(best.End) {
 			best = a
 		}
+		if a.End.Covers(longest.End) {
+			longest = a
+		}
 		a.Whole = whole(a)
 		e.others = append(e.others, a.testimony)
 	}
-	if do, _ := decide(e); do == wait {
+	switch do, _ := decide(e); {
+	case do == wait:
 		return "", e.missing()
-	}
-	if !slices.ContainsFunc(said, func(a answer) bool { return a.Holds }) {
-		return "", errNoOther
-	}
-	if !best.Whole {
+	case do == fetch, best.Whole && best.End.Covers(own) && best.End.Covers(longest.End):
+	case !slices.ContainsFunc(said, func(a answer) bool { return a.Holds }):
+		return "", errKeepOwn
+	case !own.Covers(longest.End) && !best.End.Covers(longest.End) && g.cfg.Policy != PolicySalvage:
+		return "", fmt.Errorf("%s has the longest Raft log, and must repair it first", longest.Node)
+	case found.OnlyEndDamaged() && own.Covers(best.End):
+		return "", errKeepOwn
+	case !best.Whole:
 		return "", errors.New("no other node has a whole Raft log")
 	}
 	ship, data, err := peers.fetch(ctx, question{From: best.Node, Target: log.Name, Log: true})

@@ -18,8 +18,8 @@
 // more: by one that goes at least as far, or by the longest if all nodes have answered. Where its end
 // is damaged, nothing tells how far it went, and all must answer.
 //
-// No message that verifies is ever removed. A Raft log that no other node has is cut off at the
-// damage: its stream was deleted, or still has the entries that were carried out. Damaged blocks are
+// No message that verifies is ever removed. A Raft log is cut off at the damage if no other node
+// has it, or if only its end is damaged and no other node has as many entries. Damaged blocks are
 // kept below damaged/ in the data directory until the repaired stream verifies and has all that they
 // held. Where messages are lost they stay there, and the node reports the loss until a person removes
 // the directory.
