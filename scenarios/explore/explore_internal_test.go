@@ -6,6 +6,7 @@ import (
 	"math/rand/v2"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -253,6 +254,28 @@ func TestWrongDisk(t *testing.T) {
 	}
 	has(1, "/first")
 	has(2, "/second")
+}
+
+func TestTearLogs(t *testing.T) {
+	m := simulation.New(nil, 1, 1, simulation.LAN).Machines[0]
+	torn := map[string]bool{
+		"/_js_/a/msgs/9.blk": false, "/_js_/a/msgs/10.blk": true, "/_js_/a/msgs/index.db": false,
+		"/_js_/b/msgs/1.blk": true, "/streams/c/msgs/1.blk": false,
+	}
+	for file := range torn {
+		if err := m.Disk.Write(file, []byte("x")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := tearLogs(m.Disk); err != nil {
+		t.Fatal(err)
+	}
+	for file, want := range torn {
+		b, err := m.Disk.Read(file)
+		if err != nil || strings.TrimRight(string(b), "\x00") != "x" || len(b) > 1 != want {
+			t.Errorf("%s has %q, %v; want zeros behind its content: %t", file, b, err, want)
+		}
+	}
 }
 
 // A replay has all faults from the beginning. A run that continued from a snapshot got some of them later.

@@ -5,7 +5,9 @@ package explore
 import (
 	"cmp"
 	"maps"
+	"path"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -120,6 +122,12 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	case PowerOff:
 		in.holds[effect{f.Node, Kill}]++
 		m.PowerOff(f.Keep)
+	case TornWrite:
+		in.holds[effect{f.Node, Kill}]++
+		m.PowerOff(0)
+		if len(m.Disk.Faults()) == 0 { // a bad disk may refuse the zeros
+			return tearLogs(m.Disk)
+		}
 	case Crash:
 		in.armed = append(in.armed, &trap{fault: f, left: f.Step})
 	case Pause:
@@ -153,27 +161,51 @@ func (in *injector) inject(w *simulation.World, f Fault) error {
 	return nil
 }
 
+// tearLogs appends zeros to each Raft log. A file system leaves them if the new size of a file reaches
+// the disk, and the data does not.
+func tearLogs(d *simulation.Disk) error {
+	const entrySize = 100
+	last := map[string]int{} // block, by directory
+	for _, file := range d.Files("/") {
+		dir, name := path.Split(file)
+		if n, err := strconv.Atoi(strings.TrimSuffix(name, ".blk")); err == nil && strings.Contains(dir, "/_js_/") {
+			last[dir] = max(last[dir], n)
+		}
+	}
+	for _, dir := range slices.Sorted(maps.Keys(last)) {
+		file := dir + strconv.Itoa(last[dir]) + ".blk"
+		b, err := d.Read(file)
+		if err != nil {
+			return err
+		}
+		if err := d.Write(file, append(b, make([]byte, entrySize)...)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // hasPart reports whether a path contains part. One star in part stands for any text.
-func hasPart(path, part string) bool {
+func hasPart(file, part string) bool {
 	before, after, _ := strings.Cut(part, "*")
-	_, rest, found := strings.Cut(path, before)
+	_, rest, found := strings.Cut(file, before)
 	return found && strings.Contains(rest, after)
 }
 
 // flipBit inverts a bit in a file whose path contains part. n chooses the file, and the bit in it.
 func flipBit(d *simulation.Disk, part string, n int) error {
-	files := slices.DeleteFunc(d.Files("/"), func(path string) bool { return !hasPart(path, part) })
+	files := slices.DeleteFunc(d.Files("/"), func(file string) bool { return !hasPart(file, part) })
 	if len(files) == 0 {
 		return nil
 	}
-	path := files[n%len(files)]
-	b, err := d.Read(path)
+	file := files[n%len(files)]
+	b, err := d.Read(file)
 	if err != nil || len(b) == 0 {
 		return err
 	}
 	bit := n / len(files) % (8 * len(b))
 	b[bit/8] ^= 1 << (bit % 8)
-	return d.Write(path, b)
+	return d.Write(file, b)
 }
 
 func (in *injector) heal(w *simulation.World, f Fault) error {
@@ -189,7 +221,7 @@ func (in *injector) heal(w *simulation.World, f Fault) error {
 	case Stop:
 		m.Kill()
 		return in.start(m, f.Node)
-	case Kill, PowerOff, Damage, Wipe:
+	case Kill, PowerOff, TornWrite, Damage, Wipe:
 		return in.start(m, f.Node)
 	case DiskFull, WriteError, SyncError, SlowSync:
 		if !in.release(f.Node, f.Kind) {
@@ -279,9 +311,9 @@ func (in *injector) watch(w *simulation.World) {
 	}
 }
 
-func (in *injector) onDisk(node int, path string) simulation.Crash {
+func (in *injector) onDisk(node int, file string) simulation.Crash {
 	for _, t := range in.armed {
-		if t.closed || t.fault.Node != node || !hasPart(path, t.fault.File) {
+		if t.closed || t.fault.Node != node || !hasPart(file, t.fault.File) {
 			continue
 		}
 		if t.left--; t.left > 0 {

@@ -111,6 +111,7 @@ const (
 	Kill      = "kill"          // the daemon ends as if by SIGKILL
 	Stop      = "stop"          // the daemon ends by SIGTERM, or is killed when the fault ends
 	PowerOff  = "power-failure" // the host loses power: Keep percent of the pages that were not synced survive
+	TornWrite = "torn-write"    // the host loses power while it appends to its Raft logs: they end with zeros
 	Crash     = "crash"         // Kill or PowerOff, at the Step-th change to a file whose path contains File
 	Pause     = "pause"         // the daemon stands still
 	Isolate   = "isolate"       // no packet reaches or leaves the host
@@ -189,8 +190,8 @@ type mix struct {
 
 // Kinds lists the kinds of faults.
 func Kinds() []string {
-	return []string{Kill, Stop, PowerOff, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink, ClockJump,
-		ClockBack, DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
+	return []string{Kill, Stop, PowerOff, TornWrite, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
+		ClockJump, ClockBack, DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
 }
 
 // threats are the faults for workloads with a claim that few faults can break.
@@ -217,7 +218,7 @@ func among(kinds, allowed []string) []string {
 func drawMix(rng *rand.Rand, allowed []string) mix {
 	badDisk := []string{DiskFull, WriteError, SyncError, SlowSync}[rng.IntN(4)]
 	badClock := []string{ClockJump, ClockJump, ClockBack}[rng.IntN(3)]
-	all := []string{Kill, Stop, PowerOff, Crash, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
+	all := []string{Kill, Stop, PowerOff, TornWrite, Crash, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
 		badClock, badDisk, Damage, Wipe, WrongDisk}
 	all = among(all, allowed)
 	if len(all) == 0 {
