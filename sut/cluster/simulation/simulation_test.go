@@ -232,6 +232,24 @@ func TestProgramThatNeverPausesEnds(t *testing.T) {
 	}
 }
 
+// nats-server compares the text of errors.
+func TestErrorsReadAsOnLinux(t *testing.T) {
+	for want, fault := range map[string]cluster.DiskFault{
+		": no space left on device": {ID: "full", Kind: cluster.DiskFull},
+		": input/output error":      {ID: "eio", Kind: cluster.DiskWriteError},
+	} {
+		w := world(t, 1, 1)
+		if err := w.Machines[0].Disk.SetFault(fault); err != nil {
+			t.Fatal(err)
+		}
+		lines := start(t, w.Machines[0], "write", "/data/new")
+		w.Run(time.Second)
+		if got := strings.Join(*lines, "|"); !strings.HasSuffix(got, want) {
+			t.Errorf("the program says %q, want %q at the end", got, want)
+		}
+	}
+}
+
 func TestSlowDiskHoldsUpOneGoroutine(t *testing.T) {
 	w := world(t, 1, 1)
 	m := w.Machines[0]

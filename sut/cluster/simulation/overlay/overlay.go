@@ -9,7 +9,8 @@
 //   - gets memory: it asks the host;
 //   - receives signals: os/signal works;
 //   - uses the network: TCP connections go to the host;
-//   - waits for a slow disk: one goroutine waits, not the whole program.
+//   - waits for a slow disk: one goroutine waits, not the whole program;
+//   - words its errors: as on Linux.
 package overlay
 
 import (
@@ -93,6 +94,10 @@ var patches = []patch{
 	{"slow pread", "syscall/fs_wasip1.go", "\terrno := fd_pread(", "\tsimDisk(fd, simRead)\n\terrno := fd_pread("},
 	{"slow write", "syscall/fs_wasip1.go", "\terrno := fd_write(", "\tsimDisk(fd, simWrite)\n\terrno := fd_write("},
 	{"slow pwrite", "syscall/fs_wasip1.go", "\terrno := fd_pwrite(", "\tsimDisk(fd, simWrite)\n\terrno := fd_pwrite("},
+	// nats-server recognizes a full disk by the text of the error.
+	{"errors in lower case", "syscall/syscall_wasip1.go", "\t\t\treturn s\n\t\t}\n\t}\n\treturn \"errno \"",
+		"\t\t\treturn string(s[0]|('a'-'A')) + s[1:]\n\t\t}\n\t}\n\treturn \"errno \""},
+	{"text of EIO", "syscall/tables_wasip1.go", `"I/O error"`, `"input/output error"`},
 	{"TCP sockets", "net/net_fake.go", "\tif raddr != nil && ctrlCtxFn != nil {\n",
 		`	if sotype == syscall.SOCK_STREAM && (family == syscall.AF_INET || raddr == nil && laddr.(*TCPAddr).isWildcard()) {
 		return simSocket(ctx, net, family, sotype, laddr, raddr)
