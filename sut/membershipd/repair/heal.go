@@ -306,7 +306,7 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 	switch do, _ := decide(e); {
 	case do == wait:
 		return "", e.missing()
-	case do == fetch, best.Whole && best.End.Covers(own) && best.End.Covers(longest.End):
+	case do == fetch, best.Whole && best.End.Covers(own) && best.End.Covers(longest.End): // adopt the best
 	case !slices.ContainsFunc(said, func(a answer) bool { return a.Holds }):
 		return "", errKeepOwn
 	case !own.Covers(longest.End) && !best.End.Covers(longest.End) && g.cfg.Policy != PolicySalvage:
