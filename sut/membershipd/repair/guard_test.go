@@ -182,6 +182,19 @@ func (n *nodes) start(i int, policy string) (g *repair.Guard, done <-chan error)
 	return g, over
 }
 
+// repairAll starts all nodes together, and waits until each has repaired its store.
+func (n *nodes) repairAll() {
+	n.t.Helper()
+	var started []<-chan error
+	for i := range n.dirs {
+		_, done := n.start(i, repair.PolicyRepair)
+		started = append(started, done)
+	}
+	for _, done := range started {
+		n.await(done)
+	}
+}
+
 func (n *nodes) await(done <-chan error) {
 	n.t.Helper()
 	select {
@@ -226,13 +239,8 @@ func TestDifferentMessages(t *testing.T) {
 			n.flip(i, seq)
 		}
 	}
-	var all []<-chan error
+	n.repairAll()
 	for i := range n.dirs {
-		_, done := n.start(i, repair.PolicyRepair)
-		all = append(all, done)
-	}
-	for i, done := range all {
-		n.await(done)
 		if n.digest(i) != want {
 			t.Errorf("n%d does not have everything", i+1)
 		}
@@ -349,8 +357,7 @@ func TestDamagedEndOfLog(t *testing.T) {
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.makeLogs()
 	n.flip(0, messages)
-	n.edit(2, messages, func(b []byte, off int) []byte { return b[:off] }) // it was away at that time
-	must(t, os.Remove(filepath.Join(n.copyOf(2).Dir, "msgs", "index.db")))
+	n.endBefore(2, messages, nil) // it was away at that time
 	_, behind := n.start(2, repair.PolicyRepair)
 	n.await(behind)
 	g, done := n.start(0, repair.PolicyRepair)
@@ -363,10 +370,10 @@ func TestDamagedEndOfLog(t *testing.T) {
 	}
 }
 
-// unwritten makes a log end as after a power failure during the fsync of an entry.
-func (n *nodes) unwritten(i int, seq uint64) {
+// endBefore replaces the entries from seq on by tail, as after a crash.
+func (n *nodes) endBefore(i int, seq uint64, tail []byte) {
 	n.t.Helper()
-	n.edit(i, seq, func(b []byte, off int) []byte { return append(b[:off], make([]byte, 200)...) })
+	n.edit(i, seq, func(b []byte, off int) []byte { return append(b[:off], tail...) })
 	must(n.t, os.Remove(filepath.Join(n.copyOf(i).Dir, "msgs", "index.db")))
 }
 
@@ -374,28 +381,16 @@ func (n *nodes) unwritten(i int, seq uint64) {
 // have every entry that any node can read.
 func TestPowerFailureDuringSync(t *testing.T) {
 	t.Parallel()
-	for name, third := range map[string]func(n *nodes){
-		"the third log is behind": func(n *nodes) {
-			n.edit(2, messages-5, func(b []byte, off int) []byte { return b[:off] })
-			must(n.t, os.Remove(filepath.Join(n.copyOf(2).Dir, "msgs", "index.db")))
-		},
-		"the third log is damaged": func(n *nodes) { n.unwritten(2, messages-5) },
-	} {
+	unwritten := make([]byte, 200)
+	for name, tail := range map[string][]byte{"the third log is behind": nil, "the third log is damaged": unwritten} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			n := newNodes(t, jetstream.StreamConfig{})
 			n.makeLogs()
-			n.unwritten(0, messages-1)
-			n.unwritten(1, messages)
-			third(n)
-			var started []<-chan error
-			for i := range n.dirs {
-				_, done := n.start(i, repair.PolicyRepair)
-				started = append(started, done)
-			}
-			for _, done := range started {
-				n.await(done)
-			}
+			n.endBefore(0, messages-1, unwritten)
+			n.endBefore(1, messages, unwritten)
+			n.endBefore(2, messages-5, tail)
+			n.repairAll()
 			for i := range 2 {
 				if end, err := n.copyOf(i).End(t.Context()); err != nil || end.Index != messages-1 {
 					t.Errorf("the log of n%d ends at %+v, want %d: %v", i+1, end, messages-1, err)
