@@ -159,9 +159,12 @@ func (r *rendezvous) call(ctx context.Context, route string) {
 		r.finish()
 		return
 	}
-	if r.hear(line, "UNIBUS WAIT ") {
-		// if it fails, the other node still calls this one
-		_, _ = fmt.Fprintf(conn, "UNIBUS HELLO %s %s\n", r.cfg.ClusterName, r.cfg.Name)
+	if !strings.HasPrefix(line, "UNIBUS WAIT ") {
+		return
+	}
+	// Greet first: hear may end the rendezvous, and this connection with it.
+	if _, err := fmt.Fprintf(conn, "UNIBUS HELLO %s %s\n", r.cfg.ClusterName, r.cfg.Name); err == nil {
+		r.hear(line, "UNIBUS WAIT ")
 	}
 }
 
@@ -181,12 +184,12 @@ func readLine(conn net.Conn) string {
 	return strings.TrimSpace(string(line)) // a server's INFO is longer than the buffer, and its beginning is enough
 }
 
-// hear records another node of this cluster. It returns whether the line came from one.
-func (r *rendezvous) hear(line, prefix string) bool {
+// hear records the sender of line, if that is another node of this cluster.
+func (r *rendezvous) hear(line, prefix string) {
 	rest, ok := strings.CutPrefix(line, prefix)
 	cluster, name, ok2 := strings.Cut(rest, " ")
 	if !ok || !ok2 || cluster != r.cfg.ClusterName || name == r.cfg.Name || !streams.ValidName(name) {
-		return false
+		return
 	}
 	r.mu.Lock()
 	_, known := r.seen[name]
@@ -198,7 +201,6 @@ func (r *rendezvous) hear(line, prefix string) bool {
 	if len(r.present()) >= len(r.cfg.Routes)-1 {
 		r.finish()
 	}
-	return true
 }
 
 func (r *rendezvous) finish() { r.once.Do(func() { close(r.done) }) }

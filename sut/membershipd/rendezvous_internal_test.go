@@ -109,8 +109,7 @@ func TestRendezvousIsMutual(t *testing.T) {
 	good := &tls.Config{RootCAs: authority.Pool(), ServerName: "127.0.0.1",
 		Certificates: []tls.Certificate{certificate(t, authority)}}
 	untilTrue(t, "the first one waits", func() bool {
-		line, _ := firstLine(routes[0],
-			good)
+		line, _ := firstLine(routes[0], good)
 		return strings.HasPrefix(line, "UNIBUS WAIT")
 	})
 	for name, c := range map[string]*tls.Config{
@@ -134,6 +133,43 @@ func TestRendezvousIsMutual(t *testing.T) {
 		case <-ctx.Done():
 			t.Fatal("they do not meet")
 		}
+	}
+}
+
+// A node leaves the rendezvous as soon as it has recorded the last other node. By then that node
+// must have its greeting.
+func TestRendezvousGreetsBeforeItRecords(t *testing.T) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer l.Close() //nolint:errcheck // nothing depends on it
+	greeted := make(chan struct{})
+	go func() {
+		for line := ""; line != "UNIBUS HELLO unibus n1"; {
+			conn, err := l.Accept()
+			if err != nil {
+				return
+			}
+			_, _ = fmt.Fprint(conn, "UNIBUS WAIT unibus n2\n") // a caller that gave up calls again
+			line = readLine(conn)
+			_ = conn.Close()
+		}
+		close(greeted)
+	}()
+	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
+	defer cancel()
+	cfg := DefaultConfig()
+	cfg.Name, cfg.ClusterListen, cfg.Routes = "n1", "127.0.0.1:0", []string{"127.0.0.1:0", l.Addr().String()}
+	r := newRendezvous(cfg, nil, func() {
+		select {
+		case <-greeted:
+		case <-ctx.Done():
+			t.Error("n1 recorded n2 before it greeted n2")
+		}
+	})
+	if met, err := r.wait(ctx); !met || err != nil {
+		t.Fatalf("met %v, error %v", met, err)
 	}
 }
 
@@ -164,14 +200,11 @@ func FuzzRendezvousLines(f *testing.F) {
 	cfg.Name, cfg.Routes = "n1", []string{"n1:1", "n2:1", "n3:1"}
 	f.Fuzz(func(t *testing.T, line string) {
 		r := newRendezvous(cfg, nil, func() {})
-		heard := r.hear(line, "UNIBUS WAIT ")
+		r.hear(line, "UNIBUS WAIT ")
 		for name := range r.seen {
 			if !streams.ValidName(name) || name == cfg.Name || !strings.HasSuffix(line, " "+name) {
 				t.Errorf("%q made %q a node", line, name)
 			}
-		}
-		if heard != (len(r.seen) == 1) {
-			t.Errorf("%q: heard %v, seen %v", line, heard, r.seen)
 		}
 	})
 }
