@@ -101,6 +101,7 @@ func TestRendezvousIsMutual(t *testing.T) {
 		go func() {
 			if ok, err := r.wait(ctx); ok && err == nil {
 				met <- c.Name
+				playServer(ctx, c.ClusterListen, r.tls)
 			}
 		}()
 	}
@@ -133,6 +134,24 @@ func TestRendezvousIsMutual(t *testing.T) {
 		case <-ctx.Done():
 			t.Fatal("they do not meet")
 		}
+	}
+}
+
+// playServer answers on the route address like the server that starts after the rendezvous. That
+// releases a node whose last greeting timed out.
+func playServer(ctx context.Context, addr string, c *tls.Config) {
+	l, err := tls.Listen("tcp", addr, c)
+	if err != nil {
+		return
+	}
+	context.AfterFunc(ctx, func() { _ = l.Close() })
+	for {
+		conn, err := l.Accept()
+		if err != nil {
+			return
+		}
+		_, _ = fmt.Fprint(conn, "INFO {}\r\n") // a caller that gave up calls again
+		_ = conn.Close()
 	}
 }
 
