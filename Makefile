@@ -57,8 +57,11 @@ explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m)
 
 # The slowest packages come first, and most tests wait more than they compute. 'make lint' runs vet.
 # GOGC trades memory for about a tenth of the processor time.
-GO_TEST = GOGC=400 $(GO) test -vet=off -timeout 20m -p 4 -parallel 4
-SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./sut/membershipd/repair ./sut/store
+# wazero keeps machine code under its version, which it cannot find out in most test binaries.
+WAZERO = github.com/tetratelabs/wazero
+GO_TEST = GOGC=400 $(GO) test -vet=off -timeout 20m -p 4 -parallel 4 \
+	-ldflags=-X=$(WAZERO)/internal/version.version=$$($(GO) list -m -f '{{.Version}}' $(WAZERO))
+SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./scenarios/regress ./scenarios/natstest
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
 test: ## the tests
