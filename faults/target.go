@@ -31,13 +31,7 @@ func newTarget(fault string, victims []cluster.NodeID) target {
 // Name is "kill[n1,n2]".
 func (t target) Name() string { return t.fault + "[" + joinIDs(t.victims) + "]" }
 
-func joinIDs(ids []cluster.NodeID) string {
-	var names []string
-	for _, id := range ids {
-		names = append(names, string(id))
-	}
-	return strings.Join(names, ",")
-}
+func joinIDs(ids []cluster.NodeID) string { return strings.Join(cluster.Names(ids), ",") }
 
 // Victims are the nodes that the fault hits.
 func (t target) Victims() []cluster.NodeID { return slices.Clone(t.victims) }

@@ -139,7 +139,7 @@ func LoneLeader() engine.Scenario {
 			left := engine.Window("left", "left-end")
 			return []reports.Claim{
 				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: engine.NodeNames(r.Chosen["survivor"]), Window: left, GraceSeconds: quorumGrace,
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: quorumGrace,
 						ReasonContains: reason}),
 				refusesWrites("no-ack-left", "No new write is acknowledged.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
@@ -172,7 +172,7 @@ func frozenPeers() engine.Scenario {
 			left := engine.Window("left", "left-end")
 			return append(traffic.SettingsClaims(r),
 				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: engine.NodeNames(r.Chosen["survivor"]), Window: left, GraceSeconds: quorumGrace}),
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: quorumGrace}),
 				engine.Claim("no-ack-left", "No new write is acknowledged.", check.NoAck{Window: left, MinAttempts: 3}),
 				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: 3, MinAfter: 20,

@@ -68,7 +68,7 @@ func survivorsInRotation(r *engine.Run) (cs []reports.Claim) {
 	}
 	for i := range patientKills {
 		name := killName(i)
-		survivors := engine.NodeNames(engine.Others(r.Chosen[name]...))
+		survivors := cluster.Names(engine.Others(r.Chosen[name]...))
 		cs = append(cs, engine.Claim("in-rotation-"+name,
 			"While one node is down load balancers may use the others, also during elections.",
 			check.HealthCheck{Probe: "traffic", Nodes: survivors, Window: engine.Window(name, name+"-end"),

@@ -120,7 +120,7 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	if p.minority == none {
 		return cs
 	}
-	nodes := engine.NodeNames(p.minority.nodes(r.Chosen[p.name]))
+	nodes := cluster.Names(p.minority.nodes(r.Chosen[p.name]))
 	return append(cs,
 		neverReady(p.name+"-minority-not-ready", "A node without a quorum is not ready, from 5 s on.",
 			check.HealthCheck{Nodes: nodes, Window: p.window(), GraceSeconds: quorumGrace}),

@@ -62,7 +62,7 @@ func r1SPOF() engine.Scenario {
 					check.NoAck{Window: down, GraceSeconds: 1, Targets: []string{traffic.Settings}, MinAttempts: r1Attempts,
 						MaxSilenceSeconds: longestSilence}),
 				neverReady("not-ready-while-down", "While the node is down the others are not ready, from 5 s on, and say why.",
-					check.HealthCheck{Nodes: engine.NodeNames(r.Chosen["others"]), Window: down, GraceSeconds: quorumGrace,
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["others"]), Window: down, GraceSeconds: quorumGrace,
 						ReasonContains: []string{"no route to its leader"}}),
 				engine.Claim("recovers-with-node", "Once the node is back, settings can be written again.",
 					check.Availability{Window: engine.Window("returns", "returned"), Targets: []string{traffic.Settings},

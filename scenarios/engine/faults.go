@@ -202,7 +202,7 @@ func (r *Run) Select(ctx context.Context, on faults.Selector) ([]cluster.NodeID,
 // recordFault adds what the injector measured to the history.
 func (r *Run) recordFault(stage history.Stage, f faults.Fault, o faults.Observation, took time.Duration) {
 	e := history.Event{
-		Kind: "fault", Stage: stage, Name: f.Name(), Nodes: NodeNames(f.Victims()), Detail: o.Detail,
+		Kind: "fault", Stage: stage, Name: f.Name(), Nodes: cluster.Names(f.Victims()), Detail: o.Detail,
 		Data: map[string]any{"in_force": o.InForce},
 	}
 	for k, v := range o.Figures {

@@ -32,16 +32,7 @@ func Others(ids ...cluster.NodeID) []cluster.NodeID {
 }
 
 // JoinIDs is a list of nodes for names and texts.
-func JoinIDs(ids []cluster.NodeID) string { return strings.Join(NodeNames(ids), ", ") }
-
-// NodeNames returns the nodes as checkers and the history name them.
-func NodeNames(ids []cluster.NodeID) []string {
-	var names []string
-	for _, id := range ids {
-		names = append(names, string(id))
-	}
-	return names
-}
+func JoinIDs(ids []cluster.NodeID) string { return strings.Join(cluster.Names(ids), ", ") }
 
 // Node returns a node of the cluster.
 func (r *Run) Node(id cluster.NodeID) cluster.Node { return cluster.Find(r.Cluster, id) }

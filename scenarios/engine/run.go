@@ -359,7 +359,7 @@ func (r *Run) fail(doing string, err error) {
 
 // Note adds a remark about nodes, or about none, to the history. Claims do not judge it.
 func (r *Run) Note(name, detail string, nodes ...cluster.NodeID) {
-	r.Rec.Event(history.Event{Kind: "note", Name: name, Detail: detail, Nodes: NodeNames(nodes)})
+	r.Rec.Event(history.Event{Kind: "note", Name: name, Detail: detail, Nodes: cluster.Names(nodes)})
 }
 
 // Measure adds a measurement to the history, for claims with [check.Measured]. Its figures are
@@ -379,7 +379,7 @@ func (r *Run) Measure(name, detail string, figures map[string]any, nodes ...clus
 			data[k] = v
 		}
 	}
-	r.Rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: detail, Nodes: NodeNames(nodes), Data: data})
+	r.Rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: detail, Nodes: cluster.Names(nodes), Data: data})
 }
 
 // LogDir is the folder of logs in the scenario's bundle; "" if there is no bundle.

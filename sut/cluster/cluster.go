@@ -18,6 +18,15 @@ import (
 // the identity of the Raft peer.
 type NodeID string
 
+// Names returns the IDs as strings.
+func Names(ids []NodeID) []string {
+	var names []string
+	for _, id := range ids {
+		names = append(names, string(id))
+	}
+	return names
+}
+
 // Kind is the program that a node runs.
 type Kind string
 

@@ -113,11 +113,7 @@ func newAdmin(ctx context.Context, e *workload.Env, label string, home int) (*ad
 	if err != nil {
 		return nil, err
 	}
-	a := &admin{env: e, c: c}
-	for _, id := range cluster.IDs(e.Cluster) {
-		a.nodes = append(a.nodes, string(id))
-	}
-	return a, nil
+	return &admin{env: e, c: c, nodes: cluster.Names(cluster.IDs(e.Cluster))}, nil
 }
 
 func (a *admin) close() { a.c.Close() }
