@@ -25,7 +25,8 @@ const (
 
 // avoided are the bugs of nats-server that membershipd must not have.
 var avoided = []string{
-	"clock-redelivery", "consumer-vanishes", "create-crash", "job-stays", "member-refused", "update-crash",
+	"clock-redelivery", "consumer-vanishes", "create-crash", "job-stays", "log-deleted", "member-refused",
+	"update-crash",
 }
 
 // TestFindings holds that the findings in testdata still fail. Those of membershipd are fixed, and must

@@ -9,6 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"syscall"
 	"testing"
 	"time"
@@ -89,6 +90,25 @@ func TestEndedRaftGroupIsFatal(t *testing.T) {
 		}
 	default:
 		t.Error("it runs on")
+	}
+}
+
+// A stream applies no more entries after one that did not fit on the disk. nats-server deals with
+// its other errors itself.
+func TestFullDiskEndsTheStream(t *testing.T) {
+	full := errors.New("write 1.blk: no space left on device")
+	for cause, ends := range map[error]bool{full: true, errors.New("last sequence mismatch"): false} {
+		fatal, wentOn := make(chan error, 1), false
+		l := &serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal}
+		var stream sync.WaitGroup
+		stream.Go(func() {
+			l.Errorf("Error applying stream entries to '%s > %s': %v", "BUS", "ORDERS", cause)
+			wentOn = true
+		})
+		stream.Wait()
+		if wentOn == ends || (len(fatal) == 1) != ends {
+			t.Errorf("%v: the stream went on: %v, fatal errors: %d", cause, wentOn, len(fatal))
+		}
 	}
 }
 

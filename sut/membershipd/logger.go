@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"runtime"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -45,6 +46,10 @@ func (l *serverLog) Errorf(format string, v ...any) {
 		l.end(msg)
 		return
 	}
+	if strings.HasPrefix(format, applyError) && strings.Contains(msg, diskFull) {
+		l.end(msg)
+		runtime.Goexit() // see applyError
+	}
 	if l.routeRefused != nil && strings.Contains(msg, routeError) && strings.Contains(msg, "Authorization Violation") {
 		now := time.Now()
 		l.routeRefused.Store(&now)
@@ -69,6 +74,15 @@ const (
 // groupEnded is part of the line that nats-server logs when it stops a Raft group after a disk
 // error. It would run on without that group.
 const groupEnded = "Critical write error"
+
+// applyError begins the line that a stream's goroutine logs when it cannot store an entry. After other
+// disk errors that goroutine returns. After a full disk it goes on to the next entry, finds a gap, and
+// deletes the stream's Raft log. The server's shutdown comes too late to prevent that, so Errorf ends
+// the goroutine. Its deferred calls clean up.
+const (
+	applyError = "Error applying stream entries"
+	diskFull   = "no space left" // nats-server looks for the same words
+)
 
 // Debugf implements the embedded server's Logger.
 func (l *serverLog) Debugf(format string, v ...any) { l.log.Debug(fmt.Sprintf(format, v...)) }
