@@ -379,7 +379,8 @@ func (r *Run) Measure(name, detail string, figures map[string]any, nodes ...clus
 			data[k] = v
 		}
 	}
-	r.Rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: detail, Nodes: cluster.Names(nodes), Data: data})
+	r.Rec.Event(history.Event{Kind: check.KindMeasured, Name: name, Detail: detail, Nodes: cluster.Names(nodes),
+		Data: data})
 }
 
 // LogDir is the folder of logs in the scenario's bundle; "" if there is no bundle.
