@@ -24,20 +24,23 @@ const (
 	defaultSync = "2m, nats-server's default"
 )
 
-// The first minor versions of nats-server that know a setting.
+// The first versions of nats-server that know a setting.
 const (
 	oldest             = "v2.9" // that can be tested
 	sinceSync          = "v2.10"
 	sinceRoutePing     = "v2.10"
 	sinceTLSVersion    = "v2.11" // earlier ones use TLS 1.3 anyway
-	sinceRouteDeadline = "v2.12"
+	sinceRouteDeadline = "v2.12.1"
 
 	sinceHarmlessHealth = "v2.11" // see cluster.Spec.FullHealth
 )
 
-// knows reports whether a release has the settings of a minor version. Only releases of v2 do.
-func knows(release, minor string) bool {
-	return semver.Major(release) == "v2" && semver.Compare(semver.MajorMinor(release), minor) >= 0
+// knows reports whether a release has the settings of a version. Only releases of v2 do.
+func knows(release, since string) bool {
+	if since == semver.MajorMinor(since) {
+		release = semver.MajorMinor(release) // its release candidates count, too
+	}
+	return semver.Major(release) == "v2" && semver.Compare(release, since) >= 0
 }
 
 // settings are a configuration of nats-server.

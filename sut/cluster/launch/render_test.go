@@ -111,7 +111,7 @@ func TestRenderNATSServer(t *testing.T) {
 func TestRenderNATSServerByVersion(t *testing.T) {
 	for version, want := range map[string]struct{ refused, routeDeadline, noSync bool }{
 		"v2.8.4": {refused: true}, "v2.9.25": {noSync: true}, "v2.10.22": {}, "v2.11.10": {},
-		"v2.12.1": {routeDeadline: true}, "v2.15.3": {routeDeadline: true},
+		"v2.12.0": {}, "v2.12.1": {routeDeadline: true}, "v2.15.3": {routeDeadline: true},
 		"": {refused: true}, "v3.0.0": {refused: true},
 	} {
 		n := testNode(t, cluster.NATSServer)
