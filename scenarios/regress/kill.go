@@ -151,12 +151,13 @@ func forgottenScenario() engine.Scenario {
 
 // replicasDiverge: a node that replays its log forgets how many updates it had refused. So it applies
 // its last entries again. It refuses an update the second time, but stores a put twice.
-// 2.10.25 takes a snapshot after each refusal, which makes it rare.
+// 2.10.25 takes a snapshot after each refusal, which makes it rare. Since 2.12 only the leader
+// refuses updates, before they reach the log.
 func replicasDiverge() PublishedBug {
 	return PublishedBug{
 		ID: "5644", Title: "replicas of a bucket diverge when its leader is killed under compare-and-set",
 		Source:   "nats-io/nats-server#5644 and related issues",
-		Affected: []string{"v2.10.24"}, Fixed: []string{"v2.10.29"}, Seeds: 3,
+		Affected: []string{"v2.10.24"}, Fixed: []string{"v2.12.0"}, Seeds: 3,
 		Signatures: Signatures{
 			{"replicas-agree", []string{check.CodeReplicasDiffer, check.CodeReplicaMissing}},
 			{"cas-serialized", []string{check.CodeCASViolation}},

@@ -31,7 +31,7 @@ var bugs = []bug{
 	{loses: "a replicated stream vanishes when servers are killed and restarted", link: "issues/6888",
 		releases: []span{{"v2.10.17", "v2.10.23"}}, severity: Critical},
 	{loses: "replicas of a key-value bucket diverge after a kill", link: "issues/5644",
-		releases: []span{{"v2.10.17", "v2.10.29"}}, severity: Critical}, // seen in 2.10.25; 26 to 28 are untested
+		releases: []span{{"v2.10.17", "v2.12.0"}}, severity: Critical}, // rarer in 2.10.29 and 2.11.17
 	{loses: "two clients update the same revision of a key, and one update is lost", link: "issues/4320",
 		releases: []span{{"v2.9.20", "v2.9.25"}}, severity: Critical},
 	{loses: "a new stream that was edited is deleted when all servers are killed", link: "pull/7540",
