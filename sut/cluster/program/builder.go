@@ -147,7 +147,8 @@ type variant struct {
 	test   bool     // the test binary of the package instead
 }
 
-// own builds a package of this tree.
+// own builds a package of this tree. Only the daemon has a version, so that a commit to the daemon
+// does not change the other programs.
 func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version string, err error) {
 	if b.Source == "" && Packed() && v.suffix == "" {
 		return b.unpack(filepath.Base(pkg))
@@ -160,7 +161,11 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 	if v.test {
 		name += ".test"
 	}
-	version = treeVersion(ctx, tree) + v.suffix
+	flags := b.stripped()
+	if pkg == daemonPackage {
+		version = treeVersion(ctx, tree) + v.suffix
+		flags += " -X main.version=" + version
+	}
 	b.log(name, version)
 	entry := name + v.kind + "-" + b.goos() + "-"
 	lock, err := b.lock(ctx, entry+"last")
@@ -172,7 +177,7 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 	// overwrite that file, so callers get a copy.
 	last := filepath.Join(b.Cache, entry+"last", name)
 	path, err = b.store(name, entry, func(_, out string) error {
-		if err := b.build(ctx, tree, last, pkg, v, b.stripped()+" -X main.version="+version); err != nil {
+		if err := b.build(ctx, tree, last, pkg, v, flags); err != nil {
 			return err
 		}
 		return copyFile(out, last)
@@ -324,7 +329,7 @@ func (b *builder) lock(ctx context.Context, entry string) (*os.File, error) {
 
 func (b *builder) log(name, version string) {
 	if b.Log != nil {
-		_, _ = fmt.Fprintf(b.Log, "building %s %s\n", name, version) // only progress
+		_, _ = fmt.Fprintln(b.Log, strings.TrimSpace("building "+name+" "+version)) // only progress
 	}
 }
 
