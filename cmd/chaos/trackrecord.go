@@ -43,8 +43,7 @@ input, 3 a bug did not show, or a run said nothing.`,
 	fl.Uint64Var(&f.Seed, "seed", 1,
 		"seed of victims, orders and times; a bug that is a race is tried with the next ones too")
 	fl.IntVar(&f.Repeat, "repeat", 0,
-		"runs on the release with the bug, to see how often it shows (default: until it shows, as often as the bug's "+
-			"entry says)")
+		"runs on each release, to see how often the bug shows (default: until it shows, and once on a fixed release)")
 	fl.IntVar(&f.Procs, "procs", 3, "bugs at the same time, each with its own cluster")
 	fl.StringVar(&f.Out, "out", "proofs/track-record", "folder for the table and the bundles")
 	fl.StringVar(&f.Backend, "backend", "auto", "docker, simulation, process, or auto: docker where an engine answers")

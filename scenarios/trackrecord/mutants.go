@@ -213,7 +213,8 @@ func (m *mutantRun) write() error {
 		}
 		for _, c := range m.rows {
 			if c.Bug == cleanBuild && c.Scenario == r.Scenario {
-				row.Controls = []trackControl{{string(cluster.Membershipd), c.Finding, c.Seed, m.began, c.Seconds}}
+				row.Controls = []trackControl{{Version: string(cluster.Membershipd), Finding: c.Finding, Seed: c.Seed,
+					Date: m.began, Seconds: c.Seconds}}
 			}
 		}
 		table.merge([]trackRow{row})

@@ -30,7 +30,7 @@ type Options struct {
 
 	Bugs    string // comma separated; "" for all
 	Release string // run only this release of nats-server, bad or clean; "" for all
-	Repeat  int    // runs on the release with the bug; 0 means until it shows, as often as the bug's entry says
+	Repeat  int    // runs on each release; 0 means until the bug shows, as often as its entry says
 }
 
 // trackBook collects the rows of all workers.
@@ -273,17 +273,23 @@ func (t *tracker) controlScenario(ctx context.Context, b regress.PublishedBug, r
 	return t.control(ctx, b, *b.Control, row.Version, row.Version+", "+b.ControlNote, row)
 }
 
+// control runs a scenario in which the bug must not show. It is repeated like the bug, because a
+// release may only have made a race rare.
 func (t *tracker) control(ctx context.Context, b regress.PublishedBug, sc engine.Scenario, version, name string,
 	row *trackRow) error {
-	p, seed, err := t.conclusive(ctx, b, sc, version, row.Seed)
-	if err != nil {
-		return err
+	c := trackControl{Version: name}
+	for next := row.Seed; c.Runs < max(1, t.f.Repeat); {
+		p, seed, err := t.conclusive(ctx, b, sc, version, next)
+		if err != nil {
+			return err
+		}
+		next = seed + 1
+		f := b.Judge(p)
+		row.Backend = p.Evidence.Env.Backend
+		c.add(f, seed, p.Evidence)
+		t.log(b, name, seed, f, p)
 	}
-	f := b.Judge(p)
-	row.Backend = p.Evidence.Env.Backend
-	row.Controls = append(row.Controls, trackControl{Version: name, Finding: f, Seed: seed, Date: p.Evidence.Started,
-		Seconds: p.Evidence.Seconds})
-	t.log(b, name, seed, f, p)
+	row.Controls = append(row.Controls, c)
 	return nil
 }
 

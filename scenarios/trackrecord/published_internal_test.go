@@ -183,3 +183,19 @@ func TestTrackBookOfManyWriters(t *testing.T) {
 		}
 	}
 }
+
+// TestRareBugFailsAControl: one bad run among clean ones decides.
+func TestRareBugFailsAControl(t *testing.T) {
+	c := trackControl{Version: "v9.9.9"}
+	for seed, outcome := range []regress.Outcome{regress.Clean, regress.Reproduced, regress.NotReproduced,
+		regress.Reproduced, regress.Clean} {
+		c.add(regress.Finding{Outcome: outcome, Reason: "why"}, uint64(seed), reports.Evidence{})
+	}
+	controls := []trackControl{c}
+	if got, want := controlWords(controls), "v9.9.9: reproduced in 2 of 5 runs: why"; got != want || c.Seed != 1 {
+		t.Errorf("%q with seed %d, want %q with seed 1", got, c.Seed, want)
+	}
+	if err := trackVerdict([]trackRow{{Controls: controls}}); err == nil {
+		t.Error("the track record passes")
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
@@ -62,11 +63,27 @@ type trackRow struct {
 // trackControl is the same scenario on a release that must be clean.
 type trackControl struct {
 	Version string `json:"version"`
+	Runs    int    `json:"runs,omitempty"`
+	Alike   int    `json:"alike,omitempty"` // how many of them had the outcome
 	regress.Finding
 
-	Seed    uint64    `json:"seed"`
+	Seed    uint64    `json:"seed"` // of the run that the control describes
 	Date    time.Time `json:"date"`
 	Seconds float64   `json:"seconds"`
+}
+
+// bestToWorst are the outcomes of a control.
+var bestToWorst = []regress.Outcome{regress.Clean, regress.SafeDegraded, regress.NotReproduced, regress.Reproduced}
+
+// add counts a run. The control describes the first run with the worst outcome.
+func (c *trackControl) add(f regress.Finding, seed uint64, ev reports.Evidence) {
+	c.Runs++
+	if slices.Index(bestToWorst, f.Outcome) > slices.Index(bestToWorst, c.Outcome) {
+		c.Finding, c.Alike, c.Seed, c.Date, c.Seconds = f, 0, seed, ev.Started, ev.Seconds
+	}
+	if f.Outcome == c.Outcome {
+		c.Alike++
+	}
 }
 
 // command returns the command that repeats the run.
@@ -259,6 +276,9 @@ func controlWords(cs []trackControl) string {
 	var ws []string
 	for _, c := range cs {
 		w := fmt.Sprintf("%s: %s (%.0f s)", c.Version, c.Outcome, c.Seconds)
+		if c.Runs > 1 {
+			w = fmt.Sprintf("%s: %s in %d of %d runs", c.Version, c.Outcome, c.Alike, c.Runs)
+		}
 		if c.Outcome != regress.Clean {
 			w += ": " + c.Reason
 		}
