@@ -151,7 +151,7 @@ func (d *downgrade) wait(ctx context.Context, r *engine.Run, id cluster.NodeID) 
 	}
 	why := p.Why
 	if d.stuck = !p.OK; d.stuck {
-		why = fmt.Sprintf("%s with %s: %s. Its log ends with: %s", id, d.From, p.Why, lastLogLine(ctx, r.Node(id)))
+		why = fmt.Sprintf("%s with %s: %s", id, d.From, p.Why)
 	}
 	r.Measure(fmt.Sprintf("%s%d", downgradedPrefix, len(d.done)), why,
 		map[string]any{"returned": p.OK, "seconds": time.Since(began).Seconds()}, id)
@@ -193,16 +193,6 @@ func measureLost(ctx context.Context, r *engine.Run, name string, earlier, nodes
 	r.Measure(name, l.First, map[string]any{"streams_compared": l.Compared, "streams_lost": l.Streams,
 		"replicas_lost": l.Replicas, "messages_lost": l.Messages, "consumers_lost": l.Consumers})
 	return nil
-}
-
-// lastLogLine is the end of a node's log, which mostly tells why it has exited.
-func lastLogLine(ctx context.Context, n cluster.Node) string {
-	b, err := cluster.ReadLog(ctx, n)
-	if err != nil {
-		return err.Error()
-	}
-	text := strings.TrimSpace(string(b))
-	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
 func (o RoundTrip) claims(r *engine.Run) []reports.Claim {

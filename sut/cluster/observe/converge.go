@@ -14,7 +14,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-const pollInterval = 100 * time.Millisecond
+const (
+	pollInterval  = 100 * time.Millisecond
+	exitedTimeout = 5 * time.Second
+)
 
 // Progress is how far a cluster has converged: all nodes are ready and members of the meta group,
 // every stream has a leader, and all replicas are current and equal. With membershipd, its six buckets
@@ -69,7 +72,33 @@ func WaitConverged(ctx context.Context, c cluster.Cluster, want Want) (last Prog
 		}
 		return p.OK
 	})
+	if !last.OK {
+		last.Why += exited(context.WithoutCancel(ctx), c)
+	}
 	return last
+}
+
+// exited names the first node that has ended with an error of its own, such as a refused
+// configuration. It returns "" if there is none.
+func exited(ctx context.Context, c cluster.Cluster) string {
+	const bySignal = 128 // and above
+	ctx, cancel := context.WithTimeout(ctx, exitedTimeout)
+	defer cancel()
+	for _, n := range c.Nodes() {
+		if s, err := n.State(ctx); err == nil && !s.Running && s.ExitCode > 0 && s.ExitCode < bySignal {
+			return fmt.Sprintf("; %s has exited with code %d: %s", n.ID(), s.ExitCode, lastLogLine(ctx, n))
+		}
+	}
+	return ""
+}
+
+func lastLogLine(ctx context.Context, n cluster.Node) string {
+	b, err := cluster.ReadLog(ctx, n)
+	if err != nil {
+		return err.Error()
+	}
+	text := strings.TrimSpace(string(b))
+	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
 func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]bool) Progress {

@@ -1,10 +1,13 @@
 package observe
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
+	"strings"
 	"sync"
 	"testing"
 
@@ -24,6 +27,15 @@ type fakeNode struct {
 	jsz    func(look int) string // the answer to the n-th look, from 1; "" for status 500
 	status string                // of /statusz; "" where the kind has none
 	frozen chan struct{}         // accepts and does not answer until it is closed
+	exit   int                   // its exit code; 0 while it runs
+}
+
+func (n *fakeNode) State(context.Context) (cluster.State, error) {
+	return cluster.State{Running: n.exit == 0, ExitCode: n.exit}, nil
+}
+
+func (n *fakeNode) Logs(context.Context) (io.ReadCloser, error) {
+	return io.NopCloser(strings.NewReader("starting\nunknown field\n")), nil
 }
 
 func (n *fakeNode) ID() cluster.NodeID { return n.id }

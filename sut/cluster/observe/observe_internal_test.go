@@ -363,6 +363,19 @@ func TestFrozenNode(t *testing.T) {
 	}
 }
 
+// TestExitedNodeIsNamed: the log of a killed node explains nothing.
+func TestExitedNodeIsNamed(t *testing.T) {
+	cl := newCluster(t)
+	cl.nodes[0].ready, cl.nodes[0].exit = false, 137
+	cl.nodes[1].ready, cl.nodes[1].exit = false, 1
+	ctx, cancel := context.WithTimeout(t.Context(), shortLook)
+	defer cancel()
+	const want = " nodes are ready; n2 has exited with code 1: unknown field"
+	if p := WaitConverged(ctx, cl, Want{}); !strings.HasSuffix(p.Why, want) {
+		t.Errorf("%q does not end with %q", p.Why, want)
+	}
+}
+
 // TestConvergesWhenTheLastNodeGetsReady: the wait looks again.
 func TestConvergesWhenTheLastNodeGetsReady(t *testing.T) {
 	cl := newCluster(t)
