@@ -61,7 +61,8 @@ explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m)
 WAZERO = github.com/tetratelabs/wazero
 GO_TEST = GOGC=400 $(GO) test -vet=off -timeout 20m -p 4 -parallel 4 \
 	-ldflags=-X=$(WAZERO)/internal/version.version=$$($(GO) list -m -f '{{.Version}}' $(WAZERO))
-SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./scenarios/regress ./scenarios/natstest
+SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./scenarios/regress ./scenarios/natstest \
+	./sut/store ./sut/membershipd/repair ./sut/membershipd/users ./sut/membershipd/firewall
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
 test: ## the tests

@@ -89,23 +89,13 @@ func startTogether(t *testing.T, c cluster.Cluster) {
 	wg.Wait()
 }
 
+// TestUpAndDown runs membershipd. The other tests run nats-server.
 func TestUpAndDown(t *testing.T) {
-	d, plain := backend(t)
-	own, err := program.Resolve(t.Context(), "membershipd", program.Options{GOOS: "linux"})
+	d, _ := backend(t)
+	sub, err := program.Resolve(t.Context(), "membershipd", program.Options{GOOS: "linux"})
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Run(plain.String(), func(t *testing.T) { upAndDown(t, d, plain, func(cluster.Cluster) {}) })
-	t.Run(own.String(), func(t *testing.T) {
-		upAndDown(t, d, own, func(c cluster.Cluster) { secretsStay(t, c) })
-	})
-	if n := len(d.Images()); n != 4 {
-		t.Errorf("%d images, want those of pause, agent and two daemons: %v", n, d.Images())
-	}
-}
-
-func upAndDown(t *testing.T, d *docker.Backend, sub cluster.Build, use func(cluster.Cluster)) {
-	t.Helper()
 	began := time.Now()
 	c, err := d.NewCluster(t.Context(), cluster.Spec{RunID: "test-time", Name: "t", Build: sub, AdminKey: adminKey})
 	if err != nil {
@@ -118,7 +108,10 @@ func upAndDown(t *testing.T, d *docker.Backend, sub cluster.Build, use func(clus
 		awaitHealthy(t, n)
 	}
 	healthy := time.Since(began)
-	use(c)
+	secretsStay(t, c)
+	if n := len(d.Images()); n != 3 {
+		t.Errorf("%d images, want those of pause, agent and daemon: %v", n, d.Images())
+	}
 	began = time.Now()
 	if err := c.Close(t.Context()); err != nil {
 		t.Error(err)
@@ -240,8 +233,9 @@ func frozenAgentBlocksNoCall(t *testing.T, n cluster.Node) {
 
 func TestPublishedPorts(t *testing.T) {
 	_, sub := backend(t)
-	bin := binaries(t)
-	d, err := docker.New(t.Context(), docker.Options{Pause: bin.pause, Agent: bin.agent, Publish: true})
+	options, _ := helpers() // backend has reported an error
+	options.Publish = true
+	d, err := docker.New(t.Context(), options)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -269,18 +263,6 @@ func TestPublishedPorts(t *testing.T) {
 	if now := c.Nodes()[2].Endpoints(); now != was {
 		t.Errorf("endpoints changed from %+v to %+v", was, now)
 	}
-}
-
-type built struct{ pause, agent string }
-
-func binaries(t *testing.T) built {
-	t.Helper()
-	agent, err1 := program.Agent(t.Context(), program.Options{})
-	pause, err2 := program.Pause(t.Context(), program.Options{})
-	if err := errors.Join(err1, err2); err != nil {
-		t.Fatal(err)
-	}
-	return built{pause: pause, agent: agent}
 }
 
 // TestInterruptedClusterLeavesNothing cancels at different moments of the making.

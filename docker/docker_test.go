@@ -26,6 +26,13 @@ const adminKey = "UAOEXEGERXGB6EJZF6GVSPIJVDQLNONK7FJGNNVBP67DIVUDSEPC4PFR"
 
 const plainServer = "nats-server@" + program.LatestServer
 
+// helpers builds the programs that run beside each daemon.
+var helpers = sync.OnceValues(func() (docker.Options, error) {
+	agent, errAgent := program.Agent(context.Background(), program.Options{})
+	pause, errPause := program.Pause(context.Background(), program.Options{})
+	return docker.Options{Pause: pause, Agent: agent}, errors.Join(errAgent, errPause)
+})
+
 func backend(t *testing.T) (*docker.Backend, cluster.Build) {
 	t.Helper()
 	ctx := t.Context()
@@ -36,15 +43,11 @@ func backend(t *testing.T) (*docker.Backend, cluster.Build) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	agent, err := program.Agent(ctx, program.Options{})
+	options, err := helpers()
 	if err != nil {
 		t.Fatal(err)
 	}
-	pause, err := program.Pause(ctx, program.Options{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	d, err := docker.New(ctx, docker.Options{Pause: pause, Agent: agent})
+	d, err := docker.New(ctx, options)
 	if err != nil {
 		t.Fatal(err)
 	}
