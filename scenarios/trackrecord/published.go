@@ -286,7 +286,7 @@ func (t *tracker) control(ctx context.Context, b regress.PublishedBug, sc engine
 		next = seed + 1
 		f := b.Judge(p)
 		row.Backend = p.Evidence.Env.Backend
-		c.add(f, seed, p.Evidence)
+		c.add(f, seed, p)
 		t.log(b, name, seed, f, p)
 	}
 	row.Controls = append(row.Controls, c)

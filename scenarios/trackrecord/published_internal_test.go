@@ -184,18 +184,34 @@ func TestTrackBookOfManyWriters(t *testing.T) {
 	}
 }
 
-// TestRareBugFailsAControl: one bad run among clean ones decides.
-func TestRareBugFailsAControl(t *testing.T) {
-	c := trackControl{Version: "v9.9.9"}
-	for seed, outcome := range []regress.Outcome{regress.Clean, regress.Reproduced, regress.NotReproduced,
-		regress.Reproduced, regress.Clean} {
-		c.add(regress.Finding{Outcome: outcome, Reason: "why"}, uint64(seed), reports.Evidence{})
+func TestRepeatedControl(t *testing.T) {
+	type run struct {
+		outcome regress.Outcome
+		status  reports.Status
 	}
-	controls := []trackControl{c}
-	if got, want := controlWords(controls), "v9.9.9: reproduced in 2 of 5 runs: why"; got != want || c.Seed != 1 {
-		t.Errorf("%q with seed %d, want %q with seed 1", got, c.Seed, want)
-	}
-	if err := trackVerdict([]trackRow{{Controls: controls}}); err == nil {
-		t.Error("the track record passes")
+	clean, bug := run{regress.Clean, reports.StatusPass}, run{regress.Reproduced, reports.StatusFail}
+	other, void := run{regress.NotReproduced, reports.StatusFail}, run{regress.NotReproduced, reports.StatusInconclusive}
+	for _, tc := range []struct {
+		runs   []run
+		want   string
+		seed   uint64
+		passes bool
+	}{
+		{[]run{clean, bug, other, bug, clean}, "v9: reproduced in 2 of 5 runs: why", 1, false},
+		{[]run{void, clean, other}, "v9: not reproduced in 1 of 3 runs: why", 2, false},
+		{[]run{void, clean, void, clean}, "v9: clean in 2 of 4 runs", 1, true},
+		{[]run{void, void}, "v9: not reproduced in 2 of 2 runs: why", 0, false},
+	} {
+		c := trackControl{Version: "v9"}
+		for seed, r := range tc.runs {
+			c.add(regress.Finding{Outcome: r.outcome, Reason: "why"}, uint64(seed), reports.Proof{Status: r.status})
+		}
+		controls := []trackControl{c}
+		if got := controlWords(controls); got != tc.want || c.Seed != tc.seed {
+			t.Errorf("%q with seed %d, want %q with seed %d", got, c.Seed, tc.want, tc.seed)
+		}
+		if err := trackVerdict([]trackRow{{Controls: controls}}); (err == nil) != tc.passes {
+			t.Errorf("%s: the verdict is %v", tc.want, err)
+		}
 	}
 }

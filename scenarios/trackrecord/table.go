@@ -70,18 +70,25 @@ type trackControl struct {
 	Seed    uint64    `json:"seed"` // of the run that the control describes
 	Date    time.Time `json:"date"`
 	Seconds float64   `json:"seconds"`
+
+	rank int // of that run
 }
 
 // bestToWorst are the outcomes of a control.
 var bestToWorst = []regress.Outcome{regress.Clean, regress.SafeDegraded, regress.NotReproduced, regress.Reproduced}
 
-// add counts a run. The control describes the first run with the worst outcome.
-func (c *trackControl) add(f regress.Finding, seed uint64, ev reports.Evidence) {
-	c.Runs++
-	if slices.Index(bestToWorst, f.Outcome) > slices.Index(bestToWorst, c.Outcome) {
-		c.Finding, c.Alike, c.Seed, c.Date, c.Seconds = f, 0, seed, ev.Started, ev.Seconds
+// add counts a run. The control describes the first run with the worst outcome. An inconclusive run
+// shows nothing, so any other replaces it.
+func (c *trackControl) add(f regress.Finding, seed uint64, p reports.Proof) {
+	rank := slices.Index(bestToWorst, f.Outcome)
+	if f.Outcome == regress.NotReproduced && p.Status == reports.StatusInconclusive {
+		rank = -1
 	}
-	if f.Outcome == c.Outcome {
+	if c.Runs++; c.Runs == 1 || rank > c.rank {
+		c.Finding, c.Seed, c.Date, c.Seconds = f, seed, p.Evidence.Started, p.Evidence.Seconds
+		c.rank, c.Alike = rank, 0
+	}
+	if rank == c.rank {
 		c.Alike++
 	}
 }
