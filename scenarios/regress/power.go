@@ -21,8 +21,9 @@ const (
 
 	// quickInterval makes nats-server look for idle files more often.
 	quickInterval = "10ms"
-	// pausedFor is longer than the 30 s after which a file counts as idle.
-	pausedFor      = 45 * time.Second
+	// pausedFor is far longer than the 30 s after which a file counts as idle. A sync must come while the
+	// node writes messages of that age, and it writes those of a minute in about 50 ms.
+	pausedFor      = 75 * time.Second
 	catchUpTimeout = 8 * time.Second
 )
 
@@ -119,7 +120,7 @@ func catchUpDropped() PublishedBug {
 
 func catchUpScenario(name string, paused bool) engine.Scenario {
 	return engine.Scenario{
-		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 100, Sync: quickInterval, MinDensity: 1,
+		Name: prefix + name, Family: family, Only: cluster.NATSServer, Seconds: 120, Sync: quickInterval, MinDensity: 1,
 		Needs: lifecycleOnly,
 		Doc:   "a follower is paused under load, catches up, is restarted and leads: no acknowledged message is lost",
 		Steps: func(*engine.Plan) []engine.Step {
