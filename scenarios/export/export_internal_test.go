@@ -137,11 +137,11 @@ func TestReproduction(t *testing.T) {
 	if err := os.Remove(filepath.Join(dir, "go.mod")); err != nil {
 		t.Fatal(err)
 	}
+	vet := exec.Command("go", "vet", "./"+dir)
 	// built like the programs of other tests, so that its packages are compiled already
-	build := exec.Command("go", "test", "-c", "-vet=off", "-trimpath", "-ldflags=-s -w", "-o", t.TempDir(), "./"+dir)
-	build.Env = append(os.Environ(), "CGO_ENABLED=0")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Errorf("the test does not compile: %v\n%s", err, out)
+	vet.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
+	if out, err := vet.CombinedOutput(); err != nil {
+		t.Errorf("vet: %v\n%s", err, out)
 	}
 }
 
