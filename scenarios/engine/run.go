@@ -72,6 +72,8 @@ type Run struct {
 	phase     string
 	active    map[string]*activeFault
 	lastStart time.Time // of a daemon, also by a supervisor or by healing a fault
+
+	unexamined []string // guarded by mu
 }
 
 // Execute runs a scenario, and returns its proof and the folder of its bundle. An error means that
@@ -112,7 +114,7 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 		if ev.Claims, ev.Inputs, err = r.Claims(); err != nil {
 			r.fail("make the claims", err)
 		}
-		ev.Errors = r.errs
+		ev.Errors, ev.NotExamined = r.errs, r.Unexamined()
 	}
 	ev.Seconds = time.Since(r.started).Seconds()
 	return r, ev, nil
