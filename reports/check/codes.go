@@ -88,6 +88,7 @@ const (
 	CodeSkipped        = "skipped"
 	CodeBehind         = "behind"
 	CodeRedelivered    = "redelivered-after-ack"
+	CodeNotRedelivered = "not-redelivered" // a message that was certainly not acknowledged
 	CodeOutOfOrder     = "out-of-order"
 	CodeDelivDiffers   = "delivered-differs"
 	CodeStranded       = "stranded"

@@ -16,7 +16,7 @@ type Consumers struct {
 	// "pull", "ordered", "watch"; empty means those in the record
 	Kinds         []string `json:"kinds,omitempty"`
 	MinDeliveries int      `json:"min_deliveries,omitempty"` // fewer of any kind are Inconclusive; 0 means 1
-	// every item must have arrived (for watchers: every key's last)
+	// every item must have arrived (for watchers: every key's last), and again if it was not acked
 	Complete bool `json:"complete,omitempty"`
 	// Clients are name prefixes of the clients that follow the target, for a claim about "ordered"
 	// or "watch" alone. A client that connected and received nothing has skipped everything.
@@ -46,7 +46,7 @@ type arrivals struct {
 
 	redelivered int // deliveries that the server did not count as the message's first
 
-	skipped, behind, order, differs, never, subject *violation
+	skipped, behind, order, differs, never, subject, abandoned *violation
 }
 
 // sentValue is when a value was first sent, and to which subject or key.
@@ -86,7 +86,7 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 	}
 	j := judgement{
 		figures: []Figure{count("items", len(rb.items))},
-		broken:  []*violation{a.never, a.differs, a.subject, a.skipped, again, a.order, a.behind},
+		broken:  []*violation{a.never, a.differs, a.subject, a.skipped, again, a.order, a.behind, a.abandoned},
 	}
 	total := 0
 	for _, kind := range kinds {
@@ -98,6 +98,11 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 				c.Target))
 		total += a.total[kind]
 		a.judge(kind)
+		if kind == kindPull && c.Complete {
+			for _, d := range unacknowledged(h, c.Target, rb) {
+				abandon(a.abandoned, d, rb.drain.At)
+			}
+		}
 		if len(c.Clients) > 0 {
 			j.figures = append(j.figures, count("silent", a.countSilent(h, kind)))
 		}
@@ -121,6 +126,7 @@ func (c Consumers) arrivals(h *history.History, rb readback) *arrivals {
 		never: newViolation(CodeNeverSent, promiseLog, "deliveries from %s have a value that no client sent", c.Target),
 		subject: newViolation(CodeWrongSubject, promiseLog,
 			"deliveries from %s have another subject or key than the message was sent to", c.Target),
+		abandoned: notRedelivered(c.Target),
 	}
 	for op := range operations(h, c.Target, writes...) {
 		if was, ok := a.sent[op.Value]; op.Outcome != history.Failed && (!ok || op.Invoke < was.at) {

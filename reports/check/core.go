@@ -14,6 +14,8 @@ import (
 // once, so a message counts only if nothing excuses its loss: the sender's server had accepted it
 // (it answered a PING behind it on the same connection), and the subscriber stayed connected to one
 // node from a second before the message was sent until a second after it was accepted.
+// While a subscriber stays connected, no message may reach it twice or before an earlier one of the
+// same sender.
 type CoreDelivered struct {
 	Window   Window `json:"window"`    // of the messages
 	Target   string `json:"target"`    // subject
@@ -35,6 +37,7 @@ type subscriber struct {
 	client   string
 	spans    []Span
 	received map[string]bool
+	arrivals []*history.Delivery // in the order of the record
 }
 
 // Name implements Checker.
@@ -62,7 +65,7 @@ func (c CoreDelivered) judge(h *history.History) (judgement, error) {
 	}
 	return judgement{
 		figures: []Figure{count("sent", len(sent)), count("subscribers", len(subscribers)), count("pairs", lost.of)},
-		broken:  []*violation{lost},
+		broken:  append([]*violation{lost}, c.misdelivered(h, w, subscribers)...),
 		doubt: cmp.Or(
 			tooFew(CodeTooFewClients, receiving(subscribers), c.MinClients, "subscribers received anything"),
 			tooFew(CodeTooFewArrived, lost.of, max(c.MinPairs, 1),
@@ -111,9 +114,10 @@ func (c CoreDelivered) subscribers(h *history.History) []*subscriber {
 		}
 		return by[client]
 	}
-	for _, d := range h.Deliveries {
-		if d.Kind == "core" && d.Target == c.Target {
-			add(d.Client).received[d.Value] = true
+	for i := range h.Deliveries {
+		if d := &h.Deliveries[i]; d.Kind == "core" && d.Target == c.Target {
+			s := add(d.Client)
+			s.received[d.Value], s.arrivals = true, append(s.arrivals, d)
 		}
 	}
 	for _, x := range h.Conns {
@@ -145,6 +149,9 @@ func (c CoreDelivered) subscribers(h *history.History) []*subscriber {
 func (c CoreDelivered) corruptions() []Corruption {
 	all := []Corruption{
 		{"drop-core-delivery", Fail, CodeSkipped, "a delivery to a connected subscriber", c.dropCore},
+		{"repeat-core-delivery", Fail, CodeTooOften, "a delivery to a subscriber that stays connected", c.repeatCore},
+		{"swap-core-deliveries", Fail, CodeOutOfOrder, "two messages that a sender sent one after the other",
+			c.swapCore},
 	}
 	if len(c.Clients) > 0 {
 		all = append(all, Corruption{"silence-subscriber", Fail, CodeSkipped, "a connected subscriber with a name",

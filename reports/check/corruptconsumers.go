@@ -18,6 +18,10 @@ func (c Consumers) corruptions() []Corruption {
 		{"swap-deliveries", Fail, CodeOutOfOrder, "a watcher that received two values", c.swapDeliveries},
 		{"deliver-never-sent", Fail, CodeNeverSent, "a delivery", c.deliverNeverSent},
 	}
+	if c.Complete && (len(c.Kinds) == 0 || slices.Contains(c.Kinds, kindPull)) {
+		all = append(all, Corruption{"never-redeliver", Fail, CodeNotRedelivered, "a delivery to a pull client",
+			c.neverRedeliver})
+	}
 	if len(c.Clients) > 0 {
 		all = append(all, Corruption{"silence-consumer", Fail, CodeSkipped, "a connected client that must receive something",
 			c.silenceConsumer})

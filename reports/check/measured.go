@@ -66,7 +66,7 @@ func (b Bound) holds(v float64) bool {
 func (Measured) Name() string { return "measured" }
 
 func (c Measured) judge(h *history.History) (judgement, error) {
-	if len(c.Names) == 0 || len(c.Bounds)+len(c.Same)+len(c.Differ) == 0 {
+	if len(c.Names) == 0 || len(c.Needs)+len(c.Bounds)+len(c.Same)+len(c.Differ) == 0 {
 		return judgement{}, inconclusive(CodeBadParams, "The claim names no measurement, or no bound.")
 	}
 	beyond := newViolation(CodeOutOfBounds, promiseMeasured, "measured figures are out of their bounds")
@@ -183,7 +183,9 @@ func (c Measured) corruptions() []Corruption {
 	const needs = "a measurement"
 	all := []Corruption{{"drop-measures", Inconclusive, CodeTooFewEvents, "", c.dropMeasures}}
 	if len(c.Bounds) > 0 {
-		all = append(all, Corruption{"measure-beyond", Fail, CodeOutOfBounds, needs, c.measureBeyond})
+		all = append(all, Corruption{"measure-beyond", Fail, CodeOutOfBounds, needs, c.measureBeyond(c.Bounds)})
+	} else if len(c.Needs) > 0 {
+		all = append(all, Corruption{"miss-precondition", Inconclusive, CodeTooFewTries, needs, c.measureBeyond(c.Needs)})
 	}
 	if len(c.Same) > 0 {
 		all = append(all, Corruption{"measure-unlike", Fail, CodeNotSame, needs,
@@ -207,19 +209,21 @@ func (c Measured) remeasure(f func(data map[string]any)) corruptFunc {
 	}
 }
 
-// measureBeyond moves a figure out of one of its bounds.
-func (c Measured) measureBeyond(h *history.History, rng *rand.Rand) string {
-	b := c.Bounds[rng.IntN(len(c.Bounds))]
-	beyond := 0.0
-	switch {
-	case b.AtMost != nil:
-		beyond = *b.AtMost*1.01 + 1
-	case b.AtLeast != nil:
-		beyond = *b.AtLeast - max(1, *b.AtLeast/100)
-	default:
-		return "" // the bound allows everything
+// measureBeyond moves a figure out of one of these bounds.
+func (c Measured) measureBeyond(bounds []Bound) corruptFunc {
+	return func(h *history.History, rng *rand.Rand) string {
+		b := bounds[rng.IntN(len(bounds))]
+		beyond := 0.0
+		switch {
+		case b.AtMost != nil:
+			beyond = *b.AtMost*1.01 + 1
+		case b.AtLeast != nil:
+			beyond = *b.AtLeast - max(1, *b.AtLeast/100)
+		default:
+			return "" // the bound allows everything
+		}
+		return c.remeasure(func(data map[string]any) { data[b.Figure] = beyond })(h, rng)
 	}
-	return c.remeasure(func(data map[string]any) { data[b.Figure] = beyond })(h, rng)
 }
 
 func (c Measured) dropMeasures(h *history.History, _ *rand.Rand) string {

@@ -105,7 +105,7 @@ func (c WorkQueue) judge(h *history.History) (judgement, error) {
 			j.stored = true
 		}
 	}
-	repeats := q.repeated(c, h)
+	repeats, abandoned := q.repeated(c, h), c.abandoned(h, rb)
 	again, acks, late := redelivered(h, c.Target, promiseQueue)
 	exhausted, terminated := q.account(c, rb.drain.At, history.Faults(h)), 0
 	for _, d := range acks {
@@ -118,7 +118,7 @@ func (c WorkQueue) judge(h *history.History) (judgement, error) {
 			count("left", len(rb.items)), count("arrived_late", late), count("stored_again_after_retry", q.restored),
 			count("repeats", repeats)},
 		broken: []*violation{q.missing, q.unacked, again, q.often, q.never, q.subject, q.failed, q.accepted, q.twice,
-			q.sequence, q.full, q.kept},
+			q.sequence, q.full, q.kept, abandoned},
 		doubt: cmp.Or(
 			tooFew(CodeTooFewAcked, q.missing.of, max(c.MinAcked, 1), "jobs of %s were acked to their publishers", c.Target),
 			tooFew(CodeTooFewArrived, len(acks), cmp.Or(c.MinHandled, 1), "jobs of %s were acked by a worker", c.Target),
