@@ -123,7 +123,7 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 
 func saveFinding(out io.Writer, dir string, f explore.Finding) error {
 	path := explore.FindingFile(dir, f.Name())
-	_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n        chaos replay %s\n", f.Claim, f.Code, f.Detail, path)
+	_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n        %s\n", f.Claim, f.Code, f.Detail, explore.ReplayCommand(path))
 	return f.Write(path)
 }
 

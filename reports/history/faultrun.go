@@ -14,7 +14,13 @@ type FaultRun struct {
 	Gone     string   `json:"gone,omitempty"`     // by the probe, after healing
 	Others   string   `json:"others,omitempty"`   // by the probe, on an unaffected node
 	NotSeen  string   `json:"not_seen,omitempty"` // which probe never saw the expected state
+	// Unprobed says what was done, for a fault that no probe measured. Its times are those at which it
+	// was made and ended.
+	Unprobed string `json:"unprobed,omitempty"`
 }
+
+// DataUnprobed is the key of [FaultRun.Unprobed] in the Data of a fault's events.
+const DataUnprobed = "unprobed"
 
 // Until is the time of the fault's last known stage.
 func (f FaultRun) Until() int64 { return max(f.Decided, f.InForce, f.Healing, f.Healed) }
@@ -43,6 +49,9 @@ func (f *FaultRun) add(e *Event) {
 	f.Noop = f.Noop || e.Noop
 	if len(f.Nodes) == 0 && e.Stage != StageOthers {
 		f.Nodes = e.Nodes
+	}
+	if what, ok := e.Data[DataUnprobed].(string); ok {
+		f.Unprobed = what
 	}
 	// The stage is what the harness reached. The probe's measurement, where there is one, overrules
 	// it.

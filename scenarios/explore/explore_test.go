@@ -2,6 +2,7 @@ package explore_test
 
 import (
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -60,5 +61,26 @@ func TestFindReplayShrink(t *testing.T) {
 		if err != nil || p.Status != reports.StatusFail || p.Evidence.Harness != s.Harness {
 			t.Errorf("the report says %q, by %v (%v)", p.Status, p.Evidence.Harness, err)
 		}
+		showsItsCause(t, p, f)
+	}
+}
+
+// showsItsCause holds that the proof of a finding has its faults, and a command that repeats it.
+func showsItsCause(t *testing.T, p reports.Proof, f explore.Finding) {
+	t.Helper()
+	if len(p.Faults) != len(f.Faults) {
+		t.Fatalf("the proof has the faults %+v, want %v", p.Faults, f.Faults)
+	}
+	for i, got := range p.Faults {
+		want := f.Faults[i]
+		if !strings.HasPrefix(got.Name, want.Kind+"[n1]") || got.Healing-got.InForce != int64(want.For) ||
+			got.Decided-p.Faults[0].Decided != int64(want.At-f.Faults[0].At) || got.Decided < int64(want.At) ||
+			got.Decided > int64(p.Evidence.Seconds*1e9) || got.Unprobed == "" || got.Measured != "" {
+			t.Errorf("the proof has %+v for %v", got, want)
+		}
+	}
+	again, err := explore.ReadFinding(strings.TrimPrefix(p.Evidence.Command, "chaos replay "))
+	if err != nil || !reflect.DeepEqual(again, f) {
+		t.Errorf("%q repeats %+v, want %+v (%v)", p.Evidence.Command, again, f, err)
 	}
 }

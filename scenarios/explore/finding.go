@@ -15,7 +15,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -116,12 +115,7 @@ func (o Output) logSegment(s simulation.Segment) {
 func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error) {
 	began, obs := time.Now(), observer{}
 	if out.Dir != "" {
-		obs.ended = func(harness *simulation.Machine) error {
-			job := s.job
-			job.Harness = s.Harness
-			_, err := simulated.Judge(harness, job, filepath.Join(out.Dir, ScenarioName), began)
-			return err
-		}
+		obs.ended = func(harness *simulation.Machine) error { return s.writeBundle(harness, f, out.Dir, began) }
 	}
 	p, err := newPlayer(ctx, s, f.Start, out)
 	if err != nil {

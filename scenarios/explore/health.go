@@ -2,9 +2,6 @@ package explore
 
 import (
 	"context"
-	"encoding/json"
-	"fmt"
-	"os"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -20,10 +17,7 @@ const (
 	healthLoad = "health"
 	// healthFaults is long enough for a node to notice a fault, and for some polls after that.
 	healthFaults = 10 * time.Second
-	// reactionsFile is on the machine of the harness, which does not know the faults. The explorer writes
-	// it when they have ended.
-	reactionsFile = "/reactions.json"
-	faultsMark    = "faults begin"
+	faultsMark   = "faults begin"
 )
 
 // A reaction is what some nodes must answer on a health endpoint for a while.
@@ -36,17 +30,13 @@ type reaction struct {
 func health() load {
 	var claims []reports.Claim
 	read := engine.Do("read how the nodes had to react", func(_ context.Context, r *engine.Run) error {
-		var reactions []reaction
-		b, err := os.ReadFile(reactionsFile)
-		if err == nil {
-			err = json.Unmarshal(b, &reactions)
-		}
+		t, err := readTold()
 		if err != nil {
-			return fmt.Errorf("read the reactions: %w", err)
+			return err
 		}
 		var began int64
 		r.Rec.Last(func(h *history.History) { began, _ = h.Mark(faultsMark) })
-		for _, x := range reactions {
+		for _, x := range t.Reactions {
 			x.Check.Window = engine.Window(x.Claim+" from", x.Claim+" to")
 			r.Rec.Event(history.Event{Kind: "mark", Name: x.Check.Window.From, At: began + int64(x.From)})
 			r.Rec.Event(history.Event{Kind: "mark", Name: x.Check.Window.To, At: began + int64(x.To)})

@@ -34,6 +34,9 @@ type injector struct {
 	next  int            // the first step that is still to come
 	holds map[effect]int // how many faults in force have an effect
 	armed []*trap
+
+	now     time.Duration // of the latest change to a disk, as World.Now
+	journal journal
 }
 
 // An effect is what faults do to a node. It lasts until the last of them ends. Kill stands for all
@@ -97,6 +100,9 @@ func (in *injector) until() (Offset, bool) {
 func (in *injector) apply(w *simulation.World, now Offset) error {
 	for ; in.next < len(in.steps) && in.steps[in.next].at <= now; in.next++ {
 		s := in.steps[in.next]
+		if s.end || s.fault.Kind != Crash {
+			in.journal = append(in.journal, entry{w.Now(), s.fault, s.end})
+		}
 		if s.end {
 			if err := in.heal(w, s.fault); err != nil {
 				return err
@@ -307,7 +313,10 @@ func links(w *simulation.World, m *simulation.Machine, l simulation.Link) {
 // again.
 func (in *injector) watch(w *simulation.World) {
 	for i := range nodes {
-		w.Machines[i].OnDisk = func(s simulation.DiskStep) simulation.Crash { return in.onDisk(i+1, s.Path) }
+		w.Machines[i].OnDisk = func(s simulation.DiskStep) simulation.Crash {
+			in.now = w.Now()
+			return in.onDisk(i+1, s.Path)
+		}
 	}
 }
 
@@ -320,6 +329,7 @@ func (in *injector) onDisk(node int, file string) simulation.Crash {
 			continue
 		}
 		t.closed = true
+		in.journal = append(in.journal, entry{at: in.now, fault: t.fault})
 		in.holds[effect{node, Kill}]++
 		switch {
 		case t.fault.Keep < 0:
@@ -335,7 +345,7 @@ func (in *injector) onDisk(node int, file string) simulation.Crash {
 // clone copies an injector, for another world that continues from the same snapshot. Faults in
 // force at that time end as planned. Later ones are replaced by more.
 func (in *injector) clone(at Offset, more []Fault) *injector {
-	out := &injector{holds: maps.Clone(in.holds)}
+	out := &injector{holds: maps.Clone(in.holds), journal: slices.Clone(in.journal)}
 	for _, t := range in.armed {
 		c := *t
 		out.armed = append(out.armed, &c)

@@ -150,7 +150,13 @@ func (f Fault) losesData() bool { return f.Kind == Damage || f.Kind == Wipe }
 
 // String describes the fault in one line.
 func (f Fault) String() string {
-	s := fmt.Sprintf("%7.3fs  n%d  %s", time.Duration(f.At).Seconds(), f.Node, f.Kind)
+	return fmt.Sprintf("%7.3fs  n%d  %s, for %v", time.Duration(f.At).Seconds(), f.Node, f.describe(),
+		time.Duration(f.For).Round(time.Millisecond))
+}
+
+// describe is the kind with its parameters.
+func (f Fault) describe() string {
+	s := f.Kind
 	switch f.Kind {
 	case PowerOff:
 		s += fmt.Sprintf(", %d %% of what was not synced survives", f.Keep)
@@ -166,7 +172,7 @@ func (f Fault) String() string {
 	case Damage:
 		s += fmt.Sprintf(" of bit %d in %q", f.Step, f.File)
 	}
-	return s + fmt.Sprintf(", for %v", time.Duration(f.For).Round(time.Millisecond))
+	return s
 }
 
 // pairs are files that nats-server writes one after the other and that belong together. A crash

@@ -3,9 +3,7 @@
 package explore
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -134,7 +132,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	}
 	hooks()
 	now := func() Offset { return Offset(w.Now() - p.begin) }
-	told := !slices.Contains(run.Workloads, healthLoad) // only that one needs to know the faults
+	known := -1 // entries of the journal that the harness was told
 	ended := func() bool { return !harness.Running() }
 	for harness.Running() && now() < Offset(maxRun) {
 		if err := ctx.Err(); err != nil {
@@ -152,11 +150,10 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		if err := in.apply(w, now()); err != nil {
 			return Result{}, err
 		}
-		if !told && now() >= run.FaultsFor {
-			told = true
-			b, err := json.Marshal(run.reactions())
-			if err := cmp.Or(err, harness.Root.Write(reactionsFile, b)); err != nil {
-				return Result{}, fmt.Errorf("tell the harness about the faults: %w", err)
+		if now() >= run.FaultsFor && known < len(in.journal) {
+			known = len(in.journal)
+			if err := in.journal.tell(harness, run); err != nil {
+				return Result{}, err
 			}
 		}
 		until := now().next(slice)

@@ -131,26 +131,28 @@ func steps(chosen []load, x simulated.Exploration) []engine.Step {
 		})))
 		after = append(after, l.after...)
 	}
-	return slices.Concat(untilHealed(x, engine.StartLoad(clients...)), before, []engine.Step{
-		engine.PauseLoad(), engine.Converge("after the faults"), restartSometimes(chosen), engine.ReadBackWithin(readWithin),
+	record := recordFaults()
+	return slices.Concat(untilHealed(x, engine.StartLoad(clients...), record), before, []engine.Step{
+		engine.PauseLoad(), engine.Converge("after the faults"), record, restartSometimes(chosen),
+		engine.ReadBackWithin(readWithin),
 	}, after, []engine.Step{
 		engine.Converge("at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
 }
 
 // untilHealed are the steps until the faults are over and the clients work.
-func untilHealed(x simulated.Exploration, startLoad engine.Step) []engine.Step {
+func untilHealed(x simulated.Exploration, startLoad, record engine.Step) []engine.Step {
 	steps := []engine.Step{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
 	formed, hold := engine.Converge("first start"), engine.Hold(faultsPhase, x.FaultsFor)
 	work := engine.Hold("no fault", trafficFor)
 	switch x.Stage {
 	case FirstStart:
-		return append(steps, hold, formed, startLoad, work)
+		return append(steps, hold, record, formed, startLoad, work)
 	case Restarted:
 		return append(steps, formed, startLoad, work, engine.StopAll(syscall.SIGTERM), engine.StartAll(),
-			engine.WaitHealthy(), work, engine.Mark(faultsMark), hold)
+			engine.WaitHealthy(), work, engine.Mark(faultsMark), hold, record)
 	}
-	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, engine.Mark(faultsMark), hold)
+	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, engine.Mark(faultsMark), hold, record)
 }
 
 // readBack keeps why a workload could not read its data back.

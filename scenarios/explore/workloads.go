@@ -171,7 +171,7 @@ func workQueue() load {
 }
 
 // patient reads a work queue once more if jobs are left. nats-server removes acknowledged ones
-// late after a fault. The checker allows for that, but the history does not have an explorer's faults.
+// late after a fault, so only a late read can show that one stays.
 type patient struct{ *workload.WorkQueue }
 
 func (w patient) Drain(ctx context.Context, e *workload.Env) error {

@@ -53,6 +53,10 @@ func New(p reports.Proof, h *history.History) (*Reproduction, error) {
 	if p.Evidence.Build.Kind != "nats-server" {
 		return nil, ErrNotServer
 	}
+	if p.Evidence.Scenario == "explore" && strings.HasPrefix(p.Evidence.Command, "chaos replay ") {
+		return nil, fmt.Errorf("the faults of an explored run cannot be exported; this repeats it: %s",
+			oneLine(p.Evidence.Command))
+	}
 	r := &Reproduction{Proof: p, Release: p.Evidence.Build.Version}
 	if sync := p.Evidence.Build.Sync; sync == "always" || durations.MatchString(sync) {
 		r.Sync = sync

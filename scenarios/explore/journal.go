@@ -1,0 +1,70 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster/simulation"
+)
+
+// A journal lists what an injector has done, in order.
+type journal []entry
+
+// An entry is the beginning or the end of a fault. A Crash begins when its trap closes.
+type entry struct {
+	at    time.Duration // as World.Now
+	fault Fault
+	end   bool
+}
+
+// events returns the journal as records of faults. The simulator puts a fault in force at once, and no
+// probe measures it.
+func (j journal) events() (events []history.Event) {
+	begun, open := 0, map[Fault][]string{} // the names of faults in force
+	for _, x := range j {
+		f := x.fault
+		e := history.Event{At: simulation.Epoch.Add(x.at).UnixNano(), Kind: "fault", Nodes: f.victims(),
+			Data: map[string]any{history.DataUnprobed: f.describe()}}
+		stages := []history.Stage{history.StageDecided, history.StageInForce}
+		switch {
+		case !x.end:
+			begun++
+			e.Name = fmt.Sprintf("%s[n%d]#%d", f.Kind, f.Node, begun)
+			open[f] = append(open[f], e.Name)
+		case len(open[f]) == 0:
+			events = append(events, history.Event{At: e.At, Kind: "note", Name: "a planned crash did not happen",
+				Nodes: e.Nodes, Detail: "the node made too few changes for a " + f.describe()})
+			continue
+		default:
+			e.Name, open[f] = open[f][0], open[f][1:]
+			stages = []history.Stage{history.StageHealing, history.StageHealed}
+		}
+		for _, e.Stage = range stages {
+			events = append(events, e)
+		}
+	}
+	return events
+}
+
+// victims names the nodes that the fault hits.
+func (f Fault) victims() []string {
+	names := []string{fmt.Sprintf("n%d", f.Node)}
+	if f.Kind == CutLink {
+		names = append(names, fmt.Sprintf("n%d", f.Node%nodes+1))
+	}
+	return names
+}
+
+// tell writes the journal of a run where the harness reads it.
+func (j journal) tell(harness *simulation.Machine, run Run) error {
+	b, err := json.Marshal(told{j.events(), run.reactions()})
+	if err := cmp.Or(err, harness.Root.Write(faultsFile, b)); err != nil {
+		return fmt.Errorf("tell the harness about the faults: %w", err)
+	}
+	return nil
+}
