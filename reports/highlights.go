@@ -11,79 +11,167 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// highlights are the figures that a reader asks for first.
-type highlights struct {
-	Acked, Lost int     // acknowledged writes
-	Gap         float64 // longest time without an acked write, in seconds; 0 if it was not measured
-	GapIn       string  // the scenario that it was measured in
-	AppGap      float64 // longest time without a success of the user's application; 0 if there is none
-	Faults      int
+// maxProblems is how many scenarios that did not pass a headline explains.
+const maxProblems = 5
+
+// Headline sums up a run in a few lines: the scenarios that did not pass, the gravest first; then
+// what was not examined; then lost writes, the longest gap and faults.
+func Headline(proofs []Proof) string {
+	lines := problemLines(proofs)
+	if more := len(lines) - maxProblems; more > 0 {
+		lines = append(lines[:maxProblems], plural(more, "more scenario")+" did not pass.")
+	}
+	for _, s := range notExamined(proofs) {
+		lines = append(lines, notExaminedLabel+s)
+	}
+	if s := highlightsOfAll(proofs).String(); s != "" {
+		lines = append(lines, s)
+	}
+	for i := range lines {
+		lines[i] = oneLine(lines[i])
+	}
+	return strings.Join(lines, "\n")
 }
 
-// Headline sums up what a reader asks for first: lost writes, the longest gap, and faults.
-func Headline(proofs []Proof) string {
-	var all highlights
-	for _, p := range proofs {
-		if p.Evidence.Variant == "" { // a negative control says nothing about the build
-			all.add(highlightsOf(p))
+// problemLines has a line for each scenario that failed or is inconclusive, the gravest first.
+func problemLines(proofs []Proof) (lines []string) {
+	for _, p := range slices.SortedStableFunc(slices.Values(proofs), worseProof) {
+		if p.doubtful() {
+			lines = append(lines, fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.reason()))
 		}
 	}
-	return all.String()
+	return lines
 }
 
-// highlightsOf reads them from the results of the claims.
+// doubtful reports whether the scenario ran and did not pass.
+func (p Proof) doubtful() bool { return p.Status != StatusPass && p.Status != StatusNotRun }
+
+const notExaminedLabel = "Not examined: "
+
+// notExamined lists what the verdicts of a run do not cover, with the scenarios that did not run.
+// Of several scenarios it names those that each sentence is about.
+func notExamined(proofs []Proof) []string {
+	var all []string
+	where := map[string][]string{}
+	for _, p := range proofs {
+		own := p.Evidence.NotExamined
+		if p.Status == StatusNotRun {
+			own = []string{"The scenario did not run: " + p.Evidence.NotRun}
+		}
+		for _, s := range own {
+			if s = sentence(s); where[s] == nil {
+				all = append(all, s)
+			}
+			where[s] = append(where[s], p.Evidence.Name())
+		}
+	}
+	if len(proofs) > 1 {
+		for i, s := range all {
+			all[i] = strings.Join(where[s], ", ") + ": " + s
+		}
+	}
+	return all
+}
+
+// highlights are the figures that a reader asks for first.
+type highlights struct {
+	Acked, Lost    int     // acknowledged writes of the test clients
+	Messages, Keys bool    // which kinds of writes these are
+	Gap            float64 // longest time without an acked write, in seconds; 0 if it was not measured
+	GapIn          string  // the scenario that it was measured in
+	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
+	Faults         int     // that were measured in force
+	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
+}
+
+func highlightsOfAll(proofs []Proof) (all highlights) {
+	for _, p := range proofs {
+		if p.Evidence.Variant == "" { // a negative control's figures say nothing about the build
+			all.add(highlightsOf(p))
+		}
+		all.Doubt = all.Doubt || p.doubtful()
+	}
+	return all
+}
+
+// highlightsOf reads them from the results of the claims that have a verdict.
 func highlightsOf(p Proof) highlights {
-	h := highlights{GapIn: p.Evidence.Name()}
+	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.doubtful()}
 	for _, f := range p.Faults {
-		if !f.Noop {
+		if !f.Noop && f.InForce > 0 {
 			h.Faults++
 		}
 	}
+	acked, lost := map[string]int{}, map[string]int{} // by target: two claims may judge the same writes
 	for _, r := range p.Claims {
-		if r.Claim.NegativeControl() || r.Claim.Information {
+		if r.Claim.NegativeControl() || r.Claim.Information || r.Result.Verdict == check.Inconclusive {
 			continue
 		}
-		figure := func(name string) int {
-			v, _ := r.Result.Figure(name)
-			return int(v)
+		var params struct {
+			Target string
+			Kinds  []history.Kind
 		}
-		switch r.Claim.Spec.Checker {
+		_ = json.Unmarshal(r.Claim.Spec.Params, &params) // the checker has accepted them
+		switch checker := r.Claim.Spec.Checker; checker {
 		case check.StreamAccounting{}.Name(), check.Appends{}.Name(), check.KVDurable{}.Name(), check.WorkQueue{}.Name():
-			h.Acked += figure("acked")
-			h.Lost += figure("acked_missing")
+			n := sumOf(r.Result, "acked")
+			missing := min(n, sumOf(r.Result, "acked_missing", "unacked_missing", "history_lost"))
+			acked[params.Target], lost[params.Target] = max(acked[params.Target], n), max(lost[params.Target], missing)
+			keys := checker == check.KVDurable{}.Name()
+			h.Keys, h.Messages = h.Keys || keys, h.Messages || !keys
 		case check.Availability{}.Name():
 			gap, _ := r.Result.Figure("longest_gap_s")
-			if ofApplication(r.Claim.Spec) {
+			if slices.Contains(params.Kinds, history.Call) {
 				h.AppGap = max(h.AppGap, gap)
 			} else {
 				h.Gap = max(h.Gap, gap)
 			}
 		}
 	}
+	for target, n := range acked {
+		h.Acked, h.Lost = h.Acked+n, h.Lost+lost[target]
+	}
 	return h
 }
 
-func ofApplication(s check.Spec) bool {
-	var c check.Availability
-	return json.Unmarshal(s.Params, &c) == nil && slices.Contains(c.Kinds, string(history.Call))
+func sumOf(r check.Result, figures ...string) (n int) {
+	for _, name := range figures {
+		v, _ := r.Figure(name)
+		n += int(v)
+	}
+	return n
 }
 
 // add sums up scenarios.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
+	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
 	h.AppGap = max(h.AppGap, o.AppGap)
 	if o.Gap > h.Gap {
 		h.Gap, h.GapIn = o.Gap, o.GapIn
 	}
 }
 
-// String is "0 of 5,454 acknowledged writes lost, longest write gap 5.3 s, 6 faults".
-func (h highlights) String() string {
-	var parts []string
-	if h.Acked > 0 {
-		parts = append(parts, fmt.Sprintf("%s of %s acknowledged writes lost", text.Thousands(h.Lost),
-			text.Thousands(h.Acked)))
+// Loss is "0 of 5,454 acknowledged writes lost (test clients' messages)". It is empty where no
+// write was counted, and where a 0 would reassure the reader of a run that did not pass.
+func (h highlights) Loss() string {
+	if h.Acked == 0 || h.Doubt && h.Lost == 0 {
+		return ""
 	}
+	var counted []string
+	if h.Messages {
+		counted = append(counted, "messages")
+	}
+	if h.Keys {
+		counted = append(counted, "key-value writes")
+	}
+	return fmt.Sprintf("%s of %s acknowledged writes lost (test clients' %s)", text.Thousands(h.Lost),
+		text.Thousands(h.Acked), strings.Join(counted, " and "))
+}
+
+// Rest is "longest write gap 5.3 s, 6 faults".
+func (h highlights) Rest() string {
+	var parts []string
 	if h.Gap > 0 {
 		parts = append(parts, "longest write gap "+text.Number(h.Gap)+" s")
 	}
@@ -94,4 +182,12 @@ func (h highlights) String() string {
 		parts = append(parts, plural(h.Faults, "fault"))
 	}
 	return strings.Join(parts, ", ")
+}
+
+// String has all figures on one line.
+func (h highlights) String() string { return joinSome(", ", h.Loss(), h.Rest()) }
+
+// joinSome joins the parts that are not empty.
+func joinSome(sep string, parts ...string) string {
+	return strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), sep)
 }

@@ -91,7 +91,10 @@ type reportPage struct {
 	Proof
 	Word, Class string
 	Heading     string
-	Positive    []claimView
+	Reason      string
+	Positive    []claimView // the gravest first, without those that are folded
+	Folded      []claimView // an early end left them without a verdict
+	Promises    int         // claims that are no negative controls
 	Negative    []claimView
 	SelfTests   []SelfTest
 	Skipped     []SelfTest
@@ -118,7 +121,10 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	r := reportPage{page: base, Proof: p, Heading: name, Word: p.Status.Word(), Class: statusClass(p.Status)}
 	r.claims()
 	t := count(p)
-	r.Tally = fmt.Sprintf("%d of %d detected", t.detected, t.corrupted)
+	r.Reason, r.Tally = p.reason(), "none judged"
+	if t.corrupted > 0 {
+		r.Tally = fmt.Sprintf("%d of %d detected", t.detected, t.corrupted)
+	}
 	for _, x := range p.SelfTests {
 		if x.Skipped {
 			r.Skipped = append(r.Skipped, x)
@@ -153,17 +159,23 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 }
 
 func (r *reportPage) claims() {
-	for _, j := range r.Claims {
+	for _, j := range r.gravestFirst() {
 		v := claimView{ClaimResult: j, Params: compactParams(j.Claim)}
 		v.figures()
 		v.Word, v.Class = verdictWord(j, r.Status == StatusNotRun)
-		if j.Claim.NegativeControl() {
-			r.Negative = append(r.Negative, v)
-			continue
+		if !j.Claim.NegativeControl() {
+			r.Promises++
 		}
-		r.Positive = append(r.Positive, v)
-		if j.Satisfied {
-			r.Verified++
+		switch {
+		case r.cutOff(j):
+			r.Folded = append(r.Folded, v)
+		case j.Claim.NegativeControl():
+			r.Negative = append(r.Negative, v)
+		default:
+			r.Positive = append(r.Positive, v)
+			if j.Satisfied {
+				r.Verified++
+			}
 		}
 	}
 }
@@ -172,7 +184,7 @@ func (r *reportPage) claims() {
 func (v *claimView) figures() {
 	v.Figures = headline(v.Result)
 	var zero []string
-	for _, f := range v.Result.Figures {
+	for _, f := range measured(v.Result) {
 		switch {
 		case slices.Contains(v.Figures, f):
 		case f.Value == 0:
@@ -227,19 +239,22 @@ func statusClass(s Status) string {
 type indexRow struct {
 	IndexEntry
 	Word, Class string
-	Doc         string
-	Claims      []claimView
+	Doc, Reason string
+	Claims      []claimView // the gravest first
+	Folded      []claimView
 	Highlights  highlights
 }
 
 type indexPage struct {
 	page
 	Index
-	Rows       []indexRow // about the build under test
-	Controls   []indexRow // scenarios that run on another program, as negative controls
-	Overall    string     // the class of the worst bundle
-	Highlights highlights
-	Build      Build
+	Rows        []indexRow // about the build under test
+	Controls    []indexRow // scenarios that run on another program, as negative controls
+	Overall     string     // the class of the worst bundle
+	Lead        string     // the gravest problem
+	Highlights  highlights
+	NotExamined []string
+	Build       Build
 }
 
 // newIndexPage prepares the summary of all bundles.
@@ -248,45 +263,46 @@ func newIndexPage(x Index) (indexPage, error) {
 	if err != nil {
 		return indexPage{}, fmt.Errorf("draw index: %w", err)
 	}
-	ip := indexPage{page: base, Index: x, Overall: overall(x.Bundles)}
-	for _, e := range x.Bundles {
-		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status)}
-		if e.Proof != nil {
-			r := reportPage{Proof: *e.Proof}
-			r.claims()
-			row.Claims, row.Doc, row.Highlights = append(r.Positive, r.Negative...), e.Proof.Evidence.Doc,
-				highlightsOf(*e.Proof)
-		}
-		if e.Proof != nil && e.Proof.Evidence.Variant != "" {
+	proofs := x.proofs()
+	ip := indexPage{page: base, Index: x, Overall: overall(proofs), Highlights: highlightsOfAll(proofs),
+		NotExamined: notExamined(proofs)}
+	if x.Info.Shard != "" {
+		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
+	}
+	if lines := problemLines(proofs); len(lines) > 0 {
+		ip.Lead = lines[0]
+	}
+	// Readers look for problems first.
+	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),
+		func(a, b IndexEntry) int { return worseProof(a.proof(), b.proof()) }) {
+		r := reportPage{Proof: e.proof()}
+		r.claims()
+		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status), Doc: r.Evidence.Doc,
+			Reason: r.reason(), Claims: append(r.Positive, r.Negative...), Folded: r.Folded,
+			Highlights: highlightsOf(r.Proof)}
+		if r.Evidence.Variant != "" {
 			ip.Controls = append(ip.Controls, row)
 			continue
 		}
 		if e.Proof != nil {
-			ip.Build = e.Proof.Evidence.Build
-			ip.Highlights.add(row.Highlights)
+			ip.Build = r.Evidence.Build
 		}
 		ip.Rows = append(ip.Rows, row)
 	}
-	// Readers look for problems first.
-	slices.SortStableFunc(ip.Rows, func(a, b indexRow) int { return urgency(a.Status) - urgency(b.Status) })
 	return ip, nil
 }
 
-func urgency(s Status) int {
-	return slices.Index([]Status{StatusFail, StatusInconclusive, StatusNotRun, StatusPass}, s)
-}
-
 // overall is the class of the index: a failure outranks what is inconclusive or missing.
-func overall(es []IndexEntry) string {
+func overall(proofs []Proof) string {
 	worst := StatusPass
-	if len(es) == 0 {
+	if len(proofs) == 0 {
 		worst = StatusInconclusive
 	}
-	for _, e := range es {
+	for _, p := range proofs {
 		switch {
-		case e.Status == StatusFail:
+		case p.Status == StatusFail:
 			return statusClass(StatusFail)
-		case e.Status != StatusPass:
+		case p.Status != StatusPass:
 			worst = StatusInconclusive
 		}
 	}

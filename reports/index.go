@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 )
 
@@ -69,13 +70,10 @@ func writeIndex(out string, info RunInfo) error {
 		return err
 	}
 	x := Index{Format: IndexFormat, Info: info, Bundles: []IndexEntry{}}
-	var ps []Proof
 	for _, d := range dirs {
-		e := indexEntry(d)
-		x.Bundles = append(x.Bundles, e)
-		ps = append(ps, Proof{Status: e.Status})
+		x.Bundles = append(x.Bundles, indexEntry(d))
 	}
-	x.Summary = Summary(ps)
+	x.Summary = Summary(x.proofs())
 	page, err := newIndexPage(x)
 	if err != nil {
 		return err
@@ -86,6 +84,33 @@ func writeIndex(out string, info RunInfo) error {
 	}
 	return errors.Join(writeJSON(filepath.Join(out, IndexJSON), x), writeFile(filepath.Join(out, IndexHTML), html),
 		writeFile(filepath.Join(out, IndexMarkdown), indexMarkdown(page)))
+}
+
+// proofs has one for each bundle. A scenario that the run planned and that left no bundle, as after
+// Ctrl-C, is inconclusive.
+func (x Index) proofs() (all []Proof) {
+	var planned []string
+	for _, e := range x.Bundles {
+		all = append(all, e.proof())
+		if e.Proof != nil && x.Info.Shard == "" && e.Proof.Evidence.Plan.Run == x.Info.ID {
+			planned = e.Proof.Evidence.Plan.Scenarios
+		}
+	}
+	for _, name := range planned {
+		if !slices.ContainsFunc(x.Bundles, func(e IndexEntry) bool { return e.Dir == name }) {
+			all = append(all, IndexEntry{Name: name, Status: StatusInconclusive,
+				Why: "The scenario was planned, and left no proof."}.proof())
+		}
+	}
+	return all
+}
+
+// proof stands in for one that cannot be read.
+func (e IndexEntry) proof() Proof {
+	if e.Proof != nil {
+		return *e.Proof
+	}
+	return Proof{Status: e.Status, Why: e.Why, Evidence: Evidence{Scenario: e.Name}}
 }
 
 func indexEntry(dir string) IndexEntry {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io/fs"
 	"math"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -60,7 +61,7 @@ func (s *Sealed) JudgeBy(claims []Claim) (Proof, error) {
 
 func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 	p := Proof{Format: ProofFormat, Evidence: ev, Claims: []ClaimResult{}, SelfTests: []SelfTest{},
-		Faults: history.Faults(h), Ops: len(h.Ops), JudgedBy: thisVersion()}
+		Faults: history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h), JudgedBy: thisVersion()}
 	for _, c := range ev.Claims {
 		if time.Now().After(deadline) {
 			return Proof{}, ErrTooSlow
@@ -72,6 +73,7 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 		}
 	}
 	p.Status, p.Why = conclude(p)
+	p.Why += p.caveat()
 	return p, nil
 }
 
@@ -168,17 +170,17 @@ func selfTest(c Claim, h *history.History, seed uint64) (ts []SelfTest) {
 
 // tally counts what the status depends on.
 type tally struct {
-	claims, verified   int      // that must pass, and that did
-	failed, open       []string // ids of claims that failed, or could not be judged
-	controls, expected int      // negative controls, and those that failed as expected
-	corrupted          int      // histories given to the checkers
-	detected           int      // of them
-	blind              []string // controls and self-tests that show a checker to be blind
+	claims, verified   int           // that must pass, and that did
+	failed, open       []ClaimResult // that failed, the gravest first, or could not be judged
+	controls, expected int           // negative controls, and those that failed as expected
+	corrupted          int           // histories given to the checkers
+	detected           int           // of them
+	blind              []string      // controls and self-tests that show a checker to be blind
 }
 
 func count(p Proof) tally {
 	var t tally
-	for _, r := range p.Claims {
+	for _, r := range p.gravestFirst() {
 		switch c := r.Claim; {
 		case c.Information:
 		case c.NegativeControl():
@@ -195,9 +197,9 @@ func count(p Proof) tally {
 			case r.Satisfied:
 				t.verified++
 			case r.Result.Verdict == check.Fail:
-				t.failed = append(t.failed, c.ID)
+				t.failed = append(t.failed, r)
 			default:
-				t.open = append(t.open, c.ID)
+				t.open = append(t.open, r)
 			}
 		}
 	}
@@ -231,15 +233,11 @@ func conclude(p Proof) (Status, string) {
 	case ev.NotRun != "":
 		return StatusNotRun, "Not run: " + sentence(ev.NotRun)
 	case len(ev.Errors) > 0:
-		why := "The harness failed: " + sentence(ev.Errors[0])
-		if len(t.failed) > 0 {
-			why += " These claims failed as well: " + strings.Join(t.failed, ", ") + "."
-		}
-		return StatusInconclusive, why
+		return StatusInconclusive, whyNotPassed(p, t)
 	case len(t.failed) > 0:
-		return StatusFail, explain(p, t.failed, "failed")
+		return StatusFail, whyNotPassed(p, t)
 	case len(t.open) > 0:
-		return StatusInconclusive, explain(p, t.open, "could not be judged")
+		return StatusInconclusive, whyNotPassed(p, t)
 	case len(t.blind) > 0:
 		return StatusInconclusive, "The checkers cannot be trusted here: " + strings.Join(t.blind, "; ") + "."
 	case t.claims+t.controls == 0:
@@ -251,20 +249,82 @@ func conclude(p Proof) (Status, string) {
 	return StatusPass, whyPassed(t)
 }
 
-// explain gives the reason of the first of some claims, and names the others.
-func explain(p Proof, ids []string, what string) string {
-	why := ""
-	for _, r := range p.Claims {
-		if r.Claim.ID == ids[0] && !r.Satisfied {
-			why = fmt.Sprintf("%s %s (%s): %s", r.Claim.ID, what, r.Result.Code, sentence(r.Result.Reason))
-			break
+// whyNotPassed puts causes before their consequences. A crash comes first. An early end comes
+// before the outage that it describes, but after lost data and wrong answers.
+func whyNotPassed(p Proof, t tally) string {
+	_, folded := p.shown()
+	failed := explain(t.failed, "failed")
+	if errs := p.Evidence.Errors; len(errs) > 0 {
+		harness := "The harness failed: " + sentence(errs[0])
+		if p.gravity() == gravityCrash {
+			return joinSome(" ", failed, p.Stopped, harness, foldedText(folded))
 		}
+		if failed != "" {
+			failed = "These claims failed as well: " + claimIDs(t.failed) + "."
+		}
+		return joinSome(" ", p.Stopped, harness, failed, foldedText(folded))
 	}
-	if n := len(ids) - 1; n > 0 {
-		why += fmt.Sprintf(" %s %s: %s.", plural(n, "more claim"), what, strings.Join(ids[1:], ", "))
+	switch {
+	case failed == "":
+		open := explain(slices.DeleteFunc(t.open, p.cutOff), "could not be judged")
+		return joinSome(" ", p.Stopped, foldedText(folded), open)
+	case p.gravity() < gravityOutage:
+		return joinSome(" ", failed, p.Stopped, foldedText(folded))
+	case p.Stopped != "":
+		failed = plural(len(t.failed), "claim") + " failed: " + claimIDs(t.failed) + "."
+	}
+	return joinSome(" ", p.Stopped, failed, foldedText(folded))
+}
+
+// explain gives the reason of the first of some claims, and names the others.
+func explain(claims []ClaimResult, what string) string {
+	if len(claims) == 0 {
+		return ""
+	}
+	r := claims[0]
+	why := fmt.Sprintf("%s %s (%s): %s", r.Claim.ID, what, r.Result.Code, observed(r))
+	if n := len(claims) - 1; n > 0 {
+		why += fmt.Sprintf(" %s %s: %s.", plural(n, "more claim"), what, claimIDs(claims[1:]))
 	}
 	return why
 }
+
+// maxQuoted is how many characters of a witness a reason quotes.
+const maxQuoted = 300
+
+// observed is the reason of a result. Where that only counts events, the first one follows.
+func observed(r ClaimResult) string {
+	why := sentence(r.Result.Reason)
+	if r.Result.Verdict != check.Fail || len(r.Result.Witnesses) == 0 {
+		return why
+	}
+	switch r.Claim.Spec.Checker {
+	case check.Assertions{}.Name(), check.Converged{}.Name(), check.Measured{}.Name():
+		if first := r.Result.Witnesses[0].Text; !strings.Contains(why, first) {
+			why += " First: " + sentence(text.Ellipsis(oneLine(first), maxQuoted))
+		}
+	}
+	return why
+}
+
+func claimIDs(claims []ClaimResult) string {
+	var ids []string
+	for _, r := range claims {
+		ids = append(ids, r.Claim.ID)
+	}
+	return strings.Join(ids, ", ")
+}
+
+// caveat ends [Proof.Why], so that whoever quotes a verdict also quotes what it does not cover.
+func (p Proof) caveat() (s string) {
+	for _, what := range p.Evidence.NotExamined {
+		s += " " + notExaminedLabel + sentence(what)
+	}
+	return s
+}
+
+// reason is [Proof.Why] for reports that list the caveat on its own.
+func (p Proof) reason() string { return strings.TrimSuffix(p.Why, p.caveat()) }
 
 func whyPassed(t tally) string {
 	var parts []string

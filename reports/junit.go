@@ -3,6 +3,7 @@ package reports
 import (
 	"encoding/xml"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
@@ -48,7 +49,7 @@ type junitProblem struct {
 }
 
 // junitXML is the proof as one JUnit suite with a case for each claim and self-test. An
-// inconclusive claim is an error, never a pass.
+// inconclusive run has an error, and never only passes.
 func junitXML(p Proof) ([]byte, error) {
 	ev := p.Evidence
 	s := junitSuite{
@@ -80,11 +81,36 @@ func junitXML(p Proof) ([]byte, error) {
 	return append([]byte(xml.Header), append(b, '\n')...), nil
 }
 
+// junitCases leads with what went wrong. An early end is one error; the claims that it left without
+// a verdict are skipped.
 func junitCases(p Proof) []junitCase {
 	class := p.Evidence.Name()
-	var cs []junitCase
-	for _, r := range p.Claims {
-		cs = append(cs, junitClaim(class, p.Evidence.NotRun, r))
+	var grave, run, rest []junitCase
+	for _, r := range p.gravestFirst() {
+		c := junitClaim(class, p.Evidence.NotRun, r)
+		switch {
+		case p.cutOff(r):
+			c.Error, c.Skipped = nil, &junitProblem{Message: "Not judged: the run stopped early."}
+			rest = append(rest, c)
+		case gravityOf(r) < gravityOutage:
+			grave = append(grave, c)
+		default:
+			rest = append(rest, c)
+		}
+	}
+	if p.Stopped != "" {
+		_, folded := p.shown()
+		run = append(run, junitCase{Name: "run", ClassName: class,
+			Error: &junitProblem{Message: p.Stopped, Type: "stopped-early", Text: foldedText(folded)}})
+	}
+	for i, e := range p.Evidence.Errors {
+		run = append(run, junitCase{Name: fmt.Sprintf("harness %d", i+1), ClassName: class,
+			Error: &junitProblem{Message: e, Type: "harness"}})
+	}
+	cs := slices.Concat(grave, run, rest)
+	for i, s := range p.Evidence.NotExamined {
+		cs = append(cs, junitCase{Name: fmt.Sprintf("not examined %d", i+1), ClassName: class,
+			Skipped: &junitProblem{Message: notExaminedLabel + s}})
 	}
 	for _, t := range p.SelfTests {
 		cs = append(cs, junitSelfTest(class, t))
@@ -92,19 +118,15 @@ func junitCases(p Proof) []junitCase {
 	if p.Evidence.NotRun != "" && len(cs) == 0 {
 		cs = append(cs, junitCase{Name: "run", ClassName: class, Skipped: &junitProblem{Message: p.Evidence.NotRun}})
 	}
-	for i, e := range p.Evidence.Errors {
-		cs = append(cs, junitCase{Name: fmt.Sprintf("harness %d", i+1), ClassName: class,
-			Error: &junitProblem{Message: e, Type: "harness"}})
-	}
-	if p.Status == StatusInconclusive && len(cs) == 0 {
-		cs = append(cs, junitCase{Name: "run", ClassName: class, Error: &junitProblem{Message: p.Why}})
+	if p.doubtful() && !slices.ContainsFunc(cs, func(c junitCase) bool { return c.Failure != nil || c.Error != nil }) {
+		cs = slices.Insert(cs, 0, junitCase{Name: "run", ClassName: class, Error: &junitProblem{Message: p.Why}})
 	}
 	return cs
 }
 
 func junitClaim(class, notRun string, r ClaimResult) junitCase {
 	c := junitCase{Name: r.Claim.ID, ClassName: class, Out: r.Claim.Text}
-	problem := &junitProblem{Message: r.Result.Reason, Type: r.Result.Code, Text: witnessText(r)}
+	problem := &junitProblem{Message: observed(r), Type: r.Result.Code, Text: witnessText(r)}
 	switch {
 	case notRun != "":
 		c.Skipped = &junitProblem{Message: notRun}

@@ -3,6 +3,7 @@ package reports
 import (
 	"fmt"
 	"html"
+	"slices"
 	"strings"
 )
 
@@ -15,30 +16,38 @@ func indexMarkdown(p indexPage) []byte {
 		title = p.Build.Kind + " " + p.Build.Version
 	}
 	_, _ = fmt.Fprintf(&b, "## %s: %s\n\n", markdownText(title), markdownText(p.Summary)) // a Builder never fails
-	if s := p.Highlights.String(); s != "" {
-		_, _ = fmt.Fprintf(&b, "**%s**\n\n", markdownText(s))
+	for _, s := range []string{p.Lead, p.Highlights.String()} {
+		if s != "" {
+			_, _ = fmt.Fprintf(&b, "**%s**\n\n", markdownText(s))
+		}
+	}
+	for _, s := range p.NotExamined {
+		_, _ = fmt.Fprintf(&b, "%s%s\n\n", notExaminedLabel, markdownText(s))
 	}
 	b.WriteString("| | Scenario | Result |\n|---|---|---|\n")
-	for _, r := range append(p.Rows, p.Controls...) {
-		result := []string{markdownText(r.Highlights.String())}
-		if r.Status != StatusPass {
-			result = []string{markdownText(r.Why)}
-			for _, c := range r.Claims {
-				if !c.Satisfied && r.Status != StatusNotRun {
-					result = append(result, markdownText(fmt.Sprintf("%s: %s %s", c.Word, c.Claim.Text,
-						c.Result.Reason)))
-				}
-			}
-			if r.Command != "" {
-				result = append(result, "<code>"+markdownText(r.Command)+"</code>")
-			}
-		}
-		_, _ = fmt.Fprintf(&b, "| %s | %s | %s |\n", r.Word, markdownText(r.Name),
-			strings.Join(result, "<br>"))
+	for _, r := range slices.Concat(p.Rows, p.Controls) {
+		_, _ = fmt.Fprintf(&b, "| %s | %s | %s |\n", markdownText(r.Word), markdownText(r.Name), markdownResult(r))
 	}
 	_, _ = fmt.Fprintf(&b, "\nRun %s, seed %d: <code>%s</code>\n", markdownText(p.Info.ID), p.Info.Seed,
 		markdownText(p.Info.Command))
 	return []byte(b.String())
+}
+
+// markdownResult is the last cell of a scenario's row.
+func markdownResult(r indexRow) string {
+	if r.Status == StatusPass {
+		return markdownText(r.Highlights.String())
+	}
+	lines := []string{markdownText(r.Reason)}
+	for _, c := range r.Claims {
+		if !c.Satisfied && r.Status != StatusNotRun {
+			lines = append(lines, markdownText(fmt.Sprintf("%s: %s %s", c.Word, c.Claim.Text, c.Result.Reason)))
+		}
+	}
+	if r.Command != "" {
+		lines = append(lines, "<code>"+markdownText(r.Command)+"</code>")
+	}
+	return strings.Join(lines, "<br>")
 }
 
 // markdownText escapes text from outside, and keeps it on one line within one cell.
@@ -47,5 +56,6 @@ func markdownText(s string) string {
 	return markdownEscapes.Replace(s)
 }
 
+// GitHub takes the text between two dollar signs, as in $JS.API and $KV, for a formula.
 var markdownEscapes = strings.NewReplacer(`\`, `\\`, "|", `\|`, "`", "\\`", "*", `\*`, "_", `\_`, "[", `\[`, "]", `\]`,
-	"~", `\~`, "!", `\!`)
+	"~", `\~`, "!", `\!`, "$", `\$`)

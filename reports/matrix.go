@@ -4,8 +4,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-
-	"github.com/unibus/unibus/reports/check"
 )
 
 // MatrixHTML is the page of a matrix. It refers to no other file, so it can be published alone.
@@ -73,7 +71,8 @@ type matrixCell struct {
 	Word, Class string
 	Highlights  highlights
 	Failed      []ClaimResult
-	Why         string // of a run that neither passed nor failed
+	Why         string // of a run that did not pass
+	NotExamined []string
 }
 
 // HTML draws the page.
@@ -115,19 +114,8 @@ func (m Matrix) HTML() ([]byte, error) {
 
 func (c *matrixCell) fill(p Proof) {
 	c.Word, c.Class = p.Status.Word(), statusClass(p.Status)
-	switch p.Status {
-	case StatusPass:
-		c.Highlights = highlightsOf(p)
-	case StatusFail:
-		c.Highlights, c.Failed = highlightsOf(p), p.Failed()
-	default:
-		c.Why = p.Why
+	c.Highlights, c.Failed, c.NotExamined = highlightsOf(p), p.Failed(), p.Evidence.NotExamined
+	if p.Status != StatusPass {
+		c.Why = p.reason()
 	}
-}
-
-// Failed returns the claims that failed.
-func (p Proof) Failed() []ClaimResult {
-	return slices.DeleteFunc(slices.Clone(p.Claims), func(r ClaimResult) bool {
-		return r.Satisfied || r.Claim.Information || r.Result.Verdict != check.Fail
-	})
 }

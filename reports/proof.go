@@ -143,11 +143,13 @@ type Proof struct {
 	Format    string             `json:"format"`
 	Evidence  Evidence           `json:"evidence"`
 	Status    Status             `json:"status"`
-	Why       string             `json:"why"` // the reason for the status, in a sentence or two
+	Why       string             `json:"why"` // the reason for the status, then what was not examined
 	Claims    []ClaimResult      `json:"claims"`
 	SelfTests []SelfTest         `json:"self_tests"`
 	Faults    []history.FaultRun `json:"faults"` // with their measured effect
 	Ops       int                `json:"ops"`    // recorded operations
+	// Stopped says at which step and why the cluster did not let the scenario go on; "" if it did.
+	Stopped string `json:"stopped,omitempty"`
 	// EvidenceDigest is the sha256 of the manifest as it was sealed. It ties the proof to its
 	// evidence.
 	EvidenceDigest string `json:"evidence_digest"`

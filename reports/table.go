@@ -112,12 +112,36 @@ func Summary(proofs []Proof) string {
 	return plural(len(proofs), "scenario") + ": " + strings.Join(parts, ", ") + "."
 }
 
-func proofRows(p Proof) []row {
-	var rows []row
-	for _, r := range p.Claims {
+// claimRows has a row for each claim, the gravest first, and one for all that an early end left
+// without a verdict.
+func claimRows(p Proof, d Detail) []row {
+	listed, folded := p.shown()
+	var open, rest []row
+	for _, r := range listed {
 		word, tone := verdictWord(r, p.Evidence.NotRun != "")
-		rows = append(rows, row{[6]string{"", r.Claim.ID, word, figuresText(r), "", ""}, tone})
+		line := row{[6]string{"", r.Claim.ID, word, figuresText(r), "", ""}, tone}
+		switch {
+		case !r.Satisfied:
+			open = append(open, line)
+		case d == Claims:
+			rest = append(rest, line)
+		}
 	}
+	if len(folded) > 0 {
+		open = append(open, row{[6]string{"", "(" + plural(len(folded), "claim") + ")", StatusInconclusive.Word(),
+			"not judged: the run stopped early", "", ""}, toneOpen})
+	}
+	return append(open, rest...)
+}
+
+// hasOwnReason reports whether the status has a reason that no claim shows.
+func hasOwnReason(p Proof) bool {
+	return p.Status == StatusNotRun || len(p.Evidence.Errors) > 0 || p.Stopped != "" ||
+		p.doubtful() && p.gravity() == gravityNothing
+}
+
+func proofRows(p Proof) []row {
+	rows := claimRows(p, Claims)
 	if t := count(p); t.corrupted > 0 {
 		r := row{[6]string{"", "(self-test)", "PASS", selfTestCell(t), "", ""}, toneGood}
 		if t.detected < t.corrupted {
@@ -125,7 +149,7 @@ func proofRows(p Proof) []row {
 		}
 		rows = append(rows, r)
 	}
-	if len(rows) == 0 || p.Status == StatusNotRun || len(p.Evidence.Errors) > 0 {
+	if len(rows) == 0 || hasOwnReason(p) {
 		rows = append([]row{{[6]string{"", "(run)", p.Status.Word(), p.Why, "", ""}, statusClass(p.Status)}},
 			rows...)
 	}
@@ -143,12 +167,8 @@ func selfTestCell(t tally) string {
 func briefRows(p Proof) []row {
 	t := count(p)
 	var rest []row
-	for _, r := range p.Claims {
-		if r.Satisfied || p.Evidence.NotRun != "" {
-			continue
-		}
-		word, tone := verdictWord(r, false)
-		rest = append(rest, row{[6]string{"", r.Claim.ID, word, figuresText(r), "", ""}, tone})
+	if p.Evidence.NotRun == "" {
+		rest = claimRows(p, Brief)
 	}
 	figures := []string{text.Thousands(p.Ops) + " ops"}
 	if t.corrupted > 0 {
@@ -158,7 +178,7 @@ func briefRows(p Proof) []row {
 	if p.Status != StatusPass {
 		again = p.Evidence.Command
 	}
-	if p.Status == StatusNotRun || len(p.Evidence.Errors) > 0 {
+	if hasOwnReason(p) {
 		figures = []string{p.Why}
 	}
 	claims := fmt.Sprintf("%d of %d verified", t.verified+t.expected, t.claims+t.controls)
@@ -187,11 +207,15 @@ func verdictWord(r ClaimResult, notRun bool) (word, tone string) {
 	return "INCONCLUSIVE", toneOpen
 }
 
-// figuresText is the first figures of a claim; without a pass, its code comes first.
+// figuresText is the first figures of a claim; without a pass, its code comes first. A claim
+// without a verdict shows its reason instead.
 func figuresText(r ClaimResult) string {
 	var parts []string
 	if r.Result.Verdict != check.Pass && r.Result.Code != "" {
 		parts = append(parts, r.Result.Code)
+	}
+	if r.Result.Verdict == check.Inconclusive {
+		return strings.Join(append(parts, r.Result.Reason), ": ")
 	}
 	for _, f := range headline(r.Result) {
 		parts = append(parts, figureText(f))
@@ -205,7 +229,7 @@ func figuresText(r ClaimResult) string {
 // headline is the figures that tables show: the one that the code names, then the checker's first
 // ones.
 func headline(r check.Result) []check.Figure {
-	figures := slices.Clone(r.Figures)
+	figures := measured(r)
 	name := strings.ReplaceAll(r.Code, "-", "_")
 	slices.SortStableFunc(figures, func(a, b check.Figure) int {
 		switch {
@@ -217,6 +241,15 @@ func headline(r check.Result) []check.Figure {
 		return 0
 	})
 	return figures[:min(len(figures), maxFigures)]
+}
+
+// measured leaves out the zeros that only look good: every one of a claim without a verdict, and
+// the times that a failed claim did not get to measure.
+func measured(r check.Result) []check.Figure {
+	return slices.DeleteFunc(slices.Clone(r.Figures), func(f check.Figure) bool {
+		isTime := f.Unit == "s" || f.Unit == "ms"
+		return f.Value == 0 && (r.Verdict == check.Inconclusive || r.Verdict == check.Fail && isTime)
+	})
 }
 
 func figureText(f check.Figure) string { return figureName(f) + " " + figureLine(f) }

@@ -32,7 +32,8 @@ func (p Proof) Timings() map[string]float64 {
 			}
 			seconds, ok := r.Result.Figure(t.figure)
 			start := t.what == firstStart || t.what == bootstrap
-			if ok && (!start || seconds > shortestTimed) {
+			never := t.figure == "again_s" && seconds == 0 // it did not converge, or only once
+			if ok && !never && (!start || seconds > shortestTimed) {
 				found[t.what] = max(found[t.what], seconds)
 			}
 		}

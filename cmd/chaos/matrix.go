@@ -200,12 +200,17 @@ func matrixWord(p *reports.Proof) string {
 		return "-"
 	}
 	w, failed := p.Status.Word(), p.Failed()
-	if p.Status != reports.StatusFail || len(failed) == 0 {
-		return w
+	if p.Status == reports.StatusFail && len(failed) > 0 {
+		w += " " + failed[0].Claim.ID
+		if n := len(failed) - 1; n > 0 {
+			w += fmt.Sprintf(" and %d more", n)
+		}
 	}
-	w += " " + failed[0].Claim.ID
-	if n := len(failed) - 1; n > 0 {
-		w += fmt.Sprintf(" and %d more", n)
+	if p.Stopped != "" {
+		w += ", stopped early"
+	}
+	if n := len(p.Evidence.NotExamined); n > 0 {
+		w += fmt.Sprintf(", %d not examined", n)
 	}
 	return w
 }

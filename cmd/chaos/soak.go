@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"strings"
 	"sync"
 	"time"
 
@@ -23,6 +24,7 @@ import (
 const (
 	soakRounds       = 20
 	soakInconclusive = 0.02 // share of the rounds that may be inconclusive
+	soakProblems     = 5    // rounds that did not pass, and that the closing lines repeat
 )
 
 func soakCmd() *cobra.Command {
@@ -105,14 +107,18 @@ func (s *soak) verdict(ctx context.Context) error {
 	fails := count[reports.StatusFail]
 	silent := n - fails - count[reports.StatusPass]
 	if !s.flags.JSON {
+		s.printProblems()
 		if i := count[runner.Interrupted]; i > 0 {
 			_, _ = fmt.Fprintf(s.out, "\n%d more rounds were interrupted, and count for nothing.", i)
 		}
-		_, _ = fmt.Fprintf(s.out,
-			"\n%d rounds in %v, %d operations: %d pass, %d fail, %d inconclusive or not run. At 95 %% confidence fewer than "+
-				"%.1f %% of rounds fail.\n",
-			n, time.Since(s.began).Round(time.Second), ops, count[reports.StatusPass], fails, silent,
-			100*stats.UpperBound(fails, n-silent, stats.Confidence))
+		_, _ = fmt.Fprintf(s.out, "\n%d rounds in %v, %d operations: %d pass, %d fail, %d inconclusive or not run.",
+			n, time.Since(s.began).Round(time.Second), ops, count[reports.StatusPass], fails, silent)
+		if judged := n - silent; judged > fails { // otherwise the bound is 100 %
+			_, _ = fmt.Fprintf(s.out, " At 95 %% confidence fewer than %.1f %% of rounds fail, by the %d with a verdict.",
+				100*stats.UpperBound(fails, judged, stats.Confidence), judged)
+		}
+		_, _ = fmt.Fprintln(s.out)
+		s.printNotExamined()
 	}
 	switch {
 	case fails > 0:
@@ -126,13 +132,37 @@ func (s *soak) verdict(ctx context.Context) error {
 	return nil
 }
 
+// printProblems repeats the first rounds that did not pass, failures first.
+func (s *soak) printProblems() {
+	var lines []string
+	for _, status := range []reports.Status{reports.StatusFail, reports.StatusInconclusive, reports.StatusNotRun} {
+		for _, r := range s.done {
+			if r.Status == status {
+				lines = append(lines, fmt.Sprintf("\n%s seed %d: %s", status.Word(), r.Seed, notable(r)))
+			}
+		}
+	}
+	_, _ = fmt.Fprint(s.out, strings.Join(lines[:min(len(lines), soakProblems)], ""))
+}
+
+// printNotExamined repeats what the passed rounds did not examine.
+func (s *soak) printNotExamined() {
+	seen := map[string]bool{"": true}
+	for _, r := range s.done {
+		if r.Status == reports.StatusPass && !seen[r.Why] {
+			seen[r.Why] = true
+			_, _ = fmt.Fprintln(s.out, notable(r))
+		}
+	}
+}
+
 // runRound runs one seed in a folder of its own.
 func runRound(ctx context.Context, o runner.Options, seed uint64) runner.Round {
 	o.Seed, o.Out = seed, filepath.Join(o.Out, fmt.Sprintf("round-%d", seed))
 	r := runner.RunChild(ctx, o)
 	if r.Status == reports.StatusPass {
 		if err := keepIndex(o.Out); err != nil {
-			r.Why = err.Error()
+			r.Why = strings.TrimSpace(r.Why + " " + err.Error())
 		}
 	}
 	return r
@@ -149,10 +179,7 @@ func keepIndex(dir string) error {
 	return err
 }
 
-// notable says why a round did not pass, and where its evidence is.
+// notable says why a round did not pass and where its evidence is, or what a pass does not cover.
 func notable(r runner.Round) string {
-	if r.Status == reports.StatusPass {
-		return ""
-	}
-	return r.Why + "  " + r.Bundle
+	return strings.TrimSpace(reports.Printable(oneLine(r.Why)) + "  " + r.Bundle)
 }

@@ -47,3 +47,22 @@ func TestSoakInterrupted(t *testing.T) {
 		}
 	}
 }
+
+func TestSoakEndsWithWhatFailed(t *testing.T) {
+	closing := func(rounds ...runner.Round) string {
+		out := &bytes.Buffer{}
+		s := &soak{flags: &runner.Options{}, out: out, done: rounds, total: len(rounds)}
+		_ = s.verdict(t.Context()) // see TestSoakVerdict
+		return out.String()
+	}
+	open := runner.Round{Seed: 2, Status: reports.StatusInconclusive, Why: "too few"}
+	got := closing(runner.Round{Seed: 1, Status: reports.StatusPass, Why: "Not examined: M."}, open,
+		runner.Round{Seed: 3, Status: reports.StatusFail, Why: "7 are\x1b lost", Bundle: "round-3"})
+	if !strings.HasPrefix(got, "\nFAIL seed 3: 7 are  lost  round-3\nINCONCLUSIVE seed 2: too few\n3 rounds") ||
+		!strings.HasSuffix(got, "by the 2 with a verdict.\nNot examined: M.\n") {
+		t.Errorf("got %q", got)
+	}
+	if got := closing(open); strings.Contains(got, "confidence") {
+		t.Errorf("a failure rate of rounds without a verdict: %q", got)
+	}
+}

@@ -27,8 +27,8 @@ type Round struct {
 	Seed    uint64         `json:"seed"`
 	Code    int            `json:"exit"`
 	Seconds float64        `json:"seconds"`
-	Status  reports.Status `json:"status"` // the worst of all scenarios, or Interrupted
-	Why     string         `json:"why,omitempty"`
+	Status  reports.Status `json:"status"`        // the worst of all scenarios, or Interrupted
+	Why     string         `json:"why,omitempty"` // of a pass: what was not examined
 	Ops     int            `json:"ops"`
 	Bundle  string         `json:"bundle,omitempty"` // the output folder of a round that did not pass
 }
@@ -72,6 +72,8 @@ func (r *Round) read(stdout []byte, stderr string) {
 			Status reports.Status `json:"status"`
 			Why    string         `json:"why"`
 			Ops    int            `json:"ops"`
+
+			NotExamined []string `json:"not_examined"`
 		} `json:"proofs"`
 	}
 	if err := json.Unmarshal(lines[len(lines)-1], &last); err != nil || len(last.Proofs) == 0 {
@@ -86,6 +88,9 @@ func (r *Round) read(stdout []byte, stderr string) {
 		r.Ops += p.Ops
 		if rank[p.Status] > rank[r.Status] {
 			r.Status, r.Why = p.Status, p.Why
+		}
+		if r.Status == reports.StatusPass && len(p.NotExamined) > 0 {
+			r.Why = strings.TrimSpace(r.Why + " Not examined: " + strings.Join(p.NotExamined, " "))
 		}
 	}
 	if r.Code != 0 && r.Status == reports.StatusPass { // the proofs passed, and the run failed otherwise

@@ -89,7 +89,8 @@ func (d *display) show(p engine.Progress) {
 		}
 		return
 	}
-	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), p.Why))
+	why := strings.ReplaceAll(reports.Printable(p.Why), "\n", " ") // it may quote a server or an application
+	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), why))
 }
 
 // update reports whether the phase or the faults in force have changed.

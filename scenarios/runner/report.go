@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -43,7 +44,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		if len(proofs) == 1 {
 			page = filepath.Join(proofs[0].Evidence.Scenario, reports.ReportFile)
 		}
-		_, _ = fmt.Fprintln(s.out, strings.TrimRight("\n"+reports.Headline(proofs), "\n"))
+		_, _ = fmt.Fprintln(s.out, strings.TrimRight("\n"+reports.Headline(s.withMissing(proofs)), "\n"))
 		_, _ = fmt.Fprintf(s.out, "%s in %v; report: %s\n", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page))
 	}
@@ -115,6 +116,18 @@ func (s *session) readProofs() (proofs []reports.Proof, missing []string) {
 	return proofs, missing
 }
 
+// withMissing adds an inconclusive proof for each scenario that left none.
+func (s *session) withMissing(proofs []reports.Proof) []reports.Proof {
+	all := slices.Clone(proofs)
+	for _, sc := range s.list {
+		if !slices.ContainsFunc(proofs, func(p reports.Proof) bool { return p.Evidence.Scenario == sc.Name }) {
+			all = append(all, reports.Proof{Status: reports.StatusInconclusive, Why: "No proof was written.",
+				Evidence: reports.Evidence{Scenario: sc.Name}})
+		}
+	}
+	return all
+}
+
 // verdict returns nil if every scenario passed. A failure outranks inconclusive results, and
 // scenarios that are missing or were not run are no pass.
 func verdict(ctx context.Context, s *session, proofs []reports.Proof, missing []string, err error) error {
@@ -126,7 +139,9 @@ func verdict(ctx context.Context, s *session, proofs []reports.Proof, missing []
 		return status.Errorf("%d of %d scenarios %s: %s", len(names), len(s.list), what, strings.Join(names, ", "))
 	}
 	notRun := s.required(by[reports.StatusNotRun])
-	switch {
+	switch refused := refusedConfig(proofs); {
+	case refused != nil:
+		return refused
 	case len(by[reports.StatusFail]) > 0:
 		return some(reports.StatusFail, by[reports.StatusFail], "failed")
 	case ctx.Err() != nil && s.sweepErr == nil:
@@ -144,6 +159,21 @@ func verdict(ctx context.Context, s *session, proofs []reports.Proof, missing []
 		return some(reports.StatusInconclusive, notRun, "were NOT RUN here")
 	case err != nil: // every proof passed, but the suite or the index failed
 		return reports.StatusInconclusive.Errorf("%w", err)
+	}
+	return nil
+}
+
+// refusal is how the reason of an early end quotes a nats-server that rejects its options. A place
+// in the file is left out: it is one in the harness's copy.
+var refusal = regexp.MustCompile(`has exited with code 1: nats-server: (?:\S+:\d+:\d+: )?(.+)\.$`)
+
+// refusedConfig returns an error if the servers never ran with the user's configuration. That is a
+// mistake in the input, and no failure of a cluster.
+func refusedConfig(proofs []reports.Proof) error {
+	for _, p := range proofs {
+		if m := refusal.FindStringSubmatch(p.Stopped); m != nil && p.Evidence.Build.OwnConfig && p.Ops == 0 {
+			return fmt.Errorf("nats-server refuses the configuration: %s", m[1])
+		}
 	}
 	return nil
 }
@@ -166,8 +196,12 @@ func (s *session) required(names []string) []string {
 func summary(ps []reports.Proof) []map[string]any {
 	var out []map[string]any
 	for _, p := range ps {
-		out = append(out, map[string]any{"scenario": p.Evidence.Scenario, "status": p.Status, "why": p.Why,
-			"claims": len(p.Claims), "ops": p.Ops, "again": p.Evidence.Command})
+		one := map[string]any{"scenario": p.Evidence.Scenario, "status": p.Status, "why": p.Why,
+			"claims": len(p.Claims), "ops": p.Ops, "again": p.Evidence.Command}
+		if len(p.Evidence.NotExamined) > 0 {
+			one["not_examined"] = p.Evidence.NotExamined
+		}
+		out = append(out, one)
 	}
 	return out
 }

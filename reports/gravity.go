@@ -1,0 +1,78 @@
+package reports
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/unibus/unibus/reports/check"
+)
+
+// gravity orders the claims that are not satisfied. Reports lead with the lowest.
+type gravity int
+
+const (
+	gravityCrash   gravity = iota // a server broke; the other failures may follow from that
+	gravityLoss                   // data is gone
+	gravityWrong                  // a wrong answer, or any failure that has no other gravity
+	gravityOutage                 // the cluster did not serve, or did not recover
+	gravitySlow                   // it did, but late
+	gravityFault                  // a fault did not act as planned
+	gravityOpen                   // the claim could not be judged, or a negative control did not fail
+	gravityNothing                // the claim is satisfied, or is no promise
+)
+
+func gravityOf(r ClaimResult) gravity {
+	switch {
+	case r.Satisfied || r.Claim.Information:
+		return gravityNothing
+	case r.Result.Verdict != check.Fail || r.Claim.NegativeControl():
+		return gravityOpen
+	}
+	switch r.Result.Code {
+	case "panicked", "exited", check.CodeAssertion:
+		return gravityCrash
+	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeStreamGone,
+		check.CodeStreamReset, check.CodeStartLost, check.CodeSequenceGap, check.CodeExpiredEarly:
+		return gravityLoss
+	case check.CodeUnavailable, check.CodeNotConverged, check.CodeUnderRepl, check.CodeNeverReady, check.CodeStranded,
+		check.CodeBehind, check.CodeSilent, check.CodeOpsFailed, check.CodeDisconnected:
+		return gravityOutage
+	case check.CodeGapTooLong, check.CodeLate, check.CodeTooSlow:
+		return gravitySlow
+	case check.CodeNotInForce, check.CodeNotHealed, check.CodeOthersAffected, check.CodeWasThere:
+		return gravityFault
+	}
+	return gravityWrong
+}
+
+// gravestFirst returns the claims by gravity, and otherwise in the scenario's order.
+func (p Proof) gravestFirst() []ClaimResult {
+	return slices.SortedStableFunc(slices.Values(p.Claims), func(a, b ClaimResult) int {
+		return cmp.Compare(gravityOf(a), gravityOf(b))
+	})
+}
+
+// Failed returns the claims that failed, the gravest first.
+func (p Proof) Failed() []ClaimResult {
+	return slices.DeleteFunc(p.gravestFirst(), func(r ClaimResult) bool {
+		return r.Satisfied || r.Claim.Information || r.Result.Verdict != check.Fail
+	})
+}
+
+// gravity is that of the gravest claim.
+func (p Proof) gravity() gravity {
+	g := gravityNothing
+	for _, r := range p.Claims {
+		g = min(g, gravityOf(r))
+	}
+	return g
+}
+
+// worseProof orders proofs as a reader looks for problems: by status, then by gravity.
+func worseProof(a, b Proof) int {
+	return cmp.Or(cmp.Compare(urgency(a.Status), urgency(b.Status)), cmp.Compare(a.gravity(), b.gravity()))
+}
+
+func urgency(s Status) int {
+	return slices.Index([]Status{StatusFail, StatusInconclusive, StatusNotRun, StatusPass}, s)
+}

@@ -1,0 +1,189 @@
+package reports_test
+
+import (
+	"encoding/xml"
+	"fmt"
+	"html"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+)
+
+// outputs judges a run, and returns every report about it as a reader sees its text.
+func outputs(t *testing.T, h *history.History, ev reports.Evidence) (reports.Proof, map[string]string) {
+	t.Helper()
+	dir := seal(t, h, ev)
+	out := filepath.Dir(dir)
+	p := finish(t, dir)
+	_, err := reports.Verify(dir)
+	must(t, err)
+	must(t, reports.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run}))
+	matrix, err := reports.Matrix{Columns: []reports.MatrixColumn{{Build: "b", Proofs: []reports.Proof{p}}}}.HTML()
+	must(t, err)
+	junit := read(t, filepath.Join(dir, reports.JUnitFile))
+	must(t, xml.Unmarshal(junit, new(struct{})))
+	all := map[string]string{"why": p.Why, "headline": reports.Headline([]reports.Proof{p})}
+	for name, b := range map[string][]byte{"matrix": matrix, "junit": junit,
+		"report":  read(t, filepath.Join(dir, reports.ReportFile)),
+		"index":   read(t, filepath.Join(out, reports.IndexHTML)),
+		"summary": []byte(strings.ReplaceAll(string(read(t, filepath.Join(out, reports.IndexMarkdown))), `\`, "")),
+	} {
+		if strings.Contains(string(b), "<img") {
+			t.Errorf("%s: text became markup", name)
+		}
+		all[name] = html.UnescapeString(string(b))
+	}
+	return p, all
+}
+
+// wantInOrder demands that every report has these texts, and has the first of each in this order.
+func wantInOrder(t *testing.T, all map[string]string, texts ...string) {
+	t.Helper()
+	for name, s := range all {
+		last := -1
+		for _, want := range texts {
+			at := strings.Index(s, want)
+			if at <= last {
+				t.Errorf("%s: %q is missing or comes too early", name, want)
+			}
+			last = at
+		}
+	}
+}
+
+func wantNowhere(t *testing.T, all map[string]string, pattern string) {
+	t.Helper()
+	for name, s := range all {
+		if m := regexp.MustCompile(pattern).FindString(s); m != "" {
+			t.Errorf("%s says %q", name, m)
+		}
+	}
+}
+
+func stopEarly(h *history.History, why string) {
+	h.Events = append(h.Events, history.Event{At: 8 * second, Kind: "phase", Name: "inject kill"},
+		history.Event{At: 9 * second, Kind: "note", Name: "scenario stopped early", Detail: why})
+}
+
+func needsMark(id string) reports.Claim {
+	return positive(id, "Writes go on.", check.Availability{Window: check.Window{From: "steady", To: "faults-end"}})
+}
+
+func tooSlow() reports.Claim {
+	return positive("write-gap", "Writes go on.", check.Availability{Window: check.Window{From: "steady"},
+		WithinSeconds: 0.0001})
+}
+
+func TestNotExaminedStandsBesideAPass(t *testing.T) {
+	ev := sampleEvidence("node-kill", intact())
+	ev.NotExamined = []string{"The mirror <img src=x> | M gets no claim."}
+	p, all := outputs(t, smallHistory(), ev)
+	if p.Status != reports.StatusPass {
+		t.Errorf("%s: %s", p.Status, p.Why)
+	}
+	wantInOrder(t, all, "Not examined", ev.NotExamined[0])
+	if want := "0 of 60 acknowledged writes lost (test clients' messages)"; !strings.Contains(all["headline"], want) {
+		t.Errorf("the headline is %q", all["headline"])
+	}
+}
+
+func TestNoZeroLossAboveARunThatDidNotPass(t *testing.T) {
+	for _, other := range []reports.Claim{tooSlow(), needsMark("open")} {
+		_, all := outputs(t, smallHistory(), sampleEvidence("node-kill", intact(), other))
+		wantInOrder(t, all, other.ID)
+		wantNowhere(t, all, "acknowledged writes lost")
+	}
+}
+
+func TestLostRevisionsAreCountedAndLead(t *testing.T) {
+	h := smallHistory()
+	for i := int64(1); i <= 3; i++ {
+		h.Ops = append(h.Ops, history.Op{ID: 100 + i, Client: "kv", Kind: history.Put, Target: "carts", Key: "k",
+			Value: fmt.Sprint(i), Invoke: i * second, Complete: i*second + 1e6, Outcome: history.OK, Seq: uint64(i)})
+	}
+	h.Items = append(h.Items, history.Item{Target: "carts", Seq: 3, Key: "k", Value: "3"})
+	h.Drains = append(h.Drains, history.Drain{Target: "carts", At: 7 * second, Complete: true, Items: 1, First: 3,
+		Last: 3})
+	again := intact()
+	again.ID = "the-same-writes"
+	_, all := outputs(t, h, sampleEvidence("node-kill", tooSlow(), intact(), again,
+		positive("kv-durable", "No revision is lost.", check.KVDurable{Target: "carts", History: 5})))
+	wantInOrder(t, all, "kv-durable", "write-gap")
+	delete(all, "why")
+	delete(all, "junit")
+	wantInOrder(t, all, "kv-durable", "2 of 63 acknowledged writes lost (test clients' messages and key-value writes)")
+}
+
+func TestEarlyEndGivesItsReason(t *testing.T) {
+	const why = `there is no stream "<img src=x>"`
+	claims := []reports.Claim{needsMark("first"), intact(), needsMark("second")}
+	for name, end := range map[string]func(*history.History, *reports.Evidence){
+		"cluster": func(h *history.History, _ *reports.Evidence) { stopEarly(h, why) },
+		"harness": func(_ *history.History, ev *reports.Evidence) { ev.Errors = []string{why} },
+	} {
+		t.Run(name, func(t *testing.T) {
+			h, ev := smallHistory(), sampleEvidence("node-kill", claims...)
+			end(h, &ev)
+			p, all := outputs(t, h, ev)
+			wantInOrder(t, all, why, "2 claims without a verdict: first, second.")
+			if p.Status != reports.StatusInconclusive || !strings.Contains(all["junit"], `failures="0" errors="1"`) {
+				t.Errorf("%s\n%s", p.Status, all["junit"])
+			}
+			all["table"] = reports.Table([]reports.Proof{p}, reports.Claims)
+			all["brief"] = reports.Table([]reports.Proof{p}, reports.Brief)
+			wantNowhere(t, all, "has no mark|no-mark|acknowledged writes lost")
+		})
+	}
+}
+
+func TestEarlyEndHidesNoOtherProblem(t *testing.T) {
+	h := smallHistory()
+	stopEarly(h, "no leader")
+	unknown := reports.Claim{ID: "misspelt", Spec: check.Spec{Checker: "no-such-checker"}, Expect: check.Pass}
+	_, all := outputs(t, h, sampleEvidence("node-kill", needsMark("open"), unknown))
+	wantInOrder(t, all, "no leader", "no-such-checker")
+}
+
+func TestCausesComeFirst(t *testing.T) {
+	h := smallHistory()
+	h.Items = h.Items[1:]
+	h.Drains[0].Items--
+	h.Events = append(h.Events, history.Event{At: 2 * second, Kind: check.KindAssertion, Name: "index out of order"})
+	stopEarly(h, "no leader")
+	p, all := outputs(t, h, sampleEvidence("node-kill", tooSlow(), intact(),
+		positive("assertions-hold", "No assertion fails.", check.Assertions{})))
+	wantInOrder(t, all, "index out of order", "stream-intact", "no leader")
+	if got := p.Failed(); len(got) != 3 || got[2].Claim.ID != "write-gap" {
+		t.Errorf("failed: %+v", got)
+	}
+}
+
+func TestIndexMissesAPlannedScenario(t *testing.T) {
+	ev := sampleEvidence("node-kill", intact())
+	ev.Plan.Scenarios = append(ev.Plan.Scenarios, "partition")
+	_, all := outputs(t, smallHistory(), ev)
+	pages := map[string]string{"index": all["index"], "summary": all["summary"]}
+	wantInOrder(t, pages, "2 scenarios: 1 pass, 1 inconclusive.", "INCONCLUSIVE partition: ")
+}
+
+func TestInconclusiveRunIsNoGreenJUnit(t *testing.T) {
+	_, all := outputs(t, smallHistory(), sampleEvidence("node-kill", intact(), intact()))
+	if !strings.Contains(all["junit"], `errors="1"`) {
+		t.Error(all["junit"])
+	}
+}
+
+func TestNoTimeForWhatDidNotHappen(t *testing.T) {
+	h := smallHistory()
+	h.Events = append(h.Events, history.ConvergedEvent("first start", history.Convergence{Why: "no node is ready"}))
+	p, _ := outputs(t, h, sampleEvidence("node-kill", positive("recovery", "It recovers.", check.Converged{})))
+	table := reports.Table([]reports.Proof{p}, reports.Claims)
+	if strings.Contains(table, " 0 s") || len(p.Timings()) > 0 {
+		t.Errorf("timings %v\n%s", p.Timings(), table)
+	}
+}
