@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -194,7 +195,7 @@ func (r *Run) Select(ctx context.Context, on faults.Selector) ([]cluster.NodeID,
 		return last == nil && len(ids) > 0
 	})
 	if err != nil && last != nil {
-		return nil, fmt.Errorf("%w (%w)", err, last)
+		return nil, cmp.Or(r.missingStream(ctx, on, last), fmt.Errorf("%w (%w)", err, last))
 	}
 	return ids, err
 }
