@@ -23,14 +23,20 @@ const (
 	clockTolerance = 1.5
 	// nearlyFull is the percentage from which on the fill of a bucket is shown.
 	nearlyFull = 80
+	// reasonsShown is for each node that is not ready.
+	reasonsShown = 10
 )
 
 func newStatus(getenv func(string) string) *cobra.Command {
 	var t target
 	c := &cobra.Command{
 		Use: "status", Short: "Show whether the cluster serves, and what needs attention", Args: cobra.NoArgs,
-		Long: `Show whether the cluster serves, and what needs attention. All nodes are asked. --json prints
-everything that the answering node knows. The exit code is 1 if that node is not ready.`,
+		Long: `Show whether the cluster serves, and what needs attention. All nodes are asked. "Any node can
+fail" means that every stream and consumer has three or more replicas, and that each node has found
+its own to be current.
+
+--json prints everything that the answering node knows, and in "cluster" the verdict on data and
+space from all nodes. The exit code is 1 if the answering node is not ready.`,
 		Example: "  membershipd status --nkey-file admin.nk\n" +
 			"  membershipd status --nkey-file admin.nk --server nats://192.0.2.1:4222,nats://192.0.2.2:4222 --json",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -39,10 +45,14 @@ everything that the answering node knows. The exit code is 1 if that node is not
 				if err != nil {
 					return err
 				}
+				peers := askPeers(ctx, client, s)
 				if t.json {
-					err = printJSON(c.OutOrStdout(), s)
+					err = printJSON(c.OutOrStdout(), struct {
+						health.Status
+						Cluster safety `json:"cluster"`
+					}{s, judgeSafety(s, peers)})
 				} else {
-					err = t.printTable(c, nil, "", statusRows(s, askPeers(ctx, client, s)))
+					err = t.printTable(c, nil, "", statusRows(s, peers))
 				}
 				if err == nil && !s.Ready {
 					err = fmt.Errorf("node %s is not ready: %s", s.Node, s.Reason)
@@ -82,13 +92,18 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	nodes[s.Node] = s
 	names := slices.Sorted(maps.Keys(nodes))
 	var ready int
+	var serves bool
 	var rows, waiting, healed, lost []string
 	for _, name := range names {
 		n := nodes[name]
-		if n.Ready {
+		serves = serves || n.Ready || n.Serves
+		switch {
+		case n.Ready:
 			ready++
-		} else {
-			waiting = append(waiting, name+" is not ready: "+strings.Join(n.Reasons, "; "))
+		case n.Serves && n.Data.Examined:
+			waiting = append(waiting, name+" serves, but not all of its replicas are current")
+		default:
+			waiting = append(waiting, name+" is not ready: "+firstReasons(n.Reasons))
 		}
 		healed = append(healed, prefixed(name, n.Store.Repaired)...)
 		lost = append(lost, prefixed(name, n.Store.Lost)...)
@@ -100,12 +115,15 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 			rows = append(rows, "\t"+m)
 		}
 	}
-	answer("serves", fmt.Sprintf("%s: %d of %d nodes are ready", yesNo(ready > 0, "yes", "NO"), ready, s.ClusterSize),
+	answer("serves", fmt.Sprintf("%s: %d of %d nodes are ready", yesNo(serves, "yes", "NO"), ready, s.ClusterSize),
 		waiting...)
 	answer("leader", cmp.Or(s.MetaLeader, "NONE"))
 	answer("nodes", fmt.Sprintf("%d of %d answer: %s", len(names), s.ClusterSize, strings.Join(names, ", ")),
 		peerTrouble(s.Peers, peers)...)
-	answer("data", dataWord(s), fullBuckets(s)...)
+	safe := judgeSafety(s, peers)
+	verdict, details := safe.dataRow(s)
+	answer("data", verdict, details...)
+	answer("space", safe.spaceWord(s), safe.Space...)
 	answer("healed", yesNo(len(healed) > 0, "damaged data was repaired at the last start", "nothing at the last start"),
 		healed...)
 	if len(lost) > 0 {
@@ -116,6 +134,13 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	answer("access", fmt.Sprintf("%s: %d users, %d roles, %d rooms", yesNo(s.Posture.Enforce, "enforced", "NOT ENFORCED"),
 		s.Access.Users, s.Access.Roles, s.Access.Rooms), quarantined(s.Access)...)
 	return rows
+}
+
+func firstReasons(all []string) string {
+	if len(all) > reasonsShown {
+		return strings.Join(all[:reasonsShown], "; ") + "; more in its /healthz"
+	}
+	return strings.Join(all, "; ")
 }
 
 func prefixed(name string, list []string) (out []string) {
@@ -144,16 +169,6 @@ func peerTrouble(all []health.Peer, answered map[string]health.Status) (out []st
 		}
 	}
 	return out
-}
-
-func dataWord(s health.Status) string {
-	switch {
-	case s.Posture.State != health.PostureOK:
-		return "AT RISK: " + s.Posture.Why
-	case s.Posture.Replicas < 2:
-		return "ONE COPY of users and settings: see \"membershipd scale\""
-	}
-	return fmt.Sprintf("replicated: any node can fail; sync is %q", s.Posture.Sync)
 }
 
 func fullBuckets(s health.Status) (out []string) {

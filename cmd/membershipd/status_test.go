@@ -17,7 +17,9 @@ func TestStatus(t *testing.T) {
 		return health.TLS{Clients: l, Routes: l}
 	}
 	node := func(name string, days int) health.Status {
-		return health.Status{Node: name, Ready: true, ClusterSize: 3, MetaLeader: "n2", TLS: secure(days),
+		return health.Status{Node: name, Ready: true, Serves: true, ClusterSize: 3, MetaLeader: "n2", TLS: secure(days),
+			Data:    health.Data{Examined: true, Streams: 9, Consumers: 2},
+			Limits:  []health.Limit{health.JudgeLimit(health.LimitStreams, 5<<20, 3<<30)},
 			Peers:   []health.Peer{{Name: "n2"}, {Name: "n3"}},
 			Posture: health.Posture{State: health.PostureOK, Enforce: true, Replicas: 3, Sync: "always"},
 			Access:  health.Access{Users: 3, Roles: 5, Rooms: 1}}
@@ -25,7 +27,9 @@ func TestStatus(t *testing.T) {
 	peers := map[string]health.Status{"n2": node("n2", 0), "n3": node("n3", 9)}
 	good := []string{
 		"serves\tyes: 3 of 3 nodes are ready", "leader\tn2", "nodes\t3 of 3 answer: n1, n2, n3",
-		`data` + "\t" + `replicated: any node can fail; sync is "always"`, "healed\tnothing at the last start",
+		`data` + "\t" + `replicated: any node can fail; sync is "always"`,
+		"\t9 streams and 2 consumers are current on all their nodes",
+		"space\tthe users' streams take 5 MiB of 3.0 GiB, with all replicas", "healed\tnothing at the last start",
 		"certificates\tvalid until 2027-03-01, when that of n2 for clients ends",
 		"access\tenforced: 3 users, 5 roles, 1 rooms",
 	}
@@ -35,20 +39,22 @@ func TestStatus(t *testing.T) {
 
 	behind := 3600.0
 	bad := node("n1", 5)
-	bad.Ready, bad.Reasons, bad.MetaLeader = false, []string{"no quorum"}, ""
+	bad.Ready, bad.Serves, bad.Reasons, bad.MetaLeader = false, false, []string{"no quorum"}, ""
 	bad.Peers = []health.Peer{{Name: "n2", ClockAheadSeconds: &behind}, {Name: "n3", SeenSeconds: 40}}
 	bad.Posture = health.Posture{State: health.PostureDegraded, Why: "1 of 3 nodes missing"}
 	bad.Buckets = []health.Bucket{{Name: "UNIBUS_users", Bytes: 90, MaxBytes: 100}, {Name: "UNIBUS_roles"}}
 	bad.TLS.Clients = health.TLSListener{}
 	n2 := node("n2", 0)
 	n2.Ready, n2.Store.Repaired, n2.Store.Lost = false, []string{"stream BUS/A"}, []string{"stream BUS/B: 3 messages"}
+	n2.Serves = false
 	n2.TLS.Routes.ReloadError = "expired"
 	shown := strings.Join(statusRows(bad, map[string]health.Status{"n2": n2}), "\n")
 	for _, want := range []string{
 		"serves\tNO: 0 of 3 nodes are ready\n\tn1 is not ready: no quorum\n", "leader\tNONE\n",
 		"nodes\t2 of 3 answer: n1, n2\n",
 		"\tthe clock of n2 is 3600 s behind\n", "\tn3 does not answer; last seen: 40 s ago\n",
-		"data\tAT RISK: 1 of 3 nodes missing\n\tUNIBUS_users is 90 % full\n", "\tn2: stream BUS/A\n",
+		"data\tAT RISK: 1 of 3 nodes missing; n1 does not serve; n2 does not serve; not examined: the replicas on n3\n",
+		"\tUNIBUS_users is 90 % full\n", "\tn2: stream BUS/A\n",
 		"LOST\tn2: stream BUS/B: 3 messages\n", "\tn1 has no encryption for clients\n",
 		"\tn2 for routes: the new files are not in use: expired\n", "access\tNOT ENFORCED",
 	} {

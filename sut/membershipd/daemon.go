@@ -105,6 +105,8 @@ type node struct {
 	nc    *nats.Conn
 	bus   *nats.Conn // in the account of the users
 	obs   *monitor.Observer
+	data  *monitor.Census
+	space *monitor.Space
 	probe *monitor.Prober
 	boot  *streams.Bootstrap
 	audit *api.Trail
@@ -480,6 +482,8 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	remote := monitor.NewRemote(js)
 	told := monitor.NewPeerStats(sys)
 	n := &node{srv: srv, nc: nc, bus: bus, obs: monitor.NewObserver(d.cfg.Name, srv, remote, d.beats, told.Reported)}
+	n.data = monitor.NewCensus(srv, d.peersUp, d.eval.Kick)
+	n.space = monitor.NewSpace(srv, d.cfg.DataDir, d.log)
 	n.probe = monitor.NewProber(js, d.log, d.record(s), d.eval.Kick)
 	n.boot = streams.NewBootstrap(js, d.log, d.eval.Facts, d.clusterSize(), d.target, d.eval.Kick,
 		func(peer string) error { return unexported.AddPeer(srv, streams.MetaGroup, peer) })
@@ -495,6 +499,8 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(told.Run(ctx, func() []*server.RouteInfo { return streams.Routes(srv) })) })
 	tasks.Go(func() { d.failOn(n.boot.FollowSetting(ctx, nc)) })
 	tasks.Go(func() { remote.Run(ctx) })
+	tasks.Go(func() { d.failOn(n.data.Run(ctx)) })
+	tasks.Go(func() { d.failOn(n.space.Run(ctx)) })
 	tasks.Go(func() { d.followBackups(ctx, js) })
 	tasks.Go(func() { n.boot.Run(ctx) })
 	tasks.Go(func() { n.probe.Run(ctx) })
@@ -506,7 +512,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	d.users.Watch(ctx, tasks, js)
 	tasks.Go(func() { d.users.Persist(ctx, nc) })
 	tasks.Go(func() { d.failOn(d.users.Refresh(ctx, nc)) })
-	ready := func() bool { return d.eval.View().Ready }
+	ready := func() bool { return d.eval.View().Serves }
 	tasks.Go(func() { d.failOn(repair.RecheckAcks(ctx, srv, ready)) })
 	asked, err := nc.Subscribe(repair.Subject, d.guard.Answer)
 	if err != nil {
@@ -662,6 +668,10 @@ func (d *Daemon) collect() health.Facts {
 	f.Started = n.srv.Running()
 	f.Internal = n.nc.IsConnected()
 	n.obs.Observe(&f)
+	f.Data = n.data.Facts()
+	if mutant.Planted == mutant.HealthzIgnoresStreams {
+		f.Data = &health.DataFacts{Data: health.Data{Examined: true}}
+	}
 	if f.Meta.Exists && !f.Meta.Fresh { // the members are known, and can change at any time
 		d.size.Store(int64(f.Meta.Size))
 		f.ClusterSize, f.WantReplicas = f.Meta.Size, d.target.For(f.Meta.Size)

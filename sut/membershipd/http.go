@@ -49,7 +49,7 @@ func (d *Daemon) listenHTTP(ctx context.Context) (stop func(), err error) {
 //
 //	/livez    the process runs: restart it if this fails
 //	/readyz   the node can serve clients: keep it in the load balancer's rotation
-//	/healthz  the node and the cluster are well: alert if this fails
+//	/healthz  the cluster is well, and the node has all its replicas: alert if this fails
 func (d *Daemon) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { text(w, http.StatusOK, "ok") })

@@ -128,6 +128,9 @@ func (c *nodeCollector) Describe(ch chan<- *prometheus.Desc) {
 		descAuditBytes, descAuditTook, descDamaged, descRepaired, descLost, descBackup} {
 		ch <- d
 	}
+	for _, d := range dataDescs {
+		ch <- d
+	}
 }
 
 // Collect implements prometheus.Collector.
@@ -138,6 +141,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	s := c.d.status()
 	set(descInfo, 1, s.Node, s.Version)
 	set(descReady, one(s.Ready))
+	collectData(s, set)
 	set(descHave, float64(s.Quorum.Have))
 	set(descNeed, float64(s.Quorum.Need))
 	set(descSize, float64(s.ClusterSize))

@@ -52,6 +52,7 @@ type Facts struct {
 	RouteRefused bool // another node refused this node's password for routes a moment ago
 	SeedPending  bool // this node has a seed file, and the cluster has not decided about it yet
 	Enforce      bool
+	Data         *DataFacts // nil to judge the control plane alone
 }
 
 // Group is a Raft group as this node's member sees it.
@@ -94,6 +95,7 @@ type BucketFacts struct {
 type Judgement struct {
 	Ready   bool
 	Reasons []string // why it is not ready
+	Serves  bool     // it is ready, or lacks only copies of streams and consumers
 	// Rejects says why load balancers must not send clients to the node. An election is no reason:
 	// it would take every node out of rotation at once.
 	Rejects []string
@@ -102,6 +104,7 @@ type Judgement struct {
 	Buckets []Bucket
 	Audit   Bucket
 	Posture Posture
+	Data    Data
 }
 
 // Judge decides whether a node is ready. What is unknown counts against the node.
@@ -118,6 +121,8 @@ func Judge(f Facts) Judgement {
 	j.judgeDisk(f)
 	j.judgeTraffic(f)
 	j.judgePosture(f)
+	j.Serves = len(j.Reasons) == 0
+	j.judgeData(f)
 	j.Ready = len(j.Reasons) == 0
 	return j
 }

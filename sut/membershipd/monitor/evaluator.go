@@ -92,7 +92,7 @@ func (e *Evaluator) View() health.Snapshot {
 	}
 	out := *s
 	if age := time.Since(s.At); age > health.StaleLimit {
-		out.Ready = false
+		out.Ready, out.Serves, out.Data.Examined = false, false, false
 		out.Reasons = append([]string{fmt.Sprintf("stale: the last judgement is %s old",
 			age.Round(100*time.Millisecond))}, out.Reasons...)
 	}

@@ -34,6 +34,7 @@ const (
 	ForeignIdentity        Bug = "foreign-identity"
 	ForgottenKept          Bug = "forgotten-kept"
 	HealthzCached          Bug = "healthz-cached"
+	HealthzIgnoresStreams  Bug = "healthz-ignores-streams"
 	HealthzProcess         Bug = "healthz-process"
 	IndexLostOnReconnect   Bug = "index-lost-on-reconnect"
 	LameDuckDrops          Bug = "lame-duck-drops"

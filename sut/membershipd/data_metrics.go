@@ -1,0 +1,41 @@
+package membershipd
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/unibus/unibus/sut/membershipd/health"
+)
+
+var (
+	descServes       = gauge("serves", "1 if the node is ready, or lacks only copies of streams and consumers.")
+	descExamined     = gauge("data_examined", "1 if this node knows all streams and consumers, and has just examined them.")
+	descStreams      = gauge("data_streams", "Streams of all accounts in the cluster.")
+	descConsumers    = gauge("data_consumers", "Consumers of all accounts in the cluster, without ephemeral ones.")
+	descUnreplicated = gauge("data_unreplicated", "Streams and consumers in the cluster with fewer than three replicas.")
+	descNoQuorum     = gauge("data_no_quorum", "Streams and consumers in the cluster with too many nodes down.")
+	descLeaderless   = gauge("data_leaderless", "Streams and consumers on this node without a leader, in spite of a quorum.")
+	descBehind       = gauge("data_behind", "Streams and consumers whose replica on this node is missing or not current.")
+	descLimitBytes   = gauge("limit_bytes", "Use of a limit: streams (in the cluster), store, memory or disk.", "limit")
+	descLimitMax     = gauge("limit_max_bytes", "The use at which publishes fail.", "limit")
+	descLimitState   = gauge("limit_state", "0 if there is room, 1 if the limit is near, 2 if it is reached.", "limit")
+)
+
+var dataDescs = []*prometheus.Desc{descServes, descExamined, descStreams, descConsumers, descUnreplicated, descNoQuorum,
+	descLeaderless, descBehind, descLimitBytes, descLimitMax, descLimitState}
+
+// collectData reports on all streams and consumers, and on the space for them.
+func collectData(s health.Status, set func(d *prometheus.Desc, v float64, labels ...string)) {
+	set(descServes, one(s.Serves))
+	set(descExamined, one(s.Data.Examined))
+	set(descStreams, float64(s.Data.Streams))
+	set(descConsumers, float64(s.Data.Consumers))
+	set(descUnreplicated, float64(s.Data.Unreplicated.Count))
+	set(descNoQuorum, float64(s.Data.NoQuorum.Count))
+	set(descLeaderless, float64(s.Data.Leaderless.Count))
+	set(descBehind, float64(s.Data.Behind.Count))
+	for _, l := range s.Limits {
+		set(descLimitBytes, float64(l.Bytes), l.Name)
+		set(descLimitMax, float64(l.MaxBytes), l.Name)
+		set(descLimitState, one(l.State != health.LimitOK)+one(l.State == health.LimitFull), l.Name)
+	}
+}
