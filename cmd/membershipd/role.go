@@ -1,9 +1,7 @@
 package main
 
 import (
-	"bytes"
 	"context"
-	"encoding/json"
 	"fmt"
 	"io"
 	"os"
@@ -162,14 +160,15 @@ func readRole(path string, stdin io.Reader) (access.Role, error) {
 		defer file.Close() //nolint:errcheck // only read
 		in = file
 	}
-	b, err := io.ReadAll(io.LimitReader(in, maxRoleFile))
+	b, err := io.ReadAll(io.LimitReader(in, maxRoleFile+1))
+	if err == nil && len(b) > maxRoleFile {
+		err = fmt.Errorf("it has more than %d bytes", maxRoleFile)
+	}
 	if err != nil {
 		return access.Role{}, failed(fmt.Errorf("read the role: %w", err))
 	}
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
 	var r control.Role
-	if err := d.Decode(&r); err != nil {
+	if err := access.Decode(b, &r); err != nil {
 		return access.Role{}, fmt.Errorf("--file %s is not the JSON of a role: %w", path, err)
 	}
 	return r.Role, nil

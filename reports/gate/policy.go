@@ -75,13 +75,23 @@ func Parse(b []byte) (Policy, error) {
 	if err != nil {
 		return Policy{}, fmt.Errorf("%w: %s", ErrPolicy, strings.ReplaceAll(err.Error(), "\n", " "))
 	}
-	if err := d.Decode(new(yaml.Node)); !errors.Is(err, io.EOF) {
+	if !onlyEmptyDocuments(d) {
 		return Policy{}, fmt.Errorf("%w: something follows the first document", ErrPolicy)
 	}
 	if err := p.check(); err != nil {
 		return Policy{}, fmt.Errorf("%w: %w", ErrPolicy, err)
 	}
 	return p, nil
+}
+
+// onlyEmptyDocuments reads to the end. A last "---" begins a document without content.
+func onlyEmptyDocuments(d *yaml.Decoder) bool {
+	for {
+		var rest *struct{}
+		if err := d.Decode(&rest); err != nil || rest != nil {
+			return errors.Is(err, io.EOF)
+		}
+	}
 }
 
 func (p Policy) check() error {

@@ -5,7 +5,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"maps"
 	"slices"
 	"strings"
@@ -57,21 +59,53 @@ type FileRoom struct {
 	Members     map[string]string `json:"members,omitempty"`
 }
 
-// ParseFile reads and checks a file.
+// ParseFile reads and checks a file. Its YAML documents count together. Only one of them may define
+// a role, a user or a room.
 func ParseFile(text []byte) (File, error) {
 	var f File
-	var any map[string]any
-	if err := yaml.Unmarshal(text, &any); err != nil {
-		return f, err
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	for n := 1; ; n++ {
+		switch err := f.addDocument(d); {
+		case errors.Is(err, io.EOF):
+			return f, f.check()
+		case err != nil && n > 1:
+			return f, fmt.Errorf("document %d: %w", n, err)
+		case err != nil:
+			return f, err
+		}
 	}
-	asJSON, err := json.Marshal(any)
+}
+
+// addDocument adds the next document. It returns io.EOF after the last one.
+func (f *File) addDocument(d *yaml.Decoder) error {
+	var raw map[string]any
+	if err := d.Decode(&raw); err != nil {
+		return err
+	}
+	asJSON, err := json.Marshal(raw)
 	if err != nil {
-		return f, err
+		return err
 	}
-	if err := access.Decode(asJSON, &f); err != nil {
-		return f, err
+	var part File
+	if err := access.Decode(asJSON, &part); err != nil {
+		return err
 	}
-	return f, f.check()
+	return errors.Join(merge("role", &f.Roles, part.Roles), merge("user", &f.Users, part.Users),
+		merge("room", &f.Rooms, part.Rooms))
+}
+
+func merge[T any](what string, into *map[string]T, more map[string]T) error {
+	if *into == nil {
+		*into = more
+		return nil
+	}
+	for _, name := range slices.Sorted(maps.Keys(more)) {
+		if _, ok := (*into)[name]; ok {
+			return fmt.Errorf("an earlier document defines the %s %s too", what, name)
+		}
+		(*into)[name] = more[name]
+	}
+	return nil
 }
 
 // YAML encodes the file. Equal files have equal text.

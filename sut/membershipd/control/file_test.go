@@ -103,3 +103,31 @@ rooms:
 		}
 	}
 }
+
+func TestFileWithSeveralDocuments(t *testing.T) {
+	users := "users:\n  ann: {nkey: " + newKey(t) + ", role: admin}\n"
+	more := "  bob: {nkey: " + newKey(t) + ", role: member}\n"
+	const rooms = "rooms:\n  desk: {owner: ann, subjects: [desk.>]}\n"
+	whole := parse(t, users+more+rooms)
+	for _, text := range []string{
+		users + more + "---\n" + rooms,
+		users + rooms + "...\n---\nusers:\n" + more,
+		"---\n" + users + more + rooms + "---\n# the end\n",
+		"---\n---\n" + users + more + "---\n---\n" + rooms,
+	} {
+		for _, s := range control.Diff(whole, parse(t, text), true) {
+			t.Errorf("%s, for\n%s", s.Text, text)
+		}
+	}
+	for text, want := range map[string]string{
+		users + "---\n" + users:            "document 2: an earlier document defines the user ann",
+		users + "---\nromos: {}\n":         "document 2",
+		users + "---\n[":                   "document 2",
+		`{"users": {}} {"rooms": {}}`:      "document",
+		users + "---\nrooms: {desk: {}}\n": "room desk",
+	} {
+		if _, err := control.ParseFile([]byte(text)); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("got %v, want %q, for\n%s", err, want, text)
+		}
+	}
+}
