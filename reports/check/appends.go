@@ -14,13 +14,15 @@ import (
 type Appends struct {
 	Target   string `json:"target"`              // the stream, as in Op.Target
 	MinAcked int    `json:"min_acked,omitempty"` // fewer are Inconclusive; 0 means 1
+	// FirstAsConfigured is that of [StreamAccounting].
+	FirstAsConfigured bool `json:"first_as_configured,omitempty"`
 }
 
 // Name implements Checker.
 func (Appends) Name() string { return "appends" }
 
 func (c Appends) accounting() StreamAccounting {
-	return StreamAccounting{Target: c.Target, MinAcked: c.MinAcked}
+	return StreamAccounting{Target: c.Target, MinAcked: c.MinAcked, FirstAsConfigured: c.FirstAsConfigured}
 }
 
 func (c Appends) judge(h *history.History) (judgement, error) {

@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -21,6 +22,8 @@ type StreamAccounting struct {
 	Target   string `json:"target"`              // the stream, as in Op.Target
 	MinAcked int    `json:"min_acked,omitempty"` // fewer acked messages are Inconclusive; 0 means 1
 	First    uint64 `json:"first,omitempty"`     // first sequence of the stream when it was created; 0 means 1
+	// FirstAsConfigured takes a First of 0 from first_seq in the earliest description of the stream.
+	FirstAsConfigured bool `json:"first_as_configured,omitempty"`
 	// MaxMsgs is how many messages the stream keeps, until an Edit changes it; 0 means all. Some must
 	// then be purged, and the limit changed.
 	MaxMsgs int `json:"max_msgs,omitempty"`
@@ -70,6 +73,9 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
+	if c.First == 0 && c.FirstAsConfigured {
+		c.First = configuredFirst(h, c.Target)
+	}
 	l := &ledger{
 		StreamAccounting: c, rb: rb, messages: map[string]*message{},
 		missing: newViolation(CodeAckedMissing, promiseAck, "acked messages are missing from %s", c.Target),
@@ -100,6 +106,20 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	l.compareOrder()
 	l.findGaps()
 	return l.judgement(parts), nil
+}
+
+// configuredFirst returns a stream's first_seq, 0 if the record has none. The stream's state would
+// not do: its first sequence also moves when the first messages are lost.
+func configuredFirst(h *history.History, target string) uint64 {
+	for _, o := range (StreamMetadata{Target: target}).observations(h) {
+		var cfg struct {
+			First uint64 `json:"first_seq"`
+		}
+		if o.Status == history.StreamFound && json.Unmarshal([]byte(o.Config), &cfg) == nil {
+			return cfg.First
+		}
+	}
+	return 0
 }
 
 // enter groups the attempts by message. A record that would make the accounting meaningless is an

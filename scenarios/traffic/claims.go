@@ -23,7 +23,8 @@ func StreamIntact(minAcked int) reports.Claim { return Intact(OrdersStream, minA
 // Intact is [StreamIntact] for another stream of [workload.Streams].
 func Intact(stream string, minAcked int) reports.Claim {
 	return engine.Claim("stream-intact", "No acknowledged message is lost, no message appears twice or from nowhere, "+
-		"and each publisher's order is kept.", check.StreamAccounting{Target: stream, MinAcked: minAcked})
+		"and each publisher's order is kept.",
+		check.StreamAccounting{Target: stream, MinAcked: minAcked, FirstAsConfigured: true})
 }
 
 // maxStale is how old a value may be that a deposed leader returns, in seconds. No fault lasts that
@@ -124,7 +125,8 @@ func Queued(stream string) reports.Claim {
 // Appended is about [workload.Appends].
 func Appended(stream string) reports.Claim {
 	return engine.Claim("appends-serialized", "Every publish with an expected last sequence is stored right behind that "+
-		"sequence, and no two succeeded with the same one.", check.Appends{Target: stream, MinAcked: 10})
+		"sequence, and no two succeeded with the same one.",
+		check.Appends{Target: stream, MinAcked: 10, FirstAsConfigured: true})
 }
 
 // Kept is about a stream of [workload.Described]. keepsStart tells that nothing deletes its

@@ -46,7 +46,7 @@ func (w *Appends) Setup(ctx context.Context, e *Env) error {
 // streamEnd is the last message of a stream, as a client knows it.
 type streamEnd struct {
 	known bool
-	seq   uint64 // 0 for an empty stream
+	seq   uint64 // of an empty stream, the sequence before its first
 	id    string
 }
 
@@ -60,6 +60,11 @@ func (w *Appends) Run(ctx context.Context, e *Env) error {
 			if !end.known || rng.Float64() >= staleUpdates {
 				if now := w.readEnd(ctx, c); now.known {
 					end = now
+				}
+			}
+			if n > 0 && end.known && end.seq == 0 { // still empty: it may begin after 1
+				if st, err := c.state(ctx, w.Target); err == nil && st.msgs == 0 {
+					end.seq = st.last
 				}
 			}
 			if now := w.append(ctx, c, rng, end, c.value(n)); now.known {
