@@ -213,6 +213,46 @@ func TestVerify(t *testing.T) {
 	f.expect(`lost", acked at sequence 3, was never delivered and is not in the stream`)
 }
 
+// TestVerifyEmptyMessages: a message without a body counts like any other, in a stream that begins
+// anywhere.
+func TestVerifyEmptyMessages(t *testing.T) {
+	f := &failures{TB: t}
+	c := natstest.Start(f, natstest.Options{Nodes: 1})
+	js := c.JetStream()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "PINGS", Subjects: []string{"ping"}, FirstSeq: 1000})
+	if err != nil {
+		t.Fatal(err)
+	}
+	all := []*nats.Msg{{}, {Data: []byte("  ")}, {Header: nats.Header{"Event": {"ping"}}}, {Data: []byte("body")}}
+	for _, m := range all {
+		m.Subject = "ping"
+		if _, err := js.PublishMsg(ctx, m); err != nil {
+			t.Fatal(err)
+		}
+	}
+	consumer, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{HeadersOnly: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for range all {
+		m, err := consumer.Next()
+		if err != nil {
+			t.Fatal(err)
+		}
+		c.Received(m)
+	}
+	c.Verify()
+	f.expect("")
+
+	if err := s.DeleteMsg(ctx, 1000); err != nil {
+		t.Fatal(err)
+	}
+	c.Verify()
+	f.expect("was acked at sequence 1000 and is not in the stream")
+}
+
 // TestFaults: the program keeps working while a node is cut off, and while all are restarted.
 func TestFaults(t *testing.T) {
 	c := natstest.Start(t, natstest.Options{Config: "testdata/nats.conf"})

@@ -84,7 +84,7 @@ func (f *future) Err() <-chan error            { return f.err }
 func (r *recorded) invoke(m *nats.Msg) (*nats.Msg, *history.Op) {
 	op := &history.Op{Client: r.label, Node: r.Conn().ConnectedServerName(), Kind: history.Publish, Key: m.Subject}
 	r.env.Recorder.Invoke(op)
-	op.Value = fmt.Sprintf("#%d %s", op.ID, excerpt(m.Data))
+	op.Value = strings.TrimSpace(fmt.Sprintf("#%d %s", op.ID, excerpt(m.Data))) // as a header's value is
 	named := &nats.Msg{Subject: m.Subject, Reply: m.Reply, Data: m.Data, Header: nats.Header{}}
 	maps.Copy(named.Header, m.Header)
 	named.Header.Set(recordedHeader, op.Value)
