@@ -56,10 +56,12 @@ func newApply(getenv func(string) string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "apply --file FILE", Short: "Make users, roles, rooms and members as a file says", Args: cobra.NoArgs,
 		Long: `Make users, roles, rooms and members as a file says. "membershipd export" prints such a
-file, which can live in git. Applying it again changes nothing.
+file, which can live in git. Applying it again changes nothing. Several YAML documents,
+separated by "---", count as one file.
 
 Every role, user and room in the file gets exactly what the file says, members included.
-Others stay as they are, unless --prune deletes them.`,
+Others stay as they are, unless --prune deletes them. A user without "sso" in the file
+keeps the account of single sign-on that it is bound to.`,
 		Example: "  membershipd apply -f access.yaml --dry-run --nkey-file admin.nk   # only prints the difference\n" +
 			"  membershipd apply -f access.yaml --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -57,7 +57,8 @@ keys file. Every change is audited.`, t,
 		newUserChange(t, getenv, "enable", "Enable a disabled user", "is enabled", (*control.Client).EnableUser),
 		newUserChange(t, getenv, "delete", "Delete a user and its memberships; another one can then have the name",
 			"is deleted", (*control.Client).DeleteUser),
-		newUserRotate(t, getenv), newUserSetRole(t, getenv), newUserSetExpiry(t, getenv))
+		newUserRotate(t, getenv), newUserSetRole(t, getenv), newUserSetExpiry(t, getenv),
+		newUserBind(t, getenv), newUserUnbind(t, getenv))
 }
 
 func newUserAdd(t *target, getenv func(string) string) *cobra.Command {
@@ -221,6 +222,9 @@ func newUserShow(t *target, getenv func(string) string) *cobra.Command {
 				rows := []string{
 					"name\t" + u.Name, "nkey\t" + u.Key, "role\t" + u.Role, "state\t" + userState(u),
 					"created\t" + u.Created.Format(time.DateTime), fmt.Sprintf("revision\t%d", u.Revision),
+				}
+				if !u.SSO.IsZero() {
+					rows = append(rows, "sso issuer\t"+u.SSO.Issuer, "sso sub\t"+u.SSO.Subject)
 				}
 				if u.Quarantined != "" {
 					rows = append(rows, "quarantined\t"+u.Quarantined)

@@ -2,20 +2,14 @@ package membershipd
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/sso"
 )
-
-// groupTime is for the changes that one login makes. It must be shorter than the time that a client
-// has to log in.
-const groupTime = 3 * time.Second
 
 // groupRoles maps groups of the OpenID Connect issuer to roles, in the form GROUP:ROLE. The first one
 // counts that a person has.
@@ -47,42 +41,51 @@ func (g groupRoles) of(p sso.Person) string {
 	return ""
 }
 
-// tokenLogin returns the key of the user whom a token names, and when the token expires.
-func (d *Daemon) tokenLogin(ctx context.Context, token string) (key string, expires time.Time, err error) {
-	p, err := d.sso.Login(ctx, token)
-	if err == nil && len(d.cfg.OIDCRoles) > 0 {
-		err = d.followGroups(ctx, p)
+// groupRole returns the role that the person's groups give. It is "" without --oidc-roles, and for a
+// user that an administrator has added under another name.
+func (d *Daemon) groupRole(p sso.Person) (string, error) {
+	if holder, known := d.users.Index().Holder(p.Key); len(d.cfg.OIDCRoles) == 0 || known && holder != userName(p.Name) {
+		return "", nil
 	}
-	return p.Key, p.Expires, err
+	role := groupRoles(d.cfg.OIDCRoles).of(p)
+	if role == "" {
+		return "", fmt.Errorf("%s is in no group of --oidc-roles", p.Name)
+	}
+	return role, nil
 }
 
-// followGroups gives a person a user with the role of its groups. It leaves users alone that an
-// administrator has added under another name, and those who were deleted.
-func (d *Daemon) followGroups(ctx context.Context, p sso.Person) error {
-	role, x := groupRoles(d.cfg.OIDCRoles).of(p), d.users.Index()
+// addUser gives a person a user, unless it has one. A deleted user does not come back.
+func (d *Daemon) addUser(ctx context.Context, p sso.Person, role string) error {
+	if _, known := d.users.Index().Holder(p.Key); known {
+		return nil
+	}
 	name := userName(p.Name)
-	holder, known := x.Holder(p.Key)
-	if known && holder != name {
-		return nil
-	}
-	if role == "" {
-		return fmt.Errorf("%s is in no group of --oidc-roles", p.Name)
-	}
-	if u, ok := x.User(name); ok && known && u.Role == role {
-		return nil
-	}
-	n := d.running.Load()
-	if n == nil || n.bus == nil {
-		return errors.New("the node is starting")
-	}
-	ctx, cancel := context.WithTimeout(ctx, groupTime)
-	defer cancel()
-	c := control.New(n.bus)
-	var err error
-	if known {
-		_, err = c.SetUserRole(ctx, name, role)
-	} else {
+	c, err := d.ownClient()
+	if err == nil {
 		_, err = c.AddUser(ctx, control.UserAddRequest{Name: name, Key: p.Key, Role: role, UnlessDeleted: true})
+	}
+	if err != nil {
+		return fmt.Errorf("add %s with the role %s: %w", name, role, err)
+	}
+	return nil
+}
+
+// followGroups gives a person's user the role of its groups.
+func (d *Daemon) followGroups(ctx context.Context, p sso.Person) error {
+	role, err := d.groupRole(p)
+	if role == "" {
+		return err
+	}
+	if err := d.addUser(ctx, p, role); err != nil {
+		return err
+	}
+	name := userName(p.Name)
+	if u, _ := d.users.Index().User(name); u.Role == role {
+		return nil
+	}
+	c, err := d.ownClient()
+	if err == nil {
+		_, err = c.SetUserRole(ctx, name, role)
 	}
 	if err != nil {
 		return fmt.Errorf("give %s the role %s: %w", name, role, err)

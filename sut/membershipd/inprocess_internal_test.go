@@ -41,6 +41,8 @@ type inProcess struct {
 	admin nkeys.KeyPair
 	clock [3]atomic.Int64 // how far each node's clock is ahead, for package clock only
 	left  [3]atomic.Bool  // whether the node stopped because of its clock
+
+	prepare func(*Daemon) // changes a node before it runs; may be nil
 }
 
 // lockedBuffer collects the logs of several daemons.
@@ -129,6 +131,9 @@ func (c *inProcess) start(i int) {
 	d, err := New(c.confs[i])
 	if err != nil {
 		c.t.Fatal(err)
+	}
+	if c.prepare != nil {
+		c.prepare(d)
 	}
 	c.left[i].Store(false)
 	d.now = func() time.Time { return time.Now().Add(time.Duration(c.clock[i].Load())) }

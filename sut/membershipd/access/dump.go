@@ -61,6 +61,12 @@ func (x *Index) dump() (Revisions, []dumped) {
 	for _, u := range x.users {
 		all = append(all, dumped{bucket: Users, key: u.Name, revision: u.revision, value: u.User})
 	}
+	for key, b := range x.bindings {
+		all = append(all, dumped{bucket: Users, key: key, revision: b.revision, value: b.BindingRecord})
+	}
+	for key, revision := range x.unread {
+		all = append(all, dumped{bucket: Users, key: key, revision: revision})
+	}
 	for _, r := range x.roles {
 		if r.revision > 0 {
 			all = append(all, dumped{bucket: Roles, key: r.Name, revision: r.revision, value: r.Role})

@@ -100,9 +100,11 @@ type Login struct {
 type Index struct {
 	mu         sync.RWMutex
 	users      map[string]*user
-	keys       map[string]*user  // user by key
-	expiring   map[string]*user  // users whose end Expire has not returned yet
-	skeletons  map[string]string // name by skeleton
+	keys       map[string]*user   // user by key
+	expiring   map[string]*user   // users whose end Expire has not returned yet
+	skeletons  map[string]string  // name by skeleton
+	bindings   map[string]binding // by key, also for unknown users
+	unread     map[string]uint64  // by key: the revision of a binding without its value
 	roles      map[string]*role
 	rooms      map[string]*room
 	rights     map[string]map[string]granted // user -> room, also for unknown users and rooms
@@ -158,7 +160,7 @@ func (x *Index) clear(b Bucket) {
 	switch b {
 	case Users:
 		x.users, x.keys, x.skeletons, x.names = map[string]*user{}, map[string]*user{}, map[string]string{}, nil
-		x.expiring = map[string]*user{}
+		x.expiring, x.bindings, x.unread = map[string]*user{}, map[string]binding{}, map[string]uint64{}
 		x.roleUsers, x.freed = map[string]int{}, map[string]bool{}
 	case Roles:
 		x.roles = map[string]*role{}
@@ -222,6 +224,10 @@ func (x *Index) apply(r Record) []Effect {
 	before := x.readsOf(r.Bucket, r.Key)
 	switch r.Bucket {
 	case Users:
+		if IsBinding(r.Bucket, r.Key) {
+			effects, err = x.applyBinding(r)
+			break
+		}
 		old := x.users[r.Key]
 		effects, err = x.applyUser(r)
 		if old != nil && old.Administers() && x.roleUsers[RoleAdmin] == 0 {
@@ -551,6 +557,7 @@ type StoredUser struct {
 	User
 	Revision uint64
 	Rooms    map[string]string // level by room
+	SSO      StoredBinding
 }
 
 // User returns a user's record.
@@ -561,7 +568,7 @@ func (x *Index) User(name string) (StoredUser, bool) {
 	if !ok {
 		return StoredUser{}, false
 	}
-	return StoredUser{User: u.User, Revision: u.revision, Rooms: x.levels(name)}, true
+	return StoredUser{User: u.User, Revision: u.revision, Rooms: x.levels(name), SSO: x.bindingOf(u)}, true
 }
 
 // QuarantinedUser returns why a user's record is quarantined, if it is.
@@ -638,7 +645,7 @@ func (x *Index) UserPage(after, prefix string, limit int) (page []StoredUser, ne
 			return page, page[limit-1].Name
 		}
 		u := x.users[x.names[i]]
-		page = append(page, StoredUser{User: u.User, Revision: u.revision})
+		page = append(page, StoredUser{User: u.User, Revision: u.revision, SSO: x.bindingOf(u)})
 	}
 	return page, ""
 }

@@ -87,6 +87,6 @@ func (a *Server) readTrail(ctx context.Context, req control.AuditRequest) (contr
 
 // concerns reports whether a change was made by that user, or to its record or memberships.
 func concerns(r control.AuditRecord, user string) bool {
-	return r.User == user || r.Bucket == streams.BucketUsers && r.Name == user ||
+	return r.User == user || r.Bucket == streams.BucketUsers && (r.Name == user || r.Name == access.BindingKey(user)) ||
 		r.Bucket == streams.BucketMembers && strings.HasSuffix(r.Name, "."+user)
 }

@@ -260,9 +260,10 @@ func (a *Server) message(who caller, what string, b access.Bucket, p plan, expec
 	h := who.headers(what, a.node)
 	h.Set(headerID, who.change)
 	var body []byte
-	if p.record == nil {
+	if p.record == nil || access.IsBinding(b, p.key) { // see access.BindingRecord
 		h.Set("KV-Operation", "DEL")
-	} else {
+	}
+	if p.record != nil {
 		var err error
 		if body, err = json.Marshal(p.record); err != nil {
 			return nil, control.Errorf(control.Invalid, "encode the record: %v", err)

@@ -34,6 +34,8 @@ func (a *Server) userEndpoints() []endpoint {
 		{control.SubjectUsersRotate, needWrite, a.userRotate},
 		{control.SubjectUsersSetRole, needWrite, a.userSetRole},
 		{control.SubjectUsersSetExpiry, needWrite, a.userSetExpiry},
+		{control.SubjectUsersBind, needWrite, a.userBind},
+		{control.SubjectUsersUnbind, needWrite, a.userUnbind},
 		{control.SubjectRolesPut, needWrite, a.rolePut},
 		{control.SubjectRolesList, needRead, a.roleList},
 		{control.SubjectRolesShow, needRead, a.roleShow},
@@ -66,10 +68,22 @@ func (a *Server) userAdd(ctx context.Context, who caller, data []byte) (any, err
 	if err := checkAdd(req); err != nil {
 		return nil, err
 	}
-	return a.commit(ctx, who, "users.add", access.Users, func(caller) (plan, error) { return a.planAdd(req, nil) })
+	ch, err := a.commit(ctx, who, "users.add", access.Users, func(caller) (plan, error) { return a.planAdd(req, nil) })
+	if err != nil || req.SSO.IsZero() {
+		return ch, err
+	}
+	bound, err := a.bind(ctx, who, whatBind, control.UserBindRequest{Name: req.Name, Key: req.Key, SSO: req.SSO})
+	if err != nil && ch.Changed {
+		return nil, control.Errorf(control.Unknown, "the user was added, but binding it failed: %v", err)
+	}
+	bound.Changed, bound.Differs = bound.Changed || ch.Changed, ch.Differs
+	return bound, err
 }
 
 func checkAdd(req control.UserAddRequest) error {
+	if err := req.SSO.Check(); err != nil && !req.SSO.IsZero() {
+		return firstInvalid(err)
+	}
 	return firstInvalid(access.CheckName("user", req.Name), access.CheckKey(req.Key),
 		access.CheckName("role", req.Role))
 }
@@ -192,9 +206,14 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 	resp *control.UserImportResponse) (int, error) {
 	who.change = nuid.Next()
 	var before attempt
-	var tried int // messages of that attempt
-	added := func(n int, last uint64) {
-		resp.Revision, resp.Changed, resp.Added = last, true, resp.Added+n
+	var tried []*nats.Msg // in that attempt
+	added := func(msgs []*nats.Msg, last uint64) {
+		resp.Revision, resp.Changed = last, true
+		for _, m := range msgs {
+			if m.Header.Get(headerWhat) != whatBind {
+				resp.Added++
+			}
+		}
 		a.announce(ctx, access.Users, last)
 	}
 	for {
@@ -216,17 +235,17 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 			case !fresh:
 				continue
 			case a.wasDone(ctx, access.Users, before):
-				added(tried, before.revision+uint64(tried)) //nolint:gosec // a length
+				added(tried, before.revision+uint64(len(tried)))
 			}
 			resp.Revision = max(resp.Revision, revision)
 			return done, refused
 		}
 		last, err := a.js.PublishBatch(ctx, msgs)
 		if err == nil {
-			added(len(msgs), last)
+			added(msgs, last)
 			return done, refused
 		}
-		before, tried = attempt{m: msgs[0], revision: revision}, len(msgs)
+		before, tried = attempt{m: msgs[0], revision: revision}, msgs
 		if err := a.afterRefusedBatch(ctx, before, err); err != nil {
 			return 0, err
 		}
@@ -279,7 +298,15 @@ func (a *Server) planImport(who caller, users []control.UserAddRequest, revision
 		if err != nil {
 			return msgs, i, err
 		}
-		msgs, expect = append(msgs, m), nil
+		both := []*nats.Msg{m}
+		if !req.SSO.IsZero() {
+			p = planBinding(req.Name, a.users.Index().Deleted(access.Users, req.Name), req.SSO)
+			if m, err = a.message(who, whatBind, access.Users, p, nil); err != nil {
+				return msgs, i, err
+			}
+			both = append(both, m)
+		}
+		msgs, expect = append(msgs, both...), nil
 		before.add(req)
 	}
 	return msgs, len(users), nil
@@ -460,10 +487,13 @@ func (a *Server) userList(ctx context.Context, _ caller, data []byte) (any, erro
 		names, next := paginate(a.users.Index().DeletedKeys(access.Users), func(n string) string { return n }, req)
 		return control.UserListResponse{Users: []control.User{}, Deleted: names, Next: next}, nil
 	}
+	if err := a.bindingsRead(); err != nil {
+		return nil, err
+	}
 	stored, next := a.users.Index().UserPage(req.After, req.Prefix, req.Limit)
 	resp := control.UserListResponse{Users: []control.User{}, Next: next, Total: a.users.Index().Stats().Users}
 	for _, u := range stored {
-		resp.Users = append(resp.Users, control.User{User: u.User, Revision: u.Revision})
+		resp.Users = append(resp.Users, control.User{User: u.User, Revision: u.Revision, SSO: u.SSO.Binding})
 	}
 	return resp, nil
 }
@@ -491,7 +521,10 @@ func (a *Server) userShow(ctx context.Context, who caller, data []byte) (any, er
 	if !ok {
 		return nil, control.Errorf(control.NotFound, "there is no user %q", name)
 	}
-	out := control.User{User: u.User, Revision: u.Revision, Rooms: u.Rooms}
+	if err := a.bindingsRead(); err != nil {
+		return nil, err
+	}
+	out := control.User{User: u.User, Revision: u.Revision, Rooms: u.Rooms, SSO: u.SSO.Binding}
 	if holder, ok := a.users.Index().Holder(u.Key); ok && holder != name {
 		out.Quarantined = "its key belongs to " + holder
 	}

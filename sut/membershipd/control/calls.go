@@ -48,6 +48,16 @@ func (c *Client) SetUserExpiry(ctx context.Context, name string, at time.Time) (
 	return c.change(ctx, SubjectUsersSetExpiry, UserSetExpiryRequest{Name: name, Expires: at})
 }
 
+// BindUser binds a user to an account of single sign-on; see [UserBindRequest].
+func (c *Client) BindUser(ctx context.Context, req UserBindRequest) (Change, error) {
+	return c.change(ctx, SubjectUsersBind, req)
+}
+
+// UnbindUser lets the next login with a token bind the user anew.
+func (c *Client) UnbindUser(ctx context.Context, name string) (Change, error) {
+	return c.change(ctx, SubjectUsersUnbind, UserUnbindRequest{Name: name})
+}
+
 // User shows one user.
 func (c *Client) User(ctx context.Context, name string) (User, error) {
 	var u User

@@ -28,7 +28,7 @@ func WriteSubjects() (all []string) {
 		SubjectSettingsPut, SubjectScale, SubjectNodesRemove,
 		SubjectUsersAdd, SubjectUsersImport, SubjectUsersDisable, SubjectUsersEnable,
 		SubjectUsersDelete, SubjectUsersRotate, SubjectUsersSetRole, SubjectUsersSetExpiry, SubjectRolesPut,
-		SubjectRolesDelete,
+		SubjectRolesDelete, SubjectUsersBind, SubjectUsersUnbind,
 		SubjectRoomsCreate, SubjectRoomsUpdate, SubjectRoomsDelete, SubjectRoomsGrant, SubjectRoomsRevoke,
 	} {
 		all = append(all, s, At(s, "*"))

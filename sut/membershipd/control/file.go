@@ -45,6 +45,8 @@ type FileUser struct {
 	Disabled bool   `json:"disabled,omitempty"`
 
 	Expires time.Time `json:"expires,omitzero"`
+	// SSO binds the user. Without it the user keeps the binding that a login has made.
+	SSO access.Binding `json:"sso,omitzero"`
 }
 
 func (u FileUser) administers() bool {
@@ -156,6 +158,9 @@ func (f File) check() error {
 		if err := (access.User{Schema: access.Schema, Name: name, Key: u.Key, Role: u.Role}).Check(); err != nil {
 			return fmt.Errorf("user %s: %w", name, err)
 		}
+		if err := u.SSO.Check(); err != nil && !u.SSO.IsZero() {
+			return fmt.Errorf("user %s: sso: %w", name, err)
+		}
 	}
 	for name, r := range f.Rooms {
 		room := access.Room{Schema: access.Schema, Name: name, Owner: r.Owner, Subjects: r.Subjects,
@@ -214,7 +219,7 @@ func (c *Client) Export(ctx context.Context) (File, error) {
 		return f, err
 	}
 	for _, u := range users {
-		f.Users[u.Name] = FileUser{Key: u.Key, Role: u.Role, Disabled: u.Disabled, Expires: u.Expires}
+		f.Users[u.Name] = FileUser{Key: u.Key, Role: u.Role, Disabled: u.Disabled, Expires: u.Expires, SSO: u.SSO}
 	}
 	rooms, err := c.Rooms(ctx)
 	if err != nil {
@@ -252,12 +257,13 @@ func Diff(have, want File, prune bool) []Step {
 	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
 		old, ok := have.Users[name]
 		next := want.Users[name]
+		next.SSO = cmp.Or(next.SSO, old.SSO)
 		steps := step("user "+name, old, next, ok, func(ctx context.Context, c *Client) error {
 			return c.changeUser(ctx, name, old, next)
 		})
 		if !ok {
 			steps[0].add = &UserAddRequest{Name: name, Key: next.Key, Role: next.Role, Disabled: next.Disabled,
-				Expires: next.Expires}
+				Expires: next.Expires, SSO: next.SSO}
 		}
 		all = append(all, steps...)
 	}
@@ -277,6 +283,9 @@ func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser
 	var err error
 	if next.Disabled && !old.Disabled {
 		_, err = c.DisableUser(ctx, name)
+	}
+	if err == nil && next.SSO != old.SSO {
+		_, err = c.BindUser(ctx, UserBindRequest{Name: name, SSO: next.SSO, Replace: true})
 	}
 	if err == nil && next.Key != old.Key {
 		_, err = c.RotateUser(ctx, name, next.Key)

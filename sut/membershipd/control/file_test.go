@@ -131,3 +131,24 @@ func TestFileWithSeveralDocuments(t *testing.T) {
 		}
 	}
 }
+
+func TestFileWithBindings(t *testing.T) {
+	ann := "users:\n  ann: {nkey: " + newKey(t) + ", role: admin"
+	bound := parse(t, ann+`, sso: {issuer: "https://a.example.com", sub: "107691503500061507151"}}`)
+	text, err := bound.YAML()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if again := parse(t, string(text)); again.Users["ann"] != bound.Users["ann"] {
+		t.Errorf("the binding changes in\n%s", text)
+	}
+	if steps := control.Diff(bound, parse(t, ann+"}"), true); len(steps) != 0 {
+		t.Errorf("a file without the binding: %s", steps[0].Text)
+	}
+	if steps := control.Diff(parse(t, ann+"}"), bound, false); len(steps) != 1 {
+		t.Errorf("a file with a new binding: %d steps", len(steps))
+	}
+	if _, err := control.ParseFile([]byte(ann + ", sso: {sub: x}}")); err == nil {
+		t.Error("a binding without an issuer is accepted")
+	}
+}

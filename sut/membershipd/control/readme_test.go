@@ -50,6 +50,8 @@ var types = map[string]func() any{
 	"Status":               func() any { return new(health.Status) },
 	"User":                 func() any { return new(control.User) },
 	"UserAddRequest":       func() any { return new(control.UserAddRequest) },
+	"UserBindRequest":      func() any { return new(control.UserBindRequest) },
+	"UserUnbindRequest":    func() any { return new(control.UserUnbindRequest) },
 	"UserImportRequest":    func() any { return new(control.UserImportRequest) },
 	"UserImportResponse":   func() any { return new(control.UserImportResponse) },
 	"UserListResponse":     func() any { return new(control.UserListResponse) },

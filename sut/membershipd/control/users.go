@@ -18,6 +18,8 @@ const (
 	SubjectUsersRotate    = "unibus.v1.users.rotate"
 	SubjectUsersSetRole   = "unibus.v1.users.setrole"
 	SubjectUsersSetExpiry = "unibus.v1.users.setexpiry"
+	SubjectUsersBind      = "unibus.v1.users.bind"
+	SubjectUsersUnbind    = "unibus.v1.users.unbind"
 	SubjectRolesPut       = "unibus.v1.roles.put"
 	SubjectRolesList      = "unibus.v1.roles.list"
 	SubjectRolesShow      = "unibus.v1.roles.show"
@@ -57,6 +59,8 @@ type User struct {
 	Quarantined string `json:"quarantined,omitempty"`
 	// Rooms maps rooms to the user's level. Only SubjectUsersShow fills it in.
 	Rooms map[string]string `json:"rooms,omitempty"`
+	// SSO is the account of single sign-on that the user is bound to.
+	SSO access.Binding `json:"sso,omitzero"`
 }
 
 // UserAddRequest adds a user. The same name and key again succeed and change nothing, even with
@@ -71,6 +75,8 @@ type UserAddRequest struct {
 	Expires time.Time `json:"expires,omitzero"`
 	// UnlessDeleted makes it a conflict if a user of this name was deleted.
 	UnlessDeleted bool `json:"unless_deleted,omitempty"`
+	// SSO binds the new user to an account of single sign-on. Without it the first login does.
+	SSO access.Binding `json:"sso,omitzero"`
 }
 
 // UserImportRequest adds many users in order, like as many requests for one. It stops at the first
@@ -114,6 +120,21 @@ type UserSetExpiryRequest struct {
 	Name    string    `json:"name"`
 	Expires time.Time `json:"expires,omitzero"`
 	Expect  *uint64   `json:"expect,omitempty"`
+}
+
+// UserBindRequest binds a user to an account of single sign-on.
+type UserBindRequest struct {
+	Name string         `json:"name"`
+	SSO  access.Binding `json:"sso"`
+	// Key is the user's present key. "" accepts any.
+	Key string `json:"nkey,omitempty"`
+	// Replace accepts a user who is bound to another account. Without it that is a conflict.
+	Replace bool `json:"replace,omitempty"`
+}
+
+// UserUnbindRequest removes a user's binding. The next login with a token binds the user again.
+type UserUnbindRequest struct {
+	Name string `json:"name"`
 }
 
 // PageRequest asks for a page of a list that is sorted by name.

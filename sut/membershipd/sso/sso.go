@@ -5,6 +5,7 @@
 //
 //	token -> signature, issuer, audience, expiry -> "alice@example.com" -> Key -> record of "alice"
 //
+// A name can pass to another person, so the daemon also binds the user to issuer and subject.
 // All that follows a login holds for both kinds of users: rights, revoking, limits, the audit trail.
 package sso
 
@@ -67,6 +68,8 @@ func Key(name string) (string, error) {
 type Person struct {
 	Name    string    // at the issuer, such as alice@example.com
 	Key     string    // see [Key]
+	Issuer  string    // its URL
+	Subject string    // the claim "sub": unlike Name, the issuer never gives it to another person
 	Groups  []string  // at the issuer
 	Expires time.Time // when the token does
 }
@@ -121,7 +124,7 @@ func (i *Issuer) Login(ctx context.Context, token string) (Person, error) {
 	if err != nil {
 		return Person{}, err
 	}
-	p.Expires = verified.Expiry
+	p.Issuer, p.Subject, p.Expires = i.url, verified.Subject, verified.Expiry
 	p.Key, err = Key(p.Name)
 	return p, err
 }

@@ -68,7 +68,8 @@ type Authenticator struct {
 	account     func(name string) (*server.Account, error)
 }
 
-// Tokens returns the nkey of the user whom a token names, and when the token expires.
+// Tokens returns the nkey of the user whom a token names, and when the token expires. It also
+// returns the key with an error if the token is valid. A login calls it twice.
 type Tokens func(ctx context.Context, token string) (key string, expires time.Time, err error)
 
 // AcceptTokens lets users log in with a token in the place of a signature. The client sends it as its
@@ -121,12 +122,21 @@ func (a *Authenticator) checkToken(c server.ClientAuthentication, token string) 
 		return false
 	}
 	key, expires, err := a.tokens(context.Background(), token)
-	if err != nil {
-		a.log.Info("refuse a token", "address", through.Client().String(), "error", err)
-		return false
+	if err == nil {
+		conn := connection{client: client{server: c, through: through, until: expires}, id: c.GetID()}
+		if !a.admitted(a.people, key, conn) {
+			return a.result(false, through)
+		}
+		// A new binding meanwhile either fails this second check or finds the connection.
+		if _, _, err = a.tokens(context.Background(), token); err == nil {
+			return a.result(true, through)
+		}
 	}
-	ok = a.admitted(a.people, key, connection{client: client{server: c, through: through, until: expires}, id: c.GetID()})
-	return a.result(ok, through)
+	a.log.Info("refuse a token", "address", through.Client().String(), "error", err)
+	if errors.Is(err, ErrNotLoaded) || errors.Is(err, context.DeadlineExceeded) {
+		through.Drop() // the client shall try again
+	}
+	return key != "" && a.result(false, through)
 }
 
 // admitTries is how often one login looks up the user's rights. They can change meanwhile, which is
@@ -271,6 +281,10 @@ func (d siteDirectory) lookup(publicKey string, conn connection) (grant, bool) {
 
 // admit implements admitter.
 func (d userDirectory) admit(g grant, conn connection) bool {
+	if !conn.client.until.IsZero() {
+		u, _ := d.plane.index.User(g.name)
+		conn.client.binding = d.plane.Binding(u)
+	}
 	d.plane.sessions.put(conn.id, session{g.rights, conn.client})
 	now, err := d.plane.login(g.key)
 	if err != nil || rightsOf(g.key, now) != g.rights {

@@ -65,6 +65,9 @@ type Cache struct {
 	revoked *revocations
 	catalog catalog
 
+	heldMu sync.Mutex
+	held   map[string]held // by user
+
 	mu      sync.Mutex // keeps journal and index in the same order; never held during disk I/O
 	lineage access.Lineage
 	synced  [access.NumBuckets]bool
@@ -382,12 +385,13 @@ func (p *Cache) enact(effects []access.Effect) {
 
 // update gives connections the present rights of their users. It closes those of users who may not
 // log in any more, or who became administrators or ceased to be: their inboxes differ. It also closes
-// those of leaf nodes, which connect again.
+// those of leaf nodes, which connect again, and of accounts that a binding has displaced.
 func (p *Cache) update(concerned map[uint64]session) {
 	for cid, s := range concerned {
 		login, err := p.index.Login(s.key)
 		now := rightsOf(s.key, login)
 		switch {
+		case p.displaced(s):
 		case err == nil && now == s.rights || mutant.Planted == mutant.RightsAtLoginOnly:
 			continue
 		case err == nil && now.name == s.name && login.Admin == (s.role == access.RoleAdmin) && !s.client.leaf:

@@ -22,6 +22,7 @@ type client struct {
 	through *firewall.Conn // nil for a client in this process, and for a leaf node
 	leaf    bool           // the server of another site: its rights never change
 	until   time.Time      // when its token expires; zero for a key
+	binding access.Binding // the account of its token
 }
 
 // login gives the rights to a client that is logging in.

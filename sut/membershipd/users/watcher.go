@@ -245,7 +245,7 @@ func (f *bucketWatcher) applyUpdates(ctx context.Context, c *consumer) error {
 // confirm asks the leader whether the index is complete, once the consumer has nothing more. The
 // consumer cannot know that: it may read a replica that is behind, or still empty.
 func (f *bucketWatcher) confirm(ctx context.Context, c *consumer) {
-	if asked := time.Now(); c.pending == 0 && f.fetch(ctx) {
+	if asked := time.Now(); c.pending == 0 && f.fetch(ctx) && f.readBindings(ctx) {
 		f.cache.caughtUp(f.bucket, asked)
 	}
 }
@@ -273,7 +273,7 @@ func (f *bucketWatcher) fetch(ctx context.Context) bool {
 func (f *bucketWatcher) record(subject string, seq uint64, h nats.Header, data []byte) access.Record {
 	r := access.Record{Bucket: f.bucket, Key: strings.TrimPrefix(subject, streams.KeySubject(f.name, "")),
 		Revision: seq, Value: data}
-	if op := h.Get("KV-Operation"); op == "DEL" || op == "PURGE" {
+	if op := h.Get("KV-Operation"); (op == "DEL" || op == "PURGE") && !access.IsBinding(f.bucket, r.Key) {
 		r.Value = nil
 	}
 	if mutant.Planted == mutant.WatcherSkips && seq%8 == 0 || mutant.Planted == mutant.IndexLostOnReconnect &&

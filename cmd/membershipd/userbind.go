@@ -1,0 +1,100 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+func newUserBind(t *target, getenv func(string) string) *cobra.Command {
+	req := control.UserBindRequest{Replace: true}
+	c := &cobra.Command{
+		Use: "bind NAME --issuer URL --sub SUB", Short: "Bind a user to one account of single sign-on",
+		Args: exactly(1),
+		Long: `Bind a user to one account of single sign-on. Tokens with another issuer or "sub" are
+refused, even with the same email address, and their connections are closed.
+
+The first login binds a user by itself. Use this command before that login, or when
+the person has a new account. A node logs the issuer and the sub of a token that it
+refuses. "user unbind" leaves the choice to the next login instead.`,
+		Example: "  membershipd user bind alice --issuer https://login.example.com --sub 248289 --nkey-file admin.nk",
+		RunE: func(c *cobra.Command, args []string) error {
+			req.Name = args[0]
+			if err := req.SSO.Check(); err != nil {
+				return fmt.Errorf("--issuer and --sub: %w", err)
+			}
+			return t.call(c, getenv, func(ctx context.Context, client *control.Client) error {
+				ch, err := client.BindUser(ctx, req)
+				if err != nil {
+					return err
+				}
+				return t.printChange(c, ch, fmt.Sprintf("user %s is bound to %s", req.Name, req.SSO))
+			})
+		},
+	}
+	c.Flags().StringVar(&req.SSO.Issuer, "issuer", "", "`URL` of the issuer, exactly as in \"serve --oidc-issuer\"")
+	c.Flags().StringVar(&req.SSO.Subject, "sub", "", "the `claim` \"sub\" of the person's tokens")
+	return c
+}
+
+func newUserUnbind(t *target, getenv func(string) string) *cobra.Command {
+	var issuer string
+	c := &cobra.Command{
+		Use: "unbind {NAME | --issuer URL}", Short: "Let the next login with single sign-on bind a user anew",
+		Args: cobra.MaximumNArgs(1),
+		Long: `Let the next login with single sign-on bind a user anew. The first valid token with
+the user's email address wins. "user bind" names the account instead.
+
+When the issuer changes, configure the new one on all nodes first. Then --issuer
+resets every user who is bound to the former one.`,
+		Example: "  membershipd user unbind alice --nkey-file admin.nk\n" +
+			"  membershipd user unbind --issuer https://old.example.com --nkey-file admin.nk",
+		RunE: func(c *cobra.Command, args []string) error {
+			switch {
+			case (len(args) == 0) == (issuer == ""):
+				return errors.New("give either a user's name or --issuer")
+			case issuer != "":
+				return t.callFor(c, getenv, importTimeout, func(ctx context.Context, client *control.Client) error {
+					return t.printChanges(c, false, func(done func(string)) error {
+						return unbindIssuer(ctx, client, issuer, done)
+					})
+				})
+			}
+			return t.call(c, getenv, func(ctx context.Context, client *control.Client) error {
+				ch, err := client.UnbindUser(ctx, args[0])
+				if err != nil {
+					return err
+				}
+				return t.printChange(c, ch, "user "+args[0]+" is unbound")
+			})
+		},
+	}
+	c.Flags().StringVar(&issuer, "issuer", "", "reset all users who are bound to this `URL`")
+	return c
+}
+
+func unbindIssuer(ctx context.Context, client *control.Client, issuer string, done func(string)) error {
+	users, err := client.Users(ctx)
+	if err != nil {
+		return err
+	}
+	found := false
+	for _, u := range users {
+		if u.SSO.Issuer != issuer {
+			continue
+		}
+		if _, err := client.UnbindUser(ctx, u.Name); err != nil {
+			return fmt.Errorf("user %s: %w", u.Name, err)
+		}
+		found = true
+		done(fmt.Sprintf("~ user %s: no longer bound to %s", u.Name, u.SSO))
+	}
+	if !found {
+		return control.Errorf(control.NotFound, "no user is bound to %s; \"user show\" prints a user's issuer", issuer)
+	}
+	return nil
+}
