@@ -65,8 +65,8 @@ func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) 
 	}
 	var err error
 	c.nc, err = unibus.Connect(ctx, unibus.Options{
-		Servers: servers, InOrder: true, Key: e.Identity, Authorities: Authorities(e.Cluster), Name: name,
-		Background: true, NATS: append(c.handlers(), withoutKey(e.Cluster.Spec().Config)...),
+		Servers: servers, InOrder: true, Key: e.Identity, Authorities: Authorities(e.Cluster),
+		Name: e.NamePrefix + name, Background: true, NATS: append(c.handlers(), withoutKey(e.Cluster.Spec().Config)...),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)
