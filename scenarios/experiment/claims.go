@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -54,6 +55,10 @@ func (f *File) dataClaims(r *engine.Run) (cs []reports.Claim) {
 	for _, s := range f.streams() {
 		cs = append(cs, traffic.Kept(s, false))
 	}
+	for _, o := range f.copies() {
+		cs = append(cs, copied(o))
+	}
+	f.nameUnexamined(r)
 	return cs
 }
 
@@ -126,24 +131,48 @@ func (f *File) replicasAgree() []reports.Claim {
 	return cs
 }
 
-// appClaims are about the application: its exits, its health URL, and what it reports.
-func (f *File) appClaims(r *engine.Run) []reports.Claim {
-	cs := []reports.Claim{engine.Claim("app-exits", fmt.Sprintf("The application ends with an error at most %d times.",
+// appClaims are about the application: its connections, its exits, its health URL, and what it
+// reports.
+func (f *File) appClaims(r *engine.Run) (cs []reports.Claim) {
+	if limit, ok := appWait(f.Checks.AppStart); ok {
+		cs = append(cs, holds("app-connects", fmt.Sprintf("The application connects within %v, before the first fault.",
+			limit), appConnects))
+	} else {
+		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
+	}
+	if _, ok := appWait(f.Checks.AppRecovery); ok {
+		cs = append(cs, holds("app-recovers", "The application works again after the last fault.", appRecovers))
+	} else {
+		r.NotExamined("Whether the application works after the last fault: the file says 'app_recovery: any'.")
+	}
+	cs = append(cs, engine.Claim("app-exits", fmt.Sprintf("The application ends with an error at most %d times.",
 		f.Checks.AppFailures), check.Measured{Names: []string{appTarget},
-		Bounds: []check.Bound{check.AtMost("failures", float64(f.Checks.AppFailures))}})}
-	calls, claims := reported(r)
-	if calls || f.Checks.LongestAppGap > 0 {
+		Bounds: []check.Bound{check.AtMost("failures", float64(f.Checks.AppFailures))}}))
+	said := reported(r)
+	for _, sentence := range said.unexamined {
+		r.NotExamined(sentence)
+	}
+	if said.calls || f.Checks.LongestAppGap > 0 {
 		cs = append(cs, serves("app-serves", "The application's operations succeed", appTarget, f.Checks.LongestAppGap))
 	}
 	if f.App.Health != "" {
 		cs = append(cs, serves("app-healthy", "The application's health URL answers 2xx", healthTarget,
 			f.Checks.LongestUnhealthy))
 	}
-	for _, text := range claims {
-		cs = append(cs, engine.Claim("app-claim", "The application claims: "+strings.TrimSuffix(text, ".")+".",
-			check.Measured{Names: []string{claimPrefix + text}, Bounds: []check.Bound{check.Exactly("ok", 1)}}))
+	if said.unreadable {
+		cs = append(cs, holds("app-readable", "Every claim of the application can be understood.", appReadable))
+	}
+	for _, text := range said.claims {
+		cs = append(cs, holds("app-claim", "The application claims: "+strings.TrimSuffix(text, ".")+".",
+			claimPrefix+strconv.Quote(text)))
 	}
 	return cs
+}
+
+// holds claims that [recordOutcome] has recorded a name, and never with a failure.
+func holds(id, text, name string) reports.Claim {
+	return engine.Claim(id, text, check.Measured{Names: []string{name},
+		Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
 }
 
 func serves(id, what, target string, limit time.Duration) reports.Claim {
@@ -155,20 +184,32 @@ func serves(id, what, target string, limit time.Duration) reports.Claim {
 		Targets: []string{target}, MaxGapSeconds: limit.Seconds()})
 }
 
-// reported tells whether the application reported operations, and lists its claims.
-func reported(r *engine.Run) (calls bool, claims []string) {
+// appRecord is what a history has about the application.
+type appRecord struct {
+	calls, unreadable  bool
+	claims, unexamined []string
+}
+
+func reported(r *engine.Run) (said appRecord) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Ops {
-			calls = calls || h.Ops[i].Target == appTarget
+			said.calls = said.calls || h.Ops[i].Target == appTarget
 		}
 		for i := range h.Events {
-			text, ok := strings.CutPrefix(h.Events[i].Name, claimPrefix)
-			if ok && !slices.Contains(claims, text) {
-				claims = append(claims, text)
+			e := &h.Events[i]
+			quoted, isClaim := strings.CutPrefix(e.Name, claimPrefix)
+			text, _ := strconv.Unquote(quoted) // output.claim has quoted it
+			switch {
+			case e.Name == unexaminedNote:
+				said.unexamined = append(said.unexamined, e.Detail)
+			case e.Name == appReadable:
+				said.unreadable = true
+			case isClaim && !slices.Contains(said.claims, text):
+				said.claims = append(said.claims, text)
 			}
 		}
 	})
-	return calls, claims
+	return said
 }
 
 // distinct numbers claims with the same id, as for two streams. All demand as much traffic as users

@@ -102,7 +102,14 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, key, words string) {
 		}
 		v.Set(reflect.MakeMap(v.Type()))
 		for i := 0; i < len(n.Content); i += 2 {
-			v.SetMapIndex(reflect.ValueOf(n.Content[i].Value), reflect.ValueOf(n.Content[i+1].Value))
+			name, value := reflect.ValueOf(n.Content[i].Value), cmp.Or(n.Content[i+1].Alias, n.Content[i+1])
+			if v.MapIndex(name).IsValid() {
+				p.add(n.Content[i], "%q is there twice", name)
+			}
+			if value.Kind != yaml.ScalarNode {
+				p.add(n.Content[i], "%s must be a single value", name)
+			}
+			v.SetMapIndex(name, reflect.ValueOf(value.Value))
 		}
 	case n.Kind != yaml.ScalarNode:
 		p.add(n, "%s must be a single value", key)
@@ -200,6 +207,8 @@ func instead(word string, v vocabulary) string {
 	switch {
 	case len(v.words) == 0:
 		return ": use a-z, 0-9 and -"
+	case v.pattern == durationPattern:
+		return "; use a duration such as 10s, or " + strings.Join(v.words, ", ")
 	case len(v.words) > maxWords:
 		return "; 'chaos list --faults' lists them"
 	}

@@ -98,6 +98,13 @@ func TestMistakes(t *testing.T) {
 			"2: either every fault has 'at', or none", true},
 		"no such node":     {"faults:\n  - {fault: kill, target: n1 n4}\n", "2: there is no node n4", true},
 		"too few nodes":    {"faults:\n  - {fault: cut-links}\n", "2: cut-links needs 2 nodes", true},
+		"second document":  {kill + "---\nchecks: {recovery: 1s}\n", "chaos.yaml:3: a second YAML document", true},
+		"third document":   {kill + "---\n---\nname: a\n", "chaos.yaml:4: a second YAML document", true},
+		"broken document":  {kill + "---\n{a: [\n", "chaos.yaml:", true},
+		"empty documents":  {"---\n" + kill + "---\n# the end\n", "", false},
+		"variable":         {kill + "app: {run: a, env: {A: [b]}}\n", "3: A must be a single value", false},
+		"no wait":          {kill + "checks: {app_start: any, app_recovery: 2m}\n", "", false},
+		"wait":             {kill + "checks: {app_start: no}\n", "use a duration such as 10s, or any", false},
 		"no configuration": {kill + "cluster:\n  config: nats.conf\n", "4: ", true},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -39,7 +39,7 @@ type found struct {
 	Dir      string                // its folder; other files are relative to it
 	Account  string                // of the streams, as nodes name it
 	Settings *cluster.ServerConfig // completed by the backend
-	LeftOut  []string              // of the user's configuration
+	LeftOut  []string              // of the user's configuration, streams and consumers
 	Objects  []workload.Object     // streams and consumers to create
 }
 
@@ -113,6 +113,8 @@ type Checks struct {
 	LongestWriteGap  time.Duration `yaml:"longest_write_gap" doc:"without an acknowledged publish; default: 25s"`
 	Recovery         time.Duration `yaml:"recovery" doc:"until all replicas agree again; default: 60s"`
 	AppFailures      int           `yaml:"app_failures" doc:"exits with an error; default: 0"`
+	AppStart         string        `yaml:"app_start" words:"wait" doc:"until it connects, or any; default: 60s"`
+	AppRecovery      string        `yaml:"app_recovery" words:"wait" doc:"until it works again, or any; default: 60s"`
 	LongestAppGap    time.Duration `yaml:"longest_app_gap" doc:"without a success that the application reports"`
 	LongestUnhealthy time.Duration `yaml:"longest_unhealthy" doc:"without a 2xx from the health URL"`
 }
@@ -148,6 +150,7 @@ func vocabularies() map[string]vocabulary {
 		"target": {words: []string{"meta leader", "meta follower", "random", "majority", "minority", "all"},
 			pattern: `^(n[1-5]( n[1-5])*|(leader|follower|replica|leader and a follower) of [^ ]+)$`},
 		"then": {words: []string{"converged"}, pattern: durationPattern},
+		"wait": {words: []string{unchecked}, pattern: durationPattern},
 		"lost": {words: []string{"0", "any"}},
 	}
 }

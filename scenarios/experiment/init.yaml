@@ -23,7 +23,8 @@ load:
   - {do: publish, to: CHAOS, clients: 6, rate: 10}
   - {do: key-value, to: chaos-kv}
 
-# Your application runs beside the cluster, with NATS_URL set. It may print what it does:
+# Your application runs beside the cluster, with NATS_URL set. It must connect before the first
+# fault, and work again after the last. It may print what it does:
 #   {"op": "store order", "ok": true}
 #   {"claim": "every order has one invoice", "ok": false, "why": "order 17 has two"}
 {{- if .App}}
@@ -47,3 +48,7 @@ checks:
   lost_messages: 0
   longest_write_gap: 25s
   recovery: 60s
+{{- if .App}}
+  app_start: 60s  # until the application connects; any: no check
+  app_recovery: 60s  # until it works again after the last fault; any: no check
+{{- end}}

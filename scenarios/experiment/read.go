@@ -1,9 +1,11 @@
 package experiment
 
 import (
+	"bytes"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -35,13 +37,13 @@ func Read(path string) (*File, error) {
 		return nil, fmt.Errorf("read the experiment: %w; 'chaos init' writes one", err)
 	}
 	p := &Problems{File: path}
-	var doc yaml.Node
-	if err := yaml.Unmarshal(content, &doc); err != nil {
+	doc, err := p.document(content)
+	if err != nil {
 		return nil, syntaxError(path, err)
 	}
 	f := &File{}
-	if len(doc.Content) > 0 {
-		p.decode(doc.Content[0], reflect.ValueOf(f).Elem(), "the experiment", "")
+	if doc != nil {
+		p.decode(doc, reflect.ValueOf(f).Elem(), "the experiment", "")
 	}
 	f.Source, f.Dir = path, filepath.Dir(path)
 	if f.Name == "" {
@@ -52,6 +54,25 @@ func Read(path string) (*File, error) {
 	}
 	f.complete(p)
 	return f, p.err()
+}
+
+// document returns the file's YAML document, or nil. Empty ones do not count. A second one is a
+// mistake.
+func (p *Problems) document(content []byte) (first *yaml.Node, err error) {
+	for d := yaml.NewDecoder(bytes.NewReader(content)); ; {
+		var doc yaml.Node
+		switch err := d.Decode(&doc); {
+		case errors.Is(err, io.EOF):
+			return first, nil
+		case err != nil:
+			return nil, err
+		case len(doc.Content) == 0 || doc.Content[0].Tag == "!!null":
+		case first == nil:
+			first = doc.Content[0]
+		default:
+			p.add(&doc, "a second YAML document begins here, and an experiment is one: remove the '---', or use two files")
+		}
+	}
 }
 
 // yamlLine finds the line in an error of the YAML parser.
@@ -133,6 +154,7 @@ func (f *File) readObjects(p *Problems) {
 			var o workload.Object
 			if o, err = workload.ReadConsumer(b); err == nil {
 				f.Objects = append(f.Objects, o)
+				f.noteDropped(c.File, b, reflect.TypeOf(*o.ConsumerConfig))
 				continue
 			}
 			err = fmt.Errorf("%s: %w", c.File, err)
@@ -150,9 +172,10 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 		}
 		o, err := workload.ReadStream(b)
 		if err != nil {
-			err = fmt.Errorf("%s: %w", s.File, err)
+			return o, fmt.Errorf("%s: %w", s.File, err)
 		}
-		return o, err
+		f.noteDropped(s.File, b, reflect.TypeOf(*o.StreamConfig))
+		return o, nil
 	}
 	cfg := map[string]any{"name": s.Name, "subjects": s.Subjects, "num_replicas": s.Replicas}
 	if s.Replicas == 0 {
@@ -173,7 +196,7 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 // object returns the stream of that name, if the file has it.
 func (f *File) object(stream string) *workload.Object {
 	for i := range f.Objects {
-		if o := &f.Objects[i]; o.Stream == stream && o.Subjects != nil {
+		if o := &f.Objects[i]; o.Stream == stream && o.StreamConfig != nil {
 			return o
 		}
 	}
@@ -248,7 +271,7 @@ func (p *Problems) at(line int, format string, args ...any) {
 	p.List = append(p.List, Problem{max(line, 1), fmt.Sprintf(format, args...)})
 }
 
-// Notes tell what was left out of the user's configuration.
+// Notes tell what was left out of the user's configuration, streams and consumers.
 func (f *File) Notes() []string { return f.LeftOut }
 
 // Server is what the nodes run, with a path that does not depend on the working directory.

@@ -99,7 +99,12 @@ func (f *File) steps(p *engine.Plan) []engine.Step {
 	} else {
 		all = f.sequence().Steps("fault")
 	}
-	return scenarios.UnderFaults(f.Clients(), append(all, f.randomPlan(p).Steps("random")...)...)
+	clients := f.Clients()
+	all = scenarios.UnderFaults(clients, append(all, f.randomPlan(p).Steps("random")...)...)
+	if app, ok := clients[0].(*application); ok {
+		return app.around(all, f.Checks)
+	}
+	return all
 }
 
 // sequence is faults that follow one another.
@@ -238,20 +243,22 @@ func (l Load) stream() string {
 	return l.To
 }
 
-// Clients are the user's streams, the test clients and the application.
+// Clients are the application, the user's streams and the test clients.
 func (f *File) Clients() []workload.Workload {
 	var ws []workload.Workload
+	if f.App != nil { // it runs once all are set up
+		ws = append(ws, &application{App: *f.App, dir: f.Dir})
+	}
 	if len(f.Objects) > 0 {
 		ws = append(ws, &workload.Objects{List: f.Objects})
 	}
 	for _, l := range f.Load {
 		ws = append(ws, f.client(l))
 	}
-	ws = append(ws, &workload.Described{Streams: f.streams()})
-	if f.App != nil {
-		ws = append(ws, &application{App: *f.App, dir: f.Dir})
+	for _, o := range f.copies() {
+		ws = append(ws, readerOf(o))
 	}
-	return ws
+	return append(ws, &workload.Described{Streams: f.streams()})
 }
 
 func (f *File) client(l Load) workload.Workload {
@@ -269,7 +276,9 @@ func (f *File) client(l Load) workload.Workload {
 	}
 	subjects := []string{strings.ToLower(l.To) + ".>"}
 	if o := f.object(l.To); o != nil {
-		subjects = o.Subjects
+		if subjects = o.Subjects; len(subjects) == 0 {
+			subjects = []string{o.Stream} // nats-server's default
+		}
 	}
 	return &workload.Streams{Target: l.To, Subjects: subjects, Publishers: l.publishers(), Repeat: l.Repeat,
 		Rate: cmp.Or(l.Rate, traffic.PublishRate), PayloadBytes: cmp.Or(l.Size, traffic.PayloadBytes)}
@@ -293,7 +302,7 @@ func (f *File) written() []string {
 func (f *File) streams() []string {
 	all := f.written()
 	for _, o := range f.Objects {
-		if o.Subjects != nil && !slices.Contains(all, o.Stream) {
+		if o.StreamConfig != nil && !slices.Contains(all, o.Stream) {
 			all = append(all, o.Stream)
 		}
 	}

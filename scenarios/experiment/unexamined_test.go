@@ -1,0 +1,66 @@
+package experiment_test
+
+import (
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// readWith reads an experiment that names one exported file below a key.
+func readWith(t *testing.T, key, exported string) (*experiment.File, error) {
+	t.Helper()
+	path := write(t, "faults: [{fault: kill}]\n"+key+": [x.json]\n")
+	if err := os.WriteFile(filepath.Join(filepath.Dir(path), "x.json"), []byte(exported), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return experiment.Read(path)
+}
+
+const billing = `{"stream_name": "CHAOS", "config": {"durable_name": "billing"}}`
+
+func TestJudgedOrNamed(t *testing.T) {
+	for _, c := range []struct{ key, exported, claim, named string }{
+		{"streams", `{"config": {"name": "C", "mirror": {"name": "CHAOS"}, "sealed": false}}`, "copy-c", ""},
+		{"streams", `{"name": "C", "sources": [{"name": "CHAOS"}]}`, "copy-c", ""},
+		{"streams", `{"name": "C", "mirror": {"name": "CHAOS", "filter_subject": "a"}}`, "kept-c", "it filters"},
+		{"streams", `{"name": "C", "mirror": {"name": "CHAOS"}, "max_msgs": 5}`, "kept-c", "a limited number"},
+		{"streams", `{"name": "C", "sources": [{"name": "CHAOS"}, {"name": "B"}]}`, "kept-c", "writes to B"},
+		{"streams", `{"name": "C"}`, "kept-c", "the stream C: no test client"},
+		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kept-kv_a", "the bucket a"},
+		{"streams", `{"name": "CHAOS", "replicas": 3}`, "kept-chaos", `"replicas" is unknown`},
+		{"streams", `{"name": "CHAOS", "placement": {"tags": ["ssd"]}}`, "kept-chaos", "placement is left out"},
+		{"consumers", billing, "kept-chaos", "The consumer billing of CHAOS"},
+	} {
+		f, err := readWith(t, c.key, c.exported)
+		if err != nil {
+			t.Fatal(err)
+		}
+		r := enginetest.DryRun(t, f.Scenario(), cluster.NATSServer, 1, false)
+		claims := r.Scenario.Claims(r)
+		has := func(id string) bool {
+			return slices.ContainsFunc(claims, func(x reports.Claim) bool { return x.ID == id })
+		}
+		named := strings.Join(r.Unexamined(), "\n")
+		if !has(c.claim) || has("copy-c") != (c.named == "") || !strings.Contains(named, c.named) ||
+			c.named == "" && named != "" {
+			t.Errorf("%s: has %s: %t; not examined: %q, want %q", c.exported, c.claim, has(c.claim), named, c.named)
+		}
+	}
+}
+
+func TestSecondValueInExportedFile(t *testing.T) {
+	for key, one := range map[string]string{"streams": `{"name": "A"}`, "consumers": billing} {
+		for _, between := range []string{"\n", "\n---\n"} {
+			if _, err := readWith(t, key, one+between+one); err == nil || !strings.Contains(err.Error(), ":2: x.json: ") {
+				t.Errorf("two %s in a file: %v", key, err)
+			}
+		}
+	}
+}
