@@ -136,7 +136,8 @@ func (a *application) environment(c cluster.Cluster) (env []string, remove func(
 	for _, n := range c.Nodes() {
 		servers = append(servers, n.Endpoints().Client)
 	}
-	env = append(os.Environ(), "NATS_URL="+strings.Join(servers, ","))
+	// Python keeps what it prints to a pipe in a buffer, which SIGTERM discards.
+	env = append(os.Environ(), "PYTHONUNBUFFERED=1", "NATS_URL="+strings.Join(servers, ","))
 	for k, v := range a.Env {
 		env = append(env, k+"="+v)
 	}

@@ -175,6 +175,15 @@ func TestKilledApplicationIsNamed(t *testing.T) {
 	}
 }
 
+func TestPipeIsNamed(t *testing.T) {
+	for run, named := range map[string]bool{"./t.sh | tee log": true, "./t.sh || true": false} {
+		a := &application{App: App{Run: run}}
+		if j := judge(t, a, setUp(t, a, nil), unconnected); strings.Contains(j.unexamined, "'|'") != named {
+			t.Errorf("%s: not examined: %s", run, j.unexamined)
+		}
+	}
+}
+
 func TestNoClaimIsDropped(t *testing.T) {
 	const bad, good = `{"claim": "a", "ok": false}`, `{"claim": "a", "ok": true}`
 	long := strings.Repeat("x", 3*maxLine)

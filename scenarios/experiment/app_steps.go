@@ -90,11 +90,11 @@ func (a *application) awaitConnection(ctx context.Context, e *workload.Env, w *w
 		recordOutcome(e.Recorder, appConnects, "")
 		return nil
 	}
-	why = "the application did not connect: " + why + ". It must use NATS_URL; see logs/application.log. " +
-		"checks.app_start sets the time, or 'any' for no check"
+	why = "it did not connect: " + why + ". It must use NATS_URL; see logs/application.log " +
+		"(checks.app_start sets the time to wait; 'any' turns this off)"
 	recordOutcome(e.Recorder, appConnects, why)
 	notExamined(e.Recorder, "The application under faults: it did not connect, so no fault was injected.")
-	return engine.ClusterFailed(errors.New(why))
+	return engine.ClusterFailed(errors.New("the application did not connect"))
 }
 
 // learn watches what the application does without faults.
@@ -123,8 +123,7 @@ func (a *application) awaitRecovery(ctx context.Context, e *workload.Env, limit 
 	reports, _ := a.out.failing()
 	switch {
 	case why != "":
-		why = "the application does not work after the last fault: " + why +
-			". checks.app_recovery sets the time, or 'any' for no check"
+		why = "after the last fault, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
 	case reports:
 	case a.after.sent.seen() || a.after.received.seen():
 		notExamined(e.Recorder, "The results of the application's operations: it reports none. "+

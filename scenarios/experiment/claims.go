@@ -148,6 +148,9 @@ func (f *File) appClaims(r *engine.Run) (cs []reports.Claim) {
 	cs = append(cs, engine.Claim("app-exits", fmt.Sprintf("The application ends with an error at most %d times.",
 		f.Checks.AppFailures), check.Measured{Names: []string{appTarget},
 		Bounds: []check.Bound{check.AtMost("failures", float64(f.Checks.AppFailures))}}))
+	if matches(`[^|]\|[^|]`, f.App.Run) {
+		r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
+	}
 	said := reported(r)
 	for _, sentence := range said.unexamined {
 		r.NotExamined(sentence)

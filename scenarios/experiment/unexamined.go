@@ -40,7 +40,9 @@ func (f *File) unexamined(o workload.Object) string {
 			return fmt.Sprintf("The messages of %s: they are not compared with %s, because %s.", title(o),
 				strings.Join(originNames(o), " and "), why)
 		}
-	case !slices.Contains(f.written(), o.Stream):
+	case !slices.ContainsFunc(f.Load, func(l Load) bool {
+		return l.stream() == o.Stream && l.Do != doOrdered && l.Do != doWatch
+	}):
 		return fmt.Sprintf("The messages of %s: no test client writes to it, so a lost one is not noticed.", title(o))
 	}
 	return ""
