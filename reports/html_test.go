@@ -235,12 +235,12 @@ func TestIndex(t *testing.T) {
 func TestSummaryIsEscaped(t *testing.T) {
 	out := t.TempDir()
 	ev := sampleEvidence("x", intact())
-	ev.NotRun = "no | [link](http://192.0.2.1) <img src=x>\n# heading `code`"
+	ev.NotRun = "no | [link](http://192.0.2.1) <img src=x>\n# heading `code` \"$JS.API\""
 	sealIn(t, filepath.Join(out, "x"), nil, ev)
 	finish(t, filepath.Join(out, "x"))
 	must(t, reports.WriteIndex(out, reports.RunInfo{ID: "r"}))
 	summary := string(read(t, filepath.Join(out, reports.IndexMarkdown)))
-	want := "no \\| \\[link\\](http://192.0.2.1) &lt;img src=x&gt; # heading \\`code\\`"
+	want := "no \\| \\[link\\](http://192.0.2.1) &lt;img src=x&gt; # heading \\`code\\` \"\\$JS.API\""
 	if !strings.Contains(summary, want) {
 		t.Errorf("the summary does not hold %s:\n%s", want, summary)
 	}

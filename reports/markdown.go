@@ -2,7 +2,6 @@ package reports
 
 import (
 	"fmt"
-	"html"
 	"slices"
 	"strings"
 )
@@ -52,10 +51,9 @@ func markdownResult(r indexRow) string {
 
 // markdownText escapes text from outside, and keeps it on one line within one cell.
 func markdownText(s string) string {
-	s = html.EscapeString(strings.Join(strings.Fields(Printable(s)), " "))
-	return markdownEscapes.Replace(s)
+	return markdownEscapes.Replace(strings.Join(strings.Fields(Printable(s)), " "))
 }
 
 // GitHub takes the text between two dollar signs, as in $JS.API and $KV, for a formula.
 var markdownEscapes = strings.NewReplacer(`\`, `\\`, "|", `\|`, "`", "\\`", "*", `\*`, "_", `\_`, "[", `\[`, "]", `\]`,
-	"~", `\~`, "!", `\!`, "$", `\$`)
+	"~", `\~`, "!", `\!`, "$", `\$`, "&", "&amp;", "<", "&lt;", ">", "&gt;")

@@ -64,7 +64,7 @@ func (s *session) missing() []string {
 // command returns the command that repeats the run.
 func (s *session) command() string {
 	if len(s.list) == 1 && s.list[0].Command != nil {
-		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed})
+		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed, Env: s.cfg.Env})
 	}
 	if s.cfg.Source == "" {
 		return s.commandWithoutMake(s.opts.Scenarios)
