@@ -42,6 +42,7 @@ func (p *pod) ExhaustMemory(ctx context.Context) error {
 	defer cancel()
 	p.mu.Lock()
 	start := p.starts
+	p.ending.Killed = true
 	p.mu.Unlock()
 	r, err := agent.ExhaustMemory.Call(ctx, p.ctl,
 		agent.ExhaustMemoryParams{BoundMS: int(exhaustBound.Milliseconds()) / 2})

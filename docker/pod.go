@@ -59,9 +59,11 @@ type pod struct {
 	mu        sync.Mutex
 	started   time.Time
 	starts    int
-	killed    bool     // the agent has killed the daemon since its last start
-	oomKilled bool     // the kernel has killed it, out of memory
-	replaced  []string // containers of earlier builds, see Replace
+	killed    bool         // the agent has killed the daemon since its last start
+	oomKilled bool         // the kernel has killed it, out of memory
+	replaced  []string     // containers of earlier builds, see Replace
+	ending    cluster.Exit // what the last process was sent
+	exits     []cluster.Exit
 }
 
 var (
@@ -168,12 +170,13 @@ func (p *pod) Start(ctx context.Context) error {
 	p.mu.Lock()
 	p.started = time.Now()
 	p.starts++
-	p.killed, p.oomKilled = false, false
+	p.killed, p.oomKilled, p.ending = false, false, cluster.Exit{}
 	p.mu.Unlock()
 	return nil
 }
 
-// waitStopped returns when the engine has noticed that the daemon has stopped.
+// waitStopped returns when the engine has noticed that the daemon has stopped. The caller holds
+// p.starting.
 func (p *pod) waitStopped(ctx context.Context) error {
 	s, err := p.State(ctx)
 	if err == nil && s.Running {
@@ -182,7 +185,10 @@ func (p *pod) waitStopped(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	return p.WaitExit(ctx)
+	if err := p.WaitExit(ctx); err != nil {
+		return err
+	}
+	return p.keepExit(ctx)
 }
 
 // Signal implements cluster.Node.
@@ -191,6 +197,9 @@ func (p *pod) Signal(ctx context.Context, sig syscall.Signal) error {
 	if err == nil && !pr.Running {
 		return cluster.ErrNotRunning
 	}
+	p.mu.Lock()
+	p.ending.Sent(sig, time.Now())
+	p.mu.Unlock()
 	if err == nil {
 		return p.agentSignal(ctx, sig)
 	}

@@ -237,7 +237,7 @@ type Storage interface {
 	// Wipe empties the data directory and returns what was there. It fails with ErrRunning if the
 	// daemon runs.
 	Wipe(ctx context.Context) (Usage, error)
-	// CopyStore writes the regular files of a stopped node's data directory below dir.
+	// CopyStore writes the regular files of a stopped or paused node's data directory below dir.
 	CopyStore(ctx context.Context, dir string) error
 }
 

@@ -47,6 +47,7 @@ type node struct {
 
 	mu       sync.Mutex
 	last     *child // nil until the first start
+	earlier  []*child
 	replaced string // path of the binary that replaced the cluster's own; "" for none
 	closed   bool
 }
@@ -56,7 +57,9 @@ type child struct {
 	cmd     *exec.Cmd
 	started time.Time
 	done    chan struct{} // closed when the process is reaped
-	exit    int           // valid once done is closed
+
+	mu   sync.Mutex
+	exit cluster.Exit // complete once done is closed
 }
 
 func (c *child) running() bool {
@@ -139,7 +142,7 @@ func (n *node) State(context.Context) (cluster.State, error) {
 		}
 		<-l.done // a dead process is reaped at once
 	}
-	return cluster.State{Started: l.started, ExitCode: l.exit}, nil
+	return cluster.State{Started: l.started, ExitCode: l.ended().Code}, nil
 }
 
 // Start implements cluster.Node. It fails if another program uses one of the node's ports.
@@ -161,6 +164,9 @@ func (n *node) Start(ctx context.Context) error {
 	l, err := n.start()
 	if err != nil {
 		return fmt.Errorf("start %s: %w", n.id, err)
+	}
+	if n.last != nil {
+		n.earlier = append(n.earlier, n.last)
 	}
 	n.last = l
 	return nil
@@ -185,7 +191,7 @@ func (n *node) start() (*child, error) {
 		_ = cmd.Wait()
 		return nil, err
 	}
-	go c.reap()
+	go c.reap(n.logPath())
 	return c, nil
 }
 
@@ -193,16 +199,57 @@ func (n *node) environment() []string {
 	return []string{"HOME=" + n.dir, "PATH=/usr/bin:/bin", "TMPDIR=" + n.dir}
 }
 
-func (c *child) reap() {
+func (c *child) reap(log string) {
 	_ = c.cmd.Wait() // ProcessState has the result
-	c.exit = c.cmd.ProcessState.ExitCode()
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.exit.At, c.exit.Code = time.Now(), c.cmd.ProcessState.ExitCode()
 	if ws, ok := c.cmd.ProcessState.Sys().(syscall.WaitStatus); ok && ws.Signaled() {
-		c.exit = 128 + int(ws.Signal())
+		c.exit.Code = 128 + int(ws.Signal())
+	}
+	if info, err := os.Stat(log); err == nil {
+		c.exit.LogEnd = info.Size()
 	}
 	close(c.done)
 }
 
-var _ cluster.Commanded = (*node)(nil)
+func (c *child) ended() cluster.Exit {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.exit
+}
+
+// signal sends native, which is this system's number of sig.
+func (c *child) signal(sig, native syscall.Signal) error {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	err := c.cmd.Process.Signal(native)
+	if err == nil {
+		c.exit.Sent(sig, time.Now())
+	}
+	return err
+}
+
+var (
+	_ cluster.Commanded = (*node)(nil)
+	_ cluster.Watched   = (*node)(nil)
+)
+
+// Exits implements cluster.Watched.
+func (n *node) Exits(ctx context.Context) ([]cluster.Exit, error) {
+	if _, err := n.State(ctx); err != nil { // waits until a dead process is reaped
+		return nil, err
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	var exits []cluster.Exit
+	for _, c := range append(slices.Clone(n.earlier), n.last) {
+		if c != nil && !c.running() {
+			exits = append(exits, c.ended())
+		}
+	}
+	return exits, nil
+}
 
 // Command implements cluster.Commanded.
 func (n *node) Command(ctx context.Context, args ...string) (output string, exit int, err error) {
@@ -239,7 +286,7 @@ func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
 	if !l.running() {
 		return fmt.Errorf("signal %s: %w", n.id, cluster.ErrNotRunning)
 	}
-	if err := l.cmd.Process.Signal(native); err != nil {
+	if err := l.signal(sig, native); err != nil {
 		if errors.Is(err, os.ErrProcessDone) || errors.Is(err, syscall.ESRCH) {
 			err = cluster.ErrNotRunning
 		}

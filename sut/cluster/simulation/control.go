@@ -22,6 +22,7 @@ var controls = func() map[string]handler {
 		handle(control.Reset, (*Machine).reset),
 		handle(control.Start, (*Machine).startProgram),
 		handle(control.State, (*Machine).state),
+		handle(control.Exits, func(m *Machine, _ agent.None) ([]cluster.Exit, error) { return m.exits, nil }),
 		handle(control.Signal, (*Machine).signalProgram),
 		handle(control.PowerFail, (*Machine).powerFail),
 		handle(control.PowerState, func(m *Machine, _ agent.None) (cluster.PowerState, error) { return m.Disk.State(), nil }),
@@ -123,6 +124,7 @@ func (m *Machine) reset(_ agent.None) (none agent.None, _ error) {
 	}
 	m.Disk.fs = powerfs.NewSimulated(powerfs.Owner{}, diskPerm, m.trueTime)
 	m.exit, m.rules, m.limits, m.Clock = -1, nil, limits{}, Clock{}
+	m.exits, m.printed = nil, 0
 	if m.LogFile == "" {
 		return none, nil
 	}

@@ -138,6 +138,7 @@ func (m *Machine) print(p []byte) {
 		}
 		line := string(m.line[:i])
 		m.line = m.line[i+1:]
+		m.printed += int64(i + 1)
 		if m.w.Log != nil {
 			// A log that cannot be written must not change the run.
 			_, _ = fmt.Fprintf(m.w.Log, "%12.6f %s %s\n", time.Duration(m.time).Seconds(), m.Name, line)

@@ -124,6 +124,10 @@ type Machine struct {
 	lastDelay   uint32
 	coverage    rewrite.Coverage
 
+	ending  cluster.Exit // what the running program was sent
+	exits   []cluster.Exit
+	printed int64 // bytes of output, in complete lines
+
 	started   int64 // when the running program was started
 	rules     []*rule
 	limits    limits
@@ -317,7 +321,7 @@ func (m *Machine) Start() error {
 	if err != nil {
 		return fmt.Errorf("start %s: %w", m.Name, err)
 	}
-	m.running = in
+	m.running, m.ending = in, cluster.Exit{}
 	m.generation++
 	m.exit, m.off, m.outOfMemory, m.stopped, m.crash, m.signal = -1, false, false, false, NoCrash, 0
 	m.files = []*file{{kind: fileOutput}, {kind: fileOutput}, {kind: fileOutput},
@@ -353,8 +357,19 @@ func (m *Machine) run() {
 			m.print([]byte(err.Error() + "\n"))
 			m.exit = 255
 		}
+		m.ending.Killed = m.crash == CrashProgram
+		m.keepExit()
 		m.end(true)
 	}
+}
+
+// keepExit adds the end of the running program to the machine's exits.
+func (m *Machine) keepExit() {
+	if len(m.line) > 0 { // or the next program's output would continue it
+		m.print([]byte("\n"))
+	}
+	m.ending.At, m.ending.Code, m.ending.LogEnd = m.trueTime(), m.exit, m.printed
+	m.exits = append(m.exits, m.ending)
 }
 
 // end removes the program. If tell is true, it closes the connections, so that peers notice.
@@ -383,11 +398,13 @@ func (m *Machine) end(tell bool) {
 // Signal sends a signal to the program. SIGKILL, SIGSTOP and SIGCONT act as a kernel does. The
 // program receives others with os/signal, and ignores those that it did not ask for.
 func (m *Machine) Signal(s syscall.Signal) {
+	m.ending.Sent(s, Epoch.Add(m.w.Now()))
 	switch {
 	case m.running == nil:
 	case s == syscall.SIGKILL:
 		m.time = max(m.time, m.w.now)
 		m.exit = 128 + int(s)
+		m.keepExit()
 		m.end(true)
 	case s == cluster.SIGSTOP:
 		m.stopped = true
@@ -413,7 +430,8 @@ func (m *Machine) PowerOff(keepPercent int) cluster.Dropped {
 func (m *Machine) powerOff(loss cluster.PowerLoss) cluster.Dropped {
 	m.time = max(m.time, m.w.now)
 	if m.running != nil {
-		m.exit = 128 + int(syscall.SIGKILL)
+		m.exit, m.ending.Killed = 128+int(syscall.SIGKILL), true
+		m.keepExit()
 	}
 	m.end(false)
 	m.off = true

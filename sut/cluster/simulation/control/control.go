@@ -17,6 +17,7 @@ const (
 	Reset      agent.Method[agent.None, agent.None]               = "reset" // an empty data disk and an empty log
 	Start      agent.Method[StartParams, agent.None]              = "start"
 	State      agent.Method[agent.None, cluster.State]            = "state" // without Started
+	Exits      agent.Method[agent.None, []cluster.Exit]           = "exits"
 	Signal     agent.Method[syscall.Signal, agent.None]           = "signal-program"
 	PowerFail  agent.Method[cluster.PowerLoss, cluster.Dropped]   = "power-fail"
 	PowerState agent.Method[agent.None, cluster.PowerState]       = "power-state"

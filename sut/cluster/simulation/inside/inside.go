@@ -61,6 +61,7 @@ var (
 	_ cluster.DiskFaulty  = (*node)(nil)
 
 	_ cluster.Agented       = (*node)(nil)
+	_ cluster.Watched       = (*node)(nil)
 	_ cluster.Asserting     = (*node)(nil)
 	_ cluster.MemoryLimited = (*node)(nil)
 )

@@ -126,6 +126,11 @@ func (n *node) State(ctx context.Context) (s cluster.State, err error) {
 	return s, err
 }
 
+// Exits implements cluster.Watched. They include those that were caused from outside the world.
+func (n *node) Exits(ctx context.Context) ([]cluster.Exit, error) {
+	return control.Exits.Call(ctx, n, agent.None{})
+}
+
 // Start starts the daemon.
 func (n *node) Start(ctx context.Context) error {
 	n.mu.Lock()
