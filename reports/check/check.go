@@ -35,7 +35,7 @@ func checkers() []Checker {
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
 		ACL{}, Effect{}, Users{}, Audited{}, ControlAPI{},
-		Faults{}, Preconditions{}, Measured{}, Assertions{},
+		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{},
 	}
 }
 

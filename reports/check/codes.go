@@ -31,7 +31,8 @@ const (
 	CodeNoFaults      = "no-faults"
 	CodeNotProbed     = "not-probed"
 	CodeNotNoop       = "not-a-noop"
-	CodeUnanswered    = "unanswered" // no node could describe a stream
+	CodeUnanswered    = "unanswered"  // no node could describe a stream
+	CodeNotWatched    = "not-watched" // the exits of a node were not recorded
 
 	// Fail: a promise is broken.
 	CodeAckedMissing   = "acked-missing"
@@ -81,6 +82,9 @@ const (
 	CodeContentsDiffer = "contents-differ"
 	CodeTooSlow        = "too-slow"
 	CodeAssertion      = "assertion-failed" // in the server's own code
+	CodePanicked       = "panicked"
+	CodeExited         = "exited" // a server, without a cause in the plan
+	CodeHung           = "hung-at-stop"
 	CodeNotInForce     = "not-in-force"
 	CodeNotHealed      = "not-healed"
 	CodeOthersAffected = "others-affected" // by a fault
@@ -155,6 +159,8 @@ const (
 		"and Create if the key does not exist; otherwise they fail."
 	promiseReply  = "NATS (core documentation, request-reply): a reply goes to the inbox of its request."
 	promiseAssert = "The server's developers: what an assertion in its code says is true whenever it is reached."
+	promiseRuns   = "The server's documentation: it runs until it is told to stop, and then it stops. It exits by " +
+		"itself only for a documented reason."
 	promiseQuorum = "NATS (JetStream documentation, clustering): without a quorum of its replicas a stream accepts " +
 		"no writes."
 	promiseErrors = "unibus (daemon documentation): without a quorum clients get a clear error within seconds."

@@ -1,0 +1,175 @@
+package check
+
+import (
+	"math"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+const (
+	// exitGrace is how long after the end of a fault a server may exit because of it. It has to notice
+	// the fault, and to shut down.
+	exitGrace = int64(30 * time.Second)
+	// never is the end of a fault that was not healed.
+	never = math.MaxInt64 - exitGrace
+)
+
+// An exitReason is a kind of faults, with what a server says that exits because of them.
+type exitReason struct {
+	kinds []string
+	says  *regexp.Regexp
+}
+
+// lostStore matches the errors about files that do not give the system's reason.
+const lostStore = `critical write error|JetStream was disabled|can't start JetStream`
+
+// The texts of errors are those of Linux and of WASI.
+var (
+	wrongClock = exitReason{[]string{"clock", "clock-forward", "clock-back", "clock-strobe", "clock-drift"},
+		regexp.MustCompile(`the clock is wrong`)}
+	badDisk = exitReason{[]string{"disk-full", "fsync-error", "sync-error", "write-error", "read-error"},
+		regexp.MustCompile(`(?i)no space left|input/output error|I/O error|` + lostStore)}
+	slowDisk      = exitReason{[]string{"slow-fsync", "slow-sync"}, regexp.MustCompile(`it hangs, nothing was synced`)}
+	noDescriptors = exitReason{[]string{"out-of-descriptors"},
+		regexp.MustCompile(`(?i)too many open files|file descriptor value too large|` + lostStore)}
+	wrongDisk = exitReason{[]string{"wrong-disk"}, regexp.MustCompile(`belongs to node`)}
+	// Damage can hit any file, and make any error.
+	damagedFile = exitReason{[]string{"damage", "bit-flip", "truncate", "torn-write", "lying-fsync"},
+		regexp.MustCompile(`.`)}
+
+	// starvations are fatal errors of Go's runtime, which no program can handle. They are no panics.
+	starvations = []exitReason{
+		{[]string{"out-of-threads", "oom-kill"}, regexp.MustCompile(`^fatal error: newosproc|pthread_create failed`)},
+		{[]string{"oom-kill"}, regexp.MustCompile(`^fatal error: .*(out of memory|cannot allocate memory)`)},
+		{[]string{"out-of-descriptors"}, regexp.MustCompile(`^fatal error: runtime: (netpollinit|eventfd) failed`)},
+	}
+)
+
+// exitPlan is what a record has about reasons for exits.
+type exitPlan struct {
+	faults    []faultSpan
+	mayExit   []history.Exit // that have not happened yet
+	converged []int64
+	nodes     int
+}
+
+// faultSpan is one injection, from the decision until it was healed.
+type faultSpan struct {
+	Span
+	kind  string
+	nodes []string
+}
+
+// holds reports whether the fault can keep a server from stopping.
+func (f faultSpan) holds() bool {
+	return slices.Contains([]string{"pause", "limit-cpu", "slow-fsync", "slow-sync", "slow-read"}, f.kind)
+}
+
+// kindInName finds "clock" in "left clock(1h0m0s)[n2]".
+var kindInName = regexp.MustCompile(`(?:^| )([a-z-]+)(?:\(.*\))?\[`)
+
+func readExitPlan(h *history.History) *exitPlan {
+	p := &exitPlan{mayExit: nodeExits(h, history.NodeMayExit), nodes: len(nodesWith(h, history.NodeWatched))}
+	healed := map[string][]int64{} // a name may be used again
+	for i := range h.Events {
+		switch e := &h.Events[i]; {
+		case e.Kind == "fault" && e.Stage == history.StageHealed:
+			healed[e.Name] = append(healed[e.Name], e.At)
+		case e.Kind == "converged" && e.Data["ok"] == true:
+			p.converged = append(p.converged, e.At)
+		}
+	}
+	for i := range h.Events {
+		e := &h.Events[i]
+		if e.Kind != "fault" || e.Stage != history.StageDecided || e.Noop {
+			continue
+		}
+		if kind := kindInName.FindStringSubmatch(e.Name); kind != nil {
+			p.faults = append(p.faults, faultSpan{Span{e.At, firstFrom(healed[e.Name], e.At)}, kind[1], e.Nodes})
+		}
+	}
+	return p
+}
+
+// firstFrom is the earliest time that is not before from, or never.
+func firstFrom(times []int64, from int64) int64 {
+	first := int64(never)
+	for _, t := range times {
+		if t >= from {
+			first = min(first, t)
+		}
+	}
+	return first
+}
+
+// announced reports whether the plan has announced the exit. Each announcement counts once.
+func (p *exitPlan) announced(x history.Exit) bool {
+	i := slices.IndexFunc(p.mayExit, func(may history.Exit) bool {
+		return may.Node == x.Node && may.At <= x.At && may.Code == x.Code && strings.Contains(x.Said, may.Said)
+	})
+	if i >= 0 {
+		p.mayExit = slices.Delete(p.mayExit, i, i+1)
+	}
+	return i >= 0
+}
+
+// victims lists the nodes that had a fault of the reason around the exit, if the server gave that
+// reason.
+func (p *exitPlan) victims(r exitReason, x history.Exit) (nodes []string) {
+	for _, f := range p.faults {
+		if slices.Contains(r.kinds, f.kind) && f.From <= x.At && x.At <= p.feltUntil(f) && r.says.MatchString(x.Said) {
+			nodes = append(nodes, f.nodes...)
+		}
+	}
+	slices.Sort(nodes)
+	return slices.Compact(nodes)
+}
+
+// feltUntil is when a server has noticed a fault at the latest. Other faults that outlast it can delay
+// that. Damage stays until the cluster has converged.
+func (p *exitPlan) feltUntil(f faultSpan) int64 {
+	if slices.Contains(damagedFile.kinds, f.kind) {
+		return firstFrom(p.converged, f.To)
+	}
+	end := f.To
+	for _, other := range p.faults {
+		if other.Has(f.To) {
+			end = max(end, other.To)
+		}
+	}
+	return end + exitGrace
+}
+
+func (p *exitPlan) hit(x history.Exit, reasons ...exitReason) bool {
+	return slices.ContainsFunc(reasons, func(r exitReason) bool { return slices.Contains(p.victims(r, x), x.Node) })
+}
+
+// caused reports whether the server gave up in an orderly way, because of a fault.
+func (p *exitPlan) caused(x history.Exit, membershipd bool) bool {
+	const exitSettings = 2 // of membershipd
+	if x.Code != exitError && (x.Code != exitSettings || !membershipd) {
+		return false
+	}
+	if wrongClock.says.MatchString(x.Said) { // a majority of wrong clocks outvotes a right one
+		return membershipd && (p.hit(x, wrongClock) || len(p.victims(wrongClock, x)) > p.nodes/2)
+	}
+	return p.hit(x, badDisk, slowDisk, noDescriptors, wrongDisk, damagedFile)
+}
+
+// starved reports whether Go's runtime ended the server because a fault took what it needs.
+func (p *exitPlan) starved(x history.Exit) bool { return p.hit(x, starvations...) }
+
+// freeToStop is since when the server was told to stop, and no fault held it.
+func (p *exitPlan) freeToStop(x history.Exit) int64 {
+	since := x.StopAt
+	for _, f := range p.faults {
+		if f.holds() && slices.Contains(f.nodes, x.Node) && f.From <= x.At {
+			since = max(since, f.To)
+		}
+	}
+	return since
+}
