@@ -16,8 +16,9 @@ import (
 )
 
 const (
-	foreignFor   = 8 * time.Second
-	identityFile = "node.json" // in a data directory: the node that it belongs to
+	foreignFor    = 8 * time.Second
+	identityFile  = "node.json" // in a data directory: the node that it belongs to
+	wrongSettings = 2           // membershipd's exit code
 )
 
 // foreignData starts a node on the data directory of another one, as after a volume was mounted in
@@ -32,7 +33,8 @@ func foreignData() engine.Scenario {
 			ids := p.ShuffledNodes()
 			node, owner = ids[0], ids[1]
 			return traffic.UnderLoad(traffic.Writers(p),
-				changeOwner(node, node, owner), engine.Mark("foreign"), engine.Start(0, node),
+				changeOwner(node, node, owner), engine.ExpectExit(node, wrongSettings, "belongs to node"),
+				engine.Mark("foreign"), engine.Start(0, node),
 				engine.Hold("on another node's data directory", foreignFor), engine.Mark("own"),
 				changeOwner(node, owner, node), engine.Start(0, node), engine.Converge("on its own data directory"),
 				engine.MoreOps(traffic.OpsBetween))

@@ -45,6 +45,7 @@ func replacement() engine.Scenario {
 			members := append(slices.Clone(order[1:]), newNode)
 			c := &operator.Command{}
 			return traffic.UnderLoad(traffic.Standard(p), engine.Mark("replaces"),
+				engine.ExpectExit(old, 0, ""), // once it is removed
 				engine.Do("start "+string(newNode), func(ctx context.Context, r *engine.Run) error {
 					if err := r.SetMembers(append(slices.Clone(members), old)...); err != nil {
 						return err

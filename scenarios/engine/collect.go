@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"syscall"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -29,6 +28,17 @@ const (
 // finish heals all faults, stops the clients and collects the evidence. It has its own time limit,
 // so that an interrupted run keeps its evidence.
 func (r *Run) finish(ctx context.Context) {
+	r.collect(ctx)
+	r.endDaemons(ctx, ctx.Err() != nil)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), collectTimeout)
+	defer cancel()
+	if err := r.Cluster.Collect(ctx, r.bundle.LogDir()); err != nil {
+		r.fail("collect logs", err)
+	}
+}
+
+// collect leaves the daemons frozen.
+func (r *Run) collect(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), collectTimeout)
 	defer cancel()
 	if r.stopSupervisors != nil {
@@ -47,11 +57,9 @@ func (r *Run) finish(ctx context.Context) {
 	}
 	r.setPhase("collecting the evidence")
 	r.snapshotMonitoring(ctx)
+	r.freeze(ctx)
 	r.readStores(ctx)
 	r.readAssertions(ctx)
-	if err := r.Cluster.Collect(ctx, r.bundle.LogDir()); err != nil {
-		r.fail("collect logs", err)
-	}
 }
 
 // removeCluster removes the cluster, also after ctx was cancelled.
@@ -111,8 +119,7 @@ func jsonOrText(b []byte) any {
 	return string(b)
 }
 
-// readStores kills the daemons and reads each node's files. They show what is on disk, not what a
-// leader reports.
+// readStores reads each node's files. They show what is on disk, not what a leader reports.
 func (r *Run) readStores(ctx context.Context) {
 	tmp, err := os.MkdirTemp("", "unibus-stores-")
 	if err != nil {
@@ -124,9 +131,6 @@ func (r *Run) readStores(ctx context.Context) {
 			r.fail("read stores", err)
 		}
 	}()
-	if err := r.eachNode(func(n cluster.Node) error { return signalAndWait(ctx, n, syscall.SIGKILL) }); err != nil {
-		r.fail("kill the daemons", err)
-	}
 	now := time.Now() // one moment for all nodes: the age of messages is judged at it
 	for _, n := range r.Cluster.Nodes() {
 		if err := r.readStore(ctx, n, filepath.Join(tmp, string(n.ID())), now); err != nil {

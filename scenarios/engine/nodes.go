@@ -10,14 +10,13 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 const (
-	exitTimeout = 30 * time.Second // for a clean stop
-
 	superviseEvery = 500 * time.Millisecond
 	restartDelay   = 2 * time.Second // RestartSec of the unit that is shipped
 	signalExitCode = 128             // exit codes of processes that a signal ended are higher
@@ -76,12 +75,12 @@ func (r *Run) StartNode(ctx context.Context, id cluster.NodeID) error {
 
 // RecordStart records the start of a daemon that a step started by other means, such as a script.
 func (r *Run) RecordStart(id cluster.NodeID) {
-	r.recordNode(id, "started", "")
+	r.recordNode(id, "started")
 	r.setLastStart()
 }
 
-func (r *Run) recordNode(id cluster.NodeID, name, detail string) {
-	r.Rec.Event(history.Event{Kind: "node", Name: name, Nodes: []string{string(id)}, Detail: detail})
+func (r *Run) recordNode(id cluster.NodeID, name string) {
+	r.Rec.Event(history.Event{Kind: "node", Name: name, Nodes: []string{string(id)}})
 }
 
 // setLastStart restarts the clock of the next [Converge].
@@ -102,22 +101,37 @@ func (r *Run) stopAll(ctx context.Context, sig syscall.Signal) error {
 	return r.eachNode(func(n cluster.Node) error { return r.StopNode(ctx, n.ID(), sig) })
 }
 
-// StopNode sends a signal to a daemon, if it runs, and waits until it has exited.
+// StopNode sends a signal to a daemon, if it runs, and waits until it has exited. One that hangs is
+// killed, which fails [NoUnplannedExit].
 func (r *Run) StopNode(ctx context.Context, id cluster.NodeID, sig syscall.Signal) error {
-	ctx, cancel := context.WithTimeout(ctx, exitTimeout)
-	defer cancel()
-	if err := signalAndWait(ctx, r.Node(id), sig); err != nil {
+	if err := stopOrKill(ctx, r.Node(id), sig); err != nil {
 		return err
 	}
-	r.recordNode(id, "stopped with "+signalName(sig), "")
+	r.recordNode(id, "stopped with "+signalName(sig))
 	return nil
 }
+
+// stopOrKill leaves a daemon that hangs to the claim about exits, if there is one.
+func stopOrKill(ctx context.Context, n cluster.Node, sig syscall.Signal) error {
+	err := signalAndWait(ctx, n, sig)
+	if _, watched := n.(cluster.Watched); watched && sig == syscall.SIGTERM && errors.Is(err, errStillRuns) {
+		return signalAndWait(ctx, n, syscall.SIGKILL)
+	}
+	return err
+}
+
+var errStillRuns = fmt.Errorf("it still runs after %v", check.StopLimit)
 
 func signalAndWait(ctx context.Context, n cluster.Node, sig syscall.Signal) error {
 	if err := n.Signal(ctx, sig); err != nil && !errors.Is(err, cluster.ErrNotRunning) {
 		return fmt.Errorf("send %s to %s: %w", signalName(sig), n.ID(), err)
 	}
-	if err := n.WaitExit(ctx); err != nil {
+	limited, cancel := context.WithTimeout(ctx, check.StopLimit)
+	defer cancel()
+	if err := n.WaitExit(limited); err != nil {
+		if ctx.Err() == nil && (limited.Err() != nil || errors.Is(err, context.DeadlineExceeded)) {
+			err = errStillRuns
+		}
 		return fmt.Errorf("wait for the exit of %s: %w", n.ID(), err)
 	}
 	return nil
@@ -170,6 +184,7 @@ func (r *Run) eachNode(f func(cluster.Node) error) error {
 
 // Supervise restarts daemons that exit with an error, as systemd does with Restart=on-failure,
 // until the scenario ends. A daemon that a signal ended stays down: a fault did that.
+// [NoUnplannedExit] judges the exits all the same.
 func Supervise() Step {
 	return Do("supervise the daemons: one that exits with an error is restarted", func(ctx context.Context, r *Run) error {
 		ctx, r.stopSupervisors = context.WithCancel(ctx)
@@ -186,7 +201,6 @@ func (r *Run) supervise(ctx context.Context, n cluster.Node) {
 		if err != nil || s.Running || s.ExitCode <= 0 || s.ExitCode >= signalExitCode {
 			continue
 		}
-		r.recordNode(n.ID(), "exited", fmt.Sprintf("exit code %d", s.ExitCode))
 		if !await.Sleep(ctx, restartDelay) {
 			return
 		}

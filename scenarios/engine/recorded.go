@@ -17,12 +17,13 @@ type claimInputs struct {
 	Missing cluster.Capabilities        `json:"missing,omitempty"` // capabilities that the backend lacks
 	Chosen  map[string][]cluster.NodeID `json:"chosen,omitempty"`  // nodes that steps chose
 	Density float64                     `json:"density,omitempty"` // share of the usual operations
+	Exits   bool                        `json:"exits,omitempty"`   // the exits of the servers were recorded
 }
 
 // Claims returns the claims of a run that has ended, with the inputs that lead to them.
 func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
-		Chosen: r.Chosen, Density: r.Settings.Density}
+		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -34,6 +35,7 @@ func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	if r.assertionsRecorded() {
 		claims = append(claims, r.assertionsHold())
 	}
+	claims = r.withExitsClaim(claims)
 	for i := range claims {
 		claims[i].Spec = claims[i].Spec.Sparser(r.Settings.Density)
 	}
@@ -62,7 +64,7 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 	if err != nil {
 		return nil, err
 	}
-	r.Rec = history.Recorded(h)
+	r.Rec, r.unwatched = history.Recorded(h), !in.Exits
 	if in.Chosen != nil {
 		r.Chosen = in.Chosen
 	}

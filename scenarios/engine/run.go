@@ -63,7 +63,9 @@ type Run struct {
 	converged time.Time // when a step Converge last saw it
 	gaveUp    time.Time // when one last ended without it
 	replicas  int       // of membershipd's buckets, once they were scaled
-	errs      []string
+	errs      []failure
+	watched   []cluster.Node // all that were ever members
+	unwatched bool           // the backend does not record exits
 
 	supervisors     sync.WaitGroup
 	stopSupervisors context.CancelFunc // nil while none runs
@@ -114,7 +116,7 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 		if ev.Claims, ev.Inputs, err = r.Claims(); err != nil {
 			r.fail("make the claims", err)
 		}
-		ev.Errors, ev.NotExamined = r.errs, r.Unexamined()
+		ev.Errors, ev.NotExamined = r.failures(), r.Unexamined()
 	}
 	ev.Seconds = time.Since(r.started).Seconds()
 	return r, ev, nil
@@ -233,6 +235,9 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 		r.Rec.Mark(stepsDone)
 	}
 	r.finish(ctx)
+	if ctx.Err() == nil {
+		r.blameExits()
+	}
 }
 
 // allSteps reports whether every step ran.
@@ -317,6 +322,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 func (r *Run) useCluster(c cluster.Cluster, id workload.Identity) {
 	set := r.Settings
 	r.Cluster = c
+	r.watchMembers()
 	r.Env = &workload.Env{Cluster: c, Recorder: r.Rec, Seed: r.Plan.Seed, Identity: id, Log: set.Log,
 		LogDir: r.LogDir(), Density: set.Density}
 	r.injector = &faults.Injector{Cluster: c, Report: r.recordFault, Limits: set.Limits}
@@ -351,10 +357,23 @@ func (r *Run) startSampler(ctx context.Context) {
 	r.sampler = r.start(ctx, w)
 }
 
+// failure is an error of the harness.
+type failure struct {
+	at   int64 // in the history
+	text string
+}
+
+func (r *Run) failures() (texts []string) {
+	for _, f := range r.errs {
+		texts = append(texts, f.text)
+	}
+	return texts
+}
+
 // fail records a failure of the harness. Any such failure makes the verdict inconclusive.
 func (r *Run) fail(doing string, err error) {
 	r.mu.Lock()
-	r.errs = append(r.errs, doing+": "+err.Error())
+	r.errs = append(r.errs, failure{r.Rec.Now(), doing + ": " + err.Error()})
 	r.mu.Unlock()
 	r.Note("harness error", doing+": "+err.Error())
 }

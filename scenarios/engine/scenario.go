@@ -64,6 +64,12 @@ type Scenario struct {
 	MinDensity  float64               // the least Settings.Density, for a scenario that needs much traffic
 	FirstAdmins []string              // names of the administrators in the seed file that every node is given
 
+	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them
+	// to the history, and makes the claim [NoUnplannedExit] itself.
+	OutsideFaults bool
+	// KillAtEnd kills the daemons at the end. Otherwise they get SIGTERM, and must stop.
+	KillAtEnd bool
+
 	// Exact measures convergence to a tenth of a second, also where polls are expensive.
 	Exact bool
 	// Recovery is how long [Converge] waits before the steps go on. They also go on when clients are

@@ -35,5 +35,6 @@ func (r *Run) SetMembers(ids ...cluster.NodeID) error {
 		return errors.New("the cluster cannot have other members")
 	}
 	c.SetMembers(ids...)
+	r.watchMembers()
 	return nil
 }

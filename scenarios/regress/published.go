@@ -75,9 +75,10 @@ func PublishedBugs() []PublishedBug {
 		command := func(set engine.Settings) string {
 			return fmt.Sprintf("chaos track-record --bug %s --version %s --seed %d", b.ID, set.Build.Version, set.Seed)
 		}
-		bugs[i].Scenario.Command = command
+		// How an old release stops says nothing about the bug.
+		bugs[i].Scenario.Command, bugs[i].Scenario.KillAtEnd = command, true
 		if b.Control != nil {
-			b.Control.Command = command
+			b.Control.Command, b.Control.KillAtEnd = command, true
 		}
 	}
 	return bugs

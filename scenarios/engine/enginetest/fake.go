@@ -14,7 +14,9 @@ import (
 	"sync"
 	"syscall"
 	"testing"
+	"time"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -116,6 +118,7 @@ type Node struct {
 	Ready    bool // what it reports while it runs
 	StartErr error
 	KillErr  error
+	Hangs    bool // SIGTERM does not end it; the time for a stop is over at once
 
 	id     cluster.NodeID
 	server *httptest.Server
@@ -123,6 +126,33 @@ type Node struct {
 	mu     sync.Mutex
 	state  cluster.State
 	leader string // of the stream ORDERS, as this node reports it; "" for a node without streams
+	log    string
+	ending cluster.Exit
+	exits  []cluster.Exit
+}
+
+// Exit lets the daemon write some output and exit by itself.
+func (n *Node) Exit(code int, output string) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.log += output
+	n.end(code)
+}
+
+func (n *Node) end(code int) {
+	n.state = cluster.State{StartTime: n.state.StartTime, ExitCode: code}
+	n.ending.At, n.ending.Code, n.ending.LogEnd = time.Now(), code, int64(len(n.log))
+	if n.Hangs && n.ending.Stops > 0 {
+		n.ending.At = n.ending.At.Add(check.StopLimit)
+	}
+	n.exits, n.ending = append(n.exits, n.ending), cluster.Exit{}
+}
+
+// Exits implements cluster.Watched.
+func (n *Node) Exits(context.Context) ([]cluster.Exit, error) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return slices.Clone(n.exits), nil
 }
 
 // ReportLeader makes a node run and report who leads the stream ORDERS.
@@ -186,18 +216,28 @@ func (n *Node) Signal(_ context.Context, sig syscall.Signal) error {
 	if n.KillErr != nil {
 		return n.KillErr
 	}
-	if sig == syscall.SIGKILL || sig == syscall.SIGTERM {
-		n.state = cluster.State{StartTime: n.state.StartTime, ExitCode: 128 + int(sig)}
+	n.ending.Sent(sig, time.Now())
+	if sig == syscall.SIGKILL || sig == syscall.SIGTERM && !n.Hangs {
+		n.end(128 + int(sig))
 	}
 	return nil
 }
 
 // WaitExit implements cluster.Node.
-func (n *Node) WaitExit(ctx context.Context) error { return ctx.Err() }
+func (n *Node) WaitExit(ctx context.Context) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.Hangs && n.state.Running {
+		return context.DeadlineExceeded
+	}
+	return ctx.Err()
+}
 
 // Logs implements cluster.Node.
 func (n *Node) Logs(context.Context) (io.ReadCloser, error) {
-	return io.NopCloser(strings.NewReader("")), nil
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return io.NopCloser(strings.NewReader(n.log)), nil
 }
 
 // Workload records what is done to it.
