@@ -8,7 +8,8 @@
 //	c.Verify() // no acknowledged order is lost
 //
 // The servers are child processes on 127.0.0.1. They need neither Docker nor privileges, and end
-// with the test. The first test of a release builds it, which takes a minute or two.
+// with the test. The first test of a release builds it, which takes a minute or two. A server that
+// panics, or exits without a fault that explains it, fails the test.
 //
 // Methods of [Cluster] fail the test when they cannot do their work. Call them from its goroutine.
 package natstest
@@ -31,7 +32,9 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/exits"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/cluster"
@@ -65,6 +68,7 @@ type Cluster struct {
 	env      *workload.Env
 	injector *faults.Injector
 	active   []faults.Fault
+	life     history.History // of the servers: faults and exits
 }
 
 // Start starts a cluster and waits until it serves. It ends with the test.
@@ -113,13 +117,31 @@ func (c *Cluster) create(o Options) error {
 	}
 	c.t.Cleanup(c.close)
 	c.env = &workload.Env{Cluster: c.cluster, Recorder: rec, Identity: id}
-	c.injector = &faults.Injector{Cluster: c.cluster}
+	c.injector = &faults.Injector{Cluster: c.cluster, Report: c.recordFault}
 	return nil
+}
+
+func (c *Cluster) recordFault(stage history.Stage, f faults.Fault, _ faults.Observation, _ time.Duration) {
+	c.life.Events = append(c.life.Events, history.Event{At: c.env.Recorder.Now(), Kind: "fault", Stage: stage,
+		Name: f.Name(), Nodes: cluster.Names(f.Victims())})
+}
+
+// checkExits fails the test if a server has ended that the test did not end.
+func (c *Cluster) checkExits(ctx context.Context) {
+	for _, n := range c.cluster.Nodes() {
+		events, err := exits.Events(ctx, n, c.env.Recorder.Start())
+		c.check("read the exits of the servers", err)
+		c.life.Events = append(c.life.Events, events...)
+	}
+	if r := check.Judge(check.Exits{}, &c.life); r.Verdict != check.Pass {
+		c.t.Error(r.Reason)
+	}
 }
 
 // close removes the cluster. A failed test shows what the servers have complained about.
 func (c *Cluster) close() {
 	ctx := context.Background() // that of the test has ended
+	c.checkExits(ctx)
 	if c.t.Failed() {
 		c.check("keep the servers' logs", c.cluster.Collect(ctx, c.t.ArtifactDir()))
 		for _, n := range c.cluster.Nodes() {
