@@ -166,6 +166,15 @@ func stateAfterEachSignal(t *testing.T, n cluster.Node) {
 		}
 		t.Logf("killed in %v, seen after %v, the engine knows after %v", signalled, seen, time.Since(began))
 	}
+	exits, err := n.(cluster.Watched).Exits(t.Context())
+	if err != nil || len(exits) != 3 {
+		t.Fatalf("the exits are %+v (%v), want 3", exits, err)
+	}
+	for _, e := range exits {
+		if !e.Killed || e.Code != 137 || e.At.IsZero() {
+			t.Errorf("an exit is %+v", e)
+		}
+	}
 }
 
 func agentThatDies(t *testing.T, n cluster.Node) {

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
+	"github.com/unibus/unibus/sut/cluster/simulation/control"
 )
 
 // guest is the program of testdata/guest, built and compiled once.
@@ -176,6 +177,17 @@ func TestSignals(t *testing.T) {
 	w.Run(time.Second)
 	if m.Kill(); m.Running() || m.ExitCode() != 137 {
 		t.Errorf("exit code %d after SIGKILL", m.ExitCode())
+	}
+	exits, err := control.Exits.Call(t.Context(), m, agent.None{})
+	if err != nil || len(exits) != 2 {
+		t.Fatalf("the exits are %+v (%v)", exits, err)
+	}
+	if e := exits[0]; e.Code != 3 || e.Killed || e.Stops != 1 || e.At.Sub(e.StopAt) < time.Minute ||
+		e.LogEnd != int64(len("waiting\ngot terminated\n")) {
+		t.Errorf("the stop is %+v", e)
+	}
+	if e := exits[1]; e.Code != 137 || !e.Killed || e.Stops != 0 {
+		t.Errorf("the kill is %+v", e)
 	}
 }
 
