@@ -8,6 +8,7 @@ import (
 	"io"
 	"maps"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -40,7 +41,7 @@ func exploreCmd() *cobra.Command {
 		Args: cobra.NoArgs,
 		Long: `explore runs random faults on simulated clusters, each with two of the workloads. It continues
 from moments at which a run reached a new function of the server, log line or combination of faults.
-For each claim that fails it writes a finding: a small file that repeats the run exactly.
+For each cause of a failed claim it writes a finding: a small file that repeats the run exactly.
 OUT/exploration.json has the totals, and the functions that no run has reached.
 
 Workloads:            ` + strings.Join(plain, ", ") + `
@@ -48,7 +49,7 @@ Workloads:            ` + strings.Join(plain, ", ") + `
   only when named:    ` + strings.Join(optional, ", ") + ` (they show known bugs)
 
 It needs neither Docker nor privileges. Exit codes: 0 no finding, 1 findings, 2 bad input, 3
-interrupted before the first run ended.`,
+no run has ended, or every run was inconclusive.`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
@@ -66,7 +67,7 @@ interrupted before the first run ended.`,
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
-		"`experiment` whose cluster, streams and test clients are used; see 'chaos init'")
+		"`experiment` whose cluster, streams and test clients are used; it may not have an app")
 	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes: 3 (the default), or 1 for a single nats-server")
 	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil, "`names` of workloads, comma separated; see above")
 	for _, inFile := range []string{"sut", "sync", "nodes", "workloads"} {
@@ -91,7 +92,7 @@ interrupted before the first run ended.`,
 
 func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	sh, err := runner.ParseShard(f.shard, os.Getenv)
-	if err := cmp.Or(err, f.opts.Check()); err != nil {
+	if err := cmp.Or(err, f.opts.Check(), f.target.Check()); err != nil {
 		return err
 	}
 	out := stdout
@@ -110,8 +111,10 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 			_, _ = fmt.Fprintln(out, s)
 		}
 	}
-	f.opts.Found = func(found explore.Finding) error { return saveFinding(out, f.out, found) }
+	saved := &findings{dir: f.out, out: out}
+	f.opts.Found = saved.save
 	s, err := explore.Explore(ctx, setup, f.opts)
+	saved.nameFiles(s)
 	if err == nil && f.json {
 		err = printJSON(stdout, s)
 	}
@@ -121,10 +124,31 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	return saveSummary(out, f.out, s)
 }
 
-func saveFinding(out io.Writer, dir string, f explore.Finding) error {
-	path := explore.FindingFile(dir, f.Name())
-	_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n        %s\n", f.Claim, f.Code, f.Detail, explore.ReplayCommand(path))
-	return f.Write(path)
+// findings saves and prints findings, each in a file of its own.
+type findings struct {
+	dir   string
+	out   io.Writer
+	saved []explore.Cause
+}
+
+func (fs *findings) save(f explore.Finding) error {
+	path, err := f.Save(fs.dir)
+	_, _ = fmt.Fprintf(fs.out, "FOUND   %s (%s): %s\n", f.Claim, f.Code, f.Detail)
+	if err != nil {
+		return err
+	}
+	_, _ = fmt.Fprintf(fs.out, "        %s\n", explore.ReplayCommand(path))
+	fs.saved = append(fs.saved, explore.Cause{Name: f.Name(), Text: f.Cause, File: filepath.Base(path)})
+	return nil
+}
+
+// nameFiles tells the summary where its findings are.
+func (fs *findings) nameFiles(s explore.Summary) {
+	for _, saved := range fs.saved {
+		if c := s.CauseOf(saved.Name, saved.Text); c != nil {
+			c.File = saved.File
+		}
+	}
 }
 
 // saveSummary also prints it, and returns the verdict.
@@ -133,22 +157,37 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 		return reports.StatusInconclusive.Errorf("no run has ended")
 	}
 	_, _ = fmt.Fprintln(out, s)
-	for _, why := range slices.Sorted(maps.Keys(s.NotJudged)) {
-		_, _ = fmt.Fprintf(out, "not judged in %d runs: %s\n", s.NotJudged[why], why)
+	for _, note := range s.Notes {
+		_, _ = fmt.Fprintln(out, "note:", note)
 	}
-	printFailed(out, s.Failed, s.Runs)
+	if len(s.NotTried) > 0 {
+		_, _ = fmt.Fprintln(out, "in no run:", strings.Join(s.NotTried, ", "))
+	}
+	printCounts(out, s)
 	if err := s.Write(dir); err != nil {
 		return err
 	}
-	if len(s.Failed) > 0 {
-		return reports.StatusFail.Errorf("%d findings; see %s", len(s.Failed), dir)
+	switch {
+	case s.Findings() > 0:
+		return reports.StatusFail.Errorf("%d findings; see %s", s.Findings(), dir)
+	case s.Inconclusive == s.Runs:
+		return reports.StatusInconclusive.Errorf("no run had enough evidence for all its claims")
 	}
 	return nil
 }
 
-func printFailed(out io.Writer, failed map[string]int, runs int) {
-	for _, name := range slices.Sorted(maps.Keys(failed)) {
-		_, _ = fmt.Fprintf(out, "failed in %d of %d runs: %s\n", failed[name], runs, name)
+// printCounts says how often claims were not judged, and how often they failed for each cause.
+func printCounts(out io.Writer, s explore.Summary) {
+	for _, why := range slices.Sorted(maps.Keys(s.NotJudged)) {
+		_, _ = fmt.Fprintf(out, "not judged in %d runs: %s\n", s.NotJudged[why], why)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.Failed)) {
+		_, _ = fmt.Fprintf(out, "failed in %d of %d runs: %s\n", s.Failed[name], s.Runs, name)
+		for _, c := range s.Causes {
+			if c.Name == name {
+				_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
+			}
+		}
 	}
 }
 
@@ -166,8 +205,9 @@ func replayCmd() *cobra.Command {
 		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
 		Long: `replay repeats the run of a finding of 'chaos explore'. A build that has changed since has another
 run: --runs repeats the same faults with other random events, and shows whether a fix holds.
+If only chaos has changed, replay looks among such runs for one that fails in the same way.
 
-Exit codes: 0 it fails again in the same way, 3 it does not.`,
+Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs
   chaos replay findings/stream-intact-acked-missing.json --log nodes.log --traffic
   chaos replay findings/stream-intact-acked-missing.json --runs 20 --sut ../nats-server`,
@@ -179,13 +219,21 @@ Exit codes: 0 it fails again in the same way, 3 it does not.`,
 			if err != nil {
 				return err
 			}
-			f.Build = cmp.Or(sut, f.Build)
+			if sut != "" {
+				if f.Experiment != "" {
+					return fmt.Errorf("--sut: the build of this finding is the 'server' in %s; change it there", f.Experiment)
+				}
+				f.Build, f.Mutant = sut, ""
+			}
 			setup, err := prepare(cmd.Context(), f.Target, cmd.OutOrStdout())
 			if err != nil {
 				return err
 			}
 			if runs > 0 {
 				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
+			}
+			if f, err = renew(cmd.Context(), setup, f, cmd.OutOrStdout()); err != nil {
+				return err
 			}
 			if log != "" {
 				file, err := os.Create(log)
@@ -211,20 +259,37 @@ Exit codes: 0 it fails again in the same way, 3 it does not.`,
 
 func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
 	printFinding(out, f)
-	failed := map[string]int{}
+	var sum explore.Summary
+	same := false
 	for res, err := range explore.Variations(ctx, s, f.Run, runs) {
 		if err != nil {
 			return err
 		}
-		for _, o := range res.Failed {
-			failed[o.Name()]++
-		}
+		sum.Count(res)
+		same = same || res.Same(f) != nil
 	}
-	printFailed(out, failed, runs)
-	if failed[f.Name()] == 0 {
-		return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
+	printCounts(out, sum)
+	switch others := sum.Failed[f.Name()]; {
+	case same:
+		return nil
+	case others > 0:
+		return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way, but %d fail the same claim "+
+			"with another cause", runs, others)
 	}
-	return nil
+	return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
+}
+
+// renewRuns is how many runs may show the failure of a finding from another version of chaos.
+const renewRuns = 40
+
+// renew replaces the run of such a finding, and says so.
+func renew(ctx context.Context, s explore.Setup, f explore.Finding, out io.Writer) (explore.Finding, error) {
+	renewed, err := explore.Renew(ctx, s, f, renewRuns)
+	if renewed.Hash != f.Hash {
+		_, _ = fmt.Fprintln(out, "the recorded run is from another version of chaos, and does not fail so here; "+
+			"this one has the same faults and other random events")
+	}
+	return renewed, err
 }
 
 func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) error {
@@ -236,6 +301,9 @@ func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) e
 	}
 	if err != nil {
 		return err
+	}
+	if res.Same(f) == nil {
+		return reports.StatusInconclusive.Errorf("the claim fails with another cause than that of the finding: %s", f.Cause)
 	}
 	same := "the run is the same, byte for byte"
 	if res.Hash != f.Hash {
@@ -261,6 +329,9 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 	}
 	setup, err := prepare(ctx, f.Target, out)
 	if err != nil {
+		return err
+	}
+	if f, err = renew(ctx, setup, f, out); err != nil {
 		return err
 	}
 	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
@@ -297,6 +368,9 @@ made the failure likely.`,
 			out := cmd.OutOrStdout()
 			setup, err := prepare(cmd.Context(), f.Target, out)
 			if err != nil {
+				return err
+			}
+			if f, err = renew(cmd.Context(), setup, f, out); err != nil {
 				return err
 			}
 			err = explore.Why(cmd.Context(), setup, f, moments, branches, func(c explore.Chance) {

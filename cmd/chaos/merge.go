@@ -26,7 +26,7 @@ func mergeCmd() *cobra.Command {
 All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
 Every planned scenario must have exactly one.
 
-For the shards of 'chaos explore' it adds up the totals, and keeps the smallest finding of each kind.
+For the shards of 'chaos explore' it adds up the totals, and keeps the smallest finding of each cause.
 
 Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused.`,
 		Example: `  chaos run --seed 7 --run-id nightly-42 --shard 1/3 --out part-1      on one machine each
@@ -81,11 +81,13 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 	if err := cmp.Or(err, checkEmpty(out)); err != nil {
 		return err
 	}
+	saved := &findings{dir: out, out: w}
 	for _, f := range found {
-		if err := saveFinding(w, out, f); err != nil {
+		if err := saved.save(f); err != nil {
 			return err
 		}
 	}
+	saved.nameFiles(whole)
 	return saveSummary(w, out, whole)
 }
 

@@ -46,7 +46,7 @@ type Options struct {
 	Findings int
 
 	Report func(Summary)       // after each run
-	Found  func(Finding) error // a run in which a claim does not hold, the first for each claim and code
+	Found  func(Finding) error // a run in which a claim does not hold, the first for each cause
 }
 
 // Check returns what is wrong with the options for any target.
@@ -86,7 +86,8 @@ type explorer struct {
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
 // Finding.
 func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
-	if err := cmp.Or(opts.Check(), allKnown("workload", opts.Workloads, slices.Concat(s.workloads()))); err != nil {
+	if err := cmp.Or(opts.Check(), s.Check(),
+		allKnown("workload", opts.Workloads, slices.Concat(s.workloads()))); err != nil {
 		return Summary{}, err
 	}
 	if len(opts.Kinds) == 0 {
@@ -103,7 +104,8 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + uint64(opts.Shard-1),
 		reached: reached{texts: map[string]bool{}},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
-			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{}}}
+			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
+			Notes: slices.Clone(s.notes), NotTried: tried(opts.Kinds, opts.Workloads)}}
 	workers, running := errgroup.WithContext(ctx)
 	for range max(1, opts.Workers) {
 		workers.Go(func() (err error) {
@@ -124,7 +126,7 @@ func (e *explorer) wanted(n int) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	below := func(have, limit int) bool { return limit == 0 || have < limit }
-	more := below(e.begun, e.opts.Runs) && below(e.stale, e.opts.Stale) && below(len(e.summary.Failed), e.opts.Findings) &&
+	more := below(e.begun, e.opts.Runs) && below(e.stale, e.opts.Stale) && below(e.summary.Findings(), e.opts.Findings) &&
 		(e.opts.For == 0 || time.Since(e.began) < e.opts.For)
 	if more {
 		e.begun += n
@@ -217,16 +219,10 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 		e.stale = 0
 	}
 	s, functions := &e.summary, e.runner.Functions(e.job.Build)
-	s.Runs++
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.reached.unreached(functions)
-	if len(r.Failed) == 0 {
-		for _, why := range r.Open {
-			s.NotJudged[why]++
-		}
-	}
-	for _, f := range r.Failed {
-		if s.Failed[f.Name()]++; s.Failed[f.Name()] == 1 && e.opts.Found != nil {
+	for _, f := range s.Count(r) {
+		if e.opts.Found != nil {
 			if err := e.opts.Found(e.Finding(r, f)); err != nil {
 				return err
 			}

@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -29,19 +30,43 @@ type Finding struct {
 	Digest string `json:"digest"` // of the build as a module for the simulation
 	Hash   string `json:"hash"`   // of the whole run
 	Failure
+	Cause string `json:"cause,omitempty"` // see [Result.Cause]; older findings have none
 	Run
 }
 
 // Finding describes one failure of a run.
 func (s Setup) Finding(r Result, f Failure) Finding {
-	return Finding{FindingFormat, s.Target, s.job.Build.Digest, r.Hash, f, r.Run}
+	return Finding{FindingFormat, s.Target, s.job.Build.Digest, r.Hash, f, r.Cause(f), r.Run}
 }
 
-// FindingFile is where a folder has the finding with a [Failure.Name].
+// FindingFile is where a folder has the first finding with a [Failure.Name].
 func FindingFile(dir, name string) string { return filepath.Join(dir, filepath.Base(name+".json")) }
 
 // Write saves the finding.
 func (f Finding) Write(file string) error { return writeJSON(file, f) }
+
+// Save writes the finding to a new file in a folder, and returns its path: NAME.json, NAME-2.json and so
+// on. A file that has this very finding is not written again.
+func (f Finding) Save(dir string) (string, error) {
+	b, err := json.MarshalIndent(f, "", " ")
+	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
+		return "", fmt.Errorf("save a finding: %w", err)
+	}
+	b = append(b, '\n')
+	for n, path := 2, FindingFile(dir, f.Name()); ; n, path = n+1, FindingFile(dir, fmt.Sprintf("%s-%d", f.Name(), n)) {
+		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+		if err == nil {
+			_, err = file.Write(b)
+			return path, errors.Join(err, file.Close())
+		}
+		if !errors.Is(err, os.ErrExist) {
+			return "", fmt.Errorf("save a finding: %w", err)
+		}
+		if old, err := os.ReadFile(path); err == nil && bytes.Equal(old, b) {
+			return path, nil
+		}
+	}
+}
 
 // ReadFinding reads what Write has written.
 func ReadFinding(file string) (f Finding, err error) {
@@ -111,7 +136,8 @@ func (o Output) logSegment(s simulation.Segment) {
 	_, _ = fmt.Fprintf(o.Log, "%12.6f %s > %s %q\n", s.At.Seconds(), s.From, s.To, data) // as the world does
 }
 
-// Replay repeats the run of a finding. It returns ErrPasses if the run lacks its failure.
+// Replay repeats the run of a finding. It returns ErrPasses if no failure of the run has the
+// finding's name; [Result.Same] also compares the cause.
 func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error) {
 	began, obs := time.Now(), observer{}
 	if out.Dir != "" {
@@ -126,4 +152,29 @@ func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error)
 		err = ErrPasses
 	}
 	return res, err
+}
+
+// Renew returns a finding that fails with this harness as f did with its own. Another harness makes
+// another run of the same faults, so Renew tries up to so many [Variations]. It returns f if that still
+// fails, if none of them does, or if the build under test has changed: that may have fixed it.
+func Renew(ctx context.Context, s Setup, f Finding, runs int) (Finding, error) {
+	if f.Digest != s.job.Build.Digest {
+		return f, nil
+	}
+	res, err := Replay(ctx, s, f, Output{})
+	if err != nil && !errors.Is(err, ErrPasses) {
+		return f, err
+	}
+	if res.Hash == f.Hash || res.Same(f) != nil {
+		return f, nil
+	}
+	for res, err := range Variations(ctx, s, f.Run, runs) {
+		if err != nil {
+			return f, err
+		}
+		if same := res.Same(f); same != nil {
+			return s.Finding(res, *same), nil
+		}
+	}
+	return f, nil
 }

@@ -79,7 +79,7 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	}
 	p.begin, p.loaded = w.Now(), begun
 	for _, m := range w.Machines[:nodes] {
-		if m.Running() {
+		if m.Program != nil { // it was started, and may have ended since
 			p.size++
 		}
 	}
@@ -162,7 +162,10 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 		w.RunUntil(time.Duration(until-now()), ended)
 		if failed := busyLoop(w); failed != nil {
-			return Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now()), Failed: failed}, nil
+			res, f := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now())}, failed[0]
+			last := logsOf(w, simulation.Epoch).lastErrors(int64(w.Now()), nil)
+			res.fail(f.Claim, f.Code, symptom{f.Detail, "a node is in a busy loop"}.with(last))
+			return res, nil
 		}
 		if obs.pause != nil && now()%Offset(slice) == 0 {
 			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
@@ -177,7 +180,8 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			return res, err
 		}
 	}
-	return res, res.judge(harness)
+	err := res.judge(w)
+	return res, err
 }
 
 // busyLoop returns a failure if a node spins.

@@ -26,6 +26,9 @@ type Result struct {
 	Claims  []string      // all that were judged
 	Failed  []Failure     // claims that do not hold; none for a good run
 	Open    []string      // claims that the run shows nothing about
+
+	causes      map[Failure]string
+	notExamined []string // as in the evidence
 }
 
 // A Failure is a claim that does not hold.
@@ -35,7 +38,7 @@ type Failure struct {
 	Detail string `json:"detail"`
 }
 
-// Name is the same for failures of the same claim for the same reason.
+// Name is the same for failures of the same claim with the same code. [Result.Cause] tells them apart.
 func (f Failure) Name() string { return f.Claim + "-" + f.Code }
 
 // Like returns the failure with the same name as f, or nil.
@@ -48,18 +51,50 @@ func (r Result) Like(f Failure) *Failure {
 	return nil
 }
 
+// Cause says what went wrong in one of the run's failures: the object, the kind of difference, and for
+// a stall the nodes' last errors. It has no numbers, times, nodes or generated names, so that runs which
+// show the same bug mostly have the same cause.
+func (r Result) Cause(f Failure) string { return r.causes[f] }
+
+// Same returns the failure with the name and the cause of a finding, or nil. A finding without a cause
+// has any.
+func (r Result) Same(f Finding) *Failure {
+	for i, o := range r.Failed {
+		if o.Name() == f.Name() && (f.Cause == "" || f.Cause == r.Cause(o)) {
+			return &r.Failed[i]
+		}
+	}
+	return nil
+}
+
+// fail adds a failure for each cause that is new to the run.
+func (r *Result) fail(claim, code string, all ...symptom) {
+	if r.causes == nil {
+		r.causes = map[Failure]string{}
+	}
+	for _, s := range all {
+		if f := (Failure{claim, code, s.detail}); r.Same(Finding{Failure: f, Cause: s.cause}) == nil {
+			r.Failed, r.causes[f] = append(r.Failed, f), s.cause
+		}
+	}
+}
+
 // HarnessClaim fails when the harness itself has an error. Such a run can be replayed like any other.
 const HarnessClaim = "harness"
 
 // judge checks all claims on the history that the harness has recorded.
-func (r *Result) judge(harness *simulation.Machine) error {
-	ev, h, err := evidence(harness)
+func (r *Result) judge(w *simulation.World) error {
+	ev, h, err := evidence(w.Machines[nodes])
 	if err != nil {
 		return err
 	}
+	return r.judgeRecord(ev, h, logsOf(w, h.Start))
+}
+
+func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
+	r.notExamined = ev.NotExamined
 	if len(ev.Errors) > 0 {
-		r.Failed = []Failure{{HarnessClaim, "error", ev.Errors[0]}}
-		return nil
+		r.fail(HarnessClaim, "error", symptom{ev.Errors[0], general(ev.Errors[0])})
 	}
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)
@@ -67,10 +102,16 @@ func (r *Result) judge(harness *simulation.Machine) error {
 		switch {
 		case err != nil:
 			return fmt.Errorf("check %s: %w", c.ID, err)
+		case c.Information:
 		case res.Verdict == check.Fail:
-			r.Failed = append(r.Failed, Failure{c.ID, res.Code, detail(res)})
+			r.fail(c.ID, res.Code, symptoms(res, logs)...)
 		case res.Verdict == check.Inconclusive:
 			r.Open = append(r.Open, c.ID+": "+res.Code)
+		}
+	}
+	for _, e := range h.Events {
+		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {
+			r.Open = append(r.Open, "stopped early: "+general(e.Detail))
 		}
 	}
 	return nil

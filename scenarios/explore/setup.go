@@ -33,9 +33,11 @@ type Setup struct {
 
 	runner *simulated.Runner
 	job    simulated.Job
+	notes  []string
 }
 
-// Prepare builds the harness and the target for the simulation. It writes what it builds to log.
+// Prepare builds the harness and the target for the simulation. It writes to log what it builds, and
+// what it leaves out of an experiment.
 func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) {
 	if t.Nodes != 0 && t.Nodes != 1 && t.Nodes != nodes {
 		return s, fmt.Errorf("a simulated cluster has 1 or %d nodes, not %d", nodes, t.Nodes)
@@ -78,7 +80,13 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	if err != nil {
 		return b, err
 	}
-	x.App = nil // it cannot run on simulated machines
+	s.notes = notesOn(*x)
+	if opts.Log != nil {
+		for _, note := range s.notes {
+			_, _ = fmt.Fprintln(opts.Log, "note:", note) // the summary has them too
+		}
+	}
+	x.App = nil // Explore refuses it, but older findings were made without it
 	if s.job.Experiment, s.job.Files, err = x.Simulated(); err != nil {
 		return b, err
 	}

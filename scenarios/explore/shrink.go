@@ -17,7 +17,7 @@ const (
 	variations = 9
 )
 
-// Shrink looks for a smaller run that fails in the same way: fewer workloads, fewer faults, then
+// Shrink looks for a smaller run that fails with the same cause: fewer workloads, fewer faults, then
 // shorter ones. Each try is exact, so a fault that remains is needed. Report is called after each try
 // with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
@@ -53,7 +53,7 @@ func (s *shrinker) try(ctx context.Context, run Run) (bool, error) {
 }
 
 func (s *shrinker) keep(res Result) bool {
-	same := res.Like(s.best.Failure)
+	same := res.Same(s.best)
 	if same != nil {
 		s.best = s.Finding(res, *same)
 	}

@@ -3,11 +3,13 @@
 package explore
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"slices"
+	"strings"
 	"time"
 )
 
@@ -27,24 +29,115 @@ type Summary struct {
 	Elapsed Offset `json:"elapsed"`
 	// Failed counts the failing runs by [Failure.Name].
 	Failed map[string]int `json:"failed"`
-	// NotJudged counts other runs with too little evidence for a claim, by claim and reason.
+	// Causes has one element for each finding, in the order in which they were found.
+	Causes []Cause `json:"causes,omitempty"`
+	// Inconclusive counts the other runs with too little evidence for some claim.
+	Inconclusive int `json:"inconclusive"`
+	// NotJudged counts these by claim and reason.
 	NotJudged map[string]int `json:"not_judged"`
-	Functions int            `json:"functions"` // of the server
-	Unreached []string       `json:"unreached"` // functions that no run has called
+	// NotTried lists the faults and workloads that were asked for, and that no run had.
+	NotTried []string `json:"not_tried,omitempty"`
+	// Notes name what was left out of an experiment, and what no claim examines.
+	Notes []string `json:"notes,omitempty"`
+
+	Functions int      `json:"functions"` // of the server
+	Unreached []string `json:"unreached"` // functions that no run has called
+}
+
+// A Cause is one finding, with how often it was repeated.
+type Cause struct {
+	Name string `json:"name"`  // see [Failure.Name]
+	Text string `json:"cause"` // see [Result.Cause]
+	Runs int    `json:"runs"`
+	File string `json:"file,omitempty"` // in the folder of the summary; "" means [FindingFile]
+}
+
+// Findings is the number of causes.
+func (s Summary) Findings() int { return max(len(s.Causes), len(s.Failed)) }
+
+// Count adds a run, and returns those of its failures whose cause is new.
+func (s *Summary) Count(r Result) (found []Failure) {
+	if s.Failed == nil {
+		s.Failed, s.NotJudged = map[string]int{}, map[string]int{}
+	}
+	s.Runs++
+	var kinds []string
+	for _, f := range r.Run.Faults {
+		kinds = append(kinds, f.Kind)
+	}
+	had := tried(kinds, r.Run.Workloads)
+	s.NotTried = slices.DeleteFunc(slices.Clone(s.NotTried), func(x string) bool { return slices.Contains(had, x) })
+	s.addNotes(r.notExamined)
+	if len(r.Failed) == 0 && len(r.Open) > 0 {
+		s.Inconclusive++
+		for _, why := range r.Open {
+			s.NotJudged[why]++
+		}
+	}
+	for _, f := range r.Failed {
+		if *r.Like(f) == f { // once for each run
+			s.Failed[f.Name()]++
+		}
+		if s.addCause(Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1}) {
+			found = append(found, f)
+		}
+	}
+	return found
+}
+
+// tried names faults and workloads as [Summary.NotTried] does.
+func tried(kinds, workloads []string) (names []string) {
+	for _, kind := range kinds {
+		names = append(names, "fault "+kind)
+	}
+	for _, w := range workloads {
+		names = append(names, "workload "+w)
+	}
+	return names
+}
+
+func (s *Summary) addNotes(notes []string) {
+	for _, note := range notes {
+		if !slices.Contains(s.Notes, note) {
+			s.Notes = append(s.Notes, note)
+		}
+	}
+}
+
+// addCause reports whether the cause is new.
+func (s *Summary) addCause(c Cause) bool {
+	if have := s.CauseOf(c.Name, c.Text); have != nil {
+		have.Runs += c.Runs
+		return false
+	}
+	s.Causes = append(s.Causes, c)
+	return true
+}
+
+// CauseOf returns an element of Causes, or nil.
+func (s Summary) CauseOf(name, text string) *Cause {
+	if i := slices.IndexFunc(s.Causes, func(c Cause) bool { return c.Name == name && c.Text == text }); i >= 0 {
+		return &s.Causes[i]
+	}
+	return nil
 }
 
 // String is one line.
 func (s Summary) String() string {
 	elapsed := time.Duration(s.Elapsed)
-	return fmt.Sprintf("%7v  %d runs (%.0f a minute), %.1f virtual hours, %d of %d functions reached, %d findings",
+	line := fmt.Sprintf("%7v  %d runs (%.0f a minute), %.1f virtual hours, %d of %d functions reached, %d findings",
 		elapsed.Round(time.Second), s.Runs, float64(s.Runs)/max(elapsed, 1).Minutes(), time.Duration(s.Virtual).Hours(),
-		s.Functions-len(s.Unreached), s.Functions, len(s.Failed))
+		s.Functions-len(s.Unreached), s.Functions, s.Findings())
+	if s.Inconclusive > 0 {
+		line += fmt.Sprintf(", %d runs inconclusive", s.Inconclusive)
+	}
+	return line
 }
 
 // Write saves the summary in a folder.
 func (s Summary) Write(dir string) error { return writeJSON(filepath.Join(dir, SummaryFile), s) }
 
-// Merge joins the folders of all shards of an exploration. Of the findings with the same name it
+// Merge joins the folders of all shards of an exploration. Of the findings with the same cause it
 // returns the one with the fewest faults.
 func Merge(dirs []string) (Summary, []Finding, error) {
 	shards, err := readShards(dirs)
@@ -54,14 +147,15 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 	first, smallest := shards[0], map[string]Finding{}
 	whole := Summary{Target: first.Target, Digest: first.Digest, Seed: first.Seed, Shard: 1, Shards: 1,
 		Failed: map[string]int{}, NotJudged: map[string]int{}, Functions: first.Functions,
-		Unreached: slices.Clone(first.Unreached)}
+		Unreached: slices.Clone(first.Unreached), NotTried: slices.Clone(first.NotTried)}
 	for i, s := range shards {
 		whole.add(s)
-		for name := range s.Failed {
-			f, err := ReadFinding(FindingFile(dirs[i], name))
+		for _, file := range s.files(dirs[i]) {
+			f, err := ReadFinding(file)
 			if err != nil {
 				return Summary{}, nil, err
 			}
+			name := f.Name() + " " + f.Cause
 			if have, ok := smallest[name]; !ok || len(f.Faults) < len(have.Faults) {
 				smallest[name] = f
 			}
@@ -72,6 +166,19 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 		found = append(found, smallest[name])
 	}
 	return whole, found, nil
+}
+
+// files lists the findings in the folder of the summary. Older summaries have no causes.
+func (s Summary) files(dir string) (files []string) {
+	for _, c := range s.Causes {
+		files = append(files, FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name)))
+	}
+	if len(s.Causes) == 0 {
+		for name := range s.Failed {
+			files = append(files, FindingFile(dir, name))
+		}
+	}
+	return files
 }
 
 // readShards refuses folders that are not exactly the shards of one exploration.
@@ -106,6 +213,12 @@ func (s *Summary) add(shard Summary) {
 	for name, n := range shard.Failed {
 		s.Failed[name] += n
 	}
+	for _, c := range shard.Causes {
+		s.addCause(Cause{Name: c.Name, Text: c.Text, Runs: c.Runs})
+	}
+	s.addNotes(shard.Notes)
+	s.Inconclusive += shard.Inconclusive
+	s.NotTried = among(s.NotTried, shard.NotTried)
 	for why, n := range shard.NotJudged {
 		s.NotJudged[why] += n
 	}

@@ -41,7 +41,7 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 	if err != nil {
 		return err
 	}
-	if res.Like(f.Failure) == nil {
+	if res.Same(f) == nil {
 		return ErrPasses
 	}
 	taken = append([]moment{p.root}, taken...)
@@ -87,7 +87,7 @@ func (p *player) chance(ctx context.Context, f Finding, m moment, runs int) (Cha
 		if err != nil {
 			return c, fmt.Errorf("run %d from %v: %w", i+1, m.at, err)
 		}
-		if res.Like(f.Failure) != nil {
+		if res.Same(f) != nil {
 			c.Failed++
 		}
 	}

@@ -1,0 +1,174 @@
+package explore
+
+import (
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/sut/cluster/simulation"
+)
+
+func judged(t *testing.T, ev reports.Evidence, logs map[string]string, events ...history.Event) (r Result) {
+	t.Helper()
+	if err := r.judgeRecord(ev, &history.History{Events: events}, nodeLogs{simulation.Epoch, logs}); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+var converges = reports.Evidence{Claims: []reports.Claim{engine.Claim("converged", "", check.Converged{Buckets: -1})}}
+
+// stalled is a run that has given up after a minute. n1 has written the log, and ready lists the ready nodes.
+func stalled(t *testing.T, why, log string, ready ...string) Result {
+	t.Helper()
+	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: why, Ready: ready})
+	e.At = int64(time.Minute)
+	return judged(t, converges, map[string]string{"n1": log, "n2": "", "n3": ""}, e)
+}
+
+// Each group is one cause, and no two groups are the same.
+func TestCauses(t *testing.T) {
+	const wrn, notReady = "[3] 2030/01/01 00:00:11.952202 [WRN] ", "2 of 3 nodes are ready"
+	const differ = "BUS/A: copies differ (1..9, 9 messages against "
+	groups := [][]Result{
+		{stalled(t, differ+"1..8, 8 messages)", ""), stalled(t, differ+"1..200, 200 messages)", "")},
+		{stalled(t, differ+"4..9, 6 messages)", "")},
+		{stalled(t, differ+"1..9, 7 messages)", "")},
+		{stalled(t, "BUS/S1: not current: n1", ""), stalled(t, "BUS/S1: not current: n2, n3", "")},
+		{stalled(t, "BUS/S2: not current: n1", "")},
+		{stalled(t, "BUS/TEMP-0-0: 2 of 3 copies exist", ""), stalled(t, "BUS/TEMP-1-12: 1 of 3 copies exist", "")},
+		{
+			stalled(t, notReady, ""), stalled(t, "0 of 3 nodes are ready", wrn+"Waiting for routing to be established..."),
+			stalled(t, notReady, wrn+"of a node that is ready", "n1", "n2"),
+			stalled(t, notReady, "[3] 2030/01/01 00:01:11.000000 [ERR] after the wait"),
+		},
+		{
+			stalled(t, notReady, wrn+`Missing stream checksum file "/data/jetstream/BUS/streams/TEMP-0-0/meta.sum"`),
+			stalled(t, notReady, wrn+"earlier\n"+wrn+`Missing stream checksum file "/data/jetstream/BUS/streams/B/meta.sum"`),
+		},
+		{
+			stalled(t, notReady, wrn+"RAFT [fjFyEjc1 - S-R3F-rcULHn2w] Peer yrzKKRBu of C-R3F-abcdefgh lags 3.2s at 17"),
+			stalled(t, notReady, wrn+"RAFT [44jzkV9D - _meta_] Peer 44jzkV9D of C-R1M-ZRkUI5E8 lags 17µs at 40000"),
+		},
+		{
+			stalled(t, notReady, `time=2030-01-01T00:00:14.034Z level=WARN msg="no start" node=n1 why="10.0.0.1:6222"`),
+			stalled(t, notReady, `time=2030-01-01T00:00:24.1Z level=ERROR msg="no start" node=n2 why="10.0.0.2:4222"`),
+		},
+	}
+	var s Summary
+	for i, group := range groups {
+		for j, r := range group {
+			if found := s.Count(r); (len(found) == 1) != (j == 0) {
+				t.Errorf("run %d of group %d has the cause %q, and the new findings %v", j, i, r.Cause(r.Failed[0]), found)
+			}
+			first := Setup{}.Finding(group[0], group[0].Failed[0])
+			other := groups[(i+1)%len(groups)][0]
+			if r.Same(first) == nil || other.Same(first) != nil || other.Same(Finding{Failure: first.Failure}) == nil {
+				t.Errorf("run %d of group %d: Same does not follow the cause %q", j, i, first.Cause)
+			}
+		}
+		if c := s.Causes[len(s.Causes)-1]; c.Runs != len(group) {
+			t.Errorf("group %d of %d runs is counted as %+v", i, len(group), c)
+		}
+	}
+	if s.Findings() != len(groups) || s.Failed["converged-not-converged"] != s.Runs {
+		t.Errorf("got %#v", s)
+	}
+}
+
+// Neither an error of the harness nor a failed assertion hides another failure.
+func TestEveryFailureIsKept(t *testing.T) {
+	assertion := func(name, node string) history.Event {
+		return history.Event{Kind: check.KindAssertion, Name: name, Nodes: []string{node}}
+	}
+	ev := reports.Evidence{Errors: []string{"read stores: no"},
+		Claims: append([]reports.Claim{engine.Claim("assertions-hold", "", check.Assertions{})}, converges.Claims...)}
+	r := judged(t, ev, nil, assertion("lost", "n1"), assertion("lost", "n2"), assertion("reset", "n1"),
+		history.ConvergedEvent("at the end", history.Convergence{}))
+	var s Summary
+	if found := s.Count(r); len(found) != 4 || s.Failed["assertions-hold-assertion-failed"] != 1 {
+		t.Errorf("got the findings %+v, and the counts %v", found, s.Failed)
+	}
+}
+
+func TestWhatWasNotJudgedIsNamed(t *testing.T) {
+	ev := converges
+	ev.NotExamined = []string{"The mirror M has no claim."}
+	r := judged(t, ev, nil, history.Event{Kind: "note", Name: "scenario stopped early", Detail: "n2 refuses"})
+	r.Run.Faults = []Fault{{Kind: Kill}}
+	s := Summary{NotTried: tried([]string{Kill, Wipe}, nil)}
+	s.Count(r)
+	s.Count(Result{})
+	if !strings.HasSuffix(s.String(), "0 findings, 1 runs inconclusive") || s.NotJudged["converged: too-few-events"] != 1 ||
+		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
+		!reflect.DeepEqual(s.Notes, ev.NotExamined) {
+		t.Errorf("got %#v", s)
+	}
+}
+
+// Two shards have found three causes with one name.
+func TestEachCauseHasItsFile(t *testing.T) {
+	var dirs []string
+	for i, causes := range [][]string{{"a", "b"}, {"c", "a"}} {
+		dir, s := t.TempDir(), Summary{Shard: i + 1, Shards: 2, Failed: map[string]int{"x-y": 2}}
+		for _, cause := range causes {
+			f := Finding{Format: FindingFormat, Failure: Failure{Claim: "x", Code: "y"}, Cause: cause,
+				Run: Run{Reseeds: []Reseed{{}}}}
+			file, err := f.Save(dir)
+			if again, _ := f.Save(dir); err != nil || again != file {
+				t.Fatalf("the finding is saved as %s and as %s (%v)", file, again, err)
+			}
+			s.Causes = append(s.Causes, Cause{f.Name(), cause, 1, filepath.Base(file)})
+		}
+		if err := s.Write(dir); err != nil {
+			t.Fatal(err)
+		}
+		dirs = append(dirs, dir)
+	}
+	s, found, err := Merge(dirs)
+	if err != nil || len(found) != 3 || s.Findings() != 3 || s.CauseOf("x-y", "a").Runs != 2 {
+		t.Errorf("got %#v and %+v (%v)", s, found, err)
+	}
+}
+
+func TestUnusedKeysAreNamed(t *testing.T) {
+	dir := t.TempDir()
+	for name, content := range map[string]string{"nats.conf": "leafnodes { port: 7422 }", "chaos.yaml": `app: {run: "false"}
+name: other
+seed: 3
+cluster: {config: nats.conf}
+load: [{do: publish, to: A, rate: 5}]
+faults: [{fault: kill}]
+random: {for: 5s}
+checks: {lost_messages: any, recovery: 5s, longest_write_gap: 1s, app_failures: 1}`} {
+		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	s := Setup{Target: Target{Experiment: filepath.Join(dir, "chaos.yaml")}}
+	if _, err := Explore(t.Context(), s, Options{}); err == nil || !strings.Contains(err.Error(), "chaos run -f") {
+		t.Errorf("with an application: %v", err)
+	}
+	x, err := experiment.Read(s.Experiment)
+	if err != nil {
+		t.Fatal(err)
+	}
+	notes := strings.Join(notesOn(*x), "\n")
+	for want := range strings.FieldsSeq("leafnodes 'app' 'name' 'seed' 'rate' 'faults' 'random' 'checks.recovery' " +
+		"'checks.longest_write_gap' 'checks.app_failures'") {
+		if !strings.Contains(notes, want) {
+			t.Errorf("no note has %s:\n%s", want, notes)
+		}
+	}
+	if strings.Contains(notes, "lost_messages") || strings.Contains(notes, "'load'") {
+		t.Errorf("a note names a key that is used:\n%s", notes)
+	}
+}

@@ -1,0 +1,74 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/sut/cluster/simulation"
+)
+
+// nodeLogs are what the nodes of a run have written.
+type nodeLogs struct {
+	start time.Time // of the history
+	text  map[string]string
+}
+
+func logsOf(w *simulation.World, start time.Time) nodeLogs {
+	logs := nodeLogs{start, map[string]string{}}
+	for _, m := range w.Machines[:nodes] {
+		if b, err := m.Root.Read(m.LogFile); err == nil { // a node that never started has none
+			logs.text[m.Name] = string(b)
+		}
+	}
+	return logs
+}
+
+// A logLine is a warning or an error, without its time and level.
+type logLine struct{ node, text string }
+
+var (
+	// complaint matches the lines of nats-server and of membershipd.
+	complaint = regexp.MustCompile(
+		`(\d{4})[/-](\d\d)[/-](\d\d)[ T]([\d:.]+)Z? (?:\[(?:WRN|ERR|FTL)\]|level=(?:WARN|ERROR)) +(.*)`)
+	// routine is what sound nodes log when they start or stop, or when a peer does.
+	routine = regexp.MustCompile(`(?i)connect to route|waiting for routing|not established contact|` +
+		`metalayer (blocking |async )?snapshot|shutting down|store is closed|plaintext passwords|readloop processing|` +
+		`took too long|slow consumer|connection reset|broken pipe|i/o timeout|stream state (outdated|too short)|` +
+		`copy was repaired|on catchup request`)
+	// objectNames are in quotes, brackets or paths. If many have the same trouble, any of them is the last.
+	objectNames = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|/data/[^ "\\]*/| node=\S+| from=\S+|\bmsg=`)
+)
+
+// lastErrors returns each node's last warning or error until a time of the history. It leaves out
+// the nodes that were ready, unless all were.
+func (l nodeLogs) lastErrors(at int64, ready []string) (last []logLine) {
+	for _, node := range slices.Sorted(maps.Keys(l.text)) {
+		if len(ready) < len(l.text) && slices.Contains(ready, node) {
+			continue
+		}
+		if text := lastError(l.text[node], l.start.Add(time.Duration(at))); text != "" {
+			last = append(last, logLine{node, text})
+		}
+	}
+	return last
+}
+
+func lastError(log string, until time.Time) string {
+	for _, line := range slices.Backward(strings.Split(log, "\n")) {
+		m := complaint.FindStringSubmatch(line)
+		if m == nil || routine.MatchString(line) {
+			continue
+		}
+		if at, err := time.Parse(time.DateTime, strings.Join(m[1:4], "-")+" "+m[4]); err == nil && !at.After(until) {
+			return m[5]
+		}
+	}
+	return ""
+}
+
+func (l logLine) general() string { return general(objectNames.ReplaceAllString(l.text, "")) }

@@ -1,0 +1,68 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"fmt"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/simulated"
+)
+
+// Check returns why the target cannot be explored, without building it.
+func (t Target) Check() error {
+	if t.Experiment == "" {
+		return nil
+	}
+	x, err := experiment.Read(t.Experiment)
+	if err == nil && x.App != nil {
+		err = fmt.Errorf("%s:%d: exploration cannot run your application: test it with 'chaos run -f %[1]s', "+
+			"or explore a file without 'app'", t.Experiment, x.App.Line)
+	}
+	return err
+}
+
+// usedKeys are those of an experiment that an exploration follows. All others are named.
+var usedKeys = []string{"cluster", "streams", "consumers", "load", "checks", "checks.lost_messages"}
+
+// instead says what takes the place of a key.
+var instead = map[string]string{
+	"name":                     "findings are named after their claims",
+	"seed":                     "use --seed",
+	"app":                      "the simulation cannot run it",
+	"faults":                   "exploration draws its own, see --faults",
+	"random":                   "exploration draws its own faults, see --faults and --faults-for",
+	"checks.longest_write_gap": "writes must only succeed again after the faults",
+	"checks.recovery":          "the cluster has a minute to converge",
+}
+
+// notesOn names all of an experiment that an exploration leaves out or changes.
+func notesOn(x experiment.File) []string {
+	notes := slices.Clone(x.Notes())
+	if base := filepath.Base(x.Source); strings.EqualFold(x.Name, strings.TrimSuffix(base, filepath.Ext(base))) {
+		x.Name = "" // the default
+	}
+	for _, key := range slices.Concat(givenKeys("", reflect.ValueOf(x)), givenKeys("checks.", reflect.ValueOf(x.Checks))) {
+		if !slices.Contains(usedKeys, key) {
+			notes = append(notes, strings.TrimSuffix(fmt.Sprintf("'%s' is not used: %s", key, instead[key]), ": "))
+		}
+	}
+	if slices.ContainsFunc(x.Load, func(l experiment.Load) bool { return l.Rate > 0 }) {
+		notes = append(notes, fmt.Sprintf("simulated clients work at %g %% of their 'rate'", 100*simulated.Density))
+	}
+	return notes
+}
+
+// givenKeys lists the keys of a struct that have a value.
+func givenKeys(prefix string, v reflect.Value) (keys []string) {
+	for i := range v.NumField() {
+		if key := v.Type().Field(i).Tag.Get("yaml"); key != "" && !v.Field(i).IsZero() {
+			keys = append(keys, prefix+key)
+		}
+	}
+	return keys
+}
