@@ -25,8 +25,9 @@ func newRecover(getenv func(string) string) *cobra.Command {
 its daemon stopped. The node becomes a cluster of one, which can grow again.
 
 Without --yes the command only shows which messages the node has and which streams are lost. It
-refuses while another node answers. It never changes the present store: it works on a copy, which
-needs as much free space, and --yes exchanges the two.
+refuses while another node answers. It never changes the present store: it works on a copy in the
+data directory, which needs as much free space, and --yes exchanges the two. The data directory
+itself stays in its place, so it can be a mount point or a symlink.
 
 Use a backup instead if it has more than the surviving node.`,
 		Example: "  systemctl stop membershipd\n" +

@@ -48,8 +48,12 @@ type owner struct {
 	Cluster string `json:"cluster"`
 }
 
-// claimDataDir creates and locks the data directory. It refuses one that belongs to another node.
+// claimDataDir creates and locks the data directory. It refuses one that belongs to another node, or
+// to a plain nats-server.
 func claimDataDir(c Config) (release func() error, err error) {
+	if err := checkForeignStore(c); err != nil {
+		return nil, err
+	}
 	if err := os.MkdirAll(c.DataDir, durable.DirMode); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
@@ -59,6 +63,14 @@ func claimDataDir(c Config) (release func() error, err error) {
 	if err := checkOwner(c); err != nil {
 		_ = release()
 		return nil, err
+	}
+	kept, err := finishExchange(c.DataDir)
+	if err != nil {
+		_ = release()
+		return nil, err
+	}
+	if kept != "" {
+		c.logger().Warn("an interrupted recovery was finished", "previous_store", kept)
 	}
 	return release, nil
 }

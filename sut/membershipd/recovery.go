@@ -6,8 +6,6 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"io/fs"
 	"net"
 	"net/url"
 	"os"
@@ -38,7 +36,7 @@ const (
 )
 
 // Recovery is the store of a surviving node, turned into a cluster of this node alone. It lies
-// beside the node's own store until Use.
+// in the data directory, beside the node's own store, until Use.
 type Recovery struct {
 	Node    string            `json:"node"`
 	Members int               `json:"members"` // of the cluster until now
@@ -72,29 +70,39 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 	if err := refuseWhileOthersAnswer(ctx, cfg.Routes); err != nil {
 		return nil, err
 	}
-	own, err := readOwner(cfg.DataDir)
+	dir, err := realPath(cfg.DataDir)
+	if err != nil {
+		return nil, fmt.Errorf("find the data directory: %w", err)
+	}
+	own, err := readOwner(dir)
 	if err != nil {
 		return nil, err
 	}
-	members, _, err := store.Peers(cfg.DataDir)
-	switch {
-	case err != nil:
-		return nil, err
-	case len(members) < 2:
-		return nil, fmt.Errorf("%s belongs to no cluster of several nodes: there is nothing to recover", cfg.DataDir)
-	}
-	unlock, err := lockDataDir(cfg.DataDir)
+	unlock, err := lockDataDir(dir)
 	if err != nil {
 		return nil, err
 	}
-	r = &Recovery{Node: own.Name, Members: len(members), dir: cfg.DataDir, staged: cfg.DataDir + ".recovered",
-		unlock: unlock}
+	r = &Recovery{Node: own.Name, dir: dir, staged: stagingDir(dir), unlock: unlock}
 	discard := r.Discard // after an error r is nil
 	defer func() {
 		if err != nil {
 			err = errors.Join(err, discard())
 		}
 	}()
+	if err := ownLike(filepath.Join(dir, lockFile), dir); err != nil { // root may have created it just now
+		return nil, err
+	}
+	if _, err := finishExchange(dir); err != nil {
+		return nil, err
+	}
+	members, _, err := store.Peers(dir)
+	switch {
+	case err != nil:
+		return nil, err
+	case len(members) < 2:
+		return nil, fmt.Errorf("%s belongs to no cluster of several nodes: there is nothing to recover", cfg.DataDir)
+	}
+	r.Members = len(members)
 	solo := DefaultConfig()
 	solo.Name, solo.ClusterName, solo.DataDir, solo.MaxStore, solo.Log = own.Name, own.Cluster, r.staged, recoveryMax,
 		cfg.Log
@@ -106,10 +114,10 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 		if err == errIncomplete { //nolint:errorlint // a wrapped one is final
 			continue
 		}
-		if err != nil {
+		if err = cmp.Or(err, ctx.Err()); err != nil {
 			return nil, err
 		}
-		return r, ownLike(r.staged, r.dir)
+		return r, nil
 	}
 }
 
@@ -119,7 +127,16 @@ var errIncomplete = errors.New("a replica is incomplete")
 
 // stage copies the store, without the dropped Raft logs.
 func (r *Recovery) stage(ctx context.Context) error {
-	if err := errors.Join(os.RemoveAll(r.staged), copyTree(ctx, r.staged, r.dir)); err != nil {
+	if err := os.RemoveAll(r.staged); err != nil {
+		return err
+	}
+	if err := os.Mkdir(r.staged, durable.DirMode); err != nil {
+		return err
+	}
+	if err := ownLike(r.staged, r.dir); err != nil { // the daemon looks into it if this process is killed
+		return err
+	}
+	if err := copyTree(ctx, filepath.Join(r.staged, storeFolder), storeDir(r.dir)); err != nil {
 		return err
 	}
 	for _, group := range r.dropped {
@@ -345,66 +362,4 @@ func (r *Recovery) awaitStreams(ctx context.Context, js streams.Client, account 
 		r.Streams = append(r.Streams, s)
 	}
 	return nil
-}
-
-// Use puts the recovered store in the place of the node's own, which it keeps.
-func (r *Recovery) Use() error {
-	err := filepath.WalkDir(r.staged, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || !entry.IsDir() {
-			return err
-		}
-		return durable.SyncDir(path)
-	})
-	if err != nil {
-		return errors.Join(err, r.Discard())
-	}
-	r.Kept = r.dir + ".before-recovery-" + time.Now().UTC().Format("20060102T150405Z")
-	if err = os.Rename(r.dir, r.Kept); err == nil {
-		if err = os.Rename(r.staged, r.dir); err != nil {
-			err = errors.Join(err, os.Rename(r.Kept, r.dir))
-		}
-	}
-	return errors.Join(err, durable.SyncDir(filepath.Dir(r.dir)), r.unlock())
-}
-
-// Discard leaves everything as it was.
-func (r *Recovery) Discard() error { return errors.Join(os.RemoveAll(r.staged), r.unlock()) }
-
-// copyTree copies a directory with modes and owners.
-func copyTree(ctx context.Context, to, from string) error {
-	return filepath.WalkDir(from, func(path string, entry fs.DirEntry, err error) error {
-		if err != nil || ctx.Err() != nil {
-			return cmp.Or(err, ctx.Err())
-		}
-		info, err := entry.Info()
-		if err != nil {
-			return err
-		}
-		rel, err := filepath.Rel(from, path)
-		if err != nil {
-			return err
-		}
-		target := filepath.Join(to, rel)
-		switch {
-		case entry.IsDir():
-			return os.Mkdir(target, info.Mode().Perm())
-		case !info.Mode().IsRegular():
-			return fmt.Errorf("%s is neither a file nor a directory", path)
-		}
-		return copyFile(target, path, info.Mode().Perm())
-	})
-}
-
-func copyFile(to, from string, mode fs.FileMode) error {
-	in, err := os.Open(from)
-	if err != nil {
-		return err
-	}
-	defer in.Close() //nolint:errcheck // only read
-	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, mode)
-	if err != nil {
-		return err
-	}
-	_, err = io.Copy(out, in)
-	return errors.Join(err, out.Sync(), out.Close())
 }

@@ -50,6 +50,11 @@ func (c *testCluster) testRecovery(t *testing.T) {
 		if err := os.RemoveAll(older); err != nil {
 			t.Fatal(err)
 		}
+		link := filepath.Join(t.TempDir(), "link")
+		if err := os.Symlink(survivor.DataDir, link); err != nil {
+			t.Fatal(err)
+		}
+		survivor.DataDir = link + "/"
 		r, err := membershipd.Recover(ctx, survivor)
 		if err != nil {
 			t.Fatal(err)
