@@ -22,7 +22,8 @@ const (
 	nodePoll    = time.Second
 	// returnTime is for a node that fails while the others copy its streams. Its supervisor starts it
 	// again.
-	returnTime = 30 * time.Second
+	returnTime  = 30 * time.Second
+	fewestNodes = 3 // that must stay
 )
 
 func newNode(getenv func(string) string) *cobra.Command {
@@ -153,8 +154,8 @@ func newNodeRemove(t *target, getenv func(string) string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "remove NAME", Short: "Take a node out of the cluster for good", Args: exactly(1),
 		Long: `Take a node out of the cluster for good. If the node runs, the other nodes first copy its
-streams. It then stops, and does not start again with its present data. At least three nodes must
-stay.
+streams. It stops when all other nodes are healthy, and does not start again with its present
+data. At least three nodes must stay.
 
 The command can be interrupted and repeated.`,
 		Example: "  membershipd node remove n4 --nkey-file admin.nk",
@@ -191,6 +192,13 @@ func (r *removal) remove(ctx context.Context, client *control.Client, name strin
 			patience = 0
 		}
 		resp, err := r.step(ctx, client, name, patience)
+		if busy, ok := errors.AsType[notSpared](err); ok && (accepted || !busy.down) {
+			tell(busy.Error())
+			if !await.Sleep(ctx, nodePoll) {
+				return ctx.Err()
+			}
+			continue
+		}
 		refused, _ := errors.AsType[*control.Error](err)
 		switch {
 		case resp.Removed, accepted && refused != nil && refused.Code == control.NotFound:
@@ -228,7 +236,44 @@ func (r *removal) step(ctx context.Context, client *control.Client, name string,
 			return resp, err
 		}
 	}
+	if !down && s.ClusterSize > fewestNodes { // the daemon refuses otherwise
+		if err := checkSpared(s, askPeers(ctx, client, s), name); err != nil {
+			return resp, err
+		}
+	}
 	return client.RemoveNode(ctx, control.NodeRequest{Name: name, Down: down})
+}
+
+// notSpared says why the cluster still needs a node.
+type notSpared struct {
+	why  string
+	down bool // another node is down for longer than a restart takes
+}
+
+func (n notSpared) Error() string { return n.why }
+
+// checkSpared returns a notSpared unless all nodes but one are healthy. A node that still copies a
+// stream may need the one that leaves. s is what one node says, and peers what the others do.
+func checkSpared(s health.Status, peers map[string]health.Status, name string) error {
+	var why []string
+	down := false
+	if s.Node != name && !s.Ready {
+		why = append(why, s.Node+" is not healthy: "+s.Reason)
+	}
+	for _, p := range s.Peers {
+		switch peer, answers := peers[p.Name]; {
+		case p.Name == name:
+		case !answers:
+			why = append(why, p.Name+" does not answer: start it, or remove it first")
+			down = down || p.SeenSeconds < 0 || p.SeenSeconds > returnTime.Seconds()
+		case !peer.Ready:
+			why = append(why, p.Name+" is not healthy: "+peer.Reason)
+		}
+	}
+	if len(why) == 0 {
+		return nil
+	}
+	return notSpared{why: fmt.Sprintf("the cluster cannot spare %s yet: %s", name, strings.Join(why, "; ")), down: down}
 }
 
 // checkLoss refuses if a node that is down has the only copy of a stream.
