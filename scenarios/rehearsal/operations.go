@@ -43,7 +43,8 @@ func (w *workstation) newSecrets() []engine.Step {
 		change("second password of the routes", `openssl rand -hex 24 >>"$1"`),
 		change("use of the new password", `sed -i '1{h;d};$G' "$1"`),
 		change("end of the old password", `sed -i 2d "$1"`),
-		w.script("new key of a node", "n3", "rm /var/lib/unibus/internal.nk && systemctl restart membershipd"),
+		w.script("end of the key of a node", "n3", "rm /var/lib/unibus/internal.nk"),
+		w.run("new key of a node", func(ctx context.Context) (int, error) { return w.deploy(ctx, "restart", "--yes", "n3") }),
 		engine.ConvergeFromNow("with new secrets"), engine.MoreOps(60), engine.Mark("secrets-end"),
 	}
 }

@@ -88,8 +88,8 @@ func claims(r *engine.Run) []reports.Claim {
 	}
 	cs := []reports.Claim{
 		commands("runbook-works", "Every command of the runbook succeeds.", succeeds, check.Exactly("exit", 0)),
-		commands("refusals", "Commands refuse placeholders, a missing proof, a known user name with another key, and hosts "+
-			"that already run.", refuses, check.AtLeast("exit", 1)),
+		commands("refusals", "Commands refuse placeholders, a missing proof, a known user name with another key, hosts "+
+			"that already run, and a restart while another node is down.", refuses, check.AtLeast("exit", 1)),
 		measured("dry-run", "A dry run of the installation leaves no file on any host.", "files after the dry run", 3,
 			check.Exactly("files", 0)),
 		engine.NegativeControl("installation-seen", "An installation leaves no file on any host. (Must fail: it does.)",

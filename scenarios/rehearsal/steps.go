@@ -297,6 +297,8 @@ func (w *workstation) deadHost() []engine.Step {
 			measure(r, "new host", "n2", w.hosts.Address("n2") != before, true)
 			return errors.Join(w.trust(ctx, "n2"), w.writeNodes(3))
 		}),
+		w.refuse("restart of n1 while n2 is down",
+			func(ctx context.Context) (int, error) { return w.deploy(ctx, "restart", "--yes", "n1") }),
 		w.run("certificates for the new address",
 			func(ctx context.Context) (int, error) { return w.certs(ctx, "--rotate", "n2") }),
 		w.run("installation on the new host", func(ctx context.Context) (int, error) {

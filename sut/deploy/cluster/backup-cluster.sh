@@ -12,10 +12,11 @@ Usage: backup-cluster.sh backup  --nodes FILE --out DIR [--node NAME] [OPTION...
        backup-cluster.sh restore --nodes FILE --from DIR [OPTION...]
 
 backup   stops all nodes, archives their stores into the new folder DIR, and starts the nodes again.
-         With --node only that node stops and the cluster keeps serving. Such a backup lacks streams
-         that have no replica on that node.
+         With --node only that node stops, and only while all others are healthy. Such a backup lacks
+         streams that have no replica on that node.
 restore  returns the whole cluster to the backup in DIR. Each host keeps its previous store in
-         /var/lib/unibus/data.before-TIME. A backup of one node is restored to all nodes.
+         /var/lib/unibus/data.before-TIME; if "data" is a mount point or a symlink, inside of it.
+         A backup of one node is restored to all nodes.
 
 Both check every host before they stop anything. After an error or Ctrl-C they start the nodes again
 that they stopped, with the stores that these had before.
@@ -25,7 +26,7 @@ the folder with keys and certificates.
 
 Options:
   --ssh-config FILE  configuration for ssh
-  --wait SECONDS     how long a node may take to become healthy (default 180)
+  --wait SECONDS     how long to wait for an unhealthy node that makes no progress (default 180)
   --yes              do it; without it the commands are only printed
   --help
 EOF
@@ -77,7 +78,7 @@ if [[ -n $one ]]; then choose_nodes "$one"; else choose_nodes; fi
 # the daemon.
 readonly stopped=/run/unibus-stopped-by-backup
 now=$(date -u +%Y%m%dT%H%M%SZ)
-readonly now before=$state/data.before-$now
+readonly now
 
 # What an exit must put right. Empty: nothing.
 #   stopping    some nodes may be stopped
@@ -94,6 +95,10 @@ finish() {
 	local -a again=("${CHOSEN[@]}")
 	set +e
 	trap '' INT TERM HUP PIPE
+	if [[ $action == backup && -z $TAKEN_DOWN ]]; then # the script was still asking
+		if [[ -n $YES && -n $phase ]]; then rmdir "$dir.part"; fi
+		phase=''
+	fi
 	if [[ $phase != stopping && $phase != exchanging ]]; then
 		# Only jobs that still run: the process id of an ended job may belong to a stranger by now.
 		for pid in $(jobs -pr); do kill -- "-$pid" 2>/dev/null; done
@@ -128,39 +133,25 @@ in_doubt() {
 	cat <<EOF
 $1 may have its previous store or the restored one, and its daemon is disabled. When the host answers
 again, run this on it as root. The node then copies everything from the others:
-    mv $state/data $state/data.doubtful && systemctl enable --now $unit
+    mkdir $state/data.doubtful && mv $state/data/* $state/data.doubtful && systemctl enable --now $unit
 EOF
 }
 
-# check_node NODE: a backup needs a node that is healthy or stopped; beside --node all must be
-# healthy.
+# check_node NODE: a backup needs a node that is healthy or stopped. The only node of a backup must
+# run: a stopped one lacks what happened since.
 check_node() {
 	{
-		http_functions "$1"
-		cat <<EOF
-test -d $state/data || { echo "$1 has no store in $state/data" >&2; exit 1; }
-if systemctl is-active --quiet $unit; then
-	for _ in {1..20}; do # a change of leader takes some seconds
-		why=\$(http_get /healthz) && exit 0
-		sleep 0.5
-	done
-	echo "$1 is not healthy: \${why:-no answer from /healthz}" >&2
-	echo "To back up the stores as they are, stop all nodes first: deploy-cluster.sh stop" >&2
-	exit 1
-fi
-EOF
-		if [[ -n $one ]]; then
-			printf 'echo "%s is stopped: the cluster may not keep its quorum without %s" >&2\nexit 1\n' "$1" "$one"
+		say "test -d $state/data || { echo '$1 has no store in $state/data' >&2; exit 1; }"
+		if [[ $1 == "$one" ]]; then
+			say "systemctl is-active --quiet $unit || { echo '$1 is stopped' >&2; exit 1; }"
+		else
+			say "systemctl is-active --quiet $unit || exit 0"
 		fi
+		await_healthy "$1"
 	} | change "$1" "check that the node can be backed up"
 }
 
-stop_node() {
-	change "$1" "stop the daemon" <<EOF
-if systemctl is-active --quiet $unit; then touch $stopped; fi
-systemctl stop $unit
-EOF
-}
+note_running() { say "if systemctl is-active --quiet $unit; then touch $stopped; fi"; }
 
 start_again() {
 	{
@@ -173,7 +164,11 @@ start_again() {
 
 # archive NODE: leaves out what belongs to the host and not to the store.
 archive() {
-	local command="tar --exclude=./node.json --exclude=./lock --numeric-owner -czf - -C $state/data ."
+	local command=tar name
+	for name in node.json lock lost+found data.restored 'data.before-*' jetstream.recovering 'before-recovery-*'; do
+		command+=" --exclude=\"./$name\""
+	done
+	command+=" --dereference --numeric-owner -czf - -C $state/data ."
 	if [[ -z $YES ]]; then
 		say "[$1] would write $dir/$1.tar.gz from the output of: $command"
 		return
@@ -184,10 +179,15 @@ archive() {
 
 backup() {
 	[[ ! -e $dir && ! -e $dir.part ]] || die "$dir or $dir.part exists: name a new folder"
-	on_each check_node "${NODE_NAMES[@]}" || die "nothing was stopped: ${FAILED[*]} cannot be backed up now"
+	on_each check_node "${NODE_NAMES[@]}" ||
+		die "nothing was stopped: ${FAILED[*]} cannot be backed up now." \
+			"To back up the stores as they are, stop all nodes first: deploy-cluster.sh stop"
 	if [[ -n $YES ]]; then mkdir -p "$dir.part"; fi
 	phase=stopping
-	on_each stop_node "${CHOSEN[@]}" || die "cannot stop ${FAILED[*]}"
+	if ! take_down stop "stop the daemon" note_running "${CHOSEN[@]}"; then
+		[[ -n $TAKEN_DOWN ]] || die "nothing was stopped"
+		die "cannot stop ${FAILED[*]}"
+	fi
 	phase=copying
 	on_each archive "${CHOSEN[@]}" || die "cannot archive ${FAILED[*]}"
 	phase=starting
@@ -212,6 +212,26 @@ archive_of() {
 	fi
 }
 
+# places prints shell code that names the folders of a restore. The data directory stays in its
+# place, and its entries move. If it is a mount point or a symlink, they stay inside of it.
+places() {
+	cat <<EOF
+data=$state/data home=$state
+if test -L \$data || mountpoint -q \$data; then home=\$data; fi
+restored=\$home/data.restored before=\$home/data.before-$now
+EOF
+}
+
+# moves prints shell code that defines move_store.
+moves() {
+	cat <<'EOF'
+move_store() { # FROM TO
+	find -H "$1" -mindepth 1 -maxdepth 1 ! -name lost+found ! -name data.restored ! -name 'data.before-*' \
+		! -name 'before-recovery-*' -exec mv -t "$2" {} +
+}
+EOF
+}
+
 # check_space NODE: the unpacked store must fit beside the present one.
 check_space() {
 	local bytes=0
@@ -219,16 +239,22 @@ check_space() {
 	change "$1" "check that the host has space for the restored store" <<EOF
 systemctl cat $unit >/dev/null || { echo "membershipd is not installed on $1" >&2; exit 1; }
 install -d -o unibus -g unibus -m 0700 $state $state/data
-free=\$(df --output=avail -B1 $state | tail -n 1)
-if ((free < $bytes)); then echo "$1 needs $bytes bytes in $state, and has \$free" >&2; exit 1; fi
+$(places)
+if test -L \$data/jetstream || mountpoint -q \$data/jetstream; then
+	echo "\$data/jetstream of $1 is a symlink or a mount point: a restore needs it on the disk of \$data" >&2
+	exit 1
+fi
+free=\$(df --output=avail -B1 \$home/ | tail -n 1)
+if ((free < $bytes)); then echo "$1 needs $bytes bytes in \$home, and has \$free" >&2; exit 1; fi
 EOF
 }
 
 # stage NODE: unpacks the archive beside the store that is in use.
 stage() {
-	local file command="umask 077; rm -rf $state/data.restored; mkdir $state/data.restored && "
+	local file command
 	file=$(archive_of "$1")
-	command+="tar --no-same-owner -xzf - -C $state/data.restored"
+	command="set -e; $(places); umask 077; rm -rf \$restored; mkdir \$restored; "
+	command+="tar --no-same-owner -xzf - -C \$restored"
 	if [[ -z $YES ]]; then
 		say "[$1] would send $file to: $command"
 		return
@@ -236,33 +262,38 @@ stage() {
 	ssh_to "$1" "$(as_root "$1" "$command")" <"$file" && say "[$1] unpacked $file"
 }
 
-# A reboot in the middle must not start a node whose store differs from the others: the unit is
-# disabled.
-disable_node() {
-	change "$1" "stop the daemon" <<EOF
-if systemctl is-active --quiet $unit; then touch $stopped; fi
-systemctl disable --quiet --now $unit
-EOF
-}
-
+# exchange NODE: the previous store gets its name when all of it has moved. take_back relies on that.
 exchange() {
 	change "$1" "exchange the stores" <<EOF
-if test -e $state/data/node.json; then cp -p $state/data/node.json $state/data.restored/; fi
-chown -R unibus:unibus $state/data.restored
-mv -T $state/data $before
-mv -T $state/data.restored $state/data
-sync -f $state
+$(places)
+$(moves)
+if test -e \$data/node.json; then cp -p \$data/node.json \$restored/; fi
+chown -R unibus:unibus \$restored
+install -d -o unibus -g unibus -m 0700 \$before.part
+move_store \$data \$before.part
+mv -T \$before.part \$before
+move_store \$restored \$data
+rm -rf \$restored
+sync -f \$data/
+echo "$1 keeps its previous store in \$before"
 EOF
 }
 
 take_back() {
 	change "$1" "put the previous store back" <<EOF
-if test -e $before; then
-	if test -e $state/data; then mv -T $state/data $state/data.restored; fi
-	mv -T $before $state/data
+$(places)
+$(moves)
+if test -e \$before; then
+	mkdir -p \$restored
+	move_store \$data \$restored
+	mv -T \$before \$before.part
 fi
-rm -rf $state/data.restored
-sync -f $state
+if test -e \$before.part; then
+	move_store \$before.part \$data
+	rmdir \$before.part
+fi
+rm -rf \$restored
+sync -f \$data/
 EOF
 }
 
@@ -282,14 +313,15 @@ restore() {
 	phase=copying
 	on_each stage "${NODE_NAMES[@]}" || die "cannot unpack the backup on ${FAILED[*]}"
 	phase=stopping
-	on_each disable_node "${NODE_NAMES[@]}" || die "cannot stop ${FAILED[*]}"
+	# A reboot in the middle must not start a node whose store differs from the others.
+	take_down "disable --quiet --now" "stop the daemon" note_running "${NODE_NAMES[@]}" || die "cannot stop ${FAILED[*]}"
 	phase=exchanging
 	on_each exchange "${NODE_NAMES[@]}" || die "cannot exchange the store of ${FAILED[*]}"
 	phase=starting start=start_restored # all hosts have the restored store, and keep it
 	on_each start_restored "${NODE_NAMES[@]}" ||
 		die "all nodes have the restored store, but ${FAILED[*]} did not become healthy"
 	phase=''
-	if [[ -n $YES ]]; then say "The cluster is restored from $dir. The previous stores are in $before"; fi
+	if [[ -n $YES ]]; then say "The cluster is restored from $dir."; fi
 }
 
 "$action"

@@ -243,7 +243,8 @@ func (d desk) actions() [][]string {
 	return [][]string{
 		deploy("install", "--binary", binary, "--without-proof", "a test of the script"),
 		deploy("upgrade", "--binary", binary, "--without-proof", "a test of the script"),
-		deploy("start"), deploy("stop"), deploy("config"), deploy("certs"), deploy("certs", "n2"),
+		deploy("start"), deploy("stop"), deploy("stop", "n2"), deploy("restart"), deploy("config"),
+		deploy("certs"), deploy("certs", "n2"),
 		{"backup-cluster.sh", "backup", "--nodes", d.nodes, "--out", filepath.Join(d.dir, "backup")},
 		{"backup-cluster.sh", "backup", "--nodes", d.nodes, "--out", filepath.Join(d.dir, "backup"), "--node", "n3"},
 	}

@@ -16,10 +16,13 @@ Actions:
   status    show whether each node runs, is ready and is healthy; changes nothing, needs no --yes
   install   copy binary, unit, settings and keys to the hosts; does not start the daemon
   start     start the nodes together and wait until they are healthy; a new cluster needs all its nodes
-  stop      stop the nodes together
-  upgrade   install another binary, one node at a time; waits until all nodes are healthy in between
+  stop      stop one node, or all nodes together
+  restart   restart the nodes, one at a time
+  upgrade   install another binary, one node at a time, with a restart of each
   config    install changed settings and keys, one node at a time, with a restart of each
   certs     install new certificates without a restart; skips hosts that do not answer
+
+A node stops or restarts only while all other nodes are healthy. It need not be healthy itself.
 
 Options:
   --nodes FILE            the list of nodes (see nodes.env)
@@ -32,7 +35,8 @@ Options:
   --chaos FILE            the chaos command (default: bin/chaos of this source tree, or the one on PATH)
   --without-proof REASON  install without proof; the hosts log the reason
   --ssh-config FILE       configuration for ssh
-  --wait SECONDS          how long a node may take to become healthy (default 120)
+  --wait SECONDS          how long to wait for an unhealthy node that makes no progress (default 120)
+  --force                 stop or restart nodes that the cluster cannot spare; it may stop serving
   --yes                   do it
   --help
 
@@ -66,6 +70,7 @@ while (($#)); do
 		shift
 		;;
 	--yes) YES=1 ;;
+	--force) FORCE=1 ;;
 	--help)
 		usage
 		exit 0
@@ -76,7 +81,8 @@ while (($#)); do
 	shift
 done
 case $action in
-install | start | status | upgrade | config | certs | stop) ;;
+stop | restart | upgrade | config) ;;
+install | start | status | certs) [[ -z $FORCE ]] || usage_error "$action stops no node, and takes no --force" ;;
 '') usage_error "an action is missing" ;;
 *) usage_error "unknown action $action" ;;
 esac
@@ -366,10 +372,31 @@ EOF
 }
 
 start_node() { change "$1" "start the daemon" <<<"systemctl enable --quiet --now $unit"; }
-stop_node() { change "$1" "stop the daemon" <<<"systemctl stop $unit"; }
 wait_for() { await_healthy "$1" | change "$1" "wait until the node is healthy"; }
 
-all_healthy() { on_each wait_for "${NODE_NAMES[@]}" || die "stopped here: ${FAILED[*]} must be healthy first"; }
+# refused NODE...: exits because the cluster cannot spare the nodes.
+refused() {
+	die "did not stop $*. Start or repair the other nodes first, or act on an unhealthy node by its name." \
+		"If the cluster is broken and this is the cure, add --force."
+}
+
+# roll WHAT PREPARE [PART...]: restarts one node after the other. Each gets the parts first, and runs
+# the shell code that PREPARE prints.
+roll() {
+	local what=$1 prepare=$2 node
+	shift 2
+	for node in "${CHOSEN[@]}"; do
+		if (($#)); then push "$node" "$@"; fi
+		if ! take_down restart "$what" "$prepare" "$node"; then
+			[[ -z $TAKEN_DOWN ]] || die "cannot $what $node"
+			if (($#)); then clean_up | change "$node" "remove the copied files" || true; fi
+			refused "$node"
+		fi
+		# In a broken cluster a node may become healthy only after the next one has restarted.
+		wait_for "$node" || [[ -n $FORCE ]] || die "stopped here: $node did not become healthy"
+	done
+	on_each wait_for "${NODE_NAMES[@]}" || die "restarted ${CHOSEN[*]}, but not healthy: ${FAILED[*]}"
+}
 
 do_install() {
 	find_binary
@@ -395,42 +422,39 @@ do_start() {
 	on_each wait_for "${CHOSEN[@]}" || die "${FAILED[*]} did not become healthy: run the action status"
 }
 
-do_stop() { on_each stop_node "${CHOSEN[@]}" || die "cannot stop ${FAILED[*]}"; }
+do_stop() {
+	take_down stop "stop the daemon" : "${CHOSEN[@]}" && return
+	[[ -z $TAKEN_DOWN ]] || die "cannot stop ${FAILED[*]}"
+	refused "${CHOSEN[@]}"
+}
+
+do_restart() { roll restart :; }
+
+place_upgrade() {
+	place_binary
+	place_certs
+	place_config
+	log_line upgrade "sha256:$digest, $provenance"
+	clean_up
+}
 
 do_upgrade() {
 	find_binary
 	check_proof
 	check_secrets
-	all_healthy
-	local node
-	for node in "${CHOSEN[@]}"; do
-		push "$node" binary config certs
-		{
-			place_binary
-			place_certs
-			place_config
-			log_line upgrade "sha256:$digest, $provenance"
-			clean_up
-			say "systemctl restart $unit"
-		} | change "$node" "upgrade and restart"
-		all_healthy
-	done
+	roll "upgrade and restart" place_upgrade binary config certs
+}
+
+place_settings() {
+	place_certs
+	place_config
+	log_line config "settings and secrets"
+	clean_up
 }
 
 do_config() {
 	check_secrets
-	local node
-	for node in "${CHOSEN[@]}"; do
-		push "$node" config certs
-		{
-			place_certs
-			place_config
-			log_line config "settings and secrets"
-			clean_up
-			say "systemctl restart $unit"
-		} | change "$node" "configure and restart"
-		all_healthy
-	done
+	roll "configure and restart" place_settings config certs
 }
 
 serial() {
@@ -461,20 +485,6 @@ until status=\$(http_get /statusz) &&
 done
 echo "$1 uses the new certificates"
 EOF
-}
-
-is_healthy() {
-	{
-		http_functions "$1"
-		say 'http_get /healthz >/dev/null'
-	} | change "$1" "check whether the node is healthy"
-}
-
-# without LIST NODE...: prints the nodes that are not in the list.
-without() {
-	local list=" $1 " node
-	shift
-	for node in "$@"; do [[ $list == *" $node "* ]] || say "$node"; done
 }
 
 # do_certs works while nodes are down or unhealthy: expired certificates may be the reason.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 )
@@ -52,7 +53,8 @@ case " $* " in
 *" membershipd-backup.timer "*) ;;
 *" is-active "*) test -e $HOST/active && echo active ;;
 *" stop "* | *" disable "*) rm -f $HOST/active ;;
-*" start "* | *" restart "* | *" --now "*) touch $HOST/active ;;
+*" restart "*) touch $HOST/active; rm -f $HOST/unhealthy ;;
+*" start "* | *" --now "*) touch $HOST/active ;;
 esac`,
 	"install": `args=()
 while (($#)); do case $1 in -o | -g) shift ;; *) args+=("$1") ;; esac; shift; done
@@ -125,11 +127,23 @@ func (s site) daemon(i int) http.Handler {
 		case !s.has(i, "active"):
 			panic(http.ErrAbortHandler)
 		case r.URL.Path == "/statusz":
-			_, _ = fmt.Fprintln(w, s.serials(i)) // the client checks what it gets
+			_, _ = fmt.Fprintln(w, s.serials(i), s.read(s.at(i, "statusz"))) // the client checks what it gets
+		case r.URL.Path == "/healthz" && s.read(s.at(i, "reasons")) != "":
+			http.Error(w, s.nextReason(i), http.StatusServiceUnavailable)
 		case r.URL.Path == "/healthz" && (active < 2 || s.has(i, "unhealthy")):
 			http.Error(w, "no quorum", http.StatusServiceUnavailable)
 		}
 	})
+}
+
+// nextReason takes a line from the file "reasons" of a host. The line "n2 stops" stops n2.
+func (s site) nextReason(i int) string {
+	reason, rest, _ := strings.Cut(s.read(s.at(i, "reasons")), "\n")
+	s.write(s.at(i, "reasons"), rest, 0o600)
+	if reason == "n2 stops" {
+		s.remove(1, "active")
+	}
+	return reason
 }
 
 // serials returns the serial numbers of the certificates on a host.
@@ -178,10 +192,11 @@ func (s site) running() string {
 	return strings.Join(up, " ")
 }
 
+var stopsDaemon = regexp.MustCompile(`(stop|restart|kill|disable) .*membershipd\.service`)
+
 // stopped tells whether a daemon was ever stopped.
 func (s site) stopped(i int) bool {
-	log := s.read(s.at(i, "systemctl.log"))
-	return strings.Contains(log, "stop ") || strings.Contains(log, "disable ")
+	return stopsDaemon.MatchString(s.read(s.at(i, "systemctl.log")))
 }
 
 func (s site) store(i int) string { return s.read(s.at(i, "var/lib/unibus/data/jetstream")) }

@@ -174,7 +174,7 @@ choose_nodes() {
 	fi
 	for n in "$@"; do
 		[[ -n ${NODE_SSH[$n]+set} ]] || die "unknown node '$n': the list has ${NODE_NAMES[*]}"
-		CHOSEN+=("$n")
+		[[ " ${CHOSEN[*]} " == *" $n "* ]] || CHOSEN+=("$n")
 	done
 }
 
@@ -243,6 +243,13 @@ on_each() {
 	((${#FAILED[@]} == 0))
 }
 
+# without LIST NODE...: prints the nodes that are not in the list.
+without() {
+	local list=" $1 " node
+	shift
+	for node in "$@"; do [[ $list == *" $node "* ]] || say "$node"; done
+}
+
 # answers NODE: succeeds if the script can run commands as root there.
 answers() { change "$1" "check that the host answers" <<<":"; }
 
@@ -272,20 +279,150 @@ http_get() { # PATH: prints the body; fails unless the status is 200
 EOF
 }
 
-# await_healthy NODE: prints shell code that waits until /healthz of the node answers 200.
-# --wait sets WAIT_SECONDS.
+# await_healthy NODE: prints shell code that waits until /healthz of the node answers 200, and shows
+# the node's reasons meanwhile. It gives up after WAIT_SECONDS without progress; --wait sets them.
+#
+# Progress is a reason that the node has not given before, such as more bytes copied, or a smaller
+# lag than ever. Ages and totals do not count: they grow while a node is stuck. The check of a
+# large store shows no figures, and counts as progress.
 WAIT_SECONDS=
 await_healthy() {
 	http_functions "$1"
-	cat <<EOF
-limit=\$((SECONDS + $WAIT_SECONDS))
-until why=\$(http_get /healthz); do
-	if ((SECONDS >= limit)); then
-		echo "$1 is not healthy after $WAIT_SECONDS s: \${why:-no answer from /healthz}" >&2
+	printf 'node=%s patience=%s\n' "$1" "$WAIT_SECONDS"
+	cat <<'EOF'
+declare -A least=()
+limit=$((SECONDS + patience)) show=$SECONDS
+until why=$(http_get /healthz); do
+	why=${why:-no answer from /healthz}
+	rest=$why lag=0 lags='([0-9]+)( [a-z]+)? behind'
+	while [[ $rest =~ $lags ]]; do
+		lag=$((lag + 10#${BASH_REMATCH[1]})) rest=${rest/"${BASH_REMATCH[0]}"/behind}
+	done
+	reason=$(sed -E 's/([0-9.]+(h|ms?|s))+\b//g; s/ of [0-9.]+ ?([kKMGT]i?)?B?//g' <<<"$rest" | cksum | tr ' ' _)
+	if ((lag < ${least[$reason]:-lag + 1})); then least[$reason]=$lag limit=$((SECONDS + patience)); fi
+	case $why in "the store is being audited" | "writing the latest files again"*) limit=$((SECONDS + patience)) ;; esac
+	if ((SECONDS > limit)); then
+		echo "$node is not healthy: ${why//$'\n'/; } (no progress for $patience s)" >&2
 		exit 1
+	fi
+	if ((SECONDS >= show)); then
+		echo "waiting for $node: ${why//$'\n'/; }"
+		show=$((SECONDS + 10))
 	fi
 	sleep 0.5
 done
-echo "$1 is healthy"
+echo "$node is healthy"
 EOF
+}
+
+# Stopping nodes. take_down is the only code of the kit that stops a daemon.
+
+# take_down VERB WHAT PREPARE NODE...: asks whether the cluster can spare the nodes, then runs on
+# each the shell code that "PREPARE NODE" prints, and "systemctl VERB". It fails with an empty
+# TAKEN_DOWN if the cluster cannot spare them, and otherwise like on_each.
+TAKEN_DOWN=
+take_down() {
+	local verb=$1 what=$2 prepare=$3
+	shift 3
+	TAKEN_DOWN=
+	can_spare "$@" || return 1
+	# shellcheck disable=SC2034 # the scripts use it
+	TAKEN_DOWN=$*
+	on_each take_down_one "$@"
+}
+
+take_down_one() {
+	{
+		"$prepare" "$1"
+		say "systemctl $verb $unit"
+	} | change "$1" "$what"
+}
+
+# can_spare NODE...: succeeds if the nodes may stop now, and otherwise says why not. --force sets
+# FORCE, which turns a refusal into a warning.
+#
+# A healthy node has a whole, current copy of every stream and consumer that is assigned to it. So
+# the cluster can spare one node, healthy or not, if all others are healthy.
+FORCE=
+can_spare() {
+	local node code why=''
+	local -a running=()
+	if (($# == ${#NODE_NAMES[@]})); then
+		say "All nodes stop: the cluster serves no clients until they start again."
+		return 0
+	fi
+	for node in "$@"; do
+		code=0
+		runs "$node" || code=$?
+		case $code in
+		0) running+=("$node") ;;
+		3) say "$node does not run: the cluster loses nothing" ;;
+		*) why="$node does not answer" ;;
+		esac
+	done
+	if [[ -z $why ]]; then
+		case ${#running[@]} in
+		0) return 0 ;;
+		1) others_healthy "${running[0]}" || why="${FAILED[*]} must be healthy first" ;;
+		*) why="a stream may have its quorum on these nodes" ;;
+		esac
+	fi
+	if [[ -z $why || -n $FORCE ]]; then
+		on_each name_dependents "${running[@]}" || why=${why:-"the check of ${FAILED[*]} failed"}
+	fi
+	[[ -n $why ]] || return 0
+	say "The cluster cannot spare $*: $why.${FORCE:+ Going on because of --force.}" >&2
+	[[ -n $FORCE ]]
+}
+
+# runs NODE: ends with 3 if the daemon does not run.
+runs() { change "$1" "check whether the daemon runs" <<<"systemctl is-active --quiet $unit || exit 3"; }
+
+# others_healthy NODE: succeeds when one look finds all other nodes healthy. It looks again after a
+# wait, because a node can fail while another one copies.
+others_healthy() {
+	local -a others
+	local round
+	mapfile -t others < <(without "$1" "${NODE_NAMES[@]}")
+	for round in {1..10}; do
+		on_each is_healthy "${others[@]}" && return 0
+		[[ -z $FORCE && $round != 10 ]] && on_each await_running "${FAILED[@]}" || return 1
+	done
+}
+
+is_healthy() {
+	{
+		http_functions "$1"
+		say 'http_get /healthz >/dev/null'
+	} | change "$1" "check whether the node is healthy"
+}
+
+await_running() {
+	{
+		say "systemctl is-active --quiet $unit || { echo '$1 is stopped' >&2; exit 1; }"
+		await_healthy "$1"
+	} | change "$1" "wait until the node is healthy"
+}
+
+# name_dependents NODE: names the streams and consumers that have no quorum without the node. It
+# fails if the cluster has members that nodes.env lacks, because those were not asked.
+name_dependents() {
+	{
+		http_functions "$1"
+		printf 'node=%s listed=%s\n' "$1" "${#NODE_NAMES[@]}"
+		cat <<'EOF'
+status=$(http_get /statusz) || status=
+list='"only_here":[[:space:]]*\[(([[:space:],]|"([^"\]|\\.)*")*)\]' size='"cluster_size":[[:space:]]*([0-9]+)'
+if [[ $status =~ $list && ${BASH_REMATCH[1]} == *\"* ]]; then
+	echo "unavailable while $node is down:"
+	grep -oE '"([^"\]|\\.)*"' <<<"${BASH_REMATCH[1]}" | sed -E 's/^"(.*)"$/    \1/'
+elif [[ $status != *'"data":'* ]]; then
+	echo "not examined: which streams need $node; it does not answer, or its version does not report them"
+fi
+if [[ $status =~ $size ]] && ((BASH_REMATCH[1] > listed)); then
+	echo "the cluster has ${BASH_REMATCH[1]} nodes and the list has $listed: add the others, or remove them" >&2
+	exit 1
+fi
+EOF
+	} | change "$1" "ask what depends on the node"
 }

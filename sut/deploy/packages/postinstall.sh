@@ -8,6 +8,7 @@ if [ -d /run/systemd/system ]; then
 	systemctl daemon-reload
 	if systemctl is-active --quiet membershipd; then
 		echo "membershipd still runs the old version. Restart one node at a time: systemctl restart membershipd"
+		echo "Before each restart, /healthz of all other nodes must answer 200."
 	else
 		echo "Edit /etc/unibus/membershipd.env, then: systemctl enable --now membershipd"
 	fi
