@@ -48,8 +48,8 @@ type owner struct {
 	Cluster string `json:"cluster"`
 }
 
-// claimDataDir creates and locks the data directory. It refuses one that belongs to another node, or
-// to a plain nats-server.
+// claimDataDir creates and locks the data directory. It refuses one that belongs to another node,
+// or to a plain nats-server.
 func claimDataDir(c Config) (release func() error, err error) {
 	if err := checkForeignStore(c); err != nil {
 		return nil, err

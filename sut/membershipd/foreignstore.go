@@ -56,7 +56,8 @@ func foreignStreams(dataDir string) (found []string, clustered bool) {
 	// A store that was restored to a new host has no identityFile yet.
 	own := len(slices.Concat(glob(identityFile), glob(diskProbeFile),
 		glob(storeFolder, streams.AccountControl, "streams", "*UNIBUS*"))) > 0
-	// nats-server appends "jetstream" to its store_dir, so the accounts can be a level higher or lower.
+	// nats-server appends "jetstream" to its store_dir, so the accounts can be a level higher or
+	// lower.
 	for _, base := range []string{".", storeFolder, path.Join(storeFolder, storeFolder)} {
 		foreign := func(meta string, accounts ...string) (name string, is bool) {
 			parts := strings.Split(meta, "/")

@@ -44,7 +44,8 @@ func realPath(path string) (string, error) {
 	return filepath.EvalSymlinks(filepath.Clean(path))
 }
 
-// storeDir returns the store of a data directory. It follows a symlink even if its target is missing.
+// storeDir returns the store of a data directory. It follows a symlink even if its target is
+// missing.
 func storeDir(dataDir string) string {
 	path := filepath.Join(dataDir, storeFolder)
 	target, err := os.Readlink(path)
@@ -125,8 +126,8 @@ func (r *Recovery) handOver(tree string) error {
 	})
 }
 
-// finishExchange does steps 2 and 3 if step 1 was done, and returns where the previous store is. The
-// data directory must be locked.
+// finishExchange does steps 2 and 3 if step 1 was done, and returns where the previous store is.
+// The data directory must be locked.
 func finishExchange(dataDir string) (kept string, err error) {
 	if !exchanging(dataDir) {
 		return "", nil

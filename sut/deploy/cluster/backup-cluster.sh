@@ -262,7 +262,8 @@ stage() {
 	ssh_to "$1" "$(as_root "$1" "$command")" <"$file" && say "[$1] unpacked $file"
 }
 
-# exchange NODE: the previous store gets its name when all of it has moved. take_back relies on that.
+# exchange NODE: the previous store gets its name when all of it has moved. take_back relies on
+# that.
 exchange() {
 	change "$1" "exchange the stores" <<EOF
 $(places)

@@ -380,8 +380,8 @@ refused() {
 		"If the cluster is broken and this is the cure, add --force."
 }
 
-# roll WHAT PREPARE [PART...]: restarts one node after the other. Each gets the parts first, and runs
-# the shell code that PREPARE prints.
+# roll WHAT PREPARE [PART...]: restarts one node after the other. Each gets the parts first, and
+# runs the shell code that PREPARE prints.
 roll() {
 	local what=$1 prepare=$2 node
 	shift 2
@@ -485,6 +485,13 @@ until status=\$(http_get /statusz) &&
 done
 echo "$1 uses the new certificates"
 EOF
+}
+
+is_healthy() {
+	{
+		http_functions "$1"
+		say 'http_get /healthz >/dev/null'
+	} | change "$1" "check whether the node is healthy"
 }
 
 # do_certs works while nodes are down or unhealthy: expired certificates may be the reason.

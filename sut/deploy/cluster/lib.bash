@@ -283,26 +283,32 @@ EOF
 # the node's reasons meanwhile. It gives up after WAIT_SECONDS without progress; --wait sets them.
 #
 # Progress is a reason that the node has not given before, such as more bytes copied, or a smaller
-# lag than ever. Ages and totals do not count: they grow while a node is stuck. The check of a
-# large store shows no figures, and counts as progress.
+# lag than ever. Ages and totals do not count: they grow while a node is stuck. A figure in GiB
+# moves in large steps, and gets ten times as long. The check of the store at a start shows no
+# figures, and counts as progress.
 WAIT_SECONDS=
 await_healthy() {
 	http_functions "$1"
 	printf 'node=%s patience=%s\n' "$1" "$WAIT_SECONDS"
 	cat <<'EOF'
 declare -A least=()
-limit=$((SECONDS + patience)) show=$SECONDS
+allowed=$patience limit=$((SECONDS + patience)) show=$SECONDS
 until why=$(http_get /healthz); do
 	why=${why:-no answer from /healthz}
 	rest=$why lag=0 lags='([0-9]+)( [a-z]+)? behind'
 	while [[ $rest =~ $lags ]]; do
 		lag=$((lag + 10#${BASH_REMATCH[1]})) rest=${rest/"${BASH_REMATCH[0]}"/behind}
 	done
-	reason=$(sed -E 's/([0-9.]+(h|ms?|s))+\b//g; s/ of [0-9.]+ ?([kKMGT]i?)?B?//g' <<<"$rest" | cksum | tr ' ' _)
-	if ((lag < ${least[$reason]:-lag + 1})); then least[$reason]=$lag limit=$((SECONDS + patience)); fi
+	rest=$(sed -E 's/([0-9.]+(h|ms?|s))+\b//g; s/ of [0-9.]+ ?([kKMGT]i?)?B?//g' <<<"$rest")
+	reason=$(cksum <<<"$rest" | tr ' ' _)
+	if ((lag < ${least[$reason]:-lag + 1})); then
+		allowed=$patience
+		if [[ $rest == *" GiB"* ]]; then allowed=$((10 * patience)); fi
+		least[$reason]=$lag limit=$((SECONDS + allowed))
+	fi
 	case $why in "the store is being audited" | "writing the latest files again"*) limit=$((SECONDS + patience)) ;; esac
 	if ((SECONDS > limit)); then
-		echo "$node is not healthy: ${why//$'\n'/; } (no progress for $patience s)" >&2
+		echo "$node is not healthy: ${why//$'\n'/; } (no progress for $allowed s)" >&2
 		exit 1
 	fi
 	if ((SECONDS >= show)); then
@@ -385,15 +391,21 @@ others_healthy() {
 	local round
 	mapfile -t others < <(without "$1" "${NODE_NAMES[@]}")
 	for round in {1..10}; do
-		on_each is_healthy "${others[@]}" && return 0
+		on_each vouches "${others[@]}" && return 0
 		[[ -z $FORCE && $round != 10 ]] && on_each await_running "${FAILED[@]}" || return 1
 	done
 }
 
-is_healthy() {
+# vouches NODE: succeeds if the node is healthy. /healthz of earlier releases ignores users'
+# streams.
+vouches() {
 	{
 		http_functions "$1"
-		say 'http_get /healthz >/dev/null'
+		cat <<EOF
+[[ \$(http_get /statusz) == *'"data":'* ]] || old=1
+http_get /healthz >/dev/null
+echo "$1 is healthy\${old:+; not examined: its copies of streams, which its version does not report}"
+EOF
 	} | change "$1" "check whether the node is healthy"
 }
 
@@ -413,11 +425,15 @@ name_dependents() {
 		cat <<'EOF'
 status=$(http_get /statusz) || status=
 list='"only_here":[[:space:]]*\[(([[:space:],]|"([^"\]|\\.)*")*)\]' size='"cluster_size":[[:space:]]*([0-9]+)'
+count='"only_here_count":[[:space:]]*([0-9]+)' unsure='"examined":[[:space:]]*false'
 if [[ $status =~ $list && ${BASH_REMATCH[1]} == *\"* ]]; then
-	echo "unavailable while $node is down:"
-	grep -oE '"([^"\]|\\.)*"' <<<"${BASH_REMATCH[1]}" | sed -E 's/^"(.*)"$/    \1/'
-elif [[ $status != *'"data":'* ]]; then
-	echo "not examined: which streams need $node; it does not answer, or its version does not report them"
+	names=$(grep -oE '"([^"\]|\\.)*"' <<<"${BASH_REMATCH[1]}" | sed -E 's/^"(.*)"$/    \1/')
+	printf 'unavailable while %s is down:\n%s\n' "$node" "$names"
+	shown=$(wc -l <<<"$names")
+	if [[ $status =~ $count ]] && ((BASH_REMATCH[1] > shown)); then echo "    and $((BASH_REMATCH[1] - shown)) more"; fi
+fi
+if [[ $status != *'"data":'* || $status =~ $unsure ]]; then
+	echo "not examined: which streams need $node; it does not know them all, or its version does not report them"
 fi
 if [[ $status =~ $size ]] && ((BASH_REMATCH[1] > listed)); then
 	echo "the cluster has ${BASH_REMATCH[1]} nodes and the list has $listed: add the others, or remove them" >&2

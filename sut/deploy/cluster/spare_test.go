@@ -37,7 +37,8 @@ func (s site) stoppedNodes() string {
 	return strings.Join(all, " ")
 }
 
-// TestOnlyTakeDownStopsNodes fails for an action that stops a daemon by itself, and so does not ask.
+// TestOnlyTakeDownStopsNodes fails for an action that stops a daemon by itself, and so does not
+// ask.
 func TestOnlyTakeDownStopsNodes(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob("*.*sh")
@@ -100,7 +101,7 @@ func TestWhatTheClusterCanSpare(t *testing.T) {
 	const status = `{"cluster_size": 3, "data": {"only_here": [
 		"stream BUS/INVOICES",
 		"consumer BUS/A]/$(b)"
-	], "other": ["x"]}}`
+	], "only_here_count": 5, "behind": {"first": ["x"]}}}`
 	for name, c := range map[string]struct {
 		host          int
 		file, content string
@@ -116,13 +117,15 @@ func TestWhatTheClusterCanSpare(t *testing.T) {
 		"two at once":         {0, "any", "", "stop n1 n2", true, "", "cannot spare n1 n2"},
 		"one name thrice":     {2, "dead", "", "stop n1 n1 n1", true, "", "cannot spare n1:"},
 		"single replicas": {0, "statusz", status, "stop n1", false, "n1",
-			"unavailable while n1 is down:\n    stream BUS/INVOICES\n    consumer BUS/A]/$(b)\n[n1] stop"},
+			"unavailable while n1 is down:\n    stream BUS/INVOICES\n    consumer BUS/A]/$(b)\n    and 3 more\n[n1] stop"},
 		"an unlisted member": {0, "statusz", `{"cluster_size": 4}`, "stop n1", true, "", "the cluster has 4 nodes"},
-		"a long copy": {2, "reasons", lines("stream BUS/ORDERS: has %d of 900 messages", 100, 100), "stop n1", false, "n1",
-			"waiting for n3: stream BUS/ORDERS: has 200 of 900"},
+		"a long copy": {2, "reasons", lines("ORDERS: being copied, %d MiB of 900 MiB", 100, 100), "stop n1", false, "n1",
+			"waiting for n3: ORDERS: being copied, 200 MiB"},
 		"a lag that shrinks": {2, "reasons", lines("%d entries behind", 90, -1), "stop n1", false, "n1", "n3 is healthy"},
 		"a lag that grows":   {2, "reasons", lines("%d entries behind", 90, 1), "stop n1", true, "", "no progress"},
-		"only time passes":   {2, "reasons", lines("no leader for 1m%d.5s", 1, 1), "stop n1", true, "", "no progress"},
+		"only the goal moves": {2, "reasons", lines("catching up, at entry 5 of %d", 9, 1), "stop n1", true, "",
+			"no progress"},
+		"only time passes": {2, "reasons", lines("no leader for 1m%d.5s", 1, 1), "stop n1", true, "", "no progress"},
 		"a failure meanwhile": {2, "reasons", "copying\ncopying\nn2 stops\n", "stop n1", true, "",
 			"n2 must be healthy first"},
 	} {
