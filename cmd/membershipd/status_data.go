@@ -99,7 +99,8 @@ func (v *safety) judgeSpace(nodes []health.Status) {
 	shared := false
 	for _, n := range nodes {
 		for _, l := range n.Limits {
-			if l.State == health.LimitOK || l.Name == health.LimitStreams && shared && (v.Full || l.State != health.LimitFull) {
+			told := l.Name == health.LimitStreams && shared && (v.Full || l.State != health.LimitFull)
+			if l.State == health.LimitOK || told {
 				continue
 			}
 			shared = shared || l.Name == health.LimitStreams
@@ -130,7 +131,8 @@ func (v safety) dataRow(s health.Status) (verdict string, more []string) {
 	case !v.AnyNodeCanFail:
 		return "ONE COPY of users and settings: see \"membershipd scale\"", more
 	}
-	examined := fmt.Sprintf("%d streams and %d consumers are current on all their nodes", s.Data.Streams, s.Data.Consumers)
+	examined := fmt.Sprintf("%d streams and %d consumers are current on all their nodes", s.Data.Streams,
+		s.Data.Consumers)
 	if s.Data.Ephemeral > 0 {
 		examined += fmt.Sprintf("; %d ephemeral consumers end with their node", s.Data.Ephemeral)
 	}

@@ -25,13 +25,16 @@ func TestStatusOfData(t *testing.T) {
 		{func(s *health.Status) { s.Data.Behind = list(31, "stream BUS/A: being copied") }, false,
 			"31 streams or consumers not current on n3\n\tn3: stream BUS/A: being copied\n\tand 30 more"},
 		{func(s *health.Status) { s.Data.Leaderless = list(1, "stream BUS/A: no leader") }, false, "BUS/A: no leader"},
-		{func(s *health.Status) { s.Data.NoQuorum = list(1, "stream BUS/A: down") }, false, "quorum\n\tstream BUS/A: down"},
+		{func(s *health.Status) { s.Data.NoQuorum = list(1, "stream BUS/A: down") }, false,
+			"quorum\n\tstream BUS/A: down"},
 		{func(s *health.Status) { s.Data.Unreplicated = list(1, "stream BUS/A: R1") }, false, "\tstream BUS/A: R1"},
-		{limit(health.LimitMemory, 850), true, "FILLING: publishes will fail at the limit\n\tthe memory of n3 is 85 % full"},
+		{limit(health.LimitMemory, 850), true,
+			"FILLING: publishes will fail at the limit\n\tthe memory of n3 is 85 % full"},
 		{limit(health.LimitStreams, 999), true, "space\tFULL"},
 	} {
 		node := func(name string) health.Status {
-			return health.Status{Node: name, Ready: true, Serves: true, ClusterSize: 3, Data: health.Data{Examined: true},
+			return health.Status{Node: name, Ready: true, Serves: true, ClusterSize: 3,
+				Data:    health.Data{Examined: true},
 				Peers:   []health.Peer{{Name: "n2"}, {Name: "n3"}},
 				Posture: health.Posture{State: health.PostureOK, Replicas: 3}}
 		}

@@ -65,7 +65,8 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	must(nil, os.RemoveAll(c.confs[home].DataDir))
 	c.start(home)
 	untilTrue(t, "the rebuilt node is ready", func() bool { return c.nodes[home].eval.View().Ready })
-	bus, err := c.nodes[home].running.Load().srv.JszAccount(&server.JSzOptions{Account: streams.AccountBus, Streams: true})
+	srv := c.nodes[home].running.Load().srv
+	bus, err := srv.JszAccount(&server.JSzOptions{Account: streams.AccountBus, Streams: true})
 	must(bus, err)
 	if !slices.ContainsFunc(bus.Streams, func(s server.StreamDetail) bool {
 		return s.Name == "BIG" && s.State.Msgs == messages && s.State.Consumers == 1

@@ -8,13 +8,13 @@ import (
 
 var (
 	descServes       = gauge("serves", "1 if the node is ready, or lacks only copies of streams and consumers.")
-	descExamined     = gauge("data_examined", "1 if this node knows all streams and consumers, and has just examined them.")
+	descExamined     = gauge("data_examined", "1 if this node has just examined all streams and consumers.")
 	descStreams      = gauge("data_streams", "Streams of all accounts in the cluster.")
 	descConsumers    = gauge("data_consumers", "Consumers of all accounts in the cluster, without ephemeral ones.")
-	descUnreplicated = gauge("data_unreplicated", "Streams and consumers in the cluster with fewer than three replicas.")
+	descUnreplicated = gauge("data_unreplicated", "Streams and consumers in the cluster with fewer than 3 replicas.")
 	descNoQuorum     = gauge("data_no_quorum", "Streams and consumers in the cluster with too many nodes down.")
-	descLeaderless   = gauge("data_leaderless", "Streams and consumers on this node without a leader, in spite of a quorum.")
-	descBehind       = gauge("data_behind", "Streams and consumers whose replica on this node is missing or not current.")
+	descLeaderless   = gauge("data_leaderless", "Streams and consumers on this node with a quorum but no leader.")
+	descBehind       = gauge("data_behind", "Streams and consumers that are missing or behind on this node.")
 	descLimitBytes   = gauge("limit_bytes", "Use of a limit: streams (in the cluster), store, memory or disk.", "limit")
 	descLimitMax     = gauge("limit_max_bytes", "The use at which publishes fail.", "limit")
 	descLimitState   = gauge("limit_state", "0 if there is room, 1 if the limit is near, 2 if it is reached.", "limit")

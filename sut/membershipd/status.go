@@ -44,10 +44,10 @@ func (d *Daemon) status() health.Status {
 		ClusterSize: s.Facts.ClusterSize, Quorum: s.Quorum, MetaLeader: s.Facts.Meta.Leader,
 		Peers: emptyNotNil(slices.Clone(s.Peers)), Buckets: emptyNotNil(s.Buckets), Audit: s.Audit, Posture: s.Posture,
 		ProbeSeconds: secondsOrNever(d.probeAge()), AgeSeconds: time.Since(s.At).Seconds(),
-		UptimeSeconds: time.Since(d.started).Seconds(), Data: s.Data, Serves: s.Serves, Limits: []health.Limit{},
+		UptimeSeconds: time.Since(d.started).Seconds(), Data: s.Data, Serves: s.Serves,
 	}
 	if n := d.running.Load(); n != nil {
-		out.Limits = emptyNotNil(n.space.Limits())
+		out.Limits = n.space.Limits()
 	}
 	for i := range out.Peers {
 		out.Peers[i].ClockAheadSeconds = d.clocks.Ahead(out.Peers[i].Name)

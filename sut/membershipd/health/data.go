@@ -12,12 +12,12 @@ const (
 // Data describes the streams and consumers of all accounts as one node sees them. Its lists name
 // them like "stream BUS/ORDERS" and "consumer BUS/ORDERS/billing", the streams first.
 type Data struct {
-	// Examined is false while the node is not sure to know all of them. The lists can then lack some.
+	// Examined is false while the node may not know all of them. The lists can then lack some.
 	Examined  bool `json:"examined"`
 	Streams   int  `json:"streams"`   // in the cluster
 	Consumers int  `json:"consumers"` // in the cluster, without those of Ephemeral
-	// Ephemeral counts the users' consumers that end with their node, and that clients create again.
-	// They are in no list.
+	// Ephemeral counts the users' consumers that end with their node, and that clients create
+	// again. They are in no list.
 	Ephemeral int `json:"ephemeral"`
 	// OnlyHere names the first of those that have no quorum without this node: R1 and R2.
 	OnlyHere      []string `json:"only_here,omitempty"`

@@ -13,8 +13,8 @@ func TestJudgeData(t *testing.T) {
 		facts health.DataFacts
 		want  []string
 	}{
-		"whole":               {facts: health.DataFacts{Data: health.Data{Examined: true}}},
-		"other nodes' faults": {facts: health.DataFacts{Data: health.Data{Examined: true, NoQuorum: one, Unreplicated: one}}},
+		"whole":     {facts: health.DataFacts{Data: health.Data{Examined: true}}},
+		"elsewhere": {facts: health.DataFacts{Data: health.Data{Examined: true, NoQuorum: one, Unreplicated: one}}},
 		"no look yet": {health.DataFacts{Age: health.Never},
 			[]string{"this node does not know all streams and consumers yet"}},
 		"an old look": {health.DataFacts{Data: health.Data{Examined: true}, Age: 6 * second},

@@ -23,9 +23,9 @@ type Status struct {
 	Access      Access   `json:"access"`
 	TLS         TLS      `json:"tls"`
 	Store       Store    `json:"store"`
-	Data        Data     `json:"data"`   // all streams and consumers
-	Limits      []Limit  `json:"limits"` // those that were examined
-	Serves      bool     `json:"serves"` // it is ready, or lacks only copies of streams and consumers
+	Data        Data     `json:"data,omitzero"`    // all streams and consumers; omitted while none are known
+	Limits      []Limit  `json:"limits,omitempty"` // those that were examined
+	Serves      bool     `json:"serves,omitempty"` // ready, or it lacks only copies of streams
 	// since the start of the last successful write through a quorum; -1 for never
 	ProbeSeconds  float64 `json:"probe_seconds"`
 	AgeSeconds    float64 `json:"age_seconds"`    // since the judgement

@@ -25,8 +25,8 @@ const (
 	ephemeralLife = 5 * time.Minute
 )
 
-// Census looks at every stream and consumer that the meta group has assigned. It runs apart from the
-// Evaluator, which so never waits for the locks of thousands of streams.
+// Census looks at every stream and consumer that the meta group has assigned. It runs apart from
+// the Evaluator, so that this never waits for the locks of thousands of streams.
 type Census struct {
 	srv     *server.Server
 	self    string // id of this node

@@ -10,9 +10,9 @@ import (
 )
 
 const (
-	// lagGrace is how old the state of a replica may be. A busy follower never has the last entries.
+	// lagGrace is how old the state of a replica may be. A busy follower lacks the last entries.
 	lagGrace = 4 * time.Second
-	// startGrace is for a new stream or consumer to start and elect a leader. It has nothing to copy.
+	// startGrace is for a new stream or consumer to elect a leader. It has nothing to copy yet.
 	startGrace = 5 * time.Second
 )
 

@@ -108,8 +108,8 @@ func (j *JetStream) Meta() Replica {
 		return Replica{}
 	}
 	r := j.withLog(Replica{Exists: true, Err: metaWriteErr(j.js), Node: node, Running: !metaRecovering(j.js)})
-	// After a catch-up nats-server counts entries as applied, and only then makes their assignments,
-	// as one more item of the queue. So the last entry counts once the queue is idle.
+	// After a catch-up nats-server counts entries as applied, and only then makes their
+	// assignments, as one more item of the queue. So the last entry counts once the queue is idle.
 	q := node.ApplyQ()
 	q.Lock()
 	defer q.Unlock()
