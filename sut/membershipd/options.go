@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/proc"
@@ -45,10 +46,11 @@ const (
 // stop the control plane.
 const accountsConfig = `
 accounts {
-  SYS: {}
+  SYS: {limits: {max_payload: 1MB}}
   %s
   CONTROL: {
     jetstream: enabled
+    limits: {max_payload: 1MB}
     exports: [
       {service: "unibus.v1.>", accounts: [BUS]}
       {service: "$SRV.>", accounts: [BUS], response: stream}
@@ -56,6 +58,7 @@ accounts {
   }
   BUS: {
     jetstream: {max_file: %d}
+    limits: {max_payload: 1MB}
     %s
     imports: [
       {service: {account: CONTROL, subject: "unibus.v1.>"}, share: true}
@@ -78,6 +81,7 @@ func serverOptions(c Config, nodes int, routePass string, tls *certs.Set) (*serv
 	o.DisableJetStreamBanner = true
 	o.AlwaysEnableNonce = true
 	o.AuthTimeout = authTimeout
+	o.MaxPayload = firewall.ServerPayload
 	o.MaxConn = maxConnections()
 	o.WriteDeadline = writeDeadline
 	o.PingInterval = clientPingInterval

@@ -50,6 +50,7 @@ func (s Sites) checkSites() error {
 // which they use like a domain of JetStream.
 const sitesAccount = `
   SITES: {
+    limits: {max_payload: 1MB}
     imports: [
       {service: {account: BUS, subject: "$JS.API.CONSUMER.RESET.*.*"}, to: "$JS.%s.API.CONSUMER.RESET.$1.$2"}
       {service: {account: BUS, subject: "$JS.FC.*.*.*"}}

@@ -17,6 +17,7 @@ import (
 	"bytes"
 	"crypto/tls"
 	"errors"
+	"fmt"
 	"net"
 	"sync/atomic"
 
@@ -29,6 +30,16 @@ const (
 	maxLine      = 4096     // nats-server's limit for the arguments of a control line
 	shortReads   = 8        // after so many small reads the buffer shrinks
 	maxInspected = 1 << 20  // bytes of a message whose headers or payload are inspected
+)
+
+// ServerPayload is the max_payload of the server behind the firewall. nats-server restores no larger
+// message, and a stream can hold larger ones than clients publish: a source adds a header to its
+// copy. The accounts limit clients to 1 MiB, and the firewall greets them with that limit.
+const ServerPayload = 8 << 20
+
+var (
+	serverLimit = fmt.Appendf(nil, `"max_payload":%d`, ServerPayload)
+	clientLimit = fmt.Appendf(nil, `"max_payload":%d`, server.MAX_PAYLOAD_SIZE)
 )
 
 // ErrProtocol ends a connection whose control lines no client library writes. nats-server might
@@ -109,6 +120,10 @@ func (c *Conn) Client() net.Addr { return c.raw.RemoteAddr() }
 // does not know about TLS, so the field that asks for it is added here.
 func (c *Conn) Write(p []byte) (int, error) {
 	switch {
+	case !c.greeted && c.raw == c.Conn && bytes.HasPrefix(p, []byte("INFO {")):
+		c.greeted = true
+		_, err := c.raw.Write(bytes.Replace(p, serverLimit, clientLimit, 1))
+		return len(p), err
 	case c.handshaken.Load() || c.raw == c.Conn:
 		t := c.translator.Load()
 		if t == nil {
@@ -122,7 +137,8 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return 0, errHandshake
 	}
 	c.greeted = true
-	_, err := c.raw.Write(bytes.Replace(p, []byte("INFO {"), []byte(`INFO {"tls_required":true,`), 1))
+	info := bytes.Replace(p, serverLimit, clientLimit, 1)
+	_, err := c.raw.Write(bytes.Replace(info, []byte("INFO {"), []byte(`INFO {"tls_required":true,`), 1))
 	return len(p), err
 }
 
