@@ -32,8 +32,13 @@ The file is read again before it gets its name, and replaces an older one. It ho
 plain text, unless --recipient encrypts it. "age-keygen -o backup.key" makes a key and prints its
 recipient. Keep the key on another host: without it the backup is lost.
 
+A stream or consumer that cannot be copied for 30 seconds does not stop the backup. The rest is
+saved, the file lists what it lacks, and the exit code is 1. Such a file does not replace an older
+one: it is written beside it, as NAME.incomplete.tar. The metrics do not count it.
+
 With --keep, FILE is a directory. The new file in it is named after the time, and the oldest ones
-are deleted. membershipd-backup.timer of the deploy kit does this every night.`,
+are deleted, but never the newest complete one.
+membershipd-backup.timer of the deploy kit does this every night.`,
 		Example: "  membershipd backup monday.tar --all-streams --nkey-file admin.nk\n" +
 			"  membershipd backup orders.tar --stream ORDERS --stream INVOICES --nkey-file admin.nk\n" +
 			"  membershipd backup monday.tar.age --all-streams --recipient age1... --nkey-file admin.nk\n" +
@@ -47,23 +52,19 @@ are deleted. membershipd-backup.timer of the deploy kit does this every night.`,
 			if all && len(streams) > 0 {
 				return fmt.Errorf("--all-streams and --stream exclude each other")
 			}
-			return t.callFor(c, getenv, math.MaxInt64, func(ctx context.Context, client *control.Client) error {
-				var err error
-				if all {
-					if streams, err = backup.StreamNames(ctx, client); err != nil {
-						return fmt.Errorf("list the streams: %w", err)
-					}
-				}
-				slices.Sort(streams)
+			slices.Sort(streams)
+			request := backup.Request{Streams: slices.Compact(streams), AllStreams: all, Recipients: recipients}
+			var incomplete error // apart from other errors, because the result on standard output has it
+			err = t.callFor(c, getenv, math.MaxInt64, func(ctx context.Context, client *control.Client) error {
 				path := args[0]
 				if keep > 0 {
 					path = backup.NewPath(path, time.Now(), len(recipients) > 0)
 				}
-				f, err := backup.Create(ctx, client, path, slices.Compact(streams), recipients, progress(c))
+				f, err := backup.Save(ctx, client, path, request, progress(c))
 				if err != nil {
 					return fmt.Errorf("no backup was written: %w", err)
 				}
-				if all {
+				if incomplete = f.Incomplete(); all && incomplete == nil {
 					err = record(ctx, client, f.Created)
 				}
 				if keep > 0 {
@@ -71,6 +72,10 @@ are deleted. membershipd-backup.timer of the deploy kit does this every night.`,
 				}
 				return errors.Join(t.printBackup(c, f), err)
 			})
+			if incomplete != nil {
+				return failed(errors.Join(incomplete, err))
+			}
+			return err
 		},
 	}
 	t.flags(c)
@@ -127,7 +132,10 @@ func newBackupVerify(t *target) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check that a backup can be restored", Args: exactly(1),
 		Long: `Check that a backup can be restored: compare all digests, and restore every stream into a server
-that exists only for this. This needs no cluster, but free space in TMPDIR for all streams.`,
+that exists only for this. This needs no cluster, but free space in TMPDIR for the largest stream.
+
+Messages that have expired since the backup are counted, and are no error. An incomplete backup is
+an error, although its content can be restored.`,
 		Example: "  membershipd backup verify monday.tar",
 		RunE: func(c *cobra.Command, args []string) error {
 			f, err := openBackup(c.Context(), args[0], identity)
@@ -137,7 +145,7 @@ that exists only for this. This needs no cluster, but free space in TMPDIR for a
 			if err != nil {
 				return failed(err)
 			}
-			return t.printBackup(c, f)
+			return failed(errors.Join(t.printBackup(c, f), f.Incomplete()))
 		},
 	}
 	identityFlag(c, &identity)
@@ -151,10 +159,60 @@ func (t *target) printBackup(c *cobra.Command, f *backup.File) error {
 	for _, s := range f.Streams {
 		lines = append(lines, fmt.Sprintf("stream %s: %s", s.Name, s))
 	}
-	lines = append(lines, fmt.Sprintf("access: %d users, %d roles, %d rooms, %d settings", len(f.Access.Users),
-		len(f.Access.Roles), len(f.Access.Rooms), len(f.Settings)),
-		"complete and readable, made "+f.Created.Format(time.RFC3339))
-	return t.print(c, f, strings.Join(lines, "\n"))
+	if f.HasAccess() {
+		lines = append(lines, fmt.Sprintf("access: %d users, %d roles, %d rooms, %d settings", len(f.Access.Users),
+			len(f.Access.Roles), len(f.Access.Rooms), len(f.Settings)))
+	}
+	verdict := "complete and readable"
+	for _, m := range f.Missing {
+		lines, verdict = append(lines, "NOT SAVED: "+m.String()), "INCOMPLETE; the rest is readable"
+	}
+	lines = append(lines, verdict+", made "+f.Created.Format(time.RFC3339))
+	return t.print(c, struct {
+		*backup.File
+		Complete bool `json:"complete"`
+	}{f, len(f.Missing) == 0}, strings.Join(lines, "\n"))
+}
+
+// restoreResult is what a restore prints with --json.
+type restoreResult struct {
+	applyResult
+	Missing   []backup.Missing `json:"missing,omitempty"`     // from the backup
+	Unchecked []string         `json:"not_checked,omitempty"` // by a dry run
+}
+
+// restore restores the choice, and prints the changes and what is left out.
+func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.Client, f *backup.File,
+	choice backup.Choice) error {
+	result := restoreResult{applyResult: applyResult{Changes: []string{}, DryRun: choice.DryRun}, Missing: f.Missing}
+	choice.Unchecked = func(what string) { result.Unchecked = append(result.Unchecked, what) }
+	deleted, err := f.Restore(ctx, client, choice, progress(c), func(change string) {
+		result.Changes = append(result.Changes, change)
+	})
+	if err != nil {
+		return err
+	}
+	if t.json {
+		err = t.print(c, result, "")
+	} else {
+		err = t.printChanges(c, choice.DryRun, func(done func(string)) error {
+			for _, change := range result.Changes {
+				done(change)
+			}
+			return nil
+		})
+	}
+	note := func(text string) { _, _ = fmt.Fprintln(c.ErrOrStderr(), text) } // only the result counts
+	for _, what := range result.Unchecked {
+		note("not checked: " + what)
+	}
+	for _, m := range f.Missing {
+		note("NOT RESTORED, because the backup is incomplete: " + m.String())
+	}
+	if len(deleted) > 0 {
+		note("deleted users stay deleted: " + strings.Join(deleted, ", ") + "; --deleted-users restores them")
+	}
+	return err
 }
 
 func newRestore(getenv func(string) string) *cobra.Command {
@@ -171,7 +229,11 @@ and returns too late.
 
 If a stream exists, nothing is changed, unless --replace names the stream. It is then saved beside the
 backup, as replaced-TIME.tar, and deleted. Stop its publishers first: what they store meanwhile is
-lost.
+lost. Before anything is deleted, both copies are restored in a trial, which needs free space in
+TMPDIR for the largest stream. The cluster must also take an empty stream of the same kind, which
+exists for a moment. --dry-run makes the trial of the backup, and names what it cannot check.
+
+An incomplete backup restores what it has, and names the rest. What it lacks stays as it is.
 
 Roles and rooms get what the file says. Deleted users stay deleted, unless --deleted-users is given.
 Users who exist stay as they are.`,
@@ -184,23 +246,14 @@ Users who exist stay as they are.`,
 			}
 			defer f.Close() //nolint:errcheck // only read
 			if len(choice.Streams) == 0 && !choice.Access {
-				choice.Access = true
+				choice.Access = f.HasAccess()
 				for _, s := range f.Streams {
 					choice.Streams = append(choice.Streams, s.Name)
 				}
 			}
 			choice.Replaced = backup.ReplacedPath(args[0], time.Now())
 			return t.callFor(c, getenv, math.MaxInt64, func(ctx context.Context, client *control.Client) error {
-				var deleted []string
-				err := t.printChanges(c, choice.DryRun, func(done func(string)) (err error) {
-					deleted, err = f.Restore(ctx, client, choice, progress(c), done)
-					return err
-				})
-				if len(deleted) > 0 {
-					_, _ = fmt.Fprintf(c.ErrOrStderr(), "deleted users stay deleted: %s; --deleted-users restores them\n",
-						strings.Join(deleted, ", ")) // only the result counts
-				}
-				return err
+				return t.restore(ctx, c, client, f, choice)
 			})
 		},
 	}

@@ -263,7 +263,8 @@ func Covers(pattern, subject string) bool {
 // the control API they allow backups: whoever has this key can read the node's store anyway.
 func ControlPermissions(key string) Permissions {
 	return Permissions{PublishAllow: []string{ControlAPI, userInfo, streamNames, "$JS.API.STREAM.INFO.*",
-		"$JS.API.STREAM.SNAPSHOT.*", "$JS.SNAPSHOT.ACK.>"}, SubscribeAllow: []string{InboxByKey(key) + ".>"}}
+		"$JS.API.STREAM.SNAPSHOT.*", "$JS.SNAPSHOT.ACK.>", "$JS.API.CONSUMER.NAMES.*", "$JS.API.CONSUMER.INFO.*.*"},
+		SubscribeAllow: []string{InboxByKey(key) + ".>"}}
 }
 
 // MirrorSubject is where a stream's messages go for their mirror at another site. No user may have a

@@ -6,6 +6,7 @@
 package backup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -34,26 +35,52 @@ const (
 	dataPart     = "/stream.arc.s2"
 )
 
-const manifestFormat = 1
+// Formats of the manifest. An incomplete backup has its own, so that releases which know nothing of
+// missing parts do not call it complete.
+const (
+	manifestFormat   = 1
+	incompleteFormat = 2
+)
 
 // manifest lists all other parts.
 type manifest struct {
-	Format  int               `json:"format"`
-	Created time.Time         `json:"created"`
-	SHA256  map[string]string `json:"sha256"` // by name of the part
+	Format   int               `json:"format"`
+	Created  time.Time         `json:"created"`
+	SHA256   map[string]string `json:"sha256"`             // by name of the part
+	Messages map[string]uint64 `json:"messages,omitempty"` // by stream; older releases did not count
+	Missing  []Missing         `json:"missing,omitempty"`
 }
 
 // Progress is called with the number of bytes of a stream that were copied so far.
 type Progress func(stream string, copied int64)
 
-// Create writes a backup of the named streams, and of users, roles, rooms, members and settings. It
-// reads the whole file again before it gives the file its name, so that there is a complete backup
-// or none. An older file at that path is replaced.
-//
-// With recipients the file is encrypted, and only they can read it. Until it is complete, its plain
-// text is in a file without a name beside it.
+// Request says what to save. Users, roles, rooms, members and settings are always saved.
+type Request struct {
+	Streams    []string // by name; it is an error if one does not exist
+	AllStreams bool
+	// Recipients are those who can read the file; without any it is not encrypted. Until it is
+	// complete, its plain text is in a file without a name beside it.
+	Recipients []age.Recipient
+	// Wait is how long to try again what fails, for all streams together; 0 for 30 seconds.
+	Wait time.Duration
+
+	whole bool // a complete backup or none
+}
+
+// Create is like [Save], but writes a complete backup of the named streams or none.
 func Create(ctx context.Context, c *control.Client, path string, streams []string, recipients []age.Recipient,
 	progress Progress) (*File, error) {
+	return Save(ctx, c, path, Request{Streams: streams, Recipients: recipients, whole: true}, progress)
+}
+
+// Save writes a backup of all that can be saved. The rest is in [File.Missing], and is no error. It
+// reads the whole file again before it gives the file its name.
+//
+// A complete backup replaces an older file at that path. An incomplete one does not: it gets
+// ".incomplete" into its name, as it always does at a path from [NewPath]. See [File.Path].
+func Save(ctx context.Context, c *control.Client, path string, r Request, progress Progress) (*File, error) {
+	r.Wait = cmp.Or(r.Wait, electionTime)
+	recipients := r.Recipients
 	tmp, err := createTemp(path)
 	if err != nil {
 		return nil, err
@@ -65,8 +92,13 @@ func Create(ctx context.Context, c *control.Client, path string, streams []strin
 		}
 	}
 	w := &writer{f: tmp, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
-		SHA256: map[string]string{}}}
-	err = w.cluster(ctx, c, streams, progress)
+		SHA256: map[string]string{}, Messages: map[string]uint64{}}}
+	err = saving{w, c, r, progress}.run(ctx)
+	if missing := w.manifest.Missing; err == nil && len(missing) > 0 {
+		if path = incompletePath(path); r.whole {
+			err = errors.New(join(missing))
+		}
+	}
 	if err := errors.Join(err, tmp.Sync()); err != nil {
 		return nil, errors.Join(err, tmp.Close())
 	}
@@ -82,64 +114,12 @@ func Create(ctx context.Context, c *control.Client, path string, streams []strin
 	if err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
+	f.Path = path
 	return f, durable.SyncDir(filepath.Dir(path))
 }
 
 func createTemp(path string) (*os.File, error) {
 	return os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
-}
-
-func (w *writer) cluster(ctx context.Context, c *control.Client, streams []string, progress Progress) error {
-	for _, name := range streams {
-		again, err := w.mark()
-		if err != nil {
-			return err
-		}
-		if err := insist(ctx, func() error {
-			return errors.Join(again(), w.stream(ctx, c, name, progress))
-		}); err != nil {
-			return fmt.Errorf("stream %s: %w", name, err)
-		}
-	}
-	var access control.File
-	var settings []control.Setting
-	err := insist(ctx, func() (err error) {
-		if access, err = c.Export(ctx); err == nil {
-			settings, err = c.List(ctx)
-		}
-		return err
-	})
-	if err != nil {
-		return err
-	}
-	text, err := access.YAML()
-	if err != nil {
-		return err
-	}
-	settings = slices.DeleteFunc(settings, func(s control.Setting) bool {
-		return strings.HasPrefix(s.Name, control.ReservedPrefix)
-	})
-	if err := errors.Join(w.add(accessPart, text), w.addJSON(settingsPart, settings)); err != nil {
-		return err
-	}
-	return errors.Join(w.addJSON(manifestPart, w.manifest), w.close())
-}
-
-func (w *writer) stream(ctx context.Context, c *control.Client, name string, progress Progress) error {
-	if _, err := streamInfo(ctx, c, name); err != nil { // without a stream, the next request gets no answer
-		return err
-	}
-	s, err := openSnapshot(ctx, c, name)
-	if err != nil {
-		return err
-	}
-	defer s.close()
-	if err := w.addJSON(streamsDir+name+metaPart, s.meta); err != nil {
-		return err
-	}
-	return w.addFrom(streamsDir+name+dataPart, func(out io.Writer) error {
-		return s.copy(ctx, out, func(n int64) { progress(name, n) })
-	})
 }
 
 // File is a backup that was read and checked.
@@ -148,6 +128,8 @@ type File struct {
 	Access   control.File      `json:"-"`
 	Settings []control.Setting `json:"-"`
 	Streams  []Stream          `json:"streams"`
+	Missing  []Missing         `json:"missing,omitempty"` // what could not be saved
+	Path     string            `json:"path"`
 
 	f       *os.File
 	content *io.SectionReader // of f, decrypted
@@ -162,14 +144,30 @@ type Stream struct {
 	First     uint64   `json:"first_seq"`
 	Last      uint64   `json:"last_seq"`
 	Consumers []string `json:"consumers,omitempty"` // names of the durable ones
+	// Expired is how many of the messages have outlived their TTL or the stream's max_age. A restore
+	// does not bring them back.
+	Expired uint64 `json:"expired,omitempty"`
 
 	meta meta
 	data *io.SectionReader
+
+	config       config
+	state        state // when the copy began
+	largest      int64 // bytes of a message with its headers
+	allConsumers int   // with the ephemeral ones
+	counted      bool  // the manifest confirms Messages
 }
 
 // String describes the content of the stream.
 func (s Stream) String() string {
-	return fmt.Sprintf("%d messages (%d to %d), %d consumers", s.Messages, s.First, s.Last, len(s.Consumers))
+	text := fmt.Sprintf("%d messages (%d to %d), %d consumers", s.Messages, s.First, s.Last, len(s.Consumers))
+	if s.Expired > 0 {
+		text += fmt.Sprintf("; %d of the messages have expired and will not be restored", s.Expired)
+	}
+	if s.Messages < s.state.Messages {
+		text += fmt.Sprintf("; it had %d more when its copy began", s.state.Messages-s.Messages)
+	}
+	return text
 }
 
 // Open reads a backup. It compares every digest, and reads every message. Identities are needed if
@@ -183,6 +181,7 @@ func Open(ctx context.Context, path string, identities ...age.Identity) (*File, 
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s cannot be restored: %w", path, err), f.Close())
 	}
+	b.Path = path
 	return b, nil
 }
 
@@ -240,10 +239,12 @@ func (b *File) read(ctx context.Context) error {
 		return err
 	case m.Format == 0:
 		return errors.New("it has no manifest: the file is cut short, or not a backup")
-	case m.Format != manifestFormat:
-		return fmt.Errorf("it has format %d, and this membershipd reads %d", m.Format, manifestFormat)
+	case m.Format != manifestFormat && m.Format != incompleteFormat:
+		return fmt.Errorf("it has format %d, and this membershipd reads up to %d", m.Format, incompleteFormat)
+	case (m.Format == incompleteFormat) != (len(m.Missing) > 0):
+		return errors.New("its manifest is damaged")
 	}
-	b.Created = m.Created
+	b.Created, b.Missing = m.Created, m.Missing
 	delete(found, manifestPart)
 	for _, name := range slices.Sorted(maps.Keys(m.SHA256)) {
 		if found[name] != m.SHA256[name] {
@@ -253,5 +254,13 @@ func (b *File) read(ctx context.Context) error {
 	if len(found) != len(m.SHA256) {
 		return errors.New("it has parts that the manifest does not list")
 	}
+	for i, s := range b.Streams {
+		saved, counted := m.Messages[s.Name]
+		if counted && saved != s.Messages {
+			return fmt.Errorf("stream %s has %d messages, but %d were saved", s.Name, s.Messages, saved)
+		}
+		b.Streams[i].counted = counted
+	}
+	slices.SortFunc(b.Streams, func(a, b Stream) int { return strings.Compare(a.Name, b.Name) })
 	return nil
 }

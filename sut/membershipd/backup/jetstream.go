@@ -6,8 +6,10 @@ import (
 	"errors"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -67,18 +69,33 @@ func refused(err error) bool {
 // final reports whether a repetition of the request would be refused, too.
 func final(err error) bool {
 	if e, ok := errors.AsType[*jetstream.APIError](err); ok {
-		return e.Code < http.StatusInternalServerError
+		return e.Code < http.StatusInternalServerError && !doubtful(err) || hasCode(err, server.JSStreamInvalidConfigF)
 	}
 	e, ok := errors.AsType[*control.Error](err)
 	return ok && e.Code != control.Unavailable && e.Code != control.Unknown
 }
 
-// inUse reports whether a stream cannot be restored because there is one of its name.
-func inUse(err error) bool {
-	const streamNameExists = 10130 // of nats-server
-	e, ok := errors.AsType[*jetstream.APIError](err)
-	return ok && e.ErrorCode == streamNameExists
+// doubtful reports whether a refusal may have a passing cause, but needs a person if it lasts. For
+// example, the nodes learn only after seconds that a deleted stream has freed its storage.
+func doubtful(err error) bool {
+	return hasCode(err, server.JSStreamRestoreErrF, server.JSStorageResourcesExceededErr,
+		server.JSMemoryResourcesExceededErr, server.JSStreamLimitsErrF, server.JSClusterNoPeersErrF,
+		server.JSStreamUpdateErrF)
 }
+
+func hasCode(err error, codes ...server.ErrorIdentifier) bool {
+	e, ok := errors.AsType[*jetstream.APIError](err)
+	return ok && slices.Contains(codes, server.ErrorIdentifier(e.ErrorCode))
+}
+
+// denied reports whether the key lacks the right.
+func denied(err error) bool {
+	e, ok := errors.AsType[*control.Error](err)
+	return ok && e.Code == control.Denied
+}
+
+// inUse reports whether a stream cannot be restored because there is one of its name.
+func inUse(err error) bool { return hasCode(err, server.JSStreamNameExistRestoreFailedErr) }
 
 func notFound(err error) bool { return errors.Is(err, jetstream.ErrStreamNotFound) }
 
@@ -91,20 +108,45 @@ func deleteStream(ctx context.Context, c *control.Client, name string) error {
 	return call(ctx, c, "STREAM.DELETE."+name, nil, nil)
 }
 
+// remove makes sure that there is no such stream. Nodes may fail meanwhile.
+func remove(ctx context.Context, c *control.Client, name string) error {
+	if err := insist(ctx, func() error { return deleteStream(ctx, c, name) }); !notFound(err) {
+		return err
+	}
+	return nil
+}
+
 // StreamNames returns the names of all streams of the users, in order.
 func StreamNames(ctx context.Context, c *control.Client) ([]string, error) {
+	return streamsWith(ctx, c, "")
+}
+
+// streamsWith returns the names of the streams that overlap with the subject; all, if it is empty.
+func streamsWith(ctx context.Context, c *control.Client, subject string) ([]string, error) {
+	return listNames(ctx, c, "STREAM.NAMES", subject, patience)
+}
+
+func consumerNames(ctx context.Context, c *control.Client, stream string) ([]string, error) {
+	return listNames(ctx, c, "CONSUMER.NAMES."+stream, "", glance)
+}
+
+func listNames(ctx context.Context, c *control.Client, what, subject string, wait time.Duration) ([]string, error) {
 	var names []string
 	for {
 		var page struct {
-			Total   int      `json:"total"`
-			Streams []string `json:"streams"`
+			Total     int      `json:"total"`
+			Streams   []string `json:"streams"`
+			Consumers []string `json:"consumers"`
 		}
-		ask := func() error { return call(ctx, c, "STREAM.NAMES", map[string]int{"offset": len(names)}, &page) }
-		if err := insist(ctx, ask); err != nil {
+		request := fields{"offset": len(names)}
+		if subject != "" {
+			request["subject"] = subject
+		}
+		if err := insistFor(ctx, wait, func() error { return call(ctx, c, what, request, &page) }); err != nil {
 			return nil, err
 		}
-		names = append(names, page.Streams...)
-		if len(page.Streams) == 0 || len(names) >= page.Total {
+		more := slices.Concat(page.Streams, page.Consumers)
+		if names = append(names, more...); len(more) == 0 || len(names) >= page.Total {
 			return names, nil
 		}
 	}
@@ -112,18 +154,27 @@ func StreamNames(ctx context.Context, c *control.Client) ([]string, error) {
 
 // SilentStreams returns the names of the streams for which no node answers.
 func SilentStreams(ctx context.Context, c *control.Client) (silent []string, err error) {
+	if err := listStreams(ctx, c, func(_ []live, more []string) { silent = append(silent, more...) }); err != nil {
+		return nil, err
+	}
+	return silent, nil
+}
+
+// listStreams calls each with every page of streams, and with the names of those that do not answer.
+func listStreams(ctx context.Context, c *control.Client, each func(streams []live, silent []string)) error {
 	for offset := 0; ; {
 		var page struct {
 			Total   int      `json:"total"`
 			Limit   int      `json:"limit"`
+			Streams []live   `json:"streams"`
 			Missing []string `json:"missing"`
 		}
 		if err := call(ctx, c, "STREAM.LIST", map[string]int{"offset": offset}, &page); err != nil {
-			return nil, fmt.Errorf("list the streams: %w", err)
+			return fmt.Errorf("list the streams: %w", err)
 		}
-		silent = append(silent, page.Missing...)
+		each(page.Streams, page.Missing)
 		if offset += page.Limit; page.Limit == 0 || offset >= page.Total {
-			return silent, nil
+			return nil
 		}
 	}
 }

@@ -23,10 +23,11 @@ type writer struct {
 }
 
 func (w *writer) add(name string, content []byte) error {
-	return w.addFrom(name, func(out io.Writer) error {
+	_, err := w.addFrom(name, func(out io.Writer) error {
 		_, err := out.Write(content)
 		return err
 	})
+	return err
 }
 
 func (w *writer) addJSON(name string, v any) error {
@@ -38,40 +39,40 @@ func (w *writer) addJSON(name string, v any) error {
 }
 
 // addFrom writes the header twice, because it precedes the content and has its size. Headers of the
-// GNU format have the same length for every size.
-func (w *writer) addFrom(name string, content func(io.Writer) error) error {
+// GNU format have the same length for every size. It returns a reader of the content.
+func (w *writer) addFrom(name string, content func(io.Writer) error) (io.Reader, error) {
 	header := tar.Header{Name: name, Mode: 0o600, ModTime: w.manifest.Created, Format: tar.FormatGNU}
 	start, err := w.f.Seek(0, io.SeekCurrent)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	if err := tar.NewWriter(w.f).WriteHeader(&header); err != nil {
-		return err
+		return nil, err
 	}
 	begin, err := w.f.Seek(0, io.SeekCurrent)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	sum := sha256.New()
 	buffer := bufio.NewWriterSize(io.MultiWriter(w.f, sum), chunkSize)
 	if err := errors.Join(content(buffer), buffer.Flush()); err != nil {
-		return err
+		return nil, err
 	}
 	end, err := w.f.Seek(0, io.SeekCurrent)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	w.manifest.SHA256[name] = hex.EncodeToString(sum.Sum(nil))
 	header.Size = end - begin
 	var final bytes.Buffer
 	if err := tar.NewWriter(&final).WriteHeader(&header); err != nil {
-		return err
+		return nil, err
 	}
 	if _, err := w.f.WriteAt(final.Bytes(), start); err != nil {
-		return err
+		return nil, err
 	}
 	_, err = w.f.Write(make([]byte, (tarBlock-header.Size%tarBlock)%tarBlock))
-	return err
+	return io.NewSectionReader(w.f, begin, header.Size), err
 }
 
 // mark returns a function that removes all parts that are added from now on.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"slices"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -12,8 +13,8 @@ import (
 
 // restoration is one restore of a backup:
 //
-//	save what is replaced -> new streams -> replaced streams -> access
-//	                             after an error: take everything back
+//	preflight -> trial -> probe -> save what is replaced -> its trial -> streams -> access
+//	                                                after an error: take everything back
 type restoration struct {
 	b        *File
 	c        *control.Client
@@ -21,22 +22,30 @@ type restoration struct {
 	progress Progress
 	changes  []string
 
-	created, replaced []Stream
-	begun             []string          // streams that may have changed
-	access, had       control.File      // wanted, and what the cluster had
-	settings          []control.Setting // to write
-	hadSettings       []control.Setting
-	deleted           []string // users of the backup who were deleted since
+	streams     []Stream          // in the order of their restore
+	existing    map[string]live   // those that are replaced
+	probed      map[string]int64  // the storage that the cluster has granted, by kind of stream
+	begun       []string          // streams that may have changed
+	access, had control.File      // wanted, and what the cluster had
+	settings    []control.Setting // to write
+	hadSettings []control.Setting
+	deleted     []string // users of the backup who were deleted since
 }
 
-// plan finds out what must change.
-func (r *restoration) plan(ctx context.Context, streams []Stream, existing map[string]uint64) error {
-	for _, s := range streams {
-		if messages, exists := existing[s.Name]; exists {
-			r.replaced = append(r.replaced, s)
-			r.changes = append(r.changes, fmt.Sprintf("~ stream %s: %d messages -> %s", s.Name, messages, s))
+// plan finds out what must change, and whether it can.
+func (r *restoration) plan(ctx context.Context) error {
+	if err := r.preflight(ctx); err != nil {
+		return err
+	}
+	if len(r.streams) > 0 && (r.choice.DryRun || len(r.existing) > 0) {
+		if err := try(ctx, r.streams, func(string, int64) {}); err != nil {
+			return fmt.Errorf("the trial in %s failed: %w", os.TempDir(), err)
+		}
+	}
+	for _, s := range r.streams {
+		if old, exists := r.existing[s.Name]; exists {
+			r.changes = append(r.changes, fmt.Sprintf("~ stream %s: %d messages -> %s", s.Name, old.State.Messages, s))
 		} else {
-			r.created = append(r.created, s)
 			r.changes = append(r.changes, fmt.Sprintf("+ stream %s: %s", s.Name, s))
 		}
 	}
@@ -105,16 +114,54 @@ func mergeAccess(saved, have control.File, deleted map[string]bool) control.File
 	return out
 }
 
+// secure saves the streams that are replaced. It fails unless the cluster takes the new streams, and
+// would take the saved ones back.
+func (r *restoration) secure(ctx context.Context) (*File, error) {
+	for _, s := range r.streams {
+		storage := s.footprint()
+		if old, exists := r.existing[s.Name]; exists && old.Config.Storage == s.config.Storage {
+			storage -= max(old.State.Bytes, old.Config.MaxBytes)
+		}
+		if err := r.probe(ctx, s, storage); err != nil {
+			return nil, fmt.Errorf("the cluster does not take stream %s: %w", s.Name, err)
+		}
+	}
+	names := slices.Sorted(maps.Keys(r.existing))
+	saved, err := Create(ctx, r.c, r.choice.Replaced, names, r.b.recipients, r.progress)
+	if err != nil {
+		return nil, fmt.Errorf("the present streams cannot be saved: %w", err)
+	}
+	err = try(ctx, saved.Streams, func(string, int64) {})
+	for _, s := range saved.Streams {
+		if err == nil {
+			if err = r.probe(ctx, s, 0); err != nil {
+				err = fmt.Errorf("stream %s: %w", s.Name, err)
+			}
+		}
+	}
+	if err != nil {
+		return nil, errors.Join(fmt.Errorf("the present streams could not be brought back after an error: %w", err),
+			saved.Close())
+	}
+	return saved, nil
+}
+
+// probe asks the cluster whether it takes the stream, unless it has taken one that demands as much.
+func (r *restoration) probe(ctx context.Context, s Stream, storage int64) error {
+	kind := fmt.Sprint(s.config.Storage, s.config.Replicas, s.config.Placement, s.largest > r.c.Conn().MaxPayload())
+	if taken, ok := r.probed[kind]; ok && storage <= taken {
+		return nil
+	}
+	r.probed[kind] = max(storage, 0)
+	return s.probe(ctx, r.c, storage)
+}
+
 func (r *restoration) run(ctx context.Context) error {
 	var saved *File
-	if len(r.replaced) > 0 {
-		var names []string
-		for _, s := range r.replaced {
-			names = append(names, s.Name)
-		}
+	if len(r.existing) > 0 {
 		var err error
-		if saved, err = Create(ctx, r.c, r.choice.Replaced, names, r.b.recipients, r.progress); err != nil {
-			return fmt.Errorf("nothing was changed, because the present streams cannot be saved: %w", err)
+		if saved, err = r.secure(ctx); err != nil {
+			return fmt.Errorf("nothing was changed, because %w", err)
 		}
 		defer saved.Close() //nolint:errcheck // only read
 	}
@@ -133,10 +180,13 @@ func (r *restoration) run(ctx context.Context) error {
 }
 
 func (r *restoration) change(ctx context.Context) error {
-	for i, s := range slices.Concat(r.created, r.replaced) {
-		exists := i >= len(r.created)
+	for i, s := range r.streams {
+		if err := r.clear(ctx, s, r.streams[i+1:]); err != nil {
+			return err
+		}
+		_, exists := r.existing[s.Name]
 		err := s.bringBack(ctx, r.c, exists, r.progress)
-		if exists || !final(err) { // otherwise another client has just created it
+		if exists || !inUse(err) && !denied(err) { // otherwise another client has just created it, or nobody
 			r.begun = append(r.begun, s.Name)
 		}
 		if err != nil {
@@ -152,25 +202,38 @@ func (r *restoration) change(ctx context.Context) error {
 	return r.put(ctx, r.settings)
 }
 
+// clear deletes early those of the later streams that stand in the way of s.
+func (r *restoration) clear(ctx context.Context, s Stream, later []Stream) error {
+	for _, next := range later {
+		old, exists := r.existing[next.Name]
+		if !exists || slices.Contains(r.begun, next.Name) || !s.config.hinderedBy(old.Config) {
+			continue
+		}
+		r.begun = append(r.begun, next.Name)
+		if err := remove(ctx, r.c, next.Name); err != nil {
+			return fmt.Errorf("stream %s: delete it: %w", next.Name, err)
+		}
+	}
+	return nil
+}
+
 // takeBack returns the cluster to what it had. Only settings that it did not have stay.
 func (r *restoration) takeBack(ctx context.Context, saved *File) error {
 	var all []error
-	for _, name := range r.begun {
-		i := -1
-		if saved != nil {
-			i = slices.IndexFunc(saved.Streams, func(s Stream) bool { return s.Name == name })
-		}
-		err := insist(ctx, func() error {
-			if i >= 0 {
-				return saved.Streams[i].bringBack(ctx, r.c, true, r.progress)
-			}
-			if err := deleteStream(ctx, r.c, name); !notFound(err) {
-				return err
-			}
-			return nil
-		})
-		if err != nil {
+	slices.Sort(r.begun)
+	for _, name := range slices.Compact(slices.Clone(r.begun)) { // all go first: they may have each other's subjects
+		if err := remove(ctx, r.c, name); err != nil {
 			all = append(all, fmt.Errorf("stream %s: %w", name, err))
+		}
+	}
+	if saved != nil {
+		for _, s := range inOrder(saved.Streams) {
+			if !slices.Contains(r.begun, s.Name) {
+				continue
+			}
+			if err := s.bringBack(ctx, r.c, true, r.progress); err != nil {
+				all = append(all, fmt.Errorf("stream %s: %w", s.Name, err))
+			}
 		}
 	}
 	if r.choice.Access {

@@ -19,6 +19,8 @@ const (
 	settlePoll = 100 * time.Millisecond
 	// patience is how long a step is repeated while nodes fail.
 	patience = 2 * time.Minute
+	// grace is how long a step is repeated while the cluster refuses it.
+	grace = 10 * time.Second
 )
 
 // Choice is what to restore.
@@ -31,10 +33,15 @@ type Choice struct {
 	DeletedUsers bool
 	// Replaced is the path of a new backup with the streams that are replaced. It stays.
 	Replaced string
+	// Unchecked, unless nil, is told what a dry run cannot find out without a change to the cluster.
+	Unchecked func(what string)
 }
 
 // Restore gives the cluster everything that was chosen, or leaves it as it was: after an error it
 // takes its changes back. It calls done with each change at the end.
+//
+// It deletes a stream only after the replacement and a copy of the stream have loaded in a trial, as
+// in [File.Try]. A dry run makes the trial, too.
 //
 // It returns the names of the users who stay deleted.
 func (b *File) Restore(ctx context.Context, c *control.Client, choice Choice, progress Progress,
@@ -43,15 +50,13 @@ func (b *File) Restore(ctx context.Context, c *control.Client, choice Choice, pr
 	if err != nil {
 		return nil, err
 	}
-	if err := checkSize(ctx, c, streams); err != nil {
-		return nil, err
-	}
 	existing, err := present(ctx, c, streams, choice.Replace)
 	if err != nil {
 		return nil, err
 	}
-	r := restoration{b: b, c: c, choice: choice, progress: progress}
-	if err := r.plan(ctx, streams, existing); err != nil {
+	r := restoration{b: b, c: c, choice: choice, progress: progress, streams: inOrder(streams), existing: existing,
+		probed: map[string]int64{}}
+	if err := r.plan(ctx); err != nil {
 		return nil, fmt.Errorf("nothing was changed: %w", err)
 	}
 	if !choice.DryRun {
@@ -65,20 +70,19 @@ func (b *File) Restore(ctx context.Context, c *control.Client, choice Choice, pr
 	return r.deleted, nil
 }
 
-// present returns the number of messages of the streams that exist. It fails if one of them may not
-// be replaced.
-func present(ctx context.Context, c *control.Client, streams []Stream, replace []string) (map[string]uint64, error) {
-	existing := map[string]uint64{}
+// present returns the streams that exist. It fails if one of them may not be replaced.
+func present(ctx context.Context, c *control.Client, streams []Stream, replace []string) (map[string]live, error) {
+	existing := map[string]live{}
 	var inTheWay []string
 	for _, s := range streams {
-		info, err := streamInfo(ctx, c, s.Name)
+		info, err := describe(ctx, c, s.Name)
 		switch {
 		case notFound(err):
 			continue
 		case err != nil:
 			return nil, fmt.Errorf("look for stream %s: %w", s.Name, err)
 		}
-		existing[s.Name] = info.State.Msgs
+		existing[s.Name] = info
 		if !slices.Contains(replace, s.Name) {
 			inTheWay = append(inTheWay, s.Name)
 		}
@@ -90,29 +94,60 @@ func present(ctx context.Context, c *control.Client, streams []Stream, replace [
 	return existing, nil
 }
 
-// checkSize refuses streams with more replicas than the cluster has nodes. The server would do that
-// too, but only after a stream of that name was deleted.
-func checkSize(ctx context.Context, c *control.Client, streams []Stream) error {
-	status, err := c.Status(ctx)
-	if err != nil {
-		return err
+// inOrder returns the streams in the order of their restore. A mirror or source follows its origin, so
+// that it copies nothing from a stream that is about to be replaced. It precedes an origin beside
+// which nats-server would not create it.
+func inOrder(streams []Stream) (sorted []Stream) {
+	find := func(name string) (config, bool) {
+		if i := indexOf(streams, name); i >= 0 {
+			return streams[i].config, true
+		}
+		return config{}, false
 	}
+	before := map[string][]Stream{} // what must precede a stream
 	for _, s := range streams {
-		switch n, err := s.replicas(); {
-		case err != nil:
-			return fmt.Errorf("stream %s: read its settings: %w", s.Name, err)
-		case n > status.ClusterSize:
-			return fmt.Errorf("nothing was changed, because stream %s has %d replicas and the cluster %d nodes: add "+
-				"nodes first", s.Name, n, status.ClusterSize)
+		cycle := s.config.cycle(find) != nil
+		for _, o := range s.config.origins() {
+			switch i := indexOf(streams, o.Name); {
+			case i < 0:
+			case cycle || s.config.stricterThan(streams[i].config):
+				before[o.Name] = append(before[o.Name], s)
+			default:
+				before[s.Name] = append(before[s.Name], streams[i])
+			}
 		}
 	}
-	return nil
+	seen := map[string]bool{}
+	var visit func(all []Stream)
+	visit = func(all []Stream) {
+		for _, s := range all {
+			if !seen[s.Name] {
+				seen[s.Name] = true
+				visit(before[s.Name])
+				sorted = append(sorted, s)
+			}
+		}
+	}
+	visit(streams)
+	return sorted
+}
+
+func indexOf(streams []Stream, name string) int {
+	return slices.IndexFunc(streams, func(s Stream) bool { return s.Name == name })
 }
 
 func (b *File) choose(choice Choice) ([]Stream, error) {
+	if m, lacks := b.lacks(""); lacks && choice.Access {
+		return nil, fmt.Errorf("nothing was changed, because the backup could not save %s", m)
+	}
+	for _, name := range slices.Concat(choice.Streams, choice.Replace) {
+		if m, lacks := b.lacks(name); lacks {
+			return nil, fmt.Errorf("nothing was changed, because the backup could not save %s", m)
+		}
+	}
 	var all []Stream
 	for _, name := range choice.Streams {
-		i := slices.IndexFunc(b.Streams, func(s Stream) bool { return s.Name == name })
+		i := indexOf(b.Streams, name)
 		if i < 0 {
 			return nil, fmt.Errorf("the backup has no stream %s", name)
 		}
@@ -135,15 +170,18 @@ func (s Stream) bringBack(ctx context.Context, c *control.Client, exists bool, p
 			}
 		}
 		deleted := exists
-		exists = true // from here on what exists is a part of this copy
-		err := s.restore(ctx, c, func(n int64) { progress(s.Name, n) })
-		if deleted && inUse(err) { // the server has just finished an attempt that was interrupted
+		err := s.restore(ctx, c, s.reader(), func(n int64) { progress(s.Name, n) })
+		exists = exists || !errors.As(err, new(notBegun)) // from here on what exists is a part of this copy
+		if deleted && inUse(err) {                        // the server has just finished an attempt that was interrupted
 			return again{err}
 		}
 		if err != nil {
 			return err
 		}
-		return s.settle(ctx, c)
+		if err := s.settle(ctx, c); err != nil {
+			return err
+		}
+		return insistFor(ctx, silence, func() error { return s.lower(ctx, c) })
 	})
 }
 
@@ -151,10 +189,24 @@ func (s Stream) bringBack(ctx context.Context, c *control.Client, exists bool, p
 type again struct{ error }
 
 // insist repeats a step while the cluster cannot do it.
-func insist(ctx context.Context, step func() error) error {
-	for start := time.Now(); ; {
-		err := step()
-		if err == nil || final(err) || time.Since(start) > patience || !await.Sleep(ctx, settlePoll) {
+func insist(ctx context.Context, step func() error) error { return insistFor(ctx, patience, step) }
+
+// insistFor gives up after the limit, at a final error, or when the cluster has refused for the grace
+// period.
+func insistFor(ctx context.Context, limit time.Duration, step func() error) error {
+	start := time.Now()
+	var refusedSince time.Time
+	for {
+		err, pause := step(), time.Second
+		switch {
+		case !doubtful(err):
+			refusedSince, pause = time.Time{}, settlePoll
+		case refusedSince.IsZero():
+			refusedSince = time.Now()
+		case time.Since(refusedSince) > grace:
+			return err
+		}
+		if err == nil || final(err) || time.Since(start) > limit || !await.Sleep(ctx, pause) {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package backup_test
 
 import (
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -46,5 +47,25 @@ func TestPruneKeepsTheNewest(t *testing.T) {
 		if !slices.Equal(left, c.want) {
 			t.Errorf("keep %d: left %q, want %q", c.keep, left, c.want)
 		}
+	}
+}
+
+func TestPruneKeepsTheLastCompleteBackup(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	names := []string{"unibus-20260101T020000Z.tar", "unibus-20260102T020000Z.tar.age",
+		"unibus-20260103T020000Z.incomplete.tar", "unibus-20260104T020000Z.incomplete.tar.age",
+		"unibus-20260105T020000Z.incomplete.tar"}
+	for _, name := range names {
+		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := backup.Prune(dir, 2); err != nil {
+		t.Fatal(err)
+	}
+	left, err := fs.Glob(os.DirFS(dir), "*")
+	if want := []string{names[1], names[3], names[4]}; err != nil || !slices.Equal(left, want) {
+		t.Errorf("left %q, %v; want %q", left, err, want)
 	}
 }

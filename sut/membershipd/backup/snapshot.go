@@ -6,11 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"strings"
 	"time"
 
-	"github.com/klauspost/compress/s2"
-	"github.com/nats-io/nats-server/v2/server/archive"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
@@ -39,13 +36,14 @@ type snapshot struct {
 	sub  *nats.Subscription
 }
 
-func openSnapshot(ctx context.Context, c *control.Client, stream string) (*snapshot, error) {
+func openSnapshot(ctx context.Context, c *control.Client, stream string, consumers bool) (*snapshot, error) {
 	sub, err := c.Conn().SubscribeSync(c.Conn().NewInbox())
 	if err != nil {
 		return nil, err
 	}
 	s := &snapshot{sub: sub}
-	request := map[string]any{"deliver_subject": sub.Subject, "chunk_size": chunkSize, "window_size": window}
+	request := map[string]any{"deliver_subject": sub.Subject, "chunk_size": chunkSize, "window_size": window,
+		"no_consumers": !consumers}
 	if err := call(ctx, c, "STREAM.SNAPSHOT."+stream, request, &s.meta); err != nil {
 		s.close()
 		return nil, err
@@ -88,70 +86,41 @@ func (s *snapshot) next(ctx context.Context) (*nats.Msg, error) {
 	return s.sub.NextMsgWithContext(ctx)
 }
 
-// check reads all messages of the copy, as nats-server does when it restores a stream.
-func (s *Stream) check(ctx context.Context, r io.Reader) error {
-	var state struct {
-		First uint64 `json:"first_seq"`
-		Last  uint64 `json:"last_seq"`
-	}
-	if err := json.Unmarshal(s.meta.State, &state); err != nil {
-		return fmt.Errorf("read its state: %w", err)
-	}
-	s.First, s.Last = state.First, state.Last
-	in := archive.NewReader(s2.NewReader(r))
-	for last := uint64(0); ; {
-		h, err := in.Next()
-		switch {
-		case err != nil:
-			return fmt.Errorf("cut short or damaged after message %d: %w", last, err)
-		case h.Name == "": // the mark at the end
-			return nil
-		case strings.HasPrefix(h.Name, "consumers/") && h.Sequence == 0:
-			var c struct {
-				Config struct {
-					Durable string `json:"durable_name"`
-				} `json:"config"`
-			}
-			if err := json.NewDecoder(in).Decode(&c); err != nil {
-				return fmt.Errorf("%s: %w", h.Name, err)
-			}
-			if c.Config.Durable != "" {
-				s.Consumers = append(s.Consumers, c.Config.Durable)
-			}
-		case h.Sequence > 0:
-			if h.Sequence <= last || h.Sequence > s.Last {
-				return fmt.Errorf("message %d after %d: damaged", h.Sequence, last)
-			}
-			last = h.Sequence
-			s.Messages++
-		}
-		if ctx.Err() != nil {
-			return ctx.Err()
-		}
-	}
+// write writes the copy as nats-server sent it.
+func (s Stream) write(w io.Writer) error {
+	_, err := io.Copy(w, s.reader())
+	return err
 }
 
-// replicas returns how many nodes the stream needs.
-func (s Stream) replicas() (int, error) {
-	var c struct {
-		Replicas int `json:"num_replicas"`
+func (s Stream) reader() io.Reader { return io.NewSectionReader(s.data, 0, s.data.Size()) }
+
+// lower gives a restored stream the limits back that were lifted for it.
+func (s Stream) lower(ctx context.Context, c *control.Client) error {
+	if len(s.lifted()) == 0 {
+		return nil
 	}
-	err := json.Unmarshal(s.meta.Config, &c)
-	return c.Replicas, err
+	if err := call(ctx, c, "STREAM.UPDATE."+s.Name, s.meta.Config, nil); err != nil {
+		return fmt.Errorf("set its limits again: %w", err)
+	}
+	return nil
 }
 
-// restore sends the copy to nats-server, which then creates the stream. If that fails, no part of
-// the stream stays.
-func (s Stream) restore(ctx context.Context, c *control.Client, progress func(copied int64)) error {
+// restore sends data to nats-server, which then creates the stream with lifted limits. If that
+// fails, no part of the stream stays.
+func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, progress func(copied int64)) error {
+	config, err := s.lifted().set(s.meta.Config)
+	if err != nil {
+		return fmt.Errorf("read its settings: %w", err)
+	}
 	var to struct {
 		Subject string `json:"deliver_subject"`
 	}
-	err := call(ctx, c, "STREAM.RESTORE."+s.Name, s.meta, &to)
+	err = call(ctx, c, "STREAM.RESTORE."+s.Name, meta{config, s.meta.State}, &to)
 	if refused(err) {
-		return err
+		return notBegun{err}
 	}
 	if err == nil {
-		if err = s.send(ctx, c, to.Subject, progress); err == nil {
+		if err = upload(ctx, c, to.Subject, data, progress); err == nil {
 			return nil
 		}
 		end(ctx, c, to.Subject)
@@ -162,6 +131,11 @@ func (s Stream) restore(ctx context.Context, c *control.Client, progress func(co
 	return fmt.Errorf("%w; the incomplete stream is deleted", err)
 }
 
+// notBegun is the error of a restore that has created nothing.
+type notBegun struct{ error }
+
+func (e notBegun) Unwrap() error { return e.error }
+
 // end tells nats-server that no more comes, and waits until it has unpacked the rest. If the stream is
 // deleted meanwhile, the server finds its own files missing, and the node must start again.
 func end(ctx context.Context, c *control.Client, subject string) {
@@ -170,17 +144,18 @@ func end(ctx context.Context, c *control.Client, subject string) {
 	_ = send(ctx, c, subject, nil, nil) // after an error the server gives up by itself
 }
 
-func (s Stream) send(ctx context.Context, c *control.Client, subject string, progress func(copied int64)) error {
+func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
 	buf := make([]byte, chunkSize)
 	start := time.Now()
 	for copied := int64(0); ; {
-		n, err := io.ReadFull(io.NewSectionReader(s.data, copied, chunkSize), buf)
-		if err != nil && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
+		n, err := io.ReadAtLeast(data, buf, 1)
+		if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a copy that is cut short
 			return err
 		}
 		err = send(ctx, c, subject, buf[:n], nil)
-		if copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < stall && await.Sleep(ctx, settlePoll) {
-			continue // the connected node does not know the subject yet, so no node has the chunk
+		for copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < stall &&
+			await.Sleep(ctx, settlePoll) { // the connected node does not know the subject yet, so no node has the chunk
+			err = send(ctx, c, subject, buf[:n], nil)
 		}
 		if err != nil || n == 0 { // an empty chunk is the end
 			return err

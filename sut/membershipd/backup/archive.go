@@ -1,0 +1,183 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/archive"
+)
+
+// A snapshot is an archive of nats-server: the state, the consumers, the messages, and an entry
+// without a name as its end. Only messages have a sequence.
+const (
+	stateEntry    = "state.json"
+	consumerEntry = "consumers/"
+)
+
+// entry is one entry of a snapshot.
+type entry struct {
+	archive.Header
+	content []byte // of a message: its headers, then its payload
+}
+
+func (e entry) isConsumer() bool { return e.Sequence == 0 && strings.HasPrefix(e.Name, consumerEntry) }
+func (e entry) isState() bool    { return e.Sequence == 0 && e.Name == stateEntry }
+func (e entry) isEnd() bool      { return e.Sequence == 0 && e.Name == "" }
+
+// ttl returns the message's own time to live: 0 if it has none, negative if it never expires.
+func (e entry) ttl() time.Duration {
+	_, rest, found := bytes.Cut(e.content[:e.HeaderSize], []byte("\r\n"+server.JSMessageTTL+":"))
+	if !found {
+		return 0
+	}
+	line, _, _ := bytes.Cut(rest, []byte("\r\n"))
+	value := string(bytes.TrimSpace(line))
+	if strings.EqualFold(value, "never") {
+		return -1
+	}
+	if d, err := time.ParseDuration(value); err == nil {
+		return d.Truncate(time.Second)
+	}
+	seconds, _ := strconv.ParseInt(value, 10, 64) // the server refuses other values in a trial
+	return time.Duration(seconds) * time.Second
+}
+
+// expired reports whether the message has outlived its TTL or the stream's maximum age.
+func (e entry) expired(maxAge time.Duration) bool {
+	age, ttl := time.Since(time.Unix(0, e.Timestamp)), e.ttl()
+	return ttl > 0 && age > ttl || ttl >= 0 && maxAge > 0 && age > maxAge
+}
+
+// readEntries calls each with all entries up to the end. The content is valid only during the call.
+func readEntries(r io.Reader, each func(entry) error) error {
+	in := archive.NewReader(s2.NewReader(r))
+	var content bytes.Buffer
+	for last := uint64(0); ; {
+		h, err := in.Next()
+		if err == nil {
+			content.Reset()
+			_, err = io.CopyN(&content, in, h.HeaderSize+h.PayloadSize)
+		}
+		if err != nil {
+			return fmt.Errorf("cut short or damaged after message %d: %w", last, err)
+		}
+		e := entry{*h, content.Bytes()}
+		if err := each(e); err != nil || e.isEnd() {
+			return err
+		}
+		last = h.Sequence
+	}
+}
+
+// writeEntries writes a snapshot with the entries that fill adds.
+func writeEntries(w io.Writer, fill func(add func(entry) error) error) error {
+	packed := s2.NewWriter(w, s2.WriterConcurrency(1))
+	out := archive.NewWriter(packed)
+	err := fill(func(e entry) error {
+		e.PayloadSize = int64(len(e.content)) - e.HeaderSize
+		if err := out.WriteHeader(&e.Header); err != nil {
+			return err
+		}
+		_, err := out.Write(e.content)
+		return err
+	})
+	return errors.Join(err, packed.Close())
+}
+
+// piped calls read with what write writes. It returns when both have ended. An error of write is
+// the error of the reader.
+func piped(write func(io.Writer) error, read func(io.Reader) error) error {
+	r, w := io.Pipe()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		w.CloseWithError(write(w))
+	}()
+	err := read(r)
+	r.CloseWithError(err)
+	<-done
+	return err
+}
+
+// fields are changes to a JSON object, by key.
+type fields map[string]any
+
+// set returns the object with these fields. The other fields stay as they are, because a newer
+// server has some that this program does not know.
+func (f fields) set(object json.RawMessage) (json.RawMessage, error) {
+	all := map[string]json.RawMessage{}
+	if err := json.Unmarshal(object, &all); err != nil || all == nil {
+		return nil, errors.Join(errors.New("not a JSON object"), err)
+	}
+	for key, value := range f {
+		var err error
+		if all[key], err = json.Marshal(value); err != nil {
+			return nil, err
+		}
+	}
+	return json.Marshal(all)
+}
+
+// savedConsumer is the content of a consumer's entry.
+type savedConsumer struct {
+	Config json.RawMessage `json:"config"`
+	State  json.RawMessage `json:"state"`
+}
+
+// check reads all messages of the copy, and describes them in s.
+func (s *Stream) check(ctx context.Context, r io.Reader) error {
+	if err := errors.Join(json.Unmarshal(s.meta.State, &s.state), json.Unmarshal(s.meta.Config, &s.config)); err != nil {
+		return fmt.Errorf("read its state and settings: %w", err)
+	}
+	s.First, s.Last = s.state.First, s.state.Last
+	var last uint64
+	return readEntries(r, func(e entry) error {
+		switch {
+		case e.isConsumer():
+			var c struct {
+				Config struct {
+					Durable string `json:"durable_name"`
+				} `json:"config"`
+			}
+			if err := json.Unmarshal(e.content, &c); err != nil {
+				return fmt.Errorf("%s: %w", e.Name, err)
+			}
+			if s.allConsumers++; c.Config.Durable != "" {
+				s.Consumers = append(s.Consumers, c.Config.Durable)
+			}
+		case e.Sequence > 0:
+			if e.Sequence <= last || e.Sequence > s.Last {
+				return fmt.Errorf("message %d after %d: damaged", e.Sequence, last)
+			}
+			last, s.largest = e.Sequence, max(s.largest, int64(len(e.content)))
+			if s.Messages++; e.expired(s.config.MaxAge) {
+				s.Expired++
+			}
+		}
+		return ctx.Err()
+	})
+}
+
+// edited returns a snapshot in which edit adds what takes the place of each entry.
+func edited(snapshot func(io.Writer) error, edit func(e entry, add func(entry) error) error) func(io.Writer) error {
+	return func(out io.Writer) error {
+		return piped(snapshot, func(in io.Reader) error {
+			err := writeEntries(out, func(add func(entry) error) error {
+				return readEntries(in, func(e entry) error { return edit(e, add) })
+			})
+			if err == nil {
+				_, err = io.Copy(io.Discard, in) // lets the snapshot end, or fail
+			}
+			return err
+		})
+	}
+}

@@ -1,0 +1,117 @@
+package backup
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// config has the settings of a stream that decide whether nats-server restores it.
+type config struct {
+	Name         string               `json:"name"`
+	Subjects     []string             `json:"subjects"`
+	Storage      string               `json:"storage"`
+	Retention    string               `json:"retention"`
+	Replicas     int                  `json:"num_replicas"`
+	Placement    *jetstream.Placement `json:"placement"`
+	MaxAge       time.Duration        `json:"max_age"`
+	MaxBytes     int64                `json:"max_bytes"`
+	MaxMsgs      int64                `json:"max_msgs"`
+	MaxMsgsPer   int64                `json:"max_msgs_per_subject"`
+	MaxMsgSize   int64                `json:"max_msg_size"`
+	MaxConsumers int                  `json:"max_consumers"`
+	AllowTTL     bool                 `json:"allow_msg_ttl"`
+	AllowRollup  bool                 `json:"allow_rollup_hdrs"`
+	Mirror       *origin              `json:"mirror"`
+	Sources      []origin             `json:"sources"`
+}
+
+// origin is a stream that another one mirrors or sources.
+type origin struct {
+	Name     string    `json:"name"`
+	Filter   string    `json:"filter_subject"`
+	External *struct{} `json:"external"`
+}
+
+// state is what a stream holds.
+type state struct {
+	Messages uint64 `json:"messages"`
+	Bytes    int64  `json:"bytes"`
+	First    uint64 `json:"first_seq"`
+	Last     uint64 `json:"last_seq"`
+}
+
+// origins returns the streams of this cluster that the stream copies.
+func (c config) origins() []origin {
+	all := slices.Clone(c.Sources)
+	if c.Mirror != nil {
+		all = append(all, *c.Mirror)
+	}
+	return slices.DeleteFunc(all, func(o origin) bool { return o.External != nil })
+}
+
+// stricterThan reports whether the stream copies the other one, but takes only smaller messages.
+// nats-server does not create such a stream while the other one exists.
+func (c config) stricterThan(other config) bool {
+	return c.MaxMsgSize > 0 && c.MaxMsgSize < other.MaxMsgSize && c.copies(other)
+}
+
+func (c config) copies(other config) bool {
+	return slices.ContainsFunc(c.origins(), func(o origin) bool { return o.Name == other.Name })
+}
+
+// cycle follows mirrors and sources as nats-server does when it creates the stream. It returns an error
+// if the server would see a cycle, which it also does in some streams that only share an origin.
+func (c config) cycle(find func(name string) (config, bool)) error {
+	visited := map[string]bool{}
+	for queue := []config{c}; len(queue) > 0; queue = queue[1:] {
+		at := queue[0]
+		visited[at.Name] = true
+		for _, o := range at.origins() {
+			if !visited[o.Name] {
+				if next, exists := find(o.Name); exists {
+					queue = append(queue, next)
+				}
+			} else if at.Mirror != nil || o.Filter == "" || at.takes(o.Filter) {
+				return fmt.Errorf("stream %s copies stream %s, which nats-server takes for a cycle: change or delete "+
+					"one of them first", at.Name, o.Name)
+			}
+		}
+	}
+	return nil
+}
+
+// takes reports whether a subject of the stream overlaps with this one.
+func (c config) takes(subject string) bool {
+	return slices.ContainsFunc(c.Subjects, func(s string) bool { return server.SubjectsCollide(s, subject) })
+}
+
+// hinderedBy reports whether nats-server may refuse the stream while the other one exists.
+func (c config) hinderedBy(other config) bool {
+	return slices.ContainsFunc(other.Subjects, c.takes) || c.copies(other) ||
+		len(c.origins()) > 0 && len(other.origins()) > 0 // they may close a cycle
+}
+
+// removesMessages reports whether messages can disappear without a request of an administrator.
+func (c config) removesMessages() bool {
+	return c.Retention != "limits" || c.MaxAge > 0 || c.MaxBytes > 0 || c.MaxMsgs > 0 || c.MaxMsgsPer > 0 ||
+		c.AllowTTL || c.AllowRollup
+}
+
+func (c config) inMemory() bool { return c.Storage == "memory" }
+
+// lifted returns the limits that the copy exceeds, with values that admit it. A stream keeps its
+// messages and consumers when these limits are lowered, but nats-server enforces them in a restore.
+func (s Stream) lifted() fields {
+	f := fields{}
+	if limit := s.config.MaxMsgSize; limit > 0 && s.largest > limit {
+		f["max_msg_size"] = s.largest
+	}
+	if limit := s.config.MaxConsumers; limit > 0 && s.allConsumers > limit {
+		f["max_consumers"] = s.allConsumers
+	}
+	return f
+}

@@ -1,0 +1,302 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"io/fs"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+const (
+	// electionTime is how long a backup waits for leaders, for all streams together.
+	electionTime = 30 * time.Second
+	// glance is how long a leader may take to describe its stream or consumer.
+	glance = 5 * time.Second
+	// together is how many streams or consumers are asked at once, so that their silences do not add up.
+	together = 64
+)
+
+// saving writes the content of a cluster.
+type saving struct {
+	*writer
+	c        *control.Client
+	request  Request
+	progress Progress
+}
+
+// run saves what it can, and lists the rest in the manifest.
+func (s saving) run(ctx context.Context) error {
+	names := s.request.Streams
+	if s.request.AllStreams {
+		var err error
+		if names, err = StreamNames(ctx, s.c); err != nil {
+			return fmt.Errorf("list the streams: %w", err)
+		}
+	}
+	if err := s.streams(ctx, names); err != nil {
+		return err
+	}
+	if err := s.access(ctx); err != nil {
+		return err
+	}
+	if len(s.manifest.SHA256) == 0 {
+		return fmt.Errorf("nothing can be saved: %s", join(s.manifest.Missing))
+	}
+	if len(s.manifest.Missing) > 0 {
+		s.manifest.Format = incompleteFormat
+	}
+	return errors.Join(s.addJSON(manifestPart, s.manifest), s.close())
+}
+
+// streams saves the streams in rounds. Those that fail wait for the next round, so that they delay
+// no other. The last round also takes streams without the consumers that do not answer.
+func (s saving) streams(ctx context.Context, names []string) error {
+	failed, err := s.round(ctx, names, false)
+	for start, last := time.Now(), false; err == nil && len(failed) > 0 && !last; {
+		if !await.Sleep(ctx, time.Second) {
+			return ctx.Err()
+		}
+		last, names = time.Since(start) >= s.request.Wait, nil
+		for _, m := range failed {
+			names = append(names, m.Stream)
+		}
+		failed, err = s.round(ctx, names, last)
+	}
+	s.manifest.Missing = append(s.manifest.Missing, failed...)
+	return err
+}
+
+// round tries each stream once, and returns those that deserve another attempt.
+func (s saving) round(ctx context.Context, names []string, last bool) (failed []Missing, _ error) {
+	for batch := range slices.Chunk(names, together) {
+		for i, err := range askAll(ctx, batch, s.look) {
+			name := batch[i]
+			if err == nil {
+				undo, e := s.mark()
+				if e != nil {
+					return nil, e
+				}
+				if err = s.stream(ctx, name, last); err != nil {
+					if e := undo(); e != nil {
+						return nil, errors.Join(err, e)
+					}
+				}
+			}
+			_, local := errors.AsType[*fs.PathError](err)
+			switch {
+			case ctx.Err() != nil:
+				return nil, ctx.Err()
+			case err == nil:
+			case notFound(err) && s.gone(ctx, name):
+				if !s.request.AllStreams { // otherwise it was deleted since it was listed
+					return nil, fmt.Errorf("stream %s: %w", name, err)
+				}
+			case denied(err):
+				return nil, fmt.Errorf("stream %s: %w", name, err)
+			case local:
+				s.manifest.Missing = append(s.manifest.Missing, Missing{Stream: name, Reason: reason(err)})
+			default:
+				failed = append(failed, Missing{Stream: name, Reason: reason(err)})
+			}
+		}
+	}
+	return failed, nil
+}
+
+// askAll asks about several names at once, each for a glance. It returns the errors in their order.
+func askAll(ctx context.Context, names []string, ask func(ctx context.Context, name string) error) []error {
+	errs := make([]error, len(names))
+	var wg sync.WaitGroup
+	turn := make(chan struct{}, together)
+	for i, name := range names {
+		turn <- struct{}{}
+		wg.Go(func() {
+			defer func() { <-turn }()
+			ctx, cancel := context.WithTimeout(ctx, glance)
+			defer cancel()
+			if errs[i] = ask(ctx, name); errors.Is(errs[i], context.DeadlineExceeded) {
+				errs[i] = errNoLeader
+			}
+		})
+	}
+	wg.Wait()
+	return errs
+}
+
+var errNoLeader = errors.New("no leader answers for it")
+
+// look fails unless the stream has a leader. Without one, a request for a snapshot gets no answer.
+func (s saving) look(ctx context.Context, name string) error {
+	info, err := streamInfo(ctx, s.c, name)
+	if err == nil && !led(info.Cluster) {
+		return errNoLeader
+	}
+	return err
+}
+
+// gone reports whether the cluster has no such stream. A node that lacks its copy says "not found", too.
+func (s saving) gone(ctx context.Context, name string) bool {
+	names, err := StreamNames(ctx, s.c)
+	return err == nil && !slices.Contains(names, name)
+}
+
+// stream saves one stream, and reads it again. nats-server gives up a snapshot at the first consumer
+// that does not answer. With ownConsumers, the consumers are therefore asked from here.
+func (s saving) stream(ctx context.Context, name string, ownConsumers bool) error {
+	err := askAll(ctx, []string{name}, s.look)[0] // the streams before it may have taken long
+	if err != nil {
+		return err
+	}
+	var consumers []entry
+	var missing []Missing
+	if ownConsumers {
+		consumers, missing = askConsumers(ctx, s.c, name)
+	}
+	snap, err := openSnapshot(ctx, s.c, name, !ownConsumers)
+	if err != nil {
+		return err
+	}
+	defer snap.close()
+	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress(name, n) }) }
+	if ownConsumers {
+		content = withConsumers(content, consumers)
+	}
+	if err := s.addJSON(streamsDir+name+metaPart, snap.meta); err != nil {
+		return err
+	}
+	data, err := s.addFrom(streamsDir+name+dataPart, content)
+	if err != nil {
+		return err
+	}
+	copied := Stream{meta: snap.meta}
+	if err := copied.check(ctx, data); err != nil {
+		return err
+	}
+	s.manifest.Messages[name] = copied.Messages
+	s.manifest.Missing = append(s.manifest.Missing, missing...)
+	return nil
+}
+
+// withConsumers adds consumers to a snapshot that has none.
+func withConsumers(snapshot func(io.Writer) error, consumers []entry) func(io.Writer) error {
+	return edited(snapshot, func(e entry, add func(entry) error) (err error) {
+		if !e.isState() {
+			return add(e)
+		}
+		if e.content, err = (fields{"consumer_count": len(consumers)}).set(e.content); err != nil {
+			return err
+		}
+		for _, e := range append([]entry{e}, consumers...) {
+			if err := add(e); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
+
+// askConsumers returns the consumers of a stream as entries of a snapshot, and those that do not
+// answer. It must precede the snapshot, so that no consumer is ahead of the messages.
+func askConsumers(ctx context.Context, c *control.Client, stream string) (saved []entry, missing []Missing) {
+	names, err := consumerNames(ctx, c, stream)
+	if err != nil {
+		return nil, []Missing{{Stream: stream, Consumer: everyConsumer, Reason: reason(err)}}
+	}
+	var mu sync.Mutex
+	errs := askAll(ctx, names, func(ctx context.Context, name string) error {
+		e, err := askConsumer(ctx, c, stream, name)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			saved = append(saved, e)
+		}
+		return err
+	})
+	if errors.Join(errs...) != nil {
+		if now, err := consumerNames(ctx, c, stream); err == nil {
+			for i, name := range names {
+				if !slices.Contains(now, name) { // deleted meanwhile
+					errs[i] = nil
+				}
+			}
+		}
+	}
+	for i, err := range errs {
+		if err != nil {
+			missing = append(missing, Missing{Stream: stream, Consumer: names[i], Reason: reason(err)})
+		}
+	}
+	slices.SortFunc(saved, func(a, b entry) int { return strings.Compare(a.Name, b.Name) })
+	return saved, missing
+}
+
+func askConsumer(ctx context.Context, c *control.Client, stream, name string) (entry, error) {
+	var info struct {
+		Config json.RawMessage `json:"config"`
+		consumerPosition
+		Unacknowledged int `json:"num_ack_pending"`
+		Cluster        *struct {
+			Leader string `json:"leader"`
+		} `json:"cluster"`
+	}
+	if err := call(ctx, c, "CONSUMER.INFO."+stream+"."+name, nil, &info); err != nil {
+		return entry{}, err
+	}
+	if info.Cluster != nil && info.Cluster.Leader == "" {
+		return entry{}, errNoLeader
+	}
+	if info.Unacknowledged > 0 { // the answer does not say which ones, so all are delivered again
+		info.Delivered = info.AckFloor
+	}
+	config, err1 := fields{"name": name}.set(info.Config)
+	position, err2 := json.Marshal(info.consumerPosition)
+	content, err3 := json.Marshal(savedConsumer{config, position})
+	e := entry{content: content}
+	e.Name, e.Timestamp = consumerEntry+name, time.Now().UnixNano()
+	return e, errors.Join(err1, err2, err3)
+}
+
+// consumerPosition has the same form in a consumer's description and in its saved state.
+type consumerPosition struct {
+	Delivered server.SequencePair `json:"delivered"`
+	AckFloor  server.SequencePair `json:"ack_floor"`
+}
+
+// access saves users, roles, rooms, members and settings.
+func (s saving) access(ctx context.Context) error {
+	var access control.File
+	var settings []control.Setting
+	err := insistFor(ctx, s.request.Wait, func() (err error) {
+		if access, err = s.c.Export(ctx); err == nil {
+			settings, err = s.c.List(ctx)
+		}
+		return err
+	})
+	if ctx.Err() != nil || denied(err) {
+		return cmp.Or(err, ctx.Err())
+	}
+	if err != nil {
+		s.manifest.Missing = append(s.manifest.Missing, Missing{Reason: reason(err)})
+		return nil
+	}
+	text, err := access.YAML()
+	if err != nil {
+		return err
+	}
+	settings = slices.DeleteFunc(settings, func(s control.Setting) bool {
+		return strings.HasPrefix(s.Name, control.ReservedPrefix)
+	})
+	return errors.Join(s.add(accessPart, text), s.addJSON(settingsPart, settings))
+}
