@@ -135,7 +135,8 @@ type savedConsumer struct {
 
 // check reads all messages of the copy, and describes them in s.
 func (s *Stream) check(ctx context.Context, r io.Reader) error {
-	if err := errors.Join(json.Unmarshal(s.meta.State, &s.state), json.Unmarshal(s.meta.Config, &s.config)); err != nil {
+	err := errors.Join(json.Unmarshal(s.meta.State, &s.state), json.Unmarshal(s.meta.Config, &s.config))
+	if err != nil {
 		return fmt.Errorf("read its state and settings: %w", err)
 	}
 	s.First, s.Last = s.state.First, s.state.Last

@@ -171,7 +171,8 @@ func (s Stream) bringBack(ctx context.Context, c *control.Client, exists bool, p
 		}
 		deleted := exists
 		err := s.restore(ctx, c, s.reader(), func(n int64) { progress(s.Name, n) })
-		exists = exists || !errors.As(err, new(notBegun)) // from here on what exists is a part of this copy
+		// From here on, what exists is a part of this copy.
+		exists = exists || !errors.As(err, new(notBegun))
 		if deleted && inUse(err) {                        // the server has just finished an attempt that was interrupted
 			return again{err}
 		}

@@ -24,7 +24,7 @@ const (
 	electionTime = 30 * time.Second
 	// glance is how long a leader may take to describe its stream or consumer.
 	glance = 5 * time.Second
-	// together is how many streams or consumers are asked at once, so that their silences do not add up.
+	// together is how many streams or consumers are asked at once, so that timeouts overlap.
 	together = 64
 )
 
@@ -146,7 +146,7 @@ func (s saving) look(ctx context.Context, name string) error {
 	return err
 }
 
-// gone reports whether the cluster has no such stream. A node that lacks its copy says "not found", too.
+// gone reports whether the cluster has no such stream. A node without its copy also says so.
 func (s saving) gone(ctx context.Context, name string) bool {
 	names, err := StreamNames(ctx, s.c)
 	return err == nil && !slices.Contains(names, name)
