@@ -43,7 +43,7 @@ func (d *Daemon) rewriteAfterFailure() error {
 		d.log.Info("the server has failed before: writing its latest files again")
 		d.guard.SetReason("writing the latest files again after a failure")
 		defer d.guard.SetReason("")
-		err = durable.Rewrite(filepath.Join(d.cfg.DataDir, "jetstream"), failed.ModTime().Add(-rewriteWithin))
+		err = durable.Rewrite(storeDir(d.cfg.DataDir), failed.ModTime().Add(-rewriteWithin))
 	}
 	if err != nil {
 		return fmt.Errorf("write the latest files again: %w", err)
