@@ -105,18 +105,17 @@ func clockAge() engine.Scenario {
 			})
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			ids := func(id, text, when string, known, again check.Bound) reports.Claim {
-				return engine.Claim(id, text, check.Measured{Names: []string{agedPrefix + when},
-					Bounds: []check.Bound{known, again}})
+			ids := func(id, text, when string) reports.Claim {
+				c := engine.Claim(id, text, check.Measured{Names: []string{agedPrefix + when},
+					Bounds: []check.Bound{check.Exactly("ids_known", agedMessages), check.Exactly("ids_stored_again", 0)}})
+				c.Information = when != "before" // NATS promises deduplication only with right clocks
+				return c
 			}
 			return slices.Concat([]reports.Claim{
 				nothingExpired(4),
-				ids("ids-known", "While the clocks are right, every message id of the last two minutes is known.", "before",
-					check.Exactly("ids_known", agedMessages), check.Exactly("ids_stored_again", 0)),
-				ids("ids-wrong-clock", "The figures tell how many ids a leader knows whose clock is an hour ahead.", "wrong",
-					check.AtLeast("ids_known", 0), check.AtLeast("ids_stored_again", 0)),
-				ids("ids-corrected-clock", "The figures tell how many ids it knows once its clock is right.", "corrected",
-					check.AtLeast("ids_known", 0), check.AtLeast("ids_stored_again", 0)),
+				ids("ids-known", "While the clocks are right, every message id of the last two minutes is known.", "before"),
+				ids("ids-wrong-clock", "A leader whose clock is an hour ahead knows these ids.", "wrong"),
+				ids("ids-corrected-clock", "It knows them once its clock is right again.", "corrected"),
 			}, clockClaims(r, daysReplicas, minutesReplicas, windowReplicas))
 		},
 	}

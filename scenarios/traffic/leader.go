@@ -87,11 +87,11 @@ func recordLeader(measurement, name string) engine.Step {
 	})
 }
 
-// ReadFromNode claims that everything was read back from the node of [ReadBackFrom]. It is
-// inconclusive if another node led.
+// ReadFromNode is the precondition that everything was read back from the node of [ReadBackFrom].
+// The run is inconclusive if another node led.
 func ReadFromNode() reports.Claim {
 	return engine.Claim("read-from-node", fmt.Sprintf("The node that was down led %s before and after everything was "+
 		"read back.",
 		OrdersStream), check.Measured{Names: []string{leaderPrefix}, Min: 2,
-		Needs: []check.Bound{check.Exactly("node_leads", 1)}, Bounds: []check.Bound{check.AtLeast("node_leads", 0)}})
+		Needs: []check.Bound{check.Exactly("node_leads", 1)}})
 }

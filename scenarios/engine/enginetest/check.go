@@ -37,6 +37,7 @@ func Check(t *testing.T, scenarios ...engine.Scenario) {
 					p.checkMarks()
 					p.checkCounts()
 					p.checkAvailability()
+					p.checkBounds()
 				}
 			}
 		})
@@ -126,14 +127,15 @@ func (p plan) checkClaims() {
 
 // params is what these checks read of a claim's parameters.
 type params struct {
-	Window  check.Window `json:"window"`
-	Marks   []string     `json:"marks"`
-	Min     int          `json:"min"`
-	Names   []string     `json:"names"`
-	Kinds   []string     `json:"kinds"`
-	Target  string       `json:"target"`
-	Targets []string     `json:"targets"`
-	MaxGap  float64      `json:"max_gap_seconds"`
+	Window  check.Window  `json:"window"`
+	Marks   []string      `json:"marks"`
+	Min     int           `json:"min"`
+	Names   []string      `json:"names"`
+	Kinds   []string      `json:"kinds"`
+	Target  string        `json:"target"`
+	Targets []string      `json:"targets"`
+	MaxGap  float64       `json:"max_gap_seconds"`
+	Bounds  []check.Bound `json:"bounds"`
 }
 
 func (p plan) params(c reports.Claim) (ps params) {
@@ -206,6 +208,17 @@ func (p plan) checkAvailability() {
 		}
 		if held, known := p.lasts(ps.Window); known && ps.MaxGap > 0 && ps.MaxGap >= held.Seconds() {
 			p.errorf("%s allows a gap of %g s in a window that may last %v", c.ID, ps.MaxGap, held)
+		}
+	}
+}
+
+// checkBounds rejects a claim that counts as verified whatever is measured. No figure is negative.
+func (p plan) checkBounds() {
+	for _, c := range p.claims {
+		for _, b := range p.params(c).Bounds {
+			if !c.Information && b.AtMost == nil && (b.AtLeast == nil || *b.AtLeast <= 0) {
+				p.errorf("the bound %q of %s cannot be broken", b, c.ID)
+			}
 		}
 	}
 }
