@@ -123,8 +123,7 @@ func read(ctx context.Context, store jetstream.ObjectStore, op *history.Op) erro
 	return err
 }
 
-// Drain implements Workload. It reads every object that was put and not deleted. One that cannot be
-// read, although the cluster serves, is missing.
+// Drain implements Workload. It reads every object that was put and not deleted.
 func (w *Files) Drain(ctx context.Context, _ *Env) error {
 	c, err := w.Connected()
 	if err != nil {
@@ -143,31 +142,52 @@ func (w *Files) Drain(ctx context.Context, _ *Env) error {
 	return c.drain(ctx, w.Target, w.stream(), w.item)
 }
 
-// readLast repeats a read that fails, and records the last one.
+// readLast repeats a read that fails, and records the last one. An object with missing or damaged
+// chunks counts as not found. Any other failure proves nothing about the object, and is returned.
 func (w *Files) readLast(ctx context.Context, c *Client, name string) error {
 	var found history.Op
 	err := pace.Until(ctx, lastRead, drainRetry, func(ctx context.Context) error {
 		store := w.open(ctx, c)
 		if store == nil {
-			return pace.Permanent(fmt.Errorf("%s does not answer", w.Target))
+			return fmt.Errorf("%s does not answer", w.Target)
 		}
-		ctx, cancel := context.WithTimeout(ctx, fileTimeout)
+		reading, cancel := context.WithTimeout(ctx, fileTimeout)
 		defer cancel()
 		found = history.Op{Key: name}
-		return read(ctx, store, &found)
+		err := read(reading, store, &found)
+		if errors.Is(err, jetstream.ErrDigestMismatch) || err != nil && w.lacksChunks(ctx, c, store, name) {
+			c.env.note("the object "+name+" is damaged", Shorten(err.Error()), nil)
+			return nil
+		}
+		return err
 	})
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
+	if err != nil {
+		return fmt.Errorf("read the object %s: %w", name, err)
 	}
 	op := history.Op{Kind: history.Get, Target: w.Target, Key: name}
 	c.Do(ctx, &op, fileTimeout, func(context.Context) error {
 		op.Value = found.Value
 		return nil
 	})
-	if err != nil {
-		c.env.note("cannot read the object "+name, Shorten(err.Error()), nil)
-	}
 	return nil
+}
+
+// lacksChunks reports whether the stream's leader has fewer chunks than the object's description
+// names.
+func (w *Files) lacksChunks(ctx context.Context, c *Client, store jetstream.ObjectStore, name string) bool {
+	ctx, cancel := context.WithTimeout(ctx, APITimeout)
+	defer cancel()
+	object, err := store.GetInfo(ctx, name)
+	if err != nil {
+		return false
+	}
+	stream, err := c.JS.Stream(ctx, w.stream())
+	if err != nil {
+		return false
+	}
+	chunks := "$O." + w.Target + ".C." + object.NUID
+	info, err := stream.Info(ctx, jetstream.WithSubjectFilter(chunks))
+	return err == nil && led(info) == nil && info.State.Subjects[chunks] < uint64(object.Chunks)
 }
 
 // item names an object by its description. Its parts have names that no client uses.
