@@ -45,6 +45,8 @@ func SeededBugs() []SeededBug {
 			slices.Concat(fails("nothing-expired", check.CodeOutOfBounds), fails("replicas-agree", check.CodeReplicasDiffer))},
 		{"healthz-cached", "/healthz repeats an answer for a minute", "lone-node-leader",
 			fails("never-ready-alone", check.CodeReadyNoQuorum)},
+		{"healthz-ignores-streams", "/healthz is 200 while a node still copies the users' streams", "rebuild-in-turn",
+			fails("healthy-means-copied", check.CodeOutOfBounds)},
 		{"healthz-process", "/healthz is 200 whenever the process runs", "lone-node-leader",
 			fails("never-ready-alone", check.CodeReadyNoQuorum)},
 		{"index-lost-on-reconnect", "a node ignores changes of users after its feed was interrupted", "user-add-partition",
