@@ -132,8 +132,16 @@ packages: ## archives, deb and rpm packages of this commit in dist/, and contain
 test-packages: ## install the deb packages of dist/ on Debian hosts in containers
 	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
 
-lint: ## golangci-lint
-	golangci-lint run ./...
+# Code that is older than this commit gets no lint pass of its own.
+LINT_SINCE = a09a63c
+LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+
+# With the flags of the tests, so that no package is compiled twice.
+lint: export CGO_ENABLED = 0
+lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+lint: ## go vet, and golangci-lint on new code; the first call builds the linter
+	$(GO) vet ./...
+	$(GO) run $(LINTER) run $$(git cat-file -e $(LINT_SINCE) 2>/dev/null && echo --new-from-rev $(LINT_SINCE)) ./...
 
 fmt: ## gofmt
 	gofmt -l -w .
