@@ -7,8 +7,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nats.go/jetstream"
-
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -19,21 +17,29 @@ import (
 // headerRoom is more than the bytes that clients and servers add to a message.
 const headerRoom = 1024
 
-// origins are the streams that an object mirrors or sources.
-func origins(o workload.Object) []*jetstream.StreamSource {
-	switch c := o.StreamConfig; {
-	case c == nil:
+// origin is a stream that another one mirrors or sources, and how.
+type origin struct {
+	name                     string
+	remote, filtered, starts bool
+}
+
+func origins(o workload.Object) (all []origin) {
+	if o.StreamConfig == nil {
 		return nil
-	case c.Mirror != nil:
-		return []*jetstream.StreamSource{c.Mirror}
-	default:
-		return slices.DeleteFunc(slices.Clone(c.Sources), func(s *jetstream.StreamSource) bool { return s == nil })
 	}
+	for _, s := range append(slices.Clone(o.StreamConfig.Sources), o.StreamConfig.Mirror) {
+		if s != nil {
+			all = append(all, origin{name: s.Name, remote: s.External != nil || s.Domain != "",
+				filtered: s.FilterSubject != "" || len(s.SubjectTransforms) > 0,
+				starts:   s.OptStartSeq > 0 || s.OptStartTime != nil})
+		}
+	}
+	return all
 }
 
 func originNames(o workload.Object) (names []string) {
 	for _, s := range origins(o) {
-		names = append(names, s.Name)
+		names = append(names, s.name)
 	}
 	return names
 }
@@ -44,15 +50,15 @@ func (f *File) incomparable(o workload.Object) string {
 	own := *o.StreamConfig
 	own.Mirror, own.Sources = nil, nil
 	for _, s := range origins(o) {
-		at := slices.IndexFunc(f.Load, func(l Load) bool { return l.Do == doPublish && l.To == s.Name })
+		at := slices.IndexFunc(f.Load, func(l Load) bool { return l.Do == doPublish && l.To == s.name })
 		switch {
-		case s.External != nil || s.Domain != "":
-			return s.Name + " is in another account or domain"
+		case s.remote:
+			return s.name + " is in another account or domain"
 		case at < 0:
-			return "no test client of the kind 'publish' writes to " + s.Name
-		case s.FilterSubject != "" || len(s.SubjectTransforms) > 0 || own.SubjectTransform != nil:
+			return "no test client of the kind 'publish' writes to " + s.name
+		case s.filtered || own.SubjectTransform != nil:
 			return "it filters or transforms subjects"
-		case s.OptStartSeq > 0 || s.OptStartTime != nil || own.FirstSeq > 0:
+		case s.starts || own.FirstSeq > 0:
 			return "it has a start of its own"
 		case own.MaxMsgSize > 0 && int(own.MaxMsgSize) < cmp.Or(f.Load[at].Size, traffic.PayloadBytes)+headerRoom:
 			return "it limits the size of messages"
