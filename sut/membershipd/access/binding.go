@@ -44,7 +44,8 @@ func (b Binding) Check() error {
 // Releases without bindings must keep serving the user, during a rolling upgrade and after a
 // rollback. They quarantine a [User] with an unknown field, so the binding is a record of its own.
 // Its message has the header of a deletion, which makes those releases ignore the value. Their
-// snapshots then lack it: see [Index.UnreadBindings].
+// snapshots then lack it: see [Index.UnreadBindings]. After a rollback they quarantine the bindings
+// in the node's own copy on disk, which affects no user.
 type BindingRecord struct {
 	Schema         int     `json:"schema"`
 	User           string  `json:"user"`

@@ -17,7 +17,7 @@ func TestBinding(t *testing.T) {
 	stored := record(t, access.Users, access.BindingKey("alice"), 2,
 		access.BindingRecord{Schema: access.Schema, User: "alice", SSO: account})
 	x := access.NewIndex()
-	want := func(when string, b access.StoredBinding) {
+	want := func(when string, b access.StoredBinding) (loaded *access.Index) {
 		t.Helper()
 		var snapshot bytes.Buffer
 		if err := x.WriteSnapshot(&snapshot, access.Header{}); err != nil {
@@ -32,6 +32,7 @@ func TestBinding(t *testing.T) {
 				t.Errorf("%s: got %+v, want %+v", when, u.SSO, b)
 			}
 		}
+		return loaded
 	}
 	// A release without bindings takes the record for a deletion.
 	x.Apply(userRecord(t, 1, "alice", key, "member"), access.Record{Bucket: access.Users, Key: stored.Key, Revision: 2})
@@ -50,5 +51,9 @@ func TestBinding(t *testing.T) {
 		Role: "member", Generation: 3}))
 	want("the next user of that name", access.StoredBinding{Revision: 2})
 	x.Apply(access.Record{Bucket: access.Users, Key: stored.Key, Revision: 5, Value: []byte("junk")})
-	want("quarantined", access.StoredBinding{Revision: 5, Unknown: true})
+	x = want("quarantined", access.StoredBinding{Revision: 5, Unknown: true})
+	// After a rollback, the snapshot also has valid bindings in quarantine.
+	x.ReadBinding(record(t, access.Users, stored.Key, 5,
+		access.BindingRecord{Schema: access.Schema, User: "alice", UserGeneration: 3, SSO: account}))
+	want("read after a restart", access.StoredBinding{Binding: account, Revision: 5})
 }

@@ -204,6 +204,10 @@ func (x *Index) addLine(line string) error {
 	if err != nil || why == "" {
 		return fmt.Errorf("snapshot: %w: a line is not a record", ErrDamaged)
 	}
+	if IsBinding(b, key) { // perhaps by a release without bindings, which found it on this disk
+		x.unread[key] = n
+		return nil
+	}
 	x.quarantine[b][key] = Quarantine{Bucket: b, Key: key, Revision: n, Why: why}
 	return nil
 }
