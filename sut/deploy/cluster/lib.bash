@@ -402,8 +402,8 @@ vouches() {
 	{
 		http_functions "$1"
 		cat <<EOF
-[[ \$(http_get /statusz) == *'"data":'* ]] || old=1
 http_get /healthz >/dev/null
+[[ \$(http_get /statusz) == *'"data":'* ]] || old=1
 echo "$1 is healthy\${old:+; not examined: its copies of streams, which its version does not report}"
 EOF
 	} | change "$1" "check whether the node is healthy"
