@@ -163,7 +163,7 @@ func (b *bus) everything(t *testing.T) []model.Vector {
 			clocks := 0
 			for _, s := range v {
 				switch s.Metric[model.MetricNameLabel] {
-				case "unibus_posture_degraded":
+				case "unibus_posture_degraded", "unibus_data_behind", "unibus_data_leaderless", "unibus_data_no_quorum":
 					whole = whole && s.Value == 0
 				case "unibus_peer_seen_seconds":
 					whole = whole && s.Value >= 0
@@ -186,7 +186,7 @@ func (b *bus) everything(t *testing.T) []model.Vector {
 // breakages say, for each alert, how the metrics of a healthy cluster change when its fault is
 // there.
 var breakages = map[string]func(recorded){
-	"UnibusNoNodeHealthy":      func(r recorded) { r.with("unibus_ready").set(0) },
+	"UnibusNoNodeHealthy":      func(r recorded) { r.with("unibus_serves").set(0) },
 	"UnibusQuorumLost":         func(r recorded) { r.with("unibus_quorum_have")[:1].set(1) },
 	"UnibusLeadersDiffer":      func(r recorded) { r.with("unibus_meta_leader")[:1].label("leader", "n9") },
 	"UnibusDegraded":           func(r recorded) { r.with("unibus_posture_degraded")[:1].set(1) },
@@ -214,7 +214,12 @@ var breakages = map[string]func(recorded){
 	"UnibusBucketFilling": func(r recorded) {
 		r.with("unibus_bucket_bytes", "bucket", "UNIBUS_users")[:1].set(90 << 20)
 	},
-	"UnibusCatchupSnapshots": func(r recorded) { r.with("unibus_catchup_snapshots_total")[:1].grow(0.01) },
+	"UnibusCatchupSnapshots":    func(r recorded) { r.with("unibus_catchup_snapshots_total")[:1].grow(0.01) },
+	"UnibusStreamsUnavailable":  func(r recorded) { r.with("unibus_data_no_quorum")[:1].set(1) },
+	"UnibusStreamsBehind":       func(r recorded) { r.with("unibus_data_behind")[:1].set(1) },
+	"UnibusStreamsUnreplicated": func(r recorded) { r.with("unibus_data_unreplicated")[:1].set(1) },
+	"UnibusSpaceLow":            func(r recorded) { r.with("unibus_limit_state")[:1].set(1) },
+	"UnibusSpaceExhausted":      func(r recorded) { r.with("unibus_limit_state")[:1].set(2) },
 	"UnibusAPIUnavailable": func(r recorded) {
 		r.with("unibus_api_requests_total")[:1].grow(1)
 		r.with("unibus_api_requests_total")[:1].label("code", "unavailable")
@@ -248,6 +253,8 @@ func TestRules(t *testing.T) {
 	b := converged(t)
 	vectors := b.everything(t)
 	healthy, exposed := record(vectors...), known(vectors...)
+	healthy.with("unibus_limit_state", "limit", "disk").set(0) // the test's machine may have a full one
+	healthy.with("unibus_data_unreplicated").set(0)            // the tests' streams have one replica
 	for _, r := range readRules(t) {
 		t.Run(r.Alert, func(t *testing.T) {
 			checkNames(t, r.Alert, r.Expr, exposed)

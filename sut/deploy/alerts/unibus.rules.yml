@@ -7,7 +7,8 @@ groups:
   - name: unibus-cluster
     rules:
       - alert: UnibusNoNodeHealthy
-        expr: max by (job) (unibus_ready) == 0 or sum by (job) (up{job=~"unibus.*"}) == 0
+        # Nodes that serve and only wait for a stream do not count. Earlier releases lack unibus_serves.
+        expr: max by (job) (unibus_serves or unibus_ready) == 0 or sum by (job) (up{job=~"unibus.*"}) == 0
         for: 30s
         labels:
           severity: critical
@@ -291,6 +292,69 @@ groups:
           runbook: >-
             One after a restart is normal. So many mean that a replica falls behind again and again.
             Look at disk and network of the other hosts.
+
+  - name: unibus-data
+    rules:
+      - alert: UnibusStreamsUnavailable
+        expr: max by (job) (unibus_data_leaderless + unibus_data_no_quorum and unibus_serves == 1) > 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $value }} streams or consumers of {{ $labels.job }} have no leader.'
+          runbook: >-
+            Run "membershipd status": the lines below "data" name them and their nodes. Start those
+            nodes with their present data. A node that is rebuilt comes back without the streams of
+            which it had the only replica.
+
+      - alert: UnibusStreamsBehind
+        expr: unibus_data_behind > 0 or unibus_data_examined == 0
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} lacks a current replica of some streams or consumers.'
+          runbook: >-
+            Run "membershipd status": it names them and shows how far each copy is. After a rebuild
+            large streams take this long. Stop no other node until it says "any node can fail". If
+            nothing moves, look at the disk and the log of this node.
+
+      - alert: UnibusStreamsUnreplicated
+        expr: max by (job) (unibus_data_unreplicated) > 0
+        for: 1h
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} streams or consumers of {{ $labels.job }} stop if one node fails.'
+          runbook: >-
+            They have one or two replicas, and "membershipd status" names them. Give each three, for
+            example with "nats stream edit NAME --replicas 3". Silence this alert if you want them so.
+
+      - alert: UnibusSpaceLow
+        # From 80 % of a limit, and from 90 % of the disk.
+        expr: unibus_limit_bytes / unibus_limit_max_bytes and unibus_limit_state == 1
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: >-
+            {{ $labels.instance }} is at {{ $value | humanizePercentage }} of the limit
+            "{{ $labels.limit }}".
+          runbook: >-
+            Publishes fail at the limit. "membershipd status" shows the sizes below "space". Delete
+            messages or give streams a maximum age or size. Or raise --max-store (for "streams" and
+            "store") or --max-memory on all nodes, or enlarge the disk.
+
+      - alert: UnibusSpaceExhausted
+        expr: unibus_limit_state == 2
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has reached the limit "{{ $labels.limit }}": publishes fail.'
+          runbook: >-
+            "membershipd status" shows the sizes below "space". Purge or delete streams. Or raise
+            --max-store (for "streams" and "store") or --max-memory on one node after the other, or
+            free space on the disk.
 
   - name: unibus-api
     rules:
