@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"syscall"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
@@ -16,6 +17,9 @@ import (
 
 // ExitsClaim is the id of [NoUnplannedExit].
 const ExitsClaim = "no-unplanned-exit"
+
+// exitSlack is how much later than a step a backend may notice an exit.
+const exitSlack = 2 * time.Second
 
 // NoUnplannedExit claims that the plan caused every exit of a server. The engine adds it to every
 // scenario without [Scenario.OutsideFaults].
@@ -145,5 +149,5 @@ func (r *Run) blameExits() {
 	first, found := r.firstUnplannedExit()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.errs = slices.DeleteFunc(r.errs, func(f failure) bool { return found && f.at >= first })
+	r.errs = slices.DeleteFunc(r.errs, func(f failure) bool { return found && f.at >= first-int64(exitSlack) })
 }
