@@ -61,7 +61,7 @@ func (s *Sealed) JudgeBy(claims []Claim) (Proof, error) {
 
 func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 	p := Proof{Format: ProofFormat, Evidence: ev, Claims: []ClaimResult{}, SelfTests: []SelfTest{},
-		Faults: history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h), JudgedBy: thisVersion()}
+		Faults: history.Faults(h), Ops: len(h.Ops), Stopped: stopReason(h, ev.Errors), JudgedBy: thisVersion()}
 	for _, c := range ev.Claims {
 		if time.Now().After(deadline) {
 			return Proof{}, ErrTooSlow

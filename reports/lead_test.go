@@ -163,6 +163,17 @@ func TestCausesComeFirst(t *testing.T) {
 	}
 }
 
+func TestPanicLeadsTheStepThatItBroke(t *testing.T) {
+	h := smallHistory()
+	exit := history.Exit{Node: "n1", At: 2 * second, Code: 2, Panicked: true, Said: "panic: nil map"}
+	h.Events = append(h.Events, exit.Event(), history.Event{At: 8 * second, Kind: "phase", Name: "stop n1"},
+		history.Event{At: 9 * second, Kind: "note", Name: "harness error", Detail: "stop n1: it does not run"})
+	_, all := outputs(t, h, sampleEvidence("node-kill", needsMark("open"), tooSlow(),
+		positive("no-unplanned-exit", "No server exits.", check.Exits{})))
+	wantInOrder(t, all, "panic: nil map", "it does not run", "1 claim without a verdict")
+	wantNowhere(t, all, "has no mark|harness failed")
+}
+
 func TestIndexMissesAPlannedScenario(t *testing.T) {
 	ev := sampleEvidence("node-kill", intact())
 	ev.Plan.Scenarios = append(ev.Plan.Scenarios, "partition")

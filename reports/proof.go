@@ -93,8 +93,8 @@ type Evidence struct {
 	Inputs json.RawMessage `json:"inputs,omitempty"`
 	NotRun string          `json:"not_run,omitempty"` // why the scenario could not run here; it then has no history
 	Errors []string        `json:"errors,omitempty"`  // failures of the harness; any makes the result inconclusive
-	// NotExamined has a sentence for each thing that a reader may expect the verdict to cover, and that
-	// no claim does. Reports show them beside the verdict. They do not change it.
+	// NotExamined has a sentence for each thing that a reader may expect the verdict to cover, and
+	// that no claim does. Reports show them beside the verdict. They do not change it.
 	NotExamined []string `json:"not_examined,omitempty"`
 }
 
