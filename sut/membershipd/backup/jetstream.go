@@ -33,6 +33,17 @@ func call(ctx context.Context, c *control.Client, what string, req, resp any) er
 	return send(ctx, c, "$JS.API."+what, body, resp)
 }
 
+// callWithin is [call] for a request that nats-server may drop, and that is then worth repeating.
+func callWithin(ctx context.Context, limit time.Duration, c *control.Client, what string, req, resp any) error {
+	limited, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	err := call(limited, c, what, req, resp)
+	if errors.Is(err, context.DeadlineExceeded) && ctx.Err() == nil {
+		return fmt.Errorf("nats-server gave no answer for %s: is a node down?", limit)
+	}
+	return err
+}
+
 // send takes an empty answer for a success.
 func send(ctx context.Context, c *control.Client, subject string, body []byte, resp any) error {
 	limited, cancel := context.WithTimeout(ctx, silence)

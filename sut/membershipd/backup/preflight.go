@@ -30,7 +30,9 @@ type live struct {
 }
 
 func describe(ctx context.Context, c *control.Client, name string) (l live, err error) {
-	err = insistFor(ctx, grace, func() error { return call(ctx, c, "STREAM.INFO."+name, nil, &l) })
+	err = insistFor(ctx, 2*grace, func() error {
+		return callWithin(ctx, glance, c, "STREAM.INFO."+name, nil, &l)
+	})
 	return l, err
 }
 

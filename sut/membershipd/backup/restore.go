@@ -217,7 +217,8 @@ func insistFor(ctx context.Context, limit time.Duration, step func() error) erro
 // stream; nats-server tells clients nothing of that.
 func (s Stream) settle(ctx context.Context, c *control.Client) error {
 	for start := time.Now(); ; {
-		info, err := streamInfo(ctx, c, s.Name)
+		var info jetstream.StreamInfo
+		err := callWithin(ctx, glance, c, "STREAM.INFO."+s.Name, nil, &info)
 		if err == nil && info.State.LastSeq >= s.Last && led(info.Cluster) && s.consumersLed(ctx, c) {
 			return nil
 		}

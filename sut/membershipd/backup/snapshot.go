@@ -115,7 +115,8 @@ func (s Stream) restore(ctx context.Context, c *control.Client, data io.Reader, 
 	var to struct {
 		Subject string `json:"deliver_subject"`
 	}
-	err = call(ctx, c, "STREAM.RESTORE."+s.Name, meta{config, s.meta.State}, &to)
+	// No answer comes if the cluster has chosen a node that is down. Another attempt chooses again.
+	err = callWithin(ctx, silence/2, c, "STREAM.RESTORE."+s.Name, meta{config, s.meta.State}, &to)
 	if refused(err) {
 		return notBegun{err}
 	}
