@@ -179,6 +179,7 @@ type restoreResult struct {
 	applyResult
 	Missing   []backup.Missing `json:"missing,omitempty"`     // from the backup
 	Unchecked []string         `json:"not_checked,omitempty"` // by a dry run
+	Warnings  []string         `json:"warnings,omitempty"`
 }
 
 // restore restores the choice, and prints the changes and what is left out.
@@ -186,6 +187,7 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 	choice backup.Choice) error {
 	result := restoreResult{applyResult: applyResult{Changes: []string{}, DryRun: choice.DryRun}, Missing: f.Missing}
 	choice.Unchecked = func(what string) { result.Unchecked = append(result.Unchecked, what) }
+	choice.Warn = func(effect string) { result.Warnings = append(result.Warnings, effect) }
 	deleted, err := f.Restore(ctx, client, choice, progress(c), func(change string) {
 		result.Changes = append(result.Changes, change)
 	})
@@ -203,6 +205,9 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 		})
 	}
 	note := func(text string) { _, _ = fmt.Fprintln(c.ErrOrStderr(), text) } // only the result counts
+	for _, effect := range result.Warnings {
+		note("warning: " + effect)
+	}
 	for _, what := range result.Unchecked {
 		note("not checked: " + what)
 	}

@@ -74,7 +74,37 @@ func (r *restoration) preflight(ctx context.Context) error {
 			return fmt.Errorf("the present stream %s could not be brought back after an error: %w", s.Name, err)
 		}
 	}
+	r.warnOfSources(ctx)
 	return r.checkStorage(ctx, status.ClusterSize)
+}
+
+// warnOfSources names the streams that source a restored one. A source knows its origin by the time
+// of its creation, which no restore can set. So it takes the origin for a new stream.
+func (r *restoration) warnOfSources(ctx context.Context) {
+	if r.choice.Warn == nil || len(r.streams) == 0 {
+		return
+	}
+	var all []config
+	for _, s := range r.streams {
+		all = append(all, s.config)
+	}
+	if err := listStreams(ctx, r.c, func(streams []live, _ []string) {
+		for _, s := range streams {
+			if indexOf(r.streams, s.Config.Name) < 0 {
+				all = append(all, s.Config)
+			}
+		}
+	}); err != nil {
+		r.choice.Warn(fmt.Sprintf("a stream that sources a restored one copies its messages again: %v", err))
+	}
+	for _, c := range all {
+		for _, o := range c.origins() {
+			if c.Mirror == nil && indexOf(r.streams, o.Name) >= 0 {
+				r.choice.Warn(fmt.Sprintf("stream %s sources %s, and will copy its restored messages again", c.Name,
+					o.Name))
+			}
+		}
+	}
 }
 
 // unchecked tells the user of a dry run what it cannot know.

@@ -35,6 +35,8 @@ type Choice struct {
 	Replaced string
 	// Unchecked, unless nil, is told what a dry run cannot find out without a change to the cluster.
 	Unchecked func(what string)
+	// Warn, unless nil, is told of effects that the restore has on other streams.
+	Warn func(effect string)
 }
 
 // Restore gives the cluster everything that was chosen, or leaves it as it was: after an error it
@@ -173,7 +175,7 @@ func (s Stream) bringBack(ctx context.Context, c *control.Client, exists bool, p
 		err := s.restore(ctx, c, s.reader(), func(n int64) { progress(s.Name, n) })
 		// From here on, what exists is a part of this copy.
 		exists = exists || !errors.As(err, new(notBegun))
-		if deleted && inUse(err) {                        // the server has just finished an attempt that was interrupted
+		if deleted && inUse(err) { // the server has just finished an attempt that was interrupted
 			return again{err}
 		}
 		if err != nil {
