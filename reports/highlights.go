@@ -119,6 +119,8 @@ func highlightsOf(p Proof) highlights {
 			acked[params.Target], lost[params.Target] = max(acked[params.Target], n), max(lost[params.Target], missing)
 			keys := checker == check.KVDurable{}.Name()
 			h.Keys, h.Messages = h.Keys || keys, h.Messages || !keys
+		case check.KVLinearizable{}.Name(): // a bucket gives a revision out again only if it has lost it
+			lost[params.Target] = max(lost[params.Target], sumOf(r.Result, "revision_reused"))
 		case check.Availability{}.Name():
 			gap, _ := r.Result.Figure("longest_gap_s")
 			if slices.Contains(params.Kinds, history.Call) {

@@ -119,6 +119,24 @@ func TestLostRevisionsAreCountedAndLead(t *testing.T) {
 	wantInOrder(t, all, "kv-durable", "2 of 63 acknowledged writes lost (test clients' messages and key-value writes)")
 }
 
+func TestReusedRevisionCountsAsLost(t *testing.T) {
+	h := smallHistory()
+	for i, revision := range []uint64{1, 1, 2} {
+		at := int64(i+1) * second
+		h.Ops = append(h.Ops, history.Op{ID: int64(100 + i), Client: "kv", Kind: history.Put, Target: "carts", Key: "k",
+			Value: fmt.Sprint(i), Invoke: at, Complete: at + 1e6, Outcome: history.OK, Seq: revision})
+	}
+	h.Items = append(h.Items, history.Item{Target: "carts", Seq: 2, Key: "k", Value: "2"})
+	h.Drains = append(h.Drains, history.Drain{Target: "carts", At: 7 * second, Complete: true, Items: 1, First: 2,
+		Last: 2})
+	p, _ := outputs(t, h, sampleEvidence("node-kill",
+		positive("kv-linearizable", "The keys are registers.", check.KVLinearizable{Target: "carts"}),
+		positive("kv-durable", "The last value stays.", check.KVDurable{Target: "carts", History: 1})))
+	if got := reports.Headline([]reports.Proof{p}); !strings.Contains(got, "1 of 3 acknowledged writes lost") {
+		t.Error(got)
+	}
+}
+
 func TestEarlyEndGivesItsReason(t *testing.T) {
 	const why = `there is no stream "<img src=x>"`
 	claims := []reports.Claim{needsMark("first"), intact(), needsMark("second")}

@@ -84,7 +84,7 @@ func (f *File) writesGoOn(l Load) reports.Claim {
 func (f *File) claimsOf(r *engine.Run, l Load) (cs []reports.Claim) {
 	switch l.Do {
 	case doKV:
-		return []reports.Claim{traffic.Linearizable(r, l.To, 200), traffic.Durable(l.To)}
+		return []reports.Claim{traffic.Linearizable(r, l.To, 200), f.durable(l.To)}
 	case doOrdered:
 		return []reports.Claim{traffic.Followed(l.To, l.followers())}
 	case doWatch:
@@ -101,6 +101,16 @@ func (f *File) claimsOf(r *engine.Run, l Load) (cs []reports.Claim) {
 		cs = append(cs, traffic.Deduplicated(l.To))
 	}
 	return cs
+}
+
+// durable expects of a bucket as many revisions as the file lets it keep.
+func (f *File) durable(bucket string) reports.Claim {
+	c := traffic.Durable(bucket)
+	if o := f.object("KV_" + bucket); o != nil && o.StreamConfig.MaxMsgsPerSubject > 0 {
+		c.Spec = check.Of(check.KVDurable{Target: bucket, MinKeys: traffic.KVKeys,
+			History: int(o.StreamConfig.MaxMsgsPerSubject)})
+	}
+	return c
 }
 
 func (f *File) recovers(r *engine.Run) reports.Claim {

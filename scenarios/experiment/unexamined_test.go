@@ -55,6 +55,20 @@ func TestJudgedOrNamed(t *testing.T) {
 	}
 }
 
+func TestBucketIsJudgedByItsOwnHistory(t *testing.T) {
+	f, err := readWith(t, "load: [{do: key-value, to: a}]\nstreams",
+		`{"name": "KV_a", "subjects": ["$KV.a.>"], "max_msgs_per_subject": 2}`)
+	if err != nil {
+		t.Fatal(err)
+	}
+	claims := f.DataClaims(enginetest.DryRun(t, f.Scenario(), cluster.NATSServer, 1, false))
+	if !slices.ContainsFunc(claims, func(c reports.Claim) bool {
+		return c.ID == "kv-durable" && strings.Contains(string(c.Spec.Params), `"history":2}`)
+	}) {
+		t.Errorf("no claim expects two revisions: %+v", claims)
+	}
+}
+
 func TestSecondValueInExportedFile(t *testing.T) {
 	for key, one := range map[string]string{"streams": `{"name": "A"}`, "consumers": billing} {
 		for _, between := range []string{"\n", "\n---\n"} {
