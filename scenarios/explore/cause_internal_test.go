@@ -26,7 +26,7 @@ func judged(t *testing.T, ev reports.Evidence, logs map[string]string, events ..
 
 var converges = reports.Evidence{Claims: []reports.Claim{engine.Claim("converged", "", check.Converged{Buckets: -1})}}
 
-// stalled is a run that has given up after a minute. n1 has written the log, and ready lists the ready nodes.
+// stalled is a run that has given up after a minute. The log is that of n1.
 func stalled(t *testing.T, why, log string, ready ...string) Result {
 	t.Helper()
 	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: why, Ready: ready})
@@ -107,7 +107,8 @@ func TestWhatWasNotJudgedIsNamed(t *testing.T) {
 	s := Summary{NotTried: tried([]string{Kill, Wipe}, nil)}
 	s.Count(r)
 	s.Count(Result{})
-	if !strings.HasSuffix(s.String(), "0 findings, 1 runs inconclusive") || s.NotJudged["converged: too-few-events"] != 1 ||
+	if !strings.HasSuffix(s.String(), "0 findings, 1 runs inconclusive") ||
+		s.NotJudged["converged: too-few-events"] != 1 ||
 		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
 		!reflect.DeepEqual(s.Notes, ev.NotExamined) {
 		t.Errorf("got %#v", s)
@@ -141,7 +142,8 @@ func TestEachCauseHasItsFile(t *testing.T) {
 
 func TestUnusedKeysAreNamed(t *testing.T) {
 	dir := t.TempDir()
-	for name, content := range map[string]string{"nats.conf": "leafnodes { port: 7422 }", "chaos.yaml": `app: {run: "false"}
+	for name, content := range map[string]string{"nats.conf": "leafnodes { port: 7422 }", "chaos.yaml": `
+app: {run: "false"}
 name: other
 seed: 3
 cluster: {config: nats.conf}

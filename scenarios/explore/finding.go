@@ -45,8 +45,8 @@ func FindingFile(dir, name string) string { return filepath.Join(dir, filepath.B
 // Write saves the finding.
 func (f Finding) Write(file string) error { return writeJSON(file, f) }
 
-// Save writes the finding to a new file in a folder, and returns its path: NAME.json, NAME-2.json and so
-// on. A file that has this very finding is not written again.
+// Save writes the finding to a new file in a folder, and returns its path: NAME.json, NAME-2.json
+// and so on. A file that has this very finding is not written again.
 func (f Finding) Save(dir string) (string, error) {
 	b, err := json.MarshalIndent(f, "", " ")
 	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {

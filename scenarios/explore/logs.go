@@ -40,7 +40,7 @@ var (
 		`metalayer (blocking |async )?snapshot|shutting down|store is closed|plaintext passwords|readloop processing|` +
 		`took too long|slow consumer|connection reset|broken pipe|i/o timeout|stream state (outdated|too short)|` +
 		`copy was repaired|on catchup request`)
-	// objectNames are in quotes, brackets or paths. If many have the same trouble, any of them is the last.
+	// objectNames are in quotes, brackets or paths. Of many in the same trouble, any is the last.
 	objectNames = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|/data/[^ "\\]*/| node=\S+| from=\S+|\bmsg=`)
 )
 

@@ -10,8 +10,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -162,10 +164,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 		w.RunUntil(time.Duration(until-now()), ended)
 		if failed := busyLoop(w); failed != nil {
-			res, f := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now())}, failed[0]
-			last := logsOf(w, simulation.Epoch).lastErrors(int64(w.Now()), nil)
-			res.fail(f.Claim, f.Code, symptom{f.Detail, "a node is in a busy loop"}.with(last))
-			return res, nil
+			return p.cutShort(ctx, w, in, run, failed[0])
 		}
 		if obs.pause != nil && now()%Offset(slice) == 0 {
 			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
@@ -182,6 +181,20 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	}
 	err := res.judge(w)
 	return res, err
+}
+
+// cutShort is the result of a run that ends with a busy loop. Of its claims only that about exits can
+// be judged.
+func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector, run Run, f Failure) (Result, error) {
+	res := Result{Run: run, Hash: w.Hash(), Virtual: w.Now() - p.begin}
+	h, err := exitsSoFar(ctx, w, in.journal)
+	if err != nil {
+		return res, err
+	}
+	res.failExits(check.Exits{Membershipd: p.job.Build.Kind == cluster.Membershipd}, h)
+	last := logsOf(w, h.Start).lastErrors(int64(w.Now()), nil)
+	res.fail(f.Claim, f.Code, symptom{f.Detail, "a node is in a busy loop"}.with(last))
+	return res, nil
 }
 
 // busyLoop returns a failure if a node spins.

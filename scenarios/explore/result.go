@@ -4,6 +4,7 @@ package explore
 
 import (
 	"bytes"
+	"encoding/json"
 	"fmt"
 	"path"
 	"strings"
@@ -14,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -51,9 +53,9 @@ func (r Result) Like(f Failure) *Failure {
 	return nil
 }
 
-// Cause says what went wrong in one of the run's failures: the object, the kind of difference, and for
-// a stall the nodes' last errors. It has no numbers, times, nodes or generated names, so that runs which
-// show the same bug mostly have the same cause.
+// Cause says what went wrong in one of the run's failures: the object, the kind of difference,
+// and for a stall the nodes' last errors. It has no numbers, times, nodes or generated names, so that
+// runs which show the same bug mostly have the same cause.
 func (r Result) Cause(f Failure) string { return r.causes[f] }
 
 // Same returns the failure with the name and the cause of a finding, or nil. A finding without a cause
@@ -93,9 +95,7 @@ func (r *Result) judge(w *simulation.World) error {
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
 	r.notExamined = ev.NotExamined
-	if len(ev.Errors) > 0 {
-		r.fail(HarnessClaim, "error", symptom{ev.Errors[0], general(ev.Errors[0])})
-	}
+	exited := false
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)
 		res, err := c.Spec.Run(h)
@@ -103,11 +103,21 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		case err != nil:
 			return fmt.Errorf("check %s: %w", c.ID, err)
 		case c.Information:
+		case res.Verdict == check.Fail && c.ID == engine.ExitsClaim:
+			var checker check.Exits
+			if err := json.Unmarshal(c.Spec.Params, &checker); err != nil {
+				return fmt.Errorf("check %s: %w", c.ID, err)
+			}
+			r.failExits(checker, h)
+			exited = true
 		case res.Verdict == check.Fail:
 			r.fail(c.ID, res.Code, symptoms(res, logs)...)
 		case res.Verdict == check.Inconclusive:
 			r.Open = append(r.Open, c.ID+": "+res.Code)
 		}
+	}
+	if len(ev.Errors) > 0 && !exited { // a step that finds a server dead has an error too
+		r.fail(HarnessClaim, "error", symptom{ev.Errors[0], general(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
 		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {

@@ -78,7 +78,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 			return steps(chosen, x)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			cs, replicas := []reports.Claim{engine.Converged(r)}, []string{}
+			cs, replicas := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}, []string{}
 			for _, l := range chosen {
 				cs, replicas = append(append(cs, l.claims...), l.recovers()), append(replicas, l.replicas...)
 				if l.moreClaims != nil {
@@ -106,7 +106,8 @@ func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
 		return steps([]load{own}, x)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return append(f.DataClaims(r), engine.Converged(r), own.recovers())
+		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, f.DataClaims(r),
+			[]reports.Claim{engine.Converged(r), own.recovers()})
 	}
 	return s
 }

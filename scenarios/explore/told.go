@@ -12,8 +12,8 @@ import (
 )
 
 const (
-	// faultsFile is on the machine of the harness. The explorer writes it when the time for faults is over,
-	// and again if a fault of an edited finding lasts longer.
+	// faultsFile is on the machine of the harness. The explorer writes it when the time for faults is
+	// over, and again if a fault of an edited finding lasts longer.
 	faultsFile = "/faults.json"
 	toldWithin = 5 * time.Second
 )

@@ -1,0 +1,65 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"bytes"
+	"context"
+	"io"
+	"strings"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/exits"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/agent"
+	"github.com/unibus/unibus/sut/cluster/simulation"
+	"github.com/unibus/unibus/sut/cluster/simulation/control"
+)
+
+// failExits adds a failure for each way in which servers have exited against the plan.
+func (r *Result) failExits(c check.Exits, h *history.History) {
+	causes, reason := c.Causes(h), check.Judge(c, h).Reason // which begins a part with each cause's sentence
+	for i, cause := range causes {
+		said := reason
+		if i+1 < len(causes) {
+			said, _, _ = strings.Cut(reason, causes[i+1].Sentence)
+		}
+		reason = reason[len(said):]
+		r.fail(engine.ExitsClaim, cause.Code, symptom{strings.TrimSpace(said), strings.TrimSuffix(cause.Sentence, ".")})
+	}
+}
+
+// exitsSoFar is a history with the faults and the exits of a run that the harness has not ended.
+func exitsSoFar(ctx context.Context, w *simulation.World, j journal) (*history.History, error) {
+	h := &history.History{Start: simulation.Epoch, Events: j.events()}
+	for i := range h.Events {
+		h.Events[i].At -= h.Start.UnixNano()
+	}
+	for _, m := range w.Machines[:nodes] {
+		events, err := exits.Events(ctx, machineNode{m: m}, h.Start)
+		if err != nil {
+			return nil, err
+		}
+		h.Events = append(h.Events, events...)
+	}
+	return h, nil
+}
+
+// machineNode is as much of a node as [exits.Events] needs.
+type machineNode struct {
+	cluster.Node
+	m *simulation.Machine
+}
+
+func (n machineNode) ID() cluster.NodeID { return cluster.NodeID(n.m.Name) }
+
+func (n machineNode) Exits(ctx context.Context) ([]cluster.Exit, error) {
+	return control.Exits.Call(ctx, n.m, agent.None{})
+}
+
+func (n machineNode) Logs(context.Context) (io.ReadCloser, error) {
+	b, err := n.m.Root.Read(n.m.LogFile)
+	return io.NopCloser(bytes.NewReader(b)), err
+}
