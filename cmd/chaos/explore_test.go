@@ -1,0 +1,52 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/explore"
+)
+
+func TestExploreRefusesAnApplication(t *testing.T) {
+	file := filepath.Join(t.TempDir(), "chaos.yaml")
+	if err := os.WriteFile(file, []byte("app: {run: 'false'}\nfaults: [{fault: kill}]\n"), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	var out strings.Builder
+	err := (&exploreFlags{target: explore.Target{Experiment: file}}).explore(t.Context(), &out)
+	if err == nil || !strings.Contains(err.Error(), "chaos run -f "+file) || out.Len() > 0 {
+		t.Errorf("got %v, after %q", err, &out)
+	}
+}
+
+func TestExploreNamesEachCauseWithItsFile(t *testing.T) {
+	var out strings.Builder
+	saved, s := &findings{dir: t.TempDir(), out: &out}, explore.Summary{Runs: 9, Failed: map[string]int{"a-b": 5}}
+	for i, cause := range []string{"no leader", "copies differ"} {
+		if err := saved.save(explore.Finding{Failure: explore.Failure{Claim: "a", Code: "b"}, Cause: cause}); err != nil {
+			t.Fatal(err)
+		}
+		s.Causes = append(s.Causes, explore.Cause{Name: "a-b", Text: cause, Runs: 2 + i})
+	}
+	saved.nameFiles(s)
+	if err := saveSummary(&out, saved.dir, s); err == nil || !strings.Contains(err.Error(), "2 findings") {
+		t.Errorf("the verdict is %v", err)
+	}
+	for _, want := range []string{"2  a-b.json: no leader", "3  a-b-2.json: copies differ"} {
+		if !strings.Contains(out.String(), want) {
+			t.Errorf("%q is not in:\n%s", want, &out)
+		}
+	}
+}
+
+func TestExploreWithoutEvidenceDoesNotPass(t *testing.T) {
+	for inconclusive, passes := range map[int]bool{1: true, 2: false} {
+		var out strings.Builder
+		err := saveSummary(&out, t.TempDir(), explore.Summary{Runs: 2, Inconclusive: inconclusive})
+		if (err == nil) != passes || !strings.Contains(out.String(), "runs inconclusive") {
+			t.Errorf("%d of 2 runs are inconclusive: %v\n%s", inconclusive, err, &out)
+		}
+	}
+}
