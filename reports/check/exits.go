@@ -105,8 +105,9 @@ func (c Exits) stoppedCleanly(x history.Exit) bool {
 	return !strings.Contains(x.Said, "[FTL]")
 }
 
-// varying matches what differs between two runs: the names of Raft groups, and words with digits.
-var varying = regexp.MustCompile(`\b[SC]-R\d+[FM]-\w+|\w*\d\w*`)
+// varying matches what differs between two runs: the names of Raft peers and groups, and words
+// with digits.
+var varying = regexp.MustCompile(`RAFT \[[^]]*]|\b[SC]-R\d+[FM]-\w+|\w*\d\w*`)
 
 func withoutNumbers(s string) string { return varying.ReplaceAllString(s, "N") }
 
