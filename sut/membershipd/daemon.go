@@ -82,6 +82,7 @@ type Daemon struct {
 	fatal   chan error    // the first error that must stop the process
 	tls     *certs.Set    // set by Run before anything uses it
 	reloads chan struct{} // see Reload
+	foreign []string      // streams in the data directory that the node does not serve
 
 	users *users.Cache
 	sso   *sso.Issuer // nil for none
@@ -121,6 +122,7 @@ func New(cfg Config) (*Daemon, error) {
 	d := &Daemon{cfg: cfg, now: time.Now, log: cfg.logger().With("node", cfg.Name),
 		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: make(chan struct{}, 1),
 		beats: monitor.NewHeartbeats(cfg.Name)}
+	d.foreign, _ = foreignStreams(cfg.DataDir)
 	d.clocks = clock.New(clock.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, OnClock: cfg.OnClock, ClusterSize: d.clusterSize,
 		Now: func() time.Time { return d.now() }, Fatal: d.fatal,

@@ -84,6 +84,19 @@ func TestStoreOfAPlainServer(t *testing.T) {
 	}
 }
 
+// A node that an earlier release started beside a plain store runs, and its status names the streams.
+func TestStatusNamesStreamsThatAreNotServed(t *testing.T) {
+	t.Parallel()
+	c := newInProcess(t, nil)
+	c.startAll()
+	c.stop(0)
+	putFiles(t, c.confs[0].DataDir, "{}", "jetstream/SHOP/streams/ORDERS/meta.inf")
+	c.start(0)
+	untilTrue(t, "the node is ready, and names the stream", func() bool {
+		return c.nodes[0].eval.View().Ready && strings.Contains(c.nodes[0].status().Posture.Why, "SHOP/ORDERS")
+	})
+}
+
 // TestRecoveryIsKilled ends a recovery after each step. The next start has one whole store, and the
 // old one is never gone.
 func TestRecoveryIsKilled(t *testing.T) {

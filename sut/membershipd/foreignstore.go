@@ -24,13 +24,7 @@ func checkForeignStore(c Config) error {
 	if len(found) == 0 && !clustered {
 		return nil
 	}
-	what := "no stream on this node's disk"
-	if len(found) > 0 {
-		what = "the streams " + strings.Join(found[:min(len(found), foreignShown)], ", ")
-	}
-	if more := len(found) - foreignShown; more > 0 {
-		what += fmt.Sprintf(" and %d more", more)
-	}
+	what := nameForeign(found)
 	const advice = `start nats-server on it again and save each stream with "nats stream backup", ` +
 		`then load them into this cluster with "nats stream restore"`
 	_, unclaimed := readOwner(c.DataDir)
@@ -43,6 +37,17 @@ func checkForeignStore(c Config) error {
 	}
 	return fmt.Errorf("%w: %s holds a store that membershipd cannot serve, with %s; nothing was changed; give "+
 		"--data-dir an empty directory; to keep the data of a plain nats-server, %s", ErrConfig, c.DataDir, what, advice)
+}
+
+func nameForeign(found []string) string {
+	if len(found) == 0 {
+		return "no stream on this node's disk"
+	}
+	what := "the streams " + strings.Join(found[:min(len(found), foreignShown)], ", ")
+	if more := len(found) - foreignShown; more > 0 {
+		what += fmt.Sprintf(" and %d more", more)
+	}
+	return what
 }
 
 // foreignStreams returns the streams in a data directory that the node would not serve, as

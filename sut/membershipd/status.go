@@ -59,11 +59,10 @@ func (d *Daemon) status() health.Status {
 	out.TLS = d.tls.Status(time.Now())
 	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled
 	if l, ok := out.TLS.Expired(time.Now()); ok {
-		why := "the certificate of " + l + " has expired: broken connections cannot be replaced"
-		if out.Posture.Why != "" {
-			why += "; " + out.Posture.Why
-		}
-		out.Posture.State, out.Posture.Why = health.PostureDegraded, why
+		degrade(&out.Posture, "the certificate of "+l+" has expired: broken connections cannot be replaced")
+	}
+	if len(d.foreign) > 0 {
+		degrade(&out.Posture, "not served and not replicated: "+nameForeign(d.foreign)+" of a plain nats-server")
 	}
 	if s.At.IsZero() {
 		out.AgeSeconds = -1
@@ -72,6 +71,14 @@ func (d *Daemon) status() health.Status {
 		out.Reason = s.Reasons[0]
 	}
 	return out
+}
+
+// degrade puts one more reason before those of a posture.
+func degrade(p *health.Posture, why string) {
+	if p.Why != "" {
+		why += "; " + p.Why
+	}
+	p.State, p.Why = health.PostureDegraded, why
 }
 
 const quarantinesShown = 20
