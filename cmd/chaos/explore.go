@@ -232,6 +232,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 			if runs > 0 {
 				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
+			recorded := f
 			if f, err = renew(cmd.Context(), setup, f, cmd.OutOrStdout()); err != nil {
 				return err
 			}
@@ -245,7 +246,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 			}
 			printFinding(cmd.OutOrStdout(), f)
 			res, err := explore.Replay(cmd.Context(), setup, f, out)
-			return replayed(cmd.OutOrStdout(), f, res, err)
+			return replayed(cmd.OutOrStdout(), recorded, res, err)
 		},
 	}
 	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")

@@ -98,7 +98,8 @@ func tried(kinds, workloads []string) (names []string) {
 
 func (s *Summary) addNotes(notes []string) {
 	for _, note := range notes {
-		if !slices.Contains(s.Notes, note) {
+		// A run repeats the notes on the configuration, in sentences of its own.
+		if !slices.ContainsFunc(s.Notes, func(have string) bool { return strings.Contains(note, have) }) {
 			s.Notes = append(s.Notes, note)
 		}
 	}
