@@ -97,7 +97,7 @@ func readExitPlan(h *history.History) *exitPlan {
 
 // firstFrom is the earliest time that is not before from, or never.
 func firstFrom(times []int64, from int64) int64 {
-	first := int64(never)
+	first := never
 	for _, t := range times {
 		if t >= from {
 			first = min(first, t)

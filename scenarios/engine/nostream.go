@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/faults"
@@ -18,10 +19,9 @@ func (r *Run) missingStream(ctx context.Context, on faults.Selector, picking err
 	if !ok || !errors.Is(picking, observe.ErrNoGroup) {
 		return nil
 	}
-	for _, v := range observe.All(ctx, r.Cluster) {
-		if v.Err != nil || v.Stream(target) != nil {
-			return nil
-		}
+	mayHaveIt := func(v observe.View) bool { return v.Err != nil || v.Stream(target) != nil }
+	if slices.ContainsFunc(observe.All(ctx, r.Cluster), mayHaveIt) {
+		return nil
 	}
 	return fmt.Errorf("%w: there is no stream %s in the account %s", ErrClusterFailed, stream, account)
 }

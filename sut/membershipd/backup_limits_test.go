@@ -264,8 +264,8 @@ func (l backupLab) testNodeDown(t *testing.T) {
 	if _, ok := until(waitLong, func() bool {
 		ctx, cancel := context.WithTimeout(ctx, time.Second)
 		defer cancel()
-		worker, err := l.js.JetStream.Consumer(ctx, "ORDERS", "worker")
-		s, err2 := l.js.JetStream.Stream(ctx, "ORDERS")
+		worker, err := l.js.Consumer(ctx, "ORDERS", "worker")
+		s, err2 := l.js.Stream(ctx, "ORDERS")
 		_, err3 := l.client.Export(ctx)
 		return errors.Join(err, err2, err3) == nil && worker.CachedInfo().Cluster.Leader != "" &&
 			s.CachedInfo().Cluster.Leader != ""
