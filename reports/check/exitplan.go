@@ -155,9 +155,21 @@ func (p *exitPlan) caused(x history.Exit, membershipd bool) bool {
 		return false
 	}
 	if wrongClock.says.MatchString(x.Said) { // a majority of wrong clocks outvotes a right one
-		return membershipd && (p.hit(x, wrongClock) || len(p.victims(wrongClock, x)) > p.nodes/2)
+		return membershipd && (p.hit(x, wrongClock) || len(p.victims(wrongClock, x)) > p.nodes/2 || p.tied(x))
 	}
 	return p.hit(x, badDisk, slowDisk, noDescriptors, wrongDisk, damagedFile)
+}
+
+// tied reports whether the server restarted because it could not tell whose clock was wrong: another
+// node's was, and a second fault kept it from asking a third node.
+func (p *exitPlan) tied(x history.Exit) bool {
+	return strings.Contains(x.Said, "ahead of the others until now") &&
+		slices.ContainsFunc(p.faults, func(clock faultSpan) bool {
+			return slices.Contains(wrongClock.kinds, clock.kind) && clock.From <= x.At && x.At <= p.feltUntil(clock) &&
+				slices.ContainsFunc(p.faults, func(f faultSpan) bool {
+					return !slices.Equal(f.nodes, clock.nodes) && f.From < clock.To && clock.From < f.To+exitGrace
+				})
+		})
 }
 
 // starved reports whether Go's runtime ended the server because a fault took what it needs.

@@ -40,6 +40,7 @@ func TestExits(t *testing.T) {
 		exited        = fail(check.CodeExited)
 		panicked      = fail(check.CodePanicked)
 
+		wasAhead    = gaveUp("the clock is wrong: it was ahead of the others until now")
 		clock, full = gaveUp("the clock is wrong: 1h ahead"), gaveUp("write 1.blk: no space left on device")
 		hung        = exitOfN1(exit{Code: 137, Killed: true, Stops: 1, StopAt: 70 * sec})
 		fullDisk    = injected("a disk-full[n1]", 90, 110, "n1")
@@ -88,6 +89,9 @@ func TestExits(t *testing.T) {
 		{"a wrong clock, then paused", daemon, watchedRun(clock, injected("clock-back[n1]", 10, 20, "n1"),
 			injected("pause[n1]", 15, 95, "n1")), pass},
 		{"a wrong clock elsewhere", daemon, watchedRun(clock, injected("clock-back[n2]", 80, 0, "n2")), exited},
+		{"ahead of a wrong clock", daemon, watchedRun(wasAhead, injected("clock-back[n2]", 80, 95, "n2")), exited},
+		{"ahead of a wrong clock, with no third node", daemon, watchedRun(wasAhead,
+			injected("clock-back[n2]", 80, 95, "n2"), injected("kill[n3]", 85, 95, "n3")), pass},
 		{"outvoted by wrong clocks", daemon, watchedRun(clock, injected("clock-back[n2,n3]", 80, 0, "n2", "n3")), pass},
 		{"a wrong clock on a full disk", daemon, watchedRun(clock, fullDisk), exited},
 
