@@ -539,7 +539,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	a := api.New(api.Config{
 		Node: d.cfg.Name, ClusterSize: d.clusterSize, JS: js, Sys: streams.Client{NC: sys}, Log: d.log,
 		Users: d.users, Identities: known, Trail: n.audit,
-		Replicas: d.target, Scale: func(r int) { d.scaleTo(n, r) }, Health: d.eval.View, Status: d.status,
+		Replicas: d.target, Scale: func(r int) { d.scaleTo(n, r) }, Health: d.eval.View, Status: d.freshStatus,
 		Count: d.metrics.count,
 	})
 	seed := api.NewSeeder(a, d.cfg.DataDir, s.seed)

@@ -37,6 +37,11 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	must(js.CreateConsumer(ctx, "BIG", jetstream.ConsumerConfig{Durable: "billing"}))
 	single, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ONE", Storage: jetstream.MemoryStorage})
 	must(single, err)
+	name := single.CachedInfo().Cluster.Leader
+	home := slices.IndexFunc(c.confs, func(c Config) bool { return c.Name == name })
+	if d := c.nodes[home].freshStatus().Data; d.Examined && d.Unreplicated.Count != 1 {
+		t.Errorf("the status lacks the stream that was just created: %+v", d)
+	}
 	for range messages {
 		must(js.Publish(ctx, "BIG", make([]byte, size)))
 	}
@@ -44,8 +49,6 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 		must(js.Publish(ctx, "ONE", make([]byte, size)))
 	}
 
-	name := single.CachedInfo().Cluster.Leader
-	home := slices.IndexFunc(c.confs, func(c Config) bool { return c.Name == name })
 	other := (home + 1) % 3
 	untilTrue(t, "the node of ONE names it, warns of its memory, and is ready", func() bool {
 		s := c.nodes[home].status()

@@ -73,6 +73,15 @@ func (d *Daemon) status() health.Status {
 	return out
 }
 
+// freshStatus is status with the streams and consumers as they are now.
+func (d *Daemon) freshStatus() health.Status {
+	s := d.status()
+	if n := d.running.Load(); n != nil && s.Data.Examined {
+		s.Data = n.data.Fresh()
+	}
+	return s
+}
+
 // degrade puts one more reason before those of a posture.
 func degrade(p *health.Posture, why string) {
 	if p.Why != "" {

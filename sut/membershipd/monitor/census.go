@@ -19,6 +19,9 @@ import (
 
 const (
 	censusInterval = 500 * time.Millisecond
+	// freshWait is less than the time for which "membershipd status" waits for a node.
+	freshWait = time.Second
+	freshPoll = 5 * time.Millisecond
 	// safeReplicas is the least number that keeps a quorum when one fails.
 	safeReplicas = 3
 	// ephemeralLife is how long clients keep an idle ordered consumer.
@@ -34,6 +37,7 @@ type Census struct {
 	changed func()
 	started time.Time
 	latest  atomic.Pointer[look]
+	asked   chan struct{} // see Fresh
 
 	meta     track
 	replicas map[replicaKey]*track
@@ -50,7 +54,8 @@ type replicaKey struct{ account, stream, consumer, group string }
 // NewCensus returns the Census of srv. up tells which other nodes are up, by name. It calls changed
 // when its verdict on this node changes.
 func NewCensus(srv *server.Server, up func() map[string]bool, changed func()) *Census {
-	return &Census{srv: srv, self: srv.NodeName(), up: up, changed: changed, started: time.Now()}
+	return &Census{srv: srv, self: srv.NodeName(), up: up, changed: changed, started: time.Now(),
+		asked: make(chan struct{}, 1)}
 }
 
 // Facts returns the last look at once.
@@ -60,6 +65,25 @@ func (c *Census) Facts() *health.DataFacts {
 		return &health.DataFacts{Age: health.Never}
 	}
 	return &health.DataFacts{Data: l.data, Age: time.Since(l.began)}
+}
+
+// Fresh returns a look that began after the call, so that it has a stream which the caller has just
+// created. If that takes too long, it returns the last look as not examined.
+func (c *Census) Fresh() health.Data {
+	since := time.Now()
+	select {
+	case c.asked <- struct{}{}:
+	default:
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), freshWait)
+	defer cancel()
+	fresh := await.Until(ctx, freshPoll, func() bool {
+		l := c.latest.Load()
+		return l != nil && !l.began.Before(since)
+	})
+	d := c.Facts().Data
+	d.Examined = d.Examined && fresh
+	return d
 }
 
 // Run looks until ctx ends.
@@ -78,8 +102,14 @@ func (c *Census) Run(ctx context.Context) error {
 			wasWhole = whole
 			c.changed()
 		}
-		if !await.Sleep(ctx, censusInterval) {
+		// However often callers ask, the looks take at most half of the time.
+		rest := min(time.Since(l.began), censusInterval)
+		await.Sleep(ctx, rest)
+		select {
+		case <-ctx.Done():
 			return nil
+		case <-c.asked:
+		case <-time.After(censusInterval - rest):
 		}
 	}
 }
