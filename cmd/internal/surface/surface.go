@@ -1,0 +1,55 @@
+// Package surface lists what a program offers to scripts, so that tests can compare it with what a
+// release offered.
+package surface
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+)
+
+// Commands lists all commands and their flags, also hidden and inherited ones, in sorted lines such
+// as "command chaos run" and "flag chaos run --seed uint". The type is the word that the help shows;
+// a switch has none.
+func Commands(root *cobra.Command) []string {
+	lines := []string{"command " + root.CommandPath()}
+	for _, alias := range root.Aliases {
+		lines = append(lines, "command "+strings.TrimSuffix(root.CommandPath(), root.Name())+alias)
+	}
+	add := func(f *pflag.Flag) {
+		kind, _ := pflag.UnquoteUsage(f)
+		lines = append(lines, strings.TrimSpace(fmt.Sprintf("flag %s --%s %s", root.CommandPath(), f.Name, kind)))
+	}
+	root.LocalFlags().VisitAll(add)
+	root.InheritedFlags().VisitAll(add)
+	for _, sub := range root.Commands() {
+		lines = append(lines, Commands(sub)...)
+	}
+	slices.Sort(lines)
+	return lines
+}
+
+var errEmpty = errors.New("it lists nothing")
+
+// Missing returns the lines of a file that are not in have. A # starts a comment.
+func Missing(file string, have []string) ([]string, error) {
+	b, err := os.ReadFile(file)
+	if err != nil {
+		return nil, err
+	}
+	var listed []string
+	for line := range strings.Lines(string(b)) {
+		if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) != "" {
+			listed = append(listed, strings.TrimSpace(line))
+		}
+	}
+	if len(listed) == 0 {
+		return nil, fmt.Errorf("read %s: %w", file, errEmpty)
+	}
+	return slices.DeleteFunc(listed, func(line string) bool { return slices.Contains(have, line) }), nil
+}
