@@ -59,14 +59,15 @@ explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m)
 # GOGC trades memory for about a tenth of the processor time.
 # wazero keeps machine code under its version, which it cannot find out in most test binaries.
 WAZERO = github.com/tetratelabs/wazero
-GO_TEST = GOGC=400 $(GO) test -vet=off -timeout 20m -p 4 -parallel 4 \
+GO_TEST = GOGC=400 $(NO_SKIP) $(GO) test -vet=off -timeout 20m -p 4 -parallel 4 \
 	-ldflags=-X=$(WAZERO)/internal/version.version=$$($(GO) list -m -f '{{.Version}}' $(WAZERO))
 SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./scenarios/regress ./scenarios/natstest \
 	./sut/store ./sut/membershipd/repair ./sut/membershipd/users ./sut/membershipd/firewall
 
+test: NO_SKIP = $(if $(call on,$(CI)),$(GO) run -trimpath ./cmd/internal/noskip .ci/skips)
 # The programs that the tests start are built with the same flags: each package is compiled once.
-test: ## the tests
-	CGO_ENABLED=0 $(GO_TEST) -trimpath $(SLOWEST) ./...
+test: ## the tests; with CI=true, one that skips for lack of Docker, root or a tool fails
+	CGO_ENABLED=0 $(GO_TEST) -trimpath $(if $(NO_SKIP),-json) $(SLOWEST) ./...
 
 # GORACE saves a second that each program otherwise sleeps at its end.
 race: ## the tests with the race detector, in about half as much time again

@@ -1,0 +1,105 @@
+// Noskip runs "go test -json", prints what "go test" would, and fails if a test skips for a reason
+// that a file does not allow.
+//
+//	noskip ALLOWED go test -json ./...
+//
+// Each line of ALLOWED is a part of a message with which a test may skip. A # starts a comment.
+package main
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"os/exec"
+	"slices"
+	"strings"
+)
+
+func main() {
+	if err := run(os.Args[1:]); err != nil {
+		fmt.Fprintln(os.Stderr, "noskip:", err)
+		os.Exit(1)
+	}
+}
+
+func run(args []string) error {
+	if len(args) < 2 {
+		return errors.New("usage: noskip ALLOWED go test -json ARGUMENTS")
+	}
+	allowed, err := os.ReadFile(args[0])
+	if err != nil {
+		return err
+	}
+	cmd := exec.Command(args[1], args[2:]...)
+	cmd.Stderr = os.Stderr
+	events, err := cmd.StdoutPipe()
+	if err != nil {
+		return err
+	}
+	if err := cmd.Start(); err != nil {
+		return err
+	}
+	err = report(os.Stdout, events, string(allowed))
+	_, _ = io.Copy(os.Stdout, events) // what is left after a line that is no event
+	return errors.Join(err, cmd.Wait())
+}
+
+// event is a line of "go test -json".
+type event struct{ Action, Package, Test, Output string }
+
+var errSkipped = errors.New("tests skipped, although this machine should have what they need")
+
+// report prints each package's result, and the output of tests that failed or must not skip.
+func report(w io.Writer, events io.Reader, allowed string) error {
+	running := map[string]map[string][]string{} // output by package and test
+	ended, refused := map[string]int{}, 0
+	show := func(lines ...string) { _, _ = io.WriteString(w, strings.Join(lines, "")) }
+	for d := json.NewDecoder(events); d.More(); {
+		var e event
+		if err := d.Decode(&e); err != nil {
+			return fmt.Errorf("read the output of go test: %w", err)
+		}
+		if running[e.Package] == nil {
+			running[e.Package] = map[string][]string{}
+		}
+		tests := running[e.Package]
+		switch {
+		case e.Test == "" && e.Action == "fail": // a panic or a timeout leaves tests without an end
+			for _, name := range slices.Sorted(maps.Keys(tests)) {
+				show(tests[name]...)
+			}
+		case e.Test == "" && e.Output != "PASS\n":
+			show(e.Output)
+		case e.Action == "output":
+			tests[e.Test] = append(tests[e.Test], e.Output)
+		case e.Action == "pass" || e.Action == "fail" || e.Action == "skip":
+			forbidden := e.Action == "skip" && !allows(allowed, strings.Join(tests[e.Test], ""))
+			if forbidden {
+				refused++
+			}
+			if forbidden || e.Action == "fail" {
+				show(tests[e.Test]...)
+			}
+			ended[e.Action]++
+			delete(tests, e.Test)
+		}
+	}
+	show(fmt.Sprintf("%d passed, %d failed, %d skipped\n", ended["pass"], ended["fail"]+refused, ended["skip"]-refused))
+	if refused > 0 {
+		return fmt.Errorf("%d %w", refused, errSkipped)
+	}
+	return nil
+}
+
+func allows(allowed, output string) bool {
+	for line := range strings.Lines(allowed) {
+		line, _, _ = strings.Cut(line, "#")
+		if line = strings.TrimSpace(line); line != "" && strings.Contains(output, line) {
+			return true
+		}
+	}
+	return false
+}

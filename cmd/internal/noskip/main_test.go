@@ -1,0 +1,42 @@
+package main
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"strings"
+	"testing"
+)
+
+func TestReport(t *testing.T) {
+	said := func(text string) event { return event{"output", "p", "TestA", text + "\n"} }
+	end := func(action string) event { return event{action, "p", "TestA", ""} }
+	for name, c := range map[string]struct {
+		events []event
+		want   string
+		err    error
+	}{
+		"a pass": {[]event{said("a log line"), end("pass"), {"output", "p", "", "PASS\n"}, {"output", "p", "", "ok p\n"}},
+			"ok p\n1 passed, 0 failed, 0 skipped\n", nil},
+		"an allowed skip": {[]event{said("it needs packages"), end("skip")}, "0 passed, 0 failed, 1 skipped\n", nil},
+		"another skip": {[]event{said("no Docker"), end("skip")}, "no Docker\n0 passed, 1 failed, 0 skipped\n",
+			errSkipped},
+		"a failure": {[]event{said("wrong"), end("fail")}, "wrong\n0 passed, 1 failed, 0 skipped\n", nil},
+		"a timeout": {[]event{said("panic: timed out"), {"fail", "p", "", ""}},
+			"panic: timed out\n0 passed, 0 failed, 0 skipped\n", nil},
+	} {
+		var in, out bytes.Buffer
+		for _, e := range c.events {
+			if err := json.NewEncoder(&in).Encode(e); err != nil {
+				t.Fatal(err)
+			}
+		}
+		err := report(&out, &in, "# a comment\n\nneeds packages # why\n")
+		if out.String() != c.want || !errors.Is(err, c.err) {
+			t.Errorf("%s: got %q and %v, want %q and %v", name, out.String(), err, c.want, c.err)
+		}
+	}
+	if err := report(&bytes.Buffer{}, strings.NewReader("no event"), ""); err == nil {
+		t.Error("output that cannot be read is no error")
+	}
+}
