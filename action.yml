@@ -11,15 +11,34 @@ inputs:
   proofs:
     description: Folder for the report and its evidence
     default: proofs
+  artifact:
+    description: >-
+      Name under which the proofs are uploaded. It must be unique in a workflow run. The default is
+      'proofs', and in a matrix 'proofs-JOB-INDEX'.
+    default: ""
+  go-version:
+    description: >-
+      Go release to install, which later steps get too. Leave it empty to keep the job's own Go. If
+      that is too old, Go fetches a newer toolchain for this action alone.
+    default: ""
 runs:
   using: composite
   steps:
-    - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-      with: { go-version-file: "${{ github.action_path }}/go.mod" }
+    - id: go
+      shell: bash
+      run: echo "found=$(command -v go)" >> "$GITHUB_OUTPUT"
+    - if: ${{ inputs.go-version != '' || steps.go.outputs.found == '' }}
+      uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+      with: { go-version: "${{ inputs.go-version || '1.26.x' }}", check-latest: true }
     - shell: bash
+      env: { GOTOOLCHAIN: auto }
       run: make -C "$GITHUB_ACTION_PATH" bin/chaos
     - shell: bash
-      env: { EXPERIMENT: "${{ inputs.experiment }}", SEED: "${{ inputs.seed }}", PROOFS: "${{ inputs.proofs }}" }
+      env:
+        EXPERIMENT: ${{ inputs.experiment }}
+        SEED: ${{ inputs.seed }}
+        PROOFS: ${{ inputs.proofs }}
+        GOTOOLCHAIN: auto # a release of nats-server may need a newer Go
       run: |
         code=0
         "$GITHUB_ACTION_PATH/bin/chaos" run -f "$EXPERIMENT" --seed "$SEED" --out "$PROOFS" || code=$?
@@ -27,4 +46,8 @@ runs:
         exit "$code"
     - if: ${{ !cancelled() }}
       uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-      with: { name: proofs, path: "${{ inputs.proofs }}", if-no-files-found: ignore }
+      with:
+        name: >-
+          ${{ inputs.artifact || (strategy.job-total > 1 && format('proofs-{0}-{1}', github.job, strategy.job-index)) || 'proofs' }}
+        path: ${{ inputs.proofs }}
+        if-no-files-found: ignore

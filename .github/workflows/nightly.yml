@@ -16,7 +16,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x, check-latest: true }
       - run: make chaos FULL=1 PROCS=2 SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3 RUN_ID=ci-${{ github.run_id }}-${{ github.run_attempt }}
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
@@ -29,7 +29,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x, check-latest: true }
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { pattern: part-*, path: parts }
       - run: make bin/chaos && bin/chaos merge --out proofs parts/part-*
@@ -49,7 +49,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x, check-latest: true }
       - run: make chaos SUT=nats-server@${{ matrix.version }} PROCS=2 SEED=${{ github.run_number }}
         continue-on-error: true
       - if: always()
@@ -70,7 +70,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x, check-latest: true }
       - run: make bin/chaos
       - run: >-
           bin/chaos explore --for 1h --seed ${{ github.run_number }}000000
@@ -88,7 +88,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x, check-latest: true }
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { pattern: explored-*, path: parts }
       - run: make bin/chaos && bin/chaos merge --out findings parts/explored-* >> "$GITHUB_STEP_SUMMARY"
@@ -102,7 +102,7 @@ jobs:
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version-file: go.mod }
+        with: { go-version: 1.26.x, check-latest: true }
       - run: sudo apt-get update && sudo apt-get install -y debootstrap
       - run: sudo env "PATH=$PATH" make chaos SCENARIO=deploy-rehearsal SEED=${{ github.run_number }}
       - if: always()
