@@ -9,6 +9,7 @@ import (
 	"bytes"
 	"crypto"
 	"crypto/ecdsa"
+	"crypto/ed25519"
 	"crypto/elliptic"
 	"crypto/rand"
 	"crypto/tls"
@@ -42,6 +43,15 @@ const (
 	Client
 )
 
+// Algorithm is the kind of a key.
+type Algorithm string
+
+// Algorithms. The zero value means ECDSA.
+const (
+	ECDSA   Algorithm = "ecdsa" // P-256
+	Ed25519 Algorithm = "ed25519"
+)
+
 // Errors that callers test for.
 var (
 	ErrRequest = errors.New("the request for a certificate is not complete")
@@ -56,10 +66,13 @@ type Authority struct {
 
 // NewAuthority creates an authority with a key of its own.
 func NewAuthority(name string) (*Authority, error) {
-	t := template(name, authorityLifetime)
+	return newAuthority(template(name, time.Time{}, authorityLifetime), ECDSA)
+}
+
+func newAuthority(t *x509.Certificate, algorithm Algorithm) (*Authority, error) {
 	t.IsCA, t.MaxPathLenZero = true, true // it signs no other authority
 	t.KeyUsage = x509.KeyUsageCertSign | x509.KeyUsageCRLSign
-	pair, err := sign(t, nil)
+	pair, err := sign(t, algorithm, nil)
 	if err != nil {
 		return nil, fmt.Errorf("create an authority: %w", err)
 	}
@@ -111,6 +124,7 @@ type Request struct {
 	Lifetime time.Duration // 0 means about a year; a negative one creates an expired certificate, for tests
 	// NotBefore is when the certificate becomes valid; zero means a week ago.
 	NotBefore time.Time
+	Algorithm Algorithm
 }
 
 // Issue creates a key and its certificate.
@@ -121,10 +135,7 @@ func (a *Authority) Issue(r Request) (Pair, error) {
 	if r.Lifetime == 0 {
 		r.Lifetime = leafLifetime
 	}
-	t := template(r.Name, r.Lifetime)
-	if !r.NotBefore.IsZero() {
-		t.NotBefore, t.NotAfter = r.NotBefore, r.NotBefore.Add(r.Lifetime)
-	}
+	t := template(r.Name, r.NotBefore, r.Lifetime)
 	t.KeyUsage = x509.KeyUsageDigitalSignature
 	if r.Usage != Client {
 		t.ExtKeyUsage = append(t.ExtKeyUsage, x509.ExtKeyUsageServerAuth)
@@ -139,22 +150,37 @@ func (a *Authority) Issue(r Request) (Pair, error) {
 			t.DNSNames = append(t.DNSNames, h)
 		}
 	}
-	pair, err := sign(t, a)
+	pair, err := sign(t, r.Algorithm, a)
 	if err != nil {
 		return pair, fmt.Errorf("issue a certificate: %w", err)
 	}
 	return pair, nil
 }
 
-func template(name string, lifetime time.Duration) *x509.Certificate {
-	now := time.Now()
+func template(name string, notBefore time.Time, lifetime time.Duration) *x509.Certificate {
+	notAfter := notBefore.Add(lifetime)
+	if notBefore.IsZero() {
+		now := time.Now()
+		notBefore, notAfter = now.Add(-backdate), now.Add(lifetime)
+	}
 	return &x509.Certificate{Subject: pkix.Name{CommonName: name}, BasicConstraintsValid: true,
-		NotBefore: now.Add(-backdate), NotAfter: now.Add(lifetime)}
+		NotBefore: notBefore, NotAfter: notAfter}
+}
+
+func newKey(algorithm Algorithm) (crypto.Signer, error) {
+	switch algorithm {
+	case "", ECDSA:
+		return ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+	case Ed25519:
+		_, key, err := ed25519.GenerateKey(rand.Reader)
+		return key, err
+	}
+	return nil, fmt.Errorf("%w: the algorithm %q is not known", ErrRequest, algorithm)
 }
 
 // sign creates a key and a certificate; nil signs the certificate with its own key.
-func sign(t *x509.Certificate, by *Authority) (Pair, error) {
-	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
+func sign(t *x509.Certificate, algorithm Algorithm, by *Authority) (Pair, error) {
+	key, err := newKey(algorithm)
 	if err != nil {
 		return Pair{}, err
 	}
