@@ -197,9 +197,9 @@ func TestRefusalKeepsProofs(t *testing.T) {
 	dir := filepath.Join(out, "noop-faults")
 	writeBundle(t, dir, false)
 	elsewhere := t.TempDir()
-	s := execute(t, elsewhere, binary(t), nil, "run", "noop-faults", "--out", out)
-	if s.code != exitUsage || !strings.Contains(s.err, "source tree") {
-		t.Errorf("outside the source tree: exit %d, %q", s.code, s.err)
+	s := execute(t, elsewhere, binary(t), withoutGo(t), "run", "noop-faults", "--out", out)
+	if s.code != exitUsage || !strings.Contains(s.err, "'go' is not on PATH") {
+		t.Errorf("outside the source tree, without a toolchain: exit %d, %q", s.code, s.err)
 	}
 	oneSentence(t, s)
 	s = execute(t, ".", binary(t), append(withoutGo(t), "GOFLAGS="), "run", "noop-faults", "--out", out,

@@ -108,11 +108,11 @@ func tree() finding {
 		return line("source tree", true, "not needed: this release contains what it starts")
 	}
 	if err := program.Available(); err != nil {
-		return line("source tree", false, err.Error()+"; without it releases of nats-server are tested, as child processes")
+		return line("source tree", false, err.Error()+"; until then a given nats-server is tested, as child processes")
 	}
 	dir, err := program.Source()
 	if err != nil {
-		dir = "the module that 'go install' has downloaded"
+		dir = "not needed: this program contains its source, and builds what it starts with Go"
 	}
 	return line("source tree", true, dir)
 }

@@ -43,7 +43,7 @@ func TestExecute(t *testing.T) {
 	if got.Status != reports.StatusPass || len(got.Evidence.Errors) > 0 {
 		t.Errorf("the status is %s: %s %q", got.Status, got.Why, got.Evidence.Errors)
 	}
-	if want := "make chaos SCENARIO=example SEED=7 SUT=nats-server@v0.0.0"; got.Evidence.Command != want {
+	if want := "chaos run example --seed 7 --sut nats-server@v0.0.0"; got.Evidence.Command != want {
 		t.Errorf("the command is %q, want %q", got.Evidence.Command, want)
 	}
 }

@@ -47,17 +47,22 @@ type Settings struct {
 	Progress func(Progress) // nil for none; called from one goroutine at a time
 }
 
-// Command is what a reader types to run a scenario with the same plan.
+// Command is what a reader types to run a scenario with the same plan. Only a clone has make.
 func (set Settings) Command(scenario string) string {
 	c := fmt.Sprintf("make chaos SCENARIO=%s SEED=%d", scenario, set.Seed)
+	sut, full, simulated := " SUT=", " FULL=1", " BACKEND=simulation"
+	if set.Source == "" {
+		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
+		sut, full, simulated = " --sut ", " --full", " --backend simulation"
+	}
 	if name := set.Build.Name(); name != string(cluster.Membershipd) {
-		c += " SUT=" + name
+		c += sut + name
 	}
 	if set.Full {
-		c += " FULL=1"
+		c += full
 	}
 	if set.Env.Backend == "simulation" { // only there does the seed repeat the run, and not just the plan
-		c += " BACKEND=simulation"
+		c += simulated
 	}
 	return c
 }

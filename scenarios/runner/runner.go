@@ -201,17 +201,17 @@ func (s *session) prepare(ctx context.Context) error {
 	return nil
 }
 
-// findSource finds the clone around this program. A release needs none, and neither do tests of
-// nats-server.
-func (s *session) findSource() (err error) {
+// findSource finds the clone around this program. An installed chaos needs none, and neither do
+// tests of nats-server.
+func (s *session) findSource() error {
 	if program.Packed() {
 		return nil
 	}
-	s.cfg.Source, err = program.Source()
-	if err == nil || program.Available() == nil || s.kind == cluster.NATSServer {
-		return nil
+	s.cfg.Source, _ = program.Source() // Available says whether it is needed
+	if err := program.Available(); err != nil && s.kind != cluster.NATSServer {
+		return fmt.Errorf("build %s: %w", s.kind, err)
 	}
-	return fmt.Errorf("build %s: %w, or test a release with --sut nats-server@%s", s.kind, err, program.LatestServer)
+	return nil
 }
 
 // runsHere counts the runs of this process: two may begin in one second.

@@ -3,7 +3,6 @@ package program
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -11,7 +10,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"runtime/debug"
 	"slices"
 	"strings"
 	"time"
@@ -32,7 +30,8 @@ const (
 )
 
 // Options configure a build. The zero value builds for this host, from the source tree of the
-// working directory or of the executable. Releases of this program contain what it would build.
+// working directory or of the executable. Elsewhere chaos builds from the source that it contains.
+// Its releases contain what it would build.
 type Options struct {
 	Source string    // root of the source tree; "" searches for it, unless this is a release
 	Cache  string    // folder for programs; "" means one in the user's cache directory
@@ -43,57 +42,6 @@ type Options struct {
 
 // Simulated is the GOOS of programs for simulated machines: see package sut/cluster/simulation.
 const Simulated = "wasip1"
-
-// source returns the given source tree, or that of [Source], or the module that 'go install' has
-// built this program from.
-func (o Options) source(ctx context.Context) (string, error) {
-	if o.Source == "" {
-		tree, err := Source()
-		if err != nil && installed() != "" {
-			return download(ctx, installed())
-		}
-		return tree, err
-	}
-	if !isSource(o.Source) {
-		return "", fmt.Errorf("%s: %w", o.Source, ErrNoSource)
-	}
-	return filepath.Abs(o.Source)
-}
-
-// installed returns this module and its version if 'go install' has built this program from it, or
-// "".
-func installed() string {
-	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Path == module && info.Main.Sum != "" {
-		return module + "@" + info.Main.Version
-	}
-	return ""
-}
-
-// download returns the folder of a module in Go's module cache.
-func download(ctx context.Context, version string) (string, error) {
-	out, err := exec.CommandContext(ctx, "go", "mod", "download", "-json", version).Output()
-	if errors.Is(err, exec.ErrNotFound) {
-		return "", ErrNoGo
-	}
-	var m struct{ Dir string }
-	if err := errors.Join(err, json.Unmarshal(out, &m)); err != nil {
-		return "", fmt.Errorf("download the source of this program: %w: %s", err, lastLine(stderrOf(err)))
-	}
-	return m.Dir, nil
-}
-
-// Source returns the source tree around the working directory, or around this program: bin/chaos of
-// a clone works in every folder.
-func Source() (string, error) {
-	if tree, err := FindSource("."); err == nil {
-		return tree, nil
-	}
-	exe, err := os.Executable()
-	if err != nil {
-		return "", ErrNoSource
-	}
-	return FindSource(filepath.Dir(exe))
-}
 
 func (o Options) goos() string { return cmp.Or(o.GOOS, runtime.GOOS) }
 

@@ -14,18 +14,6 @@ import (
 // [LatestServer]. Command pack makes the archive.
 func Packed() bool { return packed != "" }
 
-// Available returns why this program has neither the daemon nor its helpers: nil if it contains
-// them, or can build them.
-func Available() error {
-	if Packed() || installed() != "" {
-		return nil
-	}
-	if _, err := Source(); err != nil {
-		return fmt.Errorf("%w, or install a release", err)
-	}
-	return nil
-}
-
 // unpack returns a program of the release, from the cache if possible, and its version.
 func (b *builder) unpack(name string) (path, version string, err error) {
 	archive, err := zip.NewReader(strings.NewReader(packed), int64(len(packed)))

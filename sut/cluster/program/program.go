@@ -157,7 +157,10 @@ const LatestServer = "v2.15.3"
 
 // Checkout puts the source tree of a commit into a new folder.
 func Checkout(ctx context.Context, revision, dir string, o Options) error {
-	tree, err := o.source(ctx)
+	tree, err := findClone() // the source that chaos contains has no history
+	if o.Source != "" {
+		tree, err = (&builder{Options: o}).source(ctx)
+	}
 	if err != nil {
 		return err
 	}
@@ -196,7 +199,11 @@ func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, 
 		}
 		return Resolve(ctx, string(of.Kind)+"@"+PreviousServer, o)
 	}
-	tree, err := o.source(ctx)
+	b, err := newBuilder(o)
+	if err != nil {
+		return cluster.Build{}, err
+	}
+	tree, err := b.source(ctx)
 	if err != nil {
 		return cluster.Build{}, err
 	}
