@@ -46,8 +46,11 @@ var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)=|_PORT=\w+://|
 // check refuses variables with the daemon's prefix that no command reads: a misspelt setting would
 // silently have no effect.
 func (e environment) check() error {
-	// A shell often has these two for the other commands. The rest of those resembles settings of TLS.
-	known := append(knownVariables(), variableOf("server"), variableOf("nkey-file"))
+	// A shell often has those of the other commands.
+	known := knownVariables()
+	for _, flag := range append([]string{"server", "nkey-file"}, clientTLSFlags...) {
+		known = append(known, variableOf(flag))
+	}
 	for _, name := range slices.Sorted(maps.Keys(e)) {
 		if !strings.HasPrefix(name, membershipd.EnvPrefix) || slices.Contains(known, name) ||
 			serviceLink.MatchString(name+"="+e[name]) {

@@ -20,6 +20,10 @@ func TestUnknownVariables(t *testing.T) {
 		{"serve", "UNIBUS_SYNC=", ""},
 		{"serve", "HOME=/", ""},
 		{"serve", "UNIBUS_NKEY_FILE=admin.nk", ""}, // for the other commands, in the same shell
+		{"serve", "UNIBUS_CA=ca.crt", ""},
+		{"serve", "UNIBUS_CERT=client.crt", ""},
+		{"serve", "UNIBUS_KEY=client.key", ""},
+		{"serve", "UNIBUS_ON_DAMAGE=rebuild", ""},
 		// Kubernetes sets these for a service named "unibus", and one named "unibus-client".
 		{"serve", "UNIBUS_PORT=tcp://192.0.2.1:4222", ""},
 		{"serve", "UNIBUS_SERVICE_HOST=192.0.2.1", ""},

@@ -38,12 +38,13 @@ happens by itself when the files change. Every flag can also be given in the env
 --data-dir as UNIBUS_DATA_DIR. The flag wins. An unknown UNIBUS_ variable is an error. Secrets
 are given as files only.`,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := fillFromEnv(c.Flags(), getenv); err != nil {
+			if err := fillServeFromEnv(c.Flags(), getenv); err != nil {
 				return err
 			}
 			if err := f.apply(&cfg, c.ErrOrStderr()); err != nil {
 				return err
 			}
+			warnOfClientVariables(cfg.Log, getenv)
 			d, err := membershipd.New(cfg)
 			if err != nil {
 				return err
@@ -146,6 +147,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 		"JetStream's file limit, with K, M or G; the control plane reserves 320M of it")
 	fl.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "text or json")
+	addFormerServeFlags(fl, cfg)
 }
 
 func (f *serveFlags) apply(cfg *membershipd.Config, logs io.Writer) (err error) {

@@ -44,7 +44,7 @@ func serveWith(env map[string]string, args ...string) (membershipd.Config, error
 	if err := c.ParseFlags(args); err != nil {
 		return cfg, err
 	}
-	if err := fillFromEnv(c.Flags(), func(k string) string { return env[k] }); err != nil {
+	if err := fillServeFromEnv(c.Flags(), func(k string) string { return env[k] }); err != nil {
 		return cfg, err
 	}
 	err := f.apply(&cfg, io.Discard)

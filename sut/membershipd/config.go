@@ -72,6 +72,7 @@ type Config struct {
 	MaxMemory    int64
 	MaxStore     int64
 	OnCorruption string // what to do about damage in the store: see package repair
+	OnDamage     string // the former name of OnCorruption, with values of its own; "" to go by that
 	OnClock      string // what to do about a wrong clock: clock.StayOut or clock.Ignore
 	Version      string
 
@@ -204,6 +205,9 @@ func (c Config) checkStore() error {
 		return fmt.Errorf("--max-memory %d: want at least 1M", c.MaxMemory)
 	case c.MaxStore < minMaxStore:
 		return fmt.Errorf("--max-store %d: want at least %dM, which the control plane reserves", c.MaxStore, minMaxStore>>20)
+	}
+	if err := c.translateOnDamage(); err != nil {
+		return err
 	}
 	switch c.OnCorruption {
 	case repair.PolicyRepair, repair.PolicySalvage, repair.PolicyHalt, repair.PolicyIgnore:

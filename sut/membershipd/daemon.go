@@ -119,6 +119,7 @@ func New(cfg Config) (*Daemon, error) {
 	if err := cfg.Check(); err != nil {
 		return nil, err
 	}
+	_ = cfg.translateOnDamage() // Check has tried it
 	d := &Daemon{cfg: cfg, now: time.Now, log: cfg.logger().With("node", cfg.Name),
 		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: make(chan struct{}, 1),
 		beats: monitor.NewHeartbeats(cfg.Name)}
@@ -143,6 +144,7 @@ func New(cfg Config) (*Daemon, error) {
 // Run runs the node. It returns nil if ctx ended it, and an error otherwise.
 func (d *Daemon) Run(ctx context.Context) error {
 	d.started = time.Now()
+	d.warnOfOnDamage()
 	if mutant.Planted != mutant.None {
 		d.log.Error("this build contains a deliberate bug; never deploy it", "bug", mutant.Planted)
 	}

@@ -114,7 +114,8 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 	c.ready(0, 1, 2)
 	untilTrue(t, "n2 has everything again", func() bool { return c.holds(1, "DMG") == damagedMsgs })
 	s := c.nodes[1].status().Store
-	if len(s.Repaired) != 1 || len(s.Damaged)+len(s.Lost) != 0 || s.AuditedBytes < damagedMsgs*(32<<10) {
+	if len(s.Repaired) != 1 || len(s.Rebuilt) != 1 || len(s.Damaged)+len(s.Lost) != 0 ||
+		s.AuditedBytes < damagedMsgs*(32<<10) {
 		t.Errorf("the status says %+v", s)
 	}
 	untilTrue(t, "the audit trail has the repair", func() bool {

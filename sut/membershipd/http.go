@@ -54,6 +54,7 @@ func (d *Daemon) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { text(w, http.StatusOK, "ok") })
 	mux.HandleFunc("GET /readyz", d.serveTraffic)
+	mux.HandleFunc("GET /servez", d.servez())
 	mux.HandleFunc("GET /healthz", d.serveHealth)
 	mux.HandleFunc("GET /statusz", d.serveStatus)
 	mux.Handle("GET /metrics", promhttp.HandlerFor(d.metrics.registry, promhttp.HandlerOpts{}))

@@ -125,7 +125,7 @@ func (c *nodeCollector) Describe(ch chan<- *prometheus.Desc) {
 		descConnections, descProbeFailed,
 		descUsers, descQuarantined, descUsersAge, descUsersLoaded, descApplied, descSessions, descEnforce,
 		descKicked, descRewinds,
-		descAuditBytes, descAuditTook, descDamaged, descRepaired, descLost, descBackup} {
+		descAuditBytes, descAuditTook, descDamaged, descRepaired, descRebuilt, descLost, descBackup} {
 		ch <- d
 	}
 	for _, d := range dataDescs {
@@ -182,6 +182,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descAuditTook, s.Store.AuditSeconds)
 	set(descDamaged, one(len(s.Store.Damaged) > 0))
 	set(descRepaired, float64(len(s.Store.Repaired)))
+	set(descRebuilt, float64(len(s.Store.Repaired)))
 	set(descLost, float64(len(s.Store.Lost)))
 	if at := c.d.lastBackup.Load(); at != nil {
 		set(descBackup, float64(at.Unix()))

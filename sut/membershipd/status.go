@@ -56,6 +56,7 @@ func (d *Daemon) status() health.Status {
 	for _, list := range []*[]string{&out.Store.Damaged, &out.Store.Repaired, &out.Store.Lost} {
 		*list = emptyNotNil(*list)
 	}
+	out.Store.Rebuilt = out.Store.Repaired
 	out.TLS = d.tls.Status(time.Now())
 	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled
 	if l, ok := out.TLS.Expired(time.Now()); ok {

@@ -110,11 +110,15 @@ type Posture struct {
 
 // Store describes what the audit found before the embedded server started.
 type Store struct {
-	Policy       string   `json:"policy"`        // rebuild, salvage, stay-out or ignore
+	Policy       string   `json:"policy"`        // repair, salvage, halt or ignore
 	AuditedBytes int64    `json:"audited_bytes"` // read; 0 for a new store
 	AuditSeconds float64  `json:"audit_seconds"`
 	Damaged      []string `json:"damaged"`  // what keeps the node out, in words
 	Repaired     []string `json:"repaired"` // what was made whole before this start
 	// messages that no repair could bring back, until a person removes what is kept of them
 	Lost []string `json:"lost"`
+	// where the latest of these repairs keeps files, below the data directory; "" if none keeps any
+	Kept    string   `json:"kept"`
+	Rebuilt []string `json:"rebuilt"` // the former name of Repaired
+	Partial bool     `json:"partial"` // the audit ran out of time; only nodes of release 5da7d72 do that
 }

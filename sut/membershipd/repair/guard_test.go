@@ -339,6 +339,10 @@ func TestPolicies(t *testing.T) {
 	if len(g.Status().Lost) != 1 {
 		t.Errorf("the status lists %+v", g.Status())
 	}
+	notes, err := filepath.Glob(filepath.Join(n.dirs[0], g.Status().Kept, "jetstream/*/streams/S/why.json"))
+	if err != nil || len(notes) != 1 {
+		t.Errorf("what the repair replaced is not in %q: %v", g.Status().Kept, err)
+	}
 
 	n = newNodes(t, jetstream.StreamConfig{}) // the guard that still waits would answer, and knows of no loss
 	n.setReplicas(1, 1)

@@ -33,7 +33,8 @@ type kept struct {
 	Last   uint64 `json:"last"`            // the highest sequence in it
 	Cut    bool   `json:"cut,omitempty"`   // the server has yet to replay the end of it
 
-	dir string
+	dir  string
+	root string // the part of dir that stands for the data directory; "" if an earlier start made it
 }
 
 // gap is a stretch between two sequences.
@@ -68,8 +69,9 @@ func (g *Guard) keep(d *damage) (*kept, error) {
 	if err != nil {
 		return nil, err
 	}
+	root := filepath.Join(damagedDir, g.now().UTC().Format("20060102T150405.000Z"))
 	k := &kept{What: d.name(), Target: d.target(), Why: d.String(), Last: d.found.Last,
-		dir: filepath.Join(damagedDir, g.now().UTC().Format("20060102T150405.000Z"), rel)}
+		dir: filepath.Join(root, rel), root: root}
 	if err := os.MkdirAll(filepath.Join(g.cfg.DataDir, k.dir), durable.DirMode); err != nil {
 		return nil, err
 	}
@@ -95,6 +97,7 @@ func (g *Guard) settle(d *damage) error {
 	} else if !d.kept.Cut {
 		return removeKept(g.aside(d))
 	}
+	g.updateStatus(func(s *health.Store) { s.Kept = d.kept.root })
 	return g.note(d.kept)
 }
 

@@ -1,0 +1,65 @@
+package membershipd
+
+import (
+	"bytes"
+	"errors"
+	"log/slog"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+)
+
+// unstarted returns a node that was never run, and its log.
+func unstarted(t *testing.T, change func(*Config)) (*Daemon, *bytes.Buffer, error) {
+	t.Helper()
+	var log bytes.Buffer
+	c := DefaultConfig()
+	c.Name, c.DataDir, c.ClusterPassFile = "n1", t.TempDir(), "/nowhere/pass"
+	c.Routes, c.Log = []string{"n1:6222", "n2:6222", "n3:6222"}, slog.New(slog.NewTextHandler(&log, nil))
+	change(&c)
+	d, err := New(c)
+	return d, &log, err
+}
+
+func TestOnDamageSetsThePolicy(t *testing.T) {
+	for _, tc := range []struct{ onDamage, onCorruption, want string }{
+		{"rebuild", "repair", "repair"},
+		{"stay-out", "repair", "halt"},
+		{"ignore", "repair", "ignore"},
+		{"stay-out", "", "halt"}, // a Config that does not come from DefaultConfig
+		{"", "salvage", "salvage"},
+		{"ignore", "halt", ""},
+		{"mend", "repair", ""},
+	} {
+		d, _, err := unstarted(t, func(c *Config) { c.OnDamage, c.OnCorruption = tc.onDamage, tc.onCorruption })
+		switch {
+		case tc.want == "":
+			if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), "--on-damage") {
+				t.Errorf("%+v: got %v", tc, err)
+			}
+		case err != nil:
+			t.Errorf("%+v: %v", tc, err)
+		case d.guard.Status().Policy != tc.want:
+			t.Errorf("%+v: the policy is %q", tc, d.guard.Status().Policy)
+		}
+	}
+}
+
+func TestServezIsReadyz(t *testing.T) {
+	d, log, err := unstarted(t, func(*Config) {})
+	if err != nil {
+		t.Fatal(err)
+	}
+	routes := d.routes()
+	for _, path := range []string{"/readyz", "/servez", "/servez"} {
+		w := httptest.NewRecorder()
+		routes.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))
+		if w.Code != http.StatusServiceUnavailable {
+			t.Errorf("%s of a node that does not run: %d", path, w.Code)
+		}
+	}
+	if n := strings.Count(log.String(), "now called /readyz"); n != 1 {
+		t.Errorf("the log names the new route %d times", n)
+	}
+}
