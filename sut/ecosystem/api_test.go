@@ -2,8 +2,10 @@ package ecosystem_test
 
 import (
 	"context"
+	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -48,11 +50,31 @@ func (b *bus) mirror(t *testing.T) {
 	c := b.dial(t, 0)
 	for _, config := range []string{`{"name": "MIRRORED"}`, `{"name": "MIRROR", "mirror": {"name": "MIRRORED"}}`} {
 		name := strings.Split(config, `"`)[3]
-		await(t, "stream "+name, func() bool {
-			ctx, cancel := context.WithTimeout(t.Context(), bound)
-			defer cancel()
-			m, err := c.Request(ctx, "$JS.API.STREAM.CREATE."+name, []byte(config))
-			return err == nil && !strings.Contains(string(m.Data), `"error"`)
-		})
+		createStream(t, c, name, config)
 	}
+}
+
+// createStream asks until it is told that the stream exists, and logs each other answer. nats-server
+// drops a request without a word while the meta group changes its leader, as it may just after frozen
+// nodes woke up. So no single request may use up the whole wait.
+func createStream(t *testing.T, c *control.Client, name, config string) {
+	t.Helper()
+	const answerLimit = 5 * time.Second // as in nats.go
+	last := ""
+	await(t, "stream "+name, func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), answerLimit)
+		defer cancel()
+		m, err := c.Request(ctx, "$JS.API.STREAM.CREATE."+name, []byte(config))
+		answer := fmt.Sprint("no answer: ", err)
+		if err == nil {
+			if answer = string(m.Data); !strings.Contains(answer, `"error"`) {
+				return true
+			}
+		}
+		if answer != last {
+			t.Logf("create the stream %s: %s", name, answer)
+		}
+		last = answer
+		return false
+	})
 }
