@@ -39,7 +39,12 @@ type rule struct {
 
 func readRules(t *testing.T) []rule {
 	t.Helper()
-	b, err := os.ReadFile(rulesFile)
+	return readRuleFile(t, rulesFile)
+}
+
+func readRuleFile(t *testing.T, path string) []rule {
+	t.Helper()
+	b, err := os.ReadFile(path)
 	if err != nil {
 		t.Fatal(err)
 	}
