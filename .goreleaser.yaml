@@ -46,6 +46,7 @@ archives:
       - { src: sut/deploy/cluster/membershipd.service, dst: cluster, strip_parent: true }
       - { src: "sut/deploy/cluster/membershipd-backup.*", dst: cluster, strip_parent: true }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: monitoring, strip_parent: true }
+      - { src: sut/deploy/alerts/former-names/unibus.rules.yml, dst: monitoring/former-names, strip_parent: true }
       - { src: sut/deploy/grafana/unibus.json, dst: monitoring, strip_parent: true }
   - id: chaos
     ids: [chaos]
@@ -80,6 +81,8 @@ nfpms:
       - { src: sut/deploy/packages/backup.env, dst: /etc/unibus/backup.env, type: config|noreplace }
       - { src: sut/deploy/cluster/README.md, dst: /usr/share/doc/membershipd/README.md }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: /usr/share/doc/membershipd/unibus.rules.yml }
+      - src: sut/deploy/alerts/former-names/unibus.rules.yml
+        dst: /usr/share/doc/membershipd/former-names/unibus.rules.yml
       - { src: sut/deploy/grafana/unibus.json, dst: /usr/share/doc/membershipd/grafana.json }
       - { src: LICENSE, dst: /usr/share/doc/membershipd/copyright }
       - { src: bin/licenses/membershipd.txt, dst: /usr/share/doc/membershipd/THIRD-PARTY-LICENSES.txt }
