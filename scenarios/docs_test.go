@@ -1,7 +1,11 @@
 package scenarios_test
 
 import (
+	"fmt"
+	"io/fs"
 	"os"
+	"path"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -9,7 +13,9 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/coverage"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/regress"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // CONTRIBUTING.md shows the scenario of example_test.go, which compiles and is planned without
@@ -45,34 +51,162 @@ func TestReadmeShowsTheCoverage(t *testing.T) {
 	}
 }
 
-// README.md names every scenario, published bug and seeded bug.
+// README.md names every scenario and seeded bug.
 func TestReadmeIsComplete(t *testing.T) {
-	b, err := os.ReadFile("README.md")
+	named := namesIn(t, "README.md")
+	for _, b := range regress.SeededBugs() {
+		if !named[b.Name] {
+			t.Errorf("README.md has no row for the seeded bug %s", b.Name)
+		}
+	}
+	for _, s := range scenarios.All() {
+		if !named[s.Name] {
+			t.Errorf("README.md does not name the scenario %s", s.Name)
+		}
+	}
+}
+
+var quoted = regexp.MustCompile("`([a-z0-9-]+)`")
+
+// namesIn returns the names in backticks. A line lists variants by the end of their names:
+// `gray-network` `-follower` names gray-follower, and `partition` `-bridge` partition-bridge.
+func namesIn(t *testing.T, page string) map[string]bool {
+	t.Helper()
+	named := map[string]bool{}
+	for line := range strings.Lines(read(t, page)) {
+		var full string
+		for _, m := range quoted.FindAllStringSubmatch(line, -1) {
+			if m[1][0] != '-' {
+				full = m[1]
+				named[full] = true
+				continue
+			}
+			named[full+m[1]] = true
+			if i := strings.LastIndexByte(full, '-'); i > 0 {
+				named[full[:i]+m[1]] = true
+			}
+		}
+	}
+	return named
+}
+
+// The page of the bugs gives each one the releases that the track record runs, and counts them right.
+func TestPageOfTheBugsIsTrue(t *testing.T) {
+	page := read(t, "regress/README.md")
+	var release, daemon, control int
+	for _, b := range regress.PublishedBugs() {
+		row := regexp.MustCompile(`(?m)^\| ([^|]*[^|\w-])?` + b.ID + `[^\w-].*`).FindString(page)
+		cells := strings.Split(row, " | ")
+		if len(cells) < 3 {
+			t.Errorf("regress/README.md has no row for %s", b.ID)
+			continue
+		}
+		want := [][]string{b.Affected}
+		switch {
+		case len(b.Fixed) == 0:
+			control++
+		case strings.HasPrefix(b.Fixed[0], "v"):
+			release++
+			want = append(want, b.Fixed)
+		default:
+			daemon++
+		}
+		for i, releases := range want {
+			cell := strings.ReplaceAll(strings.Join(releases, ", "), "v", "")
+			if 2+i >= len(cells) || strings.TrimSuffix(cells[2+i], " |") != cell {
+				t.Errorf("the row of %s lacks the cell %q: %s", b.ID, cell, row)
+			}
+		}
+	}
+	for _, want := range []string{
+		fmt.Sprintf("reproduces %d failures", release+daemon+control), fmt.Sprintf("| %d | another release", release),
+		fmt.Sprintf("| %d | membershipd", daemon), fmt.Sprintf("| %d | the same release", control),
+	} {
+		if !strings.Contains(page, want) {
+			t.Errorf("regress/README.md does not say %q", want)
+		}
+	}
+}
+
+// The page of explore has a row for each of its faults and workloads.
+func TestPageOfExploreIsComplete(t *testing.T) {
+	named := namesIn(t, "explore/README.md")
+	usual, optional := explore.Workloads(cluster.Membershipd)
+	for _, name := range slices.Concat(explore.Kinds(), usual, optional) {
+		if !named[name] {
+			t.Errorf("explore/README.md does not name %s", name)
+		}
+	}
+}
+
+var (
+	link    = regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`)
+	heading = regexp.MustCompile(`(?m)^#+ (.*)`)
+	noSlug  = regexp.MustCompile(`[^a-z0-9 _-]`)
+	code    = regexp.MustCompile("(?s)```.*?```")
+)
+
+// The first page links to every other page, and each link leads to a file and a heading.
+func TestPagesAreLinked(t *testing.T) {
+	const first = "../README.md"
+	_, index, _ := strings.Cut(read(t, first), "\n## Documentation\n")
+	for _, page := range allPages(t) {
+		if page != first && !strings.Contains(index, "]("+strings.TrimPrefix(page, "../")+")") {
+			t.Errorf("the table in %s lacks %s", first, page)
+		}
+		for _, m := range link.FindAllStringSubmatch(code.ReplaceAllString(read(t, page), ""), -1) {
+			target := page
+			if m[1] != "" {
+				target = path.Join(path.Dir(page), m[1])
+			}
+			if _, err := os.Stat(target); err != nil {
+				t.Errorf("%s: %v", page, err)
+			} else if m[2] != "" && !slices.Contains(anchors(read(t, target)), m[2]) {
+				t.Errorf("%s: %s has no heading #%s", page, target, m[2])
+			}
+		}
+	}
+}
+
+// allPages are the documents at the top and in the folders of the source, but not what runs have written.
+func allPages(t *testing.T) []string {
+	t.Helper()
+	var all []string
+	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil {
+			return err
+		}
+		top, _, _ := strings.Cut(name, "/")
+		source := slices.Contains([]string{".", "cmd", "docker", "faults", "reports", "scenarios", "sut"}, top)
+		if d.IsDir() && (!source || d.Name() == "testdata") {
+			return fs.SkipDir
+		}
+		// Names in capitals: a release's notes or a summary that a tool left are no pages.
+		if stem, ok := strings.CutSuffix(d.Name(), ".md"); ok && stem == strings.ToUpper(stem) {
+			all = append(all, "../"+name)
+		}
+		return nil
+	})
 	if err != nil {
 		t.Fatal(err)
 	}
-	var names []string
-	for _, b := range regress.PublishedBugs() {
-		names = append(names, b.ID)
+	return all
+}
+
+// anchors are those that GitHub makes of the headings.
+func anchors(page string) []string {
+	var all []string
+	for _, m := range heading.FindAllStringSubmatch(page, -1) {
+		all = append(all, strings.ReplaceAll(noSlug.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
 	}
-	for _, b := range regress.SeededBugs() {
-		names = append(names, b.Name)
+	return all
+}
+
+func read(t *testing.T, name string) string {
+	t.Helper()
+	b, err := os.ReadFile(name)
+	if err != nil {
+		t.Fatal(err)
 	}
-	for _, s := range scenarios.All() {
-		names = append(names, s.Name)
-	}
-	words := strings.FieldsFunc(string(b), func(r rune) bool { return strings.ContainsRune(" `|[],\n", r) })
-	for _, name := range names {
-		if slices.Contains(words, name) {
-			continue
-		}
-		// A row lists variants by the end of their names: `disk-full` `-eio`.
-		found := false
-		for i := range name {
-			found = found || name[i] == '-' && i > 0 && slices.Contains(words, name[i:])
-		}
-		if !found {
-			t.Errorf("README.md does not mention %s", name)
-		}
-	}
+	return string(b)
 }

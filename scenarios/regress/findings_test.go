@@ -36,7 +36,7 @@ func TestFindings(t *testing.T) {
 		t.Skip("builds both servers for the simulation")
 	}
 	files, err := filepath.Glob("testdata/*.json")
-	readme, errReadme := os.ReadFile("../README.md")
+	readme, errReadme := os.ReadFile("README.md")
 	if err != nil || errReadme != nil || len(files) == 0 {
 		t.Fatalf("%d findings: %v, %v", len(files), err, errReadme)
 	}
@@ -59,7 +59,7 @@ func TestFindings(t *testing.T) {
 				mustFail(t, built.setup(t, f.Target), f, file)
 			}
 			if !strings.Contains(string(readme), file) {
-				t.Error("the track record in ../README.md does not link to this finding")
+				t.Error("README.md does not link to this finding")
 			}
 		})
 	}
