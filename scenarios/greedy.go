@@ -21,8 +21,8 @@ const (
 	silentRoutes      = 600              // of strangers at the port for other nodes
 	silentFor         = 15 * time.Second // a node closes them after 5 s
 	greedyConnections = 100              // that one user tries to open at each node
-	greedyAccepted    = 64               // of them; the limit of a role that sets none
-	greedySubscribes  = 1000             // on each connection; the same limit
+	greedyAccepted    = 64               // of them; the limit of its role
+	greedySubscribes  = 1000             // on each connection; its limit, too
 	greedyFor         = 15 * time.Second // for which it receives messages and does not read
 	greedyPoll        = 250 * time.Millisecond
 	greedyMiB         = 1024.0 // by which the user may make a node grow
@@ -40,7 +40,7 @@ func greedyClients() engine.Scenario {
 			f := &floodRun{idle: &flood.Idle{Silent: true}, wanted: min(silentConnections, flood.MaxConnections())}
 			strangers := &floodRun{idle: &flood.Idle{Routes: true}, wanted: silentRoutes}
 			member := &flood.Member{Connections: greedyConnections, Subject: floodSubject,
-				Subscriptions: greedySubscribes}
+				Subscriptions: greedySubscribes, Allowed: greedyAccepted}
 			return traffic.UnderLoad(traffic.Writers(p),
 				engine.Do("measure memory", f.measureServers("servers-before")),
 				engine.Mark("flood"),

@@ -18,6 +18,7 @@ type Member struct {
 	Connections   int    // attempts at each node
 	Subscriptions int    // of each connection
 	Subject       string // of the messages that all connections receive
+	Allowed       int    // connections to each node that its role allows; 0 for the default
 
 	user  workload.Identity
 	conns []*wire.Conn
@@ -50,6 +51,9 @@ func (m *Member) join(ctx context.Context, e *workload.Env) error {
 	defer cancel()
 	subjects := []string{m.Subject + ".>", m.Subject}
 	role := map[string]any{"name": "greedy", "publish": subjects, "subscribe": subjects}
+	if m.Allowed > 0 {
+		role["limits"] = map[string]int{"connections": m.Allowed, "subscriptions": m.Subscriptions}
+	}
 	user := map[string]string{"name": "greedy-user", "nkey": m.user.Public(), "role": "greedy"}
 	if err := e.Control(ctx, "roles.put", role, &struct{}{}); err != nil {
 		return fmt.Errorf("add the greedy user's role: %w", err)

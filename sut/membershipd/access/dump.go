@@ -69,7 +69,7 @@ func (x *Index) dump() (Revisions, []dumped) {
 	}
 	for _, r := range x.roles {
 		if r.revision > 0 {
-			all = append(all, dumped{bucket: Roles, key: r.Name, revision: r.revision, value: r.Role})
+			all = append(all, dumped{bucket: Roles, key: r.Name, revision: r.revision, value: r.record()})
 		}
 	}
 	for _, r := range x.rooms {
@@ -207,6 +207,10 @@ func (x *Index) addLine(line string) error {
 	if IsBinding(b, key) { // perhaps by a release without bindings, which found it on this disk
 		x.unread[key] = n
 		return nil
+	}
+	if b == Roles && !reservedRole(key) {
+		delete(x.roles, key) // a built-in role does not stand in for it
+		x.unreadRoles[key] = true
 	}
 	x.quarantine[b][key] = Quarantine{Bucket: b, Key: key, Revision: n, Why: why}
 	return nil

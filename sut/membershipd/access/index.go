@@ -88,6 +88,7 @@ type Login struct {
 	Permissions Permissions
 	Fingerprint string
 	Admin       bool
+	Site        bool   // has the built-in role for other sites, not a stored one of that name
 	Control     string // access to the control API
 	Limits      Limits
 }
@@ -117,6 +118,8 @@ type Index struct {
 	revisions  Revisions
 	names      []string // sorted user names; nil when outdated
 	changed    chan struct{}
+
+	unreadRoles map[string]bool // quarantined in the snapshot, and not read since
 }
 
 // granted is a level with the generations that it was granted for.
@@ -132,8 +135,9 @@ type user struct {
 
 type role struct {
 	Role
-	revision    uint64
+	revision    uint64 // 0 for a built-in role
 	permissions Permissions
+	whole       *Role // the record, if Role lacks one of its grants
 }
 
 type room struct {
@@ -163,7 +167,7 @@ func (x *Index) clear(b Bucket) {
 		x.expiring, x.bindings, x.unread = map[string]*user{}, map[string]binding{}, map[string]uint64{}
 		x.roleUsers, x.freed = map[string]int{}, map[string]bool{}
 	case Roles:
-		x.roles = map[string]*role{}
+		x.roles, x.unreadRoles = map[string]*role{}, map[string]bool{}
 		for _, r := range builtins {
 			x.roles[r.Name] = &role{Role: r, permissions: rolePermissions(r)}
 		}
@@ -324,18 +328,21 @@ func (x *Index) heir(gone *user) []Effect {
 
 func (x *Index) applyRole(r Record) ([]Effect, error) {
 	effects := []Effect{{Role: r.Key}}
-	if _, taken := builtin(r.Key); taken {
+	if reservedRole(r.Key) {
 		return nil, invalid("the role %q is built in", r.Key)
 	}
 	delete(x.roles, r.Key)
 	if len(r.Value) == 0 {
+		if b, ok := builtin(r.Key); ok {
+			x.roles[b.Name] = &role{Role: b, permissions: rolePermissions(b)}
+		}
 		return effects, nil
 	}
-	parsed, err := ParseRole(r.Key, r.Value)
+	loaded, err := loadRole(r)
 	if err != nil {
 		return effects, err
 	}
-	x.roles[parsed.Name] = &role{Role: parsed, revision: r.Revision, permissions: rolePermissions(parsed)}
+	x.roles[loaded.Name] = loaded
 	return effects, nil
 }
 
@@ -429,7 +436,7 @@ func (x *Index) Login(key string) (Login, error) {
 	}
 	p := userPermissions(u.User, r.permissions, x.memberships(u.Name))
 	return Login{Name: u.Name, Role: u.Role, Permissions: p, Fingerprint: p.Fingerprint(), Admin: u.Role == RoleAdmin,
-		Control: r.Control, Limits: r.Limits.OrDefaults()}, nil
+		Control: r.Control, Limits: r.Limits.OrDefaults(), Site: u.Role == RoleSite && r.revision == 0}, nil
 }
 
 // Caller returns the name and the control level of a key's owner. It is cheaper than [Index.Login].
@@ -531,7 +538,8 @@ func (x *Index) Stats() Stats {
 	return s
 }
 
-// Quarantined lists the quarantined records, and users whose key belongs to another user.
+// Quarantined lists the quarantined records, users whose key belongs to another user, and roles of
+// which a grant is left out.
 func (x *Index) Quarantined() []Quarantine {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
@@ -549,7 +557,7 @@ func (x *Index) Quarantined() []Quarantine {
 			}
 		}
 	}
-	return all
+	return append(all, x.trimmedRoles()...)
 }
 
 // StoredUser is a user with the revision of its record.
@@ -656,6 +664,7 @@ type StoredRole struct {
 	Revision uint64
 	Users    int
 	Builtin  bool
+	Trimmed  bool // the record has a grant that is not in force, and not in Role
 }
 
 // Role returns a role.
@@ -670,8 +679,8 @@ func (x *Index) Role(name string) (StoredRole, bool) {
 }
 
 func (x *Index) storedRole(r *role) StoredRole {
-	_, isBuiltin := builtin(r.Name)
-	return StoredRole{Role: r.Role, Revision: r.revision, Users: x.roleUsers[r.Name], Builtin: isBuiltin}
+	return StoredRole{Role: r.Role, Revision: r.revision, Users: x.roleUsers[r.Name], Builtin: r.revision == 0,
+		Trimmed: r.whole != nil}
 }
 
 // RoleList lists all roles by name.

@@ -10,9 +10,10 @@ type Limits struct {
 	Payload       int   `json:"payload,omitempty"`       // bytes of a message that the user publishes
 }
 
-// defaultLimits let a user take at most 0.5 GiB of a node's memory with connections that do not
-// read.
-var defaultLimits = Limits{Connections: 64, Subscriptions: 1000, Pending: 8 << 20, Payload: 1 << 20}
+// defaultLimits are generous, because they also hold for roles that were stored before there were
+// limits. They stop a client that leaks. A user who is not trusted needs a role with lower ones:
+// connections that do not read take Connections times Pending of a node's memory.
+var defaultLimits = Limits{Connections: 1000, Subscriptions: 10_000, Pending: 8 << 20, Payload: 1 << 20}
 
 // adminLimits suit people and programs that look after the whole cluster.
 var adminLimits = Limits{Connections: 5000, Subscriptions: 100_000, Pending: 64 << 20}

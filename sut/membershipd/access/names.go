@@ -126,11 +126,19 @@ func CheckSubscription(subject string) error {
 	return nil
 }
 
-// CheckStream accepts the name of a stream or bucket, without wildcards.
-func CheckStream(name string) error {
+// checkStreamForm is enough for a bucket, whose stream's name begins with "KV_".
+func checkStreamForm(name string) error {
 	if !streamForm.MatchString(name) {
 		return invalid("%q is not the name of a stream or bucket: want letters, digits, '-' and '_', at most %d", name,
 			MaxName)
+	}
+	return nil
+}
+
+// CheckStream accepts the name of a stream, without wildcards.
+func CheckStream(name string) error {
+	if err := checkStreamForm(name); err != nil {
+		return err
 	}
 	if name == noDomain {
 		return invalid("access to a stream %q would allow to acknowledge and fetch messages of every stream", name)

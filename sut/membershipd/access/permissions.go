@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-// Built-in roles. They have no records, so they can be neither changed nor deleted.
+// Built-in roles. They have no records, so they can be neither changed nor deleted. A stored role
+// called "site" takes the place of the built-in one.
 const (
 	RoleAdmin   = "admin"   // everything in the users' account, and the control API
 	RoleMonitor = "monitor" // sees streams and consumers, but no messages; reads the control API

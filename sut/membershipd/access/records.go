@@ -149,10 +149,14 @@ func ParseRole(key string, value []byte) (Role, error) {
 	if err := parse(value, &r); err != nil {
 		return Role{}, err
 	}
+	return r, r.checkUnder(key)
+}
+
+func (r Role) checkUnder(key string) error {
 	if r.Name != key {
-		return Role{}, invalid("the record under %q names the role %q", key, r.Name)
+		return invalid("the record under %q names the role %q", key, r.Name)
 	}
-	return r, r.Check()
+	return r.Check()
 }
 
 // Check validates the record.
@@ -160,7 +164,7 @@ func (r Role) Check() error {
 	if err := firstError(checkSchema(r.Schema), CheckName("role", r.Name), checkText(r.Description)); err != nil {
 		return err
 	}
-	if _, taken := builtin(r.Name); taken {
+	if reservedRole(r.Name) {
 		return invalid("the role %q is built in", r.Name)
 	}
 	if r.Control != ControlNone && r.Control != ControlRead {
@@ -206,7 +210,7 @@ func (r Role) checkBuckets() error {
 		return invalid("%d buckets, and %d is the limit", len(r.Buckets), MaxSubjects)
 	}
 	for _, g := range r.Buckets {
-		if err := CheckStream(g.Name); err != nil {
+		if err := checkStreamForm(g.Name); err != nil {
 			return err
 		}
 		if g.Access != BucketRead && g.Access != BucketWrite {

@@ -546,12 +546,16 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 		if err := expected("role", r.Name, old.Revision, req.Expect); err != nil {
 			return plan{}, err
 		}
-		if exists && reflect.DeepEqual(old.Role, r) {
+		if old.Builtin && old.Users > 0 { // they would get its rights, and their leaf nodes would be refused
+			return plan{}, control.Errorf(control.Conflict, "%d users have the built-in role %q: choose another name",
+				old.Users, r.Name)
+		}
+		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
 			return plan{unchanged: true, revision: old.Revision}, nil
 		}
 		p := plan{key: r.Name, record: r}
 		switch {
-		case !exists:
+		case !exists || old.Builtin:
 			p.room = roomToAdd
 		case r.Narrows(old.Role):
 			p.room = roomToRevoke
@@ -608,6 +612,8 @@ func (a *Server) roleDelete(ctx context.Context, who caller, data []byte) (any, 
 	return a.commit(ctx, who, "roles.delete", access.Roles, func(caller) (plan, error) {
 		r, ok := a.users.Index().Role(req.Name)
 		switch {
+		case r.Builtin && a.users.Index().Deleted(access.Roles, req.Name) > 0:
+			ok = false // the stored role of that name is gone already
 		case r.Builtin:
 			return plan{}, control.Errorf(control.Invalid, "the role %q is built in", req.Name)
 		case r.Users > 0:

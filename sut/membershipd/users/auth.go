@@ -272,7 +272,7 @@ type siteDirectory struct{ userDirectory }
 // lookup implements directory.
 func (d siteDirectory) lookup(publicKey string, conn connection) (grant, bool) {
 	g, ok := d.userDirectory.lookup(publicKey, conn)
-	if !ok || g.role != access.RoleSite {
+	if !ok || !g.site {
 		return grant{}, false
 	}
 	return grant{account: streams.AccountSites, permissions: serverPermissions(access.SitePermissions(g.name)),

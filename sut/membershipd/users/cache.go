@@ -453,7 +453,7 @@ var ErrNotLoaded = errors.New("this node has not read all users yet")
 var errStale = errors.New("this node's users are older than --auth-max-staleness")
 
 func rightsOf(key string, l access.Login) rights {
-	return rights{key: key, name: l.Name, role: l.Role, fingerprint: l.Fingerprint, limits: l.Limits}
+	return rights{key: key, name: l.Name, role: l.Role, fingerprint: l.Fingerprint, limits: l.Limits, site: l.Site}
 }
 
 // grantOf returns what a user's connection may do.

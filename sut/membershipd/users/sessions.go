@@ -16,6 +16,7 @@ type session struct {
 type rights struct {
 	key, name, role, fingerprint string
 	limits                       access.Limits
+	site                         bool
 }
 
 // sessions holds the users' connections to this node. A connection that the client closed stays

@@ -245,7 +245,7 @@ func (f *bucketWatcher) applyUpdates(ctx context.Context, c *consumer) error {
 // confirm asks the leader whether the index is complete, once the consumer has nothing more. The
 // consumer cannot know that: it may read a replica that is behind, or still empty.
 func (f *bucketWatcher) confirm(ctx context.Context, c *consumer) {
-	if asked := time.Now(); c.pending == 0 && f.fetch(ctx) && f.readBindings(ctx) {
+	if asked := time.Now(); c.pending == 0 && f.fetch(ctx) && f.readBindings(ctx) && f.readRoles(ctx) {
 		f.cache.caughtUp(f.bucket, asked)
 	}
 }

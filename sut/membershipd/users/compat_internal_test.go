@@ -1,0 +1,55 @@
+package users
+
+import (
+	"fmt"
+	"log/slog"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+)
+
+func TestStoredRoleCalledSiteAdmitsNoLeafNode(t *testing.T) {
+	b := newBus(t)
+	key := b.login("east", access.RoleSite).user.Key
+	sites := siteDirectory{userDirectory{plane: b.cache, log: slog.New(slog.DiscardHandler)}}
+	if _, ok := sites.lookup(key, connection{}); !ok {
+		t.Error("the built-in role admits no leaf node")
+	}
+	b.put(access.Roles, access.RoleSite, access.Role{Schema: access.Schema, Name: access.RoleSite})
+	if _, ok := sites.lookup(key, connection{}); ok {
+		t.Error("a stored role admits a leaf node")
+	}
+}
+
+func TestRoleWithoutLimits(t *testing.T) {
+	b := newBus(t)
+	b.put(access.Roles, "app", access.Role{Schema: access.Schema, Name: "app", Subscribe: []string{"app.>"}})
+	kp, err := nkeys.CreateUser()
+	if err != nil {
+		t.Fatal(err)
+	}
+	key, err := kp.PublicKey()
+	if err != nil {
+		t.Fatal(err)
+	}
+	b.put(access.Users, "app", access.User{Schema: access.Schema, Name: "app", Key: key, Role: "app"})
+	var nc *nats.Conn
+	for i := range 200 {
+		nc, err = nats.Connect("nats://"+b.srv.Addr().String(), nats.Nkey(key, kp.Sign), nats.Timeout(patience))
+		if err != nil {
+			t.Fatalf("connection %d: %v", i+1, err)
+		}
+		t.Cleanup(nc.Close)
+	}
+	for i := range 2000 {
+		if _, err := nc.Subscribe(fmt.Sprint("app.", i), func(*nats.Msg) {}); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if err := nc.Flush(); err != nil || nc.LastError() != nil {
+		t.Errorf("2000 subscriptions: %v, %v", err, nc.LastError())
+	}
+}
