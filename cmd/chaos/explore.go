@@ -203,9 +203,9 @@ func replayCmd() *cobra.Command {
 	runs := 0
 	cmd := &cobra.Command{
 		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
-		Long: `replay repeats the run of a finding of 'chaos explore'. A build that has changed since has another
-run: --runs repeats the same faults with other random events, and shows whether a fix holds.
-If only chaos has changed, replay looks among such runs for one that fails in the same way.
+		Long: `replay repeats the run of a finding of 'chaos explore'. Another chaos, build or Go release
+makes another run. If that does not fail in the same way, replay tries the same faults with other
+random events, up to 40 times, and says which run it shows. --runs counts how many such runs fail.
 
 Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs
@@ -233,8 +233,10 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
 			recorded := f
-			if f, err = renew(cmd.Context(), setup, f, cmd.OutOrStdout()); err != nil {
-				return err
+			f, gone := renew(cmd.Context(), setup, f, cmd.OutOrStdout())
+			// A run that no longer fails still has a log and a report.
+			if gone != nil && (!errors.Is(gone, explore.ErrPasses) || log == "" && out.Dir == "") {
+				return gone
 			}
 			if log != "" {
 				file, err := os.Create(log)
@@ -246,7 +248,16 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 			}
 			printFinding(cmd.OutOrStdout(), f)
 			res, err := explore.Replay(cmd.Context(), setup, f, out)
-			return replayed(cmd.OutOrStdout(), recorded, res, err)
+			if err != nil && !errors.Is(err, explore.ErrPasses) {
+				return err
+			}
+			for _, o := range res.Failed {
+				_, _ = fmt.Fprintf(cmd.OutOrStdout(), "FAIL    %s (%s): %s\n", o.Claim, o.Code, o.Detail)
+			}
+			if gone != nil {
+				return gone
+			}
+			return replayed(cmd.OutOrStdout(), recorded, res)
 		},
 	}
 	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")
@@ -280,37 +291,27 @@ func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs i
 	return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
 }
 
-// renewRuns is how many runs may show the failure of a finding from another version of chaos.
+// renewRuns is how many runs may show the failure of a finding whose own run does not.
 const renewRuns = 40
 
 // renew replaces the run of such a finding, and says so.
 func renew(ctx context.Context, s explore.Setup, f explore.Finding, out io.Writer) (explore.Finding, error) {
-	renewed, err := explore.Renew(ctx, s, f, renewRuns)
-	if renewed.Hash != f.Hash {
-		_, _ = fmt.Fprintln(out, "the recorded run is from another version of chaos, and does not fail so here; "+
-			"this one has the same faults and other random events")
+	f, err := explore.Renew(ctx, s, f, renewRuns, out)
+	if errors.Is(err, explore.ErrPasses) {
+		err = reports.StatusInconclusive.Errorf("%w", err)
 	}
-	return renewed, err
+	return f, err
 }
 
-func replayed(out io.Writer, f explore.Finding, res explore.Result, err error) error {
-	for _, o := range res.Failed {
-		_, _ = fmt.Fprintf(out, "FAIL    %s (%s): %s\n", o.Claim, o.Code, o.Detail)
-	}
-	if errors.Is(err, explore.ErrPasses) {
-		return reports.StatusInconclusive.Errorf("%w; the finding is from another build or Go release", err)
-	}
-	if err != nil {
-		return err
-	}
+func replayed(out io.Writer, f explore.Finding, res explore.Result) error {
 	if res.Same(f) == nil {
-		return reports.StatusInconclusive.Errorf("the claim fails with another cause than that of the finding: %s", f.Cause)
+		return reports.StatusInconclusive.Errorf("%w when it is repeated", explore.ErrPasses)
 	}
 	same := "the run is the same, byte for byte"
 	if res.Hash != f.Hash {
 		same = "the run differs from the recorded one, and fails in the same way"
 	}
-	_, err = fmt.Fprintf(out, "%s (%s)\n", same, res.Hash)
+	_, err := fmt.Fprintf(out, "%s (%s)\n", same, res.Hash)
 	return err
 }
 

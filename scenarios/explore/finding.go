@@ -68,12 +68,12 @@ func (f Finding) Save(dir string) (string, error) {
 	}
 }
 
-// ReadFinding reads what Write has written.
+// ReadFinding reads what Write has written, also in earlier versions.
 func ReadFinding(file string) (f Finding, err error) {
 	if err := readJSON(file, &f); err != nil {
 		return f, err
 	}
-	if f.Format != FindingFormat {
+	if f.translate(); f.Format != FindingFormat {
 		return f, fmt.Errorf("%s has the format %q, this version reads %q", file, f.Format, FindingFormat)
 	}
 	if err := f.check(); err != nil {
@@ -152,29 +152,4 @@ func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error)
 		err = ErrPasses
 	}
 	return res, err
-}
-
-// Renew returns a finding that fails with this harness as f did with its own. Another harness makes
-// another run of the same faults, so Renew tries up to so many [Variations]. It returns f if that still
-// fails, if none of them does, or if the build under test has changed: that may have fixed it.
-func Renew(ctx context.Context, s Setup, f Finding, runs int) (Finding, error) {
-	if f.Digest != s.job.Build.Digest {
-		return f, nil
-	}
-	res, err := Replay(ctx, s, f, Output{})
-	if err != nil && !errors.Is(err, ErrPasses) {
-		return f, err
-	}
-	if res.Hash == f.Hash || res.Same(f) != nil {
-		return f, nil
-	}
-	for res, err := range Variations(ctx, s, f.Run, runs) {
-		if err != nil {
-			return f, err
-		}
-		if same := res.Same(f); same != nil {
-			return s.Finding(res, *same), nil
-		}
-	}
-	return f, nil
 }

@@ -1,0 +1,59 @@
+package explore_test
+
+import (
+	"fmt"
+	"path/filepath"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/explore"
+)
+
+// stored reads a finding in the format of a commit. These files are never rewritten.
+func stored(t *testing.T, commit string) explore.Finding {
+	t.Helper()
+	f, err := explore.ReadFinding(filepath.Join("testdata", commit, "finding.json"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return f
+}
+
+func TestStoredFindingsOpen(t *testing.T) {
+	for commit, want := range map[string]string{
+		"a09a63c": "nats-server@v2.15.3 1  converged-not-converged 2 [recreate] 5s 1 " +
+			"crash/1/1.864985s/3.057901s/-1/meta.sum/7",
+		"441746b": "membershipd 0  converged-not-converged 9 [stream kv work-queue rescale recreate settings permissions] " +
+			"5s 2 crash/3/1.5s/2s/-1/meta.sum/2",
+		"52a4bd8": "nats-server@v2.15.3 0 2m stream-intact-acked-missing 7 [stream kv work-queue] 8s 1 " +
+			"clock-forward/2/1s/1s/0//0 power-failure/1/6s/1s/0//0 power-failure/2/6s/1s/0//0 power-failure/3/6s/1s/0//0",
+	} {
+		f := stored(t, commit)
+		got := fmt.Sprintf("%s %d %s %s %d %v %v %d", f.Build, f.Nodes, f.Sync, f.Name(), f.Seed, f.Workloads,
+			f.FaultsFor, len(f.Reseeds))
+		for _, x := range f.Faults {
+			got += fmt.Sprintf(" %s/%d/%v/%v/%d/%s/%d", x.Kind, x.Node, x.At, x.For, x.Keep, x.File, x.Step)
+		}
+		if got != want {
+			t.Errorf("the finding of %s is\n%s, want\n%s", commit, got, want)
+		}
+	}
+}
+
+// TestStoredFindingFailsAgain: its bug is in a release of nats-server, and so stays for ever.
+func TestStoredFindingFailsAgain(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds nats-server")
+	}
+	f := stored(t, "a09a63c")
+	s, err := explore.Prepare(t.Context(), f.Target, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	renewed, err := explore.Renew(t.Context(), s, f, 40, t.Output())
+	if err != nil {
+		t.Fatal(err)
+	}
+	if res, err := explore.Replay(t.Context(), s, renewed, explore.Output{}); err != nil || res.Same(f) == nil {
+		t.Errorf("the replay fails with %v (%v)", res.Failed, err)
+	}
+}

@@ -1,0 +1,56 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"iter"
+)
+
+// Renew returns a finding that fails here as f did where it was found: f itself if it can. Another
+// harness, build or Go release makes another run of the same faults, so Renew then tries up to so
+// many [Variations], and tells log. If none fails so, it returns f and an error that wraps ErrPasses.
+func Renew(ctx context.Context, s Setup, f Finding, runs int, log io.Writer) (Finding, error) {
+	res, err := Replay(ctx, s, f, Output{})
+	if err != nil && !errors.Is(err, ErrPasses) {
+		return f, err
+	}
+	return s.renew(f, res, Variations(ctx, s, f.Run, runs), log)
+}
+
+func (s Setup) renew(f Finding, recorded Result, others iter.Seq2[Result, error], log io.Writer) (Finding, error) {
+	if recorded.Same(f) != nil {
+		return f, nil
+	}
+	changed := "chaos or Go has changed since"
+	if f.Digest != s.job.Build.Digest {
+		changed = "the build under test, or the Go that compiles it, has changed since"
+	}
+	_, _ = fmt.Fprintf(log, "the recorded run does not fail in the same way (%s): trying its faults with other "+
+		"random events\n", changed)
+	runs, otherCause := 0, 0
+	if recorded.Like(f.Failure) != nil {
+		otherCause++
+	}
+	for res, err := range others {
+		if err != nil {
+			return f, err
+		}
+		runs++
+		if same := res.Same(f); same != nil {
+			_, _ = fmt.Fprintf(log, "run %d with other random events fails in the same way, and is used below\n", runs)
+			return s.Finding(res, *same), nil
+		}
+		if res.Like(f.Failure) != nil {
+			otherCause++
+		}
+	}
+	err := fmt.Errorf("%w, nor do %d runs with its faults and other random events", ErrPasses, runs)
+	if otherCause > 0 {
+		err = fmt.Errorf("%w; %d fail the same claim with another cause than %q", err, otherCause, f.Cause)
+	}
+	return f, err
+}
