@@ -1,0 +1,32 @@
+package experiment_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/experiment"
+)
+
+// TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.
+func TestStoredExperimentOpens(t *testing.T) {
+	f, err := experiment.Read("testdata/a09a63c/chaos.yaml")
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := fmt.Sprintf("%d of %s;", f.Cluster.Size, f.Cluster.Server)
+	for _, l := range f.Load {
+		got += fmt.Sprintf(" %s to %s;", l.Do, l.To)
+	}
+	for _, x := range f.Faults {
+		got += fmt.Sprintf(" %s %s for %v;", x.Fault, x.Target, x.For)
+	}
+	got += fmt.Sprintf(" %d at %v; %s %v %v", f.Load[0].Clients, f.Load[0].Rate, f.Checks.LostMessages,
+		f.Checks.LongestWriteGap, f.Checks.Recovery)
+	const want = "3 of v2.15.3; publish to CHAOS; key-value to chaos-kv; kill leader of CHAOS for 5s; " +
+		"pause random for 10s; restart all for 1s; 6 at 10; 0 25s 1m0s"
+	if got != want {
+		t.Errorf("the experiment is\n%s, want\n%s", got, want)
+	}
+	enginetest.Check(t, f.Scenario())
+}
