@@ -24,7 +24,9 @@ const (
 
 // loneNodes leave one node without its peers.
 func loneNodes() []engine.Scenario {
-	return []engine.Scenario{loneNode("n1"), loneNode("n2"), loneNode("n3"), LoneLeader(), frozenPeers()}
+	return []engine.Scenario{
+		loneNode("n1"), loneNode("n2"), loneNode("n3"), LoneLeader(), frozenPeers(), loneNodeControl(),
+	}
 }
 
 // loneNode has a node alone in three situations: on an empty store, after the cluster had run, and
@@ -149,6 +151,26 @@ func LoneLeader() engine.Scenario {
 			}
 		},
 	}
+}
+
+// loneNodeControl is [LoneLeader] on plain nats-server, where the claim about readiness must fail.
+func loneNodeControl() engine.Scenario {
+	s := LoneLeader()
+	s.Name, s.Family, s.Control, s.Nightly = "lone-node-control", "lone-node-control", true, true
+	s.Doc = "negative control: both peers of the meta leader of plain nats-server are killed, and its /healthz " +
+		"must be caught saying 200"
+	others := s.Claims
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		claims := others(r)
+		for i, c := range claims {
+			if c.ID == "never-ready-alone" {
+				claims[i].Text += " (Must fail: plain nats-server stays ready.)"
+				claims[i].Expect, claims[i].ExpectCode = check.Fail, check.CodeReadyNoQuorum
+			}
+		}
+		return claims
+	}
+	return s
 }
 
 // frozenPeers freezes both peers of the meta leader. Their routes stay open, so only their silence
