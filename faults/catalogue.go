@@ -123,10 +123,10 @@ func Catalogue() []Definition {
 	}
 }
 
-// Lookup finds a fault of the catalogue by its name.
+// Lookup finds a fault of the catalogue by its name, or by a former one.
 func Lookup(name string) (Definition, bool) {
 	for _, d := range Catalogue() {
-		if d.Name == name {
+		if d.Name == name || slices.Contains(formerNames[d.Name], name) {
 			return d, true
 		}
 	}

@@ -18,7 +18,7 @@ func Select(all []engine.Scenario, words string, full bool) ([]engine.Scenario, 
 	}
 	var selected []engine.Scenario
 	for word := range strings.SplitSeq(words, ",") {
-		found := named(all, strings.TrimSpace(word))
+		found := named(all, CurrentName(strings.TrimSpace(word)))
 		if len(found) == 0 {
 			return nil, unknown(strings.TrimSpace(word), all)
 		}

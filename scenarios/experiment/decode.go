@@ -25,6 +25,8 @@ type Problem struct {
 type Problems struct {
 	File string
 	List []Problem
+
+	renamed []string // notes about former names, which are no mistakes
 }
 
 // Error has one line for each mistake: "chaos.yaml:7: ...".
@@ -162,6 +164,9 @@ func names(all []field) (names []string) {
 }
 
 func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, key, words string) {
+	if words == "fault" {
+		p.renameFault(n)
+	}
 	if vocabulary, ok := vocabularies()[words]; ok && !vocabulary.knows(n.Value) {
 		p.add(n, "%s cannot be %q%s", key, n.Value, instead(n.Value, vocabulary))
 		return

@@ -41,6 +41,8 @@ type found struct {
 	Settings *cluster.ServerConfig // completed by the backend
 	LeftOut  []string              // of the user's configuration, streams and consumers
 	Objects  []workload.Object     // streams and consumers to create
+
+	renamed []string // notes about former names
 }
 
 // Cluster is the system under test.

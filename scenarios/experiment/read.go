@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"reflect"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -45,7 +46,7 @@ func Read(path string) (*File, error) {
 	if doc != nil {
 		p.decode(doc, reflect.ValueOf(f).Elem(), "the experiment", "")
 	}
-	f.Source, f.Dir = path, filepath.Dir(path)
+	f.Source, f.Dir, f.renamed = path, filepath.Dir(path), p.renamed
 	if f.Name == "" {
 		f.Name = strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
 	}
@@ -271,8 +272,9 @@ func (p *Problems) at(line int, format string, args ...any) {
 	p.List = append(p.List, Problem{max(line, 1), fmt.Sprintf(format, args...)})
 }
 
-// Notes tell what was left out of the user's configuration, streams and consumers.
-func (f *File) Notes() []string { return f.LeftOut }
+// Notes tell what was left out of the user's configuration, streams and consumers, and which
+// faults have new names.
+func (f *File) Notes() []string { return slices.Concat(f.LeftOut, f.renamed) }
 
 // Server is what the nodes run, with a path that does not depend on the working directory.
 func (f *File) Server() string {
