@@ -57,7 +57,7 @@ that are not nightly.`,
 	cmd.Flags().StringVar(&f.Shard, "shard", "", "only this part of the scenarios, such as 2/4; /4 takes the part from "+
 		"JOB_COMPLETION_INDEX or TEST_SHARD_INDEX; see 'chaos merge'")
 	cmd.Flags().StringVar(&f.RunID, "run-id", "",
-		"id of the whole run, needed with --shard: all shards must have the same (default a new one)")
+		"id of the whole run, the same for all shards (default a new one; with --shard, one made from seed and plan)")
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false,
 		"print the plan of each chosen scenario for this seed, with targets and times, with --json one line each; nothing "+
 			"is run")

@@ -114,6 +114,12 @@ func (o Options) args() []string {
 	if o.Random.AllowQuorumLoss {
 		a = append(a, "--allow-quorum-loss")
 	}
+	for _, n := range o.Random.OnlyFaults {
+		a = append(a, "--only-faults", fmt.Sprint(n))
+	}
+	if o.Previous != "" {
+		a = append(a, "--previous", o.Previous)
+	}
 	return a
 }
 

@@ -1,6 +1,8 @@
 package runner
 
 import (
+	"cmp"
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -99,8 +101,19 @@ func (s *session) applyShard() error {
 	if len(s.list) == 0 {
 		return errors.New("--shard: there are more parts than scenarios, and nothing is left for this one")
 	}
-	if sh.Count > 0 && (!s.opts.Seeded || s.opts.RunID == "") {
-		return errors.New("--shard needs --seed and --run-id: all shards of a run must have the same")
+	if sh.Count == 0 {
+		return nil
 	}
+	if !s.opts.Seeded {
+		return errors.New("--shard needs --seed: all shards of a run must have the same")
+	}
+	s.opts.RunID = cmp.Or(s.opts.RunID, s.sharedRunID())
 	return nil
+}
+
+// sharedRunID derives the id of a run from what all its shards have in common.
+func (s *session) sharedRunID() string {
+	o := s.opts
+	sum := sha256.Sum256(fmt.Appendln(nil, s.planned, s.shard.Count, o.Full, o.Random.Flags()))
+	return fmt.Sprintf("seed-%d-%x", o.Seed, sum[:4])
 }
