@@ -31,6 +31,8 @@ type mutantRow struct {
 	Scenario string `json:"scenario"`
 	regress.Finding
 
+	Showing regress.Outcome `json:"showing"` // the former name of outcome
+
 	Caught  bool    `json:"caught"` // for the clean build: it passed
 	Seed    uint64  `json:"seed"`
 	Seconds float64 `json:"seconds"` // from the first start of the cluster to the end of the scenario
@@ -94,7 +96,7 @@ func (m *mutantRun) one(ctx context.Context, job regress.SeededBug) error {
 		return err
 	}
 	row.Finding, row.Seconds = job.Signatures.Judge(p), p.Evidence.Seconds
-	row.Caught = row.Outcome == regress.Reproduced
+	row.Showing, row.Caught = row.Outcome, row.Outcome == regress.Reproduced
 	if job.Name == cleanBuild {
 		row.Caught = row.Outcome == regress.Clean
 	}
@@ -219,5 +221,5 @@ func (m *mutantRun) write() error {
 		}
 		table.merge([]trackRow{row})
 	}
-	return table.write(m.flags.Out)
+	return errors.Join(table.write(m.flags.Out), writeMutants(m.flags.Out, m.rows))
 }
