@@ -15,11 +15,15 @@ SHARD ?=
 RUN_ID ?=
 # Random faults (SCENARIO=random-faults) and the soak.
 FOR ?=
-ALLOW_QUORUM_LOSS ?=
-ONLY_FAULTS ?=
+ALLOW_QUORUM_LOSS ?= $(ANY)
+ONLY_FAULTS ?= $(KEEP)
 N ?= 20
 FUZZTIME ?= 10s
 SUTS ?= membershipd,nats-server@v2.15.3
+
+# Former names.
+$(if $(ANY),$(warning ANY is now called ALLOW_QUORUM_LOSS))
+$(if $(KEEP),$(warning KEEP is now called ONLY_FAULTS))
 
 CHAOS = bin/chaos
 # What is switched on by any word but these.
@@ -89,7 +93,7 @@ track-record: bin/chaos ## catch published bugs of nats-server again, rewrite th
 		$(if $(filter command,$(firstword $(origin PROCS))),--procs $(PROCS)) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
 
 mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness must find all of them (MUTANT=cas-ignored)
-	@$(CHAOS) mutants --out $(OUT)/track-record --backend $(BACKEND) \
+	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
 		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
 bench: bin/chaos ## speed, as ratios measured in one run

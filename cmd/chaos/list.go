@@ -147,5 +147,6 @@ func listFaults(cmd *cobra.Command) error {
 	for _, v := range faults.Catalogue() {
 		_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\n", v.Name, v.Group, v.Doc)
 	}
+	listFormerFaults(tw)
 	return tw.Flush()
 }

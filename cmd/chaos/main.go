@@ -95,6 +95,7 @@ run.`,
 	}
 	root.SetFlagErrorFunc(flagError)
 	addGroups(root)
+	addFormerNames(root)
 	buildinfo.AddVersion(root, version)
 	return root
 }

@@ -24,6 +24,7 @@ scenario that must see it, and prints which claim did. A bug is caught only if a
 named for it fails for a reason that is named for it; any other failure, one of the harness
 included, is not. Then the clean build must pass the same scenarios. The results join those of
 'chaos track-record' in OUT/track-record.md, which compares real with simulated clusters.
+OUT/mutants.md and OUT/mutants.json have this run alone.
 
 With --explore no scenario runs. 'chaos explore' must find each bug by itself. Any claim counts
 that holds in the same run of the clean build.
@@ -63,7 +64,7 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 
 func listMutants(w io.Writer, all []regress.SeededBug, asJSON bool) error {
 	if asJSON {
-		return printJSON(w, all)
+		return printJSON(w, withSigns(all))
 	}
 	tw := tabwriter.NewWriter(w, 0, 2, 2, ' ', 0)
 	for _, m := range all {
