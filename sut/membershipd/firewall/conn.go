@@ -71,6 +71,10 @@ type Conn struct {
 	translator atomic.Pointer[translator] // of what the server writes; nil for nothing to translate
 	inboxes    [recentInboxes]string      // the last ones that were translated
 	subscribed int
+
+	ids        [recentIDs][]byte // of the last messages that had one
+	identified int
+	ahead      bool // something precedes the command in question that the server has not got yet
 }
 
 // Wrap returns the server's side of an accepted connection. config is nil for no TLS.
@@ -175,7 +179,7 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 		case c.login:
 			return n, nil
 		}
-		err := c.check()
+		err := c.check(n > 0)
 		switch {
 		case c.r < c.ok || len(c.insert) > 0:
 			continue // an error comes up again at the next check

@@ -65,9 +65,9 @@ func (c *Conn) toItself(subject []byte) bool {
 }
 
 // ownDelivery returns the request to create a consumer with the subject translated that it delivers
-// to, or nil if there is nothing to translate.
+// to, or with its owner named. It returns nil if there is nothing to change.
 func (r *Rules) ownDelivery(m message) []byte {
-	if r.PlainInbox == "" || !createsConsumer(m.subject) {
+	if r.PlainInbox == "" && r.Owner == "" || !createsConsumer(m.subject) {
 		return nil
 	}
 	var req server.CreateConsumerRequest
@@ -75,7 +75,7 @@ func (r *Rules) ownDelivery(m message) []byte {
 		return nil
 	}
 	subject, changed := r.own([]byte(req.Config.DeliverSubject))
-	if !changed {
+	if !changed && !r.markOwner(&req.Config) {
 		return nil
 	}
 	req.Config.DeliverSubject = string(subject)

@@ -16,8 +16,8 @@ const (
 )
 
 // check approves as much of buf[next:w] as it can. It stops at the end of what was read, at a
-// message that insert replaces, and behind CONNECT.
-func (c *Conn) check() (err error) {
+// message that insert replaces, and behind CONNECT. held says that Read has bytes for the server.
+func (c *Conn) check(held bool) (err error) {
 	i, loggedIn := c.next, c.rules.Load() != nil
 	for c.need = 0; i < c.w && !c.login; {
 		if c.skip > 0 {
@@ -40,6 +40,7 @@ func (c *Conn) check() (err error) {
 			continue
 		}
 		var v verdict
+		c.ahead = held || i > c.next
 		if v, err = c.command(b); err != nil || v.size == 0 {
 			break
 		}
@@ -201,19 +202,41 @@ func (c *Conn) publish(b []byte, from, sizes int) (verdict, error) {
 	}
 	c.need = 0
 	m.headers, m.payload = b[line:line+headers], b[line+headers:line+inspected]
-	if payload := rules.ownDelivery(m); payload != nil {
-		m.payload = payload
-		field[n-1] = strconv.AppendInt(nil, int64(headers+len(payload)), 10)
-		v = verdict{size: line + total, skip: len("\r\n"), insert: slices.Concat(m.headers, payload)}
+	if c.ahead && rules.expectsID(m) { // the expected message may be among what precedes this one
+		return verdict{}, nil
+	}
+	rewritten, why := c.rewrite(rules, &m)
+	if rewritten {
+		v = verdict{size: line + inspected, skip: v.skip - inspected, insert: slices.Concat(m.headers, m.payload)}
+		field[n-1] = strconv.AppendInt(nil, int64(total-inspected+len(v.insert)), 10)
+		if sizes == 2 {
+			field[n-2] = strconv.AppendInt(nil, int64(len(m.headers)), 10)
+		}
 		translated = true
 	}
-	if why := rules.refusal(m); why != "" {
+	if why != "" {
 		m.reply, translated = []byte(reservedReply+why[:min(len(why), maxReason)]), true
 	}
 	if translated {
 		v.insert = append(controlLine(m.subject, m.reply, field[n-sizes:n]...), v.insert...)
 	}
 	return v, nil
+}
+
+// rewrite translates the headers and the payload of a message, and says why the result is refused.
+func (c *Conn) rewrite(rules *Rules, m *message) (changed bool, why string) {
+	if rules.expectsID(*m) {
+		headers, err := c.expectSequence(rules.Streams, *m)
+		if err != nil {
+			return false, unavailable + string(m.subject)
+		}
+		m.headers, changed = headers, true
+	}
+	c.rememberID(m.headers)
+	if payload := rules.ownDelivery(*m); payload != nil {
+		m.payload, changed = payload, true
+	}
+	return changed, rules.refusal(*m)
 }
 
 // controlLine is that of a message with a reply, which may be empty.

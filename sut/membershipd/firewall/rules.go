@@ -26,6 +26,11 @@ type Rules struct {
 	// there are any.
 	Denied  []string
 	Catalog Catalog
+	// Streams is needed for an expected message id, and for a push consumer that delivers outside of
+	// Inboxes; nil refuses both.
+	Streams Streams
+	// Owner is the user whom such a consumer names under OwnerKey; "" for rights that never shrink.
+	Owner string
 	// Wait delays what follows the login; nil does not.
 	Wait func()
 }
@@ -152,7 +157,7 @@ func (r *Rules) refusedHeaders(m message) string {
 func (r *Rules) mayAsk(m message, name, value []byte) bool {
 	switch string(name) {
 	case lastMsgID:
-		// nats-server 2.15.2: one that does not match makes every replica give the stream up.
+		// One that does not match makes every replica give the stream up: see expectSequence.
 		return false
 	case rollup:
 		// It deletes every other message of the stream. A user who may write to a bucket may do that.
@@ -212,8 +217,7 @@ func (r *Rules) refusedRequest(m message) string {
 	return ""
 }
 
-// refusedConsumer allows push consumers only into the client's own inbox. That also tells later
-// whose consumer it is.
+// refusedConsumer allows only consumers of which it can be told later whose they are.
 func (r *Rules) refusedConsumer(payload []byte) string {
 	if r.Everything {
 		return ""
@@ -222,13 +226,10 @@ func (r *Rules) refusedConsumer(payload []byte) string {
 	if decode(payload, &req) != nil {
 		return malformedQuery
 	}
-	switch c := req.Config; {
-	case c.Direct || c.Sourcing: // consumers between servers, which no list shows
+	if req.Config.Direct || req.Config.Sourcing { // consumers between servers, which no list shows
 		return badConsumer + "direct"
-	case c.DeliverSubject != "" && !r.owns([]byte(c.DeliverSubject)):
-		return badDelivery + c.DeliverSubject
 	}
-	return ""
+	return r.refusedDelivery(req.Config)
 }
 
 // controlAPI begins the subjects on which the daemon answers. A stream there would answer in its

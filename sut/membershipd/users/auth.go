@@ -66,6 +66,7 @@ type Authenticator struct {
 	outcome     func(ok bool) // counts clients that proved a key, or had a valid token
 	unsure      func() bool   // whether users are refused only because none are known yet
 	account     func(name string) (*server.Account, error)
+	streams     firewall.Streams // of the users' account
 }
 
 // Tokens returns the nkey of the user whom a token names, and when the token expires. It also
@@ -147,6 +148,7 @@ const admitTries = 5
 // an admitter.
 func (a *Authenticator) admitted(d directory, publicKey string, conn connection) bool {
 	noted, notes := d.(admitter)
+	conn.client.streams = a.streams
 	for range admitTries {
 		g, ok := d.lookup(publicKey, conn)
 		if !ok {

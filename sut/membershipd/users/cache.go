@@ -375,6 +375,7 @@ func (p *Cache) enact(effects []access.Effect) {
 	}
 	if p.enforce {
 		p.revoked.add(effects)
+		p.revoked.doubt(p.index.ConsumedBy(effects))
 	}
 	readers := slices.DeleteFunc(slices.Clone(effects), func(e access.Effect) bool { return len(e.Streams) == 0 })
 	for cid := range p.sessions.concerned(readers, p.index.IsMember) {
@@ -463,7 +464,7 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 		g = enforced(streams.AccountBus, login.Permissions, login.Name)
 		g.rules.Catalog = &p.catalog
 		if !login.Admin {
-			g.rules.Denied = login.Permissions.SubscribeDeny
+			g.rules.Denied, g.rules.Owner = login.Permissions.SubscribeDeny, login.Name
 			g.rules.Wait = func() { p.revoked.await(login.Name, login.Role) }
 		}
 	}

@@ -22,7 +22,8 @@ var everything = []string{">"}
 
 var errNotRunning = errors.New("the node does not run yet")
 
-// catalog implements firewall.Catalog. It asks JetStream, and keeps the answers for a moment.
+// catalog implements firewall.Catalog and firewall.Streams. It asks JetStream, and keeps the answers
+// of the first for a moment.
 type catalog struct {
 	mu   sync.Mutex
 	js   *streams.Client // nil until the node runs
@@ -84,6 +85,46 @@ func (c *catalog) Delivers(stream, consumer string) ([]string, error) {
 		info, err := js.ConsumerInfo(ctx, stream, consumer)
 		return filters(info.Config), err
 	})
+}
+
+// client returns the way to JetStream.
+func (c *catalog) client() (streams.Client, error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.js == nil {
+		return streams.Client{}, errNotRunning
+	}
+	return *c.js, nil
+}
+
+// Storing implements firewall.Streams.
+func (c *catalog) Storing(subject string) (string, error) {
+	js, err := c.client()
+	if err != nil {
+		return "", err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), catalogWait)
+	defer cancel()
+	var found struct {
+		Streams []string `json:"streams"`
+	}
+	err = js.Call(ctx, "$JS.API.STREAM.NAMES", map[string]string{"subject": subject}, &found)
+	if err != nil || len(found.Streams) == 0 {
+		return "", err
+	}
+	return found.Streams[0], nil // the subjects of streams do not overlap
+}
+
+// Last implements firewall.Streams.
+func (c *catalog) Last(stream string) (id string, seq uint64, err error) {
+	js, err := c.client()
+	if err != nil {
+		return "", 0, err
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), catalogWait)
+	defer cancel()
+	m, err := js.Last(ctx, stream, ">")
+	return m.Header.Get(jetstream.MsgIDHeader), m.Seq, err
 }
 
 // filters are the subjects that a consumer delivers.

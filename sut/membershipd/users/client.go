@@ -23,6 +23,7 @@ type client struct {
 	leaf    bool           // the server of another site: its rights never change
 	until   time.Time      // when its token expires; zero for a key
 	binding access.Binding // the account of its token
+	streams firewall.Streams
 }
 
 // login gives the rights to a client that is logging in.
@@ -46,6 +47,7 @@ func (c client) change(g grant) error {
 func (c client) permit(r firewall.Rules) {
 	if c.through != nil {
 		r.Everything = r.Everything || mutant.Planted == mutant.RepliesUnchecked
+		r.Streams = c.streams
 		c.through.Permit(r)
 	}
 }

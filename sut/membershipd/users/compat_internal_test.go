@@ -53,3 +53,28 @@ func TestRoleWithoutLimits(t *testing.T) {
 		t.Errorf("2000 subscriptions: %v, %v", err, nc.LastError())
 	}
 }
+
+func TestConsumerGoesWithItsOwnersRoom(t *testing.T) {
+	b := newBus(t)
+	b.put(access.Roles, "reader", access.Role{Schema: access.Schema, Name: "reader",
+		Streams: []access.StreamGrant{{Name: "ORDERS", Access: access.StreamRead}}})
+	b.login("rita", "reader")
+	room := access.Room{Schema: access.Schema, Name: "desk", Owner: "olga", Subjects: []string{"desk.>"}}
+	for what, lose := range map[string]func(){
+		"an observer":      func() { b.level("desk", "rita", access.LevelObserver) },
+		"the room is gone": func() { b.put(access.Rooms, "desk", nil) },
+	} {
+		b.put(access.Rooms, "desk", room)
+		b.level("desk", "rita", access.LevelMember)
+		if may, _ := b.cache.index.MayDeliver("rita", "ORDERS", "desk.a"); !may {
+			t.Error("a member may not deliver to its room")
+		}
+		b.cache.revoked.takeDoubted(map[string]bool{})
+		lose()
+		todo := map[string]bool{}
+		b.cache.revoked.takeDoubted(todo)
+		if may, _ := b.cache.index.MayDeliver("rita", "ORDERS", "desk.a"); may || !todo["ORDERS"] {
+			t.Errorf("%s: may deliver: %t; streams to look at: %v", what, may, todo)
+		}
+	}
+}

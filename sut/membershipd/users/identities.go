@@ -24,7 +24,8 @@ func NewIdentities(own string, static *StaticKeys, users *Cache) Identities {
 func (d Identities) Authenticator(log *slog.Logger, outcome func(ok bool)) *Authenticator {
 	known := userDirectory{plane: d.users, log: log}
 	return &Authenticator{log: log, outcome: outcome, unsure: d.users.unsure, people: known, sites: siteDirectory{known},
-		directories: []directory{internalDirectory{d.own}, staticDirectory{d.static}, known}}
+		directories: []directory{internalDirectory{d.own}, staticDirectory{d.static}, known},
+		streams:     &d.users.catalog}
 }
 
 // NewInternalAuthenticator authenticates only the node itself.

@@ -3,6 +3,7 @@ package users
 import (
 	"context"
 	"errors"
+	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -33,6 +34,9 @@ type revocations struct {
 	mu   sync.Mutex
 	open []*revocation
 	kick chan struct{}
+	// doubted are streams whose readers' rights have changed. A consumer may deliver where its owner
+	// may not publish any more. Nobody waits for these: they are looked at within sweepRetry.
+	doubted map[string]bool
 }
 
 type revocation struct {
@@ -43,7 +47,25 @@ type revocation struct {
 
 func (r *revocation) release() { r.once.Do(func() { close(r.done) }) }
 
-func newRevocations() *revocations { return &revocations{kick: make(chan struct{}, 1)} }
+func newRevocations() *revocations {
+	return &revocations{kick: make(chan struct{}, 1), doubted: map[string]bool{}}
+}
+
+func (r *revocations) doubt(names []string) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for _, s := range names {
+		r.doubted[s] = true
+	}
+}
+
+// takeDoubted moves the doubted streams to names.
+func (r *revocations) takeDoubted(names map[string]bool) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	maps.Copy(names, r.doubted)
+	clear(r.doubted)
+}
 
 // add makes the users of these effects wait if they lost access to streams.
 func (r *revocations) add(effects []access.Effect) {
@@ -124,6 +146,9 @@ func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers fu
 		case <-all.C:
 			todo[access.AnyStream] = true
 		case <-retry.C:
+			if p.Loaded() {
+				p.revoked.takeDoubted(todo)
+			}
 		case <-p.revoked.kick:
 		}
 		if p.revoked.take(todo) {
@@ -193,11 +218,30 @@ func (p *Cache) sweepConsumers(ctx context.Context, js streams.Client, todo map[
 // yet, and still deliver.
 var errDeleting = errors.New("another node deletes the consumer")
 
-// checkConsumer deletes a consumer that delivers to a user who may not read what it delivers.
+// entitled says whether a consumer is a user's, and whether that user may have it. denied are subjects
+// that it must not deliver.
+func (p *Cache) entitled(c jetstream.ConsumerInfo) (may bool, denied []string, known bool, err error) {
+	subject, owner := c.Config.DeliverSubject, c.Config.Metadata[firewall.OwnerKey]
+	may, denied, known = p.index.InboxReader(subject, c.Stream)
+	switch {
+	case known || subject == "" || owner == "":
+		return may, denied, known, nil
+	case !p.Loaded():
+		return false, nil, false, ErrNotLoaded
+	}
+	if may, denied = p.index.MayDeliver(owner, c.Stream, subject); !may {
+		return false, nil, true, nil
+	}
+	stream, err := p.catalog.Storing(subject) // it may be newer than the consumer
+	return stream == "", denied, true, err
+}
+
+// checkConsumer deletes a consumer whose user may not read what it delivers, or not publish where it
+// delivers.
 func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstream.ConsumerInfo) error {
-	may, denied, known := p.index.InboxReader(c.Config.DeliverSubject, c.Stream)
-	if !known || may && len(denied) == 0 {
-		return nil
+	may, denied, known, err := p.entitled(c) //nolint:contextcheck // it has a time limit of its own
+	if err != nil || !known || may && len(denied) == 0 {
+		return err
 	}
 	if may {
 		holds, err := p.catalog.Holds(c.Stream) //nolint:contextcheck // it has a time limit of its own
@@ -205,7 +249,7 @@ func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstrea
 			return err
 		}
 	}
-	p.log.Info("delete a consumer whose user may not read the stream", "stream", c.Stream, "consumer", c.Name,
+	p.log.Info("delete a consumer that its user may not have", "stream", c.Stream, "consumer", c.Name,
 		"delivers_to", c.Config.DeliverSubject)
 	if err := js.DeleteConsumer(ctx, c.Stream, c.Name); !streams.NotFound(err) {
 		return err
