@@ -125,3 +125,16 @@ func TestRolesQuarantinedOnDiskAreReadAgain(t *testing.T) {
 		}
 	}
 }
+
+func TestSeedFileOfTheFirstRelease(t *testing.T) {
+	text, err := os.ReadFile("testdata/5da7d72/seed.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	f, err := parseSeedFile(text)
+	want := control.UserAddRequest{Name: "rosa", Role: access.RoleAdmin,
+		Key: "UBUSCCZGPJNK6WESG63XMEQGEHOIFJFJXIANUN4VRDXOTBWIDM3ZDBVK"}
+	if err != nil || f.check() != nil || len(f.Users) != 1 || f.Users[0] != want {
+		t.Errorf("%+v, %v", f, err)
+	}
+}
