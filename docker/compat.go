@@ -1,0 +1,6 @@
+package docker
+
+// ProjectLabel was renamed.
+//
+// Deprecated: use [LabelProject].
+const ProjectLabel = LabelProject

@@ -1,0 +1,6 @@
+package history
+
+// StageBystand was renamed.
+//
+// Deprecated: use [StageOthers].
+const StageBystand = StageOthers

@@ -1,0 +1,6 @@
+package cluster
+
+// Subject was renamed.
+//
+// Deprecated: use [Build].
+type Subject = Build
