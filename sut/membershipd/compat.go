@@ -5,7 +5,12 @@ import (
 	"net/http"
 	"sync"
 
+	"github.com/unibus/unibus/sut/membershipd/api"
+	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/repair"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // Values of Config.OnDamage, which are the former names of the policies in package repair.
@@ -56,3 +61,90 @@ func (d *Daemon) servez() http.HandlerFunc {
 }
 
 var descRebuilt = gauge("store_rebuilt", "The former name of unibus_store_repaired.")
+
+// AddToSeedFile has moved.
+//
+// Deprecated: use [api.AddToSeedFile].
+func AddToSeedFile(path, name, nkey, role string) (bool, error) {
+	return api.AddToSeedFile(path, name, nkey, role)
+}
+
+// ErrSeed has moved.
+//
+// Deprecated: use [api.ErrSeed].
+var ErrSeed = api.ErrSeed
+
+// SeedFile has moved.
+//
+// Deprecated: use [api.SeedFile].
+type SeedFile = api.SeedFile
+
+// AuditRecord has moved.
+//
+// Deprecated: use [control.AuditRecord].
+type AuditRecord = control.AuditRecord
+
+// AuditStream has moved.
+//
+// Deprecated: use [streams.AuditStream].
+const AuditStream = streams.AuditStream
+
+// BucketMembers has moved.
+//
+// Deprecated: use [streams.BucketMembers].
+const BucketMembers = streams.BucketMembers
+
+// BucketNodes has moved.
+//
+// Deprecated: use [streams.BucketNodes].
+const BucketNodes = streams.BucketNodes
+
+// BucketRoles has moved.
+//
+// Deprecated: use [streams.BucketRoles].
+const BucketRoles = streams.BucketRoles
+
+// BucketRooms has moved.
+//
+// Deprecated: use [streams.BucketRooms].
+const BucketRooms = streams.BucketRooms
+
+// BucketSettings has moved.
+//
+// Deprecated: use [streams.BucketSettings].
+const BucketSettings = streams.BucketSettings
+
+// BucketUsers has moved.
+//
+// Deprecated: use [streams.BucketUsers].
+const BucketUsers = streams.BucketUsers
+
+// ErrClockWrong was renamed.
+//
+// Deprecated: use [clock.ErrWrong].
+var ErrClockWrong = clock.ErrWrong
+
+// OnClockIgnore was renamed.
+//
+// Deprecated: use [clock.Ignore].
+const OnClockIgnore = clock.Ignore
+
+// OnClockStayOut was renamed.
+//
+// Deprecated: use [clock.StayOut].
+const OnClockStayOut = clock.StayOut
+
+// ErrTLS was renamed.
+//
+// Deprecated: use [certs.ErrUnusable].
+var ErrTLS = certs.ErrUnusable
+
+// TLSNone was renamed.
+//
+// Deprecated: use [certs.ClientAuthNone].
+const TLSNone = certs.ClientAuthNone
+
+// TLSVerify was renamed.
+//
+// Deprecated: use [certs.ClientAuthVerify].
+const TLSVerify = certs.ClientAuthVerify
