@@ -133,7 +133,7 @@ func (b *Bundle) Seal(ev Evidence) (*Sealed, error) {
 	if err != nil {
 		s.Evidence.Errors = append(s.Evidence.Errors, "The record is damaged: "+err.Error())
 	}
-	if err := writeJSON(filepath.Join(b.dir, EvidenceFile), s.Evidence); err != nil {
+	if err := writeJSON(filepath.Join(b.dir, EvidenceFile), s.Evidence.file()); err != nil {
 		return nil, fmt.Errorf("seal bundle: %w", err)
 	}
 	if s.manifest, err = hashTree(b.dir); err == nil {

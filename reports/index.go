@@ -82,7 +82,8 @@ func writeIndex(out string, info RunInfo) error {
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeJSON(filepath.Join(out, IndexJSON), x), writeFile(filepath.Join(out, IndexHTML), html),
+	return errors.Join(writeJSON(filepath.Join(out, IndexJSON), x.file()),
+		writeFile(filepath.Join(out, IndexHTML), html),
 		writeFile(filepath.Join(out, IndexMarkdown), indexMarkdown(page)))
 }
 

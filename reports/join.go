@@ -80,15 +80,18 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 }
 
 func readIndexFile(dir string) (Index, error) {
-	var x Index
 	b, err := readSmall(dir, IndexJSON)
 	if err != nil {
-		return x, err
+		return Index{}, err
 	}
-	if err := history.DecodeJSON(b, &x); err != nil {
-		return x, fmt.Errorf("read %s: %w", IndexJSON, err)
+	if format := formatOf(b); format != "" && format != IndexFormat && format != firstIndexFormat {
+		return Index{}, fmt.Errorf("%w: %s is %q, this version reads %q", ErrFormat, IndexJSON, format, IndexFormat)
 	}
-	return x, nil
+	var f indexFile
+	if err := history.DecodeJSON(b, &f); err != nil {
+		return Index{}, fmt.Errorf("read %s: %w", IndexJSON, err)
+	}
+	return f.current(), nil
 }
 
 // Consistent checks that bundles are of one run: the same plan, seed, harness, build under test and
@@ -134,6 +137,10 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 				"an empty folder",
 				dir, was.dir, p[0], brief(cmp.Or(p[1], "(none)")), brief(cmp.Or(was.value, "(none)")))
 		}
+	}
+	if ev.Format == firstEvidenceFormat { // it has no plan, so the bundles that are there stand for one
+		c.Plan.Scenarios = slices.Compact(slices.Sorted(slices.Values(append(c.Plan.Scenarios, ev.Scenario))))
+		return ""
 	}
 	if !slices.Contains(ev.Plan.Scenarios, ev.Scenario) {
 		return fmt.Sprintf("%s was not planned in run %s", dir, ev.Plan.Run)

@@ -36,7 +36,7 @@ func decodeFile(name, format string, b []byte, into any) error {
 	if err := json.Unmarshal(b, &head); err != nil {
 		return fmt.Errorf("%w: %s: %w", ErrTampered, name, err)
 	}
-	if head.Format != format {
+	if !readable(head.Format, format) {
 		return fmt.Errorf("%w: %s is %q, this version reads %q; run the scenario again, or use the version that "+
 			"wrote it",
 			ErrFormat, name, head.Format, format)
@@ -54,17 +54,27 @@ func readEvidence(dir string) (ev Evidence, digest string, err error) {
 		return ev, "", err
 	}
 	s := sha256.Sum256(b)
-	err = decodeFile(EvidenceFile, EvidenceFormat, b, &ev)
-	return ev, hex.EncodeToString(s[:]), err
+	var f evidenceFile
+	err = decodeFile(EvidenceFile, EvidenceFormat, b, &f)
+	return f.current(), hex.EncodeToString(s[:]), err
 }
 
 // ReadProof decodes proof.json and believes it. Use [Verify] for a bundle that you did not write.
 func ReadProof(dir string) (Proof, error) {
+	f, err := readProofFile(dir)
+	return f.current(), err
+}
+
+func readProofFile(dir string) (proofFile, error) {
+	var f proofFile
 	b, err := readSmall(dir, ProofFile)
-	if err != nil {
-		return Proof{}, err
+	if err == nil {
+		err = decodeFile(ProofFile, ProofFormat, b, &f)
 	}
-	return decodeProof(b)
+	if err != nil {
+		return proofFile{}, err
+	}
+	return f, nil
 }
 
 func decodeProof(b []byte) (Proof, error) {

@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"os"
@@ -80,7 +81,7 @@ func (s *Sealed) Finish() (Proof, error) {
 }
 
 func (s *Sealed) write(p Proof) error {
-	proof, err1 := encodeJSON(p)
+	proof, err1 := encodeJSON(p.file())
 	html, err2 := reportHTML(p, s)
 	junit, err3 := junitXML(p)
 	if err := errors.Join(err1, err2, err3); err != nil {
@@ -101,32 +102,47 @@ func (s *Sealed) write(p Proof) error {
 }
 
 // Rerender draws report.html of a finished bundle again and returns its path. Everything else in
-// the bundle must verify. No verdict changes.
+// the bundle must verify. No verdict changes. Where another report would void the bundle's
+// signature, it is written beside the bundle, as DIR.report.html.
 func Rerender(dir string) (string, error) {
-	at := filepath.Join(dir, ReportFile)
-	if err := rerender(dir, at); err != nil {
+	at, err := rerender(dir)
+	if err != nil {
 		return "", fmt.Errorf("draw report: %w", err)
 	}
 	return at, nil
 }
 
-func rerender(dir, at string) error {
+func rerender(dir string) (string, error) {
 	m, err := readManifest(dir)
 	if err != nil {
-		return err
+		return "", err
 	}
 	rest := m.without(ReportFile)
 	if err := errors.Join(required(m), compareFiles(dir, rest, ReportFile)); err != nil {
-		return err
+		return "", err
 	}
 	v, err := rejudge(dir, m)
 	if err != nil {
-		return err
+		return "", err
 	}
 	html, err := reportHTML(v.proof, v.sealed)
 	if err != nil {
-		return err
+		return "", err
 	}
+	_, err = ReadAttestation(dir)
+	if errors.Is(err, ErrUnsigned) || fmt.Sprintf("%x", sha256.Sum256(html)) == m[ReportFile] {
+		return filepath.Join(dir, ReportFile), replaceReport(dir, rest, html)
+	}
+	if dir, err = filepath.Abs(dir); err != nil {
+		return "", err
+	}
+	beside := dir + "." + ReportFile
+	return beside, writeFile(beside, html)
+}
+
+// replaceReport writes the report, and a manifest of it and the rest.
+func replaceReport(dir string, rest manifest, html []byte) (err error) {
+	at := filepath.Join(dir, ReportFile)
 	// writeFile would replace a link, but the manifest can only hold plain files.
 	if st, err := os.Lstat(at); err == nil && !st.Mode().IsRegular() {
 		return fmt.Errorf("%w: %s is not a plain file", ErrTampered, ReportFile)

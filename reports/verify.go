@@ -2,6 +2,7 @@ package reports
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -40,8 +41,12 @@ type Verification struct {
 	Harness  Build    `json:"harness"` // that made the bundle, as the bundle says
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
-	Proof    *Proof   `json:"-"` // this program's own judgement; nil unless OK
-	Sealed   *Sealed  `json:"-"` // what was judged; nil unless OK
+	// NotConfirmed has the claims of a bundle in an earlier format whose recorded verdicts are shown,
+	// although this version cannot judge them, or judges them otherwise.
+	NotConfirmed []string `json:"not_confirmed,omitempty"`
+	// Proof is this program's own judgement, or the recorded one of an earlier format; nil unless OK.
+	Proof  *Proof  `json:"-"`
+	Sealed *Sealed `json:"-"` // what was judged; nil unless OK
 }
 
 // Verify compares a bundle with its manifest, judges its evidence again, and compares the results.
@@ -78,6 +83,10 @@ func verify(dir string, v *Verification) error {
 	if j == nil {
 		return err
 	}
+	if j.legacy {
+		v.Notes, v.NotConfirmed = j.notes, j.recorded
+		return err
+	}
 	if !j.sameJudge {
 		v.Notes = append(v.Notes, "another version of chaos judged this bundle; only its verdicts were compared")
 		return errors.Join(err, sameEvents(dir, m, j.sealed))
@@ -90,18 +99,30 @@ type judgement struct {
 	sealed    *Sealed
 	proof     Proof
 	sameJudge bool // the proof on disk was made by this very program
+
+	legacy   bool     // the bundle has an earlier format, and proof is the recorded one
+	recorded []string // its claims whose verdicts were not confirmed
+	notes    []string
 }
 
 // rejudge judges a bundle's evidence and compares the result with its proof.json. When they
 // disagree, both the judgement and an error are returned.
 func rejudge(dir string, m manifest) (*judgement, error) {
-	said, err := ReadProof(dir)
+	file, err := readProofFile(dir)
 	if err != nil {
 		return nil, err
 	}
 	s, err := openWith(dir, m)
 	if err != nil {
 		return nil, err
+	}
+	said := file.current()
+	if want := cmp.Or(legacyFormats[s.Evidence.Format], ProofFormat); said.Format != want {
+		return nil, fmt.Errorf("%w: %s is %q, and %s is %q", ErrTampered, ProofFile, said.Format, EvidenceFile,
+			s.Evidence.Format)
+	}
+	if said.Format != ProofFormat {
+		return confirm(said, s)
 	}
 	p, err := s.Judge()
 	if err != nil {
@@ -111,7 +132,10 @@ func rejudge(dir string, m manifest) (*judgement, error) {
 	if err := knowsCheckers(said, p); err != nil && !j.sameJudge {
 		return nil, err
 	}
-	return j, compareProofs(said, p, j.sameJudge)
+	if err := compareProofs(said, p, j.sameJudge); err != nil {
+		return j, err
+	}
+	return j, file.sameNames()
 }
 
 // knowsCheckers returns an error if another version judged a claim that this one cannot judge.

@@ -37,6 +37,9 @@ With --key only bundles that one of the keys signed ('chaos sign') are accepted.
 'chaos admit' and need no proofs. --sign needs --key, because anyone can write an unsigned
 bundle.
 
+A bundle in an earlier format is judged by its own claims, and the gate names those of this
+program that it does not show. A verdict that this version cannot confirm counts only with --key.
+
 Exit code 0: the gate passes. 1: a scenario failed. 2: a bundle or the policy is invalid. 3:
 inconclusive: something that was planned or is required is missing, was not run, or could not be
 judged.`,
@@ -86,7 +89,7 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 	}
 	now := time.Now()
 	d := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
-		Baseline: in.baseline, Now: now}.Decide(dirs)
+		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName}.Decide(dirs)
 	if err := printDecision(w, d, f.asJSON); err != nil {
 		return err
 	}

@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -119,6 +120,11 @@ func signBundle(dir string, k ed25519.PrivateKey) (string, error) {
 	v, err := reports.Verify(dir)
 	if err != nil {
 		return "", err
+	}
+	// A gate believes the recorded verdicts of such a bundle if it is signed.
+	if len(v.NotConfirmed) > 0 {
+		return "", fmt.Errorf("this version cannot confirm the verdicts of %s; sign it with the one that wrote it",
+			strings.Join(v.NotConfirmed, ", "))
 	}
 	s, err := attest.Bundle(*v.Proof, v.Manifest)
 	if err != nil {

@@ -26,6 +26,9 @@ func verifyCmd() *cobra.Command {
 judging the recorded history again gives the same verdicts. With --key one of the keys must have
 signed each bundle ('chaos sign').
 
+Bundles in the formats of earlier versions are read too. Where this version cannot confirm the
+verdict of a claim, it shows the recorded one, and says so.
+
 A valid proof may be the proof of a failure. 'chaos gate' decides whether it is good enough.
 
 Exit code 0: all are valid. 2: at least one is not, or is missing.`,

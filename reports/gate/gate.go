@@ -67,6 +67,11 @@ type Decision struct {
 	Build    reports.Build `json:"build"`             // under test
 	Bundles  []Bundle      `json:"bundles,omitempty"` // that were verified
 	Findings []Finding     `json:"findings"`
+
+	// The former names of Build.Digest, Build.Kind and the folders of Bundles.
+	Subject     string   `json:"subject,omitempty"`
+	SubjectKind string   `json:"subject_kind,omitempty"`
+	Counted     []string `json:"counted,omitempty"`
 }
 
 // Bundle is a folder that was verified. The digest of its manifest tells what was in it.
@@ -98,6 +103,8 @@ type Gate struct {
 	Keys     []ed25519.PublicKey // one of them must have signed each bundle; empty accepts unsigned ones
 	Baseline reports.Samples     // of earlier runs, which the build must not be slower than; nil for none
 	Now      time.Time
+	// CurrentName gives the present name of a scenario or family that was renamed; nil for none.
+	CurrentName func(name string) string
 }
 
 // Decide verifies every bundle and applies the policy.
@@ -107,6 +114,7 @@ func (g Gate) Decide(dirs []string) Decision {
 		d.add("policy", BadProof, "%v", err)
 		return d.conclude()
 	}
+	g.Policy = g.renamedPolicy()
 	run := reports.Consistent{SetsSync: g.SetsSync}
 	proofs := map[string]*reports.Proof{} // by scenario
 	for _, dir := range dirs {
@@ -129,14 +137,16 @@ func (g Gate) Decide(dirs []string) Decision {
 			continue
 		}
 		proofs[name] = p
-		d.Bundles = append(d.Bundles, Bundle{dir, manifest})
+		d.Bundles, d.Counted = append(d.Bundles, Bundle{dir, manifest}), append(d.Counted, dir)
 	}
 	d.Run, d.Build = run.Plan.Run, run.Build
+	d.Subject, d.SubjectKind = d.Build.Digest, d.Build.Kind
 	if !digestForm.MatchString(d.Build.Digest) {
 		d.add("build", Inconclusive, "No bundle names the binary under test (digest %q).", d.Build.Digest)
 	}
 	d.planned(g.Policy, run.Plan, proofs)
 	d.required(g.Policy, proofs)
+	d.requirements(g.Policy, proofs)
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)
 	if g.Baseline != nil {
@@ -155,6 +165,10 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 	ev := v.Proof.Evidence
 	if ev.NotRun != "" && !v.Sealed.History.Empty() {
 		return nil, "", fmt.Errorf("it says that %s was not run, and has a history", ev.Scenario)
+	}
+	if ev.Format != reports.EvidenceFormat {
+		p, err = g.judgeLegacy(v)
+		return p, v.Manifest, err
 	}
 	want, err := g.Catalogue(ev, v.Sealed.History)
 	if err != nil {
@@ -195,7 +209,7 @@ func (d *Decision) planned(policy Policy, plan reports.Plan, proofs map[string]*
 			d.add(name, Inconclusive, "It was planned, and no bundle of it can be judged.")
 			continue
 		}
-		d.add(name, outcomeOf(policy, *p), "%s", p.Why)
+		d.add(name, outcomeOf(policy, *p), "%s%s", p.Why, unwatched(p))
 	}
 }
 
@@ -208,6 +222,8 @@ func outcomeOf(policy Policy, p reports.Proof) Outcome {
 	case p.Status == reports.StatusNotRun && slices.ContainsFunc(policy.AllowNotRun,
 		func(name string) bool { return matches(name, p) }):
 		return Passed
+	case p.Status == reports.StatusNotRun && policy.translation != "":
+		return Passed // that format asks only for its requirements to have run
 	}
 	return Inconclusive
 }
@@ -262,7 +278,7 @@ func (d *Decision) bounds(policy Policy, proofs map[string]*reports.Proof) {
 }
 
 func within(b Bound, p *reports.Proof) (Outcome, string) {
-	i := slices.IndexFunc(p.Claims, func(r reports.ClaimResult) bool { return r.Claim.ID == b.Claim })
+	i := claimIndex(p, b.Claim)
 	if i < 0 {
 		return Inconclusive, "The scenario has no such claim."
 	}

@@ -383,7 +383,7 @@ func TestParse(t *testing.T) {
 		"not yaml":           {":\n\t-", "cannot be used"},
 		"list":               {"- a", "cannot"},
 		"no format":          {"require: [a]", "format"},
-		"other format":       {"format: unibus-policy/1\nrequire: [a]", "this version reads"},
+		"other format":       {"format: unibus-policy/9\nrequire: [a]", "this version reads"},
 		"nothing required":   {policyHead, "require is empty"},
 		"unknown key":        {ok + "requires: []\n", "requires"},
 		"duplicate key":      {ok + "name: u\n", "name"},

@@ -52,6 +52,10 @@ type Policy struct {
 	MaxAge        time.Duration `yaml:"max_age"`        // 0 for any age
 	AllowBackends []string      `yaml:"allow_backends"` // empty for any
 	Bounds        []Bound       `yaml:"bounds"`
+
+	// Of a policy in an earlier format: what it asks for beyond the above, and how it is read.
+	requirements []requirement
+	translation  string
 }
 
 // DefaultYAML is the built-in policy as a file.
@@ -68,7 +72,15 @@ func Parse(b []byte) (Policy, error) {
 	var p Policy
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	d.KnownFields(true)
-	err := d.Decode(&p)
+	var err error
+	if isFirstPolicy(b) {
+		var first firstPolicy
+		if err = d.Decode(&first); err == nil {
+			p, err = first.translate()
+		}
+	} else {
+		err = d.Decode(&p)
+	}
 	if errors.Is(err, io.EOF) {
 		return Policy{}, fmt.Errorf("%w: it is empty", ErrPolicy)
 	}

@@ -281,7 +281,7 @@ func Read(rd io.Reader) (*History, error) { return read(rd, MaxRecords) }
 func read(rd io.Reader, most int) (*History, error) {
 	br := bufio.NewReaderSize(rd, maxLine)
 	h := &History{}
-	reasons := map[string]string{}
+	reasons, first := map[string]string{}, false
 	for n := 1; ; n++ {
 		line, err := br.ReadSlice('\n')
 		if errors.Is(err, bufio.ErrBufferFull) {
@@ -290,6 +290,9 @@ func read(rd io.Reader, most int) (*History, error) {
 		if errors.Is(err, io.EOF) && len(line) == 0 {
 			if n == 1 {
 				return nil, fmt.Errorf("%w: empty", ErrCorrupt)
+			}
+			if first {
+				h.upgrade()
 			}
 			return h, nil
 		}
@@ -301,10 +304,10 @@ func read(rd io.Reader, most int) (*History, error) {
 		}
 		if n == 1 {
 			var hd header
-			if err := DecodeJSON(line, &hd); err != nil || hd.Format != Format {
+			if err := DecodeJSON(line, &hd); err != nil || hd.Format != Format && hd.Format != firstFormat {
 				return nil, fmt.Errorf("%w: line 1 is not a %s header", ErrCorrupt, Format)
 			}
-			h.Start = hd.Start
+			h.Start, first = hd.Start, hd.Format == firstFormat
 			continue
 		}
 		if n > most+1 {

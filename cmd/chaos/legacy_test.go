@@ -1,0 +1,246 @@
+package main
+
+import (
+	"archive/tar"
+	"bytes"
+	"crypto/sha256"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/klauspost/compress/zstd"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/scenarios"
+)
+
+func noError(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// storedRun unpacks what an earlier version wrote: a signed bundle, its index, and key.pub. The real
+// runs were finished again by their version, without logs and snapshots. To look at one:
+//
+//	base64 -d run.tar.zst.base64 | tar --zstd -x
+func storedRun(t *testing.T, version string) string {
+	t.Helper()
+	packed := fileText(t, "testdata", version, "run.tar.zst.base64")
+	z, err := zstd.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(packed)))
+	noError(t, err)
+	defer z.Close()
+	dir := t.TempDir()
+	for archive := tar.NewReader(z); ; {
+		head, err := archive.Next()
+		if errors.Is(err, io.EOF) {
+			return dir
+		}
+		noError(t, err)
+		b, err := io.ReadAll(archive)
+		noError(t, err)
+		at := filepath.Join(dir, head.Name)
+		noError(t, os.MkdirAll(filepath.Dir(at), 0o755))
+		noError(t, os.WriteFile(at, b, 0o644))
+	}
+}
+
+func fileText(t *testing.T, path ...string) string {
+	t.Helper()
+	b, err := os.ReadFile(filepath.Join(path...))
+	noError(t, err)
+	return string(b)
+}
+
+// proofCommand runs verify, report, sign or gate, and wants an exit code and some words.
+func proofCommand(t *testing.T, code int, args []string, says ...string) string {
+	t.Helper()
+	cmd := gateCmd(scenarios.Expected)
+	switch args[0] {
+	case "verify":
+		cmd = verifyCmd()
+	case "report":
+		cmd = reportCmd()
+	case "sign":
+		cmd = signCmd()
+	}
+	got, out := command(cmd, args[1:]...)
+	if got != code || slices.ContainsFunc(says, func(s string) bool { return !strings.Contains(out, s) }) {
+		t.Errorf("%v: exit code %d, want %d and %q:\n%s", args, got, code, says, out)
+	}
+	return out
+}
+
+func policyFile(t *testing.T, version int, rest string) string {
+	t.Helper()
+	at := filepath.Join(t.TempDir(), "policy.yaml")
+	noError(t, os.WriteFile(at, fmt.Appendf(nil, "format: unibus-policy/%d\nname: p\n%s\n", version, rest), 0o644))
+	return at
+}
+
+func TestStoredRunsOpen(t *testing.T) {
+	for _, c := range []struct {
+		version, scenario, verify string
+		unsigned                  int // exit code of a gate without --key
+	}{
+		{"5da7d72", "foreign-data", "earlier format unibus-proof/1", exitOK},
+		{"a1f2d20", "tiny", "earlier format unibus-proof/2", exitInconclusive}, // no scenario of the catalogue
+		{"a09a63c", "foreign-data", "only its verdicts were compared", exitOK},
+	} {
+		t.Run(c.version, func(t *testing.T) {
+			run := storedRun(t, c.version)
+			key, bundle := filepath.Join(run, "key.pub"), filepath.Join(run, c.scenario)
+			today := policyFile(t, 2, "require: ["+c.scenario+"]")
+			proofCommand(t, c.unsigned, []string{"gate", "--policy", today, run}, "no claim no-unplanned-exit")
+			proofCommand(t, exitOK, []string{"gate", "--key", key, "--policy",
+				filepath.Join("testdata", c.version, "policy.yaml"), run}, "gate pass")
+
+			drawn := strings.TrimSpace(proofCommand(t, exitOK, []string{"report", bundle}))
+			if page := fileText(t, drawn); !strings.Contains(page, "PASS") || filepath.Dir(drawn) != run {
+				t.Errorf("%s does not say PASS, or is not beside the signed bundle", drawn)
+			}
+			proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.", c.verify)
+
+			noError(t, os.Remove(filepath.Join(bundle, reports.AttestationFile)))
+			proofCommand(t, exitOK, []string{"report", bundle}, filepath.Join(bundle, reports.ReportFile))
+			proofCommand(t, exitOK, []string{"verify", bundle})
+			noError(t, os.WriteFile(filepath.Join(bundle, reports.EventsFile), nil, 0o644))
+			proofCommand(t, exitUsage, []string{"verify", bundle}, "another digest")
+		})
+	}
+}
+
+// rewrite replaces words in all files of a bundle but its reports, and brings its digests up to date.
+func rewrite(t *testing.T, bundle string, oldNew ...string) {
+	t.Helper()
+	files := []string{reports.EventsFile, reports.EvidenceFile, reports.HistoryFile, reports.JUnitFile,
+		reports.ProofFile, reports.ReportFile}
+	manifest := func(names []string) (lines []byte) {
+		for _, name := range names {
+			lines = fmt.Appendf(lines, "%x  %s\n", sha256.Sum256([]byte(fileText(t, bundle, name))), name)
+		}
+		return lines
+	}
+	replace := func(name string, pairs ...string) {
+		text := strings.NewReplacer(pairs...).Replace(fileText(t, bundle, name))
+		noError(t, os.WriteFile(filepath.Join(bundle, name), []byte(text), 0o644))
+	}
+	digest := func() string { return fmt.Sprintf("%x", sha256.Sum256(manifest(files[:3]))) }
+	was := digest()
+	replace(reports.EvidenceFile, oldNew...)
+
+	z, err := zstd.NewReader(strings.NewReader(fileText(t, bundle, reports.HistoryFile)))
+	noError(t, err)
+	defer z.Close()
+	record, err := io.ReadAll(z)
+	noError(t, err)
+	var packed bytes.Buffer
+	w, err := zstd.NewWriter(&packed)
+	noError(t, err)
+	_, err = strings.NewReplacer(oldNew...).WriteString(w, string(record))
+	noError(t, errors.Join(err, w.Close()))
+	noError(t, os.WriteFile(filepath.Join(bundle, reports.HistoryFile), packed.Bytes(), 0o644))
+
+	replace(reports.ProofFile, append(oldNew, was, digest())...)
+	noError(t, os.WriteFile(filepath.Join(bundle, reports.ManifestFile), manifest(files), 0o644))
+}
+
+func TestRecordedVerdictsNeedASignature(t *testing.T) {
+	run := storedRun(t, "5da7d72")
+	bundle, policy := filepath.Join(run, "foreign-data"), policyFile(t, 2, "require: [foreign-data]")
+	rewrite(t, bundle, `"checker": "availability"`, `"checker": "retired"`)
+	proofCommand(t, exitOK, []string{"verify", bundle}, "the verdicts of others-serve are the recorded ones")
+	proofCommand(t, exitInconclusive, []string{"gate", "--policy", policy, run}, "only with a signature")
+	proofCommand(t, exitUsage, []string{"gate", "--key", filepath.Join(run, "key.pub"), "--policy", policy, run},
+		"signature is of another bundle")
+
+	key := filepath.Join(t.TempDir(), "key")
+	if code, out := command(keygenCmd(), key); code != exitOK {
+		t.Fatal(out)
+	}
+	proofCommand(t, exitUsage, []string{"sign", "--key", key, bundle}, "cannot confirm the verdicts of others-serve")
+}
+
+func TestEarlierFormatsAreStillChecked(t *testing.T) {
+	for says, change := range map[string][]string{
+		"status":                  {`"status": "pass"`, `"status": "fail"`},
+		"verdict of claim intact": {`"seq":1,"value":"m1"`, `"seq":1,"value":"m2"`},
+		"evidence.json is":        {"unibus-proof/2", reports.ProofFormat},
+	} {
+		bundle := filepath.Join(storedRun(t, "a1f2d20"), "tiny")
+		rewrite(t, bundle, change...)
+		proofCommand(t, exitUsage, []string{"verify", bundle}, says)
+	}
+	p, err := reports.ReadProof(filepath.Join(storedRun(t, "a1f2d20"), "tiny"))
+	noError(t, err)
+	if len(p.Faults) != 1 || p.Faults[0].Others != "seen bystander" {
+		t.Errorf("faults: %+v", p.Faults)
+	}
+}
+
+func TestStoredPoliciesOpen(t *testing.T) {
+	for _, release := range []string{"5da7d72", "a09a63c"} {
+		p, err := gate.Parse([]byte(fileText(t, "testdata", release, "built-in-policy.yaml")))
+		if err != nil || !slices.Contains(p.Require, "noop-faults") || p.MinSelfTests == 0 || p.BuildKind == "" {
+			t.Errorf("%s: %v: %+v", release, err, p)
+		}
+	}
+}
+
+func TestFirstPolicyFormatIsApplied(t *testing.T) {
+	run := storedRun(t, "a09a63c")
+	const all = "require: [{scenario: foreign-data, claims: all}]\n"
+	for _, c := range []struct {
+		policy string
+		code   int
+		says   string
+	}{
+		{"require: [{scenario: foreign-data, claims: all, have: [copies-agree]}]", exitOK, "earlier format"},
+		{"require: [{scenario: foreign-data, claims: [gone]}]", exitInconclusive, "has no claim gone"},
+		{"require: [{scenario: foreign-data, variant: nats-server, claims: all}]", exitInconclusive, "the variant"},
+		{all + "controls: {required: [{scenario: foreign-data, claims: all}], min_mutations: 999}", exitInconclusive,
+			"has no negative control"},
+		{all + "subject_kind: other", exitInconclusive, "not other"},
+		{all + "subjekt: x", exitUsage, "subjekt"},
+		{"require: [{scenario: foreign-data}]", exitUsage, "a list of ids"},
+	} {
+		proofCommand(t, c.code, []string{"gate", "--policy", policyFile(t, 1, c.policy), run}, c.says)
+	}
+}
+
+func TestFormerFieldsAreWritten(t *testing.T) {
+	out := t.TempDir()
+	bundle := filepath.Join(out, "one")
+	writeBundleOf(t, bundle, false, func(ev *reports.Evidence) { ev.Claims[0].ID = "replicas-agree" })
+	p, err := reports.ReadProof(bundle)
+	noError(t, err)
+	ev := p.Evidence
+	noError(t, reports.WriteIndex(out, reports.RunInfo{ID: ev.Plan.Run, Missing: []string{"network"}}))
+	_, decision := command(gateCmd(testClaims), "--json", "--policy", policyFile(t, 2, "require: [one]"), out)
+	for document, fields := range map[string][]string{
+		fileText(t, bundle, reports.ProofFile): {`"former_id":"copies-agree"`, `"controls":[{"name":`, `"fired":true`,
+			`"run":"` + ev.Plan.Run + `","subject":{"kind":"membershipd"`},
+		fileText(t, out, reports.IndexJSON): {`"title":"one"`, `"left_out":["network"]`, `"planned":["one"]`},
+		decision: {`"subject":"` + ev.Build.Digest, `"subject_kind":"membershipd"`,
+			`"counted":["` + bundle},
+	} {
+		var compact bytes.Buffer
+		noError(t, json.Compact(&compact, []byte(document)))
+		for _, f := range fields {
+			if !strings.Contains(compact.String(), f) {
+				t.Errorf("no %s in %s", f, document)
+			}
+		}
+	}
+	rewrite(t, bundle, `"fired": true`, `"fired": false`)
+	proofCommand(t, exitUsage, []string{"verify", bundle}, "controls")
+}

@@ -1,0 +1,3 @@
+format: unibus-policy/2
+name: mine
+require: [tiny]

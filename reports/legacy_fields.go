@@ -1,0 +1,162 @@
+package reports
+
+import (
+	"cmp"
+	"errors"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/former"
+)
+
+// The types of this file are the layouts on disk. They have renamed fields under both names, for
+// programs that read the former ones, and so they also decode what earlier versions wrote.
+
+type evidenceFile struct {
+	Evidence
+	Run     string `json:"run,omitempty"`     // Plan.Run
+	Subject *Build `json:"subject,omitempty"` // Build
+}
+
+func (ev Evidence) file() evidenceFile { return evidenceFile{ev, ev.Plan.Run, &ev.Build} }
+
+func (f evidenceFile) current() Evidence {
+	if f.Format == firstEvidenceFormat && f.Subject != nil {
+		f.Plan, f.Build = Plan{Run: f.Run}, *f.Subject
+	}
+	return f.Evidence
+}
+
+// sameNames compares the former fields with the current ones.
+func (f evidenceFile) sameNames(c *comparison) {
+	if f.Subject != nil || f.Run != "" {
+		c.differ("subject", f.Subject, f.current().Build)
+		c.differ("run", f.Run, f.current().Plan.Run)
+	}
+}
+
+type proofFile struct {
+	Proof
+	Evidence evidenceFile      `json:"evidence"`
+	Claims   []claimResultFile `json:"claims"`
+	Faults   []faultFile       `json:"faults"`
+	Controls []controlFile     `json:"controls"` // SelfTests
+}
+
+type claimResultFile struct {
+	Claim struct {
+		Claim
+		FormerID string `json:"former_id,omitempty"`
+	} `json:"claim"`
+	Result    check.Result `json:"result"`
+	Satisfied bool         `json:"satisfied"`
+}
+
+type faultFile struct {
+	history.FaultRun
+	Bystander string `json:"bystander,omitempty"` // Others
+}
+
+// controlFile is a [SelfTest] with the former names.
+type controlFile struct {
+	Corruption string        `json:"name"`
+	Claim      string        `json:"claim"`
+	Want       string        `json:"want"`
+	Got        check.Verdict `json:"got"`
+	Code       string        `json:"code,omitempty"`
+	Detected   bool          `json:"fired"`
+	Skipped    bool          `json:"skipped,omitempty"`
+	Note       string        `json:"note,omitempty"`
+}
+
+// converted converts the elements of a slice. Nil stays nil.
+func converted[A, B any](from []A, convert func(A) B) []B {
+	if from == nil {
+		return nil
+	}
+	to := make([]B, len(from))
+	for i, x := range from {
+		to[i] = convert(x)
+	}
+	return to
+}
+
+func (p Proof) file() proofFile {
+	return proofFile{
+		Proof: p, Evidence: p.Evidence.file(),
+		Claims: converted(p.Claims, func(r ClaimResult) claimResultFile {
+			f := claimResultFile{Result: r.Result, Satisfied: r.Satisfied}
+			f.Claim.Claim, f.Claim.FormerID = r.Claim, former.ClaimID(p.Evidence.Scenario, r.Claim.ID)
+			return f
+		}),
+		Faults:   converted(p.Faults, func(f history.FaultRun) faultFile { return faultFile{f, f.Others} }),
+		Controls: converted(p.SelfTests, func(t SelfTest) controlFile { return controlFile(t) }),
+	}
+}
+
+func (f proofFile) current() Proof {
+	p := f.Proof
+	p.Evidence = f.Evidence.current()
+	p.Claims = converted(f.Claims, func(r claimResultFile) ClaimResult {
+		return ClaimResult{r.Claim.Claim, r.Result, r.Satisfied}
+	})
+	p.Faults = converted(f.Faults, func(x faultFile) history.FaultRun {
+		x.Others = cmp.Or(x.Others, x.Bystander)
+		return x.FaultRun
+	})
+	if p.Evidence.Format == firstEvidenceFormat {
+		p.SelfTests = converted(f.Controls, func(c controlFile) SelfTest { return SelfTest(c) })
+	}
+	return p
+}
+
+// sameNames returns an error if the former fields say something else than the current ones.
+func (f proofFile) sameNames() error {
+	var c comparison
+	f.Evidence.sameNames(&c)
+	if f.Controls != nil {
+		c.differ("controls", f.Controls, f.current().file().Controls)
+	}
+	return errors.Join(c.errs...)
+}
+
+type indexFile struct {
+	Index
+	Info struct {
+		RunInfo
+		LeftOut []string `json:"left_out,omitempty"` // Missing
+		Planned []string `json:"planned,omitempty"`  // Plan.Scenarios of the bundles
+	} `json:"run"`
+	Bundles []indexEntryFile `json:"bundles"`
+}
+
+type indexEntryFile struct {
+	IndexEntry
+	Title string `json:"title"` // Name
+}
+
+func (x Index) file() indexFile {
+	f := indexFile{Index: x, Bundles: converted(x.Bundles, func(e IndexEntry) indexEntryFile {
+		return indexEntryFile{e, e.Name}
+	})}
+	f.Info.RunInfo, f.Info.LeftOut = x.Info, x.Info.Missing
+	for _, e := range x.Bundles {
+		if e.Proof != nil && e.Proof.Evidence.Plan.Run == x.Info.ID {
+			f.Info.Planned = e.Proof.Evidence.Plan.Scenarios
+		}
+	}
+	return f
+}
+
+func (f indexFile) current() Index {
+	x := f.Index
+	x.Info = f.Info.RunInfo
+	if x.Info.Missing == nil {
+		x.Info.Missing = f.Info.LeftOut
+	}
+	x.Bundles = converted(f.Bundles, func(e indexEntryFile) IndexEntry {
+		e.Name = cmp.Or(e.Name, e.Title)
+		return e.IndexEntry
+	})
+	return x
+}
