@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -274,6 +275,9 @@ func TestEveryPackageHasOneDocComment(t *testing.T) {
 	}
 }
 
+// writtenByRelease matches test data that a release wrote. It may be binary.
+var writtenByRelease = regexp.MustCompile(`(^|/)testdata/[0-9a-f]{7}/`)
+
 // TestNothingBuiltIsCommitted looks at what git tracks: a binary there is downloaded by everybody
 // for ever.
 func TestNothingBuiltIsCommitted(t *testing.T) {
@@ -293,7 +297,8 @@ func TestNothingBuiltIsCommitted(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		if strings.Contains(string(b[:min(len(b), 8000)]), "\x00") || len(b) > 256<<10 {
+		binary := strings.Contains(string(b[:min(len(b), 8000)]), "\x00")
+		if binary && !writtenByRelease.MatchString(name) || len(b) > 256<<10 {
 			t.Errorf("%s (%d bytes) is not source: generate it, or add it to .gitignore", name, len(b))
 		}
 	}
