@@ -76,7 +76,8 @@ type Progress = observe.Progress
 // RouteCertificate has moved.
 //
 // Deprecated: use [observe.RouteCertificate].
-func RouteCertificate(ctx context.Context, n cluster.Node, own tls.Certificate, roots *x509.CertPool) (*x509.Certificate, error) {
+func RouteCertificate(ctx context.Context, n cluster.Node, own tls.Certificate,
+	roots *x509.CertPool) (*x509.Certificate, error) {
 	return observe.RouteCertificate(ctx, n, own, roots)
 }
 
