@@ -132,8 +132,9 @@ set -m
 in_doubt() {
 	cat <<EOF
 $1 may have its previous store or the restored one, and its daemon is disabled. When the host answers
-again, run this on it as root. The node then copies everything from the others:
-    mkdir $state/data.doubtful && mv $state/data/* $state/data.doubtful && systemctl enable --now $unit
+again, run this on it as root, and then "deploy-cluster.sh start $1". The node copies everything
+from the others:
+    mkdir $state/data.doubtful && mv $state/data/* $state/data.doubtful
 EOF
 }
 
@@ -143,21 +144,22 @@ check_node() {
 	{
 		say "test -d $state/data || { echo '$1 has no store in $state/data' >&2; exit 1; }"
 		if [[ $1 == "$one" ]]; then
-			say "systemctl is-active --quiet $unit || { echo '$1 is stopped' >&2; exit 1; }"
+			say "systemctl is-active --quiet \$unit || { echo '$1 is stopped' >&2; exit 1; }"
 		else
-			say "systemctl is-active --quiet $unit || exit 0"
+			say "systemctl is-active --quiet \$unit || exit 0"
 		fi
 		await_healthy "$1"
 	} | change "$1" "check that the node can be backed up"
 }
 
-note_running() { say "if systemctl is-active --quiet $unit; then touch $stopped; fi"; }
+note_running() { say "if systemctl is-active --quiet \$unit; then touch $stopped; fi"; }
 
 start_again() {
 	{
-		printf 'systemctl enable --quiet %s\n' "$unit"
+		say "systemctl enable --quiet \$unit"
 		printf 'if ! test -e %s; then exit 0; fi\n' "$stopped"
-		printf 'rm %s\nsystemctl start %s\n' "$stopped" "$unit"
+		say "rm $stopped"
+		say "systemctl start \$unit"
 		await_healthy "$1"
 	} | change "$1" "start the daemon again"
 }
@@ -237,7 +239,7 @@ check_space() {
 	local bytes=0
 	if [[ -n $YES ]]; then bytes=$(gzip -dc "$(archive_of "$1")" | wc -c); fi
 	change "$1" "check that the host has space for the restored store" <<EOF
-systemctl cat $unit >/dev/null || { echo "membershipd is not installed on $1" >&2; exit 1; }
+systemctl cat \$unit >/dev/null || { echo "membershipd is not installed on $1" >&2; exit 1; }
 install -d -o unibus -g unibus -m 0700 $state $state/data
 $(places)
 if test -L \$data/jetstream || mountpoint -q \$data/jetstream; then
@@ -300,7 +302,8 @@ EOF
 
 start_restored() {
 	{
-		printf 'rm -f %s\nsystemctl enable --quiet --now %s\n' "$stopped" "$unit"
+		say "rm -f $stopped"
+		say "systemctl enable --quiet --now \$unit"
 		await_healthy "$1"
 	} | change "$1" "start the daemon and wait until it is healthy"
 }

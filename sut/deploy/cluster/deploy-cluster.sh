@@ -23,6 +23,7 @@ Actions:
   certs     install new certificates without a restart; skips hosts that do not answer
 
 A node stops or restarts only while all other nodes are healthy. It need not be healthy itself.
+After each restart the script checks that the node runs the right binary.
 
 Options:
   --nodes FILE            the list of nodes (see nodes.env)
@@ -259,7 +260,7 @@ stage() {
 			;;
 		config)
 			settings_of "$node" >"$dir/membershipd.env"
-			cp "$here/$unit" "$here"/membershipd-backup.{service,timer} "$here/README.md" "$secrets/cluster.pass" "$dir/"
+			cp "$here"/{"$service",membershipd-backup.{service,timer},README.md} "$secrets/cluster.pass" "$dir/"
 			if [[ $node == "${SETTING[BACKUP_NODE]:-}" ]]; then backup_settings >"$dir/backup.env"; fi
 			for f in $optional; do
 				if [[ -e $secrets/$f ]]; then cp "$secrets/$f" "$dir/"; fi
@@ -333,9 +334,9 @@ for f in cluster.pass $optional; do
 		rm -f $config/secrets/\$f
 	fi
 done
-install -m 0644 $prefix/incoming/$unit $prefix/incoming/membershipd-backup.* /etc/systemd/system/
+install -m 0644 $prefix/incoming/$service $prefix/incoming/membershipd-backup.* /etc/systemd/system/
 systemctl daemon-reload
-systemctl enable --quiet $unit
+systemctl enable --quiet $service
 if test -e $prefix/incoming/backup.env; then
 	install -m 0644 $prefix/incoming/backup.env $config/
 	systemctl enable --quiet --now membershipd-backup.timer
@@ -350,14 +351,14 @@ EOF
 # certificate.
 place_certs() {
 	cat <<EOF
-install -d -m 0755 $config
-install -d -o unibus -g unibus -m 0700 $config/secrets
+install -d -m 0755 \${secrets%/*}
+install -d -o unibus -g unibus -m 0700 \$secrets
 new=certs-\$(date -u +%Y%m%dT%H%M%S.%N)
-install -d -o unibus -g unibus -m 0700 $config/secrets/\$new
-install -o unibus -g unibus -m 0400 $prefix/incoming/certs/* $config/secrets/\$new/
-ln -sfn \$new $config/secrets/certs.new
-mv -T $config/secrets/certs.new $config/secrets/certs
-find $config/secrets -maxdepth 1 -type d -name 'certs-*' ! -name "\$new" -exec rm -rf {} +
+install -d -o unibus -g unibus -m 0700 \$secrets/\$new
+install -o unibus -g unibus -m 0400 $prefix/incoming/certs/* \$secrets/\$new/
+ln -sfn \$new \$secrets/certs.new
+mv -T \$secrets/certs.new \$secrets/certs
+find \$secrets -maxdepth 1 -type d -name 'certs-*' ! -name "\$new" -exec rm -rf {} +
 EOF
 }
 
@@ -365,14 +366,64 @@ clean_up() { say "rm -rf $prefix/incoming"; }
 
 # Actions on one node.
 
-check_stopped() {
-	change "$1" "check that the daemon does not run" <<EOF
-if systemctl is-active --quiet $unit; then echo "$1 runs already: use upgrade or config" >&2; exit 1; fi
+refuse_running() {
+	cat <<EOF
+if systemctl is-active --quiet \$unit; then echo "$1 runs already: use upgrade or config" >&2; exit 1; fi
 EOF
 }
 
-start_node() { change "$1" "start the daemon" <<<"systemctl enable --quiet --now $unit"; }
+check_stopped() { refuse_running "$1" | change "$1" "check that the daemon does not run"; }
+
+start_node() {
+	{
+		drop_other_unit
+		say "systemctl enable --quiet --now \$unit"
+	} | change "$1" "start the daemon"
+}
+
 wait_for() { await_healthy "$1" | change "$1" "wait until the node is healthy"; }
+
+# running_digest prints shell code that sets "running" and "installed" to the digests of the daemon
+# and of the host's binary. Each is empty if it is not known. It needs http_get.
+running_digest() {
+	cat <<EOF
+running='' installed='' form='"digest":[[:space:]]*"sha256:([0-9a-f]{64})"'
+if [[ \$(http_get /statusz) =~ \$form ]]; then running=\${BASH_REMATCH[1]}; fi
+if file=\$(PATH=/usr/local/bin:\$PATH command -v membershipd); then
+	installed=\$(sha256sum <"\$file" | cut -d' ' -f1)
+fi
+EOF
+}
+
+# check_binary NODE: fails unless the node runs the binary of the upgrade, or in other actions the
+# one that its host has. /healthz cannot tell: a daemon that was never stopped answers it, too.
+check_binary() {
+	{
+		http_functions "$1"
+		running_digest
+		cat <<EOF
+wanted=${digest:-\$installed}
+if [[ -z \$running && -z "$digest" ]]; then
+	echo "not examined: which binary $1 runs; it reports no digest"
+	exit 0
+elif [[ \$running != "\$wanted" ]]; then
+	echo "$1 runs sha256:\${running:-unknown}, not sha256:\$wanted: see the unit \$unit and its drop-ins" >&2
+	exit 1
+fi
+echo "$1 runs sha256:\$running"
+EOF
+		drop_old_files
+	} | change "$1" "check which binary runs"
+}
+
+is_left_down() { left_down | change "$1" "check whether an interrupted migration left the node down"; }
+
+# left_down_first reorders CHOSEN. No other node could stop before these run again.
+left_down_first() {
+	on_each is_left_down "${CHOSEN[@]}" || true
+	# shellcheck disable=SC2046 # one word for each node
+	choose_nodes $(without "${FAILED[*]}" "${CHOSEN[@]}") "${FAILED[@]}"
+}
 
 # refused NODE...: exits because the cluster cannot spare the nodes.
 refused() {
@@ -384,7 +435,9 @@ refused() {
 # runs the shell code that PREPARE prints.
 roll() {
 	local what=$1 prepare=$2 node
+	local -a unchecked=()
 	shift 2
+	if (($#)); then left_down_first; fi
 	for node in "${CHOSEN[@]}"; do
 		if (($#)); then push "$node" "$@"; fi
 		if ! take_down restart "$what" "$prepare" "$node"; then
@@ -392,10 +445,16 @@ roll() {
 			if (($#)); then clean_up | change "$node" "remove the copied files" || true; fi
 			refused "$node"
 		fi
-		# In a broken cluster a node may become healthy only after the next one has restarted.
-		wait_for "$node" || [[ -n $FORCE ]] || die "stopped here: $node did not become healthy"
+		if wait_for "$node"; then
+			check_binary "$node" || die "stopped here: $node does not run the right binary"
+		else
+			# In a broken cluster a node may become healthy only after the next one has restarted.
+			[[ -n $FORCE ]] || die "stopped here: $node did not become healthy"
+			unchecked+=("$node")
+		fi
 	done
 	on_each wait_for "${NODE_NAMES[@]}" || die "restarted ${CHOSEN[*]}, but not healthy: ${FAILED[*]}"
+	on_each check_binary "${unchecked[@]}" || die "restarted ${CHOSEN[*]}, but not with the right binary: ${FAILED[*]}"
 }
 
 do_install() {
@@ -407,10 +466,14 @@ do_install() {
 	for node in "${CHOSEN[@]}"; do
 		push "$node" binary config certs
 		{
+			refuse_running "$node"
+			use_new_unit
 			place_user
 			place_binary
 			place_certs
 			place_config
+			drop_other_unit
+			drop_old_files
 			log_line install "sha256:$digest, $provenance"
 			clean_up
 		} | change "$node" "install"
@@ -431,6 +494,7 @@ do_stop() {
 do_restart() { roll restart :; }
 
 place_upgrade() {
+	use_new_unit
 	place_binary
 	place_certs
 	place_config
@@ -446,6 +510,7 @@ do_upgrade() {
 }
 
 place_settings() {
+	use_new_unit
 	place_certs
 	place_config
 	log_line config "settings and secrets"
@@ -469,16 +534,16 @@ serial() {
 reload() {
 	http_functions "$1"
 	cat <<EOF
-if ! systemctl is-active --quiet $unit; then
+if ! systemctl is-active --quiet \$unit; then
 	echo "$1 does not run: it will read the certificates when it starts"
 	exit 0
 fi
-systemctl reload $unit
+systemctl reload \$unit
 limit=\$((SECONDS + $WAIT_SECONDS))
 until status=\$(http_get /statusz) &&
 	[[ \$status == *$(serial "$secrets/$1/route.crt")* && \$status == *$(serial "$secrets/$1/client.crt")* ]]; do
 	if ((SECONDS >= limit)); then
-		echo "$1 does not use the new certificates: see journalctl -u $unit" >&2
+		echo "$1 does not use the new certificates: see journalctl -u \$unit" >&2
 		exit 1
 	fi
 	sleep 0.5
@@ -519,14 +584,20 @@ do_certs() {
 # look NODE: writes what a node says of itself to a file.
 look() {
 	{
+		find_unit
 		http_functions "$1"
+		running_digest
 		cat <<EOF
 ready=NO healthy=NO
 if http_get /readyz >/dev/null; then ready=yes; fi
 if why=\$(http_get /healthz); then healthy=yes; why=; fi
-printf '%-9s %-6s %-8s %s\n%s\n' "\$(systemctl is-active $unit || true)" "\$ready" "\$healthy" \
+printf '%-9s %-6s %-8s %s\n%s\n' "\$(systemctl is-active \$unit || true)" "\$ready" "\$healthy" \
 	"\$(membershipd version 2>/dev/null || echo 'not installed')" "\$why"
+if [[ -n \$running && \$running != "\$installed" ]]; then
+	echo "runs sha256:\$running, which is not the installed version: upgrade or restart it"
+fi
 EOF
+		note_old_unit
 	} | remote "$1" >"$work/look-$1" 2>"$work/error-$1" || say "no answer  $(head -n 1 "$work/error-$1")" >"$work/look-$1"
 }
 
@@ -544,8 +615,9 @@ do_status() {
 	for node in "${CHOSEN[@]}"; do
 		[[ $(<"$work/look-$node") == active* ]] || continue
 		remote "$node" <<EOF && break
+$(find_unit)
 membershipd status --server tls://127.0.0.1:${SETTING[CLIENT_PORT]} --nkey-file $state/internal.nk \
-	--ca $config/secrets/certs/client-trust.crt
+	--ca \$secrets/certs/client-trust.crt
 EOF
 	done
 	[[ -z $bad ]] || die "not healthy:$bad"

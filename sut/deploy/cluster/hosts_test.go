@@ -48,19 +48,33 @@ exec bash -c "$command"
 
 // hostPrograms are those that would need root or systemd.
 var hostPrograms = map[string]string{
+	// The file "active" holds "old" if the unit of release 5da7d72 runs the daemon.
 	"systemctl": `echo "$*" >>$HOST/systemctl.log
+[[ $* == *" membershipd-cluster.service" ]] && unit=old || unit=
+runs() { test -e $HOST/active && [[ $(<$HOST/active) == "$unit" ]]; }
+start() {
+	if test -e $HOST/active; then runs || touch $HOST/second-daemon; return; fi
+	echo $unit >$HOST/active
+	binary=$HOST/opt/unibus/current/membershipd
+	if test -e $binary && ! test -e $HOST/pinned; then sha256sum <$binary | cut -c-64 >$HOST/digest; fi
+}
+if [[ $unit && ! -e $HOST/etc/systemd/system/membershipd-cluster.service ]]; then exit 5; fi
+if [[ -e $HOST/fails && "$*" == $(<$HOST/fails) ]]; then echo "a fault" >&2; exit 1; fi
 case " $* " in
 *" membershipd-backup.timer "*) ;;
-*" is-active "*) test -e $HOST/active && echo active ;;
-*" stop "* | *" disable "*) rm -f $HOST/active ;;
-*" restart "*) touch $HOST/active; rm -f $HOST/unhealthy ;;
-*" start "* | *" --now "*) touch $HOST/active ;;
+*" is-active "*) runs && { [[ $2 == --quiet ]] || echo active; } ;;
+*" stop "*) if runs; then rm $HOST/active; fi ;;
+*" disable "*) rm -f $HOST/enabled$unit; if runs; then rm $HOST/active; fi ;;
+*" restart "*) if runs; then rm $HOST/active; fi; start; rm -f $HOST/unhealthy ;;
+*" enable "*) touch $HOST/enabled$unit; if [[ $* == *--now* ]]; then start; fi ;;
+*" start "*) start ;;
+*" reload "*) runs ;;
 esac`,
 	"install": `args=()
 while (($#)); do case $1 in -o | -g) shift ;; *) args+=("$1") ;; esac; shift; done
 exec /usr/bin/install "${args[@]}"`,
 	"membershipd": `echo "membershipd $*"`,
-	"sudo":        `shift; exec "$@"`, "chown": "", "sync": "", "logger": "",
+	"sudo":        `shift; exec "$@"`, "chown": "", "sync": "", "logger": "", "getent": "",
 }
 
 func newSite(t *testing.T) site {
@@ -128,6 +142,9 @@ func (s site) daemon(i int) http.Handler {
 			panic(http.ErrAbortHandler)
 		case r.URL.Path == "/statusz":
 			_, _ = fmt.Fprintln(w, s.serials(i), s.read(s.at(i, "statusz"))) // the client checks what it gets
+			if digest := strings.TrimSpace(s.read(s.at(i, "digest"))); digest != "" {
+				_, _ = fmt.Fprintf(w, `"digest": "sha256:%s"`, digest)
+			}
 		case r.URL.Path == "/healthz" && s.read(s.at(i, "reasons")) != "":
 			http.Error(w, s.nextReason(i), http.StatusServiceUnavailable)
 		case r.URL.Path == "/healthz" && (active < 2 || s.has(i, "unhealthy")):
@@ -149,8 +166,12 @@ func (s site) nextReason(i int) string {
 // serials returns the serial numbers of the certificates on a host.
 func (s site) serials(i int) string {
 	var all []string
+	certs := "etc/unibus/secrets/certs/"
+	if s.runsOldUnit(i) {
+		certs = "opt/unibus/secrets/certs/"
+	}
 	for _, kind := range []string{"route", "client"} {
-		block, _ := pem.Decode([]byte(s.read(s.at(i, "etc/unibus/secrets/certs/"+kind+".crt"))))
+		block, _ := pem.Decode([]byte(s.read(s.at(i, certs+kind+".crt"))))
 		if block == nil {
 			continue
 		}
@@ -192,7 +213,7 @@ func (s site) running() string {
 	return strings.Join(up, " ")
 }
 
-var stopsDaemon = regexp.MustCompile(`(stop|restart|kill|disable) .*membershipd\.service`)
+var stopsDaemon = regexp.MustCompile(`(stop|restart|kill|disable) .*membershipd(-cluster)?\.service`)
 
 // stopped tells whether a daemon was ever stopped.
 func (s site) stopped(i int) bool {

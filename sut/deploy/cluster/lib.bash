@@ -24,7 +24,9 @@ need() {
 
 # Where things are on a host.
 # shellcheck disable=SC2034 # the scripts use them
-readonly unit=membershipd.service prefix=/opt/unibus config=/etc/unibus state=/var/lib/unibus
+readonly service=membershipd.service prefix=/opt/unibus config=/etc/unibus state=/var/lib/unibus
+# shellcheck source=compat.sh
+source "$(dirname "${BASH_SOURCE[0]}")/compat.sh"
 
 # SETTING holds the settings of nodes.env. The other arrays have one entry per node.
 declare -A SETTING=()
@@ -207,10 +209,12 @@ remote() {
 }
 
 # change NODE WHAT <SCRIPT: runs the script like remote. Without --yes it only prints the script.
+# The script can use the variables that find_unit sets.
 YES=
 change() {
 	local node=$1 what=$2 script
 	script=$(cat)
+	if [[ $script =~ \$(unit|secrets) ]]; then script=$(find_unit)$'\n'$script; fi
 	if [[ -n $YES ]]; then
 		say "[$node] $what"
 		remote "$node" <<<"$script" # a bare return here would hide the status inside of a trap
@@ -340,7 +344,8 @@ take_down() {
 take_down_one() {
 	{
 		"$prepare" "$1"
-		say "systemctl $verb $unit"
+		drop_other_unit
+		say "systemctl $verb \$unit"
 	} | change "$1" "$what"
 }
 
@@ -382,7 +387,7 @@ can_spare() {
 }
 
 # runs NODE: ends with 3 if the daemon does not run.
-runs() { change "$1" "check whether the daemon runs" <<<"systemctl is-active --quiet $unit || exit 3"; }
+runs() { change "$1" "check whether the daemon runs" <<<"systemctl is-active --quiet \$unit || exit 3"; }
 
 # others_healthy NODE: succeeds when one look finds all other nodes healthy. It looks again after a
 # wait, because a node can fail while another one copies.
@@ -411,7 +416,7 @@ EOF
 
 await_running() {
 	{
-		say "systemctl is-active --quiet $unit || { echo '$1 is stopped' >&2; exit 1; }"
+		say "systemctl is-active --quiet \$unit || { echo '$1 is stopped' >&2; exit 1; }"
 		await_healthy "$1"
 	} | change "$1" "wait until the node is healthy"
 }

@@ -47,7 +47,8 @@ func TestOnlyTakeDownStopsNodes(t *testing.T) {
 	}
 	harmless := regexp.MustCompile(`(?m)^\s*#.*|systemctl (is-active|cat|enable|start|reload|daemon-reload) ?|` +
 		`systemctl disable --quiet --now membershipd-backup\.timer|kill -- "-\$pid"`)
-	stops := regexp.MustCompile(`.*\b(systemctl|p?kill|killall|reboot|shutdown|poweroff|take_down_one)\b.*`)
+	stops := regexp.MustCompile(`.*\b(systemctl|p?kill|killall|reboot|shutdown|poweroff|take_down_one|` +
+		`use_new_unit)\b.*`)
 	var found []string
 	for _, file := range files {
 		b, err := os.ReadFile(file)
@@ -58,9 +59,18 @@ func TestOnlyTakeDownStopsNodes(t *testing.T) {
 			found = append(found, file+": "+strings.TrimSpace(line))
 		}
 	}
-	const want = `lib.bash: on_each take_down_one "$@"
+	// drop_other_unit stops a daemon only after use_new_unit. Of its callers in deploy-cluster.sh,
+	// install refuses hosts that run, and the other two prepare a node in take_down.
+	const want = `compat.sh: use_new_unit
+compat.sh: use_new_unit() { say "unit=$service secrets=$config/secrets"; }
+compat.sh: if test -e $units/$service; then systemctl disable --quiet --now $service; fi
+compat.sh: systemctl disable --quiet --now $old_service
+deploy-cluster.sh: use_new_unit
+deploy-cluster.sh: use_new_unit
+deploy-cluster.sh: use_new_unit
+lib.bash: on_each take_down_one "$@"
 lib.bash: take_down_one() {
-lib.bash: say "systemctl $verb $unit"`
+lib.bash: say "systemctl $verb \$unit"`
 	if got := strings.Join(found, "\n"); got != want {
 		t.Errorf("only take_down may stop a daemon, and these lines do:\n%s", got)
 	}
