@@ -29,12 +29,16 @@ import (
 
 // Paths and ports of the deploy kit, as in the template of nodes.env.
 const (
-	unit      = "membershipd.service"
 	stateDir  = "/var/lib/unibus"
 	dataDir   = stateDir + "/data"
 	portHTTP  = "8080"
 	portNATS  = "4222"
 	portWatch = "8222"
+
+	// unit is a shell word for the daemon's unit, which release 5da7d72 named differently.
+	unit = `"$(test -e /etc/systemd/system/membershipd-cluster.service && echo membershipd-cluster || ` +
+		`echo membershipd).service"`
+	journal = "journalctl --no-pager -o short-iso-precise -u membershipd.service -u membershipd-cluster.service"
 
 	poll = 200 * time.Millisecond
 )
@@ -346,7 +350,7 @@ func (h *host) WaitExit(ctx context.Context) (err error) {
 
 // Logs implements cluster.Node.
 func (h *host) Logs(ctx context.Context) (io.ReadCloser, error) {
-	out, err := h.run(ctx, "journalctl --no-pager -o short-iso-precise -u "+unit)
+	out, err := h.run(ctx, journal)
 	return io.NopCloser(strings.NewReader(out)), err
 }
 
@@ -356,7 +360,7 @@ func (h *host) collect(ctx context.Context, dir string) error {
 	}
 	var errs []error
 	for name, script := range map[string]string{
-		"daemon.log": "journalctl --no-pager -o short-iso-precise -u " + unit,
+		"daemon.log": journal,
 		"deploy.log": "cat /opt/unibus/deploy.log 2>/dev/null || true",
 	} {
 		out, err := h.run(ctx, script)

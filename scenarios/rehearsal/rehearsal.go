@@ -58,7 +58,8 @@ func Scenario() engine.Scenario {
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			w, second := &workstation{}, &workstation{site: secondSite}
-			return slices.Concat(w.install(), w.firstStart(), w.users(), w.scaleUp(p), w.upgrade(), w.certificates(),
+			return slices.Concat(w.install(), w.oldLayout(), w.firstStart(), w.users(), w.scaleUp(p),
+				w.beforeMigration(), w.upgrade(), w.migrated(), w.certificates(),
 				w.prepareSites(second), w.deadHost(), w.signOn(), w.newSecrets(), w.fourthNode(), w.mirror(second),
 				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(second),
 				w.restoreStream(), w.backup(), w.quorumGone())
@@ -103,6 +104,8 @@ func claims(r *engine.Run) []reports.Claim {
 		asWanted("user-everywhere", "A user that was added through one node logs in at each.", "login", 9),
 		asWanted("upgraded", "Each node reports the second build after the upgrade, and the first one after the way back.",
 			"version", 6),
+		asWanted("unit-migrated", "Hosts with the unit of release 5da7d72 run it until the upgrade. Then they run only "+
+			"today's unit, and the old settings and keys are gone.", "layout", 6),
 		asWanted("certificates", "Each node shows its new certificate, and clients that trust only the old authority "+
 			"refuse it.", "certificate", 6),
 		asWanted("host-replaced", "The new host has another address than the dead one.", "new host", 1),
