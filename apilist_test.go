@@ -61,8 +61,8 @@ func loadAPI(t *testing.T, dir string) *api {
 func (a *api) add(words ...string) { a.lines = append(a.lines, strings.Join(words, " ")) }
 
 func (a *api) addPackage(p *types.Package) {
-	// The root embeds the module's source, which no package below internal/ can. It exports nothing.
-	if p.Path()+"/" == module && !slices.ContainsFunc(p.Scope().Names(), token.IsExported) {
+	// The root embeds the module's source, which no package below internal/ can. That is all it has.
+	if p.Path()+"/" == module && slices.Equal(p.Scope().Names(), []string{"Source"}) {
 		return
 	}
 	a.add(shortPath(p), "package")

@@ -10,8 +10,7 @@ import (
 	"strings"
 	"testing"
 
-	_ "github.com/unibus/unibus"
-	"github.com/unibus/unibus/internal/source"
+	"github.com/unibus/unibus"
 )
 
 func output(t *testing.T, dir string, env []string, args ...string) string {
@@ -39,16 +38,17 @@ func TestSourceIsComplete(t *testing.T) {
 		t.Fatalf("the programs have only %d files", n)
 	}
 	for name := range strings.FieldsSeq(names) {
-		if _, err := fs.Stat(source.Files, strings.TrimPrefix(name, module)); err != nil {
+		if _, err := fs.Stat(unibus.Source, strings.TrimPrefix(name, module)); err != nil {
 			t.Errorf("%v: add a pattern to source.go", err)
 		}
 	}
-	if file := source.Difference("."); file != "" {
-		t.Errorf("chaos would take its own clone for another, because of %s", file)
-	}
-	err := fs.WalkDir(source.Files, "sut/deploy", func(name string, d fs.DirEntry, err error) error {
-		if err == nil && !d.IsDir() && filepath.Ext(name) != ".go" {
+	err := fs.WalkDir(unibus.Source, ".", func(name string, d fs.DirEntry, err error) error {
+		if err == nil && !d.IsDir() && strings.HasPrefix(name, "sut/deploy/") && filepath.Ext(name) != ".go" {
 			t.Errorf("chaos contains %s, from the folder in which operators keep their secrets", name)
+		}
+		there, _ := fs.Glob(os.DirFS("."), name+"/[a-z]*.go") // the pattern is well-formed
+		if has, _ := fs.Glob(unibus.Source, name+"/[a-z]*.go"); name != "." && len(has) != len(there) {
+			t.Errorf("chaos would take its own clone for another, because it lacks files of %s", name)
 		}
 		return err
 	})
@@ -66,11 +66,12 @@ import (
 	"log"
 	"os"
 
-	_ "github.com/unibus/unibus"
+	"github.com/unibus/unibus"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 func main() {
+	program.UseSource(unibus.Source)
 	path, err := program.Pause(context.Background(), program.Options{Cache: os.Args[1]})
 	if err != nil {
 		log.Fatal(err)
@@ -86,7 +87,7 @@ func TestInstalled(t *testing.T) {
 	}
 	clone, bin, proxy := t.TempDir(), t.TempDir(), t.TempDir()
 	root, err := os.ReadFile("source.go")
-	if err := errors.Join(err, os.CopyFS(clone, source.Files), os.Mkdir(filepath.Join(clone, "cmd", "probe"), 0o755),
+	if err := errors.Join(err, os.CopyFS(clone, unibus.Source), os.Mkdir(filepath.Join(clone, "cmd", "probe"), 0o755),
 		os.WriteFile(filepath.Join(clone, "source.go"), root, 0o644),
 		os.WriteFile(filepath.Join(clone, "cmd", "probe", "main.go"), []byte(probe), 0o644)); err != nil {
 		t.Fatal(err)

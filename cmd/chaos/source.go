@@ -1,3 +1,9 @@
 package main
 
-import _ "github.com/unibus/unibus" // the source, from which an installed chaos builds what it starts
+import (
+	"github.com/unibus/unibus"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// An installed chaos builds what it starts from the source that it contains.
+func init() { program.UseSource(unibus.Source) }

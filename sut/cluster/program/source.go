@@ -9,8 +9,6 @@ import (
 	"path/filepath"
 	"sync"
 	"time"
-
-	"github.com/unibus/unibus/internal/source"
 )
 
 // Available returns why this program has neither the daemon nor its helpers: nil if it contains
@@ -19,7 +17,7 @@ func Available() error {
 	if _, err := findClone(); err == nil || Packed() {
 		return nil
 	}
-	if source.Files == nil {
+	if contained == nil {
 		return fmt.Errorf("%w, or install a release", ErrNoSource)
 	}
 	if _, err := exec.LookPath("go"); err != nil {
@@ -32,9 +30,9 @@ func Available() error {
 // a clone works in every folder. If chaos was built from other source, it says so once on stderr.
 func Source() (string, error) {
 	tree, err := findClone()
-	if err == nil && source.Files != nil {
+	if err == nil && contained != nil {
 		compared.Do(func() {
-			if file := source.Difference(tree); file != "" {
+			if file := difference(tree); file != "" {
 				_, _ = fmt.Fprintf(os.Stderr, "warning: this chaos was built from other source than the clone %s "+
 					"(%s differs), from which it builds its harness and membershipd: build or install it again\n", tree, file)
 			}
@@ -65,7 +63,7 @@ func (b *builder) source(ctx context.Context) (string, error) {
 		}
 		return filepath.Abs(b.Source)
 	}
-	if _, err := findClone(); source.Files == nil || err == nil && !Packed() {
+	if _, err := findClone(); contained == nil || err == nil && !Packed() {
 		return Source()
 	}
 	tree, err := b.unpackSource(ctx)
@@ -78,7 +76,7 @@ func (b *builder) source(ctx context.Context) (string, error) {
 // unpackSource returns a folder in the cache. It replaces one that is incomplete or was edited.
 func (b *builder) unpackSource(ctx context.Context) (string, error) {
 	const prefix = "source-"
-	digest, err := source.Digest()
+	digest, err := containedDigest()
 	if err != nil {
 		return "", err
 	}
@@ -88,10 +86,10 @@ func (b *builder) unpackSource(ctx context.Context) (string, error) {
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
 	tree := filepath.Join(b.Cache, prefix+digest[:16])
-	if source.Difference(tree) == "" {
+	if difference(tree) == "" {
 		now := time.Now()
 		return tree, os.Chtimes(tree, now, now) // marks it as used, for prune
 	}
 	b.prune(prefix)
-	return tree, errors.Join(os.RemoveAll(tree), os.CopyFS(tree, source.Files))
+	return tree, errors.Join(os.RemoveAll(tree), os.CopyFS(tree, contained))
 }

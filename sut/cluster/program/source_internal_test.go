@@ -7,20 +7,18 @@ import (
 	"strings"
 	"testing"
 	"testing/fstest"
-
-	"github.com/unibus/unibus/internal/source"
 )
 
 // contain makes this an installed program outside of any clone, with a pause command and so much
 // more in its go.mod and go.sum.
 func contain(t *testing.T, mod, sum, imports string) {
 	t.Helper()
-	source.Files = fstest.MapFS{
+	contained = fstest.MapFS{
 		"go.mod":               {Data: []byte("module " + module + "\n\ngo 1.21\n" + mod)},
 		"go.sum":               {Data: []byte(sum)},
 		"docker/pause/main.go": {Data: []byte("package main\n" + imports + "\nfunc main() {}\n")},
 	}
-	t.Cleanup(func() { source.Files = nil })
+	t.Cleanup(func() { contained = nil })
 	t.Chdir(t.TempDir())
 }
 
