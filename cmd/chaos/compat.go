@@ -95,8 +95,8 @@ func aliasFlag(cmd *cobra.Command, old, name string) {
 	})
 }
 
-// formerRunFlags adds the former flags of a command that runs scenarios. chooses is whether the user
-// names the scenarios.
+// formerRunFlags adds the former flags of a command that runs scenarios. chooses is whether users
+// name the scenarios.
 func formerRunFlags(cmd *cobra.Command, chooses bool) {
 	aliasFlag(cmd, "any", "allow-quorum-loss")
 	aliasFlag(cmd, "keep", "only-faults")
@@ -196,7 +196,7 @@ func insteadOf(measurement string) string {
 	return ""
 }
 
-// formerMeasurements keeps the group "traffic" of bench, and answers for measurements that are gone.
+// formerMeasurements keeps the group "traffic" of bench, and explains measurements that are gone.
 func formerMeasurements(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	sizes := [][2]string{{"repeats", "faults"}, {"users", "users"}} // a flag, and the measurement that it was for
