@@ -65,7 +65,7 @@ type controlFile struct {
 	Got        check.Verdict `json:"got"`
 	Code       string        `json:"code,omitempty"`
 	Detected   bool          `json:"fired"`
-	Skipped    bool          `json:"skipped,omitempty"`
+	Skipped    bool          `json:"skipped"`
 	Note       string        `json:"note,omitempty"`
 }
 
