@@ -38,7 +38,7 @@ elif test -e $units/$old_service; then
 		if test -e "$units/$service.d/\${f##*/}"; then
 			echo "\$f no longer applies: $service has a drop-in of that name"
 		else
-			cp -p "\$f" $units/$service.d/
+			cp -a "\$f" $units/$service.d/
 			echo "copied \$f to $units/$service.d"
 		fi
 	done
