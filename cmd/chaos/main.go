@@ -77,7 +77,7 @@ func rootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "chaos",
 		Short: "Test a three-node cluster under faults, and prove what it survives",
-		Long: `chaos starts three-node clusters in containers (or as child processes where there is no Docker),
+		Long: `chaos starts three-node clusters in containers (or on simulated machines where there is no Docker),
 breaks them on purpose, records what every client saw, judges the record, and writes a proof
 that anyone can check again from the evidence alone.
 
