@@ -204,7 +204,7 @@ func TestFirstPolicyFormatIsApplied(t *testing.T) {
 		code   int
 		says   string
 	}{
-		{"require: [{scenario: foreign-data, claims: all, have: [copies-agree]}]", exitOK, "earlier format"},
+		{"require: [{scenario: foreign-data, claims: all, have: [copies-agree]}]", exitOK, "all its requirements apply"},
 		{"require: [{scenario: foreign-data, claims: [gone]}]", exitInconclusive, "has no claim gone"},
 		{"require: [{scenario: foreign-data, variant: nats-server, claims: all}]", exitInconclusive, "the variant"},
 		{all + "controls: {required: [{scenario: foreign-data, claims: all}], min_mutations: 999}", exitInconclusive,

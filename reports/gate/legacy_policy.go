@@ -72,7 +72,7 @@ func (f firstPolicy) translate() (Policy, error) {
 			p.Require = append(p.Require, r.Scenario)
 		}
 	}
-	p.translation = "It has the earlier format " + firstPolicyFormat + ", and all its requirements apply. Beyond " +
+	p.translation = "It is a " + firstPolicyFormat + " file, and all its requirements apply. Beyond " +
 		"them, all bundles must be of one run, every scenario that ran must pass with all its claims, and " +
 		"min_mutations counts the self-tests of all scenarios."
 	for _, b := range f.Bounds {
