@@ -188,11 +188,12 @@ func (h *host) locate(ctx context.Context, id, key string) error {
 		return fmt.Errorf("the host exited at once: systemd cannot be PID 1 of a container here (exit code %d)",
 			r.Container.State.ExitCode)
 	}
-	if !docker.Reachable(ctx, addr.String()) {
-		return errors.New("this machine cannot reach the addresses of containers")
-	}
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	// A replacement may get the old address, which stays silent until its ARP entry has expired.
+	if h.addr == "" && !docker.Reachable(ctx, addr.String()) {
+		return errors.New("this machine cannot reach the addresses of containers")
+	}
 	h.addr, h.key = addr.String(), key
 	return nil
 }
