@@ -123,6 +123,13 @@ type Spec struct {
 	PowerFS    bool          // puts the data on a file system that can fail (CapPowerFail)
 	Partition  bool          // child processes reach each other through proxies that can be cut (CapPartition)
 	Log        io.Writer     // the backend's own progress, in lines; nil for none
+
+	// Topology is the shape of the deployment. If it has clusters, Size, Spare and Names do not count.
+	// Read it with [Spec.Layout].
+	Topology Topology
+	Builds   map[string]Build // of single nodes, by NodeSpec.Build
+	// AccountKeys are public nkeys of the harness's clients in further accounts of Config, by account.
+	AccountKeys map[string]string
 }
 
 // ServerConfig is a user's own configuration of nats-server. Backends add addresses, routes, names,
@@ -134,6 +141,10 @@ type ServerConfig struct {
 	Token    string         // that every client needs; "" for none
 	// Credentials is the file of a user, for accounts in JWTs; "" for none.
 	Credentials string
+	// Logins are such files for further accounts, by the account's public key.
+	Logins map[string]string `json:",omitempty"`
+	// System is the system account; "" if the file names none.
+	System string `json:",omitempty"`
 }
 
 // TLS reports whether clients or routes are encrypted.
@@ -207,8 +218,8 @@ type Node interface {
 	// Start starts the daemon with the same addresses, identity and volume as before. It does not wait
 	// until the node is ready. It fails with ErrRunning if the daemon runs.
 	Start(ctx context.Context) error
-	// Signal sends SIGKILL, SIGTERM, SIGSTOP, SIGCONT or SIGHUP to the daemon and returns when the
-	// kernel has delivered it. It does not wait for the exit. It fails with ErrNotRunning if there is
+	// Signal sends SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP or SIGUSR2 to the daemon and returns when
+	// the kernel has delivered it. It does not wait for the exit. It fails with ErrNotRunning if there is
 	// no process.
 	Signal(ctx context.Context, sig syscall.Signal) error
 	// WaitExit returns when the daemon has exited and Start may be called.
