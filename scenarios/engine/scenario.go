@@ -64,6 +64,13 @@ type Scenario struct {
 	MinDensity  float64               // the least Settings.Density, for a scenario that needs much traffic
 	FirstAdmins []string              // names of the administrators in the seed file that every node is given
 
+	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to write one.
+	Topology cluster.Topology
+	// Builds are those that nodes and steps name, such as "v2.14.3". The runner puts them into Settings.Builds.
+	Builds []string
+	// Accounts are those besides the usual one in which clients or steps work.
+	Accounts []string
+
 	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them
 	// to the history, and makes the claim [NoUnplannedExit] itself.
 	OutsideFaults bool
@@ -115,6 +122,9 @@ type Step struct {
 	// What claims depend on: the fault that the step injects, "kill", and the clients that it starts.
 	Fault   string
 	Clients []workload.Workload
+
+	// Spec is the step as data. Its Verb is "" for a step that only a Go scenario has.
+	Spec StepSpec
 }
 
 // StepKind tells apart the steps that claims refer to or count.

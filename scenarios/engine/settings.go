@@ -13,8 +13,9 @@ import (
 // Settings is what all scenarios of a run share.
 type Settings struct {
 	Backend    cluster.Backend
-	Build      cluster.Build // under test
-	NATSServer cluster.Build // plain nats-server of the embedded version, for negative controls
+	Build      cluster.Build            // under test
+	NATSServer cluster.Build            // plain nats-server of the embedded version, for negative controls
+	Builds     map[string]cluster.Build // by the names in Scenario.Builds
 
 	RunID  string
 	OutDir string // each scenario writes its bundle to a folder in it

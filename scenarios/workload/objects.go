@@ -18,6 +18,9 @@ type Object struct {
 
 	StreamConfig   *jetstream.StreamConfig   // nil for a consumer
 	ConsumerConfig *jetstream.ConsumerConfig // nil for a stream
+
+	Account string `json:",omitempty"` // "" for the usual one
+	Cluster string `json:",omitempty"` // that it is created in; "" for the first
 }
 
 // ReadStream reads the output of "nats stream info --json", or a stream's configuration alone.
