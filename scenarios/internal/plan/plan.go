@@ -10,6 +10,7 @@ package plan
 
 import (
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -19,19 +20,52 @@ import (
 // Format names the layout of a plan in JSON.
 const Format = "unibus-plan/1"
 
-// Plan is a run.
+// Plan is a run. Only Name, Topology and Workloads are required.
 type Plan struct {
-	Format string `json:"format"`
-	Name   string `json:"name"`
-	Seed   uint64 `json:"seed,omitempty"`
+	Format string  `json:"format"`
+	Name   string  `json:"name"`
+	Doc    string  `json:"doc,omitempty"`  // one sentence; "" is made from the topology and the steps
+	Seed   *uint64 `json:"seed,omitempty"` // nil leaves it to the run
 
+	// Server is what nodes without a build of their own run: "membershipd", or a release, a commit, a
+	// program or a source folder of nats-server. "" is the build under test, whatever its kind.
+	Server   string                `json:"server,omitempty"`
+	Sync     string                `json:"sync,omitempty"` // see [engine.Scenario]
 	Topology cluster.Topology      `json:"topology"`
 	Config   *cluster.ServerConfig `json:"config,omitempty"` // a user's own; it may contain secrets
 
 	Objects   []workload.Object `json:"objects,omitempty"` // streams and consumers to create
 	Workloads []load.Spec       `json:"workloads"`
 	Steps     []engine.StepSpec `json:"steps"`
+	Random    *Random           `json:"random,omitempty"`
 	Checks    Checks            `json:"checks,omitzero"`
+
+	// LeftOut are sentences about parts of the user's input that the run does not apply. The verdict
+	// names them as not examined.
+	LeftOut []string `json:"left_out,omitempty"`
+	// Withheld names what a printed plan lacks, such as a configuration with secrets. Such a plan can be
+	// read, but not run.
+	Withheld []string `json:"withheld,omitempty"`
+
+	App Application `json:"-"` // nil for none
+}
+
+// Application makes what the user's own program adds to one run.
+type Application func() Guest
+
+// Guest is a client that has steps and claims of its own.
+type Guest interface {
+	workload.Workload
+	// Before runs before the first fault. Watch runs once the cluster has converged after the last
+	// fault, and After runs before the clients stop.
+	Steps() (before, watch, after []engine.Step)
+	Claims(r *engine.Run) []reports.Claim
+}
+
+// Random is steps that the seed draws. They follow the others.
+type Random struct {
+	For   faults.Duration `json:"for"`             // about how long they go on
+	Verbs []string        `json:"verbs,omitempty"` // nil for kill, stop, pause and restart
 }
 
 // Checks are bounds. A zero value means the default.
