@@ -9,8 +9,8 @@ import (
 // EndsDaemon reports whether the fault of that name ends the daemon, or hits one that had ended.
 // After any other fault a leader may run on without its peers.
 func EndsDaemon(fault string) bool {
-	return slices.Contains([]string{"kill", "stop", "restart", "wipe", "kill-and-wipe", "power-failure", "oom-kill"},
-		fault)
+	d, _ := Lookup(fault)
+	return d.Has(EndsProcess)
 }
 
 // How faults are made.
@@ -23,22 +23,25 @@ const (
 	byCgroup   = "the agent sets a limit of the daemon's control group"
 )
 
-// Catalogue lists all faults. Random plans draw from it by position: append, so that old seeds keep
-// their plans.
+// Definitions lists all faults and operator actions.
+func Definitions() []Definition { return slices.Concat(Catalogue()) }
+
+// Catalogue lists the faults that need nothing but nodes of one cluster. Each has a [Definition.New].
+// Programs draw from it by position, so it does not change. [Definitions] lists everything.
 func Catalogue() []Definition {
 	return []Definition{
 		fixed("kill", "process", "ends the daemon with SIGKILL; healing starts it again",
-			bySignal, 1, Kill()),
+			bySignal, 1, Kill()).with(EndsProcess),
 		fixed("stop", "process", "ends the daemon with SIGTERM and waits for its exit; healing starts it again",
-			bySignal, 1, Stop()),
+			bySignal, 1, Stop()).with(EndsProcess),
 		fixed("pause", "process", "freezes the daemon with SIGSTOP, sockets open; healing sends SIGCONT",
 			bySignal, 1, Pause()),
 		fixed("restart", "process", "ends the daemon with SIGTERM and starts it again at once",
-			bySignal, 1, Restart()),
+			bySignal, 1, Restart()).with(EndsProcess),
 		fixed("wipe", "disk", "empties the data directory of a stopped node",
-			"the agent removes the files", 1, Wipe()),
+			"the agent removes the files", 1, Wipe()).with(EndsProcess | LosesData),
 		fixed("power-failure", "disk", "kills the daemon and drops about half of its unsynced pages and directory entries",
-			byFUSE, 1, PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: 50})),
+			byFUSE, 1, PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: 50})).with(EndsProcess),
 		fixed("disk-full", "disk", "fills the disk: writes fail with ENOSPC, and freed space is taken at once",
 			byFUSE, 1, DiskFull()),
 		fixed("fsync-error", "disk", "fails fsync with EIO; as on Linux, the affected pages are never written",
@@ -54,7 +57,7 @@ func Catalogue() []Definition {
 		fixed("slow-read", "disk", "delays each read by 100 +- 20 ms",
 			byFUSE, 1, SlowRead(DefaultDelay, DefaultJitter, 0)),
 		fixed("kill-and-wipe", "disk", "kills the daemon and empties its data directory; healing starts it with nothing",
-			"SIGKILL, then the agent removes the files", 1, KillAndWipe()),
+			"SIGKILL, then the agent removes the files", 1, KillAndWipe()).with(EndsProcess | LosesData),
 		fixed("isolate", "network", "drops all packets between the node and every other node; clients still reach it",
 			byNftables, 1, Isolate()),
 		fixed("cut-links", "network", "drops all packets between the victims; every other node still reaches each of them",
@@ -88,17 +91,17 @@ func Catalogue() []Definition {
 			"connect",
 			byNftables, 3, MajorityRing()),
 		fixed("clock-forward", "clock", "moves the daemon's clock one hour ahead",
-			byPtrace, 1, ClockJump(DefaultJump)),
+			byPtrace, 1, ClockJump(DefaultJump)).with(MovesClock),
 		fixed("clock-back", "clock", "moves the daemon's clock one hour back",
-			byPtrace, 1, ClockJump(-DefaultJump)),
+			byPtrace, 1, ClockJump(-DefaultJump)).with(MovesClock),
 		fixed("clock-strobe", "clock", "moves the daemon's clock every 250 ms: right, 30 s ahead, right, 30 s behind",
-			byPtrace, 1, ClockStrobe(DefaultSwing, DefaultPeriod)),
+			byPtrace, 1, ClockStrobe(DefaultSwing, DefaultPeriod)).with(MovesClock),
 		fixed("clock-drift", "clock", "runs the daemon's clock 10% too fast",
-			byPtrace, 1, ClockDrift(DefaultDrift)),
+			byPtrace, 1, ClockDrift(DefaultDrift)).with(MovesClock),
 		fixed("limit-cpu", "resources", "limits the daemon to 5% of one processor",
 			byCgroup, 1, LimitCPU(DefaultCPU)),
 		fixed("oom-kill", "resources", "lowers the daemon's memory limit until the kernel kills it; healing starts it again",
-			byCgroup, 1, OOMKill()),
+			byCgroup, 1, OOMKill()).with(EndsProcess),
 		fixed("out-of-descriptors", "resources", "lets the daemon open no more files or connections",
 			"the agent lowers the daemon's RLIMIT_NOFILE to what is in use (prlimit)", 1, OutOfDescriptors()),
 		fixed("out-of-threads", "resources", "lets the daemon start no more threads; a Go program that needs one exits",
@@ -112,7 +115,7 @@ func Catalogue() []Definition {
 
 // Lookup finds a fault of the catalogue by its name, or by a former one.
 func Lookup(name string) (Definition, bool) {
-	for _, d := range Catalogue() {
+	for _, d := range Definitions() {
 		if d.Name == name || slices.Contains(formerNames[d.Name], name) {
 			return d, true
 		}

@@ -1,10 +1,9 @@
 package faults
 
 import (
-	"bytes"
 	"encoding/json"
-	"fmt"
 	"reflect"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
@@ -17,7 +16,7 @@ type Definition struct {
 	Doc        string // what it does, in one sentence
 	Mechanism  string // how it is made
 	MinVictims int    // the fewest nodes that it needs
-	// New makes it with its default parameters. It is nil for one that needs more than nodes.
+	// New makes it with its default parameters. Only the entries of [Catalogue] have it.
 	New Constructor
 
 	On     Object // what its target names
@@ -27,6 +26,11 @@ type Definition struct {
 	Params reflect.Type
 	// Make makes it for one step. It returns an error for parameters that are not valid.
 	Make func(Call) (Fault, error)
+	// Fits returns why a topology cannot take the step, beyond what [Definition.Check] finds by itself. It
+	// may be nil. The call has no victims.
+	Fits func(Call, cluster.Topology) error
+
+	parameters []Parameter
 }
 
 // Object is a kind of target.
@@ -56,8 +60,34 @@ const (
 // Has reports whether the definition has a trait.
 func (d Definition) Has(t Trait) bool { return d.Traits&t != 0 }
 
-// Needs lists the capabilities that a backend must have.
-func (d Definition) Needs() []cluster.Capability { return d.New().Needs() }
+// Needs lists the capabilities that a backend must have for the default parameters.
+func (d Definition) Needs() []cluster.Capability {
+	if d.New != nil {
+		return d.New().Needs()
+	}
+	return d.NeedsFor(Target{}, nil)
+}
+
+// NeedsFor lists the capabilities that a backend must have for one step. It is empty for a step that
+// [Definition.Check] refuses.
+func (d Definition) NeedsFor(target Target, args json.RawMessage) []cluster.Capability {
+	f, err := d.Make(Call{Target: target, Args: args})
+	if err != nil {
+		return nil
+	}
+	return f.Needs()
+}
+
+// Parameter describes one key of a step.
+type Parameter struct {
+	Name     string `json:"name"`
+	Doc      string `json:"doc"`
+	Default  string `json:"default,omitempty"` // as a file has it; "" if Doc tells, or there is none
+	Required bool   `json:"required,omitempty"`
+}
+
+// Parameters lists the keys that a step takes.
+func (d Definition) Parameters() []Parameter { return slices.Clone(d.parameters) }
 
 // Call is what a step gives to a definition.
 type Call struct {
@@ -80,27 +110,4 @@ func (d *Duration) UnmarshalText(b []byte) error {
 	parsed, err := time.ParseDuration(string(b))
 	*d = Duration(parsed)
 	return err
-}
-
-// withParams completes a definition whose parameters are a P. A step's arguments replace defaults.
-func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, error)) Definition {
-	d.Params = reflect.TypeFor[P]()
-	d.Make = func(c Call) (Fault, error) {
-		p := defaults
-		if len(c.Args) > 0 {
-			args := json.NewDecoder(bytes.NewReader(c.Args))
-			args.DisallowUnknownFields()
-			if err := args.Decode(&p); err != nil {
-				return nil, fmt.Errorf("read the parameters of %s: %w", d.Name, err)
-			}
-		}
-		return build(p, c)
-	}
-	return d
-}
-
-// fixed defines a fault on nodes that has no parameters.
-func fixed(name, group, doc, mechanism string, minVictims int, fault Constructor) Definition {
-	d := Definition{Name: name, Group: group, Doc: doc, Mechanism: mechanism, MinVictims: minVictims, New: fault}
-	return withParams(d, struct{}{}, func(_ struct{}, c Call) (Fault, error) { return fault(c.Victims...), nil })
 }

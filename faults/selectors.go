@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,8 +23,9 @@ const (
 )
 
 type selector struct {
-	name string
-	pick func(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error)
+	name   string
+	target Target
+	pick   func(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error)
 }
 
 // Name describes the choice.
@@ -50,99 +52,40 @@ func (s selector) Pick(ctx context.Context, c cluster.Cluster, rng *rand.Rand) (
 
 // Nodes picks these nodes.
 func Nodes(ids ...cluster.NodeID) Selector {
-	return selector{"nodes " + joinIDs(ids), func(context.Context, cluster.Cluster, *rand.Rand) ([]cluster.NodeID, error) {
-		return slices.Clone(ids), nil
-	}}
+	return selector{"nodes " + joinIDs(ids), Target{Nodes: ids},
+		func(context.Context, cluster.Cluster, *rand.Rand) ([]cluster.NodeID, error) {
+			return slices.Clone(ids), nil
+		}}
 }
 
 // All picks every node.
-func All() Selector {
-	return selector{"all nodes", func(_ context.Context, c cluster.Cluster, _ *rand.Rand) ([]cluster.NodeID, error) {
-		return cluster.IDs(c), nil
-	}}
-}
+func All() Selector { return Target{Role: RoleAll}.named("all nodes") }
 
-// Random picks n nodes.
+// Random picks n nodes that are no leaves.
 func Random(n int) Selector {
-	name := "a random node"
-	if n != 1 {
-		name = fmt.Sprintf("%d random nodes", n)
+	if n == 1 {
+		return Target{Role: RoleRandom}.named("a random node")
 	}
-	return sized(name, func(int) int { return n })
+	return selector{name: fmt.Sprintf("%d random nodes", n),
+		pick: func(_ context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
+			return some(within(c, c.Spec().Layout().Hubs()), n, rng)
+		}}
 }
 
-// Majority picks as few nodes as it takes to lose the quorum.
-func Majority() Selector {
-	return sized("a majority", func(size int) int { return size/2 + 1 })
-}
+// Majority picks as few nodes as it takes to lose the quorum of the meta group.
+func Majority() Selector { return Target{Role: RoleMajority}.named("a majority") }
 
-// Minority picks as many nodes as can fail without the loss of the quorum.
-func Minority() Selector {
-	return sized("a minority", func(size int) int { return (size - 1) / 2 })
-}
-
-func sized(name string, count func(size int) int) Selector {
-	return selector{name, func(_ context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
-		ids := cluster.IDs(c)
-		n := count(len(ids))
-		if n < 1 || n > len(ids) {
-			return nil, fmt.Errorf("%w: %d of %d nodes", ErrNoMatch, n, len(ids))
-		}
-		rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
-		return ids[:n], nil
-	}}
-}
+// Minority picks as many nodes as can fail without the loss of that quorum.
+func Minority() Selector { return Target{Role: RoleMinority}.named("a minority") }
 
 // Leader picks the leader of a group. It waits for the end of an election.
-func Leader(group string) Selector {
-	return selector{"leader of " + group, func(ctx context.Context, c cluster.Cluster,
-		_ *rand.Rand) ([]cluster.NodeID, error) {
-		id, err := waitLeader(ctx, c, group)
-		if err != nil {
-			return nil, err
-		}
-		return []cluster.NodeID{id}, nil
-	}}
-}
+func Leader(group string) Selector { return ofGroup(RoleLeader, group) }
 
 // Follower picks a running follower of a group.
-func Follower(group string) Selector {
-	return selector{"follower of " + group,
-		func(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
-			leader, err := waitLeader(ctx, c, group)
-			if err != nil {
-				return nil, err
-			}
-			ids, err := observe.Peers(ctx, c, group)
-			if err != nil {
-				return nil, err
-			}
-			ids, err = running(ctx, c, slices.DeleteFunc(ids, func(id cluster.NodeID) bool { return id == leader }))
-			if err != nil {
-				return nil, err
-			}
-			return one(ids, rng)
-		}}
-}
+func Follower(group string) Selector { return ofGroup(RoleFollower, group) }
 
 // LeaderAndFollower picks the leader of a group and one follower.
-func LeaderAndFollower(group string) Selector {
-	return selector{"leader and a follower of " + group,
-		func(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
-			follower, err := Follower(group).Pick(ctx, c, rng)
-			if err != nil {
-				return nil, err
-			}
-			leader, err := Leader(group).Pick(ctx, c, rng)
-			if err != nil {
-				return nil, err
-			}
-			if leader[0] == follower[0] { // an election took place in between
-				return nil, ErrNoMatch
-			}
-			return append(leader, follower...), nil
-		}}
-}
+func LeaderAndFollower(group string) Selector { return ofGroup(RoleLeaderAndFollower, group) }
 
 // MetaLeader picks the leader of the meta group.
 func MetaLeader() Selector { return Leader(MetaGroup) }
@@ -151,15 +94,138 @@ func MetaLeader() Selector { return Leader(MetaGroup) }
 func MetaFollower() Selector { return Follower(MetaGroup) }
 
 // ReplicaOf picks a node with a replica of a stream ("ACCOUNT/STREAM").
-func ReplicaOf(stream string) Selector {
-	return selector{"replica of " + stream,
+func ReplicaOf(stream string) Selector { return ofGroup(RoleReplica, stream) }
+
+func ofGroup(role Role, group string) Selector {
+	return selector{string(role) + " of " + group, groupTarget(role, group),
 		func(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
-			ids, err := observe.Peers(ctx, c, stream)
-			if err != nil {
-				return nil, err
-			}
-			return one(ids, rng)
+			return pickInGroup(ctx, c, role, group, cluster.IDs(c), rng)
 		}}
+}
+
+// TargetOf returns the target that a selector stands for, or the zero Target if it has none.
+func TargetOf(s Selector) Target {
+	known, _ := s.(selector)
+	return known.target
+}
+
+// Selector picks the nodes of the target. Without a role that is a random node, all nodes of a
+// cluster, or the leader of a stream or consumer. For "each" it picks all nodes.
+func (t Target) Selector() Selector {
+	if len(t.Nodes) > 0 {
+		return Nodes(t.Nodes...)
+	}
+	return t.named(cmp.Or(t.String(), string(RoleRandom)))
+}
+
+func (t Target) named(name string) Selector { return selector{name, t, t.pick} }
+
+// role is the target's role, or the one that it has without words for it.
+func (t Target) role() Role {
+	switch {
+	case t.Role != "":
+		return t.Role
+	case t.Stream != "":
+		return RoleLeader
+	case t.Cluster != "":
+		return RoleAll
+	}
+	return RoleRandom
+}
+
+// count is how many of so many nodes the role picks.
+func (r Role) count(size int) int {
+	switch r {
+	case RoleMajority:
+		return size/2 + 1
+	case RoleMinority:
+		return (size - 1) / 2
+	case RoleAll, RoleEach:
+		return size
+	case RoleLeaderAndFollower:
+		return min(2, size)
+	default:
+		return 1
+	}
+}
+
+func (t Target) pick(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]cluster.NodeID, error) {
+	top, role := c.Spec().Layout(), t.role()
+	ids := within(c, t.scope(top))
+	if t.Stream == "" && !role.inRaft() {
+		return role.choose(ids, rng)
+	}
+	members := within(c, t.metaGroup(top))
+	if len(members) == 1 && role != RoleMinority { // a single server has no Raft, and every role
+		return members, nil
+	}
+	t.Account, t.Domain = cmp.Or(t.Account, defaultAccount(c.Spec())), cmp.Or(t.Domain, leafDomain(top, t.Cluster))
+	if t.Stream != "" {
+		ids = members
+	}
+	return pickInGroup(ctx, c, role, t.Group(), ids, rng)
+}
+
+func defaultAccount(s cluster.Spec) string {
+	if s.Config == nil {
+		return "BUS"
+	}
+	return cmp.Or(s.Config.Account, "$G")
+}
+
+// pickInGroup picks members of a Raft group. All but the leader are among the candidates.
+func pickInGroup(ctx context.Context, c cluster.Cluster, role Role, group string, candidates []cluster.NodeID,
+	rng *rand.Rand) (picked []cluster.NodeID, err error) {
+	var leader cluster.NodeID
+	if role.inRaft() && role != RoleReplica {
+		if leader, err = waitLeader(ctx, c, group); err != nil || role == RoleLeader {
+			return []cluster.NodeID{leader}, err
+		}
+	}
+	ids, err := observe.Peers(ctx, c, group)
+	if err != nil {
+		return nil, err
+	}
+	ids = slices.DeleteFunc(ids, func(id cluster.NodeID) bool { return id == leader || !slices.Contains(candidates, id) })
+	switch {
+	case role == RoleReplica:
+		return one(ids, rng)
+	case !role.inRaft():
+		return role.choose(ids, rng)
+	}
+	if ids, err = running(ctx, c, ids); err != nil {
+		return nil, err
+	}
+	if picked, err = one(ids, rng); role == RoleLeaderAndFollower {
+		picked = append(picked, leader)
+	}
+	return picked, err
+}
+
+// choose picks nodes without regard to their state.
+func (r Role) choose(ids []cluster.NodeID, rng *rand.Rand) ([]cluster.NodeID, error) {
+	if r == RoleAll || r == RoleEach {
+		return ids, nil
+	}
+	return some(ids, r.count(len(ids)), rng)
+}
+
+// within lists the cluster's present nodes that belong to these sites. A node that the topology does
+// not know belongs to every site.
+func within(c cluster.Cluster, sites []cluster.Site) []cluster.NodeID {
+	top := c.Spec().Layout()
+	return slices.DeleteFunc(cluster.IDs(c), func(id cluster.NodeID) bool {
+		own, known := top.SiteOf(id)
+		return known && !slices.ContainsFunc(sites, func(s cluster.Site) bool { return s.Name == own.Name })
+	})
+}
+
+func some(ids []cluster.NodeID, n int, rng *rand.Rand) ([]cluster.NodeID, error) {
+	if n < 1 || n > len(ids) {
+		return nil, fmt.Errorf("%w: %d of %d nodes", ErrNoMatch, n, len(ids))
+	}
+	rng.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+	return ids[:n], nil
 }
 
 func one(ids []cluster.NodeID, rng *rand.Rand) ([]cluster.NodeID, error) {

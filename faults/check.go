@@ -1,0 +1,111 @@
+package faults
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Check returns why a step cannot be played in a topology. It starts nothing, and does not know which
+// streams exist.
+func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topology) error {
+	if err := target.check(d.On, top); err != nil {
+		return fmt.Errorf("%s on %q: %w", d.Name, target, err)
+	}
+	if n := target.most(top); d.On == OnNodes && n < d.MinVictims {
+		return fmt.Errorf("%s needs %d nodes, and its target is %d: use 'all', or names such as 'n1 n2'", d.Name,
+			d.MinVictims, n)
+	}
+	call := Call{Target: target, Args: args}
+	f, err := d.Make(call)
+	if err != nil {
+		return err
+	}
+	if f, ok := f.(fitting); ok {
+		if err := f.fits(target, top); err != nil {
+			return fmt.Errorf("%s: %w", d.Name, err)
+		}
+	}
+	if d.Fits == nil {
+		return nil
+	}
+	return d.Fits(call, top)
+}
+
+// fitting is a fault that not every topology can take, depending on its parameters.
+type fitting interface {
+	fits(Target, cluster.Topology) error
+}
+
+// check returns why the target is not an object of that kind in the topology.
+func (t Target) check(on Object, top cluster.Topology) error {
+	if err := t.checkNames(top); err != nil {
+		return err
+	}
+	switch {
+	case on == OnStream && (t.Stream == "" || t.Consumer != ""):
+		return errors.New("it needs a stream as its target, such as ORDERS")
+	case on == OnConsumer && (t.Stream == "" || t.Consumer == ""):
+		return errors.New("it needs a consumer as its target, such as ORDERS/ship")
+	case (on == OnStream || on == OnConsumer) && t.Role != "":
+		return fmt.Errorf("it takes no role: write %s", t.object())
+	case on == OnGroup && (len(t.Nodes) > 0 || t.Role != "" && t.Role != RoleLeader):
+		return errors.New("it needs a Raft group as its target: meta, STREAM or STREAM/consumer")
+	case on == OnNodes && t.Stream != "" && t.Role == "" && len(t.Nodes) == 0:
+		return fmt.Errorf("it needs nodes as its target, such as 'leader of %s'", t.object())
+	case on == OnNodes && t.most(top) == 0 && t.Role == RoleMinority:
+		return errors.New("fewer than three nodes have no minority")
+	}
+	return nil
+}
+
+func (t Target) checkNames(top cluster.Topology) error {
+	for i, id := range t.Nodes {
+		if _, ok := top.Node(id); !ok {
+			return fmt.Errorf("there is no node %s%s", id, choices(string(id), nodeNames(top), "the nodes are"))
+		}
+		if slices.Contains(t.Nodes[:i], id) {
+			return fmt.Errorf("it names %s twice", id)
+		}
+	}
+	switch clusters, domains := siteNames(top), domainNames(top); {
+	case t.Cluster != "" && !slices.Contains(clusters, t.Cluster):
+		return fmt.Errorf("there is no cluster %s%s", t.Cluster, choices(t.Cluster, clusters, "the clusters are"))
+	case t.Domain != "" && !slices.Contains(domains, t.Domain):
+		return fmt.Errorf("there is no domain %s%s", t.Domain, choices(t.Domain, domains, "the domains are"))
+	case t.Cluster != "" && t.Domain != "" && t.Domain != leafDomain(top, t.Cluster):
+		return fmt.Errorf("name either the cluster %s or the domain %s", t.Cluster, t.Domain)
+	case t.Role != "" && !slices.Contains(roles(), t.Role):
+		return fmt.Errorf("%q is no role%s", t.Role, choices(string(t.Role), roleNames(), "the roles are"))
+	}
+	return nil
+}
+
+// candidates lists the nodes that the target may pick. Spare ones count: they may have joined.
+func (t Target) candidates(top cluster.Topology) (ids []cluster.NodeID) {
+	if len(t.Nodes) > 0 {
+		return t.Nodes
+	}
+	sites := t.scope(top)
+	if t.Stream != "" || t.Role == RoleLeader {
+		sites = t.metaGroup(top)
+	}
+	for _, s := range sites {
+		ids = append(ids, s.IDs()...)
+	}
+	return ids
+}
+
+// most is how many nodes the target hits at the same time, at most.
+func (t Target) most(top cluster.Topology) int {
+	switch {
+	case len(t.Nodes) > 0:
+		return len(t.Nodes)
+	case t.Role == RoleEach:
+		return 1
+	}
+	return t.role().count(len(t.candidates(top)))
+}

@@ -1,0 +1,180 @@
+package faults
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// ParseTarget reads the words of a target. The kind of object and the topology tell a node from a
+// stream. No words give the zero Target. ParseTarget does not know which streams and accounts exist.
+//
+//	n1 n2 | west                                 nodes, or all nodes of a cluster
+//	random | majority | minority | all | each    [in CLUSTER]
+//	meta | meta leader | meta follower           [in CLUSTER]
+//	[ROLE of] STREAM[/consumer]                  [in CLUSTER | in domain NAME] [in account NAME]
+func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) {
+	var t Target
+	fields := strings.Fields(words)
+	if len(fields) == 0 {
+		return t, nil
+	}
+	if on == OnAccount {
+		t.Account = strings.TrimPrefix(strings.Join(fields, " "), "account ")
+		return t, nil
+	}
+	fields, err := t.cutScopes(fields)
+	if err == nil {
+		err = t.readSubject(fields, on, top)
+	}
+	if err == nil {
+		err = t.check(on, top)
+	}
+	if err != nil {
+		return Target{}, fmt.Errorf("target %q: %w", words, err)
+	}
+	if t.Cluster != "" && (t.Stream != "" || t.Role.inRaft()) {
+		t.Domain = leafDomain(top, t.Cluster)
+	} else if t.Domain != "" && t.Domain == top.Hubs()[0].Domain {
+		t.Domain = ""
+	}
+	return t, nil
+}
+
+// cutScopes reads "in CLUSTER", "in domain NAME" and "in account NAME" from the end of the words.
+func (t *Target) cutScopes(words []string) ([]string, error) {
+	for {
+		n, into, length := len(words), &t.Cluster, 2
+		switch {
+		case n > 3 && words[n-3] == "in" && words[n-2] == "account":
+			into, length = &t.Account, 3
+		case n > 3 && words[n-3] == "in" && words[n-2] == "domain":
+			into, length = &t.Domain, 3
+		case n < 3 || words[n-2] != "in":
+			return words, nil
+		}
+		if *into != "" {
+			return nil, fmt.Errorf("it cannot be both in %s and in %s", words[n-1], *into)
+		}
+		*into, words = words[n-1], words[:n-length]
+	}
+}
+
+// readSubject reads what stands before the scopes.
+func (t *Target) readSubject(words []string, on Object, top cluster.Topology) error {
+	text := strings.Join(words, " ")
+	role, object, ofObject := strings.Cut(text, " of ")
+	metaRole, ofMeta := strings.CutPrefix(text, MetaGroup+" ")
+	switch {
+	case ofObject:
+		if t.Role = Role(role); !slices.Contains(roles(), t.Role) {
+			return fmt.Errorf("%q is no role%s", role, choices(role, roleNames(), "the roles are"))
+		}
+		if object == MetaGroup && t.Role.inRaft() {
+			return nil
+		}
+		return t.readObject(object)
+	case on == OnStream || on == OnConsumer:
+		return t.readObject(text)
+	case text == MetaGroup && on == OnGroup:
+		t.Role = RoleLeader
+	case ofMeta && Role(metaRole).inRaft():
+		t.Role = Role(metaRole)
+	case on == OnGroup:
+		return t.readObject(text)
+	case slices.Contains(roles(), Role(text)) && !Role(text).inRaft():
+		t.Role = Role(text)
+	default:
+		return t.readNodes(words, top)
+	}
+	return nil
+}
+
+func (t *Target) readObject(text string) error {
+	var slash bool
+	t.Stream, t.Consumer, slash = strings.Cut(text, "/")
+	if t.Stream == "" || slash && t.Consumer == "" || strings.ContainsAny(t.Stream+t.Consumer, " /.*>") {
+		return fmt.Errorf("%q is neither STREAM nor STREAM/consumer", text)
+	}
+	return nil
+}
+
+// readNodes reads names of nodes and clusters. The name of a node wins over that of a cluster.
+func (t *Target) readNodes(words []string, top cluster.Topology) error {
+	if t.Cluster != "" || t.Domain != "" {
+		return errors.New("only a role or a stream can be followed by 'in'")
+	}
+	for _, word := range words {
+		word = strings.TrimSuffix(word, ",")
+		_, isNode := top.Node(cluster.NodeID(word))
+		site, isSite := top.Site(word)
+		switch {
+		case isNode:
+			t.Nodes = append(t.Nodes, cluster.NodeID(word))
+		case !isSite || word == "":
+			return unknownWord(word, strings.Join(words, " "), top)
+		case len(words) == 1:
+			t.Cluster = word
+		default:
+			t.Nodes = append(t.Nodes, site.Members()...)
+		}
+	}
+	return nil
+}
+
+func unknownWord(word, text string, top cluster.Topology) error {
+	names := slices.Concat(nodeNames(top), siteNames(top))
+	known := []string{"meta leader", "meta follower", "random", "majority", "minority", "all", "each"}
+	near := slices.Concat(spelling.Similar(text, known), spelling.Similar(word, names))
+	hint := ""
+	if len(near) > 0 {
+		hint = fmt.Sprintf(" (did you mean %s?)", near[0])
+	}
+	return fmt.Errorf("there is no node %s%s; use %s, %s, or a role such as 'leader of STREAM'", word, hint,
+		strings.Join(names, ", "), strings.Join(known, ", "))
+}
+
+// choices ends an error about an unknown word: " (did you mean west?); the clusters are east, west".
+func choices(word string, names []string, intro string) string {
+	if len(names) == 0 {
+		return ""
+	}
+	list := fmt.Sprintf("; %s %s", intro, strings.Join(names, ", "))
+	if near := spelling.Similar(word, names); len(near) > 0 {
+		return fmt.Sprintf(" (did you mean %s?)%s", near[0], list)
+	}
+	return list
+}
+
+func roleNames() (names []string) {
+	for _, r := range roles() {
+		names = append(names, string(r))
+	}
+	return names
+}
+
+func nodeNames(top cluster.Topology) []string {
+	return cluster.Names(cluster.Site{Nodes: top.Nodes()}.IDs())
+}
+
+func siteNames(top cluster.Topology) (names []string) {
+	for _, c := range top.Clusters {
+		if c.Name != "" {
+			names = append(names, c.Name)
+		}
+	}
+	return names
+}
+
+func domainNames(top cluster.Topology) (names []string) {
+	for _, c := range top.Clusters {
+		if c.Domain != "" && !slices.Contains(names, c.Domain) {
+			names = append(names, c.Domain)
+		}
+	}
+	return names
+}
