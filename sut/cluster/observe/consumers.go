@@ -10,7 +10,7 @@ import (
 
 // Consumer is one node's own view of one durable consumer.
 type Consumer struct {
-	Target string // "ACCOUNT/STREAM/CONSUMER"
+	Target string // "ACCOUNT/STREAM/CONSUMER"; see also [InDomain]
 	State  string // in words: what was delivered and what was acknowledged
 }
 
@@ -20,10 +20,11 @@ type consumerDetail struct {
 	Config struct {
 		Durable string `json:"durable_name"`
 	} `json:"config"`
-	Delivered   position `json:"delivered"`
-	AckFloor    position `json:"ack_floor"`
-	Pending     uint64   `json:"num_ack_pending"`
-	Redelivered uint64   `json:"num_redelivered"`
+	Cluster     *raftGroup `json:"cluster"`
+	Delivered   position   `json:"delivered"`
+	AckFloor    position   `json:"ack_floor"`
+	Pending     uint64     `json:"num_ack_pending"`
+	Redelivered uint64     `json:"num_redelivered"`
 }
 
 type position struct {
@@ -55,24 +56,24 @@ func consumers(ctx context.Context, c cluster.Cluster) (views map[cluster.NodeID
 	views, complete = map[cluster.NodeID][]Consumer{}, true
 	for _, n := range c.Nodes() {
 		// The context may have ended. The last answers count all the same.
-		j, err := askJsz(context.WithoutCancel(ctx), n, "consumers=true&config=true")
+		j, err := askJsz(context.WithoutCancel(ctx), n, withConsumers)
 		if err != nil {
 			complete = false
 			continue
 		}
-		views[n.ID()] = durables(j)
+		views[n.ID()] = durables(j, Domain(c.Spec().Topology, n.ID()))
 	}
 	return views, complete
 }
 
-func durables(j *jsz) (cs []Consumer) {
+func durables(j *jsz, domain string) (cs []Consumer) {
 	for _, a := range j.Accounts {
 		for _, s := range a.Streams {
 			for _, d := range s.Consumers {
 				if d.Config.Durable == "" {
 					continue
 				}
-				cs = append(cs, Consumer{a.Name + "/" + s.Name + "/" + d.Name,
+				cs = append(cs, Consumer{InDomain(a.Name+"/"+s.Name+"/"+d.Name, domain),
 					fmt.Sprintf("delivered up to %d/%d, acknowledged up to %d/%d, %d unacknowledged, %d redelivered",
 						d.Delivered.Stream, d.Delivered.Consumer, d.AckFloor.Stream, d.AckFloor.Consumer, d.Pending,
 						d.Redelivered)})

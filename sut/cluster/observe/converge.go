@@ -19,9 +19,9 @@ const (
 	exitedTimeout = 5 * time.Second
 )
 
-// Progress is how far a cluster has converged: all nodes are ready and members of the meta group,
-// every stream has a leader, and all replicas are current and equal. With membershipd, its six buckets
-// have R replicas, and every node accepts new streams.
+// Progress is how far a cluster has converged: all nodes are ready and members of their meta group,
+// gateways and leaf links are connected, every stream has a leader, and all replicas are current and
+// equal. With membershipd, its six buckets have R replicas, and every node accepts new streams.
 type Progress struct {
 	OK        bool
 	Ready     []string // nodes whose ready endpoint answered 200
@@ -116,7 +116,9 @@ func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]b
 	}
 	views := All(ctx, c)
 	p.Current, p.Identical, p.Why = agreement(views, agreed)
-	p.Why = cmp.Or(p.Why, membership(views))
+	if p.Why = cmp.Or(p.Why, membership(views), oneMetaLeader(views)); p.Why == "" {
+		p.Why = missingLink(ctx, c)
+	}
 	p.OK = p.Why == ""
 	return p
 }
@@ -130,6 +132,26 @@ func membership(vs []View) (why string) {
 	for _, v := range vs {
 		if n := following[v.MetaLeader]; v.MetaLeader == string(v.Node) && v.MetaSize < n {
 			return fmt.Sprintf("%d nodes follow the meta leader %s, but its group has %d members", n, v.Node, v.MetaSize)
+		}
+	}
+	return ""
+}
+
+// oneMetaLeader reports a meta group of a topology whose nodes do not all follow the same leader.
+func oneMetaLeader(vs []View) (why string) {
+	first := map[string]View{} // by domain
+	for _, v := range vs {
+		if len(v.site.Nodes) == 0 || !v.site.HasJetStream() || v.alone {
+			continue
+		}
+		switch other, ok := first[v.domain]; {
+		case v.MetaLeader == "":
+			return fmt.Sprintf("%s has no meta leader", v.Node)
+		case !ok:
+			first[v.domain] = v
+		case other.MetaLeader != v.MetaLeader:
+			return fmt.Sprintf("%s follows the meta leader %s, and %s follows %s", other.Node, other.MetaLeader, v.Node,
+				v.MetaLeader)
 		}
 	}
 	return ""
@@ -216,13 +238,17 @@ func getStatus(ctx context.Context, url string) *status {
 // agreement compares the replicas of all nodes and returns the first difference.
 func agreement(vs []View, agreed map[string]bool) (current, identical bool, why string) {
 	copies := map[string][]*Stream{}
+	home, members := map[string]string{}, map[string]int{} // the cluster of each stream, and their sizes
 	for i := range vs {
 		if vs[i].Err != nil {
-			return false, false, fmt.Sprintf("%s does not answer: %v", vs[i].Node, vs[i].Err)
+			return false, false, silent(vs[i].Node, vs[i].Err)
+		}
+		if len(vs[i].site.Nodes) > 0 {
+			members[vs[i].site.Name]++
 		}
 		for j := range vs[i].Streams {
 			s := &vs[i].Streams[j]
-			copies[s.Target] = append(copies[s.Target], s)
+			copies[s.Target], home[s.Target] = append(copies[s.Target], s), vs[i].site.Name
 		}
 	}
 	current, identical = true, true
@@ -230,7 +256,7 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 		if agreed[target] {
 			continue
 		}
-		cur, same, w := streamAgrees(target, ss)
+		cur, same, w := streamAgrees(target, ss, members[home[target]])
 		current, identical = current && cur, identical && same
 		if w != "" && (why == "" || w < why) {
 			why = w
@@ -240,9 +266,11 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 	return current, identical, why
 }
 
-func streamAgrees(target string, ss []*Stream) (current, same bool, why string) {
+// streamAgrees compares the copies of a stream. It has too many while it moves, and cannot have more
+// than its cluster has members; their number is 0 without a topology.
+func streamAgrees(target string, ss []*Stream, members int) (current, same bool, why string) {
 	first := ss[0]
-	if r := first.Replicas; r > 0 && len(ss) < r {
+	if r := min(first.Replicas, cmp.Or(members, first.Replicas)); r > 0 && len(ss) != r {
 		return false, false, fmt.Sprintf("%s: %d of %d copies exist", target, len(ss), r)
 	}
 	leaders := map[string]bool{}

@@ -93,8 +93,11 @@ func (n *fakeNode) set(f func(*fakeNode)) {
 // fakeCluster is three ready nodes of plain nats-server that hold nothing and follow n1.
 type fakeCluster struct {
 	cluster.Cluster
-	nodes []*fakeNode
+	nodes    []*fakeNode
+	topology cluster.Topology
 }
+
+func (c *fakeCluster) Spec() cluster.Spec { return cluster.Spec{Topology: c.topology} }
 
 func newCluster(t *testing.T) *fakeCluster {
 	t.Helper()

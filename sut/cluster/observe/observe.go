@@ -4,6 +4,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -32,7 +33,7 @@ var ErrNoGroup = errors.New("no node has the group")
 
 // Stream is one node's own view of one stream.
 type Stream struct {
-	Target   string // "ACCOUNT/STREAM"
+	Target   string // "ACCOUNT/STREAM"; see also [InDomain]
 	First    uint64
 	Last     uint64
 	Msgs     uint64
@@ -58,6 +59,11 @@ type View struct {
 	MetaLeader string // "" for none
 	MetaSize   int
 	Streams    []Stream
+
+	site      cluster.Site // the zero value without a topology
+	domain    string       // see [Domain]
+	alone     bool         // the node has JetStream without Raft
+	consumers []Stream     // their groups, if they were asked for
 }
 
 // Stream returns the view's stream of that name, or nil.
@@ -79,17 +85,9 @@ type jsz struct {
 	Accounts []struct {
 		Name    string `json:"name"`
 		Streams []struct {
-			Name    string `json:"name"`
-			Cluster *struct {
-				Leader   string `json:"leader"`
-				Replicas []struct {
-					Name    string `json:"name"`
-					Current bool   `json:"current"`
-					Offline bool   `json:"offline"`
-					Lag     uint64 `json:"lag"`
-				} `json:"replicas"`
-			} `json:"cluster"`
-			Config *struct {
+			Name    string     `json:"name"`
+			Cluster *raftGroup `json:"cluster"`
+			Config  *struct {
 				Replicas int `json:"num_replicas"`
 			} `json:"config"`
 			State struct {
@@ -103,6 +101,18 @@ type jsz struct {
 		} `json:"stream_detail"`
 	} `json:"account_details"`
 }
+
+// raftGroup is the group of a stream or a consumer in /jsz.
+type raftGroup struct {
+	Leader   string `json:"leader"`
+	Replicas []Peer `json:"replicas"`
+}
+
+// What to ask /jsz for, besides streams.
+const (
+	withConfig    = "config=true"
+	withConsumers = "consumers=true&config=true"
+)
 
 // client keeps no connections: an old one could reach the daemon before its restart.
 var client = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
@@ -146,10 +156,15 @@ func get(ctx context.Context, url string) (code int, header http.Header, body []
 	return resp.StatusCode, resp.Header, body, nil
 }
 
-// Node asks one node for its view.
+// Node asks one node for its view. It does not know the node's domain, as [All] does.
 func Node(ctx context.Context, n cluster.Node) View {
-	v := View{Node: n.ID()}
-	j, err := askJsz(ctx, n, "config=true")
+	return ask(ctx, cluster.Topology{}, n, withConfig)
+}
+
+func ask(ctx context.Context, t cluster.Topology, n cluster.Node, options string) View {
+	v := View{Node: n.ID(), domain: Domain(t, n.ID())}
+	v.site, _ = t.SiteOf(n.ID())
+	j, err := askJsz(ctx, n, options)
 	if err != nil {
 		v.Err = err
 		return v
@@ -170,108 +185,38 @@ func fill(v *View, j *jsz) {
 	}
 	for _, a := range j.Accounts {
 		for _, s := range a.Streams {
-			st := Stream{Target: a.Name + "/" + s.Name, First: s.State.First, Last: s.State.Last, Msgs: s.State.Msgs,
-				Bytes: s.State.Bytes, Deleted: s.State.Deleted}
+			st := Stream{Target: InDomain(a.Name+"/"+s.Name, v.domain), First: s.State.First, Last: s.State.Last,
+				Msgs: s.State.Msgs, Bytes: s.State.Bytes, Deleted: s.State.Deleted}
 			if s.Config != nil {
 				st.Replicas = s.Config.Replicas
 			}
 			if s.Cluster != nil {
-				st.Leader = s.Cluster.Leader
-				for _, p := range s.Cluster.Replicas {
-					st.Peers = append(st.Peers, Peer{Name: p.Name, Current: p.Current, Offline: p.Offline, Lag: p.Lag})
-				}
+				st.Leader, st.Peers = s.Cluster.Leader, s.Cluster.Replicas
 			}
 			v.Streams = append(v.Streams, st)
+			for _, c := range s.Consumers {
+				g := cmp.Or(c.Cluster, &raftGroup{Leader: string(v.Node)}) // a lone node reports none
+				v.consumers = append(v.consumers, Stream{Target: InDomain(a.Name+"/"+s.Name+"/"+c.Name, v.domain),
+					Leader: g.Leader, Peers: g.Replicas})
+			}
 		}
 	}
 	slices.SortFunc(v.Streams, func(a, b Stream) int { return strings.Compare(a.Target, b.Target) })
 }
 
 // All asks all nodes at once and returns their views in the cluster's order.
-func All(ctx context.Context, c cluster.Cluster) []View {
-	nodes := c.Nodes()
+func All(ctx context.Context, c cluster.Cluster) []View { return all(ctx, c, withConfig) }
+
+func all(ctx context.Context, c cluster.Cluster, options string) []View {
+	t, nodes := c.Spec().Topology, c.Nodes()
 	vs := make([]View, len(nodes))
 	var wg sync.WaitGroup
 	for i, n := range nodes {
-		wg.Go(func() { vs[i] = Node(ctx, n) })
+		wg.Go(func() {
+			vs[i] = ask(ctx, t, n, options)
+			vs[i].alone = vs[i].MetaSize == 0 && len(metaMembers(c, vs[i].domain)) == 1
+		})
 	}
 	wg.Wait()
 	return vs
-}
-
-// Leader finds the leader of a group: "meta", or a stream as "ACCOUNT/STREAM". It believes only the
-// leader itself. If two nodes claim to lead, it returns the one that more nodes follow.
-func Leader(ctx context.Context, c cluster.Cluster, group string) (cluster.NodeID, error) {
-	return leaderOf(All(ctx, c), group)
-}
-
-func leaderOf(vs []View, group string) (cluster.NodeID, error) {
-	votes, self, known := map[string]int{}, map[string]bool{}, false
-	for i := range vs {
-		l, ok := vs[i].leader(group)
-		known = known || ok
-		if !ok || l == "" {
-			continue
-		}
-		votes[l]++
-		if l == string(vs[i].Node) {
-			self[l] = true
-		}
-	}
-	best := ""
-	for l := range self {
-		if best == "" || votes[l] > votes[best] || votes[l] == votes[best] && l < best {
-			best = l
-		}
-	}
-	switch {
-	case !known:
-		return "", fmt.Errorf("%s: %w", group, ErrNoGroup)
-	case best == "":
-		return "", fmt.Errorf("%s: %w", group, ErrNoLeader)
-	}
-	return cluster.NodeID(best), nil
-}
-
-func (v *View) leader(group string) (string, bool) {
-	if v.Err != nil {
-		return "", false
-	}
-	if group == "meta" {
-		return v.MetaLeader, true
-	}
-	s := v.Stream(group)
-	if s == nil {
-		return "", false
-	}
-	return s.Leader, true
-}
-
-// Peers returns the nodes with a replica of a group, leader included. For "meta" it returns all
-// nodes. A node that does not answer counts if another member names it.
-func Peers(ctx context.Context, c cluster.Cluster, group string) ([]cluster.NodeID, error) {
-	if group == "meta" {
-		return cluster.IDs(c), nil
-	}
-	found := map[cluster.NodeID]bool{}
-	for _, v := range All(ctx, c) {
-		s := v.Stream(group)
-		if v.Err != nil || s == nil {
-			continue
-		}
-		found[v.Node] = true
-		for _, p := range s.Peers {
-			found[cluster.NodeID(p.Name)] = true
-		}
-	}
-	var ids []cluster.NodeID
-	for _, id := range cluster.IDs(c) {
-		if found[id] {
-			ids = append(ids, id)
-		}
-	}
-	if len(ids) == 0 {
-		return nil, fmt.Errorf("%s: %w", group, ErrNoGroup)
-	}
-	return ids, nil
 }
