@@ -48,7 +48,7 @@ func (w *Aging) Name() string { return "messages that age" }
 // Setup implements Workload.
 func (w *Aging) Setup(ctx context.Context, e *Env) error {
 	w.published = map[string][]string{}
-	if err := w.Connect(ctx, e, "aging", len(e.Cluster.Nodes())); err != nil {
+	if err := w.Connect(ctx, e, "aging", len(e.Nodes())); err != nil {
 		return err
 	}
 	for _, s := range w.Streams {

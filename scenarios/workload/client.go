@@ -1,6 +1,7 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"crypto/x509"
 	"errors"
@@ -49,36 +50,55 @@ type Client struct {
 	lost      context.CancelFunc // ends connected
 }
 
-// Connect creates the i-th client of a workload. It starts at node i, modulo the number of nodes,
-// and fails over in order. A cluster that cannot be reached is no error: the client keeps trying,
-// and its operations fail.
+// Connect creates the i-th client of a workload. It starts at node i of [Env.Nodes], modulo their
+// number, and fails over in order. A cluster that cannot be reached is no error: the client keeps
+// trying, and its operations fail.
 func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) {
 	if err := ctx.Err(); err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
 	c := &Client{Name: name, env: e, first: make(chan struct{})}
 	c.connected, c.lost = context.WithCancel(context.Background())
-	var servers []string
-	nodes := e.Cluster.Nodes()
-	for k := range nodes {
-		servers = append(servers, nodes[(i+k)%len(nodes)].Endpoints().Client)
+	servers := e.servers(i)
+	if len(servers) == 0 {
+		return nil, fmt.Errorf("connect %s: no member of the cluster is in %q", name, cmp.Or(e.scope.At, e.scope.Domain))
 	}
-	var err error
+	key, login, err := e.login()
+	if err != nil {
+		return nil, fmt.Errorf("connect %s: %w", name, err)
+	}
 	c.nc, err = unibus.Connect(ctx, unibus.Options{
-		Servers: servers, InOrder: true, Key: e.Identity, Authorities: Authorities(e.Cluster),
-		Name: e.NamePrefix + name, Background: true, NATS: append(c.handlers(), withoutKey(e.Cluster.Spec().Config)...),
+		Servers: servers, InOrder: true, Key: key, Authorities: Authorities(e.Cluster),
+		Name: e.NamePrefix + name, Background: true, NATS: append(c.handlers(), login...),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
-	if c.JS, err = jetstream.New(c.nc, jetstream.WithDefaultTimeout(APITimeout)); err != nil {
+	if c.JS, err = jetstream.NewWithAPIPrefix(c.nc, c.api(""), jetstream.WithDefaultTimeout(APITimeout)); err != nil {
 		c.nc.Close()
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
-	e.mu.Lock()
-	e.clients = append(e.clients, c)
-	e.mu.Unlock()
+	root := e.root()
+	root.mu.Lock()
+	root.clients = append(root.clients, c)
+	root.mu.Unlock()
 	return c, nil
+}
+
+// api returns a subject of the JetStream API in the client's domain, given "STREAM.INFO.ORDERS".
+func (c *Client) api(subject string) string {
+	if d := c.env.scope.Domain; d != "" {
+		return "$JS." + d + ".API." + subject
+	}
+	return jetstream.DefaultAPIPrefix + subject
+}
+
+// openClients lists those of all scopes.
+func (e *Env) openClients() []*Client {
+	e = e.root()
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	return slices.DeleteFunc(slices.Clone(e.clients), func(c *Client) bool { return c.nc.IsClosed() })
 }
 
 // With calls f with a client that exists for this call only.
@@ -108,9 +128,7 @@ func waitConnected(ctx context.Context, clients ...*Client) {
 // Reconnect makes every open client connect again, and waits for them until ctx ends. It returns
 // their number, and the names of those without a connection.
 func (e *Env) Reconnect(ctx context.Context) (asked int, stranded []string, err error) {
-	e.mu.Lock()
-	all := slices.DeleteFunc(slices.Clone(e.clients), func(c *Client) bool { return c.nc.IsClosed() })
-	e.mu.Unlock()
+	all := e.openClients()
 	before := make([]uint64, len(all))
 	for i, c := range all {
 		before[i] = c.nc.Stats().Reconnects
@@ -139,20 +157,6 @@ func Authorities(c cluster.Cluster) func() (*x509.CertPool, error) {
 		return nil
 	}
 	return func() (*x509.CertPool, error) { return pki.Pool(s.Trust().ClientRoots) }
-}
-
-// withoutKey is for users' configurations without nkeys: the server would refuse one.
-func withoutKey(c *cluster.ServerConfig) []nats.Option {
-	if c == nil || !c.Open && c.Token == "" && c.Credentials == "" {
-		return nil
-	}
-	return []nats.Option{func(o *nats.Options) error {
-		o.Nkey, o.SignatureCB, o.Token = "", nil, c.Token
-		if c.Credentials != "" {
-			return nats.UserCredentials(c.Credentials)(o)
-		}
-		return nil
-	}}
 }
 
 func (c *Client) handlers() []nats.Option {
@@ -307,6 +311,3 @@ func (g *Group) Connected() (*Client, error) {
 	}
 	return g.Members[max(0, slices.IndexFunc(g.Members, func(c *Client) bool { return c.nc.IsConnected() }))], nil
 }
-
-// replicas is how many replicas streams have by default: three, or as many as there are nodes.
-func (e *Env) replicas() int { return min(3, len(e.Cluster.Nodes())) }

@@ -63,7 +63,7 @@ func (c *Client) get(ctx context.Context, stream string, req msgGet) (*message, 
 	if err != nil {
 		return nil, fmt.Errorf("encode request: %w", err)
 	}
-	m, err := c.nc.RequestWithContext(ctx, "$JS.API.STREAM.MSG.GET."+stream, b)
+	m, err := c.nc.RequestWithContext(ctx, c.api("STREAM.MSG.GET."+stream), b)
 	if err != nil {
 		return nil, err
 	}

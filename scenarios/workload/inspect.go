@@ -162,7 +162,7 @@ func (c *Client) stepDown(ctx context.Context, target string, node cluster.NodeI
 	}
 	ctx, cancel := context.WithTimeout(ctx, APITimeout)
 	defer cancel()
-	resp, err := c.nc.RequestWithContext(ctx, "$JS.API.STREAM.LEADER.STEPDOWN."+target, b)
+	resp, err := c.nc.RequestWithContext(ctx, c.api("STREAM.LEADER.STEPDOWN."+target), b)
 	if err != nil {
 		return err
 	}

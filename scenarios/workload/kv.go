@@ -194,7 +194,7 @@ func (c *Client) leaderGet(ctx context.Context, op *history.Op, subject, stream 
 
 // directGet reads the last revision from any replica.
 func (c *Client) directGet(ctx context.Context, op *history.Op, subject, stream string) error {
-	m, err := c.nc.RequestWithContext(ctx, "$JS.API.DIRECT.GET."+stream+"."+subject, nil)
+	m, err := c.nc.RequestWithContext(ctx, c.api("DIRECT.GET."+stream+"."+subject), nil)
 	if err != nil {
 		return err
 	}

@@ -46,13 +46,17 @@ type Env struct {
 	Recorder *history.Recorder
 	Seed     uint64
 	Identity Identity
-	Log      *slog.Logger // nil for none
-	LogDir   string       // for files that become evidence
+	Users    map[string]Identity // of further accounts, by [Scope.Account]
+	Log      *slog.Logger        // nil for none
+	LogDir   string              // for files that become evidence
 	// Density is the share of their usual operations that workloads do, where each one is expensive; 0
 	// means all.
 	Density float64
 	// NamePrefix begins the names of the clients' connections, to tell them from others in /connz.
 	NamePrefix string
+
+	scope  Scope
+	parent *Env // of an Env in a scope; it has the fields below
 
 	mu      sync.Mutex
 	labels  map[string]int
@@ -78,6 +82,7 @@ func (e *Env) Pause(usual time.Duration) time.Duration {
 // Label makes a name unique within the run: "pub", then "pub2". Names are part of the values that
 // clients write, so no two clients write the same value.
 func (e *Env) Label(base string) string {
+	e = e.root()
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.labels == nil {
