@@ -165,7 +165,7 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 		if err := b.useOwnToolchain(ctx); err != nil {
 			return "", err
 		}
-		entry += "-names-signals-" + assertions + "-" + b.toolchain.name()
+		entry += "-names-" + signalsName() + "-" + assertions + "-" + b.toolchain.name()
 	}
 	path := filepath.Join(b.Cache, entry, name)
 	built := func() bool {

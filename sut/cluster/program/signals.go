@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"os"
 	"path/filepath"
 	"strings"
@@ -13,37 +14,50 @@ import (
 const runServer = "server.Run(s)"
 
 // signals is added to the main package of a simulated nats-server. Its own code ignores signals on
-// WebAssembly.
+// WebAssembly. Older releases export no way into lame duck mode, so the linker finds it.
 const signals = `package main
 
 import (
 	"os"
 	"os/signal"
 	"syscall"
+	_ "unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+//go:linkname lameDuckMode github.com/nats-io/nats-server/v2/server.(*Server).lameDuckMode
+func lameDuckMode(*server.Server)
+
+//go:linkname isLameDuckMode github.com/nats-io/nats-server/v2/server.(*Server).isLameDuckMode
+func isLameDuckMode(*server.Server) bool
+
 func run(s *server.Server) error {
-	c := make(chan os.Signal, 1)
-	signal.Notify(c, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP)
+	c := make(chan os.Signal, 4)
+	signal.Notify(c, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR2)
 	go func() {
 		for sig := range c {
 			s.Noticef("Trapped %q signal", sig)
-			if sig == syscall.SIGHUP {
+			switch {
+			case sig == syscall.SIGHUP:
 				if err := s.Reload(); err != nil {
 					s.Errorf("Failed to reload server configuration: %s", err)
 				}
-				continue
+			case sig == syscall.SIGUSR2:
+				go lameDuckMode(s)
+			case sig == syscall.SIGINT || !isLameDuckMode(s):
+				s.Shutdown()
+				s.WaitForShutdown()
+				os.Exit(0)
 			}
-			s.Shutdown()
-			s.WaitForShutdown()
-			os.Exit(0)
 		}
 	}()
 	return server.Run(s)
 }
 `
+
+// signalsName tells builds with other code for signals apart in the cache.
+func signalsName() string { return fmt.Sprintf("signals%08x", crc32.ChecksumIEEE([]byte(signals))) }
 
 // addSignals copies the main package of nats-server to dir, which has a go.mod that requires it, and
 // adds signals.
