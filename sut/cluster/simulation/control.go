@@ -24,6 +24,7 @@ var controls = func() map[string]handler {
 		handle(control.State, (*Machine).state),
 		handle(control.Exits, func(m *Machine, _ agent.None) ([]cluster.Exit, error) { return m.exits, nil }),
 		handle(control.Signal, (*Machine).signalProgram),
+		handle(control.Relocate, (*Machine).relocate),
 		handle(control.PowerFail, (*Machine).powerFail),
 		handle(control.PowerState, func(m *Machine, _ agent.None) (cluster.PowerState, error) { return m.Disk.State(), nil }),
 		handle(control.SetFault, func(m *Machine, f cluster.DiskFault) (none agent.None, _ error) {
@@ -158,6 +159,13 @@ func (m *Machine) signalProgram(s syscall.Signal) (none agent.None, _ error) {
 	}
 	m.Signal(s)
 	return none, nil
+}
+
+func (m *Machine) relocate(agent.None) (string, error) {
+	if m.Relocate() != nil {
+		return "", errRunning
+	}
+	return m.IP(), nil
 }
 
 func (m *Machine) powerFail(loss cluster.PowerLoss) (cluster.Dropped, error) {

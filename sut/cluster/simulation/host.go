@@ -36,12 +36,18 @@ var network = []hostFunc{
 		c.put32(1, c.open(&file{kind: fileSocket, end: c.w.connect(c.Machine, c.args[0])}))
 		return 0
 	}},
+	// resolve sends one query for a name. It stores the address, and how long the program must wait.
+	{"resolve", "iiii", func(c *call) errno {
+		ip, took, e := c.query(c.str(0, 1), queryTimeout)
+		c.put32(2, uint32(ip))
+		c.put64(3, uint64(took))
+		return e
+	}},
 	// A program calls woken first when it resumes. The result is the number of a signal that has come,
 	// plus 256 if the program has to take new random state, which a branch from a snapshot needs.
 	{"woken", "i", func(c *call) errno {
 		const newSeed, seedSize = 256, 32
-		what := c.signal
-		c.signal = 0
+		what := c.nextSignal()
 		if c.reseed {
 			c.reseed = false
 			c.random(c.mem[c.u32(0):][:seedSize])
@@ -77,7 +83,7 @@ var network = []hostFunc{
 	{"status", "i", func(c *call) errno { return c.w.ends[c.file(c.u32(0)).end].err }},
 	{"addrs", "iii", func(c *call) errno {
 		if f := c.file(c.u32(0)); f.kind == fileListener {
-			c.put64(1, c.ip()<<16|uint64(f.port))
+			c.put64(1, c.ip<<16|uint64(f.port))
 			c.put64(2, 0)
 		} else {
 			c.put64(1, c.w.ends[f.end].local)

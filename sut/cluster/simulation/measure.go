@@ -11,8 +11,6 @@ import (
 
 const (
 	probePort   = 61000 // from which a fault agent sends
-	dnsPort     = 53
-	nameServer  = uint64(10<<24|254)<<16 | dnsPort
 	udpHeaders  = 28
 	udpInterval = int64(5 * time.Microsecond) // between two datagrams
 )
@@ -45,15 +43,14 @@ func (m *Machine) dial(p agent.DialParams) (r agent.DialResult, _ time.Duration,
 	if err != nil {
 		return r, 0, err
 	}
-	syn, limit := packet{noConn, m.ip()<<16 | probePort, to, headers}, timeout(p.TimeoutMS)
+	syn, limit := packet{noConn, m.ip<<16 | probePort, to, headers}, timeout(p.TimeoutMS)
 	for at, rto := int64(0), synRTO; at < limit; at, rto = at+rto, 2*rto {
 		v := m.w.judgeBoth(syn)
 		took := at + m.w.delay(syn, m.now()+at) + m.w.delay(syn.reversed(), m.now()+at)
-		peer := m.w.host(to)
-		if v == drop || took > limit || peer >= 0 && m.w.Machines[peer].off {
+		if v == drop || took > limit || m.w.silent(to) {
 			continue
 		}
-		r.Answered, r.Connected = true, v == accept && peer >= 0 && m.w.Machines[peer].listeners[uint16(to)] != nil
+		r.Answered, r.Connected = true, v == accept && m.w.listener(to) != nil
 		if r.Reset = !r.Connected; r.Reset {
 			r.Error = "connection refused"
 		}
@@ -64,22 +61,19 @@ func (m *Machine) dial(p agent.DialParams) (r agent.DialResult, _ time.Duration,
 	return r, time.Duration(limit), nil
 }
 
-// resolve asks a name server that knows the machines.
-func (m *Machine) resolve(p agent.ResolveParams) (r agent.ResolveResult, took time.Duration, _ error) {
-	const answer = time.Millisecond
-	if m.w.judgeBoth(packet{noConn, m.ip()<<16 | probePort, nameServer, udpHeaders}) != accept {
-		r.Error, r.TookMS = "i/o timeout", milliseconds(timeout(p.TimeoutMS))
-		return r, time.Duration(timeout(p.TimeoutMS)), nil
+// resolve sends one query for a name.
+func (m *Machine) resolve(p agent.ResolveParams) (r agent.ResolveResult, _ time.Duration, _ error) {
+	ip, took, e := m.query(p.Name, time.Duration(timeout(p.TimeoutMS)))
+	r.TookMS = agent.MS(took)
+	switch e {
+	case errAgain:
+		r.Error = "i/o timeout"
+	case errNoEntry:
+		r.Error = "no such host"
+	default:
+		r.Addresses = []string{address(ip)}
 	}
-	r.TookMS = milliseconds(int64(answer))
-	for _, o := range m.w.Machines {
-		if o.Name == p.Name {
-			r.Addresses = []string{o.IP()}
-			return r, answer, nil
-		}
-	}
-	r.Error = "no such host"
-	return r, answer, nil
+	return r, took, nil
 }
 
 // A datagram has arrived at a listener.
@@ -111,7 +105,7 @@ func (m *Machine) sendUDP(p agent.SendUDPParams) (r agent.SendUDPResult, _ error
 	for i := range p.Count {
 		r.Sent++
 		at := m.now() + int64(i)*udpInterval
-		pk := packet{noConn, m.ip()<<16 | probePort, to, p.Bytes + udpHeaders}
+		pk := packet{noConn, m.ip<<16 | probePort, to, p.Bytes + udpHeaders}
 		if peer < 0 || m.w.judge(pk) != accept {
 			continue
 		}

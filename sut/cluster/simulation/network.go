@@ -113,14 +113,14 @@ func (w *World) addConnection(m *Machine, to uint64) int {
 	const firstPort, ports = 32768, 28000
 	m.ports++
 	id := len(w.ends)
-	e := &endpoint{machine: m.id, generation: m.generation, local: m.ip()<<16 | (firstPort + m.ports%ports), remote: to}
+	e := &endpoint{machine: m.id, generation: m.generation, local: m.ip<<16 | (firstPort + m.ports%ports), remote: to}
 	w.ends = append(w.ends, e, &endpoint{machine: -1, state: dead, local: to, remote: e.local})
 	return id
 }
 
 // open opens a connection between the fault agent of m and a port that another machine listens on.
 func (w *World) open(m, to *Machine, port uint16) int {
-	id := w.addConnection(m, to.ip()<<16|uint64(port))
+	id := w.addConnection(m, to.ip<<16|uint64(port))
 	e, o := w.ends[id], w.ends[id^1]
 	e.generation, e.state = byAgent, established
 	o.machine, o.generation, o.state = to.id, to.generation, established
@@ -129,42 +129,37 @@ func (w *World) open(m, to *Machine, port uint16) int {
 	return id
 }
 
-// host returns the machine with that address, or -1.
-func (w *World) host(addr uint64) int {
-	if i := int(addr>>16) - firstIP; i >= 0 && i < len(w.Machines) {
-		return i
+// listener returns what listens at an address, or nil.
+func (w *World) listener(addr uint64) *listener {
+	if i := w.host(addr); i >= 0 {
+		return w.Machines[i].listeners[uint16(addr)]
 	}
-	return -1
+	return nil
 }
 
 // synArrived answers a connection attempt for the other machine.
 func (w *World) synArrived(id int) {
 	e, o := w.ends[id], w.ends[id^1]
-	to := w.host(e.remote)
 	if e.closed {
 		return
 	}
-	if to < 0 {
-		w.reset(id, errConnRefused, 0)
-		return
-	}
-	m := w.Machines[to]
 	switch v := w.judgeBoth(w.packet(id, 0)); {
 	case v == reject:
 		w.reset(id, errConnRefused, 0)
 		return
-	case v == drop || m.off:
+	case v == drop || w.silent(e.remote):
 		e.rto = min(max(synRTO, 2*e.rto), maxRTO) // Linux repeats a SYN like this
 		w.schedule(w.now+e.rto, eventSyn, id)
 		return
 	}
 	back := w.delay(w.packet(id^1, 0), w.now)
-	l := m.listeners[uint16(e.remote)]
+	l := w.listener(e.remote)
 	if l == nil {
 		w.reset(id, errConnRefused, back)
 		return
 	}
-	o.machine, o.generation, o.state = to, m.generation, established
+	m := w.Machines[w.host(e.remote)]
+	o.machine, o.generation, o.state = m.id, m.generation, established
 	l.backlog = append(l.backlog, id^1)
 	w.wake(m, w.now)
 	w.schedule(w.now+back, eventOpen, id)
@@ -226,7 +221,11 @@ func (w *World) arrive(id int) {
 		w.reset(id^1, errConnReset, 0)
 		return
 	}
-	if v == drop || m.off {
+	if e.rto > 0 && w.host(e.remote) < 0 { // the sender has moved, and repeats nothing
+		e.queue = nil
+		return
+	}
+	if v == drop || w.silent(e.local) {
 		e.rto = min(max(minRTO, 2*e.rto), maxRTO)
 		w.schedule(w.now+e.rto, eventArrive, id)
 		return

@@ -452,3 +452,16 @@ func TestLimits(t *testing.T) {
 		t.Errorf("out of memory: exit code %d, %v", m.ExitCode(), err)
 	}
 }
+
+func TestSignalsInOneMomentAllArrive(t *testing.T) {
+	w := world(t, 1, 1)
+	m := w.Machines[0]
+	lines := start(t, m, "signals")
+	w.Run(time.Second)
+	m.Signal(cluster.SIGUSR2)
+	m.Signal(syscall.SIGTERM)
+	w.Run(time.Second)
+	if got := strings.Join(*lines, ", "); got != "waiting, got user defined signal 2, got terminated" {
+		t.Errorf("the program printed %q", got)
+	}
+}

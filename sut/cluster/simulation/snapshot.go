@@ -95,7 +95,7 @@ func (m *Machine) copy(w *World, disks copyDisks) *Machine {
 		}
 	}
 	c.rules, c.listening, c.datagrams = copyRules(m.rules), maps.Clone(m.listening), maps.Clone(m.datagrams)
-	c.delays, c.exits = maps.Clone(m.delays), slices.Clone(m.exits)
+	c.delays, c.exits, c.signals = maps.Clone(m.delays), slices.Clone(m.exits), slices.Clone(m.signals)
 	for token, d := range c.delays {
 		c.delays[token] = delay{until: d.until}
 	}

@@ -55,6 +55,7 @@ type World struct {
 	queue eventQueue
 	ends  []*endpoint
 	links []Link
+	moves uint64 // how often machines have changed their address
 	rand  *rand.Rand
 	sum   hash.Hash
 }
@@ -75,7 +76,7 @@ type Stats struct {
 
 // A Machine keeps its disk and its address, whatever happens to the program that runs on it.
 type Machine struct {
-	Name    string
+	Name    string   // programs resolve it to the machine's address
 	Program *Program // what Start runs
 	Args    []string // with the program's name
 	Env     []string
@@ -100,6 +101,7 @@ type Machine struct {
 	Busy time.Duration
 
 	id          int
+	ip          uint64
 	w           *World
 	ownDisk     *Disk     // while Disk is a copy of another machine's
 	running     *instance // nil when no program runs
@@ -115,11 +117,11 @@ type Machine struct {
 	files       []*file
 	listeners   map[uint16]*listener
 	ports       uint64
-	line        []byte // of output, not complete yet
-	signal      uint32 // pending
-	crash       Crash  // that ended the program at a disk step
-	reseed      bool   // the program must draw new random state when it resumes
-	answer      []byte // to the last control call
+	line        []byte           // of output, not complete yet
+	signals     []syscall.Signal // that the program has not received yet
+	crash       Crash            // that ended the program at a disk step
+	reseed      bool             // the program must draw new random state when it resumes
+	answer      []byte           // to the last control call
 	delays      map[uint32]delay
 	lastDelay   uint32
 	coverage    rewrite.Coverage
@@ -204,7 +206,8 @@ func New(p *Program, seed uint64, machines int, l Link) *World {
 	}
 	for i := range machines {
 		m := &Machine{
-			id: i, w: w, Name: fmt.Sprintf("m%d", i), Program: p, rand: stream(seed, uint64(2+i)), wakeAt: -1, exit: -1,
+			id: i, ip: firstIP + uint64(i), w: w, Name: fmt.Sprintf("m%d", i), Program: p,
+			rand: stream(seed, uint64(2+i)), wakeAt: -1, exit: -1,
 		}
 		m.Root, m.Disk = newDisk(uint64(2*i), m.trueTime), newDisk(uint64(2*i+1), m.trueTime)
 		if err := m.Root.Mount(dataDir, m.Disk); err != nil {
@@ -280,14 +283,6 @@ func (w *World) handle(e event) {
 	}
 }
 
-// IP is the machine's address.
-func (m *Machine) IP() string { return fmt.Sprintf("10.0.0.%d", m.id+1) }
-
-// firstIP is the address of the first machine.
-const firstIP = 10<<24 | 1
-
-func (m *Machine) ip() uint64 { return firstIP + uint64(m.id) }
-
 // Running reports whether a program runs. One that SIGSTOP has stopped counts.
 func (m *Machine) Running() bool { return m.running != nil }
 
@@ -323,7 +318,7 @@ func (m *Machine) Start() error {
 	}
 	m.running, m.ending = in, cluster.Exit{}
 	m.generation++
-	m.exit, m.off, m.outOfMemory, m.stopped, m.crash, m.signal = -1, false, false, false, NoCrash, 0
+	m.exit, m.off, m.outOfMemory, m.stopped, m.crash, m.signals = -1, false, false, false, NoCrash, nil
 	m.files = []*file{{kind: fileOutput}, {kind: fileOutput}, {kind: fileOutput},
 		{kind: fileDir, node: m.Root.root(), path: "/"}}
 	m.listeners, m.time, m.wakeAt = map[uint16]*listener{}, m.w.now, -1
@@ -412,9 +407,21 @@ func (m *Machine) Signal(s syscall.Signal) {
 		m.stopped, m.wakeAt = false, -1
 		m.w.wake(m, m.w.now)
 	default:
-		m.signal = uint32(s)
+		m.signals = append(m.signals, s)
 		m.w.wake(m, m.w.now)
 	}
+}
+
+// nextSignal returns the number of the oldest signal that the program has not received, or 0.
+func (m *Machine) nextSignal() uint32 {
+	if len(m.signals) == 0 {
+		return 0
+	}
+	s := m.signals[0]
+	if m.signals = m.signals[1:]; len(m.signals) > 0 {
+		m.w.wake(m, m.w.now)
+	}
+	return uint32(s)
 }
 
 // Kill ends the program at once. Its files stay as it left them, and its connections are closed.

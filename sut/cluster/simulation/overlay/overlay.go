@@ -8,7 +8,7 @@
 //   - schedules goroutines: each choice comes from the machine's seed;
 //   - gets memory: it asks the host;
 //   - receives signals: os/signal works;
-//   - uses the network: TCP connections go to the host;
+//   - uses the network: TCP connections and queries for names go to the host;
 //   - waits for a slow disk: one goroutine waits, not the whole program;
 //   - words its errors: as on Linux.
 package overlay
@@ -104,6 +104,8 @@ var patches = []patch{
 	}
 	if raddr != nil && ctrlCtxFn != nil {
 `},
+	{"names of hosts", "net/lookup_unix.go", "func (r *Resolver) lookupHost(", "func (r *Resolver) usualLookupHost("},
+	{"addresses of hosts", "net/lookup_unix.go", "func (r *Resolver) lookupIP(", "func (r *Resolver) usualLookupIP("},
 	{"addresses of accepted connections", "net/fd_fake.go", "\tnetfd = newFD(\"tcp\", d)\n",
 		"\tnetfd = newFD(\"tcp\", d)\n\tsimAddrs(netfd)\n"},
 }

@@ -20,6 +20,10 @@ func main() {
 		echo()
 	case "talk":
 		talk(os.Args[2])
+	case "call":
+		call(os.Args[2])
+	case "lookup":
+		lookup(os.Args[2])
 	case "signals":
 		signals()
 	case "write":
@@ -95,13 +99,33 @@ func talk(to string) {
 	wg.Wait()
 }
 
+// call prints whom it has reached at an address.
+func call(address string) {
+	c, err := net.DialTimeout("tcp", address, time.Minute)
+	check(err)
+	fmt.Println(c.RemoteAddr())
+}
+
+// lookup prints the addresses of a name.
+func lookup(name string) {
+	found, err := net.LookupHost(name)
+	if e, ok := err.(*net.DNSError); ok {
+		fmt.Println("not found:", e.IsNotFound, "timeout:", e.IsTimeout)
+		return
+	}
+	fmt.Println(found, err)
+}
+
 // signals ends politely on SIGTERM.
 func signals() {
-	c := make(chan os.Signal, 1)
-	signal.Notify(c, syscall.SIGTERM)
+	c := make(chan os.Signal, 2)
+	signal.Notify(c, syscall.SIGTERM, syscall.SIGUSR2)
 	fmt.Println("waiting")
-	fmt.Println("got", <-c)
-	os.Exit(3)
+	for s := range c {
+		if fmt.Println("got", s); s == syscall.SIGTERM {
+			os.Exit(3)
+		}
+	}
 }
 
 // write makes two files that belong together, only the first of them synced.
