@@ -1,9 +1,9 @@
 // Package simulated runs scenarios in the simulation. The harness is the same as for containers,
 // but it runs on a simulated machine itself, beside the cluster and in the same virtual time.
 //
-//	this process:  Runner ── world ──┬── machines 0 to 2: the cluster
-//	                  │              └── machine 3: package harness (engine, workloads, probes, recorder)
-//	                  └── seals and judges the bundle that machine 3 has recorded
+//	this process:  Runner ── world ──┬── one machine for each node, spare ones too
+//	                  │              └── the last machine: package harness (engine, workloads, recorder)
+//	                  └── seals and judges the bundle that the harness has recorded
 package simulated
 
 import (
@@ -14,9 +14,6 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
-
-// Nodes is the number of machines for the cluster.
-const Nodes = 3
 
 // Density is the share of the usual operations that a simulated run does. Operations cost computing
 // time here, and waiting costs almost none.
@@ -57,7 +54,16 @@ type Job struct {
 	Harness    reports.Build       `json:"-"`           // a run must not depend on how this program was built
 	Plan       reports.Plan        `json:"plan"`
 	Env        reports.Environment `json:"environment"`
+
+	// Builds are those that nodes and steps name, see engine.Settings.
+	Builds map[string]cluster.Build `json:"builds,omitempty"`
+	// Topology says which machines the world needs; without clusters, those of three nodes.
+	// [Runner.Run] takes it from the scenario.
+	Topology cluster.Topology `json:"topology,omitzero"`
 }
+
+// Nodes lists the nodes that have a machine, in the order of the machines.
+func (j Job) Nodes() []cluster.NodeSpec { return cluster.Spec{Topology: j.Topology}.Layout().Nodes() }
 
 // An Exploration is a scenario whose faults come from outside the simulation: see package explore.
 type Exploration struct {

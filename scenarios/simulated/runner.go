@@ -12,7 +12,6 @@ import (
 	"os"
 	"path"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -22,10 +21,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// HarnessPackage is the command that runs on the fourth machine.
+// HarnessPackage is the command that runs on the last machine.
 const HarnessPackage = "./scenarios/simulated/harness"
 
 const (
@@ -132,8 +130,8 @@ func (r *Runner) Close(ctx context.Context) error {
 	return err
 }
 
-// Run runs the scenario s, which the job names, and judges it. The bundle goes to a folder below
-// out. Progress may be nil.
+// Run runs the scenario s, which the job names, and judges it. It adds the job's Builds. The bundle
+// goes to a folder below out. Progress may be nil.
 func (r *Runner) Run(ctx context.Context, s engine.Scenario, job Job, out string, progress func(engine.Progress)) (
 	reports.Proof, error) {
 	p, err := r.run(ctx, s, job, filepath.Join(out, job.Scenario), progress)
@@ -146,6 +144,12 @@ func (r *Runner) Run(ctx context.Context, s engine.Scenario, job Job, out string
 func (r *Runner) run(ctx context.Context, s engine.Scenario, job Job, dir string, progress func(engine.Progress)) (
 	reports.Proof, error) {
 	began := time.Now()
+	for _, b := range job.Builds {
+		if err := r.Add(ctx, b); err != nil {
+			return reports.Proof{}, err
+		}
+	}
+	job.Topology = cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}.Layout()
 	w, harness, err := r.start(ctx, s, job)
 	if err != nil {
 		return reports.Proof{}, err
@@ -187,8 +191,8 @@ func (r *Runner) start(ctx context.Context, s engine.Scenario, job Job) (*simula
 			if err != nil {
 				return nil, nil, err
 			}
-			harness := w.Machines[Nodes]
-			return w, harness, writeJob(harness, job)
+			w.Programs = r.added()
+			return w, HarnessOf(w), writeJob(HarnessOf(w), job)
 		}
 	}
 	w, harness, err := r.World(job)
@@ -227,6 +231,7 @@ func (r *Runner) snapshot(ctx context.Context, p engine.Preparation, job Job) *s
 
 func (r *Runner) prepare(ctx context.Context, p engine.Preparation, job Job) (*simulation.Snapshot, error) {
 	job.Scenario, job.RunID, job.Prepare = "", "prepared", &p // the same for all scenarios and runs
+	job.Experiment, job.Files, job.Builds = nil, nil, nil
 	w, harness, err := r.World(job)
 	if err != nil {
 		return nil, err
@@ -245,35 +250,6 @@ func (r *Runner) prepare(ctx context.Context, p engine.Preparation, job Job) (*s
 		return nil, errors.New(last)
 	}
 	return w.Snapshot(), nil
-}
-
-// writeJob writes a job where the harness reads it.
-func writeJob(harness *simulation.Machine, job Job) error {
-	b, err := json.Marshal(job)
-	if err != nil {
-		return fmt.Errorf("encode the job: %w", err)
-	}
-	return harness.Root.Write(JobFile, b)
-}
-
-// World makes the machines for a job. The last one has the harness, and starts the others.
-func (r *Runner) World(job Job) (*simulation.World, *simulation.Machine, error) {
-	w := simulation.New(nil, job.Seed, Nodes+1, simulation.LAN)
-	w.Programs = map[string]*simulation.Program{}
-	r.mu.Lock()
-	for name, p := range r.programs {
-		w.Programs[name] = p
-	}
-	r.mu.Unlock()
-	harness := w.Machines[Nodes]
-	harness.Name, harness.Program, harness.Args = "harness", r.harness, []string{"harness"}
-	harness.Env = []string{inside.FewCollections}
-	errs := []error{writeJob(harness, job), harness.Root.MakeDir("/tmp"), harness.Root.MakeDir(OutDir)}
-	for i, m := range w.Machines[:Nodes] {
-		m.Name, m.LogFile = "n"+strconv.Itoa(i+1), inside.LogFile
-		errs = append(errs, harness.Root.Mount(path.Join(inside.Machines, strconv.Itoa(i)), m.Root))
-	}
-	return w, harness, errors.Join(errs...)
 }
 
 // Judge copies the bundle from the machine of the harness, seals it, and judges it.

@@ -125,7 +125,8 @@ func find(name string) (engine.Scenario, error) {
 func settings(job simulated.Job) engine.Settings {
 	progress := json.NewEncoder(os.Stdout)
 	set := engine.Settings{
-		Backend: inside.Backend{Nodes: simulated.Nodes}, Build: placed(job.Build), NATSServer: placed(job.NATSServer),
+		Backend: inside.Backend{Nodes: len(job.Nodes())},
+		Build:   placed(job.Build), NATSServer: placed(job.NATSServer), Builds: map[string]cluster.Build{},
 		RunID: job.RunID, Seed: job.Seed, Full: job.Full, Random: job.Random, Sync: job.Sync, PlainText: job.PlainText,
 		FullHealth: job.FullHealth,
 		Density:    job.Density,
@@ -135,6 +136,9 @@ func settings(job simulated.Job) engine.Settings {
 	}
 	for _, b := range job.Previous {
 		set.Previous[b.Kind] = placed(b)
+	}
+	for name, b := range job.Builds {
+		set.Builds[name] = placed(b)
 	}
 	return set
 }

@@ -1,0 +1,68 @@
+//go:build !wasip1
+
+package simulated
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"path"
+	"strconv"
+
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/simulation"
+	"github.com/unibus/unibus/sut/cluster/simulation/inside"
+)
+
+// World makes the machines for a job, and returns the one with the harness, which starts the others.
+// The job's builds must have been added.
+func (r *Runner) World(job Job) (*simulation.World, *simulation.Machine, error) {
+	nodes := job.Nodes()
+	if len(nodes) > cluster.MaxNodes {
+		return nil, nil, fmt.Errorf("the topology has %d nodes, and the limit is %d", len(nodes), cluster.MaxNodes)
+	}
+	w := simulation.New(nil, job.Seed, len(nodes)+1, simulation.LAN)
+	w.Programs = r.added()
+	harness := HarnessOf(w)
+	harness.Name, harness.Program, harness.Args = "harness", r.harness, []string{"harness"}
+	harness.Env = []string{inside.FewCollections}
+	errs := []error{writeJob(harness, job), harness.Root.MakeDir("/tmp"), harness.Root.MakeDir(OutDir)}
+	for i, m := range NodesOf(w) {
+		m.Name, m.LogFile = string(nodes[i].ID), inside.LogFile
+		errs = append(errs, harness.Root.Mount(path.Join(inside.Machines, strconv.Itoa(i)), m.Root))
+	}
+	return w, harness, errors.Join(errs...)
+}
+
+// HarnessOf returns the harness's machine in a world of [Runner.World], or in a branch of one.
+func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[len(w.Machines)-1] }
+
+// NodesOf returns the other machines, in the order of [Job.Nodes]. Each has the name of its node.
+func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:len(w.Machines)-1] }
+
+// MachineOf returns the machine of a node, or nil.
+func MachineOf(w *simulation.World, id cluster.NodeID) *simulation.Machine {
+	for _, m := range NodesOf(w) {
+		if m.Name == string(id) {
+			return m
+		}
+	}
+	return nil
+}
+
+// added returns the programs that have been added so far.
+func (r *Runner) added() map[string]*simulation.Program {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return maps.Clone(r.programs)
+}
+
+// writeJob writes a job where the harness reads it.
+func writeJob(harness *simulation.Machine, job Job) error {
+	b, err := json.Marshal(job)
+	if err != nil {
+		return fmt.Errorf("encode the job: %w", err)
+	}
+	return harness.Root.Write(JobFile, b)
+}
