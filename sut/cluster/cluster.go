@@ -145,6 +145,8 @@ type ServerConfig struct {
 	Logins map[string]string `json:",omitempty"`
 	// System is the system account; "" if the file names none.
 	System string `json:",omitempty"`
+	// Gateway and Leafnodes are those blocks without addresses. They apply where the topology has such links.
+	Gateway, Leafnodes Settings `json:",omitempty"`
 }
 
 // TLS reports whether clients or routes are encrypted.

@@ -17,33 +17,10 @@ type Members struct {
 
 var _ cluster.Resizable = (*Members)(nil)
 
-// Knows reports whether node i of a cluster is in the routes of node j from the start. Spare nodes
-// know the members and themselves, or each other if they are a second site.
-func Knows(s cluster.Spec, j, i int) bool {
-	if s.SiteKey != nil {
-		return (i < s.Size) == (j < s.Size)
-	}
-	return i < s.Size || i == j
-}
-
-// ConnectSites fills in what node i needs for a second site, if there is one. at returns where a node
-// listens, and where the others find it.
-func (a *Addresses) ConnectSites(s cluster.Spec, i int, at func(i int) (listen, dial string)) {
-	switch {
-	case s.SiteKey == nil:
-	case i < s.Size:
-		a.Leafnodes, _ = at(i)
-	default:
-		for first := range s.Size {
-			_, dial := at(first)
-			a.FirstSite = append(a.FirstSite, dial)
-		}
-	}
-}
-
-// SetNodes sets all nodes. The first of them are members.
-func (m *Members) SetNodes(all []cluster.Node, members int) {
-	m.all, m.now = all, all[:members:members]
+// SetLayout sets all nodes, in the order of [cluster.Topology.Nodes].
+func (m *Members) SetLayout(t cluster.Topology, all []cluster.Node) {
+	m.all = all
+	m.SetMembers(t.Members()...)
 }
 
 // Nodes implements cluster.Cluster.

@@ -1,15 +1,16 @@
 package launch
 
 import (
-	"bytes"
-	"encoding/json"
+	"cmp"
 	"fmt"
-	"maps"
+	"net/url"
+	"path"
 	"slices"
 
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
 // Settings of plain nats-server, with membershipd's values, so that the two are comparable.
@@ -43,13 +44,10 @@ func knows(release, since string) bool {
 	return semver.Major(release) == "v2" && semver.Compare(release, since) >= 0
 }
 
-// settings are a configuration of nats-server.
-type settings = map[string]any
-
 // plain configures a release like membershipd: the same accounts for clients, sync policy and
 // timeouts.
 func (n Node) plain() (settings, error) {
-	version := n.Spec.Build.Version
+	version := n.oldestBuild()
 	if !knows(version, oldest) {
 		return nil, fmt.Errorf("nats-server %q is not a release from %s on", version, oldest)
 	}
@@ -57,10 +55,7 @@ func (n Node) plain() (settings, error) {
 	if knows(version, sinceSync) {
 		js["sync_interval"] = n.sync()
 	}
-	sys, bus := settings{}, settings{"jetstream": "enabled", "users": []settings{{"nkey": n.Spec.AdminKey}}}
-	if n.Spec.SystemKey != "" {
-		sys["users"] = []settings{{"nkey": n.Spec.SystemKey}}
-	}
+	accounts := settings{"SYS": settings{}, "BUS": settings{"jetstream": "enabled"}}
 	cluster := settings{"name": "unibus"}
 	if knows(version, sinceRoutePing) {
 		cluster["ping_interval"], cluster["ping_max"] = routePing, maxPings
@@ -72,7 +67,7 @@ func (n Node) plain() (settings, error) {
 		"write_deadline": writeDeadline, "ping_interval": clientPing, "ping_max": maxPings,
 		"authorization":      settings{"timeout": authSeconds},
 		"lame_duck_duration": "30s", // SIGTERM does not use it; this is the minimum
-		"jetstream":          js, "accounts": settings{"SYS": sys, "BUS": bus}, "system_account": "SYS", "cluster": cluster,
+		"jetstream":          js, "accounts": accounts, "system_account": "SYS", "cluster": cluster,
 	}
 	if n.TLS != nil {
 		tls := settings{}
@@ -84,65 +79,120 @@ func (n Node) plain() (settings, error) {
 	return s, nil
 }
 
-// natsServer completes the configuration of a release, or of a user. What a user's file does not
-// set keeps nats-server's defaults.
-func (n Node) natsServer() (Command, error) {
-	var s settings
-	if n.Spec.Config != nil {
-		s = maps.Clone(n.Spec.Config.Settings)
-		n.addUser(s)
-	} else {
-		var err error
-		if s, err = n.plain(); err != nil {
-			return Command{}, err
+// oldestBuild is the version whose settings all builds of the run know: a node may get any of them.
+func (n Node) oldestBuild() string {
+	version := n.Spec.Build.Version
+	for _, b := range n.Spec.Builds {
+		if knows(b.Version, oldest) && semver.Compare(b.Version, version) < 0 {
+			version = b.Version
 		}
 	}
-	s["server_name"], s["listen"], s["http"] = n.ID, n.Addr.Client, n.Addr.Monitor
-	if n.Addr.ClientAdvertise != "" {
-		s["client_advertise"] = n.Addr.ClientAdvertise
+	return version
+}
+
+// config returns the user's configuration or the harness's own, with all changes.
+func (n Node) config() (*cluster.ServerConfig, error) {
+	c := *configOf(n.Spec, n.ID)
+	if n.Spec.ConfigOf(n.ID) == nil {
+		var err error
+		if c.Settings, err = n.plain(); err != nil {
+			return nil, err
+		}
 	}
-	js := block(s["jetstream"])
-	js["store_dir"] = n.DataDir
-	s["jetstream"] = js
+	for _, changes := range n.changes {
+		allowed, _ := natsconf.Confine(changes, "")
+		c.Settings = merged(c.Settings, allowed.Settings)
+		c.Gateway, c.Leafnodes = merged(c.Gateway, allowed.Gateway), merged(c.Leafnodes, allowed.Leafnodes)
+	}
+	return &c, nil
+}
+
+// natsServer completes the configuration of a release, or of a user. What a user's file does not
+// set keeps nats-server's defaults. The configuration is the first file.
+func (n Node) natsServer() (Command, error) {
+	c, err := n.config()
+	if err != nil {
+		return Command{}, err
+	}
+	s := block(c.Settings)
+	if err := n.addLogins(s, c); err != nil {
+		return Command{}, err
+	}
+	n.identify(s)
 	if n.TLS == nil {
 		delete(s, "tls")
 	} else if s["tls"] != nil {
 		s["tls"] = n.tls(s["tls"], cluster.FileClientCert, cluster.FileClientKey, cluster.FileClientCA)
 	}
-	if len(n.Addr.Routes) > 1 {
-		s["cluster"] = n.routes(block(s["cluster"]))
+	if len(n.Addr.Routes) > 1 || n.Addr.Gateway != "" {
+		routes := n.peers(block(s["cluster"]), n.Addr.Cluster, n.Addr.ClusterAdvertise)
+		routes["routes"], s["cluster"] = urls("nats-route", n.peerLogin(), n.Addr.Routes), routes
 	} else { // a cluster of one node never elects a meta leader
 		delete(s, "cluster")
+	}
+	if n.Addr.Gateway != "" {
+		s["gateway"] = n.gateway(c)
+	}
+	credentials, err := n.leafnodes(s, c)
+	if err != nil {
+		return Command{}, err
 	}
 	content, err := encode(s)
 	if err != nil {
 		return Command{}, err
 	}
 	conf := n.conf("nats.conf")
-	return Command{Args: []string{"-c", conf}, Files: append([]File{{conf, content}}, n.TLS.files(n.ConfDir)...)}, nil
+	return Command{Args: []string{"-c", conf},
+		Files: slices.Concat([]File{{conf, content}}, credentials, n.TLS.files(n.ConfDir))}, nil
 }
 
-// routes adds addresses and credentials to the settings about routes.
-func (n Node) routes(c settings) settings {
-	c["listen"] = n.Addr.Cluster
-	if c["name"] == nil {
-		c["name"] = "chaos"
+// identify adds the node's name, tags, addresses and folders.
+func (n Node) identify(s settings) {
+	s["server_name"], s["listen"], s["http"] = n.ID, n.Addr.Client, n.Addr.Monitor
+	if n.Addr.ClientAdvertise != "" {
+		s["client_advertise"] = n.Addr.ClientAdvertise
 	}
-	if n.Addr.ClusterAdvertise != "" {
-		c["cluster_advertise"] = n.Addr.ClusterAdvertise
+	if spec, _ := n.Spec.Layout().Node(n.ID); len(spec.Tags) > 0 {
+		s["server_tags"] = spec.Tags
 	}
-	c["authorization"] = settings{"user": cluster.RouteUser, "password": n.Password, "timeout": authSeconds}
+	if resolver, ok := s["resolver"].(settings); ok {
+		s["resolver"] = merged(resolver, settings{"dir": path.Join(n.DataDir, "jwt")})
+	}
+	site, js := n.site(), block(s["jetstream"])
+	js["store_dir"] = n.DataDir
+	if site.Domain != "" {
+		js["domain"] = site.Domain
+	}
+	if s["jetstream"] = js; !site.HasJetStream() {
+		withoutJetStream(s)
+	}
+}
+
+// peers adds the name, addresses and credentials that routes and gateways have in common.
+func (n Node) peers(b settings, listen, advertise string) settings {
+	b["name"], b["listen"] = cmp.Or(n.site().Name, text(b["name"]), "chaos"), listen
+	if advertise != "" {
+		b["advertise"] = advertise
+	}
+	b["authorization"] = settings{"user": cluster.RouteUser, "password": n.Password, "timeout": authSeconds}
 	if n.TLS == nil {
-		delete(c, "tls")
-	} else if c["tls"] != nil { // for routes the server always verifies both sides
-		c["tls"] = n.tls(c["tls"], cluster.FileRouteCert, cluster.FileRouteKey, cluster.FileRouteCA)
+		delete(b, "tls")
+	} else if b["tls"] != nil { // the server always verifies both sides
+		b["tls"] = n.tls(b["tls"], cluster.FileRouteCert, cluster.FileRouteKey, cluster.FileRouteCA)
 	}
-	var routes []string
-	for _, r := range n.Addr.Routes {
-		routes = append(routes, fmt.Sprintf("nats-route://%s:%s@%s", cluster.RouteUser, n.Password, r))
+	return b
+}
+
+func (n Node) peerLogin() *url.Userinfo { return url.UserPassword(cluster.RouteUser, n.Password) }
+
+func (n Node) gateway(c *cluster.ServerConfig) settings {
+	g := n.peers(block(c.Gateway), n.Addr.Gateway, n.Addr.GatewayAdvertise)
+	var remotes []settings
+	for _, other := range n.Addr.Gateways {
+		remotes = append(remotes, settings{"name": other.Name, "urls": urls("nats", n.peerLogin(), other.Addresses)})
 	}
-	c["routes"] = routes
-	return c
+	g["gateways"] = remotes
+	return g
 }
 
 // tls has the test's certificates in the place of the user's.
@@ -152,49 +202,6 @@ func (n Node) tls(old any, cert, key, ca string) settings {
 		s["min_version"] = v
 	}
 	return s
-}
-
-// addUser gives the harness's clients a user with full rights in their account.
-func (n Node) addUser(s settings) {
-	c := n.Spec.Config
-	if c.Open || c.Token != "" || c.Credentials != "" {
-		return
-	}
-	add := func(parent settings, key string) {
-		b := block(parent[key])
-		users, _ := b["users"].([]any)
-		b["users"] = append(slices.Clone(users), settings{"nkey": n.Spec.AdminKey})
-		parent[key] = b
-	}
-	if c.Account == "" {
-		add(s, "authorization")
-		return
-	}
-	accounts := block(s["accounts"])
-	add(accounts, c.Account)
-	s["accounts"] = accounts
-}
-
-// block copies a block of settings. A word such as "enabled" in its place is an empty block.
-func block(v any) settings {
-	if m, ok := v.(settings); ok {
-		return maps.Clone(m)
-	}
-	return settings{}
-}
-
-// encode writes settings in nats-server's syntax, which accepts JSON as values.
-func encode(s settings) ([]byte, error) {
-	var b bytes.Buffer
-	for _, key := range slices.Sorted(maps.Keys(s)) {
-		fmt.Fprintf(&b, "%s: ", key)
-		e := json.NewEncoder(&b)
-		e.SetEscapeHTML(false) // '>' is a wildcard
-		if err := e.Encode(s[key]); err != nil {
-			return nil, fmt.Errorf("encode %s: %w", key, err)
-		}
-	}
-	return b.Bytes(), nil
 }
 
 // SyncPolicy returns the sync policy that the nodes really have, for evidence. Releases before

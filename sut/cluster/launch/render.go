@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
 // Addresses of one node: those that it binds, and those that others use.
@@ -16,10 +17,19 @@ type Addresses struct {
 	Client, Cluster, HTTP, Monitor    string   // host:port to listen on; HTTP only for membershipd
 	ClientAdvertise, ClusterAdvertise string   // host:port; "" for none
 	Routes                            []string // host:port of the route ports of all nodes, including this one
-	// Of membershipd, for a second site: where a node listens for it, or where its own nodes find the
-	// first one. Empty for none.
-	Leafnodes string
-	FirstSite []string
+
+	// These are empty where the topology has no such link.
+	Leafnodes                 string   // host:port to listen on for leaves
+	FirstSite                 []string // host:port at which a leaf finds its hub
+	LeafnodesAdvertise        string
+	Gateway, GatewayAdvertise string
+	Gateways                  []Gateway
+}
+
+// Gateway is another cluster of a supercluster.
+type Gateway struct {
+	Name      string
+	Addresses []string
 }
 
 // Node is the input of [Render].
@@ -31,6 +41,66 @@ type Node struct {
 	ConfDir  string        // as the daemon sees it
 	Password string        // for routes; see Credentials
 	TLS      *Certificates // nil if and only if Spec.PlainText
+
+	changes []settings // by Reconfigure
+}
+
+// Reconfigure adds changes to the configuration of nats-server, and returns its new file. See
+// [cluster.Reconfigurable].
+func (n *Node) Reconfigure(changes cluster.Settings) (File, error) {
+	if n.Spec.Build.Kind != cluster.NATSServer {
+		return File{}, fmt.Errorf("change the configuration of %s: %s has no file of nats-server", n.ID, n.Spec.Build)
+	}
+	if err := natsconf.CheckChanges(changes); err != nil {
+		return File{}, fmt.Errorf("change the configuration of %s: %w", n.ID, err)
+	}
+	n.changes = append(n.changes, changes)
+	c, err := Render(*n)
+	if err != nil {
+		return File{}, err
+	}
+	return c.Files[0], nil
+}
+
+// Check returns why the nodes of a spec cannot be configured.
+func Check(s cluster.Spec) error {
+	t := s.Layout()
+	if err := t.Check(); err != nil {
+		return err
+	}
+	for _, n := range t.Nodes() {
+		if b, ok := s.Builds[n.Build]; n.Build != "" && !ok {
+			return fmt.Errorf("%s is to run %s, which was not built", n.ID, n.Build)
+		} else if ok && b.Kind != s.Build.Kind {
+			return fmt.Errorf("%s is to run %s among nodes of %s: %w", n.ID, b, s.Build, cluster.ErrOtherKind)
+		}
+	}
+	if len(s.Topology.Clusters) == 0 {
+		return nil
+	}
+	return Supports(s.Build.Kind, t)
+}
+
+// Supports returns why a program cannot have a topology.
+func Supports(kind cluster.Kind, t cluster.Topology) error {
+	if kind == cluster.NATSServer {
+		return nil
+	}
+	if len(t.Clusters) > 1 || t.Clusters[0].Domain != "" {
+		return fmt.Errorf("%s forms one cluster here: gateways, leaf nodes and domains need nats-server", kind)
+	}
+	for _, n := range t.Nodes() {
+		if len(n.Tags) > 0 || n.Config != nil {
+			return fmt.Errorf("%s has tags or a configuration, which %s does not take", n.ID, kind)
+		}
+	}
+	return nil
+}
+
+// site is the node's cluster.
+func (n Node) site() cluster.Site {
+	site, _ := n.Spec.Layout().SiteOf(n.ID)
+	return site
 }
 
 // File must be written before the daemon starts, readable for the daemon's user alone.
@@ -122,7 +192,7 @@ func (n Node) clusterName() string {
 	if len(n.Addr.FirstSite) > 0 {
 		return "second"
 	}
-	return "unibus"
+	return cmp.Or(n.site().Name, "unibus")
 }
 
 // Variables returns the environment of membershipd's other commands on the node's host: the node's
@@ -162,7 +232,7 @@ func Endpoints(s cluster.Spec, client, http, monitor string) cluster.Endpoints {
 // private keys.
 func Secret(name string) bool {
 	switch path.Ext(name) {
-	case ".pass", ".nk", ".seed", ".key":
+	case ".pass", ".nk", ".seed", ".key", ".creds":
 		return true
 	}
 	return path.Base(name) == "nats.conf" // contains the routes' password

@@ -15,24 +15,6 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// replaced lists the settings that the backend writes itself, or that belong to the user's hosts.
-var replaced = []string{
-	"listen", "port", "host", "net", "client_advertise", "server_name", "http", "http_port", "monitor_port", "https",
-	"https_port", "http_base_path", "store_dir", "storedir", "logfile", "log_file", "syslog", "remote_syslog", "pidfile",
-	"pid_file", "ports_file_dir", "prof_port", "logfile_size_limit", "log_size_limit", "logfile_max_num", "log_max_num",
-}
-
-// replacedInside lists the same for blocks of settings.
-var replacedInside = map[string][]string{
-	"cluster": {"listen", "port", "host", "net", "cluster_advertise", "advertise", "no_advertise", "routes",
-		"authorization"},
-	"jetstream": {"store", "store_dir", "storedir"},
-}
-
-// leftOut lists other listeners, and connections that would leave the test cluster.
-var leftOut = []string{"gateway", "leaf", "leafnodes", "websocket", "ws", "mqtt", "ocsp", "ocsp_cache", "proxies",
-	"proxy_protocol"}
-
 // Read reads a configuration file, with its includes and variables. The harness's clients work in
 // the given account; "" chooses it, where only one can be meant. credentials is a user's file, for
 // accounts in JWTs. The notes tell what was left out.
@@ -41,26 +23,16 @@ func Read(path, account, credentials string) (c *cluster.ServerConfig, notes []s
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
-	for _, key := range replaced {
-		delete(settings, key)
-	}
-	for name, keys := range replacedInside {
-		if block, ok := settings[name].(map[string]any); ok {
-			for _, key := range keys {
-				delete(block, key)
-			}
-		}
-	}
-	for _, key := range leftOut {
-		if settings[key] != nil {
-			notes = append(notes, key+" is left out: the test cluster connects to nothing else")
-			delete(settings, key)
-		}
-	}
-	if err := checkVariables(settings, missing); err != nil {
+	c, notes = Confine(settings, filepath.Dir(path))
+	c.Account, settings = account, c.Settings
+	if err := checkVariables(c, missing); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
-	c = &cluster.ServerConfig{Settings: settings, Account: account}
+	for _, key := range []string{"system_account", "system"} {
+		if name, ok := settings[key].(string); ok {
+			c.System = name
+		}
+	}
 	if tls, _ := settings["tls"].(map[string]any); tls != nil {
 		notes = append(notes, "tls uses certificates of the test")
 	}
@@ -99,9 +71,9 @@ func logIn(c *cluster.ServerConfig) error {
 }
 
 // moveUser turns a single user into a list, so that the harness's user can be added.
-func moveUser(auth map[string]any) {
+func moveUser(auth map[string]any, also ...string) {
 	user := map[string]any{}
-	for _, key := range []string{"user", "username", "pass", "password"} {
+	for _, key := range append(also, "user", "username", "pass", "password") {
 		if v := auth[key]; v != nil {
 			user[key] = v
 			delete(auth, key)

@@ -140,7 +140,7 @@ func TestAccountsInJWTs(t *testing.T) {
 	if c.Account != account || c.Credentials != credentials || len(o.TrustedOperators) != 1 {
 		t.Errorf("account %s of %s, %d operators", c.Account, c.Credentials, len(o.TrustedOperators))
 	}
-	if _, ok := o.AccountResolver.(*server.MemAccResolver); !ok {
+	if _, ok := o.AccountResolver.(*server.DirAccResolver); !ok {
 		t.Errorf("accounts are resolved by %T", o.AccountResolver)
 	}
 	if accounts := c.Settings["resolver_preload"].(map[string]any); len(accounts) != 2 || accounts[account] == nil {

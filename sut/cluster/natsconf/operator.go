@@ -19,6 +19,12 @@ const jwtPrefix = "eyJ"
 // operatorKeys are names of the same setting.
 var operatorKeys = []string{"operator", "operators", "root", "roots", "root_operator", "root_operators"}
 
+// resolverKeys are names of the same setting.
+var resolverKeys = []string{"resolver", "account_resolver", "accounts_resolver"}
+
+// keptOfResolver are the settings of a resolver that do not belong to the user's hosts.
+var keptOfResolver = []string{"allow_delete", "hard_delete", "interval", "limit", "timeout"}
+
 // Errors about accounts in JWTs.
 var (
 	ErrCredentials = errors.New("its accounts are in JWTs: give the test clients a user with 'credentials: FILE.creds'")
@@ -44,13 +50,17 @@ func useJWTs(c *cluster.ServerConfig, dir, credentials string) (bool, error) {
 		return false, nil
 	}
 	c.Settings["operator"] = operators
-	if err := preload(c.Settings, dir); err != nil {
+	if c.System == "" {
+		operator, _ := readClaims(operators[0]) // the server refuses an operator that is not valid
+		c.System = operator.NATS.SystemAccount
+	}
+	if err := preload(c, dir); err != nil {
 		return true, err
 	}
 	if credentials == "" {
 		return true, ErrCredentials
 	}
-	account, err := accountOf(credentials)
+	account, err := AccountOf(credentials)
 	c.Credentials, c.Account = credentials, account
 	return true, err
 }
@@ -72,9 +82,7 @@ func readJWT(dir, word string) (string, error) {
 	if strings.HasPrefix(word, jwtPrefix) {
 		return word, nil
 	}
-	if !filepath.IsAbs(word) {
-		word = filepath.Join(dir, word)
-	}
+	word = below(dir, word)
 	b, err := os.ReadFile(word)
 	if err != nil {
 		return "", err
@@ -87,24 +95,23 @@ func readJWT(dir, word string) (string, error) {
 	return "", fmt.Errorf("%s has no JWT", word)
 }
 
-// preload turns a resolver with a folder into one in memory.
-func preload(settings map[string]any, dir string) error {
+// preload copies the accounts from the folder of a resolver. It stays a full resolver, which takes
+// updates, in a folder of each node. That needs a system account; without one it is in memory.
+func preload(c *cluster.ServerConfig, dir string) error {
+	settings, full := c.Settings, cluster.Settings(nil)
 	accounts, _ := settings["resolver_preload"].(map[string]any)
 	if accounts == nil {
 		accounts = map[string]any{}
 	}
-	for _, key := range []string{"resolver", "account_resolver", "accounts_resolver"} {
+	for _, key := range resolverKeys {
 		switch v := settings[key].(type) {
 		case string:
 			if !strings.HasPrefix(strings.ToUpper(v), "MEM") {
 				return ErrResolver
 			}
 		case map[string]any:
-			folder := fmt.Sprint(v["dir"])
-			if !filepath.IsAbs(folder) {
-				folder = filepath.Join(dir, folder)
-			}
-			files, err := filepath.Glob(filepath.Join(folder, "*.jwt"))
+			full = only(v, keptOfResolver)
+			files, err := filepath.Glob(filepath.Join(below(dir, fmt.Sprint(lower(v)["dir"])), "*.jwt"))
 			if err != nil {
 				return fmt.Errorf("read the accounts: %w", err)
 			}
@@ -122,31 +129,42 @@ func preload(settings map[string]any, dir string) error {
 		return ErrResolver
 	}
 	settings["resolver"], settings["resolver_preload"] = "MEMORY", accounts
+	if full != nil && c.System != "" {
+		full["type"], settings["resolver"] = "full", full
+	}
 	return nil
 }
 
-// accountOf returns the account of a user's credentials.
-func accountOf(credentials string) (string, error) {
+// AccountOf returns the public key of the account that a file of credentials logs in to.
+func AccountOf(credentials string) (string, error) {
 	jwt, err := readJWT("", credentials)
 	if err != nil {
 		return "", fmt.Errorf("read the credentials: %w", err)
 	}
-	var claims struct {
-		Issuer string `json:"iss"`
-		NATS   struct {
-			Account string `json:"issuer_account"`
-		} `json:"nats"`
+	user, err := readClaims(jwt)
+	if err != nil {
+		return "", fmt.Errorf("read the credentials: %s has no valid JWT: %w", credentials, err)
 	}
+	return cmp.Or(user.NATS.Account, user.Issuer), nil
+}
+
+// claims are parts of the JWT of a user or an operator.
+type claims struct {
+	Issuer string `json:"iss"`
+	NATS   struct {
+		Account       string `json:"issuer_account"`
+		SystemAccount string `json:"system_account"`
+	} `json:"nats"`
+}
+
+func readClaims(jwt string) (c claims, err error) {
 	parts := strings.Split(jwt, ".")
 	if len(parts) != 3 {
-		return "", fmt.Errorf("read the credentials: %s has no valid JWT", credentials)
+		return c, errors.New("it does not have three parts")
 	}
 	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err == nil {
-		err = json.Unmarshal(payload, &claims)
-	}
 	if err != nil {
-		return "", fmt.Errorf("read the credentials: %w", err)
+		return c, err
 	}
-	return cmp.Or(claims.NATS.Account, claims.Issuer), nil
+	return c, json.Unmarshal(payload, &c)
 }

@@ -9,6 +9,8 @@ import (
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/conf"
+
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // unset is the parser's message for a variable that neither the file nor the environment has.
@@ -44,8 +46,8 @@ func parse(path string) (settings map[string]any, missing []string, err error) {
 func placeholder(variable string) string { return "unset-variable-" + variable + "-" }
 
 // checkVariables fails if a setting that the test keeps has a variable that is not set.
-func checkVariables(settings map[string]any, missing []string) error {
-	all := fmt.Sprint(settings)
+func checkVariables(c *cluster.ServerConfig, missing []string) error {
+	all := fmt.Sprint(c.Settings)
 	for _, name := range missing {
 		if strings.Contains(all, placeholder(name)) {
 			return fmt.Errorf("$%s is not set: the file needs it, so export it first", name)
