@@ -103,7 +103,7 @@ func (p processes) stat(pid int) (procfs.ProcStat, error) {
 	return process.Stat()
 }
 
-// signal signals the daemon and waits for the effect, except that of SIGTERM and SIGHUP.
+// signal signals the daemon and waits for the effect, except that of SIGTERM, SIGHUP and SIGUSR2.
 func (p processes) signal(ctx context.Context, params agent.SignalParams) (agent.Process, error) {
 	sig, err := checkSignal(params)
 	if err != nil {
@@ -116,7 +116,7 @@ func (p processes) signal(ctx context.Context, params agent.SignalParams) (agent
 	if err := p.send(target, sig); err != nil {
 		return target, err
 	}
-	if sig == syscall.SIGTERM || sig == syscall.SIGHUP {
+	if sig == syscall.SIGTERM || sig == syscall.SIGHUP || sig == syscall.SIGUSR2 {
 		return target, nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, signalBound)
@@ -129,10 +129,11 @@ func (p processes) signal(ctx context.Context, params agent.SignalParams) (agent
 
 func checkSignal(p agent.SignalParams) (syscall.Signal, error) {
 	switch s := syscall.Signal(p.Signal); s {
-	case syscall.SIGKILL, syscall.SIGTERM, syscall.SIGSTOP, syscall.SIGCONT, syscall.SIGHUP:
+	case syscall.SIGKILL, syscall.SIGTERM, syscall.SIGSTOP, syscall.SIGCONT, syscall.SIGHUP, syscall.SIGUSR2:
 		return s, nil
 	default:
-		return 0, agent.BadRequest("cannot send signal %d: want SIGKILL, SIGTERM, SIGSTOP, SIGCONT or SIGHUP", p.Signal)
+		return 0, agent.BadRequest("cannot send signal %d: want SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP or SIGUSR2",
+			p.Signal)
 	}
 }
 

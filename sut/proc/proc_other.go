@@ -10,7 +10,7 @@ import (
 )
 
 // These signals do not exist here.
-const SIGSTOP, SIGCONT syscall.Signal = 0xfe, 0xff
+const SIGUSR2, SIGSTOP, SIGCONT syscall.Signal = 0xfd, 0xfe, 0xff
 
 // OwnGroup does nothing here.
 func OwnGroup() *syscall.SysProcAttr { return nil }

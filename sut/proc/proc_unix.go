@@ -13,6 +13,7 @@ import (
 const (
 	SIGSTOP = syscall.SIGSTOP
 	SIGCONT = syscall.SIGCONT
+	SIGUSR2 = syscall.SIGUSR2
 )
 
 // OwnGroup puts a child and all that it starts into a new process group. The terminal's Ctrl-C does not

@@ -65,8 +65,8 @@ type Process struct {
 	Comm      string `json:"comm"`
 }
 
-// SignalParams names SIGKILL, SIGTERM, SIGSTOP, SIGCONT or SIGHUP. The agent waits for the effect
-// of all but SIGTERM and SIGHUP.
+// SignalParams names SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP or SIGUSR2. The agent waits for the
+// effect of SIGKILL, SIGSTOP and SIGCONT.
 type SignalParams struct {
 	Signal int `json:"signal"`
 }

@@ -18,10 +18,10 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 )
 
-// links carries the routes between the nodes, so that they can be cut without privileges. Each node
+// links carries routes, gateways and leaf links, so that they can be cut without privileges. Each node
 // reaches the others through proxies of its own, so that a proxy knows both ends of a connection.
 //
-//	n1 ──> n1's proxy for n2 ──> n2's route port
+//	n1 ──> n1's proxy for n2 ──> n2's port for their kind of link
 //
 // A cut link holds data back until it is healed, as TCP does when packets are dropped.
 //
@@ -38,9 +38,6 @@ type links struct {
 	changed chan struct{} // closed when the cuts change, and replaced
 }
 
-// routePort is how faults name the port for routes.
-const routePort = "6222"
-
 // direction is that of traffic.
 type direction struct{ from, to cluster.NodeID }
 
@@ -56,13 +53,14 @@ type cut struct {
 	held  uint64 // times that data had to wait
 }
 
-func newLinks(nodes []*node, proxies bool) (*links, error) {
+func newLinks(t cluster.Topology, nodes []*node, proxies bool) (*links, error) {
 	l := &links{nodes: nodes, proxies: map[direction]*net.TCPListener{}, cuts: map[cutID]*cut{},
 		changed: make(chan struct{})}
 	l.open, l.end = context.WithCancel(context.Background())
 	for _, from := range nodes {
 		for _, to := range nodes {
-			if from == to || !proxies {
+			kind := t.Between(from.id, to.id)
+			if kind == "" || !proxies {
 				continue
 			}
 			p, err := net.ListenTCP("tcp4", &net.TCPAddr{IP: net.ParseIP(loopback.Host)})
@@ -79,7 +77,7 @@ func newLinks(nodes []*node, proxies bool) (*links, error) {
 					if err != nil {
 						return // the proxy is closed
 					}
-					l.tasks.Go(func() { l.connect(c, d, to.ports.cluster.Addr) })
+					l.tasks.Go(func() { l.connect(c, d, to.ports.of(kind)) })
 				}
 			})
 		}
@@ -102,30 +100,30 @@ func (l *links) closeAtEnd(c io.Closer) (now func()) {
 	}
 }
 
-// routes are the addresses by which a node knows all nodes, itself included.
-func (l *links) routes(of *node) []string {
-	var all []string
-	own := slices.Index(l.nodes, of)
-	for i, n := range l.nodes {
-		if !launch.Knows(of.cluster.spec, own, i) {
-			continue
-		}
-		addr := n.ports.cluster.Addr
-		if p := l.proxies[direction{of.id, n.id}]; p != nil {
-			addr = p.Addr().String()
-		}
-		all = append(all, addr)
-	}
-	return all
+var _ launch.Network = (*links)(nil)
+
+func (l *links) ports(id cluster.NodeID) *ports {
+	return &l.nodes[slices.IndexFunc(l.nodes, func(n *node) bool { return n.id == id })].ports
 }
 
-// advertised is the address that a node sends to the others. In a cluster with proxies nothing
-// listens there, so that no node bypasses them.
-func (l *links) advertised(n *node) string {
-	if len(l.proxies) == 0 {
-		return n.ports.cluster.Addr
+// Listen implements launch.Network.
+func (l *links) Listen(id cluster.NodeID, kind cluster.Link) string { return l.ports(id).of(kind) }
+
+// Dial implements launch.Network.
+func (l *links) Dial(from, to cluster.NodeID, kind cluster.Link) string {
+	if p := l.proxies[direction{from, to}]; p != nil {
+		return p.Addr().String()
 	}
-	return net.JoinHostPort(loopback.Host, strconv.Itoa(1+slices.Index(l.nodes, n)))
+	return l.Listen(to, kind)
+}
+
+// Advertise implements launch.Network. In a cluster with proxies nothing listens there, so that no
+// node bypasses them.
+func (l *links) Advertise(id cluster.NodeID, kind cluster.Link) string {
+	if len(l.proxies) == 0 || kind == cluster.LinkClient {
+		return l.Listen(id, kind)
+	}
+	return l.ports(id).unused.Addr
 }
 
 // connect carries a connection from its first packet to its end.
@@ -274,7 +272,7 @@ func (a linkAgent) dial(ctx context.Context, p agent.DialParams) (r agent.DialRe
 		return r, agent.BadRequest("%q is not the port of a node", p.Address)
 	}
 	addr := a.nodes[to].ports.client.Addr
-	if proxy := a.proxies[direction{a.node, a.nodes[to].id}]; port == routePort && proxy != nil {
+	if proxy := a.proxies[direction{a.node, a.nodes[to].id}]; port != strconv.Itoa(cluster.LinkClient.Port()) && proxy != nil {
 		addr = proxy.Addr().String()
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(cmp.Or(p.TimeoutMS, 1000))*time.Millisecond)

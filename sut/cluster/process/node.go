@@ -46,6 +46,7 @@ type node struct {
 	args []string
 
 	mu       sync.Mutex
+	config   launch.Node
 	last     *child // nil until the first start
 	earlier  []*child
 	replaced string // path of the binary that replaced the cluster's own; "" for none
@@ -92,15 +93,11 @@ func (n *node) prepare() error {
 	if err != nil {
 		return err
 	}
-	addr := launch.Addresses{
-		Client: n.ports.client.Addr, Cluster: n.ports.cluster.Addr, HTTP: n.ports.http.Addr, Monitor: n.ports.monitor.Addr,
-		ClientAdvertise: n.ports.client.Addr, ClusterAdvertise: n.cluster.links.advertised(n),
-		Routes: n.cluster.links.routes(n),
-	}
-	addr.ConnectSites(n.cluster.spec, slices.Index(n.cluster.nodes, n),
-		func(i int) (listen, dial string) { a := n.cluster.nodes[i].ports.leafnodes.Addr; return a, a })
-	l, err := launch.Render(launch.Node{ID: n.id, Spec: n.cluster.spec, DataDir: n.dataDir(), ConfDir: conf,
-		Password: n.cluster.Password, TLS: certs, Addr: addr})
+	addr := launch.Wire(n.cluster.spec.Layout(), n.id, n.cluster.links)
+	addr.HTTP, addr.Monitor = n.ports.http.Addr, n.ports.monitor.Addr
+	n.config = launch.Node{ID: n.id, Spec: n.cluster.spec, DataDir: n.dataDir(), ConfDir: conf,
+		Password: n.cluster.Password, TLS: certs, Addr: addr}
+	l, err := launch.Render(n.config)
 	if err != nil {
 		return fmt.Errorf("prepare %s: %w", n.id, err)
 	}
@@ -271,14 +268,14 @@ func (n *node) Command(ctx context.Context, args ...string) (output string, exit
 // signals are those of [cluster.Node], with their numbers on this system.
 var signals = map[syscall.Signal]syscall.Signal{
 	syscall.SIGKILL: syscall.SIGKILL, syscall.SIGTERM: syscall.SIGTERM, syscall.SIGHUP: syscall.SIGHUP,
-	cluster.SIGSTOP: proc.SIGSTOP, cluster.SIGCONT: proc.SIGCONT,
+	cluster.SIGSTOP: proc.SIGSTOP, cluster.SIGCONT: proc.SIGCONT, cluster.SIGUSR2: proc.SIGUSR2,
 }
 
 // Signal implements cluster.Node.
 func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
 	native, ok := signals[sig]
 	if !ok {
-		return fmt.Errorf("signal %s: %v is none of SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP", n.id, sig)
+		return fmt.Errorf("signal %s: %v is none of SIGKILL, SIGTERM, SIGSTOP, SIGCONT, SIGHUP, SIGUSR2", n.id, sig)
 	}
 	n.mu.Lock()
 	l := n.last
@@ -292,7 +289,7 @@ func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
 		}
 		return fmt.Errorf("signal %s: %w", n.id, err)
 	}
-	if sig == syscall.SIGTERM || sig == syscall.SIGHUP {
+	if sig == syscall.SIGTERM || sig == syscall.SIGHUP || sig == cluster.SIGUSR2 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, signalBound)

@@ -5,26 +5,34 @@ import (
 	"fmt"
 	"net"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/loopback"
 )
 
 // ErrPortTaken means that another program uses a port of a node.
 var ErrPortTaken = errors.New("another process listens there")
 
-// ports are the ports of one node, the same after each restart.
-type ports struct{ client, cluster, http, monitor, leafnodes loopback.Port }
+// ports are the ports of one node, the same after each restart. Nothing ever listens at unused.
+type ports struct{ client, cluster, http, monitor, leafnodes, gateway, unused loopback.Port }
 
 // reserve picks free ports.
-func reserve() (ports, error) {
-	all, err := loopback.ReserveAll(5)
-	if err != nil {
-		return ports{}, err
+func reserve() (p ports, err error) {
+	for _, one := range p.all() {
+		if *one, err = loopback.Reserve(); err != nil {
+			return ports{}, errors.Join(err, p.release())
+		}
 	}
-	return ports{client: all[0], cluster: all[1], http: all[2], monitor: all[3], leafnodes: all[4]}, nil
+	return p, nil
 }
 
 func (p *ports) all() []*loopback.Port {
-	return []*loopback.Port{&p.client, &p.cluster, &p.http, &p.monitor, &p.leafnodes}
+	return []*loopback.Port{&p.client, &p.cluster, &p.http, &p.monitor, &p.leafnodes, &p.gateway, &p.unused}
+}
+
+// of returns the address for a kind of link.
+func (p *ports) of(l cluster.Link) string {
+	return map[cluster.Link]string{cluster.LinkClient: p.client.Addr, cluster.LinkRoute: p.cluster.Addr,
+		cluster.LinkGateway: p.gateway.Addr, cluster.LinkLeaf: p.leafnodes.Addr}[l]
 }
 
 // free fails if another program uses one of them.

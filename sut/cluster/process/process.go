@@ -15,7 +15,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strconv"
 	"sync"
 
 	"github.com/unibus/unibus/sut/await"
@@ -37,6 +36,7 @@ func Missing() cluster.Capabilities {
 		cluster.CapCounts:    "child processes have no agent beside them that could limit their descriptors",
 		cluster.CapThreads:   "child processes have no agent beside them that could limit their threads",
 		cluster.CapMemory:    "child processes have no control group of their own: their memory cannot be limited",
+		cluster.CapAddresses: "child processes share this host's address and its resolver",
 	}
 	if why := host.Unavailable(); why != "" {
 		m[cluster.CapPowerFail], m[cluster.CapDiskFaults] = why, why
@@ -116,7 +116,7 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 	if runtime.GOOS == "windows" {
 		return nil, ErrWindows
 	}
-	spec.Size = cmp.Or(spec.Size, cluster.DefaultSize)
+	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
 	if err := checkSpec(spec); err != nil {
 		return nil, fmt.Errorf("create cluster: %w", err)
 	}
@@ -143,6 +143,9 @@ func checkSpec(s cluster.Spec) error {
 		return errors.New("the spec needs a run ID, a name and a build")
 	case s.Size < 1:
 		return fmt.Errorf("the size is %d, and must be at least 1", s.Size)
+	}
+	if err := launch.Check(s); err != nil {
+		return err
 	}
 	return checkProgram(s.Build.Path)
 }
@@ -181,18 +184,16 @@ func (c *processes) prepare() error {
 	}
 	c.Credentials = creds
 	var nodes []cluster.Node
-	for i := range c.spec.Size + c.spec.Spare {
-		n := &node{id: cluster.NodeID("n" + strconv.Itoa(i+1)), cluster: c}
-		if i < len(c.spec.Names) {
-			n.id = c.spec.Names[i]
-		}
+	layout := c.spec.Layout()
+	for _, spec := range layout.Nodes() {
+		n := &node{id: spec.ID, cluster: c}
 		c.nodes, nodes = append(c.nodes, n), append(nodes, n)
 		if n.ports, err = reserve(); err != nil {
 			return err
 		}
 	}
-	c.SetNodes(nodes, c.spec.Size)
-	if c.links, err = newLinks(c.nodes, c.spec.Partition); err != nil {
+	c.SetLayout(layout, nodes)
+	if c.links, err = newLinks(layout, c.nodes, c.spec.Partition); err != nil {
 		return err
 	}
 	for _, n := range c.nodes {

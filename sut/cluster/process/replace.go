@@ -5,9 +5,24 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/pki"
 )
 
-var _ cluster.Replaceable = (*node)(nil)
+var (
+	_ cluster.Replaceable    = (*node)(nil)
+	_ cluster.Reconfigurable = (*node)(nil)
+)
+
+// Reconfigure implements cluster.Reconfigurable.
+func (n *node) Reconfigure(_ context.Context, changes cluster.Settings) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f, err := n.config.Reconfigure(changes)
+	if err != nil {
+		return err
+	}
+	return pki.WriteFile(f.Path, f.Content)
+}
 
 // Replace implements cluster.Replaceable. A concurrent Start waits.
 func (n *node) Replace(ctx context.Context, s cluster.Build) error {
@@ -34,5 +49,5 @@ func (n *node) program() string {
 	if n.replaced != "" {
 		return n.replaced
 	}
-	return n.cluster.spec.Build.Path
+	return n.cluster.spec.BuildOf(n.id).Path
 }
