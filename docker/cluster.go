@@ -31,6 +31,7 @@ type dockerCluster struct {
 	pods    []*pod // with spare ones
 
 	closing sync.Mutex
+	moving  sync.Mutex // held while a pod changes its address
 }
 
 var _ cluster.Cluster = (*dockerCluster)(nil)
@@ -43,7 +44,10 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 	if b.opts.Pause == "" || b.opts.Agent == "" {
 		return nil, errors.New("create cluster: the backend has no binaries of the pause container and the agent")
 	}
-	spec.Size = cmp.Or(spec.Size, cluster.DefaultSize)
+	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
+	if err := launch.Check(spec); err != nil {
+		return nil, fmt.Errorf("create cluster %s: %w", spec.Name, err)
+	}
 	images, err := b.podImages(ctx, spec.Build.Path)
 	if err != nil {
 		return nil, err
@@ -77,7 +81,7 @@ func (b *Backend) podImages(ctx context.Context, daemon string) (i podImages, er
 
 func (b *Backend) make(ctx context.Context, spec cluster.Spec, images podImages) (*dockerCluster, error) {
 	b.mu.Lock()
-	publish := b.publish
+	publish := b.publish || spec.Topology.DNS // clients keep their URLs when a node moves
 	b.mu.Unlock()
 	creds, err := launch.NewCredentials(spec)
 	if err != nil {
@@ -96,13 +100,17 @@ func (c *dockerCluster) build(ctx context.Context, images podImages, publish boo
 		return err
 	}
 	var nodes []cluster.Node
-	for i := range c.spec.Size + c.spec.Spare {
-		p := &pod{c: c, id: cluster.NodeID(fmt.Sprintf("n%d", i+1)), images: images, publish: publish}
+	for _, n := range c.spec.Layout().Nodes() {
+		p := &pod{c: c, id: n.ID, images: images, publish: publish}
+		var err error
+		if p.images.daemon, err = c.b.image(ctx, c.spec.BuildOf(n.ID).Path); err != nil {
+			return err
+		}
 		p.volume = fmt.Sprintf("%s-%s", name, p.id)
 		c.pods = append(c.pods, p)
 		nodes = append(nodes, p)
 	}
-	c.SetNodes(nodes, c.spec.Size)
+	c.SetLayout(c.spec.Layout(), nodes)
 	if err := firstOf(c.each(func(p *pod) error { return p.startPause(ctx) })); err != nil {
 		return err
 	}

@@ -1,14 +1,12 @@
 package docker
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
 	"net"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,8 +18,10 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
+	ports "github.com/unibus/unibus/sut/loopback"
 )
 
 // create creates a container and does not start it. It finishes even if ctx ends, so that no
@@ -58,22 +58,31 @@ const loopback = "127.0.0.1"
 // publishedPorts are the ports that the harness uses.
 var publishedPorts = []int{portClient, portHTTP, portMonitor}
 
-// portBindings lets the engine choose free ports on the loopback interface.
-func portBindings() (network.PortMap, error) {
+// portBindings lets the engine choose free ports on the loopback interface. A node that can move
+// gets reserved ones: the engine would choose again.
+func (p *pod) portBindings() (network.PortMap, error) {
 	m := network.PortMap{}
 	for _, n := range publishedPorts {
 		port, err := network.ParsePort(strconv.Itoa(n) + "/tcp")
 		if err != nil {
 			return nil, fmt.Errorf("publish ports: %w", err)
 		}
-		m[port] = []network.PortBinding{{HostIP: netip.AddrFrom4([4]byte{127, 0, 0, 1})}}
+		binding := network.PortBinding{HostIP: netip.AddrFrom4([4]byte{127, 0, 0, 1})}
+		if p.c.spec.Topology.DNS {
+			reserved, err := ports.Reserve()
+			if err != nil {
+				return nil, fmt.Errorf("publish ports: %w", err)
+			}
+			p.reserved, binding.HostPort = append(p.reserved, reserved), strings.TrimPrefix(reserved.Addr, loopback+":")
+		}
+		m[port] = []network.PortBinding{binding}
 	}
 	return m, nil
 }
 
 // startPause starts the pause container and reads the node's address.
 func (p *pod) startPause(ctx context.Context) error {
-	bindings, err := portBindings()
+	bindings, err := p.portBindings()
 	if err != nil {
 		return err
 	}
@@ -104,22 +113,13 @@ func (p *pod) startPause(ctx context.Context) error {
 	return p.locate(ctx)
 }
 
-// locate reads the node's addresses, which last as long as the pause container.
+// locate reads the node's addresses.
 func (p *pod) locate(ctx context.Context) error {
-	r, err := p.c.b.cli.ContainerInspect(ctx, p.pauseID, client.ContainerInspectOptions{})
+	ns, addr, err := p.c.addressOf(ctx, p.pauseID)
 	if err != nil {
-		return fmt.Errorf("inspect pause container: %w", err)
+		return err
 	}
-	ns := r.Container.NetworkSettings
-	if ns == nil || len(ns.Networks) != 1 {
-		return errors.New("inspect pause container: it is not on the cluster's network alone")
-	}
-	for _, n := range ns.Networks { // the key is a name or an ID, depending on the engine
-		if n == nil || !n.IPAddress.IsValid() {
-			return errors.New("inspect pause container: it has no address")
-		}
-		p.addr = n.IPAddress.String()
-	}
+	p.addr = addr
 	at := func(port int) string {
 		if p.publish {
 			return published(ns.Ports, port)
@@ -134,8 +134,8 @@ func (p *pod) locate(ctx context.Context) error {
 }
 
 // published returns the host's address of a published port, or an address that refuses connections.
-func published(ports network.PortMap, port int) string {
-	for k, bs := range ports {
+func published(all network.PortMap, port int) string {
+	for k, bs := range all {
 		if int(k.Num()) == port && len(bs) > 0 {
 			return net.JoinHostPort(loopback, bs[0].HostPort)
 		}
@@ -187,14 +187,15 @@ func (p *pod) createDaemon(ctx context.Context, filled chan<- struct{}) (err err
 	if err != nil {
 		return err
 	}
-	l, err := launch.Render(launch.Node{ID: p.id, Spec: p.c.spec, Addr: p.listen(), DataDir: dataDir, ConfDir: confDir,
-		Password: p.c.Password, TLS: certs})
+	p.config = launch.Node{ID: p.id, Spec: p.c.spec, Addr: p.listen(), DataDir: dataDir, ConfDir: confDir,
+		Password: p.c.Password, TLS: certs}
+	l, err := launch.Render(p.config)
 	if err != nil {
 		return err
 	}
 	p.daemonID, err = p.create(ctx, "daemon", p.images.daemon, testcontainers.ContainerRequest{
 		ConfigModifier: func(c *container.Config) {
-			c.Entrypoint, c.Cmd = []string{"/" + filepath.Base(p.c.spec.Build.Path)}, l.Args
+			c.Entrypoint, c.Cmd = []string{"/" + p.program()}, l.Args
 			c.User = fmt.Sprintf("%d:%d", userID, userID)
 		},
 		HostConfigModifier: func(h *container.HostConfig) {
@@ -207,37 +208,14 @@ func (p *pod) createDaemon(ctx context.Context, filled chan<- struct{}) (err err
 	if err != nil {
 		return err
 	}
-	var files []File
-	for _, f := range l.Files {
-		files = append(files, File{strings.TrimPrefix(f.Path, home+"/"), f.Content, 0o600, userID})
-	}
-	archive, err := Archive(files...)
-	if err != nil {
-		return err
-	}
-	_, err = p.c.b.cli.CopyToContainer(ctx, p.daemonID,
-		client.CopyToContainerOptions{DestinationPath: home, Content: bytes.NewReader(archive)})
-	if err != nil {
-		return fmt.Errorf("copy configuration: %w", err)
-	}
-	return nil
+	return p.put(ctx, l.Files...)
 }
 
+// listen has names, not addresses: nodes check the certificate for the name that they dial.
 func (p *pod) listen() launch.Addresses {
-	on := func(port int) string { return "0.0.0.0:" + strconv.Itoa(port) }
-	a := launch.Addresses{Client: on(portClient), Cluster: on(portRoutes), HTTP: on(portHTTP), Monitor: on(portMonitor)}
+	a := launch.Wire(p.c.spec.Layout(), p.id, launch.Hosts(func(id cluster.NodeID) string { return string(id) }))
+	a.HTTP, a.Monitor = "0.0.0.0:"+strconv.Itoa(portHTTP), "0.0.0.0:"+strconv.Itoa(portMonitor)
 	a.ClientAdvertise = p.endpoints.Client[len("nats://"):]
-	// Names, not addresses: nodes check the certificate for the name that they dial.
-	a.ClusterAdvertise = net.JoinHostPort(string(p.id), strconv.Itoa(portRoutes))
-	own := slices.Index(p.c.pods, p)
-	for i, o := range p.c.pods {
-		if launch.Knows(p.c.spec, own, i) {
-			a.Routes = append(a.Routes, net.JoinHostPort(string(o.id), strconv.Itoa(portRoutes)))
-		}
-	}
-	a.ConnectSites(p.c.spec, own, func(i int) (listen, dial string) {
-		return on(portLeafnodes), net.JoinHostPort(string(p.c.pods[i].id), strconv.Itoa(portLeafnodes))
-	})
 	return a
 }
 
@@ -248,7 +226,7 @@ func (p *pod) startAgent(ctx context.Context, filled <-chan struct{}) (err error
 	p.agentID, err = p.create(ctx, "agent", p.images.agent, testcontainers.ContainerRequest{
 		ConfigModifier: func(c *container.Config) {
 			c.Entrypoint = []string{"/" + filepath.Base(p.c.b.opts.Agent)}
-			c.Cmd = []string{"--daemon", filepath.Base(p.c.spec.Build.Path), "--data-dir", dataDir, "--cgroups", agentCgroups}
+			c.Cmd = []string{"--daemon", p.program(), "--data-dir", dataDir, "--cgroups", agentCgroups}
 			c.OpenStdin, c.StdinOnce, c.AttachStdin, c.AttachStdout, c.AttachStderr = true, true, true, true, true
 		},
 		HostConfigModifier: func(h *container.HostConfig) {
@@ -302,7 +280,11 @@ func (p *pod) remove(ctx context.Context) error {
 	wg.Go(func() { daemonErr = rm(&p.daemonID, "daemon") })
 	wg.Go(func() { agentErr = rm(&p.agentID, "agent") })
 	wg.Wait()
-	errs := []error{daemonErr, agentErr, p.removeReplaced(rm), rm(&p.pauseID, "pause"), p.stopPowerFS()}
+	errs := []error{daemonErr, agentErr, p.removeReplaced(rm), rm(&p.pauseID, "pause"), p.stopPowerFS(),
+		ports.ReleaseAll(p.reserved)}
+	for i := range p.placeholders {
+		errs = append(errs, rm(&p.placeholders[i], "placeholder"))
+	}
 	if !p.hasVolume {
 		return errors.Join(errs...)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"strconv"
 	"sync"
 	"syscall"
@@ -15,16 +16,17 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
+	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
+	ports "github.com/unibus/unibus/sut/loopback"
 )
 
 // Ports of a node.
 const (
-	portClient    = 4222
-	portRoutes    = 6222
-	portLeafnodes = 7422
-	portHTTP      = 8080 // membershipd's own endpoints
-	portMonitor   = 8222 // nats-server's monitoring
+	portClient  = 4222
+	portRoutes  = 6222
+	portHTTP    = 8080 // membershipd's own endpoints
+	portMonitor = 8222 // nats-server's monitoring
 )
 
 const (
@@ -49,14 +51,17 @@ type pod struct {
 	hasVolume bool
 
 	pauseID, daemonID, agentID string
-	addr                       string // on the cluster's network
+	reserved                   []ports.Port // published ports of a node that can move
+	placeholders               []string     // containers that hold its earlier addresses
 	endpoints                  cluster.Endpoints
 	ctl                        *control
 	host.Faulty                // its Disk is nil unless the power can fail
 
-	starting sync.Mutex // held by Start, Wipe and Edit
+	starting sync.Mutex // held by Start, Wipe, Edit, Reconfigure and Relocate
+	config   launch.Node
 
 	mu        sync.Mutex
+	addr      string // on the cluster's network
 	started   time.Time
 	starts    int
 	killed    bool         // the agent has killed the daemon since its last start
@@ -88,7 +93,14 @@ func (p *pod) Endpoints() cluster.Endpoints { return p.endpoints }
 func (p *pod) Agent() cluster.Agent { return p.ctl }
 
 // PeerAddr implements cluster.Agented.
-func (p *pod) PeerAddr() string { return p.addr }
+func (p *pod) PeerAddr() string {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.addr
+}
+
+// program is the name of the daemon's binary, by which the agent finds it.
+func (p *pod) program() string { return filepath.Base(p.c.spec.BuildOf(p.id).Path) }
 
 // process asks the agent, which shares the daemon's PID namespace.
 func (p *pod) process(ctx context.Context) (agent.Process, error) {

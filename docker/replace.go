@@ -18,9 +18,7 @@ var _ cluster.Replaceable = (*pod)(nil)
 // Replace implements cluster.Replaceable. A new container from the other build's image replaces the
 // stopped one. The old one stays until the pod is removed, for its log.
 func (p *pod) Replace(ctx context.Context, s cluster.Build) error {
-	have := p.c.spec.Build
-	if s.Kind != have.Kind || filepath.Base(s.Path) != filepath.Base(have.Path) {
-		// The agent finds the daemon by its program's name.
+	if s.Kind != p.c.spec.Build.Kind || filepath.Base(s.Path) != p.program() {
 		return fmt.Errorf("replace the program of %s with %s: %w", p.id, s.Kind, cluster.ErrOtherKind)
 	}
 	img, err := p.c.b.image(ctx, s.Path)
