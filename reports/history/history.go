@@ -96,6 +96,8 @@ type Op struct {
 	Prev uint64 `json:"prev,omitempty"`
 	// the last message id that an Append expects; "" for one that expects a sequence
 	After    string  `json:"after,omitempty"`
+	TTL      int64   `json:"ttl,omitempty"`   // of a published message, in ns; 0 for none, -1 for "never"
+	Bytes    int     `json:"bytes,omitempty"` // of a published message, with subject and headers
 	Invoke   int64   `json:"invoke"`
 	Complete int64   `json:"complete,omitempty"` // 0 when the client never got an answer before the run ended
 	Outcome  Outcome `json:"outcome"`

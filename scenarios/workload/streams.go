@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -34,8 +35,8 @@ const (
 type Streams struct {
 	Label  string // of the clients; "" means "pub"
 	Target string // the stream; "" means "ORDERS"
-	// Subjects are those of the stream; nil means "orders.>". Publisher i uses the first one, with ">"
-	// or "*" replaced by "p<i>".
+	// Subjects are those of the stream; nil means "orders.>". Publisher i uses them in turn, with
+	// every wildcard replaced by "p<i>".
 	Subjects     []string
 	FirstSeq     uint64        // the first sequence of the stream; 0 means 1
 	Replicas     int           // 0 means 3, or fewer where there are fewer nodes
@@ -48,9 +49,18 @@ type Streams struct {
 	// later, as an application does that did not receive the ack.
 	Repeat float64
 
-	once   bool                              // a message without an ack is not published again
-	within time.Duration                     // of the repetition; 0 means repeatWithin
-	adjust func(cfg *jetstream.StreamConfig) // changes the configuration of a new stream; nil for none
+	Use []string // the subjects to publish to, instead of all
+	// Follow makes the publishers use the subjects that the stream has at the time. They notice a change
+	// within a second. Filters select parts of these that get messages of their own.
+	Follow  bool
+	Filters []string
+	Headers map[string]string // of every message
+	TTL     time.Duration     // of every message; 0 for none
+
+	subjects *rotation
+	once     bool                              // a message without an ack is not published again
+	within   time.Duration                     // of the repetition; 0 means repeatWithin
+	adjust   func(cfg *jetstream.StreamConfig) // changes the configuration of a new stream; nil for none
 
 	Group
 }
@@ -67,11 +77,16 @@ func (w *Streams) Setup(ctx context.Context, e *Env) error {
 		w.Subjects = []string{"orders.>"}
 	}
 	w.Rate, w.PayloadBytes, w.Timeout = cmp.Or(w.Rate, 50), cmp.Or(w.PayloadBytes, 128), cmp.Or(w.Timeout, opTimeout)
+	w.subjects = &rotation{}
+	if w.subjects.set(w.Subjects, w.Filters); len(w.Use) > 0 {
+		w.subjects.set(w.Use, nil)
+	}
 	if err := w.Connect(ctx, e, cmp.Or(w.Label, "pub"), cmp.Or(w.Publishers, 3)); err != nil {
 		return err
 	}
 	cfg := jetstream.StreamConfig{Name: w.Target, Subjects: w.Subjects, Replicas: w.Replicas, Duplicates: dedupWindow,
-		FirstSeq: w.FirstSeq, MaxAge: w.MaxAge}
+		FirstSeq: w.FirstSeq, MaxAge: w.MaxAge, AllowMsgTTL: w.ttl() != 0,
+		AllowRollup: w.Headers[jetstream.MsgRollup] != ""}
 	if w.adjust != nil {
 		w.adjust(&cfg)
 	}
@@ -130,9 +145,13 @@ func current(s *jetstream.StreamInfo) error {
 
 // Run implements Workload.
 func (w *Streams) Run(ctx context.Context, e *Env) error {
+	var following sync.WaitGroup
+	defer following.Wait()
+	if w.Follow {
+		following.Go(func() { w.follow(ctx, e) })
+	}
 	return w.open(ctx, e, w.Rate, func(c *Client, i, n int) {
-		own := fmt.Sprintf("p%d", i)
-		subject, id := strings.NewReplacer(">", own, "*", own).Replace(w.Subjects[0]), c.value(n)
+		subject, id := w.subjects.at(i, n), c.value(n)
 		if w.publishOften(ctx, c, subject, id) {
 			w.repeat(ctx, w.Members[(i+1)%len(w.Members)], subject, id)
 		}
@@ -155,8 +174,37 @@ func (w *Streams) publishOften(ctx context.Context, c *Client, subject, id strin
 }
 
 func (w *Streams) publish(ctx context.Context, c *Client, subject, id string) (acked bool) {
-	op := history.Op{Kind: history.Publish, Target: w.Target, Key: subject, Value: id}
-	return c.publish(ctx, &op, w.Timeout, payload(id, w.PayloadBytes)) == history.OK
+	m, op := w.message(subject, id)
+	return c.Do(ctx, op, w.Timeout, func(ctx context.Context) error { return c.store(ctx, op, w.Target, m) }) == history.OK
+}
+
+// message has its id in a header, and at the start of its payload.
+func (w *Streams) message(subject, id string) (*nats.Msg, *history.Op) {
+	m := &nats.Msg{Subject: subject, Data: payload(id, w.PayloadBytes), Header: nats.Header{jetstream.MsgIDHeader: {id}}}
+	for name, value := range w.Headers {
+		m.Header.Set(name, value)
+	}
+	if w.TTL > 0 {
+		m.Header.Set(jetstream.MsgTTLHeader, w.TTL.String())
+	}
+	return m, &history.Op{Kind: history.Publish, Target: w.Target, Key: subject, Value: id, TTL: int64(w.ttl()),
+		Bytes: m.Size()}
+}
+
+// ttl is that of the messages, as nats-server reads their header. It is -1 for "never".
+func (w *Streams) ttl() time.Duration {
+	header := w.Headers[jetstream.MsgTTLHeader]
+	if w.TTL > 0 || header == "" {
+		return w.TTL
+	}
+	if strings.EqualFold(header, "never") {
+		return -1
+	}
+	d, err := time.ParseDuration(header)
+	if err != nil {
+		d, _ = time.ParseDuration(header + "s") // the server refuses what is no number either
+	}
+	return d
 }
 
 // repeat publishes some acknowledged messages again. The seed chooses which, and when.

@@ -1,0 +1,119 @@
+package load
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"reflect"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+)
+
+// define completes a definition whose options are a P.
+func define[P any](d Definition, defaults P, build func(P, *call) (Load, error)) Definition {
+	d.Params, d.defaults = reflect.TypeFor[P](), reflect.ValueOf(defaults)
+	d.make = func(c *call) (Load, error) {
+		var p P
+		if err := d.decode(c.Args, reflect.ValueOf(&p).Elem()); err != nil {
+			return Load{}, err
+		}
+		return build(p, c)
+	}
+	return d
+}
+
+// none are the options of a workload without any.
+type none struct{}
+
+// decode reads options into p, checks them against their tags, and fills in the defaults.
+func (d Definition) decode(args json.RawMessage, p reflect.Value) error {
+	if len(args) > 0 {
+		dec := json.NewDecoder(bytes.NewReader(args))
+		dec.DisallowUnknownFields()
+		if err := dec.Decode(p.Addr().Interface()); err != nil {
+			return fmt.Errorf("read the options: %w; %s", err, d.keys())
+		}
+	}
+	for i, o := range d.Options() {
+		switch v := p.Field(i); {
+		case !v.IsZero():
+			if err := o.check(v); err != nil {
+				return err
+			}
+		case o.Needed:
+			return fmt.Errorf("%s is missing: %s", o.Key, o.Doc)
+		default:
+			v.Set(d.defaults.Field(i))
+		}
+	}
+	return nil
+}
+
+func (d Definition) keys() string {
+	var keys []string
+	for _, o := range d.Options() {
+		keys = append(keys, o.Key)
+	}
+	if len(keys) == 0 {
+		return "it has none"
+	}
+	return "it has " + strings.Join(keys, ", ")
+}
+
+// Option describes a field of [Definition.Params].
+type Option struct {
+	Key, Doc string
+	Needed   bool
+	Default  string // "" for none
+	Max      string // a number or a duration; "" for none
+}
+
+// Options describes the options of the workload.
+func (d Definition) Options() (all []Option) {
+	for i := range d.Params.NumField() {
+		tag := d.Params.Field(i).Tag
+		o := Option{Doc: tag.Get("doc"), Needed: tag.Get("need") != "", Max: tag.Get("max")}
+		o.Key, _, _ = strings.Cut(tag.Get("json"), ",")
+		if v := d.defaults.Field(i); !v.IsZero() {
+			o.Default = fmt.Sprint(v)
+		}
+		all = append(all, o)
+	}
+	return all
+}
+
+// check refuses a number that is negative or too large.
+func (o Option) check(v reflect.Value) error {
+	if !v.CanInt() && !v.CanFloat() {
+		return nil
+	}
+	n := v.Convert(reflect.TypeFor[float64]()).Float()
+	limit, err := strconv.ParseFloat(o.Max, 64)
+	if v.Type() == reflect.TypeFor[faults.Duration]() {
+		var d time.Duration
+		d, err = time.ParseDuration(o.Max)
+		limit = float64(d)
+	}
+	switch {
+	case n < 0:
+		return fmt.Errorf("%s is %v, and cannot be negative", o.Key, v)
+	case err == nil && n > limit:
+		return fmt.Errorf("%s is %v, and the limit is %s", o.Key, v, o.Max)
+	}
+	return nil
+}
+
+// With returns a spec with options, which are the Params of its definition.
+func With[P any](do, to string, options P) Spec {
+	args, _ := json.Marshal(options) // options are plain structs
+	return Spec{Do: do, To: to, Args: args}
+}
+
+// peek reads what it can of the options of another spec or step. Their owner reports mistakes.
+func peek[P any](args json.RawMessage) (p P) {
+	_ = json.Unmarshal(args, &p)
+	return p
+}
