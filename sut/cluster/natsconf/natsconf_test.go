@@ -41,7 +41,7 @@ func completedFile(t *testing.T, path, credentials string) (*server.Options, *cl
 		t.Fatal(err)
 	}
 	l, err := launch.Render(launch.Node{
-		ID: "n1", DataDir: "/data", ConfDir: "/conf", Password: "routes",
+		ID: "n1", DataDir: filepath.Join(t.TempDir(), "data"), ConfDir: "/conf", Password: "routes",
 		Spec: cluster.Spec{Build: cluster.Build{Kind: cluster.NATSServer, Version: "v2.15.3"}, AdminKey: adminKey,
 			PlainText: true, Config: c},
 		Addr: launch.Addresses{Client: "127.0.0.1:5001", Cluster: "127.0.0.1:5002", Monitor: "127.0.0.1:5003",
@@ -57,6 +57,8 @@ func completedFile(t *testing.T, path, credentials string) (*server.Options, *cl
 	return o, c
 }
 
+func ownStore(o *server.Options) bool { return filepath.Base(o.StoreDir) == "data" }
+
 // Only settings that tie the file to the user's hosts are replaced.
 func TestKeepsSettings(t *testing.T) {
 	o, _ := completed(t, `
@@ -65,7 +67,7 @@ func TestKeepsSettings(t *testing.T) {
 		authorization { user: app, password: "$secret", timeout: 3 }
 		cluster { name: prod, port: 6222, pool_size: 5, routes: [nats://prod-2:6222], authorization { user: a, password: b } }
 		leafnodes { remotes: [ { url: "nats-leaf://prod-hub:7422" } ] }`)
-	if o.Port != 5001 || o.HTTPPort != 5003 || o.Cluster.Port != 5002 || o.ServerName != "n1" || o.StoreDir != "/data" ||
+	if o.Port != 5001 || o.HTTPPort != 5003 || o.Cluster.Port != 5002 || o.ServerName != "n1" || !ownStore(o) ||
 		o.LogFile != "" || len(o.LeafNode.Remotes) != 0 {
 		t.Errorf("the node keeps something of the user's hosts: %+v", o)
 	}
@@ -93,7 +95,7 @@ func TestVariables(t *testing.T) {
 			name: prod, listen: $TEST_ADDRESS, routes: [ $TEST_ROUTE ], authorization { user: r, password: $TEST_PASS }
 		}`
 	o, _ := completed(t, hosts)
-	if o.ServerName != "n1" || o.StoreDir != "/data" || o.Cluster.Name != "prod" || o.Cluster.Password != "routes" {
+	if o.ServerName != "n1" || !ownStore(o) || o.Cluster.Name != "prod" || o.Cluster.Password != "routes" {
 		t.Errorf("the node keeps something of the user's hosts: %+v", o)
 	}
 	const login = hosts + "\nauthorization { user: app, password: $TEST_LOGIN }"
