@@ -1,13 +1,11 @@
 package reports
 
 import (
-	"encoding/json"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -107,41 +105,17 @@ func highlightsOf(p Proof) highlights {
 		if r.Claim.NegativeControl() || r.Claim.Information || r.Result.Verdict == check.Inconclusive {
 			continue
 		}
-		var params struct {
-			Target string
-			Kinds  []history.Kind
-		}
-		_ = json.Unmarshal(r.Claim.Spec.Params, &params) // the checker has accepted them
-		switch checker := r.Claim.Spec.Checker; checker {
-		case check.StreamAccounting{}.Name(), check.Appends{}.Name(), check.KVDurable{}.Name(), check.WorkQueue{}.Name():
-			n := sumOf(r.Result, "acked")
-			missing := min(n, sumOf(r.Result, "acked_missing", "unacked_missing", "history_lost"))
-			acked[params.Target], lost[params.Target] = max(acked[params.Target], n), max(lost[params.Target], missing)
-			keys := checker == check.KVDurable{}.Name()
-			h.Keys, h.Messages = h.Keys || keys, h.Messages || !keys
-		case check.KVLinearizable{}.Name(): // a bucket gives a revision out again only if it has lost it
-			lost[params.Target] = max(lost[params.Target], sumOf(r.Result, "revision_reused"))
-		case check.Availability{}.Name():
-			gap, _ := r.Result.Figure("longest_gap_s")
-			if slices.Contains(params.Kinds, history.Call) {
-				h.AppGap = max(h.AppGap, gap)
-			} else {
-				h.Gap = max(h.Gap, gap)
-			}
+		own := r.Claim.Spec.Headline(r.Result)
+		acked[own.Target], lost[own.Target] = max(acked[own.Target], own.Acked), max(lost[own.Target], own.Lost)
+		h.Gap, h.AppGap = max(h.Gap, own.Gap), max(h.AppGap, own.AppGap)
+		if own.Acked > 0 {
+			h.Keys, h.Messages = h.Keys || own.Keys, h.Messages || !own.Keys
 		}
 	}
 	for target, n := range acked {
 		h.Acked, h.Lost = h.Acked+n, h.Lost+lost[target]
 	}
 	return h
-}
-
-func sumOf(r check.Result, figures ...string) (n int) {
-	for _, name := range figures {
-		v, _ := r.Figure(name)
-		n += int(v)
-	}
-	return n
 }
 
 // add sums up scenarios.

@@ -15,15 +15,15 @@ import (
 // confirmed a change, either answer is correct, and the attempt is not counted.
 type ACL struct {
 	Window     Window   `json:"window"`
-	Actions    []string `json:"actions,omitempty"`     // empty means all
-	Nodes      []string `json:"nodes,omitempty"`       // empty means all
-	Users      []string `json:"users,omitempty"`       // prefixes of their names; empty means all
-	MinCases   int      `json:"min_cases,omitempty"`   // attempts with an answer and certain rules
-	MinAllowed int      `json:"min_allowed,omitempty"` // allowed ones among them
-	MinRefused int      `json:"min_refused,omitempty"` // refused ones among them
-	MinEach    int      `json:"min_each,omitempty"`    // of each action in Actions
-	MinUsers   int      `json:"min_users,omitempty"`   // with judged attempts
-	MinChanges int      `json:"min_changes,omitempty"` // confirmed changes of records in the window
+	Actions    []string `json:"actions,omitempty"`                   // empty means all
+	Nodes      []string `json:"nodes,omitempty"`                     // empty means all
+	Users      []string `json:"users,omitempty"`                     // prefixes of their names; empty means all
+	MinCases   int      `json:"min_cases,omitempty" sparse:"true"`   // attempts with an answer and certain rules
+	MinAllowed int      `json:"min_allowed,omitempty" sparse:"true"` // allowed ones among them
+	MinRefused int      `json:"min_refused,omitempty" sparse:"true"` // refused ones among them
+	MinEach    int      `json:"min_each,omitempty" sparse:"true"`    // of each action in Actions
+	MinUsers   int      `json:"min_users,omitempty"`                 // with judged attempts
+	MinChanges int      `json:"min_changes,omitempty" sparse:"true"` // confirmed changes of records in the window
 	// largest share of attempts that cannot be judged; 0 means 0.5
 	MaxUnsettled float64 `json:"max_unsettled,omitempty"`
 	// Wrong makes one rule of the model wrong, for a negative control.

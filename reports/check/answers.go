@@ -11,7 +11,7 @@ import (
 // request's reply, no value of another key. Clients record such an answer as a fact, see
 // [history.Op.Answer]. The outcome of the operation stays unknown, so no other checker sees it.
 type Answers struct {
-	MinOps int `json:"min_ops,omitempty"` // fewer answered operations are Inconclusive; 0 means 1
+	MinOps int `json:"min_ops,omitempty" sparse:"true"` // fewer answered operations are Inconclusive; 0 means 1
 }
 
 // Name implements Checker.

@@ -12,14 +12,16 @@ import (
 // acked publishes may have expected the same. Beyond that [StreamAccounting] must hold. All
 // messages of the stream must be conditional, each with an id of its own.
 type Appends struct {
-	Target   string `json:"target"`              // the stream, as in Op.Target
-	MinAcked int    `json:"min_acked,omitempty"` // fewer are Inconclusive; 0 means 1
+	Target   string `json:"target"`                            // the stream, as in Op.Target
+	MinAcked int    `json:"min_acked,omitempty" sparse:"true"` // fewer are Inconclusive; 0 means 1
 	// FirstAsConfigured is that of [StreamAccounting].
 	FirstAsConfigured bool `json:"first_as_configured,omitempty"`
 }
 
 // Name implements Checker.
 func (Appends) Name() string { return "appends" }
+
+func (c Appends) headline(r Result) Headline { return ackedWrites(c.Target, r, "acked_missing") }
 
 func (c Appends) accounting() StreamAccounting {
 	return StreamAccounting{Target: c.Target, MinAcked: c.MinAcked, FirstAsConfigured: c.FirstAsConfigured}

@@ -24,8 +24,8 @@ type AuditRecord struct {
 // there once, with its author, and there must be no others. Only names that clients wrote are
 // judged.
 type Audited struct {
-	Target     string `json:"target"`                // as in Op.Target, such as "control/settings"
-	MinChanges int    `json:"min_changes,omitempty"` // fewer confirmed ones are Inconclusive; 0 means 1
+	Target     string `json:"target"`                              // as in Op.Target, such as "control/settings"
+	MinChanges int    `json:"min_changes,omitempty" sparse:"true"` // fewer confirmed ones are Inconclusive; 0 means 1
 }
 
 // Name implements Checker.

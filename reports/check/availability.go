@@ -18,11 +18,19 @@ type Availability struct {
 	// an operation invoked in the window must be acked in its first seconds; 0 means no bound
 	WithinSeconds float64 `json:"within_seconds,omitempty"`
 	// fewer acked operations in the window are Inconclusive (none at all is Fail); 0 means 1
-	MinOK int `json:"min_ok,omitempty"`
+	MinOK int `json:"min_ok,omitempty" sparse:"true"`
 }
 
 // Name implements Checker.
 func (Availability) Name() string { return "availability" }
+
+func (c Availability) headline(r Result) Headline {
+	gap, _ := r.Figure("longest_gap_s")
+	if slices.Contains(c.Kinds, string(history.Call)) {
+		return Headline{AppGap: gap}
+	}
+	return Headline{Gap: gap}
+}
 
 func (c Availability) judge(h *history.History) (judgement, error) {
 	w, err := c.Window.Span(h)

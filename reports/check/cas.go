@@ -11,8 +11,9 @@ import (
 // It only counts; KVLinearizable detects more in a history that it can search. The workload must
 // not delete keys.
 type CASSerialized struct {
-	Target   string `json:"target"`              // the bucket, as in Op.Target
-	MinAcked int    `json:"min_acked,omitempty"` // fewer acked conditional writes are Inconclusive; 0 means 1
+	Target string `json:"target"` // the bucket, as in Op.Target
+	// fewer acked conditional writes are Inconclusive; 0 means 1
+	MinAcked int `json:"min_acked,omitempty" sparse:"true"`
 }
 
 // expectation is the revision of a key that a conditional write expects.

@@ -1,9 +1,9 @@
 // Package check judges a recorded history. Checkers are pure functions: the same history and
 // parameters give the same result, so anyone can judge a proof again.
 //
-// A checker is a struct of parameters with three methods. To add one, write it in a file of its
-// own, add it to the list in [checkers], and extend the histories of world_test.go so that it
-// passes on them and detects its own corruptions.
+// A checker is a struct of parameters with three methods, in a file of its own with its codes and
+// promises, and one entry in [checkers]. It tags the minimums that [Spec.Sparser] scales, and may
+// name its [Headline]. Its test has an example history, see coverage_test.go.
 package check
 
 import (

@@ -1,6 +1,7 @@
 package check
 
-// Codes of results. They are stable: scenarios, policies and negative controls compare them.
+// Codes of results that several checkers give; a new checker defines its own beside it. They
+// are stable: scenarios, policies and negative controls compare them.
 const (
 	// Inconclusive: the evidence does not allow a judgement.
 	CodeBadRecord     = "bad-record"    // the record contradicts itself

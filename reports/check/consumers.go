@@ -15,7 +15,7 @@ type Consumers struct {
 	Target string `json:"target"` // as in Delivery.Target
 	// "pull", "ordered", "watch"; empty means those in the record
 	Kinds         []string `json:"kinds,omitempty"`
-	MinDeliveries int      `json:"min_deliveries,omitempty"` // fewer of any kind are Inconclusive; 0 means 1
+	MinDeliveries int      `json:"min_deliveries,omitempty" sparse:"true"` // fewer of any kind are Inconclusive; 0 means 1
 	// every item must have arrived (for watchers: every key's last), and again if it was not acked
 	Complete bool `json:"complete,omitempty"`
 	// Clients are name prefixes of the clients that follow the target, for a claim about "ordered"

@@ -17,7 +17,7 @@ type StreamCopy struct {
 	Origins []string `json:"origins"`          // the streams or buckets that it copies
 	Mirror  bool     `json:"mirror,omitempty"` // it has the sequences of its only origin, too
 	// fewer messages of an origin are Inconclusive; 0 means 1
-	MinMessages int `json:"min_messages,omitempty"`
+	MinMessages int `json:"min_messages,omitempty" sparse:"true"`
 }
 
 // original is a message of an origin.

@@ -17,9 +17,9 @@ import (
 // While a subscriber stays connected, no message may reach it twice or before an earlier one of the
 // same sender.
 type CoreDelivered struct {
-	Window   Window `json:"window"`    // of the messages
-	Target   string `json:"target"`    // subject
-	MinPairs int    `json:"min_pairs"` // judged pairs of a message and a subscriber; 0 means 1
+	Window   Window `json:"window"`                  // of the messages
+	Target   string `json:"target"`                  // subject
+	MinPairs int    `json:"min_pairs" sparse:"true"` // judged pairs of a message and a subscriber; 0 means 1
 	// Clients are name prefixes of subscribers. They are judged from their connection on, even if
 	// they received nothing. Without them only subscribers that received something are known.
 	Clients    []string `json:"clients,omitempty"`

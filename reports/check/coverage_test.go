@@ -1,25 +1,65 @@
 package check_test
 
 import (
+	"reflect"
 	"slices"
 	"testing"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 )
 
-// TestEveryCheckerHasCorruptions demands, of each checker, a claim that passes on every generated
-// history and corruptions of it that the checker must call a failure. TestGoodHistoriesPass then
-// shows that they apply and are detected.
+// example has a method for each checker that the generated histories of world_test.go do not serve.
+// The method stands in the checker's own test file, and returns a claim with a history that passes.
+type example struct{}
+
+type passing struct {
+	claim   check.Checker
+	history history.History
+}
+
+func examples() (all []passing) {
+	methods := reflect.ValueOf(example{})
+	for i := range methods.NumMethod() {
+		c, h := methods.Method(i).Interface().(func() (check.Checker, history.History))()
+		all = append(all, passing{c, h})
+	}
+	return all
+}
+
+func TestExamplesPassAndTheirCorruptionsAreDetected(t *testing.T) {
+	t.Parallel()
+	for _, x := range examples() {
+		if r := check.Judge(x.claim, &x.history); r.Verdict != check.Pass {
+			t.Errorf("%s: %s: %s", x.claim.Name(), r.Verdict, r.Reason)
+		}
+		for seed := range uint64(10) {
+			for _, s := range check.RunSelfTests(check.Of(x.claim), &x.history, seed) {
+				if !s.Detected {
+					t.Errorf("%s: %s (%s) gives %q", x.claim.Name(), s.Corruption.Name, s.Note, s.Result.Code)
+				}
+			}
+		}
+	}
+}
+
+// TestEveryCheckerHasCorruptions demands, of each checker, an example or a claim that passes on every
+// generated history, and corruptions of it that the checker must call a failure. The test above and
+// TestGoodHistoriesPass show that they apply and are detected.
 func TestEveryCheckerHasCorruptions(t *testing.T) {
 	t.Parallel()
 	neverFails := []string{"preconditions"} // it only says whether there is enough to judge
+	good := goodClaims()
+	for _, x := range examples() {
+		good = append(good, x.claim)
+	}
 	for _, name := range check.Names() {
 		want := check.Fail
 		if slices.Contains(neverFails, name) {
 			want = check.Inconclusive
 		}
 		claims, telling := 0, 0
-		for _, c := range goodClaims() {
+		for _, c := range good {
 			if c.Name() != name {
 				continue
 			}
@@ -36,7 +76,7 @@ func TestEveryCheckerHasCorruptions(t *testing.T) {
 			}
 		}
 		if claims == 0 || telling == 0 {
-			t.Errorf("%s: %d claims in goodClaims, with %d corruptions that must end in %s; both are needed", name,
+			t.Errorf("%s: %d claims in examples and goodClaims, with %d corruptions that must end in %s; both are needed", name,
 				claims, telling, want)
 		}
 	}

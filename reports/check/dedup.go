@@ -14,7 +14,7 @@ import (
 type Deduplication struct {
 	Target string `json:"target"` // the stream, as in Op.Target
 	// fewer acked repetitions of acked messages are Inconclusive; 0 means 1
-	MinRepeats int `json:"min_repeats,omitempty"`
+	MinRepeats int `json:"min_repeats,omitempty" sparse:"true"`
 }
 
 // dedupWindow is the default duplicate window of a stream.

@@ -20,11 +20,12 @@ import (
 // above the limit, Pass an upper bound below it. Between them the machine was too slow to tell.
 // Changes that no attempt can show are not counted.
 type Effect struct {
-	Window     Window   `json:"window"`
-	Users      []string `json:"users"`                 // name prefixes of users that keep trying
-	MaxP99     float64  `json:"max_p99_seconds"`       // limit on the 99th percentile; 0 means that it is only reported
-	MinSamples int      `json:"min_samples,omitempty"` // a sample is a change at a node; 0 means 1
-	MinNodes   int      `json:"min_nodes,omitempty"`   // with samples; 0 means 1
+	Window Window   `json:"window"`
+	Users  []string `json:"users"` // name prefixes of users that keep trying
+	// limit on the 99th percentile; 0 means that it is only reported
+	MaxP99     float64 `json:"max_p99_seconds"`
+	MinSamples int     `json:"min_samples,omitempty" sparse:"true"` // a sample is a change at a node; 0 means 1
+	MinNodes   int     `json:"min_nodes,omitempty"`                 // with samples; 0 means 1
 }
 
 // effectSample is one change at one node.

@@ -25,7 +25,7 @@ type HealthCheck struct {
 	// the last 503, or 90 % of them, must contain one of these
 	ReasonContains []string `json:"reason_contains,omitempty"`
 	// less than 80 % of this sampling rate is Inconclusive; 0 means 1
-	MinHz float64 `json:"min_hz,omitempty"`
+	MinHz float64 `json:"min_hz,omitempty" sparse:"true"`
 }
 
 // Values of HealthCheck.Want.

@@ -17,8 +17,8 @@ var kvWrites = []history.Kind{history.Put, history.Create, history.Update, histo
 // KVDurable compares a bucket's content with the acked writes. Each key holds its last acked write,
 // or a later one with an unknown outcome. The workload must not delete keys.
 type KVDurable struct {
-	Target  string `json:"target"`             // the bucket, as in Op.Target
-	MinKeys int    `json:"min_keys,omitempty"` // fewer keys with an acked write are Inconclusive; 0 means 1
+	Target  string `json:"target"`                           // the bucket, as in Op.Target
+	MinKeys int    `json:"min_keys,omitempty" sparse:"true"` // fewer keys with an acked write are Inconclusive; 0 means 1
 	// History is how many revisions of each key the bucket keeps. They must all be there; 0 means that
 	// only the last one is judged.
 	History int `json:"history,omitempty"`
@@ -42,6 +42,12 @@ type bucketState struct {
 
 // Name implements Checker.
 func (KVDurable) Name() string { return "kv-durable" }
+
+func (c KVDurable) headline(r Result) Headline {
+	h := ackedWrites(c.Target, r, "acked_missing", "history_lost")
+	h.Keys = true
+	return h
+}
 
 func (c KVDurable) judge(h *history.History) (judgement, error) {
 	rb, err := drained(h, c.Target)

@@ -27,9 +27,9 @@ import (
 type KVLinearizable struct {
 	Target string `json:"target"` // the bucket, as in Op.Target
 	// fewer keys with OK operations are Inconclusive; 0 means 1
-	Keys           int     `json:"keys,omitempty"`
-	MinOps         int     `json:"min_ops,omitempty"`         // fewer OK operations are Inconclusive; 0 means 1
-	TimeoutSeconds float64 `json:"timeout_seconds,omitempty"` // for the whole search, at most 60; 0 means 20
+	Keys           int     `json:"keys,omitempty" sparse:"true"`
+	MinOps         int     `json:"min_ops,omitempty" sparse:"true"` // fewer OK operations are Inconclusive; 0 means 1
+	TimeoutSeconds float64 `json:"timeout_seconds,omitempty"`       // for the whole search, at most 60; 0 means 20
 	// StaleSeconds, unless it is 0, lets a deposed leader answer reads. They are then not ordered with
 	// the writes, but each must return a value of its key that was replaced no longer than this
 	// before.
@@ -43,6 +43,11 @@ const (
 
 // Name implements Checker.
 func (KVLinearizable) Name() string { return "kv-linearizable" }
+
+// headline counts reused revisions: a bucket gives one out again only if it has lost it.
+func (c KVLinearizable) headline(r Result) Headline {
+	return Headline{Target: c.Target, Keys: true, Lost: r.sum("revision_reused")}
+}
 
 func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 	if c.TimeoutSeconds < 0 || c.TimeoutSeconds > maxSearch {

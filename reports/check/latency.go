@@ -19,7 +19,7 @@ type Latency struct {
 	MaxRatio float64  `json:"max_ratio"`         // of the loaded 99th percentile to the calm one
 	// lower calm figures count as this one, because a ratio of microseconds means nothing
 	FloorMs float64 `json:"floor_ms,omitempty"`
-	MinOps  int     `json:"min_ops,omitempty"` // of each kind in each part; 0 means 100
+	MinOps  int     `json:"min_ops,omitempty" sparse:"true"` // of each kind in each part; 0 means 100
 }
 
 const defaultTimedOps = 100

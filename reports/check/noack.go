@@ -21,10 +21,11 @@ type NoAck struct {
 	Kinds   []string `json:"kinds,omitempty"`
 	Targets []string `json:"targets,omitempty"` // empty means all
 	// only operations on a connection to one of them that lasted until the answer; empty means all
-	Nodes             []string `json:"nodes,omitempty"`
-	MinAttempts       int      `json:"min_attempts,omitempty"`        // fewer operations are Inconclusive; 0 means 1
-	MaxSilenceSeconds float64  `json:"max_silence_seconds,omitempty"` // longest time to an answer; 0 means any time
-	UnchangedAllowed  bool     `json:"unchanged_allowed,omitempty"`   // the answer "nothing to do" (Dup) is no ack
+	Nodes []string `json:"nodes,omitempty"`
+	// fewer operations are Inconclusive; 0 means 1
+	MinAttempts       int     `json:"min_attempts,omitempty" sparse:"true"`
+	MaxSilenceSeconds float64 `json:"max_silence_seconds,omitempty"` // longest time to an answer; 0 means any time
+	UnchangedAllowed  bool    `json:"unchanged_allowed,omitempty"`   // the answer "nothing to do" (Dup) is no ack
 }
 
 // Name implements Checker.

@@ -13,13 +13,14 @@ import (
 // Preconditions tells whether the run did enough to be judged. It never fails: a run that did too
 // little proves nothing against the cluster.
 type Preconditions struct {
-	MinOps    int      `json:"min_ops,omitempty"`    // in the whole record; 0 means 1, and -1 none
-	MinBefore int      `json:"min_before,omitempty"` // OK operations that returned before the first fault was decided
-	MinDuring int      `json:"min_during,omitempty"` // operations invoked while a fault was in force
-	MinAfter  int      `json:"min_after,omitempty"`  // OK operations invoked after the last fault was healed
-	Targets   []string `json:"targets,omitempty"`    // whose operations count; empty means all
-	Marks     []string `json:"marks,omitempty"`      // that the record must have
-	Drained   []string `json:"drained,omitempty"`    // targets with a complete drain
+	MinOps int `json:"min_ops,omitempty" sparse:"true"` // in the whole record; 0 means 1, and -1 none
+	// OK operations that returned before the first fault was decided
+	MinBefore int      `json:"min_before,omitempty" sparse:"true"`
+	MinDuring int      `json:"min_during,omitempty" sparse:"true"` // operations invoked while a fault was in force
+	MinAfter  int      `json:"min_after,omitempty" sparse:"true"`  // OK operations invoked after the last fault was healed
+	Targets   []string `json:"targets,omitempty"`                  // whose operations count; empty means all
+	Marks     []string `json:"marks,omitempty"`                    // that the record must have
+	Drained   []string `json:"drained,omitempty"`                  // targets with a complete drain
 }
 
 // Name implements Checker.

@@ -17,7 +17,7 @@ type PriorityGroup struct {
 	Consumer string `json:"consumer"` // as in Delivery.Consumer
 	Pinned   bool   `json:"pinned"`   // the policy is pinned_client; otherwise it is overflow
 	// messages; fewer are Inconclusive, and so is a consumer that served one client only
-	MinDeliveries int `json:"min_deliveries,omitempty"`
+	MinDeliveries int `json:"min_deliveries,omitempty" sparse:"true"`
 }
 
 // pinGrace is how long messages that were sent under an earlier pin may be under way, in ns.

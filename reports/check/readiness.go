@@ -25,7 +25,7 @@ type HealthTruth struct {
 	Targets      []string `json:"targets,omitempty"`       // of the writes; empty means all
 	GraceSeconds float64  `json:"grace_seconds,omitempty"` // 0 means 5
 	// fewer ready samples in the window are Inconclusive; 0 means 1
-	MinSamples int `json:"min_samples,omitempty"`
+	MinSamples int `json:"min_samples,omitempty" sparse:"true"`
 	MinLogins  int `json:"min_logins,omitempty"` // fewer are Inconclusive, too; 0 means none
 }
 

@@ -18,7 +18,7 @@ type Recreation struct {
 	// is not used again after a request that was not answered.
 	Target string `json:"target"`
 	// streams that were read back and deleted; fewer are Inconclusive; 0 means 1
-	MinStreams int `json:"min_streams,omitempty"`
+	MinStreams int `json:"min_streams,omitempty" sparse:"true"`
 	// MaxSeconds bounds the time until a deleted stream can be created again; 0 means that it is only
 	// reported.
 	MaxSeconds float64 `json:"max_seconds,omitempty"`

@@ -20,7 +20,7 @@ type KeyRemoval struct {
 	// how late a key may expire; 0 means 10 s, an election
 	GraceSeconds float64 `json:"grace_seconds,omitempty"`
 	// fewer removed keys that were read afterwards, of each kind, are Inconclusive; 0 means 1
-	MinEach int `json:"min_each,omitempty"`
+	MinEach int `json:"min_each,omitempty" sparse:"true"`
 }
 
 const (

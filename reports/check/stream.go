@@ -19,9 +19,10 @@ import (
 // It counts sets and searches nothing. The workload must stop before the stream is read back, and
 // retries must stay within the stream's deduplication window.
 type StreamAccounting struct {
-	Target   string `json:"target"`              // the stream, as in Op.Target
-	MinAcked int    `json:"min_acked,omitempty"` // fewer acked messages are Inconclusive; 0 means 1
-	First    uint64 `json:"first,omitempty"`     // first sequence of the stream when it was created; 0 means 1
+	Target   string `json:"target"`                            // the stream, as in Op.Target
+	MinAcked int    `json:"min_acked,omitempty" sparse:"true"` // fewer acked messages are Inconclusive; 0 means 1
+	// first sequence of the stream when it was created; 0 means 1
+	First uint64 `json:"first,omitempty"`
 	// FirstAsConfigured takes a First of 0 from first_seq in the earliest description of the stream.
 	FirstAsConfigured bool `json:"first_as_configured,omitempty"`
 	// MaxMsgs is how many messages the stream keeps, until an Edit changes it; 0 means all. Some must
@@ -67,6 +68,10 @@ type ledger struct {
 
 // Name implements Checker.
 func (StreamAccounting) Name() string { return "stream-accounting" }
+
+func (c StreamAccounting) headline(r Result) Headline {
+	return ackedWrites(c.Target, r, "acked_missing")
+}
 
 func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	rb, err := drainedStream(h, c.Target)

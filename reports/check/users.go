@@ -13,12 +13,12 @@ import (
 // its key logs in at every node. A name belongs to one key. A repeated add changes nothing, and a
 // refused one leaves nothing behind. The final list settles attempts without an answer.
 type Users struct {
-	Prefix       string   `json:"prefix"`                  // of the judged names
-	Logins       Window   `json:"logins"`                  // of the logins after the list was read
-	Nodes        []string `json:"nodes"`                   // where every confirmed user logged in
-	MinConfirmed int      `json:"min_confirmed,omitempty"` // names with a confirmed add; 0 means 1
-	MinConflicts int      `json:"min_conflicts,omitempty"` // adds refused because the name had another key
-	MinAgain     int      `json:"min_again,omitempty"`     // confirmed adds of existing users
+	Prefix       string   `json:"prefix"`                                // of the judged names
+	Logins       Window   `json:"logins"`                                // of the logins after the list was read
+	Nodes        []string `json:"nodes"`                                 // where every confirmed user logged in
+	MinConfirmed int      `json:"min_confirmed,omitempty" sparse:"true"` // names with a confirmed add; 0 means 1
+	MinConflicts int      `json:"min_conflicts,omitempty" sparse:"true"` // adds refused because the name had another key
+	MinAgain     int      `json:"min_again,omitempty" sparse:"true"`     // confirmed adds of existing users
 }
 
 // errConflict is Op.Err of an operation that another client overtook: an add whose name has another

@@ -16,10 +16,10 @@ import (
 // stream. It stays there until the consumers may have taken an ack, leaves it once all have
 // confirmed one, and never comes again to those that did. Only the acks of workers remove jobs.
 type WorkQueue struct {
-	Target   string `json:"target"`              // the stream, as in Op.Target and Delivery.Target
-	MinAcked int    `json:"min_acked,omitempty"` // publishes; fewer are Inconclusive; 0 means 1
+	Target   string `json:"target"`                            // the stream, as in Op.Target and Delivery.Target
+	MinAcked int    `json:"min_acked,omitempty" sparse:"true"` // publishes; fewer are Inconclusive; 0 means 1
 	// fewer jobs with a confirmed double ack are Inconclusive; 0 means 1, -1 means any number
-	MinHandled int `json:"min_handled,omitempty"`
+	MinHandled int `json:"min_handled,omitempty" sparse:"true"`
 	// MaxDeliver is how often the consumer delivers a job. Some jobs must reach it, and some must be
 	// terminated. 0 means that there is no limit.
 	MaxDeliver int `json:"max_deliver,omitempty"`
@@ -30,7 +30,7 @@ type WorkQueue struct {
 	// that there is no limit.
 	MaxMsgs int `json:"max_msgs,omitempty"`
 	// MinRepeats is how many acked jobs must be published again, and be recognized. 0 means none.
-	MinRepeats int `json:"min_repeats,omitempty"`
+	MinRepeats int `json:"min_repeats,omitempty" sparse:"true"`
 	// AfterRestarts demands this also of nodes that were away. nats-server does not do it, see
 	// [queue.repeats].
 	AfterRestarts bool `json:"after_restarts,omitempty"`
@@ -81,6 +81,10 @@ type queue struct {
 
 // Name implements Checker.
 func (WorkQueue) Name() string { return "work-queue" }
+
+func (c WorkQueue) headline(r Result) Headline {
+	return ackedWrites(c.Target, r, "acked_missing", "unacked_missing")
+}
 
 func (c WorkQueue) judge(h *history.History) (judgement, error) {
 	rb, err := drained(h, c.Target)
