@@ -17,7 +17,7 @@ type Converged struct {
 	// control-plane buckets; 0 means 6, -1 means none (plain nats-server)
 	Buckets    int     `json:"buckets,omitempty"`
 	Replicas   int     `json:"replicas,omitempty"`    // 0 means 3
-	Nodes      int     `json:"nodes,omitempty"`       // that must be ready; 0 means 3
+	Nodes      int     `json:"nodes,omitempty"`       // that must be ready, if an event has no members; 0 means 3
 	MaxSeconds float64 `json:"max_seconds,omitempty"` // 0 means that the time is only reported
 }
 
@@ -60,7 +60,7 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		switch {
 		case c.underReplicated(v):
 			wrong, why = under, fmt.Sprintf("the smallest R was %d", v.Replicas)
-		case !v.OK || !v.Current || len(v.Ready) < cmp.Or(c.Nodes, defaultNodes) || c.buckets() > v.Buckets:
+		case !v.OK || !v.Current || len(v.Ready) < cmp.Or(v.Members, c.Nodes, defaultNodes) || c.buckets() > v.Buckets:
 			wrong, why = failed, fmt.Sprintf("ready: %s; all replicas current: %t; %s",
 				orDash(strings.Join(v.Ready, ", ")), v.Current, orDash(v.Why))
 			if c.Buckets >= 0 {

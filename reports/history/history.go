@@ -252,6 +252,7 @@ type Convergence struct {
 	Current   bool     `json:"current"`             // every replica of every stream current, on every node's own word
 	Identical bool     `json:"identical"`           // every node's own copies agree
 	Why       string   `json:"why,omitempty"`       // what was still missing when the wait ended
+	Members int `json:"members,omitempty"` // nodes at that time, where they can change; else 0
 }
 
 // History is a whole run in memory. Slices are in the order of the record, which is the order of

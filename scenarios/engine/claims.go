@@ -4,7 +4,6 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Claim is a claim that must hold.
@@ -29,11 +28,11 @@ func FaultsInForce(r *Run) reports.Claim {
 
 // Converged claims that the cluster converged at every step [Converge].
 func Converged(r *Run) reports.Claim {
-	c := check.Converged{Min: r.Count(KindConverge), Buckets: buckets, Replicas: r.Scenario.Replicas,
-		Nodes: r.Scenario.Size}
+	c := check.Converged{Min: r.Count(KindConverge), Buckets: r.Plan.Server().Buckets(),
+		Replicas: r.Scenario.Replicas, Nodes: r.Scenario.Size}
 	text := "The cluster converged every time: all nodes ready, six buckets with a leader and all replicas, " +
 		"every replica current and identical."
-	if r.Plan.Kind != cluster.Membershipd {
+	if c.Buckets == 0 {
 		c.Buckets = -1
 		text = "The cluster converged every time: all nodes ready, every replica current and identical."
 	}

@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
@@ -45,8 +46,23 @@ func StartLoad(ws ...workload.Workload) Step {
 		}
 		return nil
 	})
-	start.Clients = ws
-	return start
+	return start.withClients(ws)
+}
+
+func (s Step) withClients(ws []workload.Workload) Step {
+	var args verb.Clients
+	for _, scoped := range ws {
+		w, scope := workload.Unwrap(scoped)
+		s.Clients, s.accounts = append(s.Clients, w), append(s.accounts, scope.Account)
+		switch w := w.(type) {
+		case *workload.Streams:
+			args.Publishers = append(args.Publishers, w.Target)
+		case *workload.Described: // it does nothing to the cluster
+		default:
+			args.Others = append(args.Others, w.Name())
+		}
+	}
+	return s.As(StepSpec{Verb: verb.StartClients}.WithArgs(args))
 }
 
 // StopLoad stops all workloads and reads their data back.
@@ -56,7 +72,7 @@ func StopLoad() Step {
 		r.stopRunning()
 		r.drain(ctx, stopped, drainTimeout)
 		return nil
-	})
+	}).As(StepSpec{Verb: verb.ReadBack})
 }
 
 // PauseLoad stops the workloads until [ResumeLoad]. Operations in flight are recorded first.
@@ -65,7 +81,7 @@ func PauseLoad() Step {
 		r.paused = append(r.paused, r.running...)
 		r.stopRunning()
 		return nil
-	})
+	}).As(StepSpec{Verb: verb.PauseClients})
 }
 
 // ResumeLoad continues the workloads that [PauseLoad] stopped.
@@ -76,7 +92,7 @@ func ResumeLoad() Step {
 		}
 		r.paused = nil
 		return nil
-	})
+	}).As(StepSpec{Verb: verb.ResumeClients})
 }
 
 // ReadBack reads the data of the paused workloads back and closes them. It gives up early on a
@@ -89,7 +105,7 @@ func ReadBackWithin(limit time.Duration) Step {
 		r.drain(ctx, r.paused, limit)
 		r.paused = nil
 		return nil
-	})
+	}).As(StepSpec{Verb: verb.ReadBack})
 }
 
 // drain reads data back and closes the workloads. A drain that fails is no error: the history lacks

@@ -29,7 +29,7 @@ func NoUnplannedExit(r *Run) reports.Claim {
 }
 
 func (r *Run) exitChecker() check.Exits {
-	return check.Exits{Membershipd: r.Plan.Kind == cluster.Membershipd}
+	return check.Exits{Membershipd: r.Plan.Server().Promises(cluster.DocumentsExits)}
 }
 
 // ExpectExit announces that later steps make a daemon exit once by itself, as when it must refuse to
@@ -91,7 +91,7 @@ func (r *Run) stopAtEnd(ctx context.Context) {
 }
 
 // endDaemons ends the daemons, and records all their exits. It has its own time limit.
-func (r *Run) endDaemons(ctx context.Context, interrupted bool) {
+func (r *Run) endDaemons(ctx context.Context, cutShort bool) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), check.StopLimit+collectTimeout)
 	defer cancel()
 	switch {
@@ -100,7 +100,7 @@ func (r *Run) endDaemons(ctx context.Context, interrupted bool) {
 		return
 	case r.Scenario.KillAtEnd:
 		r.NotExamined("Whether the servers can stop at the end of the run: they were killed.")
-	case !interrupted:
+	case !cutShort:
 		r.stopAtEnd(ctx)
 	}
 	for _, n := range r.watched {

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -21,9 +21,10 @@ const noopTimeout = 2 * time.Second
 
 // activeFault was injected and is not known to be healed.
 type activeFault struct {
-	fault faults.Fault
-	event string // its name in the history: "left kill[n2]"
-	noop  bool
+	fault   faults.Fault
+	event   string // its name in the history: "left kill[n2]"
+	noop    bool
+	instant bool // an operator action, which nothing heals
 }
 
 // Inject injects a fault into the nodes that on selects, and returns once it is measured in force.
@@ -35,7 +36,8 @@ func Inject(name string, fault faults.Constructor, on faults.Selector) Step {
 func injectStep(name string, fault faults.Constructor, on faults.Selector,
 	do func(ctx context.Context, r *Run) error) Step {
 	kind, _, _ := strings.Cut(fault().Name(), "[")
-	return Step{Name: fmt.Sprintf("inject %s on %s", name, on.Name()), Kind: KindInject, Fault: kind, Do: do}
+	return Step{Name: fmt.Sprintf("inject %s on %s", name, on.Name()), Kind: KindInject, Fault: kind, Do: do,
+		Spec: StepSpec{Verb: kind, Label: name}.aimed(on)}
 }
 
 // Inject is the step [Inject] as a part of another step.
@@ -44,13 +46,14 @@ func (r *Run) Inject(ctx context.Context, name string, fault faults.Constructor,
 	if err != nil {
 		return err
 	}
-	r.Chosen[name] = ids
+	r.choose(name, ids)
 	return r.inject(ctx, name, fault(ids...))
 }
 
 // Heal ends the fault of that name, and returns once it is measured gone.
 func Heal(name string) Step {
-	return Do("heal "+name, func(ctx context.Context, r *Run) error { return r.Heal(ctx, name) })
+	return Do("heal "+name, func(ctx context.Context, r *Run) error { return r.Heal(ctx, name) }).
+		As(StepSpec{Verb: verb.Heal, Of: name})
 }
 
 // Heal is the step [Heal] as a part of another step.
@@ -82,10 +85,15 @@ func (r *Run) healAll(ctx context.Context) {
 }
 
 func (r *Run) inject(ctx context.Context, name string, f faults.Fault) error {
+	return r.activate(ctx, name, &activeFault{fault: f, noop: faults.IsNoop(f)})
+}
+
+func (r *Run) activate(ctx context.Context, name string, a *activeFault) error {
+	a.event = name + " " + a.fault.Name()
 	r.mu.Lock()
-	r.active[name] = &activeFault{fault: f, event: name + " " + f.Name(), noop: faults.IsNoop(f)}
+	r.active[name] = a
 	r.mu.Unlock()
-	err := r.injector.Inject(ctx, f)
+	err := r.injector.Inject(ctx, a.fault)
 	if err != nil {
 		r.forget(name) // the injector has undone what it did
 	}
@@ -132,23 +140,36 @@ func PowerFail(name string, on faults.Selector, keepPercent int) Step {
 		if err != nil {
 			return err
 		}
-		r.Chosen[name] = ids
+		r.choose(name, ids)
 		f := faults.PowerFailure(cluster.PowerLoss{Seed: r.Plan.Rand.Uint64(), KeepPercent: keepPercent})(ids...)
-		err = r.inject(ctx, name, f)
-		if saved := r.bundle.SaveSnapshot("power-"+name, faults.PowerRecord(f)); saved != nil {
-			return fmt.Errorf("save the record of %s: %w", name, saved)
-		}
-		return err
+		return r.injectAndSave(ctx, name, f)
 	})
+}
+
+// injectAndSave injects a fault. For a power failure it saves the list of what was lost.
+func (r *Run) injectAndSave(ctx context.Context, name string, f faults.Fault) error {
+	err := r.inject(ctx, name, f)
+	if lost := faults.PowerRecord(f); lost != nil {
+		if err := r.bundle.SaveSnapshot("power-"+name, lost); err != nil {
+			return fmt.Errorf("save the record of %s: %w", name, err)
+		}
+	}
+	return err
 }
 
 // Choose selects nodes and remembers them under a name, for [Chosen] and [NotChosen].
 func Choose(name string, on faults.Selector) Step {
 	return Do(fmt.Sprintf("choose the %s: %s", name, on.Name()), func(ctx context.Context, r *Run) error {
 		ids, err := r.Select(ctx, on)
-		r.Chosen[name] = ids
+		r.choose(name, ids)
 		return err
-	})
+	}).As(StepSpec{Verb: verb.Choose, Label: name}.aimed(on))
+}
+
+func (r *Run) choose(name string, ids []cluster.NodeID) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.Chosen[name] = ids
 }
 
 // Chosen selects the nodes that the fault of that name hit, or that [Choose] chose.
@@ -178,20 +199,26 @@ func (c chosen) Pick(context.Context, cluster.Cluster, *rand.Rand) ([]cluster.No
 // Select returns the nodes that a selector finds. It waits for a leader if one is asked for and an
 // election is under way.
 func (r *Run) Select(ctx context.Context, on faults.Selector) ([]cluster.NodeID, error) {
+	return r.pick(ctx, on, r.Plan.Rand)
+}
+
+func (r *Run) pick(ctx context.Context, on faults.Selector, rng *rand.Rand) ([]cluster.NodeID, error) {
 	if c, ok := on.(chosen); ok {
+		r.mu.Lock()
 		ids := r.Chosen[c.name]
+		r.mu.Unlock()
 		if len(ids) == 0 {
 			return nil, fmt.Errorf("no earlier step chose nodes under the name %q", c.name)
 		}
 		if c.others {
-			ids = slices.DeleteFunc(cluster.IDs(r.Cluster), func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
+			ids = except(cluster.IDs(r.Cluster), ids)
 		}
 		return ids, nil
 	}
 	var ids []cluster.NodeID
 	var last error
 	err := r.Until(ctx, convergeTimeout, "node that is "+on.Name(), func(ctx context.Context) bool {
-		ids, last = on.Pick(ctx, r.Cluster, r.Plan.Rand)
+		ids, last = on.Pick(ctx, r.Cluster, rng)
 		return last == nil && len(ids) > 0
 	})
 	if err != nil && last != nil {
@@ -216,6 +243,9 @@ func (r *Run) recordFault(stage history.Stage, f faults.Fault, o faults.Observat
 	for _, a := range r.active {
 		if a.fault == f {
 			e.Name, e.Noop = a.event, a.noop
+			if a.instant && stage == history.StageInForce {
+				e.Data["kept"], e.Data["instant"] = true, true
+			}
 		}
 	}
 	r.mu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -33,7 +35,7 @@ func StartUntilFormed() Step {
 			}
 			problem := r.tryCluster(ctx)
 			if ctx.Err() != nil {
-				return fmt.Errorf("interrupted: %w", context.Cause(ctx))
+				return interrupted(ctx)
 			}
 			if problem == "" || try == formTries { // the next step reports what is missing
 				return nil
@@ -43,7 +45,7 @@ func StartUntilFormed() Step {
 				return err
 			}
 		}
-	})
+	}).As(StepSpec{Verb: verb.Form})
 }
 
 // tryCluster returns why the nodes do not form a cluster that can create a replicated stream, or
@@ -86,5 +88,5 @@ const (
 func Inspect(when, stream string) Step {
 	return Do("inspect "+stream+" "+when, func(ctx context.Context, r *Run) error {
 		return r.Env.Inspect(ctx, when, stream, inspectTimeout)
-	})
+	}).As(StepSpec{Verb: verb.Inspect, Label: when, Target: faults.Target{Stream: stream}})
 }

@@ -4,14 +4,15 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -26,9 +27,7 @@ const (
 func AllNodes() []cluster.NodeID { return []cluster.NodeID{"n1", "n2", "n3"} }
 
 // Others lists all nodes but these.
-func Others(ids ...cluster.NodeID) []cluster.NodeID {
-	return slices.DeleteFunc(AllNodes(), func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
-}
+func Others(ids ...cluster.NodeID) []cluster.NodeID { return except(AllNodes(), ids) }
 
 // JoinIDs is a list of nodes for names and texts.
 func JoinIDs(ids []cluster.NodeID) string { return strings.Join(cluster.Names(ids), ", ") }
@@ -40,7 +39,7 @@ func (r *Run) Node(id cluster.NodeID) cluster.Node { return cluster.Find(r.Clust
 func StartAll() Step {
 	return Do("start all nodes", func(ctx context.Context, r *Run) error {
 		return r.eachNode(func(n cluster.Node) error { return r.StartNode(ctx, n.ID()) })
-	})
+	}).As(StepSpec{Verb: verb.Start})
 }
 
 // Start starts nodes in this order, with a pause between two of them.
@@ -49,7 +48,8 @@ func Start(pause time.Duration, ids ...cluster.NodeID) Step {
 	if len(ids) > 1 {
 		name += fmt.Sprintf(", %v apart", pause)
 	}
-	return Do(name, func(ctx context.Context, r *Run) error { return r.startInTurn(ctx, pause, ids) })
+	return Do(name, func(ctx context.Context, r *Run) error { return r.startInTurn(ctx, pause, ids) }).
+		As(StepSpec{Verb: verb.Start, Target: faults.Target{Nodes: ids}, For: faults.Duration(pause)})
 }
 
 func (r *Run) startInTurn(ctx context.Context, pause time.Duration, ids []cluster.NodeID) error {
@@ -94,7 +94,7 @@ func (r *Run) setLastStart() {
 func StopAll(sig syscall.Signal) Step {
 	return Do("stop all nodes with "+signalName(sig), func(ctx context.Context, r *Run) error {
 		return r.stopAll(ctx, sig)
-	})
+	}).As(StepSpec{Verb: map[syscall.Signal]string{syscall.SIGKILL: verb.KillAll, syscall.SIGTERM: verb.StopAll}[sig]})
 }
 
 func (r *Run) stopAll(ctx context.Context, sig syscall.Signal) error {

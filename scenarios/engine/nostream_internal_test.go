@@ -24,6 +24,7 @@ type monitoredNode struct {
 	url string
 }
 
+func (c monitored) Spec() cluster.Spec               { return cluster.Spec{} }
 func (c monitored) Nodes() []cluster.Node            { return []cluster.Node{c.node} }
 func (n monitoredNode) ID() cluster.NodeID           { return "n1" }
 func (n monitoredNode) Endpoints() cluster.Endpoints { return cluster.Endpoints{Monitor: n.url} }

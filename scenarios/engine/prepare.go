@@ -7,6 +7,7 @@ import (
 	"io"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -28,11 +29,12 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 		kind = cluster.NATSServer
 	}
 	steps := s.Steps(NewPlan(s, kind, set.Seed, set.Full, set.Random))
-	ok = len(steps) > 2 && steps[0].Name == StartAll().Name &&
+	ok = len(steps) > 2 && steps[0].Spec.Verb == verb.Start && len(steps[0].Spec.Target.Nodes) == 0 &&
 		(steps[1].Kind == KindConverge || steps[2].Kind == KindConverge)
 	replicas, sync := cmp.Or(s.Replicas, defaultReplicas), cmp.Or(s.Sync, set.Sync, "always")
 	return Preparation{s.Control, s.Upgrade, s.TLS, replicas, sync},
-		ok && len(s.FirstAdmins) == 0 && !s.Hosts && s.Size == 0 && s.Spare == 0 && !s.SecondSite && s.Config == nil
+		ok && len(s.FirstAdmins) == 0 && !s.Hosts && s.Size == 0 && s.Spare == 0 && !s.SecondSite && s.Config == nil &&
+			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0
 }
 
 // Prepared is a cluster that has converged, before the scenario is known that uses it.

@@ -20,11 +20,17 @@ type Progress struct {
 	OK       int64   `json:"ok"`
 	Done     string  `json:"done,omitempty"` // the verdict
 	Why      string  `json:"why,omitempty"`
+
+	// Verb and Label are those of the current step, see [StepSpec]. Phase is for people.
+	Verb  string `json:"verb,omitempty"`
+	Label string `json:"label,omitempty"`
 }
 
-func (r *Run) setPhase(p string) {
+func (r *Run) setPhase(p string) { r.setStep(Step{Name: p}) }
+
+func (r *Run) setStep(s Step) {
 	r.mu.Lock()
-	r.phase = p
+	r.current = s
 	r.mu.Unlock()
 	r.emit("", "")
 }
@@ -56,7 +62,7 @@ func (r *Run) emit(done, why string) {
 	p.Ops, p.OK = r.Rec.Counts()
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	p.Phase = r.phase
+	p.Phase, p.Verb, p.Label = r.current.Name, r.current.Spec.Verb, r.current.Spec.Label
 	p.Fault = strings.Join(slices.Sorted(maps.Keys(r.active)), ", ")
 	r.Settings.Progress(p)
 }

@@ -71,7 +71,7 @@ type Run struct {
 	stopSupervisors context.CancelFunc // nil while none runs
 
 	mu        sync.Mutex
-	phase     string
+	current   Step // or only the name of what the engine does
 	active    map[string]*activeFault
 	lastStart time.Time // of a daemon, also by a supervisor or by healing a fault
 
@@ -240,29 +240,16 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	}
 }
 
-// allSteps reports whether every step ran.
-func (r *Run) allSteps(ctx context.Context) bool {
-	for _, s := range r.Steps {
-		if !r.step(ctx, s) {
-			return false
-		}
-	}
-	return true
-}
-
 // step reports whether the next step may follow. An interrupted run is the harness's failure,
 // whatever the step returned: a wait that was cut short looks like a cluster that does not answer.
 func (r *Run) step(ctx context.Context, s Step) bool {
-	if s.Kind != KindMark { // a mark takes no time
-		r.setPhase(s.Name)
-	}
-	r.Rec.Event(history.Event{Kind: "phase", Name: s.Name})
+	r.begin(s)
 	err := ctx.Err()
 	if err == nil {
 		err = doStep(ctx, r, s)
 	}
 	if ctx.Err() != nil {
-		err = fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		err = interrupted(ctx)
 	}
 	switch {
 	case errors.Is(err, ErrClusterFailed):
@@ -272,6 +259,8 @@ func (r *Run) step(ctx context.Context, s Step) bool {
 	}
 	return err == nil
 }
+
+func interrupted(ctx context.Context) error { return fmt.Errorf("interrupted: %w", context.Cause(ctx)) }
 
 // doStep turns a panic into an error: the evidence so far is worth more than the remaining steps.
 func doStep(ctx context.Context, r *Run, s Step) (err error) {
@@ -299,7 +288,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 		RunID: set.RunID, Name: s.Name, Build: first, Replicas: s.Replicas, Sync: cmp.Or(s.Sync, set.Sync),
 		AdminKey: id.Public(), PlainText: set.PlainText && !s.TLS || s.Config != nil && !s.Config.TLS(), SeedFile: seed,
 		FullHealth: set.FullHealth,
-		Size:       s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config,
+		Size:       s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: set.Builds,
 		Partition: slices.Contains(s.Needs, cluster.CapPartition),
 	}
 	if s.SecondSite {
@@ -311,11 +300,16 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	if set.Backend.Capabilities().Missing(cluster.CapPowerFail) == "" {
 		spec.PowerFS = s.PowerFS
 	}
+	users, err := addUsers(&spec, s.accounts(r.Steps))
+	if err != nil {
+		return err
+	}
 	c, err := set.Backend.NewCluster(ctx, spec)
 	if err != nil {
 		return err
 	}
 	r.useCluster(c, id)
+	r.Env.Users = users
 	return nil
 }
 

@@ -8,9 +8,9 @@
 //	          seal ──> judge ──> report     evidence, verdict
 //
 // A [Scenario] is a value. Its steps come from the functions of this package ([StartAll], [Inject],
-// [Converge], ...) or are its own ([Do]). Its claims are judged from the recorded history, after
-// the cluster is gone. Package traffic has the usual workloads and the claims about them; package
-// enginetest checks a scenario without a cluster.
+// [Converge], ...), from data ([Compile]), or are its own ([Do]). Its claims are judged from the
+// recorded history, after the cluster is gone. Package traffic has the usual workloads and the claims
+// about them; package enginetest checks a scenario without a cluster.
 package engine
 
 import (
@@ -18,6 +18,7 @@ import (
 	"fmt"
 	"hash/fnv"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -68,7 +69,8 @@ type Scenario struct {
 	Topology cluster.Topology
 	// Builds are those that nodes and steps name, such as "v2.14.3". The runner puts them into Settings.Builds.
 	Builds []string
-	// Accounts are those besides the usual one in which clients or steps work.
+	// Accounts are those besides the usual one in which clients or steps work; see [workload.Scope]. The
+	// engine adds the accounts of [workload.In] and of operator actions.
 	Accounts []string
 
 	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them
@@ -85,6 +87,15 @@ type Scenario struct {
 
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
 	Command func(set Settings) string
+}
+
+// Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.
+func (s Scenario) Layout() cluster.Topology {
+	spec := cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}
+	if s.SecondSite {
+		spec.Spare, spec.SiteKey = len(SecondSite()), []byte{} // the layout is the same for every key
+	}
+	return spec.Layout()
 }
 
 // Variant tells the bundle of a negative control from the others.
@@ -105,11 +116,26 @@ type Plan struct {
 	Rand *rand.Rand // draws victims, orders and times; only steps in sequence may use it
 	Full bool       // every case instead of a sample
 	RandomFaults
+
+	Topology cluster.Topology // see [Scenario.Layout]
+}
+
+// Server describes the program under test.
+func (p *Plan) Server() cluster.Server { return p.Kind.Server() }
+
+// Nodes lists the nodes that are members at the start.
+func (p *Plan) Nodes() []cluster.NodeID { return cluster.Spec{Topology: p.Topology}.Layout().Members() }
+
+// Others lists the nodes of [Plan.Nodes] but these.
+func (p *Plan) Others(ids ...cluster.NodeID) []cluster.NodeID { return except(p.Nodes(), ids) }
+
+func except(all, ids []cluster.NodeID) []cluster.NodeID {
+	return slices.DeleteFunc(all, func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
 }
 
 // ShuffledNodes lists the nodes in an order that the seed chooses.
 func (p *Plan) ShuffledNodes() []cluster.NodeID {
-	ids := AllNodes()
+	ids := p.Nodes()
 	p.Rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 	return ids
 }
@@ -123,8 +149,11 @@ type Step struct {
 	Fault   string
 	Clients []workload.Workload
 
-	// Spec is the step as data. Its Verb is "" for a step that only a Go scenario has.
+	// Spec is the step as data. Its Verb is "" for a step that [Do] has made.
 	Spec StepSpec
+
+	follows  bool     // on a time line it waits for the step before it
+	accounts []string // of its clients
 }
 
 // StepKind tells apart the steps that claims refer to or count.
@@ -150,7 +179,8 @@ func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, random Rando
 	h := fnv.New64a()
 	_, _ = fmt.Fprintf(h, "%s/%s/%d", s.Name, s.Variant(), seed) // a hash accepts every write
 	own := h.Sum64()
-	return &Plan{Kind: kind, Seed: own, Rand: rand.New(rand.NewPCG(own, seed)), Full: full, RandomFaults: random}
+	return &Plan{Kind: kind, Seed: own, Rand: rand.New(rand.NewPCG(own, seed)), Full: full, RandomFaults: random,
+		Topology: s.Layout()}
 }
 
 // Applies returns why a scenario cannot run against this kind of build with these capabilities, or

@@ -8,8 +8,10 @@ import (
 	"net/http"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -23,7 +25,6 @@ const (
 	untilEvery      = 50 * time.Millisecond
 	convergePoll    = 100 * time.Millisecond // of a run with all operations
 
-	buckets         = 6 // of membershipd's control plane
 	defaultReplicas = 3
 )
 
@@ -33,7 +34,7 @@ func Hold(what string, d time.Duration) Step {
 	return Do(fmt.Sprintf("%s for %v", what, d), func(ctx context.Context, _ *Run) error {
 		await.Sleep(ctx, d)
 		return ctx.Err()
-	})
+	}).As(StepSpec{Verb: verb.Wait, Label: what, For: faults.Duration(d)})
 }
 
 // Mark names a moment. Claims refer to the time between two marks, see [Window].
@@ -41,7 +42,7 @@ func Mark(name string) Step {
 	return Step{Name: "mark " + name, Kind: KindMark, Do: func(_ context.Context, r *Run) error {
 		r.Rec.Mark(name)
 		return nil
-	}}
+	}}.As(StepSpec{Verb: verb.Mark, Label: name})
 }
 
 // Until polls a condition. If it does not become true in time the error is [ErrClusterFailed]; what
@@ -76,7 +77,7 @@ func MoreOpsWithin(n int64, limit time.Duration) Step {
 			return nil
 		}
 		return err
-	})
+	}).As(StepSpec{Verb: verb.WaitOps}.WithArgs(verb.Count{Count: int(n)}))
 }
 
 // MoreWrites waits until n more writes to one target, such as a stream, have succeeded.
@@ -86,7 +87,7 @@ func MoreWrites(target string, n int) Step {
 		return r.Until(ctx, opsTimeout, fmt.Sprintf("%d successful writes to %s", n, target), func(context.Context) bool {
 			return r.written(target)-before >= n
 		})
-	})
+	}).As(StepSpec{Verb: verb.WaitOps, Target: faults.Target{Stream: target}}.WithArgs(verb.Count{Count: n}))
 }
 
 func (r *Run) written(target string) (n int) {
@@ -112,7 +113,7 @@ func WaitReady(limit time.Duration, ids ...cluster.NodeID) Step {
 			}
 			return true
 		})
-	})
+	}).As(StepSpec{Verb: verb.WaitReady, Target: faults.Target{Nodes: ids}, For: faults.Duration(limit)})
 }
 
 // WaitHealthy waits until every node's /healthz is 200. The steps continue if that does not happen:
@@ -129,7 +130,7 @@ func WaitHealthy() Step {
 			return nil
 		}
 		return err
-	})
+	}).As(StepSpec{Verb: verb.WaitHealthy})
 }
 
 // Converge waits until the cluster has converged: all nodes ready, every bucket led and replicated,
@@ -150,15 +151,13 @@ func ConvergeFromNow(when string) Step {
 }
 
 func convergeStep(when string, do func(ctx context.Context, r *Run) error) Step {
-	return Step{Name: "converge: " + when, Kind: KindConverge, Do: do}
+	return Step{Name: "converge: " + when, Kind: KindConverge, Do: do, Spec: StepSpec{Verb: verb.Converge, Label: when}}
 }
 
 // Converge is the step [Converge] as a part of another step.
 func (r *Run) Converge(ctx context.Context, when string) error {
-	want := observe.Want{}
-	if r.Plan.Kind == cluster.Membershipd {
-		want = observe.Want{Buckets: buckets, Replicas: cmp.Or(r.replicas, r.Scenario.Replicas, defaultReplicas)}
-	}
+	want := observe.Want{Buckets: r.Plan.Server().Buckets(),
+		Replicas: cmp.Or(r.replicas, r.Scenario.Replicas, defaultReplicas)}
 	r.mu.Lock()
 	began := r.lastStart
 	r.mu.Unlock()
@@ -192,7 +191,7 @@ func Settle(when string, limit time.Duration) Step {
 	return Do(fmt.Sprintf("settle for up to %v: %s", limit, when), func(ctx context.Context, r *Run) error {
 		_, err := r.WaitConverged(ctx, when, limit)
 		return err
-	})
+	}).As(StepSpec{Verb: verb.Settle, Label: when, For: faults.Duration(limit)})
 }
 
 // WaitConverged is the step [Settle] as a part of another step. It returns whether the cluster
@@ -212,11 +211,14 @@ func (r *Run) waitConverged(
 	}
 	p := observe.WaitConverged(limited, r.Cluster, want)
 	if ctx.Err() != nil {
-		return p, fmt.Errorf("interrupted: %w", context.Cause(ctx))
+		return p, interrupted(ctx)
 	}
 	c := history.Convergence{
 		OK: p.OK, Seconds: time.Since(began).Seconds(), Ready: p.Ready, Buckets: p.Buckets, Replicas: p.Replicas,
 		Current: p.Current, Identical: p.Identical, Why: p.Why,
+	}
+	if len(r.Scenario.Topology.Clusters) > 0 {
+		c.Members = len(r.Cluster.Nodes())
 	}
 	if !p.Bootstrapped.IsZero() {
 		c.Bootstrap = p.Bootstrapped.Sub(began).Seconds()

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -30,7 +29,7 @@ const (
 
 	strandedSeconds = 15
 
-	// The names of steps and measurements begin with one of these.
+	// The names of steps and measurements begin with one of these. The first two are their verbs too.
 	succeeds = "run: "    // a command that must succeed
 	refuses  = "refuse: " // a command that must fail
 	checked  = "check: "  // what was found on the hosts
@@ -135,9 +134,9 @@ func claims(r *engine.Run) []reports.Claim {
 			"nodes-end"}})...)
 }
 
-func countSteps(r *engine.Run, prefix string) (n int) {
+func countSteps(r *engine.Run, verb string) (n int) {
 	for _, s := range r.Steps {
-		if strings.HasPrefix(s.Name, prefix) {
+		if s.Spec.Verb == verb {
 			n++
 		}
 	}
@@ -152,7 +151,7 @@ func (w *workstation) run(what string, do func(ctx context.Context) (exit int, e
 			err = engine.ClusterFailed(fmt.Errorf("%s: exit code %d: %s", what, exit, w.outputEnd()))
 		}
 		return err
-	})
+	}).As(engine.StepSpec{Verb: succeeds, Label: what})
 }
 
 // refuse is a command that must fail.
@@ -160,7 +159,7 @@ func (w *workstation) refuse(what string, do func(ctx context.Context) (exit int
 	return engine.Do(refuses+what, func(ctx context.Context, r *engine.Run) error {
 		_, err := w.measureExit(ctx, r, refuses+what, do)
 		return err
-	})
+	}).As(engine.StepSpec{Verb: refuses, Label: what})
 }
 
 func (w *workstation) measureExit(ctx context.Context, r *engine.Run, name string,

@@ -3,7 +3,6 @@ package enginetest
 import (
 	"encoding/json"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/coverage"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -151,7 +151,7 @@ func (p plan) checkMarks() {
 		if s.Kind != engine.KindMark {
 			continue
 		}
-		mark := strings.TrimPrefix(s.Name, "mark ")
+		mark := s.Spec.Label
 		if _, twice := at[mark]; twice {
 			p.errorf("mark %q is written twice; claims see the first only", mark)
 		}
@@ -223,20 +223,19 @@ func (p plan) checkBounds() {
 	}
 }
 
-var holdTime = regexp.MustCompile(` for ([0-9.]+[hmsµn]+[0-9hms.]*)(,|$)`)
-
 // lasts is the shortest duration of a window. It is unknown if the window has steps of the
 // scenario's own.
 func (p plan) lasts(w check.Window) (d time.Duration, known bool) {
-	names := p.StepNames()
-	for _, s := range p.Steps[slices.Index(names, "mark "+w.From):slices.Index(names, "mark "+w.To)] {
-		if m := holdTime.FindStringSubmatch(s.Name); m != nil {
-			one, err := time.ParseDuration(m[1])
-			if err != nil {
-				p.t.Fatalf("the step %q: %v", s.Name, err)
-			}
-			d += one
-		} else if s.Kind == "" && !strings.HasPrefix(s.Name, "heal ") && !strings.HasPrefix(s.Name, "wait for ") {
+	mark := func(name string) int {
+		return slices.IndexFunc(p.Steps, func(s engine.Step) bool { return s.Spec.Verb == verb.Mark && s.Spec.Label == name })
+	}
+	for _, s := range p.Steps[mark(w.From):mark(w.To)] {
+		switch {
+		case s.Spec.At != nil:
+			return 0, false
+		case s.Spec.Verb == verb.Wait:
+			d += time.Duration(s.Spec.For)
+		case s.Kind == "" && s.Spec.Verb != verb.Heal && s.Spec.Verb != verb.WaitOps:
 			return 0, false
 		}
 	}

@@ -17,7 +17,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -47,7 +46,7 @@ func (b *Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cl
 		return nil, err
 	}
 	c := &Cluster{spec: spec}
-	for _, id := range engine.AllNodes() {
+	for _, id := range spec.Layout().Members() {
 		n := &Node{id: id, Ready: true}
 		n.server = httptest.NewServer(n)
 		c.Members = append(c.Members, n)

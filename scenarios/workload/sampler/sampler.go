@@ -81,7 +81,7 @@ func (w *Health) Run(ctx context.Context, e *workload.Env) error {
 	}
 	var wg sync.WaitGroup
 	// a seed file is refused if there are users already
-	if s := e.Cluster.Spec(); s.Build.Kind == cluster.Membershipd && s.SeedFile == nil {
+	if s := e.Cluster.Spec(); s.Build.Kind.Server().HasControlAPI() && s.SeedFile == nil {
 		wg.Go(func() { w.addUser(ctx, e) })
 	}
 	for _, p := range probes {

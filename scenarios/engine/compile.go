@@ -1,0 +1,190 @@
+package engine
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/verb"
+)
+
+// StepError is a mistake in one of the specs that [Compile] was given.
+type StepError struct {
+	Index int // of the spec, from 0
+	Err   error
+}
+
+// Error counts steps from 1.
+func (e *StepError) Error() string { return fmt.Sprintf("step %d: %v", e.Index+1, e.Err) }
+
+// Unwrap returns the mistake.
+func (e *StepError) Unwrap() error { return e.Err }
+
+// Compile makes steps of their data. Its error is a [*StepError]. It does not know the topology: see
+// [faults.Definition.Check].
+//
+// A fault is injected, held for For, and healed. If a later step heals it, it lasts until then. An
+// operator action that is [faults.Instant] is done once. With the role "each" all that happens to one
+// node after the other. A fault without a label is called fault-N-VERB. Its victims depend on its label
+// and the plan's seed, and not on the other steps.
+//
+// The engine's own verbs are wait, wait-ops, wait-healthy, converge, settle, mark, choose, heal, start,
+// kill-all, stop-all, pause-clients and resume-clients. Compile adds no wait for convergence by itself.
+func Compile(specs []StepSpec) ([]Step, error) {
+	c := compiler{specs: specs, labels: map[string]labelled{}}
+	var all []Step
+	for i, s := range specs {
+		steps, err := c.compile(i, s)
+		if err != nil {
+			return nil, &StepError{i, err}
+		}
+		all = append(all, steps...)
+	}
+	return all, nil
+}
+
+type compiler struct {
+	specs  []StepSpec
+	labels map[string]labelled
+}
+
+// labelled is what later steps may do with a label.
+type labelled struct{ hasNodes, inForce bool }
+
+// validLabel is for labels that become words in the history, and names of files.
+var validLabel = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
+
+func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
+	switch {
+	case s.For < 0 || s.At != nil && *s.At < 0:
+		return nil, errors.New("a time must not be negative")
+	case s.Of != "" && !c.labels[s.Of].hasNodes:
+		return nil, fmt.Errorf("no earlier step with the label %q has hit or chosen nodes", s.Of)
+	case s.Of != "" && (s.Target.Role != "" || len(s.Target.Nodes) > 0):
+		return nil, fmt.Errorf("%s aims both at %s and at the nodes of %s: choose one", s.Verb, s.Target, s.Of)
+	}
+	if d, ok := faults.Lookup(s.Verb); ok {
+		s.Label = cmp.Or(s.Label, c.newLabel(i, s.Verb))
+		return c.fault(d, s, c.specs[i+1:])
+	}
+	step, err := c.own(i, s)
+	step.Spec.At = s.At
+	return []Step{step}, err
+}
+
+func (c *compiler) newLabel(i int, name string) string {
+	label := fmt.Sprintf("fault-%d-%s", i+1, name)
+	for slices.ContainsFunc(c.specs, func(s StepSpec) bool { return s.Label == label }) {
+		label += "-2"
+	}
+	return label
+}
+
+func (c *compiler) define(label string, l labelled) error {
+	if !validLabel.MatchString(label) {
+		return fmt.Errorf("%q cannot label a step: use up to 100 letters, digits, '.', '-' and '_'", label)
+	}
+	if _, taken := c.labels[label]; taken {
+		return fmt.Errorf("two steps have the label %s", label)
+	}
+	c.labels[label] = l
+	return nil
+}
+
+func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]Step, error) {
+	healedLater := slices.ContainsFunc(later, func(l StepSpec) bool { return l.Verb == verb.Heal && l.Of == s.Label })
+	each := d.On == faults.OnNodes && s.Target.Role == faults.RoleEach
+	switch instant := d.Has(faults.Instant); {
+	case instant && (s.For > 0 || healedLater):
+		return nil, fmt.Errorf("%s is done once and stays done: it has no duration, and nothing heals it", d.Name)
+	case healedLater && (s.For > 0 || each):
+		return nil, fmt.Errorf("%s heals by itself, and a later step heals it too: choose one", s.Label)
+	case s.Of != "" && d.On != faults.OnNodes:
+		return nil, fmt.Errorf("%s does not aim at nodes, so it cannot take those of %s", d.Name, s.Of)
+	}
+	if _, err := d.Make(faults.Call{Target: s.Target, Args: s.Args}); err != nil {
+		return nil, err
+	}
+	if err := c.define(s.Label, labelled{hasNodes: d.On == faults.OnNodes, inForce: healedLater}); err != nil {
+		return nil, err
+	}
+	switch {
+	case each:
+		return []Step{eachStep(d, s)}, nil
+	case healedLater:
+		return []Step{actionStep(d, s)}, nil
+	}
+	return actionSteps(d, s), nil
+}
+
+// own compiles one of the engine's verbs.
+func (c *compiler) own(i int, s StepSpec) (Step, error) {
+	switch s.Verb {
+	case verb.Mark:
+		if s.Label == "" {
+			return Step{}, errors.New("a mark needs a label")
+		}
+		return Mark(s.Label), nil
+	case verb.Choose:
+		return Choose(s.Label, s.selector()), c.define(s.Label, labelled{hasNodes: true})
+	case verb.Heal:
+		if !c.labels[s.Of].inForce {
+			return Step{}, fmt.Errorf("no fault with the label %q is in force", s.Of)
+		}
+		c.labels[s.Of] = labelled{hasNodes: true}
+		return Heal(s.Of), nil
+	}
+	step, err := waitOrControl(s, cmp.Or(s.Label, fmt.Sprintf("step %d", i+1)))
+	switch {
+	case err != nil:
+		return step, err
+	case s.At != nil && s.Verb != verb.Wait:
+		return step, fmt.Errorf("%s waits for the steps before it, so it cannot have a time", s.Verb)
+	case s.Of != "" || s.For != step.Spec.For:
+		return step, fmt.Errorf("%s takes neither a duration nor the nodes of another step", s.Verb)
+	}
+	return step, nil
+}
+
+// waitOrControl compiles the verbs that no other step refers to.
+func waitOrControl(s StepSpec, when string) (Step, error) {
+	switch s.Verb {
+	case verb.Wait:
+		return Hold(cmp.Or(s.Label, "wait"), time.Duration(s.For)), nil
+	case verb.WaitOps:
+		var n verb.Count
+		if err := json.Unmarshal(s.Args, &n); err != nil || n.Count < 1 {
+			return Step{}, fmt.Errorf("%s needs a count of 1 or more", s.Verb)
+		}
+		if s.Target.Stream != "" {
+			return MoreWrites(s.Target.Stream, n.Count), nil
+		}
+		return MoreOps(int64(n.Count)), nil
+	case verb.WaitHealthy:
+		return WaitHealthy(), nil
+	case verb.Converge:
+		return Converge(when), nil
+	case verb.Settle:
+		return Settle(when, time.Duration(s.For)), nil
+	case verb.Start:
+		if len(s.Target.Nodes) == 0 {
+			return StartAll(), nil
+		}
+		return Start(time.Duration(s.For), s.Target.Nodes...), nil
+	case verb.KillAll:
+		return StopAll(syscall.SIGKILL), nil
+	case verb.StopAll:
+		return StopAll(syscall.SIGTERM), nil
+	case verb.PauseClients:
+		return PauseLoad(), nil
+	case verb.ResumeClients:
+		return ResumeLoad(), nil
+	}
+	return Step{}, fmt.Errorf("%q is no fault, no operator action and no verb of the engine", s.Verb)
+}

@@ -1,0 +1,144 @@
+package engine_test
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+func specs(t *testing.T, list string) (specs []engine.StepSpec) {
+	t.Helper()
+	if err := json.Unmarshal([]byte("["+list+"]"), &specs); err != nil {
+		t.Fatal(err)
+	}
+	return specs
+}
+
+func compile(t *testing.T, list string) []engine.Step {
+	t.Helper()
+	steps, err := engine.Compile(specs(t, list))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return steps
+}
+
+// played runs steps, and returns those that the history has.
+func played(t *testing.T, steps ...engine.Step) (names []string, chosen map[string][]cluster.NodeID) {
+	t.Helper()
+	read := engine.Do("read", func(_ context.Context, r *engine.Run) error {
+		chosen = r.Chosen
+		r.Rec.Last(func(h *history.History) {
+			for _, e := range h.Events {
+				if s, _ := engine.RecordedStep(e); s.Verb != "" {
+					names = append(names, s.String())
+				}
+			}
+		})
+		return nil
+	})
+	got := execute(t, &enginetest.Backend{T: t}, append(steps, read, engine.Hold("health polls", enginetest.Soon))...)
+	if got.Status != reports.StatusPass {
+		t.Fatalf("the status is %s: %s", got.Status, got.Why)
+	}
+	return names[2:], chosen // after the first mark and the start
+}
+
+func TestCompileRefuses(t *testing.T) {
+	const kill = `{"verb":"kill","label":"a"},`
+	for list, want := range map[string]string{
+		`{"verb":"kil"}`:                                                  `step 1: "kil" is no fault`,
+		`{"verb":"kill","for":"-1s"}`:                                     "negative",
+		`{"verb":"kill","args":{"hard":true}}`:                            "hard",
+		`{"verb":"kill","label":"../a"}`:                                  "cannot label",
+		`{"verb":"kill","of":"a"}`:                                        `no earlier step with the label "a"`,
+		`{"verb":"converge","at":"1s"}`:                                   "cannot have a time",
+		`{"verb":"converge","for":"1s"}`:                                  "neither a duration",
+		`{"verb":"wait-ops"}`:                                             "needs a count",
+		`{"verb":"heal"}`:                                                 "is in force",
+		kill + `{"verb":"stop","label":"a"}`:                              "step 2: two steps have the label a",
+		kill + `{"verb":"stop","of":"a","target":{"role":"all"}}`:         "choose one",
+		kill + `{"verb":"heal","of":"a"},{"verb":"heal","of":"a"}`:        "step 3: no fault",
+		`{"verb":"kill","label":"a","for":"1s"},{"verb":"heal","of":"a"}`: "heals by itself",
+	} {
+		var mistake *engine.StepError
+		if _, err := engine.Compile(specs(t, list)); !errors.As(err, &mistake) || !strings.Contains(err.Error(), want) {
+			t.Errorf("%s: %v, want %q", list, err, want)
+		}
+	}
+}
+
+// TestStepsAreData compiles the data that steps carry, and gets the same steps.
+func TestStepsAreData(t *testing.T) {
+	steps := compile(t, `{"verb":"start"},{"verb":"converge","label":"first start"},{"verb":"mark","label":"a"},
+		{"verb":"choose","label":"a","target":{"role":"leader","stream":"ORDERS"}},{"verb":"kill","of":"a","for":"2s"},
+		{"verb":"wait-ops","args":{"count":5}},{"verb":"kill-all"},{"verb":"start","target":{"nodes":["n2","n1"]},"for":"1s"},
+		{"verb":"settle","for":"1m"},{"verb":"pause-clients"},{"verb":"resume-clients"},{"verb":"wait-healthy"}`)
+	var data []engine.StepSpec
+	for _, s := range steps {
+		data = append(data, s.Spec)
+	}
+	again, err := engine.Compile(data)
+	if err != nil || !slices.EqualFunc(steps, again, func(a, b engine.Step) bool { return a.Name == b.Name }) {
+		t.Errorf("%v gives %v (%v)", data, again, err)
+	}
+}
+
+func TestPlayedSteps(t *testing.T) {
+	for name, c := range map[string]struct{ list, want string }{
+		"a fault is held and healed": {`{"verb":"kill","label":"a","target":{"nodes":["n2"]},"for":"1ms"}`,
+			"kill on n2; wait for 1ms; heal on the nodes of a"},
+		"a later step heals": {`{"verb":"kill","label":"a"},{"verb":"wait","for":"1ms"},{"verb":"heal","of":"a"}`,
+			"kill; wait for 1ms; heal on the nodes of a"},
+		"each": {`{"verb":"stop","label":"a","target":{"role":"each"}}`,
+			"stop on each; stop on n1; heal on the nodes of a-n1; converge; stop on n2; heal on the nodes of a-n2; " +
+				"converge; stop on n3; heal on the nodes of a-n3"},
+		"a time line waits for the step that it heals": {
+			`{"verb":"kill","label":"a","at":"20ms"},{"verb":"heal","of":"a","at":"0s"},{"verb":"mark","label":"m"}`,
+			"kill at 20ms; heal on the nodes of a at 0s; mark"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			if got, _ := played(t, compile(t, c.list)...); strings.Join(got, "; ") != c.want {
+				t.Errorf("the history has %q", got)
+			}
+		})
+	}
+}
+
+func TestStepAimsAtTheNodesOfAnother(t *testing.T) {
+	_, chosen := played(t, compile(t, `{"verb":"kill","label":"a","target":{"role":"majority"}},
+		{"verb":"stop","label":"b","of":"a"}`)...)
+	if len(chosen["a"]) != 2 || !slices.Equal(chosen["a"], chosen["b"]) {
+		t.Errorf("the steps hit %v", chosen)
+	}
+}
+
+func TestSlowStepDelaysNoOther(t *testing.T) {
+	steps, second := compile(t, `{"verb":"wait","at":"0s"},{"verb":"wait","at":"1ms"}`), make(chan struct{})
+	steps[0].Do = func(context.Context, *engine.Run) error {
+		select {
+		case <-second:
+			return nil
+		case <-time.After(time.Minute):
+			return errors.New("the second step has not begun")
+		}
+	}
+	steps[1].Do = func(context.Context, *engine.Run) error { close(second); return nil }
+	played(t, steps...)
+}
+
+func TestFailureEndsTheTimeLine(t *testing.T) {
+	steps := compile(t, `{"verb":"wait","at":"0s"},{"verb":"kill","at":"1h"}`)
+	steps[0].Do = burn().Do
+	execute(t, &enginetest.Backend{T: t}, steps...).WantInconclusive(t, onFire)
+}
