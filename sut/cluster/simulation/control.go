@@ -24,6 +24,7 @@ var controls = func() map[string]handler {
 		handle(control.State, (*Machine).state),
 		handle(control.Exits, func(m *Machine, _ agent.None) ([]cluster.Exit, error) { return m.exits, nil }),
 		handle(control.Signal, (*Machine).signalProgram),
+		handle(control.Address, func(m *Machine, _ agent.None) (string, error) { return m.IP(), nil }),
 		handle(control.Relocate, (*Machine).relocate),
 		handle(control.PowerFail, (*Machine).powerFail),
 		handle(control.PowerState, func(m *Machine, _ agent.None) (cluster.PowerState, error) { return m.Disk.State(), nil }),

@@ -19,6 +19,7 @@ const (
 	State      agent.Method[agent.None, cluster.State]            = "state" // without Started
 	Exits      agent.Method[agent.None, []cluster.Exit]           = "exits"
 	Signal     agent.Method[syscall.Signal, agent.None]           = "signal-program"
+	Address    agent.Method[agent.None, string]                   = "address"
 	Relocate   agent.Method[agent.None, string]                   = "relocate" // returns the new address
 	PowerFail  agent.Method[cluster.PowerLoss, cluster.Dropped]   = "power-fail"
 	PowerState agent.Method[agent.None, cluster.PowerState]       = "power-state"

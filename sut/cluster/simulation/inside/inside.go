@@ -2,8 +2,8 @@
 // nodes are the other machines of its world. Time, network and disks are the simulator's: the
 // harness waits in virtual time.
 //
-// Machine i of the world is node i+1. Its files are below /machines/i, its data directory is
-// /machines/i/data.
+// The machines are in the order of [cluster.Topology.Nodes], and have the names of their nodes. The
+// files of machine i are below /machines/i, its data directory is /machines/i/data.
 package inside
 
 import (
@@ -15,10 +15,11 @@ import (
 	"io/fs"
 	"os"
 	"path"
-	"strconv"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
+	"github.com/unibus/unibus/sut/cluster/simulation/control"
 )
 
 // Name is the backend's name in reports and on the command line.
@@ -40,19 +41,19 @@ func Missing() cluster.Capabilities {
 	return cluster.Capabilities{
 		cluster.CapThreads:  "a program on a simulated machine has one thread",
 		cluster.CapCommands: "a simulated machine runs one program",
-		cluster.CapMembers:  "simulated clusters have no spare machines",
 	}
 }
 
 // Backend makes one cluster at a time.
 type Backend struct {
-	// Nodes is how many machines there are beside the harness.
+	// Nodes is how many machines there are for nodes. The harness is on the next one.
 	Nodes int
 }
 
 var (
 	_ cluster.Backend     = Backend{}
 	_ cluster.Secured     = (*machines)(nil)
+	_ cluster.Resizable   = (*machines)(nil)
 	_ cluster.Storage     = (*node)(nil)
 	_ cluster.Editable    = (*node)(nil)
 	_ cluster.Rekeyed     = (*node)(nil)
@@ -60,10 +61,12 @@ var (
 	_ cluster.PowerLoser  = (*node)(nil)
 	_ cluster.DiskFaulty  = (*node)(nil)
 
-	_ cluster.Agented       = (*node)(nil)
-	_ cluster.Watched       = (*node)(nil)
-	_ cluster.Asserting     = (*node)(nil)
-	_ cluster.MemoryLimited = (*node)(nil)
+	_ cluster.Agented        = (*node)(nil)
+	_ cluster.Watched        = (*node)(nil)
+	_ cluster.Asserting      = (*node)(nil)
+	_ cluster.MemoryLimited  = (*node)(nil)
+	_ cluster.Reconfigurable = (*node)(nil)
+	_ cluster.Relocatable    = (*node)(nil)
 )
 
 // Name is "simulation".
@@ -77,26 +80,10 @@ func (Backend) Close() error { return nil }
 
 // NewCluster empties the machines and writes their configuration. No daemon runs yet.
 func (b Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cluster, error) {
-	spec.Size = cmp.Or(spec.Size, cluster.DefaultSize)
-	if spec.Size > b.Nodes {
-		return nil, fmt.Errorf("create cluster %s: it needs %d machines, the simulation has %d",
-			spec.Name, spec.Size, b.Nodes)
-	}
-	creds, err := launch.NewCredentials(spec)
-	if err != nil {
+	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
+	c := &machines{spec: spec}
+	if err := c.prepare(ctx, b.Nodes); err != nil {
 		return nil, fmt.Errorf("create cluster %s: %w", spec.Name, err)
-	}
-	c := &machines{Credentials: creds, spec: spec}
-	var routes []string
-	for i := range spec.Size {
-		n := &node{cluster: c, machine: machine(i), id: cluster.NodeID("n" + strconv.Itoa(i+1)), program: spec.Build.Path}
-		c.nodes = append(c.nodes, n)
-		routes = append(routes, n.addr(portRoutes))
-	}
-	for _, n := range c.nodes {
-		if err := n.prepare(ctx, routes); err != nil {
-			return nil, fmt.Errorf("create cluster %s: prepare %s: %w", spec.Name, n.id, err)
-		}
 	}
 	return c, nil
 }
@@ -104,21 +91,46 @@ func (b Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Clu
 // machines is a cluster.
 type machines struct {
 	*launch.Credentials
+	launch.Members
 	spec  cluster.Spec
-	nodes []*node
+	nodes []*node // with spare ones
+}
+
+func (c *machines) prepare(ctx context.Context, available int) (err error) {
+	layout := c.spec.Layout()
+	if n := len(layout.Nodes()); n > available {
+		return fmt.Errorf("it needs %d machines, the simulation has %d", n, available)
+	}
+	if err := launch.Check(c.spec); err != nil {
+		return err
+	}
+	if c.Credentials, err = launch.NewCredentials(c.spec); err != nil {
+		return err
+	}
+	var all []cluster.Node
+	hosts := map[cluster.NodeID]string{}
+	for i, spec := range layout.Nodes() {
+		n := &node{cluster: c, machine: machine(i), id: spec.ID, program: c.spec.BuildOf(spec.ID).Path}
+		if n.ip, err = control.Address.Call(ctx, n, agent.None{}); err != nil {
+			return err
+		}
+		if n.host = n.ip; layout.DNS {
+			n.host = string(n.id)
+		}
+		c.nodes, all, hosts[n.id] = append(c.nodes, n), append(all, n), n.host
+	}
+	c.SetLayout(layout, all)
+	network := launch.Hosts(func(id cluster.NodeID) string { return hosts[id] })
+	for _, n := range c.nodes {
+		if err := n.prepare(ctx, launch.Wire(layout, n.id, network)); err != nil {
+			return fmt.Errorf("prepare %s: %w", n.id, err)
+		}
+	}
+	return nil
 }
 
 // Spec is what the cluster was made from, with its size.
 func (c *machines) Spec() cluster.Spec { return c.spec }
-
-// Nodes are n1, n2, ...
-func (c *machines) Nodes() []cluster.Node {
-	var ns []cluster.Node
-	for _, n := range c.nodes {
-		ns = append(ns, n)
-	}
-	return ns
-}
 
 // Collect copies the logs: dir/<node>/daemon.log.
 func (c *machines) Collect(_ context.Context, dir string) error {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
+	"net"
 	"os"
 	"path"
 	"strconv"
@@ -21,10 +22,9 @@ import (
 )
 
 const (
-	portClients = "4222"
-	portRoutes  = "6222"
-	portHTTP    = "8080"
-	portMonitor = "8222"
+	portHTTP    = 8080
+	portMonitor = 8222
+	anyAddress  = "0.0.0.0"
 
 	exitPoll = 5 * time.Millisecond
 
@@ -41,18 +41,21 @@ const (
 type node struct {
 	machine
 	datadir.Local
-	cluster *machines
-	id      cluster.NodeID
-	args    []string
-	env     []string
+	cluster   *machines
+	id        cluster.NodeID
+	host      string // what others dial: the name if the topology has DNS, else the address
+	endpoints cluster.Endpoints
+	args      []string
+	env       []string
 
 	mu      sync.Mutex
+	ip      string
+	config  launch.Node
 	program string
 	started time.Time
 }
 
-func (n *node) ip() string              { return "10.0.0." + strconv.Itoa(int(n.machine)+1) }
-func (n *node) addr(port string) string { return n.ip() + ":" + port }
+func hostPort(host string, port int) string { return net.JoinHostPort(host, strconv.Itoa(port)) }
 
 // Assertions reads what the daemon has reported.
 func (n *node) Assertions(context.Context) ([]byte, error) {
@@ -66,8 +69,38 @@ func (n *node) Assertions(context.Context) ([]byte, error) {
 // Agent is the machine itself.
 func (n *node) Agent() cluster.Agent { return n.machine }
 
-// PeerAddr is the machine's address.
-func (n *node) PeerAddr() string { return n.ip() }
+// PeerAddr is the machine's present address.
+func (n *node) PeerAddr() string {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.ip
+}
+
+// Relocate implements cluster.Relocatable.
+func (n *node) Relocate(ctx context.Context) (string, error) {
+	if !n.cluster.spec.Layout().DNS {
+		return "", fmt.Errorf("relocate %s: the nodes dial each other by address; the topology needs DNS", n.id)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	ip, err := control.Relocate.Call(ctx, n, agent.None{})
+	if err != nil {
+		return "", fmt.Errorf("relocate %s: %w", n.id, err)
+	}
+	n.ip = ip
+	return ip, nil
+}
+
+// Reconfigure implements cluster.Reconfigurable.
+func (n *node) Reconfigure(_ context.Context, changes cluster.Settings) error {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	f, err := n.config.Reconfigure(changes)
+	if err != nil {
+		return err
+	}
+	return os.WriteFile(n.path(f.Path), f.Content, secretMode)
+}
 
 // ExhaustMemory ends the daemon as a kernel does that has run out of memory.
 func (n *node) ExhaustMemory(ctx context.Context) error {
@@ -76,11 +109,9 @@ func (n *node) ExhaustMemory(ctx context.Context) error {
 }
 
 // path is where the harness sees a file of the machine.
-func (n *node) path(file string) string {
-	return path.Join(Machines, strconv.Itoa(int(n.machine)), file)
-}
+func (m machine) path(file string) string { return path.Join(Machines, strconv.Itoa(int(m)), file) }
 
-func (n *node) prepare(ctx context.Context, routes []string) error {
+func (n *node) prepare(ctx context.Context, addr launch.Addresses) error {
 	n.Local = datadir.Local{Node: n.id, Path: n.path(dataDir), Omit: launch.Secret, KeepStopped: n.keepStopped}
 	if _, err := control.Reset.Call(ctx, n, agent.None{}); err != nil {
 		return err
@@ -89,13 +120,16 @@ func (n *node) prepare(ctx context.Context, routes []string) error {
 	if err != nil {
 		return err
 	}
-	l, err := launch.Render(launch.Node{
-		ID: n.id, Spec: n.cluster.spec, DataDir: dataDir, ConfDir: confDir, Password: n.cluster.Password, TLS: certs,
-		Addr: launch.Addresses{
-			Client: n.addr(portClients), Cluster: n.addr(portRoutes), HTTP: n.addr(portHTTP), Monitor: n.addr(portMonitor),
-			Routes: routes,
-		},
-	})
+	addr.HTTP, addr.Monitor = hostPort(anyAddress, portHTTP), hostPort(anyAddress, portMonitor)
+	n.config = launch.Node{
+		ID: n.id, Spec: n.cluster.spec, Addr: addr, DataDir: dataDir, ConfDir: confDir, Password: n.cluster.Password,
+		TLS: certs,
+	}
+	own := n.cluster.spec
+	own.Build = own.BuildOf(n.id)
+	n.endpoints = launch.Endpoints(own, addr.ClientAdvertise, hostPort(n.host, portHTTP), hostPort(n.host, portMonitor))
+	n.endpoints.Routes = addr.ClusterAdvertise
+	l, err := launch.Render(n.config)
 	if err != nil {
 		return err
 	}
@@ -111,11 +145,7 @@ func (n *node) prepare(ctx context.Context, routes []string) error {
 func (n *node) ID() cluster.NodeID { return n.id }
 
 // Endpoints are on the simulated network.
-func (n *node) Endpoints() cluster.Endpoints {
-	e := launch.Endpoints(n.cluster.spec, n.addr(portClients), n.addr(portHTTP), n.addr(portMonitor))
-	e.Routes = n.addr(portRoutes)
-	return e
-}
+func (n *node) Endpoints() cluster.Endpoints { return n.endpoints }
 
 // State asks the simulator.
 func (n *node) State(ctx context.Context) (s cluster.State, err error) {
@@ -143,7 +173,7 @@ func (n *node) Start(ctx context.Context) error {
 	return nil
 }
 
-// Signal returns when the signal has taken effect; SIGTERM and SIGHUP are only sent.
+// Signal returns when the signal has taken effect; SIGTERM, SIGHUP and SIGUSR2 are only sent.
 func (n *node) Signal(ctx context.Context, sig syscall.Signal) error {
 	if _, err := control.Signal.Call(ctx, n, sig); err != nil {
 		return fmt.Errorf("signal %s: %w", n.id, err)
@@ -190,7 +220,7 @@ func (n *node) keepStopped(ctx context.Context) (release func(), err error) {
 }
 
 // Hosts are what the node's certificates must be good for.
-func (n *node) Hosts() []string { return []string{n.ip(), string(n.id)} }
+func (n *node) Hosts() []string { return []string{n.PeerAddr(), string(n.id)} }
 
 // PutSecrets implements cluster.Rekeyed.
 func (n *node) PutSecrets(_ context.Context, files map[string][]byte) error {
