@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -25,14 +26,29 @@ const limit = 2 * time.Minute
 // noticeLimit is for a node to hear of a changed key.
 const noticeLimit = 15 * time.Second
 
-// Command is a command of membershipd that an administrator runs on this host. The bundle's
+// Command is a command of membershipd that an administrator runs, see [Exec]. The bundle's
 // logs/NAME.log has its output.
 type Command struct {
 	Name string // "" means "command"
 
 	log  string
-	cmd  *exec.Cmd
 	done chan struct{}
+	exit int
+	err  error
+}
+
+// Exec runs a command of the build under test to its end, and returns its exit code. The end of ctx
+// kills it.
+func Exec(ctx context.Context, r *engine.Run, output io.Writer, args ...string) (int, error) {
+	if w, ok := r.Cluster.(cluster.Workstation); ok {
+		return w.Exec(ctx, r.Build, args, output)
+	}
+	cmd := exec.CommandContext(ctx, r.Build.Path, args...)
+	cmd.Stdout, cmd.Stderr = output, output
+	if err := cmd.Run(); cmd.ProcessState == nil {
+		return -1, fmt.Errorf("run a command: %w", err)
+	}
+	return cmd.ProcessState.ExitCode(), nil
 }
 
 // Start adds an administrator and runs the command with its key.
@@ -47,14 +63,9 @@ func (c *Command) Start(ctx context.Context, r *engine.Run, args ...string) erro
 	if err := errors.Join(err, err2); err != nil {
 		return errors.Join(fmt.Errorf("run a command: %w", err), os.RemoveAll(dir))
 	}
-	c.cmd = exec.CommandContext(ctx, r.Build.Path, append(args, options...)...)
-	c.cmd.Stdout, c.cmd.Stderr = log, log
-	if err := c.cmd.Start(); err != nil {
-		return errors.Join(fmt.Errorf("run a command: %w", err), log.Close(), os.RemoveAll(dir))
-	}
 	go func() {
 		defer close(c.done)
-		_ = c.cmd.Wait() // the exit code tells
+		c.exit, c.err = Exec(ctx, r, log, append(args, options...)...)
 		_ = errors.Join(log.Close(), os.RemoveAll(dir))
 	}()
 	return nil
@@ -103,7 +114,7 @@ func (c *Command) Wait(ctx context.Context) (int, error) {
 	defer cancel()
 	select {
 	case <-c.done:
-		return c.cmd.ProcessState.ExitCode(), nil
+		return c.exit, c.err
 	case <-ctx.Done():
 		return -1, engine.ClusterFailed(errors.New("the command did not end: " + c.Output()))
 	}

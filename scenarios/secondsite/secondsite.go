@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -96,16 +95,18 @@ func at(ctx context.Context, r *engine.Run, f func(login []string) error) error 
 	return errors.Join(err, os.RemoveAll(dir))
 }
 
-// run runs a command of membershipd on this host, and notes what it prints.
+// run runs a command of membershipd, and notes what it prints.
 func run(ctx context.Context, r *engine.Run, args ...string) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTime)
 	defer cancel()
-	out, err := exec.CommandContext(ctx, r.Build.Path, args...).CombinedOutput()
-	r.Note("membershipd "+strings.Join(args[:3], " "), strings.TrimSpace(string(out)))
-	if err != nil {
-		return engine.ClusterFailed(fmt.Errorf("membershipd %s: %w: %s", strings.Join(args[:3], " "), err, out))
+	var out strings.Builder
+	exit, err := operator.Exec(ctx, r, &out, args...)
+	command := "membershipd " + strings.Join(args[:3], " ")
+	r.Note(command, strings.TrimSpace(out.String()))
+	if exit != 0 && (err == nil || ctx.Err() != nil) {
+		return engine.ClusterFailed(fmt.Errorf("%s: exit code %d: %s", command, exit, &out))
 	}
-	return nil
+	return err
 }
 
 // mirrorOrders lets the second site connect, and creates the mirror there.

@@ -2,7 +2,7 @@
 // but it runs on a simulated machine itself, beside the cluster and in the same virtual time.
 //
 //	this process:  Runner ── world ──┬── one machine for each node, spare ones too
-//	                  │              └── the last machine: package harness (engine, workloads, recorder)
+//	                  │              └── one for package harness (engine, workloads, probes, recorder)
 //	                  └── seals and judges the bundle that the harness has recorded
 package simulated
 

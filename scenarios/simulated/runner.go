@@ -23,7 +23,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// HarnessPackage is the command that runs on the last machine.
+// HarnessPackage is the command that runs on the harness's machine.
 const HarnessPackage = "./scenarios/simulated/harness"
 
 const (
@@ -149,7 +149,11 @@ func (r *Runner) run(ctx context.Context, s engine.Scenario, job Job, dir string
 			return reports.Proof{}, err
 		}
 	}
-	job.Topology = cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}.Layout()
+	spec := cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}
+	if s.SecondSite {
+		spec.Spare = len(engine.SecondSite())
+	}
+	job.Topology = spec.Layout()
 	w, harness, err := r.start(ctx, s, job)
 	if err != nil {
 		return reports.Proof{}, err
@@ -192,10 +196,11 @@ func (r *Runner) start(ctx context.Context, s engine.Scenario, job Job) (*simula
 				return nil, nil, err
 			}
 			w.Programs = r.added()
-			return w, HarnessOf(w), writeJob(HarnessOf(w), job)
+			harness := w.Machines[len(job.Nodes())]
+			return w, harness, writeJob(harness, job)
 		}
 	}
-	w, harness, err := r.World(job)
+	w, harness, err := r.worldWithWorkstation(job)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -232,7 +237,7 @@ func (r *Runner) snapshot(ctx context.Context, p engine.Preparation, job Job) *s
 func (r *Runner) prepare(ctx context.Context, p engine.Preparation, job Job) (*simulation.Snapshot, error) {
 	job.Scenario, job.RunID, job.Prepare = "", "prepared", &p // the same for all scenarios and runs
 	job.Experiment, job.Files, job.Builds = nil, nil, nil
-	w, harness, err := r.World(job)
+	w, harness, err := r.worldWithWorkstation(job)
 	if err != nil {
 		return nil, err
 	}

@@ -15,24 +15,48 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
+const tmpDir = "/tmp"
+
 // World makes the machines for a job, and returns the one with the harness, which starts the others.
 // The job's builds must have been added.
 func (r *Runner) World(job Job) (*simulation.World, *simulation.Machine, error) {
+	return r.world(job, 0)
+}
+
+// worldWithWorkstation is World with one more machine, for the commands of an administrator. It shares
+// /tmp with the harness.
+func (r *Runner) worldWithWorkstation(job Job) (*simulation.World, *simulation.Machine, error) {
+	w, harness, err := r.world(job, 1)
+	if err != nil {
+		return nil, nil, err
+	}
+	i := len(w.Machines) - 1
+	m := w.Machines[i]
+	m.Name, m.LogFile = "workstation", inside.LogFile
+	return w, harness, errors.Join(mount(harness, i, m), harness.Root.Mount(tmpDir, m.Disk), m.Root.Mount(tmpDir, m.Disk))
+}
+
+func (r *Runner) world(job Job, further int) (*simulation.World, *simulation.Machine, error) {
 	nodes := job.Nodes()
 	if len(nodes) > cluster.MaxNodes {
 		return nil, nil, fmt.Errorf("the topology has %d nodes, and the limit is %d", len(nodes), cluster.MaxNodes)
 	}
-	w := simulation.New(nil, job.Seed, len(nodes)+1, simulation.LAN)
+	w := simulation.New(nil, job.Seed, len(nodes)+1+further, simulation.LAN)
 	w.Programs = r.added()
-	harness := HarnessOf(w)
+	harness := w.Machines[len(nodes)]
 	harness.Name, harness.Program, harness.Args = "harness", r.harness, []string{"harness"}
 	harness.Env = []string{inside.FewCollections}
-	errs := []error{writeJob(harness, job), harness.Root.MakeDir("/tmp"), harness.Root.MakeDir(OutDir)}
-	for i, m := range NodesOf(w) {
+	errs := []error{writeJob(harness, job), harness.Root.MakeDir(tmpDir), harness.Root.MakeDir(OutDir)}
+	for i, m := range w.Machines[:len(nodes)] {
 		m.Name, m.LogFile = string(nodes[i].ID), inside.LogFile
-		errs = append(errs, harness.Root.Mount(path.Join(inside.Machines, strconv.Itoa(i)), m.Root))
+		errs = append(errs, mount(harness, i, m))
 	}
 	return w, harness, errors.Join(errs...)
+}
+
+// mount shows the harness the files of machine i.
+func mount(harness *simulation.Machine, i int, m *simulation.Machine) error {
+	return harness.Root.Mount(path.Join(inside.Machines, strconv.Itoa(i)), m.Root)
 }
 
 // HarnessOf returns the harness's machine in a world of [Runner.World], or in a branch of one.

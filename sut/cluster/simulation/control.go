@@ -90,6 +90,13 @@ func (m *Machine) Call(_ context.Context, method string, params, result any) err
 	return m.call(method, mustEncode(params)).Decode(method, result)
 }
 
+func (w *World) call(machine int, name string, params []byte) control.Answer {
+	if machine >= len(w.Machines) {
+		return control.Answer{Error: agent.Unsupported("the world has no machine %d", machine)}
+	}
+	return w.Machines[machine].call(name, params)
+}
+
 func (m *Machine) call(name string, params []byte) (a control.Answer) {
 	h, ok := controls[name]
 	if !ok {

@@ -72,7 +72,7 @@ var network = []hostFunc{
 	// control calls a method on a machine and returns the size of the answer, which answer then
 	// copies.
 	{"control", "iiiii", func(c *call) errno {
-		c.answer = mustEncode(c.w.Machines[c.u32(0)].call(c.str(1, 2), c.bytes(3, 4)))
+		c.answer = mustEncode(c.w.call(int(c.u32(0)), c.str(1, 2), c.bytes(3, 4)))
 		return uint32(len(c.answer))
 	}},
 	{"answer", "i", func(c *call) errno {

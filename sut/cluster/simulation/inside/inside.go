@@ -46,7 +46,8 @@ func Missing() cluster.Capabilities {
 
 // Backend makes one cluster at a time.
 type Backend struct {
-	// Nodes is how many machines there are for nodes. The harness is on the next one.
+	// Nodes is how many machines there are for nodes. The harness is on the next one. One more, if the
+	// world has it, is the [cluster.Workstation].
 	Nodes int
 }
 
@@ -54,6 +55,7 @@ var (
 	_ cluster.Backend     = Backend{}
 	_ cluster.Secured     = (*machines)(nil)
 	_ cluster.Resizable   = (*machines)(nil)
+	_ cluster.Workstation = (*machines)(nil)
 	_ cluster.Storage     = (*node)(nil)
 	_ cluster.Editable    = (*node)(nil)
 	_ cluster.Rekeyed     = (*node)(nil)
@@ -81,7 +83,7 @@ func (Backend) Close() error { return nil }
 // NewCluster empties the machines and writes their configuration. No daemon runs yet.
 func (b Backend) NewCluster(ctx context.Context, spec cluster.Spec) (cluster.Cluster, error) {
 	spec.Size = cmp.Or(spec.Size, len(spec.Layout().Members()))
-	c := &machines{spec: spec}
+	c := &machines{spec: spec, workstation: machine(b.Nodes + 1)}
 	if err := c.prepare(ctx, b.Nodes); err != nil {
 		return nil, fmt.Errorf("create cluster %s: %w", spec.Name, err)
 	}
@@ -94,6 +96,8 @@ type machines struct {
 	launch.Members
 	spec  cluster.Spec
 	nodes []*node // with spare ones
+
+	workstation machine
 }
 
 func (c *machines) prepare(ctx context.Context, available int) (err error) {
