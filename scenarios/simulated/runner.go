@@ -149,11 +149,7 @@ func (r *Runner) run(ctx context.Context, s engine.Scenario, job Job, dir string
 			return reports.Proof{}, err
 		}
 	}
-	spec := cluster.Spec{Topology: s.Topology, Size: s.Size, Spare: s.Spare, Names: s.Names}
-	if s.SecondSite {
-		spec.Spare = len(engine.SecondSite())
-	}
-	job.Topology = spec.Layout()
+	job.Topology = s.Layout()
 	w, harness, err := r.start(ctx, s, job)
 	if err != nil {
 		return reports.Proof{}, err
