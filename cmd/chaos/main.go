@@ -17,7 +17,6 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/scenarios"
 )
 
 // version is set by the linker in releases.
@@ -39,7 +38,10 @@ func main() {
 func run(ctx context.Context, args []string) int {
 	root := rootCmd() //nolint:contextcheck // cobra hands the context to each command
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
+	err := unknownCommand(root, args)
+	if err == nil {
+		err = root.ExecuteContext(ctx)
+	}
 	if err != nil && err.Error() != "" {
 		fmt.Fprintln(os.Stderr, "chaos: "+reports.Printable(oneLine(err.Error())))
 	}
@@ -76,80 +78,21 @@ func flagError(_ *cobra.Command, err error) error {
 func rootCmd() *cobra.Command {
 	root := &cobra.Command{
 		Use:   "chaos",
-		Short: "Test a three-node cluster under faults, and prove what it survives",
-		Long: `chaos starts three-node clusters in containers (or on simulated machines where there is no Docker),
-breaks them on purpose, records what every client saw, judges the record, and writes a proof
-that anyone can check again from the evidence alone.
+		Short: "Test NATS under faults and operations, and prove what it survives",
+		Long: `chaos starts NATS clusters in containers or on simulated machines, and breaks them on purpose.
+It records what every client saw, and writes a proof that anyone can check from that record.
 
-Exit codes: 0 pass, 1 fail, 2 bad input or a proof that does not hold, 3 inconclusive or not
-run.`,
-		Example: `  chaos check nats://192.0.2.1:4222          what will hurt your own cluster; changes nothing
-  chaos run                                  every scenario but the nightly ones, see 'chaos list'
-  chaos run node-kill --seed 7               one of them
-  chaos run --sut nats-server@v2.15.3        the same faults on plain nats-server
-  chaos init; chaos run -f chaos.yaml        what your own cluster survives
-  chaos verify proofs/node-kill              check a proof again
-  chaos gate proofs                          pass or stop a deploy
-  chaos doctor                               what this machine can do`,
+Exit codes: 0 pass, 1 fail, 2 bad input or an invalid proof, 3 inconclusive or not run.`,
+		Example: `  chaos check nats://192.0.2.1:4222       what will hurt your own cluster; changes nothing
+  chaos init; chaos run chaos.yaml        what your configuration and streams survive
+  chaos run node-kill --seed 7            one scenario on membershipd, see 'chaos list'
+  chaos run --sut nats-server@v2.15.3     the default scenarios on plain nats-server
+  chaos verify proofs/node-kill           check a proof again`,
 		SilenceUsage: true, SilenceErrors: true, DisableSuggestions: true,
 	}
 	root.SetFlagErrorFunc(flagError)
-	addGroups(root)
+	addCommands(root)
 	addFormerNames(root)
 	buildinfo.AddVersion(root, version)
 	return root
-}
-
-// addGroups adds the commands as the help groups them.
-func addGroups(root *cobra.Command) {
-	for _, g := range []struct {
-		title    string
-		commands []*cobra.Command
-	}{
-		{"Look at your cluster:", []*cobra.Command{
-			checkCmd(),
-			storeCmd(),
-		}},
-		{"Break clusters:", []*cobra.Command{
-			runCmd(),
-			initCmd(),
-			matrixCmd(),
-			upgradeCmd(),
-			bisectCmd(),
-			compareCmd(),
-			soakCmd(),
-			shrinkCmd(),
-			listCmd(),
-			coverageCmd(),
-			doctorCmd(),
-			sweepCmd(),
-		}},
-		{"Search for unknown faults:", []*cobra.Command{
-			exploreCmd(),
-			replayCmd(),
-			whyCmd(),
-		}},
-		{"Use proofs:", []*cobra.Command{
-			verifyCmd(),
-			reportCmd(),
-			exportCmd(),
-			mergeCmd(),
-			gateCmd(scenarios.Expected),
-			keygenCmd(),
-			signCmd(),
-			admitCmd(),
-		}},
-		{"Test the harness:", []*cobra.Command{
-			trackRecordCmd(),
-			mutantsCmd(),
-			faultsCmd(),
-			benchCmd(),
-		}},
-	} {
-		root.AddGroup(&cobra.Group{ID: g.title, Title: g.title})
-		for _, c := range g.commands {
-			c.GroupID = g.title
-			root.AddCommand(c)
-		}
-	}
 }
