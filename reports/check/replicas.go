@@ -25,6 +25,10 @@ type ReplicaAgreement struct {
 	Source       string `json:"source,omitempty"`
 	Nodes        int    `json:"nodes,omitempty"`         // replicas that each target must have; 0 means 3
 	AllowDeleted bool   `json:"allow_deleted,omitempty"` // sequences may be missing inside, as in a bucket
+
+	// Configured takes the place of Nodes. Each target must have the replicas that its configuration asked
+	// for at the end, on any nodes, or one on each member of a cluster that is too small for them.
+	Configured bool `json:"configured,omitempty"`
 }
 
 // replicaSet is the last record of every replica from one source.
@@ -39,6 +43,7 @@ type agreement struct {
 	damaged, differ, missing *violation
 	doubt                    error
 	targets, replicas        int
+	fewest                   int // replicas that a target must have
 }
 
 // Name implements Checker.
@@ -58,15 +63,17 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		if len(set.last) == 0 {
 			continue
 		}
-		a.doubt = cmp.Or(a.doubt,
-			tooFew(CodeTooFewNodes, len(set.newest), c.nodes(), "nodes reported their replicas (%s)", source))
 		targets := c.Targets
 		if len(targets) == 0 {
 			targets = sortedKeys(set.last)
 		}
 		for _, target := range targets {
 			a.targets++
-			c.judgeTarget(set, target, a)
+			want := c.wanted(h, target)
+			a.fewest = min(cmp.Or(a.fewest, want), want)
+			a.doubt = cmp.Or(a.doubt,
+				tooFew(CodeTooFewNodes, len(set.newest), want, "nodes reported their replicas (%s)", source))
+			c.judgeTarget(set, target, want, a)
 		}
 	}
 	if a.targets == 0 {
@@ -77,7 +84,7 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		broken:  []*violation{a.damaged, a.differ, a.missing},
 		doubt:   a.doubt,
 		pass: fmt.Sprintf("All %d replicas of %d streams or consumers agree, at least %d of each.", a.replicas, a.targets,
-			c.nodes()),
+			a.fewest),
 	}, nil
 }
 
@@ -89,6 +96,20 @@ func (c ReplicaAgreement) sources() []string {
 }
 
 func (c ReplicaAgreement) nodes() int { return cmp.Or(c.Nodes, defaultNodes) }
+
+// wanted is the number of replicas that a target must have.
+func (c ReplicaAgreement) wanted(h *history.History, target string) int {
+	if !c.Configured {
+		return c.nodes()
+	}
+	want := 1
+	for _, r := range h.Replicas {
+		if r.Target == target {
+			want = max(want, min(r.Replicas, cmp.Or(r.Members, r.Replicas)))
+		}
+	}
+	return want
+}
 
 func newReplicaSet(h *history.History, source string) replicaSet {
 	set := replicaSet{source: source, last: map[string]map[string]history.Replica{}, newest: map[string]int64{}}
@@ -107,7 +128,7 @@ func newReplicaSet(h *history.History, source string) replicaSet {
 	return set
 }
 
-func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, a *agreement) {
+func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a *agreement) {
 	present := 0
 	var readable []history.Replica
 	for _, node := range sortedKeys(set.last[target]) {
@@ -131,9 +152,9 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, a *agreemen
 		readable = append(readable, r)
 	}
 	a.replicas += len(readable)
-	if lack := c.nodes() - present; lack > 0 && len(set.newest) >= c.nodes() {
+	if lack := want - present; lack > 0 && len(set.newest) >= want {
 		a.missing.add(moment{}, "%s has %d replicas on %d nodes (%s), %d are needed", target, present, len(set.newest),
-			set.source, c.nodes())
+			set.source, want)
 		a.missing.count += lack - 1
 	}
 	compareReplicas(readable, a.differ)
@@ -194,7 +215,7 @@ func (c ReplicaAgreement) corruptions() []Corruption {
 		{"damage-replica", Fail, CodeReplicaDamaged, "a replica", c.damageReplica},
 		{"drop-replica", Fail, CodeReplicaMissing, "a node that reported a second stream", c.dropReplica},
 	}
-	if c.nodes() > 1 {
+	if c.nodes() > 1 || c.Configured {
 		all = append(all, Corruption{"drop-replica-message", Fail, CodeReplicasDiffer, "a replica", c.dropMessage})
 	}
 	return all
@@ -213,7 +234,9 @@ func sameReplica(a, b history.Replica) bool {
 }
 
 func (c ReplicaAgreement) dropMessage(h *history.History, rng *rand.Rand) string {
-	return change(rng, &h.Replicas, c.judged(h), func(r *history.Replica) string {
+	judged := c.judged(h)
+	replicated := func(r *history.Replica) bool { return judged(r) && c.wanted(h, r.Target) > 1 }
+	return change(rng, &h.Replicas, replicated, func(r *history.Replica) string {
 		r.Bytes++
 		r.Digest = "sha256:0000 " + neverSent
 		r.Msgs -= min(r.Msgs, 1)
@@ -240,7 +263,8 @@ func (c ReplicaAgreement) dropReplica(h *history.History, rng *rand.Rand) string
 			}
 			others = others || o.Source == r.Source && o.Node == r.Node && o.Target != r.Target
 		}
-		return judged(r) && others && len(nodes) <= c.nodes()
+		known := !c.Configured || len(nodes) > 1 || len(c.Targets) > 0 // without this replica
+		return judged(r) && others && known && len(nodes) <= c.wanted(h, r.Target)
 	})
 	if i < 0 {
 		return ""

@@ -33,6 +33,7 @@ func TestReplicaAgreement(t *testing.T) {
 	c := check.ReplicaAgreement{}
 	others := []history.Replica{copyOf("n1", "A/T", "jsz", 1), copyOf("n2", "A/T", "jsz", 1),
 		copyOf("n3", "A/T", "jsz", 1)}
+	configured, ofTwo := check.ReplicaAgreement{Configured: true}, func(r *history.Replica) { r.Members = 2 }
 	later := func(r *history.Replica) { r.At = 50e9 }
 	runTable(t, []tableCase{
 		{"agree", c, replicas(three("jsz")), pass},
@@ -54,6 +55,11 @@ func TestReplicaAgreement(t *testing.T) {
 			replicas(three(history.SourceConsumers, func(r *history.Replica) { r.Digest = "x" })),
 			fail(check.CodeReplicasDiffer)},
 		{"R1", check.ReplicaAgreement{Nodes: 1}, replicas(three("jsz")[:1]), pass},
+		{"as configured", configured, replicas(three("jsz"), []history.Replica{
+			copyOf("n4", "A/T", "jsz", 1, func(r *history.Replica) { r.Replicas = 1 })}), pass},
+		{"as configured, in a cluster that has shrunk", configured, replicas([]history.Replica{
+			copyOf("n1", "A/S", "jsz", 5, ofTwo), copyOf("n2", "A/S", "jsz", 5, ofTwo)}), pass},
+		{"fewer than configured", configured, replicas(three("jsz")[:2], others), fail(check.CodeReplicaMissing)},
 		{"named targets only", check.ReplicaAgreement{Targets: []string{"A/T"}},
 			replicas(three("jsz", func(r *history.Replica) { r.Msgs-- }), others), pass},
 

@@ -201,6 +201,8 @@ type Replica struct {
 	Leader   string `json:"leader,omitempty"` // "jsz": who this node thinks leads
 	Lag      uint64 `json:"lag,omitempty"`
 	Err      string `json:"err,omitempty"` // the copy could not be read; nothing else is meaningful
+
+	Members int `json:"members,omitempty"` // of the node's cluster, where they can change; else 0
 }
 
 // Conn is a change of a client's connection.
@@ -252,7 +254,7 @@ type Convergence struct {
 	Current   bool     `json:"current"`             // every replica of every stream current, on every node's own word
 	Identical bool     `json:"identical"`           // every node's own copies agree
 	Why       string   `json:"why,omitempty"`       // what was still missing when the wait ended
-	Members int `json:"members,omitempty"` // nodes at that time, where they can change; else 0
+	Members   int      `json:"members,omitempty"`   // nodes at that time, where they can change; else 0
 }
 
 // History is a whole run in memory. Slices are in the order of the record, which is the order of
