@@ -43,7 +43,7 @@ func Converged(r *Run) reports.Claim {
 // ACCOUNT/STREAM.
 func ReplicasAgree(streams ...string) reports.Claim {
 	return Claim("replicas-agree", "The files of the three nodes hold the same messages, every checksum verified.",
-		check.ReplicaAgreement{Targets: streams, Source: "blocks", Nodes: len(AllNodes()), AllowDeleted: true})
+		check.ReplicaAgreement{Targets: streams, Source: "blocks", Nodes: defaultReplicas, AllowDeleted: true})
 }
 
 // ConsumersAgree claims that the nodes know the same about durable consumers, each named
@@ -52,7 +52,7 @@ func ReplicasAgree(streams ...string) reports.Claim {
 func ConsumersAgree(consumers ...string) reports.Claim {
 	return Claim("consumers-agree", "All nodes agree on what the durable consumers have delivered, and on what was "+
 		"acknowledged.",
-		check.ReplicaAgreement{Targets: consumers, Source: history.SourceConsumers, Nodes: len(AllNodes())})
+		check.ReplicaAgreement{Targets: consumers, Source: history.SourceConsumers, Nodes: defaultReplicas})
 }
 
 // StreamKept claims that the cluster still has a stream, unchanged, when [Inspect] looks [After]

@@ -82,7 +82,7 @@ func (r *Run) snapshotMonitoring(ctx context.Context) {
 		}
 		snap[string(v.Node)] = v
 		for _, s := range v.Streams {
-			r.Rec.Replica(history.Replica{
+			r.recordReplica(history.Replica{
 				Node: string(v.Node), Target: s.Target, Source: "jsz", First: s.First, Last: s.Last, Msgs: s.Msgs, Bytes: s.Bytes,
 				Deleted: s.Deleted, Replicas: s.Replicas, Leader: s.Leader,
 			})
@@ -101,13 +101,20 @@ func (r *Run) snapshotMonitoring(ctx context.Context) {
 	r.recordConsumers(ctx)
 }
 
+// recordReplica adds the size of the node's cluster, which may be too small for all replicas by now.
+func (r *Run) recordReplica(replica history.Replica) {
+	site, _ := r.Scenario.Topology.SiteOf(cluster.NodeID(replica.Node))
+	replica.Members = len(site.Nodes) - len(except(site.IDs(), cluster.IDs(r.Cluster)))
+	r.Rec.Replica(replica)
+}
+
 func (r *Run) recordConsumers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, consumersTimeout)
 	defer cancel()
 	for node, cs := range observe.SettledConsumers(ctx, r.Cluster) {
 		for _, c := range cs {
 			r.Rec.Replica(history.Replica{Node: string(node), Target: c.Target, Source: history.SourceConsumers,
-				Digest: c.State})
+				Digest: c.State, Replicas: c.Replicas})
 		}
 	}
 }
@@ -141,7 +148,7 @@ func (r *Run) readStores(ctx context.Context) {
 
 func (r *Run) readStore(ctx context.Context, n cluster.Node, dir string, now time.Time) error {
 	storage, ok := n.(cluster.Storage)
-	if !ok {
+	if site, _ := r.Scenario.Topology.SiteOf(n.ID()); !ok || !site.HasJetStream() {
 		return nil
 	}
 	if err := storage.CopyStore(ctx, dir); err != nil {
@@ -149,7 +156,8 @@ func (r *Run) readStore(ctx context.Context, n cluster.Node, dir string, now tim
 	}
 	found, err := replicas.ReadAt(ctx, dir, string(n.ID()), now)
 	for _, replica := range found {
-		r.Rec.Replica(replica)
+		replica.Target = observe.InDomain(replica.Target, observe.Domain(r.Scenario.Topology, n.ID()))
+		r.recordReplica(replica)
 	}
 	if errors.Is(err, store.ErrNoStore) { // a power failure can take all of it; the claims judge that
 		r.Note("the node has no store", err.Error(), n.ID())

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -35,11 +36,27 @@ func JoinIDs(ids []cluster.NodeID) string { return strings.Join(cluster.Names(id
 // Node returns a node of the cluster.
 func (r *Run) Node(id cluster.NodeID) cluster.Node { return cluster.Find(r.Cluster, id) }
 
-// StartAll starts all nodes at the same time.
+// StartAll starts all nodes at the same time, but leaf nodes after their hubs.
 func StartAll() Step {
 	return Do("start all nodes", func(ctx context.Context, r *Run) error {
-		return r.eachNode(func(n cluster.Node) error { return r.StartNode(ctx, n.ID()) })
+		return r.eachNode(func(n cluster.Node) error {
+			r.awaitHub(ctx, n.ID())
+			return r.StartNode(ctx, n.ID())
+		})
 	}).As(StepSpec{Verb: verb.Start})
+}
+
+// awaitHub lets a leaf node find the hub node that it tries first, so that the links of a topology are
+// the same in every run. A hub that does not become ready is left to the wait for convergence.
+func (r *Run) awaitHub(ctx context.Context, id cluster.NodeID) {
+	t := r.Scenario.Topology
+	if site, _ := t.SiteOf(id); site.LeafOf != "" {
+		hub, _ := t.Site(site.LeafOf)
+		members := slices.DeleteFunc(hub.IDs(), func(id cluster.NodeID) bool { return r.Node(id) == nil })
+		if err := WaitReady(healthyTimeout, members...).Do(ctx, r); err != nil {
+			r.Note("the hub is not ready", err.Error(), id)
+		}
+	}
 }
 
 // Start starts nodes in this order, with a pause between two of them.

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -15,6 +16,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/wire"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -23,6 +25,7 @@ const (
 	sampleTimeout  = time.Second
 	sampleBody     = 300 // bytes of an answer that are kept
 	sampleInFlight = 3   // seconds' worth of samples that one probe may have out
+	membersEvery   = 250 * time.Millisecond
 
 	loginHz      = 1 // logins a second at each node
 	loginTimeout = 3 * time.Second
@@ -62,37 +65,67 @@ func (w *Health) Run(ctx context.Context, e *workload.Env) error {
 		Transport:     tr,
 		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
 	}
-	var probes []probe
-	for _, n := range e.Cluster.Nodes() {
-		ep := n.Endpoints()
-		for _, x := range [][2]string{{"live", ep.Live}, {"ready", ep.Ready}, {"traffic", ep.Traffic}} {
-			if url := x[1]; url != "" {
-				probes = append(probes, probe{string(n.ID()), x[0], w.Hz, sampleTimeout,
-					func(ctx context.Context) (int, []byte, error) { return fetch(ctx, cl, url) }})
-			}
-		}
-		if ep.Client != "" && e.Cluster.Spec().Config == nil { // a user's configuration may not know the key
-			probes = append(probes, probe{string(n.ID()), history.ProbeLogin, loginHz, loginTimeout,
-				func(ctx context.Context) (int, []byte, error) { return w.logIn(ctx, e, n) }})
-		}
-	}
-	if len(probes) == 0 {
+	if !slices.ContainsFunc(e.Cluster.Nodes(), func(n cluster.Node) bool { return len(w.probes(e, cl, n)) > 0 }) {
 		return errors.New("sample health: no node has an endpoint")
 	}
 	var wg sync.WaitGroup
+	defer wg.Wait()
 	// a seed file is refused if there are users already
 	if s := e.Cluster.Spec(); s.Build.Kind.Server().HasControlAPI() && s.SeedFile == nil {
 		wg.Go(func() { w.addUser(ctx, e) })
 	}
-	for _, p := range probes {
-		every := time.Duration(float64(time.Second) / p.hz)
-		if p.name != history.ProbeLogin { // a lockout shows by logins that follow one another
-			every = e.Pause(every)
+	followMembers(ctx, e.Cluster, func(ctx context.Context, n cluster.Node) {
+		for _, p := range w.probes(e, cl, n) {
+			every := time.Duration(float64(time.Second) / p.hz)
+			if p.name != history.ProbeLogin { // a lockout shows by logins that follow one another
+				every = e.Pause(every)
+			}
+			wg.Go(func() { p.sample(ctx, e, every) })
 		}
-		wg.Go(func() { p.sample(ctx, e, every) })
-	}
-	wg.Wait()
+	})
 	return nil
+}
+
+// followMembers calls joined for every member until ctx ends, with a context that ends when the node
+// leaves. Without a topology the members are those of the start.
+func followMembers(ctx context.Context, c cluster.Cluster, joined func(context.Context, cluster.Node)) {
+	left := map[cluster.NodeID]context.CancelFunc{}
+	for {
+		for _, n := range c.Nodes() {
+			if left[n.ID()] == nil {
+				member, cancel := context.WithCancel(ctx)
+				left[n.ID()] = cancel
+				joined(member, n)
+			}
+		}
+		if len(c.Spec().Topology.Clusters) == 0 {
+			<-ctx.Done()
+		}
+		if !await.Sleep(ctx, membersEvery) {
+			return
+		}
+		for id, cancel := range left {
+			if cluster.Find(c, id) == nil {
+				cancel()
+				delete(left, id)
+			}
+		}
+	}
+}
+
+func (w *Health) probes(e *workload.Env, cl *http.Client, n cluster.Node) (probes []probe) {
+	ep := n.Endpoints()
+	for _, x := range [][2]string{{"live", ep.Live}, {"ready", ep.Ready}, {"traffic", ep.Traffic}} {
+		if url := x[1]; url != "" {
+			probes = append(probes, probe{string(n.ID()), x[0], w.Hz, sampleTimeout,
+				func(ctx context.Context) (int, []byte, error) { return fetch(ctx, cl, url) }})
+		}
+	}
+	if ep.Client != "" && e.Cluster.Spec().ConfigOf(n.ID()) == nil { // a user's configuration may not know the key
+		probes = append(probes, probe{string(n.ID()), history.ProbeLogin, loginHz, loginTimeout,
+			func(ctx context.Context) (int, []byte, error) { return w.logIn(ctx, e, n) }})
+	}
+	return probes
 }
 
 // sample polls one endpoint until ctx ends, and records the polls that are then in flight. It skips

@@ -2,6 +2,7 @@ package sampler_test
 
 import (
 	"context"
+	"errors"
 	"io"
 	"net/http"
 	"net/http/httptest"
@@ -108,6 +109,46 @@ func TestHealth(t *testing.T) {
 	}
 	if hung.Load() == 0 {
 		t.Error("the hanging node was never polled")
+	}
+}
+
+// growing has a node that joins when the first one has been polled.
+type growing struct {
+	fixed
+	polled *atomic.Bool
+}
+
+func (g growing) Spec() cluster.Spec { return cluster.Spec{Topology: cluster.Single(1, 1)} }
+
+func (g growing) Nodes() []cluster.Node {
+	if g.polled.Load() {
+		return g.nodes
+	}
+	return g.nodes[:1]
+}
+
+func TestHealthOfANodeThatJoins(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	c := growing{polled: &atomic.Bool{}}
+	s := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if c.polled.Store(true); r.URL.Path == "/n2" {
+			cancel()
+		}
+	}))
+	defer s.Close()
+	for _, id := range []string{"n1", "n2"} {
+		c.nodes = append(c.nodes, fixedNode{id: cluster.NodeID(id), ep: cluster.Endpoints{Live: s.URL + "/" + id}})
+	}
+	rec, err := history.NewRecorder(io.Discard)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := (&sampler.Health{Hz: 50}).Run(ctx, &workload.Env{Cluster: c, Recorder: rec}); err != nil {
+		t.Fatal(err)
+	}
+	if !errors.Is(ctx.Err(), context.Canceled) {
+		t.Error("the new node was never polled")
 	}
 }
 

@@ -1,6 +1,7 @@
 package observe
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -12,6 +13,8 @@ import (
 type Consumer struct {
 	Target string // "ACCOUNT/STREAM/CONSUMER"; see also [InDomain]
 	State  string // in words: what was delivered and what was acknowledged
+
+	Replicas int // the members of its group, as the node sees it
 }
 
 // consumerDetail is a part of nats-server's /jsz?consumers=true.
@@ -73,10 +76,11 @@ func durables(j *jsz, domain string) (cs []Consumer) {
 				if d.Config.Durable == "" {
 					continue
 				}
+				replicas := 1 + len(cmp.Or(d.Cluster, &raftGroup{}).Replicas)
 				cs = append(cs, Consumer{InDomain(a.Name+"/"+s.Name+"/"+d.Name, domain),
 					fmt.Sprintf("delivered up to %d/%d, acknowledged up to %d/%d, %d unacknowledged, %d redelivered",
 						d.Delivered.Stream, d.Delivered.Consumer, d.AckFloor.Stream, d.AckFloor.Consumer, d.Pending,
-						d.Redelivered)})
+						d.Redelivered), replicas})
 			}
 		}
 	}

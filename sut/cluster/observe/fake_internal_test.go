@@ -26,6 +26,7 @@ type fakeNode struct {
 	ready  bool                  //
 	jsz    func(look int) string // the answer to the n-th look, from 1; "" for status 500
 	status string                // of /statusz; "" where the kind has none
+	pages  map[string]string     // other answers, by path
 	frozen chan struct{}         // accepts and does not answer until it is closed
 	exit   int                   // its exit code; 0 while it runs
 }
@@ -65,7 +66,7 @@ func (n *fakeNode) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		}
 		return
 	}
-	body := ""
+	body := n.pages[r.URL.Path]
 	switch r.URL.Path {
 	case "/healthz":
 		if !ready {
