@@ -24,7 +24,7 @@ const (
 )
 
 // Definitions lists all faults and operator actions.
-func Definitions() []Definition { return slices.Concat(Catalogue()) }
+func Definitions() []Definition { return slices.Concat(Catalogue(), operatorActions()) }
 
 // Catalogue lists the faults that need nothing but nodes of one cluster. Each has a [Definition.New].
 // Programs draw from it by position, so it does not change. [Definitions] lists everything.

@@ -54,7 +54,9 @@ const (
 	LosesData                     // what the node had stored and synced is lost or damaged
 	MovesClock
 	Instant     // it is done once and stays done: it has no duration, and nothing heals it
-	NeedsSystem // it needs a user of the system account
+	NeedsSystem // it always needs a user of the system account; see [Definition.Requires]
+
+	wholeCluster // a step without a target aims at all nodes
 )
 
 // Has reports whether the definition has a trait.
@@ -95,6 +97,8 @@ type Call struct {
 	Victims []cluster.NodeID // that Target selected; nil unless the definition is on nodes
 	Args    json.RawMessage  // an object with the keys of Params; nil for the defaults
 	Seed    uint64           // for random choices
+	// Operator is for operator actions. Without one they can be made and checked, but not performed.
+	Operator *Operator
 }
 
 // Duration is a parameter that JSON has as "1.5s".

@@ -66,6 +66,9 @@ func (i *Injector) Run(ctx context.Context, f Fault, hold func(context.Context) 
 // Inject checks that f is absent, injects it, waits until a probe sees it in force, and checks that
 // it hits no other node. [IsProbeError] tells a fault that failed from a harness that failed.
 func (i *Injector) Inject(ctx context.Context, f Fault) error {
+	if a, ok := actionOf(f); ok {
+		return i.perform(ctx, f, a)
+	}
 	if err := i.checkAbsent(ctx, f); err != nil {
 		return err
 	}

@@ -43,8 +43,9 @@ type Change struct {
 	// A purge may have removed the messages of Subject from FirstSeq to LastSeq, and must have removed
 	// those up to SureSeq. The two ends differ because clients publish meanwhile.
 	//
-	// For a deleted stream, FirstSeq and LastSeq are what it had just before From. For a restored one
-	// they are what it went back to.
+	// For a deleted stream, FirstSeq and LastSeq are what it had just before From. A restored one has
+	// the messages of its backup from FirstSeq to SureSeq, and perhaps up to LastSeq. Later sequences are
+	// given to new messages.
 	Subject  string `json:"subject,omitempty"` // may have wildcards; "" for all
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`

@@ -17,10 +17,19 @@ type FaultRun struct {
 	// Unprobed says what was done, for a fault that no probe measured. Its times are those at which it
 	// was made and ended.
 	Unprobed string `json:"unprobed,omitempty"`
+	// Action is set for an operator action. It lasts from Decided until InForce, and nothing heals it.
+	Action bool `json:"action,omitempty"`
 }
 
 // DataUnprobed is the key of [FaultRun.Unprobed] in the Data of a fault's events.
 const DataUnprobed = "unprobed"
+
+// Keys that the Data of an operator action's events may have.
+const (
+	DataAction = "action" // on all of them
+	// DataNotDone is on the stage not-seen, if the server refused the action or the harness failed.
+	DataNotDone = "not_done"
+)
 
 // Until is the time of the fault's last known stage.
 func (f FaultRun) Until() int64 { return max(f.Decided, f.InForce, f.Healing, f.Healed) }
@@ -47,6 +56,7 @@ func Faults(h *History) []FaultRun {
 
 func (f *FaultRun) add(e *Event) {
 	f.Noop = f.Noop || e.Noop
+	f.Action = f.Action || e.Data[DataAction] != nil
 	if len(f.Nodes) == 0 && e.Stage != StageOthers {
 		f.Nodes = e.Nodes
 	}

@@ -1,0 +1,27 @@
+package faults
+
+import "context"
+
+func defineDeleteStream() Definition {
+	return defineAction(Definition{
+		Name: "delete-stream", On: OnStream, Doc: "deletes a stream with its messages and consumers",
+		Mechanism: byJetStreamAPI + "the cluster must then not find the stream",
+	}, struct{}{}, newDeletion)
+}
+
+// deletion deletes a stream or a consumer.
+type deletion struct {
+	*console
+	before info
+}
+
+func newDeletion(_ struct{}, c *console) (operation, error) { return &deletion{console: c}, nil }
+
+func (d *deletion) prepare(ctx context.Context) (err error) {
+	d.before, err = d.read(ctx)
+	return err
+}
+
+func (d *deletion) perform(ctx context.Context) error { return d.remove(ctx, d.before) }
+
+func (d *deletion) probe(ctx context.Context) (Observation, error) { return d.probeGone(ctx) }

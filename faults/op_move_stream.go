@@ -1,0 +1,121 @@
+package faults
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+type moveParams struct {
+	Cluster string   `json:"cluster" doc:"move to this cluster"`
+	Tags    []string `json:"tags" doc:"move to nodes with all these tags"`
+	From    string   `json:"from" doc:"move one replica off this node: a name, leader or follower"`
+}
+
+func defineMoveStream() Definition {
+	return defineAction(Definition{
+		Name: "move-stream", On: OnStream, Doc: "moves a stream to a cluster, to nodes with tags, or off a node",
+		Mechanism: byJetStreamAPI + "all replicas must be current in their new places",
+	}, moveParams{}, func(p moveParams, c *console) (operation, error) {
+		switch {
+		case p.Cluster == "" && len(p.Tags) == 0 && p.From == "":
+			return nil, errors.New("cluster, tags or from is needed")
+		case p.Cluster != "" && p.From != "":
+			return nil, errors.New("give cluster or from, not both: the replicas of a stream stay in one cluster")
+		}
+		c.requires.System = p.From != ""
+		return &move{console: c, moveParams: p}, nil
+	})
+}
+
+type move struct {
+	*console
+	moveParams
+
+	before info
+	from   cluster.NodeID
+	change history.Change
+}
+
+func (m *move) fits(t cluster.Topology) error {
+	if len(t.Nodes()) == 1 {
+		return errors.New("a single node cannot move a stream")
+	}
+	if _, ok := t.Site(m.Cluster); !ok && m.Cluster != "" {
+		return fmt.Errorf("cluster: no cluster is called %s", m.Cluster)
+	}
+	if role := Role(m.From); role == RoleLeader || role == RoleFollower {
+		return nil
+	}
+	return knownNode(t, "from", m.From)
+}
+
+func (m *move) prepare(ctx context.Context) (err error) {
+	if m.before, err = m.read(ctx); err != nil {
+		return err
+	}
+	g := m.before.Cluster
+	switch m.from = cluster.NodeID(m.From); {
+	case g == nil:
+		return refusef("%s is on a server without a cluster", m.object())
+	case Role(m.From) == RoleLeader:
+		m.from = g.Leader
+	case Role(m.From) == RoleFollower && len(g.Replicas) == 0:
+		return refusef("%s has no follower", m.object())
+	case Role(m.From) == RoleFollower:
+		m.from = g.Replicas[m.Seed%uint64(len(g.Replicas))].Name
+	}
+	return nil
+}
+
+func (m *move) perform(ctx context.Context) error {
+	placement := map[string]any{"cluster": m.Cluster, "tags": m.Tags}
+	r := m.write("update", m.before.Config.with(config{"placement": placement}), nil)
+	if m.from != "" {
+		account := cmp.Or(m.Target.Account, m.cluster.Spec().Account())
+		r = request{as: m.system(), subject: "$JS.API.ACCOUNT.STREAM.MOVE." + account + "." + m.Target.Stream,
+			body: map[string]any{"server": m.from, "tags": m.Tags}}
+	}
+	m.change = history.Change{Kind: history.ChangeMoved, Before: m.before.Config.String()}
+	return m.recording(ctx, &m.change, copyBound, m.probe, func() error { return m.send(ctx, r, m.probe) })
+}
+
+func (m *move) probe(ctx context.Context) (Observation, error) {
+	now, err := m.info(ctx)
+	if err != nil {
+		return Observation{}, err
+	}
+	g, peers := now.Cluster, now.Cluster.peers()
+	m.change.After = now.Config.String()
+	there := g != nil && (m.Cluster == "" || g.Name == m.Cluster) && !slices.Contains(peers, m.from) &&
+		len(peers) == len(m.before.Cluster.peers())
+	if there && m.from == "" && len(m.Tags) > 0 { // with from, only the new replica needs them
+		if there, err = m.tagged(ctx, peers); err != nil {
+			return Observation{}, err
+		}
+	}
+	if there && !slices.Equal(peers, m.before.Cluster.peers()) {
+		there = !slices.ContainsFunc(g.Replicas, func(p raftPeer) bool { return !p.Current })
+	}
+	return observed(there, "%s is on %s", m.object(), g)
+}
+
+// tagged reports whether all nodes say that they have the tags.
+func (m *move) tagged(ctx context.Context, ids []cluster.NodeID) (bool, error) {
+	for _, id := range ids {
+		v, err := m.varz(ctx, id)
+		if err != nil {
+			return false, err
+		}
+		if slices.ContainsFunc(m.Tags, func(tag string) bool { return !slices.Contains(v.Tags, strings.ToLower(tag)) }) {
+			return false, nil
+		}
+	}
+	return true, nil
+}

@@ -1,0 +1,168 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// leavePause is the time between two requests to remove a node of membershipd.
+const leavePause = time.Second
+
+type peerRemoveParams struct {
+	Stream string `json:"stream" doc:"remove the node from this stream only; it stays in the cluster"`
+}
+
+func definePeerRemove() Definition {
+	return defineAction(Definition{
+		Name: "peer-remove", Traits: EndsProcess,
+		Doc:       "removes a node from its cluster and stops it, or removes it from one stream; the node may be down",
+		Mechanism: "a request to the JetStream API, or to membershipd's control API; the leader must no longer list the node",
+	}, peerRemoveParams{}, func(p peerRemoveParams, c *console) (operation, error) {
+		c.Target.Stream, c.Target.Consumer = p.Stream, "" // those of the target only selected the victims
+		if p.Stream != "" {
+			return &removeReplica{c}, nil
+		}
+		c.needs, c.requires.System = []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers}, true
+		return &removeServer{c}, nil
+	})
+}
+
+// removeReplica takes a stream's replica from a node.
+type removeReplica struct{ *console }
+
+func (r *removeReplica) fits(t cluster.Topology) error { return hasPeers(t) }
+
+func hasPeers(t cluster.Topology) error {
+	if len(t.Nodes()) == 1 {
+		return errors.New("a single node has no peers")
+	}
+	return nil
+}
+
+func (r *removeReplica) prepare(context.Context) error { return nil }
+
+func (r *removeReplica) perform(ctx context.Context) error {
+	for _, id := range r.Victims {
+		gone := func(ctx context.Context) (Observation, error) { return r.without(ctx, id) }
+		remove := r.api("STREAM.PEER.REMOVE", map[string]any{"peer": id}, nil)
+		err := r.recording(ctx, &history.Change{Kind: history.ChangeMoved}, copyBound, gone,
+			func() error { return r.send(ctx, remove, gone) })
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *removeReplica) without(ctx context.Context, ids ...cluster.NodeID) (Observation, error) {
+	now, err := r.info(ctx)
+	if err != nil {
+		return Observation{}, err
+	}
+	left := slices.ContainsFunc(now.Cluster.peers(), func(id cluster.NodeID) bool { return slices.Contains(ids, id) })
+	return observed(!left, "%s is on %s", r.object(), now.Cluster)
+}
+
+func (r *removeReplica) probe(ctx context.Context) (Observation, error) {
+	return r.without(ctx, r.Victims...)
+}
+
+// removeServer takes a node out of the meta group, and then out of the cluster under test.
+type removeServer struct{ *console }
+
+func (r *removeServer) fits(t cluster.Topology) error { return hasPeers(t) }
+
+func (r *removeServer) prepare(context.Context) error {
+	if len(r.Victims) >= len(r.domainNodes()) {
+		return refusef("no node would be left")
+	}
+	return nil
+}
+
+func (r *removeServer) perform(ctx context.Context) error {
+	for _, id := range r.Victims {
+		n, err := r.node(id)
+		if err != nil {
+			return err
+		}
+		gone := func(ctx context.Context) (Observation, error) { return r.without(ctx, id) }
+		if r.server().HasControlAPI() {
+			err = r.askToLeave(ctx, n)
+		} else {
+			err = r.send(ctx, request{as: r.system(), subject: "$JS.API.SERVER.REMOVE",
+				body: map[string]any{"peer": id, "peer_id": store.PeerID(string(id))}}, gone)
+		}
+		if err == nil {
+			err = r.await(ctx, effectBound, gone)
+		}
+		if err == nil {
+			err = r.retire(ctx, n)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// askToLeave does what 'membershipd node remove' does. It waits until the other nodes are ready, and
+// repeats its request while they copy the streams and the node stops.
+func (r *removeServer) askToLeave(ctx context.Context, n cluster.Node) error {
+	for _, other := range r.domainNodes() {
+		if s, err := other.State(ctx); err != nil || !s.Running || other.ID() == n.ID() {
+			continue
+		}
+		if err := r.await(ctx, copyBound, probeHealth(other, other.Endpoints().Ready)); err != nil {
+			return err
+		}
+	}
+	var asked time.Time
+	var answer struct {
+		Removed bool
+		Waits   string
+	}
+	return r.await(ctx, copyBound, func(ctx context.Context) (Observation, error) {
+		if o, err := r.without(ctx, n.ID()); err == nil && o.InForce {
+			return o, nil
+		}
+		s, err := n.State(ctx)
+		if err == nil && time.Since(asked) >= leavePause {
+			asked = time.Now()
+			err = r.ask(ctx, request{as: Login{At: r.user().At}, subject: "unibus.v1.nodes.remove", answer: &answer,
+				body: map[string]any{"name": n.ID(), "down": !s.Running || s.Paused}})
+		}
+		return Observation{InForce: answer.Removed, Detail: answer.Waits}, err
+	})
+}
+
+// retire stops a node that was removed. It would otherwise serve clients without JetStream.
+func (r *removeServer) retire(ctx context.Context, n cluster.Node) error {
+	sig := syscall.SIGTERM
+	if s, err := n.State(ctx); err == nil && s.Paused {
+		sig = syscall.SIGKILL
+	}
+	if err := stopWithin(ctx, n, sig, exitBound); err != nil {
+		return err
+	}
+	return r.setMembers(slices.DeleteFunc(cluster.IDs(r.cluster), func(id cluster.NodeID) bool { return id == n.ID() }))
+}
+
+func (r *removeServer) without(ctx context.Context, ids ...cluster.NodeID) (Observation, error) {
+	meta, err := r.meta(ctx)
+	if err != nil {
+		return Observation{}, err
+	}
+	left := slices.ContainsFunc(ids, func(id cluster.NodeID) bool { _, ok := meta.member(id); return ok })
+	return observed(!left, "the meta group has %s", meta)
+}
+
+func (r *removeServer) probe(ctx context.Context) (Observation, error) {
+	return r.without(ctx, r.Victims...)
+}

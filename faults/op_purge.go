@@ -1,0 +1,110 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+type purgeParams struct {
+	Subject string `json:"subject" doc:"purge only this subject, which may have wildcards"`
+	Keep    int    `json:"keep" doc:"keep so many of the newest messages"`
+	Seq     int    `json:"seq" doc:"purge up to this sequence, and keep that message"`
+}
+
+func definePurge() Definition {
+	return defineAction(Definition{
+		Name: "purge", On: OnStream, Doc: "removes the messages of a stream, or its oldest ones, or those of a subject",
+		Mechanism: byJetStreamAPI + "the oldest message that is left must be a newer one",
+	}, purgeParams{}, func(p purgeParams, c *console) (operation, error) {
+		switch {
+		case p.Keep < 0 || p.Seq < 0:
+			return nil, errors.New("keep and seq must not be negative")
+		case p.Keep > 0 && p.Seq > 0:
+			return nil, errors.New("give keep or seq, not both")
+		case p.Seq == 1:
+			return nil, errors.New("seq 1 purges nothing: the message with that sequence is kept")
+		case strings.ContainsAny(p.Subject, " \t\r\n"):
+			return nil, errors.New("a subject has no spaces")
+		}
+		return &purge{console: c, purgeParams: p}, nil
+	})
+}
+
+type purge struct {
+	*console
+	purgeParams
+	change history.Change
+}
+
+// prepare finds the messages that the purge must remove, whatever clients publish meanwhile.
+func (p *purge) prepare(ctx context.Context) error {
+	return p.retry(ctx, func() error {
+		oldest, before, err := p.oldest(ctx)
+		if err != nil {
+			return err
+		}
+		sure := before.State.Last
+		if p.Seq > 0 {
+			sure = min(sure, uint64(p.Seq-1))
+		}
+		if p.Keep > 0 {
+			count, err := p.count(ctx, before)
+			if err != nil {
+				return err
+			}
+			sure = oldest - 1 + count - min(count, uint64(p.Keep))
+		}
+		p.change = history.Change{Kind: history.ChangePurged, Subject: p.Subject, FirstSeq: oldest, SureSeq: sure}
+		return nil
+	})
+}
+
+// oldest returns the sequence of the first message of the subject, or the next one if there is none.
+func (p *purge) oldest(ctx context.Context) (uint64, info, error) {
+	now, err := p.info(ctx)
+	if err != nil || p.Subject == "" {
+		return max(now.State.First, 1), now, err
+	}
+	var found struct{ Message struct{ Seq uint64 } }
+	err = p.ask(ctx, p.api("STREAM.MSG.GET", map[string]any{"seq": 1, "next_by_subj": p.Subject}, &found))
+	if hasCode(err, codeNoMessage) {
+		return now.State.Last + 1, now, nil
+	}
+	return found.Message.Seq, now, err
+}
+
+// count returns how many messages the subject has at least.
+func (p *purge) count(ctx context.Context, stream info) (count uint64, err error) {
+	if p.Subject == "" {
+		return stream.State.Messages, nil
+	}
+	err = p.ask(ctx, p.api("STREAM.INFO", map[string]string{"subjects_filter": p.Subject}, &stream))
+	for _, n := range stream.State.Subjects {
+		count += n
+	}
+	return count, err
+}
+
+func (p *purge) perform(ctx context.Context) error {
+	body := map[string]any{"filter": p.Subject, "keep": p.Keep, "seq": p.Seq}
+	return p.apply(ctx, p.api("STREAM.PURGE", body, nil), p.probe, &p.change)
+}
+
+func (p *purge) probe(ctx context.Context) (Observation, error) {
+	oldest, now, err := p.oldest(ctx)
+	if err != nil {
+		return Observation{}, err
+	}
+	seen := oldest > p.change.SureSeq
+	if seen {
+		p.change.LastSeq = oldest - 1
+		if p.Seq > 0 {
+			p.change.LastSeq = min(oldest, uint64(p.Seq)) - 1
+		}
+	}
+	return observed(seen, "%s has %d messages up to sequence %d, and none%s before %d", p.object(), now.State.Messages,
+		now.State.Last, strings.TrimSuffix(" of "+p.Subject, " of "), oldest)
+}

@@ -1,0 +1,135 @@
+package faults
+
+import (
+	"cmp"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"strings"
+
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
+)
+
+type pushAccountParams struct {
+	JWT         string `json:"jwt" need:"true" file:"text" doc:"the file with the account's new JWT"`
+	Credentials string `json:"credentials" file:"path" doc:"the file of a user of the system account"`
+}
+
+func definePushAccount() Definition {
+	return defineAction(Definition{
+		Name: "push-account", On: OnAccount, Doc: "gives the resolver an account's new JWT, as 'nsc push' does",
+		Mechanism: "a request in the system account; every running node that has the account must show the new JWT",
+	}, pushAccountParams{}, func(p pushAccountParams, c *console) (operation, error) {
+		push := &pushAccount{console: c, credentials: p.Credentials}
+		if err := push.read(p.JWT); err != nil {
+			return nil, err
+		}
+		if a := c.Target.Account; a != "" && a != push.account && a != push.name {
+			return nil, fmt.Errorf("the target is %s, but the JWT is that of %s (%s)", a, push.name, push.account)
+		}
+		c.Target.Account, c.requires.System = cmp.Or(push.name, push.account), p.Credentials == ""
+		c.requires.Only = cluster.NATSServer
+		return push, nil
+	})
+}
+
+type pushAccount struct {
+	*console
+	credentials        string
+	jwt, account, name string
+}
+
+// read finds the JWT in a file, which may have the armor that nsc writes.
+func (p *pushAccount) read(file string) error {
+	for word := range strings.FieldsSeq(file) {
+		parts := strings.Split(word, ".")
+		if len(parts) != 3 {
+			continue
+		}
+		var claims struct{ Sub, Name string }
+		if body, err := base64.RawURLEncoding.DecodeString(parts[1]); err != nil || json.Unmarshal(body, &claims) != nil {
+			continue
+		}
+		if !strings.HasPrefix(claims.Sub, "A") {
+			return errors.New("jwt: the file has the JWT of a user or an operator, not of an account")
+		}
+		p.jwt, p.account, p.name = word, claims.Sub, claims.Name
+		return nil
+	}
+	return errors.New("jwt must name a file with an account's JWT, as 'nsc describe account --raw' prints it")
+}
+
+func (p *pushAccount) login() Login {
+	return Login{System: p.credentials == "", Credentials: p.credentials}
+}
+
+// inMemory reports whether the resolver is MEMORY, which takes updates only of accounts that are in use.
+func (p *pushAccount) inMemory() bool {
+	resolver, _ := p.cluster.Spec().Config.Settings["resolver"].(string)
+	return strings.HasPrefix(strings.ToUpper(resolver), "MEM")
+}
+
+func (p *pushAccount) prepare(context.Context) error {
+	if c := p.cluster.Spec().Config; c == nil || c.Settings["resolver"] == nil {
+		return refusef("the configuration has no resolver: accounts in JWTs need operator mode")
+	}
+	return nil
+}
+
+func (p *pushAccount) perform(ctx context.Context) error {
+	r := request{as: p.login(), subject: "$SYS.REQ.CLAIMS.UPDATE", body: []byte(p.jwt)}
+	if p.inMemory() {
+		r.subject = "$SYS.REQ.ACCOUNT." + p.account + ".CLAIMS.UPDATE"
+	}
+	if err := p.send(ctx, r, p.probe); err != nil {
+		return err
+	}
+	return p.await(ctx, effectBound, p.probe)
+}
+
+func (p *pushAccount) probe(ctx context.Context) (Observation, error) {
+	nodes := p.domainNodes()
+	jwts, _ := collect(nodes, func(n cluster.Node) (string, error) { // a node may be down, or lack the account
+		var accountz struct {
+			Detail struct{ JWT string } `json:"account_detail"`
+		}
+		err := observe.GetJSON(ctx, n.Endpoints().Monitor+"/accountz?acc="+url.QueryEscape(p.account), &accountz)
+		return accountz.Detail.JWT, err
+	})
+	if len(jwts) == 0 {
+		return p.probeResolver(ctx)
+	}
+	updated := 0
+	for _, jwt := range jwts {
+		if jwt == p.jwt {
+			updated++
+		}
+	}
+	return observed(updated == len(jwts), "%d of the %d nodes that use %s have the new JWT", updated, len(jwts),
+		p.object())
+}
+
+// probeResolver is for an account that no node uses yet.
+func (p *pushAccount) probeResolver(ctx context.Context) (Observation, error) {
+	if p.inMemory() {
+		return Observation{}, refusef("no node uses %s, and a MEMORY resolver stores no new JWT", p.object())
+	}
+	conn, err := p.conn(ctx, p.login())
+	if err != nil {
+		return Observation{}, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, attemptBound)
+	defer cancel()
+	jwt, err := conn.Request(ctx, "$SYS.REQ.ACCOUNT."+p.account+".CLAIMS.LOOKUP", nil)
+	switch {
+	case errors.Is(err, ErrRefused):
+		return Observation{}, err
+	case string(jwt) != p.jwt: // some releases do not answer about an unknown account
+		return observed(false, "the resolver lacks the new JWT of %s", p.object())
+	}
+	return observed(true, "the resolver has the new JWT of %s", p.object())
+}

@@ -1,0 +1,172 @@
+package faults
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// reloadRefused is what nats-server logs before the reason.
+const reloadRefused = "Failed to reload server configuration: "
+
+type reloadParams struct {
+	Set    map[string]any `json:"set" secret:"true" doc:"settings of nats-server that change; null removes one"`
+	Config map[string]any `json:"config" file:"config" doc:"a whole new configuration file"`
+}
+
+func defineReload() Definition {
+	return defineAction(Definition{
+		Name: "reload", Traits: wholeCluster, Doc: "changes the configuration of nats-server, and makes it read the file again",
+		Mechanism: "the backend rewrites the file and sends SIGHUP; /varz must show a new config_load_time",
+	}, reloadParams{}, func(p reloadParams, c *console) (operation, error) {
+		if p.Set != nil && p.Config != nil {
+			return nil, errors.New("give set or config, not both")
+		}
+		c.needs, c.requires.Only = []cluster.Capability{cluster.CapLifecycle}, cluster.NATSServer
+		return &reload{console: c, reloadParams: p}, nil
+	})
+}
+
+type reload struct {
+	*console
+	reloadParams
+
+	nodes  []cluster.Node
+	loaded map[cluster.NodeID]time.Time
+}
+
+func (r *reload) prepare(ctx context.Context) (err error) {
+	if r.server().HasControlAPI() {
+		return refusef("membershipd has no configuration file")
+	}
+	if r.nodes, _, err = r.runningVictims(ctx); err != nil {
+		return err
+	}
+	return r.retry(ctx, func() (err error) {
+		r.loaded, err = collect(r.nodes, func(n cluster.Node) (time.Time, error) {
+			v, err := r.varz(ctx, n.ID())
+			return v.ConfigLoad, err
+		})
+		return err
+	})
+}
+
+func (r *reload) perform(ctx context.Context) error {
+	for _, n := range r.nodes {
+		if err := r.rewrite(ctx, n); err != nil {
+			return nodeError(n.ID(), "reconfigure", err)
+		}
+		if err := r.signal(ctx, n); err != nil {
+			return err
+		}
+	}
+	return r.await(ctx, effectBound, r.probe)
+}
+
+func (r *reload) rewrite(ctx context.Context, n cluster.Node) error {
+	changes := r.changes(n.ID())
+	if len(changes) == 0 {
+		return nil
+	}
+	file, ok := n.(cluster.Reconfigurable)
+	if !ok {
+		return ErrUnsupported
+	}
+	return file.Reconfigure(ctx, changes)
+}
+
+// changes returns what a node must merge into its settings. For a whole file that is its difference
+// from what the node has.
+func (r *reload) changes(id cluster.NodeID) cluster.Settings {
+	o := r.Operator
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	now, reloaded := o.settings[id]
+	if first := r.cluster.Spec().ConfigOf(id); !reloaded && first != nil {
+		now = first.Settings
+	}
+	changes := r.Set
+	if r.Config != nil {
+		changes = difference(now, r.Config)
+	}
+	if o.settings == nil {
+		o.settings = map[cluster.NodeID]cluster.Settings{}
+	}
+	o.settings[id] = merged(now, changes)
+	return changes
+}
+
+// difference returns the changes that make next of old.
+func difference(old, next cluster.Settings) cluster.Settings {
+	changes := cluster.Settings{}
+	for key := range merged(old, next) {
+		was, wasBlock := old[key].(cluster.Settings)
+		block, isBlock := next[key].(cluster.Settings)
+		switch {
+		case asJSON(old[key]) == asJSON(next[key]):
+		case wasBlock && isBlock:
+			changes[key] = difference(was, block)
+		default:
+			changes[key] = next[key]
+		}
+	}
+	return changes
+}
+
+// merged applies changes as [cluster.Reconfigurable] does.
+func merged(old, changes cluster.Settings) cluster.Settings {
+	out := maps.Collect(maps.All(old))
+	for key, value := range changes {
+		switch block, isBlock := value.(cluster.Settings); {
+		case value == nil:
+			delete(out, key)
+		case isBlock:
+			was, _ := old[key].(cluster.Settings)
+			out[key] = merged(was, block)
+		default:
+			out[key] = value
+		}
+	}
+	return out
+}
+
+// signal sends SIGHUP, and waits until the node has read the file or has logged why it did not.
+func (r *reload) signal(ctx context.Context, n cluster.Node) error {
+	old, err := cluster.ReadLog(ctx, n)
+	if err == nil {
+		err = n.Signal(ctx, syscall.SIGHUP)
+	}
+	if err != nil {
+		return nodeError(n.ID(), "reload", err)
+	}
+	return r.await(ctx, effectBound, func(ctx context.Context) (Observation, error) {
+		log, err := cluster.ReadLog(ctx, n)
+		if err != nil {
+			return Observation{}, fmt.Errorf("read the log of %s: %w", n.ID(), err)
+		}
+		if _, why, refused := bytes.Cut(log[min(len(old), len(log)):], []byte(reloadRefused)); refused {
+			why, _, _ = bytes.Cut(why, []byte("\n"))
+			return Observation{}, refusef("%s says: %s", n.ID(), why)
+		}
+		return r.probeNode(ctx, n.ID())
+	})
+}
+
+func (r *reload) probeNode(ctx context.Context, id cluster.NodeID) (Observation, error) {
+	v, err := r.varz(ctx, id)
+	if err != nil {
+		return Observation{}, err
+	}
+	return observed(!v.ConfigLoad.Equal(r.loaded[id]), "%s read its configuration at %s", id,
+		v.ConfigLoad.UTC().Format("15:04:05.000"))
+}
+
+func (r *reload) probe(ctx context.Context) (Observation, error) {
+	return r.probeVictims(func(id cluster.NodeID) (Observation, error) { return r.probeNode(ctx, id) })
+}

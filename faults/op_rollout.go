@@ -1,0 +1,127 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Values of the official Helm chart of NATS.
+const (
+	helmGrace          = time.Minute      // terminationGracePeriodSeconds
+	helmDelay          = 10 * time.Second // initialDelaySeconds of the probes
+	helmStartupProbe   = "/healthz"
+	helmReadinessProbe = "/healthz?js-server-only=true"
+)
+
+type rolloutParams struct {
+	To          string   `json:"to" doc:"a release or build for the new pods"`
+	Grace       Duration `json:"grace" doc:"from the start of lame duck mode until SIGKILL"`
+	Delay       Duration `json:"delay" doc:"from a node's start until its first probe"`
+	Probe       string   `json:"probe" doc:"the one path that must answer 200, in place of the Helm chart's two probes"`
+	KeepAddress bool     `json:"keep_address" doc:"let the nodes keep their addresses"`
+	Timeout     Duration `json:"timeout" doc:"how long each probe may take to succeed"`
+}
+
+func defineRollout() Definition {
+	defaults := rolloutParams{Grace: Duration(helmGrace), Delay: Duration(helmDelay), Timeout: Duration(copyBound)}
+	return defineAction(Definition{
+		Name: "rollout", Traits: EndsProcess | wholeCluster,
+		Doc: "replaces one node after the other as Kubernetes does, the highest first",
+		Mechanism: "lame duck mode, SIGKILL after the grace period, a new address, a start, then the Helm chart's startup " +
+			"and readiness probes",
+	}, defaults, func(p rolloutParams, c *console) (operation, error) {
+		switch {
+		case p.Probe != "" && !strings.HasPrefix(p.Probe, "/"):
+			return nil, fmt.Errorf("probe must be a path such as %s", helmReadinessProbe)
+		case p.Delay < 0:
+			return nil, errors.New("delay must not be negative")
+		}
+		r := &rollout{restarts: newRestarts(c, p.To), rolloutParams: p}
+		if !p.KeepAddress {
+			c.needs, c.requires.DNS = append(c.needs, cluster.CapAddresses), true
+		}
+		return r, errors.Join(positive("grace", p.Grace), positive("timeout", p.Timeout))
+	})
+}
+
+type rollout struct {
+	restarts
+	rolloutParams
+	addresses []string // "n3 at 192.0.2.7"
+}
+
+func (r *rollout) prepare(ctx context.Context) error {
+	if err := r.restarts.prepare(ctx); err != nil || r.KeepAddress {
+		return err
+	}
+	for _, n := range r.nodes {
+		if _, ok := n.(cluster.Relocatable); !ok || !r.cluster.Spec().Layout().DNS {
+			return refusef("%s cannot get another address here: set keep_address, or use another backend", n.ID())
+		}
+	}
+	return nil
+}
+
+func (r *rollout) perform(ctx context.Context) error {
+	for _, n := range slices.Backward(r.cluster.Nodes()) {
+		if !slices.Contains(r.Victims, n.ID()) {
+			continue
+		}
+		if err := r.replacePod(ctx, n); err != nil {
+			return err
+		}
+	}
+	if err := r.await(ctx, effectBound, r.probe); err != nil {
+		return err
+	}
+	if r.KeepAddress {
+		r.last.Detail += "; the nodes kept their addresses"
+	} else {
+		r.last.Detail += "; new addresses: " + strings.Join(r.addresses, ", ")
+	}
+	return nil
+}
+
+// replacePod leaves out the SIGTERM that follows the chart's preStop hook: nats-server ignores it in lame
+// duck mode.
+func (r *rollout) replacePod(ctx context.Context, n cluster.Node) error {
+	if err := stopWithin(ctx, n, lameDuckSignal(r.cluster), time.Duration(r.Grace)); err != nil {
+		return err
+	}
+	if pod, ok := n.(cluster.Relocatable); ok && !r.KeepAddress {
+		address, err := pod.Relocate(ctx)
+		if err != nil {
+			return nodeError(n.ID(), "relocate", err)
+		}
+		r.addresses = append(r.addresses, fmt.Sprintf("%s at %s", n.ID(), address))
+	}
+	if err := r.start(ctx, n); err != nil {
+		return err
+	}
+	if !await.Sleep(ctx, time.Duration(r.Delay)) {
+		return ctx.Err()
+	}
+	for _, url := range r.probeURLs(n.Endpoints()) {
+		if err := r.await(ctx, time.Duration(r.Timeout), probeHealth(n, url)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (r *rollout) probeURLs(e cluster.Endpoints) []string {
+	switch {
+	case r.Probe != "":
+		return []string{e.Monitor + r.Probe}
+	case r.server().HasControlAPI(): // it has a readiness probe of its own
+		return []string{e.Ready}
+	}
+	return []string{e.Monitor + helmStartupProbe, e.Monitor + helmReadinessProbe}
+}

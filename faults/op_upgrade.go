@@ -1,0 +1,120 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+type upgradeParams struct {
+	To       string   `json:"to" need:"true" doc:"a release such as v2.12.4, or a build; an older one downgrades"`
+	LameDuck bool     `json:"lame_duck" doc:"stop each node in lame duck mode, not with SIGTERM"`
+	Timeout  Duration `json:"timeout" doc:"how long each node may take to get ready"`
+}
+
+func defineUpgrade() Definition {
+	return defineAction(Definition{
+		Name: "upgrade", Traits: EndsProcess | wholeCluster, Doc: "restarts one node after the other with another build",
+		Mechanism: "SIGTERM, then the backend starts the other binary; the node must be ready and report that release",
+	}, upgradeParams{Timeout: Duration(copyBound)}, func(p upgradeParams, c *console) (operation, error) {
+		if p.To == "" {
+			return nil, errors.New("to is needed: a release such as v2.12.4")
+		}
+		return &upgrade{newRestarts(c, p.To), p}, positive("timeout", p.Timeout)
+	})
+}
+
+type upgrade struct {
+	restarts
+	upgradeParams
+}
+
+func (u *upgrade) perform(ctx context.Context) error {
+	sig, grace := syscall.SIGTERM, exitBound
+	if u.LameDuck {
+		sig, grace = lameDuckSignal(u.cluster), lameDuckBound
+	}
+	for _, n := range u.nodes {
+		if err := stopWithin(ctx, n, sig, grace); err != nil {
+			return err
+		}
+		if err := u.start(ctx, n); err != nil {
+			return err
+		}
+		if err := u.await(ctx, time.Duration(u.Timeout), probeHealth(n, n.Endpoints().Ready)); err != nil {
+			return err
+		}
+	}
+	return u.await(ctx, effectBound, u.probe)
+}
+
+// restarts is what upgrade and rollout share: every victim gets a new process, perhaps of another build.
+type restarts struct {
+	*console
+	to string // a key of Spec.Builds; "" keeps the build
+
+	build  cluster.Build
+	nodes  []cluster.Node
+	before map[cluster.NodeID]cluster.State
+}
+
+func newRestarts(c *console, to string) restarts {
+	c.needs = []cluster.Capability{cluster.CapLifecycle}
+	if to != "" {
+		c.requires.Builds = []string{to}
+	}
+	return restarts{console: c, to: to}
+}
+
+func (r *restarts) prepare(ctx context.Context) (err error) {
+	if r.nodes, r.before, err = r.runningVictims(ctx); err != nil || r.to == "" {
+		return err
+	}
+	spec := r.cluster.Spec()
+	var ok bool
+	if r.build, ok = spec.Builds[r.to]; !ok {
+		return refusef("the cluster was made without the build %s", r.to)
+	}
+	if r.build.Kind != spec.Build.Kind {
+		return refusef("%s cannot take the place of %s", r.build, spec.Build)
+	}
+	for _, n := range r.nodes {
+		if _, ok := n.(cluster.Replaceable); !ok {
+			return nodeError(n.ID(), "replace the binary of", ErrUnsupported)
+		}
+	}
+	return nil
+}
+
+// start starts a stopped node with the new build.
+func (r *restarts) start(ctx context.Context, n cluster.Node) error {
+	if binary, ok := n.(cluster.Replaceable); ok && r.to != "" {
+		if err := binary.Replace(ctx, r.build); err != nil {
+			return nodeError(n.ID(), "replace the binary of", err)
+		}
+	}
+	return nodeError(n.ID(), "start", n.Start(ctx))
+}
+
+// release matches the versions that /varz must confirm. Other builds may report any version.
+var release = regexp.MustCompile(`^nats-server@v(\d+\.\d+\.\d+)$`)
+
+func (r *restarts) probe(ctx context.Context) (Observation, error) {
+	return r.probeVictims(func(id cluster.NodeID) (Observation, error) {
+		v, err := r.varz(ctx, id)
+		if err != nil {
+			return Observation{}, err
+		}
+		now, err := processState(ctx, cluster.Find(r.cluster, id))
+		if err != nil {
+			return Observation{}, err
+		}
+		wanted := release.FindStringSubmatch(r.build.Name())
+		return observed(now.Running && !sameProcess(r.before[id], now.State) && (wanted == nil || wanted[1] == v.Version),
+			"%s is %s with nats-server %s", id, describe(now.State), v.Version)
+	})
+}
