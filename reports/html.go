@@ -207,6 +207,9 @@ func compactParams(c Claim) string {
 
 func viewFault(f history.FaultRun) faultView {
 	v := faultView{FaultRun: f, Took: "never seen", Held: "–", Gone: "never seen"}
+	if f.Action {
+		v.Gone = "–"
+	}
 	if f.InForce > 0 {
 		v.Took = text.Duration(f.InForce - f.Decided)
 		if f.Healing > 0 {

@@ -175,6 +175,10 @@ func faultBands(a axis, fs []history.FaultRun, end int64) []band {
 		if f.InForce == 0 {
 			continue
 		}
+		if f.Action {
+			bs = append(bs, span(a, f.Decided, f.InForce, "healing", f.Name))
+			continue
+		}
 		bs = append(bs, span(a, f.InForce, cmp.Or(f.Healing, end), "inforce", f.Name+" in force"))
 		if f.Healing > 0 {
 			bs = append(bs, span(a, f.Healing, cmp.Or(f.Healed, end), "healing", f.Name+" healing"))
@@ -192,12 +196,15 @@ func span(a axis, from, to int64, class, title string) band {
 func (c *Chart) faults(a axis, fs []history.FaultRun, end int64, y float64) float64 {
 	at := map[string]int{}
 	for _, f := range fs {
-		key := strings.Join(f.Nodes, " ")
+		key := "faults " + strings.Join(f.Nodes, " ")
+		if f.Action {
+			key = "operator"
+		}
 		k, ok := at[key]
 		if !ok && len(c.FaultLanes) < maxFaultLane {
 			k = len(c.FaultLanes)
 			at[key] = k
-			c.FaultLanes = append(c.FaultLanes, lane{Label: "faults " + key, Y: y + float64(k)*laneHeight})
+			c.FaultLanes = append(c.FaultLanes, lane{Label: key, Y: y + float64(k)*laneHeight})
 		} else if !ok {
 			k = len(c.FaultLanes) - 1
 			c.FaultLanes[k].Label = "more faults"
@@ -220,7 +227,10 @@ func faultBars(a axis, f history.FaultRun, end int64, y float64) []bar {
 		}
 	}
 	title := fmt.Sprintf("%s: injected %s", f.Name, text.Stamp(f.Decided))
-	if f.InForce > 0 {
+	switch {
+	case f.InForce > 0 && f.Action:
+		title = fmt.Sprintf("%s: begun %s, done after %s", f.Name, text.Stamp(f.Decided), text.Duration(f.InForce-f.Decided))
+	case f.InForce > 0:
 		title += fmt.Sprintf(", in force after %s", text.Duration(f.InForce-f.Decided))
 	}
 	if f.Healed > 0 {
@@ -239,6 +249,11 @@ func faultBars(a axis, f history.FaultRun, end int64, y float64) []bar {
 			class = "noop"
 		}
 		b := mk(f.Decided, max(f.Until(), f.Decided+1), class)
+		b.Label = short
+		return []bar{b}
+	}
+	if f.Action {
+		b := mk(f.Decided, f.InForce, "inforce")
 		b.Label = short
 		return []bar{b}
 	}

@@ -31,6 +31,7 @@ const (
 	CodeUnreadable    = "unreadable"
 	CodeNoFaults      = "no-faults"
 	CodeNotProbed     = "not-probed"
+	CodeNotDone       = "not-done" // an operator action was refused, or a fault was in its way
 	CodeNotNoop       = "not-a-noop"
 	CodeUnanswered    = "unanswered"  // no node could describe a stream
 	CodeNotWatched    = "not-watched" // the exits of a node were not recorded

@@ -14,6 +14,8 @@ const (
 	// exitGrace is how long after the end of a fault a server may exit because of it. It has to notice
 	// the fault, and to shut down.
 	exitGrace = int64(30 * time.Second)
+	// exitNotice is how much later than a step a backend may notice an exit.
+	exitNotice = int64(2 * time.Second)
 	// never is the end of a fault that was not healed.
 	never = math.MaxInt64 - exitGrace
 )
@@ -57,7 +59,7 @@ type exitPlan struct {
 	nodes     int
 }
 
-// faultSpan is one injection, from the decision until it was healed.
+// faultSpan is one injection, from the decision until it was healed, or an operator action until its end.
 type faultSpan struct {
 	Span
 	kind  string
@@ -77,7 +79,7 @@ func readExitPlan(h *history.History) *exitPlan {
 	healed := map[string][]int64{} // a name may be used again
 	for i := range h.Events {
 		switch e := &h.Events[i]; {
-		case e.Kind == "fault" && e.Stage == history.StageHealed:
+		case e.Kind == "fault" && (e.Stage == history.StageHealed || endsAction(e)):
 			healed[e.Name] = append(healed[e.Name], e.At)
 		case e.Kind == "converged" && e.Data["ok"] == true:
 			p.converged = append(p.converged, e.At)
@@ -93,6 +95,22 @@ func readExitPlan(h *history.History) *exitPlan {
 		}
 	}
 	return p
+}
+
+func endsAction(e *history.Event) bool {
+	return e.Data[history.DataAction] != nil && (e.Stage == history.StageInForce || e.Stage == history.StageNotSeen)
+}
+
+// askedExits has the exit code of a server that a fault or an action ends by other means than SIGTERM and
+// SIGKILL.
+var askedExits = map[string]int{"lame-duck": 0, "upgrade": 0, "rollout": 0, "peer-remove": 0, "crash": exitKilled}
+
+// asked reports whether a step was ending the server in this way.
+func (p *exitPlan) asked(x history.Exit) bool {
+	return slices.ContainsFunc(p.faults, func(f faultSpan) bool {
+		code, ends := askedExits[f.kind]
+		return ends && code == x.Code && slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+exitNotice
+	})
 }
 
 // firstFrom is the earliest time that is not before from, or never.

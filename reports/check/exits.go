@@ -23,9 +23,9 @@ const (
 	exitTerminated = exitBySignal + 15 // before the program has its handler
 )
 
-// Exits demands that no server exits unless the plan made it: by a signal, by a fault that the server
-// is documented to exit on, or as announced by [history.MayExitEvent]. A panic is never planned. Nor is
-// a kill that was needed because a stop took longer than [StopLimit].
+// Exits demands that no server exits unless the plan made it: by a signal, by an operator action, by a
+// fault that the server is documented to exit on, or as announced by [history.MayExitEvent]. A panic is
+// never planned. Nor is a kill that was needed because a stop took longer than [StopLimit].
 type Exits struct {
 	// Membershipd says that the servers are membershipd, which exits if its clock is wrong, and with 0
 	// after SIGTERM. Some releases of nats-server exit with 1 then.
@@ -83,7 +83,7 @@ func (c Exits) unplanned(plan *exitPlan, x history.Exit) (code, sentence string)
 		return CodePanicked, sentence + "."
 	case killed && x.Stops > 0 && x.At-plan.freeToStop(x) >= int64(StopLimit):
 		return CodeHung, "A server hung at its stop, and had to be killed."
-	case killed || c.stoppedCleanly(x) || plan.announced(x) || plan.caused(x, c.Membershipd):
+	case killed || c.stoppedCleanly(x) || plan.asked(x) || plan.announced(x) || plan.caused(x, c.Membershipd):
 		return "", ""
 	case x.Code > exitBySignal && x.Code != 255:
 		return CodeExited, fmt.Sprintf("A server was ended by signal %d, which no fault sent.", x.Code-exitBySignal)

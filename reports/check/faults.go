@@ -12,7 +12,7 @@ import (
 )
 
 // Faults demands that every fault was measured absent, in force and gone again, and left other
-// nodes alone.
+// nodes alone. An operator action must be measured absent before it, and done after it.
 type Faults struct {
 	Min int `json:"min,omitempty"` // fewer faults are Inconclusive; 0 means 1
 	// Noop is for the negative control: no fault was injected on purpose. They are judged like any
@@ -37,7 +37,7 @@ const (
 type faultRun struct {
 	name                                      string
 	absent, decided, inForce, healing, healed *history.Event
-	noop, kept                                bool
+	noop, kept, action                        bool
 
 	// Probes that measured something else than the fault should have done.
 	thereBefore, notSeen, endedEarly, notGone, onOthers *history.Event
@@ -49,7 +49,8 @@ type faultRun struct {
 func (Faults) Name() string { return "faults" }
 
 func (c Faults) judge(h *history.History) (judgement, error) {
-	runs := slices.DeleteFunc(faultRuns(h), func(f *faultRun) bool { return !hasPrefix(f.name, c.Names) })
+	all := faultRuns(h)
+	runs := slices.DeleteFunc(slices.Clone(all), func(f *faultRun) bool { return !hasPrefix(f.name, c.Names) })
 	before := newViolation(CodeWasThere, promiseFault, "faults were in force before they were injected")
 	absent := newViolation(CodeNotInForce, promiseFault, "faults were not in force")
 	heal := newViolation(CodeNotHealed, promiseFault, "faults were not gone after healing")
@@ -58,6 +59,10 @@ func (c Faults) judge(h *history.History) (judgement, error) {
 	for _, f := range runs {
 		if c.Noop && !f.noop {
 			return judgement{}, inconclusive(CodeNotNoop, "The fault %s was injected; this control needs no-ops.", f.name)
+		}
+		if why := f.excuse(all); why != "" {
+			unprobed = cmp.Or(unprobed, inconclusive(CodeNotDone, "The action %s was not done%s.", f.name, why))
+			continue
 		}
 		if f.unprobed != "" {
 			unprobed = cmp.Or(unprobed, inconclusive(CodeNotProbed, "The fault %s was not probed: %s.", f.name, f.unprobed))
@@ -89,16 +94,50 @@ func (c Faults) judge(h *history.History) (judgement, error) {
 	}
 	n := len(runs)
 	before.of, absent.of, heal.of, others.of = n, n, n, n
-	which := fmt.Sprintf("All %d faults were", n)
-	if n == 1 {
-		which = "The fault was"
-	}
 	return judgement{
 		figures: faultFigures(runs),
 		broken:  []*violation{absent, before, heal, others},
 		doubt:   cmp.Or(unprobed, tooFew(CodeNoFaults, n, max(c.Min, 1), "faults are in the record")),
-		pass:    which + " measured absent, in force and gone again. No other node was affected.",
+		pass:    faultsPass(runs),
 	}, nil
+}
+
+func faultsPass(runs []*faultRun) string {
+	were := func(n int, what string) string {
+		if n == 1 {
+			return "The " + what + " was"
+		}
+		return fmt.Sprintf("All %d %ss were", n, what)
+	}
+	var sentences []string
+	faults := len(without(runs, func(f *faultRun) bool { return f.action }))
+	if faults > 0 {
+		sentences = append(sentences,
+			were(faults, "fault")+" measured absent, in force and gone again. No other node was affected.")
+	}
+	if actions := len(runs) - faults; actions > 0 {
+		sentences = append(sentences, were(actions, "operator action")+" seen in the cluster's state, and not before.")
+	}
+	return strings.Join(sentences, " ")
+}
+
+// excuse says why an operator action that was not seen tells nothing about the cluster, or "". The server
+// may have refused it, or a fault may have kept the cluster from carrying it out.
+func (f *faultRun) excuse(all []*faultRun) string {
+	missed := f.notSeen
+	if !f.action || f.noop || missed == nil {
+		return ""
+	}
+	if missed.Data[history.DataNotDone] != nil {
+		return ": " + missed.Detail
+	}
+	for _, other := range all {
+		if !other.action && other.inForce != nil && other.inForce.At < missed.At &&
+			(other.healing == nil || other.healing.At > missed.At) {
+			return fmt.Sprintf(" while %s was in force: %s", other.name, missed.Detail)
+		}
+	}
+	return ""
 }
 
 // faultRuns groups the fault events by name, in the order of their first event.
@@ -126,6 +165,9 @@ func faultRuns(h *history.History) []*faultRun {
 
 func (f *faultRun) enter(e *history.Event) {
 	measured, known := e.Data[dataInForce].(bool)
+	if e.Data[history.DataAction] != nil {
+		f.action, f.kept = true, true
+	}
 	switch e.Stage {
 	case history.StageAbsent:
 		f.absent = cmp.Or(f.absent, e)
@@ -172,6 +214,8 @@ func (f *faultRun) enter(e *history.Event) {
 // that was.
 func (f *faultRun) enterMissed(e *history.Event) {
 	switch {
+	case f.action: // one that finds its effect before is refused
+		f.notSeen = cmp.Or(f.notSeen, e)
 	case f.decided == nil:
 		f.thereBefore = cmp.Or(f.thereBefore, e)
 	case f.inForce == nil:
@@ -186,7 +230,7 @@ func (f *faultRun) enterMissed(e *history.Event) {
 // checkOrder checks that the stages fit together.
 func (f *faultRun) checkOrder() {
 	switch {
-	case f.unprobed != "":
+	case f.unprobed != "" || f.action && f.notSeen != nil:
 	case f.decided == nil:
 		f.unprobed = "the record lacks its injection"
 	case f.absent == nil:
