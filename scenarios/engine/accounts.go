@@ -15,7 +15,7 @@ func (s Scenario) accounts(steps []Step) []string {
 	for _, step := range steps {
 		all = append(all, step.accounts...)
 		d, ok := faults.Lookup(step.Spec.Verb)
-		if ok && d.Has(faults.NeedsSystem) {
+		if ok && d.Requires(step.Spec.Target, step.Spec.Args).System {
 			all = append(all, workload.SystemAccount)
 		}
 		if ok && d.Has(faults.Instant) && d.On != faults.OnAccount {

@@ -74,7 +74,7 @@ func (r *Run) victims(ctx context.Context, s StepSpec, rng *rand.Rand) (ids []cl
 
 func (r *Run) act(ctx context.Context, d faults.Definition, s StepSpec) (err error) {
 	rng := r.randFor(s.Label)
-	call := faults.Call{Target: s.Target, Args: s.Args, Seed: rng.Uint64()}
+	call := faults.Call{Target: s.Target, Args: s.Args, Seed: rng.Uint64(), Operator: r.operator}
 	if d.On == faults.OnNodes {
 		if call.Victims, err = r.victims(ctx, s, rng); err != nil {
 			return err

@@ -98,6 +98,9 @@ func (c *compiler) define(label string, l labelled) error {
 }
 
 func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]Step, error) {
+	if t := s.Target; s.Of == "" && t.Role == "" && len(t.Nodes) == 0 && t.Stream == "" {
+		s.Target.Role = d.DefaultTarget().Role
+	}
 	healedLater := slices.ContainsFunc(later, func(l StepSpec) bool { return l.Verb == verb.Heal && l.Of == s.Label })
 	each := d.On == faults.OnNodes && s.Target.Role == faults.RoleEach
 	switch instant := d.Has(faults.Instant); {

@@ -64,7 +64,7 @@ func (r *Run) Heal(ctx context.Context, name string) error {
 	if a == nil {
 		return fmt.Errorf("heal %s: no such fault is in force", name)
 	}
-	err := r.injector.Heal(ctx, a.fault)
+	err := r.healActive(ctx, a.fault)
 	r.forget(name)
 	r.setLastStart()
 	return judgeProbe(err)

@@ -60,6 +60,7 @@ type Run struct {
 	paused    []*activeWorkload
 	sampler   *activeWorkload
 	injector  *faults.Injector
+	operator  *faults.Operator
 	converged time.Time // when a step Converge last saw it
 	gaveUp    time.Time // when one last ended without it
 	replicas  int       // of membershipd's buckets, once they were scaled
@@ -319,6 +320,7 @@ func (r *Run) useCluster(c cluster.Cluster, id workload.Identity) {
 	r.watchMembers()
 	r.Env = &workload.Env{Cluster: c, Recorder: r.Rec, Seed: r.Plan.Seed, Identity: id, Log: set.Log,
 		LogDir: r.LogDir(), Density: set.Density}
+	r.operator = r.Env.Operator()
 	r.injector = &faults.Injector{Cluster: c, Report: r.recordFault, Limits: set.Limits}
 }
 

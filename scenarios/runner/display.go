@@ -37,7 +37,6 @@ type display struct {
 	mu       sync.Mutex
 	expected map[string]time.Duration // of the scenarios that have not finished
 	total    int
-	verdict  *firstVerdict
 	first    time.Time // when the first scenario began
 	running  []*runningScenario
 	worked   time.Duration // expected durations of the finished scenarios
@@ -52,8 +51,7 @@ type runningScenario struct {
 
 // newDisplay makes the display of one run. Its caller closes it.
 func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenario) *display {
-	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list),
-		verdict: newFirstVerdict(list)}
+	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list)}
 	for _, s := range list {
 		d.expected[s.Name] = time.Duration(s.Seconds) * time.Second
 	}
@@ -93,9 +91,6 @@ func (d *display) show(p engine.Progress) {
 	}
 	why := strings.ReplaceAll(reports.Printable(p.Why), "\n", " ") // it may quote a server or an application
 	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), why))
-	if verdict := d.verdict.add(p.Scenario, reports.Status(p.Done)); verdict != "" && len(d.expected) > 0 {
-		d.draw(fmt.Sprintf("%s  first verdict: %s. %d more follow.\n", since(d.start), verdict, len(d.expected)))
-	}
 }
 
 // update reports whether the phase or the faults in force have changed.

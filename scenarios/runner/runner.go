@@ -140,7 +140,8 @@ func (s *session) check() error {
 	if err := s.applyShard(); err != nil {
 		return err
 	}
-	sortByStart(s.list)
+	// Longest first: the last scenario to end decides how long the run takes.
+	slices.SortStableFunc(s.list, func(a, b engine.Scenario) int { return b.Seconds - a.Seconds })
 	if !o.Seeded {
 		o.Seed, o.Seeded = newSeed(), true
 	}
