@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 // Target says what a step aims at: nodes by name or by role, or a stream, a consumer or an account.
@@ -92,10 +93,7 @@ func (t Target) Group() string {
 	if t.Stream != "" {
 		group = t.Account + "/" + t.object()
 	}
-	if t.Domain != "" {
-		group += " in " + t.Domain
-	}
-	return group
+	return observe.InDomain(group, t.Domain)
 }
 
 // groupTarget is the inverse of [Target.Group].

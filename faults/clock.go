@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -60,6 +61,55 @@ func ClockStrobe(swing, period time.Duration) Constructor {
 		name = fmt.Sprintf("clock-strobe(%v,%v)", swing, period)
 	}
 	return clockConstructor(name, agent.ClockSkew{SwingMS: swing.Milliseconds(), PeriodMS: period.Milliseconds()})
+}
+
+// minSkew is the smallest skew that a probe can tell from a right clock: see clockTolerance.
+const minSkew = Duration(7 * time.Second)
+
+type jumpParams struct {
+	Offset Duration `json:"offset" doc:"how far the clock jumps, in whole seconds from 7s to 87600h"`
+}
+
+// jumpParamSet is for a jump forward, or with the sign -1 for one back.
+func jumpParamSet(sign int64) paramSet {
+	const tenYears = Duration(87_600 * time.Hour)
+	return params(jumpParams{Duration(DefaultJump)}, func(name string, p jumpParams, _ Call) (Constructor, error) {
+		if p.Offset%Duration(time.Second) != 0 {
+			return nil, fmt.Errorf("offset is %v: use whole seconds", p.Offset)
+		}
+		skew := agent.ClockSkew{OffsetSeconds: sign * int64(time.Duration(p.Offset)/time.Second)}
+		return clockConstructor(name, skew), inRange("offset", p.Offset, minSkew, tenYears)
+	})
+}
+
+type strobeParams struct {
+	Swing  Duration `json:"swing" doc:"how far the clock jumps, 7s to 24h"`
+	Period Duration `json:"period" doc:"the time between two jumps, 100ms to 900ms"`
+}
+
+func strobeParamSet() paramSet {
+	defaults := strobeParams{Duration(DefaultSwing), Duration(DefaultPeriod)}
+	return params(defaults, func(name string, p strobeParams, _ Call) (Constructor, error) {
+		return clockConstructor(name, agent.ClockSkew{SwingMS: int64(p.Swing.ms()), PeriodMS: int64(p.Period.ms())}),
+			cmp.Or(inRange("swing", p.Swing, minSkew, Duration(24*time.Hour)),
+				inRange("period", p.Period, Duration(100*time.Millisecond), Duration(900*time.Millisecond)))
+	})
+}
+
+type driftParams struct {
+	Percent float64 `json:"percent" doc:"how much too fast the clock runs, 2 to 100; too slow with -2 to -90"`
+}
+
+func driftParamSet() paramSet {
+	const ppm = 10_000 // of one percent
+	return params(driftParams{DefaultDrift / ppm}, func(name string, p driftParams, _ Call) (Constructor, error) {
+		least, most := 2.0, 100.0
+		if p.Percent < 0 {
+			least, most = -90, -2
+		}
+		return clockConstructor(name, agent.ClockSkew{DriftPPM: int64(p.Percent * ppm)}),
+			inRange("percent", p.Percent, least, most)
+	})
 }
 
 func clockConstructor(name string, want agent.ClockSkew) Constructor {

@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 	"time"
 
@@ -38,7 +39,7 @@ func connectionConstructor(name string, params agent.NetworkFault, judge func(me
 		f.params, f.probeOthers = params, f.dialOpenLinks
 		f.probe = func(ctx context.Context, _ cluster.Cluster, ends []end) ([]finding, error) {
 			return f.betweenReadings(ctx, ends, judge, func(i int, m *measurement) (err error) {
-				m.dials, err = ends[i].dialPeers(ctx, routePort, openTimeout)
+				m.dials, err = ends[i].dialPeers(ctx, openTimeout)
 				return err
 			})
 		}
@@ -54,7 +55,7 @@ func (m measurement) judgeReset() finding {
 			resets++
 		}
 	}
-	counted := m.after.SeenOut - m.before.SeenOut
+	counted := m.after.SeenOut + m.after.SeenIn - m.before.SeenOut - m.before.SeenIn
 	f := m.judge(resets == len(m.dials) && counted >= uint64(len(m.dials)), m.answeredDials() < len(m.dials))
 	f.figures["dials_reset"] = float64(resets)
 	f.detail = fmt.Sprintf(
@@ -80,7 +81,35 @@ func (m measurement) judgeHalfOpen() finding {
 
 // CutClients drops all packets to and from the victims' client port. Their routes work.
 func CutClients() Constructor {
-	return serviceConstructor("cut-clients", agent.NetworkFault{OwnPorts: []int{clientPort}}, dialFromOthers(clientPort))
+	return serviceConstructor("cut-clients", agent.NetworkFault{OwnPorts: []int{clientPort}}, dialOwnPort(clientPort))
+}
+
+// dropClients drops what clients send to the victims, or what the victims send to them.
+func dropClients(d Direction) Constructor {
+	params := agent.NetworkFault{OwnPorts: []int{clientPort}, In: d == Inbound, Out: d == Outbound}
+	return serviceConstructor("cut-clients", params, dialOwnPort(clientPort))
+}
+
+// resetClients answers every packet of the victims' client port with RST.
+func resetClients() Constructor {
+	return networkConstructor("reset-connections", onVictims, func(f *networkFault) {
+		f.ownPort, f.params = true, agent.NetworkFault{Action: agent.ActionReset, OwnPorts: []int{clientPort}}
+		f.probe = func(ctx context.Context, _ cluster.Cluster, ends []end) ([]finding, error) {
+			return f.betweenReadings(ctx, ends, measurement.judgeReset, func(i int, m *measurement) error {
+				r, err := ends[i].loop().dial(ctx, clientPort, openTimeout)
+				m.dials = map[cluster.NodeID]agent.DialResult{ends[i].id: r}
+				return err
+			})
+		}
+		f.probeOthers = func(ctx context.Context, c cluster.Cluster, exclude []cluster.NodeID) (Observation, bool, error) {
+			up, err := running(ctx, c, cluster.IDs(c)) // a daemon that is down refuses connections too
+			if err != nil {
+				return Observation{}, false, err
+			}
+			others := slices.DeleteFunc(f.others(c, exclude), func(n cluster.Node) bool { return !slices.Contains(up, n.ID()) })
+			return tryOthers(ctx, c, others, tryOwnPort(clientPort, func(r agent.DialResult) bool { return r.Connected }))
+		}
+	})
 }
 
 // DNSFailure drops the victims' DNS queries.
@@ -94,15 +123,8 @@ type tryFunc func(ctx context.Context, c cluster.Cluster, id cluster.NodeID,
 
 // serviceConstructor makes faults on certain ports of the victims, whatever the other end is.
 func serviceConstructor(name string, params agent.NetworkFault, try tryFunc) Constructor {
-	rules := func(_, victims []cluster.NodeID) []rule {
-		var rules []rule
-		for _, v := range victims {
-			rules = append(rules, rule{node: v})
-		}
-		return rules
-	}
-	return networkConstructor(name, rules, func(f *networkFault) {
-		f.params = params
+	return networkConstructor(name, onVictims, func(f *networkFault) {
+		f.ownPort, f.params = true, params
 		f.probe = func(ctx context.Context, c cluster.Cluster, ends []end) ([]finding, error) {
 			return f.betweenReadings(ctx, ends, measurement.judgeService, func(i int, m *measurement) (err error) {
 				m.answered, m.attempts, err = try(ctx, c, ends[i].id, f.dialTimeout(m.before.Present))
@@ -115,28 +137,33 @@ func serviceConstructor(name string, params agent.NetworkFault, try tryFunc) Con
 	})
 }
 
-// dialFromOthers dials a port of a node from all other nodes.
-func dialFromOthers(port int) tryFunc {
+// onVictims gives each victim one rule without peers.
+func onVictims(_, victims []cluster.NodeID) []rule {
+	var rules []rule
+	for _, v := range victims {
+		rules = append(rules, rule{node: v})
+	}
+	return rules
+}
+
+// loop is the way from a node to its own address. It passes the rules for the node's ports as a client's
+// packets do, but no rule for its peers. So a probe works on a single node, and on one that is cut off.
+func (p peer) loop() link { return link{p, p, cluster.LinkClient} }
+
+// dialOwnPort dials a port of a node from the node itself.
+func dialOwnPort(port int) tryFunc {
+	return tryOwnPort(port, func(r agent.DialResult) bool { return r.Answered })
+}
+
+func tryOwnPort(port int, works func(agent.DialResult) bool) tryFunc {
 	return func(ctx context.Context, c cluster.Cluster, id cluster.NodeID,
 		timeout time.Duration) (answered, attempts int, err error) {
-		to, err := newPeer(cluster.Find(c, id))
+		p, err := newPeer(cluster.Find(c, id))
 		if err != nil {
 			return 0, 0, err
 		}
-		others := without(c, []cluster.NodeID{id})
-		found, err := collect(others, func(n cluster.Node) (agent.DialResult, error) {
-			from, err := newPeer(n)
-			if err != nil {
-				return agent.DialResult{}, err
-			}
-			return link{from, to}.dial(ctx, port, timeout)
-		})
-		for _, r := range found {
-			if r.Answered {
-				answered++
-			}
-		}
-		return answered, len(others), err
+		r, err := p.loop().dial(ctx, port, timeout)
+		return int(oneIf(works(r))), 1, err
 	}
 }
 

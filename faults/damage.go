@@ -23,16 +23,19 @@ type readFunc func(offset int64, n int) ([]byte, error)
 // BitFlip inverts one bit. position is where in the file, from 0 to 1.
 func BitFlip(position float64) Damage {
 	return Damage{"bit-flip", func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
-		at := max(min(int64(position*float64(f.Size)), f.Size-1), 0)
-		b, err := read(at, 1)
-		if err == nil && len(b) == 0 {
-			err = fmt.Errorf("flip a bit of %s: the file is empty", f.Path)
-		}
-		if err != nil {
-			return cluster.Edit{}, err
-		}
-		return cluster.Edit{Path: f.Path, Kind: cluster.EditWrite, Offset: at, Data: []byte{b[0] ^ 1}}, nil
+		return flip(f, read, max(min(int64(position*float64(f.Size)), f.Size-1), 0), 1)
 	}}
+}
+
+func flip(f cluster.FileInfo, read readFunc, at int64, bit byte) (cluster.Edit, error) {
+	b, err := read(at, 1)
+	if err == nil && len(b) == 0 {
+		err = fmt.Errorf("flip a bit of %s: the file is empty", f.Path)
+	}
+	if err != nil {
+		return cluster.Edit{}, err
+	}
+	return cluster.Edit{Path: f.Path, Kind: cluster.EditWrite, Offset: at, Data: []byte{b[0] ^ bit}}, nil
 }
 
 // Truncate cuts the file off at position, from 0 to 1.
@@ -42,14 +45,14 @@ func Truncate(position float64) Damage {
 	}}
 }
 
-// damageFile damages one file on each stopped victim.
+// damageFile damages files on each stopped victim.
 type damageFile struct {
 	target
 	damage Damage
 	file   StoreFile
 
 	mu     sync.Mutex
-	done   map[cluster.NodeID]cluster.Edited
+	done   map[cluster.NodeID][]cluster.Edited
 	before map[cluster.NodeID]cluster.FileInfo // the same file of other stopped nodes
 	healed bool
 }
@@ -57,8 +60,12 @@ type damageFile struct {
 // DamageFile damages the same file on every victim. The daemons must not run. Only the node's peers
 // can restore the data, once it is started: healing does nothing.
 func DamageFile(d Damage, file StoreFile) Constructor {
+	return damageConstructor(d.name+"("+file.name+")", d, file)
+}
+
+func damageConstructor(name string, d Damage, file StoreFile) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
-		return &damageFile{target: newTarget(d.name+"("+file.name+")", victims), damage: d, file: file}
+		return &damageFile{target: newTarget(name, victims), damage: d, file: file}
 	}
 }
 
@@ -73,22 +80,32 @@ func (d *damageFile) Inject(ctx context.Context, c cluster.Cluster) error {
 		return err
 	}
 	others := d.locateStopped(ctx, d.others(c, nil))
-	done, err := collect(victims, func(n cluster.Node) (cluster.Edited, error) {
-		e, f, err := d.file.locate(ctx, n)
+	done, err := collect(victims, func(n cluster.Node) ([]cluster.Edited, error) {
+		e, files, err := d.file.locate(ctx, n)
 		if err != nil {
-			return cluster.Edited{}, err
+			return nil, err
 		}
-		edit, err := d.damage.edit(f, func(offset int64, k int) ([]byte, error) { return e.ReadFile(ctx, f.Path, offset, k) })
-		if err != nil {
-			return cluster.Edited{}, nodeError(n.ID(), doing, err)
-		}
-		done, err := e.Edit(ctx, edit)
+		done, err := d.edit(ctx, e, files)
 		return done, nodeError(n.ID(), doing, err)
 	})
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.done, d.before, d.healed = done, others, false
 	return err
+}
+
+func (d *damageFile) edit(ctx context.Context, e cluster.Editable, files []cluster.FileInfo) ([]cluster.Edited, error) {
+	done := make([]cluster.Edited, len(files))
+	for i, f := range files {
+		edit, err := d.damage.edit(f, func(offset int64, k int) ([]byte, error) { return e.ReadFile(ctx, f.Path, offset, k) })
+		if err == nil {
+			done[i], err = e.Edit(ctx, edit)
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return done, nil
 }
 
 // locateStopped finds the file on nodes that do not run: a running daemon changes its files.
@@ -99,7 +116,7 @@ func (d *damageFile) locateStopped(ctx context.Context, nodes []cluster.Node) ma
 			continue
 		}
 		if _, f, err := d.file.locate(ctx, n); err == nil {
-			found[n.ID()] = f
+			found[n.ID()] = f[0]
 		}
 	}
 	return found
@@ -124,31 +141,40 @@ func (d *damageFile) InForce(ctx context.Context, c cluster.Cluster) (Observatio
 			return finding{}, nodeError(n.ID(), "read state of", err)
 		}
 		d.mu.Lock()
-		e, injected := d.done[n.ID()]
+		edits, injected := d.done[n.ID()]
 		healed := d.healed
 		d.mu.Unlock()
 		if !injected {
 			return finding{detail: "the " + d.file.name + " is intact"}, nil
 		}
-		f, err := compare(ctx, n, e)
-		if healed || s.Running {
-			f.presence = absent
+		if healed || s.Running { // the daemon may repair or remove the file at any moment
+			return finding{detail: "the daemon has the damaged " + d.file.name + " now (" + describe(s) + ")"}, nil
 		}
+		f, err := compareAll(ctx, n, edits)
 		f.detail += " (" + describe(s) + ")"
 		return f, err
 	})
 }
 
-// compare compares a file with its state before the edit.
-func compare(ctx context.Context, n cluster.Node, e cluster.Edited) (finding, error) {
-	ed, ok := n.(cluster.Editable)
-	if !ok {
-		return finding{}, fmt.Errorf("reach files of %s: %w", n.ID(), ErrUnsupported)
-	}
-	files, err := ed.Files(ctx)
+// compareAll describes the first file, or one that shows no damage.
+func compareAll(ctx context.Context, n cluster.Node, edits []cluster.Edited) (f finding, _ error) {
+	ed, files, err := listFiles(ctx, n)
 	if err != nil {
-		return finding{}, nodeError(n.ID(), "list files of", err)
+		return f, err
 	}
+	for _, e := range slices.Backward(edits) {
+		if f, err = compare(ctx, ed, files, e); err != nil || f.presence != full {
+			return f, nodeError(n.ID(), "read "+e.Path+" of", err)
+		}
+	}
+	if len(edits) > 1 {
+		f.detail += fmt.Sprintf("; %d more files alike", len(edits)-1)
+	}
+	return f, nil
+}
+
+// compare compares a file with its state before the edit.
+func compare(ctx context.Context, ed cluster.Editable, files []cluster.FileInfo, e cluster.Edited) (finding, error) {
 	f := finding{figures: map[string]float64{"offset": float64(e.Offset), "size_before": float64(e.SizeBefore),
 		"size": -1}}
 	i := slices.IndexFunc(files, func(x cluster.FileInfo) bool { return x.Path == e.Path })
@@ -158,7 +184,7 @@ func compare(ctx context.Context, n cluster.Node, e cluster.Edited) (finding, er
 	}
 	now, err := ed.ReadFile(ctx, e.Path, e.Offset, max(1, len(e.Before)))
 	if err != nil {
-		return finding{}, nodeError(n.ID(), "read "+e.Path+" of", err)
+		return finding{}, err
 	}
 	f.figures["size"] = float64(files[i].Size)
 	f.detail = fmt.Sprintf("%s at %d: %s, before %s; %d bytes, before %d",

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"hash/fnv"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
@@ -16,6 +17,10 @@ type diskFault struct {
 	target
 	want  cluster.DiskFault // without an ID
 	lease lease
+
+	restart bool // healing restarts the daemons
+	mu      sync.Mutex
+	due     map[cluster.NodeID]bool // daemons that are still to be restarted
 }
 
 // DiskFull fills the disk: writes fail with ENOSPC, and freed space is taken at once.
@@ -100,17 +105,19 @@ func (f *diskFault) Inject(ctx context.Context, c cluster.Cluster) error {
 	if err != nil {
 		return err
 	}
+	f.mu.Lock()
+	f.due = map[cluster.NodeID]bool{}
+	for _, id := range f.victims {
+		f.due[id] = f.restart
+	}
+	f.mu.Unlock()
 	err = forEach(victims, func(n cluster.Node) error {
 		return nodeError(n.ID(), f.fault, disks[n.ID()].SetDiskFault(ctx, f.on(n.ID())))
 	})
 	if err != nil {
 		return err
 	}
-	var renewals []func(context.Context) error
-	for _, d := range disks {
-		renewals = append(renewals, d.RenewDiskFaults)
-	}
-	f.lease.renew(ctx, renewals)
+	f.lease.keepDisks(ctx, victims, disks)
 	return nil
 }
 
@@ -126,8 +133,28 @@ func (f *diskFault) Heal(ctx context.Context, c cluster.Cluster) error {
 		if err != nil {
 			return err
 		}
-		return nodeError(n.ID(), "heal "+f.fault+" of", d.ClearDiskFault(ctx, f.Name()))
+		if err = d.ClearDiskFault(ctx, f.Name()); err == nil {
+			err = f.restartOnce(ctx, n)
+		}
+		return nodeError(n.ID(), "heal "+f.fault+" of", err)
 	})
+}
+
+func (f *diskFault) restartOnce(ctx context.Context, n cluster.Node) error {
+	f.mu.Lock()
+	due := f.due[n.ID()]
+	f.mu.Unlock()
+	if !due {
+		return nil
+	}
+	now, err := n.State(ctx)
+	if err == nil {
+		err = startAgain(ctx, n, now, now)
+	}
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.due[n.ID()] = err != nil
+	return err
 }
 
 // InForce probes each victim's disk.
@@ -135,12 +162,12 @@ func (f *diskFault) InForce(ctx context.Context, c cluster.Cluster) (Observation
 	return f.observe(ctx, c, f.probe)
 }
 
-// state finds this fault among those that a file system has in force.
-func (f *diskFault) state(ctx context.Context, id cluster.NodeID, d cluster.DiskFaulty) (own cluster.DiskFaultState,
-	ok bool, err error) {
+// diskFaultState finds a fault among those that a file system has in force.
+func diskFaultState(ctx context.Context, id cluster.NodeID, d cluster.DiskFaulty,
+	fault string) (own cluster.DiskFaultState, ok bool, err error) {
 	all, err := d.DiskFaults(ctx)
 	for _, s := range all {
-		if s.ID == f.Name() {
+		if s.ID == fault {
 			own, ok = s, true
 		}
 	}
@@ -152,7 +179,7 @@ func (f *diskFault) probe(ctx context.Context, n cluster.Node) (finding, error) 
 	if err != nil {
 		return finding{}, err
 	}
-	before, was, err := f.state(ctx, n.ID(), d)
+	before, was, err := diskFaultState(ctx, n.ID(), d, f.Name())
 	if err != nil {
 		return finding{}, err
 	}
@@ -160,7 +187,7 @@ func (f *diskFault) probe(ctx context.Context, n cluster.Node) (finding, error) 
 	if err != nil {
 		return finding{}, nodeError(n.ID(), "probe the disk of", err)
 	}
-	after, is, err := f.state(ctx, n.ID(), d)
+	after, is, err := diskFaultState(ctx, n.ID(), d, f.Name())
 	if err != nil {
 		return finding{}, err
 	}
@@ -171,6 +198,8 @@ func (f *diskFault) probe(ctx context.Context, n cluster.Node) (finding, error) 
 	switch {
 	case was && is && after.Hit > before.Hit && f.shownBy(p):
 		fd.presence = full
+	case was && is && after.Seen > before.Seen && (f.want.FreeBytes > 0 || f.want.PerMille > 0 && after.Hit > 0):
+		fd.presence = full // such a fault lets some operations pass, so it may have spared the probe
 	case was || is:
 		fd.presence = partial
 	}
@@ -232,7 +261,7 @@ func (f *diskFault) ProbeOthers(ctx context.Context, c cluster.Cluster,
 		if err != nil {
 			return finding{}, nodeError(n.ID(), "read disk faults of", err)
 		}
-		_, own, err := f.state(ctx, n.ID(), d)
+		_, own, err := diskFaultState(ctx, n.ID(), d, f.Name())
 		if err != nil {
 			return finding{}, err
 		}

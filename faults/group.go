@@ -128,3 +128,14 @@ func (g *group) merge(seen []Observation) Observation {
 	o.Detail = strings.Join(details, "; ")
 	return o
 }
+
+func (g *group) fits(t Target, top cluster.Topology) error {
+	for _, p := range g.parts {
+		if p, ok := p.(fitting); ok {
+			if err := p.fits(t, top); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}

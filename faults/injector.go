@@ -53,6 +53,7 @@ type Injector struct {
 
 	mu     sync.Mutex
 	active map[string]bool // injected faults by name: true once a probe has seen them in force
+	others overlaps
 }
 
 // Run injects f, calls hold and heals f, whatever hold returns.
@@ -73,6 +74,7 @@ func (i *Injector) Inject(ctx context.Context, f Fault) error {
 		return err
 	}
 	i.setActive(f, false)
+	defer i.others.begin(f)()
 	i.report(history.StageDecided, f, Observation{Detail: "injecting " + f.Name()}, 0)
 	began := time.Now()
 	err := f.Inject(ctx, i.Cluster)
@@ -153,7 +155,11 @@ func (i *Injector) checkOthers(ctx context.Context, f Fault) error {
 	began := time.Now()
 	bound, cancel := context.WithTimeout(ctx, cmp.Or(i.Limits.Probe, defaultProbe))
 	defer cancel()
-	o, ok, err := f.ProbeOthers(bound, i.Cluster)
+	exclude := i.others.with(f)
+	o, ok, err := f.ProbeOthers(bound, i.Cluster, exclude...)
+	if now := i.others.with(f); len(now) > len(exclude) && (err != nil || o.InForce) { // a fault began meanwhile
+		o, ok, err = f.ProbeOthers(bound, i.Cluster, now...)
+	}
 	if err != nil {
 		return fmt.Errorf("probe the other nodes of %s: %w", f.Name(), err)
 	}
@@ -199,6 +205,7 @@ func (i *Injector) Heal(ctx context.Context, f Fault) error {
 func (i *Injector) heal(ctx context.Context, f Fault, report reportFunc) error {
 	bound, cancel := context.WithTimeout(context.WithoutCancel(ctx), cmp.Or(i.Limits.Healed, defaultHealed))
 	defer cancel()
+	defer i.others.end(f)
 	report(history.StageHealing, f, Observation{Detail: "healing " + f.Name()}, 0)
 	began := time.Now()
 	if err := i.tryHeal(bound, f); err != nil {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
@@ -20,14 +21,23 @@ type lease struct {
 	stop  func() // ends the renewals; nil if there are none
 }
 
-// keep renews the faults of these nodes' agents until end.
-func (l *lease) keep(ctx context.Context, peers []peer) {
-	var renewals []func(context.Context) error
+// keep renews the faults of these nodes' agents until end, and does more at the same pace.
+func (l *lease) keep(ctx context.Context, peers []peer, more ...func(context.Context) error) {
+	renewals := more
 	for _, p := range peers {
 		renewals = append(renewals, func(ctx context.Context) error {
 			_, err := agent.Renew.Call(ctx, p.agent, agent.None{})
 			return err
 		})
+	}
+	l.renew(ctx, renewals)
+}
+
+// keepDisks renews the faults of these nodes' disks until end.
+func (l *lease) keepDisks(ctx context.Context, nodes []cluster.Node, disks map[cluster.NodeID]cluster.DiskFaulty) {
+	var renewals []func(context.Context) error
+	for _, n := range nodes {
+		renewals = append(renewals, disks[n.ID()].RenewDiskFaults)
 	}
 	l.renew(ctx, renewals)
 }

@@ -52,6 +52,16 @@ func LimitCPU(processors float64) Constructor {
 	return limitConstructor(name, agent.CPU, uint64(processors*1000), cluster.CapResources)
 }
 
+type cpuParams struct {
+	CPU float64 `json:"cpu" doc:"processors, 0.01 to 1; the daemon must want more, or the limit is not in force"`
+}
+
+func cpuParamSet() paramSet {
+	return params(cpuParams{DefaultCPU}, func(name string, p cpuParams, _ Call) (Constructor, error) {
+		return limitConstructor(name, agent.CPU, uint64(p.CPU*1000), cluster.CapResources), inRange("cpu", p.CPU, 0.01, 1)
+	})
+}
+
 // OutOfDescriptors lets the victims' daemons open no more files or connections.
 func OutOfDescriptors() Constructor {
 	return limitConstructor("out-of-descriptors", agent.Descriptors, 0, cluster.CapCounts)

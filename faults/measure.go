@@ -21,8 +21,11 @@ const (
 	// chanceDatagrams shows a chance. With one peer the smallest accepted share is more than three
 	// standard deviations below the expected 5%; with two peers, more than five.
 	chanceDatagrams = 1000
-	chanceBytes     = 100
-	delayDatagrams  = 20
+	// A smaller chance takes more datagrams, so that chanceHits of them are hit, up to maxDatagrams.
+	chanceHits     = 50
+	maxDatagrams   = 10_000
+	chanceBytes    = 100
+	delayDatagrams = 20
 	// rateFor is how long the datagrams occupy a link of a limited rate.
 	rateFor          = 100 * time.Millisecond
 	rateBytes        = 1000
@@ -74,7 +77,11 @@ func (u *udpResult) add(sent int, r agent.CollectUDPResult) {
 func (f *networkFault) measureLinks(ctx context.Context, _ cluster.Cluster, ends []end) ([]finding, error) {
 	judge := func(m measurement) finding { return m.judgeImpaired(f.params.Impairment) }
 	return f.betweenReadings(ctx, ends, judge, func(i int, m *measurement) (err error) {
-		m.udp, err = sendOver(ctx, ends[i].links(), f.params.Impairment)
+		links := ends[i].links
+		if f.ownPort {
+			links = []link{ends[i].loop()}
+		}
+		m.udp, err = sendOver(ctx, links, f.params.Impairment)
 		return err
 	})
 }
@@ -103,7 +110,8 @@ func datagrams(i agent.Impairment) (count, size int) {
 		n := int(rateFor.Seconds() * float64(i.RateKbit) * 1000 / (8 * rateWithHeaders))
 		return min(max(n, minRateDatagrams), maxRateDatagrams), rateBytes
 	case i.Loss+i.Duplicate+i.Corrupt+i.Reorder > 0:
-		return chanceDatagrams, chanceBytes
+		n := chanceHits * 1000 / max(i.Loss, i.Duplicate, i.Corrupt, i.Reorder)
+		return min(max(n, chanceDatagrams), maxDatagrams), chanceBytes
 	default:
 		return delayDatagrams, chanceBytes
 	}
@@ -118,7 +126,11 @@ func (l link) send(ctx context.Context, i agent.Impairment) (sent int, got agent
 	}
 	count, size := datagrams(i)
 	address := net.JoinHostPort(l.to.addr, strconv.Itoa(listener.Port))
-	s, sendErr := agent.SendUDP.Call(ctx, l.from.agent, agent.SendUDPParams{Address: address, Count: count, Bytes: size})
+	send := agent.SendUDPParams{Address: address, Count: count, Bytes: size}
+	if l.kind == cluster.LinkClient {
+		send.FromPort = clientPort
+	}
+	s, sendErr := agent.SendUDP.Call(ctx, l.from.agent, send)
 	late := agent.Duration(i.DelayMS + i.JitterMS)
 	if i.RateKbit > 0 {
 		late += maxBacklog
@@ -166,7 +178,8 @@ func (u udpResult) shows(i agent.Impairment) (bool, string) {
 		if i.Reorder > 0 {
 			least = u.maxMS // the overtaking ones are not delayed
 		}
-		say(least >= i.DelayMS-i.JitterMS-agent.MS(earlyTolerance) &&
+		early := agent.MS(earlyTolerance)
+		say(least >= i.DelayMS-i.JitterMS-early && u.maxMS >= i.DelayMS-early &&
 			u.medianMS <= i.DelayMS+i.JitterMS+agent.MS(lateTolerance),
 			"%.1f to %.1f ms late, expected %v +- %v", u.minMS, u.maxMS, i.DelayMS, i.JitterMS)
 	}
@@ -216,14 +229,21 @@ func (m measurement) judgeImpaired(i agent.Impairment) finding {
 // everything.
 const linkTries = 4
 
+// maxOpenLinks is how many links without rules are measured. A large topology has hundreds.
+const maxOpenLinks = 12
+
 // measureOpenLinks measures the links without rules. One look at which they are not impaired is
 // enough.
 func (f *networkFault) measureOpenLinks(ctx context.Context, c cluster.Cluster, exclude []cluster.NodeID) (Observation,
 	bool, error) {
 	links, err := f.openLinks(c, exclude)
+	if f.ownPort {
+		links, err = loops(f.others(c, exclude))
+	}
 	if err != nil || len(links) == 0 {
 		return Observation{}, false, err
 	}
+	links = links[:min(len(links), maxOpenLinks)]
 	var o Observation
 	for try := 1; try == 1 || o.InForce && try <= linkTries; try++ {
 		got, err := sendOver(ctx, links, f.params.Impairment)
@@ -235,4 +255,15 @@ func (f *networkFault) measureOpenLinks(ctx context.Context, c cluster.Cluster, 
 		o.Figures["looks"] = float64(try)
 	}
 	return o, true, nil
+}
+
+func loops(nodes []cluster.Node) (links []link, _ error) {
+	for _, n := range nodes {
+		p, err := newPeer(n)
+		if err != nil {
+			return nil, err
+		}
+		links = append(links, p.loop())
+	}
+	return links, nil
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"slices"
 	"strconv"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -27,9 +28,15 @@ type networkFault struct {
 	id         string // unique: no two faults share rules
 	minVictims int
 	rules      rulesFunc
+	only       cluster.Link       // the kind of link between nodes that it hits; "" for all
+	ownPort    bool               // its rules name a port of the victims, and no peers
 	params     agent.NetworkFault // the same for all nodes
 	needs      cluster.Capability
 	lease      lease
+
+	mu    sync.Mutex
+	plan  *networkPlan // since Inject: nodes that join or leave later change nothing
+	addrs []string     // of the ends' peers, as the rules in force have them; nil if there are none
 
 	// probe measures the fault at each end.
 	probe func(ctx context.Context, c cluster.Cluster, ends []end) ([]finding, error)
@@ -53,8 +60,8 @@ var networkFaults atomic.Uint64
 func networkConstructor(name string, rules rulesFunc, options ...func(*networkFault)) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		t := newTarget(name, victims)
-		f := &networkFault{target: t, id: fmt.Sprintf("%s#%d", t.Name(), networkFaults.Add(1)), minVictims: 1, rules: rules,
-			needs: cluster.CapNetwork}
+		f := &networkFault{target: t, id: fmt.Sprintf("%.100s#%d", t.Name(), networkFaults.Add(1)), minVictims: 1,
+			rules: rules, needs: cluster.CapNetwork}
 		for _, set := range options {
 			set(f)
 		}
@@ -72,54 +79,89 @@ func (f *networkFault) Needs() []cluster.Capability { return []cluster.Capabilit
 // end is a node with rules.
 type end struct {
 	peer
-	peers  []peer
+	links  []link // over which it sends
 	oneWay bool
 }
 
 // link is a direction between two nodes.
-type link struct{ from, to peer }
-
-// links are those over which the end sends.
-func (e end) links() []link {
-	var out []link
-	for _, p := range e.peers {
-		out = append(out, link{e.peer, p})
-	}
-	return out
+type link struct {
+	from, to peer
+	kind     cluster.Link
 }
 
-// ends lists every node that gets rules.
-func (f *networkFault) ends(c cluster.Cluster) ([]end, error) {
+// networkPlan is the rules of a fault in one cluster.
+type networkPlan struct {
+	rules []rule
+	nodes []cluster.Node
+	top   cluster.Topology
+}
+
+func (f *networkFault) planFor(c cluster.Cluster) (*networkPlan, error) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if f.plan != nil {
+		return f.plan, nil
+	}
 	if _, err := f.nodes(c); err != nil {
 		return nil, err
 	}
 	if len(f.victims) < f.minVictims {
 		return nil, fmt.Errorf("%s: %w: want %d", f.Name(), ErrNoVictims, f.minVictims)
 	}
-	if len(c.Nodes()) < 2 {
+	if len(c.Nodes()) < 2 && !f.ownPort {
 		return nil, fmt.Errorf("%s: %w: the cluster has a single node", f.Name(), ErrUnsupported)
 	}
+	p := &networkPlan{nodes: c.Nodes(), top: c.Spec().Layout()}
+	if p.rules = f.rulesIn(p.top, cluster.IDs(c), f.victims); len(p.rules) == 0 {
+		return nil, fmt.Errorf("%s: %w: it would hit no %s", f.Name(), ErrNoVictims, f.linkName())
+	}
+	return p, nil
+}
+
+// ends lists every node that gets rules, with the addresses of the moment.
+func (f *networkFault) ends(c cluster.Cluster) ([]end, error) {
+	plan, err := f.planFor(c)
+	if err != nil {
+		return nil, err
+	}
 	peers := map[cluster.NodeID]peer{}
-	for _, n := range c.Nodes() {
-		p, err := newPeer(n)
-		if err != nil {
+	for _, n := range plan.nodes {
+		if peers[n.ID()], err = newPeer(n); err != nil {
 			return nil, err
 		}
-		peers[p.id] = p
 	}
 	var out []end
-	for _, r := range f.rules(cluster.IDs(c), f.victims) {
+	for _, r := range plan.rules {
 		e := end{peer: peers[r.node], oneWay: r.oneWay}
 		for _, id := range r.peers {
-			e.peers = append(e.peers, peers[id])
+			e.links = append(e.links, link{e.peer, peers[id], linkOf(plan.top, r.node, id)})
 		}
 		out = append(out, e)
 	}
 	return out, nil
 }
 
+func (e end) peerAddrs() (addrs []string) {
+	for _, l := range e.links {
+		addrs = append(addrs, l.to.addr)
+	}
+	return addrs
+}
+
+func peerAddrs(ends []end) []string {
+	addrs := []string{}
+	for _, e := range ends {
+		addrs = append(addrs, e.peerAddrs()...)
+	}
+	return addrs
+}
+
 // Inject sets the rules on all ends and keeps their lease.
 func (f *networkFault) Inject(ctx context.Context, c cluster.Cluster) error {
+	plan, err := f.planFor(c)
+	if err != nil {
+		return err
+	}
 	ends, err := f.ends(c)
 	if err != nil {
 		return err
@@ -128,21 +170,49 @@ func (f *networkFault) Inject(ctx context.Context, c cluster.Cluster) error {
 	for _, e := range ends {
 		peers = append(peers, e.peer)
 	}
-	f.lease.keep(ctx, peers)
+	f.lease.keep(ctx, peers, func(ctx context.Context) error { return f.follow(ctx, c) })
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.plan, f.addrs = plan, peerAddrs(ends)
+	return f.setRules(ctx, ends)
+}
+
+func (f *networkFault) setRules(ctx context.Context, ends []end) error {
 	return forEach(ends, func(e end) error {
 		p := f.params
-		p.ID, p.In, p.Out = f.id, !e.oneWay, true
-		for _, q := range e.peers {
-			p.Peers = append(p.Peers, q.addr)
+		p.ID, p.Peers = f.id, e.peerAddrs()
+		if !p.In && !p.Out {
+			p.In, p.Out = !e.oneWay, true
+		}
+		if p.ProbePort != 0 && slices.ContainsFunc(e.links, func(l link) bool { return l.kind != cluster.LinkRoute }) {
+			p.ProbePort = clientPort // the only port on which every node listens
 		}
 		_, err := agent.SetNetworkFault.Call(ctx, e.agent, p)
 		return nodeError(e.id, f.fault, err)
 	})
 }
 
+// follow replaces the rules in force if a node has got another address.
+func (f *networkFault) follow(ctx context.Context, c cluster.Cluster) error {
+	ends, err := f.ends(c)
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	if err != nil || f.addrs == nil || slices.Equal(f.addrs, peerAddrs(ends)) || f.params.Action == agent.ActionHalfOpen {
+		return err
+	}
+	if err := f.setRules(ctx, ends); err != nil {
+		return err
+	}
+	f.addrs = peerAddrs(ends)
+	return nil
+}
+
 // Heal removes the rules on all ends.
 func (f *networkFault) Heal(ctx context.Context, c cluster.Cluster) error {
 	f.lease.end()
+	f.mu.Lock()
+	f.addrs = nil
+	f.mu.Unlock()
 	ends, err := f.ends(c)
 	if err != nil {
 		return err
@@ -155,6 +225,9 @@ func (f *networkFault) Heal(ctx context.Context, c cluster.Cluster) error {
 
 // InForce measures the fault at all ends.
 func (f *networkFault) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
+	if err := f.follow(ctx, c); err != nil {
+		return Observation{}, err
+	}
 	ends, err := f.ends(c)
 	if err != nil {
 		return Observation{}, err
@@ -257,24 +330,24 @@ func (m measurement) judgeDropped() finding {
 }
 
 // dialPeers tries a connection over each of the end's links, all at once.
-func (e end) dialPeers(ctx context.Context, port int,
-	timeout time.Duration) (map[cluster.NodeID]agent.DialResult, error) {
-	results := make([]agent.DialResult, len(e.peers))
-	err := await.Each(len(e.peers), func(i int) (err error) {
-		l := link{e.peer, e.peers[i]}
+func (e end) dialPeers(ctx context.Context, timeout time.Duration) (map[cluster.NodeID]agent.DialResult, error) {
+	results := make([]agent.DialResult, len(e.links))
+	err := await.Each(len(e.links), func(i int) (err error) {
+		l := e.links[i]
 		if e.oneWay {
 			l.from, l.to = l.to, l.from
 		}
-		results[i], err = l.dial(ctx, port, timeout)
+		results[i], err = l.dial(ctx, l.kind.Port(), timeout)
 		return err
 	})
 	out := map[cluster.NodeID]agent.DialResult{}
-	for i, p := range e.peers {
-		out[p.id] = results[i]
+	for i, l := range e.links {
+		out[l.to.id] = results[i]
 	}
 	return out, err
 }
 
+// dial tries a connection. A node that does not listen on the port refuses it, which is an answer too.
 func (l link) dial(ctx context.Context, port int, timeout time.Duration) (agent.DialResult, error) {
 	r, err := agent.Dial.Call(ctx, l.from.agent, agent.DialParams{
 		Address: net.JoinHostPort(l.to.addr, strconv.Itoa(port)), TimeoutMS: int(timeout.Milliseconds()),
@@ -298,7 +371,7 @@ func (f *networkFault) dialOpenLinks(ctx context.Context, c cluster.Cluster, exc
 	if err != nil {
 		return Observation{}, false, err
 	}
-	return dialAll(ctx, links, routePort)
+	return dialAll(ctx, links)
 }
 
 // dialClientPorts tries the client port over the links whose route port is cut.
@@ -310,23 +383,23 @@ func (f *networkFault) dialClientPorts(ctx context.Context, c cluster.Cluster, e
 	}
 	var links []link
 	for _, e := range ends {
-		for _, l := range e.links() {
+		for _, l := range e.links {
 			if !slices.Contains(exclude, l.from.id) && !slices.Contains(exclude, l.to.id) {
-				links = append(links, l)
+				links = append(links, link{l.from, l.to, cluster.LinkClient})
 			}
 		}
 	}
-	return dialAll(ctx, links, clientPort)
+	return dialAll(ctx, links)
 }
 
 // dialAll tries connections that must be answered.
-func dialAll(ctx context.Context, links []link, port int) (Observation, bool, error) {
+func dialAll(ctx context.Context, links []link) (Observation, bool, error) {
 	if len(links) == 0 {
 		return Observation{}, false, nil
 	}
 	results := make([]agent.DialResult, len(links))
 	err := await.Each(len(links), func(i int) (err error) {
-		results[i], err = links[i].dial(ctx, port, openTimeout)
+		results[i], err = links[i].dial(ctx, links[i].kind.Port(), openTimeout)
 		return err
 	})
 	if err != nil {
@@ -354,8 +427,8 @@ func (f *networkFault) openLinks(c cluster.Cluster, exclude []cluster.NodeID) ([
 	}
 	hit := map[[2]cluster.NodeID]bool{}
 	for _, e := range ends {
-		for _, p := range e.peers {
-			hit[[2]cluster.NodeID{e.id, p.id}], hit[[2]cluster.NodeID{p.id, e.id}] = true, true
+		for _, l := range e.links {
+			hit[[2]cluster.NodeID{e.id, l.to.id}], hit[[2]cluster.NodeID{l.to.id, e.id}] = true, true
 		}
 	}
 	var peers []peer
@@ -367,10 +440,11 @@ func (f *networkFault) openLinks(c cluster.Cluster, exclude []cluster.NodeID) ([
 		peers = append(peers, p)
 	}
 	var links []link
+	top := c.Spec().Layout()
 	for _, a := range peers {
 		for _, b := range peers {
-			if a.id != b.id && !hit[[2]cluster.NodeID{a.id, b.id}] {
-				links = append(links, link{a, b})
+			if kind := linkOf(top, a.id, b.id); kind != "" && !hit[[2]cluster.NodeID{a.id, b.id}] {
+				links = append(links, link{a, b, kind})
 			}
 		}
 	}

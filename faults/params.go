@@ -24,10 +24,48 @@ func withParams[P any](d Definition, defaults P, build func(P, Call) (Fault, err
 	return d
 }
 
-// fixed defines a fault on nodes that has no parameters.
-func fixed(name, group, doc, mechanism string, minVictims int, fault Constructor) Definition {
+// paramSet gives a fault on nodes its parameters, and the way to make it of them.
+type paramSet func(Definition) Definition
+
+func (d Definition) takes(p paramSet) Definition { return p(d) }
+
+// params is a paramSet with these defaults. build gets the name under which the fault is recorded: it has
+// the parameters that differ from their defaults, as in "latency(delay=50ms,link=leaf)".
+func params[P any](defaults P, build func(name string, p P, c Call) (Constructor, error)) paramSet {
+	return func(d Definition) Definition {
+		return withParams(d, defaults, func(p P, c Call) (Fault, error) {
+			fault, err := build(d.Name+changed(reflect.ValueOf(p), reflect.ValueOf(defaults)), p, c)
+			if err != nil {
+				return nil, fmt.Errorf("%s: %w", d.Name, err)
+			}
+			return fault(c.Victims...), nil
+		})
+	}
+}
+
+func noParams(fault Constructor) paramSet {
+	return params(struct{}{}, func(string, struct{}, Call) (Constructor, error) { return fault, nil })
+}
+
+// released defines a fault of [Catalogue]. It has no parameters until it takes some.
+func released(name, group, doc, mechanism string, minVictims int, fault Constructor) Definition {
 	d := Definition{Name: name, Group: group, Doc: doc, Mechanism: mechanism, MinVictims: minVictims, New: fault}
-	return withParams(d, struct{}{}, func(_ struct{}, c Call) (Fault, error) { return fault(c.Victims...), nil })
+	return d.takes(noParams(fault))
+}
+
+// changed is "(delay=50ms,link=leaf)", or "" if all parameters have their defaults.
+func changed(p, defaults reflect.Value) string {
+	var pairs []string
+	for i := range p.NumField() {
+		if v := p.Field(i); !v.Equal(defaults.Field(i)) {
+			pairs = append(pairs, fmt.Sprintf("%s=%v", p.Type().Field(i).Tag.Get("json"), reflect.Indirect(v).Interface()))
+		}
+	}
+	if len(pairs) == 0 {
+		return ""
+	}
+	// Checkers find the kind of a fault between a space and a bracket.
+	return "(" + strings.NewReplacer(" ", "%20", "[", "%5B").Replace(strings.Join(pairs, ",")) + ")"
 }
 
 func (d Definition) with(t Trait) Definition {

@@ -31,7 +31,7 @@ func Partition() Constructor { return dropConstructor("partition", halves) }
 func CutRoutes() Constructor {
 	return dropConstructor("cut-routes", halves, func(f *networkFault) {
 		f.params.OwnPorts, f.params.PeerPorts = []int{routePort}, []int{routePort}
-		f.probeOthers = f.dialClientPorts
+		f.only, f.probeOthers = cluster.LinkRoute, f.dialClientPorts
 	})
 }
 
@@ -130,7 +130,7 @@ func dropConstructor(name string, rules rulesFunc, options ...func(*networkFault
 // the answer, which proves that the other direction is open.
 func (f *networkFault) dialCutLinks(ctx context.Context, _ cluster.Cluster, ends []end) ([]finding, error) {
 	return f.betweenReadings(ctx, ends, measurement.judgeDropped, func(i int, m *measurement) (err error) {
-		m.dials, err = ends[i].dialPeers(ctx, routePort, f.dialTimeout(m.before.Present))
+		m.dials, err = ends[i].dialPeers(ctx, f.dialTimeout(m.before.Present))
 		return err
 	})
 }

@@ -18,10 +18,22 @@ type powerFailure struct {
 
 // PowerFailure cuts the power of all victims at once: it kills the daemons and drops unsynced data,
 // by a seed of each victim's own. Healing starts the victims again.
-func PowerFailure(loss cluster.PowerLoss) Constructor {
+func PowerFailure(loss cluster.PowerLoss) Constructor { return powerConstructor("power-failure", loss) }
+
+type powerParams struct {
+	Keep int `json:"keep" doc:"percent of the unsynced pages and directory entries that survive, 0 to 100"`
+}
+
+func powerParamSet() paramSet {
+	return params(powerParams{Keep: 50}, func(name string, p powerParams, c Call) (Constructor, error) {
+		return powerConstructor(name, cluster.PowerLoss{Seed: c.Seed, KeepPercent: p.Keep}), inRange("keep", p.Keep, 0, 100)
+	})
+}
+
+func powerConstructor(name string, loss cluster.PowerLoss) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		p := &powerFailure{loss: loss}
-		p.stateFault = newStateFault("power-failure", victims, stateKind{
+		p.stateFault = newStateFault(name, victims, stateKind{
 			read: powerState, ready: requireRunning, inject: p.cut, heal: startAgain,
 			// The file system counts its power failures, so a mere kill is never taken for one.
 			probe: func(before, now nodeState, _ bool) presence {

@@ -159,18 +159,11 @@ func (t Target) pick(ctx context.Context, c cluster.Cluster, rng *rand.Rand) ([]
 	if len(members) == 1 && role != RoleMinority { // a single server has no Raft, and every role
 		return members, nil
 	}
-	t.Account, t.Domain = cmp.Or(t.Account, defaultAccount(c.Spec())), cmp.Or(t.Domain, leafDomain(top, t.Cluster))
+	t.Account, t.Domain = cmp.Or(t.Account, c.Spec().Account()), cmp.Or(t.Domain, leafDomain(top, t.Cluster))
 	if t.Stream != "" {
 		ids = members
 	}
 	return pickInGroup(ctx, c, role, t.Group(), ids, rng)
-}
-
-func defaultAccount(s cluster.Spec) string {
-	if s.Config == nil {
-		return "BUS"
-	}
-	return cmp.Or(s.Config.Account, "$G")
 }
 
 // pickInGroup picks members of a Raft group. All but the leader are among the candidates.

@@ -17,7 +17,7 @@ import (
 // v2.15.
 type StoreFile struct {
 	name string
-	find func(files []cluster.FileInfo) (cluster.FileInfo, error)
+	find func(files []cluster.FileInfo) ([]cluster.FileInfo, error) // at least one
 }
 
 // String is "block 1 of BUS/ORDERS".
@@ -41,29 +41,26 @@ func StreamBlock(account, stream string, n int) StoreFile {
 		name = "newest block"
 	}
 	return StoreFile{fmt.Sprintf("%s of %s/%s", name, account, stream),
-		func(files []cluster.FileInfo) (cluster.FileInfo, error) {
+		func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
 			found := match(files, fmt.Sprintf(streamBlocks, account, stream))
 			slices.SortFunc(found, func(a, b cluster.FileInfo) int { return blockNumber(a) - blockNumber(b) })
 			if n > len(found) || len(found) == 0 {
-				return cluster.FileInfo{}, fmt.Errorf("%w: the stream has %d blocks", ErrNoFile, len(found))
+				return nil, fmt.Errorf("%w: the stream has %d blocks", ErrNoFile, len(found))
 			}
-			if n == 0 {
-				n = len(found)
-			}
-			return found[n-1], nil
+			return found[cmp.Or(n, len(found))-1:][:1], nil
 		}}
 }
 
 // MetaSnapshot is the newest snapshot of the meta group.
 func MetaSnapshot() StoreFile {
-	return StoreFile{"meta snapshot", func(files []cluster.FileInfo) (cluster.FileInfo, error) {
+	return StoreFile{"meta snapshot", func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
 		found := match(files, metaSnapshots)
 		if len(found) == 0 {
-			return cluster.FileInfo{}, ErrNoFile
+			return nil, ErrNoFile
 		}
-		return slices.MaxFunc(found, func(a, b cluster.FileInfo) int {
+		return []cluster.FileInfo{slices.MaxFunc(found, func(a, b cluster.FileInfo) int {
 			return cmp.Or(a.Modified.Compare(b.Modified), strings.Compare(a.Path, b.Path))
-		}), nil
+		})}, nil
 	}}
 }
 
@@ -79,16 +76,21 @@ func blockNumber(f cluster.FileInfo) int {
 	return n
 }
 
-// locate finds the file on a node.
-func (f StoreFile) locate(ctx context.Context, n cluster.Node) (cluster.Editable, cluster.FileInfo, error) {
+// locate finds the files on a node.
+func (f StoreFile) locate(ctx context.Context, n cluster.Node) (cluster.Editable, []cluster.FileInfo, error) {
+	e, files, err := listFiles(ctx, n)
+	if err != nil {
+		return nil, nil, err
+	}
+	found, err := f.find(files)
+	return e, found, nodeError(n.ID(), "find the "+f.name+" of", err)
+}
+
+func listFiles(ctx context.Context, n cluster.Node) (cluster.Editable, []cluster.FileInfo, error) {
 	e, ok := n.(cluster.Editable)
 	if !ok {
-		return nil, cluster.FileInfo{}, fmt.Errorf("reach files of %s: %w", n.ID(), ErrUnsupported)
+		return nil, nil, fmt.Errorf("reach files of %s: %w", n.ID(), ErrUnsupported)
 	}
 	files, err := e.Files(ctx)
-	if err != nil {
-		return nil, cluster.FileInfo{}, nodeError(n.ID(), "list files of", err)
-	}
-	info, err := f.find(files)
-	return e, info, nodeError(n.ID(), "find the "+f.name+" of", err)
+	return e, files, nodeError(n.ID(), "list files of", err)
 }

@@ -109,6 +109,9 @@ type peer struct {
 }
 
 func newPeer(n cluster.Node) (peer, error) {
+	if n == nil {
+		return peer{}, ErrUnknownNode
+	}
 	a, ok := n.(cluster.Agented)
 	if !ok {
 		return peer{}, fmt.Errorf("reach agent of %s: %w", n.ID(), ErrUnsupported)

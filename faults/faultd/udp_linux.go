@@ -231,10 +231,10 @@ func sendUDP(_ context.Context, p agent.SendUDPParams) (agent.SendUDPResult, err
 	d := net.Dialer{Control: func(_, _ string, c syscall.RawConn) error { // no checksum: corrupted datagrams must arrive
 		var err error
 		return errors.Join(c.Control(func(fd uintptr) {
-			err = unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_NO_CHECK,
-				1)
+			err = errors.Join(unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_NO_CHECK, 1),
+				unix.SetsockoptInt(int(fd), unix.SOL_SOCKET, unix.SO_REUSEADDR, min(p.FromPort, 1)))
 		}), err)
-	}}
+	}, LocalAddr: &net.UDPAddr{Port: p.FromPort}}
 	conn, err := d.Dial("udp4", net.JoinHostPort(host, port))
 	if err != nil {
 		return agent.SendUDPResult{}, fmt.Errorf("open socket: %w", err)

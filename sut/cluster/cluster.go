@@ -275,6 +275,7 @@ const (
 	EditWrite    EditKind = "write"    // writes Data at Offset
 	EditTruncate EditKind = "truncate" // cuts the file off at Offset
 	EditRemove   EditKind = "remove"   // deletes the file
+	EditAppend   EditKind = "append"   // adds Data at the end and syncs it; creates a file that is missing
 )
 
 // Edit damages one file.

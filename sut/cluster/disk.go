@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"strings"
 	"time"
 )
 
@@ -30,6 +31,9 @@ const (
 	DiskSlowRead   DiskFaultKind = "slow-read"
 	// DiskLyingSync reports success for fsync and makes nothing durable.
 	DiskLyingSync DiskFaultKind = "lying-sync"
+	// DiskCrash is a trap. The Nth change to a matching file does not happen, and the disk stands still
+	// until the fault ends. The caller then ends the daemon; a simulated machine does so by itself.
+	DiskCrash DiskFaultKind = "crash"
 )
 
 // DiskFault makes a node's disk misbehave.
@@ -45,6 +49,24 @@ type DiskFault struct {
 	PerMille  int    `json:"per_mille,omitempty"`
 	Seed      uint64 `json:"seed,omitempty"`
 	FreeBytes int64  `json:"free_bytes,omitempty"` // for DiskFull: free space at the start, in whole pages
+
+	// These are for DiskCrash.
+	File        string `json:"file,omitempty"` // a pattern for [PathHas]
+	Nth         int    `json:"nth,omitempty"`  // counts writes, syncs, truncations and changes of names, from 1
+	PowerOff    bool   `json:"power_off,omitempty"`
+	KeepPercent int    `json:"keep_percent,omitempty"` // see [PowerLoss]
+}
+
+// PathHas reports whether a path below the data directory contains a pattern. A star stands for any
+// text. The path counts as beginning with a slash.
+func PathHas(path, pattern string) bool {
+	rest, found := "/"+path, true
+	for part := range strings.SplitSeq(pattern, "*") {
+		if _, rest, found = strings.Cut(rest, part); !found {
+			break
+		}
+	}
+	return found
 }
 
 // DiskFaultState is the state of a fault. It counts all operations since the fault was set.

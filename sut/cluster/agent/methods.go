@@ -204,6 +204,8 @@ type SendUDPParams struct {
 	Address string `json:"address"` // host:port of the listener
 	Count   int    `json:"count"`   // 1 to 10,000
 	Bytes   int    `json:"bytes"`   // of each, without headers: 32 to 1400
+	// FromPort is the sender's port, so that a fault on that port hits the datagrams; 0 for any.
+	FromPort int `json:"from_port,omitempty"`
 }
 
 // SendUDPResult is how many datagrams the node's kernel took, including those that a rule dropped.

@@ -139,6 +139,9 @@ func readAt(f *os.File, path string, offset int64, n int) ([]byte, error) {
 func Apply(root *os.Root, e cluster.Edit) (cluster.Edited, error) {
 	out := cluster.Edited{Path: e.Path, Kind: e.Kind, Offset: e.Offset}
 	name := filepath.FromSlash(e.Path)
+	if e.Kind == cluster.EditAppend {
+		return out, appendTo(root, name, e.Data)
+	}
 	info, err := root.Lstat(name)
 	if err != nil {
 		return out, fmt.Errorf("edit %s: %w", e.Path, err)

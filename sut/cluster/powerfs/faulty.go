@@ -39,7 +39,7 @@ func checkFault(f cluster.DiskFault) error {
 	slow := f.Kind == cluster.DiskSlowSync || f.Kind == cluster.DiskSlowRead
 	switch f.Kind {
 	case cluster.DiskFull, cluster.DiskSyncError, cluster.DiskWriteError, cluster.DiskReadError, cluster.DiskSlowSync,
-		cluster.DiskSlowRead, cluster.DiskLyingSync:
+		cluster.DiskSlowRead, cluster.DiskLyingSync, cluster.DiskCrash:
 	default:
 		return fmt.Errorf("there is no disk fault of the kind %q", f.Kind)
 	}
@@ -57,6 +57,8 @@ func checkFault(f cluster.DiskFault) error {
 		return fmt.Errorf("%q is not a clean path below the data directory", f.Under)
 	case f.Kind == cluster.DiskFull && (f.Under != "" || f.PerMille != 0 || f.FreeBytes < 0):
 		return fmt.Errorf("a full disk affects every file and every write, and has 0 free bytes or more")
+	case (f.Kind == cluster.DiskCrash) != (f.Nth > 0):
+		return fmt.Errorf("%s at change %d: a crash needs a change from 1 on, and no other fault has one", f.Kind, f.Nth)
 	case f.Kind != cluster.DiskFull && f.FreeBytes != 0:
 		return fmt.Errorf("%s has no free bytes: only a full disk has", f.Kind)
 	}

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs"
 )
 
@@ -28,10 +29,17 @@ func (c *call) change(disk *Disk, op, path string) {
 		return
 	}
 	c.DiskSteps++
+	step := DiskStep{N: c.DiskSteps, Op: op, Path: strings.TrimPrefix(path, dataDir+"/")}
+	if trap, sprung := disk.fs.Trap(step.Path); sprung {
+		if c.crash = CrashProgram; trap.PowerOff { // what survives here is synced when the machine is off
+			disk.fs.PowerFail(cluster.PowerLoss{Seed: trap.Seed, KeepPercent: trap.KeepPercent})
+			c.crash = CrashPower
+		}
+		c.leave(128 + int(syscall.SIGKILL))
+	}
 	if c.OnDisk == nil {
 		return
 	}
-	step := DiskStep{N: c.DiskSteps, Op: op, Path: strings.TrimPrefix(path, dataDir+"/")}
 	if crash := c.OnDisk(step); crash != NoCrash {
 		c.crash = crash
 		c.leave(128 + int(syscall.SIGKILL))

@@ -105,7 +105,7 @@ func (m *Machine) sendUDP(p agent.SendUDPParams) (r agent.SendUDPResult, _ error
 	for i := range p.Count {
 		r.Sent++
 		at := m.now() + int64(i)*udpInterval
-		pk := packet{noConn, m.ip<<16 | probePort, to, p.Bytes + udpHeaders}
+		pk := packet{noConn, m.ip<<16 | uint64(cmp.Or(p.FromPort, probePort)), to, p.Bytes + udpHeaders}
 		if peer < 0 || m.w.judge(pk) != accept {
 			continue
 		}

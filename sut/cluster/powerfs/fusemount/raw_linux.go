@@ -28,6 +28,24 @@ type raw struct {
 
 func (r *raw) String() string { return host.FSName }
 
+// pass waits while the gate is closed, or a trap has stalled the disk.
+func (r *raw) pass(cancel <-chan struct{}) fuse.Status {
+	if ended := r.fs.Stalled(); ended != nil {
+		select {
+		case <-ended:
+		case <-cancel:
+			return fuse.EINTR
+		}
+	}
+	return r.gate.pass(cancel)
+}
+
+// change is pass for an operation that changes an inode, or a name in that directory.
+func (r *raw) change(cancel <-chan struct{}, ino uint64, name string) fuse.Status {
+	r.fs.TrapAt(ino, name)
+	return r.pass(cancel)
+}
+
 // status converts an error for FUSE.
 func status(err error) fuse.Status {
 	var no syscall.Errno
@@ -81,6 +99,9 @@ func (r *raw) GetAttr(cancel <-chan struct{}, in *fuse.GetAttrIn, out *fuse.Attr
 }
 
 func (r *raw) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.AttrOut) fuse.Status {
+	if _, truncates := in.GetSize(); truncates {
+		r.fs.TrapAt(in.NodeId, "")
+	}
 	if s := r.pass(cancel); !s.Ok() {
 		return s
 	}
@@ -110,7 +131,7 @@ func (r *raw) SetAttr(cancel <-chan struct{}, in *fuse.SetAttrIn, out *fuse.Attr
 }
 
 func (r *raw) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *fuse.EntryOut) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, name); !s.Ok() {
 		return s
 	}
 	if in.Mode&syscall.S_IFMT != syscall.S_IFREG {
@@ -125,7 +146,7 @@ func (r *raw) Mknod(cancel <-chan struct{}, in *fuse.MknodIn, name string, out *
 }
 
 func (r *raw) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *fuse.EntryOut) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, name); !s.Ok() {
 		return s
 	}
 	a, err := r.fs.Mkdir(in.NodeId, name, in.Mode, owner(&in.InHeader))
@@ -137,14 +158,14 @@ func (r *raw) Mkdir(cancel <-chan struct{}, in *fuse.MkdirIn, name string, out *
 }
 
 func (r *raw) Unlink(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, h.NodeId, name); !s.Ok() {
 		return s
 	}
 	return status(r.fs.Unlink(h.NodeId, name))
 }
 
 func (r *raw) Rmdir(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, h.NodeId, name); !s.Ok() {
 		return s
 	}
 	return status(r.fs.Rmdir(h.NodeId, name))
@@ -154,7 +175,7 @@ func (r *raw) Rmdir(cancel <-chan struct{}, h *fuse.InHeader, name string) fuse.
 const renameNoReplace = 1
 
 func (r *raw) Rename(cancel <-chan struct{}, in *fuse.RenameIn, from, to string) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.Newdir, to); !s.Ok() {
 		return s
 	}
 	if in.Flags&^renameNoReplace != 0 {
@@ -164,7 +185,7 @@ func (r *raw) Rename(cancel <-chan struct{}, in *fuse.RenameIn, from, to string)
 }
 
 func (r *raw) Link(cancel <-chan struct{}, in *fuse.LinkIn, name string, out *fuse.EntryOut) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, name); !s.Ok() {
 		return s
 	}
 	a, err := r.fs.Link(in.Oldnodeid, in.NodeId, name)
@@ -199,7 +220,7 @@ func (r *raw) Readlink(cancel <-chan struct{}, h *fuse.InHeader) ([]byte, fuse.S
 func (r *raw) Access(<-chan struct{}, *fuse.AccessIn) fuse.Status { return fuse.ENOSYS }
 
 func (r *raw) Create(cancel <-chan struct{}, in *fuse.CreateIn, name string, out *fuse.CreateOut) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, name); !s.Ok() {
 		return s
 	}
 	a, err := r.fs.Create(in.NodeId, name, in.Mode, owner(&in.InHeader))
@@ -234,6 +255,9 @@ func (r *raw) file(fh uint64) *powerfs.Handle {
 }
 
 func (r *raw) Open(cancel <-chan struct{}, in *fuse.OpenIn, out *fuse.OpenOut) fuse.Status {
+	if in.Flags&syscall.O_TRUNC != 0 {
+		r.fs.TrapAt(in.NodeId, "")
+	}
 	if s := r.pass(cancel); !s.Ok() {
 		return s
 	}
@@ -261,7 +285,7 @@ func (r *raw) Read(cancel <-chan struct{}, in *fuse.ReadIn, buf []byte) (fuse.Re
 }
 
 func (r *raw) Write(cancel <-chan struct{}, in *fuse.WriteIn, data []byte) (uint32, fuse.Status) {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, ""); !s.Ok() {
 		return 0, s
 	}
 	h := r.file(in.Fh)
@@ -296,7 +320,7 @@ func (r *raw) Release(_ <-chan struct{}, in *fuse.ReleaseIn) {
 }
 
 func (r *raw) Fsync(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, ""); !s.Ok() {
 		return s
 	}
 	h := r.file(in.Fh)
@@ -386,7 +410,7 @@ func (r *raw) ReleaseDir(in *fuse.ReleaseIn) {
 }
 
 func (r *raw) FsyncDir(cancel <-chan struct{}, in *fuse.FsyncIn) fuse.Status {
-	if s := r.pass(cancel); !s.Ok() {
+	if s := r.change(cancel, in.NodeId, ""); !s.Ok() {
 		return s
 	}
 	if s := r.late(cancel, powerfs.OpSync, in.NodeId); !s.Ok() {

@@ -1,0 +1,106 @@
+package faults
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"math"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Ways to damage a file.
+const (
+	howBitFlip  = "bit-flip"
+	howTruncate = "truncate"
+	howRemove   = "remove"
+)
+
+type damageParams struct {
+	How      string   `json:"how" doc:"bit-flip, truncate or remove"`
+	Stream   string   `json:"stream" doc:"whose files are hit; default: the target's stream, else any"`
+	File     string   `json:"file" doc:"a part of the path, with * for any text; default: a block of messages"`
+	Position *float64 `json:"position" doc:"where in the file, in percent from 0 to 99; default: by pick"`
+	Pick     int      `json:"pick" doc:"a number that chooses the file and the place in it; default: by the seed"`
+	Graceful bool     `json:"graceful" doc:"ends the daemon with SIGTERM, not with SIGKILL"`
+}
+
+func damageDefinition() Definition {
+	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | LosesData,
+		Doc:       "ends the daemon and flips a bit in a file, truncates it or removes it; healing starts the daemon",
+		Mechanism: "a signal, then the agent edits the file"}
+	return d.takes(params(damageParams{How: howBitFlip}, damageStep))
+}
+
+func damageStep(name string, p damageParams, c Call) (Constructor, error) {
+	pick := cmp.Or(p.Pick, int(c.Seed%math.MaxInt32))
+	damage, err := p.damage(pick)
+	if err = cmp.Or(err, inRange("pick", p.Pick, 0, math.MaxInt32)); err != nil {
+		return nil, err
+	}
+	stop, file := killAndWait(), matchingFile(cmp.Or(p.Stream, c.Target.Stream), p.File, pick)
+	if p.Stream == "" && p.File != "" { // a pattern may name the files of a Raft group, which lie elsewhere
+		file = matchingFile("", p.File, pick)
+	}
+	if p.Graceful {
+		stop = Stop()
+	}
+	return afterStop(stop, damageConstructor(name, damage, file)), nil
+}
+
+func (p damageParams) damage(pick int) (Damage, error) {
+	if p.Position != nil {
+		if p.How == howRemove {
+			return Damage{}, errors.New("a file that is removed needs no position")
+		}
+		if err := inRange("position", *p.Position, 0, 99); err != nil {
+			return Damage{}, err
+		}
+	}
+	at := func(f cluster.FileInfo) int64 {
+		if p.Position != nil {
+			return int64(*p.Position / 100 * float64(f.Size))
+		}
+		return int64(pick) / 8 % f.Size
+	}
+	switch p.How {
+	case howBitFlip:
+		return Damage{p.How, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
+			return flip(f, read, at(f), 1<<(pick%8))
+		}}, nil
+	case howTruncate:
+		return Damage{p.How, func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
+			return cluster.Edit{Path: f.Path, Kind: cluster.EditTruncate, Offset: at(f)}, nil
+		}}, nil
+	case howRemove:
+		return Damage{p.How, func(f cluster.FileInfo, _ readFunc) (cluster.Edit, error) {
+			return cluster.Edit{Path: f.Path, Kind: cluster.EditRemove}, nil
+		}}, nil
+	}
+	return Damage{}, fmt.Errorf("how cannot be %q%s", p.How,
+		choices(p.How, []string{howBitFlip, howTruncate, howRemove}, "use one of"))
+}
+
+// matchingFile is one of the files that are not empty, belong to a stream and match a pattern. Either
+// may be "".
+func matchingFile(stream, pattern string, pick int) StoreFile {
+	name, dir := "file like "+pattern, ""
+	if pattern == "" {
+		name, pattern = "block of messages", "/streams/*/msgs/*"+blockExt
+	}
+	if stream != "" {
+		name, dir = name+" of "+stream, "/streams/"+stream+"/"
+	}
+	return StoreFile{name, func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
+		found := slices.DeleteFunc(slices.Clone(files), func(f cluster.FileInfo) bool {
+			return f.Size == 0 || !strings.Contains(f.Path, dir) || !cluster.PathHas(f.Path, pattern)
+		})
+		if len(found) == 0 {
+			return nil, ErrNoFile
+		}
+		slices.SortFunc(found, func(a, b cluster.FileInfo) int { return strings.Compare(a.Path, b.Path) })
+		return found[pick%len(found):][:1], nil
+	}}
+}

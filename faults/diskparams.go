@@ -1,0 +1,64 @@
+package faults
+
+import (
+	"cmp"
+	"fmt"
+	"io/fs"
+	"time"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// maxDiskDelay keeps a probe, with jitter, within its bound.
+const maxDiskDelay = Duration(4 * time.Second)
+
+type fullDiskParams struct {
+	Free    byteSize `json:"free" doc:"space that is left at first, such as 1MiB"`
+	Restart bool     `json:"restart" doc:"healing also kills and starts the daemon"`
+}
+
+func fullDisk() paramSet {
+	return params(fullDiskParams{}, func(name string, p fullDiskParams, _ Call) (Constructor, error) {
+		return diskStep(name, cluster.DiskFault{Kind: cluster.DiskFull, FreeBytes: int64(p.Free)}, 100, p.Restart)
+	})
+}
+
+type failingDiskParams struct {
+	Percent float64 `json:"percent" doc:"of the operations, 5 to 100"`
+	Under   string  `json:"under" doc:"a directory of the store, such as jetstream/APP/streams/ORDERS; default: all"`
+	Restart bool    `json:"restart" doc:"healing also kills and starts the daemon"`
+}
+
+func failingDisk(kind cluster.DiskFaultKind) paramSet {
+	return params(failingDiskParams{Percent: 100}, func(name string, p failingDiskParams, c Call) (Constructor, error) {
+		return diskStep(name, cluster.DiskFault{Kind: kind, Under: p.Under, Seed: c.Seed}, p.Percent, p.Restart)
+	})
+}
+
+type delayingDiskParams struct {
+	Delay   Duration  `json:"delay" doc:"of each operation, 1ms to 4s"`
+	Jitter  *Duration `json:"jitter" doc:"how much the delay varies, up to the delay; default: a fifth of it"`
+	Percent float64   `json:"percent" doc:"of the operations, 5 to 100"`
+	Under   string    `json:"under" doc:"a directory of the store, such as jetstream/APP/streams/ORDERS; default: all"`
+}
+
+func delayingDisk(kind cluster.DiskFaultKind) paramSet {
+	defaults := delayingDiskParams{Delay: Duration(DefaultDelay), Percent: 100}
+	return params(defaults, func(name string, p delayingDiskParams, c Call) (Constructor, error) {
+		jitter := jitterOf(p.Delay, p.Jitter)
+		want := cluster.DiskFault{Kind: kind, Under: p.Under, DelayMS: p.Delay.ms(), JitterMS: jitter.ms(), Seed: c.Seed}
+		fault, err := diskStep(name, want, p.Percent, false)
+		return fault, cmp.Or(err, inRange("delay", p.Delay, Duration(time.Millisecond), maxDiskDelay),
+			inRange("jitter", jitter, 0, p.Delay))
+	})
+}
+
+func diskStep(name string, want cluster.DiskFault, percent float64, restart bool) (Constructor, error) {
+	if want.Under != "" && (!fs.ValidPath(want.Under) || want.Under == ".") {
+		return nil, fmt.Errorf("under is %q: use a path within the store, with no slash at either end", want.Under)
+	}
+	want.PerMille = perMille(percent) % 1000 // 0 means all
+	return func(victims ...cluster.NodeID) Fault {
+		return &diskFault{target: newTarget(name, victims), want: want, restart: restart}
+	}, inRange("percent", percent, 5, 100)
+}

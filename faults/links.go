@@ -1,0 +1,139 @@
+package faults
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// The parameter "link" is a kind of link, or one of these.
+const (
+	linkNodes cluster.Link = "nodes" // routes, gateways and leaf links
+	linkAll   cluster.Link = "all"   // those and the clients' connections
+)
+
+// linkParams are the parameters of a network fault that has no others.
+type linkParams struct {
+	Link cluster.Link `json:"link" doc:"nodes, route, gateway, leaf, client, or all"`
+}
+
+// nodeLinkParams are those of a fault that cannot hit clients.
+type nodeLinkParams struct {
+	Link cluster.Link `json:"link" doc:"nodes, route, gateway or leaf"`
+}
+
+// onAnyLink lets a step choose the links of a fault. clients is its form for client connections.
+func onAnyLink(nodes, clients Constructor) paramSet {
+	return params(linkParams{linkNodes}, func(name string, p linkParams, _ Call) (Constructor, error) {
+		return onLink(name, p.Link, nodes, clients)
+	})
+}
+
+// onNodeLinks lets a step choose among the links between nodes.
+func onNodeLinks(nodes Constructor) paramSet {
+	return params(nodeLinkParams{linkNodes}, func(name string, p nodeLinkParams, _ Call) (Constructor, error) {
+		return onLink(name, p.Link, nodes, nil)
+	})
+}
+
+// onLink limits a network fault to a kind of link. clients is nil if it cannot hit clients.
+func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constructor, error) {
+	allowed := []string{string(linkNodes), string(cluster.LinkRoute), string(cluster.LinkGateway), string(cluster.LinkLeaf)}
+	if clients != nil {
+		allowed = append(allowed, string(cluster.LinkClient), string(linkAll))
+	}
+	switch {
+	case !slices.Contains(allowed, string(kind)):
+		return nil, fmt.Errorf("link cannot be %q%s", kind, choices(string(kind), allowed, "use one of"))
+	case kind == cluster.LinkClient:
+		return adapt(clients, name, ""), nil
+	case kind == linkAll:
+		return func(victims ...cluster.NodeID) Fault {
+			return Group(newTarget(name, victims).Name(), adapt(nodes, name, "")(victims...),
+				adapt(clients, name, "")(victims...))
+		}, nil
+	case kind == linkNodes:
+		kind = ""
+	}
+	return adapt(nodes, name, kind), nil
+}
+
+// adapt gives a network fault a name, and limits it to one kind of link between nodes; "" for all.
+func adapt(network Constructor, name string, only cluster.Link) Constructor {
+	return func(victims ...cluster.NodeID) Fault {
+		made := network(victims...)
+		if f, ok := made.(*networkFault); ok {
+			f.fault, f.only = name, only
+		}
+		return made
+	}
+}
+
+// cutAll defines a fault that cuts all links of one kind that the victims have.
+func cutAll(name, doc string, kind cluster.Link) Definition {
+	d := Definition{Name: name, Group: "network", Doc: doc, Mechanism: byNftables, MinVictims: 1}
+	return d.takes(noParams(adapt(Isolate(), name, kind)))
+}
+
+// linkOf is the kind of link between two nodes, or "". A node that the topology does not know has routes.
+func linkOf(top cluster.Topology, a, b cluster.NodeID) cluster.Link {
+	_, knowsA := top.Node(a)
+	_, knowsB := top.Node(b)
+	if a != b && (!knowsA || !knowsB) {
+		return cluster.LinkRoute
+	}
+	return top.Between(a, b)
+}
+
+// rulesIn lists the fault's rules for the links that exist, and are of its kind. Two nodes have at most
+// one kind of link, so a rule needs no ports.
+func (f *networkFault) rulesIn(top cluster.Topology, all, victims []cluster.NodeID) []rule {
+	rules := f.rules(all, victims)
+	if f.ownPort {
+		return rules
+	}
+	for i, r := range rules {
+		rules[i].peers = slices.DeleteFunc(slices.Clone(r.peers), func(p cluster.NodeID) bool {
+			kind := linkOf(top, r.node, p)
+			return kind == "" || f.only != "" && kind != f.only
+		})
+	}
+	return slices.DeleteFunc(rules, func(r rule) bool { return len(r.peers) == 0 })
+}
+
+func (f *networkFault) linkName() string {
+	if f.only == "" {
+		return "link"
+	}
+	return string(f.only) + " link"
+}
+
+// fits returns an error if the fault would find no link to hit.
+func (f *networkFault) fits(t Target, top cluster.Topology) error {
+	all, candidates := cluster.Site{Nodes: top.Nodes()}.IDs(), t.candidates(top)
+	if slices.Contains(f.params.PeerPorts, dnsPort) && len(all) == 1 {
+		return errors.New("a single node has no names to look up")
+	}
+	hits := func(victims ...cluster.NodeID) bool { return len(f.rulesIn(top, all, victims)) > 0 }
+	misses := func(id cluster.NodeID) bool { return !hits(id) }
+	var ok bool
+	switch {
+	case len(t.Nodes) > 0 || t.role() == RoleAll || f.minVictims > 1:
+		ok = hits(candidates...)
+	case t.Role == RoleEach || t.role() == RoleRandom && t.Stream == "":
+		if i := slices.IndexFunc(candidates, misses); i >= 0 {
+			return fmt.Errorf("%s has no %s, and the target %s may choose it", candidates[i], f.linkName(),
+				cmp.Or(t.String(), string(RoleRandom)))
+		}
+		ok = true
+	default:
+		ok = slices.ContainsFunc(candidates, func(id cluster.NodeID) bool { return hits(id) })
+	}
+	if !ok {
+		return fmt.Errorf("the target %s has no %s that this fault would hit", t, f.linkName())
+	}
+	return nil
+}

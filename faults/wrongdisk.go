@@ -1,0 +1,232 @@
+package faults
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sync"
+	"syscall"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	// maxCopied bounds a store that wrong-disk holds in memory, in bytes.
+	maxCopied = 256 << 20
+	// fileChunk is the most that one call reads or writes.
+	fileChunk = 32 << 10
+	// copyMark is a file that only a copy has. It holds the name of the original's node.
+	copyMark = "copy-of"
+)
+
+type wrongDiskParams struct {
+	Of cluster.NodeID `json:"of" doc:"the node whose data is copied; default: the next one of the victim's cluster"`
+}
+
+func wrongDiskDefinition() Definition {
+	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1, Traits: EndsProcess,
+		Doc:       "restarts the daemon on a copy of another node's data; healing restarts it on its own",
+		Mechanism: "SIGKILL, then the agent replaces the files; each store may have 256 MiB"}
+	return d.takes(params(wrongDiskParams{}, func(name string, p wrongDiskParams, _ Call) (Constructor, error) {
+		return func(victims ...cluster.NodeID) Fault {
+			return &wrongDisk{target: newTarget(name, victims), of: p.Of, own: map[cluster.NodeID][]storedFile{}}
+		}, nil
+	}))
+}
+
+// wrongDisk plays a volume that was attached to the wrong host, or restored from another node's snapshot.
+type wrongDisk struct {
+	target
+	of cluster.NodeID
+
+	mu  sync.Mutex
+	own map[cluster.NodeID][]storedFile // of the victims that have not got theirs back
+}
+
+type storedFile struct {
+	path string
+	data []byte
+}
+
+// Needs lists the capabilities that a backend must have.
+func (f *wrongDisk) Needs() []cluster.Capability {
+	return []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage}
+}
+
+func (f *wrongDisk) fits(t Target, top cluster.Topology) error {
+	switch {
+	case f.of == "":
+		for _, id := range t.candidates(top) {
+			if site, _ := top.SiteOf(id); len(site.Nodes) == 1 {
+				return fmt.Errorf("the cluster of %s has no other node: name one with 'of'", id)
+			}
+		}
+		return nil
+	case slices.Contains(t.Nodes, f.of):
+		return fmt.Errorf("%s cannot get a copy of its own disk", f.of)
+	}
+	return Target{Nodes: []cluster.NodeID{f.of}}.checkNames(top)
+}
+
+// original is the node whose data a victim gets.
+func (f *wrongDisk) original(c cluster.Cluster, victim cluster.NodeID) (cluster.Node, error) {
+	id := f.of
+	if site, _ := c.Spec().Layout().SiteOf(victim); id == "" {
+		ids := within(c, []cluster.Site{site})
+		id = ids[(slices.Index(ids, victim)+1)%len(ids)]
+	}
+	if n := cluster.Find(c, id); n != nil && id != victim {
+		return n, nil
+	}
+	return nil, fmt.Errorf("%w: %s is no other node", ErrNoMatch, id)
+}
+
+// Inject reads all originals before it changes a victim. Their daemons keep running.
+func (f *wrongDisk) Inject(ctx context.Context, c cluster.Cluster) error {
+	victims, err := f.nodes(c)
+	if err != nil {
+		return err
+	}
+	copies, err := collect(victims, func(n cluster.Node) ([]storedFile, error) {
+		from, err := f.original(c, n.ID())
+		if err != nil {
+			return nil, nodeError(n.ID(), f.fault, err)
+		}
+		files, err := readStore(ctx, from)
+		return append(files, storedFile{copyMark, []byte(from.ID())}), nodeError(from.ID(), "copy the data of", err)
+	})
+	if err != nil {
+		return err
+	}
+	return forEach(victims, func(n cluster.Node) error { return nodeError(n.ID(), f.fault, f.swap(ctx, n, copies[n.ID()])) })
+}
+
+func (f *wrongDisk) swap(ctx context.Context, n cluster.Node, files []storedFile) error {
+	if err := killIfRunning(ctx, n); err != nil {
+		return err
+	}
+	own, err := readStore(ctx, n)
+	if err != nil {
+		return errors.Join(err, n.Start(ctx))
+	}
+	f.mu.Lock()
+	f.own[n.ID()] = own
+	f.mu.Unlock()
+	return startOn(ctx, n, files)
+}
+
+// Heal gives the victims their own data back, and starts them.
+func (f *wrongDisk) Heal(ctx context.Context, c cluster.Cluster) error {
+	victims, err := f.nodes(c)
+	if err != nil {
+		return err
+	}
+	return forEach(victims, func(n cluster.Node) error {
+		f.mu.Lock()
+		own, swapped := f.own[n.ID()]
+		f.mu.Unlock()
+		if !swapped {
+			return nil
+		}
+		if err := errors.Join(killIfRunning(ctx, n), startOn(ctx, n, own)); err != nil {
+			return nodeError(n.ID(), "heal "+f.fault+" of", err)
+		}
+		f.mu.Lock()
+		defer f.mu.Unlock()
+		delete(f.own, n.ID())
+		return nil
+	})
+}
+
+// InForce looks for the mark of a copy. The daemon may refuse to run on it.
+func (f *wrongDisk) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
+	return f.observe(ctx, c, findCopy)
+}
+
+// ProbeOthers checks that the other nodes have their own data.
+func (f *wrongDisk) ProbeOthers(ctx context.Context, c cluster.Cluster,
+	exclude ...cluster.NodeID) (Observation, bool, error) {
+	return observeOthers(f.others(c, exclude), func(n cluster.Node) (finding, error) { return findCopy(ctx, n) })
+}
+
+func findCopy(ctx context.Context, n cluster.Node) (finding, error) {
+	e, files, err := listFiles(ctx, n)
+	if err != nil {
+		return finding{}, err
+	}
+	s, err := processState(ctx, n)
+	found := finding{detail: fmt.Sprintf("%d files of its own, %s", len(files), s.describe()), figures: s.figures()}
+	if err != nil || !slices.ContainsFunc(files, func(f cluster.FileInfo) bool { return f.Path == copyMark }) {
+		return found, err
+	}
+	of, err := e.ReadFile(ctx, copyMark, 0, fileChunk)
+	found.presence, found.detail = full, fmt.Sprintf("%d files from the disk of %s, %s", len(files)-1, of, s.describe())
+	return found, nodeError(n.ID(), "read a file of", err)
+}
+
+func killIfRunning(ctx context.Context, n cluster.Node) error {
+	if err := signalAndWait(ctx, n, syscall.SIGKILL, func() {}); !errors.Is(err, cluster.ErrNotRunning) {
+		return err
+	}
+	return n.WaitExit(ctx)
+}
+
+// readStore reads a node's data directory. It skips the files that a running daemon removes meanwhile.
+func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) {
+	e, files, err := listFiles(ctx, n)
+	if err != nil {
+		return nil, err
+	}
+	var total int64
+	for _, f := range files {
+		if total += f.Size; total > maxCopied {
+			return nil, fmt.Errorf("the store has more than %v", byteSize(maxCopied))
+		}
+		data, err := readWhole(ctx, e, f)
+		if err == nil {
+			all = append(all, storedFile{f.Path, data})
+			continue
+		}
+		now, listErr := e.Files(ctx)
+		if listErr != nil || slices.ContainsFunc(now, func(o cluster.FileInfo) bool { return o == f }) {
+			return nil, errors.Join(err, listErr)
+		}
+	}
+	return all, nil
+}
+
+func readWhole(ctx context.Context, e cluster.Editable, f cluster.FileInfo) (data []byte, _ error) {
+	for int64(len(data)) < f.Size {
+		b, err := e.ReadFile(ctx, f.Path, int64(len(data)), fileChunk)
+		if err != nil || len(b) == 0 {
+			return data, err
+		}
+		data = append(data, b...)
+	}
+	return data, nil
+}
+
+// startOn replaces the data of a stopped node, and starts it.
+func startOn(ctx context.Context, n cluster.Node, files []storedFile) error {
+	s, err := storage(n)
+	if err != nil {
+		return err
+	}
+	if _, err := s.Wipe(ctx); err != nil {
+		return err
+	}
+	e, _, err := listFiles(ctx, n)
+	if err != nil {
+		return err
+	}
+	for _, f := range files {
+		for at := 0; at == 0 || at < len(f.data); at += fileChunk {
+			chunk := f.data[at:min(at+fileChunk, len(f.data))]
+			if _, err := e.Edit(ctx, cluster.Edit{Path: f.path, Kind: cluster.EditAppend, Data: chunk}); err != nil {
+				return err
+			}
+		}
+	}
+	return n.Start(ctx)
+}
