@@ -4,17 +4,20 @@
 //	Space ──┬── Sequence: one fault after the other, aimed by role ──┬── []engine.StepSpec ── Shrink
 //	        └── Timeline: faults that overlap, on named nodes ───────┘
 //
-// A definition's traits and kind of target say how it is drawn, so a new one needs no change here
-// unless it has parameters without a default.
+// A definition's traits and kind of target say how it is drawn. A new one needs no change here,
+// unless it has a parameter without a default.
 package planner
 
 import (
+	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -22,28 +25,67 @@ import (
 type Space struct {
 	Topology cluster.Topology
 	Server   cluster.Kind
-	Verbs    []string // names of [faults.Catalogue]
+	Verbs    []string // names of [faults.Definitions]
 	Objects  []Object // that operator actions and roles may aim at
 
-	QuorumLoss bool // faults may hit a majority
+	QuorumLoss bool // faults may hit several nodes at once
 	Converge   bool // a sequence waits for convergence after every fault, and not only after some
+	NoSystem   bool // no user of the system account can be had
+
+	// The others are for timelines.
+
+	Forming     bool            // the nodes start for the first time meanwhile
+	MaxAge      time.Duration   // the least time that any message has left before it expires; 0 for ever
+	TimelyAging bool            // a claim says that messages do not expire late
+	Threats     [][]string      // for each workload, the verbs that are most likely to break its claims
+	Fixed       map[string]Args // parameters that are not drawn, by verb
 }
 
 // An Object is a stream or a consumer of the plan.
 type Object struct {
 	faults.Target
-	Replicas int // 0 if it is not known, or changes
+	Replicas int // the fewest that it has at any time; 0 if that is not known
+}
+
+// leftOut are the definitions that are never drawn, with the reason.
+var leftOut = map[string]string{
+	"upgrade":      "only you know the build to upgrade to",
+	"push-account": "only you have a JWT to push",
+}
+
+// Drawable lists the verbs that some space can draw.
+func Drawable() (verbs []string) {
+	for _, d := range faults.Definitions() {
+		if leftOut[d.Name] == "" {
+			verbs = append(verbs, d.Name)
+		}
+	}
+	return verbs
+}
+
+// CheckVerbs returns why no space can draw one of the verbs.
+func CheckVerbs(verbs []string) error {
+	for _, verb := range verbs {
+		d, ok := lookup(verb)
+		if !ok {
+			return fmt.Errorf("no fault or operator action is called %q; 'chaos list --faults' names them", verb)
+		}
+		if why := leftOut[d.Name]; why != "" {
+			return fmt.Errorf("%s cannot be drawn at random: %s; write it as a step of an experiment", d.Name, why)
+		}
+	}
+	return nil
 }
 
 // Check returns why one of the verbs cannot be drawn.
 func (s Space) Check() error {
+	if err := CheckVerbs(s.Verbs); err != nil {
+		return err
+	}
 	for _, verb := range s.Verbs {
-		d, ok := faults.Lookup(verb)
-		if !ok {
-			return fmt.Errorf("no fault or operator action is called %q", verb)
-		}
+		d, _ := lookup(verb)
 		if why := s.lacks(d); why != "" {
-			return fmt.Errorf("%s cannot be drawn at random: %s", d.Name, why)
+			return fmt.Errorf("%s cannot be drawn: %s", d.Name, why)
 		}
 	}
 	return nil
@@ -51,65 +93,54 @@ func (s Space) Check() error {
 
 // lacks returns why a definition cannot be drawn, or "".
 func (s Space) lacks(d faults.Definition) string {
-	switch {
-	case leftOut[d.Name] != "":
-		return leftOut[d.Name]
-	case d.On == faults.OnNodes && len(s.sites(d.MinVictims)) == 0:
-		return fmt.Sprintf("it needs a cluster of %d nodes", d.MinVictims)
-	case d.On != faults.OnNodes && len(s.aims(d.On)) == 0:
-		return fmt.Sprintf("the plan has no %s to aim at", d.On)
+	if s.Forming && d.Group == operator {
+		return "the cluster has not formed yet"
 	}
-	return ""
-}
-
-// leftOut are the definitions that are never drawn, with the reason.
-var leftOut = map[string]string{
-	"wipe": "it needs a node that is stopped already; use kill-and-wipe",
+	if why := leftOut[d.Name]; why != "" || len(s.choices(d, 0)) > 0 {
+		return why
+	}
+	if proposed := s.proposals(d, 0); len(proposed) > 0 {
+		return s.refuses(d, proposed[0]).Error()
+	}
+	if d.On == faults.OnNodes && wants[d.Name] == "" {
+		if err := s.refuses(d, engine.StepSpec{}); err != nil {
+			return err.Error()
+		}
+	}
+	return "the plan has no " + cmp.Or(wants[d.Name], string(d.On), fmt.Sprintf("cluster of %d nodes", d.MinVictims))
 }
 
 // definitions are those of the verbs that can be drawn, in their order.
 func (s Space) definitions() (all []faults.Definition) {
 	for _, verb := range s.Verbs {
-		if d, ok := faults.Lookup(verb); ok && s.lacks(d) == "" {
+		if d, ok := lookup(verb); ok && s.lacks(d) == "" {
 			all = append(all, d)
 		}
 	}
 	return all
 }
 
-// sites lists the clusters with at least so many members.
-func (s Space) sites(members int) []cluster.Site {
-	return slices.DeleteFunc(slices.Clone(s.Topology.Clusters), func(c cluster.Site) bool {
-		return len(c.Members()) < max(1, members)
-	})
+// known saves making the definitions for each step that is looked at.
+var known = sync.OnceValue(faults.Definitions)
+
+func lookup(verb string) (faults.Definition, bool) {
+	if i := slices.IndexFunc(known(), func(d faults.Definition) bool { return d.Name == verb }); i >= 0 {
+		return known()[i], true
+	}
+	return faults.Lookup(verb)
 }
 
-// hasMetaGroup reports whether the hubs elect a meta leader.
-func (s Space) hasMetaGroup() bool {
-	return len(cluster.Topology{Clusters: s.Topology.Hubs()}.Members()) > 1
-}
-
-// aims lists the targets of a kind, apart from nodes.
-func (s Space) aims(on faults.Object) (all []faults.Target) {
-	if on == faults.OnGroup && s.hasMetaGroup() {
-		all = append(all, faults.Target{})
-	}
-	for _, o := range s.Objects {
-		if on == faults.OnStream && o.Consumer == "" || on == faults.OnConsumer && o.Consumer != "" ||
-			on == faults.OnGroup && o.Replicas > 1 {
-			all = append(all, o.Target)
-		}
-	}
-	return all
+// has reports whether the definition of a step has a trait.
+func has(step engine.StepSpec, t faults.Trait) bool {
+	d, _ := lookup(step.Verb)
+	return d.Has(t)
 }
 
 func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
 
 func upTo(rng *rand.Rand, d time.Duration) time.Duration { return time.Duration(rng.Int64N(int64(d))) }
 
-// some draws n of the nodes, and keeps their order.
-func some(rng *rand.Rand, ids []cluster.NodeID, n int) []cluster.NodeID {
-	mixed := slices.Clone(ids)
-	rng.Shuffle(len(mixed), func(i, j int) { mixed[i], mixed[j] = mixed[j], mixed[i] })
-	return slices.DeleteFunc(slices.Clone(ids), func(id cluster.NodeID) bool { return !slices.Contains(mixed[:n], id) })
+// among returns those of the verbs that are allowed, in their order.
+func among(verbs, allowed []string) []string {
+	return slices.DeleteFunc(slices.Clone(verbs), func(verb string) bool { return !slices.Contains(allowed, verb) })
 }

@@ -8,7 +8,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 )
 
 // Short faults overlap with elections and catch-up, where published bugs were found. Long ones let
@@ -50,7 +50,6 @@ type Episode struct {
 	repeat    int             // how often the step is taken; 0 means once
 	gap       time.Duration
 	converge  bool
-	losesData bool
 }
 
 // Sequence draws faults for about a length of time. They have their default parameters. Each has a
@@ -60,13 +59,17 @@ func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
 	rng, all := rand.New(rand.NewPCG(seed, 0x6e656d65736973)), s.definitions()
 	// Clients rest while data is lost, and should not rest from the start.
 	from := slices.DeleteFunc(slices.Clone(all), func(d faults.Definition) bool { return d.Has(faults.LosesData) })
-	for spent := time.Duration(0); len(all) > 0 && (spent < length || len(seq) < leastEpisodes); from = all {
-		if len(from) == 0 {
-			continue
-		}
-		e := s.episode(rng, pick(rng, from))
+	if len(from) == 0 {
+		from = all
+	}
+	for spent := time.Duration(0); len(from) > 0 && (spent < length || len(seq) < leastEpisodes); from = all {
+		d := pick(rng, from)
+		e := s.episode(rng, d)
 		e.Number = len(seq) + 1
-		seq = append(seq, e)
+		if seq = append(seq, e); d.Group == operator {
+			s = s.after(e.step)
+			all = s.definitions()
+		}
 		spent += time.Duration(max(1, e.repeat)) * (time.Duration(e.step.For) + e.gap)
 		if e.converge {
 			spent += convergeCost
@@ -78,14 +81,13 @@ func (s Space) Sequence(seed uint64, length time.Duration) (seq Sequence) {
 func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 	const precision = 10 * time.Millisecond
 	seed := rng.Uint64()
-	e := Episode{step: engine.StepSpec{Verb: d.Name, Target: pick(rng, s.targets(d, seed))},
-		losesData: d.Has(faults.LosesData)}
+	e := Episode{step: pick(rng, s.choices(d, seed))}
 	hold := holdLeast + upTo(rng, holdMost-holdLeast)
 	if rng.IntN(longOneIn) == 0 {
 		hold = holdLong
 	}
 	e.gap = upTo(rng, gapMost)
-	e.converge = rng.IntN(convergeOneIn) == 0 || e.losesData || s.Converge
+	e.converge = rng.IntN(convergeOneIn) == 0 || d.Has(faults.LosesData) || s.Converge
 
 	own := rand.New(rand.NewPCG(seed, 1))
 	repeats, coincides := own.IntN(variedOneIn) == 0, own.IntN(variedOneIn) == 0
@@ -94,57 +96,12 @@ func (s Space) episode(rng *rand.Rand, d faults.Definition) Episode {
 		e.repeat = repeatLeast + own.IntN(repeatMost-repeatLeast+1)
 		hold, e.gap = holdLeast+upTo(own, repeatPause), upTo(own, repeatPause)
 	case coincides && slices.Contains(accompanied, d.Name) && len(with) > 0:
-		e.companion = engine.StepSpec{Verb: pick(own, with), Target: nodes(own.Uint64(), s.Topology.Members(), 1)}
+		e.companion = engine.StepSpec{Verb: pick(own, with), Target: some(own.Uint64(), s.Topology.Members(), 1)}
 	}
 	if e.gap = e.gap.Round(precision); !d.Has(faults.Instant) {
 		e.step.For = faults.Duration(hold.Round(precision))
 	}
 	return e
-}
-
-// targets lists what a step may aim at. Even with QuorumLoss one node at most loses its data: no
-// system survives the loss of a majority of disks.
-func (s Space) targets(d faults.Definition, seed uint64) []faults.Target {
-	if d.On != faults.OnNodes {
-		return s.aims(d.On)
-	}
-	rng := rand.New(rand.NewPCG(seed, 2))
-	site := pick(rng, s.sites(d.MinVictims)).Members()
-	var stream Object
-	if len(s.Objects) > 0 {
-		stream = pick(rng, s.Objects)
-	}
-	var all []faults.Target
-	add := func(possible bool, t faults.Target) {
-		if possible {
-			all = append(all, t)
-		}
-	}
-	role := func(r faults.Role) faults.Target { t := stream.Target; t.Role = r; return t }
-	if d.MinVictims > 1 {
-		add(d.MinVictims == 2 && stream.Replicas > 1, role(faults.RoleLeaderAndFollower))
-		return append(all, nodes(seed, site, d.MinVictims))
-	}
-	add(stream.Stream != "" && s.hasMetaGroup(), role(faults.RoleLeader))
-	add(s.hasMetaGroup(), faults.Target{Role: faults.RoleLeader})
-	add(stream.Replicas > 1, role(faults.RoleFollower))
-	add(true, nodes(seed, s.Topology.Members(), 1))
-	if minority := (len(site) - 1) / 2; !d.Has(faults.LosesData) {
-		add(minority > 1, nodes(seed, site, minority))
-		add(s.QuorumLoss, nodes(seed, site, len(site)/2+1))
-		add(s.QuorumLoss, faults.Target{Nodes: site})
-	}
-	return all
-}
-
-// nodes aims at n of these nodes.
-func nodes(seed uint64, ids []cluster.NodeID, n int) faults.Target {
-	return faults.Target{Nodes: some(rand.New(rand.NewPCG(seed, 0)), ids, n)}
-}
-
-// among returns those of the verbs that are allowed, in their order.
-func among(verbs, allowed []string) []string {
-	return slices.DeleteFunc(slices.Clone(verbs), func(verb string) bool { return !slices.Contains(allowed, verb) })
 }
 
 // Only keeps the episodes with these numbers; all of them for none.
@@ -174,11 +131,38 @@ func (seq Sequence) Steps() (steps []engine.StepSpec) {
 // if it had never acknowledged anything, so a message that one other node has would be lost without
 // any bug.
 func (e Episode) steps() (steps []engine.StepSpec) {
-	for range max(1, e.repeat) {
-		steps = append(steps, e.step, engine.StepSpec{Verb: "wait", For: faults.Duration(e.gap)})
+	name := fmt.Sprintf("fault-%d", e.Number)
+	for i := range max(1, e.repeat) {
+		if e.repeat > 0 {
+			steps = append(steps, e.once(fmt.Sprintf("%s-%d", name, i+1))...)
+		} else {
+			steps = e.once(name)
+		}
 	}
 	if e.converge {
-		steps = append(steps, engine.StepSpec{Verb: "converge"})
+		steps = append(steps, engine.StepSpec{Verb: verb.Converge, Label: "after " + name})
+	}
+	if !has(e.step, faults.LosesData) {
+		return steps
+	}
+	return slices.Concat([]engine.StepSpec{{Verb: verb.PauseClients}, {Verb: verb.Converge, Label: "before " + name}},
+		steps, []engine.StepSpec{{Verb: verb.ResumeClients}})
+}
+
+// once takes the step, and waits for the gap. Its label gives it the same victims in any sequence.
+func (e Episode) once(name string) []engine.StepSpec {
+	step, with := e.step, e.companion
+	step.Label, with.Label = name+"-"+step.Verb, name+"-"+with.Verb
+	steps := []engine.StepSpec{step}
+	if backup, needed := backupFor(step); needed {
+		steps = []engine.StepSpec{backup, step}
+	}
+	if with.Verb != "" {
+		steps = []engine.StepSpec{with, {Verb: verb.Wait, Label: "first fault alone", For: faults.Duration(companionLead)},
+			step, {Verb: verb.Heal, Of: with.Label}}
+	}
+	if e.gap > 0 {
+		steps = append(steps, engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(e.gap)})
 	}
 	return steps
 }
