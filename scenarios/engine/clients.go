@@ -1,6 +1,7 @@
 package engine
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,12 +58,23 @@ func (s Step) withClients(ws []workload.Workload) Step {
 		switch w := w.(type) {
 		case *workload.Streams:
 			args.Publishers = append(args.Publishers, w.Target)
+		case *workload.Objects:
+			for _, o := range w.List {
+				args.Objects = append(args.Objects, object(o))
+			}
 		case *workload.Described: // it does nothing to the cluster
 		default:
 			args.Others = append(args.Others, w.Name())
 		}
 	}
 	return s.As(StepSpec{Verb: verb.StartClients}.WithArgs(args))
+}
+
+func object(o workload.Object) verb.Object {
+	if c := o.ConsumerConfig; c != nil {
+		return verb.Object{Name: o.Stream + "/" + cmp.Or(c.Durable, c.Name), Config: encode(c)}
+	}
+	return verb.Object{Name: o.Stream, Config: encode(o.StreamConfig)}
 }
 
 // StopLoad stops all workloads and reads their data back.

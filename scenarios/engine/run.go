@@ -229,6 +229,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 		return
 	}
 	defer r.removeCluster(ctx)
+	r.recordTopology()
 	if !r.Scenario.Unsampled {
 		r.startSampler(ctx)
 	}

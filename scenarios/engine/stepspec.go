@@ -3,13 +3,14 @@ package engine
 import (
 	"context"
 	"encoding/json"
-	"fmt"
 	"maps"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // StepSpec is a step as data: a verb, a target, parameters and a time. See [Compile].
@@ -53,8 +54,17 @@ func (s Step) As(spec StepSpec) Step {
 
 // WithArgs returns the spec with parameters. They must be a value that JSON can encode.
 func (s StepSpec) WithArgs(args any) StepSpec {
-	s.Args, _ = json.Marshal(args) //nolint:errchkjson // see above
+	s.Args = encode(args)
 	return s
+}
+
+// encode returns nil for what JSON cannot encode.
+func encode(v any) json.RawMessage {
+	b, err := json.Marshal(v)
+	if err != nil {
+		return nil
+	}
+	return b
 }
 
 // aimed returns the spec with the target of a selector. A scenario's own selector has none.
@@ -66,10 +76,11 @@ func (s StepSpec) aimed(on faults.Selector) StepSpec {
 	return s
 }
 
-// Kind and key of the event that begins a step.
+// Kinds of events, and the keys of their data.
 const (
-	kindPhase = "phase"
-	dataStep  = "step"
+	kindPhase    = "phase"
+	dataStep     = "step"
+	kindTopology = "topology" // also its key
 )
 
 // begin shows and records that a step begins.
@@ -79,11 +90,7 @@ func (r *Run) begin(s Step) {
 	}
 	e := history.Event{Kind: kindPhase, Name: s.Name}
 	if s.Spec.Verb != "" {
-		var spec map[string]any // as it is after a round trip
-		if err := recode(s.Spec.withoutSecrets(), &spec); err != nil {
-			r.fail("record the step "+s.Name, err)
-		}
-		e.Data = map[string]any{dataStep: spec}
+		e.Data = map[string]any{dataStep: string(encode(s.Spec.withoutSecrets()))} // a text keeps large numbers exact
 	}
 	r.Rec.Event(e)
 }
@@ -121,16 +128,33 @@ func RecordedStep(e history.Event) (spec StepSpec, ok bool) {
 	if e.Kind != kindPhase {
 		return StepSpec{}, false
 	}
-	if recode(e.Data[dataStep], &spec) != nil {
+	if text, _ := e.Data[dataStep].(string); json.Unmarshal([]byte(text), &spec) != nil {
 		return StepSpec{}, true
 	}
 	return spec, true
 }
 
-func recode(from, to any) error {
-	b, err := json.Marshal(from)
-	if err != nil {
-		return fmt.Errorf("encode: %w", err)
+// recordTopology records the scenario's topology, if it has one, without the nodes' configurations.
+func (r *Run) recordTopology() {
+	t := r.Scenario.Topology
+	if t.Clusters = slices.Clone(t.Clusters); len(t.Clusters) == 0 {
+		return
 	}
-	return json.Unmarshal(b, to)
+	for i, site := range t.Clusters {
+		t.Clusters[i].Nodes = slices.Clone(site.Nodes)
+		for k := range site.Nodes {
+			t.Clusters[i].Nodes[k].Config = nil
+		}
+	}
+	r.Rec.Event(history.Event{Kind: kindTopology, Name: kindTopology, Data: map[string]any{kindTopology: string(encode(t))}})
+}
+
+// RecordedTopology returns the topology of a run. It is the zero value if the scenario had none.
+func RecordedTopology(h *history.History) (t cluster.Topology) {
+	for _, e := range h.Events {
+		if text, ok := e.Data[kindTopology].(string); ok && json.Unmarshal([]byte(text), &t) == nil {
+			return t
+		}
+	}
+	return cluster.Topology{}
 }

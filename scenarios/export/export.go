@@ -16,13 +16,19 @@ import (
 	"strings"
 	"text/template"
 
+	"golang.org/x/mod/semver"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 var (
 	//go:embed cluster_test.go.txt
 	helpers []byte
+	//go:embed operator_test.go.txt
+	operatorHelpers []byte
 	//go:embed files.tmpl
 	files string
 )
@@ -46,6 +52,9 @@ type Reproduction struct {
 	Missing []string // what the reproduction lacks
 	Code    string   // of the test
 	Failed  []reports.ClaimResult
+
+	topology cluster.Topology // the zero value if the run has recorded none
+	operates bool             // the test does what operators do
 }
 
 // New translates a run.
@@ -61,25 +70,68 @@ func New(p reports.Proof, h *history.History) (*Reproduction, error) {
 	if sync := p.Evidence.Build.Sync; sync == "always" || durations.MatchString(sync) {
 		r.Sync = sync
 	}
+	r.topology = engine.RecordedTopology(h)
+	for _, n := range r.topology.Nodes() {
+		r.Nodes = append(r.Nodes, string(n.ID))
+	}
 	for _, x := range h.Health {
-		if !slices.Contains(r.Nodes, x.Node) {
-			r.Nodes = append(r.Nodes, x.Node)
-		}
+		r.Nodes = append(r.Nodes, x.Node)
 	}
 	slices.Sort(r.Nodes)
+	r.Nodes = slices.Compact(r.Nodes)
 	if len(r.Nodes) == 0 || slices.ContainsFunc(r.Nodes, func(n string) bool { return !plainName.MatchString(n) }) {
 		return nil, fmt.Errorf("the bundle has no record of a cluster: its nodes are %q", r.Nodes)
 	}
 	r.Evidence.Doc = oneLine(r.Evidence.Doc)
 	r.Failed = p.Failed()
-	s := &script{h: h, nodes: r.Nodes, victims: map[string]string{}, kinds: map[string]string{}}
+	s := &script{h: h, steps: recordedSteps(h), nodes: r.Nodes, victims: map[string]string{},
+		heals: map[string]string{}}
 	if p.Evidence.Build.OwnConfig {
 		s.missing = append(s.missing,
 			"your configuration of the servers, which no report contains: add it to n1.conf and so on")
 	}
+	s.lay(r.topology)
 	s.translate()
-	r.Missing, r.Code = s.missing, strings.Join(s.lines, "\n")
+	r.Missing, r.Code, r.operates = s.missing, strings.Join(s.lines, "\n"), s.operates
 	return r, nil
+}
+
+// lay gives the nodes their builds, and sets the spare ones aside.
+func (s *script) lay(t cluster.Topology) {
+	if len(t.Clusters) > 1 {
+		s.lack(fmt.Sprintf("the gateways and leaf links between %d clusters: all nodes form one", len(t.Clusters)))
+	}
+	for _, n := range t.Nodes() {
+		if n.Spare {
+			s.add("c.nodes = c.others(%q) // it joins later", n.ID)
+		}
+		if semver.IsValid(n.Build) {
+			s.add("c.use(%q, %q)", n.Build, n.ID)
+		} else if n.Build != "" {
+			s.lack(fmt.Sprintf("the build %s of %s", n.Build, n.ID))
+		}
+	}
+}
+
+// config is what the configuration of a node shows.
+type config struct {
+	*Reproduction
+	Name     string
+	Number   int // from 1
+	Tags     []string
+	Routes   []int // the numbers of the first members, and the node's own
+	Operates bool
+}
+
+func (r *Reproduction) config(i int) config {
+	own, _ := r.topology.Node(cluster.NodeID(r.Nodes[i]))
+	c := config{Reproduction: r, Name: r.Nodes[i], Number: i + 1, Tags: own.Tags, Operates: r.operates}
+	for k, id := range r.Nodes {
+		if n, _ := r.topology.Node(cluster.NodeID(id)); !n.Spare || k == i {
+			c.Routes = append(c.Routes, k+1)
+		}
+	}
+	return c
 }
 
 // Write writes the files into a new folder.
@@ -99,6 +151,9 @@ func (r *Reproduction) Write(dir string) error {
 		return b.Bytes(), nil
 	}
 	all := map[string][]byte{"cluster_test.go": helpers}
+	if r.operates {
+		all["operator_test.go"] = operatorHelpers
+	}
 	for _, name := range []string{"README.md", "go.mod", "reproduce_test.go"} {
 		if all[name], err = render(name, r); err != nil {
 			return err
@@ -108,12 +163,7 @@ func (r *Reproduction) Write(dir string) error {
 		return fmt.Errorf("format the test: %w", err)
 	}
 	for i, n := range r.Nodes {
-		data := struct {
-			*Reproduction
-			Name   string
-			Number int
-		}{r, n, i + 1}
-		if all[n+".conf"], err = render("nats.conf", data); err != nil {
+		if all[n+".conf"], err = render("nats.conf", r.config(i)); err != nil {
 			return err
 		}
 	}

@@ -1,6 +1,7 @@
 package export
 
 import (
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -9,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -22,10 +24,10 @@ var byHand = []string{
 	"make the third node the leader of the copies", "wait until 12.5s after the last reset",
 	"supervise the daemons: one that exits with an error is restarted", "publish to the streams with a maximum age",
 	"make one node the leader of all these streams", "count the messages: before", "count the messages: wrong",
-	"count the messages: corrected", "wait for 40 more writes to ORDERS",
+	"count the messages: corrected", "create streams for 5s",
 }
 
-// TestStepsOfPublishedBugs notices steps that have got another name.
+// TestStepsOfPublishedBugs notices steps that do not say what they do.
 func TestStepsOfPublishedBugs(t *testing.T) {
 	for _, b := range regress.PublishedBugs() {
 		r, err := engine.Planned(b.Scenario, cluster.NATSServer, 1, false)
@@ -33,15 +35,14 @@ func TestStepsOfPublishedBugs(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range r.Steps {
-			known := slices.ContainsFunc(phrases(), func(p phrase) bool { return p.step.MatchString(s.Name) })
-			if known == slices.Contains(byHand, s.Name) {
-				t.Errorf("%s: the step %q has a translation: %v", b.ID, s.Name, known)
+			if known := s.Spec.Verb != ""; known == slices.Contains(byHand, s.Name) {
+				t.Errorf("%s: the step %q has a translation: %v", b.ID, s.Name, s.Spec.Verb != "")
 			}
 		}
 	}
 }
 
-// run is the record of a run on three nodes.
+// run is the record of a run on three nodes, as earlier releases wrote it.
 func run() (reports.Proof, *history.History) {
 	h := &history.History{}
 	at := int64(0)
@@ -51,7 +52,8 @@ func run() (reports.Proof, *history.History) {
 	}
 	fault := func(name, detail string, nodes ...string) {
 		h.Events = append(h.Events, history.Event{At: at, Kind: "fault", Stage: history.StageInForce, Name: name,
-			Detail: detail, Nodes: nodes})
+			Detail: detail, Nodes: nodes,
+			Data: map[string]any{"n2.offset": 2796202., "n2.size": 8388000., "n2.size_before": 8388000.}})
 	}
 	for _, n := range []string{"n1", "n2", "n3"} {
 		h.Health = append(h.Health, history.Health{Node: n})
@@ -95,8 +97,9 @@ time.Sleep(3250 * time.Millisecond) // under load
 stopped := c.follower("ORDERS")
 c.kill(stopped)
 c.flipBit(stopped, "jetstream/*/streams/ORDERS/msgs/1.blk", 2796202)
+c.revive(stopped)
 c.start(stopped)
-// by hand: isolate on a random node (here n3)
+// by hand: isolate (here n3)
 c.kill(c.nodes...)
 c.start("n2")
 time.Sleep(1500 * time.Millisecond) // between two starts
@@ -104,7 +107,6 @@ c.start("n1")
 c.healthy()
 c.lead("ORDERS", stopped)`
 
-// TestReproduction also compiles the files, with this module's version of the client.
 func TestReproduction(t *testing.T) {
 	r, err := New(run())
 	if err != nil {
@@ -116,6 +118,14 @@ func TestReproduction(t *testing.T) {
 	if len(r.Missing) != 3 || !strings.Contains(r.Missing[0], "your configuration") {
 		t.Errorf("missing: %q", r.Missing)
 	}
+	compile(t, r, map[string]string{"README.md": "pull consumer", "n3.conf": "sync_interval: always",
+		"reproduce_test.go": "// a node is damaged\n"})
+}
+
+// compile writes the files, looks for texts in them, and compiles them with this module's version of the
+// client.
+func compile(t *testing.T, r *Reproduction, texts map[string]string) {
+	t.Helper()
 	if err := os.MkdirAll("testdata", 0o755); err != nil {
 		t.Fatal(err)
 	}
@@ -128,8 +138,7 @@ func TestReproduction(t *testing.T) {
 	if err := r.Write(dir); err != nil {
 		t.Fatal(err)
 	}
-	for name, text := range map[string]string{"README.md": "pull consumer", "n3.conf": "sync_interval: always",
-		"reproduce_test.go": "// a node is damaged\n"} {
+	for name, text := range texts {
 		if b, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !strings.Contains(string(b), text) {
 			t.Errorf("%s: %s (%v)", name, b, err)
 		}
@@ -163,4 +172,71 @@ func TestHostileBundle(t *testing.T) {
 	if _, err := New(p, h); err == nil {
 		t.Error("a node's name may leave the folder")
 	}
+}
+
+// typed is the record of a run whose steps are data. Each fault and action takes effect on n2.
+func typed(steps ...string) (reports.Proof, *history.History) {
+	p, _ := run()
+	p.Evidence.Build.OwnConfig = false
+	h := &history.History{Events: []history.Event{{Data: map[string]any{
+		"topology": `{"clusters":[{"nodes":[{"id":"n1","tags":["ssd"]},{"id":"n2"},{"id":"n3","spare":true}]}]}`}}}}
+	for i, step := range steps {
+		at := int64(i) * int64(time.Second)
+		phase := history.Event{At: at, Kind: "phase", Name: step, Data: map[string]any{"step": step}}
+		spec, _ := engine.RecordedStep(phase)
+		change := history.Change{Kind: history.ChangeEdited, Stream: "S", Consumer: spec.Target.Consumer,
+			Before: `{"a":1,"b":2,"c":3}`, After: `{"a":1,"b":"x.>"}`}
+		h.Events = append(h.Events, phase, change.Event(), history.Event{At: at, Kind: "fault",
+			Stage: history.StageInForce, Name: spec.Label + " " + spec.Verb, Nodes: []string{"n2"}})
+	}
+	return p, h
+}
+
+func TestTypedSteps(t *testing.T) {
+	r, err := New(typed(
+		`{"verb":"start-clients","args":{"objects":[{"name":"S/c","config":{"max_age":31536000000000001}}]}}`,
+		`{"verb":"stop","label":"func","target":{"role":"follower","stream":"S","consumer":"c"}}`,
+		`{"verb":"peer-remove","label":"b","of":"func"}`,
+		`{"verb":"choose","label":"idle","target":{"role":"leader"}}`,
+		`{"verb":"lame-duck","label":"d","target":{"role":"each"}}`,
+		`{"verb":"lame-duck","label":"d-n1","target":{"nodes":["n1"]},"at":"2s"}`,
+		`{"verb":"heal","of":"d-n1"}`,
+		`{"verb":"edit-consumer","label":"e","target":{"stream":"S","consumer":"c"}}`,
+		`{"verb":"upgrade","label":"f","args":{"to":"/home/my/build"}}`,
+	))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := `c.nodes = c.others("n3") // it joins later
+c.declare("S/c", ~{"max_age":31536000000000001}~)
+node_2 := c.follower("S/c")
+c.terminate(node_2)
+c.removePeer("", node_2)
+idle := c.leader("")
+time.Sleep(1000 * time.Millisecond) // until 2s
+c.lameDuck("n1")
+c.start("n1")
+c.update("S/c", ~{"b":"x.>","c":null}~)
+// by hand: upgrade (here n2)
+_ = idle`; strings.ReplaceAll(r.Code, "`", "~") != want {
+		t.Errorf("code:\n%s", r.Code)
+	}
+}
+
+func TestEveryOperatorActionIsTranslated(t *testing.T) {
+	var steps []string
+	for _, d := range faults.Definitions() {
+		if d.Group == "operator" {
+			steps = append(steps, fmt.Sprintf(`{"verb":%q,"label":%[1]q,"target":{"stream":"S"}}`, d.Name))
+		}
+	}
+	r, err := New(typed(steps...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(r.Missing)
+	if want := []string{"push-account on S (here n2)", "reload on S (here n2)"}; !slices.Equal(r.Missing, want) {
+		t.Errorf("missing: %q", r.Missing)
+	}
+	compile(t, r, map[string]string{"n1.conf": `server_tags: ["ssd"]`, "n2.conf": `:16222"]`, "n3.conf": `:16223"]`})
 }

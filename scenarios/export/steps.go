@@ -1,93 +1,128 @@
 package export
 
 import (
-	"cmp"
+	"encoding/json"
 	"fmt"
+	"go/token"
 	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/verb"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
-// script translates the steps of a run, in the words of package engine, into Go.
+// step is one that a run has begun.
+type step struct {
+	engine.StepSpec
+	event int // its place in the history's events
+}
+
+// recordedSteps lists the steps of a run.
+func recordedSteps(h *history.History) (steps []step) {
+	for i, e := range h.Events {
+		if spec, ok := engine.RecordedStep(e); ok {
+			steps = append(steps, step{spec, i})
+		}
+	}
+	if !slices.ContainsFunc(steps, func(s step) bool { return s.Verb != "" }) {
+		for i, s := range steps {
+			steps[i].StepSpec = fromSentence(h, s.event)
+		}
+	}
+	return steps
+}
+
+// argsOf reads the parameters of a step. Those that are damaged are zero.
+func argsOf[T any](st step) (args T) {
+	_ = json.Unmarshal(st.Args, &args)
+	return args
+}
+
+// script translates the steps of a run into calls of the functions in cluster_test.go.txt and
+// operator_test.go.txt.
 type script struct {
-	h       *history.History
-	nodes   []string
-	lines   []string
-	missing []string          // steps and clients that the script lacks
-	victims map[string]string // Go expression for the nodes of each fault, by its name
-	kinds   map[string]string // of the faults in force
-	clients []string          // that a step has started
+	h        *history.History
+	steps    []step
+	nodes    []string
+	lines    []string
+	missing  []string          // steps and clients that the script lacks
+	victims  map[string]string // Go expressions for nodes, by the label of a step
+	unused   []string          // variables
+	heals    map[string]string // code that ends a fault, by its label
+	clients  verb.Clients      // that the last step has started
+	declared []string          // streams that the script has created
+	operates bool              // the script needs operator_test.go
 }
 
-// phrase is a step that has a translation. The function gets the submatches.
-type phrase struct {
-	step *regexp.Regexp
-	code func(s *script, at int, m []string)
+// plain are the steps whose code is always the same. The script verifies the streams at its end.
+var plain = map[string]string{
+	verb.Form: "c.form()", verb.KillAll: "c.kill(c.nodes...)", verb.StopAll: "c.terminate(c.nodes...)",
+	verb.Converge: "c.healthy()", verb.Settle: "c.healthy()", verb.WaitReady: "c.healthy()",
+	verb.WaitHealthy: "c.healthy()", verb.PauseClients: "c.stop()",
+	verb.Mark: "", verb.Inspect: "", verb.ReadBack: "",
 }
 
-// line makes a translation that depends on nothing but the step's name.
-func line(format string) func(*script, int, []string) {
-	return func(s *script, _ int, m []string) {
-		args := make([]any, len(m)-1)
-		for i, x := range m[1:] {
-			args[i] = x
-		}
-		s.add(format, args...)
-	}
-}
-
-func nothing(*script, int, []string) {}
-
-func phrases() []phrase {
-	p := func(step string, code func(*script, int, []string)) phrase {
-		return phrase{regexp.MustCompile("^" + step + "$"), code}
-	}
-	return []phrase{
-		p(`start all nodes`, line("c.start(c.nodes...)")),
-		p(`start the nodes in turn until they form a cluster`, line("c.form()")),
-		p(`start (\S+)`, line("c.start(%q)")),
-		p(`start (.+), (\S+) apart`, (*script).startInTurn),
-		p(`stop all nodes with SIGKILL`, line("c.kill(c.nodes...)")),
-		p(`stop all nodes with SIGTERM`, line("c.terminate(c.nodes...)")),
-		p(`(?:converge: |settle for up to |wait until ready: |wait until every /healthz is 200|wait up to ).*`,
-			line("c.healthy()")),
-		p(`start clients: .*`, (*script).startClients),
-		p(`resume the clients`, (*script).startClients),
-		p(`pause the clients`, line("c.stop()")),
-		p(`change (\S+) from R\d to R(\d)`, line("c.scale(%q, %s)")),
-		p(`wait for (\d+) more operations(?: on .*)?`, line("c.more(%s)")),
-		p(`inject ([a-z0-9-]+) on (.+)`, (*script).inject),
-		p(`choose the ([a-z0-9-]+): (.+)`, func(s *script, _ int, m []string) { s.choose(m[1], m[2], nil) }),
-		p(`heal ([a-z0-9-]+)`, (*script).heal),
-		p(`(?:try to )?make the node of (\S+) the leader of (.+)`, (*script).lead),
-		p(`(.+) for ([0-9][0-9a-zµ.]*)`, func(s *script, _ int, m []string) { s.sleep(m[2], m[1]) }),
-		// the script verifies at its end
-		p(`(?:mark|inspect|record who leads|(?:stop the clients and )?read everything back).*`, nothing),
-	}
-}
-
-// translate turns the recorded steps into lines of Go.
 func (s *script) translate() {
-	all := phrases()
-	for at, e := range s.h.Events {
-		if e.Kind != "phase" {
-			continue
+	for _, st := range s.steps {
+		if st.At != nil {
+			s.sleep(s.idleBefore(st.event), "until "+st.At.String())
 		}
-		i := slices.IndexFunc(all, func(p phrase) bool { return p.step.MatchString(e.Name) })
-		if i < 0 {
-			s.lack(e.Name)
-			continue
+		if !s.own(st) && !s.fault(st) {
+			s.lack(s.h.Events[st.event].Name)
 		}
-		all[i].code(s, at, all[i].step.FindStringSubmatch(e.Name))
 	}
+	for _, variable := range s.unused {
+		s.add("_ = %s", variable)
+	}
+}
+
+// own translates a step of the engine, and reports whether it is one.
+func (s *script) own(st step) bool {
+	switch st.Verb {
+	case verb.Wait:
+		if st.At == nil { // on a time line the next step waits
+			s.sleep(time.Duration(st.For), st.Label)
+		}
+	case verb.WaitOps:
+		s.add("c.more(%d)", argsOf[verb.Count](st).Count)
+	case verb.Start:
+		s.start(st)
+	case verb.StartClients:
+		s.clients = argsOf[verb.Clients](st)
+		s.startClients(st)
+	case verb.ResumeClients:
+		s.startClients(st)
+	case verb.Choose:
+		s.choose(st, nil)
+	case verb.Heal:
+		s.add("%s", s.heals[st.Of])
+	case verb.Scale:
+		s.add("c.scale(%q, %d)", st.Target.Stream, argsOf[verb.Scaling](st).To)
+	case verb.Lead:
+		if s.victims[st.Of] == "" {
+			return false
+		}
+		for _, stream := range argsOf[verb.Streams](st).Streams {
+			s.add("c.lead(%q, %s)", stream, s.nodesOf(st.Of))
+		}
+	default:
+		code, ok := plain[st.Verb]
+		s.add("%s", code)
+		return ok
+	}
+	return true
 }
 
 func (s *script) add(format string, args ...any) {
-	s.lines = append(s.lines, fmt.Sprintf(format, args...))
+	if line := fmt.Sprintf(format, args...); line != "" {
+		s.lines = append(s.lines, line)
+	}
 }
 
 // lack leaves a step to the reader.
@@ -97,168 +132,72 @@ func (s *script) lack(what string) {
 	s.missing = append(s.missing, what)
 }
 
-func (s *script) sleep(duration, why string) {
-	if d, err := time.ParseDuration(duration); err == nil && d > 0 {
+func (s *script) sleep(d time.Duration, why string) {
+	if d >= time.Millisecond {
 		s.add("time.Sleep(%d * time.Millisecond) // %s", d.Milliseconds(), oneLine(why))
 	}
 }
 
-func (s *script) startInTurn(_ int, m []string) {
-	for i, n := range strings.Split(m[1], ", ") {
+// idleBefore is how long the steps of a run did nothing before an event.
+func (s *script) idleBefore(event int) time.Duration {
+	for _, e := range slices.Backward(s.h.Events[:event]) {
+		if slices.Contains([]string{"phase", "fault", "converged"}, e.Kind) {
+			return time.Duration(s.h.Events[event].At - e.At)
+		}
+	}
+	return 0
+}
+
+func (s *script) start(st step) {
+	if len(st.Target.Nodes) == 0 {
+		s.add("c.start(c.nodes...)")
+	}
+	for i, n := range st.Target.Nodes {
 		if i > 0 {
-			s.sleep(m[2], "between two starts")
+			s.sleep(time.Duration(st.For), "between two starts")
 		}
 		s.add("c.start(%q)", n)
 	}
 }
 
-// fault returns the record of a fault that was injected after an event.
-func (s *script) fault(name string, at int) (kind string, e history.Event) {
-	for _, e := range s.h.Events[at:] {
-		of, fault, _ := strings.Cut(e.Name, " ")
-		if of == name && e.Kind == "fault" && e.Stage == history.StageInForce {
-			kind, _, _ = strings.Cut(fault, "[")
-			return kind, e
-		}
-	}
-	return "", history.Event{}
-}
+// group names a Raft group for the script: "ORDERS", "ORDERS/ship", or "" for the meta group.
+func group(t faults.Target) string { return strings.TrimSuffix(t.Stream+"/"+t.Consumer, "/") }
 
 // choose finds nodes as the run did: by what they do, or by their names.
-func (s *script) choose(name, on string, recorded []string) {
-	variable := strings.ReplaceAll(name, "-", "")
-	group := func(prefix string) (stream string, ok bool) {
-		if on == "meta "+prefix || on == prefix+" of meta" {
-			return "", true
+func (s *script) choose(st step, recorded []string) {
+	switch t := st.Target; {
+	case st.Of != "" && s.victims[st.Of] != "":
+		s.victims[st.Label] = s.victims[st.Of]
+	case t.Role == faults.RoleLeader || t.Role == faults.RoleFollower:
+		variable := s.newVariable(st.Label)
+		s.add("%s := c.%s(%q)", variable, t.Role, group(t))
+		s.victims[st.Label], s.unused = variable, append(s.unused, variable)
+	default:
+		if len(t.Nodes) > 0 {
+			recorded = cluster.Names(t.Nodes)
 		}
-		stream, ok = strings.CutPrefix(on, prefix+" of ")
-		return stream[strings.LastIndex(stream, "/")+1:], ok
-	}
-	if stream, ok := group("leader"); ok {
-		s.add("%s := c.leader(%q)", variable, stream)
-	} else if stream, ok := group("follower"); ok {
-		s.add("%s := c.follower(%q)", variable, stream)
-	} else if of, ok := strings.CutPrefix(on, "the nodes of "); ok {
-		variable = s.victims[of]
-	} else {
 		var quoted []string
 		for _, n := range recorded {
 			quoted = append(quoted, strconv.Quote(n))
 		}
-		variable = strings.Join(quoted, ", ")
-	}
-	s.victims[name] = variable
-}
-
-// actions are what the script does to inject and to heal a fault on some nodes.
-var actions = map[string][2]string{
-	"kill":          {"c.kill(%s)", "c.start(%s)"},
-	"stop":          {"c.terminate(%s)", "c.start(%s)"},
-	"restart":       {"c.terminate(%[1]s)\nc.start(%[1]s)", ""},
-	"pause":         {"c.pause(%s)", "c.resume(%s)"},
-	"wipe":          {"c.wipe(%s)", ""},
-	"kill-and-wipe": {"c.kill(%[1]s)\nc.wipe(%[1]s)", "c.start(%s)"},
-}
-
-func (s *script) inject(at int, m []string) {
-	name, on := m[1], m[2]
-	kind, e := s.fault(name, at)
-	if _, ok := actions[kind]; !ok && !edited.MatchString(e.Detail) {
-		s.lack(fmt.Sprintf("%s on %s (here %s)", cmp.Or(kind, name), on, strings.Join(e.Nodes, ", ")))
-		return
-	}
-	s.choose(name, on, e.Nodes)
-	s.kinds[name] = kind
-	if a, ok := actions[kind]; ok {
-		s.add(a[0], s.victims[name])
-		return
-	}
-	s.damage(s.victims[name], e)
-}
-
-func (s *script) heal(_ int, m []string) {
-	if a := actions[s.kinds[m[1]]]; a[1] != "" {
-		s.add(a[1], s.victims[m[1]])
+		s.victims[st.Label] = strings.Join(quoted, ", ")
 	}
 }
 
-// edited finds the damaged file in the record of package faults.
-var edited = regexp.MustCompile(`: (jetstream/[^/]+/\S+) at (\d+): .*; (\d+) bytes, before (\d+)`)
+var notInNames = regexp.MustCompile(`[^A-Za-z0-9]`)
 
-func (s *script) damage(victim string, e history.Event) {
-	m := edited.FindStringSubmatch(e.Detail)
-	parts := strings.SplitN(m[1], "/", 3) // jetstream, the account, the rest
-	pattern := "jetstream/*/" + parts[2]
-	if m[3] != m[4] {
-		s.add("c.truncate(%s, %q, %s)", victim, pattern, m[3])
-	} else {
-		s.add("c.flipBit(%s, %q, %s)", victim, pattern, m[2])
+func (s *script) newVariable(label string) string {
+	name := notInNames.ReplaceAllString(label, "")
+	taken := slices.Contains([]string{"c", "t", "time", "true", "false"}, name) || slices.ContainsFunc(s.lines,
+		func(line string) bool { return strings.HasPrefix(line, name+" := ") })
+	if taken || !token.IsIdentifier(name) {
+		return fmt.Sprintf("node_%d", len(s.lines))
 	}
+	return name
 }
 
-func (s *script) lead(_ int, m []string) {
-	for _, stream := range strings.Split(m[2], ", ") {
-		if stream == "the orders" {
-			stream = "ORDERS"
-		}
-		s.add("c.lead(%q, %s)", stream, s.victims[m[1]])
-	}
-}
-
-// recordBytes is what a message takes in a stream beside its payload: a header with its id, the
-// subject, and the record's own fields.
-const recordBytes = 110
-
-// startClients starts publishers as the run had them. Other clients are missing.
-func (s *script) startClients(at int, m []string) {
-	names := s.clients
-	if list, ok := strings.CutPrefix(m[0], "start clients: "); ok {
-		names = strings.Split(list, ", ")
-		s.clients = names
-	}
-	for _, name := range names {
-		if stream, ok := strings.CutPrefix(name, "publishers to "); ok {
-			s.publishers(stream, s.h.Events[at].At)
-		} else if name != "descriptions of streams" {
-			s.lack("clients: " + name)
-		}
-	}
-}
-
-// publishers reads rate and size from the record.
-func (s *script) publishers(stream string, since int64) {
-	clients := map[string]bool{}
-	subject, ops, first, last := "", 0, int64(0), int64(0)
-	for _, op := range s.h.Ops {
-		if op.Kind != history.Publish || op.Target != stream || op.Invoke < since || op.Outcome != history.OK {
-			continue
-		}
-		if ops++; ops == 1 {
-			first = op.Invoke
-		}
-		clients[op.Client], last = true, op.Invoke
-		subject, _, _ = strings.Cut(op.Key, ".")
-	}
-	if ops < 2 {
-		s.lack("clients: publishers to " + stream)
-		return
-	}
-	replicas, size := 0, 0
-	for _, r := range s.h.Replicas {
-		if strings.HasSuffix(r.Target, "/"+stream) && r.Source == history.SourceJsz {
-			replicas = max(replicas, r.Replicas)
-			size = max(size, int(r.Bytes/max(1, r.Msgs))-recordBytes)
-		}
-	}
-	for _, e := range s.h.Events {
-		if n, ok := strings.CutPrefix(e.Name, "change "+stream+" from R"); ok {
-			_, _ = fmt.Sscan(n, &replicas) // that it had at first
-		}
-	}
-	rate := float64(ops) / time.Duration(last-first).Seconds() / float64(len(clients))
-	if replicas == 0 { // the stream was lost
-		replicas, size = min(3, len(s.nodes)), 128
-	}
-	s.add("c.publish(%q, %q, %d, %d, %.0f, %d) // replicas, clients, messages a second each, bytes", stream,
-		subject+".>", replicas, len(clients), max(1, rate), size)
+// nodesOf returns the expression for the nodes of a step, and counts it as used.
+func (s *script) nodesOf(label string) string {
+	s.unused = slices.DeleteFunc(s.unused, func(variable string) bool { return variable == s.victims[label] })
+	return s.victims[label]
 }

@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -263,7 +264,8 @@ func scaleScenario(name string, underLoad bool) engine.Scenario {
 			}
 			change := engine.Do("change "+traffic.OrdersStream+" from R1 to R3", func(ctx context.Context, r *engine.Run) error {
 				return r.Env.SetReplicas(ctx, traffic.OrdersStream, 3)
-			})
+			}).As(engine.StepSpec{Verb: verb.Scale, Target: faults.Target{Stream: traffic.OrdersStream}}.
+				WithArgs(verb.Scaling{From: 1, To: 3}))
 			if underLoad {
 				steps = append(steps, change)
 			} else {

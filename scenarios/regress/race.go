@@ -5,9 +5,11 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 )
 
 // untilDiverged provokes a race in up to n rounds. It skips the rest once the cluster does not converge
@@ -20,7 +22,7 @@ func untilDiverged(n int, round func(i int) []engine.Step) (steps []engine.Step)
 				func(ctx context.Context, r *engine.Run) (err error) {
 					converged, err = r.WaitConverged(ctx, fmt.Sprintf("round %d", i), settleTimeout)
 					return err
-				})})
+				}).As(engine.StepSpec{Verb: verb.Settle, For: faults.Duration(settleTimeout)})})
 	}
 	for i, s := range steps {
 		steps[i].Do = func(ctx context.Context, r *engine.Run) error {

@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
@@ -45,7 +46,11 @@ func makeLeader(name string, limit time.Duration, streams ...string) engine.Step
 				}
 			}
 			return nil
-		})
+		}).As(leading(name, streams...))
+}
+
+func leading(name string, streams ...string) engine.StepSpec {
+	return engine.StepSpec{Verb: verb.Lead, Of: name}.WithArgs(verb.Streams{Streams: streams})
 }
 
 // TryMakeLeader is [MakeLeader] for a node that may be too damaged to lead. The steps continue if
@@ -61,7 +66,7 @@ func tryMakeLeader(name string, limit time.Duration) engine.Step {
 				return nil
 			}
 			return err
-		})
+		}).As(leading(name, OrdersStream))
 }
 
 // ReadBackFrom reads everything back, and records who leads the orders before and after. What a
@@ -84,7 +89,7 @@ func recordLeader(measurement, name string) engine.Step {
 		}
 		r.Measure(measurement, "", map[string]any{"node_leads": leader == node, "leader": string(leader)}, node)
 		return nil
-	})
+	}).As(engine.StepSpec{Verb: verb.Inspect})
 }
 
 // ReadFromNode is the precondition that everything was read back from the node of [ReadBackFrom].

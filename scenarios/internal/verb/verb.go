@@ -2,6 +2,8 @@
 // fields of engine.StepSpec that each one has.
 package verb
 
+import "encoding/json"
+
 // Verbs that engine.Compile takes.
 const (
 	Wait          = "wait"         // For; Label says what is the case meanwhile
@@ -27,6 +29,7 @@ const (
 	ReadBack     = "read-back"     // also stops the clients
 	Inspect      = "inspect"       // records something, and changes nothing
 	Lead         = "lead"          // makes the node Of lead; Args are [Streams]
+	Scale        = "scale"         // changes the replicas of Target.Stream; Args are a [Scaling]
 )
 
 // Count is the number of operations to wait for.
@@ -38,6 +41,19 @@ type Count struct {
 type Clients struct {
 	Publishers []string `json:"publishers,omitempty"` // their streams
 	Others     []string `json:"others,omitempty"`     // their names
+	Objects    []Object `json:"objects,omitempty"`    // that are created for them
+}
+
+// Object is a user's stream or consumer.
+type Object struct {
+	Name   string          `json:"name"`   // "STREAM" or "STREAM/consumer"
+	Config json.RawMessage `json:"config"` // as the JetStream API has it
+}
+
+// Scaling is a change of the number of replicas.
+type Scaling struct {
+	From int `json:"from"`
+	To   int `json:"to"`
 }
 
 // Streams are the names of streams.
