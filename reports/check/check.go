@@ -30,7 +30,7 @@ type Checker interface {
 func checkers() []Checker {
 	return []Checker{
 		StreamAccounting{}, Deduplication{}, Appends{}, WorkQueue{}, StreamMetadata{}, ReplicaAgreement{}, StreamCopy{},
-		Recreation{},
+		Recreation{}, Schedules{}, Followed{}, Replies{},
 		KVLinearizable{}, KVDurable{}, CASSerialized{}, StaleReads{}, KeyRemoval{},
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},

@@ -190,6 +190,26 @@ func redeliver(h *history.History, rng *rand.Rand, fits func(d *history.Delivery
 	return fmt.Sprintf("delivered sequence %d again after its confirmed ack", d.Seq)
 }
 
+// copies is a corruption: it replaces a delivery that fits with n copies, which edit changes unless it
+// is nil.
+func copies(fits func(h *history.History) func(d *history.Delivery) bool, n int,
+	edit func(d *history.Delivery)) corruptFunc {
+	return func(h *history.History, rng *rand.Rand) string {
+		i := pick(rng, h.Deliveries, fits(h))
+		if i < 0 {
+			return ""
+		}
+		d := h.Deliveries[i]
+		note := fmt.Sprintf("delivered %q to %s %d times", d.Value, d.Client, n)
+		if edit != nil {
+			edit(&d)
+			note = fmt.Sprintf("changed the delivery of %q to %s", h.Deliveries[i].Value, d.Client)
+		}
+		h.Deliveries = slices.Concat(h.Deliveries[:i], slices.Repeat([]history.Delivery{d}, n), h.Deliveries[i+1:])
+		return note
+	}
+}
+
 // failCertainly makes an operation fail as if the server had refused it.
 func failCertainly(op *history.Op) {
 	op.Outcome, op.Err, op.Seq, op.Dup = history.Failed, "unavailable", 0, false

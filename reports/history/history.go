@@ -71,6 +71,8 @@ const (
 	Pause Kind = "pause"
 	Purge Kind = "purge" // a stream purged of all messages before the sequence Prev
 	Edit  Kind = "edit"  // a stream's limit changed to Prev messages
+	// a message that the server is to publish at the time Due; Key is its subject then, Value the unique id
+	Schedule Kind = "schedule"
 	// Access is one thing tried as a user at one node: Target is the user, Key the action and its
 	// subject ("publish a.b", "login"), Value the public key that proved who it is. OK means that
 	// it was allowed and had its effect, Failed that the node refused it.
@@ -98,6 +100,7 @@ type Op struct {
 	After    string  `json:"after,omitempty"`
 	TTL      int64   `json:"ttl,omitempty"`   // of a published message, in ns; 0 for none, -1 for "never"
 	Bytes    int     `json:"bytes,omitempty"` // of a published message, with subject and headers
+	Due      int64   `json:"due,omitempty"`   // of a Schedule, in the record
 	Invoke   int64   `json:"invoke"`
 	Complete int64   `json:"complete,omitempty"` // 0 when the client never got an answer before the run ended
 	Outcome  Outcome `json:"outcome"`
@@ -117,6 +120,8 @@ type Item struct {
 	Key    string `json:"key,omitempty"` // subject or key
 	Value  string `json:"value"`         // message id or value; for a KV delete marker Deleted is set
 	Del    bool   `json:"del,omitempty"` // KV delete or purge marker
+	// when the stream stored a message that a schedule fired, by its leader's clock; 0 for other messages
+	Fired int64 `json:"fired,omitempty"`
 }
 
 // Drain is the end of reading one target back. A drain that is not Complete proves nothing about

@@ -2,13 +2,13 @@ package acl
 
 import (
 	"fmt"
-	"path"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
@@ -49,24 +49,10 @@ func ControlAPI() engine.Scenario {
 }
 
 // Linearizable is the claim about [access.Calls].
-func Linearizable() reports.Claim {
-	return engine.Claim("api-linearizable", "Calls about users, roles and rooms are linearizable: a model of the API "+
-		"gives the same answers.", check.ControlAPI{})
-}
+func Linearizable() reports.Claim { return load.APILinearizable() }
 
 // Enforced is the claim about the users whose names begin with a prefix.
-func Enforced(id, prefix string) reports.Claim {
-	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
-		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
-}
+func Enforced(id, prefix string) reports.Claim { return load.Enforced(id, prefix) }
 
 // ChurnClaims are those about [access.Churn].
-func ChurnClaims() []reports.Claim {
-	claims := []reports.Claim{Enforced("changes-enforced", access.ChurnPrefix)}
-	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
-		kind := path.Base(target)
-		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail has every confirmed change of the "+kind+
-			" once, with its author.", check.Audited{Target: target}))
-	}
-	return claims
-}
+func ChurnClaims() []reports.Claim { return load.ChurnClaims() }

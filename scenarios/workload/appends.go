@@ -14,13 +14,12 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
-const appendSubject = "ledger"
-
 // Appends publishes to a stream with an expected last message: by sequence
 // (Nats-Expected-Last-Sequence) or by id (Nats-Expected-Last-Msg-Id). No other client may write to
 // the stream. A refused message is not repeated: the next round reads the end of the stream first.
 type Appends struct {
 	Target  string  // the stream; "" means "LEDGER"
+	Subject string  // of the messages; "" means "ledger"
 	Clients int     // 0 means 3
 	Rate    float64 // messages a second and client; 0 means 5
 	ByID    float64 // share of the messages that expect a message id instead of a sequence
@@ -35,11 +34,11 @@ func (w *Appends) Name() string { return "appends to " + cmp.Or(w.Target, "LEDGE
 
 // Setup implements Workload. It does not change an existing stream.
 func (w *Appends) Setup(ctx context.Context, e *Env) error {
-	w.Target, w.Rate = cmp.Or(w.Target, "LEDGER"), cmp.Or(w.Rate, 5)
+	w.Target, w.Subject, w.Rate = cmp.Or(w.Target, "LEDGER"), cmp.Or(w.Subject, "ledger"), cmp.Or(w.Rate, 5)
 	if err := w.Connect(ctx, e, "ledger", cmp.Or(w.Clients, 3)); err != nil {
 		return err
 	}
-	return w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.Target, Subjects: []string{appendSubject},
+	return w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.Target, Subjects: []string{w.Subject},
 		Replicas: e.replicas(), Duplicates: dedupWindow})
 }
 
@@ -78,9 +77,9 @@ func (w *Appends) Run(ctx context.Context, e *Env) error {
 
 // readEnd asks the stream's leader for its last message.
 func (w *Appends) readEnd(ctx context.Context, c *Client) streamEnd {
-	op := history.Op{Kind: history.Get, Target: w.Target, Key: appendSubject}
+	op := history.Op{Kind: history.Get, Target: w.Target, Key: w.Subject}
 	out := c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
-		m, err := c.get(ctx, w.Target, msgGet{LastBy: appendSubject})
+		m, err := c.get(ctx, w.Target, msgGet{LastBy: w.Subject})
 		if errors.Is(err, errNone) {
 			return nil
 		}
@@ -95,14 +94,14 @@ func (w *Appends) readEnd(ctx context.Context, c *Client) streamEnd {
 
 // append publishes once, and returns the end of the stream that the client then knows.
 func (w *Appends) append(ctx context.Context, c *Client, rng *rand.Rand, end streamEnd, id string) streamEnd {
-	op := history.Op{Kind: history.Append, Target: w.Target, Key: appendSubject, Value: id, Prev: end.seq}
+	op := history.Op{Kind: history.Append, Target: w.Target, Key: w.Subject, Value: id, Prev: end.seq}
 	expect := jetstream.WithExpectLastSequence(end.seq)
 	if byID := rng.Float64() < w.ByID; byID && end.id != "" {
 		op.Prev, op.After = 0, end.id
 		expect = jetstream.WithExpectLastMsgID(end.id)
 	}
 	out := c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
-		m := &nats.Msg{Subject: appendSubject, Data: payload(id, 0)}
+		m := &nats.Msg{Subject: w.Subject, Data: payload(id, 0)}
 		if err := c.store(ctx, &op, w.Target, m, jetstream.WithMsgID(id), expect); err != nil {
 			return err
 		}

@@ -55,8 +55,9 @@ func (w *Durables) Run(ctx context.Context, e *Env) error {
 	})
 }
 
-// Drain implements Workload. It fails if a consumer that was created does not answer.
-func (w *Durables) Drain(ctx context.Context, _ *Env) error {
+// Drain implements Workload. It counts the consumers that were created and do not answer, and fails if
+// there is one.
+func (w *Durables) Drain(ctx context.Context, e *Env) error {
 	c, err := w.Connected()
 	if err != nil {
 		return err
@@ -73,5 +74,6 @@ func (w *Durables) Drain(ctx context.Context, _ *Env) error {
 			errs = append(errs, fmt.Errorf("ask for the consumer %s: %w", durableName(i), err))
 		}
 	}
+	e.measure(w.Name(), map[string]any{"created": float64(min(w.confirmed, durableCount)), "missing": float64(len(errs))})
 	return errors.Join(errs...)
 }

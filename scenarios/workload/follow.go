@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/sut/await"
 )
@@ -140,6 +141,16 @@ func (w *OrderedConsumer) Setup(ctx context.Context, e *Env) error {
 	w.kind, w.target = "ordered", cmp.Or(w.Target, "ORDERS")
 	w.item = func(m jetstream.Msg) (string, string) { return m.Subject(), idOf(m.Data()) }
 	return w.setup(ctx, e, w.target, w.Clients)
+}
+
+// Drain implements Workload. It notes how far the consumers had to come.
+func (w *OrderedConsumer) Drain(ctx context.Context, e *Env) error {
+	if c, err := w.Connected(); err == nil {
+		if st, err := c.state(ctx, w.stream); err == nil {
+			e.note(check.FollowedTo(w.stream), "", map[string]any{"last": float64(st.last)})
+		}
+	}
+	return w.follower.Drain(ctx, e)
 }
 
 // Watcher is clients that each watch all keys of a bucket: first the last revision of every key,

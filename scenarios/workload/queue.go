@@ -17,9 +17,10 @@ import (
 // WorkQueue is publishers of jobs, and workers that share the only consumer of a work-queue stream.
 // A job leaves the stream when its ack is confirmed.
 type WorkQueue struct {
-	Target  string  // the stream; "" means "JOBS"
-	Clients int     // publishers, and as many workers of each consumer; 0 means 3
-	Rate    float64 // jobs a second and publisher, open loop; 0 means 5
+	Target   string   // the stream; "" means "JOBS"
+	Subjects []string // of the stream; nil means its name in lower case, and ".>"
+	Clients  int      // publishers, and as many workers of each consumer; 0 means 3
+	Rate     float64  // jobs a second and publisher, open loop; 0 means 5
 	// Consumers are durable consumers that each get every job. The stream has interest retention: a
 	// job leaves it when all have confirmed an ack. nil means one consumer and a work queue.
 	Consumers []string
@@ -44,7 +45,10 @@ func (w *WorkQueue) Name() string { return "work queue " + cmp.Or(w.Target, "JOB
 func (w *WorkQueue) Setup(ctx context.Context, e *Env) error {
 	w.Target = cmp.Or(w.Target, "JOBS")
 	label := strings.ToLower(w.Target)
-	w.jobs = &Streams{Label: label, Target: w.Target, Subjects: []string{label + ".>"}, Publishers: w.Clients,
+	if len(w.Subjects) == 0 {
+		w.Subjects = []string{label + ".>"}
+	}
+	w.jobs = &Streams{Label: label, Target: w.Target, Subjects: w.Subjects, Publishers: w.Clients,
 		Rate: cmp.Or(w.Rate, 5), Repeat: w.Repeat, once: true, within: jobRepeated, adjust: w.configure}
 	if err := w.jobs.Setup(ctx, e); err != nil {
 		return err

@@ -40,6 +40,12 @@ func (r *rotation) at(i, n int) string {
 	return subject.Fill(all[(i+n)%len(all)], fmt.Sprintf("p%d", i))
 }
 
+// nth returns the subject of the n-th message of all publishers. Wildcards get spread different tokens.
+func (r *rotation) nth(n, spread int) string {
+	all := *r.now.Load()
+	return subject.Fill(all[n%len(all)], fmt.Sprintf("p%d", n/len(all)%spread))
+}
+
 // follow keeps the subjects up with the stream until ctx ends.
 func (w *Streams) follow(ctx context.Context, e *Env) {
 	for await.Sleep(ctx, e.Pause(subjectsEvery)) {
@@ -68,8 +74,8 @@ func (o Object) Filters(stream string) (all []string) {
 	if t := o.StreamConfig.SubjectTransform; t != nil && o.Stream == stream {
 		all = append(all, t.Source)
 	}
-	for _, s := range append([]*jetstream.StreamSource{o.StreamConfig.Mirror}, o.StreamConfig.Sources...) {
-		if s != nil && s.Name == stream {
+	for _, s := range o.origins() {
+		if s.Name == stream {
 			all = append(all, s.FilterSubject)
 			for _, t := range s.SubjectTransforms {
 				all = append(all, t.Source)
@@ -77,6 +83,34 @@ func (o Object) Filters(stream string) (all []string) {
 		}
 	}
 	return all
+}
+
+// Copies reports whether the object is a stream that mirrors or sources another.
+func (o Object) Copies(stream string) bool {
+	return o.StreamConfig != nil && slices.ContainsFunc(o.origins(), func(s *jetstream.StreamSource) bool {
+		return s.Name == stream
+	})
+}
+
+func (o Object) origins() []*jetstream.StreamSource {
+	if m := o.StreamConfig.Mirror; m != nil {
+		return []*jetstream.StreamSource{m}
+	}
+	return o.StreamConfig.Sources
+}
+
+// Retention policies, for packages that do not import nats.go.
+const (
+	LimitsPolicy    = jetstream.LimitsPolicy
+	InterestPolicy  = jetstream.InterestPolicy
+	WorkQueuePolicy = jetstream.WorkQueuePolicy
+)
+
+// Trims returns why the limits of a stream remove messages, whatever its retention is, or "".
+func (o Object) Trims() string {
+	c := *o.StreamConfig
+	c.Retention, c.Mirror, c.Sources, c.SubjectTransform = LimitsPolicy, nil, nil, nil
+	return Deletes(c)
 }
 
 // Refuses returns why a stream takes no message with one of these subjects, this size, and a TTL or none.

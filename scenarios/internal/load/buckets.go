@@ -1,6 +1,10 @@
 package load
 
 import (
+	"fmt"
+	"time"
+
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -21,6 +25,7 @@ const maxStale = 60
 type KeyValueOptions struct {
 	Clients int     `json:"clients,omitempty" max:"200" doc:"the number of clients"`
 	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+	Direct  float64 `json:"direct,omitempty" max:"1" doc:"the share of operations that are reads from any replica"`
 	Keys    int     `json:"keys,omitempty" max:"1000" doc:"the number of keys; all clients share them"`
 }
 
@@ -30,20 +35,45 @@ func registerCheckers() []check.Checker {
 
 func keyValue() Definition {
 	return define(Definition{
-		Name: KeyValue, Former: "kv", To: ToBucket, Default: traffic.OrdersBucket,
+		Name: KeyValue, Former: "kv", To: ToBucket, Default: traffic.OrdersBucket, adopts: true,
 		Doc: "puts, updates and reads keys; each key is linearizable, and ends with its last acknowledged value",
 		Features: []Feature{
 			feature("KV put, update and read from the leader", func(w *workload.KV) string { return w.Target },
 				registerCheckers()...),
+			feature("KV default reads (direct get)", func(w *workload.KV) string { return when(w.Mix.Direct > 0, w.Target) },
+				check.StaleReads{}),
 		},
 		light: []Spec{With(KeyValue, "", KeyValueOptions{Clients: 2, Keys: 2, Rate: 40}),
 			With(Watch, "", ReaderOptions{Clients: 1})},
 	}, KeyValueOptions{Clients: traffic.KVClients, Rate: 20, Keys: traffic.KVKeys},
 		func(o KeyValueOptions, c *call) (Load, error) {
-			return Load{Clients: clients(&workload.KV{Target: c.To, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}),
-				Writes: c.To, ReadBack: true, Replicas: c.replicas(c.Stream()),
-				claims: func(r *engine.Run) []reports.Claim { return c.keyClaims(r, o.Keys) }}, nil
+			w := &workload.KV{Target: c.To, Clients: o.Clients, Keys: o.Keys, Rate: o.Rate}
+			if o.Direct > 0 {
+				usual, rest := workload.DefaultMix, (1-o.Direct)/100 // its shares are percent
+				w.Mix = workload.Mix{Put: usual.Put * rest, Create: usual.Create * rest, Update: usual.Update * rest,
+					Get: usual.Get * rest, Direct: o.Direct}
+			}
+			return Load{Clients: clients(w), Writes: c.To, ReadBack: true, Replicas: c.replicas(c.Stream()),
+				removes: c.forgetsKeys(), claims: func(r *engine.Run) []reports.Claim {
+					cs := c.keyClaims(r, o.Keys)
+					if o.Direct > 0 {
+						cs = append(cs, engine.Claim("direct-reads", "A read from any replica returns a value that was written to "+
+							"the key.", check.StaleReads{Target: c.To}))
+					}
+					return cs
+				}}, nil
 		})
+}
+
+// forgetsKeys returns why the user's bucket loses more than old revisions, or "".
+func (c *call) forgetsKeys() string {
+	o := c.object(c.Stream())
+	if o == nil {
+		return ""
+	}
+	config := *o.StreamConfig
+	config.MaxMsgsPerSubject = 0
+	return workload.Deletes(config)
 }
 
 func (c *call) keyClaims(r *engine.Run, keys int) []reports.Claim {
@@ -75,13 +105,76 @@ func registers(id, target, noun string) []reports.Claim {
 
 func watch() Definition {
 	return define(Definition{
-		Name: Watch, To: ToBucket, Default: traffic.OrdersBucket, Traits: Reads | Optional,
+		Name: Watch, To: ToBucket, Default: traffic.OrdersBucket, Traits: Reads | Optional, adopts: true,
 		Doc: "watches all keys; each watcher receives the revisions in order, up to the last one",
 		Features: []Feature{feature("KV watch", func(w *workload.Watcher) string { return w.Target },
 			check.Consumers{}).of("watch")},
 		light: []Spec{With(KeyValue, "watched", KeyValueOptions{Clients: 1, Keys: 2, Rate: 40}), {Do: Watch, To: "watched"}},
 	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *call) (Load, error) {
-		return Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}),
-			claims: claim(traffic.Watched(c.To, o.Clients))}, nil
+		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), removes: c.forgetsKeys(),
+			claims: claim(traffic.Watched(c.To, o.Clients))}
+		if writers := c.writers(); len(writers) == 0 || c.all[writers[0]].Do != KeyValue {
+			l.removes = "no workload key-value writes to it"
+		}
+		return l, nil
+	})
+}
+
+// KeyRemoval is the name of the workload that removes keys in every way.
+const KeyRemoval = "key-removal"
+
+// RemovalOptions are those of [KeyRemoval].
+type RemovalOptions struct {
+	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
+	Rate    float64         `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+	TTL     faults.Duration `json:"ttl,omitempty" max:"1m" doc:"of the keys that expire, in whole seconds"`
+}
+
+// expiryLate is how late a key may expire, in seconds. Only a leader removes it, and two may fail in a
+// row.
+const expiryLate = 25
+
+func keyRemoval() Definition {
+	return define(Definition{
+		Name: KeyRemoval, To: ToBucket, Default: "sessions", Traits: Optional,
+		Doc: "creates keys, deletes or purges some, and lets others expire; none comes back or goes early",
+		Features: []Feature{feature("KV delete, purge and TTL", func(w *workload.Sessions) string { return w.Target },
+			check.KeyRemoval{})},
+		light: []Spec{With(KeyRemoval, "", RemovalOptions{Clients: 2, Rate: 60, TTL: faults.Duration(2 * time.Second)})},
+	}, RemovalOptions{Clients: 3, Rate: 15, TTL: faults.Duration(6 * time.Second)},
+		func(o RemovalOptions, c *call) (Load, error) {
+			ttl := time.Duration(o.TTL)
+			if ttl%time.Second != 0 {
+				return Load{}, fmt.Errorf("ttl is %v, and nats-server counts whole seconds", ttl)
+			}
+			return Load{Clients: clients(&workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}),
+				Writes: c.To, claims: claim(engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
+					"again, and no key disappears before.", check.KeyRemoval{Target: c.To, Expiring: workload.ExpiringSession,
+					TTLSeconds: ttl.Seconds(), GraceSeconds: expiryLate, MinEach: c.least(10)}))}, nil
+		})
+}
+
+// LargeObjects is the name of the workload with objects of several chunks.
+const LargeObjects = "large-objects"
+
+func objects() Definition {
+	return stored(Definition{Name: "objects",
+		Doc: "puts, reads and deletes small objects; a deleted one stays gone, and every other is read whole",
+		Features: []Feature{feature("object store", func(w *workload.Files) string { return w.Target },
+			check.KeyRemoval{})}}, 200)
+}
+
+// largeObjects is optional because of a known bug: nats.go reorders chunks if it repeats one during an
+// election.
+func largeObjects() Definition {
+	return stored(Definition{Name: LargeObjects, Traits: Optional, Doc: "does the same with objects of six chunks"}, 0)
+}
+
+func stored(d Definition, bytes int) Definition {
+	d.To, d.Default, d.light = ToStore, d.Name, []Spec{With(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
+	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *call) (Load, error) {
+		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
+			Writes: c.To, claims: claim(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every "+
+				"other one is read whole.", check.KeyRemoval{Target: c.To, MinEach: c.least(3)}))}, nil
 	})
 }

@@ -70,6 +70,16 @@ func (c *call) object(stream string) *workload.Object {
 	return nil
 }
 
+// copies are the user's streams that mirror or source the target.
+func (c *call) copies() []workload.Object {
+	return slices.DeleteFunc(slices.Clone(c.Context.Objects), func(o workload.Object) bool { return !o.Copies(c.To) })
+}
+
+// scopeOf is where clients reach a stream of the user's.
+func (c *call) scopeOf(o workload.Object) workload.Scope {
+	return (&call{Spec: Spec{Do: Publish, To: o.Stream, Account: o.Account}, Context: c.Context}).scope()
+}
+
 // writers lists the indexes of the specs that write to the stream of this one.
 func (c *call) writers() (indexes []int) {
 	for i, s := range c.all {
@@ -87,6 +97,13 @@ func (c *call) checkSharing(d Definition) error {
 	if d.Has(Reads) && len(writers) == 0 && c.object(c.Stream()) == nil {
 		return fmt.Errorf("nothing creates the %s: add it to 'streams', or add a workload that writes to it", d.To)
 	}
+	if !d.adopts && c.object(c.Stream()) != nil {
+		return fmt.Errorf("it creates its %s with settings of its own: choose a name that 'streams' does not have", d.To)
+	}
+	if c.Stream() == "" && slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To }) &&
+		d.To != ToSubject {
+		return errors.New("it is in the list twice")
+	}
 	for _, i := range writers {
 		other := c.all[i]
 		switch {
@@ -103,5 +120,6 @@ func (c *call) checkSharing(d Definition) error {
 // mix reports whether two workloads can write to one stream.
 func mix(a, b string) bool {
 	publishers := []string{Publish, Fill}
-	return slices.Contains(publishers, a) && slices.Contains(publishers, b) || a == b && a != WorkQueue
+	return slices.Contains(publishers, a) && slices.Contains(publishers, b) ||
+		a == b && slices.Contains([]string{KeyValue, Append, Schedule}, a)
 }

@@ -43,6 +43,8 @@ type Definition struct {
 
 	// needs reports whether it runs on a server; nil for all.
 	needs func(cluster.Server) bool
+	// adopts is set if it can work on a stream of the user's. Others need settings of their own.
+	adopts bool
 	// light is what exploration runs under this name; nil for the defaults.
 	light    []Spec
 	defaults reflect.Value // a Params
@@ -81,11 +83,14 @@ const (
 // MaxAge is how long messages live in the streams of workloads with the trait [Ages].
 const MaxAge = 30 * time.Minute
 
-// All lists the workloads.
+// All lists the workloads. Those for membershipd alone come last.
 func All() []Definition {
 	return []Definition{
-		publish(), orderedConsumer(), appends(), workQueue(),
-		keyValue(), watch(),
+		publish(), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(), rescale(), recreate(),
+		core(), limits(), largeObjects(), fill(), orderedConsumer(), pullConsumer(), watch(), keyRemoval(), refusals(),
+		interest(), priorityGroups(), sources(), schedule(), request(),
+		seedFile(), settings(), permissions(), users(), logins(), controlAPI(), health(), expiry(), placement(),
+		accessMatrix(),
 	}
 }
 

@@ -24,6 +24,7 @@ type Context struct {
 	Account  string            // the usual one, as nodes name it; "" for that of the harness's configuration
 	Objects  []workload.Object // the user's; a workload creates its target if these lack it
 	Steps    []engine.StepSpec
+	App      bool // a program of the user's works on the objects too
 	// Brief is for exploration: runs last seconds, and Steps does not have their faults.
 	Brief bool
 }
@@ -50,7 +51,11 @@ type Load struct {
 	ReadBack bool     // the clients read To back, and a claim compares it with what they wrote
 	Replicas []string // ACCOUNT/STREAM, whose files must agree at the end
 
-	claims func(r *engine.Run) []reports.Claim
+	claims func(r *engine.Run) []reports.Claim // it reads only the run, not the clients
+	// removes says why the stream removes messages that the claims would miss; "" if it does not.
+	removes string
+	// survives selects the claims that hold although the stream removes messages, or steps change it.
+	survives func(reports.Claim) bool
 }
 
 // Set is the workloads of one run.
@@ -180,10 +185,22 @@ func (c *call) site(place string) (cluster.Site, bool) {
 
 // Clients lists the clients of all workloads, in the order in which they are set up and read back.
 func (s Set) Clients() (all []workload.Workload) {
-	for _, l := range s {
+	for _, l := range slices.SortedStableFunc(slices.Values(s), func(a, b Load) int { return a.rank() - b.rank() }) {
 		all = append(all, l.Clients...)
 	}
 	return all
+}
+
+// rank puts readers behind those that create their stream. The seed file comes first: a node refuses it
+// once other workloads have added users.
+func (l Load) rank() int {
+	switch d, _ := Lookup(l.Do); {
+	case len(l.Admins) > 0:
+		return 0
+	case d.Has(Reads):
+		return 2
+	}
+	return 1
 }
 
 // Begin lists the steps between the start of the clients and the faults.
@@ -200,14 +217,6 @@ func (s Set) steps(of func(Load) []engine.Step) (all []engine.Step) {
 		all = append(all, of(l)...)
 	}
 	return all
-}
-
-// Claims returns the claims about the workload, after the run. It tells the run what they leave out.
-func (l Load) Claims(r *engine.Run) []reports.Claim {
-	if l.claims == nil {
-		return nil
-	}
-	return l.claims(r)
 }
 
 // Claims returns those of all workloads, each once. Claims about different targets may share an id.

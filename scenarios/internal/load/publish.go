@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/subject"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Names of the workloads that publish to any stream.
@@ -37,7 +38,7 @@ type PublishOptions struct {
 
 func publish() Definition {
 	return define(Definition{
-		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: Ages,
+		Name: Publish, Former: "stream", To: ToStream, Default: traffic.OrdersStream, Traits: Ages, adopts: true,
 		Doc: "publishes with message ids; the stream keeps every acknowledged message, once and in order",
 		Features: []Feature{
 			feature("publish to a stream", func(w *workload.Streams) string { return w.Target }, check.StreamAccounting{}),
@@ -47,27 +48,66 @@ func publish() Definition {
 		light: []Spec{With(Publish, "", lightPublishers(2)), With(OrderedConsumer, "", ReaderOptions{Clients: 1})},
 	}, PublishOptions{Clients: traffic.Publishers, Rate: traffic.PublishRate, Size: traffic.PayloadBytes},
 		func(o PublishOptions, c *call) (Load, error) {
-			w, l, err := c.publishers(o)
-			w.Publishers, w.Rate, w.Repeat = o.Clients, o.Rate, o.Repeat
-			cs := []reports.Claim{traffic.Intact(c.To, c.least(100))}
+			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat}
+			l, err := c.publishers(w, o)
+			l.Clients, l.Writes = clients(w), c.To
+			cs := []reports.Claim{c.intact()}
 			if o.Repeat > 0 {
 				cs = append(cs, traffic.Deduplicated(c.To))
 			}
-			l.Clients, l.Writes, l.claims = clients(w), c.To, claim(cs...)
+			if c.Context.Brief && c.object(c.To) == nil { // a plan describes all its streams itself
+				l.Clients = append(l.Clients, &workload.Described{Streams: []string{c.To}})
+				cs = append(cs, traffic.Kept(c.To, true))
+			}
+			l.claims = claim(cs...)
 			return l, err
 		})
 }
 
 func lightPublishers(n int) PublishOptions { return PublishOptions{Clients: n, Rate: 30, Size: 64} }
 
-// publishers returns clients for messages, and the load without clients and claims.
-func (c *call) publishers(o PublishOptions) (*workload.Streams, Load, error) {
-	w := &workload.Streams{Target: c.To, Subjects: c.subjects(), PayloadBytes: o.Size, Use: o.Subjects,
-		Headers: o.Headers, TTL: time.Duration(o.TTL)}
-	if len(o.Subjects) == 0 && (!c.Context.Brief || c.object(c.To) != nil) {
+// publishers completes w, and returns the load without clients and claims. Package promise adapts the
+// claim [call.intact] to whatever removes messages.
+func (c *call) publishers(w *workload.Streams, o PublishOptions) (Load, error) {
+	w.Target, w.Subjects, w.Use = c.To, c.subjects(), o.Subjects
+	w.PayloadBytes, w.Headers, w.TTL = o.Size, o.Headers, time.Duration(o.TTL)
+	own := c.object(c.To)
+	if len(o.Subjects) == 0 && (!c.Context.Brief || own != nil) {
 		w.Follow, w.Filters = true, c.filters()
 	}
-	return w, Load{ReadBack: true, Replicas: c.replicas(c.To)}, c.checkMessages(o)
+	if c.Context.Brief && c.Context.Kind.Server().Promises(cluster.GuardsClock) {
+		w.MaxAge = MaxAge
+	}
+	l := Load{ReadBack: true, Replicas: c.replicas(c.To), removes: c.removes(),
+		survives: func(x reports.Claim) bool { return x.ID == c.intact().ID }}
+	if own != nil && own.StreamConfig.Duplicates > 0 && own.StreamConfig.Duplicates < dedupWindow {
+		l.removes = fmt.Sprintf("it forgets a message id after %v", own.StreamConfig.Duplicates)
+	}
+	return l, c.checkMessages(o)
+}
+
+// dedupWindow is the one that [check.Deduplication] expects.
+const dedupWindow = 2 * time.Minute
+
+func (c *call) intact() reports.Claim {
+	least := c.least(100)
+	if writers := c.writers(); !slices.ContainsFunc(writers, func(i int) bool { return c.all[i].Do == Publish }) {
+		least = 1 // a fill may be smaller
+	}
+	return traffic.Intact(c.To, least)
+}
+
+// removes returns why the publishers' stream removes their messages by itself, or "".
+func (c *call) removes() string {
+	if o := c.object(c.To); o != nil && o.Deletes() != "" {
+		return o.Deletes()
+	}
+	if slices.ContainsFunc(c.published(), func(p PublishOptions) bool {
+		return p.TTL > 0 || p.Headers["Nats-TTL"] != "" || p.Headers["Nats-Rollup"] != ""
+	}) {
+		return "its messages expire or replace others"
+	}
+	return ""
 }
 
 // subjects are those of the user's stream, or of the one that the publishers create.

@@ -14,6 +14,9 @@ func Valid(s string) bool {
 		!slices.Contains(tokens[:len(tokens)-1], ">")
 }
 
+// HasWildcard reports whether s matches more than one subject.
+func HasWildcard(s string) bool { return Fill(s, "x") != s }
+
 // Fill replaces every wildcard with a token.
 func Fill(s, token string) string {
 	tokens := strings.Split(s, ".")

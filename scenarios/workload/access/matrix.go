@@ -35,8 +35,8 @@ const (
 	setupFor  = 30 * time.Second
 )
 
-// matrixPrefix begins the names of the users of a Matrix.
-const matrixPrefix = "acl-u"
+// MatrixPrefix begins the names of the users of a Matrix.
+const MatrixPrefix = "acl-u"
 
 // Matrix has users who try everything at every node while their roles, rooms and keys change.
 type Matrix struct {
@@ -180,7 +180,7 @@ func (w *Matrix) makeUsers(ctx context.Context, rng *rand.Rand) error {
 		}
 	}
 	for i := range aclUsers {
-		u, err := newUser(fmt.Sprintf("%s%02d", matrixPrefix, i))
+		u, err := newUser(fmt.Sprintf("%s%02d", MatrixPrefix, i))
 		if err != nil {
 			return err
 		}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
@@ -33,6 +35,10 @@ func (w *Seeded) Drain(ctx context.Context, e *workload.Env) error {
 		Disabled bool `json:"disabled"`
 	}
 	err := e.Control(ctx, "users.show", map[string]string{"name": w.Admin}, &user)
+	if err == nil {
+		e.Recorder.Event(history.Event{Kind: check.KindMeasured, Name: w.Name(),
+			Data: map[string]any{"enabled": !user.Disabled}})
+	}
 	if err == nil && !user.Disabled {
 		err = fmt.Errorf("%s was disabled, and is enabled again", w.Admin)
 	}

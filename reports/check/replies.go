@@ -1,0 +1,154 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Replies demands that every request gets its own answer, once. Core NATS delivers at most once, so a
+// missing or second answer counts only while the cluster is whole, see [whole]. An answer that comes
+// after its request has timed out has arrived.
+type Replies struct {
+	Target string `json:"target"`                          // the subject, as in Op.Target
+	MinOps int    `json:"min_ops,omitempty" sparse:"true"` // fewer judged requests are Inconclusive; 0 means 1
+}
+
+// CodeNoAnswer is that of a request to a whole cluster without an answer.
+const CodeNoAnswer = "no-answer"
+
+// Kinds of the deliveries that [Replies] reads. Their Key is the id of the request.
+const (
+	KindRequest = "request" // at a responder
+	KindAnswer  = "answer"  // its Value is the id in its payload
+)
+
+const promiseRequest = "NATS (core documentation, request-reply): a request reaches the subscribers of its subject, " +
+	"and their answer those of its reply subject, across routes, gateways, leaf nodes and service imports."
+
+const (
+	// Reconnection is how long clients may need, once the cluster has converged, to connect and to
+	// subscribe again.
+	Reconnection = 5 * time.Second
+	// unconverged is how long a disturbance counts if no convergence was measured after it.
+	unconverged = int64(time.Minute)
+)
+
+// Name implements Checker.
+func (Replies) Name() string { return "replies" }
+
+func (c Replies) judge(h *history.History) (judgement, error) {
+	none := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was in force", c.Target)
+	twice := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
+	wrong := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
+	answers, served := map[string]int{}, map[string]string{}
+	for i := range h.Deliveries {
+		switch d := &h.Deliveries[i]; {
+		case d.Target != c.Target:
+		case d.Kind == KindRequest:
+			served[d.Key] = fmt.Sprintf("%s at %s received it and answered", d.Client, orDash(d.Node))
+		case d.Kind == KindAnswer && d.Key != d.Value:
+			wrong.add(atTime(d.At), "%s received %q as the answer to %q", d.Client, d.Value, d.Key)
+		case d.Kind == KindAnswer:
+			answers[d.Key]++
+		}
+	}
+	judged, sent, unanswered := whole(h), 0, 0
+	for op := range operations(h, c.Target, history.Request) {
+		sent++
+		n := answers[op.Value]
+		if n == 0 {
+			unanswered++
+		}
+		if !judged(op) {
+			continue
+		}
+		switch none.of++; {
+		case n == 0:
+			none.add(atOps(op), "%s sent %q through %s (%s); %s", op.Client, op.Value, orDash(op.Node), orDash(op.Err),
+				cmp.Or(served[op.Value], "no responder received it"))
+		case n > 1:
+			twice.add(atOps(op), "%q of %s got %d answers", op.Value, op.Client, n)
+		}
+	}
+	return judgement{
+		figures: []Figure{count("requests", sent), count("judged", none.of), count("unanswered", unanswered)},
+		broken:  []*violation{wrong, none, twice},
+		doubt: tooFew(CodeTooFewOps, none.of, max(c.MinOps, 1), "requests to %s were sent while no fault was in force",
+			c.Target),
+		pass: fmt.Sprintf("All %d requests to %s outside the faults got their own answer, once. Of the other %d, %d "+
+			"got none.", none.of, c.Target, sent-none.of, unanswered),
+	}, nil
+}
+
+// whole selects the operations that no disturbance overlaps. A fault, or a start or stop of a node,
+// disturbs the cluster until it has converged again, and for the time of [Reconnection].
+func whole(h *history.History) func(op *history.Op) bool {
+	var began int64 = math.MaxInt64 // earlier disturbances end when the cluster has converged
+	for i := range h.Ops {
+		began = min(began, h.Ops[i].Invoke)
+	}
+	var spans []Span
+	for _, s := range disturbances(h) {
+		end := s.To + unconverged
+		for i := range h.Events {
+			if c, ok := h.Events[i].Convergence(); ok && c.OK && h.Events[i].At >= s.To {
+				end = h.Events[i].At
+				break
+			}
+		}
+		if end > began {
+			spans = append(spans, Span{s.From, end + int64(Reconnection)})
+		}
+	}
+	return func(op *history.Op) bool {
+		return op.Complete > 0 &&
+			!slices.ContainsFunc(spans, func(s Span) bool { return op.Invoke <= s.To && op.Complete >= s.From })
+	}
+}
+
+// disturbances are the times of the faults, and the moments at which steps started or stopped nodes.
+func disturbances(h *history.History) (all []Span) {
+	instant := map[string]bool{}
+	for i := range h.Events {
+		switch e := &h.Events[i]; {
+		case e.Kind == "fault" && e.Data["instant"] == true:
+			instant[e.Name] = true
+		case e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit:
+			all = append(all, Span{e.At - int64(Reconnection), e.At}) // a node that stops sends its clients away first
+		}
+	}
+	for _, f := range history.Faults(h) {
+		switch {
+		case f.Noop:
+		case f.Healed == 0 && !instant[f.Name]:
+			all = append(all, Span{f.Decided, h.End()})
+		default:
+			all = append(all, Span{f.Decided, f.Until()})
+		}
+	}
+	return all
+}
+
+func (c Replies) corruptions() []Corruption {
+	const needs = "an answer while no fault was in force"
+	return []Corruption{
+		{"drop-answer", Fail, CodeNoAnswer, needs, copies(c.judged, 0, nil)},
+		{"answer-twice", Fail, CodeTooOften, needs, copies(c.judged, 2, nil)},
+		{"answer-another", Fail, CodeWrongAnswer, needs,
+			copies(c.judged, 1, func(d *history.Delivery) { d.Value = neverSent })},
+	}
+}
+
+// judged selects the answers that must have arrived.
+func (c Replies) judged(h *history.History) func(d *history.Delivery) bool {
+	judged, ids := whole(h), map[string]bool{}
+	for op := range operations(h, c.Target, history.Request) {
+		ids[op.Value] = judged(op)
+	}
+	return func(d *history.Delivery) bool { return d.Kind == KindAnswer && ids[d.Key] }
+}

@@ -1,0 +1,216 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Schedules demands that every acked schedule fires once, to its subject, and not before its time. A
+// firing is a message that was read back from the stream or from a copy, or that a consumer received.
+type Schedules struct {
+	Target string `json:"target"` // the stream, as in Op.Target
+	// Copies are the streams that take messages away from it. Their subjects may differ.
+	Copies   []string `json:"copies,omitempty"`
+	MinFired int      `json:"min_fired,omitempty" sparse:"true"` // fewer are Inconclusive; 0 means 1
+	// MayVanish is for a stream whose messages can go without a trace. A schedule that is gone is then
+	// not judged.
+	MayVanish bool `json:"may_vanish,omitempty"`
+}
+
+// Codes of [Schedules].
+const (
+	CodeNeverFired = "never-fired"
+	CodeFiredEarly = "fired-early"
+	CodeFiredTwice = "fired-twice"
+)
+
+const promiseSchedule = "NATS (ADR-51, message scheduler): a schedule with '@at' publishes its message to the target " +
+	"subject once, at that time or later. The server then removes the schedule."
+
+const (
+	// ScheduleGrace is how late a schedule may fire. Only a leader fires, and elections repeat.
+	ScheduleGrace = 30 * time.Second
+	// firingSlack is how much the clocks of two nodes may differ: a copy stamps a message again.
+	firingSlack = int64(100 * time.Millisecond)
+)
+
+// SchedulesIn is the target under which a stream is read back for [Schedules].
+func SchedulesIn(stream string) string { return "schedules in " + stream }
+
+// schedule is what the record says of one schedule.
+type schedule struct {
+	op       *history.Op
+	stored   bool // it is still in the stream
+	consumed bool // a consumer took it, which cancels it
+	fired    bool
+}
+
+// timetable is the evidence about one stream.
+type timetable struct {
+	Schedules
+
+	byID                                map[string]*schedule
+	lost, early, twice, subject, failed *violation
+}
+
+// Name implements Checker.
+func (Schedules) Name() string { return "schedules" }
+
+func (c Schedules) headline(r Result) Headline { return ackedWrites(c.Target, r, "never_fired") }
+
+func (c Schedules) judge(h *history.History) (judgement, error) {
+	t := c.timetable(h)
+	var readAt int64
+	for _, stream := range slices.Concat(c.Copies, []string{c.Target}) {
+		rb, err := drainedStream(h, SchedulesIn(stream))
+		if err != nil {
+			return judgement{}, err
+		}
+		t.enter(stream, rb)
+		readAt = rb.drain.At
+	}
+	t.enterDeliveries(h)
+	var acks, fired, open int
+	for op := range operations(h, c.Target, history.Schedule) {
+		s := t.byID[op.Value]
+		if op.Outcome != history.OK {
+			continue
+		}
+		switch acks++; {
+		case s.fired:
+			fired++
+		case s.consumed, s.stored && readAt < op.Due+int64(ScheduleGrace), !s.stored && c.MayVanish:
+			open++
+		case s.stored:
+			t.lost.add(atOps(op), "%q is still stored, and was due %.1f s before the stream was read", op.Value,
+				seconds(readAt-op.Due))
+		default:
+			t.lost.add(atOps(op), "%q was acked at sequence %d and was due %.1f s later; the schedule is gone, and no "+
+				"message to %s was found", op.Value, op.Seq, seconds(op.Due-op.Invoke), op.Key)
+		}
+	}
+	t.lost.of = acks
+	return judgement{
+		figures: []Figure{count("acked", acks), count("fired", fired), count("not_judged", open)},
+		broken:  []*violation{t.lost, t.twice, t.early, t.subject, t.failed},
+		doubt:   tooFew(CodeTooFewAcked, fired, max(c.MinFired, 1), "acked schedules of %s were seen to fire", c.Target),
+		pass: fmt.Sprintf("%d of %d acked schedules of %s fired once and not early; %d could not be judged.", fired, acks,
+			c.Target, open),
+	}, nil
+}
+
+func (c Schedules) timetable(h *history.History) *timetable {
+	t := &timetable{
+		Schedules: c, byID: map[string]*schedule{},
+		lost:    newViolation(CodeNeverFired, promiseSchedule, "acked schedules of %s never fired", c.Target),
+		early:   newViolation(CodeFiredEarly, promiseSchedule, "schedules of %s fired before their time", c.Target),
+		twice:   newViolation(CodeFiredTwice, promiseSchedule, "schedules of %s fired twice", c.Target),
+		subject: newViolation(CodeWrongSubject, promiseSchedule, "schedules of %s fired to another subject", c.Target),
+		failed: newViolation(CodeFailedPresent, promiseOutcome,
+			"schedules of %s fired although they had certainly failed", c.Target),
+	}
+	for op := range operations(h, c.Target, history.Schedule) {
+		t.byID[op.Value] = &schedule{op: op}
+	}
+	return t
+}
+
+// enter judges the firings in one stream. The same one may be in the stream and in a copy.
+func (t *timetable) enter(stream string, rb readback) {
+	at := map[string]uint64{}
+	for _, it := range rb.items {
+		s := t.byID[it.Value]
+		switch {
+		case s == nil: // a copy may have other sources
+			continue
+		case it.Fired == 0:
+			s.stored = s.stored || stream == t.Target
+			continue
+		case at[it.Value] != 0:
+			t.twice.add(atOps(s.op), "%q is in %s at sequences %d and %d", it.Value, stream, at[it.Value], it.Seq)
+		case it.Fired < s.op.Due-firingSlack:
+			t.early.add(atOps(s.op), "%q was stored in %s %.3f s before its time", it.Value, stream,
+				seconds(s.op.Due-it.Fired))
+		case stream == t.Target && it.Key != s.op.Key:
+			t.subject.add(atOps(s.op), "%q was to go to %s, and went to %s", it.Value, s.op.Key, it.Key)
+		case s.op.Outcome == history.Failed:
+			t.failed.add(atOps(s.op), "%q failed (%s), and is in %s", it.Value, orDash(s.op.Err), stream)
+		}
+		s.fired, at[it.Value] = true, it.Seq
+	}
+}
+
+// enterDeliveries finds the firings that consumers have taken out of the stream.
+func (t *timetable) enterDeliveries(h *history.History) {
+	at := map[string]uint64{}
+	for i := range h.Deliveries {
+		d := &h.Deliveries[i]
+		s := t.byID[d.Value]
+		switch {
+		case s == nil || d.Target != t.Target:
+		case d.Key != s.op.Key:
+			s.consumed = s.consumed || d.Kind == kindPull && !s.stored
+		case cmp.Or(at[d.Value], d.Seq) != d.Seq:
+			t.twice.add(atTime(d.At), "%q was delivered with the sequences %d and %d", d.Value, at[d.Value], d.Seq)
+		default:
+			if !s.fired && d.At < s.op.Due-firingSlack {
+				t.early.add(atTime(d.At), "%q came to %s %.3f s before its time", d.Value, d.Client, seconds(s.op.Due-d.At))
+			}
+			s.fired, at[d.Value] = true, d.Seq
+		}
+	}
+}
+
+func (c Schedules) corruptions() []Corruption {
+	const needs = "a fired message that was read back"
+	all := []Corruption{
+		{"fire-twice", Fail, CodeFiredTwice, needs, c.fireTwice},
+		{"fire-early", Fail, CodeFiredEarly, needs, c.fireEarly},
+	}
+	if !c.MayVanish {
+		all = append(all, Corruption{"never-fire", Fail, CodeNeverFired, "an acked schedule", c.neverFire})
+	}
+	return all
+}
+
+// firing selects the fired messages of the claim's schedules.
+func (c Schedules) firing(h *history.History) func(it *history.Item) bool {
+	byID := c.timetable(h).byID
+	return func(it *history.Item) bool { return it.Fired != 0 && byID[it.Value] != nil }
+}
+
+func (c Schedules) fireTwice(h *history.History, rng *rand.Rand) string {
+	i := pick(rng, h.Items, c.firing(h))
+	if i < 0 {
+		return ""
+	}
+	it := appendItem(h, h.Items[i].Target, h.Items[i])
+	return fmt.Sprintf("stored the message of %q again at sequence %d", it.Value, it.Seq)
+}
+
+func (c Schedules) fireEarly(h *history.History, rng *rand.Rand) string {
+	byID := c.timetable(h).byID
+	return change(rng, &h.Items, c.firing(h), func(it *history.Item) string {
+		it.Fired = cmp.Or(byID[it.Value].op.Due-2*firingSlack, -1)
+		return fmt.Sprintf("moved the message of %q before its time", it.Value)
+	})
+}
+
+// neverFire removes every trace of an acked schedule.
+func (c Schedules) neverFire(h *history.History, rng *rand.Rand) string {
+	i := pick(rng, h.Ops, func(op *history.Op) bool { return acked(op, c.Target, history.Schedule) })
+	if i < 0 {
+		return ""
+	}
+	id := h.Ops[i].Value
+	for found := true; found; {
+		_, found = removeItem(h, rng, func(it *history.Item) bool { return it.Value == id })
+	}
+	h.Deliveries = without(h.Deliveries, func(d history.Delivery) bool { return d.Value == id })
+	return fmt.Sprintf("removed the schedule %q and its message", id)
+}

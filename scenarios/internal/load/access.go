@@ -1,0 +1,124 @@
+package load
+
+import (
+	"context"
+	"path"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/scenarios/workload/access"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// The workloads of this file use membershipd's users, roles and rooms. They have no options.
+
+func ofAccess(d Definition, build func(c *call) Load) Definition {
+	d.needs = cluster.Server.HasControlAPI
+	return define(d, none{}, func(_ none, c *call) (Load, error) { return build(c), nil })
+}
+
+func seedFile() Definition {
+	return ofAccess(Definition{
+		Name: "seed-file", Doc: "disables an administrator of the seed file; no start of a node enables it again",
+	}, func(c *call) Load {
+		admins := []string{"first-admin", "second-admin"}
+		w := &access.Seeded{Admin: admins[1]}
+		return Load{Clients: clients(w), Admins: admins, claims: c.readBackClaim("admin-stays-disabled",
+			"An administrator of the seed file who was disabled stays so.",
+			check.Measured{Names: []string{w.Name()}, Bounds: []check.Bound{check.AtMost("enabled", 0)}})}
+	})
+}
+
+// Enforced is the claim about the users whose names begin with a prefix.
+func Enforced(id, prefix string) reports.Claim {
+	return engine.Claim(id, "A node allows nothing that the rules forbid, and refuses nothing that they allow once it "+
+		"has confirmed the change.", check.ACL{Users: []string{prefix}, MaxUnsettled: 1})
+}
+
+// ChurnClaims are those about [access.Churn].
+func ChurnClaims() []reports.Claim {
+	claims := []reports.Claim{Enforced("changes-enforced", access.ChurnPrefix)}
+	for _, target := range []string{check.TargetUsers, check.TargetRoles, check.TargetRooms, check.TargetMembers} {
+		kind := path.Base(target)
+		claims = append(claims, engine.Claim(kind+"-audited", "The audit trail has every confirmed change of the "+kind+
+			" once, with its author.", check.Audited{Target: target}))
+	}
+	return claims
+}
+
+func permissions() Definition {
+	return ofAccess(Definition{
+		Name: "permissions", Doc: "changes users, roles and rooms; each change is enforced at every node, and audited",
+		Features: []Feature{{Name: "users and permissions of membershipd",
+			Checkers: []check.Checker{check.ACL{}, check.Effect{}}, Target: func(w workload.Workload) string {
+				switch w.(type) {
+				case *access.Matrix, *access.Canaries, *access.Churn:
+					return w.Name()
+				}
+				return ""
+			}}},
+	}, func(*call) Load { return Load{Clients: clients(&access.Churn{}), claims: claim(ChurnClaims()...)} })
+}
+
+func accessMatrix() Definition {
+	return ofAccess(Definition{
+		Name: "acl-matrix", Traits: Optional,
+		Doc: "has users with random roles try every operation; nodes allow exactly what the rules allow",
+	}, func(*call) Load {
+		return Load{Clients: clients(&access.Matrix{}), claims: claim(Enforced("matrix-enforced", access.MatrixPrefix))}
+	})
+}
+
+// APILinearizable is the claim about [access.Calls].
+func APILinearizable() reports.Claim {
+	return engine.Claim("api-linearizable", "Calls about users, roles and rooms are linearizable: a model of the API "+
+		"gives the same answers.", check.ControlAPI{})
+}
+
+func controlAPI() Definition {
+	return ofAccess(Definition{
+		Name: "control-api", Doc: "calls every method for users, roles and rooms; a model gives the same answers",
+		Features: []Feature{feature("control API of membershipd", func(*access.Calls) string { return check.TargetAPI },
+			check.ControlAPI{})},
+	}, func(*call) Load {
+		return Load{Clients: clients(&access.Calls{}), Writes: check.TargetAPI, claims: claim(APILinearizable())}
+	})
+}
+
+func logins() Definition {
+	return ofAccess(Definition{
+		Name: "logins", Doc: "disables users and replaces keys after the faults; exactly those with access log in",
+	}, func(*call) Load {
+		w := &access.Logins{Users: 3}
+		change := engine.Do("change users", func(ctx context.Context, _ *engine.Run) error {
+			return engine.ClusterFailed(w.Change(ctx))
+		})
+		logIn := engine.Do("log in at every node", func(ctx context.Context, r *engine.Run) error {
+			return w.At(ctx, cluster.IDs(r.Cluster)...)
+		})
+		return Load{Clients: clients(w), Before: []engine.Step{change}, Alone: w.At, After: []engine.Step{logIn},
+			claims: claim(Enforced("logins-enforced", access.LoginPrefix))}
+	})
+}
+
+func users() Definition {
+	const mark = "logins"
+	return ofAccess(Definition{
+		Name: "users", Doc: "adds the same users at all nodes; each confirmed one exists with one key, and logs in",
+	}, func(*call) Load {
+		w := &access.Adders{}
+		logIn := engine.Do("log in with every key at every node", func(ctx context.Context, r *engine.Run) error {
+			return w.Logins(ctx, r.Env)
+		})
+		return Load{Clients: clients(w), Writes: check.TargetUsers, Replicas: []string{traffic.UsersReplicas},
+			After: []engine.Step{engine.Mark(mark), logIn},
+			claims: func(r *engine.Run) []reports.Claim {
+				return []reports.Claim{engine.Claim("users-intact", "Every confirmed user exists with its one key and logs in. "+
+					"No other key does.", check.Users{Prefix: access.AddPrefix, Logins: engine.Window(mark, ""),
+					Nodes: members(r)[:1]})}
+			}}
+	})
+}

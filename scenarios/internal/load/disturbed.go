@@ -1,0 +1,80 @@
+package load
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+)
+
+// harmless are the settings of streams and consumers that no checker depends on.
+var harmless = []string{"description", "metadata", "num_replicas", "placement", "compression", "allow_direct",
+	"republish", "consumer_limits", "subjects", "max_ack_pending", "max_waiting", "sample_freq"}
+
+// ownRules is for a workload whose claims know of removals and operator actions themselves.
+func ownRules(reports.Claim) bool { return true }
+
+// Claims returns the claims about the workload, after the run. Most checkers take it that only the
+// clients change their stream. Where its limits or an operator action did too, their claims are
+// withdrawn, and the run names them as not examined.
+func (l Load) Claims(r *engine.Run) (kept []reports.Claim) {
+	if l.claims == nil {
+		return nil
+	}
+	why := l.removes
+	if why == "" {
+		why, _ = disturbance(r, append([]string{l.Stream()}, l.Creates...))
+	}
+	for _, c := range l.claims(r) {
+		if why == "" || l.survives != nil && l.survives(c) {
+			kept = append(kept, c)
+		} else {
+			r.NotExamined(fmt.Sprintf("The claim %s about %s: %s.", c.ID, l.To, why))
+		}
+	}
+	return kept
+}
+
+// disturbance describes an operator action that removed or redirected messages of these streams, or of
+// these STREAM/consumer. replaced tells that a stream's sequences began again or went back.
+func disturbance(r *engine.Run, names []string) (what string, replaced bool) {
+	var changes []history.Change
+	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
+	for _, c := range changes {
+		name := strings.TrimSuffix(c.Stream+"/"+c.Consumer, "/")
+		added := c.Kind == history.ChangeCreated && slices.ContainsFunc(names, func(n string) bool {
+			return strings.HasPrefix(n, c.Stream+"/") // messages now wait for one more consumer
+		})
+		switch keys := edits(c); {
+		case !slices.Contains(names, name) && !added, c.Kind == history.ChangeMoved:
+		case c.Kind == history.ChangeEdited && len(keys) == 0:
+		case c.Kind == history.ChangeEdited:
+			what = fmt.Sprintf("a step changed %s of %s", strings.Join(keys, " and "), name)
+		case c.Kind == history.ChangePurged || c.Consumer != "":
+			what = fmt.Sprintf("a step %s %s", c.Kind, name)
+		default:
+			return fmt.Sprintf("a step %s %s", c.Kind, name), true
+		}
+	}
+	return what, false
+}
+
+// edits lists the settings that a change gave other values, but for the harmless ones.
+func edits(c history.Change) (keys []string) {
+	before, after := peek[map[string]any](json.RawMessage(c.Before)), peek[map[string]any](json.RawMessage(c.After))
+	both := map[string]any{}
+	maps.Copy(both, before)
+	maps.Copy(both, after)
+	for _, key := range slices.Sorted(maps.Keys(both)) {
+		if !slices.Contains(harmless, key) && !reflect.DeepEqual(before[key], after[key]) {
+			keys = append(keys, key)
+		}
+	}
+	return keys
+}

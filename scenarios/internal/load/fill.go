@@ -1,0 +1,106 @@
+package load
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+// FillOptions are those of [Fill].
+type FillOptions struct {
+	Messages int               `json:"messages,omitempty" need:"true" max:"1000000" doc:"how many are published"`
+	Size     int               `json:"size,omitempty" max:"8388608" doc:"bytes of a message"`
+	Subjects []string          `json:"subjects,omitempty" doc:"used in turn; default: all that the stream has"`
+	Spread   int               `json:"spread,omitempty" doc:"how many different tokens replace each wildcard"`
+	Headers  map[string]string `json:"headers,omitempty" doc:"of every message"`
+	TTL      faults.Duration   `json:"ttl,omitempty" doc:"of every message; the stream needs allow_msg_ttl"`
+}
+
+// Limits of all fills of a run. The harness holds a stream in memory while it reads it back. The
+// rest of the record needs room too.
+const (
+	maxFillBytes   = 1 << 30
+	maxFillRecords = history.MaxRecords * 7 / 8
+)
+
+func fill() Definition {
+	return define(Definition{
+		Name: Fill, To: ToStream, Default: traffic.OrdersStream, Traits: Optional | Ages, adopts: true,
+		Doc: "publishes messages as fast as it can, before the faults; the stream keeps them as those of publish",
+		Features: []Feature{feature("streams with a backlog", func(w *workload.Fill) string { return w.Target },
+			check.StreamAccounting{})},
+		light: []Spec{With(Fill, "FILLED", FillOptions{Messages: 200, Size: 64})},
+	}, FillOptions{Size: traffic.PayloadBytes, Spread: 1}, func(o FillOptions, c *call) (Load, error) {
+		w := &workload.Fill{Messages: o.Messages, Spread: o.Spread}
+		l, err := c.publishers(&w.Streams, PublishOptions{Size: o.Size, Subjects: o.Subjects, Headers: o.Headers, TTL: o.TTL})
+		l.Clients = clients(w)
+		l.Begin = []engine.Step{engine.Do(fmt.Sprintf("fill %s with %d messages", c.To, o.Messages),
+			func(ctx context.Context, _ *engine.Run) error { return w.Publish(ctx) })}
+		l.claims = func(r *engine.Run) []reports.Claim {
+			nameShortfall(r, w.Name())
+			return []reports.Claim{c.intact()}
+		}
+		if err == nil {
+			err = c.checkFill(o)
+		}
+		return l, err
+	})
+}
+
+// checkFill refuses more than the harness can read back and record.
+func (c *call) checkFill(o FillOptions) error {
+	if o.Messages*o.Size > maxFillBytes {
+		return fmt.Errorf("%d messages of %d bytes are more than the limit of 1 GiB", o.Messages, o.Size)
+	}
+	records := 0
+	for i, s := range c.all[:c.index+1] {
+		if s.Do == Fill {
+			records += peek[FillOptions](s.Args).Messages * (&call{s, c.Context, c.all, i}).recordsEach()
+		}
+	}
+	if records > maxFillRecords {
+		return fmt.Errorf("publishing and reading these messages takes %d records, and the limit is %d: lower "+
+			"'messages', or have fewer copies and consumers of the stream", records, maxFillRecords)
+	}
+	return nil
+}
+
+// recordsEach is how often a message appears in the record: as a publish, read back from the stream
+// and its copies, and delivered.
+func (c *call) recordsEach() int {
+	n := 2 + len(c.copies())
+	for _, s := range c.all {
+		switch d, _ := Lookup(s.Do); {
+		case !d.Has(Reads) || s.Stream() != c.To:
+		case s.Do == OrderedConsumer:
+			n += cmp.Or(peek[ReaderOptions](s.Args).Clients, traffic.Followers)
+		default:
+			n++
+		}
+	}
+	return n
+}
+
+// nameShortfall says so if the stream did not take all messages.
+func nameShortfall(r *engine.Run, name string) {
+	var short []string
+	r.Rec.Last(func(h *history.History) {
+		for _, e := range h.Events {
+			if e.Kind == check.KindMeasured && e.Name == name && e.Data["acked"] != e.Data["wanted"] {
+				short = append(short, fmt.Sprintf("The whole %s: only %.0f of %.0f messages were acknowledged.", name,
+					e.Data["acked"], e.Data["wanted"]))
+			}
+		}
+	})
+	for _, sentence := range short {
+		r.NotExamined(sentence)
+	}
+}

@@ -1,0 +1,186 @@
+package load
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+)
+
+// Names of workloads whose messages leave their stream when they are done.
+const (
+	WorkQueue      = "work-queue"
+	Interest       = "interest"
+	PriorityGroups = "priority-groups"
+)
+
+// QueueOptions are those of [WorkQueue].
+type QueueOptions struct {
+	Clients int     `json:"clients,omitempty" max:"200" doc:"publishers, and as many workers"`
+	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"jobs a second and publisher"`
+	Slow    float64 `json:"slow,omitempty" max:"1" doc:"the share of jobs that are acked only at their second delivery"`
+}
+
+// usedBy is a feature of some of the clients of a [workload.WorkQueue].
+func usedBy(name string, uses func(w *workload.WorkQueue) bool, by check.Checker) Feature {
+	return feature(name, func(w *workload.WorkQueue) string { return when(uses(w), w.Target) }, by)
+}
+
+func workQueue() Definition {
+	return define(Definition{
+		Name: WorkQueue, To: ToStream, Default: traffic.JobsStream, adopts: true,
+		Doc: "publishes jobs and works on them; none is lost, and none is delivered after its ack",
+		Features: []Feature{
+			usedBy("work queues", func(*workload.WorkQueue) bool { return true }, check.WorkQueue{}),
+			usedBy("deduplication of jobs that are done", func(w *workload.WorkQueue) bool { return w.Repeat > 0 },
+				check.WorkQueue{}),
+		},
+		light: []Spec{With(WorkQueue, "", QueueOptions{Clients: 1, Rate: 30, Slow: 0.2})},
+	}, QueueOptions{Clients: 3, Rate: 5}, func(o QueueOptions, c *call) (Load, error) {
+		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate}
+		if o.Slow > 0 {
+			w.Refusals = workload.Refusals{IgnoreOnce: o.Slow, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}
+		}
+		l := c.queue(w, traffic.Queued(c.To))
+		own := c.object(c.To)
+		switch {
+		case own == nil:
+			return l, nil
+		case own.StreamConfig.Retention == workload.LimitsPolicy:
+			return l, errors.New("the stream keeps jobs that are done: use 'publish', or the retention workqueue")
+		case len(c.copies()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
+			return x.Stream == c.To && x.ConsumerConfig != nil
+		}):
+			return l, errors.New("the workers need the stream for themselves: use 'publish' and 'consume'")
+		}
+		w.Subjects, l.removes = c.subjects(), own.Trims()
+		return l, own.Refuses(nil, 0, false)
+	})
+}
+
+// queue is the load of publishers and workers.
+func (c *call) queue(w *workload.WorkQueue, cs ...reports.Claim) Load {
+	l := Load{Clients: clients(w), Writes: c.To, claims: claim(cs...)}
+	if c.Context.Brief {
+		l.Clients = clients(patient{w})
+	}
+	for _, name := range w.Consumers {
+		l.Creates = append(l.Creates, c.To+"/"+name)
+	}
+	if len(w.Consumers) == 0 {
+		l.Creates = []string{c.To + "/" + workload.Durable}
+	}
+	return l
+}
+
+// patient reads a work queue once more if jobs are left. nats-server removes acknowledged ones
+// late after a fault, so only a late read can show that one stays.
+type patient struct{ *workload.WorkQueue }
+
+func (w patient) Drain(ctx context.Context, e *workload.Env) error {
+	err, late := w.WorkQueue.Drain(ctx, e), false
+	e.Recorder.Last(func(h *history.History) {
+		late = slices.ContainsFunc(h.Items, func(it history.Item) bool { return it.Target == w.Target })
+	})
+	if err != nil || !late || !await.Sleep(ctx, check.LateRemoval) {
+		return err
+	}
+	return w.WorkQueue.Drain(ctx, e)
+}
+
+// Refusals is the name of the workload whose workers refuse some jobs.
+const Refusals = "refusals"
+
+func refusals() Definition {
+	const attempts = 3 // deliveries of a job that every worker refuses
+	return define(Definition{
+		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional,
+		Doc: "naks, terminates and ignores jobs; they come again after the backoff, up to max_deliver times",
+		Features: []Feature{
+			usedBy("Nak, Term and MaxDeliver", func(w *workload.WorkQueue) bool { return w.MaxDeliver > 0 }, check.WorkQueue{}),
+			usedBy("consumers with BackOff", func(w *workload.WorkQueue) bool { return w.BackOff != nil },
+				check.DeliveryTimes{}),
+		},
+		light: []Spec{With(Refusals, "", ClientOptions{Clients: 2, Rate: 40})},
+	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
+		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: workload.Refusals{Nak: 0.15,
+			Term: 0.15, Ignore: 0.1, MaxDeliver: attempts, BackOff: []time.Duration{time.Second, 2 * time.Second}}}
+		jobs := check.WorkQueue{Target: c.To, MinAcked: c.least(50), MinHandled: c.least(30), MaxDeliver: attempts}
+		if !c.Context.Brief { // a job is repeated seconds later
+			w.Repeat, jobs.MinRepeats = 0.2, 5
+		}
+		return c.queue(w,
+			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or "+
+				"terminated job is never delivered again, also if it is published again to another leader. No other job is "+
+				"lost.", attempts), jobs),
+			engine.Claim("jobs-back-off", "A job without an answer is delivered again after the consumer's backoff, and not "+
+				"before.", check.DeliveryTimes{Target: c.To, BackOffSeconds: []float64{1, 2}})), nil
+	})
+}
+
+// InterestOptions are those of [Interest].
+type InterestOptions struct {
+	Clients int     `json:"clients,omitempty" max:"200" doc:"publishers, and as many clients of each consumer"`
+	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"messages a second and publisher"`
+	MaxMsgs int     `json:"max_msgs,omitempty" doc:"the stream refuses messages while it has so many; some must be"`
+}
+
+func interest() Definition {
+	return define(Definition{
+		Name: Interest, To: ToStream, Default: "NOTICES", Traits: Optional,
+		Doc: "has the consumers mail and audit on an interest stream; a message stays until both have acked it",
+		Features: []Feature{
+			usedBy("interest retention, and full streams", func(w *workload.WorkQueue) bool { return w.Consumers != nil },
+				check.WorkQueue{}),
+			usedBy("paused consumers", func(w *workload.WorkQueue) bool { return w.MaxMsgs > 0 && w.Consumers != nil },
+				check.DeliveryTimes{}),
+		},
+		light: []Spec{With(Interest, "", InterestOptions{Clients: 1, Rate: 30})},
+	}, InterestOptions{Clients: 3, Rate: 5}, func(o InterestOptions, c *call) (Load, error) {
+		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Consumers: []string{"mail", "audit"},
+			MaxMsgs: o.MaxMsgs}
+		text := "A notice stays until both consumers have acknowledged it, and no longer."
+		if o.MaxMsgs > 0 {
+			text += " A full stream refuses notices and loses none."
+		}
+		return c.queue(w, engine.Claim("notices-reach-all", text, check.WorkQueue{Target: c.To, MinAcked: c.least(30),
+			MinHandled: c.least(60), Consumers: w.Consumers, MaxMsgs: o.MaxMsgs})), nil
+	})
+}
+
+func priorityGroups() Definition {
+	const (
+		pinned, overflow = "pinned", "overflow"
+		pinnedFor        = 4 * time.Second
+		helpFrom         = 5 // pending tasks
+	)
+	return define(Definition{
+		Name: PriorityGroups, To: ToStream, Default: "TASKS", Traits: Optional,
+		Doc: "has the consumers pinned and overflow; only the right clients get messages, and none is lost",
+		Features: []Feature{usedBy("consumers with priority groups",
+			func(w *workload.WorkQueue) bool { return w.Priorities != nil }, check.PriorityGroup{})},
+		light: []Spec{With(PriorityGroups, "", RateOptions{Rate: 30})},
+	}, RateOptions{Rate: 5}, func(o RateOptions, c *call) (Load, error) {
+		// One client of overflow takes what one of the three publishers sends, so the others must help.
+		w := &workload.WorkQueue{Target: c.To, Rate: o.Rate, Consumers: []string{pinned, overflow},
+			Priorities: map[string]workload.Priority{pinned: {Pinned: pinnedFor},
+				overflow: {MinPending: helpFrom, TakeRate: o.Rate}}}
+		return c.queue(w,
+			engine.Claim("one-client-pinned", "While a client is pinned, no other one gets messages, also after the leader "+
+				"of the consumer was killed.",
+				check.PriorityGroup{Target: c.To, Consumer: pinned, Pinned: true, MinDeliveries: c.least(100)}),
+			engine.Claim("help-when-pending", fmt.Sprintf("Clients that help get messages only while at least %d are "+
+				"pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.least(100)}),
+			engine.Claim("tasks-reach-both", "A task stays until both consumers have acknowledged it, and no longer.",
+				check.WorkQueue{Target: c.To, MinAcked: c.least(100), MinHandled: c.least(200), Consumers: w.Consumers})), nil
+	})
+}
