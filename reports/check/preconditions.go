@@ -65,6 +65,10 @@ func (c Preconditions) tally(h *history.History) tally {
 		if f.decided != nil {
 			first = min(first, f.decided.At)
 		}
+		if f.action && f.inForce != nil { // it is over once it is done
+			last = max(last, f.inForce.At)
+			continue
+		}
 		if f.inForce != nil {
 			s := Span{f.inForce.At, math.MaxInt64}
 			if f.healing != nil {
