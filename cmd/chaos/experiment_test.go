@@ -52,7 +52,7 @@ faults: [{fault: power-failure, target: all}]
 	}
 	app := write("app.yaml", "app: {run: 'true'}\nfaults: [{fault: kill}]\n")
 	if err := runExperiment(t.Context(), app, options, &out, &mistakes); err == nil ||
-		!strings.Contains(err.Error(), "application") {
+		!strings.Contains(mistakes.String(), "app.yaml:1: the simulation cannot run your application") {
 		t.Errorf("with an application: %v", err)
 	}
 }

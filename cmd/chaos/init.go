@@ -18,10 +18,10 @@ func initCmd() *cobra.Command {
 	var app string
 	cmd := &cobra.Command{
 		Use: "init [FILE]", Short: "Write an experiment that tests your own nats-server", Args: cobra.MaximumNArgs(1),
-		Long: `init writes a short file (default chaos.yaml) for 'chaos run -f'. It names the nats.conf of this
+		Long: `init writes a short file (default chaos.yaml) for 'chaos run'. It names the nats.conf of this
 folder and the nats-server on PATH, if there are any. Without them the experiment tests a
 release with its defaults. --app adds a program that uses the cluster, in any language.`,
-		Example: "  chaos init\n  chaos init --app 'python3 shop.py'\n  chaos run -f chaos.yaml\n" +
+		Example: "  chaos init\n  chaos init --app 'python3 shop.py'\n  chaos run chaos.yaml\n" +
 			"  chaos init --schema > chaos.schema.json",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if schema {
@@ -69,7 +69,11 @@ func writeExperiment(cmd *cobra.Command, path, app string) error {
 	if err := errors.Join(experiment.Template(f, yours), f.Close()); err != nil {
 		return fmt.Errorf("write the experiment: %w", err)
 	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s; now run: chaos run -f %s\n", path, path)
+	arg := path
+	if !isFile(path) {
+		arg = "-f " + path
+	}
+	_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s; now run: chaos run %s\n", path, arg)
 	return err
 }
 

@@ -19,7 +19,7 @@ import (
 func runCmd() *cobra.Command {
 	f, file := newOptions(), ""
 	cmd := &cobra.Command{
-		Use: "run [SCENARIO...]", Short: "Run scenarios on fresh clusters and write their proofs",
+		Use: "run [SCENARIO... | FILE]", Short: "Run scenarios on fresh clusters and write their proofs",
 		ValidArgsFunction: completeScenarios,
 		Long: `run builds the system under test, starts a cluster of three for each scenario, breaks it,
 records, judges, and writes one proof bundle per scenario and an index over them. It exits 0
@@ -32,22 +32,31 @@ otherwise; child processes on 127.0.0.1 are the third choice. The first line say
 and what is left out.
 
 A scenario is named by its own name or by its family, see 'chaos list'. Without one, all run
-that are not nightly.`,
+that are not nightly.
+
+A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan as --dry-run --json
+prints it, or a finding of 'chaos explore'. --sut replaces its server.`,
 		Example: `  chaos run
   chaos run node-kill --seed 7
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
-  chaos run -f chaos.yaml                      test your own nats-server, see 'chaos init'
+  chaos run chaos.yaml                         test your own nats-server, see 'chaos init'
+  chaos run chaos.yaml --sut v2.15.3           the same with another release
+  chaos run findings/stream-intact.json        try a simulated finding on containers
   chaos run random-faults --for 10m --seed 7
   chaos run random-faults --for 10m --seed 7 --dry-run
   chaos run --seed 7 --run-id nightly-42 --shard 2/4 --out part-2
   chaos run --sut /usr/bin/membershipd --out proofs`,
-		RunE: func(cmd *cobra.Command, _ []string) error {
-			if file != "" && f.Scenarios != "" {
+		RunE: func(cmd *cobra.Command, args []string) error {
+			switch {
+			case file != "" && len(args) > 0:
 				return errors.New("-f runs the experiment in a file, and no scenario")
-			}
-			if file != "" {
-				return runExperiment(cmd.Context(), file, f, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			case file != "":
+				return runFile(cmd, file, f)
+			case len(args) == 1 && isFile(args[0]):
+				return runFile(cmd, args[0], f)
+			case slices.ContainsFunc(args, isFile):
+				return errors.New("a file runs alone: name one file, or scenarios of the catalogue")
 			}
 			_, err := runner.Run(cmd.Context(), f, cmd.OutOrStdout())
 			return err
@@ -61,11 +70,7 @@ that are not nightly.`,
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false,
 		"print the plan of each chosen scenario for this seed, with targets and times, with --json one line each; nothing "+
 			"is run")
-	cmd.Flags().StringVarP(&file, "file", "f", "", "run the experiment in this file instead; see 'chaos init'")
-	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "for",
-		"allow-quorum-loss", "only-faults"} {
-		cmd.MarkFlagsMutuallyExclusive("file", other)
-	}
+	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	return cmd
 }
 

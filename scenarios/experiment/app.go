@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
@@ -49,8 +50,9 @@ const guard = `(trap '' TERM; read -r _ <&3; kill -9 0) >/dev/null 2>&1 & exec 3
 // application is the user's program as a client of the cluster.
 type application struct {
 	App
-	dir   string
-	grace time.Duration // 0 means appStop
+	checks Checks
+	dir    string
+	grace  time.Duration // 0 means appStop
 
 	log     *os.File
 	out     *output
@@ -65,7 +67,7 @@ type application struct {
 	end string // how it ended, if it is not started again
 }
 
-var _ workload.Workload = (*application)(nil)
+var _ plan.Guest = (*application)(nil)
 
 // Name implements workload.Workload.
 func (a *application) Name() string { return "your application" }

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
@@ -48,8 +49,8 @@ func judge(t *testing.T, a *application, e *workload.Env, checks Checks) judged 
 	e.Recorder.Mark("faults-end")
 	j := judged{results: map[string]check.Result{}}
 	e.Recorder.Last(func(h *history.History) {
-		f, r := &File{App: &a.App, Checks: checks}, &engine.Run{Rec: history.Recorded(h)}
-		for _, claim := range distinct(f.appClaims(r)) {
+		r := &engine.Run{Rec: history.Recorded(h)}
+		for _, claim := range plan.Numbered((&application{App: a.App, checks: checks}).Claims(r)) {
 			var err error
 			if j.results[claim.ID], err = claim.Spec.Run(h); err != nil {
 				t.Error(err)

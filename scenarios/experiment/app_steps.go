@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
@@ -26,27 +25,23 @@ func appWait(value string) (time.Duration, bool) {
 	return cmp.Or(d, defaultAppWait), value != unchecked
 }
 
-// around adds steps to those of [scenarios.UnderFaults]. The first fault waits for the application.
-// So does the end, after the rest that follows the last fault.
-func (a *application) around(steps []engine.Step, c Checks) []engine.Step {
-	mark := func(name string) int {
-		return slices.IndexFunc(steps, func(s engine.Step) bool { return s.Name == engine.Mark(name).Name })
+// Steps make the first fault wait for the application. So does the end, after the rest that follows
+// the last fault.
+func (a *application) Steps() (before, watching, after []engine.Step) {
+	do := func(name string, f func(context.Context, *workload.Env) error) []engine.Step {
+		return []engine.Step{engine.Do(name, func(ctx context.Context, r *engine.Run) error { return f(ctx, r.Env) })}
 	}
-	do := func(name string, f func(context.Context, *workload.Env) error) engine.Step {
-		return engine.Do(name, func(ctx context.Context, r *engine.Run) error { return f(ctx, r.Env) })
+	if limit, ok := appWait(a.checks.AppRecovery); ok {
+		watching = do("watch the application", a.watchRecovery)
+		after = do(fmt.Sprintf("wait up to %v until the application works again", limit),
+			func(ctx context.Context, e *workload.Env) error { return a.awaitRecovery(ctx, e, limit) })
 	}
-	if limit, ok := appWait(c.AppRecovery); ok {
-		end := mark("faults-end")
-		steps = slices.Insert(steps, end, do(fmt.Sprintf("wait up to %v until the application works again", limit),
-			func(ctx context.Context, e *workload.Env) error { return a.awaitRecovery(ctx, e, limit) }))
-		steps = slices.Insert(steps, end-1, do("watch the application", a.watchRecovery))
-	}
-	limit, ok := appWait(c.AppStart)
+	limit, ok := appWait(a.checks.AppStart)
 	name := fmt.Sprintf("wait up to %v until the application is connected", limit)
 	if !ok {
 		name = "look at the application"
 	}
-	return slices.Insert(steps, mark("faults"), do(name, func(ctx context.Context, e *workload.Env) error {
+	return do(name, func(ctx context.Context, e *workload.Env) error {
 		w := &watch{}
 		if ok {
 			if err := a.awaitConnection(ctx, e, w, limit); err != nil {
@@ -55,7 +50,7 @@ func (a *application) around(steps []engine.Step, c Checks) []engine.Step {
 		}
 		a.learn(ctx, e, w, usualFor)
 		return ctx.Err()
-	}))
+	}), watching, after
 }
 
 // until polls the nodes until problem returns "", the application has ended for good, or the time is

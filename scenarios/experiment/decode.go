@@ -2,9 +2,10 @@ package experiment
 
 import (
 	"cmp"
-	"fmt"
+	"encoding"
+	"encoding/json"
+	"os"
 	"reflect"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -12,218 +13,269 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/unibus/unibus/sut/spelling"
+	"github.com/unibus/unibus/sut/cluster"
 )
-
-// Problem is one mistake in a file.
-type Problem struct {
-	Line int
-	Text string
-}
-
-// Problems are all mistakes of a file, in the order of their lines.
-type Problems struct {
-	File string
-	List []Problem
-
-	renamed []string // notes about former names, which are no mistakes
-}
-
-// Error has one line for each mistake: "chaos.yaml:7: ...".
-func (p *Problems) Error() string {
-	var lines []string
-	for _, one := range p.List {
-		lines = append(lines, fmt.Sprintf("%s:%d: %s", p.File, one.Line, one.Text))
-	}
-	return strings.Join(lines, "\n")
-}
-
-func (p *Problems) add(n *yaml.Node, format string, args ...any) {
-	p.List = append(p.List, Problem{n.Line, fmt.Sprintf(format, args...)})
-}
-
-// err is nil without a mistake.
-func (p *Problems) err() error {
-	if len(p.List) == 0 {
-		return nil
-	}
-	slices.SortStableFunc(p.List, func(a, b Problem) int { return cmp.Compare(a.Line, b.Line) })
-	return p
-}
 
 var durationType = reflect.TypeFor[time.Duration]()
 
-// field is one key of a mapping.
-type field struct {
-	name, doc, words string
-	need, scalar     bool // a scalar field takes the place of the whole mapping
-	index            int
-	typ              reflect.Type
-}
-
-// fields lists the keys of a type of the file.
-func fields(t reflect.Type) (all []field) {
-	for i := range t.NumField() {
-		f := t.Field(i)
-		tag, ok := f.Tag.Lookup("yaml")
-		if !ok {
-			continue
-		}
-		name, option, _ := strings.Cut(tag, ",")
-		all = append(all, field{name: name, doc: f.Tag.Get("doc"), words: f.Tag.Get("words"), need: f.Tag.Get("need") != "",
-			scalar: option == "scalar", index: i, typ: f.Type})
-	}
-	return all
-}
-
-// decode fills v from a node, and adds what is wrong. key is the name for messages.
-func (p *Problems) decode(n *yaml.Node, v reflect.Value, key, words string) {
-	if n.Kind == yaml.AliasNode {
-		n = n.Alias
-	}
+// decode fills v from a node, and adds what is wrong. It returns the same value for JSON, with only
+// the keys that the node has.
+func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
+	n = cmp.Or(n.Alias, n)
+	kind := v.Kind()
 	switch {
 	case n.Tag == "!!null":
-	case v.Kind() == reflect.Pointer:
+		return nil
+	case f.file != "" && n.Kind == yaml.ScalarNode:
+		return p.decodeFile(n, f)
+	case kind == reflect.Pointer:
 		v.Set(reflect.New(v.Type().Elem()))
-		p.decode(n, v.Elem(), key, words)
-	case v.Kind() == reflect.Struct:
-		p.decodeStruct(n, v, key)
-	case v.Kind() == reflect.Slice:
-		if n.Kind != yaml.SequenceNode {
-			p.add(n, "%s must be a list", key)
-			return
-		}
-		v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
-		for i, item := range n.Content {
-			p.decode(item, v.Index(i), key, words)
-		}
-	case v.Kind() == reflect.Map:
-		if n.Kind != yaml.MappingNode {
-			p.add(n, "%s must have keys with values", key)
-			return
-		}
-		v.Set(reflect.MakeMap(v.Type()))
-		for i := 0; i < len(n.Content); i += 2 {
-			name, value := reflect.ValueOf(n.Content[i].Value), cmp.Or(n.Content[i+1].Alias, n.Content[i+1])
-			if v.MapIndex(name).IsValid() {
-				p.add(n.Content[i], "%q is there twice", name)
-			}
-			if value.Kind != yaml.ScalarNode {
-				p.add(n.Content[i], "%s must be a single value", name)
-			}
-			v.SetMapIndex(name, reflect.ValueOf(value.Value))
-		}
-	case n.Kind != yaml.ScalarNode:
-		p.add(n, "%s must be a single value", key)
-	default:
-		p.decodeScalar(n, v, key, words)
+		return p.decode(n, v.Elem(), f)
+	case kind == reflect.Interface:
+		return p.decodeAny(n, f)
+	case readsItself(v.Type()):
+	case kind == reflect.Struct:
+		return p.decodeStruct(n, v, f.name)
+	case kind == reflect.Slice:
+		return p.decodeList(n, v, f)
+	case kind == reflect.Map:
+		return p.decodeMap(n, v, f)
 	}
+	if n.Kind != yaml.ScalarNode {
+		p.add(n, "%s must be a single value", f.name)
+		return nil
+	}
+	return p.decodeScalar(n, v, f)
 }
 
-func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, key string) {
-	all := fields(v.Type())
-	if line := v.FieldByName("Line"); line.IsValid() {
-		line.SetInt(int64(n.Line))
+// decodeAny takes any YAML.
+func (p *Problems) decodeAny(n *yaml.Node, f field) (value any) {
+	switch n.Kind {
+	case yaml.MappingNode:
+		return p.decodeMap(n, reflect.ValueOf(new(object)).Elem(), f)
+	case yaml.SequenceNode:
+		return p.decodeList(n, reflect.ValueOf(new([]any)).Elem(), f)
 	}
-	if n.Kind == yaml.ScalarNode && all[0].scalar {
-		v.Field(all[0].index).SetString(n.Value)
-		return
+	if n.Tag == "!!timestamp" || n.Decode(&value) != nil {
+		return n.Value
 	}
-	if n.Kind != yaml.MappingNode || len(all) == 1 && all[0].scalar {
-		p.add(n, "%s must %s", key, map[bool]string{true: "be a file name", false: "have keys with values"}[all[0].scalar])
+	if _, err := json.Marshal(value); err != nil { // such as .inf
+		return n.Value
+	}
+	return value
+}
+
+// decodeFile returns what a parameter takes from the file that it names.
+func (p *Problems) decodeFile(n *yaml.Node, f field) any {
+	path := relative(p.dir, n.Value)
+	content, err := os.ReadFile(path)
+	var value any = string(content)
+	switch {
+	case err != nil:
+	case f.file == "path":
+		value = path
+	case f.file == "config":
+		value = configFile(path)
+	}
+	if err != nil {
+		p.add(n, "%s: %v", f.name, err)
+	}
+	return value
+}
+
+func (p *Problems) decodeList(n *yaml.Node, v reflect.Value, f field) any {
+	if count, err := strconv.Atoi(n.Value); f.count && err == nil {
+		if count < 0 || count >= cluster.MaxNodes {
+			p.add(n, "%s cannot be %d: all clusters together have up to %d nodes", f.name, count, cluster.MaxNodes)
+			return nil
+		}
+		v.Set(reflect.MakeSlice(v.Type(), count, count))
+		return nil
+	}
+	if n.Kind != yaml.SequenceNode {
+		p.add(n, "%s must be a list%s", f.name, map[bool]string{true: " or a number"}[f.count])
+		return nil
+	}
+	v.Set(reflect.MakeSlice(v.Type(), len(n.Content), len(n.Content)))
+	values := []any{}
+	for i, item := range n.Content {
+		values = append(values, p.decode(item, v.Index(i), f))
+	}
+	return values
+}
+
+func (p *Problems) decodeMap(n *yaml.Node, v reflect.Value, f field) any {
+	v.Set(reflect.MakeMap(v.Type()))
+	values := object{}
+	p.pairs(n, f.name, func(key, value *yaml.Node) {
+		item := reflect.New(v.Type().Elem()).Elem()
+		values[key.Value] = p.decode(value, item, field{name: key.Value, foreign: f.foreign})
+		v.SetMapIndex(reflect.ValueOf(key.Value).Convert(v.Type().Key()), item)
+	})
+	return values
+}
+
+// pairs calls do for each key of a mapping.
+func (p *Problems) pairs(n *yaml.Node, name string, do func(key, value *yaml.Node)) {
+	if n.Kind != yaml.MappingNode {
+		p.add(n, "%s must have keys with values", name)
 		return
 	}
 	seen := map[string]bool{}
-	for i := 0; i < len(n.Content); i += 2 {
-		k, value := n.Content[i], n.Content[i+1]
-		at := slices.IndexFunc(all, func(f field) bool { return f.name == k.Value && !f.scalar })
-		switch {
-		case at < 0:
-			p.add(k, "%s has no key %q%s", key, k.Value, suggest(k.Value, names(all)))
-		case seen[k.Value]:
-			p.add(k, "%q is there twice", k.Value)
-		default:
-			p.decode(value, v.Field(all[at].index), k.Value, all[at].words)
+	for pair := range slices.Chunk(n.Content, 2) {
+		if seen[pair[0].Value] {
+			p.add(pair[0], "%q is there twice", pair[0].Value)
+			continue
 		}
-		seen[k.Value] = true
+		seen[pair[0].Value] = true
+		do(pair[0], pair[1])
 	}
-	for _, f := range all {
-		if f.need && !seen[f.name] {
-			p.add(n, "%s needs the key %q: %s", key, f.name, f.doc)
+}
+
+func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any {
+	own := fields(v.Type())
+	if line := v.FieldByName("Line"); line.IsValid() {
+		line.SetInt(int64(n.Line))
+	}
+	if n.Kind == yaml.ScalarNode && len(own) > 0 && own[0].scalar {
+		return p.decode(n, v.FieldByIndex(own[0].index), own[0])
+	}
+	values, others := object{}, &yaml.Node{Kind: yaml.MappingNode, Line: n.Line}
+	p.pairs(n, name, func(key, value *yaml.Node) {
+		if f, ok := find(own, key.Value); ok {
+			values[f.name] = p.decode(value, v.FieldByIndex(f.index), f)
+		} else {
+			others.Content = append(others.Content, key, value)
+		}
+	})
+	if n.Kind != yaml.MappingNode {
+		return nil
+	}
+	p.demand(n, name, own, values)
+	if e, ok := v.Addr().Interface().(extensible); ok {
+		p.decodeArguments(others, e, name, values)
+		return values
+	}
+	for pair := range slices.Chunk(others.Content, 2) {
+		p.add(pair[0], "%s has no key %q%s", name, pair[0].Value, suggest(pair[0].Value, names(own)))
+	}
+	return values
+}
+
+// demand names the needed keys that have no value.
+func (p *Problems) demand(n *yaml.Node, name string, keys []field, values object) {
+	for _, f := range keys {
+		if _, given := values[f.name]; f.need && (!given || values[f.name] == nil && !p.has(n.Line)) {
+			p.add(n, "%s needs the key %q: %s", name, f.name, f.doc)
 		}
 	}
 }
 
-func names(all []field) (names []string) {
-	for _, f := range all {
-		if !f.scalar {
-			names = append(names, f.name)
-		}
-	}
-	return names
+// has reports whether a line has a mistake already.
+func (p *Problems) has(line int) bool {
+	return slices.ContainsFunc(p.List, func(one Problem) bool { return one.Line == line })
 }
 
-func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, key, words string) {
-	if words == "fault" {
-		p.renameFault(n)
+// decodeArguments reads the keys of a mapping that a definition adds. given are its own.
+func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, given object) {
+	by, all := e.variants()
+	word, _ := given[by].(string)
+	at := slices.IndexFunc(all, func(v variant) bool { return v.name == word })
+	if at < 0 {
+		return // that word is the mistake
 	}
-	if vocabulary, ok := vocabularies()[words]; ok && !vocabulary.knows(n.Value) {
-		p.add(n, "%s cannot be %q%s", key, n.Value, instead(n.Value, vocabulary))
-		return
+	own, added, args := fields(reflect.TypeOf(e).Elem()), fields(all[at].keys), object{}
+	p.pairs(n, name, func(key, value *yaml.Node) {
+		f, ok := find(added, key.Value)
+		if !ok {
+			p.add(key, "%s has no key %q%s", cmp.Or(word, name), key.Value, elsewhere(key.Value, all, own, added))
+		} else if arg := p.decode(value, reflect.New(f.typ).Elem(), f); arg != nil {
+			args[f.name] = arg
+		}
+	})
+	added = slices.DeleteFunc(added, func(f field) bool { return given[f.name] != nil })
+	if !p.has(n.Line) {
+		p.demand(n, word, added, args)
 	}
-	var err error
+	e.set(args)
+}
+
+// elsewhere helps with an unknown key: it may belong to other definitions, or be misspelt.
+func elsewhere(key string, all []variant, own, added []field) string {
+	var owners []string
+	for _, v := range all {
+		if _, ok := find(fields(v.keys), key); ok {
+			owners = append(owners, v.name)
+		}
+	}
+	if len(owners) == 0 {
+		return suggest(key, names(slices.Concat(own, added)))
+	}
+	s := ": it belongs to " + strings.Join(owners[:min(len(owners), maxWords)], ", ")
+	if len(added) > 0 {
+		s += "; this one takes " + strings.Join(names(added), ", ")
+	}
+	return s
+}
+
+// readsItself reports whether a type has a form of its own as text, such as "2Mbit" or "workqueue".
+func readsItself(t reflect.Type) bool {
+	t = reflect.PointerTo(t)
+	return t.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) || t.Implements(reflect.TypeFor[json.Unmarshaler]())
+}
+
+func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
+	p.rename(n, f.words)
+	if vocabulary, ok := vocabularyOf(f.words); ok && !vocabulary.knows(n.Value) {
+		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.instead(n.Value))
+		return nil
+	}
+	value, want := scalar(n.Value, v.Type(), f.foreign)
+	b, err := json.Marshal(value)
+	if err == nil {
+		err = json.Unmarshal(b, v.Addr().Interface())
+	}
 	switch {
-	case v.Type() == durationType:
-		var d time.Duration
-		if d, err = time.ParseDuration(n.Value); err != nil || d < 0 {
-			p.add(n, "%s cannot be %q: it is a duration such as 10s or 1m30s", key, n.Value)
-			return
-		}
-		v.SetInt(int64(d))
-	case v.Kind() == reflect.Int:
-		var i int
-		if i, err = strconv.Atoi(n.Value); err != nil || i < 0 {
-			p.add(n, "%s cannot be %q: it is a whole number", key, n.Value)
-			return
-		}
-		v.SetInt(int64(i))
-	case v.Kind() == reflect.Float64:
-		var f float64
-		if f, err = strconv.ParseFloat(n.Value, 64); err != nil || f < 0 {
-			p.add(n, "%s cannot be %q: it is a number", key, n.Value)
-			return
-		}
-		v.SetFloat(f)
+	case want != "" && (value == nil || err != nil):
+		p.add(n, "%s cannot be %q: it is %s", f.name, n.Value, want)
+	case err != nil:
+		p.add(n, "%s cannot be %q: %v", f.name, n.Value, err)
 	default:
-		v.SetString(n.Value)
+		return value
 	}
+	return nil
 }
 
-func matches(pattern, s string) bool { return regexp.MustCompile(pattern).MatchString(s) }
-
-// maxWords is how many allowed words a message lists.
-const maxWords = 8
-
-// instead tells what is allowed in the place of a word.
-func instead(word string, v vocabulary) string {
-	if s := suggest(word, v.words); s != "" {
-		return s
+// scalar returns a word as JSON has it for a type, or nil, and what the type wants. Only foreign
+// numbers can be negative, and only foreign durations can be nanoseconds: the JetStream API has both.
+func scalar(word string, t reflect.Type, foreign bool) (value any, want string) {
+	number, err := strconv.ParseFloat(word, 64)
+	isNumber := err == nil && (foreign || number >= 0)
+	whole, err := strconv.ParseInt(word, 10, 64)
+	isWhole := isNumber && err == nil
+	switch kind := t.Kind(); {
+	case t == durationType:
+		want = "a duration such as 10s or 1m30s"
+		if d, err := time.ParseDuration(word); err == nil && d >= 0 {
+			value = d
+		} else if foreign && isWhole && whole >= int64(time.Millisecond) {
+			value = whole
+		}
+	case kind == reflect.String || readsItself(t):
+		value = word
+	case kind == reflect.Bool:
+		want = "true or false"
+		if word == "true" || word == "false" {
+			value = word == "true"
+		}
+	case kind == reflect.Float64:
+		if want = "a number"; isNumber {
+			value = number
+		}
+	default:
+		if want = "a whole number"; isWhole {
+			value = whole
+		}
 	}
-	switch {
-	case len(v.words) == 0:
-		return ": use a-z, 0-9 and -"
-	case v.pattern == durationPattern:
-		return "; use a duration such as 10s, or " + strings.Join(v.words, ", ")
-	case len(v.words) > maxWords:
-		return "; 'chaos list --faults' lists them"
-	}
-	return "; use " + strings.Join(v.words, ", ")
-}
-
-// suggest names the most similar word, if there is one.
-func suggest(word string, words []string) string {
-	if like := spelling.Similar(word, words); len(like) > 0 {
-		return fmt.Sprintf("; did you mean %q?", like[0])
-	}
-	return ""
+	return value, want
 }

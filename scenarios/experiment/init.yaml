@@ -1,24 +1,30 @@
-# What does this cluster survive? Run it: chaos run -f chaos.yaml
-# Everything is optional but 'faults'. All keys: chaos init --schema
+# What does this cluster survive? Run it: chaos run chaos.yaml
+# Everything is optional. All keys: chaos init --schema
 
 cluster:
-  server: {{.Server}}  # a release (v2.15.3), a commit, a program, or a folder with a fork
-  size: 3  # nodes: 1, 3 or 5
+  server: {{.Server}}  # a release (v2.15.3), a commit, a program, a folder with a fork, or membershipd
+  size: 3  # nodes: 1 to 9
 {{- if .Config}}
   config: {{.Config}}  # addresses, routes, names, certificates and the store are replaced
 {{- else}}
   # config: nats.conf  # yours; addresses, routes, names, certificates and the store are replaced
 {{- end}}
+  # gateways: [{name: west, size: 3}]  # further clusters
+  # leafs: [{name: edge, domain: edge}]  # or their number
+  # nodes: {n3: {server: v2.14.3, tags: [ssd]}}
 
-# Your streams and consumers, as the nats command exports them, or in short:
+# Your streams and consumers, as the nats command exports them, or with settings of the API:
 #   nats stream info ORDERS --json > orders.json
 #   nats consumer info ORDERS billing --json > billing.json
 # streams:
 #   - orders.json
-#   - {name: EVENTS, subjects: [events.>], replicas: 3}
-# consumers: [billing.json]
+#   - {name: EVENTS, subjects: [events.>], replicas: 3, max_age: 1h}
+# consumers:
+#   - billing.json
+#   - {stream: EVENTS, name: audit, filter_subject: events.login}
 
-# Test clients write to streams of their own, and notice every lost message.
+# Test clients notice every lost message. 'chaos list --workloads' explains what they can do:
+{{comment .Workloads}}
 load:
   - {do: publish, to: CHAOS, clients: 6, rate: 10}
   - {do: key-value, to: chaos-kv}
@@ -39,6 +45,8 @@ app:
 #   health: http://127.0.0.1:8080/healthz
 
 # 'chaos list --faults' explains them. Slow or lossy networks need Docker or the simulation.
+# What operators do stands in the same list:
+{{comment .Actions}}
 faults:
   - {fault: kill, target: leader of CHAOS, for: 5s}
   - {fault: pause, target: random, for: 10s}
@@ -48,6 +56,7 @@ checks:
   lost_messages: 0
   longest_write_gap: 25s
   recovery: 60s
+  # failed_publishes: 0
 {{- if .App}}
   app_start: 60s  # until the application connects; any: no check
   app_recovery: 60s  # until it works again after the last fault; any: no check

@@ -2,309 +2,161 @@ package experiment
 
 import (
 	"cmp"
-	"context"
+	"errors"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-const (
-	defaultFor  = 5 * time.Second
-	baseSeconds = 60 // start, steady state before and after the faults, evidence
-	faultCost   = 10 // seconds until the cluster has converged
-)
+// Plan returns the experiment as the value that this module's runner, simulation and exploration take.
+func (f *File) Plan() plan.Plan {
+	made, _ := f.plan(&Problems{}) // Read has reported them
+	return made
+}
 
-// Scenario returns the experiment for package engine.
-func (f *File) Scenario() engine.Scenario {
-	needs := f.needs()
-	disk := slices.Contains(needs, cluster.CapPowerFail) || slices.Contains(needs, cluster.CapDiskFaults)
-	return engine.Scenario{
-		Name: f.Name, Family: "experiment", Only: cluster.NATSServer, Seconds: f.seconds(), Needs: needs,
-		Doc:  f.doc(),
-		Size: f.Cluster.Size, Config: f.Settings, PowerFS: disk,
-		Recovery: cmp.Or(f.Checks.Recovery, defaultRecovery),
-		Steps:    f.steps, Claims: f.claims,
-		Command: func(set engine.Settings) string {
-			c := fmt.Sprintf("chaos run -f %s --seed %d", f.Source, set.Seed)
-			if set.Env.Backend == inside.Name { // only there does the seed repeat the run, and not just the plan
-				c += " --backend " + inside.Name
-			}
-			return c
+// plan also returns the line of each step.
+func (f *File) plan(p *Problems) (plan.Plan, []int) {
+	made := plan.Plan{
+		Format: plan.Format, Name: f.Name, Source: f.Source, Server: f.Server(), Kind: kindOf(f.Server()),
+		Topology: f.topology(p), Config: f.Settings, Objects: f.Objects, LeftOut: f.LeftOut,
+		Checks: plan.Checks{
+			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),
+			Recovery: faults.Duration(f.Checks.Recovery), FailedPublishes: f.Checks.FailedPublishes,
+			CopiesComplete: f.Checks.CopiesComplete,
 		},
 	}
-}
-
-// doc is such as "3 nodes with nats.conf: kill on leader of ORDERS, pause on random".
-func (f *File) doc() string {
-	s := fmt.Sprintf("%d nodes", f.Cluster.Size)
-	if f.Cluster.Size == 1 {
-		s = "1 node"
+	if err := made.Topology.Check(); err != nil {
+		if len(p.List) == 0 {
+			p.at(f.Cluster.Line, "%v", err)
+		}
+		return made, nil
 	}
-	if f.Cluster.Config != "" {
-		s += " with " + f.Cluster.Config
+	if f.Seed != nil {
+		made.Seed = new(uint64(*f.Seed))
 	}
-	var what []string
-	for _, x := range f.Faults {
-		what = append(what, x.Fault+" on "+cmp.Or(x.Target, "random"))
+	for _, l := range f.Load {
+		made.Workloads = append(made.Workloads, f.workload(l))
 	}
-	if f.Random != nil {
-		what = append(what, fmt.Sprintf("random faults for %v", f.Random.For))
-	}
-	return s + ": " + strings.Join(what, ", ")
-}
-
-func (f *File) seconds() int {
-	s := baseSeconds
-	for _, x := range f.Faults {
-		s += (int(cmp.Or(x.For, defaultFor).Seconds()) + faultCost) * max(1, x.Repeat)
-	}
-	if f.Random != nil {
-		s += int(f.Random.For.Seconds())
-	}
-	return s
-}
-
-// needs are the capabilities of all faults.
-func (f *File) needs() []cluster.Capability {
-	needs := []cluster.Capability{cluster.CapLifecycle}
-	names := f.randomFaults()
-	for _, x := range f.Faults {
-		names = append(names, x.Fault)
-	}
-	for _, name := range names {
-		d, _ := faults.Lookup(name)
-		for _, c := range d.Needs() {
-			if !slices.Contains(needs, c) {
-				needs = append(needs, c)
+	var lines []int
+	made.Steps, lines = f.steps(p, made.Topology)
+	for i, s := range made.Steps {
+		if d, ok := faults.Lookup(s.Verb); ok {
+			for _, name := range d.Requires(s.Target, s.Args).Builds {
+				f.checkServer(p, lines[i], name)
 			}
 		}
 	}
-	return needs
+	if f.Random != nil {
+		made.Random = &plan.Random{For: faults.Duration(f.Random.For), Verbs: f.Random.Faults}
+	}
+	if app := f.App; app != nil {
+		made.App = func() plan.Guest { return &application{App: *app, checks: f.Checks, dir: f.Dir} }
+	}
+	if f.Cluster.Config != "" {
+		made.Doc = fmt.Sprintf("%s with %s: %s", made.Shape(), f.Cluster.Config, made.Story())
+	}
+	return made, lines
 }
 
-func (f *File) steps(p *engine.Plan) []engine.Step {
-	var all []engine.Step
-	if len(f.Faults) > 0 && f.Faults[0].At != nil {
-		all = f.timeline()
-	} else {
-		all = f.sequence().Steps("fault")
-	}
-	clients := f.Clients()
-	all = scenarios.UnderFaults(clients, append(all, f.randomPlan(p).Steps("random")...)...)
-	if app, ok := clients[0].(*application); ok {
-		return app.around(all, f.Checks)
-	}
-	return all
+// commonOptions are the keys of [Load] that are options of most workloads, if they have a value.
+func (l Load) commonOptions() object {
+	given := object{}
+	overlay(given, nil, object{"rate": l.Rate, "clients": l.Clients, "size": l.Size, "repeat": l.Repeat})
+	return given
 }
 
-// sequence is faults that follow one another.
-func (f *File) sequence() engine.FaultSequence {
-	var s engine.FaultSequence
-	for _, x := range f.Faults {
-		d, _ := faults.Lookup(x.Fault)
-		gap, _ := time.ParseDuration(x.Then) // "converged" is none
-		phase := engine.Single(x.Fault, d.New, f.target(x.Target), cmp.Or(x.For, defaultFor), gap)
-		if x.Then == "" || x.Then == "converged" {
-			phase = engine.ThenConverge(phase)
-		}
-		s = append(s, engine.Repeat(max(1, x.Repeat), phase)...)
-	}
+func (f *File) workload(l Load) load.Spec {
+	d, _ := load.Lookup(l.Do)
+	args := l.commonOptions()
+	maps.DeleteFunc(args, func(key string, _ any) bool { return !slices.Contains(names(fields(d.Params)), key) })
+	maps.Copy(args, l.args)
+	s := load.Spec{Do: l.Do, To: l.To, Account: f.account(l.Account), From: l.From, Args: f.encode(args, d.Params)}
+	s.Account = cmp.Or(s.Account, f.streamNamed(s.Stream(), "", "").Account)
 	return s
 }
 
-// timeline injects and heals each fault at its time, so that faults may overlap.
-func (f *File) timeline() []engine.Step {
-	type moment struct {
-		at   time.Duration
-		step engine.Step
-	}
-	var moments []moment
-	for i, x := range f.Faults {
-		d, _ := faults.Lookup(x.Fault)
-		name := fmt.Sprintf("fault-%d-%s", i+1, x.Fault)
-		moments = append(moments, moment{*x.At, engine.Inject(name, d.New, f.target(x.Target))},
-			moment{*x.At + cmp.Or(x.For, defaultFor), engine.Heal(name)})
-	}
-	slices.SortStableFunc(moments, func(a, b moment) int { return cmp.Compare(a.at, b.at) })
-	var began time.Time
-	steps := []engine.Step{engine.Do("start the clock of the faults", func(context.Context, *engine.Run) error {
-		began = time.Now()
-		return nil
-	})}
-	for _, m := range moments {
-		steps = append(steps, engine.Do(fmt.Sprintf("wait until %v", m.at), func(ctx context.Context, _ *engine.Run) error {
-			await.Sleep(ctx, time.Until(began.Add(m.at)))
-			return ctx.Err()
-		}), m.step)
-	}
-	return steps
-}
-
-// Times of random faults: some are shorter than an election, some longer.
-const (
-	shortHold = 500 * time.Millisecond
-	longHold  = 12 * time.Second
-	longGap   = 4 * time.Second
-)
-
-func (f *File) randomFaults() []string {
-	switch {
-	case f.Random == nil:
-		return nil
-	case len(f.Random.Faults) > 0:
-		return f.Random.Faults
-	}
-	return []string{"kill", "stop", "pause", "restart"}
-}
-
-// randomPlan draws faults on one node at a time. The cluster converges after each.
-func (f *File) randomPlan(p *engine.Plan) engine.FaultSequence {
-	var s engine.FaultSequence
-	if f.Random == nil {
-		return s
-	}
-	names := f.randomFaults()
-	targets := []string{"random", "random", "meta leader"}
+// noteUnusedOptions names the common options that a workload lacks.
+func (f *File) noteUnusedOptions(p *Problems) {
 	for _, l := range f.Load {
-		targets = append(targets, "leader of "+l.stream())
-	}
-	for spent := time.Duration(0); spent < f.Random.For; {
-		d, _ := faults.Lookup(names[p.Rand.IntN(len(names))])
-		hold := (shortHold + time.Duration(p.Rand.Int64N(int64(longHold-shortHold)))).Round(100 * time.Millisecond)
-		gap := time.Duration(p.Rand.Int64N(int64(longGap))).Round(100 * time.Millisecond)
-		target := f.target(targets[p.Rand.IntN(len(targets))])
-		s = append(s, engine.ThenConverge(engine.Single(d.Name, d.New, target, hold, gap)))
-		spent += hold + gap
-	}
-	return s
-}
-
-// target returns the selector for the words of the file.
-func (f *File) target(words string) faults.Selector {
-	if f.Cluster.Size == 1 {
-		return faults.Nodes("n1")
-	}
-	for prefix, of := range map[string]func(string) faults.Selector{
-		"leader of ": faults.Leader, "follower of ": faults.Follower, "replica of ": faults.ReplicaOf,
-		"leader and a follower of ": faults.LeaderAndFollower,
-	} {
-		if stream, ok := strings.CutPrefix(words, prefix); ok {
-			return of(f.Account + "/" + stream)
+		d, _ := load.Lookup(l.Do)
+		for _, key := range slices.Sorted(maps.Keys(l.commonOptions())) {
+			switch has := names(fields(d.Params)); {
+			case slices.Contains(has, key):
+			case slices.Contains(releasedLoads, l.Do):
+				f.LeftOut = append(f.LeftOut, fmt.Sprintf("'%s' of %s to %s is left out: it has no such option", key, l.Do, l.To))
+			default:
+				p.at(l.Line, "%s has no key %q; it takes %s", l.Do, key, cmp.Or(strings.Join(has, ", "), "none"))
+			}
 		}
 	}
-	switch words {
-	case "", "random":
-		return faults.Random(1)
-	case "meta leader":
-		return faults.MetaLeader()
-	case "meta follower":
-		return faults.MetaFollower()
-	case "majority":
-		return faults.Majority()
-	case "minority":
-		return faults.Minority()
-	case "all":
-		return faults.All()
-	}
-	var ids []cluster.NodeID
-	for _, id := range strings.Fields(words) {
-		ids = append(ids, cluster.NodeID(id))
-	}
-	return faults.Nodes(ids...)
 }
 
-// Kinds of test clients.
-const (
-	doPublish = "publish"
-	doKV      = "key-value"
-	doOrdered = "ordered-consumer"
-	doWatch   = "watch"
-	doQueue   = "work-queue"
-	doAppend  = "append"
-)
-
-func loadKinds() []string { return []string{doPublish, doKV, doOrdered, doWatch, doQueue, doAppend} }
-
-// stream is the stream behind the target.
-func (l Load) stream() string {
-	if l.Do == doKV || l.Do == doWatch {
-		return "KV_" + l.To
+// Locate turns an error about the parts of the file's plan into [*Problems]. It returns any other
+// error as it is.
+func (f *File) Locate(err error) error {
+	if !errors.As(err, new(plan.Mistakes)) {
+		return err
 	}
-	return l.To
+	p := &Problems{File: f.Source}
+	f.locate(p, err)
+	return p.err()
 }
+
+func (f *File) locate(p *Problems, err error) {
+	var mistakes plan.Mistakes
+	if !errors.As(err, &mistakes) && err != nil {
+		p.at(1, "%v", err)
+	}
+	_, steps := f.plan(&Problems{})
+	for _, m := range mistakes {
+		line := 1
+		switch m.Part {
+		case plan.InTopology:
+			line = f.Cluster.Line
+		case plan.InObjects:
+			line = f.lines[m.Index]
+		case plan.InWorkloads:
+			line = f.Load[m.Index].Line
+		case plan.InSteps:
+			line = steps[m.Index]
+		case plan.InRandom:
+			line = f.Random.Line
+		case plan.InChecks:
+			line = f.Checks.Line
+		}
+		p.at(line, "%v", m.Err)
+	}
+}
+
+// Scenario returns the experiment for package engine.
+func (f *File) Scenario() engine.Scenario { return f.Plan().Scenario() }
 
 // Clients are the application, the user's streams and the test clients.
 func (f *File) Clients() []workload.Workload {
-	var ws []workload.Workload
-	if f.App != nil { // it runs once all are set up
-		ws = append(ws, &application{App: *f.App, dir: f.Dir})
+	p := f.Plan()
+	clients := p.Clients(p.ServerKind())
+	if p.App != nil { // it runs once all are set up
+		clients = slices.Insert(clients, 0, workload.Workload(p.App()))
 	}
-	if len(f.Objects) > 0 {
-		ws = append(ws, &workload.Objects{List: f.Objects})
-	}
-	for _, l := range f.Load {
-		ws = append(ws, f.client(l))
-	}
-	for _, o := range f.copies() {
-		ws = append(ws, readerOf(o))
-	}
-	return append(ws, &workload.Described{Streams: f.streams()})
+	return clients
 }
 
-func (f *File) client(l Load) workload.Workload {
-	switch l.Do {
-	case doKV:
-		return &workload.KV{Target: l.To, Clients: cmp.Or(l.Clients, traffic.KVClients), Keys: traffic.KVKeys, Rate: l.Rate}
-	case doOrdered:
-		return &workload.OrderedConsumer{Target: l.To, Clients: l.followers()}
-	case doWatch:
-		return &workload.Watcher{Target: l.To, Clients: l.followers()}
-	case doQueue:
-		return &workload.WorkQueue{Target: l.To, Clients: l.Clients, Rate: l.Rate}
-	case doAppend:
-		return &workload.Appends{Target: l.To, Clients: l.Clients, Rate: l.Rate}
-	}
-	subjects := []string{strings.ToLower(l.To) + ".>"}
-	if o := f.object(l.To); o != nil {
-		if subjects = o.Subjects; len(subjects) == 0 {
-			subjects = []string{o.Stream} // nats-server's default
-		}
-	}
-	return &workload.Streams{Target: l.To, Subjects: subjects, Publishers: l.publishers(), Repeat: l.Repeat,
-		Rate: cmp.Or(l.Rate, traffic.PublishRate), PayloadBytes: cmp.Or(l.Size, traffic.PayloadBytes)}
-}
+// DataClaims are about what the cluster stores, whatever the faults were.
+func (f *File) DataClaims(r *engine.Run) []reports.Claim { return f.Plan().DataClaims(r) }
 
-func (l Load) followers() int  { return cmp.Or(l.Clients, traffic.Followers) }
-func (l Load) publishers() int { return cmp.Or(l.Clients, traffic.Publishers) }
+// ReadBack lists the streams and buckets whose content test clients compare with what they wrote.
+func (f *File) ReadBack() []string { return f.Plan().ReadBack() }
 
-// written lists the streams that test clients write to.
-func (f *File) written() []string {
-	var all []string
-	for _, l := range f.Load {
-		if s := l.stream(); !slices.Contains(all, s) {
-			all = append(all, s)
-		}
-	}
-	return all
-}
-
-// streams lists the user's streams too.
-func (f *File) streams() []string {
-	all := f.written()
-	for _, o := range f.Objects {
-		if o.StreamConfig != nil && !slices.Contains(all, o.Stream) {
-			all = append(all, o.Stream)
-		}
-	}
-	return all
+// Simulated returns the plan of the experiment as JSON, for a harness that does not see this host's
+// files, and those that it needs.
+func (f *File) Simulated() (experiment []byte, files map[string][]byte, err error) {
+	return f.Plan().Packed()
 }

@@ -3,12 +3,13 @@ package experiment
 import (
 	"encoding/json"
 	"reflect"
+	"slices"
 	"strconv"
 )
 
 // Schema returns the JSON schema of the file, for editors.
 func Schema() ([]byte, error) {
-	s := schemaOf(reflect.TypeFor[File](), "")
+	s := schemaOf(reflect.TypeFor[File](), field{})
 	s["$schema"] = "https://json-schema.org/draft/2020-12/schema"
 	s["title"] = "An experiment of chaos"
 	return json.MarshalIndent(s, "", "  ")
@@ -16,53 +17,105 @@ func Schema() ([]byte, error) {
 
 type object = map[string]any
 
-func schemaOf(t reflect.Type, words string) object {
-	switch {
-	case t == durationType:
-		return object{"type": "string", "pattern": durationPattern}
-	case t.Kind() == reflect.Pointer:
-		return schemaOf(t.Elem(), words)
-	case t.Kind() == reflect.Slice:
-		return object{"type": "array", "items": schemaOf(t.Elem(), words)}
-	case t.Kind() == reflect.Map:
-		return object{"type": "object", "additionalProperties": object{"type": []string{"string", "number", "boolean"}}}
-	case t.Kind() == reflect.Struct:
-		return schemaOfStruct(t)
+func ofType(names ...string) object {
+	if len(names) == 1 {
+		return object{"type": names[0]}
 	}
-	if v, ok := vocabularies()[words]; ok {
-		return v.schema()
-	}
-	switch t.Kind() {
-	case reflect.Int:
-		return object{"type": "integer", "minimum": 0}
-	case reflect.Float64:
-		return object{"type": "number", "minimum": 0}
-	}
-	return object{"type": "string"}
+	return object{"type": names}
 }
 
+func anyOf(all ...object) object {
+	if len(all) == 1 {
+		return all[0]
+	}
+	return object{"anyOf": all}
+}
+
+func schemaOf(t reflect.Type, f field) object {
+	switch kind := t.Kind(); {
+	case f.file != "":
+		f.file = ""
+		return anyOf(ofType("string"), schemaOf(t, f))
+	case kind == reflect.Pointer:
+		return schemaOf(t.Elem(), f)
+	case kind == reflect.Interface:
+		return object{}
+	case readsItself(t):
+		return ofType("string", "integer")
+	case kind == reflect.Slice && f.count:
+		f.count = false
+		return anyOf(ofType("integer"), schemaOf(t, f))
+	case kind == reflect.Slice:
+		return object{"type": "array", "items": schemaOf(t.Elem(), f)}
+	case kind == reflect.Map && t.Elem().Kind() == reflect.String:
+		return object{"type": "object", "additionalProperties": ofType("string", "number", "boolean")}
+	case kind == reflect.Map:
+		return object{"type": "object", "additionalProperties": schemaOf(t.Elem(), f)}
+	case kind == reflect.Struct:
+		return schemaOfStruct(t)
+	}
+	return schemaOfScalar(t, f)
+}
+
+func schemaOfScalar(t reflect.Type, f field) object {
+	if v, ok := vocabularyOf(f.words); ok {
+		return v.schema()
+	}
+	s := ofType("integer")
+	switch kind := t.Kind(); {
+	case t == durationType && f.foreign:
+		return anyOf(s, vocabulary{pattern: durationPattern}.schema())
+	case t == durationType:
+		return vocabulary{pattern: durationPattern}.schema()
+	case kind == reflect.String:
+		return ofType("string")
+	case kind == reflect.Bool:
+		return ofType("boolean")
+	case kind == reflect.Float64:
+		s = ofType("number")
+	}
+	if !f.foreign {
+		s["minimum"] = 0
+	}
+	return s
+}
+
+// schemaOfStruct has one form for each definition that adds keys.
 func schemaOfStruct(t reflect.Type) object {
-	properties, need, short := object{}, []string{}, false
-	for _, f := range fields(t) {
-		if f.scalar {
-			short = true
-			continue
+	own := fields(t)
+	var forms []object
+	if len(own) > 0 && own[0].scalar {
+		forms = append(forms, ofType("string"))
+	}
+	e, ok := reflect.New(t).Interface().(extensible)
+	if !ok {
+		return anyOf(append(forms, mapping(own))...)
+	}
+	by, all := e.variants()
+	for _, v := range all {
+		form := mapping(slices.Concat(fields(v.keys), own))
+		if by != "" {
+			form["properties"].(object)[by] = object{"enum": []string{v.name}, "description": v.doc}
 		}
-		p := schemaOf(f.typ, f.words)
-		p["description"] = f.doc
+		forms = append(forms, form)
+	}
+	return anyOf(forms...)
+}
+
+// mapping allows these keys. Of two with one name, the later one counts.
+func mapping(keys []field) object {
+	properties, need := object{}, []string{}
+	for _, f := range keys {
+		p := schemaOf(f.typ, f)
+		if f.doc != "" {
+			p["description"] = f.doc
+		}
 		properties[f.name] = p
 		if f.need {
 			need = append(need, f.name)
 		}
 	}
-	long := object{"type": "object", "properties": properties, "required": need, "additionalProperties": false}
-	switch {
-	case short && len(properties) == 0:
-		return object{"type": "string"}
-	case short:
-		return object{"anyOf": []object{{"type": "string"}, long}}
-	}
-	return long
+	return object{"type": "object", "properties": properties, "required": need, "additionalProperties": false}
 }
 
 // schema allows words that look like numbers as numbers too.
@@ -74,11 +127,12 @@ func (v vocabulary) schema() object {
 		}
 		words = append(words, w)
 	}
-	if v.pattern == "" {
-		return object{"enum": words}
+	var forms []object
+	if len(words) > 0 {
+		forms = append(forms, object{"enum": words})
 	}
-	if len(words) == 0 {
-		return object{"type": "string", "pattern": v.pattern}
+	if v.pattern != "" {
+		forms = append(forms, object{"type": "string", "pattern": v.pattern})
 	}
-	return object{"anyOf": []object{{"enum": words}, {"type": "string", "pattern": v.pattern}}}
+	return anyOf(forms...)
 }

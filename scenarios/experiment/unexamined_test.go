@@ -35,7 +35,6 @@ func TestJudgedOrNamed(t *testing.T) {
 		{"streams", `{"name": "C"}`, "kept-c", "the stream C: no test client"},
 		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kept-kv_a", "the bucket a"},
 		{"streams", `{"name": "CHAOS", "replicas": 3}`, "kept-chaos", `"replicas" is unknown`},
-		{"streams", `{"name": "CHAOS", "placement": {"tags": ["ssd"]}}`, "kept-chaos", "placement is left out"},
 		{"consumers", billing, "kept-chaos", "The consumer billing of CHAOS"},
 	} {
 		f, err := readWith(t, c.key, c.exported)

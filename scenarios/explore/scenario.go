@@ -25,6 +25,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -95,18 +96,22 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 
 // Experiment is the same with a user's cluster, streams and test clients. The faults of the file are
 // not used.
-func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
-	s, own := f.Scenario(), load{name: "load"}
-	for _, target := range f.ReadBack() {
+func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario { return OfPlan(f.Plan(), x) }
+
+// OfPlan is [Experiment] for the plan of a file.
+func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
+	p.Steps, p.Random = nil, nil
+	s, own := p.Scenario(), load{name: "load"}
+	for _, target := range p.ReadBack() {
 		own.before = append(own.before, engine.MoreWrites(target, 1))
 	}
 	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
-	s.Steps = func(*engine.Plan) []engine.Step {
-		own.clients = f.Clients()
+	s.Steps = func(run *engine.Plan) []engine.Step {
+		own.clients = p.Clients(run.Kind)
 		return steps([]load{own}, x)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, f.DataClaims(r),
+		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, p.DataClaims(r),
 			[]reports.Claim{engine.Converged(r), own.recovers()})
 	}
 	return s

@@ -3,7 +3,9 @@ package runner
 import (
 	"context"
 	"fmt"
+	"maps"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/docker"
@@ -15,17 +17,52 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// build makes the binaries, and on Docker their images, once for all processes of the suite.
-func (s *session) build(ctx context.Context) error {
-	opts := program.Options{}
+// buildOptions are those for programs of the backend.
+func (s *session) buildOptions() program.Options {
+	opts := program.Options{Source: s.cfg.Source}
 	switch s.cfg.Backend {
 	case docker.Name:
 		opts.GOOS = "linux"
 	case inside.Name:
 		opts.GOOS, opts.Log = program.Simulated, lines(s.note)
 	}
-	opts.Source = s.cfg.Source
-	began := time.Now()
+	return opts
+}
+
+// server builds a server as an experiment or --sut names it.
+func server(ctx context.Context, name string, opts program.Options) (cluster.Build, error) {
+	if opts.GOOS == program.Simulated && program.IsFile(name) && !program.IsModule(name) {
+		return cluster.Build{}, errNotSimulated
+	}
+	if _, _, err := program.Parse(name); err == nil {
+		return program.Resolve(ctx, name, opts)
+	}
+	return program.Server(ctx, name, opts)
+}
+
+// buildNamed makes the builds that nodes and steps of the scenarios name.
+func (s *session) buildNamed(ctx context.Context) error {
+	opts := s.buildOptions()
+	opts.Log = lines(s.note)
+	s.cfg.Builds = map[string]suite.Binary{}
+	for _, sc := range s.list {
+		for _, name := range sc.Builds {
+			if _, built := s.cfg.Builds[name]; built || Cannot(s.cfg.Backend, sc) != "" {
+				continue
+			}
+			b, err := server(ctx, name, opts)
+			if err != nil {
+				return err
+			}
+			s.cfg.Builds[name] = suite.Binary{Build: b, File: b.Path}
+		}
+	}
+	return nil
+}
+
+// build makes the binaries, and on Docker their images, once for all processes of the suite.
+func (s *session) build(ctx context.Context) error {
+	opts, began := s.buildOptions(), time.Now()
 	sub, err := program.Resolve(ctx, s.opts.SUT, opts)
 	if err != nil {
 		return err
@@ -39,6 +76,9 @@ func (s *session) build(ctx context.Context) error {
 		return err
 	}
 	if err := s.buildEarlier(ctx, opts, sub, plain); err != nil {
+		return err
+	}
+	if err := s.buildNamed(ctx); err != nil {
 		return err
 	}
 	s.note("built %s (%s) in %v", sub, short(sub.Digest), time.Since(began).Round(time.Second))
@@ -137,7 +177,7 @@ func (s *session) describe(ctx context.Context) error {
 	defer func() { _ = d.Close() }() // only built images
 	began := time.Now()
 	paths := []string{s.cfg.Build.File, s.cfg.NATSServer.File}
-	for _, e := range s.cfg.Previous {
+	for _, e := range slices.AppendSeq(slices.Clip(s.cfg.Previous), maps.Values(s.cfg.Builds)) {
 		paths = append(paths, e.File)
 	}
 	for _, path := range paths {

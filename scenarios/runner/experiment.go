@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -14,6 +15,7 @@ import (
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/process"
@@ -21,37 +23,50 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
-// Experiment is a scenario that is not in the catalogue, and tests nats-server.
+// Experiment is a scenario that is not in the catalogue. It tests nats-server, unless Scenario.Only
+// says otherwise.
 type Experiment struct {
 	Scenario engine.Scenario
 	Server   string   // see [program.Server]
 	Previous string   // the server that an upgrade begins with; "" for none
 	Notes    []string // about the user's configuration
 
-	// For the simulation, where the harness reads the scenario from the experiment's file. Nil if it
-	// cannot run there.
+	// For the simulation, where the harness reads the scenario from its plan. Nil if it cannot run
+	// there.
 	File  json.RawMessage
 	Files map[string][]byte
+
+	plan *plan.Plan // that the scenario was made of; nil for none
 }
 
 // RunExperiment runs the scenario in this process, and reports as [Run] does. It needs neither the
 // source tree nor, with a given program, a Go toolchain.
 func RunExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment) error {
+	_, err := runExperiment(ctx, o, out, x)
+	return err
+}
+
+func runExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment) ([]reports.Proof, error) {
 	if err := o.checkBackend(); err != nil {
-		return err
+		return nil, err
 	}
-	o.SUT = string(cluster.NATSServer)
+	if o.Backend != "auto" {
+		if err := x.playable(o.Backend); err != nil {
+			return nil, err
+		}
+	}
 	s := newSession(o, out)
 	defer s.close()
-	s.kind, s.named, s.list = cluster.NATSServer, true, []engine.Scenario{x.Scenario}
+	s.kind, s.named = cmp.Or(x.Scenario.Only, cluster.NATSServer), true
+	o.SUT, s.list, s.experiment = string(s.kind), []engine.Scenario{x.Scenario}, x
 	if !o.Seeded {
 		o.Seed, o.Seeded = newSeed(), true
 	}
 	if o.DryRun {
-		return s.printPlans()
+		return nil, s.printPlans()
 	}
 	if err := s.prepareExperiment(ctx, x); err != nil {
-		return err
+		return nil, err
 	}
 	run := s.execute
 	if s.cfg.Backend == inside.Name {
@@ -61,8 +76,7 @@ func RunExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment)
 	if s.cfg.Backend == docker.Name {
 		s.sweepOwn(ctx)
 	}
-	_, err := s.report(ctx, runErr, time.Since(s.began))
-	return err
+	return s.report(ctx, runErr, time.Since(s.began))
 }
 
 func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
@@ -89,7 +103,9 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 	if err := s.chooseBackend(ctx, otherwise); err != nil {
 		return err
 	}
-	s.experiment = x
+	if err := x.playable(s.cfg.Backend); err != nil {
+		return err
+	}
 	for _, note := range x.Notes {
 		s.note("%s", note)
 	}
@@ -109,22 +125,23 @@ func (s *session) dockerAvailable(ctx context.Context) error {
 
 // buildExperiment makes the server, and the harness's helpers that the backend needs.
 func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
-	opts := program.Options{Log: lines(s.note)}
-	switch s.cfg.Backend {
-	case docker.Name:
-		opts.GOOS = "linux"
-	case inside.Name:
-		opts.GOOS = program.Simulated
-		if program.IsFile(x.Server) && !program.IsModule(x.Server) {
-			return errNotSimulated
-		}
+	opts := s.buildOptions()
+	opts.Log = lines(s.note)
+	var b cluster.Build
+	var err error
+	if x.plan != nil && x.plan.Mutant != "" {
+		b, err = program.Mutant(ctx, x.plan.Mutant, opts)
+	} else {
+		b, err = server(ctx, x.Server, opts)
 	}
-	b, err := program.Server(ctx, x.Server, opts)
 	if err != nil {
 		return err
 	}
+	if err := s.buildNamed(ctx); err != nil {
+		return err
+	}
 	if x.Previous != "" {
-		p, err := program.Server(ctx, x.Previous, opts)
+		p, err := server(ctx, x.Previous, opts)
 		if err != nil {
 			return err
 		}
@@ -136,7 +153,7 @@ func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	if err := s.buildHelpers(ctx, opts, s.list[0].PowerFS && s.cfg.Backend != inside.Name); err != nil {
 		return err
 	}
-	s.note("seed %d, %d nodes of %s, proofs in %s", s.cfg.Seed, s.list[0].Size, b, s.opts.Out)
+	s.note("seed %d, %d nodes of %s, proofs in %s", s.cfg.Seed, len(s.list[0].Layout().Members()), b, s.opts.Out)
 	return s.describe(ctx)
 }
 

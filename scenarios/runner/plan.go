@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -47,11 +48,12 @@ func (s *session) checkRandomFaults() error {
 
 // planned is the plan of a scenario, as --dry-run --json prints it.
 type planned struct {
-	Scenario string   `json:"scenario"`
-	Doc      string   `json:"doc"`
-	SUT      string   `json:"sut"`
-	Seed     uint64   `json:"seed"`
-	Steps    []string `json:"steps"`
+	Scenario string    `json:"scenario"`
+	Doc      string    `json:"doc"`
+	SUT      string    `json:"sut"`
+	Seed     uint64    `json:"seed"`
+	Steps    []string  `json:"steps"`
+	Plan     plan.Plan `json:"plan"`
 }
 
 // printPlans prints the steps of each scenario.
@@ -60,6 +62,11 @@ func (s *session) printPlans() error {
 	if !o.JSON {
 		_, _ = fmt.Fprintf(w, "seed %d on %s; targets that depend on who leads are picked when the step is reached\n",
 			o.Seed, o.SUT)
+	}
+	for _, note := range s.experiment.Notes {
+		if !o.JSON {
+			_, _ = fmt.Fprintln(w, "note:", note)
+		}
 	}
 	var errs []error
 	for _, sc := range s.list {
@@ -71,9 +78,22 @@ func (s *session) printPlans() error {
 		for _, st := range sc.Steps(engine.NewPlan(sc, own, o.Seed, o.Full, o.Random)) {
 			p.Steps = append(p.Steps, st.Name)
 		}
+		p.Plan = s.publicPlan(sc, engine.NewPlan(sc, own, o.Seed, o.Full, o.Random))
 		errs = append(errs, p.print(w, o.JSON))
 	}
 	return errors.Join(errs...)
+}
+
+// publicPlan is one run of a scenario as data, without secrets.
+func (s *session) publicPlan(sc engine.Scenario, run *engine.Plan) plan.Plan {
+	var p plan.Plan
+	if own := s.experiment.plan; own != nil {
+		p = own.Drawn(run)
+	} else {
+		p = plan.Of(sc, run)
+	}
+	p.Seed = &s.opts.Seed
+	return p.Public()
 }
 
 func (p planned) print(w io.Writer, asJSON bool) error {

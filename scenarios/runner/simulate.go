@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -43,8 +44,17 @@ func (s *session) job(sc engine.Scenario) simulated.Job {
 		Build: s.cfg.Build.Resolve(), NATSServer: s.cfg.NATSServer.Resolve(), NoPrevious: s.cfg.NoPrevious,
 		Harness: s.cfg.Harness, Plan: s.cfg.Plan, Env: s.cfg.Env,
 	}
-	if s.experiment.File != nil { // with the user's own TLS
-		job.Experiment, job.Files, job.PlainText = s.experiment.File, s.experiment.Files, false
+	if s.experiment.File != nil {
+		job.Experiment, job.Files = s.experiment.File, s.experiment.Files
+		job.PlainText = sc.Config == nil // otherwise as the user's configuration says
+	}
+	for _, name := range sc.Builds {
+		if job.Builds == nil {
+			job.Builds = map[string]cluster.Build{}
+		}
+		if b, ok := s.cfg.Builds[name]; ok {
+			job.Builds[name] = b.Resolve()
+		}
 	}
 	for _, b := range s.cfg.Previous {
 		job.Previous = append(job.Previous, b.Resolve())

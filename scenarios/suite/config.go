@@ -37,6 +37,8 @@ type Config struct {
 	Previous   []Binary `json:"previous,omitempty"`    // what upgrades start from, at most one of each kind
 	NoPrevious string   `json:"no_previous,omitempty"` // why one is missing
 
+	Builds map[string]Binary `json:"builds,omitempty"` // by the names in engine.Scenario.Builds
+
 	Agent   string `json:"agent"`              // path of the static faultd
 	Pause   string `json:"pause"`              // path of the program of pause containers
 	PowerFS string `json:"power_fs,omitempty"` // path of powerfs; "" where it cannot run

@@ -41,6 +41,10 @@ func (c Config) Open(ctx context.Context, log *slog.Logger) (engine.Settings, er
 	for _, p := range c.Previous {
 		set.Previous[p.Kind] = p.Resolve()
 	}
+	set.Builds = map[string]cluster.Build{}
+	for name, b := range c.Builds {
+		set.Builds[name] = b.Resolve()
+	}
 	var err error
 	switch c.Backend {
 	case docker.Name:

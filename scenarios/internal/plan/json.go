@@ -7,8 +7,12 @@ import (
 	"fmt"
 	"maps"
 	"os"
+	"reflect"
 	"slices"
+	"strings"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -44,21 +48,106 @@ func Parse(content []byte) (p Plan, err error) {
 // Files reads the credentials that the plan names, by their paths. A harness in the simulation needs
 // a copy of them.
 func (p Plan) Files() (map[string][]byte, error) {
-	files := map[string][]byte{}
-	var errs []error
+	var paths []string
 	for _, c := range p.configs() {
-		for _, path := range append(slices.Collect(maps.Values(c.Logins)), c.Credentials) {
-			if path == "" {
-				continue
+		paths = append(slices.AppendSeq(paths, maps.Values(c.Logins)), c.Credentials)
+	}
+	for _, s := range p.Steps {
+		for _, arg := range tagged(s, func(t reflect.StructTag) bool { return t.Get("file") == "path" }) {
+			var path string
+			if json.Unmarshal(arg, &path) == nil {
+				paths = append(paths, path)
 			}
-			b, err := os.ReadFile(path)
-			files[path], errs = b, append(errs, err)
 		}
 	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, fmt.Errorf("read the credentials of the test clients: %w", err)
+	files := map[string][]byte{}
+	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return path == "" }) {
+		b, err := os.ReadFile(path)
+		if err != nil {
+			return nil, fmt.Errorf("read the credentials of the test clients: %w", err)
+		}
+		files[path] = b
 	}
 	return files, nil
+}
+
+// ErrApplication is why a plan cannot run in the simulation.
+var ErrApplication = errors.New("the simulation cannot run your application: use --backend docker or process")
+
+// Packed returns what a harness in the simulation needs: [Plan.JSON] and [Plan.Files].
+func (p Plan) Packed() (content []byte, files map[string][]byte, err error) {
+	if p.App != nil {
+		return nil, nil, ErrApplication
+	}
+	if files, err = p.Files(); err != nil {
+		return nil, nil, err
+	}
+	content, err = p.JSON()
+	return content, files, err
+}
+
+// Public returns the plan without what may be secret: configurations, and parameters that come from
+// files. Withheld names them.
+func (p Plan) Public() Plan {
+	p.Format, p.Topology, p.Steps = Format, clone(p.Topology), slices.Clone(p.Steps)
+	withhold := func(what string) {
+		if !slices.Contains(p.Withheld, what) {
+			p.Withheld = append(slices.Clip(p.Withheld), what)
+		}
+	}
+	if c := p.Config; c != nil && !reflect.DeepEqual(*c, *Unconfigured()) {
+		p.Config = nil
+		withhold("the configuration")
+	}
+	for _, site := range p.Topology.Clusters {
+		for i, n := range site.Nodes {
+			if site.Nodes[i].Config = nil; n.Config != nil {
+				withhold("the configuration of " + string(n.ID))
+			}
+		}
+	}
+	for i, s := range p.Steps {
+		secret := tagged(s, func(t reflect.StructTag) bool { return t.Get("file")+t.Get("secret") != "" })
+		if len(secret) == 0 {
+			continue
+		}
+		args := arguments(s)
+		for _, key := range slices.Sorted(maps.Keys(secret)) {
+			delete(args, key)
+			withhold(fmt.Sprintf("'%s' of %s", key, s.Verb))
+		}
+		p.Steps[i].Args, _ = json.Marshal(args) // they were read from JSON
+	}
+	if p.App != nil {
+		withhold("the application")
+	}
+	return p
+}
+
+// Unconfigured is the configuration of a user who has none: nats-server's defaults.
+func Unconfigured() *cluster.ServerConfig {
+	return &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}
+}
+
+// arguments are those of a step by their keys. [Plan.Check] reports those that cannot be read.
+func arguments(s engine.StepSpec) (args map[string]json.RawMessage) {
+	_ = json.Unmarshal(s.Args, &args)
+	return args
+}
+
+// tagged returns the arguments of a step whose parameters have a certain tag.
+func tagged(s engine.StepSpec, has func(reflect.StructTag) bool) map[string]json.RawMessage {
+	d, _ := faults.Lookup(s.Verb)
+	if d.Params == nil {
+		return nil
+	}
+	given, found := arguments(s), map[string]json.RawMessage{}
+	for _, f := range reflect.VisibleFields(d.Params) {
+		if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); given[key] != nil && has(f.Tag) {
+			found[key] = given[key]
+		}
+	}
+	return found
 }
 
 // configs lists the user's configurations: the common one, and those of single nodes.

@@ -24,13 +24,16 @@ const Format = "unibus-plan/1"
 type Plan struct {
 	Format string  `json:"format"`
 	Name   string  `json:"name"`
-	Doc    string  `json:"doc,omitempty"`  // one sentence; "" is made from the topology and the steps
-	Seed   *uint64 `json:"seed,omitempty"` // nil leaves it to the run
+	Doc    string  `json:"doc,omitempty"`    // one sentence; "" is made from the topology and the steps
+	Source string  `json:"source,omitempty"` // the file that 'chaos run' takes to repeat it; "" for none
+	Seed   *uint64 `json:"seed,omitempty"`   // nil leaves it to the run
 
 	// Server is what nodes without a build of their own run: "membershipd", or a release, a commit, a
 	// program or a source folder of nats-server. "" is the build under test, whatever its kind.
 	Server   string                `json:"server,omitempty"`
-	Sync     string                `json:"sync,omitempty"` // see [engine.Scenario]
+	Kind     cluster.Kind          `json:"kind,omitempty"`   // "" if Server tells it
+	Mutant   string                `json:"mutant,omitempty"` // a seeded bug of membershipd
+	Sync     string                `json:"sync,omitempty"`   // see [engine.Scenario]
 	Topology cluster.Topology      `json:"topology"`
 	Config   *cluster.ServerConfig `json:"config,omitempty"` // a user's own; it may contain secrets
 
@@ -38,7 +41,9 @@ type Plan struct {
 	Workloads []load.Spec       `json:"workloads"`
 	Steps     []engine.StepSpec `json:"steps"`
 	Random    *Random           `json:"random,omitempty"`
-	Checks    Checks            `json:"checks,omitzero"`
+	// FaultsFirst begins the steps at the first start: no cluster has formed, and no client runs.
+	FaultsFirst bool   `json:"faults_first,omitempty"`
+	Checks      Checks `json:"checks,omitzero"`
 
 	// LeftOut are sentences about parts of the user's input that the run does not apply. The verdict
 	// names them as not examined.

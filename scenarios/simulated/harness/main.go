@@ -17,8 +17,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/await"
@@ -95,14 +95,14 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 			return engine.Scenario{}, fmt.Errorf("write the files of the experiment: %w", err)
 		}
 	}
-	f := &experiment.File{}
-	if err := json.Unmarshal(job.Experiment, f); err != nil {
-		return engine.Scenario{}, fmt.Errorf("read the experiment: %w", err)
+	p, err := plan.Parse(job.Experiment)
+	if err != nil {
+		return engine.Scenario{}, err
 	}
 	if job.Explore != nil {
-		return explore.Experiment(f, *job.Explore), nil
+		return explore.OfPlan(p, *job.Explore), nil
 	}
-	return f.Scenario(), nil
+	return p.Scenario(), nil
 }
 
 // find looks in the catalogue and among the published bugs.

@@ -1,0 +1,175 @@
+package experiment
+
+import (
+	"cmp"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// readCluster reads the configurations and the credentials.
+func (f *File) readCluster(p *Problems) {
+	c := &f.Cluster
+	c.Size, c.Server = cmp.Or(c.Size, cluster.DefaultSize), cmp.Or(c.Server, program.LatestServer)
+	f.checkServer(p, c.Line, c.Server)
+	switch plain := kindOf(f.Server()) == cluster.NATSServer; {
+	case !plain && c.Config != "":
+		p.at(c.Line, "%s writes its own configuration: remove 'config', or test nats-server", c.Server)
+	case c.Config != "":
+		f.Settings = f.readConfig(p, node{Line: c.Line, Config: c.Config}, c.Account)
+	case plain:
+		f.Settings = plan.Unconfigured()
+	}
+	if len(p.List) > 0 {
+		return
+	}
+	f.Account = cluster.Spec{Config: f.Settings}.Account()
+	f.readLogins(p)
+	if c.Account != "" && f.account(c.Account) != f.Account {
+		f.LeftOut = append(f.LeftOut, "the account "+c.Account+" is left out: test clients work in "+f.Account)
+	}
+	f.configs = map[[2]string]*cluster.ServerConfig{}
+	for _, n := range f.nodeSettings() {
+		f.checkServer(p, n.Line, n.Server)
+		if n.Config == "" && n.Account != "" {
+			p.at(n.Line, "'account' chooses one of the accounts of a 'config' beside it, and there is none")
+		}
+		if key := [2]string{n.Config, n.Account}; n.Config != "" && f.configs[key] == nil {
+			f.configs[key] = f.readNodeConfig(p, n)
+		}
+	}
+}
+
+// nodeSettings lists all that the file says about further clusters and single nodes.
+func (f *File) nodeSettings() (all []node) {
+	for _, s := range f.Cluster.Gateways {
+		all = append(all, s.node)
+	}
+	for _, l := range f.Cluster.Leafs {
+		all = append(all, l.node)
+	}
+	for _, name := range slices.Sorted(maps.Keys(f.Cluster.Nodes)) {
+		all = append(all, f.Cluster.Nodes[name])
+	}
+	return all
+}
+
+func (f *File) readConfig(p *Problems, n node, account string) *cluster.ServerConfig {
+	credentials := ""
+	if f.Cluster.Credentials != "" {
+		credentials = f.path(f.Cluster.Credentials)
+	}
+	c, notes, err := natsconf.Read(f.path(n.Config), account, credentials)
+	if err != nil {
+		p.at(n.Line, "%v", err)
+	}
+	for _, note := range notes {
+		if !slices.Contains(f.LeftOut, note) {
+			f.LeftOut = append(f.LeftOut, note)
+		}
+	}
+	return c
+}
+
+// readNodeConfig takes the usual account if the configuration has it.
+func (f *File) readNodeConfig(p *Problems, n node) *cluster.ServerConfig {
+	var c *cluster.ServerConfig
+	if n.Account == "" {
+		c = f.readConfig(&Problems{}, n, f.Account)
+	}
+	if c == nil {
+		c = f.readConfig(p, n, n.Account)
+	}
+	if c != nil && c.Credentials != "" && f.Settings != nil {
+		c.Logins = f.Settings.Logins
+	}
+	return c
+}
+
+// readLogins finds the accounts of further credentials.
+func (f *File) readLogins(p *Problems) {
+	c := f.Cluster
+	if f.Settings == nil || f.Settings.Credentials == "" {
+		if c.SystemCredentials != "" || len(c.Accounts) > 0 {
+			p.at(c.Line, "'accounts' and 'system_credentials' need a 'config' with an operator; "+
+				"without one the test adds its own users")
+		} else if c.Credentials != "" {
+			f.LeftOut = append(f.LeftOut, "the credentials are left out: the configuration has no operator")
+		}
+		return
+	}
+	f.accounts, f.Settings.Logins = map[string]string{}, map[string]string{}
+	login := func(file string) string {
+		account, err := natsconf.AccountOf(f.path(file))
+		if err != nil {
+			p.at(c.Line, "%v", err)
+		}
+		f.Settings.Logins[account] = f.path(file)
+		return account
+	}
+	for _, name := range slices.Sorted(maps.Keys(c.Accounts)) {
+		f.accounts[name] = login(c.Accounts[name])
+	}
+	if c.Account != "" && f.accounts[c.Account] == "" {
+		f.accounts[c.Account] = f.Account
+	}
+	if c.SystemCredentials == "" {
+		return
+	}
+	if account := login(c.SystemCredentials); account != "" && account != f.Settings.System {
+		p.at(c.Line, "%s is a user of %s, which is not the system account", c.SystemCredentials, account)
+	}
+}
+
+// account is the name that nodes have for an account of the file.
+func (f *File) account(name string) string { return cmp.Or(f.accounts[name], name) }
+
+// Server is what the nodes run, with a path that does not depend on the working directory.
+func (f *File) Server() string { return f.server(f.Cluster.Server) }
+
+func (f *File) server(name string) string {
+	if strings.ContainsAny(name, "/"+string(filepath.Separator)) {
+		return f.path(name)
+	}
+	return name
+}
+
+// kindOf is the program that a name of a server stands for.
+func kindOf(server string) cluster.Kind {
+	if kind, _, err := program.Parse(server); err == nil {
+		return kind
+	}
+	return cluster.NATSServer
+}
+
+// checkServer refuses a name that is no release, no commit and no path.
+func (f *File) checkServer(p *Problems, line int, name string) {
+	_, _, unknown := program.Parse(name)
+	_, _, noRelease := program.Parse(string(cluster.NATSServer) + "@" + name)
+	_, noPath := os.Stat(f.server(name))
+	if name != "" && unknown != nil && noRelease != nil && noPath != nil && !matches(`^[0-9a-f]{7,40}$`, name) {
+		p.at(line, "the server %q is neither a release such as %s, nor a commit, nor a program or a folder that exists",
+			name, program.LatestServer)
+	}
+}
+
+// configFile is the path of a configuration that a step reloads.
+type configFile string
+
+// readReloads replaces each configFile by its settings.
+func (f *File) readReloads(p *Problems) {
+	for _, x := range f.Faults {
+		for key, value := range x.args {
+			if path, ok := value.(configFile); ok {
+				x.args[key] = cmp.Or(f.readNodeConfig(p, node{Line: x.Line, Config: string(path)}), plan.Unconfigured()).Settings
+			}
+		}
+	}
+}

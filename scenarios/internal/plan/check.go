@@ -1,0 +1,289 @@
+package plan
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// maxReplicas is the limit of nats-server.
+const maxReplicas = 5
+
+// Part is a key of a plan.
+type Part string
+
+// Parts that can have mistakes.
+const (
+	InName      Part = "name"
+	InTopology  Part = "topology"
+	InObjects   Part = "objects"
+	InWorkloads Part = "workloads"
+	InSteps     Part = "steps"
+	InRandom    Part = "random"
+	InChecks    Part = "checks"
+)
+
+// Mistake is one reason why a plan cannot run.
+type Mistake struct {
+	Part  Part
+	Index int // in the part, if that is a list
+	Err   error
+}
+
+// Mistakes has one line for each mistake: "steps[2]: ...".
+type Mistakes []Mistake
+
+func (ms Mistakes) Error() string {
+	var lines []string
+	for _, m := range ms {
+		where := string(m.Part)
+		if m.Part == InObjects || m.Part == InWorkloads || m.Part == InSteps {
+			where += fmt.Sprintf("[%d]", m.Index)
+		}
+		lines = append(lines, fmt.Sprintf("%s: %v", where, m.Err))
+	}
+	return strings.Join(lines, "\n")
+}
+
+// add takes nil, and joined errors. Those of workloads and steps know their own index.
+func (ms *Mistakes) add(part Part, index int, err error) {
+	var ofLoad *load.Error
+	var ofStep *engine.StepError
+	switch joined, ok := err.(interface{ Unwrap() []error }); { //nolint:errorlint // only the outermost one
+	case err == nil:
+	case ok:
+		for _, one := range joined.Unwrap() {
+			ms.add(part, index, one)
+		}
+	case errors.As(err, &ofLoad):
+		*ms = append(*ms, Mistake{InWorkloads, ofLoad.Index, err})
+	case errors.As(err, &ofStep):
+		*ms = append(*ms, Mistake{InSteps, ofStep.Index, ofStep.Err})
+	default:
+		*ms = append(*ms, Mistake{part, index, err})
+	}
+}
+
+func (ms Mistakes) err() error {
+	if len(ms) == 0 {
+		return nil
+	}
+	return ms
+}
+
+// validName keeps a bundle inside its folder.
+var validName = regexp.MustCompile(`^[^./\\][^/\\]*$`)
+
+// Check returns why the plan cannot run, as [Mistakes] unless it is incomplete. It starts nothing.
+func (p Plan) Check() error {
+	if len(p.Withheld) > 0 {
+		return fmt.Errorf("the plan was printed without %s: run the file or the scenario that it was printed from",
+			strings.Join(p.Withheld, ", "))
+	}
+	var ms Mistakes
+	if !validName.MatchString(p.Name) {
+		ms.add(InName, 0, fmt.Errorf("%q cannot name the folder of a report", p.Name))
+	}
+	if err := p.checkTopology(); err != nil {
+		return append(ms, Mistake{InTopology, 0, err}) // all else depends on it
+	}
+	for i, s := range p.Workloads {
+		ms.add(InWorkloads, i, p.checkAccount(s.Account))
+	}
+	if len(p.Workloads) == 0 {
+		ms.add(InWorkloads, 0, errors.New("the plan has no workload, so nothing would be judged"))
+	}
+	loads, err := p.loads(p.ServerKind())
+	ms.add(InWorkloads, 0, err)
+	for i, l := range loads {
+		for _, name := range l.Accounts {
+			ms.add(InWorkloads, i, p.checkAccount(name))
+		}
+	}
+	objects := p.targets(loads)
+	for i := range p.Objects {
+		ms.add(InObjects, i, p.checkObject(i, objects))
+	}
+	if len(ms) > 0 {
+		return ms // steps aim at streams
+	}
+	p.Steps = p.aimed(objects)
+	p.checkSteps(&ms, objects)
+	if p.Random != nil {
+		ms.add(InRandom, 0, p.checkRandom(loads))
+	}
+	ms.add(InChecks, 0, p.promises().Check())
+	return ms.err()
+}
+
+func (p Plan) checkTopology() error {
+	top := cluster.Spec{Topology: p.Topology}.Layout()
+	if err := cmp.Or(top.Check(), p.Layout().Check()); err != nil {
+		return err
+	}
+	for _, c := range top.Clusters {
+		if len(c.Members()) == 0 {
+			return fmt.Errorf("%s has only spare nodes", cmp.Or(c.Name, "the cluster"))
+		}
+	}
+	for _, c := range p.configs() {
+		if err := checkConfined(c.Settings); err != nil {
+			return err
+		}
+	}
+	kind := cmp.Or(p.ServerKind(), cluster.NATSServer)
+	if least := kind.Server().MinNodes(); len(top.Members()) < least {
+		return fmt.Errorf("%s needs %d nodes or more", kind, least)
+	}
+	return launch.Supports(kind, top)
+}
+
+// checkConfined refuses settings that would lead out of the test. Only a plan that was written by hand
+// can have them: [natsconf.Read] removes them.
+func checkConfined(settings cluster.Settings) error {
+	confined, _ := natsconf.Confine(settings, "")
+	for _, key := range slices.Sorted(maps.Keys(settings)) {
+		kept, ok := confined.Settings[strings.ToLower(key)]
+		word, _ := kept.(string)
+		block, _ := settings[key].(cluster.Settings)
+		keptBlock, _ := kept.(cluster.Settings)
+		asks := strings.HasSuffix(strings.ToLower(key), "resolver") && word != "" && word != "MEMORY"
+		if !ok || asks || len(block) != len(keptBlock) {
+			return fmt.Errorf("the setting %s has addresses or paths, which the test chooses: remove them", key)
+		}
+	}
+	return nil
+}
+
+// checkAccount returns why test clients cannot work in an account.
+func (p Plan) checkAccount(name string) error {
+	known := []string{p.account()}
+	for _, c := range p.configs() {
+		accounts, _ := c.Settings["accounts"].(cluster.Settings)
+		known = slices.AppendSeq(slices.AppendSeq(known, maps.Keys(accounts)), maps.Keys(c.Logins))
+	}
+	switch {
+	case name == "" || slices.Contains(known, name):
+		return nil
+	case p.Config != nil && p.Config.Credentials != "":
+		return fmt.Errorf("there are no credentials for the account %s: add them to cluster.accounts", name)
+	}
+	return unknown("account", name, known)
+}
+
+// unknown is such as `there is no stream ORDER; did you mean "ORDERS"?`.
+func unknown(what, name string, known []string) error {
+	known = distinct(known)
+	for _, other := range known { // Similar takes names in lower case
+		if len(spelling.Similar(name, []string{strings.ToLower(other)})) > 0 {
+			return fmt.Errorf("there is no %s %s; did you mean %q?", what, name, other)
+		}
+	}
+	if len(known) == 0 {
+		return fmt.Errorf("there is no %s %s, nor any other", what, name)
+	}
+	return fmt.Errorf("there is no %s %s; use %s", what, name, strings.Join(known, ", "))
+}
+
+func (p Plan) checkObject(i int, objects []planner.Object) error {
+	o, top := p.Objects[i], p.Layout()
+	site, ok := top.Site(o.Cluster)
+	_, size := home(top, o.Cluster)
+	switch {
+	case (o.StreamConfig == nil) == (o.ConsumerConfig == nil):
+		return errors.New("it needs the configuration of either a stream or a consumer")
+	case o.Cluster != "" && !ok:
+		var names []string
+		for _, c := range top.Clusters {
+			names = append(names, c.Name)
+		}
+		return unknown("cluster", o.Cluster, names)
+	case o.Cluster != "" && !site.HasJetStream():
+		return fmt.Errorf("%s has no JetStream: give the leaf a domain", o.Cluster)
+	case o.Replicas > maxReplicas:
+		return fmt.Errorf("%s has %d replicas, and nats-server takes up to %d", o.Stream, o.Replicas, maxReplicas)
+	case o.Replicas > size:
+		return fmt.Errorf("%s has %d replicas, and the cluster %d nodes: change 'size'", o.Stream, o.Replicas, size)
+	case slices.ContainsFunc(p.Objects[:i], func(x workload.Object) bool { return p.identity(x) == p.identity(o) }):
+		return fmt.Errorf("%s is there twice", nameOf(o))
+	case o.ConsumerConfig != nil:
+		return cmp.Or(p.checkAccount(o.Account), checkStream(faults.Target{Stream: o.Stream, Account: o.Account}, objects))
+	}
+	return p.checkAccount(o.Account)
+}
+
+// identity is the same for two objects that cannot both exist.
+func (p Plan) identity(o workload.Object) [3]string {
+	domain, _ := home(p.Layout(), o.Cluster)
+	return [3]string{cmp.Or(o.Account, p.account()), domain, nameOf(o)}
+}
+
+// nameOf is STREAM or STREAM/consumer.
+func nameOf(o workload.Object) string {
+	if c := o.ConsumerConfig; c != nil {
+		return o.Stream + "/" + c.Durable
+	}
+	return o.Stream
+}
+
+func checkStream(t faults.Target, objects []planner.Object) error {
+	if len(matching(t, objects)) > 0 {
+		return nil
+	}
+	var names []string
+	for _, o := range objects {
+		if o.Stream == t.Stream && o.Consumer == "" {
+			return fmt.Errorf("the stream is not there: it is %v", o.Target)
+		}
+		if o.Consumer == "" {
+			names = append(names, o.Stream)
+		}
+	}
+	return unknown("stream", t.Stream, names)
+}
+
+func (p Plan) checkRandom(loads load.Set) error {
+	if p.Random.For <= 0 {
+		return errors.New("random faults need a time in 'for', such as 2m")
+	}
+	for _, verb := range p.Random.verbs() {
+		if err := p.checkRequired(engine.StepSpec{Verb: verb}); err != nil {
+			return err
+		}
+	}
+	return p.space(p.ServerKind(), loads).Check()
+}
+
+// Playable returns the [Mistakes] of a plan on a backend: the steps that it cannot play. advise says
+// which backend has all of the capabilities.
+func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]cluster.Capability) string) error {
+	var ms Mistakes
+	for i, s := range p.possible() {
+		part := InSteps
+		if i >= len(p.Steps) {
+			part = InRandom
+		}
+		if why := have.Missing(needs(s)...); why != "" {
+			advice := advise(needs(s))
+			if have.Missing(cluster.CapAddresses) == why {
+				advice += ", or set 'keep_address: true'"
+			}
+			ms.add(part, i, fmt.Errorf("the backend %s cannot play %s: %s; %s", backend, s.Verb, why, advice))
+		}
+	}
+	return ms.err()
+}

@@ -1,0 +1,119 @@
+package plan
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
+)
+
+// density is the share of the usual operations that claims demand: users may choose low rates.
+const density = 0.1
+
+// Window is the time of the steps, and the time after them in which clients recover.
+func Window() check.Window { return engine.Window(firstMark, lastMark) }
+
+func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
+	loads, _ := p.loads(r.Plan.Kind) // the steps report it
+	if p.App != nil {
+		cs = p.App().Claims(r)
+	}
+	var written []string
+	for _, l := range loads {
+		if l.Do == load.Publish && !slices.Contains(written, l.To) {
+			written = append(written, l.To)
+			cs = append(cs, p.writesGoOn(l.To))
+		}
+	}
+	cs = append(append(cs, p.recovers(r)), p.dataClaims(r, loads)...)
+	if len(p.actions()) > 0 {
+		cs = append(cs, engine.FaultsInForce(r))
+	}
+	return Numbered(append(cs, p.enoughTraffic(loads)))
+}
+
+// DataClaims are about what the cluster stores and delivers, whatever the faults were.
+func (p Plan) DataClaims(r *engine.Run) []reports.Claim {
+	loads, _ := p.loads(r.Plan.Kind) // the steps report it
+	return Numbered(p.dataClaims(r, loads))
+}
+
+func (p Plan) dataClaims(r *engine.Run, loads load.Set) []reports.Claim {
+	cs := p.promises().Claims(r, loads.Claims(r))
+	for _, note := range p.LeftOut {
+		r.NotExamined("A part of your configuration: " + strings.TrimSuffix(note, ".") + ".")
+	}
+	return cs
+}
+
+// ReadBack lists the streams and buckets whose content test clients compare with what they wrote.
+func (p Plan) ReadBack() []string {
+	loads, _ := p.loads(p.ServerKind()) // Check reports it
+	return readBack(loads)
+}
+
+func readBack(loads load.Set) (targets []string) {
+	for _, l := range loads {
+		if l.ReadBack && !slices.Contains(targets, l.To) {
+			targets = append(targets, l.To)
+		}
+	}
+	return targets
+}
+
+func (p Plan) writesGoOn(stream string) reports.Claim {
+	return engine.Claim("write-gap", fmt.Sprintf("Writes to %s go on: the longest time without an "+
+		"acknowledged publish is below %v.", stream, p.writeGap()),
+		check.Availability{Window: Window(), Kinds: []string{string(history.Publish)}, Targets: []string{stream},
+			MaxGapSeconds: p.writeGap().Seconds(), MinOK: 10})
+}
+
+func (p Plan) recovers(r *engine.Run) reports.Claim {
+	var c check.Converged
+	_ = json.Unmarshal(engine.Converged(r).Spec.Params, &c) // they were written from one
+	c.MaxSeconds = p.recovery().Seconds()
+	return engine.Claim("recovery", fmt.Sprintf("After each fault all nodes are healthy and all replicas agree within %v.",
+		p.recovery()), c)
+}
+
+// enoughTraffic demands operations in each part of the run that the plan has.
+func (p Plan) enoughTraffic(loads load.Set) reports.Claim {
+	want := check.Preconditions{Drained: readBack(loads)}
+	if !continuous(loads) {
+		return engine.EnoughTraffic(want)
+	}
+	if want.MinOps = 100; len(p.actions()) > 0 && !p.FaultsFirst {
+		want.MinBefore, want.MinAfter = 50, 20
+		if slices.ContainsFunc(p.actions(), lasts) {
+			want.MinDuring = 10
+		}
+	}
+	return engine.EnoughTraffic(want)
+}
+
+// lasts reports whether a step is in force for a time.
+func lasts(s engine.StepSpec) bool {
+	d, _ := faults.Lookup(s.Verb)
+	return !d.Has(faults.Instant)
+}
+
+// Numbered tells claims with the same id apart, as for two streams. All demand as much traffic as
+// users may choose.
+func Numbered(cs []reports.Claim) []reports.Claim {
+	seen := map[string]int{}
+	for i := range cs {
+		cs[i].Spec = cs[i].Spec.Sparser(density)
+		id := cs[i].ID
+		if seen[id]++; seen[id] > 1 {
+			cs[i].ID = fmt.Sprintf("%s-%d", id, seen[id])
+		}
+	}
+	return cs
+}

@@ -1,0 +1,135 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"reflect"
+	"strings"
+
+	"github.com/unibus/unibus/docker"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/process"
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/cluster/simulation/inside"
+)
+
+// RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
+// server unless it is "". Mistakes in an experiment are an [*experiment.Problems].
+func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error {
+	content, _ := os.ReadFile(path) // experiment.Read reports it
+	var head struct {
+		Format string          `json:"format"`
+		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
+	}
+	err := json.Unmarshal(content, &head)
+	if err != nil && strings.HasSuffix(path, ".json") && len(content) > 0 {
+		return fmt.Errorf("%s is not one value of JSON: %w", path, err)
+	}
+	switch {
+	case head.Format != "":
+	case head.Plan != nil:
+		content = head.Plan
+	default:
+		return runYAML(ctx, o, out, path)
+	}
+	p, err := plan.Parse(content)
+	if err != nil {
+		return fmt.Errorf("%s: %w", path, err)
+	}
+	p.Source = path
+	_, err = RunPlan(ctx, o, out, p)
+	if errors.As(err, new(plan.Mistakes)) {
+		return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
+	}
+	return err
+}
+
+func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error {
+	f, err := experiment.Read(path)
+	if err != nil {
+		return err
+	}
+	_, err = runPlan(ctx, o, out, f.Plan(), f.Notes())
+	if errors.Is(err, plan.ErrApplication) {
+		return &experiment.Problems{File: path, List: []experiment.Problem{{Line: f.App.Line, Text: err.Error()}}}
+	}
+	return f.Locate(err)
+}
+
+// RunPlan is [RunFile] for a plan, and also returns its proof.
+func RunPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan) ([]reports.Proof, error) {
+	return runPlan(ctx, o, out, p, p.LeftOut)
+}
+
+func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes []string) ([]reports.Proof, error) {
+	own := *o
+	p, err := withServer(p, cmp.Or(o.SUT, p.Server, string(engine.DefaultKind)))
+	if err := cmp.Or(err, p.Check()); err != nil {
+		return nil, err
+	}
+	if !own.Seeded && p.Seed != nil {
+		own.Seed, own.Seeded = *p.Seed, true
+	}
+	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
+	if command, sut := x.Scenario.Command, o.SUT; command != nil && sut != "" {
+		x.Scenario.Command = func(set engine.Settings) string { return command(set) + " --sut " + sut }
+	}
+	if x.File, x.Files, err = p.Packed(); err != nil && (o.Backend == inside.Name || p.App == nil) {
+		return nil, err
+	}
+	proofs, err := runExperiment(ctx, &own, out, x)
+	o.Seed, o.Seeded = own.Seed, own.Seeded
+	return proofs, err
+}
+
+// withServer returns the plan for a server, which may be another one than its own.
+func withServer(p plan.Plan, server string) (plan.Plan, error) {
+	if server == p.Server {
+		return p, nil
+	}
+	if p.Server, p.Kind = server, kindOf(server); p.Kind == cluster.NATSServer {
+		p.Mutant = ""
+		return p, nil
+	}
+	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.Unconfigured()) {
+		return p, fmt.Errorf("--sut: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
+	}
+	p.Config = nil
+	return p, nil
+}
+
+// kindOf is the program that a name of a server stands for.
+func kindOf(server string) cluster.Kind {
+	if kind, _, err := program.Parse(server); err == nil {
+		return kind
+	}
+	return cluster.NATSServer
+}
+
+// playable returns the steps of an experiment that a backend cannot play.
+func (x Experiment) playable(backend string) error {
+	if x.plan == nil {
+		return nil
+	}
+	return x.plan.Playable(backend, missingOn(backend), func(needs []cluster.Capability) string {
+		var able []string
+		for _, other := range []string{docker.Name, inside.Name, process.Name} {
+			if missingOn(other).Missing(needs...) == "" && (other != inside.Name || x.File != nil) {
+				able = append(able, other)
+			}
+		}
+		if len(able) == 0 {
+			return "no other backend can here"
+		}
+		return "use --backend " + strings.Join(able, " or ")
+	})
+}
