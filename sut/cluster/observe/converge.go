@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -238,13 +239,13 @@ func getStatus(ctx context.Context, url string) *status {
 // agreement compares the replicas of all nodes and returns the first difference.
 func agreement(vs []View, agreed map[string]bool) (current, identical bool, why string) {
 	copies := map[string][]*Stream{}
-	home, members := map[string]string{}, map[string]int{} // the cluster of each stream, and their sizes
+	home, members := map[string]string{}, map[string][]string{} // the cluster of each stream, and their nodes
 	for i := range vs {
 		if vs[i].Err != nil {
 			return false, false, silent(vs[i].Node, vs[i].Err)
 		}
 		if len(vs[i].site.Nodes) > 0 {
-			members[vs[i].site.Name]++
+			members[vs[i].site.Name] = append(members[vs[i].site.Name], string(vs[i].Node))
 		}
 		for j := range vs[i].Streams {
 			s := &vs[i].Streams[j]
@@ -267,10 +268,11 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 }
 
 // streamAgrees compares the copies of a stream. It has too many while it moves, and cannot have more
-// than its cluster has members; their number is 0 without a topology.
-func streamAgrees(target string, ss []*Stream, members int) (current, same bool, why string) {
+// than its cluster has members, which are not known without a topology. A stream that has no other node
+// to go to may still list one that was removed.
+func streamAgrees(target string, ss []*Stream, members []string) (current, same bool, why string) {
 	first := ss[0]
-	if r := min(first.Replicas, cmp.Or(members, first.Replicas)); r > 0 && len(ss) != r {
+	if r := min(first.Replicas, cmp.Or(len(members), first.Replicas)); r > 0 && len(ss) != r {
 		return false, false, fmt.Sprintf("%s: %d of %d copies exist", target, len(ss), r)
 	}
 	leaders := map[string]bool{}
@@ -283,7 +285,8 @@ func streamAgrees(target string, ss []*Stream, members int) (current, same bool,
 	var lag []string
 	for _, s := range ss {
 		for _, p := range s.Peers {
-			if !p.Current && p.Name != s.Leader && s.hasCurrentView() {
+			removed := len(ss) < first.Replicas && !slices.Contains(members, p.Name)
+			if !p.Current && !removed && p.Name != s.Leader && s.hasCurrentView() {
 				lag = append(lag, p.Name)
 			}
 		}
