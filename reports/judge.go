@@ -255,7 +255,7 @@ func whyNotPassed(p Proof, t tally) string {
 	_, folded := p.shown()
 	failed := explain(t.failed, "failed")
 	if errs := p.Evidence.Errors; len(errs) > 0 {
-		harness := "The harness failed: " + sentence(errs[0])
+		harness := p.blame(errs[0])
 		if p.gravity() == gravityCrash {
 			return joinSome(" ", failed, p.Stopped, harness, foldedText(folded))
 		}

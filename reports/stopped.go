@@ -75,3 +75,16 @@ func foldedText(ids []string) string {
 	return fmt.Sprintf("The early end left %s without a verdict: %s.", plural(len(ids), "claim"),
 		strings.Join(ids, ", "))
 }
+
+// refusedPrefix begins what package faults records for an operator action that the server refused.
+const refusedPrefix = "refused: "
+
+// blame is the sentence for an error of the run. A refused action is the plan's mistake, not the harness's.
+func (p Proof) blame(err string) string {
+	for _, f := range p.Faults {
+		if _, why, refused := strings.Cut(f.NotSeen, refusedPrefix); refused && f.Action && strings.Contains(err, why) {
+			return fmt.Sprintf("The step %s was refused: %s", f.Name[strings.Index(f.Name, " ")+1:], sentence(why))
+		}
+	}
+	return "The harness failed: " + sentence(err)
+}

@@ -101,15 +101,11 @@ func endsAction(e *history.Event) bool {
 	return e.Data[history.DataAction] != nil && (e.Stage == history.StageInForce || e.Stage == history.StageNotSeen)
 }
 
-// askedExits has the exit code of a server that a fault or an action ends by other means than SIGTERM and
-// SIGKILL.
-var askedExits = map[string]int{"lame-duck": 0, "upgrade": 0, "rollout": 0, "peer-remove": 0, "crash": exitKilled}
-
-// asked reports whether a step was ending the server in this way.
+// asked reports whether an operator made the server leave by other means than SIGTERM, and it did so cleanly.
 func (p *exitPlan) asked(x history.Exit) bool {
-	return slices.ContainsFunc(p.faults, func(f faultSpan) bool {
-		code, ends := askedExits[f.kind]
-		return ends && code == x.Code && slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+exitNotice
+	return x.Code == 0 && slices.ContainsFunc(p.faults, func(f faultSpan) bool {
+		return slices.Contains([]string{"lame-duck", "upgrade", "rollout", "peer-remove"}, f.kind) &&
+			slices.Contains(f.nodes, x.Node) && f.From <= x.At && x.At <= f.To+exitNotice
 	})
 }
 

@@ -7,6 +7,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -21,6 +22,9 @@ type Faults struct {
 	// Names are prefixes of the names of the faults that are judged; empty means all.
 	Names []string `json:"names,omitempty"`
 }
+
+// recoveryAfterFault is how long after a fault the cluster may fail to carry out an operator action.
+const recoveryAfterFault = int64(30 * time.Second)
 
 // Keys of a fault event's Data.
 const (
@@ -129,12 +133,12 @@ func (f *faultRun) excuse(all []*faultRun) string {
 		return ""
 	}
 	if missed.Data[history.DataNotDone] != nil {
-		return ": " + missed.Detail
+		return ": " + strings.TrimSuffix(missed.Detail, ".")
 	}
 	for _, other := range all {
 		if !other.action && other.inForce != nil && other.inForce.At < missed.At &&
-			(other.healing == nil || other.healing.At > missed.At) {
-			return fmt.Sprintf(" while %s was in force: %s", other.name, missed.Detail)
+			(other.healing == nil || other.healing.At+recoveryAfterFault > missed.At) {
+			return fmt.Sprintf(" during %s, or soon after it: %s", other.name, missed.Detail)
 		}
 	}
 	return ""
