@@ -62,6 +62,7 @@ type console struct {
 	cluster cluster.Cluster
 	conns   map[Login]Conn
 	last    Observation // of the latest probe
+	misses  int         // requests in a row that failed
 }
 
 type probeFunc func(ctx context.Context) (Observation, error)
@@ -175,9 +176,12 @@ func (c *console) api(method string, body, answer any) request {
 // ask makes one attempt. After an error that may pass, the next attempt goes to another node.
 func (c *console) ask(ctx context.Context, r request) (err error) {
 	defer func() {
-		if err != nil && !errors.Is(err, ErrRefused) {
-			c.hangUp()
+		if err == nil || errors.Is(err, ErrRefused) {
+			c.misses = 0
+			return
 		}
+		c.misses++
+		c.hangUp()
 	}()
 	body, raw := r.body.([]byte)
 	if !raw && r.body != nil {

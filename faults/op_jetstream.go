@@ -72,7 +72,9 @@ func (c *console) kind() string {
 // info asks once about the target. An answer that is not the leader's is an error.
 func (c *console) info(ctx context.Context) (info, error) {
 	var i info
-	if err := c.ask(ctx, c.api(c.kind()+".INFO", nil, &i)); err != nil {
+	r := c.api(c.kind()+".INFO", nil, &i)
+	r.within = min(attemptBound, time.Duration(1+c.misses)*time.Second) // a new leader may drop a request
+	if err := c.ask(ctx, r); err != nil {
 		return i, err
 	}
 	if g := i.Cluster; g != nil && g.Leader == "" && (g.Name != "" || len(g.Replicas) > 0) {

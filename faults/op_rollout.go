@@ -54,7 +54,6 @@ func defineRollout() Definition {
 type rollout struct {
 	restarts
 	rolloutParams
-	addresses []string // "n3 at 192.0.2.7"
 }
 
 func (r *rollout) prepare(ctx context.Context) error {
@@ -78,21 +77,13 @@ func (r *rollout) perform(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := r.await(ctx, effectBound, r.probe); err != nil {
-		return err
-	}
-	if r.KeepAddress {
-		r.last.Detail += "; the nodes kept their addresses"
-	} else {
-		r.last.Detail += "; new addresses: " + strings.Join(r.addresses, ", ")
-	}
-	return nil
+	return r.await(ctx, effectBound, r.probe)
 }
 
 // replacePod leaves out the SIGTERM that follows the chart's preStop hook: nats-server ignores it in lame
 // duck mode.
 func (r *rollout) replacePod(ctx context.Context, n cluster.Node) error {
-	if err := stopWithin(ctx, n, lameDuckSignal(r.cluster), time.Duration(r.Grace)); err != nil {
+	if err := r.stop(ctx, n, lameDuckSignal(r.cluster), time.Duration(r.Grace)); err != nil {
 		return err
 	}
 	if pod, ok := n.(cluster.Relocatable); ok && !r.KeepAddress {
@@ -100,7 +91,9 @@ func (r *rollout) replacePod(ctx context.Context, n cluster.Node) error {
 		if err != nil {
 			return nodeError(n.ID(), "relocate", err)
 		}
-		r.addresses = append(r.addresses, fmt.Sprintf("%s at %s", n.ID(), address))
+		r.notes[n.ID()] += ", at the new address " + address
+	} else {
+		r.notes[n.ID()] += ", at its old address"
 	}
 	if err := r.start(ctx, n); err != nil {
 		return err

@@ -3,6 +3,7 @@ package faults
 import (
 	"context"
 	"errors"
+	"fmt"
 	"regexp"
 	"syscall"
 	"time"
@@ -39,7 +40,7 @@ func (u *upgrade) perform(ctx context.Context) error {
 		sig, grace = lameDuckSignal(u.cluster), lameDuckBound
 	}
 	for _, n := range u.nodes {
-		if err := stopWithin(ctx, n, sig, grace); err != nil {
+		if err := u.stop(ctx, n, sig, grace); err != nil {
 			return err
 		}
 		if err := u.start(ctx, n); err != nil {
@@ -60,6 +61,7 @@ type restarts struct {
 	build  cluster.Build
 	nodes  []cluster.Node
 	before map[cluster.NodeID]cluster.State
+	notes  map[cluster.NodeID]string // what else happened to each node
 }
 
 func newRestarts(c *console, to string) restarts {
@@ -67,7 +69,7 @@ func newRestarts(c *console, to string) restarts {
 	if to != "" {
 		c.requires.Builds = []string{to}
 	}
-	return restarts{console: c, to: to}
+	return restarts{console: c, to: to, notes: map[cluster.NodeID]string{}}
 }
 
 func (r *restarts) prepare(ctx context.Context) (err error) {
@@ -88,6 +90,17 @@ func (r *restarts) prepare(ctx context.Context) (err error) {
 		}
 	}
 	return nil
+}
+
+func (r *restarts) stop(ctx context.Context, n cluster.Node, sig syscall.Signal, grace time.Duration) error {
+	if err := stopWithin(ctx, n, sig, grace); err != nil {
+		return err
+	}
+	s, err := processState(ctx, n)
+	if s.ExitCode == exitKilled {
+		r.notes[n.ID()] += fmt.Sprintf(", the old process was killed after %v", grace)
+	}
+	return err
 }
 
 // start starts a stopped node with the new build.
@@ -115,6 +128,6 @@ func (r *restarts) probe(ctx context.Context) (Observation, error) {
 		}
 		wanted := release.FindStringSubmatch(r.build.Name())
 		return observed(now.Running && !sameProcess(r.before[id], now.State) && (wanted == nil || wanted[1] == v.Version),
-			"%s is %s with nats-server %s", id, describe(now.State), v.Version)
+			"%s runs nats-server %s as process %d%s", id, v.Version, now.PID, r.notes[id])
 	})
 }
