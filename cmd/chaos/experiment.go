@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,23 +15,23 @@ import (
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
-// notWithFile are the flags of 'chaos run' that only scenarios of the catalogue take.
-var notWithFile = []string{"previous", "shard", "run-id", "full", "sync", "for", "allow-quorum-loss", "only-faults"}
-
 // isFile reports whether an argument names a file, and not a scenario.
 func isFile(arg string) bool {
 	return slices.Contains([]string{".yaml", ".yml", ".json"}, filepath.Ext(arg))
 }
 
-// runFile runs the file of a command line.
-func runFile(cmd *cobra.Command, file string, f *runner.Options) error {
-	if at := slices.IndexFunc(notWithFile, cmd.Flags().Changed); at >= 0 {
-		return fmt.Errorf("--%s is for scenarios of the catalogue, and %s says all about its run", notWithFile[at], file)
+// fileArgument treats 'chaos run FILE' as 'chaos run -f FILE'.
+func fileArgument(cmd *cobra.Command, args []string, f *runner.Options) error {
+	switch {
+	case !slices.ContainsFunc(args, isFile):
+		return nil
+	case f.Scenarios != args[0] || cmd.Flags().Changed("file"):
+		return errors.New("a file runs alone: name one file, or scenarios of the catalogue")
+	case cmd.Flags().Changed("sut"):
+		return errors.New("--sut is for scenarios of the catalogue: --server replaces the server of a file")
 	}
-	if f.Scenarios = ""; !cmd.Flags().Changed("sut") {
-		f.SUT = ""
-	}
-	return runExperiment(cmd.Context(), file, f, cmd.OutOrStdout(), cmd.ErrOrStderr())
+	f.Scenarios = ""
+	return cmp.Or(cmd.Flags().Set("file", args[0]), cmd.ValidateFlagGroups())
 }
 
 // runExperiment runs an experiment, a plan or a finding in this process. It needs neither the source

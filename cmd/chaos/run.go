@@ -17,7 +17,7 @@ import (
 )
 
 func runCmd() *cobra.Command {
-	f, file := newOptions(), ""
+	f, file, server := newOptions(), "", ""
 	cmd := &cobra.Command{
 		Use: "run [SCENARIO... | FILE]", Short: "Run scenarios on fresh clusters and write their proofs",
 		ValidArgsFunction: completeScenarios,
@@ -35,28 +35,29 @@ A scenario is named by its own name or by its family, see 'chaos list'. Without 
 that are not nightly.
 
 A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan as --dry-run --json
-prints it, or a finding of 'chaos explore'. --sut replaces its server.`,
+prints it, or a finding of 'chaos explore'. --server replaces its server.`,
 		Example: `  chaos run
   chaos run node-kill --seed 7
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
   chaos run chaos.yaml                         test your own nats-server, see 'chaos init'
-  chaos run chaos.yaml --sut v2.15.3           the same with another release
+  chaos run chaos.yaml --server v2.15.3        the same with another release
   chaos run findings/stream-intact.json        try a simulated finding on containers
   chaos run random-faults --for 10m --seed 7
   chaos run random-faults --for 10m --seed 7 --dry-run
   chaos run --seed 7 --run-id nightly-42 --shard 2/4 --out part-2
   chaos run --sut /usr/bin/membershipd --out proofs`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			switch {
-			case file != "" && len(args) > 0:
+			switch err := fileArgument(cmd, args, f); {
+			case err != nil:
+				return err
+			case file != "" && f.Scenarios != "":
 				return errors.New("-f runs the experiment in a file, and no scenario")
 			case file != "":
-				return runFile(cmd, file, f)
-			case len(args) == 1 && isFile(args[0]):
-				return runFile(cmd, args[0], f)
-			case slices.ContainsFunc(args, isFile):
-				return errors.New("a file runs alone: name one file, or scenarios of the catalogue")
+				f.SUT = server
+				return runExperiment(cmd.Context(), file, f, cmd.OutOrStdout(), cmd.ErrOrStderr())
+			case server != "":
+				return errors.New("--server replaces the server of a file: for scenarios of the catalogue use --sut")
 			}
 			_, err := runner.Run(cmd.Context(), f, cmd.OutOrStdout())
 			return err
@@ -71,6 +72,11 @@ prints it, or a finding of 'chaos explore'. --sut replaces its server.`,
 		"print the plan of each chosen scenario for this seed, with targets and times, with --json one line each; nothing "+
 			"is run")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
+	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
+	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "for",
+		"allow-quorum-loss", "only-faults"} {
+		cmd.MarkFlagsMutuallyExclusive("file", other)
+	}
 	return cmd
 }
 

@@ -81,7 +81,7 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	}
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
 	if command, sut := x.Scenario.Command, o.SUT; command != nil && sut != "" {
-		x.Scenario.Command = func(set engine.Settings) string { return command(set) + " --sut " + sut }
+		x.Scenario.Command = func(set engine.Settings) string { return command(set) + " --server " + sut }
 	}
 	if x.File, x.Files, err = p.Packed(); err != nil && (o.Backend == inside.Name || p.App == nil) {
 		return nil, err
@@ -101,7 +101,7 @@ func withServer(p plan.Plan, server string) (plan.Plan, error) {
 		return p, nil
 	}
 	if p.Config != nil && !reflect.DeepEqual(p.Config, plan.Unconfigured()) {
-		return p, fmt.Errorf("--sut: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
+		return p, fmt.Errorf("--server: %s writes its own configuration, and cannot take that of the experiment", p.Kind)
 	}
 	p.Config = nil
 	return p, nil

@@ -171,7 +171,7 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 // were served.
 func steady(n int64, loads load.Set) engine.Step {
 	if !continuous(loads) {
-		return engine.Hold("the clients have finished", time.Second)
+		return engine.Hold("the clients go on", time.Second)
 	}
 	step := engine.MoreOpsWithin(n, steadyWithin)
 	wait := step.Do
@@ -184,10 +184,7 @@ func steady(n int64, loads load.Set) engine.Step {
 	return step
 }
 
-// continuous reports whether some clients begin operations until they are stopped.
+// continuous reports whether some clients write until they are stopped.
 func continuous(loads load.Set) bool {
-	return slices.ContainsFunc(loads, func(l load.Load) bool {
-		d, _ := load.Lookup(l.Do)
-		return l.Do != load.Fill && !d.Has(load.Reads)
-	})
+	return slices.ContainsFunc(loads, func(l load.Load) bool { return l.Writes != "" })
 }
