@@ -138,6 +138,8 @@ func (c Preconditions) dropAfter(h *history.History, _ *rand.Rand) string {
 	for _, f := range faultRuns(h) {
 		if f.healed != nil {
 			end = max(end, f.healed.At)
+		} else if f.action && f.inForce != nil {
+			end = max(end, f.inForce.At)
 		}
 	}
 	n := changeAll(&h.Ops, func(op *history.Op) bool { return acked(op, "") && op.Complete >= end }, timeOut)
