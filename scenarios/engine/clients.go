@@ -57,7 +57,7 @@ func (s Step) withClients(ws []workload.Workload) Step {
 		s.Clients, s.accounts = append(s.Clients, w), append(s.accounts, scope.Account)
 		switch w := w.(type) {
 		case *workload.Streams:
-			args.Publishers = append(args.Publishers, w.Target)
+			args.Publishers = append(args.Publishers, cmp.Or(w.Target, "ORDERS"))
 		case *workload.Objects:
 			for _, o := range w.List {
 				args.Objects = append(args.Objects, object(o))
