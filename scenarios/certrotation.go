@@ -47,13 +47,13 @@ func certRotation() engine.Scenario {
 			steps = append(steps, engine.Do("connect with certificates of the old authorities",
 				c.Connect("old-late", certs.OldAuthority)),
 				engine.Do("connect with certificates of the new authorities", c.Connect("new-late", certs.NewAuthority)))
-			if p.Kind == cluster.Membershipd {
+			if p.Server().Promises(cluster.ReloadsCertificates) {
 				for _, f := range certs.InvalidFiles {
 					steps = append(steps, engine.Do("install "+f.Name, c.InstallInvalid(f)))
 				}
 			}
 			steps = append(steps, engine.Mark("rotated"))
-			for _, id := range engine.AllNodes() {
+			for _, id := range p.Nodes() {
 				steps = append(steps, engine.Do("restart "+string(id), func(ctx context.Context, r *engine.Run) error {
 					return r.RestartNode(ctx, id)
 				}), engine.Converge(fmt.Sprintf("after the restart of %s", id)))
@@ -74,7 +74,7 @@ func rotationClaims(r *engine.Run) []reports.Claim {
 			withCerts++
 		}
 	}
-	each := len(certs.Listeners) * len(engine.AllNodes())
+	each := len(certs.Listeners) * len(r.Plan.Nodes())
 	asWanted, asBefore := [][2]string{{"shown", "wanted"}}, [][2]string{{"shown", "before"}}
 	accepted := func(name string, n float64) check.Measured {
 		return check.Measured{Names: []string{name}, Min: each, Nodes: 3, Bounds: []check.Bound{check.Exactly("accepted", n)}}
@@ -115,7 +115,7 @@ func rotationClaims(r *engine.Run) []reports.Claim {
 			"No client loses its connection while nodes use new files.",
 			check.Connections{Window: engine.Window(round.Name, round.Name+"-end"), MinClients: traffic.Publishers}))
 	}
-	if r.Plan.Kind == cluster.Membershipd {
+	if r.Plan.Server().Promises(cluster.ReloadsCertificates) {
 		reported := []check.Bound{check.Exactly("reported", 1)}
 		cs = append(cs,
 			engine.Claim("invalid-files-refused", "A node does not use invalid files (a wrong key, an expired certificate, "+

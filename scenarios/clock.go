@@ -142,7 +142,7 @@ func startAged(w *workload.Aging) []engine.Step {
 // afterClock waits after a clock was corrected. On plain nats-server the replicas may stay
 // different, and that is for the claims.
 func afterClock(p *engine.Plan) engine.Step {
-	if p.Kind == cluster.Membershipd {
+	if p.Server().Promises(cluster.GuardsClock) {
 		return engine.Converge("after the clock was corrected")
 	}
 	return engine.Settle("after the clock was corrected", settleTimeout)

@@ -167,7 +167,7 @@ func wipeNode(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
 // wipeAll returns the cluster to its state before the first start.
 func wipeAll() engine.Step {
 	return engine.Do("kill all nodes and wipe all disks", func(ctx context.Context, r *engine.Run) error {
-		for _, id := range engine.AllNodes() {
+		for _, id := range r.Plan.Nodes() {
 			if err := r.StopNode(ctx, id, syscall.SIGKILL); err != nil {
 				return err
 			}

@@ -32,7 +32,7 @@ const (
 // is then lost.
 func moveCopies() engine.Step {
 	return engine.Do("make the third node the leader of the copies", func(ctx context.Context, r *engine.Run) error {
-		third := engine.Others(r.Chosen["origins"][0], r.Chosen["copies"][0])[0]
+		third := r.Plan.Others(r.Chosen["origins"][0], r.Chosen["copies"][0])[0]
 		for _, stream := range []string{bucketMirror, mirrorStream, salesStream} {
 			if err := r.Env.LeadFrom(ctx, stream, third, copiesMoved); err != nil {
 				return engine.ClusterFailed(err)

@@ -34,11 +34,11 @@ func starts() engine.Scenario {
 		Name: startsName, Family: startsName, Seconds: 45, Nightly: true, HealthHz: failoverHz, Exact: true,
 		Doc:   "a cluster starts, then each node restarts twice under light traffic: no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		Steps: func(*engine.Plan) []engine.Step {
-			steps := []engine.Step{engine.Start(0, engine.AllNodes()...), waitMetaLeader(),
+		Steps: func(p *engine.Plan) []engine.Step {
+			steps := []engine.Step{engine.Start(0, p.Nodes()...), waitMetaLeader(),
 				engine.ConvergeFromNow("start after the election"), engine.StartLoad(traffic.Orders())}
 			for range restartsEach {
-				for _, id := range engine.AllNodes() {
+				for _, id := range p.Nodes() {
 					steps = append(steps, engine.Do("restart "+string(id), func(ctx context.Context, r *engine.Run) error {
 						return r.RestartNode(ctx, id)
 					}), engine.Converge("after the restart of "+string(id)))
@@ -69,10 +69,10 @@ func failover() engine.Scenario {
 		Doc: "the leader of the orders is killed three times under light traffic: no acknowledged message is lost, and " +
 			"writes go on",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		Steps: func(*engine.Plan) []engine.Step {
+		Steps: func(p *engine.Plan) []engine.Step {
 			orders := traffic.Orders()
 			orders.Publishers = 3
-			steps := []engine.Step{engine.Start(0, engine.AllNodes()...), engine.Converge("first start"),
+			steps := []engine.Step{engine.Start(0, p.Nodes()...), engine.Converge("first start"),
 				engine.StartLoad(orders), engine.MoreOps(traffic.OpsBetween), engine.Mark("kills")}
 			for i := range failoverKills {
 				name := killName(i)

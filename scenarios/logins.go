@@ -29,7 +29,7 @@ func authColdStart() engine.Scenario {
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
 			alone = p.ShuffledNodes()
-			users, all := &access.Logins{}, engine.AllNodes()
+			users, all := &access.Logins{}, p.Nodes()
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"), engine.StartLoad(users),
 				logIn(users, all...)}
 			for i, sig := range []syscall.Signal{syscall.SIGKILL, syscall.SIGTERM, syscall.SIGKILL} {
@@ -39,7 +39,7 @@ func authColdStart() engine.Scenario {
 						return engine.ClusterFailed(users.Change(ctx))
 					}),
 					engine.StopAll(sig), engine.Mark(mark), engine.Start(0, id), logIn(users, id), engine.Hold("alone", aloneFor),
-					logIn(users, id), engine.Mark(mark+"-end"), engine.Start(0, engine.Others(id)...), logIn(users, all...),
+					logIn(users, id), engine.Mark(mark+"-end"), engine.Start(0, p.Others(id)...), logIn(users, all...),
 					engine.Converge(fmt.Sprintf("after %s was alone", id)), logIn(users, all...))
 			}
 			return append(steps, acl.WaitConfirmed(users), engine.Mark("confirmed"), logIn(users, all...), engine.PauseLoad(),

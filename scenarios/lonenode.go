@@ -39,7 +39,7 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 			"it is never ready and acknowledges no write", id),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
-			peers = engine.Others(id)
+			peers = p.Others(id)
 			p.Rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
 			second, third := peers[0], peers[1]
 			settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
@@ -135,7 +135,7 @@ func LoneLeader() engine.Scenario {
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var reason []string
-			if r.Plan.Kind == cluster.Membershipd {
+			if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
 				reason = noQuorum
 			}
 			left := engine.Window("left", "left-end")

@@ -63,12 +63,12 @@ func killName(i int) string { return fmt.Sprintf("kill-%d", i+1) }
 // survivorsInRotation claims that load balancers keep the other nodes while one is down, also
 // during elections.
 func survivorsInRotation(r *engine.Run) (cs []reports.Claim) {
-	if r.Plan.Kind != cluster.Membershipd {
+	if !r.Plan.Server().Promises(cluster.ServesDuringElections) {
 		return nil
 	}
 	for i := range patientKills {
 		name := killName(i)
-		survivors := cluster.Names(engine.Others(r.Chosen[name]...))
+		survivors := cluster.Names(r.Plan.Others(r.Chosen[name]...))
 		cs = append(cs, engine.Claim("in-rotation-"+name,
 			"While one node is down load balancers may use the others, also during elections.",
 			check.HealthCheck{Probe: "traffic", Nodes: survivors, Window: engine.Window(name, name+"-end"),

@@ -30,14 +30,14 @@ const (
 	all
 )
 
-func (m minority) nodes(selected []cluster.NodeID) []cluster.NodeID {
+func (m minority) nodes(p *engine.Plan, selected []cluster.NodeID) []cluster.NodeID {
 	switch m {
 	case victims:
 		return selected
 	case others:
-		return engine.Others(selected...)
+		return p.Others(selected...)
 	case all:
-		return engine.AllNodes()
+		return p.Nodes()
 	case none:
 	}
 	return nil
@@ -120,7 +120,7 @@ func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	if p.minority == none {
 		return cs
 	}
-	nodes := cluster.Names(p.minority.nodes(r.Chosen[p.name]))
+	nodes := cluster.Names(p.minority.nodes(r.Plan, r.Chosen[p.name]))
 	return append(cs,
 		neverReady(p.name+"-minority-not-ready", "A node without a quorum is not ready, from 5 s on.",
 			check.HealthCheck{Nodes: nodes, Window: p.window(), GraceSeconds: quorumGrace}),

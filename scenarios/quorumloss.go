@@ -62,9 +62,9 @@ func losePair(n int, pair [2]cluster.NodeID) []engine.Step {
 
 func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Claim {
 	lost := engine.Window(lostMark(n), firstMark(n))
-	survivor := string(engine.Others(pair[:]...)[0])
+	survivor := string(r.Plan.Others(pair[:]...)[0])
 	var reason []string
-	if r.Plan.Kind == cluster.Membershipd {
+	if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
 		reason = noQuorum
 	}
 	return []reports.Claim{

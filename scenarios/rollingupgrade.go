@@ -29,7 +29,7 @@ func rollingUpgrade(plain bool) engine.Scenario {
 	s.Steps = func(p *engine.Plan) []engine.Step {
 		u := &upgrade.Rolling{}
 		steps := append([]engine.Step{engine.Mark("upgrade")}, u.Restart(restartedOnly, false)...)
-		for i := range engine.AllNodes() {
+		for i := range p.Nodes() {
 			steps = append(steps, u.Restart(fmt.Sprintf("%s%d", upgrade.Upgraded, i+1), true)...)
 			steps = append(steps, engine.Hold("both builds in the cluster", upgrade.MixedFor),
 				engine.MoreOps(traffic.OpsBetween))

@@ -117,10 +117,7 @@ func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *s
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close(context.WithoutCancel(ctx))) }()
-	want := observe.Want{}
-	if spec.Build.Kind == cluster.Membershipd {
-		want = observe.Want{Buckets: 6, Replicas: 3}
-	}
+	want := observe.Want{Buckets: spec.Build.Kind.Server().Buckets(), Replicas: 3}
 	for _, n := range c.Nodes() {
 		if err := n.Start(ctx); err != nil {
 			return err

@@ -56,7 +56,7 @@ type Round struct {
 // Rounds never let a node show a certificate that another one does not trust. Plain nats-server
 // only reads its files when it is told to.
 func Rounds(kind cluster.Kind) []Round {
-	plain := kind != cluster.Membershipd
+	plain := !kind.Server().Promises(cluster.ReloadsCertificates)
 	return []Round{
 		{"certs-sighup", true, true, OldAuthority, []int{OldAuthority}},
 		{"certs-noticed", plain, true, OldAuthority, []int{OldAuthority}},

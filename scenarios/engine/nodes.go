@@ -24,12 +24,6 @@ const (
 	signalExitCode = 128             // exit codes of processes that a signal ended are higher
 )
 
-// AllNodes lists the nodes of a cluster of the usual size.
-func AllNodes() []cluster.NodeID { return []cluster.NodeID{"n1", "n2", "n3"} }
-
-// Others lists all nodes but these.
-func Others(ids ...cluster.NodeID) []cluster.NodeID { return except(AllNodes(), ids) }
-
 // JoinIDs is a list of nodes for names and texts.
 func JoinIDs(ids []cluster.NodeID) string { return strings.Join(cluster.Names(ids), ", ") }
 

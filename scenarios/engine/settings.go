@@ -56,7 +56,7 @@ func (set Settings) Command(scenario string) string {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
 		sut, full, simulated = " --sut ", " --full", " --backend simulation"
 	}
-	if name := set.Build.Name(); name != string(cluster.Membershipd) {
+	if name := set.Build.Name(); name != string(DefaultKind) {
 		c += sut + name
 	}
 	if set.Full {

@@ -9,8 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// SecondSite lists the nodes at the second site of a scenario that has one. AllNodes are the first
-// site.
+// SecondSite lists the nodes at the second site of a scenario that has one. [Plan.Nodes] are the
+// first site.
 func SecondSite() []cluster.NodeID { return []cluster.NodeID{"n4", "n5", "n6"} }
 
 // NewUserKey creates the nkey of a user for a program that needs its seed, such as another node.

@@ -34,12 +34,12 @@ func PriorityGroups() engine.Scenario {
 		Doc: "each node is killed while one consumer pins a client and clients of another one help when much is pending: " +
 			"only the right clients get messages, and none is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
-		Steps: func(*engine.Plan) []engine.Step {
+		Steps: func(p *engine.Plan) []engine.Step {
 			tasks := &workload.WorkQueue{Target: tasksStream, Rate: taskRate, Consumers: consumers,
 				Priorities: map[string]workload.Priority{pinnedConsumer: {Pinned: pinnedFor},
 					overflowConsumer: {MinPending: helpFrom, TakeRate: takeRate}}}
 			var steps []engine.Step
-			for _, id := range engine.AllNodes() {
+			for _, id := range p.Nodes() {
 				name := fmt.Sprintf("kill-%s", id)
 				steps = append(steps, engine.Inject(name, faults.Kill(), faults.Nodes(id)),
 					engine.Hold("one node down", taskKillFor), engine.Heal(name), engine.Converge("after "+name),

@@ -74,7 +74,7 @@ func rollupScenario(name string, allowed bool) engine.Scenario {
 		Steps: func(p *engine.Plan) []engine.Step {
 			bucket, key, clients := traffic.SettingsBucket, "load-0", engine.StartLoad(traffic.Control())
 			steps := []engine.Step{engine.StartUntilFormed(), engine.Converge("first start")}
-			if p.Kind != cluster.Membershipd {
+			if !p.Server().HasControlAPI() {
 				bucket, key, clients = traffic.OrdersBucket, "k0", engine.StartLoad(traffic.KV())
 				steps = append(steps, createBucket(3, allowed))
 			}
@@ -89,7 +89,7 @@ func rollupScenario(name string, allowed bool) engine.Scenario {
 				}), engine.ReadBack())
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			if r.Plan.Kind == cluster.Membershipd {
+			if r.Plan.Server().HasControlAPI() {
 				return append(traffic.SettingsClaims(r),
 					engine.EnoughTraffic(check.Preconditions{MinOps: 100, Drained: []string{traffic.Settings}}))
 			}

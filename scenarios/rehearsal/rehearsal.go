@@ -59,8 +59,9 @@ func Scenario() engine.Scenario {
 			w, second := &workstation{}, &workstation{site: secondSite}
 			return slices.Concat(w.install(), w.oldLayout(), w.firstStart(), w.users(), w.scaleUp(p),
 				w.beforeMigration(), w.upgrade(), w.migrated(), w.certificates(),
-				w.prepareSites(second), w.deadHost(), w.signOn(), w.newSecrets(), w.fourthNode(), w.mirror(second),
-				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(second),
+				w.prepareSites(second), w.deadHost(), w.signOn(), w.newSecrets(), w.fourthNode(),
+				w.mirror(p.Nodes(), second),
+				[]engine.Step{engine.StopLoad(), engine.Converge("without clients")}, w.siteLost(p.Nodes(), second),
 				w.restoreStream(), w.backup(), w.quorumGone())
 		},
 		Claims: claims,

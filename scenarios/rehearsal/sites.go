@@ -64,7 +64,7 @@ func at(site string, nodes []cluster.NodeID) engine.Step {
 }
 
 // mirror is the chapter about a second site.
-func (w *workstation) mirror(second *workstation) []engine.Step {
+func (w *workstation) mirror(firstSite []cluster.NodeID, second *workstation) []engine.Step {
 	return []engine.Step{
 		at("second", engine.SecondSite()),
 		w.run("certificates of the second site", func(ctx context.Context) (int, error) {
@@ -72,7 +72,7 @@ func (w *workstation) mirror(second *workstation) []engine.Step {
 				return 0, err
 			}
 			var first []string
-			for _, id := range engine.AllNodes() {
+			for _, id := range firstSite {
 				first = append(first, w.hosts.Address(id)+":"+leafnodePort)
 			}
 			second.settings = map[string]string{"FIRST_SITE=\n": "FIRST_SITE=" + strings.Join(first, ",") + "\n",
@@ -91,7 +91,7 @@ func (w *workstation) mirror(second *workstation) []engine.Step {
 		w.run("start of the second site", func(ctx context.Context) (int, error) {
 			return second.deploy(ctx, "start", "--yes")
 		}),
-		at("first", engine.AllNodes()),
+		at("first", firstSite),
 		w.run("mirror add", func(ctx context.Context) (int, error) {
 			return w.admin(ctx, "n1", "mirror", "add", traffic.OrdersStream, secondSite, "--to-server", w.url("n4"),
 				"--to-nkey-file", second.secret("admin.nk"), "--to-ca", second.secret("client-trust.crt"))
@@ -101,7 +101,7 @@ func (w *workstation) mirror(second *workstation) []engine.Step {
 }
 
 // siteLost lets the second site take over, while no client uses the first one.
-func (w *workstation) siteLost(second *workstation) []engine.Step {
+func (w *workstation) siteLost(firstSite []cluster.NodeID, second *workstation) []engine.Step {
 	return []engine.Step{
 		w.run("mirror list until nothing is missing", func(ctx context.Context) (exit int, err error) {
 			err = w.r.Until(ctx, mirrorLimit, "mirror that has caught up", func(ctx context.Context) bool {
@@ -130,6 +130,6 @@ func (w *workstation) siteLost(second *workstation) []engine.Step {
 		w.run("stop of the second site", func(ctx context.Context) (int, error) {
 			return second.deploy(ctx, "stop", "--yes")
 		}),
-		at("first", engine.AllNodes()),
+		at("first", firstSite),
 	}
 }

@@ -45,12 +45,12 @@ func Scenario() engine.Scenario {
 		Doc: "a cluster at a second site mirrors a stream, and all nodes of the first site are killed at once: the mirror " +
 			"takes its place, and lacks nothing but the last messages",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers},
-		Steps: func(*engine.Plan) []engine.Step {
+		Steps: func(p *engine.Plan) []engine.Step {
 			orders, later := traffic.Orders(), traffic.Orders()
 			later.Label = "later"
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start"), use("second", engine.SecondSite()), engine.StartAll(),
-				engine.Converge("first start of the second site"), use("first", engine.AllNodes()), engine.StartLoad(orders),
+				engine.Converge("first start of the second site"), use("first", p.Nodes()), engine.StartLoad(orders),
 				engine.Do("mirror the orders", mirrorOrders), engine.MoreOps(minOps),
 				engine.Do("measure how far the mirror is behind", measureLag),
 				engine.StopAll(syscall.SIGKILL), engine.Mark(siteEnd), engine.PauseLoad(),
@@ -127,7 +127,7 @@ func mirrorOrders(ctx context.Context, r *engine.Run) error {
 			}
 			return run(ctx, r, slices.Concat([]string{"mirror", "add", traffic.OrdersStream, site}, first, second)...)
 		})
-		return errors.Join(err, r.SetMembers(engine.AllNodes()...))
+		return errors.Join(err, r.SetMembers(r.Plan.Nodes()...))
 	})
 }
 
@@ -142,7 +142,7 @@ func measureLag(ctx context.Context, r *engine.Run) error {
 		return err
 	}
 	second, err := r.Env.Connect(ctx, "lag-second", 0)
-	if err := errors.Join(err, r.SetMembers(engine.AllNodes()...)); err != nil {
+	if err := errors.Join(err, r.SetMembers(r.Plan.Nodes()...)); err != nil {
 		return err
 	}
 	defer second.Close()

@@ -10,7 +10,6 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
 // readyGrace is how long a node may still report that it is ready after writes stopped, in seconds.
@@ -139,7 +138,7 @@ func Kept(stream string, keepsStart bool) reports.Claim {
 
 // SettingsClaims are about the settings, on builds that have a control API.
 func SettingsClaims(r *engine.Run) []reports.Claim {
-	if r.Plan.Kind != cluster.Membershipd {
+	if !r.Plan.Server().HasControlAPI() {
 		return nil
 	}
 	return []reports.Claim{
@@ -160,7 +159,7 @@ func Audited() reports.Claim {
 // ReplicasAgree claims that the nodes' own files hold the same orders and settings.
 func ReplicasAgree(r *engine.Run) reports.Claim {
 	streams := []string{OrdersReplicas, BucketReplicas}
-	if r.Plan.Kind == cluster.Membershipd {
+	if r.Plan.Server().HasControlAPI() {
 		streams = append(streams, SettingsReplicas)
 	}
 	return engine.ReplicasAgree(streams...)
@@ -178,7 +177,7 @@ func NoFalseReady() reports.Claim {
 // ReadBack lists what [Writers] read back at the end, for check.Preconditions.
 func ReadBack(r *engine.Run) []string {
 	targets := []string{OrdersStream, OrdersBucket}
-	if r.Plan.Kind == cluster.Membershipd {
+	if r.Plan.Server().HasControlAPI() {
 		targets = append(targets, Settings)
 	}
 	return targets

@@ -11,7 +11,6 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
 // What the clients write to, as operations name it.
@@ -92,7 +91,7 @@ func Writers(p *engine.Plan) []workload.Workload { return writers(p, Orders()) }
 
 func writers(p *engine.Plan, orders *workload.Streams) []workload.Workload {
 	ws := []workload.Workload{orders, KV()}
-	if p.Kind == cluster.Membershipd {
+	if p.Server().HasControlAPI() {
 		ws = append(ws, Control())
 	}
 	return ws
