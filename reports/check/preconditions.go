@@ -67,6 +67,7 @@ func (c Preconditions) tally(h *history.History) tally {
 		}
 		if f.action && f.inForce != nil { // it is over once it is done
 			last = max(last, f.inForce.At)
+			inForce = append(inForce, Span{cmp.Or(f.decided, f.inForce).At, f.inForce.At})
 			continue
 		}
 		if f.inForce != nil {
