@@ -58,7 +58,7 @@ func (u *Rolling) Restart(name string, replace bool) []engine.Step {
 				return engine.ClusterFailed(err)
 			}
 			wanted := r.Build.Digest
-			if r.Plan.Kind != cluster.Membershipd {
+			if r.Node(u.node).Endpoints().Status == "" { // see runningBuild
 				wanted = r.Build.Version
 			}
 			r.Measure(name, "", map[string]any{"before": u.before.id, "after": after.id, "wanted": wanted,
