@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -141,4 +142,42 @@ func TestFailureEndsTheTimeLine(t *testing.T) {
 	steps := compile(t, `{"verb":"wait","at":"0s"},{"verb":"kill","at":"1h"}`)
 	steps[0].Do = burn().Do
 	execute(t, &enginetest.Backend{T: t}, steps...).WantInconclusive(t, onFire)
+}
+
+func TestHistoryHasNoSecrets(t *testing.T) {
+	steps := compile(t, `{"verb":"reload","args":{"Set":{"authorization":{"token":"s3cret"}}}},
+		{"verb":"latency","args":{"delay":"7ms"}}`)
+	for i := range steps {
+		steps[i].Do = func(context.Context, *engine.Run) error { return nil }
+	}
+	var args string
+	played(t, append(steps, engine.Do("read the parameters", func(_ context.Context, r *engine.Run) error {
+		r.Rec.Last(func(h *history.History) {
+			for _, e := range h.Events {
+				s, _ := engine.RecordedStep(e)
+				args += string(s.Args)
+			}
+		})
+		return nil
+	}))...)
+	if args != `{}{"delay":"7ms"}` {
+		t.Errorf("the history has the parameters %s", args)
+	}
+}
+
+func TestClusterGetsWhatTheScenarioNames(t *testing.T) {
+	s := enginetest.Scenario(engine.StartAll())
+	s.Topology, s.Builds = cluster.Single(5, 1), []string{"v2.14.3"}
+	s.Accounts = []string{"SHOP", cluster.DefaultAccount, workload.SystemAccount}
+	b := &enginetest.Backend{T: t}
+	enginetest.Execute(t.Context(), t, s, b, func(set *engine.Settings) {
+		set.Builds = map[string]cluster.Build{"v2.14.3": {}, "v2.10.0": {}}
+	})
+	spec := b.Clusters[0].Spec()
+	if _, ok := spec.Builds["v2.14.3"]; !ok || len(spec.Builds) != 1 || len(spec.Layout().Members()) != 5 {
+		t.Errorf("the cluster has the builds %v and the topology %v", spec.Builds, spec.Layout())
+	}
+	if spec.SystemKey == "" || spec.AccountKeys["SHOP"] == "" || len(spec.AccountKeys) != 1 {
+		t.Errorf("the cluster has the system key %q and the keys %v", spec.SystemKey, spec.AccountKeys)
+	}
 }

@@ -3,6 +3,7 @@ package engine
 import (
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -60,9 +61,10 @@ func (r *Run) tryCluster(ctx context.Context) string {
 	if !await.Sleep(ctx, routePause) {
 		return ""
 	}
-	nodes := len(r.Cluster.Nodes())
 	for _, v := range observe.All(ctx, r.Cluster) {
-		if nodes > 1 && v.MetaSize != nodes {
+		meta := observe.InDomain(faults.MetaGroup, observe.Domain(r.Scenario.Topology, v.Node))
+		peers, _ := observe.Peers(ctx, r.Cluster, meta) // none for a node that is no member
+		if len(peers) > 1 && slices.Contains(peers, v.Node) && v.MetaSize != len(peers) {
 			return fmt.Sprintf("%s has a meta group of %d nodes", v.Node, v.MetaSize)
 		}
 	}

@@ -77,7 +77,11 @@ func (r *Run) startInTurn(ctx context.Context, pause time.Duration, ids []cluste
 
 // StartNode starts a daemon.
 func (r *Run) StartNode(ctx context.Context, id cluster.NodeID) error {
-	if err := r.Node(id).Start(ctx); err != nil {
+	n := r.Node(id)
+	if n == nil {
+		return fmt.Errorf("start %s: %w", id, faults.ErrUnknownNode)
+	}
+	if err := n.Start(ctx); err != nil {
 		return fmt.Errorf("start %s: %w", id, err)
 	}
 	r.RecordStart(id)

@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -211,8 +212,9 @@ func (r *Run) evidence() reports.Evidence {
 		Plan: plan, Scenario: s.Name, Family: s.Family, Doc: s.Doc, Variant: s.Variant(),
 		Seed: set.Seed, Command: command, Started: r.started.UTC(), Harness: set.Harness, Env: set.Env,
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
-			Sync:      launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config}),
-			OwnConfig: s.Config != nil && len(s.Config.Settings) > 0},
+			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config}),
+			OwnConfig: s.Config != nil && len(s.Config.Settings) > 0 ||
+				slices.ContainsFunc(s.Topology.Nodes(), func(n cluster.NodeSpec) bool { return n.Config != nil })},
 	}
 }
 
@@ -290,7 +292,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 		RunID: set.RunID, Name: s.Name, Build: first, Replicas: s.Replicas, Sync: cmp.Or(s.Sync, set.Sync),
 		AdminKey: id.Public(), PlainText: set.PlainText && !s.TLS || s.Config != nil && !s.Config.TLS(), SeedFile: seed,
 		FullHealth: set.FullHealth,
-		Size:       s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: set.Builds,
+		Size:       s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: r.builds(),
 		Partition: slices.Contains(s.Needs, cluster.CapPartition),
 	}
 	if s.SecondSite {
@@ -313,6 +315,23 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	r.useCluster(c, id)
 	r.Env.Users = users
 	return nil
+}
+
+// builds returns those that the scenario names. The nodes' configuration must suit the oldest one, so
+// those of other scenarios stay out.
+func (r *Run) builds() map[string]cluster.Build {
+	names := slices.Clone(r.Scenario.Builds)
+	for _, n := range r.Scenario.Topology.Nodes() {
+		names = append(names, n.Build)
+	}
+	for _, s := range r.Steps {
+		if d, ok := faults.Lookup(s.Spec.Verb); ok {
+			names = append(names, d.Requires(s.Spec.Target, s.Spec.Args).Builds...)
+		}
+	}
+	builds := maps.Clone(r.Settings.Builds)
+	maps.DeleteFunc(builds, func(name string, _ cluster.Build) bool { return !slices.Contains(names, name) })
+	return builds
 }
 
 func (r *Run) useCluster(c cluster.Cluster, id workload.Identity) {

@@ -68,7 +68,7 @@ func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) 
 		return nil, fmt.Errorf("connect %s: %w", name, err)
 	}
 	c.nc, err = unibus.Connect(ctx, unibus.Options{
-		Servers: servers, InOrder: true, Key: key, Authorities: Authorities(e.Cluster),
+		Servers: servers, InOrder: true, Key: key, Authorities: authorities(e.Cluster, e.config()),
 		Name: e.NamePrefix + name, Background: true, NATS: append(c.handlers(), login...),
 	})
 	if err != nil {
@@ -152,8 +152,12 @@ func (e *Env) Reconnect(ctx context.Context) (asked int, stranded []string, err 
 // Authorities returns what clients trust, or nil for a cluster without TLS. It is read for every
 // new connection: a scenario may change it.
 func Authorities(c cluster.Cluster) func() (*x509.CertPool, error) {
+	return authorities(c, c.Spec().Config)
+}
+
+func authorities(c cluster.Cluster, cfg *cluster.ServerConfig) func() (*x509.CertPool, error) {
 	s, ok := c.(cluster.Secured)
-	if cfg := c.Spec().Config; !ok || len(s.Trust().ClientRoots) == 0 || cfg != nil && cfg.Settings["tls"] == nil {
+	if !ok || len(s.Trust().ClientRoots) == 0 || cfg != nil && cfg.Settings["tls"] == nil {
 		return nil
 	}
 	return func() (*x509.CertPool, error) { return pki.Pool(s.Trust().ClientRoots) }

@@ -108,11 +108,19 @@ func (e *Env) FollowMembers() error {
 	return errors.Join(errs...)
 }
 
+// config returns the user's configuration of the clients' nodes, or nil. Leaf nodes may have their own.
+func (e *Env) config() *cluster.ServerConfig {
+	if nodes := e.Nodes(); len(nodes) > 0 {
+		return e.Cluster.Spec().ConfigOf(nodes[0].ID())
+	}
+	return nil
+}
+
 // login returns how clients log in to their account.
 func (e *Env) login() (Identity, []nats.Option, error) {
-	spec, account := e.Cluster.Spec(), e.Account()
-	config := cmp.Or(spec.Config, &cluster.ServerConfig{})
-	if account == spec.Account() {
+	account, usual := e.Account(), cluster.Spec{Config: e.config()}.Account()
+	config := cmp.Or(e.config(), &cluster.ServerConfig{})
+	if e.scope.Account == "" || account == usual {
 		if config.Open || config.Token != "" || config.Credentials != "" {
 			return e.Identity, withoutKey(config.Token, config.Credentials), nil
 		}
