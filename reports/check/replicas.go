@@ -26,8 +26,9 @@ type ReplicaAgreement struct {
 	Nodes        int    `json:"nodes,omitempty"`         // replicas that each target must have; 0 means 3
 	AllowDeleted bool   `json:"allow_deleted,omitempty"` // sequences may be missing inside, as in a bucket
 
-	// Configured takes the place of Nodes. Each target must have the replicas that its configuration asked
-	// for at the end, on any nodes, or one on each member of a cluster that is too small for them.
+	// Configured takes the place of Nodes. Each target must have the replicas that its configuration
+	// asked for at the end, on any nodes, or one on each member of a cluster that is too small for
+	// them.
 	Configured bool `json:"configured,omitempty"`
 }
 

@@ -9,7 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// accounts lists those besides the usual one in which the scenario, its steps or their clients work.
+// accounts lists those besides the usual one in which the scenario, its steps or their clients
+// work.
 func (s Scenario) accounts(steps []Step) []string {
 	all := slices.Clone(s.Accounts)
 	for _, step := range steps {
@@ -27,8 +28,8 @@ func (s Scenario) accounts(steps []Step) []string {
 	return slices.DeleteFunc(slices.Compact(all), func(a string) bool { return a == "" || a == usual })
 }
 
-// addUsers creates a user in each account, and puts their keys into the spec. Accounts in JWTs take no
-// such users: their clients have the files in cluster.ServerConfig.Logins.
+// addUsers creates a user in each account, and puts their keys into the spec. Accounts in JWTs take
+// no such users: their clients have the files in cluster.ServerConfig.Logins.
 func addUsers(spec *cluster.Spec, accounts []string) (map[string]workload.Identity, error) {
 	system := "SYS"
 	if c := spec.Config; c != nil && c.Credentials != "" {

@@ -120,8 +120,8 @@ func eachStep(d faults.Definition, s StepSpec) Step {
 	return step
 }
 
-// awaitReturn waits before the next node is hit. While other faults may be in force the cluster cannot
-// converge, so the node only gets some time to become ready.
+// awaitReturn waits before the next node is hit. While other faults may be in force the cluster
+// cannot converge, so the node only gets some time to become ready.
 func (r *Run) awaitReturn(ctx context.Context, s StepSpec, label string, id cluster.NodeID) error {
 	r.mu.Lock()
 	alone := s.At == nil && len(r.active) == 0

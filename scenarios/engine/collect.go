@@ -101,7 +101,8 @@ func (r *Run) snapshotMonitoring(ctx context.Context) {
 	r.recordConsumers(ctx)
 }
 
-// recordReplica adds the size of the node's cluster, which may be too small for all replicas by now.
+// recordReplica adds the size of the node's cluster, which may be too small for all replicas by
+// now.
 func (r *Run) recordReplica(replica history.Replica) {
 	site, _ := r.Scenario.Topology.SiteOf(cluster.NodeID(replica.Node))
 	replica.Members = len(site.Nodes) - len(except(site.IDs(), cluster.IDs(r.Cluster)))

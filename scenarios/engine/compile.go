@@ -26,16 +26,17 @@ func (e *StepError) Error() string { return fmt.Sprintf("step %d: %v", e.Index+1
 // Unwrap returns the mistake.
 func (e *StepError) Unwrap() error { return e.Err }
 
-// Compile makes steps of their data. Its error is a [*StepError]. It does not know the topology: see
-// [faults.Definition.Check].
+// Compile makes steps of their data. Its error is a [*StepError]. It does not know the topology:
+// see [faults.Definition.Check].
 //
 // A fault is injected, held for For, and healed. If a later step heals it, it lasts until then. An
-// operator action that is [faults.Instant] is done once. With the role "each" all that happens to one
-// node after the other. A fault without a label is called fault-N-VERB. Its victims depend on its label
-// and the plan's seed, and not on the other steps.
+// operator action that is [faults.Instant] is done once. With the role "each" all that happens to
+// one node after the other. A fault without a label is called fault-N-VERB. Its victims depend on
+// its label and the plan's seed, and not on the other steps.
 //
-// The engine's own verbs are wait, wait-ops, wait-healthy, converge, settle, mark, choose, heal, start,
-// kill-all, stop-all, pause-clients and resume-clients. Compile adds no wait for convergence by itself.
+// The engine's own verbs are wait, wait-ops, wait-healthy, converge, settle, mark, choose, heal,
+// start, kill-all, stop-all, pause-clients and resume-clients. Compile adds no wait for convergence
+// by itself.
 func Compile(specs []StepSpec) ([]Step, error) {
 	c := compiler{specs: specs, labels: map[string]labelled{}}
 	var all []Step

@@ -145,7 +145,7 @@ func TestFailureEndsTheTimeLine(t *testing.T) {
 }
 
 func TestHistoryHasNoSecrets(t *testing.T) {
-	steps := compile(t, `{"verb":"reload","args":{"Set":{"authorization":{"token":"s3cret"}}}},
+	steps := compile(t, `{"verb":"reload","args":{"set":{"authorization":{"token":"s3cret"}}}},
 		{"verb":"latency","args":{"delay":"7ms"}}`)
 	for i := range steps {
 		steps[i].Do = func(context.Context, *engine.Run) error { return nil }

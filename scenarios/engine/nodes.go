@@ -40,8 +40,8 @@ func StartAll() Step {
 	}).As(StepSpec{Verb: verb.Start})
 }
 
-// awaitHub lets a leaf node find the hub node that it tries first, so that the links of a topology are
-// the same in every run. A hub that does not become ready is left to the wait for convergence.
+// awaitHub lets a leaf node find the hub node that it tries first, so that the links of a topology
+// are the same in every run. A hub that does not become ready is left to the wait for convergence.
 func (r *Run) awaitHub(ctx context.Context, id cluster.NodeID) {
 	t := r.Scenario.Topology
 	if site, _ := t.SiteOf(id); site.LeafOf != "" {

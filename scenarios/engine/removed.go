@@ -21,14 +21,16 @@ type withRemoved struct {
 // Nodes implements cluster.Cluster.
 func (c withRemoved) Nodes() []cluster.Node { return slices.Concat(c.Cluster.Nodes(), c.removed) }
 
-// healActive heals a fault. A victim that peer-remove has taken out of the cluster meanwhile stays down.
+// healActive heals a fault. A victim that peer-remove has taken out of the cluster meanwhile stays
+// down.
 func (r *Run) healActive(ctx context.Context, f faults.Fault) error {
 	left := except(f.Victims(), cluster.IDs(r.Cluster))
 	if len(left) == 0 {
 		return r.injector.Heal(ctx, f)
 	}
 	r.mu.Lock()
-	removed := slices.DeleteFunc(slices.Clone(r.watched), func(n cluster.Node) bool { return !slices.Contains(left, n.ID()) })
+	removed := slices.DeleteFunc(slices.Clone(r.watched),
+		func(n cluster.Node) bool { return !slices.Contains(left, n.ID()) })
 	r.mu.Unlock()
 	seen := faults.Observation{Detail: JoinIDs(left) + " has left the cluster, and stays down"}
 	r.recordFault(history.StageHealing, f, seen, 0)

@@ -317,8 +317,8 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	return nil
 }
 
-// builds returns those that the scenario names. The nodes' configuration must suit the oldest one, so
-// those of other scenarios stay out.
+// builds returns those that the scenario names. The nodes' configuration must suit the oldest one,
+// so those of other scenarios stay out.
 func (r *Run) builds() map[string]cluster.Build {
 	names := slices.Clone(r.Scenario.Builds)
 	for _, n := range r.Scenario.Topology.Nodes() {

@@ -9,8 +9,8 @@
 //
 // A [Scenario] is a value. Its steps come from the functions of this package ([StartAll], [Inject],
 // [Converge], ...), from data ([Compile]), or are its own ([Do]). Its claims are judged from the
-// recorded history, after the cluster is gone. Package traffic has the usual workloads and the claims
-// about them; package enginetest checks a scenario without a cluster.
+// recorded history, after the cluster is gone. Package traffic has the usual workloads and the
+// claims about them; package enginetest checks a scenario without a cluster.
 package engine
 
 import (
@@ -65,12 +65,14 @@ type Scenario struct {
 	MinDensity  float64               // the least Settings.Density, for a scenario that needs much traffic
 	FirstAdmins []string              // names of the administrators in the seed file that every node is given
 
-	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to write one.
+	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to
+	// write one.
 	Topology cluster.Topology
-	// Builds are those that nodes and steps name, such as "v2.14.3". The runner puts them into Settings.Builds.
+	// Builds are those that nodes and steps name, such as "v2.14.3". The runner puts them into
+	// Settings.Builds.
 	Builds []string
-	// Accounts are those besides the usual one in which clients or steps work; see [workload.Scope]. The
-	// engine adds the accounts of [workload.In] and of operator actions.
+	// Accounts are those besides the usual one in which clients or steps work; see [workload.Scope].
+	// The engine adds the accounts of [workload.In] and of operator actions.
 	Accounts []string
 
 	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them

@@ -3,7 +3,6 @@ package engine
 import (
 	"context"
 	"encoding/json"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -29,7 +28,8 @@ type StepSpec struct {
 	For faults.Duration  `json:"for,omitempty"` // how long a fault is in force, or a wait lasts
 }
 
-// String is such as "kill on leader of ORDERS at 3s for 5s". It has no parameters: they may be secret.
+// String is such as "kill on leader of ORDERS at 3s for 5s". It has no parameters: they may be
+// secret.
 func (s StepSpec) String() string {
 	text := s.Verb
 	if s.Of != "" {
@@ -116,7 +116,7 @@ func (s StepSpec) withoutSecrets() StepSpec {
 	for _, f := range reflect.VisibleFields(d.Params) {
 		if f.Tag.Get("file") != "" || f.Tag.Get("secret") != "" {
 			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			maps.DeleteFunc(args, func(key string, _ json.RawMessage) bool { return strings.EqualFold(key, name) })
+			delete(args, name)
 		}
 	}
 	return s.WithArgs(args)
@@ -146,7 +146,8 @@ func (r *Run) recordTopology() {
 			t.Clusters[i].Nodes[k].Config = nil
 		}
 	}
-	r.Rec.Event(history.Event{Kind: kindTopology, Name: kindTopology, Data: map[string]any{kindTopology: string(encode(t))}})
+	r.Rec.Event(history.Event{Kind: kindTopology, Name: kindTopology,
+		Data: map[string]any{kindTopology: string(encode(t))}})
 }
 
 // RecordedTopology returns the topology of a run. It is the zero value if the scenario had none.

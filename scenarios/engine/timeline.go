@@ -30,8 +30,9 @@ func prefix(steps []Step, match func(Step) bool) int {
 	return len(steps)
 }
 
-// timeLine runs each lane in a goroutine of its own, so that a slow one delays no other. A step that
-// refers to another one waits until that has hit its nodes. No lane begins after one has failed.
+// timeLine runs each lane in a goroutine of its own, so that a slow one delays no other. A step
+// that refers to another one waits until that has hit its nodes. No lane begins after one has
+// failed.
 //
 //	0s   inject ── hold ───────────── heal
 //	2s        inject ── hold ── heal

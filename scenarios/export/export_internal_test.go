@@ -122,8 +122,8 @@ func TestReproduction(t *testing.T) {
 		"reproduce_test.go": "// a node is damaged\n"})
 }
 
-// compile writes the files, looks for texts in them, and compiles them with this module's version of the
-// client.
+// compile writes the files, looks for texts in them, and compiles them with this module's version
+// of the client.
 func compile(t *testing.T, r *Reproduction, texts map[string]string) {
 	t.Helper()
 	if err := os.MkdirAll("testdata", 0o755); err != nil {

@@ -29,7 +29,8 @@ func inForce(h *history.History, st step) (e history.Event, index int, ok bool) 
 	return history.Event{}, 0, false
 }
 
-// fault translates a fault or an operator action, and reports whether the step is one that took effect.
+// fault translates a fault or an operator action, and reports whether the step is one that took
+// effect.
 func (s *script) fault(st step) bool {
 	if st.Target.Role == faults.RoleEach { // a step for each node follows
 		return true

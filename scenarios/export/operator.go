@@ -36,8 +36,8 @@ const (
 	defaultDelay = 10 * time.Second // of rollout
 )
 
-// operate translates an operator action that had taken effect at the event end. It reports whether the
-// script can do it: reload and push-account need files that no bundle has.
+// operate translates an operator action that had taken effect at the event end. It reports whether
+// the script can do it: reload and push-account need files that no bundle has.
 func (s *script) operate(st step, e history.Event, end int) bool {
 	args := argsOf[actionArgs](st)
 	ok := s.operateOnStream(st, args, s.changes(st, end)) || s.operateOnNodes(st, args, e.Nodes)
@@ -104,7 +104,8 @@ func (s *script) repeat(changes []history.Change) {
 	}
 }
 
-// difference returns the settings that differ in a configuration, with null for those that it lacks.
+// difference returns the settings that differ in a configuration, with null for those that it
+// lacks.
 func difference(before, after string) string {
 	var old map[string]json.RawMessage
 	now := map[string]json.RawMessage{}

@@ -13,8 +13,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// sentences are how the releases up to a09a63c have recorded steps. The list is closed: later bundles have
-// steps as data. The verb of a fault is in the record of its probes.
+// sentences are how the releases up to a09a63c have recorded steps. The list is closed: later
+// bundles have steps as data. The verb of a fault is in the record of its probes.
 var sentences = [][2]string{
 	{verb.Start, `start all nodes`},
 	{verb.Form, `start the nodes in turn until they form a cluster`},
@@ -36,7 +36,8 @@ var sentences = [][2]string{
 	{verb.Inspect, `(?:mark|inspect|record who leads|(?:stop the clients and )?read everything back).*`},
 }
 
-// fromSentence returns the step that an event of an old bundle names. Its verb is "" if it is unknown.
+// fromSentence returns the step that an event of an old bundle names. Its verb is "" if it is
+// unknown.
 func fromSentence(h *history.History, event int) engine.StepSpec {
 	for _, sentence := range sentences {
 		pattern := regexp.MustCompile("^" + sentence[1] + "$")

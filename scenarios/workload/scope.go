@@ -13,7 +13,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
-// Scope is where clients work. The zero value is the usual account, at the nodes that are no leaves.
+// Scope is where clients work. The zero value is the usual account, at the nodes that are no
+// leaves.
 type Scope struct {
 	Account string // of the configuration; [SystemAccount] for that one, whatever its name
 	At      string // the cluster or the node that they connect to
@@ -72,8 +73,8 @@ func (e *Env) jetStream() cluster.Site {
 	return site
 }
 
-// Group returns the name that package observe and the record of replicas have for one of the clients'
-// streams, or for "STREAM/CONSUMER".
+// Group returns the name that package observe and the record of replicas have for one of the
+// clients' streams, or for "STREAM/CONSUMER".
 func (e *Env) Group(name string) string {
 	name = e.Account() + "/" + name
 	if site := e.jetStream(); site.LeafOf != "" {
@@ -108,7 +109,8 @@ func (e *Env) FollowMembers() error {
 	return errors.Join(errs...)
 }
 
-// config returns the user's configuration of the clients' nodes, or nil. Leaf nodes may have their own.
+// config returns the user's configuration of the clients' nodes, or nil. Leaf nodes may have their
+// own.
 func (e *Env) config() *cluster.ServerConfig {
 	if nodes := e.Nodes(); len(nodes) > 0 {
 		return e.Cluster.Spec().ConfigOf(nodes[0].ID())

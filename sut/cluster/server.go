@@ -33,9 +33,11 @@ const (
 	RefusesForeignStore Promise = "refuses-foreign-store"
 	// GuardsClock means that a node with a wrong clock lets no message expire early.
 	GuardsClock Promise = "guards-clock"
-	// ReadyNeedsQuorum means that a node without a quorum gives that as the reason why it is not ready.
+	// ReadyNeedsQuorum means that a node without a quorum gives that as the reason why it is not
+	// ready.
 	ReadyNeedsQuorum Promise = "ready-needs-quorum"
-	// ReloadsCertificates means that a node notices new certificates by itself, and refuses invalid ones.
+	// ReloadsCertificates means that a node notices new certificates by itself, and refuses invalid
+	// ones.
 	ReloadsCertificates Promise = "reloads-certificates"
 	// ServesDuringElections means that load balancers have an endpoint which elections do not affect.
 	ServesDuringElections Promise = "serves-during-elections"

@@ -86,8 +86,8 @@ func (w *Health) Run(ctx context.Context, e *workload.Env) error {
 	return nil
 }
 
-// followMembers calls joined for every member until ctx ends, with a context that ends when the node
-// leaves. Without a topology the members are those of the start.
+// followMembers calls joined for every member until ctx ends, with a context that ends when the
+// node leaves. Without a topology the members are those of the start.
 func followMembers(ctx context.Context, c cluster.Cluster, joined func(context.Context, cluster.Node)) {
 	left := map[cluster.NodeID]context.CancelFunc{}
 	for {

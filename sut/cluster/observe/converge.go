@@ -21,8 +21,8 @@ const (
 )
 
 // Progress is how far a cluster has converged: all nodes are ready and members of their meta group,
-// gateways and leaf links are connected, every stream has a leader, and all replicas are current and
-// equal. With membershipd, its six buckets have R replicas, and every node accepts new streams.
+// gateways and leaf links are connected, every stream has a leader, and all replicas are current
+// and equal. With membershipd, its six buckets have R replicas, and every node accepts new streams.
 type Progress struct {
 	OK        bool
 	Ready     []string // nodes whose ready endpoint answered 200
@@ -267,9 +267,9 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 	return current, identical, why
 }
 
-// streamAgrees compares the copies of a stream. It has too many while it moves, and cannot have more
-// than its cluster has members, which are not known without a topology. A stream that has no other node
-// to go to may still list one that was removed.
+// streamAgrees compares the copies of a stream. It has too many while it moves, and cannot have
+// more than its cluster has members, which are not known without a topology. A stream that has no
+// other node to go to may still list one that was removed.
 func streamAgrees(target string, ss []*Stream, members []string) (current, same bool, why string) {
 	first := ss[0]
 	if r := min(first.Replicas, cmp.Or(len(members), first.Replicas)); r > 0 && len(ss) != r {

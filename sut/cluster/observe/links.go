@@ -10,8 +10,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// missingLink names the first gateway or leaf link of the topology that is not connected, or returns
-// "". A node is ready without them.
+// missingLink names the first gateway or leaf link of the topology that is not connected, or
+// returns "". A node is ready without them.
 func missingLink(ctx context.Context, c cluster.Cluster) string {
 	t := c.Spec().Topology
 	if len(t.Clusters) < 2 {
