@@ -2,6 +2,7 @@ package faults
 
 import (
 	"slices"
+	"sync"
 
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -126,9 +127,16 @@ func Catalogue() []Definition {
 	}
 }
 
+// defined saves making all definitions for each lookup: plans look up thousands of steps.
+var defined struct {
+	sync.Once
+	all []Definition
+}
+
 // Lookup finds a fault of the catalogue by its name, or by a former one.
 func Lookup(name string) (Definition, bool) {
-	for _, d := range Definitions() {
+	defined.Do(func() { defined.all = Definitions() })
+	for _, d := range defined.all {
 		if d.Name == name || slices.Contains(formerNames[d.Name], name) {
 			return d, true
 		}

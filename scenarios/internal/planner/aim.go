@@ -177,7 +177,7 @@ func (s Space) after(step engine.StepSpec) Space {
 
 // backupFor returns the step that must come before this one, if it needs a backup.
 func backupFor(step engine.StepSpec) (backup engine.StepSpec, needed bool) {
-	d, _ := lookup(step.Verb)
+	d, _ := faults.Lookup(step.Verb)
 	return engine.StepSpec{Verb: "backup-stream", Target: step.Target}, d.Make != nil &&
 		d.Requires(step.Target, step.Args).Backup
 }

@@ -87,7 +87,7 @@ func drawArgs(rng *rand.Rand, verb string, power bool) Args {
 			a.PowerFailure, a.Keep = true, new(min(keep, 50))
 		}
 	case "clock-forward", "clock-back":
-		a.Offset = faults.Duration(time.Second + upTo(rng, 2*time.Hour).Truncate(time.Second))
+		a.Offset = faults.Duration(10*time.Second + upTo(rng, 2*time.Hour).Truncate(time.Second))
 	case "damage":
 		a.File, a.Pick = pick(rng, checked), new(rng.IntN(1<<30))
 	case "isolate":

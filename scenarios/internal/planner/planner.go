@@ -13,7 +13,6 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sync"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -66,7 +65,7 @@ func Drawable() (verbs []string) {
 // CheckVerbs returns why no space can draw one of the verbs.
 func CheckVerbs(verbs []string) error {
 	for _, verb := range verbs {
-		d, ok := lookup(verb)
+		d, ok := faults.Lookup(verb)
 		if !ok {
 			return fmt.Errorf("no fault or operator action is called %q; 'chaos list --faults' names them", verb)
 		}
@@ -83,7 +82,7 @@ func (s Space) Check() error {
 		return err
 	}
 	for _, verb := range s.Verbs {
-		d, _ := lookup(verb)
+		d, _ := faults.Lookup(verb)
 		if why := s.lacks(d); why != "" {
 			return fmt.Errorf("%s cannot be drawn: %s", d.Name, why)
 		}
@@ -113,26 +112,16 @@ func (s Space) lacks(d faults.Definition) string {
 // definitions are those of the verbs that can be drawn, in their order.
 func (s Space) definitions() (all []faults.Definition) {
 	for _, verb := range s.Verbs {
-		if d, ok := lookup(verb); ok && s.lacks(d) == "" {
+		if d, ok := faults.Lookup(verb); ok && s.lacks(d) == "" {
 			all = append(all, d)
 		}
 	}
 	return all
 }
 
-// known saves making the definitions for each step that is looked at.
-var known = sync.OnceValue(faults.Definitions)
-
-func lookup(verb string) (faults.Definition, bool) {
-	if i := slices.IndexFunc(known(), func(d faults.Definition) bool { return d.Name == verb }); i >= 0 {
-		return known()[i], true
-	}
-	return faults.Lookup(verb)
-}
-
 // has reports whether the definition of a step has a trait.
 func has(step engine.StepSpec, t faults.Trait) bool {
-	d, _ := lookup(step.Verb)
+	d, _ := faults.Lookup(step.Verb)
 	return d.Has(t)
 }
 

@@ -30,7 +30,7 @@ func Shrink(steps []engine.StepSpec, shortest time.Duration, fails func([]engine
 
 // IsFault reports whether a step is a fault or an operator action, and not one of the engine's own.
 func IsFault(step engine.StepSpec) bool {
-	_, ok := lookup(step.Verb)
+	_, ok := faults.Lookup(step.Verb)
 	return ok
 }
 
@@ -84,7 +84,7 @@ func simplify(steps []engine.StepSpec, i int, shortest faults.Duration, fails fu
 func withoutEach(nodes []cluster.NodeID) (all []func(*engine.StepSpec) bool) {
 	for _, id := range nodes {
 		all = append(all, func(step *engine.StepSpec) bool {
-			d, _ := lookup(step.Verb)
+			d, _ := faults.Lookup(step.Verb)
 			had := step.Target.Nodes
 			step.Target.Nodes = slices.DeleteFunc(slices.Clone(had), func(o cluster.NodeID) bool { return o == id })
 			return slices.Contains(had, id) && len(had) > max(1, d.MinVictims)

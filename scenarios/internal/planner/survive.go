@@ -75,7 +75,7 @@ func (s Space) keepsTime(before []engine.StepSpec, next engine.StepSpec) bool {
 // mixUpDisks reports whether a may copy a disk that b has emptied, or b may begin and end on different
 // disks.
 func mixUpDisks(a, b engine.StepSpec) bool {
-	d, _ := lookup(b.Verb)
+	d, _ := faults.Lookup(b.Verb)
 	failing := d.Group == "disk" && !d.Has(faults.EndsProcess)
 	return a.Verb == "wrong-disk" && (d.Has(faults.LosesData) || failing && Overlap(a, b))
 }

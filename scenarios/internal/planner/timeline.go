@@ -165,7 +165,7 @@ func (s Space) Next(id cluster.NodeID) cluster.NodeID {
 
 // together returns a step, and the faults that come with it.
 func (s Space) together(rng *rand.Rand, m mix, step engine.StepSpec, until time.Duration) []engine.StepSpec {
-	d, _ := lookup(step.Verb)
+	d, _ := faults.Lookup(step.Verb)
 	all := []engine.StepSpec{step}
 	if backup, needed := backupFor(step); needed {
 		backup.At, all[0].At = step.At, new((*step.At+faults.Duration(until))/2)
