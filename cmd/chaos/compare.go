@@ -209,7 +209,7 @@ func (t turn) run(ctx context.Context, r *runner.Releases, list []engine.Scenari
 	if err := reports.WriteIndex(dir, reports.RunInfo{Seed: seed}); err != nil || !passed {
 		return proofs, err
 	}
-	return proofs, keepIndex(dir)
+	return proofs, runner.KeepIndex(dir)
 }
 
 func (c comparison) print(rows []reports.Comparison) error {
