@@ -132,7 +132,8 @@ func TestPageOfTheBugsIsTrue(t *testing.T) {
 func TestPageOfExploreIsComplete(t *testing.T) {
 	named := namesIn(t, "explore/README.md")
 	usual, optional := explore.Workloads(cluster.Membershipd)
-	for _, name := range slices.Concat(explore.Kinds(), usual, optional) {
+	verbs, named := explore.Verbs()
+	for _, name := range slices.Concat(verbs, named, usual, optional) {
 		if !named[name] {
 			t.Errorf("explore/README.md does not name %s", name)
 		}

@@ -18,6 +18,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -35,7 +36,9 @@ type exploreFlags struct {
 func exploreCmd() *cobra.Command {
 	f := &exploreFlags{}
 	plain, optional := explore.Workloads(cluster.NATSServer)
-	all, _ := explore.Workloads(cluster.Membershipd)
+	all, _ := explore.Workloads(engine.DefaultKind)
+	all = slices.DeleteFunc(all, func(name string) bool { return slices.Contains(plain, name) })
+	verbs, named := explore.Verbs()
 	cmd := &cobra.Command{
 		Use: "explore", Short: "Search for unknown faults: random faults on simulated clusters, each run exact",
 		Args: cobra.NoArgs,
@@ -44,31 +47,32 @@ from moments at which a run reached a new function of the server, log line or co
 For each cause of a failed claim it writes a finding: a small file that repeats the run exactly.
 OUT/exploration.json has the totals, and the functions that no run has reached.
 
-Workloads:            ` + strings.Join(plain, ", ") + `
-  with membershipd:   ` + strings.Join(all[len(plain):], ", ") + `
-  only when named:    ` + strings.Join(optional, ", ") + ` (they show known bugs)
-
+` + titled("Workloads:", plain) + titled("  with membershipd:", all) + titled("  only when named:", optional) +
+			titled("Faults and actions:", verbs) + titled("  only when named:", named) + `
 It needs neither Docker nor privileges. Exit codes: 0 no finding, 1 findings, 2 bad input, 3
 no run has ended, or every run was inconclusive.`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
   chaos explore -f chaos.yaml                   your configuration, streams and test clients
-  chaos explore --faults kill,pause,isolate     leave out what you know to fail
-  chaos explore --workloads kv --faults-for 20s one feature, with longer outages
+  chaos explore --faults kill,pause,partition   leave out what you know to fail
+  chaos explore --faults kill,edit-stream,purge operator actions, too
+  chaos explore --nodes 5                       a larger cluster
+  chaos explore --workloads key-value --faults-for 20s    one feature, with longer outages
   chaos explore --for 1h --shard 2/4            one of four jobs; 'chaos merge' joins them
   chaos replay findings/stream-intact-acked-missing.json   the same run again, with logs and a report
+  chaos run -f findings/stream-intact-acked-missing.json   the same plan on containers: is it real?
   chaos shrink findings/stream-intact-acked-missing.json   the fewest faults that fail in the same way
   chaos why findings/stream-intact-acked-missing.json      when the failure became likely`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.explore(cmd.Context(), cmd.OutOrStdout()) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&f.target.Build, "sut", string(cluster.Membershipd),
+	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
 		"`experiment` whose cluster, streams and test clients are used; it may not have an app")
-	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes: 3 (the default), or 1 for a single nats-server")
+	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes, 1 to 9 (default 3); membershipd needs 3 or more")
 	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil, "`names` of workloads, comma separated; see above")
 	for _, inFile := range []string{"sut", "sync", "nodes", "workloads"} {
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
@@ -83,11 +87,24 @@ no run has ended, or every run was inconclusive.`,
 	fl.DurationVar(&f.opts.For, "for", 10*time.Minute, "`duration` of the search; 0 for no limit")
 	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs; 0 for no limit")
 	fl.IntVar(&f.opts.Stale, "stale", 0, "end after this `number` of runs without anything new; 0 for no such limit")
-	fl.StringSliceVar(&f.opts.Kinds, "faults", explore.Kinds(), "`kinds` of faults, comma separated")
+	fl.StringSliceVar(&f.opts.Verbs, "faults", nil, "`names` of faults and operator actions, comma separated; see above")
 	fl.StringVar(&f.shard, "shard", "", "only every n-th seed, such as 2/4; /4 takes the `part` from JOB_COMPLETION_INDEX")
 	fl.IntVar(&f.opts.Workers, "procs", runtime.GOMAXPROCS(0), "runs at the same time")
 	fl.StringVar(&f.out, "out", "findings", "`directory` for findings")
 	return cmd
+}
+
+// titled is a paragraph of names behind a title.
+func titled(title string, names []string) string {
+	const indent, width = 22, 100
+	text, line := "", fmt.Sprintf("%-*s", indent-1, title)
+	for _, word := range strings.Fields(strings.Join(names, ", ")) {
+		if len(line)+1+len(word) > width {
+			text, line = text+line+"\n", strings.Repeat(" ", indent-1)
+		}
+		line += " " + word
+	}
+	return text + line + "\n"
 }
 
 func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
@@ -98,6 +115,9 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	out := stdout
 	if f.json {
 		out = io.Discard
+	}
+	for _, note := range f.opts.Notes() {
+		_, _ = fmt.Fprintln(out, "note:", note)
 	}
 	setup, err := prepare(ctx, f.target, out)
 	if err != nil {
@@ -137,7 +157,7 @@ func (fs *findings) save(f explore.Finding) error {
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(fs.out, "        %s\n", explore.ReplayCommand(path))
+	_, _ = fmt.Fprintf(fs.out, "        %s\n        %s\n", explore.ReplayCommand(path), explore.RunCommand(path))
 	fs.saved = append(fs.saved, explore.Cause{Name: f.Name(), Text: f.Cause, File: filepath.Base(path)})
 	return nil
 }
@@ -178,6 +198,13 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 
 // printCounts says how often claims were not judged, and how often they failed for each cause.
 func printCounts(out io.Writer, s explore.Summary) {
+	var skipped []string
+	for _, verb := range slices.Sorted(maps.Keys(s.NotTaken)) {
+		skipped = append(skipped, fmt.Sprintf("%d %s", s.NotTaken[verb], verb))
+	}
+	if len(skipped) > 0 {
+		_, _ = fmt.Fprintln(out, "steps that were refused, or that no probe saw:", strings.Join(skipped, ", "))
+	}
 	for _, why := range slices.Sorted(maps.Keys(s.NotJudged)) {
 		_, _ = fmt.Fprintf(out, "not judged in %d runs: %s\n", s.NotJudged[why], why)
 	}
@@ -317,9 +344,9 @@ func replayed(out io.Writer, f explore.Finding, res explore.Result) error {
 
 func printFinding(out io.Writer, f explore.Finding) {
 	_, _ = fmt.Fprintf(out, "%s on %s (%s), with the workloads %v and %d faults:\n", f.Claim, f.Build,
-		cmp.Or(f.Stage, explore.Running), f.Workloads, len(f.Faults))
-	for _, x := range f.Faults {
-		_, _ = fmt.Fprintln(out, "  "+x.String())
+		cmp.Or(f.Stage, explore.Running), f.Workloads, len(f.Steps))
+	for _, line := range f.Lines() {
+		_, _ = fmt.Fprintln(out, "  "+line)
 	}
 }
 
@@ -337,7 +364,7 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 		return err
 	}
 	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
-		_, _ = fmt.Fprintf(out, "try %d: %d workloads and %d faults are left\n", tries, len(left.Workloads), len(left.Faults))
+		_, _ = fmt.Fprintf(out, "try %d: %d workloads and %d faults are left\n", tries, len(left.Workloads), len(left.Steps))
 	})
 	if errors.Is(err, explore.ErrPasses) {
 		return reports.StatusInconclusive.Errorf("%w", err)

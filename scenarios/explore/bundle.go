@@ -44,9 +44,14 @@ func (s Setup) writeBundle(harness *simulation.Machine, f Finding, out string, b
 var plainPath = regexp.MustCompile(`^[\w./@+-]+$`)
 
 // ReplayCommand is what a reader types to repeat the finding in a file.
-func ReplayCommand(file string) string {
-	if !plainPath.MatchString(file) {
-		file = "'" + strings.ReplaceAll(file, "'", `'\''`) + "'"
+func ReplayCommand(file string) string { return "chaos replay " + quoted(file) }
+
+// RunCommand is what a reader types to try the finding in a file on real servers.
+func RunCommand(file string) string { return "chaos run -f " + quoted(file) }
+
+func quoted(file string) string {
+	if plainPath.MatchString(file) {
+		return file
 	}
-	return "chaos replay " + file
+	return "'" + strings.ReplaceAll(file, "'", `'\''`) + "'"
 }

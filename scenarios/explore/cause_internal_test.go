@@ -103,14 +103,14 @@ func TestWhatWasNotJudgedIsNamed(t *testing.T) {
 	ev := converges
 	ev.NotExamined = []string{"The mirror M has no claim."}
 	r := judged(t, ev, nil, history.Event{Kind: "note", Name: "scenario stopped early", Detail: "n2 refuses"})
-	r.Run.Faults = []Fault{{Kind: Kill}}
+	r.Run.Steps, r.notTaken = steps3(Fault{Kind: Kill, Node: 1}, Fault{Kind: Wipe, Node: 1}), []string{Wipe}
 	s := Summary{NotTried: tried([]string{Kill, Wipe}, nil)}
 	s.Count(r)
 	s.Count(Result{})
 	if !strings.HasSuffix(s.String(), "0 findings, 1 runs inconclusive") ||
 		s.NotJudged["converged: too-few-events"] != 1 ||
 		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
-		!reflect.DeepEqual(s.Notes, ev.NotExamined) {
+		s.NotTaken[Wipe] != 1 || !reflect.DeepEqual(s.Notes, ev.NotExamined) {
 		t.Errorf("got %#v", s)
 	}
 }

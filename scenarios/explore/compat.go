@@ -3,11 +3,16 @@
 package explore
 
 import (
+	"bytes"
 	"cmp"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -17,14 +22,18 @@ var earlierFormats = map[string]struct {
 	plain, daemonToo []string
 }{
 	"unibus-finding/1": {8 * time.Second, []string{"stream", "kv", "work-queue"}, []string{"settings"}},
-	"unibus-finding/2": {5 * time.Second, []string{"stream", "kv", "work-queue", rescaling, "recreate"},
+	"unibus-finding/2": {5 * time.Second, []string{"stream", "kv", "work-queue", "rescale", "recreate"},
 		[]string{"settings", "permissions"}},
 }
 
 var earlierKinds = map[string]string{"power-off": PowerOff, "clock": ClockJump}
 
-// translate gives a finding of an earlier format today's. Its faults stay; its exact run is lost.
+// translate gives a finding of an earlier format today's. Its faults stay, and [Run.withSteps] makes
+// steps of them. Its exact run is lost.
 func (f *Finding) translate() {
+	if f.Format == "unibus-finding/3" {
+		f.Format = FindingFormat
+	}
 	old, ok := earlierFormats[f.Format]
 	if !ok {
 		return
@@ -45,4 +54,199 @@ func (f *Finding) translate() {
 	for i, x := range f.Faults {
 		f.Faults[i].Kind = cmp.Or(earlierKinds[x.Kind], x.Kind)
 	}
+}
+
+// Kinds of a [Fault], and for Options.Kinds. Some are not the catalogue's names, see [Verbs].
+const (
+	Kill      = "kill"          // the daemon ends as if by SIGKILL
+	Stop      = "stop"          // the daemon ends by SIGTERM, or is killed when the fault ends
+	PowerOff  = "power-failure" // the host loses power: Keep percent of the pages that were not synced survive
+	TornWrite = "torn-write"    // the host loses power while it appends to its Raft logs: they end with zeros
+	Crash     = "crash"         // Kill or PowerOff, at the Step-th change to a file whose path contains File
+	Pause     = "pause"         // the daemon stands still
+	Isolate   = "isolate"       // no packet reaches or leaves the host: isolate with the link all
+	Partition = "partition"     // no packet passes between the host and the other nodes: isolate
+	CutLink   = "cut-link"      // no packet passes between the host and the next one: cut-links
+	Reset     = "reset"         // the connections of the host are reset: reset-connections with the link all
+	SlowLink  = "slow-link"     // the host's packets arrive late, and some are lost: latency
+	ClockJump = "clock-forward" // the host's wall clock is ahead by Ahead
+	ClockBack = "clock-back"    // the same with a negative Ahead
+	Damage    = "damage"        // the daemon is killed, and a bit of what it has stored flips
+	Wipe      = "wipe"          // the daemon is killed, and starts again on an empty disk
+	WrongDisk = "wrong-disk"    // the daemon is killed, and started on a copy of the next node's disk
+	// While a disk is full or fails, the daemon may end. It is started again afterwards.
+	DiskFull   = "disk-full"
+	WriteError = "write-error"
+	SyncError  = "fsync-error"
+	SlowSync   = "slow-fsync"
+)
+
+// Kinds lists the kinds of a [Fault]. New code should use [Verbs].
+func Kinds() []string {
+	return []string{Kill, Stop, PowerOff, TornWrite, Crash, Pause, Isolate, Partition, CutLink, Reset, SlowLink,
+		ClockJump, ClockBack, DiskFull, WriteError, SyncError, SlowSync, Damage, Wipe, WrongDisk}
+}
+
+// renamed are the verbs of the kinds that the catalogue has no name for.
+var renamed = map[string]string{CutLink: "cut-links", Reset: "reset-connections", SlowLink: "latency"}
+
+// Notes tell a user who names faults which of the names have had another meaning, or have a new one.
+func (o Options) Notes() (notes []string) {
+	for _, name := range o.Verbs {
+		switch {
+		case renamed[name] != "":
+			notes = append(notes, fmt.Sprintf("the fault %s is called %s", name, renamed[name]))
+		case name == Isolate:
+			notes = append(notes, "isolate is the catalogue's fault: it cuts a node off from the others, and only in "+
+				"three of four cases (link: all) from clients too; earlier releases always did that")
+		case name == Partition:
+			notes = append(notes, "partition is the catalogue's fault: it cuts off up to half of a cluster; in earlier "+
+				"releases it was always one node, as it still is with three")
+		}
+	}
+	return notes
+}
+
+// withVerbs returns the options with the catalogue's names for all faults that they name.
+func (o Options) withVerbs() Options {
+	if slices.Contains(o.Kinds, Isolate) && !slices.Contains(o.Verbs, Isolate) {
+		o.fixed = map[string]planner.Args{Isolate: {Link: planner.AllLinks}}
+	}
+	named := slices.Concat(o.Verbs, o.Kinds)
+	o.Verbs, o.Kinds = nil, nil
+	for _, name := range named {
+		d, _ := faults.Lookup(cmp.Or(renamed[name], name))
+		if name = cmp.Or(d.Name, name); !slices.Contains(o.Verbs, name) {
+			o.Verbs = append(o.Verbs, name)
+		}
+	}
+	return o
+}
+
+// A Fault is a step as findings of format 3 have it. It hits one node for a while. When it ends, the
+// node is started again, or its links and its clock are right again. New code should use Run.Steps.
+type Fault struct {
+	Kind  string `json:"kind"`
+	Node  int    `json:"node"` // from 1
+	At    Offset `json:"at"`
+	For   Offset `json:"for"`
+	Keep  int    `json:"keep,omitempty"`  // PowerOff, Crash: percent; -1 for a crash of the program alone
+	File  string `json:"file,omitempty"`  // Crash, Damage: a part of the path; a star stands for any text
+	Step  int    `json:"step,omitempty"`  // Crash: counted from At on; Damage: which bit
+	Ahead Offset `json:"ahead,omitempty"` // ClockJump, ClockBack
+}
+
+// String describes the fault in one line.
+func (f Fault) String() string {
+	return fmt.Sprintf("%7.3fs  n%d  %s, for %v", time.Duration(f.At).Seconds(), f.Node, f.describe(),
+		time.Duration(f.For).Round(time.Millisecond))
+}
+
+// describe is the kind with its parameters.
+func (f Fault) describe() string {
+	s := f.Kind
+	switch f.Kind {
+	case PowerOff:
+		s += fmt.Sprintf(", %d %% of what was not synced survives", f.Keep)
+	case Crash:
+		s += fmt.Sprintf(" before change %d to %s", f.Step, cmp.Or(f.File, "any file"))
+		if f.Keep >= 0 {
+			s += fmt.Sprintf(", with a power failure that keeps %d %%", f.Keep)
+		}
+	case ClockJump:
+		s += fmt.Sprintf(" %v ahead", f.Ahead)
+	case ClockBack:
+		s += fmt.Sprintf(" by %v", -f.Ahead)
+	case Damage:
+		s += fmt.Sprintf(" of bit %d in %q", f.Step, f.File)
+	}
+	return s
+}
+
+// step returns the step that does the same on these nodes.
+func (f Fault) step(ids []cluster.NodeID) engine.StepSpec {
+	verb, on := cmp.Or(renamed[f.Kind], f.Kind), []cluster.NodeID{ids[f.Node-1]}
+	a := planner.Usual(verb)
+	switch f.Kind {
+	case Isolate:
+		a.Link = planner.AllLinks
+	case Partition:
+		verb = "isolate"
+	case CutLink:
+		on = append(on, ids[f.Node%len(ids)])
+	case PowerOff:
+		a.Keep = &f.Keep
+	case Crash:
+		if a.File, a.Write = f.File, max(1, f.Step); f.Keep >= 0 {
+			a.PowerFailure, a.Keep = true, new(min(f.Keep, 1)*halfKept)
+		}
+	case Damage:
+		a.File, a.Pick = cmp.Or(f.File, "*"), &f.Step
+	case ClockJump, ClockBack:
+		if verb = ClockJump; f.Ahead < 0 {
+			verb = ClockBack
+		}
+		a.Offset = faults.Duration(max(time.Second, time.Duration(f.Ahead).Abs().Truncate(time.Second)))
+	}
+	return engine.StepSpec{Verb: verb, Target: faults.Target{Nodes: on}, Args: a.JSON(), At: new(faults.Duration(f.At)),
+		For: faults.Duration(f.For)}
+}
+
+// faultOf returns the fault that does the same as a step, if there is one.
+func faultOf(step engine.StepSpec, ids []cluster.NodeID) (Fault, bool) {
+	if step.At == nil || !isDirect(step) || !slices.Contains(ids, step.Target.Nodes[0]) {
+		return Fault{}, false
+	}
+	a := planner.ArgsOf(step)
+	f := Fault{Node: 1 + slices.Index(ids, step.Target.Nodes[0]), At: begin(step), For: Offset(step.For), File: a.File,
+		Step: *cmp.Or(a.Pick, &a.Write), Keep: *cmp.Or(a.Keep, new(0)), Ahead: Offset(a.Offset)}
+	switch {
+	case step.Verb == Crash && !a.PowerFailure:
+		f.Keep = -1
+	case step.Verb == ClockBack:
+		f.Ahead = -f.Ahead
+	case step.Verb == "partition" && len(step.Target.Nodes) == 1:
+		step.Verb = "isolate"
+	}
+	for _, f.Kind = range Kinds() {
+		if same := f.step(ids); same.Verb == step.Verb && slices.Equal(same.Target.Nodes, step.Target.Nodes) &&
+			bytes.Equal(same.Args, a.JSON()) && (f.Kind == step.Verb || f.Kind != ClockJump && f.Kind != ClockBack) {
+			return f, true
+		}
+	}
+	return Fault{}, false
+}
+
+// withFaults returns the run with the Faults that its steps are.
+func (r Run) withFaults(t cluster.Topology) Run {
+	r.Faults = nil
+	for _, step := range oneByOne(r.Steps) {
+		if f, ok := faultOf(step, t.Members()); ok {
+			r.Faults = append(r.Faults, f)
+		}
+	}
+	r.shown = slices.Clone(r.Faults)
+	return r
+}
+
+// withSteps returns the run with the steps that a caller has given as Faults.
+func (r Run) withSteps(t cluster.Topology) (Run, error) {
+	if slices.Equal(r.Faults, r.shown) {
+		return r, nil
+	}
+	ids := t.Members()
+	r.Steps = slices.DeleteFunc(oneByOne(r.Steps), func(step engine.StepSpec) bool {
+		_, replaced := faultOf(step, ids)
+		return replaced
+	})
+	for _, f := range r.Faults {
+		if f.Node < 1 || f.Node > len(ids) || f.Step < 0 || !slices.Contains(Kinds(), f.Kind) {
+			return r, fmt.Errorf("this fault is not possible: %v", f)
+		}
+		if len(ids) > 1 || f.Kind != Partition && f.Kind != CutLink { // a single node has no links to cut
+			r.Steps = append(r.Steps, f.step(ids))
+		}
+	}
+	r.shown = slices.Clone(r.Faults)
+	return r, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/exits"
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -37,7 +38,7 @@ func exitsSoFar(ctx context.Context, w *simulation.World, j journal) (*history.H
 	for i := range h.Events {
 		h.Events[i].At -= h.Start.UnixNano()
 	}
-	for _, m := range w.Machines[:nodes] {
+	for _, m := range simulated.NodesOf(w) {
 		events, err := exits.Events(ctx, machineNode{m: m}, h.Start)
 		if err != nil {
 			return nil, err

@@ -55,7 +55,7 @@ func TestPanicIsAFinding(t *testing.T) {
 					m.CPUTime += cpu
 				}
 			}
-			kill := []Fault{{Kind: Kill, Node: 1, At: second + second/10, For: second / 10}}
+			kill := steps3(Fault{Kind: Kill, Node: 1, At: second + second/10, For: second / 10})
 			res := must(p.continueFrom(ctx, p.root, 1, kill, observer{pause: plant}))(t)
 			if len(res.Failed) != 1+int(cpu/time.Hour) || !quoted(res.Failed[0]) {
 				t.Errorf("the failures are %+v", res.Failed)
@@ -93,7 +93,7 @@ func TestDocumentedExitsNeedTheirFault(t *testing.T) {
 			_, h, err = evidence(harness)
 			return err
 		}
-		fault := []Fault{{Kind: kind, Node: 2, For: 5 * second, Ahead: Offset(time.Hour)}}
+		fault := steps3(Fault{Kind: kind, Node: 2, For: 5 * second, Ahead: Offset(time.Hour)})
 		res := must(p.continueFrom(ctx, p.root, 1, fault, observer{ended: keep}))(t)
 		if len(res.Failed) > 0 || !slices.Contains(res.Claims, engine.ExitsClaim) {
 			t.Errorf("%s: of the claims %v these fail: %+v", kind, res.Claims, res.Failed)

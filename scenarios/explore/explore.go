@@ -5,6 +5,7 @@ package explore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -14,7 +15,10 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -35,7 +39,8 @@ type Options struct {
 	Seed          uint64        // of the first run
 	Shard, Shards int           // only every Shards-th seed is used, from the Shard-th on; 0 means 1
 	Workers       int           // 0 means 1
-	Kinds         []string      // of faults; nil means all [Kinds]
+	Verbs         []string      // faults and operator actions; nil means the usual [Verbs]
+	Kinds         []string      // more of them, by the names and with the meaning of [Kinds]
 	Workloads     []string      // nil means the usual [Workloads]
 	FaultsFor     time.Duration // in each run; 0 means that each cluster draws it
 	Stages        []string      // nil means all [Stages]
@@ -47,6 +52,8 @@ type Options struct {
 
 	Report func(Summary)       // after each run
 	Found  func(Finding) error // a run in which a claim does not hold, the first for each cause
+
+	fixed map[string]planner.Args // see [Options.withVerbs]
 }
 
 // Check returns what is wrong with the options for any target.
@@ -54,8 +61,29 @@ func (o Options) Check() error {
 	if o.FaultsFor != 0 && (o.FaultsFor < time.Second || o.FaultsFor > maxFaultsFor) {
 		return fmt.Errorf("faults go on for 1s to %v, not for %v", maxFaultsFor, o.FaultsFor)
 	}
-	return cmp.Or(allKnown("fault", o.Kinds, Kinds()), allKnown("stage", o.Stages, Stages()),
-		allKnown("workload", o.Workloads, slices.Concat(Workloads(cluster.Membershipd))))
+	verbs := o.withVerbs().Verbs
+	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs), allKnown("stage", o.Stages, Stages())}
+	for _, verb := range verbs {
+		if d, ok := faults.Lookup(verb); ok {
+			errs = append(errs, simulable(d))
+		}
+	}
+	var names []string
+	for _, d := range load.All() {
+		names = append(names, d.Name)
+	}
+	return cmp.Or(cmp.Or(errs...), allKnown("workload", currentNames(o.Workloads), names))
+}
+
+// currentNames replaces the former names of workloads.
+func currentNames(workloads []string) (names []string) {
+	for _, name := range workloads {
+		d, _ := load.Lookup(name)
+		if name = cmp.Or(d.Name, name); !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	return names
 }
 
 func allKnown(noun string, given, known []string) error {
@@ -86,26 +114,16 @@ type explorer struct {
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
 // Finding.
 func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
-	if err := cmp.Or(opts.Check(), s.Check(),
-		allKnown("workload", opts.Workloads, slices.Concat(s.workloads()))); err != nil {
+	opts, notes, err := s.complete(opts)
+	if err != nil {
 		return Summary{}, err
-	}
-	if len(opts.Kinds) == 0 {
-		opts.Kinds = Kinds()
-	}
-	if len(opts.Stages) == 0 {
-		// A first start is the same with all workloads, so it is drawn less often.
-		opts.Stages = append(slices.Repeat([]string{Running, Restarted}, 4), FirstStart)
-	}
-	if len(opts.Workloads) == 0 {
-		opts.Workloads, _ = s.workloads()
 	}
 	opts.Shard, opts.Shards = max(1, opts.Shard), max(1, opts.Shards)
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + uint64(opts.Shard-1),
 		reached: reached{texts: map[string]bool{}},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
-			Notes: slices.Clone(s.notes), NotTried: tried(opts.Kinds, opts.Workloads)}}
+			Notes: slices.Concat(s.notes, notes), NotTried: tried(opts.Verbs, opts.Workloads)}}
 	workers, running := errgroup.WithContext(ctx)
 	for range max(1, opts.Workers) {
 		workers.Go(func() (err error) {
@@ -119,6 +137,42 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 		return e.summary, err
 	}
 	return e.summary, nil
+}
+
+// complete checks the options, and fills in their defaults. Its notes name the faults that were asked
+// for and that the target cannot have.
+func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
+	usual, optional := s.workloads()
+	opts.Workloads = currentNames(opts.Workloads)
+	if err := cmp.Or(opts.Check(), s.Check(),
+		allKnown("workload", opts.Workloads, slices.Concat(usual, optional))); err != nil {
+		return opts, nil, err
+	}
+	if len(opts.Stages) == 0 {
+		// A first start is the same with all workloads, so it is drawn less often.
+		opts.Stages = append(slices.Repeat([]string{Running, Restarted}, 4), FirstStart)
+	}
+	if len(opts.Workloads) == 0 {
+		opts.Workloads = usual
+	}
+	notes, opts = opts.Notes(), opts.withVerbs()
+	verbs, named := opts.Verbs, len(opts.Verbs) > 0
+	if !named {
+		verbs, _ = Verbs()
+	}
+	sp := s.space(Start{Workloads: opts.Workloads}, opts)
+	opts.Verbs = slices.DeleteFunc(verbs, func(verb string) bool {
+		sp.Verbs = []string{verb}
+		why := sp.Check()
+		if why != nil && named {
+			notes = append(notes, why.Error())
+		}
+		return why != nil
+	})
+	if len(opts.Verbs) == 0 {
+		err = errors.New(strings.Join(notes, "; "))
+	}
+	return opts, notes, err
 }
 
 // wanted reports whether more runs are wanted, and counts n of them as begun.
@@ -159,8 +213,9 @@ func (e *explorer) drawStart() Start {
 	if rng.IntN(longOneIn) == 0 {
 		s.FaultsFor = Offset(longFaults)
 	}
-	for _, l := range selectLoads(e.job.Build.Kind, s.Workloads) {
-		s.FaultsFor = max(s.FaultsFor, Offset(l.outage))
+	for _, name := range s.Workloads {
+		d, _ := load.Lookup(name)
+		s.FaultsFor = max(s.FaultsFor, Offset(d.Outage))
 	}
 	s.FaultsFor = cmp.Or(Offset(e.opts.FaultsFor), s.FaultsFor)
 	return s
@@ -168,17 +223,19 @@ func (e *explorer) drawStart() Start {
 
 // exploreCluster forms a cluster, and does a number of runs on copies of it.
 func (e *explorer) exploreCluster(ctx context.Context) error {
-	p, err := newPlayer(ctx, e.Setup, e.drawStart(), Output{})
+	start := e.drawStart()
+	space := e.space(start, e.opts)
+	p, err := newPlayer(ctx, e.Setup, start, Output{})
 	if err != nil {
 		return err
 	}
 	todo, moments := slices.Repeat([]moment{p.root}, runsOfCluster), 0
 	if !p.loaded {
-		todo = todo[:1] // the claims say why
+		todo, space.Verbs = todo[:1], nil // the claims say why
 	}
 	for i := 0; len(todo) > 0 && e.wanted(1); i++ {
 		// What the first run reaches is new because of its workloads, not because of its faults.
-		next, err := e.run(ctx, p, todo[0], i > 0 && moments < maxMoments)
+		next, err := e.run(ctx, p, space, todo[0], i > 0 && moments < maxMoments)
 		if err != nil {
 			return err
 		}
@@ -190,21 +247,24 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 }
 
 // run does one run. If it may keep a moment, it returns the first one at which something was new.
-func (e *explorer) run(ctx context.Context, p *player, from moment, mayKeep bool) (kept *moment, err error) {
+func (e *explorer) run(ctx context.Context, p *player, space planner.Space, from moment, mayKeep bool) (
+	kept *moment, err error) {
 	news, seed := 0, e.seed()
 	obs := observer{
 		line: func(line string) { news += e.reached.addLine(line) },
 		pause: func(w *simulation.World, in *injector, at Offset, take func() moment) {
 			news += e.reached.addState(in.state())
-			for _, m := range w.Machines[:nodes] {
-				news += e.reached.addFunctions(m.Coverage())
+			for _, m := range simulated.NodesOf(w) {
+				if m.Program == w.Programs[simulated.Program(e.job.Build)] { // others number their functions otherwise
+					news += e.reached.addFunctions(m.Coverage())
+				}
 			}
 			if news > 0 && mayKeep && kept == nil && at < from.run.FaultsFor-Offset(time.Second) {
 				kept = new(take())
 			}
 		},
 	}
-	res, err := p.continueFrom(ctx, from, seed, p.drawFrom(from, seed, e.opts.Kinds), obs)
+	res, err := p.continueFrom(ctx, from, seed, draw(space, from, seed), obs)
 	if err != nil {
 		return nil, err
 	}

@@ -3,56 +3,105 @@ package explore
 import (
 	"encoding/json"
 	"errors"
-	"math/rand/v2"
 	"reflect"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// TestPlans holds that a seed gives one plan, and that faults end before the load does.
-func TestPlans(t *testing.T) {
-	kinds := map[string]bool{}
-	for seed := range uint64(200) {
-		from := time.Duration(seed%4) * time.Second
-		plan := func() []Fault { return draw(rand.New(rand.NewPCG(seed, 0)), Kinds(), from, shortFaults) }
-		fs := plan()
-		if !reflect.DeepEqual(fs, plan()) {
-			t.Fatalf("seed %d gives two plans", seed)
-		}
-		for _, f := range fs {
-			kinds[f.Kind] = true
-			if f.Node < 1 || f.Node > nodes || f.At < Offset(from) || f.For <= 0 || f.At+f.For > Offset(shortFaults) {
-				t.Errorf("seed %d: %v", seed, f)
-			}
-		}
+const nodes = 3
+
+var three = cluster.Single(nodes, 0)
+
+// steps3 writes steps on three nodes in the short form of faults.
+func steps3(fs ...Fault) (steps []engine.StepSpec) {
+	for _, f := range fs {
+		steps = append(steps, f.step(three.Members()))
 	}
-	if len(kinds) != len(Kinds()) {
-		t.Errorf("the plans have faults of %d kinds: %v", len(kinds), kinds)
+	return steps
+}
+
+func injector3(fs ...Fault) *injector { return newInjector(three, steps3(fs...)) }
+
+func drawn(size int, seed uint64, opts Options) Run {
+	s := Setup{Target: Target{Nodes: size}}
+	s.job.Build.Kind = cluster.Membershipd
+	run := Run{Start: Start{7, []string{"key-value"}, Restarted, Offset(longFaults)},
+		Reseeds: []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}}}
+	run.Steps = draw(s.space(run.Start, opts.withVerbs()), moment{run: run}, seed)
+	return run.withFaults(s.topology())
+}
+
+// Whatever is drawn comes back from a file as it was, and its plan can run.
+func TestFindingsAreExactAndArePlans(t *testing.T) {
+	usual, optional := Verbs()
+	for seed := range uint64(30) {
+		size := nodes + int(seed%4)
+		f := Finding{Format: FindingFormat, Target: Target{Build: "membershipd", Nodes: size}, Hash: "x",
+			Failure: Failure{"converged", "not-converged", "why"},
+			Run:     drawn(size, seed, Options{Verbs: slices.Concat(usual, optional)})}
+		path := t.TempDir() + "/f.json"
+		if err := f.Write(path); err != nil {
+			t.Fatal(err)
+		}
+		got, err := ReadFinding(path)
+		if err != nil || len(f.Steps) > 0 && !reflect.DeepEqual(got, f) {
+			t.Errorf("got %+v, want %+v (%v)", got, f, err)
+		}
+		if err := must(f.Plan())(t).Check(); err != nil {
+			t.Errorf("%s\n%v", strings.Join(f.Lines(), "\n"), err)
+		}
 	}
 }
 
-func TestFindingIsSmallAndExact(t *testing.T) {
-	f := Finding{Format: FindingFormat, Target: Target{Build: "nats-server@v2.15.3"}, Hash: "x",
-		Failure: Failure{"converged", "not-converged", "why"},
-		Run: Run{Start{7, []string{"kv"}, Running, Offset(shortFaults)},
-			[]Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}},
-			draw(rand.New(rand.NewPCG(3, 0)), Kinds(), 0, shortFaults)}}
-	path := t.TempDir() + "/f.json"
-	if err := f.Write(path); err != nil {
-		t.Fatal(err)
+// A program that names a kind gets that very fault, and finds it in Run.Faults.
+func TestKindsKeepTheirMeaning(t *testing.T) {
+	for _, kind := range Kinds() {
+		run := drawn(nodes, 1, Options{Kinds: []string{kind}})
+		if len(run.Faults) == 0 || len(run.Faults) != len(run.Steps) ||
+			slices.ContainsFunc(run.Faults, func(f Fault) bool { return f.Kind != kind }) {
+			t.Errorf("%s: the steps %q are the faults %v", kind, run.Lines(), run.Faults)
+		}
 	}
-	got, err := ReadFinding(path)
-	if err != nil || !reflect.DeepEqual(got, f) {
-		t.Errorf("got %+v, want %+v (%v)", got, f, err)
+	if notes := (Options{Verbs: []string{Kill, Isolate, Partition, Reset}}).Notes(); len(notes) != 3 {
+		t.Errorf("the notes are %q", notes)
 	}
-	if b, err := json.Marshal(f); err != nil || len(b) > 4000 {
-		t.Errorf("the finding has %d bytes (%v)", len(b), err)
+}
+
+func TestEditedFaultsReplaceTheirSteps(t *testing.T) {
+	run := Run{Steps: append(steps3(Fault{Kind: Kill, Node: 1}), engine.StepSpec{Verb: "step-down", At: new(faults.Duration)})}
+	run = run.withFaults(three)
+	run.Faults[0].Kind = Partition
+	got := strings.Join(must(run.withSteps(three))(t).Lines(), ";")
+	if want := "  0.000s  step-down on meta;  0.000s  isolate on n1"; got != want {
+		t.Errorf("got %q, want %q", got, want)
+	}
+}
+
+// The harness gets each step at its time, and a branch does not get it again.
+func TestOtherStepsGoToTheHarness(t *testing.T) {
+	step := func(verb string, at faults.Duration) engine.StepSpec {
+		return engine.StepSpec{Verb: verb, Target: faults.Target{Nodes: []cluster.NodeID{"n1"}}, At: &at, For: 9}
+	}
+	in := newInjector(three, []engine.StepSpec{step("latency", 0), step("half-open", 3)})
+	w := simulation.New(nil, 1, nodes+1, simulation.LAN)
+	defer w.Close()
+	err := errors.Join(in.apply(w, 1), in.clone(2, []engine.StepSpec{step("restart", 2)}).apply(w, 5))
+	var got []string
+	for _, file := range w.Machines[nodes].Root.Files("/") {
+		var s engine.StepSpec
+		err = errors.Join(err, json.Unmarshal(must(w.Machines[nodes].Root.Read(file))(t), &s))
+		got = append(got, file, s.Verb)
+	}
+	if want := []string{stepFile(1), "latency", stepFile(2), "restart"}; err != nil || !slices.Equal(got, want) {
+		t.Errorf("the harness has %v, want %v (%v)", got, want, err)
 	}
 }
 
@@ -60,13 +109,13 @@ func TestFindingIsSmallAndExact(t *testing.T) {
 // injector has traps of its own.
 func TestTraps(t *testing.T) {
 	crash := Fault{Kind: Crash, Node: 2, For: Offset(time.Second), File: "meta.sum", Step: 2, Keep: -1}
-	in := newInjector([]Fault{crash})
+	in := injector3(crash)
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	if err := in.apply(w, 0); err != nil {
 		t.Fatal(err)
 	}
-	in.onDisk(2, "/data/S/meta.sum")
+	in.onDisk(1, "/data/S/meta.sum")
 	branch := in.clone(0, nil)
 	for i, step := range []struct {
 		in   *injector
@@ -78,7 +127,7 @@ func TestTraps(t *testing.T) {
 		{in, 2, "/data/S/meta.sum", simulation.CrashProgram}, {in, 2, "/data/S/meta.sum", simulation.NoCrash},
 		{branch, 2, "/data/S/meta.sum", simulation.CrashProgram},
 	} {
-		if got := step.in.onDisk(step.node, step.path); got != step.want {
+		if got := step.in.onDisk(step.node-1, step.path); got != step.want {
 			t.Errorf("step %d: %v, want %v", i, got, step.want)
 		}
 	}
@@ -102,7 +151,7 @@ func TestCutLinks(t *testing.T) {
 	for kind, want := range map[string][]bool{Isolate: {true, true, true}, Partition: {true, true, false},
 		CutLink: {true, false, false}} {
 		w := simulation.New(nil, 1, nodes+1, simulation.LAN)
-		if err := newInjector([]Fault{{Kind: kind, Node: 1, For: 1}}).apply(w, 0); err != nil {
+		if err := injector3(Fault{Kind: kind, Node: 1, For: 1}).apply(w, 0); err != nil {
 			t.Fatal(err)
 		}
 		for i, other := range w.Machines[1:] {
@@ -111,26 +160,6 @@ func TestCutLinks(t *testing.T) {
 			}
 		}
 		w.Close()
-	}
-}
-
-func TestTwoDamagedNodesNeedASoundThird(t *testing.T) {
-	first, second := Fault{Kind: Damage, Node: 1}, Fault{Kind: Damage, Node: 2}
-	for _, c := range []struct {
-		before []Fault
-		next   Fault
-		want   bool
-	}{
-		{[]Fault{first}, second, true},
-		{[]Fault{first}, Fault{Kind: Wipe, Node: 2}, false},
-		{[]Fault{first, {Kind: Pause, Node: 3}}, second, false},
-		{[]Fault{first, second}, Fault{Kind: Pause, Node: 3}, false},
-		{[]Fault{first, second}, Fault{Kind: Kill, Node: 3}, false},
-		{[]Fault{first, second}, Fault{Kind: Kill, Node: 3, At: inFlight}, true},
-	} {
-		if got := (Run{Faults: c.before}).survives(cluster.Membershipd, c.next); got != c.want {
-			t.Errorf("%v after %v: survives is %v", c.next, c.before, got)
-		}
 	}
 }
 
@@ -147,7 +176,7 @@ func TestReactions(t *testing.T) {
 		"the cluster forms":         {Run{Start: Start{Stage: FirstStart}, Faults: []Fault{long}}, 0},
 		"a clock is a little ahead": {Run{Faults: []Fault{{Kind: ClockJump, Node: 2, For: 14 * s, Ahead: s}}}, 1},
 	} {
-		got := c.run.reactions()
+		got := must(c.run.withSteps(three))(t).reactions(three)
 		if len(got) != c.want {
 			t.Errorf("%s: %d reactions, want %d", name, len(got), c.want)
 		}
@@ -162,13 +191,14 @@ func TestReactions(t *testing.T) {
 func TestImpossibleRunsAreRefused(t *testing.T) {
 	seed := []Reseed{{}}
 	for what, run := range map[string]Run{
-		"unknown stage":    {Reseeds: seed, Start: Start{Stage: "late"}},
-		"no seed":          {},
-		"a fourth node":    {Reseeds: seed, Faults: []Fault{{Kind: Kill, Node: 4}}},
-		"unknown fault":    {Reseeds: seed, Faults: []Fault{{Kind: "flood", Node: 1}}},
-		"unknown workload": {Reseeds: seed, Start: Start{Workloads: []string{"mqtt"}}},
+		"unknown stage":         {Reseeds: seed, Start: Start{Stage: "late"}},
+		"no seed":               {},
+		"a fourth node":         {Reseeds: seed, Faults: []Fault{{Kind: Kill, Node: 4}}},
+		"unknown fault":         {Reseeds: seed, Faults: []Fault{{Kind: "flood", Node: 1}}},
+		"a step without a time": {Reseeds: seed, Steps: []engine.StepSpec{{Verb: Kill}}},
+		"unknown workload":      {Reseeds: seed, Start: Start{Workloads: []string{"mqtt"}}},
 	} {
-		if run.check() == nil {
+		if run, err := run.withSteps(three); err == nil && run.check(three) == nil {
 			t.Errorf("%s: the run is accepted", what)
 		}
 	}
@@ -192,7 +222,7 @@ func TestLogLinesAreNewOnce(t *testing.T) {
 
 // A link stays cut until the last fault that cuts it has ended.
 func TestOverlappingCuts(t *testing.T) {
-	in := newInjector([]Fault{{Kind: Isolate, Node: 1, For: 1}, {Kind: CutLink, Node: 3, For: 2}})
+	in := injector3(Fault{Kind: Isolate, Node: 1, For: 1}, Fault{Kind: CutLink, Node: 3, For: 2})
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	cut := func(a, b int) bool { return w.Link(w.Machines[a-1], w.Machines[b-1]).Cut }
@@ -208,7 +238,7 @@ func TestWipe(t *testing.T) {
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	root := w.Machines[0].Root
-	err := errors.Join(root.Write("/data/old", nil), newInjector([]Fault{{Kind: Wipe, Node: 1, For: 1}}).apply(w, 0),
+	err := errors.Join(root.Write("/data/old", nil), injector3(Fault{Kind: Wipe, Node: 1, For: 1}).apply(w, 0),
 		root.Write("/data/new", nil))
 	if got := w.Machines[0].Disk.Files("/"); err != nil || !reflect.DeepEqual(got, []string{"/new"}) {
 		t.Errorf("the disk has %v (%v)", got, err)
@@ -217,7 +247,7 @@ func TestWipe(t *testing.T) {
 
 // A reset hits both ways of a node's links, and no others.
 func TestReset(t *testing.T) {
-	in := newInjector([]Fault{{Kind: Reset, Node: 1, For: 1}})
+	in := injector3(Fault{Kind: Reset, Node: 1, For: 1})
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	rejects := func(a, b int) bool { return w.Link(w.Machines[a-1], w.Machines[b-1]).Reject }
@@ -232,7 +262,7 @@ func TestReset(t *testing.T) {
 // A node gets its own disk back, also after a snapshot. What it wrote to the copy is gone.
 func TestWrongDisk(t *testing.T) {
 	const down = 2 // these machines have no program to start
-	in := newInjector([]Fault{{Kind: Kill, Node: 1, For: down}, {Kind: WrongDisk, Node: 1, For: 1}})
+	in := injector3(Fault{Kind: Kill, Node: 1, For: down}, Fault{Kind: WrongDisk, Node: 1, For: 1})
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	write := func(node int, name string) error { return w.Machines[node-1].Root.Write("/data/"+name, nil) }
 	has := func(node int, want ...string) {
@@ -282,8 +312,8 @@ func TestTearLogs(t *testing.T) {
 // Both must take steps that are due at the same time in the same order.
 func TestBranchAndReplayAgree(t *testing.T) {
 	early, late := Fault{Kind: WriteError, Node: 1, For: 5}, Fault{Kind: Kill, Node: 1, At: 3, For: 2}
-	branch := newInjector([]Fault{early}).clone(2, []Fault{late})
-	if replay := newInjector([]Fault{early, late}); !reflect.DeepEqual(branch.steps, replay.steps[1:]) {
-		t.Errorf("the branch has the steps %v, its replay %v", branch.steps, replay.steps[1:])
+	branch := injector3(early).clone(2, steps3(late))
+	if replay := injector3(early, late); !reflect.DeepEqual(branch.changes, replay.changes[1:]) {
+		t.Errorf("the branch has the steps %v, its replay %v", branch.changes, replay.changes[1:])
 	}
 }

@@ -13,14 +13,18 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 // FindingFormat names the layout of a finding.
-const FindingFormat = "unibus-finding/3"
+const FindingFormat = "unibus-finding/4"
 
 // A Finding is a run that fails, small enough for an issue. It gives the same run on every machine,
 // as long as the build and the toolchain are the same.
@@ -34,6 +38,31 @@ type Finding struct {
 	Run
 }
 
+// stored is a finding as its file has it: the steps are in a plan. Earlier formats have faults instead.
+type stored struct {
+	Finding
+	Plan *plan.Plan `json:"plan,omitempty"`
+}
+
+// encode returns the content of the finding's file. That of an experiment is named, and not copied:
+// its configuration may have secrets.
+func (f Finding) encode() ([]byte, error) {
+	p, err := f.Plan()
+	if err != nil && f.Experiment == "" {
+		return nil, err
+	}
+	if p = p.Public(); f.Experiment != "" {
+		if err != nil { // only a replay needs the file
+			p = f.planOn(plan.Plan{})
+		}
+		p.Objects, p.Workloads, p.LeftOut = nil, nil, nil
+		p.Withheld = append(p.Withheld, "the streams, consumers and clients of "+filepath.Base(f.Experiment))
+	}
+	f.Format, f.Steps, f.Faults = FindingFormat, nil, nil
+	b, err := json.MarshalIndent(stored{f, &p}, "", " ")
+	return append(b, '\n'), err
+}
+
 // Finding describes one failure of a run.
 func (s Setup) Finding(r Result, f Failure) Finding {
 	return Finding{FindingFormat, s.Target, s.job.Build.Digest, r.Hash, f, r.Cause(f), r.Run}
@@ -43,16 +72,21 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 func FindingFile(dir, name string) string { return filepath.Join(dir, filepath.Base(name+".json")) }
 
 // Write saves the finding.
-func (f Finding) Write(file string) error { return writeJSON(file, f) }
+func (f Finding) Write(file string) error {
+	b, err := f.encode()
+	if err := cmp.Or(err, os.MkdirAll(filepath.Dir(file), 0o755)); err != nil {
+		return fmt.Errorf("write %s: %w", file, err)
+	}
+	return os.WriteFile(file, b, 0o644)
+}
 
 // Save writes the finding to a new file in a folder, and returns its path: NAME.json, NAME-2.json
 // and so on. A file that has this very finding is not written again.
 func (f Finding) Save(dir string) (string, error) {
-	b, err := json.MarshalIndent(f, "", " ")
+	b, err := f.encode()
 	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
 		return "", fmt.Errorf("save a finding: %w", err)
 	}
-	b = append(b, '\n')
 	for n, path := 2, FindingFile(dir, f.Name()); ; n, path = n+1, FindingFile(dir, fmt.Sprintf("%s-%d", f.Name(), n)) {
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if err == nil {
@@ -68,34 +102,60 @@ func (f Finding) Save(dir string) (string, error) {
 	}
 }
 
-// ReadFinding reads what Write has written, also in earlier versions.
-func ReadFinding(file string) (f Finding, err error) {
-	if err := readJSON(file, &f); err != nil {
-		return f, err
+// IsFinding reports whether a file says that it is a finding, of whatever version.
+func IsFinding(file string) bool {
+	var head struct {
+		Format string `json:"format"`
 	}
-	if f.translate(); f.Format != FindingFormat {
-		return f, fmt.Errorf("%s has the format %q, this version reads %q", file, f.Format, FindingFormat)
+	b, err := os.ReadFile(file)
+	return err == nil && json.Unmarshal(b, &head) == nil && strings.HasPrefix(head.Format, "unibus-finding/")
+}
+
+// ReadFinding reads what Write has written, also in earlier versions. Of the plan it takes the steps
+// that have a time. The rest of the plan follows from the target, the stage and the workloads.
+func ReadFinding(file string) (Finding, error) {
+	var s stored
+	if err := readJSON(file, &s); err != nil {
+		return s.Finding, err
 	}
-	if err := f.check(); err != nil {
+	if s.translate(); s.Format != FindingFormat {
+		return s.Finding, fmt.Errorf("%s has the format %q, this version reads %q", file, s.Format, FindingFormat)
+	}
+	f, err := s.decode()
+	if err != nil {
 		return f, fmt.Errorf("%s: %w", file, err)
 	}
 	return f, nil
 }
 
-// check returns what is wrong with a run that a person may have edited.
-func (r Run) check() error {
-	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
-		return errors.New("the run has no seed for its beginning")
+func (s stored) decode() (f Finding, err error) {
+	f = s.Finding
+	if err := f.checkNodes(); err != nil {
+		return f, err
 	}
-	opts := Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor),
-		Stages: []string{cmp.Or(r.Stage, Running)}}
-	for _, f := range r.Faults {
-		if f.Node < 1 || f.Node > nodes || f.At < 0 || f.For < 0 || f.Step < 0 {
-			return fmt.Errorf("this fault is not possible: %v", f)
+	p, unread := f.Target.plan()
+	if s.Plan != nil {
+		for _, step := range oneByOne(s.Plan.Steps) {
+			if step.At == nil && !planner.IsFault(step) {
+				continue
+			}
+			if len(step.Args) > 0 {
+				step = step.WithArgs(step.Args) // without the indentation
+			}
+			f.Steps = append(f.Steps, step)
 		}
-		opts.Kinds = append(opts.Kinds, f.Kind)
 	}
-	return opts.Check()
+	if unread != nil { // only a replay needs the experiment
+		p.Topology = cluster.Spec{}.Layout()
+	}
+	if f.Run, err = f.withSteps(p.Topology); err != nil {
+		return f, err
+	}
+	if err := f.check(p.Topology); err != nil && unread == nil {
+		return f, err
+	}
+	f.Run = f.withFaults(p.Topology)
+	return f, nil
 }
 
 func writeJSON(file string, v any) error {
@@ -143,11 +203,15 @@ func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error)
 	if out.Dir != "" {
 		obs.ended = func(harness *simulation.Machine) error { return s.writeBundle(harness, f, out.Dir, began) }
 	}
+	run, err := f.withSteps(s.topology())
+	if err != nil {
+		return Result{}, err
+	}
 	p, err := newPlayer(ctx, s, f.Start, out)
 	if err != nil {
 		return Result{}, err
 	}
-	res, err := p.repeat(ctx, f.Run, obs)
+	res, err := p.repeat(ctx, run, obs)
 	if err == nil && res.Like(f.Failure) == nil {
 		err = ErrPasses
 	}

@@ -3,358 +3,349 @@
 package explore
 
 import (
+	"bytes"
 	"cmp"
+	"encoding/json"
+	"fmt"
 	"maps"
-	"path"
 	"slices"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
-// nodes is the largest number of nodes in the cluster.
-const nodes = 3
-
-// diskFaults are the faults of a node's disk.
+// diskFaults are the faults that make a disk fail, or slow.
 var diskFaults = map[string]cluster.DiskFault{
-	DiskFull:   {ID: DiskFull, Kind: cluster.DiskFull},
-	WriteError: {ID: WriteError, Kind: cluster.DiskWriteError},
-	SyncError:  {ID: SyncError, Kind: cluster.DiskSyncError},
-	SlowSync:   {ID: SlowSync, Kind: cluster.DiskSlowSync, DelayMS: 500, JitterMS: 500},
+	"disk-full": {Kind: cluster.DiskFull}, "write-error": {Kind: cluster.DiskWriteError},
+	"fsync-error": {Kind: cluster.DiskSyncError}, "slow-fsync": {Kind: cluster.DiskSlowSync},
 }
 
-// An injector carries out faults on a world. It holds everything about them that a snapshot of the
-// world does not.
+// isDirect reports whether the injector plays a step itself, to the microsecond and whatever else is in
+// force. It hands all others to the harness, which plays them with their probes.
+func isDirect(step engine.StepSpec) bool {
+	var a planner.Args
+	args := json.NewDecoder(bytes.NewReader(step.Args))
+	args.DisallowUnknownFields()
+	if len(step.Target.Nodes) == 0 || step.Of != "" || len(step.Args) > 0 && args.Decode(&a) != nil {
+		return false
+	}
+	switch step.Verb {
+	case "kill", "stop", "pause", "torn-write", "wipe", "wrong-disk", "partition", "cut-links":
+		return a == planner.Args{}
+	case "isolate", "reset-connections":
+		return a == planner.Args{} || a == planner.Args{Link: planner.AllLinks}
+	case "latency", "disk-full", "write-error", "fsync-error", "slow-fsync":
+		return a == planner.Usual(step.Verb)
+	case "clock-forward", "clock-back":
+		return a.Offset > 0
+	case "power-failure":
+		return a.Keep != nil
+	case "damage":
+		return a.Pick != nil && a.File != ""
+	case "crash":
+		return a.Write > 0 && a.Within != nil && *a.Within == 0 &&
+			(!a.PowerFailure || a.Keep != nil && (*a.Keep == 0 || *a.Keep == halfKept))
+	}
+	return false
+}
+
+// halfKept is the percentage of unsynced pages that survive [simulation.CrashPartial].
+const halfKept = 50
+
+// An injector plays steps on a world. It holds everything about them that a snapshot of the world
+// does not.
 type injector struct {
-	steps []step
-	next  int            // the first step that is still to come
-	holds map[effect]int // how many faults in force have an effect
-	armed []*trap
+	topology cluster.Topology
+	ids      []cluster.NodeID // of the first machines
+
+	changes []change
+	next    int            // the first change that is still to come
+	active  []*fault       // in force, or armed
+	traps   map[*fault]int // changes to the disk until each crash; 0 once it has happened
+	handed  int            // steps that the harness was given
 
 	now     time.Duration // of the latest change to a disk, as World.Now
 	journal journal
 }
 
-// An effect is what faults do to a node. It lasts until the last of them ends. Kill stands for all
-// that keep a node down.
-type effect struct {
-	node int
-	kind string
+// A fault is a step of a run. It never changes, so copies of an injector share it.
+type fault struct {
+	engine.StepSpec
+	args   planner.Args
+	direct bool
+	nodes  []int // the machines that it hits; several only for a cut between nodes
 }
 
-// A step is the beginning or the end of a fault.
-type step struct {
+// A change is the beginning or the end of a fault.
+type change struct {
 	at    Offset
-	fault Fault
+	fault *fault
 	end   bool
 }
 
-// A trap crashes a node at a certain change to its disk.
-type trap struct {
-	fault  Fault
-	left   int // changes until then
-	closed bool
-}
-
-func newInjector(faults []Fault) *injector {
-	in := &injector{holds: map[effect]int{}}
-	in.add(faults)
+func newInjector(t cluster.Topology, steps []engine.StepSpec) *injector {
+	in := &injector{topology: t, ids: cluster.Site{Nodes: t.Nodes()}.IDs(), traps: map[*fault]int{}}
+	in.add(steps)
 	return in
 }
 
-// add plans more faults. Steps at the same time keep the order of their faults: a replay depends on it.
-func (in *injector) add(faults []Fault) {
-	for _, f := range faults {
-		in.steps = append(in.steps, step{f.At, f, false}, step{f.At + f.For, f, true})
+// add plans more steps. Changes at the same time keep the order of their steps: a replay depends on it.
+func (in *injector) add(steps []engine.StepSpec) {
+	for _, step := range oneByOne(steps) {
+		f := &fault{StepSpec: step, args: planner.ArgsOf(step), direct: isDirect(step)}
+		for _, id := range step.Target.Nodes {
+			f.nodes = append(f.nodes, slices.Index(in.ids, id))
+		}
+		in.changes = append(in.changes, change{begin(step), f, false}, change{end(step), f, true})
 	}
-	slices.SortStableFunc(in.steps, func(a, b step) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(in.changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
+}
+
+// clone copies an injector, for another world that continues from the same snapshot. Faults in
+// force at that time end as planned. Later ones are replaced by more.
+func (in *injector) clone(at Offset, more []engine.StepSpec) *injector {
+	out := *in
+	out.active, out.traps, out.journal = slices.Clone(in.active), maps.Clone(in.traps), slices.Clone(in.journal)
+	out.next, out.changes = 0, slices.DeleteFunc(slices.Clone(in.changes[in.next:]), func(c change) bool {
+		return !c.end || begin(c.fault.StepSpec) >= at
+	})
+	out.add(more)
+	return &out
 }
 
 // state names the faults that are in force. It does not tell the nodes apart.
 func (in *injector) state() string {
-	byNode := make([]string, nodes)
-	for i := range byNode {
-		for _, kind := range Kinds() {
-			if in.holds[effect{i + 1, kind}] > 0 {
-				byNode[i] += kind + " "
-			}
+	byNode := make([][]string, len(in.ids))
+	for _, f := range in.active {
+		switch {
+		case len(f.nodes) == 0 || in.traps[f] > 0:
+		case in.keepsDown(f):
+			byNode[f.nodes[0]] = append(byNode[f.nodes[0]], "down")
+		default:
+			byNode[f.nodes[0]] = append(byNode[f.nodes[0]], f.Verb+f.args.Link)
 		}
 	}
-	slices.Sort(byNode)
-	return strings.Join(byNode, "|")
+	var all []string
+	for _, verbs := range byNode {
+		slices.Sort(verbs)
+		all = append(all, strings.Join(slices.Compact(verbs), " "))
+	}
+	slices.Sort(all)
+	return strings.Join(all, "|")
 }
 
-// until is when the next step is due.
+// until is when the next change is due.
 func (in *injector) until() (Offset, bool) {
-	if in.next == len(in.steps) {
+	if in.next == len(in.changes) {
 		return 0, false
 	}
-	return in.steps[in.next].at, true
+	return in.changes[in.next].at, true
 }
 
-// apply carries out all steps that are due at a time.
-func (in *injector) apply(w *simulation.World, now Offset) error {
-	for ; in.next < len(in.steps) && in.steps[in.next].at <= now; in.next++ {
-		s := in.steps[in.next]
-		if s.end || s.fault.Kind != Crash {
-			in.journal = append(in.journal, entry{w.Now(), s.fault, s.end})
+// apply makes all changes that are due at a time.
+func (in *injector) apply(w *simulation.World, now Offset) (err error) {
+	for ; err == nil && in.next < len(in.changes) && in.changes[in.next].at <= now; in.next++ {
+		c := in.changes[in.next]
+		f := c.fault
+		if c.end {
+			in.active = slices.DeleteFunc(in.active, func(o *fault) bool { return o == f })
+		} else {
+			in.active = append(in.active, f)
 		}
-		if s.end {
-			if err := in.heal(w, s.fault); err != nil {
-				return err
-			}
-			continue
+		if f.direct && (c.end || f.Verb != "crash") {
+			in.journal = append(in.journal, entry{w.Now(), f, c.end})
 		}
-		if err := in.inject(w, s.fault); err != nil {
-			return err
+		switch {
+		case f.direct && c.end:
+			err = in.heal(w, f)
+		case f.direct:
+			err = in.inject(w, f)
+		case !c.end:
+			err = in.handOver(w.Machines[len(in.ids)], f.StepSpec)
 		}
+	}
+	return err
+}
+
+// handOver writes a step where the harness looks for its next one.
+func (in *injector) handOver(harness *simulation.Machine, step engine.StepSpec) error {
+	in.handed++
+	b, err := json.Marshal(step)
+	if err := cmp.Or(err, harness.Root.Write(stepFile(in.handed), b)); err != nil {
+		return fmt.Errorf("hand %s to the harness: %w", step.Verb, err)
 	}
 	return nil
 }
 
-func (in *injector) inject(w *simulation.World, f Fault) error {
-	m := w.Machines[f.Node-1]
-	switch f.Kind {
-	case Kill:
-		in.holds[effect{f.Node, Kill}]++
+func (in *injector) inject(w *simulation.World, f *fault) error {
+	m := w.Machines[f.nodes[0]]
+	sound := len(m.Disk.Faults()) == 0 // a bad disk may refuse damage
+	switch f.Verb {
+	case "kill":
 		m.Kill()
-	case Stop:
-		in.holds[effect{f.Node, Kill}]++
+	case "stop":
 		m.Signal(syscall.SIGTERM)
-	case PowerOff:
-		in.holds[effect{f.Node, Kill}]++
-		m.PowerOff(f.Keep)
-	case TornWrite:
-		in.holds[effect{f.Node, Kill}]++
-		m.PowerOff(0)
-		if len(m.Disk.Faults()) == 0 { // a bad disk may refuse the zeros
+	case "pause":
+		m.Signal(cluster.SIGSTOP)
+	case "power-failure":
+		m.PowerOff(*f.args.Keep)
+	case "torn-write":
+		if m.PowerOff(0); sound {
 			return tearLogs(m.Disk)
 		}
-	case Crash:
-		in.armed = append(in.armed, &trap{fault: f, left: f.Step})
-	case Pause:
-		in.holds[effect{f.Node, Pause}]++
-		m.Signal(cluster.SIGSTOP)
-	case Isolate, Partition, CutLink, Reset:
-		in.holds[effect{f.Node, f.Kind}]++
-		in.cutLinks(w)
-	case SlowLink:
-		in.holds[effect{f.Node, SlowLink}]++
-		links(w, m, simulation.Link{Latency: 40 * time.Millisecond, Jitter: 40 * time.Millisecond, Loss: 0.03})
-	case ClockJump, ClockBack:
-		m.Clock.OffsetSeconds = int64(time.Duration(f.Ahead) / time.Second)
-	case Wipe:
-		in.holds[effect{f.Node, Kill}]++
+	case "damage":
+		if m.Kill(); sound {
+			return flipBit(m.Disk, f.args.File, *f.args.Pick)
+		}
+	case "crash":
+		in.traps[f] = f.args.Write
+	case "wipe":
 		m.ReplaceDisk()
-	case WrongDisk:
-		in.holds[effect{f.Node, WrongDisk}]++
-		m.UseDiskOf(w.Machines[f.Node%nodes])
-		return in.restart(m, f.Node)
-	case Damage:
-		in.holds[effect{f.Node, Kill}]++
-		m.Kill()
-		if len(m.Disk.Faults()) == 0 { // a bad disk may refuse the damage
-			return flipBit(m.Disk, f.File, f.Step)
-		}
-	case DiskFull, WriteError, SyncError, SlowSync:
-		in.holds[effect{f.Node, f.Kind}]++
-		return m.Disk.SetFault(diskFaults[f.Kind])
+	case "wrong-disk":
+		next := planner.Space{Topology: in.topology}.Next(f.Target.Nodes[0])
+		m.UseDiskOf(w.Machines[slices.Index(in.ids, next)])
+		return in.restart(m, f)
+	case "clock-forward":
+		m.Clock.OffsetSeconds = int64(time.Duration(f.args.Offset) / time.Second)
+	case "clock-back":
+		m.Clock.OffsetSeconds = -int64(time.Duration(f.args.Offset) / time.Second)
+	case "disk-full", "write-error", "fsync-error", "slow-fsync":
+		d := diskFaults[f.Verb]
+		d.ID, d.DelayMS, d.JitterMS = f.Verb, milliseconds(f.args.Delay), milliseconds(f.args.Jitter)
+		return m.Disk.SetFault(d)
+	default:
+		in.setLinks(w)
 	}
 	return nil
 }
 
-// tearLogs appends zeros to each Raft log. A file system leaves them if the new size of a file reaches
-// the disk, and the data does not.
-func tearLogs(d *simulation.Disk) error {
-	const entrySize = 100
-	last := map[string]int{} // block, by directory
-	for _, file := range d.Files("/") {
-		dir, name := path.Split(file)
-		if n, err := strconv.Atoi(strings.TrimSuffix(name, ".blk")); err == nil && strings.Contains(dir, "/_js_/") {
-			last[dir] = max(last[dir], n)
-		}
-	}
-	for _, dir := range slices.Sorted(maps.Keys(last)) {
-		file := dir + strconv.Itoa(last[dir]) + ".blk"
-		b, err := d.Read(file)
-		if err != nil {
-			return err
-		}
-		if err := d.Write(file, append(b, make([]byte, entrySize)...)); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func milliseconds[D ~int64](d D) float64 { return float64(d) / float64(time.Millisecond) }
 
-// hasPart reports whether a path contains part. One star in part stands for any text.
-func hasPart(file, part string) bool {
-	before, after, _ := strings.Cut(part, "*")
-	_, rest, found := strings.Cut(file, before)
-	return found && strings.Contains(rest, after)
-}
-
-// flipBit inverts a bit in a file whose path contains part. n chooses the file, and the bit in it.
-func flipBit(d *simulation.Disk, part string, n int) error {
-	files := slices.DeleteFunc(d.Files("/"), func(file string) bool { return !hasPart(file, part) })
-	if len(files) == 0 {
-		return nil
-	}
-	file := files[n%len(files)]
-	b, err := d.Read(file)
-	if err != nil || len(b) == 0 {
-		return err
-	}
-	bit := n / len(files) % (8 * len(b))
-	b[bit/8] ^= 1 << (bit % 8)
-	return d.Write(file, b)
-}
-
-func (in *injector) heal(w *simulation.World, f Fault) error {
-	m := w.Machines[f.Node-1]
-	switch f.Kind {
-	case Crash:
-		i := slices.IndexFunc(in.armed, func(t *trap) bool { return t.fault == f })
-		closed := in.armed[i].closed
-		in.armed = slices.Delete(in.armed, i, i+1)
-		if closed {
-			return in.start(m, f.Node)
+// heal ends a fault that is no longer active. Its effect lasts as long as another one has the same.
+func (in *injector) heal(w *simulation.World, f *fault) error {
+	m := w.Machines[f.nodes[0]]
+	if in.keepsDown(f) {
+		if f.Verb == "stop" {
+			m.Kill()
 		}
-	case Stop:
-		m.Kill()
-		return in.start(m, f.Node)
-	case Kill, PowerOff, TornWrite, Damage, Wipe:
-		return in.start(m, f.Node)
-	case DiskFull, WriteError, SyncError, SlowSync:
-		if !in.release(f.Node, f.Kind) {
+		if in.holds(f, in.keepsDown) || m.Running() {
 			return nil
 		}
-		m.Disk.ClearFault(f.Kind)
-		if f.Kind != SlowSync {
-			return in.restart(m, f.Node)
-		}
-	case WrongDisk:
-		if in.release(f.Node, WrongDisk) {
-			m.UseDiskOf(m)
-			return in.restart(m, f.Node)
-		}
-	case Pause:
-		if in.release(f.Node, Pause) {
+		return m.Start()
+	}
+	switch last := !in.holds(f, func(o *fault) bool { return o.Verb == f.Verb }); f.Verb {
+	case "crash":
+	case "clock-forward", "clock-back":
+		m.Clock.OffsetSeconds = 0
+	case "pause":
+		if last {
 			m.Signal(cluster.SIGCONT)
 		}
-	case Isolate, Partition, CutLink, Reset:
-		in.release(f.Node, f.Kind)
-		in.cutLinks(w)
-	case SlowLink:
-		if in.release(f.Node, SlowLink) {
-			links(w, m, simulation.LAN)
+	case "wrong-disk":
+		if last {
+			m.UseDiskOf(m)
+			return in.restart(m, f)
 		}
-	case ClockJump, ClockBack:
-		m.Clock.OffsetSeconds = 0
+	case "disk-full", "write-error", "fsync-error", "slow-fsync":
+		if last {
+			m.Disk.ClearFault(f.Verb)
+		}
+		if last && f.args.Restart {
+			return in.restart(m, f)
+		}
+	default:
+		in.setLinks(w)
 	}
 	return nil
 }
 
-// start ends one of the faults that keep a node down.
-func (in *injector) start(m *simulation.Machine, node int) error {
-	if !in.release(node, Kill) || m.Running() {
-		return nil
-	}
-	return m.Start()
+// keepsDown reports whether the daemon does not run while a fault is active.
+func (in *injector) keepsDown(f *fault) bool {
+	return f.direct && (f.Verb == "crash" && in.traps[f] == 0 ||
+		slices.Contains([]string{"kill", "stop", "power-failure", "torn-write", "damage", "wipe"}, f.Verb))
+}
+
+// holds reports whether an active fault of some sort hits the node of f.
+func (in *injector) holds(f *fault, sort func(*fault) bool) bool {
+	return slices.ContainsFunc(in.active, func(o *fault) bool { return o.direct && o.nodes[0] == f.nodes[0] && sort(o) })
 }
 
 // restart is what an operator does after a disk has failed.
-func (in *injector) restart(m *simulation.Machine, node int) error {
-	if in.holds[effect{node, Kill}] > 0 {
+func (in *injector) restart(m *simulation.Machine, f *fault) error {
+	if in.holds(f, in.keepsDown) {
 		return nil
 	}
 	m.Kill()
 	return m.Start()
 }
 
-// release ends one hold, and reports whether it was the last.
-func (in *injector) release(node int, kind string) bool {
-	e := effect{node, kind}
-	in.holds[e]--
-	return in.holds[e] == 0
-}
-
-// cutLinks cuts the links of all faults in force, and heals the others. Two faults may share a link.
-func (in *injector) cutLinks(w *simulation.World) {
-	cuts := func(a, b int) bool {
-		return in.holds[effect{a + 1, Isolate}] > 0 || in.holds[effect{a + 1, Partition}] > 0 && b < nodes ||
-			in.holds[effect{a + 1, CutLink}] > 0 && b == (a+1)%nodes
-	}
+// setLinks makes each link what the active faults say. Two faults may share a link.
+func (in *injector) setLinks(w *simulation.World) {
 	for a, from := range w.Machines {
 		for b, to := range w.Machines {
-			w.Link(from, to).Cut = a != b && (cuts(a, b) || cuts(b, a))
-			w.Link(from, to).Reject = a != b && in.holds[effect{a + 1, Reset}]+in.holds[effect{b + 1, Reset}] > 0
+			if a == b {
+				continue
+			}
+			l, lan := w.Link(from, to), simulation.LAN
+			l.Cut, l.Reject, l.Latency, l.Jitter, l.Loss = false, false, lan.Latency, lan.Jitter, lan.Loss
+			for _, f := range in.active {
+				if f.direct && (max(a, b) < len(in.ids) || f.args.Link == planner.AllLinks) {
+					f.impair(l, slices.Contains(f.nodes, a), slices.Contains(f.nodes, b))
+				}
+			}
 		}
 	}
 }
 
-// links changes all ways to and from a machine, apart from cuts.
-func links(w *simulation.World, m *simulation.Machine, l simulation.Link) {
-	for _, o := range w.Machines {
-		if o == m {
-			continue
-		}
-		for _, way := range []*simulation.Link{w.Link(m, o), w.Link(o, m)} {
-			way.Latency, way.Jitter, way.Loss = l.Latency, l.Jitter, l.Loss
-		}
+// impair changes a link, given which of its ends the fault hits.
+func (f *fault) impair(l *simulation.Link, from, to bool) {
+	switch {
+	case f.Verb == "cut-links":
+		l.Cut = l.Cut || from && to
+	case from == to:
+	case f.Verb == "isolate", f.Verb == "partition":
+		l.Cut = true
+	case f.Verb == "reset-connections":
+		l.Reject = true
+	case f.Verb == "latency":
+		const percent = 100
+		delay, jitter := time.Duration(f.args.Delay), time.Duration(f.args.Jitter)
+		l.Latency, l.Jitter, l.Loss = delay-jitter, 2*jitter, f.args.Loss/percent
 	}
 }
 
 // watch sets the hooks that close the traps. A world that continues from a snapshot needs them
 // again.
 func (in *injector) watch(w *simulation.World) {
-	for i := range nodes {
+	for i := range in.ids {
 		w.Machines[i].OnDisk = func(s simulation.DiskStep) simulation.Crash {
 			in.now = w.Now()
-			return in.onDisk(i+1, s.Path)
+			return in.onDisk(i, s.Path)
 		}
 	}
 }
 
 func (in *injector) onDisk(node int, file string) simulation.Crash {
-	for _, t := range in.armed {
-		if t.closed || t.fault.Node != node || !hasPart(file, t.fault.File) {
+	for _, f := range in.active {
+		if in.traps[f] == 0 || f.nodes[0] != node || !cluster.PathHas(file, f.args.File) {
 			continue
 		}
-		if t.left--; t.left > 0 {
+		if in.traps[f]--; in.traps[f] > 0 {
 			continue
 		}
-		t.closed = true
-		in.journal = append(in.journal, entry{at: in.now, fault: t.fault})
-		in.holds[effect{node, Kill}]++
+		in.journal = append(in.journal, entry{at: in.now, fault: f})
 		switch {
-		case t.fault.Keep < 0:
+		case !f.args.PowerFailure:
 			return simulation.CrashProgram
-		case t.fault.Keep == 0:
+		case *f.args.Keep == 0:
 			return simulation.CrashPower
 		}
 		return simulation.CrashPartial
 	}
 	return simulation.NoCrash
-}
-
-// clone copies an injector, for another world that continues from the same snapshot. Faults in
-// force at that time end as planned. Later ones are replaced by more.
-func (in *injector) clone(at Offset, more []Fault) *injector {
-	out := &injector{holds: maps.Clone(in.holds), journal: slices.Clone(in.journal)}
-	for _, t := range in.armed {
-		c := *t
-		out.armed = append(out.armed, &c)
-	}
-	for _, s := range in.steps[in.next:] {
-		if s.end && s.fault.At < at {
-			out.steps = append(out.steps, s)
-		}
-	}
-	out.add(more)
-	return out
 }

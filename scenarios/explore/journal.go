@@ -6,39 +6,41 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 // A journal lists what an injector has done, in order.
 type journal []entry
 
-// An entry is the beginning or the end of a fault. A Crash begins when its trap closes.
+// An entry is the beginning or the end of a fault. A crash begins when its trap closes.
 type entry struct {
 	at    time.Duration // as World.Now
-	fault Fault
+	fault *fault
 	end   bool
 }
 
 // events returns the journal as records of faults. The simulator puts a fault in force at once, and no
 // probe measures it.
 func (j journal) events() (events []history.Event) {
-	begun, open := 0, map[Fault][]string{} // the names of faults in force
+	begun, open := 0, map[*fault][]string{} // the names of faults in force
 	for _, x := range j {
 		f := x.fault
-		e := history.Event{At: simulation.Epoch.Add(x.at).UnixNano(), Kind: "fault", Nodes: f.victims(),
-			Data: map[string]any{history.DataUnprobed: f.describe()}}
+		e := history.Event{At: simulation.Epoch.Add(x.at).UnixNano(), Kind: "fault", Nodes: cluster.Names(f.Target.Nodes),
+			Data: map[string]any{history.DataUnprobed: describe(f.StepSpec)}}
 		stages := []history.Stage{history.StageDecided, history.StageInForce}
 		switch {
 		case !x.end:
 			begun++
-			e.Name = fmt.Sprintf("%s[n%d]#%d", f.Kind, f.Node, begun)
+			e.Name = fmt.Sprintf("%s[%s]#%d", f.Verb, strings.Join(e.Nodes, ","), begun)
 			open[f] = append(open[f], e.Name)
 		case len(open[f]) == 0:
 			events = append(events, history.Event{At: e.At, Kind: "note", Name: "a planned crash did not happen",
-				Nodes: e.Nodes, Detail: "the node made too few changes for a " + f.describe()})
+				Nodes: e.Nodes, Detail: "the node made too few changes for a " + describe(f.StepSpec)})
 			continue
 		default:
 			e.Name, open[f] = open[f][0], open[f][1:]
@@ -51,18 +53,9 @@ func (j journal) events() (events []history.Event) {
 	return events
 }
 
-// victims names the nodes that the fault hits.
-func (f Fault) victims() []string {
-	names := []string{fmt.Sprintf("n%d", f.Node)}
-	if f.Kind == CutLink {
-		names = append(names, fmt.Sprintf("n%d", f.Node%nodes+1))
-	}
-	return names
-}
-
 // tell writes the journal of a run where the harness reads it.
-func (j journal) tell(harness *simulation.Machine, run Run) error {
-	b, err := json.Marshal(told{j.events(), run.reactions()})
+func (j journal) tell(harness *simulation.Machine, run Run, t cluster.Topology) error {
+	b, err := json.Marshal(told{j.events(), run.reactions(t)})
 	if err := cmp.Or(err, harness.Root.Write(faultsFile, b)); err != nil {
 		return fmt.Errorf("tell the harness about the faults: %w", err)
 	}

@@ -12,8 +12,8 @@ import (
 // The record has what happened, and not what was planned: a crash counts from its change to the disk.
 func TestJournal(t *testing.T) {
 	const s = Offset(time.Second)
-	in := newInjector([]Fault{{Kind: CutLink, Node: 3, For: 2 * s}, {Kind: Crash, Node: 1, For: 9 * s, Step: 1},
-		{Kind: Crash, Node: 2, For: 2 * s, Step: 1}})
+	in := injector3(Fault{Kind: CutLink, Node: 3, For: 2 * s}, Fault{Kind: Crash, Node: 1, For: 9 * s, Step: 1},
+		Fault{Kind: Crash, Node: 2, For: 2 * s, Step: 1})
 	w := simulation.New(nil, 1, nodes, simulation.LAN)
 	defer w.Close()
 	in.watch(w)
@@ -28,7 +28,7 @@ func TestJournal(t *testing.T) {
 	}
 	h := &history.History{Events: in.clone(3*s, nil).journal.events()}
 	got, start := history.Faults(h), simulation.Epoch.UnixNano()
-	if len(got) != 2 || got[0].Name != "cut-link[n3]#1" || !slices.Equal(got[0].Nodes, []string{"n3", "n1"}) ||
+	if len(got) != 2 || got[0].Name != "cut-links[n3,n1]#1" || !slices.Equal(got[0].Nodes, []string{"n3", "n1"}) ||
 		got[0].Healed != start+int64(2*s) || got[1].Name != "crash[n1]#2" || got[1].InForce != start+int64(s) {
 		t.Errorf("the record has the faults %+v", got)
 	}

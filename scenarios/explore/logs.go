@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -20,7 +21,7 @@ type nodeLogs struct {
 
 func logsOf(w *simulation.World, start time.Time) nodeLogs {
 	logs := nodeLogs{start, map[string]string{}}
-	for _, m := range w.Machines[:nodes] {
+	for _, m := range simulated.NodesOf(w) {
 		if b, err := m.Root.Read(m.LogFile); err == nil { // a node that never started has none
 			logs.text[m.Name] = string(b)
 		}

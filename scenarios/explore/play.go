@@ -5,9 +5,7 @@ package explore
 import (
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
@@ -44,14 +42,13 @@ type player struct {
 	Setup
 	root   moment        // the load has just begun
 	begin  time.Duration // the same moment, as World.Now
-	size   int           // of the cluster
 	loaded bool          // false if the harness ended before the load began
 }
 
 // newPlayer forms the cluster and begins the load. All runs continue from there, and write to out.
 func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, error) {
 	p := &player{Setup: s}
-	p.job.Seed, p.job.Sync = start.Seed, s.Sync
+	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.topology()
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
 		Stage: start.Stage, Nodes: s.Nodes}
 	w, harness, err := s.runner.World(p.job)
@@ -64,7 +61,7 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	}
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
-		begun = begun || strings.HasPrefix(at.Phase, faultsPhase)
+		begun = begun || at.Label == faultsPhase
 	}}
 	harness.OnLine = output.Line
 	if err := harness.Start(); err != nil {
@@ -80,12 +77,7 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 		return nil, fmt.Errorf("form a cluster with the seed %d: %w", start.Seed, err)
 	}
 	p.begin, p.loaded = w.Now(), begun
-	for _, m := range w.Machines[:nodes] {
-		if m.Program != nil { // it was started, and may have ended since
-			p.size++
-		}
-	}
-	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: newInjector(nil)}
+	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: newInjector(p.job.Topology, nil)}
 	return p, nil
 }
 
@@ -97,15 +89,16 @@ type observer struct {
 	pause func(w *simulation.World, in *injector, at Offset, take func() moment)
 }
 
-// continueFrom plays a run from a moment on, with other random events and more faults, and judges
+// continueFrom plays a run from a moment on, with other random events and more steps, and judges
 // it.
-func (p *player) continueFrom(ctx context.Context, m moment, seed uint64, more []Fault, obs observer) (Result, error) {
+func (p *player) continueFrom(ctx context.Context, m moment, seed uint64, more []engine.StepSpec, obs observer) (
+	Result, error) {
 	w, err := m.snapshot.Branch(seed)
 	if err != nil {
 		return Result{}, err
 	}
 	run := Run{Start: m.run.Start, Reseeds: append(slices.Clone(m.run.Reseeds), Reseed{m.at, seed}),
-		Faults: append(slices.Clone(m.run.Faults), more...)}
+		Steps: slices.Concat(m.run.Steps, more)}
 	return p.play(ctx, w, m.injector.clone(m.at, more), run, nil, obs)
 }
 
@@ -115,20 +108,21 @@ func (p *player) repeat(ctx context.Context, run Run, obs observer) (Result, err
 	if err != nil {
 		return Result{}, err
 	}
-	return p.play(ctx, w, newInjector(run.Faults), run, run.Reseeds[1:], obs)
+	return p.play(ctx, w, newInjector(p.job.Topology, run.Steps), run, run.Reseeds[1:], obs)
 }
 
 // play runs w to its end. It closes w.
 func (p *player) play(ctx context.Context, w *simulation.World, in *injector, run Run, reseeds []Reseed,
 	obs observer) (Result, error) {
 	defer func() { w.Close() }()
+	run = run.withFaults(p.job.Topology)
 	var harness *simulation.Machine
 	output := &simulated.Output{}
 	hooks := func() {
-		harness = w.Machines[nodes]
+		harness = simulated.HarnessOf(w)
 		harness.OnLine = output.Line
-		for i := range nodes {
-			w.Machines[i].OnLine = obs.line
+		for _, m := range simulated.NodesOf(w) {
+			m.OnLine = obs.line
 		}
 		in.watch(w)
 	}
@@ -154,7 +148,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 		if now() >= run.FaultsFor && known < len(in.journal) {
 			known = len(in.journal)
-			if err := in.journal.tell(harness, run); err != nil {
+			if err := in.journal.tell(harness, run, p.job.Topology); err != nil {
 				return Result{}, err
 			}
 		}
@@ -191,7 +185,7 @@ func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector
 	if err != nil {
 		return res, err
 	}
-	res.failExits(check.Exits{Membershipd: p.job.Build.Kind == cluster.Membershipd}, h)
+	res.failExits(check.Exits{Membershipd: p.job.Build.Kind.Server().Promises(cluster.DocumentsExits)}, h)
 	last := logsOf(w, h.Start).lastErrors(int64(w.Now()), nil)
 	res.fail(f.Claim, f.Code, symptom{f.Detail, "a node is in a busy loop"}.with(last))
 	return res, nil
@@ -199,7 +193,7 @@ func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector
 
 // busyLoop returns a failure if a node spins.
 func busyLoop(w *simulation.World) []Failure {
-	for _, m := range w.Machines[:nodes] {
+	for _, m := range simulated.NodesOf(w) {
 		if m.CPUTime > cpuBurst+time.Duration(cpuShare*float64(w.Now())) {
 			return []Failure{{"nodes-go-idle", "busy-loop", fmt.Sprintf("%s is in a busy loop: it has computed for %v of %v.",
 				m.Name, m.CPUTime.Round(time.Millisecond), w.Now().Round(time.Millisecond))}}
@@ -209,30 +203,9 @@ func busyLoop(w *simulation.World) []Failure {
 }
 
 func momentOf(w *simulation.World, in *injector, run Run, at Offset) moment {
-	begun := slices.DeleteFunc(slices.Clone(run.Faults), func(f Fault) bool { return f.At >= at })
-	return moment{w.Snapshot(), at, Run{run.Start, run.Reseeds, begun}, in.clone(at, nil)}
+	run = Run{Start: run.Start, Reseeds: run.Reseeds, Steps: between(run.Steps, 0, at)}
+	return moment{w.Snapshot(), at, run, in.clone(at, nil)}
 }
 
 // next is the end of the slice that o is in.
 func (o Offset) next(slice time.Duration) Offset { return (o/Offset(slice) + 1) * Offset(slice) }
-
-// drawFrom makes the faults of a new run that continues from a moment.
-func (p *player) drawFrom(m moment, seed uint64, kinds []string) []Fault {
-	if !p.loaded {
-		return nil
-	}
-	run, rng := m.run, rand.New(rand.NewPCG(seed, 0))
-	run.Faults = slices.Clone(run.Faults)
-	drawn := draw(rng, focus(rng, kinds, run.Workloads), time.Duration(m.at), time.Duration(run.FaultsFor))
-	if slices.Contains(run.Workloads, healthLoad) && m.at == 0 && rng.IntN(2) == 0 {
-		if known := among(reactedTo, kinds); len(known) > 0 {
-			drawn = drawAlone(rng, known, time.Duration(run.FaultsFor))
-		}
-	}
-	for _, f := range drawn {
-		if f.Node = 1 + (f.Node-1)%p.size; !slices.Contains(run.Faults, f) && run.survives(p.job.Build.Kind, f) {
-			run.Faults = append(run.Faults, f)
-		}
-	}
-	return run.Faults[len(m.run.Faults):]
-}

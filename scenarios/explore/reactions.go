@@ -3,60 +3,49 @@
 package explore
 
 import (
-	"fmt"
-	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 const (
 	reactWithin = 5 * time.Second // membershipd promises to report trouble within this time
 	watchFor    = 3 * time.Second // at least, after that
 	// wrongClock is a difference that the other nodes do not tolerate.
-	wrongClock = Offset(time.Minute)
+	wrongClock = time.Minute
 )
 
 // reactedTo are the faults for which [Run.reactions] knows the answers.
-var reactedTo = []string{Partition, Kill, Pause, ClockJump, ClockBack, DiskFull, WriteError, SyncError}
-
-// drawAlone makes one fault that lasts long enough for its reactions.
-func drawAlone(rng *rand.Rand, kinds []string, until time.Duration) []Fault {
-	f := drawOne(rng, kinds[rng.IntN(len(kinds))], upTo(rng, time.Second), until)
-	f.For = Offset(until) - f.At
-	return []Fault{f}
-}
+var reactedTo = []string{"partition", "kill", "pause", "clock-forward", "clock-back", "disk-full", "write-error",
+	"fsync-error"}
 
 // reactions says what the health endpoints must answer during the first fault, until it ends or the next
 // one begins. Only then is the state of the cluster known.
-func (r Run) reactions() (all []reaction) {
-	if len(r.Faults) == 0 || r.Stage == FirstStart {
+func (r Run) reactions(t cluster.Topology) (all []reaction) {
+	if len(r.Steps) == 0 || r.Stage == FirstStart {
 		return nil
 	}
-	f := r.Faults[0]
-	from, to := time.Duration(f.At), time.Duration(f.At+f.For)
-	for _, next := range r.Faults[1:] {
-		to = min(to, time.Duration(next.At))
+	f := r.Steps[0]
+	from, to, args := time.Duration(begin(f)), time.Duration(end(f)), planner.ArgsOf(f)
+	for _, next := range r.Steps[1:] {
+		to = min(to, time.Duration(begin(next)))
 	}
-	if to -= slice; to-from < reactWithin+watchFor || !slices.Contains(reactedTo, f.Kind) {
+	known := slices.Contains(reactedTo, f.Verb) || f.Verb == "isolate" && args.Link == ""
+	if to -= slice; to-from < reactWithin+watchFor || !known || !isDirect(f) || len(f.Target.Nodes) > 1 {
 		return nil
 	}
-	var victim, others []string
-	for n := 1; n <= nodes; n++ {
-		if name := fmt.Sprintf("n%d", n); n == f.Node {
-			victim = []string{name}
-		} else {
-			others = append(others, name)
-		}
-	}
+	victim := cluster.Names(f.Target.Nodes)
+	others := slices.DeleteFunc(cluster.Names(t.Members()), func(name string) bool { return name == victim[0] })
 	add := func(claim, text, probe, want string, on []string, grace time.Duration) {
 		all = append(all, reaction{claim, text, check.HealthCheck{Probe: probe, Want: want, Nodes: on,
 			GraceSeconds: grace.Seconds(), MinHz: 0.5}, from, to})
 	}
 	add("others-take-clients", "While one node fails, /readyz of the others stays 200.", "traffic", check.WantAlways200,
 		others, 0)
-	if !f.movesClock() || max(f.Ahead, -f.Ahead) > wrongClock {
+	if args.Offset == 0 || time.Duration(args.Offset) > wrongClock {
 		add("victim-not-healthy", "A node that fails says so on /healthz.", "ready", check.WantNever200, victim, reactWithin)
 		add("victim-takes-no-clients", "A node that fails says so on /readyz.", "traffic", check.WantNever200, victim,
 			reactWithin)

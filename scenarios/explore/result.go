@@ -31,6 +31,7 @@ type Result struct {
 
 	causes      map[Failure]string
 	notExamined []string // as in the evidence
+	notTaken    []string // the verb of each step that the harness could not take
 }
 
 // A Failure is a claim that does not hold.
@@ -86,7 +87,7 @@ const HarnessClaim = "harness"
 
 // judge checks all claims on the history that the harness has recorded.
 func (r *Result) judge(w *simulation.World) error {
-	ev, h, err := evidence(w.Machines[nodes])
+	ev, h, err := evidence(simulated.HarnessOf(w))
 	if err != nil {
 		return err
 	}
@@ -120,6 +121,9 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		r.fail(HarnessClaim, "error", symptom{ev.Errors[0], general(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
+		if verb, ok := e.Data[dataNotTaken].(string); ok {
+			r.notTaken = append(r.notTaken, verb)
+		}
 		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {
 			r.Open = append(r.Open, "stopped early: "+general(e.Detail))
 		}

@@ -7,24 +7,25 @@
 //	cluster with other workloads ── ...        └── ...                                └── ...
 //
 // The harness runs [Scenario] on a simulated machine. The rest of the package runs outside the
-// simulation, and injects the faults.
+// simulation. It injects the faults that must be exact or may overlap, and hands all other steps to
+// the harness.
 package explore
 
 import (
 	"cmp"
 	"context"
-	"errors"
 	"math/rand/v2"
 	"slices"
-	"strings"
 	"syscall"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -34,7 +35,7 @@ import (
 const (
 	// ScenarioName is the scenario that the harness runs while an explorer injects the faults.
 	ScenarioName = "explore"
-	// faultsPhase begins the name of the step during which the explorer injects faults.
+	// faultsPhase is the label of the step during which the explorer injects faults.
 	faultsPhase = "random faults"
 	// Faults go on for shortFaults in most clusters. An election can take 9 s, so some bugs need longFaults.
 	shortFaults = 5 * time.Second
@@ -65,138 +66,125 @@ func Stages() []string { return []string{FirstStart, Running, Restarted} }
 
 // Scenario puts some workloads on a cluster, and waits while faults are injected.
 func Scenario(x simulated.Exploration) engine.Scenario {
-	var chosen []load
-	var admins []string
-	for _, l := range selectLoads(cluster.Membershipd, x.Workloads) {
-		admins = append(admins, l.admins...)
-	}
-	return engine.Scenario{
+	var parts []part
+	health := &reactions{}
+	s := engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
 		Doc:   "random faults under light traffic, injected by 'chaos explore'",
-		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: x.Nodes, FirstAdmins: admins,
-		Steps: func(p *engine.Plan) []engine.Step {
-			chosen = selectLoads(p.Kind, x.Workloads)
-			return steps(chosen, x)
-		},
-		Claims: func(r *engine.Run) []reports.Claim {
-			cs, replicas := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}, []string{}
-			for _, l := range chosen {
-				cs, replicas = append(append(cs, l.claims...), l.recovers()), append(replicas, l.replicas...)
-				if l.moreClaims != nil {
-					cs = append(cs, l.moreClaims()...)
-				}
-			}
-			if len(replicas) > 0 && x.Nodes != 1 {
-				cs = append(cs, engine.ReplicasAgree(replicas...))
-			}
-			return cs
-		},
+		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
+		Accounts: []string{workload.SystemAccount},
 	}
-}
-
-// Experiment is the same with a user's cluster, streams and test clients. The faults of the file are
-// not used.
-func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario { return OfPlan(f.Plan(), x) }
-
-// OfPlan is [Experiment] for the plan of a file.
-func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
-	p.Steps, p.Random = nil, nil
-	s, own := p.Scenario(), load{name: "load"}
-	for _, target := range p.ReadBack() {
-		own.before = append(own.before, engine.MoreWrites(target, 1))
+	top := s.Layout()
+	all, _ := makeParts(x.Workloads, engine.DefaultKind, top) // the steps report it
+	for _, p := range all {
+		for _, l := range p.loads {
+			s.FirstAdmins, s.Accounts = append(s.FirstAdmins, l.Admins...), append(s.Accounts, l.Accounts...)
+		}
 	}
-	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
-	s.Steps = func(run *engine.Plan) []engine.Step {
-		own.clients = p.Clients(run.Kind)
-		return steps([]load{own}, x)
+	s.Steps = func(p *engine.Plan) []engine.Step {
+		var err error
+		if parts, err = makeParts(x.Workloads, p.Kind, top); err != nil {
+			return []engine.Step{engine.Do("make the workloads", func(context.Context, *engine.Run) error { return err })}
+		}
+		if slices.ContainsFunc(parts, func(p part) bool { return p.name == load.Health }) {
+			return steps(parts, x, health.read())
+		}
+		return steps(parts, x)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, p.DataClaims(r),
-			[]reports.Claim{engine.Converged(r), own.recovers()})
+		cs, replicas := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}, []string{}
+		for _, p := range parts {
+			cs = slices.Concat(cs, p.loads.Claims(r), p.recovers(r))
+			for _, l := range p.loads {
+				replicas = append(replicas, l.Replicas...)
+			}
+		}
+		if n := min(len(top.Members()), cluster.DefaultSize); len(replicas) > 0 && n > 1 && !deleted(r) {
+			cs = append(cs, engine.Claim("replicas-agree", "The files of all replicas hold the same messages, every "+
+				"checksum verified.",
+				check.ReplicaAgreement{Targets: replicas, Source: history.SourceBlocks, Nodes: n, AllowDeleted: true}))
+		}
+		return append(cs, health.claims...)
 	}
 	return s
 }
 
-// steps start the clients, wait while faults are injected, and then until all clients have recovered.
-func steps(chosen []load, x simulated.Exploration) []engine.Step {
-	var clients []workload.Workload
-	var before, after []engine.Step
-	for _, l := range chosen {
-		var unread error
-		for _, c := range l.clients {
-			clients = append(clients, readBack{c, &unread})
-		}
-		if l.writes != "" {
-			before = append(before, l.measured(engine.MoreWrites(l.writes, 1)))
-		}
-		for _, s := range l.before {
-			before = append(before, l.measured(s))
-		}
-		after = append(after, l.measured(engine.Do("read back", func(context.Context, *engine.Run) error {
-			return engine.ClusterFailed(unread)
-		})))
-		after = append(after, l.after...)
+// Experiment is the same with a user's cluster, streams and test clients. The faults of the file are
+// not used.
+func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
+	return OfPlan(f.Plan(), x)
+}
+
+// OfPlan is [Experiment] for the plan of a file.
+func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
+	p = withoutSteps(p)
+	s, own := p.Scenario(), part{name: "load"}
+	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
+	if hasSystem(p) {
+		s.Accounts = append(s.Accounts, workload.SystemAccount)
 	}
-	record := recordFaults()
-	return slices.Concat(untilHealed(x, engine.StartLoad(clients...), record), before, []engine.Step{
-		engine.PauseLoad(), engine.Converge("after the faults"), record, restartSometimes(chosen),
+	s.Steps = func(run *engine.Plan) []engine.Step {
+		own.clients, own.loads = p.Work(run.Kind)
+		return steps([]part{own}, x)
+	}
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, p.DataClaims(r),
+			[]reports.Claim{engine.Converged(r)}, own.recovers(r))
+	}
+	return s
+}
+
+// withoutSteps is what an exploration takes of a plan.
+func withoutSteps(p plan.Plan) plan.Plan {
+	p.Steps, p.Random, p.App, p.Doc, p.Checks.FailedPublishes = nil, nil, nil, "", nil
+	p.Topology = p.Layout()
+	return p
+}
+
+// hasSystem reports whether the harness can log in to the system account.
+func hasSystem(p plan.Plan) bool {
+	c := p.Config
+	return c == nil || c.Token == "" && (c.Credentials == "" || c.Logins[c.System] != "")
+}
+
+// steps start the clients, wait while faults are injected, and then until all clients have recovered.
+func steps(parts []part, x simulated.Exploration, last ...engine.Step) []engine.Step {
+	var clients []workload.Workload
+	var begin, before, after []engine.Step
+	for _, p := range parts {
+		c, b, a := p.steps()
+		clients, begin = append(clients, c...), append(begin, p.loads.Begin()...)
+		before, after = append(before, b...), append(after, a...)
+	}
+	record, start := recordFaults(), slices.Insert(begin, 0, engine.StartLoad(clients...))
+	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
+		engine.PauseLoad(), engine.Converge("after the faults"), record, restartSometimes(parts),
 		engine.ReadBackWithin(readWithin),
-	}, after, []engine.Step{
+	}, after, last, []engine.Step{
 		engine.Converge("at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
 }
 
 // untilHealed are the steps until the faults are over and the clients work.
-func untilHealed(x simulated.Exploration, startLoad, record engine.Step) []engine.Step {
-	steps := []engine.Step{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
-	formed, hold := engine.Converge("first start"), engine.Hold(faultsPhase, x.FaultsFor)
-	work := engine.Hold("no fault", trafficFor)
+func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine.Step) []engine.Step {
+	type steps = []engine.Step
+	start := steps{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
+	formed, work := engine.Converge("first start"), engine.Hold("no fault", trafficFor)
+	hit := steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor), record}
 	switch x.Stage {
 	case FirstStart:
-		return append(steps, hold, record, formed, startLoad, work)
+		return slices.Concat(start, hit[1:], steps{formed}, startLoad, steps{work})
 	case Restarted:
-		return append(steps, formed, startLoad, work, engine.StopAll(syscall.SIGTERM), engine.StartAll(),
-			engine.WaitHealthy(), work, engine.Mark(faultsMark), hold, record)
+		return slices.Concat(start, steps{formed}, startLoad,
+			steps{work, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), work}, hit)
 	}
-	return append(steps, formed, engine.Hold("idle", rand.N(maxIdle)), startLoad, engine.Mark(faultsMark), hold, record)
-}
-
-// readBack keeps why a workload could not read its data back.
-type readBack struct {
-	workload.Workload
-	err *error
-}
-
-func (w readBack) Drain(ctx context.Context, e *workload.Env) error {
-	err := w.Workload.Drain(ctx, e)
-	*w.err = errors.Join(*w.err, err)
-	return err
-}
-
-// measured records whether the cluster does what a step waits for. The run goes on either way.
-func (l load) measured(s engine.Step) engine.Step {
-	return engine.Do(s.Name, func(ctx context.Context, r *engine.Run) error {
-		err, why := s.Do(ctx, r), ""
-		if errors.Is(err, engine.ErrClusterFailed) {
-			why = strings.TrimPrefix(err.Error(), engine.ErrClusterFailed.Error()+": ")
-		} else if err != nil {
-			return err
-		}
-		r.Measure(l.name+": "+s.Name, why, map[string]any{check.FigureFailed: err != nil})
-		return nil
-	})
-}
-
-// recovers is the claim of liveness. Without it a cluster that serves no client would break no claim.
-func (l load) recovers() reports.Claim {
-	return engine.Claim(l.name+"-recovers", "After the faults the clients are served again, and read everything back.",
-		check.Measured{Names: []string{l.name + ": "}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
+	return slices.Concat(start, steps{formed, engine.Hold("idle", rand.N(maxIdle))}, startLoad, hit)
 }
 
 // restartSometimes kills all nodes and starts them once more: some damage shows only then. A
-// membershipd that syncs always may lose its power instead. The seed of the run decides all this, and
-// which node starts first.
-func restartSometimes(chosen []load) engine.Step {
+// server that promises to survive it may lose its power instead. The seed of the run decides all this,
+// and which node starts first.
+func restartSometimes(parts []part) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
 		if rand.IntN(restartOneIn) > 0 {
 			return nil
@@ -204,17 +192,20 @@ func restartSometimes(chosen []load) engine.Step {
 		ids := cluster.IDs(r.Cluster)
 		rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 		end := engine.StopAll(syscall.SIGKILL)
-		if r.Plan.Kind == cluster.Membershipd && cmp.Or(r.Settings.Sync, "always") == "always" && rand.IntN(2) == 0 {
+		if r.Plan.Server().Promises(cluster.SurvivesPowerFailure) && cmp.Or(r.Settings.Sync, "always") == "always" &&
+			rand.IntN(2) == 0 {
 			end = engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {
 				return faults.PowerFailure(cluster.PowerLoss{})(ids...).Inject(ctx, r.Cluster)
 			})
 		}
 		steps := []engine.Step{end, engine.Start(0, ids[0])}
-		for _, l := range chosen {
-			if l.alone != nil {
-				steps = append(steps, engine.Do(l.name, func(ctx context.Context, _ *engine.Run) error {
-					return l.alone(ctx, ids[0])
-				}))
+		for _, p := range parts {
+			for _, l := range p.loads {
+				if l.Alone != nil {
+					steps = append(steps, engine.Do(p.name, func(ctx context.Context, _ *engine.Run) error {
+						return l.Alone(ctx, ids[0])
+					}))
+				}
 			}
 		}
 		for _, s := range append(steps, engine.Start(0, ids[1:]...), engine.Converge("started once more")) {

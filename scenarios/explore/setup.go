@@ -4,13 +4,13 @@ package explore
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -34,13 +34,14 @@ type Setup struct {
 	runner *simulated.Runner
 	job    simulated.Job
 	notes  []string
+	file   plan.Plan // of the experiment, without its steps
 }
 
 // Prepare builds the harness and the target for the simulation. It writes to log what it builds, and
 // what it leaves out of an experiment.
 func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) {
-	if t.Nodes != 0 && t.Nodes != 1 && t.Nodes != nodes {
-		return s, fmt.Errorf("a simulated cluster has 1 or %d nodes, not %d", nodes, t.Nodes)
+	if err := t.checkNodes(); err != nil {
+		return s, err
 	}
 	opts := program.Options{GOOS: program.Simulated, Log: log}
 	s.Target = t
@@ -59,8 +60,8 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 	if err != nil {
 		return s, err
 	}
-	if t.Nodes == 1 && b.Kind == cluster.Membershipd {
-		return s, errors.New("membershipd needs three nodes; a single node must be a nats-server")
+	if least := b.Kind.Server().MinNodes(); t.Nodes != 0 && t.Nodes < least {
+		return s, fmt.Errorf("%s needs %d nodes or more; a smaller cluster must be of nats-server", b.Kind, least)
 	}
 	s.Build = b.Name() // a finding is replayed from any folder
 	b.Source = ""      // no path of this machine may get into the simulation: it would change the run
@@ -68,7 +69,19 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 	if s.runner, err = simulated.NewRunner(ctx, opts); err != nil {
 		return s, err
 	}
+	for _, other := range s.job.Builds {
+		if err := s.runner.Add(ctx, other); err != nil {
+			return s, err
+		}
+	}
 	return s, s.runner.Add(ctx, b)
+}
+
+func (t Target) checkNodes() error {
+	if t.Nodes < 0 || t.Nodes > cluster.MaxClusterSize {
+		return fmt.Errorf("a cluster has 1 to %d nodes, not %d", cluster.MaxClusterSize, t.Nodes)
+	}
+	return nil
 }
 
 // readExperiment takes the build and the cluster from the file of an experiment.
@@ -91,7 +104,31 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 		return b, err
 	}
 	s.job.PlainText = false // as the configuration says
+	s.file, s.job.Builds = withoutSteps(x.Plan()), map[string]cluster.Build{}
+	for _, name := range s.file.Scenario().Builds {
+		other, err := program.Server(ctx, name, opts)
+		if err != nil {
+			return b, err
+		}
+		other.Source = ""
+		s.job.Builds[name] = other
+	}
 	return program.Server(ctx, x.Server(), opts)
+}
+
+// plan returns the cluster and the clients of a start.
+func (s Setup) plan(start Start) plan.Plan {
+	if s.Experiment != "" {
+		return s.file
+	}
+	return plan.Plan{Topology: s.topology(), Workloads: lightSpecs(start.Workloads, s.job.Build.Kind)}
+}
+
+func (s Setup) topology() cluster.Topology {
+	if s.Experiment != "" {
+		return s.file.Topology
+	}
+	return cluster.Spec{Size: s.Nodes}.Layout()
 }
 
 // Close frees the compiled programs.

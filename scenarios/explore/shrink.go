@@ -7,20 +7,27 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/planner"
 )
 
 const (
 	// shortest is the length below which the time of a fault is not reduced any further.
-	shortest = Offset(50 * time.Millisecond)
+	shortest = 50 * time.Millisecond
 	// variations is how many runs may show that a workload is not needed. Without it the whole run is
 	// another one.
 	variations = 9
 )
 
-// Shrink looks for a smaller run that fails with the same cause: fewer workloads, fewer faults, then
-// shorter ones. Each try is exact, so a fault that remains is needed. Report is called after each try
+// Shrink looks for a smaller run that fails with the same cause: fewer workloads, fewer steps, then
+// simpler ones. Each try is exact, so a step that remains is needed. Report is called after each try
 // with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
+	var err error
+	if f.Run, err = f.withSteps(setup.topology()); err != nil {
+		return f, err
+	}
 	p, err := newPlayer(ctx, setup, f.Start, Output{})
 	if err != nil {
 		return f, err
@@ -31,7 +38,7 @@ func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, 
 	} else if !ok {
 		return f, ErrPasses
 	}
-	for _, step := range []func(context.Context) error{s.removeWorkloads, s.removeFaults, s.shortenFaults} {
+	for _, step := range []func(context.Context) error{s.removeWorkloads, s.shrinkSteps} {
 		if err := step(ctx); err != nil {
 			return s.best, fmt.Errorf("try %d: %w", s.tries+1, err)
 		}
@@ -83,12 +90,10 @@ func (s *shrinker) removeWorkloads(ctx context.Context) error {
 	return err
 }
 
-// removeFaults leaves out all faults that the failure does not need.
-func (s *shrinker) removeFaults(ctx context.Context) error {
-	_, err := Reduce(s.best.Faults, func(faults []Fault) (bool, error) {
-		run := s.best.Run
-		run.Faults = faults
-		return s.try(ctx, run)
+// shrinkSteps leaves out what the failure does not need of the steps.
+func (s *shrinker) shrinkSteps(ctx context.Context) error {
+	_, err := planner.Shrink(s.best.Steps, shortest, func(steps []engine.StepSpec) (bool, error) {
+		return s.try(ctx, Run{Start: s.best.Start, Reseeds: s.best.Reseeds, Steps: steps})
 	})
 	return err
 }
@@ -96,40 +101,5 @@ func (s *shrinker) removeFaults(ctx context.Context) error {
 // Reduce leaves out half of a failing list, then smaller and smaller parts, until every element
 // that is left is needed for the failure.
 func Reduce[T any](list []T, fails func([]T) (bool, error)) ([]T, error) {
-	for size := (len(list) + 1) / 2; size > 0; {
-		removed := false
-		for from := 0; from < len(list); {
-			rest := slices.Delete(slices.Clone(list), from, min(from+size, len(list)))
-			bad, err := fails(rest)
-			switch {
-			case err != nil:
-				return list, err
-			case bad:
-				list, removed = rest, true
-			default:
-				from += size
-			}
-		}
-		if size == 1 && !removed {
-			break
-		}
-		size = max(1, size/2)
-	}
-	return list, nil
-}
-
-func (s *shrinker) shortenFaults(ctx context.Context) error {
-	for i := range s.best.Faults {
-		for s.best.Faults[i].For >= 2*shortest {
-			run := s.best.Run
-			run.Faults = slices.Clone(run.Faults)
-			run.Faults[i].For /= 2
-			if ok, err := s.try(ctx, run); err != nil {
-				return err
-			} else if !ok {
-				break
-			}
-		}
-	}
-	return nil
+	return planner.Reduce(list, fails)
 }

@@ -37,6 +37,8 @@ type Summary struct {
 	NotJudged map[string]int `json:"not_judged"`
 	// NotTried lists the faults and workloads that were asked for, and that no run had.
 	NotTried []string `json:"not_tried,omitempty"`
+	// NotTaken counts the steps that the cluster refused, or whose effect no probe saw, by their verb.
+	NotTaken map[string]int `json:"not_taken,omitempty"`
 	// Notes name what was left out of an experiment, and what no claim examines.
 	Notes []string `json:"notes,omitempty"`
 
@@ -61,11 +63,7 @@ func (s *Summary) Count(r Result) (found []Failure) {
 		s.Failed, s.NotJudged = map[string]int{}, map[string]int{}
 	}
 	s.Runs++
-	var kinds []string
-	for _, f := range r.Run.Faults {
-		kinds = append(kinds, f.Kind)
-	}
-	had := tried(kinds, r.Run.Workloads)
+	had := tried(s.countSteps(r), r.Run.Workloads)
 	s.NotTried = slices.DeleteFunc(slices.Clone(s.NotTried), func(x string) bool { return slices.Contains(had, x) })
 	s.addNotes(r.notExamined)
 	if len(r.Failed) == 0 && len(r.Open) > 0 {
@@ -85,10 +83,31 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	return found
 }
 
+// countSteps counts the steps that were not taken, and returns the verbs of the others.
+func (s *Summary) countSteps(r Result) (taken []string) {
+	for _, step := range r.Run.Steps {
+		taken = append(taken, step.Verb)
+	}
+	for _, verb := range r.notTaken {
+		s.countNotTaken(verb, 1)
+		if i := slices.Index(taken, verb); i >= 0 {
+			taken = slices.Delete(taken, i, i+1)
+		}
+	}
+	return taken
+}
+
+func (s *Summary) countNotTaken(verb string, n int) {
+	if s.NotTaken == nil {
+		s.NotTaken = map[string]int{}
+	}
+	s.NotTaken[verb] += n
+}
+
 // tried names faults and workloads as [Summary.NotTried] does.
-func tried(kinds, workloads []string) (names []string) {
-	for _, kind := range kinds {
-		names = append(names, "fault "+kind)
+func tried(verbs, workloads []string) (names []string) {
+	for _, verb := range verbs {
+		names = append(names, "fault "+verb)
 	}
 	for _, w := range workloads {
 		names = append(names, "workload "+w)
@@ -157,7 +176,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 				return Summary{}, nil, err
 			}
 			name := f.Name() + " " + f.Cause
-			if have, ok := smallest[name]; !ok || len(f.Faults) < len(have.Faults) {
+			if have, ok := smallest[name]; !ok || len(f.Steps) < len(have.Steps) {
 				smallest[name] = f
 			}
 		}
@@ -222,6 +241,9 @@ func (s *Summary) add(shard Summary) {
 	s.NotTried = among(s.NotTried, shard.NotTried)
 	for why, n := range shard.NotJudged {
 		s.NotJudged[why] += n
+	}
+	for verb, n := range shard.NotTaken {
+		s.countNotTaken(verb, n)
 	}
 	s.Unreached = slices.DeleteFunc(s.Unreached, func(f string) bool { return !slices.Contains(shard.Unreached, f) })
 }

@@ -16,7 +16,7 @@ import (
 // Check returns why the target cannot be explored, without building it.
 func (t Target) Check() error {
 	if t.Experiment == "" {
-		return nil
+		return t.checkNodes()
 	}
 	x, err := experiment.Read(t.Experiment)
 	if err == nil && x.App != nil {

@@ -22,6 +22,10 @@ type Chance struct {
 // faults and other random events. Where the share of failing runs jumps, something happened that
 // made the failure likely.
 func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report func(Chance)) error {
+	var err error
+	if f.Run, err = f.withSteps(s.topology()); err != nil {
+		return err
+	}
 	p, err := newPlayer(ctx, s, f.Start, Output{})
 	if err != nil {
 		return err
@@ -50,7 +54,9 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 		if err != nil {
 			return err
 		}
-		c.Since = between(f.Faults, m, taken, i)
+		if i > 0 {
+			c.Since = Run{Steps: between(f.Steps, taken[i-1].at, m.at)}.Lines()
+		}
 		report(c)
 	}
 	return nil
@@ -61,16 +67,20 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, error] {
 	const sameCluster = 3
 	return func(yield func(Result, error) bool) {
+		run, err := run.withSteps(s.topology())
+		if err != nil {
+			yield(Result{}, err)
+			return
+		}
 		var p *player
 		for i := range uint64(n) {
 			var res Result
-			var err error
 			if start := run.Start; i%sameCluster == 0 {
 				start.Seed += i
 				p, err = newPlayer(ctx, s, start, Output{})
 			}
 			if err == nil {
-				res, err = p.continueFrom(ctx, p.root, i+1, run.Faults, observer{})
+				res, err = p.continueFrom(ctx, p.root, i+1, run.Steps, observer{})
 			}
 			if !yield(res, err) || err != nil {
 				return
@@ -83,7 +93,7 @@ func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, 
 func (p *player) chance(ctx context.Context, f Finding, m moment, runs int) (Chance, error) {
 	c := Chance{At: m.at, Runs: runs}
 	for i := range runs {
-		res, err := p.continueFrom(ctx, m, uint64(i)+1, later(f.Faults, m.at), observer{})
+		res, err := p.continueFrom(ctx, m, uint64(i)+1, between(f.Steps, m.at, Offset(maxRun)), observer{})
 		if err != nil {
 			return c, fmt.Errorf("run %d from %v: %w", i+1, m.at, err)
 		}
@@ -92,27 +102,4 @@ func (p *player) chance(ctx context.Context, f Finding, m moment, runs int) (Cha
 		}
 	}
 	return c, nil
-}
-
-// later are the faults that begin at a time or after it.
-func later(fs []Fault, at Offset) (out []Fault) {
-	for _, f := range fs {
-		if f.At >= at {
-			out = append(out, f)
-		}
-	}
-	return out
-}
-
-// between describes the faults that began between the moment before the i-th and that one.
-func between(fs []Fault, m moment, all []moment, i int) (out []string) {
-	if i == 0 {
-		return nil
-	}
-	for _, f := range fs {
-		if f.At >= all[i-1].at && f.At < m.at {
-			out = append(out, f.String())
-		}
-	}
-	return out
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/process"
@@ -25,30 +26,47 @@ import (
 // RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
 // server unless it is "". Mistakes in an experiment are an [*experiment.Problems].
 func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error {
+	run := runJSON
+	if explore.IsFinding(path) {
+		run = runFinding
+	} else if _, isPlan, err := readJSON(path); err == nil && !isPlan {
+		run = runYAML
+	}
+	err := run(ctx, o, out, path)
+	if errors.As(err, new(plan.Mistakes)) {
+		return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
+	}
+	return err
+}
+
+// readJSON reads a plan, unless the file is an experiment.
+func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
 	content, _ := os.ReadFile(path) // experiment.Read reports it
 	var head struct {
 		Format string          `json:"format"`
 		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it
 	}
-	err := json.Unmarshal(content, &head)
-	if err != nil && strings.HasSuffix(path, ".json") && len(content) > 0 {
-		return fmt.Errorf("%s is not one value of JSON: %w", path, err)
+	if err := json.Unmarshal(content, &head); err != nil && strings.HasSuffix(path, ".json") && len(content) > 0 {
+		return p, true, fmt.Errorf("%s is not one value of JSON: %w", path, err)
 	}
 	switch {
 	case head.Format != "":
 	case head.Plan != nil:
 		content = head.Plan
 	default:
-		return runYAML(ctx, o, out, path)
+		return p, false, nil
 	}
-	p, err := plan.Parse(content)
-	if err != nil {
-		return fmt.Errorf("%s: %w", path, err)
+	if p, err = plan.Parse(content); err != nil {
+		return p, true, fmt.Errorf("%s: %w", path, err)
 	}
 	p.Source = path
-	_, err = RunPlan(ctx, o, out, p)
-	if errors.As(err, new(plan.Mistakes)) {
-		return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))
+	return p, true, nil
+}
+
+func runJSON(ctx context.Context, o *Options, out io.Writer, path string) error {
+	p, _, err := readJSON(path)
+	if err == nil {
+		_, err = RunPlan(ctx, o, out, p)
 	}
 	return err
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -133,8 +134,20 @@ func (p Plan) Story() string {
 
 // Clients returns new clients: those that create the objects, the workloads, and the observers.
 func (p Plan) Clients(kind cluster.Kind) []workload.Workload {
+	clients, _ := p.Work(kind)
+	return clients
+}
+
+// Work is [Plan.Clients], and also returns the workloads among them.
+func (p Plan) Work(kind cluster.Kind) ([]workload.Workload, load.Set) {
 	loads, _ := p.loads(kind) // Check reports it
-	return p.promises().Clients(loads.Clients())
+	return p.promises().Clients(loads.Clients()), loads
+}
+
+// Targets lists the streams and consumers that steps can aim at.
+func (p Plan) Targets(kind cluster.Kind) []planner.Object {
+	loads, _ := p.loads(kind) // Check reports it
+	return p.targets(loads)
 }
 
 func (p Plan) steps(kind cluster.Kind) []engine.Step {

@@ -1,0 +1,112 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/simulation/inside"
+)
+
+var (
+	// harmless are the operator actions that the checkers of all workloads cope with.
+	harmless = []string{"step-down", "lame-duck"}
+	// survivable are the faults of disks, clocks and resources that the servers promise to survive.
+	survivable = []string{"power-failure", "torn-write", "crash", "damage", "wipe", "wrong-disk", "disk-full",
+		"write-error", "fsync-error", "slow-fsync", "clock-forward", "clock-back", "oom-kill"}
+
+	// threats are the faults for workloads with a claim that few faults can break.
+	threats = map[string][]string{
+		"expiry": {"clock-forward", "isolate"}, "placement": {"reset-connections"}, "settings": {"kill", "pause"},
+		load.WorkQueue: {"clock-forward", "kill"},
+	}
+)
+
+// Verbs names the faults and operator actions that exploration can draw. It draws the optional ones
+// only when they are named.
+func Verbs() (usual, optional []string) {
+	for _, verb := range planner.Drawable() {
+		switch d, _ := faults.Lookup(verb); {
+		case simulable(d) != nil:
+		case d.Group == "process", d.Group == "network", slices.Contains(survivable, verb), slices.Contains(harmless, verb):
+			usual = append(usual, verb)
+		default:
+			optional = append(optional, verb)
+		}
+	}
+	return usual, optional
+}
+
+// simulable returns why the simulation cannot play a definition.
+func simulable(d faults.Definition) error {
+	for _, c := range d.Needs() {
+		if why := inside.Missing().Missing(c); why != "" {
+			return fmt.Errorf("the simulation cannot play %s: %s", d.Name, why)
+		}
+	}
+	return nil
+}
+
+// space is what runs from a start can be drawn from.
+func (s Setup) space(start Start, opts Options) planner.Space {
+	p := s.plan(start)
+	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
+		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !hasSystem(p), Objects: p.Targets(s.job.Build.Kind)}
+	for _, name := range start.Workloads {
+		d, _ := load.Lookup(name)
+		if d.Has(load.Ages) && sp.Server.Server().Promises(cluster.GuardsClock) {
+			sp.MaxAge = load.MaxAge - maxRun
+		}
+		for i, o := range sp.Objects {
+			if d.Has(load.Unreplicated) && o.Stream == d.Light()[0].Stream() {
+				sp.Objects[i].Replicas = 1
+			}
+		}
+		sp.TimelyAging = sp.TimelyAging || d.Name == "expiry"
+		sp.Threats = append(sp.Threats, threats[d.Name])
+	}
+	for _, o := range p.Objects {
+		if c := o.StreamConfig; c != nil && (c.MaxAge > 0 || c.AllowMsgTTL) {
+			sp.MaxAge, sp.TimelyAging = time.Nanosecond, true // some message is always about to expire
+		}
+	}
+	return sp
+}
+
+// draw makes the steps of a new run that continues from a moment.
+func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
+	rng, until := rand.New(rand.NewPCG(seed, 0)), time.Duration(m.run.FaultsFor)
+	if known := among(reactedTo, sp.Verbs); len(known) > 0 && m.at == 0 &&
+		slices.Contains(m.run.Workloads, load.Health) && rng.IntN(2) == 0 {
+		sp.Verbs, sp.QuorumLoss = known, false
+		return sp.Alone(rng, until)
+	}
+	all := slices.Clone(m.run.Steps)
+	for _, next := range sp.Timeline(rng, all, time.Duration(m.at), until) {
+		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return disturbs(o, next) || disturbs(next, o) }) {
+			all = append(all, next)
+		}
+	}
+	return all[len(m.run.Steps):]
+}
+
+// disturbs reports whether the harness ends and starts a daemon for a, while b keeps the same one down.
+// Neither the harness nor the injector knows what the other does.
+func disturbs(a, b engine.StepSpec) bool {
+	ends := func(step engine.StepSpec) bool { d, _ := faults.Lookup(step.Verb); return d.Has(faults.EndsProcess) }
+	return !isDirect(a) && ends(a) && (ends(b) || b.Verb == "pause") && planner.Overlap(a, b) &&
+		slices.ContainsFunc(a.Target.Nodes, func(id cluster.NodeID) bool { return slices.Contains(b.Target.Nodes, id) })
+}
+
+// among returns those of the names that are allowed, in their order.
+func among(names, allowed []string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return !slices.Contains(allowed, name) })
+}

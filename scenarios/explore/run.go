@@ -1,0 +1,130 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// A Run says exactly what happens in a run. Two runs of the same builds with equal values are equal
+// byte for byte.
+type Run struct {
+	Start
+	// Reseeds are the moments at which the random numbers of the machines and the network begin anew.
+	// The first one is at 0.
+	Reseeds []Reseed `json:"reseeds"`
+	// Steps are the faults and operator actions. Each has its time.
+	Steps []engine.StepSpec `json:"steps,omitempty"`
+	// Faults are those of the steps that a [Fault] can describe. If a caller sets or changes them, they
+	// replace these steps. New code should use Steps.
+	Faults []Fault `json:"faults,omitempty"`
+
+	shown []Fault // Faults, as the caller got them
+}
+
+// A Start is a cluster at the moment when the faults begin.
+type Start struct {
+	Seed      uint64   `json:"seed"` // of all that has happened until then, and of the clients' choices
+	Workloads []string `json:"workloads,omitempty"`
+	Stage     string   `json:"stage,omitempty"` // "" means Running
+	FaultsFor Offset   `json:"faults_for"`      // then the cluster must recover
+}
+
+// A Reseed is a moment at which a run continues with other random events.
+type Reseed struct {
+	At   Offset `json:"at"`
+	Seed uint64 `json:"seed"`
+}
+
+// An Offset is a time since the [Start].
+type Offset time.Duration
+
+// MarshalText writes "1.25s".
+func (o Offset) MarshalText() ([]byte, error) { return []byte(o.String()), nil }
+
+// UnmarshalText reads what MarshalText writes.
+func (o *Offset) UnmarshalText(b []byte) error {
+	d, err := time.ParseDuration(string(b))
+	*o = Offset(d)
+	return err
+}
+
+func (o Offset) String() string { return time.Duration(o).String() }
+
+func begin(step engine.StepSpec) Offset { return Offset(*step.At) }
+
+func end(step engine.StepSpec) Offset { return Offset(*step.At + step.For) }
+
+// between keeps the steps that begin at from or later, and before until.
+func between(steps []engine.StepSpec, from, until Offset) []engine.StepSpec {
+	return slices.DeleteFunc(slices.Clone(steps), func(s engine.StepSpec) bool {
+		return begin(s) < from || begin(s) >= until
+	})
+}
+
+// Lines describes each step in one line.
+func (r Run) Lines() (lines []string) {
+	for _, step := range r.Steps {
+		line := fmt.Sprintf("%7.3fs  %s on %s", time.Duration(*step.At).Seconds(), describe(step),
+			cmp.Or(step.Target.String(), "meta"))
+		if step.For > 0 {
+			line += fmt.Sprintf(", for %v", time.Duration(step.For).Round(time.Millisecond))
+		}
+		lines = append(lines, line)
+	}
+	return lines
+}
+
+// describe is the verb with its parameters: "crash (file: meta.sum, write: 1)".
+func describe(step engine.StepSpec) string {
+	var args map[string]json.RawMessage
+	if json.Unmarshal(step.Args, &args) != nil || len(args) == 0 {
+		return step.Verb
+	}
+	var parts []string
+	for _, key := range slices.Sorted(maps.Keys(args)) {
+		parts = append(parts, key+": "+string(bytes.Trim(args[key], `"`)))
+	}
+	return step.Verb + " (" + strings.Join(parts, ", ") + ")"
+}
+
+// check returns what is wrong with a run that a person may have edited.
+func (r Run) check(t cluster.Topology) error {
+	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
+		return errors.New("the run has no seed for its beginning")
+	}
+	for i, step := range r.Steps {
+		if err := r.checkStep(step, t); err != nil {
+			return fmt.Errorf("step %d (%s): %w", i+1, step.Verb, err)
+		}
+	}
+	return Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor),
+		Stages: []string{cmp.Or(r.Stage, Running)}}.Check()
+}
+
+func (r Run) checkStep(step engine.StepSpec, t cluster.Topology) error {
+	d, ok := faults.Lookup(step.Verb)
+	switch {
+	case !ok:
+		return errors.New("it is no fault and no operator action")
+	case step.At == nil || *step.At < 0 || step.For < 0:
+		return errors.New("it needs a time that is not negative")
+	case !isDirect(step) && begin(step) >= r.FaultsFor:
+		return fmt.Errorf("it begins after the faults have ended, at %v", r.FaultsFor)
+	case isDirect(step) && d.Has(faults.MovesClock):
+		step.Args = nil // the injector also makes jumps that are too small for a probe
+	}
+	return cmp.Or(simulable(d), d.Check(step.Target, step.Args, t))
+}

@@ -1,0 +1,68 @@
+package explore
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"sync"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/await"
+)
+
+const (
+	// stepPoll is how often the harness looks for a step from the explorer.
+	stepPoll = 50 * time.Millisecond
+	// dataNotTaken has the verb of a step that was not taken, in a note of the history.
+	dataNotTaken = "not_taken"
+)
+
+// stepFile is where the explorer writes the n-th step for the harness, when its time has come.
+func stepFile(n int) string { return fmt.Sprintf("/step-%d.json", n) }
+
+// takeSteps is the time of the faults. The harness takes the steps that the explorer hands to it
+// meanwhile, and waits until all have ended.
+func takeSteps(d time.Duration) engine.Step {
+	step := engine.Hold(faultsPhase, d)
+	step.Do = func(ctx context.Context, r *engine.Run) error {
+		var running sync.WaitGroup
+		defer running.Wait()
+		for n, end := 1, time.Now().Add(d); ; {
+			b, err := os.ReadFile(stepFile(n))
+			if errors.Is(err, os.ErrNotExist) {
+				if left := time.Until(end); left <= 0 || !await.Sleep(ctx, min(left, stepPoll)) {
+					return ctx.Err()
+				}
+				continue
+			}
+			var spec engine.StepSpec
+			if err := errors.Join(err, json.Unmarshal(b, &spec)); err != nil {
+				return fmt.Errorf("read the explorer's step: %w", err)
+			}
+			spec.Label, spec.At = fmt.Sprintf("step-%d-%s", n, spec.Verb), nil
+			running.Go(func() { take(ctx, r, spec) })
+			n++
+		}
+	}
+	return step
+}
+
+// take takes one step. Other faults may keep the cluster from taking it, or a probe from seeing it.
+// That is no failure: the history has it, and the totals count it.
+func take(ctx context.Context, r *engine.Run, spec engine.StepSpec) {
+	steps, err := engine.Compile([]engine.StepSpec{spec})
+	for i := 0; i < len(steps) && err == nil; i++ {
+		if err = steps[i].Do(ctx, r); err != nil && i > 0 {
+			r.Note("a fault did not end as planned", err.Error())
+			return
+		}
+	}
+	if err != nil {
+		r.Rec.Event(history.Event{Kind: "note", Name: "a step was not taken", Detail: spec.String() + ": " + err.Error(),
+			Data: map[string]any{dataNotTaken: spec.Verb}})
+	}
+}

@@ -1,0 +1,41 @@
+package runner
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"strings"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/explore"
+)
+
+// runFinding runs the plan of a finding, and says whether it fails as the explored run did.
+func runFinding(ctx context.Context, o *Options, out io.Writer, path string) error {
+	f, err := explore.ReadFinding(path)
+	if err != nil {
+		return err
+	}
+	p, err := f.Plan()
+	if err != nil {
+		return err
+	}
+	p.Source = path
+	proofs, err := RunPlan(ctx, o, out, p)
+	if len(proofs) > 0 && !o.JSON {
+		_, _ = fmt.Fprintln(out, verdictOn(f, proofs[0], path))
+	}
+	return err
+}
+
+func verdictOn(f explore.Finding, p reports.Proof, path string) string {
+	what := fmt.Sprintf("The finding %s, on the backend %s:", f.Name(), p.Evidence.Env.Backend)
+	switch claims := f.ShownBy(p); {
+	case len(claims) > 0:
+		return fmt.Sprintf("%s REPRODUCED by %s.", what, strings.Join(claims, ", "))
+	case p.Status == reports.StatusPass:
+		return what + " NOT REPRODUCED. One run does not refute it: it may need a timing that is rare."
+	}
+	return fmt.Sprintf("%s UNDECIDED, for the reason above. Faults that overlap may hide each other from their "+
+		"probes: 'chaos shrink %s' removes those that are not needed.", what, path)
+}

@@ -1,0 +1,245 @@
+package runner
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// shortestFault is where shrinking stops. Each try takes a minute, and probes need time too.
+const shortestFault = time.Second
+
+// Shrink makes a failing plan smaller: that of an experiment or a plan in a file, or for "" the random
+// faults of the options. A plan fails if one of the claims that failed at first fails again, in one of
+// so many tries. The error is a [reports.StatusError] if the whole plan passes.
+func Shrink(ctx context.Context, o *Options, file string, tries int, out io.Writer) error {
+	if tries < 1 {
+		return fmt.Errorf("--tries is %d; it must be at least 1", tries)
+	}
+	s := &shrinker{opts: o, tries: tries, out: out}
+	if file == "" {
+		return s.randomFaults(ctx)
+	}
+	return s.file(ctx, file)
+}
+
+// A shrinker tries plans, each in a folder of its own.
+type shrinker struct {
+	opts   *Options
+	tries  int
+	out    io.Writer
+	claims []string // that failed in the first run
+	runs   int
+}
+
+// randomFaults ends with a command, which can only leave faults out.
+func (s *shrinker) randomFaults(ctx context.Context) error {
+	o := s.opts
+	o.Scenarios = scenarios.RandomFaults
+	if err := o.Check(); err != nil {
+		return err
+	}
+	kind, _, err := program.Parse(o.SUT)
+	if err != nil {
+		return err
+	}
+	fails := func(keep []int) (bool, error) {
+		if len(keep) == 0 {
+			return false, nil // as an option it means the whole plan
+		}
+		what := fmt.Sprintf("%d faults: %s", len(keep), commas(keep))
+		return s.fails(ctx, what, func(one *Options) ([]reports.Proof, error) {
+			one.Random.OnlyFaults = keep
+			return Run(ctx, one, io.Discard)
+		})
+	}
+	all, small := scenarios.PlanRandomFaults(kind, o.Seed, o.Random).Numbers(), *o
+	return WithLock(o.Out, func() error {
+		if bad, err := fails(all); !bad {
+			return s.passes(len(all), err)
+		}
+		if small.Random.OnlyFaults, err = planner.Reduce(all, fails); err != nil {
+			return err
+		}
+		return s.report(len(all), scenarios.PlanRandomFaults(kind, o.Seed, small.Random).Lines(), small.randomCommand())
+	})
+}
+
+// randomCommand is what a reader types to run the random faults of the options.
+func (o Options) randomCommand() string {
+	c := fmt.Sprintf("chaos run %s --seed %d", scenarios.RandomFaults, o.Seed)
+	if o.Random.For > 0 {
+		c += fmt.Sprintf(" --for %v", o.Random.For)
+	}
+	if o.Random.AllowQuorumLoss {
+		c += " --allow-quorum-loss"
+	}
+	if o.SUT != string(engine.DefaultKind) {
+		c += " --sut " + o.SUT
+	}
+	if o.Sync != "" {
+		c += " --sync " + o.Sync
+	}
+	return c + " --only-faults " + commas(o.Random.OnlyFaults) + o.backendFlag()
+}
+
+func (o Options) backendFlag() string {
+	if o.Backend == "auto" {
+		return ""
+	}
+	return " --backend " + o.Backend
+}
+
+func commas(ns []int) string { return strings.ReplaceAll(strings.Trim(fmt.Sprint(ns), "[]"), " ", ",") }
+
+// file writes the smallest plan beside the file.
+func (s *shrinker) file(ctx context.Context, path string) error {
+	p, isPlan, err := readJSON(path)
+	if !isPlan {
+		var x *experiment.File
+		if x, err = experiment.Read(path); err == nil {
+			p = x.Plan()
+		}
+	}
+	if err == nil {
+		p, err = withServer(p, cmp.Or(s.opts.SUT, p.Server, string(engine.DefaultKind)))
+	}
+	if err == nil {
+		err = p.Check()
+	}
+	if err != nil {
+		return err
+	}
+	p = s.opts.fixed(p)
+	fails := func(steps []engine.StepSpec) (bool, error) {
+		next := p
+		if next.Steps = steps; next.Check() != nil { // a step needs one that was removed
+			return false, nil
+		}
+		return s.fails(ctx, next.Story(), func(one *Options) ([]reports.Proof, error) {
+			return RunPlan(ctx, one, io.Discard, next)
+		})
+	}
+	whole := len(faultLines(p.Steps))
+	return WithLock(s.opts.Out, func() error {
+		if bad, err := fails(p.Steps); !bad {
+			return s.passes(whole, err)
+		}
+		if p.Steps, err = planner.Shrink(p.Steps, shortestFault, fails); err != nil {
+			return err
+		}
+		if p.App != nil { // a plan in JSON has none
+			return s.report(whole, faultLines(p.Steps), "leave only these faults in "+path)
+		}
+		to := strings.TrimSuffix(path, filepath.Ext(path)) + ".small.json"
+		b, err := p.JSON()
+		if err == nil {
+			err = os.WriteFile(to, b, 0o600) // it has the configuration, with its passwords
+		}
+		if err != nil {
+			return err
+		}
+		return s.report(whole, faultLines(p.Steps), "chaos run -f "+to+s.opts.backendFlag())
+	})
+}
+
+// fixed leaves nothing of a plan to the seed that would change when steps are removed. It draws the
+// random steps, and gives each fault a label, from which it has its victims.
+func (o *Options) fixed(p plan.Plan) plan.Plan {
+	switch {
+	case o.Seeded:
+	case p.Seed != nil:
+		o.Seed = *p.Seed
+	default:
+		o.Seed = newSeed()
+	}
+	o.Seeded, o.SUT, p.Seed, p.Doc, p.Source = true, "", &o.Seed, "", ""
+	p = p.Drawn(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, false, engine.RandomFaults{}))
+	for i, step := range p.Steps {
+		if planner.IsFault(step) && step.Label == "" {
+			p.Steps[i].Label = fmt.Sprintf("fault-%d-%s", i+1, step.Verb) // as the engine names it
+		}
+	}
+	return p
+}
+
+func faultLines(steps []engine.StepSpec) (lines []string) {
+	for _, step := range steps {
+		if planner.IsFault(step) {
+			lines = append(lines, "  "+step.String())
+		}
+	}
+	return lines
+}
+
+// fails runs a plan until it fails as the first one did, at most tries times.
+func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([]reports.Proof, error)) (bool, error) {
+	for range s.tries {
+		s.runs++
+		one := *s.opts
+		one.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
+		_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, what)
+		proofs, err := run(&one)
+		if ctx.Err() != nil {
+			return false, reports.StatusInconclusive.Errorf("interrupted after %d runs", s.runs)
+		}
+		if len(proofs) == 0 {
+			return false, err
+		}
+		p := proofs[0]
+		_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, reports.Printable(p.Why))
+		if p.Status != reports.StatusFail {
+			continue
+		}
+		failed := failedClaims(p)
+		if s.claims == nil {
+			s.claims = failed
+		}
+		if slices.ContainsFunc(failed, func(c string) bool { return slices.Contains(s.claims, c) }) {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func failedClaims(p reports.Proof) (ids []string) {
+	for _, c := range p.Claims {
+		if c.Claim.Expect == check.Pass && c.Result.Verdict == check.Fail {
+			ids = append(ids, c.Claim.ID)
+		}
+	}
+	return ids
+}
+
+// passes is the error for a whole plan that did not fail.
+func (s *shrinker) passes(faults int, err error) error {
+	if err != nil {
+		return err
+	}
+	return reports.StatusInconclusive.Errorf("the whole plan of %d faults did not fail in %d runs: there is nothing to "+
+		"reduce", faults, s.runs)
+}
+
+func (s *shrinker) report(whole int, left []string, again string) error {
+	if _, err := fmt.Fprintf(s.out, "\nsmallest failing plan: %d of %d faults, after %d runs; failing: %s\n%s\n\n"+
+		"run it again: %s\n", len(left), whole, s.runs, strings.Join(s.claims, ", "), strings.Join(left, "\n"),
+		again); err != nil {
+		return fmt.Errorf("print result: %w", err)
+	}
+	return nil
+}
