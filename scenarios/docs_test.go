@@ -132,8 +132,8 @@ func TestPageOfTheBugsIsTrue(t *testing.T) {
 func TestPageOfExploreIsComplete(t *testing.T) {
 	named := namesIn(t, "explore/README.md")
 	usual, optional := explore.Workloads(cluster.Membershipd)
-	verbs, named := explore.Verbs()
-	for _, name := range slices.Concat(verbs, named, usual, optional) {
+	verbs, more := explore.Verbs()
+	for _, name := range slices.Concat(verbs, more, usual, optional) {
 		if !named[name] {
 			t.Errorf("explore/README.md does not name %s", name)
 		}

@@ -87,7 +87,7 @@ no run has ended, or every run was inconclusive.`,
 	fl.DurationVar(&f.opts.For, "for", 10*time.Minute, "`duration` of the search; 0 for no limit")
 	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs; 0 for no limit")
 	fl.IntVar(&f.opts.Stale, "stale", 0, "end after this `number` of runs without anything new; 0 for no such limit")
-	fl.StringSliceVar(&f.opts.Verbs, "faults", nil, "`names` of faults and operator actions, comma separated; see above")
+	fl.StringSliceVar(&f.opts.Verbs, "faults", nil, "`kinds` of faults and operator actions, comma separated; see above")
 	fl.StringVar(&f.shard, "shard", "", "only every n-th seed, such as 2/4; /4 takes the `part` from JOB_COMPLETION_INDEX")
 	fl.IntVar(&f.opts.Workers, "procs", runtime.GOMAXPROCS(0), "runs at the same time")
 	fl.StringVar(&f.out, "out", "findings", "`directory` for findings")

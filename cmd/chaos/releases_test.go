@@ -113,6 +113,8 @@ func stillAccepted(line string) bool {
 	case "family":
 		_, err := scenarios.Select(scenarios.All(), name, false)
 		return err == nil
+	case "explore-workload":
+		return explore.Options{Workloads: []string{name}}.Check() == nil
 	case "fault":
 		_, ok := faults.Lookup(name)
 		return ok

@@ -18,7 +18,7 @@ func shrinkCmd() *cobra.Command {
 	f := newOptions()
 	var tries int
 	cmd := &cobra.Command{
-		Use: "shrink [FILE]", Short: "Make a failing plan smaller: a finding, an experiment, or a seed of random faults",
+		Use: "shrink [FILE]", Short: "Make a failing finding, experiment or random plan smaller",
 		Args: cobra.MaximumNArgs(1),
 		Long: `shrink repeats a failing plan with fewer and simpler steps, until every step that is left is
 needed for the failure.
