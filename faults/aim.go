@@ -108,8 +108,8 @@ func groupTarget(role Role, group string) Target {
 	return t
 }
 
-// scope lists the clusters in which a role chooses: the named one, all clusters for "all" and "each",
-// and otherwise those of the domain.
+// scope lists the clusters in which a role chooses: the named one, all clusters for "all" and
+// "each", and otherwise those of the domain.
 func (t Target) scope(top cluster.Topology) []cluster.Site {
 	if site, ok := top.Site(t.Cluster); ok && t.Cluster != "" {
 		return []cluster.Site{site}
@@ -131,7 +131,8 @@ func (t Target) metaGroup(top cluster.Topology) []cluster.Site {
 	return top.Hubs()
 }
 
-// leafDomain is the domain in which a cluster's clients find their streams; "" for that of the hubs.
+// leafDomain is the domain in which a cluster's clients find their streams; "" for that of the
+// hubs.
 func leafDomain(top cluster.Topology, name string) string {
 	for range top.Clusters {
 		site, _ := top.Site(name)

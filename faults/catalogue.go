@@ -31,15 +31,16 @@ func Definitions() []Definition {
 			cluster.LinkGateway),
 		cutAll("cut-leafs", "drops all packets on the victims' leaf links, at a hub or at a leaf; other links work",
 			cluster.LinkLeaf),
-		damageDefinition(),
-		crashDefinition(),
-		tornWriteDefinition(),
-		wrongDiskDefinition(),
+		defineDamage(),
+		defineCrash(),
+		defineTornWrite(),
+		defineWrongDisk(),
 	}, operatorActions())
 }
 
-// Catalogue lists the faults that need nothing but nodes of one cluster. Each has a [Definition.New].
-// Programs draw from it by position, so it does not change. [Definitions] lists everything.
+// Catalogue lists the faults that need nothing but nodes of one cluster. Each has a
+// [Definition.New]. Programs draw from it by position, so it does not change. [Definitions] lists
+// everything.
 func Catalogue() []Definition {
 	return []Definition{
 		released("kill", "process", "ends the daemon with SIGKILL; healing starts it again",
@@ -86,10 +87,12 @@ func Catalogue() []Definition {
 			byNFQUEUE, 1, CorruptPackets(DefaultCorrupt)).takes(byChance(DefaultCorrupt, corruptionOf)),
 		released("reorder-packets", "network", "delays packets by 20 ms and lets 25% of them overtake the rest",
 			byNFQUEUE, 1, ReorderPackets(DefaultReorder)).takes(byChance(DefaultReorder, reorderingOf)),
-		released("limit-bandwidth", "network", "limits what the node sends, and what each other node sends to it, to 2 Mbit/s",
+		released("limit-bandwidth", "network",
+			"limits what the node sends, and what each other node sends to it, to 2 Mbit/s",
 			byNFQUEUE, 1, LimitBandwidth(DefaultBandwidth)).takes(bandwidthParamSet()),
-		released("reset-connections", "network", "answers every TCP packet between the node and the others with RST, at both "+
-			"ends",
+		released("reset-connections", "network",
+			"answers every TCP packet between the node and the others with RST, at both "+
+				"ends",
 			byNftables, 1, ResetConnections()).takes(onAnyLink(ResetConnections(), resetClients())),
 		released("half-open", "network", "silently drops the packets of all open connections to other nodes; new ones work",
 			byNftables, 1, HalfOpen()).takes(onNodeLinks(HalfOpen())),
@@ -114,7 +117,8 @@ func Catalogue() []Definition {
 			byPtrace, 1, ClockDrift(DefaultDrift)).with(MovesClock).takes(driftParamSet()),
 		released("limit-cpu", "resources", "limits the daemon to 5% of one processor",
 			byCgroup, 1, LimitCPU(DefaultCPU)).takes(cpuParamSet()),
-		released("oom-kill", "resources", "lowers the daemon's memory limit until the kernel kills it; healing starts it again",
+		released("oom-kill", "resources",
+			"lowers the daemon's memory limit until the kernel kills it; healing starts it again",
 			byCgroup, 1, OOMKill()).with(EndsProcess),
 		released("out-of-descriptors", "resources", "lets the daemon open no more files or connections",
 			"the agent lowers the daemon's RLIMIT_NOFILE to what is in use (prlimit)", 1, OutOfDescriptors()),

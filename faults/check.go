@@ -9,8 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Check returns why a step cannot be played in a topology. It starts nothing, and does not know which
-// streams exist.
+// Check returns why a step cannot be played in a topology. It starts nothing, and does not know
+// which streams exist.
 func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topology) error {
 	if err := target.check(d.On, top); err != nil {
 		return fmt.Errorf("%s on %q: %w", d.Name, target, err)

@@ -146,8 +146,9 @@ func onVictims(_, victims []cluster.NodeID) []rule {
 	return rules
 }
 
-// loop is the way from a node to its own address. It passes the rules for the node's ports as a client's
-// packets do, but no rule for its peers. So a probe works on a single node, and on one that is cut off.
+// loop is the way from a node to its own address. It passes the rules for the node's ports as a
+// client's packets do, but no rule for its peers. So a probe works on a single node, and on one
+// that is cut off.
 func (p peer) loop() link { return link{p, p, cluster.LinkClient} }
 
 // dialOwnPort dials a port of a node from the node itself.

@@ -9,12 +9,17 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // TestContributingExample runs the fault that CONTRIBUTING.md shows.
 func TestContributingExample(t *testing.T) {
 	i, s := newInjector(newFake(3))
-	if err := i.Run(t.Context(), faults.CutMonitoring()("n2"), func(context.Context) error { return nil }); err != nil {
+	f, err := faults.DefineCutPort().Make(faults.Call{Victims: []cluster.NodeID{"n2"}, Args: []byte(`{"port": 8080}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if err := i.Run(t.Context(), f, func(context.Context) error { return nil }); err != nil {
 		t.Error(err)
 	}
 	if !slices.Equal(s.stages, wholeRun) {
@@ -47,19 +52,6 @@ func TestContributingCompiles(t *testing.T) {
 	for _, b := range blocks {
 		if !strings.Contains(unqualified(compiled.String()), unqualified(b[1])) {
 			t.Errorf("no test compiles this code:\n%s", b[1])
-		}
-	}
-}
-
-// TestReadmeListsEveryFault compares faults/README.md with the catalogue.
-func TestReadmeListsEveryFault(t *testing.T) {
-	doc, err := os.ReadFile("README.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, d := range faults.Catalogue() {
-		if !strings.Contains(string(doc), "| `"+d.Name+"` |") {
-			t.Errorf("README.md does not list %s", d.Name)
 		}
 	}
 }

@@ -24,7 +24,7 @@ type crashParams struct {
 	Within       Duration `json:"within" doc:"how long to wait for the crash; with 0s it may come at any time, or never"`
 }
 
-func crashDefinition() Definition {
+func defineCrash() Definition {
 	d := Definition{Name: "crash", Group: "disk", MinVictims: 1, Traits: EndsProcess, Mechanism: byFUSE,
 		Doc: "kills the daemon at a certain write to a file, with or without its power; healing starts it again"}
 	return d.takes(params(crashParams{Write: 1, Within: Duration(30 * time.Second)}, crashAt))
@@ -126,7 +126,8 @@ func (f *crash) watch(ctx context.Context, n cluster.Node, d cluster.DiskFaulty)
 	}
 }
 
-// end ends a daemon that has sprung the trap, and returns its process. A simulated one has ended by itself.
+// end ends a daemon that has sprung the trap, and returns its process. A simulated one has ended by
+// itself.
 func (f *crash) end(ctx context.Context, n cluster.Node, d cluster.DiskFaulty) (cluster.State, error) {
 	s, err := n.State(ctx)
 	switch {
@@ -185,7 +186,8 @@ func (f *crash) heal(ctx context.Context, n cluster.Node) error {
 	return nil
 }
 
-// InForce wants crashed daemons. Without a time to wait for that, a trap in the file system is enough.
+// InForce wants crashed daemons. Without a time to wait for that, a trap in the file system is
+// enough.
 func (f *crash) InForce(ctx context.Context, c cluster.Cluster) (Observation, error) {
 	return f.observe(ctx, c, f.probe)
 }
@@ -212,7 +214,8 @@ func (f *crash) probe(ctx context.Context, n cluster.Node) (finding, error) {
 		if found.presence = partial; f.within == 0 {
 			found.presence = full
 		}
-		found.detail = fmt.Sprintf("has not crashed: the trap has counted %d of %d changes to %s", trap.Seen, f.trap.Nth, files)
+		found.detail = fmt.Sprintf("has not crashed: the trap has counted %d of %d changes to %s",
+			trap.Seen, f.trap.Nth, files)
 	}
 	return found, errors.Join(err, stateErr)
 }

@@ -27,7 +27,7 @@ type damageParams struct {
 	Graceful bool     `json:"graceful" doc:"ends the daemon with SIGTERM, not with SIGKILL"`
 }
 
-func damageDefinition() Definition {
+func defineDamage() Definition {
 	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | LosesData,
 		Doc:       "ends the daemon and flips a bit in a file, truncates it or removes it; healing starts the daemon",
 		Mechanism: "a signal, then the agent edits the file"}
@@ -83,8 +83,8 @@ func (p damageParams) damage(pick int) (Damage, error) {
 		choices(p.How, []string{howBitFlip, howTruncate, howRemove}, "use one of"))
 }
 
-// matchingFile is one of the files that are not empty, belong to a stream and match a pattern. Either
-// may be "".
+// matchingFile is one of the files that are not empty, belong to a stream and match a pattern.
+// Either may be "".
 func matchingFile(stream, pattern string, pick int) StoreFile {
 	name, dir := "file like "+pattern, ""
 	if pattern == "" {

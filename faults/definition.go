@@ -26,12 +26,15 @@ type Definition struct {
 	Params reflect.Type
 	// Make makes it for one step. It returns an error for parameters that are not valid.
 	Make func(Call) (Fault, error)
-	// Fits returns why a topology cannot take the step, beyond what [Definition.Check] finds by itself. It
-	// may be nil. The call has no victims.
+	// Fits returns why a topology cannot take the step, beyond what [Definition.Check] finds by
+	// itself. It may be nil. The call has no victims.
 	Fits func(Call, cluster.Topology) error
 
 	parameters []Parameter
 }
+
+// GroupOperator is the group of all operator actions.
+const GroupOperator = "operator"
 
 // Object is a kind of target.
 type Object string
@@ -70,8 +73,8 @@ func (d Definition) Needs() []cluster.Capability {
 	return d.NeedsFor(Target{}, nil)
 }
 
-// NeedsFor lists the capabilities that a backend must have for one step. It is empty for a step that
-// [Definition.Check] refuses.
+// NeedsFor lists the capabilities that a backend must have for one step. It is empty for a step
+// that [Definition.Check] refuses.
 func (d Definition) NeedsFor(target Target, args json.RawMessage) []cluster.Capability {
 	f, err := d.Make(Call{Target: target, Args: args})
 	if err != nil {

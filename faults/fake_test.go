@@ -14,6 +14,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
@@ -26,7 +27,8 @@ import (
 
 // fakeCluster is a cluster in memory, with processes, volumes and packets.
 type fakeCluster struct {
-	nodes []*fakeNode
+	nodes    []*fakeNode
+	topology cluster.Topology
 
 	mu    sync.Mutex
 	drops map[string]*fakePartition // by node and ID
@@ -50,6 +52,7 @@ type fakeNode struct {
 	c       *fakeCluster
 	id      cluster.NodeID
 	monitor string
+	address atomic.Pointer[string] // once it has moved
 
 	mu          sync.Mutex
 	state       cluster.State
@@ -87,7 +90,9 @@ func newFake(size int) *fakeCluster {
 	return c
 }
 
-func (c *fakeCluster) Spec() cluster.Spec { return cluster.Spec{Size: len(c.nodes)} }
+func (c *fakeCluster) Spec() cluster.Spec {
+	return cluster.Spec{Size: len(c.nodes), Topology: c.topology}
+}
 func (c *fakeCluster) Nodes() []cluster.Node {
 	var out []cluster.Node
 	for _, n := range c.nodes {
@@ -109,10 +114,16 @@ func (n *fakeNode) life() cluster.State {
 
 func (n *fakeNode) ID() cluster.NodeID           { return n.id }
 func (n *fakeNode) Endpoints() cluster.Endpoints { return cluster.Endpoints{Monitor: n.monitor} }
-func (n *fakeNode) PeerAddr() string             { return "192.0.2." + strings.TrimPrefix(string(n.id), "n") }
 func (n *fakeNode) Agent() cluster.Agent         { return n }
 func (n *fakeNode) Logs(context.Context) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader("")), nil
+}
+
+func (n *fakeNode) PeerAddr() string {
+	if moved := n.address.Load(); moved != nil {
+		return *moved
+	}
+	return "192.0.2." + strings.TrimPrefix(string(n.id), "n")
 }
 
 func (n *fakeNode) State(ctx context.Context) (cluster.State, error) {

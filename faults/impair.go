@@ -117,7 +117,8 @@ func impairedLinks(all, victims []cluster.NodeID, d Direction) []rule {
 	return rules
 }
 
-// impairClients impairs what the victims send to their clients, and in both directions what they receive.
+// impairClients impairs what the victims send to their clients, and in both directions what they
+// receive.
 func impairClients(name string, i agent.Impairment, d Direction) Constructor {
 	return networkConstructor(name, onVictims, func(f *networkFault) {
 		f.params = agent.NetworkFault{Action: agent.ActionImpair, Impairment: i, OwnPorts: []int{clientPort}, Out: true,

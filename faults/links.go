@@ -41,7 +41,8 @@ func onNodeLinks(nodes Constructor) paramSet {
 
 // onLink limits a network fault to a kind of link. clients is nil if it cannot hit clients.
 func onLink(name string, kind cluster.Link, nodes, clients Constructor) (Constructor, error) {
-	allowed := []string{string(linkNodes), string(cluster.LinkRoute), string(cluster.LinkGateway), string(cluster.LinkLeaf)}
+	allowed := []string{string(linkNodes), string(cluster.LinkRoute), string(cluster.LinkGateway),
+		string(cluster.LinkLeaf)}
 	if clients != nil {
 		allowed = append(allowed, string(cluster.LinkClient), string(linkAll))
 	}
@@ -78,7 +79,8 @@ func cutAll(name, doc string, kind cluster.Link) Definition {
 	return d.takes(noParams(adapt(Isolate(), name, kind)))
 }
 
-// linkOf is the kind of link between two nodes, or "". A node that the topology does not know has routes.
+// linkOf is the kind of link between two nodes, or "". A node that the topology does not know has
+// routes.
 func linkOf(top cluster.Topology, a, b cluster.NodeID) cluster.Link {
 	_, knowsA := top.Node(a)
 	_, knowsB := top.Node(b)
@@ -88,8 +90,8 @@ func linkOf(top cluster.Topology, a, b cluster.NodeID) cluster.Link {
 	return top.Between(a, b)
 }
 
-// rulesIn lists the fault's rules for the links that exist, and are of its kind. Two nodes have at most
-// one kind of link, so a rule needs no ports.
+// rulesIn lists the fault's rules for the links that exist, and are of its kind. Two nodes have at
+// most one kind of link, so a rule needs no ports.
 func (f *networkFault) rulesIn(top cluster.Topology, all, victims []cluster.NodeID) []rule {
 	rules := f.rules(all, victims)
 	if f.ownPort {

@@ -347,7 +347,8 @@ func (e end) dialPeers(ctx context.Context, timeout time.Duration) (map[cluster.
 	return out, err
 }
 
-// dial tries a connection. A node that does not listen on the port refuses it, which is an answer too.
+// dial tries a connection. A node that does not listen on the port refuses it, which is an answer
+// too.
 func (l link) dial(ctx context.Context, port int, timeout time.Duration) (agent.DialResult, error) {
 	r, err := agent.Dial.Call(ctx, l.from.agent, agent.DialParams{
 		Address: net.JoinHostPort(l.to.addr, strconv.Itoa(port)), TimeoutMS: int(timeout.Milliseconds()),

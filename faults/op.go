@@ -80,7 +80,7 @@ func (d Definition) DefaultTarget() Target {
 // defineAction completes the definition of an action whose parameters are a P. build checks them,
 // and notes in the console what the step needs.
 func defineAction[P any](d Definition, defaults P, build func(P, *console) (operation, error)) Definition {
-	d.Group, d.Traits = "operator", d.Traits|Instant
+	d.Group, d.Traits = GroupOperator, d.Traits|Instant
 	if d.On == OnNodes {
 		d.MinVictims = 1
 	}

@@ -17,7 +17,7 @@ type lameDuckParams struct {
 
 func defineLameDuck() Definition {
 	return withParams(Definition{
-		Name: "lame-duck", Group: "operator", MinVictims: 1, Traits: EndsProcess,
+		Name: "lame-duck", Group: GroupOperator, MinVictims: 1, Traits: EndsProcess,
 		Doc:       "lets the daemon hand over its leaders and clients, and waits for its exit; healing starts it again",
 		Mechanism: "SIGUSR2; SIGTERM for membershipd, which begins every stop in lame duck mode",
 	}, lameDuckParams{Timeout: Duration(lameDuckBound)}, func(p lameDuckParams, c Call) (Fault, error) {

@@ -29,8 +29,8 @@ type paramSet func(Definition) Definition
 
 func (d Definition) takes(p paramSet) Definition { return p(d) }
 
-// params is a paramSet with these defaults. build gets the name under which the fault is recorded: it has
-// the parameters that differ from their defaults, as in "latency(delay=50ms,link=leaf)".
+// params is a paramSet with these defaults. build gets the name under which the fault is recorded:
+// it has the parameters that differ from their defaults, as in "latency(delay=50ms,link=leaf)".
 func params[P any](defaults P, build func(name string, p P, c Call) (Constructor, error)) paramSet {
 	return func(d Definition) Definition {
 		return withParams(d, defaults, func(p P, c Call) (Fault, error) {
@@ -88,7 +88,8 @@ func describeParams(defaults reflect.Value) (all []Parameter) {
 	return all
 }
 
-// decode reads a step's arguments into its parameters, one key at a time, so that an error names it.
+// decode reads a step's arguments into its parameters, one key at a time, so that an error names
+// it.
 func (d Definition) decode(args json.RawMessage, into any) error {
 	if len(args) == 0 {
 		return nil
@@ -117,4 +118,15 @@ func (d Definition) decode(args json.RawMessage, into any) error {
 		}
 	}
 	return nil
+}
+
+// String is "delay: of each packet, 5ms to 3s; default: 100ms".
+func (p Parameter) String() string {
+	switch {
+	case p.Required:
+		return p.Name + ": " + p.Doc + "; required"
+	case p.Default != "":
+		return p.Name + ": " + p.Doc + "; default: " + p.Default
+	}
+	return p.Name + ": " + p.Doc
 }

@@ -11,7 +11,8 @@ import (
 )
 
 // ParseTarget reads the words of a target. The kind of object and the topology tell a node from a
-// stream. No words give the zero Target. ParseTarget does not know which streams and accounts exist.
+// stream. No words give the zero Target. ParseTarget does not know which streams and accounts
+// exist.
 //
 //	n1 n2 | west                                 nodes, or all nodes of a cluster
 //	random | majority | minority | all | each    [in CLUSTER]
@@ -30,6 +31,9 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 	fields, err := t.cutScopes(fields)
 	if err == nil {
 		err = t.readSubject(fields, on, top)
+	}
+	if err == nil && t.Account != "" && t.Stream == "" {
+		err = errors.New("only a stream can be in an account")
 	}
 	if err == nil {
 		err = t.check(on, top)
@@ -138,7 +142,8 @@ func unknownWord(word, text string, top cluster.Topology) error {
 		strings.Join(names, ", "), strings.Join(known, ", "))
 }
 
-// choices ends an error about an unknown word: " (did you mean west?); the clusters are east, west".
+// choices ends an error about an unknown word: " (did you mean west?); the clusters are east,
+// west".
 func choices(word string, names []string, intro string) string {
 	if len(names) == 0 {
 		return ""

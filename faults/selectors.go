@@ -203,8 +203,8 @@ func (r Role) choose(ids []cluster.NodeID, rng *rand.Rand) ([]cluster.NodeID, er
 	return some(ids, r.count(len(ids)), rng)
 }
 
-// within lists the cluster's present nodes that belong to these sites. A node that the topology does
-// not know belongs to every site.
+// within lists the cluster's present nodes that belong to these sites. A node that the topology
+// does not know belongs to every site.
 func within(c cluster.Cluster, sites []cluster.Site) []cluster.NodeID {
 	top := c.Spec().Layout()
 	return slices.DeleteFunc(cluster.IDs(c), func(id cluster.NodeID) bool {

@@ -8,7 +8,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// onStopped is a fault on stored data. It first ends those victims that run, and healing starts them.
+// onStopped is a fault on stored data. It first ends those victims that run, and healing starts
+// them.
 type onStopped struct {
 	Fault // on the data
 	stop  Constructor

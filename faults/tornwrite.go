@@ -17,8 +17,8 @@ type tornParams struct {
 	Bytes byteSize `json:"bytes" doc:"how many zeros each log gains, 1 to 32KiB"`
 }
 
-// tornWriteDefinition plays a file system that had stored the new size of a file, but not its data.
-func tornWriteDefinition() Definition {
+// defineTornWrite plays a file system that had stored the new size of a file, but not its data.
+func defineTornWrite() Definition {
 	d := Definition{Name: "torn-write", Group: "disk", MinVictims: 1, Traits: EndsProcess,
 		Doc:       "cuts the power while the daemon appends to its Raft logs, so that they end with zeros",
 		Mechanism: byFUSE}

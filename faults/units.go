@@ -42,7 +42,8 @@ func (s byteSize) String() string {
 	return strconv.FormatInt(int64(s), 10)
 }
 
-// UnmarshalText reads a size. As in the configuration of nats-server, KB and KiB are both 1024 bytes.
+// UnmarshalText reads a size. As in the configuration of nats-server, KB and KiB are both 1024
+// bytes.
 func (s *byteSize) UnmarshalText(text []byte) error {
 	bytes, ok := quantity(string(text), map[string]float64{"": 1, "b": 1, "kb": 1 << 10, "kib": 1 << 10, "mb": 1 << 20,
 		"mib": 1 << 20, "gb": 1 << 30, "gib": 1 << 30})

@@ -24,7 +24,7 @@ type wrongDiskParams struct {
 	Of cluster.NodeID `json:"of" doc:"the node whose data is copied; default: the next one of the victim's cluster"`
 }
 
-func wrongDiskDefinition() Definition {
+func defineWrongDisk() Definition {
 	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1, Traits: EndsProcess,
 		Doc:       "restarts the daemon on a copy of another node's data; healing restarts it on its own",
 		Mechanism: "SIGKILL, then the agent replaces the files; each store may have 256 MiB"}
@@ -35,7 +35,8 @@ func wrongDiskDefinition() Definition {
 	}))
 }
 
-// wrongDisk plays a volume that was attached to the wrong host, or restored from another node's snapshot.
+// wrongDisk plays a volume that was attached to the wrong host, or restored from another node's
+// snapshot.
 type wrongDisk struct {
 	target
 	of cluster.NodeID
@@ -99,7 +100,9 @@ func (f *wrongDisk) Inject(ctx context.Context, c cluster.Cluster) error {
 	if err != nil {
 		return err
 	}
-	return forEach(victims, func(n cluster.Node) error { return nodeError(n.ID(), f.fault, f.swap(ctx, n, copies[n.ID()])) })
+	return forEach(victims, func(n cluster.Node) error {
+		return nodeError(n.ID(), f.fault, f.swap(ctx, n, copies[n.ID()]))
+	})
 }
 
 func (f *wrongDisk) swap(ctx context.Context, n cluster.Node, files []storedFile) error {
@@ -172,7 +175,8 @@ func killIfRunning(ctx context.Context, n cluster.Node) error {
 	return n.WaitExit(ctx)
 }
 
-// readStore reads a node's data directory. It skips the files that a running daemon removes meanwhile.
+// readStore reads a node's data directory. It skips the files that a running daemon removes
+// meanwhile.
 func readStore(ctx context.Context, n cluster.Node) (all []storedFile, _ error) {
 	e, files, err := listFiles(ctx, n)
 	if err != nil {

@@ -30,7 +30,7 @@ func All() []engine.Scenario {
 			r1ToR3(),
 		},
 		dataplaneFailovers(),
-		[]engine.Scenario{coldStart(), wipedMajority(), rebuildInTurn(), noopFaults(), everyFault()},
+		[]engine.Scenario{coldStart(), wipedMajority(), rebuildInTurn(), noopFaults(), everyFault(), faultVariants()},
 		clocks(), limits(), []engine.Scenario{
 			randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), gracefulStop(),
 			foreignData(), seedImport(), rollingUpgrade(false), rollingUpgrade(true), certRotation(), secrets.Scenario(),

@@ -43,8 +43,7 @@ func everyFault() engine.Scenario {
 			var cs []reports.Claim
 			for _, d := range faults.Catalogue() {
 				if possible(r, d) {
-					cs = append(cs, engine.Claim("fault-"+d.Name, d.Name+" was measured absent, then in force, then gone.",
-						check.Faults{Min: 1, Names: []string{d.Name + " "}}))
+					cs = append(cs, measuredClaim(d))
 				}
 			}
 			cs = append(cs, traffic.StreamIntact(100), traffic.KVLinearizable(r, 60), traffic.KVDurable(), engine.Converged(r),
@@ -101,8 +100,7 @@ func noopFaults() engine.Scenario {
 			var cs []reports.Claim
 			for _, d := range faults.Catalogue() {
 				if possible(r, d) {
-					cs = append(cs, engine.NegativeControl("noop-"+d.Name, d.Name+" was in force. (Must fail: it was not injected.)",
-						check.CodeNotInForce, check.Faults{Min: 1, Noop: true, Names: []string{"noop-" + d.Name + " "}}))
+					cs = append(cs, noopClaim(d))
 				}
 			}
 			return cs

@@ -72,7 +72,7 @@ func examine(ctx context.Context) []finding {
 	}
 	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
 		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
-	for _, e := range faults.Catalogue() {
+	for _, e := range faults.Definitions() {
 		why := have.Missing(e.Needs()...)
 		f := finding{What: "fault " + e.Name, OK: why == "", Note: e.Doc}
 		if why != "" {

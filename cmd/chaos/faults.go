@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"path/filepath"
+	"slices"
 	"strings"
 	"text/tabwriter"
 
@@ -22,6 +23,9 @@ import (
 
 // noopScenario injects no fault, and its claims must detect that for every fault of the catalogue.
 const noopScenario = "noop-faults"
+
+// variantScenario has the faults that need parameters or a topology, with their no-ops.
+const variantScenario = "fault-variants"
 
 // faultRow is what the probes measured of one fault.
 type faultRow struct {
@@ -42,9 +46,10 @@ func faultsCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "faults", Short: "Go through the whole catalogue of faults on a real cluster, and print what was measured of " +
 			"each", Args: cobra.NoArgs,
-		Long: `faults runs the scenarios every-fault and noop-faults and prints one row per fault from their
-record: was it measured in force, were other nodes affected, was it gone after healing, was the same
-fault caught when it was not injected, and how long injecting and healing took.
+		Long: `faults runs the scenarios every-fault, noop-faults and fault-variants, the last on plain nats-server.
+It prints one row per fault from their record: was it measured in force, were other nodes affected,
+was it gone after healing, was the same fault caught when it was not injected, and how long injecting
+and healing took.
 
 Exit codes are those of 'chaos run'.`,
 		Example: "  chaos faults\n  chaos faults --json --seed 7",
@@ -57,14 +62,16 @@ Exit codes are those of 'chaos run'.`,
 }
 
 func runFaults(ctx context.Context, f *runner.Options, out io.Writer) error {
-	f.Scenarios = scenarios.EveryFault + "," + noopScenario
+	f.Scenarios = scenarios.EveryFault + "," + noopScenario + "," + variantScenario
 	proofs, runErr := runner.Run(ctx, f, out)
-	rows := map[string]*faultRow{}
-	for _, e := range faults.Catalogue() {
-		rows[e.Name] = &faultRow{Fault: e.Name, Group: e.Group, Others: "-"}
+	var rows faultRows
+	for _, d := range faults.Definitions() {
+		if d.Group != faults.GroupOperator {
+			rows = append(rows, &faultRow{Fault: d.Name, Group: d.Group, Others: "-"})
+		}
 	}
 	for _, p := range proofs {
-		if err := fillRows(rows, filepath.Join(f.Out, p.Evidence.Scenario), p); err != nil {
+		if err := rows.fill(filepath.Join(f.Out, p.Evidence.Scenario), p); err != nil {
 			return err
 		}
 	}
@@ -74,15 +81,27 @@ func runFaults(ctx context.Context, f *runner.Options, out io.Writer) error {
 	return runErr
 }
 
-// fillRows reads the stages of all faults from a bundle.
-func fillRows(rows map[string]*faultRow, dir string, p reports.Proof) error {
-	if p.Evidence.Scenario == noopScenario {
-		for _, c := range p.Claims {
-			if r := rows[strings.TrimPrefix(c.Claim.ID, "noop-")]; r != nil {
-				r.Noop = c.Satisfied && c.Result.Verdict == check.Fail
-			}
+// faultRows has a row for each fault, and then one for each variant with parameters.
+type faultRows []*faultRow
+
+func (rows *faultRows) find(name string) *faultRow {
+	if i := slices.IndexFunc(*rows, func(r *faultRow) bool { return r.Fault == name }); i >= 0 {
+		return (*rows)[i]
+	}
+	return nil
+}
+
+// fill reads the stages of all faults from a bundle.
+func (rows *faultRows) fill(dir string, p reports.Proof) error {
+	for _, c := range p.Claims {
+		name, isNoop := strings.CutPrefix(c.Claim.ID, "noop-")
+		if !isNoop {
+			continue
 		}
-		return nil
+		if rows.find(name) == nil {
+			*rows = append(*rows, &faultRow{Fault: name, Group: "variant", Others: "-"})
+		}
+		rows.find(name).Noop = c.Satisfied && c.Result.Verdict == check.Fail
 	}
 	h, err := reports.ReadHistory(dir)
 	if err != nil {
@@ -92,7 +111,7 @@ func fillRows(rows map[string]*faultRow, dir string, p reports.Proof) error {
 	for i := range h.Events {
 		e := &h.Events[i]
 		fault, _, _ := strings.Cut(e.Name, " ")
-		r := rows[fault]
+		r := rows.find(fault)
 		if e.Kind != "fault" || r == nil || e.Noop {
 			continue
 		}
@@ -128,11 +147,7 @@ func (r *faultRow) add(e *history.Event, began map[string]int64) {
 	}
 }
 
-func printRows(out io.Writer, rows map[string]*faultRow, asJSON bool) error {
-	var list []faultRow
-	for _, e := range faults.Catalogue() {
-		list = append(list, *rows[e.Name])
-	}
+func printRows(out io.Writer, list faultRows, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(out).Encode(list)
 	}

@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/docker"
-	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
@@ -68,7 +67,7 @@ leaves out negative controls, and scenarios that test membershipd only.`,
 		Example: "  chaos list\n  chaos list --steps --seed 7\n  chaos list --faults",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if all {
-				return listFaults(cmd)
+				return listFaults(cmd.OutOrStdout(), asJSON)
 			}
 			return listScenarios(cmd, asJSON, steps, seed)
 		},
@@ -139,14 +138,5 @@ func listNotOn(w io.Writer, all []listed) error {
 			}
 		}
 	}
-	return tw.Flush()
-}
-
-func listFaults(cmd *cobra.Command) error {
-	tw := tabwriter.NewWriter(cmd.OutOrStdout(), 0, 2, 2, ' ', 0)
-	for _, v := range faults.Catalogue() {
-		_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\n", v.Name, v.Group, v.Doc)
-	}
-	listFormerFaults(tw)
 	return tw.Flush()
 }

@@ -31,8 +31,9 @@ const (
 	DiskSlowRead   DiskFaultKind = "slow-read"
 	// DiskLyingSync reports success for fsync and makes nothing durable.
 	DiskLyingSync DiskFaultKind = "lying-sync"
-	// DiskCrash is a trap. The Nth change to a matching file does not happen, and the disk stands still
-	// until the fault ends. The caller then ends the daemon; a simulated machine does so by itself.
+	// DiskCrash is a trap. The Nth change to a matching file does not happen, and the disk stands
+	// still until the fault ends. The caller then ends the daemon; a simulated machine does so by
+	// itself.
 	DiskCrash DiskFaultKind = "crash"
 )
 

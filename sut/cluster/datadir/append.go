@@ -8,7 +8,8 @@ import (
 	"path/filepath"
 )
 
-// appendTo adds data to a file and syncs it. It creates the file and its directories if they are missing.
+// appendTo adds data to a file and syncs it. It creates the file and its directories if they are
+// missing.
 func appendTo(root *os.Root, name string, data []byte) error {
 	if len(data) > MaxChunk {
 		return fmt.Errorf("append to %s: %w: %d bytes to write", name, ErrBadEdit, len(data))

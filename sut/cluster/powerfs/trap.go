@@ -39,8 +39,8 @@ func (fs *FS) trap(file func() string) (_ cluster.DiskFault, sprung bool) {
 	return cluster.DiskFault{}, false
 }
 
-// Stalled returns nil unless a trap has sprung. All operations must then wait until the channel is closed,
-// which is when the fault ends.
+// Stalled returns nil unless a trap has sprung. All operations must then wait until the channel is
+// closed, which is when the fault ends.
 func (fs *FS) Stalled() <-chan struct{} {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
