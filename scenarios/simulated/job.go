@@ -36,7 +36,7 @@ type Job struct {
 	// Prepare.
 	Prepare    *engine.Preparation `json:"prepare,omitempty"`
 	Scenario   string              `json:"scenario"`
-	Experiment json.RawMessage     `json:"experiment,omitempty"` // an experiment.File instead of a scenario's name
+	Experiment json.RawMessage     `json:"experiment,omitempty"` // a plan or an experiment.File, in place of a name
 	Files      map[string][]byte   `json:"files,omitempty"`      // that the experiment needs
 	Explore    *Exploration        `json:"explore,omitempty"`
 	RunID      string              `json:"run_id"`

@@ -17,6 +17,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/regress"
@@ -95,7 +96,7 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 			return engine.Scenario{}, fmt.Errorf("write the files of the experiment: %w", err)
 		}
 	}
-	p, err := plan.Parse(job.Experiment)
+	p, err := readPlan(job.Experiment)
 	if err != nil {
 		return engine.Scenario{}, err
 	}
@@ -103,6 +104,19 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 		return explore.OfPlan(p, *job.Explore), nil
 	}
 	return p.Scenario(), nil
+}
+
+// readPlan also takes an experiment.File, which has no format.
+func readPlan(content []byte) (plan.Plan, error) {
+	var head struct{ Format string }
+	if json.Unmarshal(content, &head) != nil || head.Format != "" {
+		return plan.Parse(content)
+	}
+	f := &experiment.File{}
+	if err := json.Unmarshal(content, f); err != nil {
+		return plan.Plan{}, fmt.Errorf("read the experiment: %w", err)
+	}
+	return f.Plan(), nil
 }
 
 // find looks in the catalogue and among the published bugs.
