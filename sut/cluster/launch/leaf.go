@@ -29,7 +29,17 @@ func (n Node) leafnodes(s settings, c *cluster.ServerConfig) (files []File, err 
 	}
 	s["leafnodes"] = l
 	n.shareJetStream(s, c)
+	if n.Addr.Gateway != "" && c.System == "" && c.Credentials == "" {
+		nameSystemAccount(s)
+	}
 	return files, nil
+}
+
+// nameSystemAccount writes out the default. A server with gateways and leaves does not start without it.
+func nameSystemAccount(s settings) {
+	accounts := block(s["accounts"])
+	accounts[systemAccount] = block(accounts[systemAccount])
+	s["accounts"], s["system_account"] = accounts, systemAccount
 }
 
 // acceptLeaves makes the node listen, with a login for each account.

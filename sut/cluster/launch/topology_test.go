@@ -193,6 +193,17 @@ func TestGatewaysJoinClusters(t *testing.T) {
 	d.answers(d.connect("n3", ""), "$JS.API.INFO", `"max_streams"`)
 }
 
+func TestAHubWithGatewaysNeedsNoSystemAccountOfTheUser(t *testing.T) {
+	d := plan(t, config(t, "authorization { timeout: 3 }", ""),
+		one("east", "n1", "", ""), one("west", "n2", "", ""), one("edge", "leaf1", "east", ""))
+	for _, key := range []string{d.spec.SystemKey, ""} {
+		d.nodes["n1"].Spec.SystemKey = key
+		if _, err := server.NewServer(d.options("n1")); err != nil {
+			t.Errorf("with the system user %q: %v", key, err)
+		}
+	}
+}
+
 func TestEachAccountHasALeafLink(t *testing.T) {
 	t.Parallel()
 	c := config(t, "accounts { A { jetstream: enabled }, B {} }", "")
