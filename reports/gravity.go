@@ -32,12 +32,13 @@ func gravityOf(r ClaimResult) gravity {
 	case check.CodePanicked, check.CodeExited, check.CodeAssertion:
 		return gravityCrash
 	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeStreamGone,
-		check.CodeStreamReset, check.CodeStartLost, check.CodeSequenceGap, check.CodeExpiredEarly:
+		check.CodeStreamReset, check.CodeStartLost, check.CodeSequenceGap, check.CodeExpiredEarly,
+		check.CodeNotDelivered, check.CodeConsumerGone:
 		return gravityLoss
 	case check.CodeUnavailable, check.CodeNotConverged, check.CodeUnderRepl, check.CodeNeverReady, check.CodeStranded,
-		check.CodeBehind, check.CodeSilent, check.CodeOpsFailed, check.CodeDisconnected:
+		check.CodeBehind, check.CodeSilent, check.CodeOpsFailed, check.CodeDisconnected, check.CodeDeafSubject:
 		return gravityOutage
-	case check.CodeGapTooLong, check.CodeLate, check.CodeTooSlow:
+	case check.CodeGapTooLong, check.CodeLate, check.CodeTooSlow, check.CodeExpiredLate:
 		return gravitySlow
 	case check.CodeNotInForce, check.CodeNotHealed, check.CodeOthersAffected, check.CodeWasThere:
 		return gravityFault

@@ -80,6 +80,9 @@ type highlights struct {
 	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
 	Faults         int     // that were measured in force
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
+
+	Publishes, Failed int    // attempts, and those without an ack
+	Errors            string // of these, in words; "" for several scenarios
 }
 
 func highlightsOfAll(proofs []Proof) (all highlights) {
@@ -102,10 +105,16 @@ func highlightsOf(p Proof) highlights {
 	}
 	acked, lost := map[string]int{}, map[string]int{} // by target: two claims may judge the same writes
 	for _, r := range p.Claims {
-		if r.Claim.NegativeControl() || r.Claim.Information || r.Result.Verdict == check.Inconclusive {
+		if r.Claim.NegativeControl() || r.Result.Verdict == check.Inconclusive {
 			continue
 		}
 		own := r.Claim.Spec.Headline(r.Result)
+		if own.Publishes > 0 {
+			h.Publishes, h.Failed, h.Errors = own.Publishes, own.Failed, own.Errors
+		}
+		if r.Claim.Information {
+			continue
+		}
 		acked[own.Target], lost[own.Target] = max(acked[own.Target], own.Acked), max(lost[own.Target], own.Lost)
 		h.Gap, h.AppGap = max(h.Gap, own.Gap), max(h.AppGap, own.AppGap)
 		if own.Acked > 0 {
@@ -123,6 +132,12 @@ func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
 	h.AppGap = max(h.AppGap, o.AppGap)
+	if o.Failed > 0 {
+		if h.Errors = o.Errors; h.Failed > 0 {
+			h.Errors = ""
+		}
+	}
+	h.Publishes, h.Failed = h.Publishes+o.Publishes, h.Failed+o.Failed
 	if o.Gap > h.Gap {
 		h.Gap, h.GapIn = o.Gap, o.GapIn
 	}
@@ -148,6 +163,12 @@ func (h highlights) Loss() string {
 // Rest is "longest write gap 5.3 s, 6 faults".
 func (h highlights) Rest() string {
 	var parts []string
+	if h.Publishes > 0 {
+		parts = append(parts, text.Thousands(h.Failed)+" of "+text.Thousands(h.Publishes)+" publishes failed")
+		if h.Errors != "" {
+			parts[0] += " (" + h.Errors + ")"
+		}
+	}
 	if h.Gap > 0 {
 		parts = append(parts, "longest write gap "+text.Number(h.Gap)+" s")
 	}

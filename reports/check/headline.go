@@ -8,6 +8,9 @@ type Headline struct {
 	// Gap is the longest time without an acknowledged write, in seconds. AppGap is that without a
 	// success of the user's application.
 	Gap, AppGap float64
+	// Of Publishes attempts, Failed got no acknowledgement. Errors counts them by kind, in words.
+	Publishes, Failed int
+	Errors            string
 }
 
 // headliner is a checker whose results count in the headline.

@@ -10,9 +10,9 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// StreamMetadata compares every later description of a stream with the first one. No client
-// deletes, resets or changes the stream, so it must still exist with the same creation time,
-// configuration and end.
+// StreamMetadata compares every later description of a stream with the first one. The stream must
+// still exist with the same creation time, configuration and end, except for what recorded operator
+// actions did to it.
 type StreamMetadata struct {
 	Target string `json:"target"`         // the stream, as in Op.Target
 	Min    int    `json:"min,omitempty"`  // observations; fewer are Inconclusive; 0 means 2
@@ -49,11 +49,12 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 	reset := newViolation(CodeStreamReset, promiseMetadata, "times %s was another stream or had lost its end", c.Target)
 	changed := newViolation(CodeConfigChanged, promiseMetadata, "times %s had another configuration", c.Target)
 	start := newViolation(CodeStartLost, promiseLog, "times %s had lost its start", c.Target)
+	back := newViolation(CodeCameBack, promiseDeleted, "times %s existed although it had been deleted", c.Target)
 	var first *observation
 	var last uint64
 	answered := 0
 	for _, o := range seen {
-		at := atTime(o.event.At)
+		at, op := atTime(o.event.At), operated(h, first, o)
 		switch {
 		case o.Status == history.StreamSilence:
 			continue
@@ -61,33 +62,45 @@ func (c StreamMetadata) judge(h *history.History) (judgement, error) {
 			first = &o
 		case first == nil: // it did not exist yet
 			continue
+		case o.Status == history.StreamAbsent && op.mayBeGone:
 		case o.Status == history.StreamAbsent:
 			gone.add(at, "%s: the cluster says that there is no stream %s, which held %d messages (%s); health of the "+
 				"nodes: %s", o.event.Name, c.Target, first.Msgs, first.event.Name, healthOf(o))
 		case o.Status != history.StreamFound:
 			return judgement{}, inconclusive(CodeBadRecord, "The observation %s of %s has the status %q, which does not "+
 				"exist.", o.event.Name, c.Target, o.Status)
-		case o.Created != first.Created || o.Last < last:
+		case op.gone:
+			back.add(at, "%s: %s was created %s, and has %d messages", o.event.Name, c.Target, o.Created, o.Msgs)
+		case !op.reset && (o.Created != first.Created || o.Last < last):
 			reset.add(at, "%s: %s was created %s and ends at %d; before it was created %s and ended at %d; health of the "+
 				"nodes: %s", o.event.Name, c.Target, o.Created, o.Last, first.Created, last, healthOf(o))
-		case o.Config != first.Config:
-			changed.add(at, "%s: the configuration of %s is %s, it was %s", o.event.Name, c.Target, o.Config, first.Config)
-		case c.KeepsStart && o.start() != first.start():
+		case !op.allows(first.Config, o.Config):
+			changed.add(at, "%s: the configuration of %s is %s, it was %s", o.event.Name, c.Target, o.Config,
+				op.latest(first.Config))
+		case c.KeepsStart && !op.reset && !op.purged && o.start() != first.start():
 			start.add(at, "%s: %s begins at sequence %d (%d messages), it began at %d", o.event.Name, c.Target, o.start(),
 				o.Msgs, first.start())
 		}
 		answered++
 		last = max(last, o.Last)
 	}
-	for _, v := range []*violation{gone, reset, changed, start} {
+	for _, v := range []*violation{gone, reset, changed, start, back} {
 		v.of = answered
+	}
+	pass := fmt.Sprintf("%s existed all %d times: the same stream with the same configuration.", c.Target, answered)
+	if n := operated(h, first, seen[len(seen)-1]).changes; n > 0 {
+		pass = fmt.Sprintf("%s is what %d changes by operator actions made of it.", c.Target, n)
+	}
+	broken := []*violation{gone, reset, changed, start}
+	if back.count > 0 { // results of other runs have no figure for it
+		broken = append(broken, back)
 	}
 	return judgement{
 		figures: []Figure{count("observations", len(seen)), count("answered", answered)},
-		broken:  []*violation{gone, reset, changed, start},
+		broken:  broken,
 		doubt: cmp.Or(c.unanswered(seen),
 			tooFew(CodeTooFewEvents, answered, cmp.Or(c.Min, 2), "descriptions of %s are in the record", c.Target)),
-		pass: fmt.Sprintf("%s existed all %d times: the same stream with the same configuration.", c.Target, answered),
+		pass: pass,
 	}, nil
 }
 
@@ -159,7 +172,11 @@ func (c StreamMetadata) changeLast(f func(m *history.Metadata)) corruptFunc {
 			return ""
 		}
 		o := seen[len(seen)-1]
+		before := o.Metadata
 		f(&o.Metadata)
+		if operated(h, &seen[0], o).excuses(before, o.Metadata) {
+			return ""
+		}
 		o.event.Data = history.MetadataEvent(o.event.Name, o.Metadata).Data
 		return fmt.Sprintf("changed the description %q of %s", o.event.Name, c.Target)
 	}

@@ -33,6 +33,9 @@ type StreamAccounting struct {
 	LostSite string `json:"lost_site,omitempty"`
 	// MaxLostSeconds is how old the missing ones may be, counted from their ack to the last ack.
 	MaxLostSeconds float64 `json:"max_lost_seconds,omitempty"`
+	// AsConfigured excuses what the stream's recorded configuration and operator actions explain: removed
+	// messages, other subjects, and the messages of other writers.
+	AsConfigured bool `json:"as_configured,omitempty"`
 }
 
 // message is what the record says of one message id.
@@ -62,6 +65,7 @@ type ledger struct {
 	order    []*message          // as they were first sent
 	trim     trimming
 	site     siteLoss
+	config   *streamModel // nil unless AsConfigured
 
 	missing, sequence, never, subject, failed, twice, reordered, gap, kept, over *violation
 }
@@ -74,7 +78,7 @@ func (c StreamAccounting) headline(r Result) Headline {
 }
 
 func (c StreamAccounting) judge(h *history.History) (judgement, error) {
-	rb, err := drainedStream(h, c.Target)
+	rb, config, err := c.evidence(h)
 	if err != nil {
 		return judgement{}, err
 	}
@@ -82,7 +86,7 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 		c.First = configuredFirst(h, c.Target)
 	}
 	l := &ledger{
-		StreamAccounting: c, rb: rb, messages: map[string]*message{},
+		StreamAccounting: c, rb: rb, config: config, messages: map[string]*message{},
 		missing: newViolation(CodeAckedMissing, promiseAck, "acked messages are missing from %s", c.Target),
 		sequence: newViolation(CodeWrongSequence, promiseLog, "acks named a sequence of %s that holds another message",
 			c.Target),
@@ -109,6 +113,9 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	}
 	parts := l.compareAcks()
 	l.compareOrder()
+	if config != nil {
+		return l.configuredJudgement(parts), nil
+	}
 	l.findGaps()
 	return l.judgement(parts), nil
 }
@@ -164,15 +171,19 @@ func (l *ledger) compareContent() {
 	for _, it := range l.rb.items {
 		m := l.messages[it.Value]
 		if m == nil {
-			l.never.add(atTime(l.rb.drain.At), "sequence %d holds %q, which no client sent", it.Seq, it.Value)
+			if !l.hasOtherSource(it) {
+				l.never.add(atTime(l.rb.drain.At), "sequence %d holds %q, which no client sent", it.Seq, it.Value)
+			}
 			continue
 		}
-		if otherKey(m.op.Key, it.Key) {
+		if otherKey(l.subjectOf(m, it), it.Key) {
 			l.subject.add(atOps(m.op), "%q was published to %s and is stored under %s", it.Value, m.op.Key, it.Key)
 		}
 		if m.seq != 0 {
 			m.again = true
-			l.twice.add(atOps(m.op), "%q is at sequence %d and again at %d", it.Value, m.seq, it.Seq)
+			if !l.mayRepeat(it) {
+				l.twice.add(atOps(m.op), "%q is at sequence %d and again at %d", it.Value, m.seq, it.Seq)
+			}
 			continue
 		}
 		m.seq = it.Seq
@@ -189,6 +200,8 @@ func (l *ledger) compareAcks() (parts [3]int) {
 	for _, a := range l.attempts {
 		switch {
 		case a.Outcome != history.OK || a.lost || a.seq == a.Seq || a.seq == 0 && a.Seq < l.trim.may:
+		case l.mayBeRemoved(a):
+			a.again = true // another attempt may have stored it later
 		case a.seq == 0:
 			a.lost = true
 			parts[l.part(a.Seq)]++
@@ -360,6 +373,9 @@ func (c StreamAccounting) trimming(h *history.History, rb readback) (t trimming)
 }
 
 func (c StreamAccounting) corruptions() []Corruption {
+	if c.AsConfigured {
+		return c.configuredCorruptions()
+	}
 	all := []Corruption{
 		{"drop-acked", Fail, CodeAckedMissing, "an acked message that was read back", c.dropAcked},
 		{"swap-two", Fail, CodeWrongSequence, "two acked messages that were read back", c.swapTwo},

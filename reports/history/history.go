@@ -73,6 +73,10 @@ const (
 	Edit  Kind = "edit"  // a stream's limit changed to Prev messages
 	// a message that the server is to publish at the time Due; Key is its subject then, Value the unique id
 	Schedule Kind = "schedule"
+	// a read of the first message of a stream from the sequence Prev on; Seq is 0 if there is none
+	Lookup Kind = "lookup"
+	// a publish to the subject Key that the stream must answer, and cannot store
+	Probe Kind = "probe"
 	// Access is one thing tried as a user at one node: Target is the user, Key the action and its
 	// subject ("publish a.b", "login"), Value the public key that proved who it is. OK means that
 	// it was allowed and had its effect, Failed that the node refused it.
@@ -113,6 +117,9 @@ type Op struct {
 	Err string `json:"err,omitempty"`
 }
 
+// Foreign begins the Value of a message that no test client sent. A hash of its payload follows.
+const Foreign = "foreign:"
+
 // Item is one message read back at the end, in stream order.
 type Item struct {
 	Target string `json:"target"`
@@ -141,13 +148,14 @@ type Drain struct {
 type Delivery struct {
 	Client string `json:"client"`
 	Node   string `json:"node,omitempty"`
-	Kind   string `json:"kind"`   // "pull", "ordered", "watch", "core"
+	Kind   string `json:"kind"`   // "pull", "push", "ordered", "watch", "core"
 	Target string `json:"target"` // stream, bucket or subject
 	// the durable consumer, where a stream has several
 	Consumer string `json:"consumer,omitempty"`
 	Key      string `json:"key,omitempty"`
 	Value    string `json:"value"`           // message id
 	Seq      uint64 `json:"seq,omitempty"`   // stream sequence or revision
+	Bytes    int    `json:"bytes,omitempty"` // of the payload, for a consumer of the user's
 	Count    uint64 `json:"count,omitempty"` // how often the server says that it delivered it (1 is the first time)
 	// Pin is the server's name for the client that alone gets the messages of a priority group.
 	Pin string `json:"pin,omitempty"`

@@ -29,6 +29,40 @@ type Metadata struct {
 	Msgs     uint64         `json:"msgs"`
 	Healthz  map[string]int `json:"healthz,omitempty"` // node -> HTTP status of its ready endpoint; 0 for no answer
 	Err      string         `json:"err,omitempty"`     // the last answer that was not a description
+
+	// Use is set where the stream is judged by its configuration. Consumers are recorded with it.
+	Use       *Use            `json:"use,omitempty"`
+	Bytes     uint64          `json:"bytes,omitempty"`
+	Consumers []ConsumerState `json:"consumers,omitempty"`
+}
+
+// Use is what the plan of a run says about a stream.
+type Use struct {
+	// Name is that of the stream. The target differs from it where another account or domain has the
+	// same name.
+	Name    string `json:"name"`
+	Account string `json:"account,omitempty"` // as nodes name it
+	Usual   bool   `json:"usual,omitempty"`   // the account is that of steps which name none
+	Domain  string `json:"domain,omitempty"`
+	Group   string `json:"group,omitempty"` // as in Replica.Target
+
+	// Origins has the targets of the streams that it may copy, by [OriginKey].
+	Origins map[string]string `json:"origins,omitempty"`
+	Read    []string          `json:"read,omitempty"` // the consumers that only test clients read
+	// Shared says that the record lacks some of its writers or readers, such as the user's application.
+	Shared bool `json:"shared,omitempty"`
+}
+
+// OriginKey names an origin as a mirror or source does: by its name and its external API, if any.
+func OriginKey(name, api string) string { return name + " " + api }
+
+// ConsumerState is the description of a consumer by its leader.
+type ConsumerState struct {
+	Name       string `json:"name"`
+	Config     string `json:"config,omitempty"` // as JSON; "" if it exists and no leader described it
+	Pending    uint64 `json:"pending,omitempty"`
+	AckPending int    `json:"ack_pending,omitempty"`
+	Paused     bool   `json:"paused,omitempty"`
 }
 
 // MetadataEvent makes the event that records m under a name such as "before".

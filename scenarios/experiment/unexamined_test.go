@@ -29,13 +29,12 @@ func TestJudgedOrNamed(t *testing.T) {
 	for _, c := range []struct{ key, exported, claim, named string }{
 		{"streams", `{"config": {"name": "C", "mirror": {"name": "CHAOS"}, "sealed": false}}`, "copy-c", ""},
 		{"streams", `{"name": "C", "sources": [{"name": "CHAOS"}]}`, "copy-c", ""},
-		{"streams", `{"name": "C", "mirror": {"name": "CHAOS", "filter_subject": "a"}}`, "kept-c", "it filters"},
-		{"streams", `{"name": "C", "mirror": {"name": "CHAOS"}, "max_msgs": 5}`, "kept-c", "a limited number"},
-		{"streams", `{"name": "C", "sources": [{"name": "CHAOS"}, {"name": "B"}]}`, "kept-c", "writes to B"},
-		{"streams", `{"name": "C"}`, "kept-c", "the stream C: no test client"},
-		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kept-kv_a", "the bucket a"},
+		{"streams", `{"name": "C", "mirror": {"name": "CHAOS", "filter_subject": "a"}}`, "copy-c", ""},
+		{"streams", `{"name": "C", "mirror": {"name": "CHAOS"}, "max_msgs": 5}`, "retention-c", ""},
+		{"streams", `{"name": "C"}`, "kept-c", "of C: no test client"},
+		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kept-kv_a", "of KV_a: no test"},
 		{"streams", `{"name": "CHAOS", "replicas": 3}`, "kept-chaos", `"replicas" is unknown`},
-		{"consumers", billing, "kept-chaos", "The consumer billing of CHAOS"},
+		{"consumers", billing, "consumer-chaos-billing", ""},
 	} {
 		f, err := readWith(t, c.key, c.exported)
 		if err != nil {
@@ -47,7 +46,7 @@ func TestJudgedOrNamed(t *testing.T) {
 			return slices.ContainsFunc(claims, func(x reports.Claim) bool { return x.ID == id })
 		}
 		named := strings.Join(r.Unexamined(), "\n")
-		if !has(c.claim) || has("copy-c") != (c.named == "") || !strings.Contains(named, c.named) ||
+		if !has(c.claim) || !strings.Contains(named, c.named) ||
 			c.named == "" && named != "" {
 			t.Errorf("%s: has %s: %t; not examined: %q, want %q", c.exported, c.claim, has(c.claim), named, c.named)
 		}

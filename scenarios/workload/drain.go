@@ -136,6 +136,12 @@ func (c *Client) drain(ctx context.Context, target, stream string, item func(*me
 			break
 		}
 	}
+	return c.recordDrain(target, got, st, err, item)
+}
+
+// recordDrain records what was read of a stream. err is why that is not all.
+func (c *Client) recordDrain(target string, got []*message, st state, err error,
+	item func(*message) history.Item) error {
 	for _, m := range got {
 		x := item(m)
 		x.Target, x.Seq = target, m.Seq
@@ -145,11 +151,13 @@ func (c *Client) drain(ctx context.Context, target, stream string, item func(*me
 		Missing: st.missing}
 	if err != nil {
 		d.Err = Shorten(err.Error())
-		err = fmt.Errorf("read %s back: %w", stream, err)
+		err = fmt.Errorf("read %s back: %w", target, err)
 	}
 	c.env.Recorder.Drain(d)
 	return err
 }
+
+var errChanged = errors.New("it changed while it was read")
 
 // readAll reads the stream once.
 func (c *Client) readAll(ctx context.Context, stream string) ([]*message, state, error) {
@@ -166,7 +174,7 @@ func (c *Client) readAll(ctx context.Context, stream string) ([]*message, state,
 	case err != nil:
 		return got, before, err
 	case after != before:
-		return got, after, fmt.Errorf("it changed while it was read: %+v, then %+v", before, after)
+		return got, after, fmt.Errorf("%w: %+v, then %+v", errChanged, before, after)
 	case uint64(len(got)) != before.msgs:
 		return got, after, fmt.Errorf("its leader says that it holds %d messages and returned %d", before.msgs, len(got))
 	}

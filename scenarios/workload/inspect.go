@@ -119,7 +119,8 @@ func (c *Client) streamInfo(ctx context.Context, target string) (*history.Metada
 	}
 	m := &history.Metadata{Target: target, Status: history.StreamFound,
 		Created: info.Created.UTC().Format(time.RFC3339Nano), Config: string(b),
-		Replicas: info.Config.Replicas, First: info.State.FirstSeq, Last: info.State.LastSeq, Msgs: info.State.Msgs}
+		Replicas: info.Config.Replicas, First: info.State.FirstSeq, Last: info.State.LastSeq, Msgs: info.State.Msgs,
+		Bytes: info.State.Bytes}
 	if info.Cluster != nil {
 		m.Leader = info.Cluster.Leader
 	}

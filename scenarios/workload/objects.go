@@ -1,13 +1,18 @@
 package workload
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Object is a stream or consumer that a user exported with the nats command.
@@ -35,7 +40,7 @@ func ReadStream(exported []byte) (Object, error) {
 	if cfg.Name == "" {
 		return Object{}, errors.New("read the stream: it has no name; export it with 'nats stream info NAME --json'")
 	}
-	cfg.Placement, cfg.Metadata = nil, nil // the test cluster has other nodes; servers add their own metadata
+	cfg.Metadata = nil // servers add their own
 	return Object{Stream: cfg.Name, Subjects: cfg.Subjects, Replicas: max(1, cfg.Replicas), StreamConfig: cfg}, nil
 }
 
@@ -88,7 +93,45 @@ func (o Object) InMemory() bool {
 	return o.StreamConfig != nil && o.StreamConfig.Storage == jetstream.MemoryStorage
 }
 
-// Objects creates streams and consumers before other clients start.
+// PlacedIn returns the object with as much of its placement as a topology can satisfy. leftOut names
+// the rest, and is "" if there is none.
+func (o Object) PlacedIn(t cluster.Topology) (placed Object, leftOut string) {
+	if o.StreamConfig == nil || o.StreamConfig.Placement == nil {
+		return o, ""
+	}
+	cfg, wish := *o.StreamConfig, *o.StreamConfig.Placement
+	var left []string
+	if _, ok := t.Site(wish.Cluster); wish.Cluster != "" && ok {
+		o.Cluster = cmp.Or(o.Cluster, wish.Cluster)
+	} else if wish.Cluster != "" {
+		left, wish.Cluster = append(left, "the cluster "+wish.Cluster), ""
+	}
+	if len(wish.Tags) > 0 && !slices.ContainsFunc(t.Clusters, func(c cluster.Site) bool {
+		return (wish.Cluster == "" || wish.Cluster == c.Name) && tagged(c, wish.Tags) >= max(1, cfg.Replicas)
+	}) {
+		left, wish.Tags = append(left, "the tags "+strings.Join(wish.Tags, ", ")), nil
+	}
+	if cfg.Placement = &wish; wish.Cluster == "" && len(wish.Tags) == 0 {
+		cfg.Placement = nil
+	}
+	o.StreamConfig = &cfg
+	return o, strings.Join(left, " and ")
+}
+
+// tagged counts the members that have all tags. A tag after "!" is one that they must not have.
+func tagged(c cluster.Site, tags []string) (n int) {
+	for _, node := range c.Nodes {
+		if !node.Spare && !slices.ContainsFunc(tags, func(tag string) bool {
+			tag, negated := strings.CutPrefix(tag, "!")
+			return negated == slices.ContainsFunc(node.Tags, func(has string) bool { return strings.EqualFold(has, tag) })
+		}) {
+			n++
+		}
+	}
+	return n
+}
+
+// Objects creates streams and consumers before other clients start, each in its account and cluster.
 type Objects struct {
 	List []Object
 	Group
@@ -99,21 +142,77 @@ var _ Workload = (*Objects)(nil)
 // Name implements Workload.
 func (w *Objects) Name() string { return "your streams and consumers" }
 
-// Setup implements Workload.
+// Setup implements Workload. It leaves no connection open: the account may have few.
 func (w *Objects) Setup(ctx context.Context, e *Env) error {
-	if err := w.Connect(ctx, e, "objects", 1); err != nil {
-		return err
-	}
-	for _, o := range w.List {
+	defer w.Close()
+	clients := map[Scope]*Client{}
+	for _, o := range originsFirst(w.List) {
+		o, _ = o.PlacedIn(e.Cluster.Spec().Layout())
+		own := e.Scope()
+		scope := Scope{Account: cmp.Or(o.Account, own.Account), At: cmp.Or(o.Cluster, own.At), Domain: own.Domain}
+		if clients[scope] == nil {
+			if err := w.Connect(ctx, e.In(scope), "objects", 1); err != nil {
+				return err
+			}
+			clients[scope] = w.Members[len(w.Members)-1]
+		}
 		var err error
 		if o.StreamConfig != nil {
-			err = w.Members[0].ensureStream(ctx, *o.StreamConfig)
+			err = clients[scope].ensureStream(ctx, *o.StreamConfig)
 		} else {
-			err = w.Members[0].ensureConsumer(ctx, o.Stream, *o.ConsumerConfig)
+			err = clients[scope].ensureConsumer(ctx, o.Stream, *o.ConsumerConfig)
 		}
 		if err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// originsFirst sorts streams before their consumers, and both before the streams that copy them.
+// nats-server pauses for a long time when a copy does not find its origin.
+func originsFirst(objects []Object) []Object {
+	depth := map[string]int{}
+	for range objects {
+		for _, o := range objects {
+			for _, origin := range o.Origins() {
+				depth[o.Stream] = max(depth[o.Stream], depth[origin.Name]+1)
+			}
+		}
+	}
+	rank := func(o Object) int {
+		switch {
+		case o.StreamConfig == nil:
+			return 2*depth[o.Stream] + 1
+		case len(o.Origins()) == 0:
+			return 0 // it may have the name of its copy
+		}
+		return 2 * depth[o.Stream]
+	}
+	return slices.SortedStableFunc(slices.Values(objects), func(a, b Object) int { return rank(a) - rank(b) })
+}
+
+// Origin is a stream that another one mirrors or sources.
+type Origin struct {
+	Name string
+	API  string // the prefix of its JetStream API; "" in the same account and domain
+}
+
+// Origins lists the streams that the object copies.
+func (o Object) Origins() (all []Origin) {
+	if o.StreamConfig == nil {
+		return nil
+	}
+	for _, s := range append(slices.Clone(o.StreamConfig.Sources), o.StreamConfig.Mirror) {
+		switch {
+		case s == nil:
+		case s.External != nil:
+			all = append(all, Origin{s.Name, s.External.APIPrefix})
+		case s.Domain != "":
+			all = append(all, Origin{s.Name, "$JS." + s.Domain + ".API"})
+		default:
+			all = append(all, Origin{Name: s.Name})
+		}
+	}
+	return all
 }

@@ -88,7 +88,7 @@ func All() []Definition {
 	return []Definition{
 		publish(), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(), rescale(), recreate(),
 		core(), limits(), largeObjects(), fill(), orderedConsumer(), pullConsumer(), watch(), keyRemoval(), refusals(),
-		interest(), priorityGroups(), sources(), schedule(), request(),
+		interest(), priorityGroups(), sources(), schedule(), request(), consume(),
 		seedFile(), settings(), permissions(), users(), logins(), controlAPI(), health(), expiry(), placement(),
 		accessMatrix(),
 	}

@@ -1,0 +1,227 @@
+package check
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// inTransit is how long a delivery may take, and how much deliveries to different clients may
+// overtake each other.
+const inTransit = int64(3 * time.Second)
+
+// consumerModel is one consumer of a [streamModel].
+type consumerModel struct {
+	stream  *streamModel
+	name    string
+	read    bool // by test clients alone
+	configs timeline[consumerConfig]
+	created int64                  // when an operator action last created it; 0 for never
+	state   *history.ConsumerState // at the end; nil if it did not exist
+	end     int64                  // when the clients gave up waiting for messages
+
+	deliveries []delivered // in order of arrival
+	byEntry    map[*entry][]*history.Delivery
+	byValue    map[string]bool
+	passed     map[*entry]Span // for one that did not arrive: when the consumer went past it
+}
+
+// delivered is a delivery with its message, which is nil if the record does not show which it is.
+type delivered struct {
+	*history.Delivery
+	entry *entry
+}
+
+func stateOf(o observation, name string) *history.ConsumerState {
+	if i := slices.IndexFunc(o.Consumers, func(c history.ConsumerState) bool { return c.Name == name }); i >= 0 {
+		return &o.Consumers[i]
+	}
+	return nil
+}
+
+func newConsumerModel(s *streamModel, name string, changes []history.Change) *consumerModel {
+	c := &consumerModel{stream: s, name: name, read: slices.Contains(s.Read, name), state: stateOf(s.last, name),
+		end: s.last.event.At}
+	first := cmp.Or(stateOf(s.first, name), &history.ConsumerState{})
+	c.configs.replace(Span{}, parseConfig[consumerConfig](first.Config))
+	for _, change := range changes {
+		switch effect := s.effect(change); {
+		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
+			c.configs.replace(effect, parseConfig[consumerConfig](change.After))
+			if change.Kind == history.ChangeCreated {
+				c.created = effect.To
+			}
+		case change.Consumer == "" && change.Kind == history.ChangeRestored:
+			if c.state == nil {
+				effect.To = forever // the backup may have lacked consumers
+			}
+			c.restore(change.BackupAt, effect)
+		}
+	}
+	if c.state != nil && !c.configs.ever(since(0), anyConfig) { // another client has created it
+		c.configs.replace(since(0), cmp.Or(parseConfig[consumerConfig](c.state.Config), &consumerConfig{}))
+	}
+	return c
+}
+
+// restore brings back the versions that a backup may have.
+func (c *consumerModel) restore(backup int64, effect Span) {
+	for _, v := range slices.Clone(c.configs) {
+		if v.Has(backup) {
+			c.configs.replace(effect, v.config)
+			effect.To = forever
+		}
+	}
+	c.created = 0
+}
+
+// load finds the deliveries. The stream must have its entries.
+func (c *consumerModel) load() {
+	if c.byEntry != nil {
+		return
+	}
+	s := c.stream
+	c.byEntry, c.byValue, c.passed = map[*entry][]*history.Delivery{}, map[string]bool{}, map[*entry]Span{}
+	for i := range s.h.Deliveries {
+		if d := &s.h.Deliveries[i]; d.Target == s.target && d.Consumer == c.name {
+			it, _ := s.rb.at(d.Seq) // a delivery without its payload may lack a value
+			c.deliveries = append(c.deliveries, delivered{d, s.bySeq[placement{cmp.Or(d.Value, it.Value), d.Seq}]})
+		}
+	}
+	slices.SortStableFunc(c.deliveries, func(a, b delivered) int { return cmp.Compare(a.At, b.At) })
+	for _, d := range c.deliveries {
+		if d.entry != nil {
+			c.byEntry[d.entry], c.byValue[d.entry.value] = append(c.byEntry[d.entry], d.Delivery), true
+		}
+	}
+	c.findPassed()
+}
+
+// findPassed puts each entry that did not arrive between the first deliveries of its neighbours.
+func (c *consumerModel) findPassed() {
+	var waiting []*entry
+	var from int64
+	pass := func(to int64) {
+		for _, e := range waiting {
+			c.passed[e] = Span{min(max(cmp.Or(from, to), e.From), to) - inTransit, max(from, to)}
+		}
+		waiting, from = nil, to
+	}
+	for _, e := range c.stream.entries {
+		switch ds := c.byEntry[e]; {
+		case len(ds) == 0:
+			waiting = append(waiting, e)
+		case ds[0].Count <= 1 && c.stream.ordered(e):
+			pass(ds[0].At)
+		}
+	}
+	pass(c.end)
+}
+
+// mayWant reports whether the consumer may have selected a subject at some time of a span.
+func (c *consumerModel) mayWant(subject string, during Span) bool {
+	return c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.selects(subject) != no })
+}
+
+// wants reports whether the consumer certainly selected an entry, from when it was stored until a time.
+func (c *consumerModel) wants(e *entry, until int64) bool {
+	s, from := c.stream, e.From
+	if policy := c.configs.latest().Deliver; e.From <= c.created && c.created < until &&
+		(policy == "all" || policy == "by_start_sequence") && !s.configs.ever(since(from), (*streamConfig).consumes) {
+		from = c.created + 1 // a new consumer begins with what the stream has
+	}
+	return c.configs.always(Span{from, max(from, until)}, func(cfg *consumerConfig) bool {
+		return cfg.selects(e.subject) == yes && max(e.seq, e.floor) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
+	})
+}
+
+// misses reports whether an entry had to arrive, and did not.
+func (c *consumerModel) misses(e *entry) bool {
+	if !c.read {
+		return false
+	}
+	c.load()
+	return !c.byValue[e.value] && c.owes(e)
+}
+
+// owes reports whether the consumer had to deliver an entry that did not arrive. A message that is
+// lost on its way during a fault is owed only if the consumer must deliver it again.
+func (c *consumerModel) owes(e *entry) bool {
+	s, passed := c.stream, c.passed[e]
+	late := e.To > c.end && e.seq > s.last.Last // it was stored after the last look at the consumer
+	if !e.sure || late || foreign(e.value) && c.configs.latest().HeadersOnly && !e.present {
+		return false
+	}
+	unfinished := c.unfinished() != ""
+	if !unfinished && e.kept > c.end && c.wants(e, c.end) && c.repeats(e) {
+		return true
+	}
+	return (!unfinished || passed.To < c.end) && e.kept > passed.To && c.wants(e, passed.To) && !s.troubled(passed)
+}
+
+// repeats reports whether the consumer delivers an entry more often than faults can have lost it.
+func (c *consumerModel) repeats(e *entry) bool {
+	return c.configs.always(since(max(e.From, c.created+1)), func(cfg *consumerConfig) bool {
+		if cfg.Ack != ackEach || !c.durable(cfg) && cfg.Deliver != "all" {
+			return false
+		}
+		wait, _ := cfg.waits()
+		lost := int64(0)
+		for _, t := range c.stream.trouble {
+			if t.To >= e.From {
+				lost += 1 + (min(t.To, c.end)-max(t.From, e.From))/wait
+			}
+		}
+		return cfg.MaxDeliver <= 0 || int64(cfg.MaxDeliver) > lost
+	})
+}
+
+// durable reports whether the consumer's state outlasts the crash of a node.
+func (c *consumerModel) durable(cfg *consumerConfig) bool {
+	return !cfg.InMemory && cfg.Replicas != 1 &&
+		!c.stream.configs.ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
+}
+
+// unfinished returns why the consumer need not have delivered everything at the end, or "".
+func (c *consumerModel) unfinished() string {
+	cfg, trouble := c.configs.latest(), c.stream.trouble
+	_, wait := cfg.waits()
+	switch n := len(c.deliveries); {
+	case c.state == nil && cfg.Inactive > 0 && c.configs.always(since(c.end), anyConfig):
+		return "the server has deleted it after its inactive_threshold"
+	case c.state == nil:
+	case c.state.Paused:
+		return "it was paused at the end"
+	case c.state.Pending > 0 && n > 0 && c.end-c.deliveries[n-1].At < inTransit:
+		return "it was still delivering when the time was up"
+	case c.state.AckPending > 0 && len(trouble) > 0 && trouble[len(trouble)-1].To < forever &&
+		later(trouble[len(trouble)-1].To, wait) > c.end:
+		return "its ack_wait was not over when the time was up"
+	}
+	return ""
+}
+
+// done returns when the consumer certainly was done with an entry; forever for never.
+func (c *consumerModel) done(e *entry) int64 {
+	c.load()
+	cfg := c.configs.latest()
+	for _, d := range slices.Backward(c.byEntry[e]) {
+		_, undone := c.stream.restoredAfter(d.At)
+		switch {
+		case undone || cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver) && d.Acked-d.At >= c.shortestWait():
+			return forever // the consumer may have given it up before the ack
+		case cfg.Ack == ackNone:
+			return d.At
+		case d.Ack == history.OK:
+			return d.Acked
+		}
+	}
+	return forever
+}
+
+func (c *consumerModel) shortestWait() int64 {
+	least, _ := c.configs.latest().waits()
+	return least / 2
+}

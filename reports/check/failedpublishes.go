@@ -1,0 +1,91 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+const promiseFailures = "The scenario's own bound: at most the stated number of publishes get no acknowledgement."
+
+// errorFigure begins the names of the figures that count one kind of error.
+const errorFigure = "error "
+
+// FailedPublishes counts the publishes that got no acknowledgement, by their errors. Each attempt
+// counts, also where a later one succeeded.
+type FailedPublishes struct {
+	Max *int `json:"max,omitempty"` // nil for no bound
+}
+
+// Name implements Checker.
+func (FailedPublishes) Name() string { return "failed-publishes" }
+
+func (c FailedPublishes) judge(h *history.History) (judgement, error) {
+	failed := newViolation(CodeOpsFailed, promiseFailures, "")
+	byError, stored, attempts := map[string]int{}, map[string]bool{}, 0
+	for op := range operations(h, "", history.Publish) {
+		attempts++
+		stored[op.Value] = stored[op.Value] || op.Outcome == history.OK
+		if op.Outcome != history.OK {
+			why := cmp.Or(op.Err, "no answer")
+			byError[why]++
+			failed.add(atOps(op), "%s published to %s at %s: %s", op.Client, op.Key, cmp.Or(op.Node, "no node"), why)
+		}
+	}
+	if attempts == 0 {
+		return judgement{}, inconclusive(CodeNoOps, "The record has no publish.")
+	}
+	givenUp := 0
+	for _, ok := range stored {
+		if !ok {
+			givenUp++
+		}
+	}
+	j := judgement{figures: []Figure{count("failed", failed.count), count("attempts", attempts),
+		count("never_acked", givenUp)}, pass: fmt.Sprintf("All %d publishes were acknowledged.", attempts)}
+	for _, why := range sortedKeys(byError) {
+		j.figures = append(j.figures, count(errorFigure+why, byError[why]))
+	}
+	if failed.count > 0 {
+		j.seen, j.pass = failed.seen, fmt.Sprintf("%d of %d publishes failed (%s); %d messages got no ack in any attempt.",
+			failed.count, attempts, errorCounts(j.figures), givenUp)
+	}
+	if c.Max != nil && failed.count > *c.Max {
+		j.broken, failed.reason = []*violation{failed}, fmt.Sprintf("%s At most %d may fail.", j.pass, *c.Max)
+	}
+	return j, nil
+}
+
+// errorCounts is "12 timeout, 3 no-responders".
+func errorCounts(figures []Figure) string {
+	var parts []string
+	mostFirst := func(a, b Figure) int { return cmp.Compare(b.Value, a.Value) }
+	for _, f := range slices.SortedStableFunc(slices.Values(figures), mostFirst) {
+		if why, ok := strings.CutPrefix(f.Name, errorFigure); ok {
+			parts = append(parts, fmt.Sprintf("%.0f %s", f.Value, why))
+		}
+	}
+	return strings.Join(parts, ", ")
+}
+
+func (FailedPublishes) headline(r Result) Headline {
+	return Headline{Publishes: r.sum("attempts"), Failed: r.sum("failed"), Errors: errorCounts(r.Figures)}
+}
+
+func (c FailedPublishes) corruptions() []Corruption {
+	if c.Max == nil {
+		return nil
+	}
+	return []Corruption{{"time-out-all", Fail, CodeOpsFailed, "more publishes than may fail",
+		func(h *history.History, _ *rand.Rand) string {
+			n := changeAll(&h.Ops, func(op *history.Op) bool { return op.Kind == history.Publish }, timeOut)
+			if n <= *c.Max {
+				return ""
+			}
+			return fmt.Sprintf("let all %d publishes time out", n)
+		}}}
+}

@@ -1,0 +1,100 @@
+package check
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/subject"
+)
+
+// CodeDeafSubject is a subject of a stream on which the stream does not answer.
+const CodeDeafSubject = "subject-not-served"
+
+// ProbePatience is how long probes of a subject must fail, without a fault, until that counts.
+const ProbePatience = 10 * time.Second
+
+const promiseSubjects = "NATS (JetStream documentation, streams): a stream takes the messages of all its subjects."
+
+// Subjects demands that a stream answers a publish to each subject of its configuration. The probes
+// expect another stream, so the stream refuses them and stores nothing.
+type Subjects struct {
+	Target string `json:"target"` // the stream
+}
+
+// Name implements Checker.
+func (Subjects) Name() string { return "subjects" }
+
+func (c Subjects) judge(h *history.History) (judgement, error) {
+	s := newModel(h).streams[c.Target]
+	if s == nil || s.last.Status == history.StreamSilence {
+		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
+	}
+	deaf := newViolation(CodeDeafSubject, promiseSubjects, "subjects of %s took no publish for more than %v without a fault",
+		c.Target, ProbePatience)
+	probes, answered := map[string][]*history.Op{}, []string{}
+	for op := range operations(h, c.Target, history.Probe) {
+		probes[op.Key] = append(probes[op.Key], op)
+	}
+	for _, key := range sortedKeys(probes) {
+		if first, last := s.silence(probes[key]); first != nil {
+			deaf.add(atOps(first, last), "%s: %s for %.0f s", key, last.Err, seconds(last.Invoke-first.Invoke))
+		}
+		if last := probes[key][len(probes[key])-1]; last.Outcome == history.OK {
+			answered = append(answered, key)
+		}
+	}
+	config := s.configs.latest()
+	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{deaf},
+		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
+	for _, filter := range config.Subjects {
+		if !slices.ContainsFunc(answered, func(key string) bool { return subject.Matches(filter, key) }) {
+			j.doubt = inconclusive(CodeNotPromised, "Whether %s takes a publish to %s: the stream is deleted or has no_ack, "+
+				"or the test clients may not publish there.", c.Target, filter)
+		}
+	}
+	return j, nil
+}
+
+// silence returns the first and the last of failed probes in a row that the stream had to answer.
+func (s *streamModel) silence(probes []*history.Op) (first, last *history.Op) {
+	for _, op := range probes {
+		during := Span{op.Invoke, op.Complete}
+		serves := s.configs.always(during, func(c *streamConfig) bool {
+			return !c.NoAck && slices.ContainsFunc(c.Subjects, func(f string) bool { return subject.Matches(f, op.Key) })
+		})
+		switch {
+		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.troubled(during):
+			first = nil
+		case first == nil || s.troubled(Span{first.Invoke, op.Invoke}):
+			first = op
+		case op.Invoke-first.Invoke > int64(ProbePatience):
+			return first, op
+		}
+	}
+	return nil, nil
+}
+
+func (c Subjects) corruptions() []Corruption {
+	return []Corruption{{"silence-subject", Fail, CodeDeafSubject, "a probe after the faults", c.silenceOne}}
+}
+
+// silenceOne lets a subject fail from its last probe on.
+func (c Subjects) silenceOne(h *history.History, rng *rand.Rand) string {
+	s := newModel(h).streams[c.Target]
+	i := pick(rng, h.Ops, func(op *history.Op) bool {
+		return acked(op, c.Target, history.Probe) && op.Invoke >= s.last.event.At && !s.troubled(since(op.Invoke))
+	})
+	if i < 0 {
+		return ""
+	}
+	op := h.Ops[i]
+	timeOut(&op)
+	for range 2 {
+		op.Invoke, op.Complete = op.Invoke+2*int64(ProbePatience), op.Complete+2*int64(ProbePatience)
+		addOp(h, op)
+	}
+	return "let the probes of " + op.Key + " time out"
+}

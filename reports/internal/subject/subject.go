@@ -1,0 +1,92 @@
+// Package subject matches and transforms NATS subjects, as nats-server does.
+package subject
+
+import (
+	"hash/fnv"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+// Matches reports whether a filter with wildcards matches a subject.
+func Matches(filter, subject string) bool {
+	wanted, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
+	for i, w := range wanted {
+		if i == len(tokens) || w != tokens[i] && w != "*" && w != ">" {
+			return false
+		}
+		if w == ">" {
+			return true
+		}
+	}
+	return len(wanted) == len(tokens)
+}
+
+// Transform returns what becomes of a subject that src matches. It knows wildcard and partition. The
+// result is "" for a destination with another mapping function.
+func Transform(src, dest, subject string) string {
+	var stars, rest, out []string
+	tokens := strings.Split(subject, ".")
+	for i, t := range strings.Split(src, ".") {
+		switch t {
+		case "*":
+			stars = append(stars, tokens[i])
+		case ">":
+			rest = tokens[i:]
+		}
+	}
+	for t := range strings.SplitSeq(dest, ".") {
+		switch {
+		case t == ">":
+			t = strings.Join(rest, ".")
+		case strings.HasPrefix(t, "{{") || t == "*":
+			t = apply(t, stars, subject)
+		case numbered.MatchString(t):
+			t = star(stars, t[1:])
+		}
+		if t == "" {
+			return ""
+		}
+		out = append(out, t)
+	}
+	return strings.Join(out, ".")
+}
+
+var (
+	numbered = regexp.MustCompile(`^\$[0-9]+$`)
+	function = regexp.MustCompile(`^{{([wW]ildcard|[pP]artition)\((.*)\)}}$`)
+)
+
+// apply returns the value of a mapping function, or "".
+func apply(call string, stars []string, subject string) string {
+	m := function.FindStringSubmatch(strings.ReplaceAll(call, " ", ""))
+	if m == nil {
+		return ""
+	}
+	args := strings.Split(m[2], ",")
+	if strings.EqualFold(m[1], "wildcard") {
+		return star(stars, args[0])
+	}
+	buckets, err := strconv.ParseUint(args[0], 10, 32)
+	if err != nil || buckets == 0 {
+		return ""
+	}
+	key := ""
+	for _, n := range args[1:] {
+		key += star(stars, n)
+	}
+	if len(args) == 1 {
+		key = subject
+	}
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(key)) // a hash takes every write
+	return strconv.FormatUint(uint64(h.Sum32())%buckets, 10)
+}
+
+// star returns the token of the n-th "*", or "".
+func star(stars []string, n string) string {
+	if i, err := strconv.Atoi(n); err == nil && i >= 1 && i <= len(stars) {
+		return stars[i-1]
+	}
+	return ""
+}

@@ -1,0 +1,244 @@
+package promise
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// stream is what a plan says about one stream.
+type stream struct {
+	workload.Observed
+
+	object    *workload.Object // nil for one that a workload creates
+	consumers []string         // of the user
+	origins   []workload.Origin
+	written   bool   // by test clients
+	published bool   // by those of publish or fill
+	unjudged  string // why its messages cannot be judged; "" if they can
+}
+
+type streams []*stream
+
+// place identifies a stream. Accounts and domains have names of their own.
+type place struct{ name, account, domain string }
+
+func (s *stream) place() place { return place{s.Use.Name, s.Use.Account, s.Use.Domain} }
+
+func (all streams) find(at place) *stream {
+	return all.first(func(s *stream) bool { return s.place() == at })
+}
+
+func (all streams) first(fits func(*stream) bool) *stream {
+	if i := slices.IndexFunc(all, fits); i >= 0 {
+		return all[i]
+	}
+	return nil
+}
+
+func (p Promises) layout() cluster.Topology { return cluster.Spec{Topology: p.Topology}.Layout() }
+
+// place is that of a stream as the clients of a cluster or node see it.
+func (p Promises) place(name, account, at string) place {
+	t := p.layout()
+	site, ok := t.Site(at)
+	if !ok {
+		if site, ok = t.SiteOf(cluster.NodeID(at)); !ok {
+			site = t.Hubs()[0]
+		}
+	}
+	for !site.HasJetStream() {
+		site, _ = t.Site(site.LeafOf)
+	}
+	return place{name, cmp.Or(account, p.Account), site.Domain}
+}
+
+func (p Promises) placeOf(w load.Spec) place { return p.place(w.Stream(), w.Account, w.From) }
+
+// objects gives streams the cluster of their placement, and consumers the place of their stream.
+func (p Promises) objects() []workload.Object {
+	objects := slices.Clone(p.Objects)
+	for i, o := range objects {
+		objects[i], _ = o.PlacedIn(p.layout())
+	}
+	for i, o := range objects {
+		of := slices.DeleteFunc(slices.Clone(objects), func(s workload.Object) bool {
+			return s.StreamConfig == nil || s.Stream != o.Stream || o.Account != "" && cmp.Or(s.Account, p.Account) != o.Account
+		})
+		if o.ConsumerConfig != nil && len(of) == 1 {
+			objects[i].Account, objects[i].Cluster = of[0].Account, cmp.Or(o.Cluster, of[0].Cluster)
+		}
+	}
+	return objects
+}
+
+// streams lists the user's streams, and then those that workloads create and leave as they are.
+func (p Promises) streams() (all streams) {
+	add := func(name, account, at string) *stream {
+		where := p.place(name, account, at)
+		if all.find(where) == nil {
+			all = append(all, &stream{Observed: workload.Observed{Scope: workload.Scope{Account: account, At: at},
+				DescribeOnly: true, Use: history.Use{Name: name, Account: where.account, Domain: where.domain,
+					Usual: where.account == p.Account, Shared: p.App}}})
+		}
+		return all.find(where)
+	}
+	for _, o := range p.objects() {
+		s := add(o.Stream, o.Account, o.Cluster)
+		if s.DescribeOnly = false; o.StreamConfig != nil {
+			s.object, s.origins = &o, o.Origins()
+		} else {
+			s.consumers = append(s.consumers, o.ConsumerConfig.Durable)
+		}
+	}
+	for _, w := range p.Workloads {
+		d, _ := load.Lookup(w.Do)
+		if all.find(p.placeOf(w)) != nil || slices.Contains(steadyWriters, d.Name) || all.copies(w.Stream()) {
+			add(w.Stream(), w.Account, w.From).usedBy(d, w)
+		}
+	}
+	for _, s := range all {
+		s.follow(p.Steps)
+		s.Use.Shared = s.Use.Shared || p.feeds(s)
+		if !p.App {
+			s.Use.Read = slices.Clone(s.consumers)
+		}
+		if p.AllowLoss {
+			s.unjudged = "the plan allows lost messages"
+		}
+	}
+	all.name()
+	all.connect()
+	return all
+}
+
+// steadyWriters are the workloads that neither change nor delete their stream.
+var steadyWriters = []string{load.Publish, load.Fill, load.Append, load.WorkQueue, load.KeyValue}
+
+// copies reports whether a stream has an origin of that name.
+func (all streams) copies(name string) bool {
+	return nil != all.first(func(s *stream) bool {
+		return slices.ContainsFunc(s.origins, func(o workload.Origin) bool { return o.Name == name })
+	})
+}
+
+func (s *stream) usedBy(d load.Definition, w load.Spec) {
+	switch {
+	case d.Name == load.Consume:
+		_, consumer, _ := strings.Cut(w.To, "/")
+		s.Use.Read = append(s.Use.Read, consumer)
+	case d.Name == load.Publish || d.Name == load.Fill:
+		s.written, s.published, s.DescribeOnly = true, true, false
+		var o load.PublishOptions
+		if _ = json.Unmarshal(w.Args, &o); o.Headers["Nats-Rollup"] != "" { // load.Make reports wrong options
+			s.unjudged = "its messages roll up earlier ones"
+		}
+	case !d.Has(load.Reads):
+		s.written, s.Use.Shared = true, true // the model knows plain publishes only
+	}
+}
+
+// follow adds the consumers and the origins that steps give the stream.
+func (s *stream) follow(steps []engine.StepSpec) {
+	for _, step := range steps {
+		t := step.Target
+		if t.Stream != s.Use.Name || t.Account != s.Use.Account && (t.Account != "" || !s.Use.Usual) ||
+			t.Domain != "" && t.Domain != s.Use.Domain {
+			continue
+		}
+		if step.Verb == "create-consumer" && !slices.Contains(s.consumers, t.Consumer) {
+			s.consumers, s.DescribeOnly = append(s.consumers, t.Consumer), false
+		}
+		var args struct{ Set json.RawMessage }
+		var edit workload.Object
+		if json.Unmarshal(step.Args, &args) == nil && t.Consumer == "" && json.Unmarshal(args.Set, &edit.StreamConfig) == nil {
+			s.origins = append(s.origins, edit.Origins()...)
+		}
+	}
+}
+
+// feeds reports whether a stream republishes to subjects of s, or a workload sends to them.
+func (p Promises) feeds(s *stream) bool {
+	var sent []string
+	for _, o := range p.Objects {
+		if o.StreamConfig != nil && o.StreamConfig.RePublish != nil {
+			fixed, _, mapped := strings.Cut(o.StreamConfig.RePublish.Destination, "{{")
+			if mapped {
+				fixed += ">"
+			}
+			sent = append(sent, fixed)
+		}
+	}
+	for _, w := range p.Workloads {
+		if d, _ := load.Lookup(w.Do); d.To == load.ToSubject {
+			sent = append(sent, cmp.Or(w.To, d.Default), cmp.Or(w.To, d.Default)+".>")
+		}
+	}
+	return s.object != nil && slices.ContainsFunc(s.object.Subjects, func(own string) bool {
+		return slices.ContainsFunc(sent, func(to string) bool { _, ok := subject.Intersect(own, to); return ok })
+	})
+}
+
+// name gives each stream its target in the record. Workloads record plain names, so of several streams
+// with one name the one that they write to keeps it.
+func (all streams) name() {
+	for _, s := range all {
+		same := slices.DeleteFunc(slices.Clone(all), func(o *stream) bool { return o.Use.Name != s.Use.Name })
+		plain := cmp.Or(same.first(func(o *stream) bool { return o.written }), same[0])
+		switch s.Target = s.Use.Name; {
+		case s == plain:
+		case s.Use.Domain != plain.Use.Domain && s.Use.Account == plain.Use.Account:
+			s.Target += " in " + cmp.Or(s.Use.Domain, "the hub")
+		default:
+			s.Target = strings.TrimSuffix(s.Use.Account+"/"+s.Target+" in "+s.Use.Domain, " in ")
+		}
+		if s != plain && s.written {
+			s.unjudged = "test clients write to two streams of that name"
+			plain.unjudged = s.unjudged
+		}
+	}
+}
+
+// connect resolves the origins. A copy of a stream that cannot be judged cannot be judged either.
+func (all streams) connect() {
+	for range all {
+		for _, s := range all {
+			s.Use.Origins = map[string]string{}
+			for _, o := range s.origins {
+				if from := all.originOf(s, o); from != nil {
+					s.Use.Origins[history.OriginKey(o.Name, o.API)] = from.Target
+					from.DescribeOnly, s.unjudged = false, cmp.Or(s.unjudged, from.unjudged)
+				}
+			}
+		}
+	}
+}
+
+// originOf returns the stream that an origin of s is, or nil. The prefix of an API that another account
+// exports can be anything, so such an origin is the only other stream of its name.
+func (all streams) originOf(s *stream, o workload.Origin) *stream {
+	at := place{o.Name, s.Use.Account, s.Use.Domain}
+	if o.API == "" {
+		return all.find(at)
+	}
+	if domain, ok := strings.CutPrefix(strings.TrimSuffix(o.API, ".API"), "$JS."); ok {
+		if at.domain = domain; all.find(at) != nil {
+			return all.find(at)
+		}
+	}
+	others := slices.DeleteFunc(slices.Clone(all), func(c *stream) bool {
+		return c.Use.Name != o.Name || c.Use.Account == s.Use.Account && c.Use.Domain == s.Use.Domain
+	})
+	if len(others) != 1 {
+		return nil
+	}
+	return others[0]
+}

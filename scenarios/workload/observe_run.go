@@ -1,0 +1,172 @@
+package workload
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/sut/await"
+)
+
+const (
+	observeEvery = 500 * time.Millisecond
+	// watchedLife is the longest max_age or TTL whose end the observers wait for.
+	watchedLife = time.Minute
+	// probeToken fills the wildcards of a subject, and names the stream that a probe expects.
+	probeToken = "chaos-probe"
+)
+
+// expiry is a message with a TTL.
+type expiry struct {
+	seq uint64
+	at  int64 // in the record
+}
+
+// watch looks up messages that expire, and probes the subjects after each change of the stream. It
+// sends no probe while other clients may subscribe to them.
+func (o *observer) watch(ctx context.Context) {
+	var deaf []string
+	rng := o.c.RandFor("lookups of " + o.Target)
+	for known := 0; !o.DescribeOnly && await.Sleep(ctx, observeEvery); {
+		changes := o.follow()
+		expires := len(o.expiring) > 0 || o.config.MaxAge > 0 && o.config.MaxAge <= watchedLife
+		if changes == known && !expires && len(deaf) == 0 || o.connect(ctx) != nil {
+			continue
+		}
+		if changes != known {
+			info, err := o.info(ctx)
+			if err != nil {
+				continue
+			}
+			if o.config, known = info.Config, changes; !o.Use.Shared {
+				deaf = probed(o.config)
+			}
+		}
+		deaf = o.probe(ctx, deaf)
+		if n := len(o.expiring); n > 0 {
+			o.lookup(ctx, o.expiring[rng.IntN(n)].seq)
+		}
+		if expires {
+			o.lookup(ctx, 1)
+		}
+	}
+}
+
+// follow reads what is new in the record. It returns how often operator actions changed the stream.
+func (o *observer) follow() (changes int) {
+	o.c.env.Recorder.Last(func(h *history.History) {
+		for _, op := range h.Ops[o.seenOps:] {
+			if op.Target == o.Target && op.Outcome == history.OK && op.TTL > 0 && op.TTL <= int64(watchedLife) {
+				o.expiring = append(o.expiring, expiry{op.Seq, op.Complete + op.TTL})
+			}
+		}
+		o.seenOps = len(h.Ops)
+		for _, c := range history.Changes(h) {
+			if c.Stream == o.Use.Name && c.Consumer == "" {
+				changes++
+			}
+		}
+	})
+	return changes
+}
+
+// lookup records the first message from a sequence on, and returns its sequence; 0 for none.
+func (o *observer) lookup(ctx context.Context, from uint64) (seq uint64, answered bool) {
+	op := history.Op{Kind: history.Lookup, Target: o.Target, Prev: from}
+	outcome := o.c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
+		m, err := o.c.get(ctx, o.Use.Name, msgGet{Seq: from, Next: ">"})
+		if errors.Is(err, errNone) {
+			return nil
+		} else if err == nil {
+			op.Seq, op.Value = m.Seq, o.c.valueOf(m.header(), m.Data)
+		}
+		return err
+	})
+	return op.Seq, outcome == history.OK
+}
+
+// awaitExpiry goes on with lookups until the last short-lived message is gone, or overdue.
+func (o *observer) awaitExpiry(ctx context.Context) error {
+	info, err := o.info(ctx)
+	if err != nil || o.DescribeOnly {
+		return err
+	}
+	o.follow()
+	now := o.c.env.Recorder.Now()
+	last := expiry{info.State.LastSeq, now + int64(info.Config.MaxAge)}
+	switch ttl := o.expiring; {
+	case info.Config.MaxAge > 0 && info.Config.MaxAge <= watchedLife:
+	case len(ttl) > 0:
+		last = slices.MaxFunc(ttl, func(a, b expiry) int { return int(a.at/1e6 - b.at/1e6) })
+	default:
+		return nil
+	}
+	for overdue := max(now, last.at) + int64(check.ExpiryGrace+2*observeEvery); o.c.env.Recorder.Now() < overdue; {
+		o.lookup(ctx, 1)
+		if seq, answered := o.lookup(ctx, last.seq); answered && seq != last.seq || !await.Sleep(ctx, observeEvery) {
+			break
+		}
+	}
+	return nil
+}
+
+// probed returns a subject for each one of the stream's.
+func probed(cfg jetstream.StreamConfig) (subjects []string) {
+	for _, s := range cfg.Subjects {
+		if !cfg.NoAck {
+			subjects = append(subjects, subject.Fill(s, probeToken))
+		}
+	}
+	return subjects
+}
+
+// probeAll probes the subjects until all have answered, or until it is clear that some do not.
+func (o *observer) probeAll(ctx context.Context) error {
+	info, err := o.info(ctx)
+	if err != nil || o.DescribeOnly {
+		return err
+	}
+	deaf := o.probe(ctx, probed(info.Config))
+	for end := time.Now().Add(2 * check.ProbePatience); len(deaf) > 0 && time.Now().Before(end); {
+		if !await.Sleep(ctx, observeEvery) {
+			return ctx.Err()
+		}
+		deaf = o.probe(ctx, deaf)
+	}
+	return nil
+}
+
+// probe publishes an empty message to each subject, and returns those on which the stream did not
+// answer. The message expects another stream, so the stream refuses it.
+func (o *observer) probe(ctx context.Context, subjects []string) []string {
+	return slices.DeleteFunc(subjects, func(s string) bool {
+		op := history.Op{Kind: history.Probe, Target: o.Target, Key: s}
+		return o.c.Do(ctx, &op, opTimeout, func(ctx context.Context) error { return o.refusal(ctx, s) }) == history.OK
+	})
+}
+
+func (o *observer) refusal(ctx context.Context, to string) error {
+	m, err := o.c.nc.RequestMsgWithContext(ctx,
+		&nats.Msg{Subject: to, Header: nats.Header{jetstream.ExpectedStreamHeader: {probeToken}}})
+	if denied := o.c.nc.LastError(); err != nil && errors.Is(denied, nats.ErrPermissionViolation) {
+		return denied
+	} else if err != nil {
+		return err
+	}
+	var ack struct {
+		Stream string `json:"stream"`
+	}
+	if json.Unmarshal(m.Data, &ack) != nil || ack.Stream != o.Use.Name {
+		return fmt.Errorf("the answer is not from %s", o.Use.Name)
+	}
+	return nil
+}

@@ -1,0 +1,333 @@
+package workload
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/await"
+)
+
+const (
+	readExpires = time.Second     // of a pull
+	readGrace   = 4 * time.Second // after that, until a client gives up waiting for the end of the pull
+	pushBacklog = 1 << 14         // messages that have arrived and wait for their turn
+	// backlogWait is how long [Consume] waits at its end for a consumer that delivers nothing.
+	backlogWait = 5 * time.Second
+)
+
+// Consume reads a durable consumer as an application does, whatever its configuration is: it pulls or
+// subscribes, works on each message, and acknowledges it. It creates nothing, and follows edits.
+type Consume struct {
+	Stream, Consumer string
+	Target           string        // the stream in the record; "" means Stream
+	Clients          int           // 0 means 3; only one reads a push consumer without a queue group
+	Takes            time.Duration // the work on one message
+
+	Group
+	hurry   atomic.Bool // messages take no time
+	stop    context.CancelFunc
+	reading sync.WaitGroup
+}
+
+var _ Workload = (*Consume)(nil)
+
+// Name implements Workload.
+func (w *Consume) Name() string { return "readers of " + w.Stream + "/" + w.Consumer }
+
+// Setup implements Workload.
+func (w *Consume) Setup(ctx context.Context, e *Env) error {
+	return w.Connect(ctx, e, "consume", cmp.Or(w.Clients, 3))
+}
+
+// Run implements Workload. The clients go on reading until Drain.
+func (w *Consume) Run(ctx context.Context, _ *Env) error {
+	if len(w.Members) == 0 {
+		return ErrNotSetUp
+	}
+	w.start(ctx)
+	<-ctx.Done()
+	return nil
+}
+
+func (w *Consume) start(ctx context.Context) {
+	if w.stop != nil {
+		return
+	}
+	ctx, w.stop = context.WithCancel(context.WithoutCancel(ctx))
+	for i, c := range w.Members {
+		r := &reader{Consume: w, c: c, first: i == 0, slots: make(chan struct{}, acksInFlight)}
+		w.reading.Go(func() { r.run(ctx) })
+	}
+}
+
+// Drain implements Workload. The clients read the backlog at full speed.
+func (w *Consume) Drain(ctx context.Context, _ *Env) error {
+	defer w.end()
+	w.hurry.Store(true)
+	c, err := w.Connected()
+	if err != nil {
+		return err
+	}
+	return waitForProgress(ctx, func(ctx context.Context) (progress, error) {
+		info, err := c.consumerInfo(ctx, w.Stream, w.Consumer)
+		done := err == nil && info.Pending == 0 || errors.Is(err, errNoConsumer)
+		return progress{done: done, at: info.Delivered.Seq, patience: backlogWait}, err
+	})
+}
+
+// end lets the clients finish the messages that are on their way.
+func (w *Consume) end() {
+	if w.stop != nil {
+		w.hurry.Store(true)
+		w.stop()
+		w.reading.Wait()
+	}
+}
+
+// Close implements Workload.
+func (w *Consume) Close() {
+	w.end()
+	w.Group.Close()
+}
+
+// consumerInfo is the answer of CONSUMER.INFO. nats.go would refuse some configurations, and has one
+// call for push consumers and one for pull consumers.
+type consumerInfo struct {
+	Raw       json.RawMessage `json:"config"`
+	Delivered struct {
+		Seq uint64 `json:"consumer_seq"`
+	} `json:"delivered"`
+	Pending    uint64                 `json:"num_pending"`
+	AckPending int                    `json:"num_ack_pending"`
+	Paused     bool                   `json:"paused"`
+	Cluster    *jetstream.ClusterInfo `json:"cluster"`
+	Error      *jetstream.APIError    `json:"error"`
+
+	config struct {
+		Ack        string          `json:"ack_policy"`
+		AckWait    time.Duration   `json:"ack_wait"`
+		BackOff    []time.Duration `json:"backoff"`
+		Subject    string          `json:"deliver_subject"`
+		Queue      string          `json:"deliver_group"`
+		MaxBatch   int             `json:"max_batch"`
+		MaxExpires time.Duration   `json:"max_expires"`
+		Groups     []string        `json:"priority_groups"`
+	}
+}
+
+var errNoConsumer = errors.New("the consumer does not exist")
+
+// consumerInfo asks a consumer's leader.
+func (c *Client) consumerInfo(ctx context.Context, stream, name string) (info consumerInfo, err error) {
+	ctx, cancel := context.WithTimeout(ctx, APITimeout)
+	defer cancel()
+	m, err := c.nc.RequestWithContext(ctx, c.api("CONSUMER.INFO."+stream+"."+name), nil)
+	if err != nil {
+		return info, err
+	}
+	switch err := json.Unmarshal(m.Data, &info); {
+	case err != nil:
+		return info, fmt.Errorf("%w: %w", ErrBadAnswer, err)
+	case info.Error != nil && (info.Error.ErrorCode == jetstream.JSErrCodeConsumerNotFound ||
+		info.Error.ErrorCode == jetstream.JSErrCodeStreamNotFound):
+		return info, errNoConsumer
+	case info.Error != nil:
+		return info, info.Error
+	case info.Cluster != nil && info.Cluster.Leader == "" && len(info.Cluster.Replicas) > 0:
+		return info, fmt.Errorf("%s/%s has no leader", stream, name)
+	}
+	return info, json.Unmarshal(info.Raw, &info.config)
+}
+
+// reader is one client of a [Consume].
+type reader struct {
+	*Consume
+	c     *Client
+	first bool
+	pin   string        // the server's name for this client in a priority group
+	slots chan struct{} // acks in flight
+	acks  sync.WaitGroup
+}
+
+// arrival is a message with what is known of its delivery when it arrives.
+type arrival struct {
+	*nats.Msg
+	history.Delivery
+}
+
+func (r *reader) run(ctx context.Context) {
+	defer r.acks.Wait()
+	for ctx.Err() == nil {
+		info, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
+		switch {
+		case err != nil:
+		case info.config.Subject == "":
+			for err == nil && ctx.Err() == nil {
+				err = r.pull(ctx, info)
+			}
+		case r.first || info.config.Queue != "":
+			err = r.subscribe(ctx, info)
+		default: // a second subscriber would get every message too
+			await.Sleep(ctx, readExpires)
+		}
+		r.c.env.Logger().Debug("consume", "client", r.c.Name, "err", err)
+		await.Sleep(ctx, consumerRetry)
+	}
+}
+
+// pull makes one request and waits for its end, also after ctx has ended: a consumer without acks
+// would not deliver again what is on its way.
+func (r *reader) pull(ctx context.Context, info consumerInfo) error {
+	request := struct {
+		Batch   int           `json:"batch"`
+		Expires time.Duration `json:"expires"`
+		Group   string        `json:"group,omitempty"`
+		Pin     string        `json:"id,omitempty"`
+	}{Batch: min(pullBatch, cmp.Or(info.config.MaxBatch, pullBatch)), Pin: r.pin,
+		Expires: min(readExpires, cmp.Or(info.config.MaxExpires, readExpires))}
+	if r.takes() > 0 {
+		request.Batch = 1
+	}
+	if len(info.config.Groups) > 0 {
+		request.Group = info.config.Groups[0]
+	}
+	body, _ := json.Marshal(request) // strings and numbers always encode
+	sub, err := r.c.nc.SubscribeSync(r.c.nc.NewInbox())
+	if err != nil {
+		return err
+	}
+	defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
+	open, cancel := r.c.opContext(ctx, request.Expires+readGrace)
+	defer cancel()
+	asked := r.c.env.Recorder.Now()
+	if err := r.c.nc.PublishRequest(r.c.api("CONSUMER.MSG.NEXT."+r.Stream+"."+r.Consumer), sub.Subject, body); err != nil {
+		return err
+	}
+	for range request.Batch {
+		m, err := sub.NextMsgWithContext(open)
+		if err != nil {
+			return err
+		}
+		a, ok := r.arrived(m, "pull")
+		if status := m.Header.Get("Status"); !ok && status == "408" {
+			return nil
+		} else if !ok {
+			r.pin = ""
+			return fmt.Errorf("status %s: %s", status, m.Header.Get("Description"))
+		}
+		a.Asked, r.pin = asked, m.Header.Get(pinHeader)
+		r.work(ctx, a, info)
+	}
+	return nil
+}
+
+// subscribe reads a push consumer until ctx ends, or until the consumer delivers elsewhere.
+func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
+	backlog := make(chan arrival, pushBacklog)
+	sub, err := r.c.nc.QueueSubscribe(info.config.Subject, info.config.Queue, func(m *nats.Msg) {
+		if a, ok := r.arrived(m, "push"); ok {
+			backlog <- a
+		} else if reply := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); reply != "" {
+			_ = r.c.nc.Publish(reply, nil) // flow control; the next heartbeat asks again
+		}
+	})
+	if err != nil {
+		return err
+	}
+	sub.SetClosedHandler(func(string) { close(backlog) })
+	err = sub.SetPendingLimits(-1, -1)
+	var watching sync.WaitGroup
+	defer watching.Wait()
+	watching.Go(func() {
+		for await.Sleep(ctx, readExpires) {
+			if now, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer); err == nil && (now.config.Ack != info.config.Ack ||
+				now.config.Subject != info.config.Subject || now.config.Queue != info.config.Queue) {
+				break
+			}
+		}
+		if !r.c.nc.IsConnected() || sub.Drain() != nil {
+			_ = sub.Unsubscribe() // nothing is on its way without a connection
+		}
+	})
+	for a := range backlog {
+		r.work(ctx, a, info)
+	}
+	return err
+}
+
+// arrived is false for a message that is not from the stream.
+func (r *reader) arrived(m *nats.Msg, kind string) (arrival, bool) {
+	md, err := m.Metadata()
+	if err != nil {
+		return arrival{}, false
+	}
+	value := r.c.valueOf(m.Header, m.Data)
+	if id := m.Header.Get(jetstream.MsgIDHeader); m.Header.Get(nats.MsgSize) != "" && len(m.Data) == 0 {
+		if value = ""; r.c.sent(id) { // headers only
+			value = id
+		}
+	}
+	return arrival{m, history.Delivery{Client: r.c.Name, Node: r.c.nc.ConnectedServerName(), Kind: kind,
+		Target: cmp.Or(r.Target, r.Stream), Consumer: r.Consumer, Key: m.Subject, Value: value, Bytes: len(m.Data),
+		Seq: md.Sequence.Stream, Count: md.NumDelivered, At: r.c.env.Recorder.Now()}}, true
+}
+
+func (r *reader) takes() time.Duration {
+	if r.hurry.Load() {
+		return 0
+	}
+	return r.Takes
+}
+
+// work takes its time, and then acknowledges the message in the background.
+func (r *reader) work(ctx context.Context, a arrival, info consumerInfo) {
+	for end := time.Now().Add(r.takes()); r.takes() > 0 && time.Until(end) > 0; {
+		await.Sleep(context.WithoutCancel(ctx), min(time.Until(end), readExpires))
+	}
+	if info.config.Ack == "none" {
+		a.Delivery.Ack = history.Failed
+		r.c.env.Recorder.Delivery(a.Delivery)
+		return
+	}
+	r.slots <- struct{}{}
+	r.acks.Go(func() {
+		defer func() { <-r.slots }()
+		ctx, cancel := r.c.opContext(ctx, opTimeout)
+		defer cancel()
+		_, err := r.c.nc.RequestWithContext(ctx, a.Reply, []byte("+ACK"))
+		if a.Delivery.Ack, _ = classify(&history.Op{}, err); err == nil {
+			a.Acked = r.c.env.Recorder.Now()
+		}
+		r.c.env.Recorder.Delivery(a.Delivery)
+	})
+}
+
+// sent reports whether an id is one that the test clients of this run make.
+func (c *Client) sent(id string) bool {
+	own := c.value(0)
+	return strings.HasSuffix(id, own[strings.LastIndexByte(own, '.'):])
+}
+
+// valueOf names a message in the record: by its id if a test client sent it, else by a hash. The record
+// thus has no payload of the user's application.
+func (c *Client) valueOf(header nats.Header, data []byte) string {
+	id, _, _ := strings.Cut(string(data[:min(len(data), maxErrText)]), " ")
+	switch h := header.Get(jetstream.MsgIDHeader); {
+	case c.sent(h) && h != id && header.Get(nats.MsgSize) == "":
+		return Shorten(fmt.Sprintf("damaged:header %q, payload %q", h, id))
+	case c.sent(id):
+		return idOf(data)
+	}
+	return fmt.Sprintf("%s%016x", history.Foreign, Hash(string(data)))
+}
