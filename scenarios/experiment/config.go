@@ -45,6 +45,11 @@ func (f *File) readCluster(p *Problems) {
 			f.configs[key] = f.readNodeConfig(p, n)
 		}
 	}
+	for _, s := range f.topology(&Problems{}).Clusters {
+		if own := s.Nodes[0].Config; own != nil && own.Settings["jetstream"] != nil && !s.HasJetStream() {
+			f.LeftOut = append(f.LeftOut, "the JetStream of "+s.Name+" is left out: a leaf needs a domain of its own for it")
+		}
+	}
 }
 
 // nodeSettings lists all that the file says about further clusters and single nodes.

@@ -74,6 +74,28 @@ faults:
 	}
 }
 
+func TestNamesComeFromTheConfigurations(t *testing.T) {
+	path := write(t, "cluster: {config: hub.conf, leafs: [{config: own.conf}, {config: hub.conf}]}")
+	for name, content := range map[string]string{
+		"hub.conf": "cluster {name: east}, jetstream {domain: core}", "own.conf": "jetstream {domain: far}",
+	} {
+		if err := os.WriteFile(filepath.Join(filepath.Dir(path), name), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	f, err := experiment.Read(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	got := ""
+	for _, c := range f.Plan().Topology.Clusters {
+		got += c.Name + "/" + c.Domain + " "
+	}
+	if notes := strings.Join(f.Notes(), ""); got != "east/core leaf1/far leaf2/ " || !strings.Contains(notes, "of leaf2") {
+		t.Errorf("the clusters are %s, and the notes %q", got, notes)
+	}
+}
+
 func TestSteps(t *testing.T) {
 	for faults, want := range map[string]string{
 		"":                                   "",

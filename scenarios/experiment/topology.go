@@ -18,10 +18,11 @@ const defaultHub = "hub"
 // so on. A leaf node has the name of its leaf, and those of a leaf cluster are NAME-1, NAME-2 and so on.
 func (f *File) topology(p *Problems) cluster.Topology {
 	c := f.Cluster
-	first := site{Name: c.Name, Size: c.Size, node: node{Line: c.Line, Tags: c.Tags}}
 	if len(c.Gateways)+len(c.Leafs) > 0 {
-		first.Name = cmp.Or(c.Name, defaultHub)
+		c.Name = cmp.Or(c.Name, setting(f.Settings, "cluster", "name"), defaultHub)
+		c.Domain = cmp.Or(c.Domain, setting(f.Settings, "jetstream", "domain"))
 	}
+	first := site{Name: c.Name, Size: c.Size, node: node{Line: c.Line, Tags: c.Tags}}
 	top, settings := cluster.Topology{DNS: c.DNS}, []node(nil) // of each cluster
 	for _, s := range append([]site{first}, c.Gateways...) {
 		if s.Name == "" && len(c.Gateways) > 0 {
@@ -32,6 +33,9 @@ func (f *File) topology(p *Problems) cluster.Topology {
 		settings = append(settings, s.node)
 	}
 	for i, l := range c.Leafs {
+		if own := setting(f.configOf(l.node), "jetstream", "domain"); own != c.Domain {
+			l.Domain = cmp.Or(l.Domain, own)
+		}
 		top.Clusters = append(top.Clusters, l.cluster(i, first.Name))
 		settings = append(settings, l.node)
 	}
@@ -50,6 +54,21 @@ func (f *File) topology(p *Problems) cluster.Topology {
 		}
 	}
 	return top
+}
+
+// configOf is nil without a configuration of its own.
+func (f *File) configOf(n node) *cluster.ServerConfig {
+	return f.configs[[2]string{n.Config, n.Account}]
+}
+
+// setting returns a word from a block of a configuration, or "".
+func setting(c *cluster.ServerConfig, block, key string) string {
+	if c == nil {
+		return ""
+	}
+	inner, _ := c.Settings[block].(cluster.Settings)
+	word, _ := inner[key].(string)
+	return word
 }
 
 // cluster returns the leaf with this index in the list.
@@ -73,7 +92,7 @@ func (f *File) equipped(n cluster.NodeSpec, with node) cluster.NodeSpec {
 	if n.Build == f.Server() {
 		n.Build = ""
 	}
-	n.Config = cmp.Or(f.configs[[2]string{with.Config, with.Account}], n.Config)
+	n.Config = cmp.Or(f.configOf(with), n.Config)
 	n.Tags = slices.Concat(n.Tags, with.Tags)
 	return n
 }

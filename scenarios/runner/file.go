@@ -59,7 +59,7 @@ func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
 	if p, err = plan.Parse(content); err != nil {
 		return p, true, fmt.Errorf("%s: %w", path, err)
 	}
-	p.Source = path
+	p.Command = "chaos run -f " + path
 	return p, true, nil
 }
 
@@ -97,10 +97,10 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	if !own.Seeded && p.Seed != nil {
 		own.Seed, own.Seeded = *p.Seed, true
 	}
-	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
-	if command, sut := x.Scenario.Command, o.SUT; command != nil && sut != "" {
-		x.Scenario.Command = func(set engine.Settings) string { return command(set) + " --server " + sut }
+	if o.SUT != "" && p.Command != "" {
+		p.Command += " --server " + o.SUT
 	}
+	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
 	if x.File, x.Files, err = p.Packed(); err != nil && (o.Backend == inside.Name || p.App == nil) {
 		return nil, err
 	}

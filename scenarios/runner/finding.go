@@ -20,7 +20,7 @@ func runFinding(ctx context.Context, o *Options, out io.Writer, path string) err
 	if err != nil {
 		return err
 	}
-	p.Source = path
+	p.Command = "chaos run -f " + path
 	proofs, err := RunPlan(ctx, o, out, p)
 	if len(proofs) > 0 && !o.JSON {
 		_, _ = fmt.Fprintln(out, verdictOn(f, proofs[0], path))

@@ -168,7 +168,7 @@ func (o *Options) fixed(p plan.Plan) plan.Plan {
 	default:
 		o.Seed = newSeed()
 	}
-	o.Seeded, o.SUT, p.Seed, p.Doc, p.Source = true, "", &o.Seed, "", ""
+	o.Seeded, o.SUT, p.Seed, p.Doc, p.Command = true, "", &o.Seed, "", ""
 	p = p.Drawn(engine.NewPlan(p.Scenario(), p.ServerKind(), o.Seed, false, engine.RandomFaults{}))
 	for i, step := range p.Steps {
 		if planner.IsFault(step) && step.Label == "" {

@@ -22,11 +22,11 @@ const Format = "unibus-plan/1"
 
 // Plan is a run. Only Name, Topology and Workloads are required.
 type Plan struct {
-	Format string  `json:"format"`
-	Name   string  `json:"name"`
-	Doc    string  `json:"doc,omitempty"`    // one sentence; "" is made from the topology and the steps
-	Source string  `json:"source,omitempty"` // the file that 'chaos run' takes to repeat it; "" for none
-	Seed   *uint64 `json:"seed,omitempty"`   // nil leaves it to the run
+	Format  string  `json:"format"`
+	Name    string  `json:"name"`
+	Doc     string  `json:"doc,omitempty"`     // one sentence; "" is made from the topology and the steps
+	Command string  `json:"command,omitempty"` // that runs it again, without --seed; "" for none
+	Seed    *uint64 `json:"seed,omitempty"`    // nil leaves it to the run
 
 	// Server is what nodes without a build of their own run: "membershipd", or a release, a commit, a
 	// program or a source folder of nats-server. "" is the build under test, whatever its kind.

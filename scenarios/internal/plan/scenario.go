@@ -58,14 +58,14 @@ func (p Plan) Scenario() engine.Scenario {
 	for _, l := range loads {
 		s.FirstAdmins = append(s.FirstAdmins, l.Admins...)
 	}
-	if p.Source != "" {
+	if p.Command != "" {
 		s.Command = p.command
 	}
 	return s
 }
 
 func (p Plan) command(set engine.Settings) string {
-	c := fmt.Sprintf("chaos run -f %s --seed %d", p.Source, set.Seed)
+	c := fmt.Sprintf("%s --seed %d", p.Command, set.Seed)
 	if set.Env.Backend == inside.Name { // only there does the seed repeat the run, and not just the plan
 		c += " --backend " + inside.Name
 	}
