@@ -103,6 +103,10 @@ func (r *Run) endDaemons(ctx context.Context, cutShort bool) {
 	case !cutShort:
 		r.stopAtEnd(ctx)
 	}
+	r.recordExits(ctx)
+}
+
+func (r *Run) recordExits(ctx context.Context) {
 	for _, n := range r.watched {
 		events, err := exits.Events(ctx, n, r.Rec.Start())
 		if err != nil {

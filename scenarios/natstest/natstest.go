@@ -20,10 +20,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -34,7 +32,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/exits"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/cluster"
@@ -46,8 +44,7 @@ import (
 
 const (
 	convergeWithin = 2 * time.Minute
-	globalAccount  = "$G" // of servers without accounts
-	lastLines      = 10   // of a server's warnings and errors that a failed test shows
+	lastLines      = 10 // of a server's warnings and errors that a failed test shows
 )
 
 // Options of a cluster. The zero value is three nodes of a recent release, with its defaults.
@@ -58,17 +55,19 @@ type Options struct {
 	// Config is the path of your own configuration of nats-server. The cluster has its own addresses,
 	// routes and stores, and no TLS. It connects to nothing else.
 	Config string
+	// SystemUser adds a user of the system account, for actions such as a step-down of the meta leader.
+	// A server without users then refuses clients that send a login.
+	SystemUser bool
 }
 
 // Cluster is a running cluster of nats-server.
 type Cluster struct {
-	t        testing.TB
-	cluster  cluster.Cluster
-	account  string
-	env      *workload.Env
-	injector *faults.Injector
-	active   []faults.Fault
-	life     history.History // of the servers: faults and exits
+	t       testing.TB
+	run     *engine.Run
+	cluster cluster.Cluster
+	env     *workload.Env
+	active  []string // the labels of the faults in force
+	steps   int
 }
 
 // Start starts a cluster and waits until it serves. It ends with the test.
@@ -78,11 +77,7 @@ func Start(t testing.TB, o Options) *Cluster {
 	if err := c.create(o); err != nil {
 		t.Fatalf("start a cluster: %v", err)
 	}
-	for _, n := range c.cluster.Nodes() {
-		if err := n.Start(t.Context()); err != nil {
-			t.Fatal(err)
-		}
-	}
+	c.play(engine.StartAll())
 	c.wait()
 	return c
 }
@@ -93,49 +88,43 @@ func (c *Cluster) create(o Options) error {
 	if err != nil {
 		return err
 	}
-	conf := &cluster.ServerConfig{Settings: map[string]any{}, Open: true}
+	s := engine.Scenario{Name: "natstest", Size: o.Nodes, Needs: []cluster.Capability{cluster.CapPartition},
+		Config: &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}}
 	if o.Config != "" {
-		if conf, _, err = natsconf.Read(o.Config, "", ""); err != nil {
+		if s.Config, _, err = natsconf.Read(o.Config, "", ""); err != nil {
 			return err
 		}
 	}
-	c.account = cmp.Or(conf.Account, globalAccount)
-	id, err := workload.NewIdentity()
-	if err != nil {
-		return err
-	}
-	rec, err := history.NewRecorder(io.Discard)
-	if err != nil {
-		return err
+	if o.SystemUser {
+		s.Accounts = []string{workload.SystemAccount}
 	}
 	backend := process.New(process.Options{})
 	c.t.Cleanup(func() { c.check("end the servers", backend.Close()) })
-	c.cluster, err = backend.NewCluster(c.t.Context(), cluster.Spec{RunID: "natstest", Name: "natstest", Build: server,
-		Size: o.Nodes, AdminKey: id.Public(), PlainText: true, Config: conf, Partition: true})
+	c.run, err = engine.Begin(c.t.Context(), s, engine.Settings{Backend: backend, Build: server, RunID: s.Name,
+		PlainText: true})
 	if err != nil {
 		return err
 	}
+	c.cluster, c.env = c.run.Cluster, c.run.Env
 	c.t.Cleanup(c.close)
-	c.env = &workload.Env{Cluster: c.cluster, Recorder: rec, Identity: id}
-	c.injector = &faults.Injector{Cluster: c.cluster, Report: c.recordFault}
 	return nil
 }
 
-func (c *Cluster) recordFault(stage history.Stage, f faults.Fault, _ faults.Observation, _ time.Duration) {
-	c.life.Events = append(c.life.Events, history.Event{At: c.env.Recorder.Now(), Kind: "fault", Stage: stage,
-		Name: f.Name(), Nodes: cluster.Names(f.Victims())})
+func (c *Cluster) play(steps ...engine.Step) {
+	c.t.Helper()
+	if err := c.run.Play(c.t.Context(), steps...); err != nil {
+		c.t.Fatal(err)
+	}
 }
 
 // checkExits fails the test if a server has ended that the test did not end.
 func (c *Cluster) checkExits(ctx context.Context) {
-	for _, n := range c.cluster.Nodes() {
-		events, err := exits.Events(ctx, n, c.env.Recorder.Start())
-		c.check("read the exits of the servers", err)
-		c.life.Events = append(c.life.Events, events...)
-	}
-	if r := check.Judge(check.Exits{}, &c.life); r.Verdict != check.Pass {
-		c.t.Error(r.Reason)
-	}
+	c.check("read the exits of the servers", c.run.End(ctx))
+	c.env.Recorder.Last(func(h *history.History) {
+		if r := check.Judge(check.Exits{}, h); r.Verdict != check.Pass {
+			c.t.Error(r.Reason)
+		}
+	})
 }
 
 // close removes the cluster. A failed test shows what the servers have complained about.
@@ -212,62 +201,11 @@ func (c *Cluster) Received(m jetstream.Msg) {
 // Leader returns the node that leads a stream, as soon as there is one.
 func (c *Cluster) Leader(stream string) cluster.NodeID {
 	c.t.Helper()
-	ids, err := faults.Leader(c.account+"/"+stream).Pick(c.t.Context(), c.cluster, nil)
+	ids, err := faults.Leader(c.env.Group(stream)).Pick(c.t.Context(), c.cluster, nil)
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	return ids[0]
-}
-
-// Kill ends nodes with SIGKILL.
-func (c *Cluster) Kill(nodes ...cluster.NodeID) { c.t.Helper(); c.Inject(faults.Kill(), nodes...) }
-
-// Pause freezes nodes. Their connections stay open and do not answer.
-func (c *Cluster) Pause(nodes ...cluster.NodeID) { c.t.Helper(); c.Inject(faults.Pause(), nodes...) }
-
-// Partition cuts nodes off from all others. Their clients stay connected, but JetStream does not
-// acknowledge what they publish there.
-func (c *Cluster) Partition(nodes ...cluster.NodeID) {
-	c.t.Helper()
-	c.Inject(faults.Partition(), nodes...)
-}
-
-// Inject injects a fault of package faults, and returns when it is in force. [Cluster.Heal] ends it.
-func (c *Cluster) Inject(fault faults.Constructor, nodes ...cluster.NodeID) {
-	c.t.Helper()
-	f := fault(nodes...)
-	if err := c.injector.Inject(c.t.Context(), f); err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Logf("%s is in force", f.Name())
-	c.active = append(c.active, f)
-}
-
-// Heal ends all faults. It waits until every node is healthy and all replicas agree.
-func (c *Cluster) Heal() {
-	c.t.Helper()
-	for _, f := range slices.Backward(c.active) {
-		if err := c.injector.Heal(c.t.Context(), f); err != nil {
-			c.t.Fatal(err)
-		}
-		c.t.Logf("%s is healed", f.Name())
-	}
-	c.active = nil
-	c.wait()
-}
-
-// Restart ends all faults, and restarts nodes one after the other, as a rolling upgrade does. None
-// means all.
-func (c *Cluster) Restart(nodes ...cluster.NodeID) {
-	c.t.Helper()
-	c.Heal()
-	if len(nodes) == 0 {
-		nodes = cluster.IDs(c.cluster)
-	}
-	for _, n := range nodes {
-		c.Inject(faults.Restart(), n)
-		c.Heal()
-	}
 }
 
 func (c *Cluster) wait() {

@@ -271,5 +271,13 @@ func TestFaults(t *testing.T) {
 	c.Pause(leader)
 	shop.Order(10)
 	c.Restart()
+	leader = c.Leader("ORDERS")
+	c.Do("step-down", "ORDERS", "")
+	if now := c.Leader("ORDERS"); now == leader {
+		t.Errorf("%s has not stepped down", leader)
+	}
+	c.Do("purge", "ORDERS", `{"keep": 5}`)
+	c.Do("kill", "follower of ORDERS", "")
+	shop.Order(10)
 	c.Verify()
 }

@@ -69,6 +69,7 @@ func (c *Cluster) judge(cfg jetstream.StreamConfig) {
 	h := &history.History{}
 	c.env.Recorder.Last(func(all *history.History) {
 		h.Ops, h.Drains = publishes(all, cfg), slices.Clone(all.Drains)
+		h.Events = slices.Clone(all.Events) // with what actions did to streams
 		h.Items, h.Deliveries = slices.Clone(all.Items), slices.Clone(all.Deliveries)
 	})
 	for _, one := range checks {
