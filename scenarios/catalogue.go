@@ -38,5 +38,6 @@ func All() []engine.Scenario {
 			rehearsal.Scenario(),
 		},
 		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),
+		operations(), topologies(),
 	)
 }
