@@ -29,13 +29,22 @@ func examples() (all []passing) {
 
 func TestExamplesPassAndTheirCorruptionsAreDetected(t *testing.T) {
 	t.Parallel()
+	applied := map[string]bool{} // a checker may need several examples
+	defer func() {
+		for name, ok := range applied {
+			if !ok {
+				t.Errorf("the corruption %s applies to no example", name)
+			}
+		}
+	}()
 	for _, x := range examples() {
 		if r := check.Judge(x.claim, &x.history); r.Verdict != check.Pass {
 			t.Errorf("%s: %s: %s", x.claim.Name(), r.Verdict, r.Reason)
 		}
 		for seed := range uint64(10) {
 			for _, s := range check.RunSelfTests(check.Of(x.claim), &x.history, seed) {
-				if !s.Detected {
+				name := x.claim.Name() + "/" + s.Corruption.Name
+				if applied[name] = applied[name] || s.Applied; s.Applied && !s.Detected {
 					t.Errorf("%s: %s (%s) gives %q", x.claim.Name(), s.Corruption.Name, s.Note, s.Result.Code)
 				}
 			}
