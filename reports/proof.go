@@ -65,6 +65,9 @@ type Environment struct {
 	Images   map[string]string `json:"images,omitempty"` // name -> image id
 }
 
+// Simulated reports whether the run was one in virtual time, which its seed repeats exactly.
+func (e Environment) Simulated() bool { return e.Backend == "simulation" }
+
 // Plan is what a whole run was meant to do. Every bundle of the run has the same one, also where
 // the run was sharded, so a missing or replaced bundle can be noticed.
 type Plan struct {

@@ -159,7 +159,7 @@ func (c comparison) inTurn(ctx context.Context, builds []*side) error {
 		}
 	}
 	atOnce := 1
-	if c.flags.Backend == inside.Name {
+	if runner.Simulated(c.flags.Backend) {
 		atOnce = min(c.flags.Procs, runtime.GOMAXPROCS(0))
 	}
 	running, stop := context.WithCancel(ctx)

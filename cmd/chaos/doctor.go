@@ -16,9 +16,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/runner"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // finding is one line of 'chaos doctor'.
@@ -59,17 +57,12 @@ func examine(ctx context.Context) []finding {
 	source := tree()
 	fs := []finding{toolchain(), source}
 	engine, err := docker.Engine(ctx)
-	have := docker.Missing()
-	backend := docker.Name
 	if err != nil {
 		fs = append(fs, line("Docker engine", false, err.Error()+"; scenarios run in the simulation"))
-		have, backend = inside.Missing(), inside.Name
 	} else {
 		fs = append(fs, line("Docker engine", true, engine), owned())
 	}
-	if !source.OK {
-		have, backend = process.Missing(), process.Name
-	}
+	backend, have := runner.AutoBackend(ctx)
 	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
 		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
 	for _, e := range faults.Definitions() {
@@ -77,7 +70,7 @@ func examine(ctx context.Context) []finding {
 		f := finding{What: "fault " + e.Name, OK: why == "", Note: e.Doc}
 		if why != "" {
 			f.Note = "NOT RUN here: " + why
-		} else if backend != inside.Name {
+		} else if !runner.Simulated(backend) {
 			f.How = e.Mechanism
 		}
 		fs = append(fs, f)

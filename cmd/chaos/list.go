@@ -8,17 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
-
-// backends are the values of --backend.
-var backends = []string{docker.Name, inside.Name, process.Name}
 
 // listed is a scenario as 'chaos list --json' shows it.
 type listed struct {
@@ -94,7 +88,7 @@ func listScenarios(cmd *cobra.Command, asJSON, steps bool, seed uint64) error {
 			l.Needs = append(l.Needs, string(n))
 		}
 		l.NotOn = map[string]string{}
-		for _, backend := range backends {
+		for _, backend := range runner.Backends() {
 			if why := runner.Cannot(backend, s); why != "" {
 				l.NotOn[backend] = why
 			}
@@ -129,7 +123,7 @@ func listScenarios(cmd *cobra.Command, asJSON, steps bool, seed uint64) error {
 
 func listNotOn(w io.Writer, all []listed) error {
 	tw := tabwriter.NewWriter(w, 0, 2, 2, ' ', 0)
-	for _, backend := range backends {
+	for _, backend := range runner.Backends() {
 		title := "\nNot with --backend " + backend + ":\n"
 		for _, l := range all {
 			if why := l.NotOn[backend]; why != "" {

@@ -122,7 +122,7 @@ func (b *bisector) run(ctx context.Context) error {
 }
 
 func (b *bisector) where() string {
-	if b.Backend == inside.Name {
+	if runner.Simulated(b.Backend) {
 		return "simulated machines"
 	}
 	return "backend " + b.Backend

@@ -62,7 +62,7 @@ func (set Settings) Command(scenario string) string {
 	if set.Full {
 		c += full
 	}
-	if set.Env.Backend == "simulation" { // only there does the seed repeat the run, and not just the plan
+	if set.Env.Simulated() { // only there does the seed repeat the run, and not just the plan
 		c += simulated
 	}
 	return c

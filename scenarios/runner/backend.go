@@ -5,60 +5,87 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
+	"slices"
 	"strings"
+	"time"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 var errNotSimulated = errors.New("the simulation cannot run programs for this system: add --backend process")
 
-// chooseBackend chooses the backend of the options. "auto" is Docker where it answers, and
-// otherwise the given one.
-func (s *session) chooseBackend(ctx context.Context, otherwise string) error {
+// Backends lists the values of --backend besides "auto".
+func Backends() []string { return backend.Names() }
+
+// Simulated reports whether a backend runs in virtual time, where one seed gives one run.
+func Simulated(name string) bool { return backend.Named(name).Simulated }
+
+// AutoBackend returns the backend that "auto" means for scenarios on this machine, and what it cannot do.
+func AutoBackend(ctx context.Context) (name string, missing cluster.Capabilities) {
+	b, _, _ := backend.Choose(ctx, backend.Auto, withoutContainers()) // a run says why it cannot begin
+	return b.Name, b.Missing()
+}
+
+// withoutContainers is the backend for scenarios where no engine answers.
+func withoutContainers() backend.Backend {
+	if program.Available() != nil {
+		return backend.Processes()
+	}
+	return backend.Simulation()
+}
+
+func (o *Options) checkBackend() error {
+	if all := append([]string{backend.Auto}, Backends()...); !slices.Contains(all, o.Backend) {
+		return fmt.Errorf("--backend %q is none of %s", o.Backend, strings.Join(all, ", "))
+	}
+	return nil
+}
+
+// chooseBackend chooses the backend of the options, and removes what dead runs have left.
+func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) error {
 	if err := s.sweepFolders(ctx); err != nil {
 		return err
 	}
-	s.cfg.Backend = s.opts.Backend
-	why := "as asked"
-	if s.cfg.Backend == "auto" || s.cfg.Backend == docker.Name {
-		err := s.dockerAvailable(ctx)
-		if err != nil && s.cfg.Backend == docker.Name {
-			return fmt.Errorf("--backend docker: %w", err)
-		}
-		s.cfg.Backend = docker.Name
-		if err != nil {
-			s.cfg.Backend, why = otherwise, err.Error()
-		}
-	}
-	switch s.cfg.Backend {
-	case process.Name:
-		if runtime.GOOS == "windows" {
-			return fmt.Errorf("--backend process: %w", process.ErrWindows)
-		}
-		s.note("child processes on 127.0.0.1, not containers (%s)%s", why, s.leftOut())
-		return nil
-	case inside.Name:
-		s.note("simulated machines, not containers (%s)%s", why, s.leftOut())
-		if program.IsFile(s.opts.SUT) && !program.IsModule(s.opts.SUT) || s.opts.Previous != "" {
-			return errNotSimulated
-		}
-		return nil
-	}
-	rep, err := docker.Sweep(ctx, docker.SweepOptions{})
+	b, why, err := backend.Choose(ctx, s.opts.Backend, otherwise)
 	if err != nil {
+		return err
+	}
+	if s.cfg.Backend = b.Name; why != "" {
+		s.note("%s, not %s (%s)%s", b.Nodes, backend.All()[0].Nodes, why, s.leftOut())
+	}
+	if b.Simulated && (program.IsFile(s.opts.SUT) && !program.IsModule(s.opts.SUT) || s.opts.Previous != "") {
+		return errNotSimulated
+	}
+	if err := s.sweep(ctx, "", "a dead run"); err != nil {
 		return fmt.Errorf("remove what earlier runs left: %w", err)
 	}
-	if n := rep.Containers + rep.Networks + rep.Volumes; n > 0 {
-		s.note("removed what a dead run had left: %d containers, %d networks, %d volumes", rep.Containers,
-			rep.Networks, rep.Volumes)
-	}
 	return nil
+}
+
+func (s *session) backend() backend.Backend { return backend.Named(s.cfg.Backend) }
+
+func (s *session) sweep(ctx context.Context, runID, who string) error {
+	if s.backend().Sweep == nil {
+		return nil
+	}
+	removed, err := s.backend().Sweep(ctx, runID)
+	if removed != "" {
+		s.note("removed what %s had left: %s", who, removed)
+	}
+	return err
+}
+
+// sweepOwn removes what this run may have left, whatever happened to the suite.
+func (s *session) sweepOwn(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
+	defer cancel()
+	if err := s.sweep(ctx, s.cfg.RunID, "scenarios"); err != nil {
+		s.sweepErr = fmt.Errorf("not everything of this run could be removed (%w); run 'chaos sweep'", err)
+		s.note("%v", s.sweepErr)
+	}
 }
 
 // sweepFolders removes the folders of dead runs, whatever backend they used.
@@ -73,31 +100,29 @@ func (s *session) sweepFolders(ctx context.Context) error {
 	return nil
 }
 
-// Cannot returns why a backend cannot run a scenario on this machine, or "".
-func Cannot(backend string, sc engine.Scenario) string {
-	if sc.Hosts && backend != docker.Name {
+// Cannot returns why the backend with a name cannot run a scenario on this machine, or "".
+func Cannot(name string, sc engine.Scenario) string {
+	b := backend.Named(name)
+	switch {
+	case b.Name == "":
+		return fmt.Sprintf("no backend is called %q", name)
+	case sc.Hosts && b.OpenHosts == nil:
 		return "needs hosts with systemd, which run in containers"
 	}
-	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), missingOn(backend))
-}
-
-func missingOn(backend string) cluster.Capabilities {
-	return map[string]func() cluster.Capabilities{
-		docker.Name: docker.Missing, process.Name: process.Missing, inside.Name: inside.Missing,
-	}[backend]()
+	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), b.Missing())
 }
 
 // leftOut names the scenarios that the backend cannot run, if there are any.
 func (s *session) leftOut() string {
 	var names []string
-	hint := ""
+	hint, simulation := "", backend.Simulation().Name
 	for _, sc := range s.list {
 		if Cannot(s.cfg.Backend, sc) == "" {
 			continue
 		}
 		names = append(names, sc.Name)
-		if Cannot(inside.Name, sc) == "" {
-			hint = " (try --backend " + inside.Name + ")"
+		if Cannot(simulation, sc) == "" {
+			hint = " (try --backend " + simulation + ")"
 		}
 	}
 	if len(names) == 0 {

@@ -8,23 +8,19 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // buildOptions are those for programs of the backend.
 func (s *session) buildOptions() program.Options {
-	opts := program.Options{Source: s.cfg.Source}
-	switch s.cfg.Backend {
-	case docker.Name:
-		opts.GOOS = "linux"
-	case inside.Name:
-		opts.GOOS, opts.Log = program.Simulated, lines(s.note)
+	opts := program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS}
+	if s.backend().Simulated {
+		opts.Log = lines(s.note)
 	}
 	return opts
 }
@@ -72,7 +68,7 @@ func (s *session) build(ctx context.Context) error {
 		return err
 	}
 	s.cfg.Build, s.cfg.NATSServer = suite.Binary{Build: sub, File: sub.Path}, suite.Binary{Build: plain, File: plain.Path}
-	if err := s.buildHelpers(ctx, opts, s.cfg.Backend != inside.Name); err != nil {
+	if err := s.buildHelpers(ctx, opts, !s.backend().Simulated); err != nil {
 		return err
 	}
 	if err := s.buildEarlier(ctx, opts, sub, plain); err != nil {
@@ -87,7 +83,7 @@ func (s *session) build(ctx context.Context) error {
 
 // buildHelpers makes the programs that run beside a node.
 func (s *session) buildHelpers(ctx context.Context, opts program.Options, powerFS bool) (err error) {
-	if s.cfg.Backend == docker.Name {
+	if s.backend().HasAgent {
 		if s.cfg.Agent, err = program.Agent(ctx, opts); err != nil {
 			return err
 		}
@@ -162,30 +158,19 @@ func (s *session) describe(ctx context.Context) error {
 	s.cfg.Env = Environment(s.opts.Procs)
 	s.cfg.Env.Backend = s.cfg.Backend
 	s.cfg.Harness = Harness(s.opts.Version)
-	if s.cfg.Backend != docker.Name {
+	if s.backend().Prepare == nil {
 		return nil
 	}
-	engine, err := docker.Engine(ctx)
-	if err != nil {
-		return err
-	}
-	s.cfg.Env.Engine = engine
-	d, err := docker.New(ctx, docker.Options{Pause: s.cfg.Pause, Agent: s.cfg.Agent})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = d.Close() }() // only built images
 	began := time.Now()
 	paths := []string{s.cfg.Build.File, s.cfg.NATSServer.File}
 	for _, e := range slices.AppendSeq(slices.Clip(s.cfg.Previous), maps.Values(s.cfg.Builds)) {
 		paths = append(paths, e.File)
 	}
-	for _, path := range paths {
-		if err := d.Prepare(ctx, path); err != nil {
-			return err
-		}
+	p, err := s.backend().Prepare(ctx, backend.Helpers{Agent: s.cfg.Agent, Pause: s.cfg.Pause}, paths)
+	if err != nil {
+		return err
 	}
-	s.cfg.Env.Images = d.Images()
+	s.cfg.Env.Engine, s.cfg.Env.Images = p.Engine, p.Images
 	s.note("built the images (%v)", time.Since(began).Round(100*time.Millisecond))
 	return nil
 }

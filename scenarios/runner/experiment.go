@@ -12,15 +12,13 @@ import (
 	"path/filepath"
 	"time"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // Experiment is a scenario that is not in the catalogue. It tests nats-server, unless Scenario.Only
@@ -50,7 +48,7 @@ func runExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment)
 	if err := o.checkBackend(); err != nil {
 		return nil, err
 	}
-	if o.Backend != "auto" {
+	if o.Backend != backend.Auto {
 		if err := x.playable(o.Backend); err != nil {
 			return nil, err
 		}
@@ -69,13 +67,11 @@ func runExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment)
 		return nil, err
 	}
 	run := s.execute
-	if s.cfg.Backend == inside.Name {
+	if s.backend().Simulated {
 		run = s.simulate
 	}
 	runErr := run(ctx)
-	if s.cfg.Backend == docker.Name {
-		s.sweepOwn(ctx)
-	}
+	s.sweepOwn(ctx)
 	return s.report(ctx, runErr, time.Since(s.began))
 }
 
@@ -96,9 +92,9 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 	if err := s.findSource(); err != nil {
 		return err
 	}
-	otherwise := process.Name
-	if x.File != nil && !program.IsFile(x.Server) && Cannot(process.Name, x.Scenario) != "" {
-		otherwise = inside.Name
+	otherwise := backend.Processes()
+	if x.File != nil && !program.IsFile(x.Server) && Cannot(otherwise.Name, x.Scenario) != "" {
+		otherwise = backend.Simulation()
 	}
 	if err := s.chooseBackend(ctx, otherwise); err != nil {
 		return err
@@ -113,14 +109,6 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 		return err
 	}
 	return s.clearOut()
-}
-
-// dockerAvailable returns why the run cannot use containers.
-func (s *session) dockerAvailable(ctx context.Context) error {
-	if err := program.Available(); err != nil {
-		return fmt.Errorf("build the helpers for containers: %w", err)
-	}
-	return docker.Available(ctx)
 }
 
 // buildExperiment makes the server, and the harness's helpers that the backend needs.
@@ -150,7 +138,7 @@ func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	}
 	s.cfg.Build = suite.Binary{Build: b, File: b.Path}
 	s.cfg.NATSServer = s.cfg.Build
-	if err := s.buildHelpers(ctx, opts, s.list[0].PowerFS && s.cfg.Backend != inside.Name); err != nil {
+	if err := s.buildHelpers(ctx, opts, s.list[0].PowerFS && !s.backend().Simulated); err != nil {
 		return err
 	}
 	s.note("seed %d, %d nodes of %s, proofs in %s", s.cfg.Seed, len(s.list[0].Layout().Members()), b, s.opts.Out)

@@ -11,16 +11,14 @@ import (
 	"reflect"
 	"strings"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
@@ -101,7 +99,7 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 		p.Command += " --server " + o.SUT
 	}
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
-	if x.File, x.Files, err = p.Packed(); err != nil && (o.Backend == inside.Name || p.App == nil) {
+	if x.File, x.Files, err = p.Packed(); err != nil && (Simulated(o.Backend) || p.App == nil) {
 		return nil, err
 	}
 	proofs, err := runExperiment(ctx, &own, out, x)
@@ -134,15 +132,15 @@ func kindOf(server string) cluster.Kind {
 }
 
 // playable returns the steps of an experiment that a backend cannot play.
-func (x Experiment) playable(backend string) error {
+func (x Experiment) playable(name string) error {
 	if x.plan == nil {
 		return nil
 	}
-	return x.plan.Playable(backend, missingOn(backend), func(needs []cluster.Capability) string {
+	return x.plan.Playable(name, backend.Named(name).Missing(), func(needs []cluster.Capability) string {
 		var able []string
-		for _, other := range []string{docker.Name, inside.Name, process.Name} {
-			if missingOn(other).Missing(needs...) == "" && (other != inside.Name || x.File != nil) {
-				able = append(able, other)
+		for _, other := range backend.All() {
+			if other.Missing().Missing(needs...) == "" && (!other.Simulated || x.File != nil) {
+				able = append(able, other.Name)
 			}
 		}
 		if len(able) == 0 {

@@ -12,15 +12,13 @@ import (
 
 	"golang.org/x/mod/semver"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // Open builds membershipd and the nats-server that it embeds, and opens the backend. The caller
@@ -48,7 +46,7 @@ func open(ctx context.Context, o *Options, out io.Writer) (s *session, err error
 	if err := s.findSource(); err != nil {
 		return nil, err
 	}
-	if err := s.chooseBackend(ctx, process.Name); err != nil {
+	if err := s.chooseBackend(ctx, backend.Processes()); err != nil {
 		return nil, err
 	}
 	return s, s.build(ctx)
@@ -82,7 +80,7 @@ func (r *Releases) Run(ctx context.Context, build string, sc engine.Scenario, se
 		return p, fmt.Errorf("remove the earlier bundle: %w", err)
 	}
 	s.cfg.RunID, s.cfg.OutDir, s.cfg.Seed, s.cfg.Sync = newRunID(), out, seed, sync
-	if s.cfg.Backend == inside.Name {
+	if s.backend().Simulated {
 		defer r.simulator.Forget(seed)
 		job := s.job(sc)
 		job.FullHealth = true
@@ -95,9 +93,7 @@ func (r *Releases) Run(ctx context.Context, build string, sc engine.Scenario, se
 	set.PlainText, set.FullHealth = true, true
 	p, _, err = engine.Execute(ctx, sc, set)
 	err = errors.Join(err, set.Backend.Close())
-	if s.cfg.Backend == docker.Name {
-		s.sweepOwn(ctx)
-	}
+	s.sweepOwn(ctx)
 	return p, err
 }
 
@@ -126,7 +122,7 @@ func (r *Releases) prepare(ctx context.Context, build string) (*session, error) 
 		}
 		r.sessions[build] = s
 	}
-	if s.cfg.Backend == inside.Name {
+	if s.backend().Simulated {
 		if err := r.simulate(ctx, s); err != nil {
 			return nil, err
 		}

@@ -15,7 +15,6 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // fewProofs is the most proofs of which the table has every claim.
@@ -54,7 +53,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 // missing lists the capabilities that the backend lacks, for the index.
 func (s *session) missing() []string {
 	var out []string
-	for c, why := range missingOn(s.cfg.Backend) {
+	for c, why := range s.backend().Missing() {
 		out = append(out, fmt.Sprintf("%s: %s", c, why))
 	}
 	slices.Sort(out)
@@ -79,7 +78,7 @@ func (s *session) command() string {
 	if s.opts.Full {
 		c += " FULL=1"
 	}
-	if s.cfg.Backend == inside.Name {
+	if s.backend().Simulated {
 		c += " BACKEND=simulation"
 	}
 	return c

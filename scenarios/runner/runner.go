@@ -13,15 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // session is one prepared run.
@@ -100,9 +97,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 		return nil, err
 	}
 	runErr := s.suite(ctx)
-	if s.cfg.Backend == docker.Name {
-		s.sweepOwn(ctx)
-	}
+	s.sweepOwn(ctx)
 	return s.report(ctx, runErr, time.Since(s.began))
 }
 
@@ -148,13 +143,6 @@ func (s *session) check() error {
 	return s.checkRandomFaults()
 }
 
-func (o *Options) checkBackend() error {
-	if !slices.Contains([]string{"auto", docker.Name, inside.Name, process.Name}, o.Backend) {
-		return fmt.Errorf("--backend %q is none of auto, docker, simulation, process", o.Backend)
-	}
-	return nil
-}
-
 // newSeed draws a seed that is short enough to type.
 func newSeed() uint64 { return uint64(time.Now().UnixNano()) % 1_000_000 }
 
@@ -176,11 +164,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if s.lock, err = Lock(out); err != nil {
 		return err
 	}
-	otherwise := inside.Name
-	if program.Available() != nil {
-		otherwise = process.Name
-	}
-	if err := s.chooseBackend(ctx, otherwise); err != nil {
+	if err := s.chooseBackend(ctx, withoutContainers()); err != nil {
 		return err
 	}
 	s.note("seed %d, %s on %s, up to %d at once, proofs in %s", o.Seed, countScenarios(len(s.list)), o.SUT,

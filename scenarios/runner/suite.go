@@ -9,14 +9,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strconv"
-	"time"
 
 	"golang.org/x/sync/errgroup"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 const suitePackage = "./scenarios/suite"
@@ -25,7 +22,7 @@ const suitePackage = "./scenarios/suite"
 // here: the proofs say what failed.
 func (s *session) suite(ctx context.Context) error {
 	switch {
-	case s.cfg.Backend == inside.Name:
+	case s.backend().Simulated:
 		return s.simulate(ctx)
 	case s.cfg.Source == "": // there is nothing to compile the suite from
 		return s.execute(ctx)
@@ -91,22 +88,6 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 		return fmt.Errorf("the suite ended with %w; see %s", runErr, logPath)
 	}
 	return nil
-}
-
-// sweepOwn removes what this run may have left, whatever happened to the suite.
-func (s *session) sweepOwn(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Minute)
-	defer cancel()
-	rep, err := docker.Sweep(ctx, docker.SweepOptions{RunID: s.cfg.RunID})
-	if err != nil {
-		s.sweepErr = fmt.Errorf("not everything of this run could be removed (%w); run 'chaos sweep'", err)
-		s.note("%v", s.sweepErr)
-		return
-	}
-	if n := rep.Containers + rep.Networks + rep.Volumes; n > 0 {
-		s.note("removed what scenarios had left: %d containers, %d networks, %d volumes", rep.Containers,
-			rep.Networks, rep.Volumes)
-	}
 }
 
 // Parallel calls do for each item, at most limit at once, and joins the errors. Once ctx has

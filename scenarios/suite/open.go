@@ -5,12 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 
-	"github.com/unibus/unibus/docker"
-	"github.com/unibus/unibus/docker/hosts"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/process"
 )
 
 // Select finds the scenarios that the configuration names, in its order.
@@ -45,15 +43,12 @@ func (c Config) Open(ctx context.Context, log *slog.Logger) (engine.Settings, er
 	for name, b := range c.Builds {
 		set.Builds[name] = b.Resolve()
 	}
-	var err error
-	switch c.Backend {
-	case docker.Name:
-		set.Hosts = func(ctx context.Context) (cluster.Backend, error) { return hosts.New(ctx) }
-		set.Backend, err = docker.New(ctx, docker.Options{Pause: c.Pause, Agent: c.Agent, PowerFS: c.PowerFS})
-	case process.Name:
-		set.Backend = process.New(process.Options{PowerFS: c.PowerFS})
-	default:
-		err = fmt.Errorf("no backend is called %q", c.Backend)
+	b := backend.Named(c.Backend)
+	if b.Open == nil {
+		return set, fmt.Errorf("no backend is called %q", c.Backend)
 	}
+	var err error
+	set.Hosts = b.OpenHosts
+	set.Backend, err = b.Open(ctx, backend.Helpers{Agent: c.Agent, Pause: c.Pause, PowerFS: c.PowerFS})
 	return set, err
 }

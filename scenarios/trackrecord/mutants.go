@@ -13,13 +13,12 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 const cleanBuild = "(none)" // in the place of a bug's name: the build that has none
@@ -62,12 +61,10 @@ func Mutants(ctx context.Context, f *runner.Options, all []regress.SeededBug, ou
 	if m.opts.Source, err = program.Source(); err != nil {
 		return err
 	}
-	if f.Backend == "auto" {
-		if f.Backend = docker.Name; docker.Available(ctx) != nil {
-			f.Backend = inside.Name
-		}
+	if f.Backend == backend.Auto {
+		f.Backend, _ = runner.AutoBackend(ctx)
 	}
-	m.opts.GOOS = map[string]string{docker.Name: "linux", inside.Name: program.Simulated}[f.Backend]
+	m.opts.GOOS = backend.Named(f.Backend).GOOS
 	return runner.WithLock(f.Out, func() error {
 		err := runner.Parallel(ctx, f.Procs, append(cleanRuns(all), all...),
 			func(job regress.SeededBug) error { return m.one(ctx, job) })

@@ -14,7 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/regress"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
+	"github.com/unibus/unibus/scenarios/runner"
 )
 
 // The files of the track record.
@@ -29,7 +29,7 @@ const seededBuild = "membershipd with the bug"
 
 // bundleFolder keeps the bundle of a simulated run beside that of a real one.
 func bundleFolder(out, name, backend string) string {
-	if backend == inside.Name {
+	if runner.Simulated(backend) {
 		name += "-simulated"
 	}
 	return filepath.Join(out, name)
@@ -104,12 +104,12 @@ func (r trackRow) command() string {
 		c = fmt.Sprintf("chaos mutants --mutant %s --seed %d", r.Bug, r.Seed)
 	}
 	if r.simulated() {
-		c += " --backend " + inside.Name
+		c += " --backend " + r.Backend
 	}
 	return c
 }
 
-func (r trackRow) simulated() bool { return r.Backend == inside.Name }
+func (r trackRow) simulated() bool { return runner.Simulated(r.Backend) }
 
 // readTrack reads the table. A missing file is an empty table.
 func readTrack(dir string) (trackTable, error) {

@@ -17,7 +17,6 @@ import (
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // Marks enclose the faults and the time after them, in which clients recover.
@@ -66,8 +65,8 @@ func (p Plan) Scenario() engine.Scenario {
 
 func (p Plan) command(set engine.Settings) string {
 	c := fmt.Sprintf("%s --seed %d", p.Command, set.Seed)
-	if set.Env.Backend == inside.Name { // only there does the seed repeat the run, and not just the plan
-		c += " --backend " + inside.Name
+	if set.Env.Simulated() { // only there does the seed repeat the run, and not just the plan
+		c += " --backend " + set.Env.Backend
 	}
 	return c
 }
