@@ -117,6 +117,16 @@ func TestSteps(t *testing.T) {
 	}
 }
 
+func TestRandomStepsFollowTheOthers(t *testing.T) {
+	p := planOf(t, "faults: [{fault: kill, repeat: 3}]\nrandom: {for: 20s, faults: [kill]}")
+	for seed := range uint64(5) {
+		drawn := p.Drawn(&engine.Plan{Kind: cluster.NATSServer, Seed: seed})
+		if err := drawn.Check(); err != nil || len(drawn.Steps) <= len(p.Steps) || drawn.Random != nil {
+			t.Errorf("seed %d draws %d steps: %v", seed, len(drawn.Steps)-len(p.Steps), err)
+		}
+	}
+}
+
 func TestInlineSettings(t *testing.T) {
 	p := planOf(t, `
 cluster: {config: nats.conf, leafs: [{name: edge, domain: far}]}

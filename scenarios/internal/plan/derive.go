@@ -220,7 +220,11 @@ func (p Plan) Drawn(run *engine.Plan) Plan {
 	loads, _ := p.loads(run.Kind) // Check reports it
 	p.Topology, p.Steps = p.Layout(), p.aimed(p.targets(loads))
 	if p.Random != nil {
-		p.Steps = append(p.Steps, p.space(run.Kind, loads).Sequence(run.Seed, time.Duration(p.Random.For)).Steps()...)
+		drawn := p.space(run.Kind, loads).Sequence(run.Seed, time.Duration(p.Random.For))
+		for i := range drawn {
+			drawn[i].Number += len(p.Steps) // labels have the number, and no two may be equal
+		}
+		p.Steps = append(p.Steps, drawn.Steps()...)
 	}
 	p.Random = nil
 	return p
