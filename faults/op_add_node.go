@@ -9,6 +9,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
+// rejoinBound outlasts the five minutes for which a leader ignores a node that was removed.
+const rejoinBound = 7 * time.Minute
+
 type addNodeParams struct {
 	Wipe    bool     `json:"wipe" doc:"empty the data directory first, for a node that was removed before"`
 	Timeout Duration `json:"timeout" doc:"how long the node may take to join"`
@@ -18,7 +21,7 @@ func defineAddNode() Definition {
 	return defineAction(Definition{
 		Name: "add-node", Doc: "starts a new node, which joins its cluster",
 		Mechanism: "the backend starts a spare node; it must be ready, and the meta leader must call it current",
-	}, addNodeParams{Timeout: Duration(copyBound)}, func(p addNodeParams, c *console) (operation, error) {
+	}, addNodeParams{Timeout: Duration(rejoinBound)}, func(p addNodeParams, c *console) (operation, error) {
 		c.needs, c.requires.Nodes = []cluster.Capability{cluster.CapLifecycle, cluster.CapMembers}, c.Target.Nodes
 		if p.Wipe {
 			c.needs = append(c.needs, cluster.CapStorage)
