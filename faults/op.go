@@ -18,8 +18,8 @@ import (
 // idleBound is how long an action waits for something to do, such as a message to purge.
 const idleBound = 3 * time.Second
 
-// ErrRefused means that the server refused an operator action, or that the action had nothing to do.
-// That is a mistake in the plan, and says nothing about the cluster.
+// ErrRefused means that the server refused an operator action, or that the action had nothing to
+// do. That is a mistake in the plan, and says nothing about the cluster.
 var ErrRefused = errors.New("refused")
 
 // errNoEffect means that the cluster did not answer an action in time, or did not carry it out.

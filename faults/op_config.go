@@ -11,8 +11,8 @@ import (
 	"time"
 )
 
-// config is the configuration of a stream or consumer, as JSON of the JetStream API. It has no struct,
-// so that an edit keeps the settings of newer servers. Its numbers are json.Number.
+// config is the configuration of a stream or consumer, as JSON of the JetStream API. It has no
+// struct, so that an edit keeps the settings of newer servers. Its numbers are json.Number.
 type config map[string]any
 
 // serverMetadata begins the keys that servers from 2.11 on add to every configuration's metadata.
@@ -59,7 +59,8 @@ var (
 	consumerLimitsSchema = schema{aNumber: "max_ack_pending", aDuration: "inactive_threshold"}
 )
 
-// read checks the settings of a step, and returns them as the API wants them. null removes a setting.
+// read checks the settings of a step, and returns them as the API wants them. null removes a
+// setting.
 func (s schema) read(set map[string]any) (config, error) {
 	out := config{}
 	for _, key := range slices.Sorted(maps.Keys(set)) {

@@ -139,8 +139,8 @@ const (
 	codeNoStream   = 10059
 )
 
-// passingCodes mean that the cluster has no leader, that a group is offline, or that another change is
-// under way.
+// passingCodes mean that the cluster has no leader, that a group is offline, or that another change
+// is under way.
 var passingCodes = []int{10004, 10008, 10009, 10118, 10119, 10124, 10202, 10226}
 
 func (e *apiError) Error() string {
@@ -234,8 +234,8 @@ func (c *console) retry(ctx context.Context, try func() error) error {
 	}
 }
 
-// send makes a request until the cluster accepts it. A request without an answer may have taken effect,
-// so send probes before it repeats one.
+// send makes a request until the cluster accepts it. A request without an answer may have taken
+// effect, so send probes before it repeats one.
 func (c *console) send(ctx context.Context, r request, probe probeFunc) error {
 	again := false
 	seen := func() bool {

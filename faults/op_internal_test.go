@@ -90,7 +90,8 @@ func TestReloadSendsTheDifferenceOfFiles(t *testing.T) {
 	}
 }
 
-// scriptedStream is a connection to a server with one stream. update decides what becomes of the n-th edit.
+// scriptedStream is a connection to a server with one stream. update decides what becomes of the
+// n-th edit.
 type scriptedStream struct {
 	Conn
 	config  string

@@ -8,7 +8,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// lameDuckBound is nats-server's default lame_duck_duration, and the time for the shutdown after it.
+// lameDuckBound is nats-server's default lame_duck_duration, and the time for the shutdown after
+// it.
 const lameDuckBound = 2*time.Minute + exitBound
 
 type lameDuckParams struct {
@@ -42,7 +43,8 @@ func lameDuckSignal(c cluster.Cluster) syscall.Signal {
 	return syscall.SIGTERM
 }
 
-// Inject returns when the daemons have exited, or their time is up. The probe then sees one that hangs.
+// Inject returns when the daemons have exited, or their time is up. The probe then sees one that
+// hangs.
 func (f *lameDuck) Inject(ctx context.Context, c cluster.Cluster) error {
 	f.signal = lameDuckSignal(c)
 	return f.Fault.Inject(ctx, c)

@@ -82,8 +82,8 @@ func (c *console) needRelease(ctx context.Context, since string) error {
 	return nil
 }
 
-// meta returns the meta group as its leader sees it. If two nodes claim to lead, it believes the one
-// that more nodes follow.
+// meta returns the meta group as its leader sees it. If two nodes claim to lead, it believes the
+// one that more nodes follow.
 func (c *console) meta(ctx context.Context) (*raftGroup, error) {
 	nodes := c.domainNodes()
 	views, _ := collect(nodes, func(n cluster.Node) (raftGroup, error) { // a node may be down
@@ -109,7 +109,8 @@ func (c *console) meta(ctx context.Context) (*raftGroup, error) {
 	return best, nil
 }
 
-// member finds a node in the meta group. A leader knows a node that it never met by its peer ID only.
+// member finds a node in the meta group. A leader knows a node that it never met by its peer ID
+// only.
 func (g *raftGroup) member(id cluster.NodeID) (raftPeer, bool) {
 	for _, p := range g.Replicas {
 		if p.Name == id || p.ID == store.PeerID(string(id)) {

@@ -112,8 +112,8 @@ func (r *removeServer) perform(ctx context.Context) error {
 	return nil
 }
 
-// askToLeave does what 'membershipd node remove' does. It waits until the other nodes are ready, and
-// repeats its request while they copy the streams and the node stops.
+// askToLeave does what 'membershipd node remove' does. It waits until the other nodes are ready,
+// and repeats its request while they copy the streams and the node stops.
 func (r *removeServer) askToLeave(ctx context.Context, n cluster.Node) error {
 	for _, other := range r.domainNodes() {
 		if s, err := other.State(ctx); err != nil || !s.Running || other.ID() == n.ID() {

@@ -62,7 +62,8 @@ func (p *purge) prepare(ctx context.Context) error {
 	})
 }
 
-// oldest returns the sequence of the first message of the subject, or the next one if there is none.
+// oldest returns the sequence of the first message of the subject, or the next one if there is
+// none.
 func (p *purge) oldest(ctx context.Context) (uint64, info, error) {
 	now, err := p.info(ctx)
 	if err != nil || p.Subject == "" {

@@ -67,7 +67,8 @@ func (p *pushAccount) login() Login {
 	return Login{System: p.credentials == "", Credentials: p.credentials}
 }
 
-// inMemory reports whether the resolver is MEMORY, which takes updates only of accounts that are in use.
+// inMemory reports whether the resolver is MEMORY, which takes updates only of accounts that are in
+// use.
 func (p *pushAccount) inMemory() bool {
 	resolver, _ := p.cluster.Spec().Config.Settings["resolver"].(string)
 	return strings.HasPrefix(strings.ToUpper(resolver), "MEM")

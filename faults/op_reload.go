@@ -22,7 +22,8 @@ type reloadParams struct {
 
 func defineReload() Definition {
 	return defineAction(Definition{
-		Name: "reload", Traits: wholeCluster, Doc: "changes the configuration of nats-server, and makes it read the file again",
+		Name: "reload", Traits: wholeCluster,
+		Doc:       "changes the configuration of nats-server, and makes it read the file again",
 		Mechanism: "the backend rewrites the file and sends SIGHUP; /varz must show a new config_load_time",
 	}, reloadParams{}, func(p reloadParams, c *console) (operation, error) {
 		if p.Set != nil && p.Config != nil {

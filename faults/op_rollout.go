@@ -80,8 +80,8 @@ func (r *rollout) perform(ctx context.Context) error {
 	return r.await(ctx, effectBound, r.probe)
 }
 
-// replacePod leaves out the SIGTERM that follows the chart's preStop hook: nats-server ignores it in lame
-// duck mode.
+// replacePod leaves out the SIGTERM that follows the chart's preStop hook: nats-server ignores it
+// in lame duck mode.
 func (r *rollout) replacePod(ctx context.Context, n cluster.Node) error {
 	if err := r.stop(ctx, n, lameDuckSignal(r.cluster), time.Duration(r.Grace)); err != nil {
 		return err

@@ -53,7 +53,8 @@ func (u *upgrade) perform(ctx context.Context) error {
 	return u.await(ctx, effectBound, u.probe)
 }
 
-// restarts is what upgrade and rollout share: every victim gets a new process, perhaps of another build.
+// restarts is what upgrade and rollout share: every victim gets a new process, perhaps of another
+// build.
 type restarts struct {
 	*console
 	to string // a key of Spec.Builds; "" keeps the build

@@ -37,8 +37,8 @@ type Change struct {
 	To   int64 `json:"to"`
 	Seen bool  `json:"seen"`
 
-	// Before and After are configurations, as JSON of the JetStream API. Each is "" where the stream or
-	// consumer does not exist, and for a purge.
+	// Before and After are configurations, as JSON of the JetStream API. Each is "" where the stream
+	// or consumer does not exist, and for a purge.
 	Before string `json:"before,omitempty"`
 	After  string `json:"after,omitempty"`
 
@@ -46,8 +46,8 @@ type Change struct {
 	// those up to SureSeq. The two ends differ because clients publish meanwhile.
 	//
 	// For a deleted stream, FirstSeq and LastSeq are what it had just before From. A restored one has
-	// the messages of its backup from FirstSeq to SureSeq, and perhaps up to LastSeq. Later sequences are
-	// given to new messages.
+	// the messages of its backup from FirstSeq to SureSeq, and perhaps up to LastSeq. Later sequences
+	// are given to new messages.
 	Subject  string `json:"subject,omitempty"` // may have wildcards; "" for all
 	FirstSeq uint64 `json:"first_seq,omitempty"`
 	LastSeq  uint64 `json:"last_seq,omitempty"`
@@ -64,7 +64,8 @@ func (c Change) Removes(seq uint64, of string) bool {
 		(c.Subject == "" || of == "" || subject.Matches(c.Subject, of))
 }
 
-// Event is the change in a record. Its Data has the change as one text, which keeps large numbers exact.
+// Event is the change in a record. Its Data has the change as one text, which keeps large numbers
+// exact.
 func (c Change) Event() Event {
 	text, _ := json.Marshal(c) // strings and numbers always encode
 	name := strings.TrimSuffix(c.Stream+"/"+c.Consumer, "/")

@@ -25,9 +25,10 @@ const (
 // operations of the history: the actions record what they change.
 func (e *Env) Operator() *faults.Operator {
 	var calls atomic.Int64
-	return &faults.Operator{Recorder: e.Recorder, Connect: func(ctx context.Context, as faults.Login) (faults.Conn, error) {
+	connect := func(ctx context.Context, as faults.Login) (faults.Conn, error) {
 		return e.connectAdmin(ctx, as, int(calls.Add(1)))
-	}}
+	}
+	return &faults.Operator{Recorder: e.Recorder, Connect: connect}
 }
 
 func (e *Env) connectAdmin(ctx context.Context, as faults.Login, first int) (faults.Conn, error) {

@@ -60,7 +60,8 @@ func TestOperatorActions(t *testing.T) {
 			t.Fatalf("the no-op of %s %s gives %v", step.verb, step.args, err)
 		}
 		err = perform(func(f faults.Fault) faults.Fault { return f })
-		refused := errors.Is(err, faults.ErrRefused) && !faults.IsProbeError(err) && strings.Contains(err.Error(), step.refused)
+		refused := errors.Is(err, faults.ErrRefused) && !faults.IsProbeError(err) &&
+			strings.Contains(err.Error(), step.refused)
 		if step.refused == "" && err != nil || step.refused != "" && !refused {
 			t.Fatalf("%s %s gives %v, want %q", step.verb, step.args, err, step.refused)
 		}
@@ -82,7 +83,8 @@ func TestOperatorActions(t *testing.T) {
 func fillOrders(ctx context.Context, t *testing.T, b *testbed) {
 	t.Helper()
 	err := b.env.With(ctx, "filler", func(c *workload.Client) error {
-		_, err := c.JS.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Description: "stays", Subjects: []string{"o.*"}})
+		_, err := c.JS.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Description: "stays",
+			Subjects: []string{"o.*"}})
 		for i := 0; i < 10 && err == nil; i++ {
 			_, err = c.JS.Publish(ctx, []string{"o.a", "o.b"}[i%2], nil)
 		}
