@@ -12,6 +12,10 @@ import (
 // overtake each other.
 const inTransit = int64(3 * time.Second)
 
+// stalled is how long a consumer with a backlog must deliver nothing to count as stuck. Clients wait
+// longer than that.
+const stalled = int64(20 * time.Second)
+
 // consumerModel is one consumer of a [streamModel].
 type consumerModel struct {
 	stream  *streamModel
@@ -194,7 +198,7 @@ func (c *consumerModel) unfinished() string {
 	case c.state == nil:
 	case c.state.Paused:
 		return "it was paused at the end"
-	case c.state.Pending > 0 && n > 0 && c.end-c.deliveries[n-1].At < inTransit:
+	case c.state.Pending > 0 && n > 0 && c.end-c.deliveries[n-1].At < stalled:
 		return "it was still delivering when the time was up"
 	case c.state.AckPending > 0 && len(trouble) > 0 && trouble[len(trouble)-1].To < forever &&
 		later(trouble[len(trouble)-1].To, wait) > c.end:

@@ -95,7 +95,7 @@ func (s *streamModel) room(c *streamConfig) uint64 {
 	if len(s.links) > 0 || c.Transform != nil {
 		size += sourceBytes
 	}
-	if s.Shared { // other clients' messages may be larger
+	if s.mayHold(history.Foreign) { // other clients' messages may be larger
 		size = max(size, 1<<20)
 	}
 	fit := max(uint64(c.MaxBytes)/uint64(size), 1)
