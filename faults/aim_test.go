@@ -88,6 +88,7 @@ func TestStepsThatCannotBePlayed(t *testing.T) {
 		{one, "dns-failure", "", "", "no names"},
 		{one, "torn-write", "", "", "no Raft logs"},
 		{one, "wrong-disk", "", "", "no other node"},
+		{wide(), "damage", "till", "", "n7 has none"},
 		{three, "partition", "all", "", "no link"},
 		{three, "cut-gateways", "n1", "", "no gateway link"},
 		{wide(), "cut-leafs", "", "", "n4 has no leaf link"},

@@ -19,6 +19,9 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 		return fmt.Errorf("%s needs %d nodes, and its target is %d: use 'all', or names such as 'n1 n2'", d.Name,
 			d.MinVictims, n)
 	}
+	if err := d.checkStore(target, top); err != nil {
+		return err
+	}
 	call := Call{Target: target, Args: args}
 	f, err := d.Make(call)
 	if err != nil {
@@ -33,6 +36,19 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 		return nil
 	}
 	return d.Fits(call, top)
+}
+
+// checkStore refuses a fault of the disk on a leaf that stores nothing.
+func (d Definition) checkStore(target Target, top cluster.Topology) error {
+	if d.Group != "disk" || d.Name == "power-failure" { // any host can lose its power
+		return nil
+	}
+	for _, id := range target.candidates(top) {
+		if site, _ := top.SiteOf(id); !site.HasJetStream() {
+			return fmt.Errorf("%s needs a store, and %s has none: it is a leaf without a domain", d.Name, id)
+		}
+	}
+	return nil
 }
 
 // fitting is a fault that not every topology can take, depending on its parameters.
