@@ -98,11 +98,11 @@ func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 	return all[len(m.run.Steps):]
 }
 
-// disturbs reports whether the harness ends and starts a daemon for a, while b keeps the same one down.
-// Neither the harness nor the injector knows what the other does.
+// disturbs reports whether b gets in the way of a step of the harness on the same node. The harness takes
+// no fault that is in force already, and does not know when the injector keeps a daemon down.
 func disturbs(a, b engine.StepSpec) bool {
 	ends := func(step engine.StepSpec) bool { d, _ := faults.Lookup(step.Verb); return d.Has(faults.EndsProcess) }
-	return !isDirect(a) && ends(a) && (ends(b) || b.Verb == "pause") && planner.Overlap(a, b) &&
+	return !isDirect(a) && (a.Verb == b.Verb || ends(a) && (ends(b) || b.Verb == "pause")) && planner.Overlap(a, b) &&
 		slices.ContainsFunc(a.Target.Nodes, func(id cluster.NodeID) bool { return slices.Contains(b.Target.Nodes, id) })
 }
 

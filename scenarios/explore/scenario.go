@@ -94,7 +94,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		cs, replicas := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}, []string{}
 		for _, p := range parts {
-			cs = slices.Concat(cs, p.loads.Claims(r), p.recovers(r))
+			cs = slices.Concat(cs, p.claims(r), p.recovers(r))
 			for _, l := range p.loads {
 				replicas = append(replicas, l.Replicas...)
 			}

@@ -3,6 +3,7 @@ package explore
 import (
 	"context"
 	"errors"
+	"fmt"
 	"slices"
 	"strings"
 
@@ -11,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -95,6 +97,24 @@ func (p part) measured(s engine.Step) engine.Step {
 		}
 		r.Measure(p.name+": "+s.Name, why, map[string]any{check.FigureFailed: err != nil})
 		return nil
+	})
+}
+
+// claims are those of the workloads, without two that only an experiment adapts to operator actions.
+func (p part) claims(r *engine.Run) []reports.Claim {
+	var changes []history.Change
+	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
+	return slices.DeleteFunc(p.loads.Claims(r), func(claim reports.Claim) bool {
+		i := slices.IndexFunc(changes, func(c history.Change) bool {
+			own := c.Consumer == "" && slices.ContainsFunc(p.loads, func(l load.Load) bool { return l.Stream() == c.Stream })
+			configured := c.Kind == history.ChangeEdited || c.Kind == history.ChangeMoved
+			return own && (claim.Spec.Checker == check.StreamAccounting{}.Name() && !configured ||
+				claim.ID == traffic.Kept(c.Stream, true).ID)
+		})
+		if i >= 0 {
+			r.NotExamined(fmt.Sprintf("The claim %s: a step %s %s.", claim.ID, changes[i].Kind, changes[i].Stream))
+		}
+		return i >= 0
 	})
 }
 
