@@ -27,7 +27,8 @@ func (t Target) Check() error {
 }
 
 // usedKeys are those of an experiment that an exploration follows. All others are named.
-var usedKeys = []string{"cluster", "streams", "consumers", "load", "checks", "checks.lost_messages"}
+var usedKeys = []string{"cluster", "streams", "consumers", "load", "checks", "checks.lost_messages",
+	"checks.copies_complete"}
 
 // instead says what takes the place of a key.
 var instead = map[string]string{
@@ -37,6 +38,7 @@ var instead = map[string]string{
 	"faults":                   "exploration draws its own, see --faults",
 	"random":                   "exploration draws its own faults, see --faults and --faults-for",
 	"checks.longest_write_gap": "writes must only succeed again after the faults",
+	"checks.failed_publishes":  "publishes may fail while faults hit a majority",
 	"checks.recovery":          "the cluster has a minute to converge",
 }
 
