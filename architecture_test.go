@@ -152,9 +152,12 @@ func allowed(folder, dep string) bool {
 // written outside this module, without touching them.
 var floors = []string{
 	"scenarios/trackrecord",
+	"scenarios/bench",
 	"scenarios/bisect",
 	"scenarios/runner",
 	"scenarios/suite",
+	"scenarios/explore",
+	"scenarios/simulated",
 	"scenarios/regress",
 	"scenarios/experiment",
 	"scenarios",
@@ -167,9 +170,15 @@ var floors = []string{
 	"scenarios/acl",
 	"scenarios/operator",
 	"scenarios/features",
-	"scenarios/traffic",
+	"scenarios/natstest",
+	"scenarios/export",
 	"scenarios/engine/enginetest",
 	"scenarios/coverage",
+	"scenarios/internal/plan",
+	"scenarios/internal/planner",
+	"scenarios/internal/promise",
+	"scenarios/internal/load",
+	"scenarios/traffic",
 	"scenarios/engine",
 	"scenarios/workload/access",
 	"scenarios/workload/flood",
@@ -177,16 +186,31 @@ var floors = []string{
 	"scenarios/workload/wire",
 	"scenarios/workload",
 	"scenarios/workload/pace",
+	"scenarios/room",
+	"scenarios/admission",
+	"scenarios/internal/backend",
+	"scenarios/internal/exits",
+	"scenarios/internal/subject",
+	"scenarios/internal/verb",
 }
 
 func TestScenariosImportDownwards(t *testing.T) {
+	unseen := slices.Clone(floors)
 	for _, p := range list(t, "./scenarios/...") {
-		at := slices.Index(floors, strings.TrimPrefix(p.ImportPath, module))
+		rel := strings.TrimPrefix(p.ImportPath, module)
+		unseen = slices.DeleteFunc(unseen, func(floor string) bool { return floor == rel })
+		at := slices.Index(floors, rel)
+		if at < 0 {
+			t.Errorf("%s has no floor: put it above the packages that it imports", rel)
+		}
 		for _, imp := range p.Imports {
-			if to := slices.Index(floors, strings.TrimPrefix(imp, module)); at >= 0 && to >= 0 && to < at {
-				t.Errorf("%s imports %s, which stands above it", floors[at], floors[to])
+			if to := slices.Index(floors, strings.TrimPrefix(imp, module)); to >= 0 && to < at {
+				t.Errorf("%s imports %s, which stands above it", rel, floors[to])
 			}
 		}
+	}
+	if len(unseen) > 0 {
+		t.Errorf("the floors %q have no package", unseen)
 	}
 }
 

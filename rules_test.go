@@ -1,0 +1,107 @@
+package unibus_test
+
+import (
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// harness lists the folders whose code must work for every topology and for both programs.
+var harness = []string{"cmd/chaos", "docker", "faults", "scenarios", "sut/cluster"}
+
+// exception allows a file to break a rule so many times. Lists of exceptions may only shrink.
+type exception struct {
+	times int
+	why   string
+}
+
+// holdRule counts the nodes that break a rule in each file of the harness. A new one fails, and so
+// does an exception that is not needed any more.
+func holdRule(t *testing.T, rule string, breaks func(ast.Node) bool, exceptions map[string]exception) {
+	t.Helper()
+	found := map[string]int{}
+	for _, folder := range harness {
+		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
+			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
+				return err
+			}
+			file, err := parser.ParseFile(token.NewFileSet(), path, nil, parser.SkipObjectResolution)
+			if err != nil {
+				return err
+			}
+			for n := range ast.Preorder(file) {
+				if breaks(n) {
+					found[filepath.ToSlash(path)]++
+				}
+			}
+			return nil
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	for path, n := range found {
+		if allowed := exceptions[path].times; n > allowed {
+			t.Errorf("%s breaks a rule %d times, and %d are allowed: %s", path, n, allowed, rule)
+		}
+	}
+	for path, e := range exceptions {
+		if found[path] < e.times {
+			t.Errorf("%s needs %d of its %d exceptions (%s): shrink the list", path, found[path], e.times, e.why)
+		}
+	}
+}
+
+// called reports whether a node is one of the names, alone or after that of a package.
+func called(n ast.Node, pkg string, names ...string) bool {
+	if s, ok := n.(*ast.SelectorExpr); ok {
+		return called(s.X, "", pkg) && called(s.Sel, "", names...)
+	}
+	id, ok := n.(*ast.Ident)
+	return ok && slices.Contains(names, id.Name)
+}
+
+func TestNodesComeFromTheTopology(t *testing.T) {
+	holdRule(t, "AllNodes and Others assume three nodes; use Plan.Nodes and Plan.Others", func(n ast.Node) bool {
+		call, ok := n.(*ast.CallExpr)
+		return ok && called(call.Fun, "engine", "AllNodes", "Others")
+	}, nil)
+}
+
+// isKind reports whether an expression is the kind of a program, or its name.
+func isKind(x ast.Expr) bool {
+	if call, ok := x.(*ast.CallExpr); ok && called(call.Fun, "", "string") {
+		x = call.Args[0]
+	}
+	return called(x, "cluster", "Membershipd", "NATSServer")
+}
+
+func TestKindsAreNotCompared(t *testing.T) {
+	holdRule(t, "ask cluster.Server for what differs between the programs", func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.BinaryExpr:
+			return (n.Op == token.EQL || n.Op == token.NEQ) && (isKind(n.X) || isKind(n.Y))
+		case *ast.CaseClause:
+			return slices.ContainsFunc(n.List, isKind)
+		}
+		return false
+	}, map[string]exception{
+		"sut/cluster/server.go":              {1, "it describes the programs"},
+		"sut/cluster/cluster.go":             {1, "it prints the name of a build"},
+		"sut/cluster/program/program.go":     {8, "it builds the programs"},
+		"sut/cluster/launch/render.go":       {5, "it writes their command lines"},
+		"sut/cluster/launch/nats.go":         {1, "old releases of nats-server lack a setting"},
+		"scenarios/experiment/config.go":     {1, "only nats-server takes a configuration file"},
+		"scenarios/runner/file.go":           {1, "only the daemon has seeded bugs"},
+		"scenarios/runner/runner.go":         {1, "only the daemon is built from source"},
+		"scenarios/runner/report.go":         {2, "a command leaves out the default of --sut"},
+		"scenarios/select.go":                {2, "negative controls go with runs about the daemon"},
+		"scenarios/trackrecord/published.go": {1, "only a clone can build the daemon"},
+		"cmd/chaos/compat.go":                {2, "a former flag named the daemon's file"},
+	})
+}
