@@ -29,7 +29,7 @@ func (Subjects) Name() string { return "subjects" }
 
 func (c Subjects) judge(h *history.History) (judgement, error) {
 	s := newModel(h).streams[c.Target]
-	if s == nil || s.last.Status == history.StreamSilence {
+	if s == nil || s.last.event == s.first.event || s.last.Status == history.StreamSilence {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
 	deaf := newViolation(CodeDeafSubject, promiseSubjects, "subjects of %s took no publish for more than %v without a fault",

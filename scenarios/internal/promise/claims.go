@@ -150,16 +150,16 @@ func (c *claims) ofStream(s *stream) {
 	c.made = append(c.made, kept)
 }
 
-// ofReplicas compares files, and for streams in memory what the nodes say.
+// ofReplicas compares files where they are current, and otherwise what the nodes say.
 func (c *claims) ofReplicas() {
-	var files, memory []string
+	var files, reported []string
 	for _, s := range c.all {
 		switch d := c.described(s); {
 		case d.gone:
 		case c.stillChanges(s, d):
 			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
-		case d.Storage == "memory":
-			memory = append(memory, d.group)
+		case d.Storage == "memory" || d.filesMayLag(c.h.End()):
+			reported = append(reported, d.group)
 		default:
 			files = append(files, d.group)
 		}
@@ -169,9 +169,10 @@ func (c *claims) ofReplicas() {
 			"checksum verified.", check.ReplicaAgreement{Targets: files, Source: history.SourceBlocks, Configured: true,
 			AllowDeleted: true}))
 	}
-	if len(memory) > 0 {
-		c.made = append(c.made, engine.Claim("replicas-agree", "All replicas in memory have the same sequences and bytes.",
-			check.ReplicaAgreement{Targets: memory, Source: history.SourceJsz, Configured: true, AllowDeleted: true}))
+	if len(reported) > 0 {
+		c.made = append(c.made, engine.Claim("replicas-agree", "The nodes report the same sequences and bytes for "+
+			"streams that are in memory, or that remove messages by age or ack.",
+			check.ReplicaAgreement{Targets: reported, Source: history.SourceJsz, Configured: true, AllowDeleted: true}))
 	}
 }
 

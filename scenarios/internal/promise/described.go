@@ -10,7 +10,7 @@ import (
 )
 
 // readingTime is more than the time that it takes to read the replicas of all nodes.
-const readingTime = int64(5 * time.Second)
+const readingTime = int64(2 * time.Second)
 
 // description is the part of a stream's last configuration that decides which claims are made.
 type description struct {
@@ -45,11 +45,19 @@ func (c *claims) described(s *stream) (d description) {
 
 // removes reports whether the stream removes messages by itself.
 func (d description) removes() bool {
-	return d.Retention != "" && d.Retention != "limits" || max(d.Msgs, d.Bytes, d.PerSubject, d.Age) > 0 || d.TTL
+	return d.consumes() || max(d.Msgs, d.Bytes, d.PerSubject, d.Age) > 0 || d.TTL
 }
 
-// stillChanges reports whether messages expired at the end of the run. Nodes are read one after the
-// other. The reader of their files allows for max_age, but not for TTLs.
+// filesMayLag reports whether the stream removes messages without a publish, in a run of that length.
+// If a removal is a node's first write after its start, the node buffers that block until its next
+// sync, and relies on the Raft log (filestore.go, enableForWriting).
+func (d description) filesMayLag(run int64) bool {
+	return d.consumes() || d.TTL || d.Age > 0 && d.Age < run
+}
+
+func (d description) consumes() bool { return d.Retention != "" && d.Retention != "limits" }
+
+// stillChanges reports whether messages expired while the nodes were asked, one after the other.
 func (c *claims) stillChanges(s *stream, d description) bool {
 	var read history.Replica
 	for _, r := range c.h.Replicas {
@@ -58,11 +66,8 @@ func (c *claims) stillChanges(s *stream, d description) bool {
 		}
 	}
 	return read.At > 0 && slices.ContainsFunc(c.h.Ops, func(op history.Op) bool {
-		life := op.TTL
-		if d.Storage == "memory" && life == 0 {
-			life = d.Age
-		}
-		return life > 0 && (op.Target == s.Target && op.Seq >= read.First || len(s.origins) > 0) &&
-			op.Invoke+life > read.At-int64(time.Second) && op.Invoke+life < read.At+readingTime
+		life := cmp.Or(op.TTL, d.Age)
+		return life > 0 && (op.Target == s.Target && op.Kind == history.Publish || len(s.origins) > 0) &&
+			op.Invoke+life > read.At-readingTime && op.Invoke+life < read.At+readingTime
 	})
 }
