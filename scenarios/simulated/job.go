@@ -2,7 +2,7 @@
 // but it runs on a simulated machine itself, beside the cluster and in the same virtual time.
 //
 //	this process:  Runner ── world ──┬── one machine for each node, spare ones too
-//	                  │              └── one for package harness (engine, workloads, probes, recorder)
+//	                  │              └── one for package harness (engine, clients, probes)
 //	                  └── seals and judges the bundle that the harness has recorded
 package simulated
 

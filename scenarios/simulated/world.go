@@ -23,8 +23,8 @@ func (r *Runner) World(job Job) (*simulation.World, *simulation.Machine, error) 
 	return r.world(job, 0)
 }
 
-// worldWithWorkstation is World with one more machine, for the commands of an administrator. It shares
-// /tmp with the harness.
+// worldWithWorkstation is World with one more machine, for the commands of an administrator. It
+// shares /tmp with the harness.
 func (r *Runner) worldWithWorkstation(job Job) (*simulation.World, *simulation.Machine, error) {
 	w, harness, err := r.world(job, 1)
 	if err != nil {

@@ -52,8 +52,8 @@ func (w *World) silent(addr uint64) bool {
 }
 
 // query asks the world's name server, which knows the machines and nothing else. The error is
-// errNoEntry for an unknown name, and errAgain if a network fault drops the query. A machine knows its
-// own name without a query, as from /etc/hosts.
+// errNoEntry for an unknown name, and errAgain if a network fault drops the query. A machine
+// knows its own name without a query, as from /etc/hosts.
 func (m *Machine) query(name string, timeout time.Duration) (ip uint64, took time.Duration, _ errno) {
 	name = strings.TrimSuffix(name, ".")
 	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return strings.EqualFold(o.Name, name) })
