@@ -73,6 +73,19 @@ func TestNodesComeFromTheTopology(t *testing.T) {
 	}, nil)
 }
 
+// compares returns whether a node is a comparison with, or a case for, an expression that matches.
+func compares(matches func(ast.Expr) bool) func(ast.Node) bool {
+	return func(n ast.Node) bool {
+		switch n := n.(type) {
+		case *ast.BinaryExpr:
+			return (n.Op == token.EQL || n.Op == token.NEQ) && (matches(n.X) || matches(n.Y))
+		case *ast.CaseClause:
+			return slices.ContainsFunc(n.List, matches)
+		}
+		return false
+	}
+}
+
 // isKind reports whether an expression is the kind of a program, or its name.
 func isKind(x ast.Expr) bool {
 	if call, ok := x.(*ast.CallExpr); ok && called(call.Fun, "", "string") {
@@ -82,15 +95,7 @@ func isKind(x ast.Expr) bool {
 }
 
 func TestKindsAreNotCompared(t *testing.T) {
-	holdRule(t, "ask cluster.Server for what differs between the programs", func(n ast.Node) bool {
-		switch n := n.(type) {
-		case *ast.BinaryExpr:
-			return (n.Op == token.EQL || n.Op == token.NEQ) && (isKind(n.X) || isKind(n.Y))
-		case *ast.CaseClause:
-			return slices.ContainsFunc(n.List, isKind)
-		}
-		return false
-	}, map[string]exception{
+	holdRule(t, "ask cluster.Server for what differs between the programs", compares(isKind), map[string]exception{
 		"sut/cluster/server.go":              {1, "it describes the programs"},
 		"sut/cluster/cluster.go":             {1, "it prints the name of a build"},
 		"sut/cluster/program/program.go":     {8, "it builds the programs"},
@@ -104,4 +109,19 @@ func TestKindsAreNotCompared(t *testing.T) {
 		"scenarios/trackrecord/published.go": {1, "only a clone can build the daemon"},
 		"cmd/chaos/compat.go":                {2, "a former flag named the daemon's file"},
 	})
+}
+
+func isBackendName(x ast.Expr) bool {
+	switch x := x.(type) {
+	case *ast.BasicLit:
+		return slices.Contains([]string{`"docker"`, `"process"`, `"simulation"`}, x.Value)
+	case *ast.SelectorExpr:
+		return x.Sel.Name == "Name" && called(x.X, "", "docker", "process", "inside")
+	}
+	return false
+}
+
+func TestBackendNamesAreNotCompared(t *testing.T) {
+	holdRule(t, "ask the entry in scenarios/internal/backend what it can do", compares(isBackendName),
+		map[string]exception{"scenarios/explore/draw.go": {1, `"process" is a group of faults too`}})
 }
