@@ -76,8 +76,8 @@ func TestKindsKeepTheirMeaning(t *testing.T) {
 }
 
 func TestEditedFaultsReplaceTheirSteps(t *testing.T) {
-	run := Run{Steps: append(steps3(Fault{Kind: Kill, Node: 1}), engine.StepSpec{Verb: "step-down", At: new(faults.Duration)})}
-	run = run.withFaults(three)
+	stepDown := engine.StepSpec{Verb: "step-down", At: new(faults.Duration)}
+	run := Run{Steps: append(steps3(Fault{Kind: Kill, Node: 1}), stepDown)}.withFaults(three)
 	run.Faults[0].Kind = Partition
 	got := strings.Join(must(run.withSteps(three))(t).Lines(), ";")
 	if want := "  0.000s  step-down on meta;  0.000s  isolate on n1"; got != want {

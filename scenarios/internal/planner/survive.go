@@ -68,7 +68,8 @@ func (s Space) keepsTime(before []engine.StepSpec, next engine.StepSpec) bool {
 		return false
 	}
 	return !slices.ContainsFunc(before, func(o engine.StepSpec) bool {
-		return elsewhere(o, next) && (has(o, faults.MovesClock) && has(next, faults.MovesClock) || expires(o) || expires(next))
+		twoClocks := has(o, faults.MovesClock) && has(next, faults.MovesClock)
+		return elsewhere(o, next) && (twoClocks || expires(o) || expires(next))
 	})
 }
 
