@@ -59,7 +59,8 @@ func (s *streamModel) lacks(e *entry) bool {
 func (s *streamModel) judgeMissing(origins string, copied int) (skipped, behind *violation) {
 	skipped = newViolation(CodeSkipped, promiseCopy, "messages of %s are missing from its copy %s, which has later ones",
 		origins, s.target)
-	behind = newViolation(CodeBehind, promiseCopy, "messages of %s never arrived in its copy %s, which stopped before them",
+	behind = newViolation(CodeBehind, promiseCopy,
+		"messages of %s never arrived in its copy %s, which stopped before them",
 		origins, s.target)
 	highest := map[*link]int{}
 	for _, e := range s.entries {
@@ -136,8 +137,8 @@ func (c CatchUp) corruptions() []Corruption {
 	}
 }
 
-// corrupt gives f what was read back, the index of the last item, and that of a message which the copy
-// must have and which is not the last of its link.
+// corrupt gives f what was read back, the index of the last item, and that of a message which the
+// copy must have and which is not the last of its link.
 func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Item) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := modelOf(h, c.Target)
@@ -163,7 +164,8 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 	}
 }
 
-// provablyCopied reports whether the model would demand an entry and its subject, had no client seen it.
+// provablyCopied reports whether the model would demand an entry and its subject, had no client
+// seen it.
 func (s *streamModel) provablyCopied(e *entry) bool {
 	subject, copied := e.link.copies(e.origin.subject)
 	limited := func(c *streamConfig) bool {

@@ -89,7 +89,7 @@ type transform struct {
 func (t transform) apply(from string) (to string, ok bool) {
 	src := cmp.Or(t.Src, ">")
 	switch {
-	case !subject.Matches(src, from):
+	case !history.Matches(src, from):
 		return "", false
 	case t.Dest == "":
 		return from, true
@@ -124,7 +124,7 @@ func (s *source) copies(from string) (to string, ok choice) {
 	case from == "":
 		return "", maybe
 	}
-	if s.Filter != "" && subject.Matches(s.Filter, from) {
+	if s.Filter != "" && history.Matches(s.Filter, from) {
 		return from, yes
 	}
 	for _, t := range s.Transforms {
@@ -163,7 +163,7 @@ func (c *consumerConfig) selects(s string) choice {
 		return yes
 	case s == "":
 		return maybe
-	case slices.ContainsFunc(filters, func(f string) bool { return subject.Matches(f, s) }):
+	case slices.ContainsFunc(filters, func(f string) bool { return history.Matches(f, s) }):
 		return yes
 	}
 	return no

@@ -20,8 +20,9 @@ const promiseFilter = "NATS (JetStream documentation, consumers): a consumer del
 	"filters, as they are stored, and no others. With headers_only it leaves their payloads out."
 
 // ConsumerDelivery judges a durable consumer by its own configuration, and by what operator actions
-// made of it. Every message of its filters must arrive, unless the stream may have removed it first.
-// During a fault that holds only for a consumer that delivers again what was not acknowledged.
+// made of it. Every message of its filters must arrive, unless the stream may have removed it
+// first. During a fault that holds only for a consumer that delivers again what was not
+// acknowledged.
 type ConsumerDelivery struct {
 	Target   string `json:"target"` // the stream
 	Consumer string `json:"consumer"`
@@ -70,7 +71,8 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		figures: []Figure{count("messages", len(m.byEntry)), count("deliveries", len(m.deliveries)),
 			count("excused", excused)},
 		broken: append([]*violation{m.existence(name), missing}, m.judgeDeliveries(name)...),
-		pass:   fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name, len(m.byEntry)),
+		pass: fmt.Sprintf("%s delivered %d messages: all that it owed, and none outside its filters.", name,
+			len(m.byEntry)),
 	}
 	if excused > 0 {
 		j.pass += fmt.Sprintf(" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.",
@@ -111,7 +113,8 @@ func (c *consumerModel) judgeDeliveries(name string) []*violation {
 	outside := newViolation(CodeOutsideFilter, promiseFilter, "deliveries of %s were outside its filters", name)
 	differs := newViolation(CodeDelivDiffers, promiseFilter, "deliveries of %s differ from what was published", name)
 	often := newViolation(CodeTooOften, promiseLimit, "deliveries of %s were more than its max_deliver", name)
-	again := newViolation(CodeRedelivered, promiseConsumer, "messages were delivered by %s after their confirmed ack", name)
+	again := newViolation(CodeRedelivered, promiseConsumer, "messages were delivered by %s after their confirmed ack",
+		name)
 	for _, d := range c.deliveries {
 		e, at := cmp.Or(d.entry, &entry{}), atTime(d.At)
 		during := Span{min(e.From, d.At), d.At}
@@ -137,7 +140,8 @@ func (c *consumerConfig) allows(deliveries uint64) bool {
 	return c.MaxDeliver <= 0 || deliveries <= uint64(c.MaxDeliver)
 }
 
-// ackedBefore reports whether the same consumer had confirmed an ack of the message before the pull.
+// ackedBefore reports whether the same consumer had confirmed an ack of the message before the
+// pull.
 func (c *consumerModel) ackedBefore(d delivered) bool {
 	return slices.ContainsFunc(c.byEntry[d.entry], func(first *history.Delivery) bool {
 		between := Span{first.At, d.At}
@@ -161,7 +165,8 @@ func (c ConsumerDelivery) corruptions() []Corruption {
 	}
 }
 
-// dropDelivery removes every delivery of a message that the consumer owes, whatever faults there were.
+// dropDelivery removes every delivery of a message that the consumer owes, whatever faults there
+// were.
 func (c ConsumerDelivery) dropDelivery(h *history.History, rng *rand.Rand) string {
 	m, err := c.model(h)
 	if err != nil {

@@ -12,8 +12,8 @@ import (
 // overtake each other.
 const inTransit = int64(3 * time.Second)
 
-// stalled is how long a consumer with a backlog must deliver nothing to count as stuck. Clients wait
-// longer than that.
+// stalled is how long a consumer with a backlog must deliver nothing to count as stuck. Clients
+// wait longer than that.
 const stalled = int64(20 * time.Second)
 
 // consumerModel is one consumer of a [streamModel].
@@ -129,7 +129,8 @@ func (c *consumerModel) mayWant(subject string, during Span) bool {
 	return c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.selects(subject) != no })
 }
 
-// wants reports whether the consumer certainly selected an entry, from when it was stored until a time.
+// wants reports whether the consumer certainly selected an entry, from when it was stored until a
+// time.
 func (c *consumerModel) wants(e *entry, until int64) bool {
 	s, from := c.stream, e.From
 	if policy := c.configs.latest().Deliver; e.From <= c.created && c.created < until &&

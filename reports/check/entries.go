@@ -197,7 +197,8 @@ func (s *streamModel) holds(value string) bool {
 	return slices.ContainsFunc(s.byValue[value], func(e *entry) bool { return e.present })
 }
 
-// mayHold reports whether the stream may have a message that neither a publish nor an origin explains.
+// mayHold reports whether the stream may have a message that neither a publish nor an origin
+// explains.
 func (s *streamModel) mayHold(value string) bool {
 	return !strings.HasPrefix(value, "damaged:") && (s.hasOtherWriters() || slices.ContainsFunc(s.links,
 		func(l *link) bool { return l.from == nil || l.circle || l.from.mayHold(value) }))

@@ -11,7 +11,8 @@ import (
 const (
 	// copyLag is how long an undisturbed mirror or source may take to copy a message.
 	copyLag = int64(5 * time.Second)
-	// copyRetry is how long it may take to connect again after a fault. nats-server backs off that long.
+	// copyRetry is how long it may take to connect again after a fault. nats-server backs off that
+	// long.
 	copyRetry = int64(2 * time.Minute)
 	// copyHeader is more than the bytes that a source adds to a message.
 	copyHeader = 512

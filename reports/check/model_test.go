@@ -9,8 +9,8 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// story is a run of 100 s with the stream S. A client publishes m1 to m10, one a second from second 1
-// on: the odd ones to s.odd, the even ones to s.even. Methods add what else happened.
+// story is a run of 100 s with the stream S. A client publishes m1 to m10, one a second from second
+// 1 on: the odd ones to s.odd, the even ones to s.even. Methods add what else happened.
 type story struct {
 	h       history.History
 	streams []*history.Metadata
@@ -62,7 +62,8 @@ func (s *story) ttl(d int64) *story {
 
 // lookup finds the oldest message of S; 0 for none.
 func (s *story) lookup(at int64, n int) *story {
-	return s.op(history.Op{Kind: history.Lookup, Outcome: history.OK, Prev: 1, Seq: uint64(n), Value: fmt.Sprint("m", n)}, at)
+	return s.op(history.Op{Kind: history.Lookup, Outcome: history.OK, Prev: 1, Seq: uint64(n), Value: fmt.Sprint("m",
+		n)}, at)
 }
 
 // holds reads messages back from S at their own sequences.
@@ -83,7 +84,8 @@ func (s *story) readBack(target string, ns []int, item func(i, n int) history.It
 		it.Target, it.Value = target, fmt.Sprint("m", n)
 		s.h.Items = append(s.h.Items, it)
 	}
-	s.h.Drains = append(s.h.Drains, history.Drain{Target: target, At: storyEnd + sec, Complete: true, Items: len(ns), Last: 10})
+	s.h.Drains = append(s.h.Drains, history.Drain{Target: target, At: storyEnd + sec, Complete: true, Items: len(ns),
+		Last: 10})
 	return s
 }
 
@@ -284,7 +286,8 @@ func TestConsumerDelivery(t *testing.T) {
 		{"an unknown outcome that was stored", c, newStory("").publish(11, 0, 11*sec).consumer("", upTo(10)...).
 			holds(upTo(11)...).end(func(m *history.Metadata) { m.Last = 11 }), missed},
 		{"one that was not", c, gets("", upTo(10)...).publish(11, 0, 11*sec).end(), pass},
-		{"skipped while a limit still kept it", c, newStory(maxMsgs3).consumer("", upTo(10, 4)...).holds(8, 9, 10).end(), missed},
+		{"skipped while a limit still kept it", c, newStory(maxMsgs3).consumer("", upTo(10, 4)...).holds(8, 9, 10).end(),
+			missed},
 		{"a limit came first", c, newStory(maxMsgs3).consumer("").deliver(8, 50*sec, 1).deliver(9, 50*sec, 1).
 			deliver(10, 50*sec, 1).holds(8, 9, 10).end(), pass},
 		{"before its start", c, gets(`"opt_start_seq":9,`, 9, 10).end(), pass},
@@ -297,7 +300,8 @@ func TestConsumerDelivery(t *testing.T) {
 		{"deleted, and back", c, gets("", upTo(5)...).change(5, deleted).end(), fail(check.CodeCameBack)},
 		{"gone", c, gets("", upTo(10)...).end(gone), fail(check.CodeConsumerGone)},
 		{"inactive", c, gets(`"inactive_threshold":5,`).end(gone), open(check.CodeNotPromised)},
-		{"paused", c, gets("", 1).end(func(m *history.Metadata) { m.Consumers[0].Paused = true }), open(check.CodeNotPromised)},
+		{"paused", c, gets("", 1).end(func(m *history.Metadata) { m.Consumers[0].Paused = true }),
+			open(check.CodeNotPromised)},
 		{"again after its ack", c, gets("", upTo(10)...).deliver(3, 20*sec, 2).end(), fail(check.CodeRedelivered)},
 		{"never sent", c, gets("", upTo(11)...).end(), fail(check.CodeDelivDiffers)},
 	})
@@ -323,22 +327,27 @@ func TestCatchUp(t *testing.T) {
 		{"it stops", c, all().copyOf("").holdsFrom1("C", "", upTo(7)...).end(), fail(check.CodeBehind)},
 		{"it never begins", c, all().copyOf("").holdsFrom1("C", "").end(), fail(check.CodeBehind)},
 		{"a filter", c, all().copyOf(onlyOdd).holdsFrom1("C", "", 1, 3, 5, 7, 9).end(), pass},
-		{"outside the filter", c, all().copyOf(onlyOdd).holdsFrom1("C", "", 1, 2, 3, 5, 7, 9).end(), fail(check.CodeNeverSent)},
+		{"outside the filter", c, all().copyOf(onlyOdd).holdsFrom1("C", "", 1, 2, 3, 5, 7, 9).end(),
+			fail(check.CodeNeverSent)},
 		{"a transform", c, all().copyOf(renames).holdsFrom1("C", "t.", 1, 3, 5, 7, 9).end(), pass},
 		{"no transform", c, all().copyOf(renames).holdsFrom1("C", "", 1, 3, 5, 7, 9).end(), fail(check.CodeWrongSubject)},
 		{"a start", c, all().copyOf(`"opt_start_seq":9,`).holdsFrom1("C", "", 9, 10).end(), pass},
-		{"another order", c, all().copyOf("").holdsFrom1("C", "", 1, 3, 2, 4, 5, 6, 7, 8, 9, 10).end(), fail(check.CodeReordered)},
-		{"a mirror with other sequences", c, newStory(maxMsgs3).holds(8, 9, 10).mirrored().holdsFrom1("C", "", 8, 9, 10).end(),
+		{"another order", c, all().copyOf("").holdsFrom1("C", "", 1, 3, 2, 4, 5, 6, 7, 8, 9, 10).end(),
+			fail(check.CodeReordered)},
+		{"a mirror with other sequences", c, newStory(maxMsgs3).holds(8, 9, 10).mirrored().holdsFrom1("C", "", 8, 9,
+			10).end(),
 			fail(check.CodeWrongSequence)},
 		{"from a queue", c, newStory(isQueue).holds().copyOf("").holdsFrom1("C", "", upTo(10)...).end(), pass},
-		{"from a queue, one lost", c, newStory(isQueue).holds().copyOf("").holdsFrom1("C", "", upTo(10, 4)...).end(), skipped},
+		{"from a queue, one lost", c, newStory(isQueue).holds().copyOf("").holdsFrom1("C", "", upTo(10, 4)...).end(),
+			skipped},
 		{"purged long after", c, newStory("").change(50, purgedTo(10)).holds().copyOf("").
 			holdsFrom1("C", "", upTo(10, 4)...).end(), skipped},
 		{"purged during a fault", c, newStory("").fault("kill", 3*sec).change(50, purgedTo(10)).holds().copyOf("").
 			holdsFrom1("C", "", 1, 2).end(), pass},
 		{"a new origin", c, again().copyOf("").holdsFrom1("C", "", upTo(10, 5)...).end(), pass},
 		{"a new origin's first ones", c, again().copyOf("").holdsFrom1("C", "", upTo(10, 6, 7)...).end(), skipped},
-		{"a mirror of a new origin", c, again().mirrored().holdsFrom1("C", "", upTo(5)...).end(), open(check.CodeNotPromised)},
+		{"a mirror of a new origin", c, again().mirrored().holdsFrom1("C", "", upTo(5)...).end(),
+			open(check.CodeNotPromised)},
 		{"an origin that the run lacks", c, all().stream("C", `"mirror":{"name":"X"},`).holdsFrom1("C", "").end(),
 			open(check.CodeNotPromised)},
 	})
@@ -367,7 +376,8 @@ func TestSubjects(t *testing.T) {
 		{"deaf for a time", c, deaf().end(), fail(check.CodeDeafSubject)},
 		{"a fault in between", c, deaf().fault("kill", 25*sec).end(), pass},
 		{"no longer its subject", c, deaf().change(15, edited("", object(""))).end(), pass},
-		{"not allowed to publish", c, newStory("").probe(storyEnd, "permissions violation").end(), open(check.CodeNotPromised)},
+		{"not allowed to publish", c, newStory("").probe(storyEnd, "permissions violation").end(),
+			open(check.CodeNotPromised)},
 	})
 }
 
@@ -379,7 +389,8 @@ func TestFailedPublishes(t *testing.T) {
 	t.Parallel()
 	h, one := newStory("").publish(11, 0, 11*sec).publish(11, 11, 12*sec).end(), 1
 	runTable(t, []tableCase{
-		{"an attempt counts although the next one succeeds", check.FailedPublishes{Max: new(int)}, h, fail(check.CodeOpsFailed)},
+		{"an attempt counts although the next one succeeds", check.FailedPublishes{Max: new(int)}, h,
+			fail(check.CodeOpsFailed)},
 		{"within the bound", check.FailedPublishes{Max: &one}, h, pass},
 	})
 	spec := check.Of(check.FailedPublishes{})
@@ -401,7 +412,8 @@ func TestMetadataAfterOperatorActions(t *testing.T) {
 		{"the edit is undone", c, newStory("").change(5, edited("", limited)).end(), fail(check.CodeConfigChanged)},
 		{"created again", c, newStory("").recreated().end(renewed), pass},
 		{"created again, and gone", c, newStory("").recreated().end(absent), fail(check.CodeStreamGone)},
-		{"a purge explains no other stream", c, newStory("").change(5, purgedTo(5)).end(renewed), fail(check.CodeStreamReset)},
+		{"a purge explains no other stream", c, newStory("").change(5, purgedTo(5)).end(renewed),
+			fail(check.CodeStreamReset)},
 		{"deleted", c, newStory("").change(5, deleted).end(absent), pass},
 		{"deleted, and back", c, newStory("").change(5, deleted).end(), fail(check.CodeCameBack)},
 	})

@@ -92,7 +92,8 @@ func (op operation) excuses(from, to history.Metadata) bool {
 	return op.reset || op.purged && from.First != to.First
 }
 
-// settings decodes a configuration without its zero values, which encoders write or omit as they like.
+// settings decodes a configuration without its zero values, which encoders write or omit as they
+// like.
 func settings(config string) map[string]any {
 	var all any
 	_ = json.Unmarshal([]byte(config), &all) // what is no JSON has no settings

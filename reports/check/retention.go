@@ -143,8 +143,8 @@ func (s *streamModel) overdue(e *entry, at int64) bool {
 	})
 }
 
-// judgeLookups judges what clients found while messages expired. It counts the lookups that it could
-// judge: during a fault a deposed leader may answer.
+// judgeLookups judges what clients found while messages expired. It counts the lookups that it
+// could judge: during a fault a deposed leader may answer.
 func (s *streamModel) judgeLookups(late *violation) (early *violation, judged int) {
 	early = newViolation(CodeExpiredEarly, promiseAge, "messages were gone from %s before max_age or their TTL was over",
 		s.target)
@@ -278,8 +278,8 @@ func (s *streamModel) replaceItems(h *history.History, items []history.Item) {
 	h.Items, h.Drains = slices.Concat(h.Items, items), append(slices.Clone(h.Drains), d)
 }
 
-// changeLookup repeats the first or the last lookup that was judged. f gives it another result about an
-// entry, and reports whether that result is wrong.
+// changeLookup repeats the first or the last lookup that was judged. f gives it another result
+// about an entry, and reports whether that result is wrong.
 func (c Retention) changeLookup(f func(*streamModel, *entry, *history.Op) bool) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := modelOf(h, c.Target)

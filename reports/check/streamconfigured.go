@@ -98,7 +98,8 @@ func (c StreamAccounting) configuredCorruptions() []Corruption {
 	}
 }
 
-// corruptKept gives f what was read back, and the index of an acked message that the stream must keep.
+// corruptKept gives f what was read back, and the index of an acked message that the stream must
+// keep.
 func (c StreamAccounting) corruptKept(f func(items []history.Item, i int) []history.Item) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
 		s, err := modelOf(h, c.Target)

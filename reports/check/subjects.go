@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/internal/subject"
 )
 
 // CodeDeafSubject is a subject of a stream on which the stream does not answer.
@@ -32,7 +31,8 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 	if s == nil || s.last.event == s.first.event || s.last.Status == history.StreamSilence {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
-	deaf := newViolation(CodeDeafSubject, promiseSubjects, "subjects of %s took no publish for more than %v without a fault",
+	deaf := newViolation(CodeDeafSubject, promiseSubjects,
+		"subjects of %s took no publish for more than %v without a fault",
 		c.Target, ProbePatience)
 	probes, answered := map[string][]*history.Op{}, []string{}
 	for op := range operations(h, c.Target, history.Probe) {
@@ -50,7 +50,7 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{deaf},
 		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
-		if !slices.ContainsFunc(answered, func(key string) bool { return subject.Matches(filter, key) }) {
+		if !slices.ContainsFunc(answered, func(key string) bool { return history.Matches(filter, key) }) {
 			j.doubt = inconclusive(CodeNotPromised, "Whether %s takes a publish to %s: the stream is deleted or has no_ack, "+
 				"or the test clients may not publish there.", c.Target, filter)
 		}
@@ -63,7 +63,7 @@ func (s *streamModel) silence(probes []*history.Op) (first, last *history.Op) {
 	for _, op := range probes {
 		during := Span{op.Invoke, op.Complete}
 		serves := s.configs.always(during, func(c *streamConfig) bool {
-			return !c.NoAck && slices.ContainsFunc(c.Subjects, func(f string) bool { return subject.Matches(f, op.Key) })
+			return !c.NoAck && slices.ContainsFunc(c.Subjects, func(f string) bool { return history.Matches(f, op.Key) })
 		})
 		switch {
 		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.troubled(during):

@@ -3,8 +3,6 @@ package history
 import (
 	"encoding/json"
 	"strings"
-
-	"github.com/unibus/unibus/reports/internal/subject"
 )
 
 // changeKind is the Kind of the events that carry a Change.
@@ -59,9 +57,23 @@ type Change struct {
 
 // Removes reports whether the change is a purge that may have removed a message, given its
 // sequence and subject. "" stands for one that the caller does not know.
-func (c Change) Removes(seq uint64, of string) bool {
+func (c Change) Removes(seq uint64, subject string) bool {
 	return c.Kind == ChangePurged && seq >= c.FirstSeq && (seq <= c.LastSeq || c.LastSeq == 0 && !c.Seen) &&
-		(c.Subject == "" || of == "" || subject.Matches(c.Subject, of))
+		(c.Subject == "" || subject == "" || Matches(c.Subject, subject))
+}
+
+// Matches reports whether a filter with wildcards matches a subject.
+func Matches(filter, subject string) bool {
+	wanted, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
+	for i, w := range wanted {
+		if i == len(tokens) || w != tokens[i] && w != "*" && w != ">" {
+			return false
+		}
+		if w == ">" {
+			return true
+		}
+	}
+	return len(wanted) == len(tokens)
 }
 
 // Event is the change in a record. Its Data has the change as one text, which keeps large numbers

@@ -93,8 +93,8 @@ func (o Object) InMemory() bool {
 	return o.StreamConfig != nil && o.StreamConfig.Storage == jetstream.MemoryStorage
 }
 
-// PlacedIn returns the object with as much of its placement as a topology can satisfy. leftOut names
-// the rest, and is "" if there is none.
+// PlacedIn returns the object with as much of its placement as a topology can satisfy. leftOut
+// names the rest, and is "" if there is none.
 func (o Object) PlacedIn(t cluster.Topology) (placed Object, leftOut string) {
 	if o.StreamConfig == nil || o.StreamConfig.Placement == nil {
 		return o, ""
@@ -131,7 +131,8 @@ func tagged(c cluster.Site, tags []string) (n int) {
 	return n
 }
 
-// Objects creates streams and consumers before other clients start, each in its account and cluster.
+// Objects creates streams and consumers before other clients start, each in its account and
+// cluster.
 type Objects struct {
 	List []Object
 	Group

@@ -26,8 +26,9 @@ type Observed struct {
 	DescribeOnly bool
 }
 
-// Observe returns the clients that record what checkers need to judge streams by their configurations.
-// List them behind all other workloads. Each step of the end has the time limit of one workload:
+// Observe returns the clients that record what checkers need to judge streams by their
+// configurations. List them behind all other workloads. Each step of the end has the time limit of
+// one workload:
 //
 //	start  describe streams and consumers
 //	run    look up messages that expire; probe the subjects after each edit
@@ -46,8 +47,8 @@ func Observe(streams []Observed) []Workload {
 	}
 }
 
-// observers has one observer for each stream. Those of one scope share a client, which connects only
-// when it is needed: the account may have few connections.
+// observers has one observer for each stream. Those of one scope share a client, which connects
+// only when it is needed: the account may have few connections.
 type observers struct {
 	all []*observer
 	env *Env
@@ -230,7 +231,8 @@ func (o *observer) readBack(ctx context.Context) error {
 	})
 }
 
-// isRecorded reports whether the last drain of the stream found it in this state, with test messages only.
+// isRecorded reports whether the last drain of the stream found it in this state, with test
+// messages only.
 func (o *observer) isRecorded(st state) (same bool) {
 	o.c.env.Recorder.Last(func(h *history.History) {
 		for _, d := range h.Drains {
@@ -253,8 +255,8 @@ type progress struct {
 	patience time.Duration // for how long it may be unchanged without being done
 }
 
-// waitForProgress waits until something is done, or has stopped. Checkers judge which it was, so only
-// the last error of look is returned.
+// waitForProgress waits until something is done, or has stopped. Checkers judge which it was, so
+// only the last error of look is returned.
 func waitForProgress(ctx context.Context, look func(context.Context) (progress, error)) error {
 	var last progress
 	for changed, since := time.Now(), time.Now(); ; {

@@ -48,7 +48,8 @@ func (o *observer) links(info *jetstream.StreamInfo) (n int, alive, lagging bool
 	return n, alive, lagging
 }
 
-// awaitLinks waits for a copy to connect: an origin with interest retention drops messages until then.
+// awaitLinks waits for a copy to connect: an origin with interest retention drops messages until
+// then.
 func (o *observer) awaitLinks(ctx context.Context) {
 	_ = pace.Until(ctx, stallWait, catchUpEvery, func(ctx context.Context) error { // checkers judge one that does not
 		info, err := o.info(ctx)
@@ -62,8 +63,8 @@ func (o *observer) awaitLinks(ctx context.Context) {
 	})
 }
 
-// catchUp reads the stream's consumers until the stream has caught up with its origins, and they have
-// caught up with the stream.
+// catchUp reads the stream's consumers until the stream has caught up with its origins, and they
+// have caught up with the stream.
 func (o *observer) catchUp(ctx context.Context) error {
 	for _, name := range o.Use.Read {
 		w := &Consume{Stream: o.Use.Name, Consumer: name, Target: o.Target, Group: Group{Members: []*Client{o.c}}}
@@ -101,7 +102,8 @@ func (o *observer) copying(ctx context.Context) (progress, error) {
 	return p, nil
 }
 
-// awaitRemoval waits until an interest stream or a work queue has removed what its consumers are done with.
+// awaitRemoval waits until an interest stream or a work queue has removed what its consumers are
+// done with.
 func (o *observer) awaitRemoval(ctx context.Context) error {
 	if o.DescribeOnly {
 		return nil

@@ -26,8 +26,8 @@ const (
 	backlogWait = 5 * time.Second
 )
 
-// Consume reads a durable consumer as an application does, whatever its configuration is: it pulls or
-// subscribes, works on each message, and acknowledges it. It creates nothing, and follows edits.
+// Consume reads a durable consumer as an application does, whatever its configuration is: it pulls
+// or subscribes, works on each message, and acknowledges it. It creates nothing, and follows edits.
 type Consume struct {
 	Stream, Consumer string
 	Target           string        // the stream in the record; "" means Stream
@@ -101,8 +101,8 @@ func (w *Consume) Close() {
 	w.Group.Close()
 }
 
-// consumerInfo is the answer of CONSUMER.INFO. nats.go would refuse some configurations, and has one
-// call for push consumers and one for pull consumers.
+// consumerInfo is the answer of CONSUMER.INFO. nats.go would refuse some configurations, and has
+// one call for push consumers and one for pull consumers.
 type consumerInfo struct {
 	Raw       json.RawMessage `json:"config"`
 	Delivered struct {
@@ -319,8 +319,8 @@ func (c *Client) sent(id string) bool {
 	return strings.HasSuffix(id, own[strings.LastIndexByte(own, '.'):])
 }
 
-// valueOf names a message in the record: by its id if a test client sent it, else by a hash. The record
-// thus has no payload of the user's application.
+// valueOf names a message in the record: by its id if a test client sent it, else by a hash. The
+// record thus has no payload of the user's application.
 func (c *Client) valueOf(header nats.Header, data []byte) string {
 	id, _, _ := strings.Cut(string(data[:min(len(data), maxErrText)]), " ")
 	switch h := header.Get(jetstream.MsgIDHeader); {

@@ -1,4 +1,4 @@
-// Package subject matches and transforms NATS subjects, as nats-server does.
+// Package subject transforms NATS subjects, as nats-server does.
 package subject
 
 import (
@@ -8,22 +8,8 @@ import (
 	"strings"
 )
 
-// Matches reports whether a filter with wildcards matches a subject.
-func Matches(filter, subject string) bool {
-	wanted, tokens := strings.Split(filter, "."), strings.Split(subject, ".")
-	for i, w := range wanted {
-		if i == len(tokens) || w != tokens[i] && w != "*" && w != ">" {
-			return false
-		}
-		if w == ">" {
-			return true
-		}
-	}
-	return len(wanted) == len(tokens)
-}
-
-// Transform returns what becomes of a subject that src matches. It knows wildcard and partition. The
-// result is "" for a destination with another mapping function.
+// Transform returns what becomes of a subject that src matches. It knows wildcard and partition.
+// The result is "" for a destination with another mapping function.
 func Transform(src, dest, subject string) string {
 	var stars, rest, out []string
 	tokens := strings.Split(subject, ".")

@@ -63,8 +63,8 @@ func id(parts ...string) string {
 	return notInID.ReplaceAllString(strings.ToLower(strings.Join(parts, "-")), "-")
 }
 
-// ifPromised makes a claim, unless its checker says that nothing was promised about this run. Then the
-// checker's reason goes beside the verdict.
+// ifPromised makes a claim, unless its checker says that nothing was promised about this run. Then
+// the checker's reason goes beside the verdict.
 func (c *claims) ifPromised(id, text string, checker check.Checker) {
 	if r := check.Judge(checker, c.h); r.Code == check.CodeNotPromised {
 		c.leaveOut("%s", r.Reason)
@@ -97,7 +97,8 @@ func (c *claims) adopt(claim reports.Claim) {
 // wasEmptied reports whether an operator action purged or deleted the stream.
 func (c *claims) wasEmptied(s *stream) bool {
 	return slices.ContainsFunc(history.Changes(c.h), func(x history.Change) bool {
-		return x.Stream == s.Use.Name && x.Consumer == "" && (x.Kind == history.ChangePurged || x.Kind == history.ChangeDeleted)
+		return x.Stream == s.Use.Name && x.Consumer == "" && (x.Kind == history.ChangePurged ||
+			x.Kind == history.ChangeDeleted)
 	})
 }
 
@@ -146,7 +147,8 @@ func (c *claims) ofStream(s *stream) {
 			check.Subjects{Target: s.Target})
 	}
 	kept := traffic.Kept(s.Target, false)
-	kept.ID, kept.Text = id("kept", s.Target), s.Target+" exists with its configuration, except for what operators changed."
+	kept.ID, kept.Text = id("kept", s.Target),
+		s.Target+" exists with its configuration, except for what operators changed."
 	c.made = append(c.made, kept)
 }
 

@@ -48,9 +48,9 @@ func (d description) removes() bool {
 	return d.consumes() || max(d.Msgs, d.Bytes, d.PerSubject, d.Age) > 0 || d.TTL
 }
 
-// filesMayLag reports whether the stream removes messages without a publish, in a run of that length.
-// If a removal is a node's first write after its start, the node buffers that block until its next
-// sync, and relies on the Raft log (filestore.go, enableForWriting).
+// filesMayLag reports whether the stream removes messages without a publish, in a run of that
+// length. If a removal is a node's first write after its start, the node buffers that block until
+// its next sync, and relies on the Raft log (filestore.go, enableForWriting).
 func (d description) filesMayLag(run int64) bool {
 	return d.consumes() || d.TTL || d.Age > 0 && d.Age < run
 }

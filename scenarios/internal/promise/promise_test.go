@@ -58,7 +58,8 @@ func TestOriginsAreFoundInOtherAccountsAndDomains(t *testing.T) {
 
 func TestTheApplicationKeepsItsConsumers(t *testing.T) {
 	p := Promises{Workloads: []load.Spec{{Do: load.Consume, To: "A/ours"}},
-		Objects: []workload.Object{streamIn(t, "", "", `{"name":"A"}`), consumerOf(t, "A", "ours"), consumerOf(t, "A", "its")}}
+		Objects: []workload.Object{streamIn(t, "", "", `{"name":"A"}`), consumerOf(t, "A", "ours"), consumerOf(t, "A",
+			"its")}}
 	for app, want := range map[bool][]string{false: {"ours", "its"}, true: {"ours"}} {
 		if p.App = app; !slices.Equal(p.streams()[0].Use.Read, want) {
 			t.Errorf("with an application (%t) test clients read %v, want %v", app, p.streams()[0].Use.Read, want)

@@ -159,7 +159,8 @@ func (s *stream) follow(steps []engine.StepSpec) {
 		}
 		var args struct{ Set json.RawMessage }
 		var edit workload.Object
-		if json.Unmarshal(step.Args, &args) == nil && t.Consumer == "" && json.Unmarshal(args.Set, &edit.StreamConfig) == nil {
+		if json.Unmarshal(step.Args, &args) == nil && t.Consumer == "" && json.Unmarshal(args.Set,
+			&edit.StreamConfig) == nil {
 			s.origins = append(s.origins, edit.Origins()...)
 		}
 	}
@@ -187,8 +188,8 @@ func (p Promises) feeds(s *stream) bool {
 	})
 }
 
-// name gives each stream its target in the record. Workloads record plain names, so of several streams
-// with one name the one that they write to keeps it.
+// name gives each stream its target in the record. Workloads record plain names, so of several
+// streams with one name the one that they write to keeps it.
 func (all streams) name() {
 	for _, s := range all {
 		same := slices.DeleteFunc(slices.Clone(all), func(o *stream) bool { return o.Use.Name != s.Use.Name })
@@ -222,8 +223,8 @@ func (all streams) connect() {
 	}
 }
 
-// originOf returns the stream that an origin of s is, or nil. The prefix of an API that another account
-// exports can be anything, so such an origin is the only other stream of its name.
+// originOf returns the stream that an origin of s is, or nil. The prefix of an API that another
+// account exports can be anything, so such an origin is the only other stream of its name.
 func (all streams) originOf(s *stream, o workload.Origin) *stream {
 	at := place{o.Name, s.Use.Account, s.Use.Domain}
 	if o.API == "" {
