@@ -38,7 +38,7 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	copied := len(without(s.entries, func(e *entry) bool { return e.link == nil || e.seq == 0 }))
 	if copied == 0 {
 		doubt = cmp.Or(doubt, inconclusive(CodeNotPromised,
-			"Whether %s catches up: it neither has nor must have a message of %s.", c.Target, orDash(origins)))
+			"Whether %s catches up: the record shows no message of %s that it had to copy.", c.Target, orDash(origins)))
 	}
 	skipped, behind := s.judgeMissing(origins, copied)
 	return judgement{

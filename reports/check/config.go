@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/internal/subject"
 )
 
 // forever is a time after the end of every record.
@@ -79,22 +78,6 @@ func (c *streamConfig) origins() []*source {
 		return []*source{c.Mirror}
 	}
 	return c.Sources
-}
-
-type transform struct {
-	Src  string `json:"src"`
-	Dest string `json:"dest"`
-}
-
-func (t transform) apply(from string) (to string, ok bool) {
-	src := cmp.Or(t.Src, ">")
-	switch {
-	case !history.Matches(src, from):
-		return "", false
-	case t.Dest == "":
-		return from, true
-	}
-	return subject.Transform(src, t.Dest, from), true
 }
 
 // source is a mirror's or a source's configuration.

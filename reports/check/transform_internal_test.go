@@ -1,10 +1,6 @@
-package subject_test
+package check
 
-import (
-	"testing"
-
-	"github.com/unibus/unibus/reports/internal/subject"
-)
+import "testing"
 
 func TestTransform(t *testing.T) {
 	for _, c := range []struct{ src, dest, subject, want string }{
@@ -16,7 +12,7 @@ func TestTransform(t *testing.T) {
 		{"*", "p.{{split(1,-)}}", "a-b", ""},
 		{"*", "p.$2", "a", ""},
 	} {
-		if got := subject.Transform(c.src, c.dest, c.subject); got != c.want {
+		if got := transformed(c.src, c.dest, c.subject); got != c.want {
 			t.Errorf("%+v: got %q", c, got)
 		}
 	}

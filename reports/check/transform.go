@@ -1,16 +1,35 @@
-// Package subject transforms NATS subjects, as nats-server does.
-package subject
+package check
 
 import (
+	"cmp"
 	"hash/fnv"
 	"regexp"
 	"strconv"
 	"strings"
+
+	"github.com/unibus/unibus/reports/history"
 )
 
-// Transform returns what becomes of a subject that src matches. It knows wildcard and partition.
+// transform is a subject transform of a stream, a mirror or a source.
+type transform struct {
+	Src  string `json:"src"`
+	Dest string `json:"dest"`
+}
+
+func (t transform) apply(from string) (to string, ok bool) {
+	src := cmp.Or(t.Src, ">")
+	switch {
+	case !history.Matches(src, from):
+		return "", false
+	case t.Dest == "":
+		return from, true
+	}
+	return transformed(src, t.Dest, from), true
+}
+
+// transformed returns what becomes of a subject that src matches. It knows wildcard and partition.
 // The result is "" for a destination with another mapping function.
-func Transform(src, dest, subject string) string {
+func transformed(src, dest, subject string) string {
 	var stars, rest, out []string
 	tokens := strings.Split(subject, ".")
 	for i, t := range strings.Split(src, ".") {
@@ -26,8 +45,8 @@ func Transform(src, dest, subject string) string {
 		case t == ">":
 			t = strings.Join(rest, ".")
 		case strings.HasPrefix(t, "{{") || t == "*":
-			t = apply(t, stars, subject)
-		case numbered.MatchString(t):
+			t = mapped(t, stars, subject)
+		case numberedToken.MatchString(t):
 			t = star(stars, t[1:])
 		}
 		if t == "" {
@@ -39,13 +58,13 @@ func Transform(src, dest, subject string) string {
 }
 
 var (
-	numbered = regexp.MustCompile(`^\$[0-9]+$`)
-	function = regexp.MustCompile(`^{{([wW]ildcard|[pP]artition)\((.*)\)}}$`)
+	numberedToken   = regexp.MustCompile(`^\$[0-9]+$`)
+	mappingFunction = regexp.MustCompile(`^{{([wW]ildcard|[pP]artition)\((.*)\)}}$`)
 )
 
-// apply returns the value of a mapping function, or "".
-func apply(call string, stars []string, subject string) string {
-	m := function.FindStringSubmatch(strings.ReplaceAll(call, " ", ""))
+// mapped returns the value of a mapping function, or "".
+func mapped(call string, stars []string, subject string) string {
+	m := mappingFunction.FindStringSubmatch(strings.ReplaceAll(call, " ", ""))
 	if m == nil {
 		return ""
 	}
