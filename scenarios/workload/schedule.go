@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"time"
@@ -75,7 +76,7 @@ func (w *Schedules) Run(ctx context.Context, e *Env) error {
 	return w.open(ctx, e, w.Rate, func(c *Client, _, n int) {
 		id := c.value(n)
 		token := strings.ReplaceAll(id, ".", "-")
-		due := time.Now().Add(w.Within - time.Duration(c.RandFor(id).Int64N(int64(w.Within)))).Truncate(time.Millisecond)
+		due := w.due(c.RandFor(id))
 		op := history.Op{Kind: history.Schedule, Target: w.Stream, Key: subject.Fill(w.FiresTo, "due-"+token), Value: id,
 			Due: int64(due.Sub(e.Recorder.Start().Round(0)))}
 		m := &nats.Msg{Subject: subject.Fill(w.Subject, "at-"+token), Data: []byte(id), Header: nats.Header{
@@ -84,6 +85,13 @@ func (w *Schedules) Run(ctx context.Context, e *Env) error {
 			return c.store(ctx, &op, w.Stream, m, jetstream.WithMsgID(id))
 		})
 	})
+}
+
+// due is one of the next two round times, as the timers of applications are. Schedules thus fire in
+// bursts, and the server does what it does only in a pause while others still wait.
+func (w *Schedules) due(rng *rand.Rand) time.Time {
+	period := w.Within / 2
+	return time.Now().Truncate(period).Add(period * time.Duration(1+rng.IntN(2)))
 }
 
 // Drain implements Workload. It waits until no schedule is left or all are overdue, and reads the
