@@ -42,7 +42,8 @@ const (
 func (Replies) Name() string { return "replies" }
 
 func (c Replies) judge(h *history.History) (judgement, error) {
-	none := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was in force", c.Target)
+	none := newViolation(CodeNoAnswer, promiseRequest, "requests to %s got no answer while no fault was in force",
+		c.Target)
 	twice := newViolation(CodeTooOften, promiseRequest, "requests to %s got two answers", c.Target)
 	wrong := newViolation(CodeWrongAnswer, promiseReply, "answers from %s belong to another request", c.Target)
 	answers, served := map[string]int{}, map[string]string{}
