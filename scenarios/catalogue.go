@@ -35,7 +35,7 @@ func All() []engine.Scenario {
 			randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), gracefulStop(),
 			foreignData(), seedImport(), rollingUpgrade(false), rollingUpgrade(true), certRotation(), secrets.Scenario(),
 			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), acl.ControlAPI(), authColdStart(),
-			rehearsal.Scenario(),
+			rehearsal.Scenario(), features.EveryWorkload(),
 		},
 		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),
 		operations(), topologies(),

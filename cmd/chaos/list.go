@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/coverage"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -49,17 +50,20 @@ func (l listed) about() string {
 }
 
 func listCmd() *cobra.Command {
-	var asJSON, steps, all bool
+	var asJSON, steps, all, workloads bool
 	var seed uint64
 	cmd := &cobra.Command{
-		Use: "list", Short: "List scenarios and the runs that they are in, with --steps what they would do, with --faults " +
-			"the faults", Args: cobra.NoArgs,
+		Use: "list", Short: "List scenarios, with --steps their plans; or list --faults or --workloads", Args: cobra.NoArgs,
 		Long: `list prints each scenario with its family, the runs that include it, the builds that it tests,
 about how long it takes, and which backends cannot run it. "default" scenarios are in every
 'chaos run' that names none. "nightly" ones need --full, or their name. A run on plain nats-server
 leaves out negative controls, and scenarios that test membershipd only.`,
-		Example: "  chaos list\n  chaos list --steps --seed 7\n  chaos list --faults",
+		Example: "  chaos list\n  chaos list --steps --seed 7\n  chaos list --faults\n  chaos list --workloads",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if workloads {
+				_, err := io.WriteString(cmd.OutOrStdout(), coverage.Workloads())
+				return err
+			}
 			if all {
 				return listFaults(cmd.OutOrStdout(), asJSON)
 			}
@@ -69,6 +73,10 @@ leaves out negative controls, and scenarios that test membershipd only.`,
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	cmd.Flags().BoolVar(&steps, "steps", false, "the plan of each scenario for this seed; nothing is run")
 	cmd.Flags().BoolVar(&all, "faults", false, "list the faults")
+	cmd.Flags().BoolVar(&workloads, "workloads", false, "list the workloads, with their options")
+	for _, other := range []string{"faults", "json", "steps"} {
+		cmd.MarkFlagsMutuallyExclusive("workloads", other)
+	}
 	cmd.Flags().Uint64Var(&seed, "seed", 1, "seed of the plan")
 	return cmd
 }

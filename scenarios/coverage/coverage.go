@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -26,12 +27,25 @@ type Row struct {
 	Scenarios []string `json:"scenarios"` // in which all this happens
 }
 
+// unlisted are the features that no workload has, in the order of their worth to users.
+var unlisted = []string{
+	"atomic batch publish and counters",
+	"moves of streams on request",
+	"JWT accounts and auth callout",
+}
+
+func emptyRow(feature string) Row {
+	return Row{Feature: feature, Clients: []string{}, Checkers: []string{}, Faults: []string{}, Scenarios: []string{}}
+}
+
 // Of returns a row for every feature.
 func Of(all []engine.Scenario) ([]Row, error) {
 	var rows []Row
-	for _, f := range features() {
-		rows = append(rows, Row{Feature: f.name, Clients: []string{}, Checkers: []string{}, Faults: []string{},
-			Scenarios: []string{}})
+	for _, f := range load.Features() {
+		rows = append(rows, emptyRow(f.Name))
+	}
+	for _, name := range unlisted {
+		rows = append(rows, emptyRow(name))
 	}
 	for _, s := range all {
 		for _, kind := range []cluster.Kind{cluster.Membershipd, cluster.NATSServer} {
@@ -43,7 +57,7 @@ func Of(all []engine.Scenario) ([]Row, error) {
 				return nil, err
 			}
 			claims := s.Claims(r)
-			for i, f := range features() {
+			for i, f := range load.Features() {
 				rows[i].add(f, r, claims)
 			}
 		}
@@ -57,10 +71,11 @@ func Of(all []engine.Scenario) ([]Row, error) {
 }
 
 // add enters what a scenario tests of a feature.
-func (r *Row) add(f feature, run *engine.Run, claims []reports.Claim) {
+func (r *Row) add(f load.Feature, run *engine.Run, claims []reports.Claim) {
 	for _, s := range run.Steps {
 		for _, w := range s.Clients {
-			checkers := f.judges(w, claims)
+			w, _ = workload.Unwrap(w)
+			checkers := judges(f, w, claims)
 			if len(checkers) == 0 {
 				continue
 			}
@@ -88,9 +103,10 @@ func insert(set *[]string, words ...string) {
 func Unjudged(steps []engine.Step, claims []reports.Claim) (missing []string) {
 	for _, s := range steps {
 		for _, w := range s.Clients {
-			for _, f := range features() {
-				if f.does(w) && len(f.judges(w, claims)) == 0 {
-					missing = append(missing, fmt.Sprintf("%s: %s", w.Name(), f.name))
+			w, _ = workload.Unwrap(w)
+			for _, f := range load.Features() {
+				if does(f, w) && len(judges(f, w, claims)) == 0 {
+					missing = append(missing, fmt.Sprintf("%s: %s", w.Name(), f.Name))
 				}
 			}
 		}
@@ -99,15 +115,15 @@ func Unjudged(steps []engine.Step, claims []reports.Claim) (missing []string) {
 }
 
 // does reports whether a client uses the feature.
-func (f feature) does(w workload.Workload) bool { return f.target != nil && f.target(w) != "" }
+func does(f load.Feature, w workload.Workload) bool { return f.Target(w) != "" }
 
 // judges lists the checkers of the claims about a client's use of the feature.
-func (f feature) judges(w workload.Workload, claims []reports.Claim) (checkers []string) {
-	if !f.does(w) {
+func judges(f load.Feature, w workload.Workload, claims []reports.Claim) (checkers []string) {
+	if !does(f, w) {
 		return nil
 	}
 	for _, c := range claims {
-		if f.judgedBy(c.Spec, f.target(w)) {
+		if judgedBy(f, c.Spec, f.Target(w)) {
 			insert(&checkers, c.Spec.Checker)
 		}
 	}
@@ -125,10 +141,10 @@ func scopeOf(s check.Spec) (about scope) {
 	return about
 }
 
-func (f feature) judgedBy(s check.Spec, target string) bool {
+func judgedBy(f load.Feature, s check.Spec, target string) bool {
 	about := scopeOf(s)
-	return (about.Target == "" || about.Target == target) && slices.ContainsFunc(f.checkers, func(c check.Checker) bool {
-		return c.Name() == s.Checker && (f.kind == "" || len(about.Kinds) == 0 || slices.Contains(about.Kinds, f.kind))
+	return (about.Target == "" || about.Target == target) && slices.ContainsFunc(f.Checkers, func(c check.Checker) bool {
+		return c.Name() == s.Checker && (f.Kind == "" || len(about.Kinds) == 0 || slices.Contains(about.Kinds, f.Kind))
 	})
 }
 

@@ -128,6 +128,7 @@ func (p plan) checkClaims() {
 // params is what these checks read of a claim's parameters.
 type params struct {
 	Window  check.Window  `json:"window"`
+	Logins  check.Window  `json:"logins"`
 	Marks   []string      `json:"marks"`
 	Min     int           `json:"min"`
 	Names   []string      `json:"names"`
@@ -159,7 +160,7 @@ func (p plan) checkMarks() {
 	}
 	for _, c := range p.claims {
 		ps := p.params(c)
-		for _, m := range append(ps.Marks, ps.Window.From, ps.Window.To) {
+		for _, m := range append(ps.Marks, ps.Window.From, ps.Window.To, ps.Logins.From) {
 			if _, ok := at[m]; !ok && m != "" {
 				p.errorf("%s refers to the mark %q, which no step writes", c.ID, m)
 			}

@@ -20,13 +20,15 @@ func ofAccess(d Definition, build func(c *call) Load) Definition {
 	return define(d, none{}, func(_ none, c *call) (Load, error) { return build(c), nil })
 }
 
+// Admins are those that the workload seed-file needs in the file.
+func Admins() []string { return []string{"first-admin", "second-admin"} }
+
 func seedFile() Definition {
 	return ofAccess(Definition{
 		Name: "seed-file", Doc: "disables an administrator of the seed file; no start of a node enables it again",
 	}, func(c *call) Load {
-		admins := []string{"first-admin", "second-admin"}
-		w := &access.Seeded{Admin: admins[1]}
-		return Load{Clients: clients(w), Admins: admins, claims: c.readBackClaim("admin-stays-disabled",
+		w := &access.Seeded{Admin: Admins()[1]}
+		return Load{Clients: clients(w), Admins: Admins(), claims: c.readBackClaim("admin-stays-disabled",
 			"An administrator of the seed file who was disabled stays so.",
 			check.Measured{Names: []string{w.Name()}, Bounds: []check.Bound{check.AtMost("enabled", 0)}})}
 	})

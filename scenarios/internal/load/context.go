@@ -82,8 +82,9 @@ func (c *call) scopeOf(o workload.Object) workload.Scope {
 
 // writers lists the indexes of the specs that write to the stream of this one.
 func (c *call) writers() (indexes []int) {
+	stream := c.Stream()
 	for i, s := range c.all {
-		if d, ok := Lookup(s.Do); ok && !d.Has(Reads) && s.Stream() != "" && s.Stream() == c.Stream() {
+		if d, _ := Lookup(s.Do); stream != "" && !d.Has(Reads) && d.stream(s.To) == stream {
 			indexes = append(indexes, i)
 		}
 	}
@@ -100,8 +101,8 @@ func (c *call) checkSharing(d Definition) error {
 	if !d.adopts && c.object(c.Stream()) != nil {
 		return fmt.Errorf("it creates its %s with settings of its own: choose a name that 'streams' does not have", d.To)
 	}
-	if c.Stream() == "" && slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To }) &&
-		d.To != ToSubject {
+	again := slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To })
+	if again && (d.To == ToNothing || d.To == ToPrefix) {
 		return errors.New("it is in the list twice")
 	}
 	for _, i := range writers {

@@ -14,6 +14,14 @@ type Feature struct {
 	Target func(w workload.Workload) string
 }
 
+// Features lists those of all workloads.
+func Features() (all []Feature) {
+	for _, d := range All() {
+		all = append(all, d.Features...)
+	}
+	return all
+}
+
 // feature is used by clients of the type W, where target says so.
 func feature[W workload.Workload](name string, target func(W) string, by ...check.Checker) Feature {
 	return Feature{Name: name, Checkers: by, Target: func(w workload.Workload) string {

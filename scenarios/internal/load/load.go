@@ -12,6 +12,7 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
@@ -83,8 +84,8 @@ const (
 // MaxAge is how long messages live in the streams of workloads with the trait [Ages].
 const MaxAge = 30 * time.Minute
 
-// All lists the workloads. Those for membershipd alone come last.
-func All() []Definition {
+// definitions is the list. Those for membershipd alone come last.
+func definitions() []Definition {
 	return []Definition{
 		publish(), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(), rescale(), recreate(),
 		core(), limits(), largeObjects(), fill(), orderedConsumer(), pullConsumer(), watch(), keyRemoval(), refusals(),
@@ -94,22 +95,36 @@ func All() []Definition {
 	}
 }
 
+// The list is made once: specs look each other up.
+var (
+	listOnce sync.Once
+	list     []Definition
+)
+
+func listed() []Definition {
+	listOnce.Do(func() { list = definitions() })
+	return list
+}
+
+// All lists the workloads.
+func All() []Definition { return slices.Clone(listed()) }
+
 // Lookup finds a workload by its name, or by its former one.
 func Lookup(name string) (Definition, bool) {
-	for _, d := range All() {
-		if d.Name == name || d.Former != "" && d.Former == name {
-			return d, true
+	for i := range listed() {
+		if d := &list[i]; d.Name == name || d.Former != "" && d.Former == name {
+			return *d, true
 		}
 	}
 	return Definition{}, false
 }
 
-// Names lists the workloads that run on a server. Exploration runs the optional ones only when they
-// are named.
+// Names lists the workloads that run on a server without objects of a plan. Exploration runs the optional
+// ones only when they are named.
 func Names(kind cluster.Kind) (usual, optional []string) {
 	for _, d := range All() {
 		switch {
-		case !d.RunsOn(kind):
+		case !d.RunsOn(kind), d.To == ToConsumer:
 		case d.Has(Optional):
 			optional = append(optional, d.Name)
 		default:
@@ -128,10 +143,22 @@ func (d Definition) RunsOn(kind cluster.Kind) bool { return d.needs == nil || d.
 // Light returns what exploration runs under this name: few clients, and those that read behind them.
 // The specs need no objects. Those of different definitions can run together.
 func (d Definition) Light() []Spec {
+	if d.To == ToConsumer { // only a plan has one
+		return nil
+	}
 	if d.light == nil {
 		return []Spec{{Do: d.Name}}
 	}
 	return slices.Clone(d.light)
+}
+
+// Example returns specs that run the workload with its defaults where they are enough. Those of
+// different definitions can run together.
+func (d Definition) Example() []Spec {
+	if d.Has(Reads) || slices.ContainsFunc(d.Options(), func(o Option) bool { return o.Needed }) {
+		return d.Light()
+	}
+	return []Spec{{Do: d.Name}}
 }
 
 // Stream returns the stream behind the spec's target, or "" if it has none.

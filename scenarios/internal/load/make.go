@@ -233,6 +233,17 @@ func (s Set) Claims(r *engine.Run) (all []reports.Claim) {
 	return all
 }
 
+// Numbered gives claims that share an id one each: "stream-intact", then "stream-intact-2".
+func Numbered(cs []reports.Claim) []reports.Claim {
+	seen := map[string]int{}
+	for i, c := range cs {
+		if seen[c.ID]++; seen[c.ID] > 1 {
+			cs[i].ID = fmt.Sprintf("%s-%d", c.ID, seen[c.ID])
+		}
+	}
+	return cs
+}
+
 // claim is for claims that do not depend on the run.
 func claim(cs ...reports.Claim) func(*engine.Run) []reports.Claim {
 	return func(*engine.Run) []reports.Claim { return cs }

@@ -25,7 +25,7 @@ type ScheduleOptions struct {
 	Rate    float64         `json:"rate,omitempty" max:"1000" doc:"schedules a second and client"`
 	Target  string          `json:"target,omitempty" doc:"the subject that they fire to; default: as 'subject'"`
 	Subject string          `json:"subject,omitempty" doc:"of the schedules, with a wildcard; default: the stream's"`
-	Within  faults.Duration `json:"within,omitempty" max:"1m" doc:"each is due at a random time up to then"`
+	Within  faults.Duration `json:"within,omitempty" max:"1m" doc:"each is due after this time at the latest"`
 }
 
 func schedule() Definition {
@@ -107,6 +107,8 @@ func (c *call) scheduleSubjects(o ScheduleOptions) (own, target string, err erro
 	switch {
 	case !subject.Valid(own) || !subject.HasWildcard(own):
 		err = errors.New("each schedule needs a subject of its own: the stream and 'subject' must have a wildcard")
+	case o.Within < faults.Duration(time.Second):
+		err = fmt.Errorf("within is %v, and must be 1s or more", o.Within)
 	case !subject.Valid(target):
 		err = fmt.Errorf("target is %q, which is no valid subject", target)
 	case stream == nil:

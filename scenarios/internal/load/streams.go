@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -94,6 +95,17 @@ func publishersOf(stream string, o ClientOptions) *workload.Streams {
 		Rate: o.Rate, PayloadBytes: lightPublishers(1).Size}
 }
 
+// copyClaims adds that the origins keep what was published. Exploration has publish for that.
+func (c *call) copyClaims(origins []string, copied reports.Claim) func(*engine.Run) []reports.Claim {
+	cs := []reports.Claim{copied}
+	for _, stream := range origins {
+		if !c.Context.Brief {
+			cs = append(cs, traffic.Intact(stream, 1))
+		}
+	}
+	return claim(cs...)
+}
+
 func mirror() Definition {
 	return define(Definition{
 		Name: "mirror", To: ToStream, Default: "SALES",
@@ -104,8 +116,9 @@ func mirror() Definition {
 		name := c.To + "_MIRROR"
 		return Load{Clients: clients(publishersOf(c.To, o), &workload.Copy{Target: name, Mirror: c.To}),
 			Creates: []string{name}, Writes: c.To, Replicas: c.replicas(c.To, name),
-			claims: claim(engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the same "+
-				"sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1}))}, nil
+			claims: c.copyClaims([]string{c.To}, engine.Claim("mirror-complete", "The mirror of a stream ends with the "+
+				"same messages at the same sequences.",
+				check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1}))}, nil
 	})
 }
 
@@ -118,8 +131,9 @@ func sources() Definition {
 		return Load{Creates: origins, Writes: origins[0], Replicas: c.replicas(c.To, origins[0], origins[1]),
 			Clients: clients(publishersOf(origins[0], o), publishersOf(origins[1], o),
 				&workload.Copy{Target: c.To, Sources: origins}),
-			claims: claim(engine.Claim("sources-complete", "A stream with two sources ends with the messages of both: each "+
-				"once, and in the order of its source.", check.StreamCopy{Target: c.To, Origins: origins, MinMessages: 1}))}, nil
+			claims: c.copyClaims(origins, engine.Claim("sources-complete", "A stream with two sources ends with the "+
+				"messages of both: each once, and in the order of its source.",
+				check.StreamCopy{Target: c.To, Origins: origins, MinMessages: 1}))}, nil
 	})
 }
 

@@ -107,13 +107,8 @@ func lasts(s engine.StepSpec) bool {
 // Numbered tells claims with the same id apart, as for two streams. All demand as much traffic as
 // users may choose.
 func Numbered(cs []reports.Claim) []reports.Claim {
-	seen := map[string]int{}
 	for i := range cs {
 		cs[i].Spec = cs[i].Spec.Sparser(density)
-		id := cs[i].ID
-		if seen[id]++; seen[id] > 1 {
-			cs[i].ID = fmt.Sprintf("%s-%d", id, seen[id])
-		}
 	}
-	return cs
+	return load.Numbered(cs)
 }

@@ -124,7 +124,7 @@ func distinct[S ~string](words []S) []S {
 // loads makes new clients.
 func (p Plan) loads(kind cluster.Kind) (load.Set, error) {
 	return load.Make(p.Workloads, load.Context{Kind: kind, Topology: p.Layout(), Account: p.account(),
-		Objects: p.Objects, Steps: p.Steps})
+		Objects: p.Objects, Steps: p.Steps, App: p.App != nil})
 }
 
 func (p Plan) promises() promise.Promises {

@@ -1,4 +1,4 @@
-package traffic
+package traffic_test
 
 import (
 	"context"
@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -21,8 +22,8 @@ func TestNodeDoesNotBecomeLeader(t *testing.T) {
 		step      engine.Step
 		continues bool
 	}{
-		"must lead": {makeLeader("node", enginetest.Soon, OrdersStream), false},
-		"may lead":  {tryMakeLeader("node", enginetest.Soon), true},
+		"must lead": {traffic.MakeLeaderWithin("node", enginetest.Soon, traffic.OrdersStream), false},
+		"may lead":  {traffic.TryMakeLeaderWithin("node", enginetest.Soon), true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			continued := false
@@ -66,12 +67,12 @@ func TestReadFromNode(t *testing.T) {
 				for _, n := range b.Clusters[0].Members {
 					n.ReportLeader(leader)
 				}
-				if err := recordLeader([]string{leaderBefore, leaderAfter}[i], "node").Do(t.Context(), r); err != nil {
+				if err := traffic.RecordLeader(traffic.LeaderMarks[i], "node").Do(t.Context(), r); err != nil {
 					t.Fatal(err)
 				}
 			}
 			rec.Last(func(h *history.History) {
-				if res, err := ReadFromNode().Spec.Run(h); err != nil || res.Verdict != c.want {
+				if res, err := traffic.ReadFromNode().Spec.Run(h); err != nil || res.Verdict != c.want {
 					t.Errorf("%v: %+v (%v)", res.Verdict, res, err)
 				}
 			})
