@@ -51,7 +51,7 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
 		if !slices.ContainsFunc(answered, func(key string) bool { return history.Matches(filter, key) }) {
-			j.doubt = inconclusive(CodeNotPromised, "Whether %s takes a publish to %s: the stream is deleted or has no_ack, "+
+			j.doubt = inconclusive(CodeNotPromised, "Whether %s takes a publish to %s: it has no_ack, "+
 				"or the test clients may not publish there.", c.Target, filter)
 		}
 	}

@@ -33,7 +33,7 @@ func (p Promises) Claims(r *engine.Run, ofLoad []reports.Claim) []reports.Claim 
 	})
 	for _, o := range p.Objects {
 		if _, left := o.PlacedIn(p.layout()); left != "" {
-			c.leaveOut("The placement of %s: the topology has no room for it by %s, so that is left out.", o.Stream, left)
+			c.leaveOut("The placement of %s: the test leaves out %s, for lack of such nodes.", o.Stream, left)
 		}
 	}
 	for _, sentence := range c.unexamined {
@@ -142,7 +142,7 @@ func (c *claims) ofConsumers(s *stream) {
 }
 
 func (c *claims) ofStream(s *stream) {
-	if !s.DescribeOnly && len(c.described(s).Subjects) > 0 {
+	if d := c.described(s); !s.DescribeOnly && !d.gone && len(d.Subjects) > 0 {
 		c.ifPromised(id("subjects", s.Target), "Every subject of "+s.Target+" takes a publish.",
 			check.Subjects{Target: s.Target})
 	}

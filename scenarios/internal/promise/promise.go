@@ -84,7 +84,8 @@ func (p Promises) Clients(ofLoad []workload.Workload) []workload.Workload {
 	for _, w := range ofLoad {
 		inner, scope := workload.Unwrap(w)
 		if c, ok := inner.(*workload.Consume); ok {
-			if s := all.find(p.place(c.Stream, scope.Account, scope.At)); s != nil {
+			spec := load.Spec{Do: load.Consume, To: c.Stream, Account: scope.Account, From: scope.At}
+			if s := all.find(p.placeOf(spec)); s != nil {
 				c.Target = s.Target
 			}
 		}

@@ -39,10 +39,12 @@ func hubAndLeaf() cluster.Topology {
 }
 
 func TestOriginsAreFoundInOtherAccountsAndDomains(t *testing.T) {
-	p := Promises{Account: "APP", Topology: hubAndLeaf(), Workloads: []load.Spec{{Do: load.Publish, To: "A"}},
+	p := Promises{Account: "APP", Topology: hubAndLeaf(),
+		Workloads: []load.Spec{{Do: load.Publish, To: "A"}, {Do: load.Publish, To: "L"}},
 		Objects: []workload.Object{
-			streamIn(t, "", "shop", `{"name":"A","mirror":{"name":"A","external":{"api":"$JS.hub.API"}}}`),
 			streamIn(t, "", "", `{"name":"A"}`),
+			streamIn(t, "", "shop", `{"name":"L"}`),
+			streamIn(t, "", "shop", `{"name":"A","mirror":{"name":"A","external":{"api":"$JS.hub.API"}}}`),
 			streamIn(t, "", "", `{"name":"B"}`),
 			streamIn(t, "BANK", "", `{"name":"C","sources":[{"name":"B","external":{"api":"app.API"}}]}`),
 			streamIn(t, "BANK", "", `{"name":"D","sources":[{"name":"B"}]}`),
@@ -51,7 +53,7 @@ func TestOriginsAreFoundInOtherAccountsAndDomains(t *testing.T) {
 	for _, s := range p.streams() {
 		got[s.Target] = strings.Join(slices.Collect(maps.Values(s.Use.Origins)), ",")
 	}
-	if want := map[string]string{"A in edge": "A", "A": "", "B": "", "C": "B", "D": ""}; !maps.Equal(got, want) {
+	if want := map[string]string{"A in edge": "A", "A": "", "L": "", "B": "", "C": "B", "D": ""}; !maps.Equal(got, want) {
 		t.Errorf("targets and their origins are %v, want %v", got, want)
 	}
 }

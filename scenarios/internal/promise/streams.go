@@ -61,7 +61,18 @@ func (p Promises) place(name, account, at string) place {
 	return place{name, cmp.Or(account, p.Account), site.Domain}
 }
 
-func (p Promises) placeOf(w load.Spec) place { return p.place(w.Stream(), w.Account, w.From) }
+// homeOf is the cluster or node that has the stream of a workload. Clients work on the user's first
+// stream of that name in their account, wherever they connect.
+func (p Promises) homeOf(w load.Spec) string {
+	for _, o := range p.objects() {
+		if o.StreamConfig != nil && o.Stream == w.Stream() && cmp.Or(o.Account, p.Account) == cmp.Or(w.Account, p.Account) {
+			return o.Cluster
+		}
+	}
+	return w.From
+}
+
+func (p Promises) placeOf(w load.Spec) place { return p.place(w.Stream(), w.Account, p.homeOf(w)) }
 
 // objects gives streams the cluster of their placement, and consumers the place of their stream.
 func (p Promises) objects() []workload.Object {
@@ -102,7 +113,7 @@ func (p Promises) streams() (all streams) {
 	for _, w := range p.Workloads {
 		d, _ := load.Lookup(w.Do)
 		if all.find(p.placeOf(w)) != nil || slices.Contains(steadyWriters, d.Name) || all.copies(w.Stream()) {
-			add(w.Stream(), w.Account, w.From).usedBy(d, w)
+			add(w.Stream(), w.Account, p.homeOf(w)).usedBy(d, w)
 		}
 	}
 	for _, s := range all {
