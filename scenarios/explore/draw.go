@@ -98,11 +98,14 @@ func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 	return all[len(m.run.Steps):]
 }
 
-// disturbs reports whether b gets in the way of a step of the harness on the same node. The harness takes
-// no fault that is in force already, and does not know when the injector keeps a daemon down.
+// disturbs reports whether b gets in the way of a step of the harness. Its probes take the same fault on
+// another node for their own, and it does not know when the injector keeps a daemon down.
 func disturbs(a, b engine.StepSpec) bool {
+	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
+		return false
+	}
 	ends := func(step engine.StepSpec) bool { d, _ := faults.Lookup(step.Verb); return d.Has(faults.EndsProcess) }
-	return !isDirect(a) && (a.Verb == b.Verb || ends(a) && (ends(b) || b.Verb == "pause")) && planner.Overlap(a, b) &&
+	return a.Verb == b.Verb || ends(a) && (ends(b) || b.Verb == "pause") &&
 		slices.ContainsFunc(a.Target.Nodes, func(id cluster.NodeID) bool { return slices.Contains(b.Target.Nodes, id) })
 }
 
