@@ -79,6 +79,7 @@ type highlights struct {
 	GapIn          string  // the scenario that it was measured in
 	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
 	Faults         int     // that were measured in force
+	Actions        int     // of operators, whose effect was seen
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
 
 	Publishes, Failed int    // attempts, and those without an ack
@@ -99,7 +100,11 @@ func highlightsOfAll(proofs []Proof) (all highlights) {
 func highlightsOf(p Proof) highlights {
 	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.doubtful()}
 	for _, f := range p.Faults {
-		if !f.Noop && f.InForce > 0 {
+		switch {
+		case f.Noop || f.InForce == 0:
+		case f.Action:
+			h.Actions++
+		default:
 			h.Faults++
 		}
 	}
@@ -130,6 +135,7 @@ func highlightsOf(p Proof) highlights {
 // add sums up scenarios.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
+	h.Actions += o.Actions
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
 	h.AppGap = max(h.AppGap, o.AppGap)
 	if o.Failed > 0 {
@@ -177,6 +183,9 @@ func (h highlights) Rest() string {
 	}
 	if h.Faults > 0 {
 		parts = append(parts, plural(h.Faults, "fault"))
+	}
+	if h.Actions > 0 {
+		parts = append(parts, plural(h.Actions, "operator action"))
 	}
 	return strings.Join(parts, ", ")
 }

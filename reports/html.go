@@ -92,6 +92,7 @@ type reportPage struct {
 	Word, Class string
 	Heading     string
 	Reason      string
+	Broken      []string    // errors of the harness
 	Positive    []claimView // the gravest first, without those that are folded
 	Folded      []claimView // an early end left them without a verdict
 	Promises    int         // claims that are no negative controls
@@ -119,6 +120,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 		return nil, fmt.Errorf("draw report: %w", err)
 	}
 	r := reportPage{page: base, Proof: p, Heading: name, Word: p.Status.Word(), Class: statusClass(p.Status)}
+	r.Broken = p.harnessErrors()
 	r.claims()
 	t := count(p)
 	r.Reason, r.Tally = p.reason(), "none judged"

@@ -192,6 +192,20 @@ func TestPanicLeadsTheStepThatItBroke(t *testing.T) {
 	wantNowhere(t, all, "has no mark|harness failed")
 }
 
+func TestOperatorActionIsNoFaultAndItsRefusalNoErrorOfTheHarness(t *testing.T) {
+	h, ev := smallHistory(), sampleEvidence("node-kill", intact())
+	action := func(at int64, name string, stage history.Stage, detail string) {
+		h.Events = append(h.Events, history.Event{At: at * second, Kind: "fault", Name: name, Stage: stage,
+			Detail: detail, Data: map[string]any{history.DataAction: true}})
+	}
+	action(8, "purge[ORDERS]", history.StageInForce, "it is empty")
+	action(9, "move-stream[ORDERS]", history.StageNotSeen, "refused: no suitable peers")
+	ev.Errors = []string{"do move-stream: refused: no suitable peers"}
+	_, all := outputs(t, h, ev)
+	wantNowhere(t, all, "harness failed")
+	wantInOrder(t, map[string]string{"report": all["report"]}, "was refused: no suitable peers", "1 operator action")
+}
+
 func TestIndexMissesAPlannedScenario(t *testing.T) {
 	ev := sampleEvidence("node-kill", intact())
 	ev.Plan.Scenarios = append(ev.Plan.Scenarios, "partition")

@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -79,12 +80,23 @@ func foldedText(ids []string) string {
 // refusedPrefix begins what package faults records for an operator action that the server refused.
 const refusedPrefix = "refused: "
 
-// blame is the sentence for an error of the run. A refused action is the plan's mistake, not the harness's.
+// blame is the sentence for an error of the run. A refused action is the plan's mistake, not the
+// harness's.
 func (p Proof) blame(err string) string {
+	return cmp.Or(p.refusal(err), "The harness failed: "+sentence(err))
+}
+
+// refusal is the sentence for an error that is a refused action, or "".
+func (p Proof) refusal(err string) string {
 	for _, f := range p.Faults {
 		if _, why, refused := strings.Cut(f.NotSeen, refusedPrefix); refused && f.Action && strings.Contains(err, why) {
 			return fmt.Sprintf("The step %s was refused: %s", f.Name[strings.Index(f.Name, " ")+1:], sentence(why))
 		}
 	}
-	return "The harness failed: " + sentence(err)
+	return ""
+}
+
+// harnessErrors are the errors of the run that are no refused actions.
+func (p Proof) harnessErrors() []string {
+	return slices.DeleteFunc(slices.Clone(p.Evidence.Errors), func(err string) bool { return p.refusal(err) != "" })
 }

@@ -102,7 +102,7 @@ func (p Plan) actions() []engine.StepSpec {
 	})
 }
 
-// Shape describes the topology: "3 nodes", or "7 nodes (east 3, west 3, leaf1 1)".
+// Shape describes the topology: "3 nodes", or "4 nodes (east: n1 n2 n3; shop: leaf of east)".
 func (p Plan) Shape() string {
 	top := p.Layout()
 	n := len(top.Members())
@@ -111,12 +111,19 @@ func (p Plan) Shape() string {
 	}
 	var sites []string
 	for _, c := range top.Clusters {
-		sites = append(sites, fmt.Sprintf("%s %d", c.Name, len(c.Members())))
+		var is []string
+		if nodes := strings.Join(cluster.Names(c.Members()), " "); nodes != c.Name {
+			is = append(is, nodes)
+		}
+		if c.LeafOf != "" {
+			is = append(is, "leaf of "+c.LeafOf)
+		}
+		sites = append(sites, c.Name+": "+strings.Join(is, ", "))
 	}
 	if len(sites) == 1 {
 		return fmt.Sprintf("%d nodes", n)
 	}
-	return fmt.Sprintf("%d nodes (%s)", n, strings.Join(sites, ", "))
+	return fmt.Sprintf("%d nodes (%s)", n, strings.Join(sites, "; "))
 }
 
 // Story describes the steps: "kill on leader of ORDERS, random faults for 1m0s".
