@@ -168,13 +168,24 @@ func (s *stream) follow(steps []engine.StepSpec) {
 		if step.Verb == "create-consumer" && !slices.Contains(s.consumers, t.Consumer) {
 			s.consumers, s.DescribeOnly = append(s.consumers, t.Consumer), false
 		}
-		var args struct{ Set json.RawMessage }
-		var edit workload.Object
-		if json.Unmarshal(step.Args, &args) == nil && t.Consumer == "" && json.Unmarshal(args.Set,
-			&edit.StreamConfig) == nil {
-			s.origins = append(s.origins, edit.Origins()...)
+		if t.Consumer == "" {
+			s.origins = append(s.origins, originsSetBy(step)...)
 		}
 	}
+}
+
+// originsSetBy reads only the mirror and the sources: other settings of a step, such as a duration
+// in words, need not be JSON of the JetStream API.
+func originsSetBy(step engine.StepSpec) []workload.Origin {
+	var args struct {
+		Set struct{ Mirror, Sources json.RawMessage }
+	}
+	var edit workload.Object
+	_ = json.Unmarshal(step.Args, &args) // the step reports wrong parameters
+	if b, err := json.Marshal(args.Set); err != nil || json.Unmarshal(b, &edit.StreamConfig) != nil {
+		return nil
+	}
+	return edit.Origins()
 }
 
 // feeds reports whether a stream republishes to subjects of s, or a workload sends to them.
