@@ -58,6 +58,8 @@ type compiler struct {
 // labelled is what later steps may do with a label.
 type labelled struct{ hasNodes, inForce bool }
 
+const maxStepTime = faults.Duration(24 * time.Hour)
+
 // validLabel is for labels that become words in the history, and names of files.
 var validLabel = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9_.-]{0,99}$`)
 
@@ -65,6 +67,8 @@ func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
 	switch {
 	case s.For < 0 || s.At != nil && *s.At < 0:
 		return nil, errors.New("a time must not be negative")
+	case s.For > maxStepTime || s.At != nil && *s.At > maxStepTime:
+		return nil, errors.New("a time must not be more than 24h")
 	case s.Of != "" && !c.labels[s.Of].hasNodes:
 		return nil, fmt.Errorf("no earlier step with the label %q has hit or chosen nodes", s.Of)
 	case s.Of != "" && (s.Target.Role != "" || len(s.Target.Nodes) > 0):

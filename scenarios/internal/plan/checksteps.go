@@ -17,6 +17,7 @@ import (
 const (
 	createConsumer = "create-consumer"
 	backupStream   = "backup-stream"
+	deleteStream   = "delete-stream"
 	peerRemove     = "peer-remove"
 	reload         = "reload"
 )
@@ -26,7 +27,8 @@ func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
 	for i, s := range p.Steps {
 		if d, ok := faults.Lookup(s.Verb); ok {
 			ms.add(InSteps, i, cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, p.Layout()),
-				p.checkRequired(s), p.checkOrder(i), checkReload(s)))
+				p.checkRequired(s), p.checkOrder(i), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects),
+				p.checkNotDeleted(i)))
 		}
 	}
 	if len(*ms) == before { // it would repeat them
