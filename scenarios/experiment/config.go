@@ -159,7 +159,11 @@ func (f *File) checkServer(p *Problems, line int, name string) {
 	_, _, unknown := program.Parse(name)
 	_, _, noRelease := program.Parse(string(cluster.NATSServer) + "@" + name)
 	_, noPath := os.Stat(f.server(name))
-	if name != "" && unknown != nil && noRelease != nil && noPath != nil && !matches(`^[0-9a-f]{7,40}$`, name) {
+	switch {
+	case name == "" || unknown == nil || noRelease == nil || noPath == nil || matches(`^[0-9a-f]{7,40}$`, name):
+	case matches(`^[0-9]+\.[0-9]+\.[0-9]+`, name):
+		p.at(line, "there is no server %q; did you mean %q?", name, "v"+name)
+	default:
 		p.at(line, "the server %q is neither a release such as %s, nor a commit, nor a program or a folder that exists",
 			name, program.LatestServer)
 	}

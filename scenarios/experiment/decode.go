@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding"
 	"encoding/json"
+	"errors"
 	"os"
 	"reflect"
 	"slices"
@@ -38,6 +39,11 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 		return p.decodeStruct(n, v, f.name)
 	case kind == reflect.Slice:
 		return p.decodeList(n, v, f)
+	case kind == reflect.Map && f.name == "nodes" && n.Kind == yaml.ScalarNode:
+		p.add(n, "nodes says what differs on single nodes; for their number write 'size: %s'", n.Value)
+		return nil
+	case kind == reflect.Map && f.settings != nil:
+		return p.decodeSet(n, f)
 	case kind == reflect.Map:
 		return p.decodeMap(n, v, f)
 	}
@@ -157,7 +163,7 @@ func (p *Problems) decodeStruct(n *yaml.Node, v reflect.Value, name string) any 
 		return values
 	}
 	for pair := range slices.Chunk(others.Content, 2) {
-		p.add(pair[0], "%s has no key %q%s", name, pair[0].Value, suggest(pair[0].Value, names(own)))
+		p.add(pair[0], "%s has no key %q%s", name, pair[0].Value, otherKey(pair[0].Value, own))
 	}
 	return values
 }
@@ -187,6 +193,9 @@ func (p *Problems) decodeArguments(n *yaml.Node, e extensible, name string, give
 	own, added, args := fields(reflect.TypeOf(e).Elem()), fields(all[at].keys), object{}
 	p.pairs(n, name, func(key, value *yaml.Node) {
 		f, ok := find(added, key.Value)
+		if f.name == "set" {
+			f.settings = all[at].settings
+		}
 		if !ok {
 			p.add(key, "%s has no key %q%s", cmp.Or(word, name), key.Value, elsewhere(key.Value, all, own, added))
 		} else if arg := p.decode(value, reflect.New(f.typ).Elem(), f); arg != nil {
@@ -209,7 +218,7 @@ func elsewhere(key string, all []variant, own, added []field) string {
 		}
 	}
 	if len(owners) == 0 {
-		return suggest(key, names(slices.Concat(own, added)))
+		return otherKey(key, slices.Concat(own, added))
 	}
 	s := ": it belongs to " + strings.Join(owners[:min(len(owners), maxWords)], ", ")
 	if len(added) > 0 {
@@ -230,7 +239,7 @@ func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
 		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.instead(n.Value))
 		return nil
 	}
-	value, want := scalar(n.Value, v.Type(), f.foreign)
+	value, want := scalar(inBytes(f.name, n.Value), v.Type(), f.foreign)
 	b, err := json.Marshal(value)
 	if err == nil {
 		err = json.Unmarshal(b, v.Addr().Interface())
@@ -275,6 +284,8 @@ func scalar(word string, t reflect.Type, foreign bool) (value any, want string) 
 	default:
 		if want = "a whole number"; isWhole {
 			value = whole
+		} else if errors.Is(err, strconv.ErrRange) {
+			want = "too large"
 		}
 	}
 	return value, want

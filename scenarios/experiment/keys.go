@@ -20,6 +20,7 @@ type field struct {
 	foreign             bool   // it is of a definition or of the JetStream API
 	index               []int
 	typ                 reflect.Type
+	settings            reflect.Type // those of the JetStream API that a 'set' changes, or nil
 }
 
 // fields lists the keys of a type: those with a tag "yaml" in this package, and with "json" in others.
@@ -71,6 +72,7 @@ type extensible interface {
 type variant struct {
 	name, doc string
 	keys      reflect.Type // a struct; nil for none
+	settings  reflect.Type // see [field]
 }
 
 // arguments are the values of the keys that a definition adds, as JSON has them.
@@ -89,7 +91,7 @@ func (*Exported) variants() (string, []variant) { return "", []variant{{keys: co
 
 func (*Load) variants() (by string, all []variant) {
 	for _, d := range load.All() {
-		all = append(all, variant{d.Name, d.Doc, d.Params})
+		all = append(all, variant{name: d.Name, doc: d.Doc, keys: d.Params})
 	}
 	return "do", all
 }
@@ -98,7 +100,15 @@ func (*Fault) variants() (string, []variant) { return "fault", append(faultVaria
 
 func faultVariants() (all []variant) {
 	for _, d := range faults.Definitions() {
-		all = append(all, variant{d.Name, d.Doc, d.Params})
+		v := variant{name: d.Name, doc: d.Doc, keys: d.Params}
+		switch d.On {
+		case faults.OnStream:
+			v.settings = streamSettings
+		case faults.OnConsumer:
+			v.settings = consumerSettings
+		default:
+		}
+		all = append(all, v)
 	}
 	return all
 }
@@ -107,7 +117,8 @@ func faultVariants() (all []variant) {
 func ownVerbs() []variant {
 	return []variant{
 		{name: verb.Wait, doc: "does nothing for a time"},
-		{verb.WaitOps, "waits for more operations, or for more writes to a stream", reflect.TypeFor[verb.Count]()},
+		{name: verb.WaitOps, doc: "waits for more operations, or for more writes to a stream",
+			keys: reflect.TypeFor[verb.Count]()},
 		{name: verb.WaitHealthy, doc: "waits until every /healthz is 200"},
 		{name: verb.Converge, doc: "waits until all replicas agree"},
 		{name: verb.Settle, doc: "waits up to a time until all replicas agree, and goes on either way"},

@@ -88,21 +88,9 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 	if settings["name"] == nil {
 		return workload.Object{}, errors.New(`streams needs the key "name" or "file"`)
 	}
-	sources, _ := settings["sources"].([]any)
-	for _, source := range append(sources, settings["mirror"]) {
-		if source, ok := source.(object); ok {
-			external(source)
-		}
-	}
+	external(settings)
 	b, _ := json.Marshal(settings) // plain values
 	return workload.ReadStream(b)
-}
-
-// external says the domain of a mirror or a source as the JetStream API does.
-func external(source object) {
-	if domain, ok := source["domain"].(string); ok {
-		source["external"] = object{"api": "$JS." + domain + ".API"}
-	}
 }
 
 func (f *File) consumer(c Exported) (workload.Object, error) {

@@ -69,6 +69,8 @@ func schemaOfScalar(t reflect.Type, f field) object {
 		return vocabulary{pattern: durationPattern}.schema()
 	case kind == reflect.String:
 		return ofType("string")
+	case isSize(f.name):
+		return anyOf(s, vocabulary{pattern: sizePattern}.schema())
 	case kind == reflect.Bool:
 		return ofType("boolean")
 	case kind == reflect.Float64:

@@ -15,7 +15,8 @@ const (
 	durationPattern = `^([0-9]+(\.[0-9]+)?(ns|us|ms|s|m|h))+$`
 	converged       = "converged"
 	anyLoss         = "any"
-	maxWords        = 9 // that a message lists
+	maxWords        = 9  // that a message lists
+	maxKeys         = 24 // the same; only streams and consumers have more
 )
 
 // vocabulary is the allowed words of a tag "words".
@@ -89,10 +90,45 @@ func (v vocabulary) instead(word string) string {
 	return "; use " + strings.Join(v.words, ", ")
 }
 
-// suggest names the most similar word, if there is one.
+// synonyms are what NATS, its tools and other test tools call the keys and words of a file.
+var synonyms = map[string]string{
+	"server":      "version release build image",
+	"size":        "nodes servers count",
+	"gateways":    "clusters supercluster",
+	"leafs":       "leaves leafnodes leaf_nodes",
+	"hub":         "remote remotes upstream",
+	"cluster":     "domain topology",
+	"stream":      "stream_name",
+	"load":        "workload workloads clients traffic",
+	"faults":      "steps actions events",
+	"checks":      "expect assert",
+	"for":         "duration",
+	"from":        "at via connect",
+	"edit-stream": "scale scale-stream update-stream",
+	"rollout":     "rolling-restart rolling-update",
+	"upgrade":     "downgrade rolling-upgrade",
+	"peer-remove": "remove-node remove-peer",
+}
+
+// suggest names the word that has this synonym, or else the most similar one, if there is one.
 func suggest(word string, words []string) string {
-	if like := spelling.Similar(word, words); len(like) > 0 {
+	like := slices.DeleteFunc(slices.Clone(words), func(w string) bool {
+		return !slices.Contains(strings.Fields(synonyms[w]), word)
+	})
+	if like = append(like, spelling.Similar(word, words)...); len(like) > 0 {
 		return fmt.Sprintf("; did you mean %q?", like[0])
 	}
 	return ""
+}
+
+// otherKey leads from an unknown key to the right one.
+func otherKey(key string, keys []field) string {
+	if like := suggest(key, names(keys)); like != "" {
+		return like
+	}
+	known := slices.Compact(slices.Sorted(slices.Values(names(keys))))
+	if len(known) > maxKeys {
+		return "; it takes the settings of the JetStream API, which 'chaos init --schema' lists"
+	}
+	return "; its keys are " + strings.Join(known, ", ")
 }
