@@ -35,7 +35,7 @@ func randomFaults() engine.Scenario {
 		Needs:   []cluster.Capability{cluster.CapLifecycle, cluster.CapNetwork, cluster.CapStorage, cluster.CapResources},
 		Command: func(set engine.Settings) string { return set.Command(RandomFaults) + set.Random.Flags() },
 		Steps: func(p *engine.Plan) []engine.Step {
-			steps, err := engine.Compile(planner.Sequence(planRandomFaults(p)).Steps())
+			steps, err := engine.Compile(drawRandomFaults(p).Steps())
 			if err != nil {
 				return []engine.Step{engine.Do("draw the faults", func(context.Context, *engine.Run) error { return err })}
 			}
@@ -52,18 +52,28 @@ func randomFaults() engine.Scenario {
 // RandomPlan is the faults that a seed draws.
 type RandomPlan []plannedFault
 
-type plannedFault = planner.Episode
+type plannedFault planner.Episode
 
-// PlanRandomFaults returns the plan that a run would follow.
-func PlanRandomFaults(kind cluster.Kind, seed uint64, random engine.RandomFaults) RandomPlan {
-	return planRandomFaults(engine.NewPlan(randomFaults(), kind, seed, false, random))
+func (plan RandomPlan) sequence() (seq planner.Sequence) {
+	for _, f := range plan {
+		seq = append(seq, planner.Episode(f))
+	}
+	return seq
 }
 
-func planRandomFaults(p *engine.Plan) RandomPlan {
+// PlanRandomFaults returns the plan that a run would follow.
+func PlanRandomFaults(kind cluster.Kind, seed uint64, random engine.RandomFaults) (plan RandomPlan) {
+	for _, e := range drawRandomFaults(engine.NewPlan(randomFaults(), kind, seed, false, random)) {
+		plan = append(plan, plannedFault(e))
+	}
+	return plan
+}
+
+func drawRandomFaults(p *engine.Plan) planner.Sequence {
 	orders := faults.Target{Account: cluster.DefaultAccount, Stream: traffic.OrdersStream}
 	space := planner.Space{Topology: p.Topology, Server: p.Kind, Verbs: randomVerbs, QuorumLoss: p.AllowQuorumLoss,
 		Objects: []planner.Object{{Target: orders, Replicas: cluster.DefaultSize}}}
-	return RandomPlan(space.Sequence(p.Seed, cmp.Or(p.For, time.Minute)).Only(p.OnlyFaults))
+	return space.Sequence(p.Seed, cmp.Or(p.For, time.Minute)).Only(p.OnlyFaults)
 }
 
 // whileClientsRest pauses the clients and waits until all replicas are identical.
@@ -73,7 +83,7 @@ func whileClientsRest(when string, steps ...engine.Step) []engine.Step {
 }
 
 // Lines describes the plan, one line for each fault.
-func (plan RandomPlan) Lines() []string { return planner.Sequence(plan).Lines() }
+func (plan RandomPlan) Lines() []string { return plan.sequence().Lines() }
 
 // Numbers lists the numbers of the faults, for RandomFaults.OnlyFaults.
-func (plan RandomPlan) Numbers() []int { return planner.Sequence(plan).Numbers() }
+func (plan RandomPlan) Numbers() []int { return plan.sequence().Numbers() }
