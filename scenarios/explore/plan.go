@@ -65,15 +65,16 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	return p
 }
 
-// ShownBy returns the claims of a run of [Finding.Plan] that fail as the finding does. Other claims may
-// fail for reasons of their own.
+// ShownBy returns the claims of a run of [Finding.Plan] that fail as the finding does: its own claim, one
+// with its code, or one about recovery if the explored cluster did not recover either.
 func (f Finding) ShownBy(p reports.Proof) (claims []string) {
 	stalls := []string{check.CodeNotConverged, check.CodeOutOfBounds}
 	for _, c := range p.Claims {
 		if c.Claim.Expect != check.Pass || c.Result.Verdict != check.Fail {
 			continue
 		}
-		if code := c.Result.Code; code == f.Code || slices.Contains(stalls, f.Code) && slices.Contains(stalls, code) {
+		stalled := slices.Contains(stalls, f.Code) && slices.Contains(stalls, c.Result.Code)
+		if c.Claim.ID == f.Claim || c.Result.Code == f.Code || stalled {
 			claims = append(claims, c.Claim.ID)
 		}
 	}
