@@ -94,7 +94,11 @@ func namesIn(t *testing.T, page string) map[string]bool {
 func TestPageOfTheBugsIsTrue(t *testing.T) {
 	page := read(t, "regress/README.md")
 	var release, daemon, control int
-	for _, b := range regress.PublishedBugs() {
+	var bugs []regress.PublishedBug
+	if err := regress.WithAll(func(all []regress.PublishedBug) error { bugs = all; return nil }); err != nil {
+		t.Fatal(err)
+	}
+	for _, b := range bugs {
 		row := regexp.MustCompile(`(?m)^\| ([^|]*[^|\w-])?` + b.ID + `[^\w-].*`).FindString(page)
 		cells := strings.Split(row, " | ")
 		if len(cells) < 3 {

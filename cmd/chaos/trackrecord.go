@@ -32,7 +32,7 @@ input, 3 a bug did not show, or a run said nothing.`,
   chaos track-record --bug 5644 --version v2.10.24 --repeat 5`,
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if list {
-				return listBugs(cmd.OutOrStdout())
+				return regress.WithAll(func(all []regress.PublishedBug) error { return listBugs(cmd.OutOrStdout(), all) })
 			}
 			return trackrecord.Run(cmd.Context(), f, cmd.OutOrStdout())
 		},
@@ -51,8 +51,8 @@ input, 3 a bug did not show, or a run said nothing.`,
 	return cmd
 }
 
-func listBugs(w io.Writer) error {
-	for _, b := range regress.PublishedBugs() {
+func listBugs(w io.Writer, all []regress.PublishedBug) error {
+	for _, b := range all {
 		if _, err := fmt.Fprintf(w, "%-18s %s\n%-18s %s; clean: %s; about %d s a run\n", b.ID, b.Title, "",
 			strings.Join(b.Affected, ", "), cmp.Or(strings.Join(b.Fixed, ", "), "none"), b.Scenario.Seconds); err != nil {
 			return fmt.Errorf("list the bugs: %w", err)

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -47,6 +48,16 @@ type PublishedBug struct {
 	Safe func(p reports.Proof) (why string, ok bool)
 	// Note says in which sense this is a bug, where the behaviour is documented.
 	Note string
+
+	plans map[string]plan.Plan // by the names of its scenarios, if they are experiments
+}
+
+// PlanOf returns the plan of the bug's scenario or control on a release. ok is false for a scenario
+// that is written in Go.
+func (b PublishedBug) PlanOf(s engine.Scenario, release string) (p plan.Plan, ok bool) {
+	p, ok = b.plans[s.Name]
+	p.Server, p.Command = release, fmt.Sprintf("chaos track-record --bug %s --version %s", b.ID, release)
+	return p, ok
 }
 
 // Judge returns what a run shows about the bug.
@@ -60,7 +71,7 @@ func (b PublishedBug) Judge(p reports.Proof) Finding {
 	return f
 }
 
-// PublishedBugs lists the published bugs.
+// PublishedBugs lists the published bugs whose scenarios are written in Go. [WithAll] has the others too.
 func PublishedBugs() []PublishedBug {
 	bugs := []PublishedBug{
 		streamVanishes(), casNotSerialized(), streamForgotten(), replicasDiverge(),

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
@@ -70,9 +71,28 @@ type Releases struct {
 // Published bugs were seen in clusters whose probes read the full health check, so it is read here
 // too.
 func (r *Releases) Run(ctx context.Context, build string, sc engine.Scenario, seed uint64, sync, out string) (
-	p reports.Proof, err error) {
-	s, err := r.prepare(ctx, build)
+	reports.Proof, error) {
+	return r.run(ctx, Experiment{Scenario: sc, Server: build}, seed, sync, out)
+}
+
+// RunPlan is Run for a plan, on its own server.
+func (r *Releases) RunPlan(ctx context.Context, p plan.Plan, seed uint64, out string) (reports.Proof, error) {
+	x := Experiment{Scenario: p.Scenario(), Server: p.Server}
+	var err error
+	if x.File, x.Files, err = p.Packed(); err != nil {
+		return reports.Proof{}, err
+	}
+	return r.run(ctx, x, seed, "", out)
+}
+
+func (r *Releases) run(ctx context.Context, x Experiment, seed uint64, sync, out string) (p reports.Proof, err error) {
+	s, err := r.prepare(ctx, x.Server)
 	if err != nil {
+		return p, err
+	}
+	sc := x.Scenario
+	s.experiment, s.list = x, []engine.Scenario{sc}
+	if err := s.buildNamed(ctx); err != nil {
 		return p, err
 	}
 	dir := filepath.Join(out, sc.Name)

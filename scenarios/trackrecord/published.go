@@ -74,7 +74,11 @@ type tracker struct {
 // Run reproduces published bugs of nats-server, and shows that the fixed releases are clean. It
 // writes the table after every bug, and keeps the rows of bugs that it does not run.
 func Run(ctx context.Context, f *Options, w io.Writer) error {
-	bugs, err := regress.SelectPublished(regress.PublishedBugs(), f.Bugs)
+	return regress.WithAll(func(all []regress.PublishedBug) error { return runSelected(ctx, f, w, all) })
+}
+
+func runSelected(ctx context.Context, f *Options, w io.Writer, all []regress.PublishedBug) error {
+	bugs, err := regress.SelectPublished(all, f.Bugs)
 	if err != nil {
 		return err
 	}
@@ -325,8 +329,13 @@ func (t *tracker) log(b regress.PublishedBug, version string, seed uint64, f reg
 
 // run runs a scenario on a release.
 func (t *tracker) run(ctx context.Context, b regress.PublishedBug, sc engine.Scenario, version string,
-	seed uint64) (reports.Proof, error) {
-	p, err := t.releases.Run(ctx, version, sc, seed, b.Sync, bundleFolder(t.book.out, b.ID+"-"+version, t.f.Backend))
+	seed uint64) (p reports.Proof, err error) {
+	out := bundleFolder(t.book.out, b.ID+"-"+version, t.f.Backend)
+	if own, ok := b.PlanOf(sc, version); ok {
+		p, err = t.releases.RunPlan(ctx, own, seed, out)
+	} else {
+		p, err = t.releases.Run(ctx, version, sc, seed, b.Sync, out)
+	}
 	if ctx.Err() != nil {
 		return p, reports.StatusInconclusive.Errorf("interrupted; what was seen before is in the table")
 	}

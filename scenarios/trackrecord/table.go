@@ -160,10 +160,17 @@ func sortRows(rows []trackRow) {
 	for i, b := range regress.PublishedBugs() {
 		order[b.ID] = i
 	}
-	for _, b := range regress.SeededBugs() {
-		order[b.Name] = len(order)
+	experiments := len(order) // they follow the other published bugs, in the order of their names
+	for i, b := range regress.SeededBugs() {
+		order[b.Name] = experiments + 1 + i
 	}
-	slices.SortStableFunc(rows, func(a, b trackRow) int { return order[a.Bug] - order[b.Bug] })
+	place := func(r trackRow) int {
+		if i, ok := order[r.Bug]; ok {
+			return i
+		}
+		return experiments
+	}
+	slices.SortStableFunc(rows, func(a, b trackRow) int { return cmp.Or(place(a)-place(b), cmp.Compare(a.Bug, b.Bug)) })
 }
 
 func mergeControls(old, now []trackControl) []trackControl {
