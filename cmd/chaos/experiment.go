@@ -34,8 +34,8 @@ func fileArgument(cmd *cobra.Command, args []string, f *runner.Options) error {
 	return cmp.Or(cmd.Flags().Set("file", args[0]), cmd.ValidateFlagGroups())
 }
 
-// runExperiment runs an experiment, a plan or a finding in this process. It needs neither the source
-// tree nor, with a given program, a Go toolchain.
+// runExperiment runs an experiment, a plan or a finding in this process. It needs neither the
+// source tree nor, with a given program, a Go toolchain.
 func runExperiment(ctx context.Context, file string, f *runner.Options, out, errOut io.Writer) error {
 	err := runner.RunFile(ctx, f, out, file)
 	var mistakes *experiment.Problems

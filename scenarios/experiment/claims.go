@@ -14,7 +14,8 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
-// Claims are about the application: its connections, its exits, its health URL, and what it reports.
+// Claims are about the application: its connections, its exits, its health URL, and what it
+// reports.
 func (a *application) Claims(r *engine.Run) (cs []reports.Claim) {
 	if limit, ok := appWait(a.checks.AppStart); ok {
 		cs = append(cs, holds("app-connects", fmt.Sprintf("The application connects within %v, before the first fault.",

@@ -256,7 +256,8 @@ func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
 }
 
 // scalar returns a word as JSON has it for a type, or nil, and what the type wants. Only foreign
-// numbers can be negative, and only foreign durations can be nanoseconds: the JetStream API has both.
+// numbers can be negative, and only foreign durations can be nanoseconds: the JetStream API has
+// both.
 func scalar(word string, t reflect.Type, foreign bool) (value any, want string) {
 	number, err := strconv.ParseFloat(word, 64)
 	isNumber := err == nil && (foreign || number >= 0)

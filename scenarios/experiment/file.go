@@ -62,8 +62,8 @@ type Cluster struct {
 	Leafs    []leaf          `yaml:"leafs,count" doc:"leaf nodes: their number, or a list"`
 	Nodes    map[string]node `yaml:"nodes" doc:"what differs on single nodes, by their names"`
 
-	Account           string            `yaml:"account" doc:"the account of streams and test clients, if there are several"`
-	Credentials       string            `yaml:"credentials" doc:"a user's file for the test clients, if accounts are in JWTs"`
+	Account           string            `yaml:"account" doc:"of streams and test clients, if there are several"`
+	Credentials       string            `yaml:"credentials" doc:"of the test clients, if accounts are in JWTs"`
 	SystemCredentials string            `yaml:"system_credentials" doc:"the same for the system account"`
 	Accounts          map[string]string `yaml:"accounts" doc:"the same for further accounts, by names that you choose"`
 }
@@ -91,7 +91,8 @@ type leaf struct {
 	Hub    string `yaml:"hub" doc:"the cluster or leaf that it connects to; default: the first cluster"`
 }
 
-// Exported is a consumer: a file that the nats command wrote, settings of the JetStream API, or both.
+// Exported is a consumer: a file that the nats command wrote, settings of the JetStream API, or
+// both.
 type Exported struct {
 	Line    int    // in the file
 	File    string `yaml:"file,scalar" doc:"from 'nats consumer info STREAM NAME --json'"`
@@ -165,7 +166,7 @@ type Checks struct {
 	LostMessages     string        `yaml:"lost_messages" words:"lost" doc:"acknowledged messages that may be lost"`
 	LongestWriteGap  time.Duration `yaml:"longest_write_gap" doc:"without an acknowledged publish; default: 25s"`
 	Recovery         time.Duration `yaml:"recovery" doc:"until all replicas agree again; default: 60s"`
-	FailedPublishes  *int          `yaml:"failed_publishes" doc:"the most publishes that may fail; default: they are counted"`
+	FailedPublishes  *int          `yaml:"failed_publishes" doc:"the most that may fail; default: they are counted"`
 	CopiesComplete   []string      `yaml:"copies_complete" doc:"mirrors and streams with sources that must be judged"`
 	AppFailures      int           `yaml:"app_failures" doc:"exits with an error; default: 0"`
 	AppStart         string        `yaml:"app_start" words:"wait" doc:"until it connects, or any; default: 60s"`

@@ -2,7 +2,7 @@
 # Everything is optional. All keys: chaos init --schema
 
 cluster:
-  server: {{.Server}}  # a release (v2.15.3), a commit, a program, a folder with a fork, or membershipd
+  server: {{.Server}}  # a release, a commit, a program, a folder with a fork, or membershipd
   size: 3  # nodes: 1 to 9
 {{- if .Config}}
   config: {{.Config}}  # addresses, routes, names, certificates and the store are replaced

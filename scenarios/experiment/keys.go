@@ -23,7 +23,8 @@ type field struct {
 	settings            reflect.Type // those of the JetStream API that a 'set' changes, or nil
 }
 
-// fields lists the keys of a type: those with a tag "yaml" in this package, and with "json" in others.
+// fields lists the keys of a type: those with a tag "yaml" in this package, and with "json" in
+// others.
 func fields(t reflect.Type) (all []field) {
 	if t == nil {
 		return nil

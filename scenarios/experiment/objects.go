@@ -42,10 +42,12 @@ func (f *File) readObjects(p *Problems) {
 	}
 }
 
-// implied returns the stream that publishers would create, if 'streams' lacks it. Its consumers need it
-// before the publishers start.
+// implied returns the stream that publishers would create, if 'streams' lacks it. Its consumers
+// need it before the publishers start.
 func (f *File) implied(name string) (Stream, bool) {
-	at := slices.IndexFunc(f.Load, func(l Load) bool { return l.To == name && (l.Do == load.Publish || l.Do == load.Fill) })
+	at := slices.IndexFunc(f.Load, func(l Load) bool {
+		return l.To == name && (l.Do == load.Publish || l.Do == load.Fill)
+	})
 	if at < 0 || f.streamNamed(name, "", "").StreamConfig != nil {
 		return Stream{}, false
 	}
@@ -57,8 +59,8 @@ func (f *File) implied(name string) (Stream, bool) {
 	return Stream{Line: l.Line, Name: name, Account: l.Account, arguments: arguments{args}}, true
 }
 
-// streamNamed returns the stream that a name means, or the zero Object. "" stands for any account or
-// cluster, and the usual account goes first.
+// streamNamed returns the stream that a name means, or the zero Object. "" stands for any account
+// or cluster, and the usual account goes first.
 func (f *File) streamNamed(name, account, site string) (found workload.Object) {
 	for _, o := range f.Objects {
 		in := cmp.Or(o.Account, f.Account)
@@ -156,8 +158,8 @@ func (f *File) exported(
 	return o, nil
 }
 
-// noteDropped notes the settings of an exported stream or consumer that the type of its configuration
-// lacks.
+// noteDropped notes the settings of an exported stream or consumer that the type of its
+// configuration lacks.
 func (f *File) noteDropped(file string, exported []byte, config reflect.Type) {
 	var settings map[string]json.RawMessage
 	info := struct {

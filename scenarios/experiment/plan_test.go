@@ -108,7 +108,8 @@ func TestSteps(t *testing.T) {
 		p := planOf(t, "faults: ["+faults+"]")
 		var got []string
 		for _, s := range p.Steps {
-			got = append(got, strings.TrimSuffix(fmt.Sprintf("%s %v", strings.TrimSuffix(s.Verb+" of "+s.Of, " of "), s.For), " 0s"))
+			words := strings.TrimSuffix(s.Verb+" of "+s.Of, " of ")
+			got = append(got, strings.TrimSuffix(fmt.Sprint(words, " ", s.For), " 0s"))
 		}
 		if strings.Join(got, ", ") != want {
 			t.Errorf("%s: %q, want %s", faults, got, want)
@@ -156,31 +157,34 @@ faults: [{fault: step-down, target: B/c}]
 func TestMistakesOfMeaning(t *testing.T) {
 	const head = "cluster: {config: nats.conf}\nconsumers: [{stream: CHAOS, name: ship}]\nfaults:\n  - {fault: kill}\n  - "
 	for content, want := range map[string]string{
-		head + "{fault: kill, target: leader of CHAOZ}":                       `5: there is no stream CHAOZ; did you mean "CHAOS"?`,
-		head + "{fault: step-down, target: CHAOS/shop}":                       `5: there is no consumer CHAOS/shop; did you mean`,
-		head + "{fault: purge, target: CHAOS in account SHIP}":                `5: there is no account SHIP; did you mean "SHOP"?`,
-		head + "{fault: purge, target: CHAOS in account BANK}":                "5: the stream is not there",
-		head + "{fault: kill, target: all in west}":                           "there is no cluster west",
-		head + "{fault: restore-stream, target: CHAOS}":                       "5: restore-stream needs an earlier backup-stream",
-		head + "{fault: purge, target: CHAOS, for: 1s}":                       "5: purge is done once",
-		head + "{fault: add-node, target: n2}":                                "5: n2 is a member already",
+		head + "{fault: kill, target: leader of CHAOZ}":               `5: there is no stream CHAOZ; did you mean "CHAOS"?`,
+		head + "{fault: step-down, target: CHAOS/shop}":               `5: there is no consumer CHAOS/shop; did you mean`,
+		head + "{fault: purge, target: CHAOS in account SHIP}":        `5: there is no account SHIP; did you mean "SHOP"?`,
+		head + "{fault: purge, target: CHAOS in account BANK}":        "5: the stream is not there",
+		head + "{fault: kill, target: all in west}":                   "there is no cluster west",
+		head + "{fault: restore-stream, target: CHAOS}":               "5: restore-stream needs an earlier backup-stream",
+		head + "{fault: purge, target: CHAOS, for: 1s}":               "5: purge is done once",
+		head + "{fault: add-node, target: n2}":                        "5: n2 is a member already",
+		head + "{fault: heal, target: down}":                          `5: no earlier step with the label "down"`,
+		head + "{fault: reload, set: {port: 1}}":                      "5: port cannot be changed",
+		head + "{fault: reload, config: new.conf}":                    "5: config: open ",
+		head + "{fault: upgrade, to: 2.15}":                           `5: the server "2.15" is neither`,
+		head + "{fault: push-account, jwt: nats.conf}":                "5: push-account: jwt must name a file",
+		"cluster: {size: 1}\nfaults: [{fault: add-node, target: n2}]": "n2 cannot join a single node",
+		"cluster: {server: membershipd, leafs: 1}":                    "1: membershipd forms one cluster",
+		"cluster: {server: membershipd}\nfaults: [{fault: reload}]":   "2: reload needs nats-server",
+		"cluster:\n  nodes:\n    n7: {tags: [a]}":                     "3: there is no node n7",
+		"cluster: {leafs: 1}\nstreams: [{name: A, cluster: leaf1}]":   "2: leaf1 has no JetStream",
+		"streams:\n  - {name: A}\n  - {name: A}":                      "3: A is there twice",
+		"streams: [{subjects: [a]}]":                                  `1: streams needs the key "name" or "file"`,
+		"\nconsumers: [{stream: A, name: c}]":                         "2: there is no stream A",
+		"\nload: [{do: publish, to: A, from: n9}]":                    "2: publish to A: from is n9",
+		"\nchecks: {copies_complete: [CHAOS]}":                        "chaos.yaml:2: ",
+		"\nrandom: {for: 1m, faults: [edit-consumer]}":                "2: edit-consumer cannot be drawn",
+
 		head + "{fault: kill, target: n4}\n  - {fault: add-node, target: n4}": "5: n4 is not in the cluster yet",
-		head + "{fault: heal, target: down}":                                  `5: no earlier step with the label "down"`,
-		head + "{fault: reload, set: {port: 1}}":                              "5: port cannot be changed",
-		head + "{fault: reload, config: new.conf}":                            "5: config: open ",
-		head + "{fault: upgrade, to: 2.15}":                                   `5: the server "2.15" is neither`,
-		head + "{fault: push-account, jwt: nats.conf}":                        "5: push-account: jwt must name a file",
-		"cluster: {size: 1}\nfaults: [{fault: add-node, target: n2}]":         "n2 cannot join a single node",
-		"cluster: {server: membershipd, leafs: 1}":                            "1: membershipd forms one cluster",
-		"cluster: {server: membershipd}\nfaults: [{fault: reload}]":           "2: reload needs nats-server",
-		"cluster:\n  nodes:\n    n7: {tags: [a]}":                             "3: there is no node n7",
-		"cluster: {leafs: 1}\nstreams: [{name: A, cluster: leaf1}]":           "2: leaf1 has no JetStream",
-		"streams:\n  - {name: A}\n  - {name: A}":                              "3: A is there twice",
-		"streams: [{subjects: [a]}]":                                          `1: streams needs the key "name" or "file"`,
-		"\nconsumers: [{stream: A, name: c}]":                                 "2: there is no stream A",
-		"\nload: [{do: publish, to: A, from: n9}]":                            "2: publish to A: from is n9",
-		"\nchecks: {copies_complete: [CHAOS]}":                                "chaos.yaml:2: ",
-		"\nrandom: {for: 1m, faults: [edit-consumer]}":                        "2: edit-consumer cannot be drawn",
+		head + "{fault: mark, label: faults-end}":                             "5: the run sets the mark",
+		head + "{fault: reload, set: &a {b: *a}}":                             "contains itself",
 	} {
 		if _, err := read(t, content); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\ngives %v, want %q", content, err, want)

@@ -59,11 +59,17 @@ func (p *Problems) document(content []byte) (first *yaml.Node, err error) {
 		case len(doc.Content) == 0 || doc.Content[0].Tag == "!!null":
 		case first == nil:
 			first = doc.Content[0]
+			if err := doc.Decode(new(any)); err != nil && endless.MatchString(err.Error()) {
+				return nil, err
+			}
 		default:
 			p.add(&doc, "a second YAML document begins here, and an experiment is one: remove the '---', or use two files")
 		}
 	}
 }
+
+// endless matches the errors of the YAML decoder about aliases that cannot be expanded.
+var endless = regexp.MustCompile(`contains itself|excessive aliasing`)
 
 // yamlLine finds the line in an error of the YAML parser.
 var yamlLine = regexp.MustCompile(`^yaml: line ([0-9]+): (.*)`)

@@ -16,7 +16,8 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// Plan returns the experiment as the value that this module's runner, simulation and exploration take.
+// Plan returns the experiment as the value that this module's runner, simulation and exploration
+// take.
 func (f *File) Plan() plan.Plan {
 	made, _ := f.plan(&Problems{}) // Read has reported them
 	return made

@@ -116,7 +116,8 @@ func (f *File) target(x Fault, top cluster.Topology) (t faults.Target, err error
 	return t, nil
 }
 
-// withServers returns arguments in which the paths of builds do not depend on the working directory.
+// withServers returns arguments in which the paths of builds do not depend on the working
+// directory.
 func (f *File) withServers(args object, builds []string) object {
 	args = maps.Clone(args)
 	for key, value := range args {
@@ -144,15 +145,16 @@ func (f *File) encode(args object, params reflect.Type) json.RawMessage {
 
 // healedAt returns the index of the later entry that heals one, or 0.
 func (f *File) healedAt(i int) int {
-	at := slices.IndexFunc(f.Faults[i:], func(y Fault) bool { return y.Fault == verb.Heal && y.Target == f.Faults[i].Label })
-	if at <= 0 || f.Faults[i].Label == "" {
+	label := f.Faults[i].Label
+	at := slices.IndexFunc(f.Faults[i:], func(y Fault) bool { return y.Fault == verb.Heal && y.Target == label })
+	if at <= 0 || label == "" {
 		return 0
 	}
 	return i + at
 }
 
-// then returns what follows an entry. By default the cluster converges, unless it cannot: a fault is
-// still in force, or the next entry is on the same time line.
+// then returns what follows an entry. By default the cluster converges, unless it cannot: a fault
+// is still in force, or the next entry is on the same time line.
 func (f *File) then(i int, name string) []engine.StepSpec {
 	x := f.Faults[i]
 	converge := []engine.StepSpec{{Verb: verb.Converge, Label: "after " + name}}

@@ -14,8 +14,9 @@ import (
 // defaultHub names the first of several clusters.
 const defaultHub = "hub"
 
-// topology returns the clusters, with the nodes that steps add. The nodes of clusters are n1, n2 and
-// so on. A leaf node has the name of its leaf, and those of a leaf cluster are NAME-1, NAME-2 and so on.
+// topology returns the clusters, with the nodes that steps add. The nodes of clusters are n1, n2
+// and so on. A leaf node has the name of its leaf, and those of a leaf cluster are NAME-1, NAME-2
+// and so on.
 func (f *File) topology(p *Problems) cluster.Topology {
 	c := f.Cluster
 	if len(c.Gateways)+len(c.Leafs) > 0 {

@@ -60,8 +60,8 @@ func asExperiments() []PublishedBug {
 	}}
 }
 
-// WithAll calls do with [PublishedBugs], and with the bugs that are written as experiment files. The
-// plans of those need files that exist only until do returns.
+// WithAll calls do with [PublishedBugs], and with the bugs that are written as experiment files.
+// The plans of those need files that exist only until do returns.
 func WithAll(do func([]PublishedBug) error) error {
 	dir, err := os.MkdirTemp("", "unibus-experiments-")
 	if err != nil {

@@ -71,7 +71,7 @@ func (b PublishedBug) Judge(p reports.Proof) Finding {
 	return f
 }
 
-// PublishedBugs lists the published bugs whose scenarios are written in Go. [WithAll] has the others too.
+// PublishedBugs lists the published bugs whose scenarios are written in Go. See also [WithAll].
 func PublishedBugs() []PublishedBug {
 	bugs := []PublishedBug{
 		streamVanishes(), casNotSerialized(), streamForgotten(), replicasDiverge(),

@@ -152,8 +152,8 @@ func (p Plan) checkTopology() error {
 	return launch.Supports(kind, top)
 }
 
-// checkConfined refuses settings that would lead out of the test. Only a plan that was written by hand
-// can have them: [natsconf.Read] removes them.
+// checkConfined refuses settings that would lead out of the test. Only a plan that was written by
+// hand can have them: [natsconf.Read] removes them.
 func checkConfined(settings cluster.Settings) error {
 	confined, _ := natsconf.Confine(settings, "")
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
@@ -268,8 +268,8 @@ func (p Plan) checkRandom(loads load.Set) error {
 	return p.space(p.ServerKind(), loads).Check()
 }
 
-// Playable returns the [Mistakes] of a plan on a backend: the steps that it cannot play. advise says
-// which backend has all of the capabilities.
+// Playable returns the [Mistakes] of a plan on a backend: the steps that it cannot play. advise
+// says which backend has all of the capabilities.
 func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]cluster.Capability) string) error {
 	var ms Mistakes
 	for i, s := range p.possible() {

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
@@ -29,6 +30,8 @@ func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
 			ms.add(InSteps, i, cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, p.Layout()),
 				p.checkRequired(s), p.checkOrder(i), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects),
 				p.checkNotDeleted(i)))
+		} else if s.Verb == verb.Mark && (s.Label == firstMark || s.Label == lastMark) {
+			ms.add(InSteps, i, fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label))
 		}
 	}
 	if len(*ms) == before { // it would repeat them

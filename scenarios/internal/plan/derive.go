@@ -165,8 +165,8 @@ func (p Plan) targets(loads load.Set) (all []planner.Object) {
 	return all
 }
 
-// home returns where clients at a cluster or a node create their streams: the domain of a leaf or "",
-// and the number of its nodes.
+// home returns where clients at a cluster or a node create their streams: the domain of a leaf or
+// "", and the number of its nodes.
 func home(top cluster.Topology, place string) (domain string, size int) {
 	site, ok := top.Site(place)
 	if !ok {

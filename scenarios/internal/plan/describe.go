@@ -8,8 +8,8 @@ import (
 // ownStep is the verb of a step that only Go code has. Its label is its sentence.
 const ownStep = "do"
 
-// Of describes one run of a scenario that is written in Go, with every step of its frame. The result
-// can be read, but not run.
+// Of describes one run of a scenario that is written in Go, with every step of its frame. The
+// result can be read, but not run.
 func Of(s engine.Scenario, run *engine.Plan) Plan {
 	p := Plan{Name: s.Name, Doc: s.Doc, Kind: run.Kind, Sync: s.Sync, Topology: s.Layout(), Config: s.Config,
 		Workloads: []load.Spec{}, Withheld: []string{"the code of its clients and claims"}}

@@ -26,7 +26,8 @@ func (p Plan) JSON() ([]byte, error) {
 	return b, nil
 }
 
-// Parse reads a plan from JSON. It refuses keys that it does not know. It does not call [Plan.Check].
+// Parse reads a plan from JSON. It refuses keys that it does not know. It does not call
+// [Plan.Check].
 func Parse(content []byte) (p Plan, err error) {
 	var head struct {
 		Format string `json:"format"`
@@ -45,8 +46,8 @@ func Parse(content []byte) (p Plan, err error) {
 	return p, nil
 }
 
-// Files reads the credentials that the plan names, by their paths. A harness in the simulation needs
-// a copy of them.
+// Files reads the credentials that the plan names, by their paths. A harness in the simulation
+// needs a copy of them.
 func (p Plan) Files() (map[string][]byte, error) {
 	var paths []string
 	for _, c := range p.configs() {

@@ -48,8 +48,8 @@ type Plan struct {
 	// LeftOut are sentences about parts of the user's input that the run does not apply. The verdict
 	// names them as not examined.
 	LeftOut []string `json:"left_out,omitempty"`
-	// Withheld names what a printed plan lacks, such as a configuration with secrets. Such a plan can be
-	// read, but not run.
+	// Withheld names what a printed plan lacks, such as a configuration with secrets. Such a plan can
+	// be read, but not run.
 	Withheld []string `json:"withheld,omitempty"`
 
 	App Application `json:"-"` // nil for none

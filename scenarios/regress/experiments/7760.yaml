@@ -1,5 +1,5 @@
-# A consumer of an interest stream gets one more filter, and then another leader. On 2.12.3 the stream
-# drops messages that the consumer never received.
+# A consumer of an interest stream gets one more filter, and then another leader. On 2.12.3 the
+# stream drops messages that the consumer never received.
 cluster: {server: v2.12.3}
 streams: [{name: TRIPS, subjects: [trip.>], retention: interest}]
 consumers: [{stream: TRIPS, name: dispatch, filter_subjects: [trip.booked, trip.ended]}]

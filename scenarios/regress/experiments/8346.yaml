@@ -1,5 +1,5 @@
-# A stream is deleted and created again while another one has it as a source. On 2.14.3 the other one
-# waits for the old sequence, and misses the first messages of the new stream.
+# A stream is deleted and created again while another one has it as a source. On 2.14.3 the other
+# one waits for the old sequence, and misses the first messages of the new stream.
 cluster: {server: v2.14.3}
 streams:
   - {name: BRANCH, subjects: [branch.>]}

@@ -1,5 +1,5 @@
-# A work queue holds scheduled messages, and another stream takes those that have fired. On 2.14.3 the
-# later schedules vanish when an earlier one fires.
+# A work queue holds scheduled messages, and another stream takes those that have fired. On 2.14.3
+# the later schedules vanish when an earlier one fires.
 cluster: {server: v2.14.3}
 streams:
   - {name: ALARMS, subjects: [alarm.*, ring.*], retention: workqueue, allow_msg_schedules: true}
