@@ -70,8 +70,10 @@ func (p *pushAccount) login() Login {
 // inMemory reports whether the resolver is MEMORY, which takes updates only of accounts that are in
 // use.
 func (p *pushAccount) inMemory() bool {
-	resolver, _ := p.cluster.Spec().Config.Settings["resolver"].(string)
-	return strings.HasPrefix(strings.ToUpper(resolver), "MEM")
+	spec := p.cluster.Spec()
+	resolver, _ := spec.Config.Settings["resolver"].(string)
+	full := spec.Config.Resolver != nil && len(spec.Topology.Clusters) > 0
+	return !full && strings.HasPrefix(strings.ToUpper(resolver), "MEM")
 }
 
 func (p *pushAccount) prepare(context.Context) error {

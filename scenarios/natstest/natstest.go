@@ -96,6 +96,9 @@ func (c *Cluster) create(o Options) error {
 		}
 	}
 	if o.SystemUser {
+		if s.Config.Token != "" {
+			return errors.New("a server with a token has no users, so Options.SystemUser cannot be set")
+		}
 		s.Accounts = []string{workload.SystemAccount}
 	}
 	backend := process.New(process.Options{})

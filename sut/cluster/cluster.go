@@ -147,6 +147,9 @@ type ServerConfig struct {
 	System string `json:",omitempty"`
 	// Gateway and Leafnodes are those blocks without addresses. They apply where the topology has such links.
 	Gateway, Leafnodes Settings `json:",omitempty"`
+	// Resolver is the block of a full resolver without its folder. In a Spec with a Topology it replaces
+	// the resolver of Settings, so that accounts can be pushed.
+	Resolver Settings `json:",omitempty"`
 }
 
 // TLS reports whether clients or routes are encrypted.

@@ -161,7 +161,7 @@ func checkConfined(settings cluster.Settings) error {
 		word, _ := kept.(string)
 		block, _ := settings[key].(cluster.Settings)
 		keptBlock, _ := kept.(cluster.Settings)
-		asks := strings.HasSuffix(strings.ToLower(key), "resolver") && word != "" && word != "MEMORY"
+		asks := strings.HasSuffix(strings.ToLower(key), "resolver") && word != "MEMORY"
 		if !ok || asks || len(block) != len(keptBlock) {
 			return fmt.Errorf("the setting %s has addresses or paths, which the test chooses: remove them", key)
 		}

@@ -29,7 +29,7 @@ func (n Node) leafnodes(s settings, c *cluster.ServerConfig) (files []File, err 
 	}
 	s["leafnodes"] = l
 	n.shareJetStream(s, c)
-	if n.Addr.Gateway != "" && c.System == "" && c.Credentials == "" {
+	if n.Addr.Gateway != "" && systemOf(c) == systemAccount && c.Credentials == "" {
 		nameSystemAccount(s)
 	}
 	return files, nil

@@ -2,7 +2,6 @@ package launch
 
 import (
 	"cmp"
-	"errors"
 	"maps"
 	"slices"
 
@@ -24,6 +23,11 @@ func configOf(s cluster.Spec, id cluster.NodeID) *cluster.ServerConfig {
 	return cmp.Or(s.ConfigOf(id), ownConfig)
 }
 
+// systemOf returns the system account. A configuration that a program has built may lack System.
+func systemOf(c *cluster.ServerConfig) string {
+	return cmp.Or(c.System, text(c.Settings["system_account"]), text(c.Settings["system"]), systemAccount)
+}
+
 // accountsOf lists the accounts that the harness can log in to, without the system account. The
 // usual one is the first.
 func accountsOf(c *cluster.ServerConfig) []string {
@@ -33,21 +37,19 @@ func accountsOf(c *cluster.ServerConfig) []string {
 	}
 	usual := cmp.Or(c.Account, globalAccount)
 	return append([]string{usual}, slices.DeleteFunc(others, func(name string) bool {
-		return name == usual || name == cmp.Or(c.System, systemAccount)
+		return name == usual || name == systemOf(c)
 	})...)
 }
 
 // addLogins gives the harness's clients a user with full rights in each of their accounts.
-func (n Node) addLogins(s settings, c *cluster.ServerConfig) error {
+func (n Node) addLogins(s settings, c *cluster.ServerConfig) {
 	switch {
-	case c.Credentials != "": // users are in JWTs
-		return nil
-	case c.Token != "" && n.Spec.SystemKey != "":
-		return errors.New("a step needs a user of the system account, but a server with a token has no users")
+	case c.Credentials != "" || c.Token != "": // the users are in JWTs, or the server can have none
+		return
 	case c.Open && n.Spec.SystemKey != "": // the first user closes the server for anonymous clients
 		addUser(s, globalAccount, settings{"user": "anonymous", "password": n.Password})
 		s["no_auth_user"] = "anonymous"
-	case !c.Open && c.Token == "":
+	case !c.Open:
 		addUser(s, cmp.Or(c.Account, globalAccount), settings{"nkey": n.Spec.AdminKey})
 	}
 	for _, account := range accountsOf(c)[1:] {
@@ -56,9 +58,8 @@ func (n Node) addLogins(s settings, c *cluster.ServerConfig) error {
 		}
 	}
 	if n.Spec.SystemKey != "" {
-		addUser(s, cmp.Or(c.System, systemAccount), settings{"nkey": n.Spec.SystemKey})
+		addUser(s, systemOf(c), settings{"nkey": n.Spec.SystemKey})
 	}
-	return nil
 }
 
 func addUser(s settings, account string, user settings) {

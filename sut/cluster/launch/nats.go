@@ -115,10 +115,11 @@ func (n Node) natsServer() (Command, error) {
 		return Command{}, err
 	}
 	s := block(c.Settings)
-	if err := n.addLogins(s, c); err != nil {
-		return Command{}, err
-	}
+	n.addLogins(s, c)
 	n.identify(s)
+	if c.Resolver != nil && len(n.Spec.Topology.Clusters) > 0 {
+		s["resolver"] = merged(c.Resolver, settings{"dir": path.Join(n.DataDir, "jwt")})
+	}
 	if n.TLS == nil {
 		delete(s, "tls")
 	} else if s["tls"] != nil {
@@ -134,7 +135,7 @@ func (n Node) natsServer() (Command, error) {
 		s["gateway"] = n.gateway(c)
 	}
 	credentials, err := n.leafnodes(s, c)
-	if err != nil {
+	if err := cmp.Or(err, natsconf.CheckVariables(s)); err != nil {
 		return Command{}, err
 	}
 	content, err := encode(s)
@@ -154,9 +155,6 @@ func (n Node) identify(s settings) {
 	}
 	if spec, _ := n.Spec.Layout().Node(n.ID); len(spec.Tags) > 0 {
 		s["server_tags"] = spec.Tags
-	}
-	if resolver, ok := s["resolver"].(settings); ok {
-		s["resolver"] = merged(resolver, settings{"dir": path.Join(n.DataDir, "jwt")})
 	}
 	site, js := n.site(), block(s["jetstream"])
 	js["store_dir"] = n.DataDir

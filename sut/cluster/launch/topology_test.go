@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/jwt/v2"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
@@ -50,13 +51,18 @@ func (d *deployment) Listen(id cluster.NodeID, l cluster.Link) string {
 func (d *deployment) Dial(_, to cluster.NodeID, l cluster.Link) string   { return d.Listen(to, l) }
 func (d *deployment) Advertise(id cluster.NodeID, l cluster.Link) string { return d.Listen(id, l) }
 
-func config(t *testing.T, content, account string) *cluster.ServerConfig {
+func write(t *testing.T, content string) (path string) {
 	t.Helper()
-	path := filepath.Join(t.TempDir(), "nats.conf")
+	path = filepath.Join(t.TempDir(), "file")
 	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c, _, err := natsconf.Read(path, account, "")
+	return path
+}
+
+func config(t *testing.T, content, credentials string) *cluster.ServerConfig {
+	t.Helper()
+	c, _, err := natsconf.Read(write(t, content), "", credentials)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -126,7 +132,9 @@ func (d *deployment) until(what string, holds func() bool) {
 func (d *deployment) connect(id cluster.NodeID, account string) *nats.Conn {
 	d.t.Helper()
 	options := []nats.Option{nats.InProcessServer(d.servers[id]), nats.NoReconnect()}
-	if c := d.spec.ConfigOf(id); c == nil || !c.Open || account != "" {
+	if c := d.spec.ConfigOf(id); c != nil && c.Credentials != "" {
+		options = append(options, nats.UserCredentials(c.Credentials))
+	} else if c == nil || !c.Open || account != "" {
 		options = append(options, nats.Nkey(must(d.keys[account].PublicKey()), d.keys[account].Sign))
 	}
 	nc, err := nats.Connect("", options...)
@@ -210,6 +218,55 @@ func TestEachAccountHasALeafLink(t *testing.T) {
 	d := plan(t, c, one("hub", "n1", "", ""), one("shop", "leaf1", "hub", "")).start()
 	echo(d.connect("n1", "B"), "ping")
 	d.answers(d.connect("leaf1", "B"), "ping", "here")
+}
+
+// operatorMode has a full resolver, a system account, and an account with JetStream.
+func operatorMode(t *testing.T) *cluster.ServerConfig {
+	t.Helper()
+	operator, account, user := must(nkeys.CreateOperator()), must(nkeys.CreateAccount()), must(nkeys.CreateUser())
+	system := jwt.NewAccountClaims(must(must(nkeys.CreateAccount()).PublicKey()))
+	app := jwt.NewAccountClaims(must(account.PublicKey()))
+	app.Limits.JetStreamLimits = jwt.JetStreamLimits{MemoryStorage: -1, DiskStorage: -1, Streams: -1, Consumer: -1}
+	root := jwt.NewOperatorClaims(must(operator.PublicKey()))
+	root.SystemAccount = system.Subject
+	login := must(jwt.NewUserClaims(must(user.PublicKey())).Encode(account))
+	content := fmt.Sprintf("operator: %q, resolver {type: full, dir: none}, resolver_preload {%s: %q, %s: %q}",
+		must(root.Encode(operator)), system.Subject, must(system.Encode(operator)), app.Subject, must(app.Encode(operator)))
+	return config(t, content, write(t, string(must(jwt.FormatUserConfig(login, must(user.Seed()))))))
+}
+
+func TestLeavesInOperatorMode(t *testing.T) {
+	t.Parallel()
+	d := plan(t, operatorMode(t), one("hub", "n1", "", ""), one("shop", "leaf1", "hub", ""),
+		one("edge", "leaf2", "hub", "edge")).start()
+	echo(d.connect("leaf2", ""), "ping")
+	shop := d.connect("leaf1", "")
+	d.answers(shop, "ping", "here")
+	d.answers(shop, "$JS.API.INFO", `"max_streams"`)
+	d.answers(d.connect("n1", ""), "$JS.edge.API.INFO", `"domain":"edge"`)
+	if _, full := d.servers["n1"].AccountResolver().(*server.DirAccResolver); !full {
+		t.Error("the resolver takes no updates")
+	}
+}
+
+func TestUnsetVariableReachesNoNode(t *testing.T) {
+	c := config(t, "leafnodes { authorization { user: l, password: $TEST_LEAF }, tls { key_file: $TEST_KEY } }", "")
+	plan(t, c, one("", "n1", "", "")).options("n1") // without leaves, nothing needs it
+	_, err := launch.Render(*plan(t, c, one("hub", "n1", "", ""), one("shop", "leaf1", "hub", "")).nodes["n1"])
+	if err == nil || !strings.Contains(err.Error(), "$TEST_LEAF is not set") {
+		t.Errorf("with a leaf: %v", err)
+	}
+}
+
+func TestConfigurationThatAProgramHasBuilt(t *testing.T) {
+	d := plan(t, &cluster.ServerConfig{Token: "t", Settings: cluster.Settings{
+		"authorization": cluster.Settings{"token": "t"}}}, one("", "n1", "", ""))
+	if o := d.options("n1"); o.Authorization != "t" {
+		t.Errorf("the token is %q", o.Authorization)
+	}
+	d = plan(t, &cluster.ServerConfig{Account: "A", Settings: cluster.Settings{"system_account": "S",
+		"accounts": cluster.Settings{"A": cluster.Settings{}, "S": cluster.Settings{}}}}, one("", "n1", "", "")).start()
+	d.answers(d.connect("n1", "system"), "$SYS.REQ.SERVER.PING", `"name":"n1"`)
 }
 
 // elsewhere has an address of the user's in every place that takes one.

@@ -61,8 +61,10 @@ func Confine(settings cluster.Settings, dir string) (c *cluster.ServerConfig, no
 		}
 	}
 	rename(s, "leaf", "leafnodes")
-	c = &cluster.ServerConfig{Settings: s, Gateway: only(s["gateway"], keptOfGateway),
-		Leafnodes: confineLeafnodes(s["leafnodes"], dir)}
+	c = &cluster.ServerConfig{Settings: s, Gateway: only(s["gateway"], keptOfGateway)}
+	var unread []string
+	c.Leafnodes, unread = confineLeafnodes(s["leafnodes"], dir)
+	notes = append(notes, unread...)
 	for _, key := range []string{"gateway", "leafnodes"} {
 		if s[key] != nil {
 			notes = append(notes, key+" is left out, but for the links of the test's own topology")
@@ -72,8 +74,8 @@ func Confine(settings cluster.Settings, dir string) (c *cluster.ServerConfig, no
 	return c, notes
 }
 
-func confineLeafnodes(v any, dir string) cluster.Settings {
-	l := only(v, keptOfLeafnodes)
+func confineLeafnodes(v any, dir string) (l cluster.Settings, notes []string) {
+	l = only(v, keptOfLeafnodes)
 	if auth := lower(l["authorization"]); auth != nil {
 		if auth["user"] != nil || auth["username"] != nil {
 			moveUser(auth, "account")
@@ -82,22 +84,25 @@ func confineLeafnodes(v any, dir string) cluster.Settings {
 	}
 	given, _ := l["remotes"].([]any)
 	var remotes []any
-	for _, r := range given {
-		remotes = append(remotes, confineRemote(lower(r), dir))
+	for i, r := range given {
+		kept, unread := confineRemote(lower(r), dir)
+		if remotes = append(remotes, kept); unread {
+			notes = append(notes, fmt.Sprintf("the credentials of leaf remote %d are left out: they cannot be read", i+1))
+		}
 	}
 	if delete(l, "remotes"); remotes != nil {
 		l["remotes"] = remotes
 	}
-	return l
+	return l, notes
 }
 
 // confineRemote keeps the login of a remote without its address: as "user" and "password", or as the
-// content of "credentials".
-func confineRemote(r cluster.Settings, dir string) cluster.Settings {
+// content of "credentials". If those are unread, the link logs in as the test clients do.
+func confineRemote(r cluster.Settings, dir string) (kept cluster.Settings, unread bool) {
 	for old, name := range map[string]string{"local": "account", "url": "urls", "creds": "credentials", "seed": "nkey"} {
 		rename(r, old, name)
 	}
-	kept := cluster.Settings{}
+	kept = cluster.Settings{}
 	maps.Copy(kept, only(r, keptOfRemote))
 	for _, address := range list(r["urls"]) {
 		if u, err := url.Parse(address); err == nil && u.User != nil {
@@ -106,11 +111,13 @@ func confineRemote(r cluster.Settings, dir string) cluster.Settings {
 		}
 	}
 	if file, ok := r["credentials"].(string); ok {
-		if content, err := os.ReadFile(below(dir, file)); err == nil { // otherwise the link logs in as the test clients do
-			kept["credentials"] = string(content)
+		content, err := os.ReadFile(below(dir, file))
+		if err != nil {
+			return kept, true
 		}
+		kept["credentials"] = string(content)
 	}
-	return kept
+	return kept, false
 }
 
 // lower copies a block with its keys in lower case, as nats-server reads them. It is nil for anything

@@ -19,13 +19,13 @@ import (
 // the given account; "" chooses it, where only one can be meant. credentials is a user's file, for
 // accounts in JWTs. The notes tell what was left out.
 func Read(path, account, credentials string) (c *cluster.ServerConfig, notes []string, err error) {
-	settings, missing, err := parse(path)
+	settings, err := parse(path)
 	if err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	c, notes = Confine(settings, filepath.Dir(path))
 	c.Account, settings = account, c.Settings
-	if err := checkVariables(c, missing); err != nil {
+	if err := CheckVariables(settings); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", path, err)
 	}
 	for _, key := range []string{"system_account", "system"} {

@@ -41,7 +41,7 @@ func completedFile(t *testing.T, path, credentials string) (*server.Options, *cl
 		t.Fatal(err)
 	}
 	l, err := launch.Render(launch.Node{
-		ID: "n1", DataDir: filepath.Join(t.TempDir(), "data"), ConfDir: "/conf", Password: "routes",
+		ID: "n1", DataDir: "/data", ConfDir: "/conf", Password: "routes",
 		Spec: cluster.Spec{Build: cluster.Build{Kind: cluster.NATSServer, Version: "v2.15.3"}, AdminKey: adminKey,
 			PlainText: true, Config: c},
 		Addr: launch.Addresses{Client: "127.0.0.1:5001", Cluster: "127.0.0.1:5002", Monitor: "127.0.0.1:5003",
@@ -57,8 +57,6 @@ func completedFile(t *testing.T, path, credentials string) (*server.Options, *cl
 	return o, c
 }
 
-func ownStore(o *server.Options) bool { return filepath.Base(o.StoreDir) == "data" }
-
 // Only settings that tie the file to the user's hosts are replaced.
 func TestKeepsSettings(t *testing.T) {
 	o, _ := completed(t, `
@@ -67,7 +65,7 @@ func TestKeepsSettings(t *testing.T) {
 		authorization { user: app, password: "$secret", timeout: 3 }
 		cluster { name: prod, port: 6222, pool_size: 5, routes: [nats://prod-2:6222], authorization { user: a, password: b } }
 		leafnodes { remotes: [ { url: "nats-leaf://prod-hub:7422" } ] }`)
-	if o.Port != 5001 || o.HTTPPort != 5003 || o.Cluster.Port != 5002 || o.ServerName != "n1" || !ownStore(o) ||
+	if o.Port != 5001 || o.HTTPPort != 5003 || o.Cluster.Port != 5002 || o.ServerName != "n1" || o.StoreDir != "/data" ||
 		o.LogFile != "" || len(o.LeafNode.Remotes) != 0 {
 		t.Errorf("the node keeps something of the user's hosts: %+v", o)
 	}
@@ -95,7 +93,7 @@ func TestVariables(t *testing.T) {
 			name: prod, listen: $TEST_ADDRESS, routes: [ $TEST_ROUTE ], authorization { user: r, password: $TEST_PASS }
 		}`
 	o, _ := completed(t, hosts)
-	if o.ServerName != "n1" || !ownStore(o) || o.Cluster.Name != "prod" || o.Cluster.Password != "routes" {
+	if o.ServerName != "n1" || o.StoreDir != "/data" || o.Cluster.Name != "prod" || o.Cluster.Password != "routes" {
 		t.Errorf("the node keeps something of the user's hosts: %+v", o)
 	}
 	const login = hosts + "\nauthorization { user: app, password: $TEST_LOGIN }"
@@ -109,6 +107,24 @@ func TestVariables(t *testing.T) {
 	}
 	if _, left := os.LookupEnv("TEST_HOST"); left {
 		t.Error("a variable is left in the environment")
+	}
+}
+
+// TestVariablesOfTheFile: a node refuses the definition of a variable that its file does not use.
+func TestVariablesOfTheFile(t *testing.T) {
+	users := file(t, `
+		secret = s3cret, PASSWORD = $secret
+		authorization { READER = { subscribe: "a.>" }, users: [{user: a, password: $PASSWORD, permissions: $READER}] }`)
+	path := filepath.Join(filepath.Dir(users), "main.conf")
+	content := `include nats.conf
+		MAX_PAYLOAD: 2MB, MAX_MEM = 8MB, max_pending: $MAX_PAYLOAD, jetstream { max_mem: $MAX_MEM }`
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	o, _ := completedFile(t, path, "")
+	if o.MaxPayload != 2<<20 || o.MaxPending != 2<<20 || o.JetStreamMaxMemory != 8<<20 ||
+		o.Users[0].Password != "s3cret" || o.Users[0].Permissions.Subscribe.Allow[0] != "a.>" {
+		t.Errorf("settings of the user are lost: %+v", o)
 	}
 }
 
@@ -142,7 +158,7 @@ func TestAccountsInJWTs(t *testing.T) {
 	if c.Account != account || c.Credentials != credentials || len(o.TrustedOperators) != 1 {
 		t.Errorf("account %s of %s, %d operators", c.Account, c.Credentials, len(o.TrustedOperators))
 	}
-	if _, ok := o.AccountResolver.(*server.DirAccResolver); !ok {
+	if _, ok := o.AccountResolver.(*server.MemAccResolver); !ok {
 		t.Errorf("accounts are resolved by %T", o.AccountResolver)
 	}
 	if accounts := c.Settings["resolver_preload"].(map[string]any); len(accounts) != 2 || accounts[account] == nil {

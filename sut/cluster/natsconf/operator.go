@@ -95,8 +95,8 @@ func readJWT(dir, word string) (string, error) {
 	return "", fmt.Errorf("%s has no JWT", word)
 }
 
-// preload copies the accounts from the folder of a resolver. It stays a full resolver, which takes
-// updates, in a folder of each node. That needs a system account; without one it is in memory.
+// preload copies the accounts from the folder of a resolver. It can stay a full resolver only with a
+// system account.
 func preload(c *cluster.ServerConfig, dir string) error {
 	settings, full := c.Settings, cluster.Settings(nil)
 	accounts, _ := settings["resolver_preload"].(map[string]any)
@@ -130,7 +130,7 @@ func preload(c *cluster.ServerConfig, dir string) error {
 	}
 	settings["resolver"], settings["resolver_preload"] = "MEMORY", accounts
 	if full != nil && c.System != "" {
-		full["type"], settings["resolver"] = "full", full
+		full["type"], c.Resolver = "full", full
 	}
 	return nil
 }
@@ -166,5 +166,6 @@ func readClaims(jwt string) (c claims, err error) {
 	if err != nil {
 		return c, err
 	}
-	return c, json.Unmarshal(payload, &c)
+	err = json.Unmarshal(payload, &c)
+	return c, err
 }
