@@ -173,7 +173,7 @@ func compareAll(ctx context.Context, n cluster.Node, edits []cluster.Edited) (f 
 	return f, nil
 }
 
-// compare compares a file with its state before the edit.
+// compare compares a file with its state before the edit. Package export reads the detail.
 func compare(ctx context.Context, ed cluster.Editable, files []cluster.FileInfo, e cluster.Edited) (finding, error) {
 	f := finding{figures: map[string]float64{"offset": float64(e.Offset), "size_before": float64(e.SizeBefore),
 		"size": -1}}

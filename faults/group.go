@@ -139,3 +139,7 @@ func (g *group) fits(t Target, top cluster.Topology) error {
 	}
 	return nil
 }
+
+func (g *group) follow(ctx context.Context, c cluster.Cluster) error {
+	return followAll(ctx, c, g.parts)
+}

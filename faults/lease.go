@@ -25,12 +25,14 @@ type lease struct {
 func (l *lease) keep(ctx context.Context, peers []peer, more ...func(context.Context) error) {
 	renewals := more
 	for _, p := range peers {
-		renewals = append(renewals, func(ctx context.Context) error {
-			_, err := agent.Renew.Call(ctx, p.agent, agent.None{})
-			return err
-		})
+		renewals = append(renewals, p.renew)
 	}
 	l.renew(ctx, renewals)
+}
+
+func (p peer) renew(ctx context.Context) error {
+	_, err := agent.Renew.Call(ctx, p.agent, agent.None{})
+	return err
 }
 
 // keepDisks renews the faults of these nodes' disks until end.

@@ -91,6 +91,33 @@ func TestCutOutlastsChangesOfTheCluster(t *testing.T) {
 	}
 }
 
+func TestCutCoversANodeThatJoins(t *testing.T) {
+	for _, tc := range []struct {
+		victims []cluster.NodeID
+		want    string // the nodes that n3 cannot reach
+	}{
+		{[]cluster.NodeID{"n1"}, "n3>n1"},
+		{[]cluster.NodeID{"n1", "n2"}, "n3>n4 n3>n5 n3>n6"}, // its whole cluster
+	} {
+		c, f := newWideFake(), faults.Partition()(tc.victims...)
+		all := c.nodes
+		c.nodes = slices.Concat(all[:2], all[3:])
+		i, _ := newInjector(c)
+		err := i.Run(t.Context(), f, func(ctx context.Context) error {
+			c.nodes = all
+			err := i.StillOn(ctx, f)
+			lost := slices.DeleteFunc(c.lost(), func(l string) bool { return l[:2] != "n3" })
+			if got := strings.Join(lost, " "); got != tc.want {
+				t.Errorf("%s cuts %s, want %s", f.Name(), got, tc.want)
+			}
+			return err
+		})
+		if err != nil || len(c.drops) > 0 {
+			t.Errorf("%s: %v, and %d rules are left", f.Name(), err, len(c.drops))
+		}
+	}
+}
+
 func TestOverlappingFaultIsNotBlamed(t *testing.T) {
 	i, _ := newInjector(newFake(4))
 	err := i.Run(t.Context(), faults.Isolate()("n1"), func(ctx context.Context) error {

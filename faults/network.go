@@ -2,6 +2,7 @@ package faults
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"slices"
@@ -35,7 +36,7 @@ type networkFault struct {
 	lease      lease
 
 	mu    sync.Mutex
-	plan  *networkPlan // since Inject: nodes that join or leave later change nothing
+	plan  *networkPlan // since Inject; it keeps the nodes that leave
 	addrs []string     // of the ends' peers, as the rules in force have them; nil if there are none
 
 	// probe measures the fault at each end.
@@ -91,9 +92,33 @@ type link struct {
 
 // networkPlan is the rules of a fault in one cluster.
 type networkPlan struct {
-	rules []rule
-	nodes []cluster.Node
-	top   cluster.Topology
+	rules   []rule
+	nodes   []cluster.Node
+	victims []cluster.NodeID
+	top     cluster.Topology
+}
+
+// grown returns the plan with the nodes that have joined since. One that joins a cluster of victims is
+// on their side.
+func (f *networkFault) grown(p networkPlan, c cluster.Cluster) *networkPlan {
+	ids := idsOf(p.nodes)
+	for _, n := range without(c, ids) {
+		site, _ := p.top.SiteOf(n.ID())
+		spared := func(id cluster.NodeID) bool { return slices.Contains(ids, id) && !slices.Contains(p.victims, id) }
+		if len(site.Nodes) > 0 && !slices.ContainsFunc(site.IDs(), spared) && f.minVictims == 1 && !f.ownPort {
+			p.victims = append(slices.Clip(p.victims), n.ID())
+		}
+		p.nodes = append(slices.Clip(p.nodes), n)
+		p.rules = f.rulesIn(p.top, idsOf(p.nodes), p.victims)
+	}
+	return &p
+}
+
+func idsOf(nodes []cluster.Node) (ids []cluster.NodeID) {
+	for _, n := range nodes {
+		ids = append(ids, n.ID())
+	}
+	return ids
 }
 
 func (f *networkFault) planFor(c cluster.Cluster) (*networkPlan, error) {
@@ -111,7 +136,7 @@ func (f *networkFault) planFor(c cluster.Cluster) (*networkPlan, error) {
 	if len(c.Nodes()) < 2 && !f.ownPort {
 		return nil, fmt.Errorf("%s: %w: the cluster has a single node", f.Name(), ErrUnsupported)
 	}
-	p := &networkPlan{nodes: c.Nodes(), top: c.Spec().Layout()}
+	p := &networkPlan{nodes: c.Nodes(), victims: f.victims, top: c.Spec().Layout()}
 	if p.rules = f.rulesIn(p.top, cluster.IDs(c), f.victims); len(p.rules) == 0 {
 		return nil, fmt.Errorf("%s: %w: it would hit no %s", f.Name(), ErrNoVictims, f.linkName())
 	}
@@ -124,17 +149,20 @@ func (f *networkFault) ends(c cluster.Cluster) ([]end, error) {
 	if err != nil {
 		return nil, err
 	}
+	return plan.ends()
+}
+
+func (p *networkPlan) ends() (out []end, err error) {
 	peers := map[cluster.NodeID]peer{}
-	for _, n := range plan.nodes {
+	for _, n := range p.nodes {
 		if peers[n.ID()], err = newPeer(n); err != nil {
 			return nil, err
 		}
 	}
-	var out []end
-	for _, r := range plan.rules {
+	for _, r := range p.rules {
 		e := end{peer: peers[r.node], oneWay: r.oneWay}
 		for _, id := range r.peers {
-			e.links = append(e.links, link{e.peer, peers[id], linkOf(plan.top, r.node, id)})
+			e.links = append(e.links, link{e.peer, peers[id], linkOf(p.top, r.node, id)})
 		}
 		out = append(out, e)
 	}
@@ -162,7 +190,7 @@ func (f *networkFault) Inject(ctx context.Context, c cluster.Cluster) error {
 	if err != nil {
 		return err
 	}
-	ends, err := f.ends(c)
+	ends, err := plan.ends()
 	if err != nil {
 		return err
 	}
@@ -170,7 +198,9 @@ func (f *networkFault) Inject(ctx context.Context, c cluster.Cluster) error {
 	for _, e := range ends {
 		peers = append(peers, e.peer)
 	}
-	f.lease.keep(ctx, peers, func(ctx context.Context) error { return f.follow(ctx, c) })
+	f.lease.keep(ctx, peers, func(ctx context.Context) error {
+		return errors.Join(f.follow(ctx, c), f.renewJoined(ctx, c, idsOf(plan.nodes)))
+	})
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.plan, f.addrs = plan, peerAddrs(ends)
@@ -192,12 +222,42 @@ func (f *networkFault) setRules(ctx context.Context, ends []end) error {
 	})
 }
 
-// follow replaces the rules in force if a node has got another address.
-func (f *networkFault) follow(ctx context.Context, c cluster.Cluster) error {
+// renewJoined keeps the lease at the ends that are not among the first nodes.
+func (f *networkFault) renewJoined(ctx context.Context, c cluster.Cluster, first []cluster.NodeID) error {
 	ends, err := f.ends(c)
+	if err != nil {
+		return err
+	}
+	return forEach(slices.DeleteFunc(ends, func(e end) bool { return slices.Contains(first, e.id) }),
+		func(e end) error { return e.renew(ctx) })
+}
+
+// follower is a fault whose rules name nodes.
+type follower interface {
+	// follow replaces the rules in force if a node has joined, or has got another address.
+	follow(ctx context.Context, c cluster.Cluster) error
+}
+
+func followAll(ctx context.Context, c cluster.Cluster, faults []Fault) error {
+	for _, f := range faults {
+		if f, ok := f.(follower); ok {
+			if err := f.follow(ctx, c); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+func (f *networkFault) follow(ctx context.Context, c cluster.Cluster) error {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if err != nil || f.addrs == nil || slices.Equal(f.addrs, peerAddrs(ends)) || f.params.Action == agent.ActionHalfOpen {
+	if f.addrs == nil || f.params.Action == agent.ActionHalfOpen { // that hits only the connections of its time
+		return nil
+	}
+	f.plan = f.grown(*f.plan, c)
+	ends, err := f.plan.ends()
+	if err != nil || slices.Equal(f.addrs, peerAddrs(ends)) {
 		return err
 	}
 	if err := f.setRules(ctx, ends); err != nil {

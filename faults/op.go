@@ -199,6 +199,7 @@ func actionOf(f Fault) (*action, bool) {
 //	   +---------------------+--- not-seen, and an error
 func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 	defer a.hangUp()
+	a.inForce = &i.others
 	began := time.Now()
 	report := func(stage history.Stage, o Observation, marks ...string) {
 		o.Figures = maps.Collect(maps.All(o.Figures))

@@ -82,7 +82,7 @@ func (a *addNode) start(ctx context.Context, id cluster.NodeID) error {
 			return nodeError(id, "wipe", err)
 		}
 	}
-	return nodeError(id, "start", n.Start(ctx))
+	return a.startCovered(ctx, n)
 }
 
 func (a *addNode) probe(ctx context.Context) (Observation, error) {

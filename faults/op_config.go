@@ -91,7 +91,8 @@ func (s schema) read(set map[string]any) (config, error) {
 		}
 	}
 	var exact config
-	return exact, decodeExactly([]byte(asJSON(out)), &exact)
+	err := decodeExactly([]byte(asJSON(out)), &exact)
+	return exact, err
 }
 
 func (s schema) kindOf(key string) (valueKind, error) {

@@ -60,6 +60,7 @@ type console struct {
 	requires Requirements
 
 	cluster cluster.Cluster
+	inForce *overlaps // the faults of the run; nil without an Injector
 	conns   map[Login]Conn
 	last    Observation // of the latest probe
 	misses  int         // requests in a row that failed

@@ -86,7 +86,8 @@ func (c *console) info(ctx context.Context) (info, error) {
 
 // read asks about the target until its leader answers.
 func (c *console) read(ctx context.Context) (i info, err error) {
-	return i, c.retry(ctx, func() (err error) { i, err = c.info(ctx); return err })
+	err = c.retry(ctx, func() (err error) { i, err = c.info(ctx); return err })
+	return i, err
 }
 
 func isMissing(err error) bool { return hasCode(err, codeNoStream, codeNoConsumer) }

@@ -130,6 +130,17 @@ func (c *console) setMembers(ids []cluster.NodeID) error {
 	return nil
 }
 
+// startCovered starts a node that is new, or has a new address. The network faults in force cover it
+// first, or it would reach both sides of a partition.
+func (c *console) startCovered(ctx context.Context, n cluster.Node) error {
+	if c.inForce != nil {
+		if err := followAll(ctx, c.cluster, c.inForce.all()); err != nil {
+			return err
+		}
+	}
+	return nodeError(n.ID(), "start", n.Start(ctx))
+}
+
 // stopWithin sends a signal that ends the daemon. It kills a daemon that still runs after grace.
 func stopWithin(ctx context.Context, n cluster.Node, sig syscall.Signal, grace time.Duration) error {
 	exited, err := exitsWithin(ctx, n, sig, grace)

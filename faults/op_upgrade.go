@@ -111,7 +111,7 @@ func (r *restarts) start(ctx context.Context, n cluster.Node) error {
 			return nodeError(n.ID(), "replace the binary of", err)
 		}
 	}
-	return nodeError(n.ID(), "start", n.Start(ctx))
+	return r.startCovered(ctx, n)
 }
 
 // release matches the versions that /varz must confirm. Other builds may report any version.

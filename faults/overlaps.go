@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"maps"
 	"slices"
 	"sync"
 
@@ -11,7 +12,7 @@ import (
 // other nodes leaves these out, or it would blame the wrong fault.
 type overlaps struct {
 	mu        sync.Mutex
-	unhealed  map[string][]cluster.NodeID // victims, by the fault's name
+	unhealed  map[string]Fault            // by name
 	injecting map[string][]cluster.NodeID // victims of the other faults since then
 }
 
@@ -20,17 +21,17 @@ func (o *overlaps) begin(f Fault) (injected func()) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if o.unhealed == nil {
-		o.unhealed, o.injecting = map[string][]cluster.NodeID{}, map[string][]cluster.NodeID{}
+		o.unhealed, o.injecting = map[string]Fault{}, map[string][]cluster.NodeID{}
 	}
 	name := f.Name()
 	for other, hit := range o.injecting {
 		o.injecting[other] = append(hit, f.Victims()...)
 	}
 	o.injecting[name] = nil
-	for _, hit := range o.unhealed {
-		o.injecting[name] = append(o.injecting[name], hit...)
+	for _, other := range o.unhealed {
+		o.injecting[name] = append(o.injecting[name], other.Victims()...)
 	}
-	o.unhealed[name] = f.Victims()
+	o.unhealed[name] = f
 	return func() {
 		o.mu.Lock()
 		defer o.mu.Unlock()
@@ -50,4 +51,14 @@ func (o *overlaps) with(f Fault) []cluster.NodeID {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	return slices.Clone(o.injecting[f.Name()])
+}
+
+// all lists the faults that are not over, in the order of their names.
+func (o *overlaps) all() (faults []Fault) {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	for _, name := range slices.Sorted(maps.Keys(o.unhealed)) {
+		faults = append(faults, o.unhealed[name])
+	}
+	return faults
 }
