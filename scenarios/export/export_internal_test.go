@@ -52,8 +52,7 @@ func run() (reports.Proof, *history.History) {
 	}
 	fault := func(name, detail string, nodes ...string) {
 		h.Events = append(h.Events, history.Event{At: at, Kind: "fault", Stage: history.StageInForce, Name: name,
-			Detail: detail, Nodes: nodes,
-			Data: map[string]any{"n2.offset": 2796202., "n2.size": 8388000., "n2.size_before": 8388000.}})
+			Detail: detail, Nodes: nodes})
 	}
 	for _, n := range []string{"n1", "n2", "n3"} {
 		h.Health = append(h.Health, history.Health{Node: n})
@@ -96,7 +95,7 @@ c.publish("ORDERS", "orders.>", 3, 1, 11, 256) // replicas, clients, messages a 
 time.Sleep(3250 * time.Millisecond) // under load
 stopped := c.follower("ORDERS")
 c.kill(stopped)
-c.flipBit(stopped, "jetstream/*/streams/ORDERS/msgs/1.blk", 2796202)
+c.flipBit(stopped, "jetstream/*/streams/ORDERS/msgs/1.blk", 2796202, 0x01)
 c.revive(stopped)
 c.start(stopped)
 // by hand: isolate (here n3)
@@ -220,6 +219,27 @@ c.update("S/c", ~{"b":"x.>","c":null}~)
 // by hand: upgrade (here n2)
 _ = idle`; strings.ReplaceAll(r.Code, "`", "~") != want {
 		t.Errorf("code:\n%s", r.Code)
+	}
+}
+
+func TestDamage(t *testing.T) {
+	const stopped = "n2: not running (exit code 0); n2: jetstream/"
+	for _, tc := range []struct{ verb, args, detail, want string }{
+		{"damage", `{"graceful":true}`, "MY APP/streams/S/msgs/2.blk at 7: 2a, before 0a; 90 bytes, before 90 (x)",
+			`c.halt("n2", c.terminate) c.flipBit("n2", "jetstream/*/streams/S/msgs/2.blk", 7, 0x20)`},
+		{"damage", `{}`, "SYS/_js_/S-R3F-aB1/snapshots/snap.1.9 at 7: nothing, before 0a0b; 7 bytes, before 90 (x)",
+			`c.truncate("n2", "jetstream/*/_js_/S-R3F-*/snapshots/snap.*", 7)`},
+		{"damage", `{}`, "A/streams/S/msgs/2.blk is gone (x)", "// by hand: damage (here n2)"},
+		{"torn-write", `{}`, "SYS/_js_/_meta_/msgs/1.blk at 90: 00, before nothing; 99 bytes, before 90 (x)",
+			"// by hand: torn-write (here n2)"},
+	} {
+		p, h := typed(fmt.Sprintf(`{"verb":%q,"label":"a","args":%s}`, tc.verb, tc.args))
+		h.Events[len(h.Events)-1].Detail = stopped + tc.detail
+		if r, err := New(p, h); err != nil {
+			t.Error(err)
+		} else if !strings.HasSuffix(oneLine(r.Code), tc.want) {
+			t.Errorf("%s:\n%s", tc.detail, r.Code)
+		}
 	}
 }
 

@@ -2,6 +2,8 @@ package export
 
 import (
 	"fmt"
+	"regexp"
+	"strconv"
 	"strings"
 
 	"github.com/unibus/unibus/faults"
@@ -58,29 +60,32 @@ func (s *script) fault(st step) bool {
 	return true
 }
 
-// damage repeats the damage to one file of one node, as the probe has measured it.
+// damaged is how the probe describes one damaged file of one node: its path below the account, the
+// offset, the bytes there now and before, and the two sizes. Bundles have no other record of it.
+var damaged = regexp.MustCompile(
+	`(?:^|; )[^:;]+: jetstream/[^/]+/(.+) at (\d+): (\w+), before (\w+); (\d+) bytes, before (\d+) \(`)
+
+// ownNames are parts of a path that differ from run to run: those of Raft groups and snapshots.
+var ownNames = regexp.MustCompile(`(^_js_/[SC]-R\d+[FM]-|/snapshots/snap\.)[^/]+`)
+
+// damage repeats a flipped bit or a truncation, as the probe has measured it.
 func (s *script) damage(st step, e history.Event) bool {
-	_, path, ok := strings.Cut(e.Detail, ": jetstream/")
-	if !ok || len(e.Nodes) != 1 {
+	m := damaged.FindStringSubmatch(e.Detail)
+	if m == nil || len(e.Nodes) != 1 || st.Verb == "torn-write" {
 		return false
 	}
-	path, _, _ = strings.Cut(path, " ")
-	_, path, _ = strings.Cut(path, "/") // the script has another account
-	figure := func(name string) float64 {
-		v, measured := e.Data[e.Nodes[0]+"."+name].(float64)
-		ok = ok && measured
-		return v
-	}
-	offset, size, before := figure("offset"), figure("size"), figure("size_before")
-	if !ok || size < 0 {
-		return false
-	}
+	path, offset, size, sizeBefore := "jetstream/*/"+ownNames.ReplaceAllString(m[1], "$1*"), m[2], m[5], m[6]
+	now, _ := strconv.ParseUint(m[3], 16, 8) // of a flipped bit, each is one byte
+	before, _ := strconv.ParseUint(m[4], 16, 8)
 	s.choose(st, e.Nodes)
 	node := s.nodesOf(st.Label)
-	if size != before {
-		s.add("c.truncate(%s, %q, %.0f)", node, "jetstream/*/"+path, size)
+	if argsOf[struct{ Graceful bool }](st).Graceful {
+		s.add("c.halt(%s, c.terminate)", node)
+	}
+	if size != sizeBefore {
+		s.add("c.truncate(%s, %q, %s)", node, path, size)
 	} else {
-		s.add("c.flipBit(%s, %q, %.0f)", node, "jetstream/*/"+path, offset)
+		s.add("c.flipBit(%s, %q, %s, %#02x)", node, path, offset, now^before)
 	}
 	s.heals[st.Label] = "c.revive(" + node + ")"
 	return true

@@ -17,7 +17,7 @@ import (
 
 // actionArgs are the parameters of all operator actions that the script needs.
 type actionArgs struct {
-	Subject, Preferred, From, Stream, To string
+	Subject, Preferred, From, Stream, To, Probe string
 
 	Keep, Seq int
 	Tags      []string
@@ -27,6 +27,7 @@ type actionArgs struct {
 	LameDuck  bool `json:"lame_duck"`
 	Consumers *bool
 	Pause     faults.Duration
+	Grace     faults.Duration
 	Delay     *faults.Duration
 }
 
@@ -146,6 +147,9 @@ func (s *script) operateOnNodes(st step, args actionArgs, recorded []string) boo
 	case "upgrade":
 		s.add("c.upgrade(%q, %t, %s) // in lame duck mode", args.To, args.LameDuck, nodes())
 	case "rollout":
+		if args.Grace != 0 || args.Probe != "" {
+			s.lack("the grace and the probe of the rollout: it waits for each exit, and then for /healthz")
+		}
 		delay := defaultDelay
 		if args.Delay != nil {
 			delay = time.Duration(*args.Delay)
