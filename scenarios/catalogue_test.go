@@ -50,6 +50,17 @@ func TestGateKnowsTheCatalogue(t *testing.T) {
 	}
 }
 
+// The gate stops at a scenario that a run has planned and not run.
+func TestRunsPlanOnlyWhatTheirBuildCanRun(t *testing.T) {
+	for _, s := range scenarios.All() {
+		for _, kind := range []cluster.Kind{cluster.Membershipd, cluster.NATSServer} {
+			if why := s.Applies(kind, nil); why != "" && scenarios.AppliesTo(kind, s) {
+				t.Errorf("a full run on %s plans %s, but %s", kind, s.Name, why)
+			}
+		}
+	}
+}
+
 // Two scenarios, or two seeds, never share a plan's own seed.
 func TestPlansHaveSeedsOfTheirOwn(t *testing.T) {
 	seen := map[uint64]string{}

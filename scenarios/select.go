@@ -59,5 +59,8 @@ func unknown(word string, all []engine.Scenario) error {
 // AppliesTo tells whether a run about a kind of build includes the scenario. Negative controls test
 // plain nats-server, and go with runs about membershipd.
 func AppliesTo(kind cluster.Kind, s engine.Scenario) bool {
-	return kind == cluster.Membershipd || s.Only != cluster.Membershipd && !s.Control
+	if s.Control {
+		return kind == engine.DefaultKind
+	}
+	return s.Only == "" || s.Only == kind
 }

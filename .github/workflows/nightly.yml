@@ -59,6 +59,20 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: "proofs-${{ matrix.version }}", path: proofs, retention-days: 30 }
+  # What operators do, and gateways and leaf nodes, on plain nats-server. Every claim must hold.
+  topologies:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version: 1.26.x, check-latest: true }
+      - run: make chaos SCENARIO=operations,topologies SUT=nats-server@v2.15.3 PROCS=2 SEED=${{ github.run_number }}
+      - if: always()
+        run: cat proofs/summary.md >> "$GITHUB_STEP_SUMMARY"
+      - if: always()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: { name: proofs-topologies, path: proofs, retention-days: 30 }
   # Random faults on simulated clusters. A finding is a small file that repeats the run.
   explore:
     runs-on: ubuntu-24.04
@@ -111,7 +125,7 @@ jobs:
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: proofs-deploy-rehearsal, path: proofs, retention-days: 30 }
   report:
-    needs: [membershipd, gate, nats-server, explore, findings, deploy-rehearsal]
+    needs: [membershipd, gate, nats-server, topologies, explore, findings, deploy-rehearsal]
     # A job that takes too long is cancelled.
     if: >-
       always() && github.event_name == 'schedule' &&

@@ -96,6 +96,7 @@ func badInputs(t *testing.T) map[string]badInput {
 		"scenario, one known": {[]string{"run", "node-kill,zz"}, `"zz"`},
 		"scenario elsewhere": {[]string{"run", "r1-spof", "--sut", "nats-server@v2.15.3"},
 			"none of the chosen scenarios applies"},
+		"scenario of nats-server":  {[]string{"run", "lost-cluster"}, "use --sut nats-server@v2."},
 		"scenario, nothing near":   {[]string{"run", "frobnicate"}, "called \"frobnicate\" ('chaos list'"},
 		"for without its scenario": {noop("--for", "1m"), "no selected scenario uses --for: add random-faults"},
 		"quorum loss without it":   {noop("--allow-quorum-loss"), "no selected scenario uses --allow-quorum-loss"},

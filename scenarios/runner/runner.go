@@ -130,7 +130,11 @@ func (s *session) check() error {
 		s.list = append(s.list, sc)
 	}
 	if len(s.list) == 0 {
-		return fmt.Errorf("none of the chosen scenarios applies to %s", o.SUT)
+		other := string(engine.DefaultKind)
+		if s.kind == engine.DefaultKind {
+			other = fmt.Sprintf("%s@%s", cluster.NATSServer, program.LatestServer)
+		}
+		return fmt.Errorf("none of the chosen scenarios applies to %s: use --sut %s", o.SUT, other)
 	}
 	if err := s.applyShard(); err != nil {
 		return err
