@@ -90,7 +90,8 @@ func (r *Run) begin(s Step) {
 	}
 	e := history.Event{Kind: kindPhase, Name: s.Name}
 	if s.Spec.Verb != "" {
-		e.Data = map[string]any{dataStep: string(encode(s.Spec.withoutSecrets()))} // a text keeps large numbers exact
+		public, _ := s.Spec.Public()
+		e.Data = map[string]any{dataStep: string(encode(public))} // a text keeps large numbers exact
 	}
 	r.Rec.Event(e)
 }
@@ -106,20 +107,22 @@ func (r *Run) play(ctx context.Context, steps ...Step) error {
 	return nil
 }
 
-// withoutSecrets drops the parameters that come from a user's files or configuration.
-func (s StepSpec) withoutSecrets() StepSpec {
+// Public returns the spec without the parameters that come from a user's files or configuration, and
+// their keys.
+func (s StepSpec) Public() (public StepSpec, withheld []string) {
 	d, ok := faults.Lookup(s.Verb)
 	var args map[string]json.RawMessage
 	if !ok || d.Params == nil || json.Unmarshal(s.Args, &args) != nil {
-		return s
+		return s, nil
 	}
 	for _, f := range reflect.VisibleFields(d.Params) {
-		if f.Tag.Get("file") != "" || f.Tag.Get("secret") != "" {
-			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
-			delete(args, name)
+		key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if args[key] != nil && f.Tag.Get("file")+f.Tag.Get("secret") != "" {
+			delete(args, key)
+			withheld = append(withheld, key)
 		}
 	}
-	return s.WithArgs(args)
+	return s.WithArgs(args), withheld
 }
 
 // RecordedStep returns the step that begins with an event of a history. ok is false for any other

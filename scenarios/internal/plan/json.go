@@ -54,12 +54,7 @@ func (p Plan) Files() (map[string][]byte, error) {
 		paths = append(slices.AppendSeq(paths, maps.Values(c.Logins)), c.Credentials)
 	}
 	for _, s := range p.Steps {
-		for _, arg := range tagged(s, func(t reflect.StructTag) bool { return t.Get("file") == "path" }) {
-			var path string
-			if json.Unmarshal(arg, &path) == nil {
-				paths = append(paths, path)
-			}
-		}
+		paths = append(paths, pathsOf(s)...)
 	}
 	files := map[string][]byte{}
 	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return path == "" }) {
@@ -108,16 +103,11 @@ func (p Plan) Public() Plan {
 		}
 	}
 	for i, s := range p.Steps {
-		secret := tagged(s, func(t reflect.StructTag) bool { return t.Get("file")+t.Get("secret") != "" })
-		if len(secret) == 0 {
-			continue
-		}
-		args := arguments(s)
-		for _, key := range slices.Sorted(maps.Keys(secret)) {
-			delete(args, key)
+		var keys []string
+		p.Steps[i], keys = s.Public()
+		for _, key := range keys {
 			withhold(fmt.Sprintf("'%s' of %s", key, s.Verb))
 		}
-		p.Steps[i].Args, _ = json.Marshal(args) // they were read from JSON
 	}
 	if p.App != nil {
 		withhold("the application")
@@ -130,25 +120,21 @@ func Unconfigured() *cluster.ServerConfig {
 	return &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}
 }
 
-// arguments are those of a step by their keys. [Plan.Check] reports those that cannot be read.
-func arguments(s engine.StepSpec) (args map[string]json.RawMessage) {
-	_ = json.Unmarshal(s.Args, &args)
-	return args
-}
-
-// tagged returns the arguments of a step whose parameters have a certain tag.
-func tagged(s engine.StepSpec, has func(reflect.StructTag) bool) map[string]json.RawMessage {
+// pathsOf lists the files that a step reads while it runs.
+func pathsOf(s engine.StepSpec) (paths []string) {
 	d, _ := faults.Lookup(s.Verb)
-	if d.Params == nil {
+	var args map[string]json.RawMessage
+	if d.Params == nil || json.Unmarshal(s.Args, &args) != nil { // Check reports it
 		return nil
 	}
-	given, found := arguments(s), map[string]json.RawMessage{}
 	for _, f := range reflect.VisibleFields(d.Params) {
-		if key, _, _ := strings.Cut(f.Tag.Get("json"), ","); given[key] != nil && has(f.Tag) {
-			found[key] = given[key]
+		var path string
+		key, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+		if f.Tag.Get("file") == "path" && json.Unmarshal(args[key], &path) == nil {
+			paths = append(paths, path)
 		}
 	}
-	return found
+	return paths
 }
 
 // configs lists the user's configurations: the common one, and those of single nodes.
