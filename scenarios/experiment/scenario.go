@@ -26,7 +26,8 @@ func (f *File) Plan() plan.Plan {
 // plan also returns the line of each step.
 func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	made := plan.Plan{
-		Format: plan.Format, Name: f.Name, Command: "chaos run -f " + f.Source, Server: f.Server(), Kind: kindOf(f.Server()),
+		Format: plan.Format, Name: f.Name, Command: plan.RunCommand(f.Source),
+		Server: f.Server(), Kind: kindOf(f.Server()),
 		Topology: f.topology(p), Config: f.Settings, Objects: f.Objects, LeftOut: f.LeftOut,
 		Checks: plan.Checks{
 			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),

@@ -7,10 +7,9 @@ import (
 	"encoding/json"
 	"fmt"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -41,17 +40,8 @@ func (s Setup) writeBundle(harness *simulation.Machine, f Finding, out string, b
 	return err
 }
 
-var plainPath = regexp.MustCompile(`^[\w./@+-]+$`)
-
 // ReplayCommand is what a reader types to repeat the finding in a file.
-func ReplayCommand(file string) string { return "chaos replay " + quoted(file) }
+func ReplayCommand(file string) string { return "chaos replay " + plan.Quoted(file) }
 
 // RunCommand is what a reader types to try the finding in a file on real servers.
-func RunCommand(file string) string { return "chaos run -f " + quoted(file) }
-
-func quoted(file string) string {
-	if plainPath.MatchString(file) {
-		return file
-	}
-	return "'" + strings.ReplaceAll(file, "'", `'\''`) + "'"
-}
+func RunCommand(file string) string { return plan.RunCommand(file) }

@@ -89,9 +89,11 @@ func (d *display) show(p engine.Progress) {
 		}
 		return
 	}
-	why := strings.ReplaceAll(reports.Printable(p.Why), "\n", " ") // it may quote a server or an application
-	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), why))
+	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), oneLine(p.Why)))
 }
+
+// oneLine makes text of a user, a server or an application safe for one line of a terminal.
+func oneLine(text string) string { return strings.ReplaceAll(reports.Printable(text), "\n", " ") }
 
 // update reports whether the phase or the faults in force have changed.
 func (d *display) update(p engine.Progress) bool {
@@ -187,7 +189,7 @@ func (r *runningScenario) line() string {
 	if r.Ops > 0 {
 		s += fmt.Sprintf("  %d ops, %d ok", r.Ops, r.OK)
 	}
-	return s
+	return oneLine(s)
 }
 
 func truncate(s string, width int) string {

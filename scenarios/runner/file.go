@@ -57,7 +57,7 @@ func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
 	if p, err = plan.Parse(content); err != nil {
 		return p, true, fmt.Errorf("%s: %w", path, err)
 	}
-	p.Command = "chaos run -f " + path
+	p.Command = plan.RunCommand(path)
 	return p, true, nil
 }
 
@@ -96,7 +96,7 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 		own.Seed, own.Seeded = *p.Seed, true
 	}
 	if o.SUT != "" && p.Command != "" {
-		p.Command += " --server " + o.SUT
+		p.Command += " --server " + plan.Quoted(o.SUT)
 	}
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
 	if x.File, x.Files, err = p.Packed(); err != nil && (Simulated(o.Backend) || p.App == nil) {

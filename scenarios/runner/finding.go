@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
 // runFinding runs the plan of a finding, and says whether it fails as the explored run did.
@@ -20,7 +21,7 @@ func runFinding(ctx context.Context, o *Options, out io.Writer, path string) err
 	if err != nil {
 		return err
 	}
-	p.Command = "chaos run -f " + path
+	p.Command = explore.RunCommand(path)
 	proofs, err := RunPlan(ctx, o, out, p)
 	if len(proofs) > 0 && !o.JSON {
 		_, _ = fmt.Fprintln(out, verdictOn(f, proofs[0], path))
@@ -37,5 +38,5 @@ func verdictOn(f explore.Finding, p reports.Proof, path string) string {
 		return what + " NOT REPRODUCED. One run does not refute it: it may need a timing that is rare."
 	}
 	return fmt.Sprintf("%s UNDECIDED, for the reason above. Faults that overlap may hide each other from their "+
-		"probes: 'chaos shrink %s' removes those that are not needed.", what, path)
+		"probes: 'chaos shrink %s' removes those that are not needed.", what, plan.Quoted(path))
 }

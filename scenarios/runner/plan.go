@@ -65,7 +65,7 @@ func (s *session) printPlans() error {
 	}
 	for _, note := range s.experiment.Notes {
 		if !o.JSON {
-			_, _ = fmt.Fprintln(w, "note:", note)
+			_, _ = fmt.Fprintln(w, "note:", oneLine(note))
 		}
 	}
 	var errs []error
@@ -100,9 +100,9 @@ func (p planned) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(p)
 	}
-	_, err := fmt.Fprintf(w, "\n%s: %s\n", p.Scenario, p.Doc)
+	_, err := fmt.Fprintf(w, "\n%s: %s\n", p.Scenario, oneLine(p.Doc))
 	for i, st := range p.Steps {
-		_, _ = fmt.Fprintf(w, "  %3d %s\n", i+1, st)
+		_, _ = fmt.Fprintf(w, "  %3d %s\n", i+1, oneLine(st))
 	}
 	return err
 }

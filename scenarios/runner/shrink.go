@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -90,7 +91,7 @@ func (o Options) randomCommand() string {
 		c += " --allow-quorum-loss"
 	}
 	if o.SUT != string(engine.DefaultKind) {
-		c += " --sut " + o.SUT
+		c += " --sut " + plan.Quoted(o.SUT)
 	}
 	if o.Sync != "" {
 		c += " --sync " + o.Sync
@@ -99,7 +100,7 @@ func (o Options) randomCommand() string {
 }
 
 func (o Options) backendFlag() string {
-	if o.Backend == "auto" {
+	if o.Backend == backend.Auto {
 		return ""
 	}
 	return " --backend " + o.Backend
@@ -125,10 +126,14 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
+	again := "chaos shrink " + plan.Quoted(path) // no file has the plan of a try
+	if s.opts.SUT != "" {
+		again += " --sut " + plan.Quoted(s.opts.SUT)
+	}
 	p = s.opts.fixed(p)
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p
-		if next.Steps = steps; next.Check() != nil { // a step needs one that was removed
+		if next.Steps, next.Command = steps, again; next.Check() != nil { // a step needs one that was removed
 			return false, nil
 		}
 		return s.fails(ctx, next.Story(), func(one *Options) ([]reports.Proof, error) {
@@ -154,7 +159,7 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 		if err != nil {
 			return err
 		}
-		return s.report(whole, faultLines(p.Steps), "chaos run -f "+to+s.opts.backendFlag())
+		return s.report(whole, faultLines(p.Steps), plan.RunCommand(to)+s.opts.backendFlag())
 	})
 }
 
@@ -181,7 +186,7 @@ func (o *Options) fixed(p plan.Plan) plan.Plan {
 func faultLines(steps []engine.StepSpec) (lines []string) {
 	for _, step := range steps {
 		if planner.IsFault(step) {
-			lines = append(lines, "  "+step.String())
+			lines = append(lines, "  "+reports.Printable(step.String()))
 		}
 	}
 	return lines
@@ -193,7 +198,7 @@ func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([
 		s.runs++
 		one := *s.opts
 		one.Out = filepath.Join(s.opts.Out, fmt.Sprintf("try-%03d", s.runs))
-		_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, what)
+		_, _ = fmt.Fprintf(s.out, "try %d: %s\n", s.runs, reports.Printable(what))
 		proofs, err := run(&one)
 		if ctx.Err() != nil {
 			return false, reports.StatusInconclusive.Errorf("interrupted after %d runs", s.runs)

@@ -85,8 +85,8 @@ func (ms Mistakes) err() error {
 	return ms
 }
 
-// validName keeps a bundle inside its folder.
-var validName = regexp.MustCompile(`^[^./\\][^/\\]*$`)
+// validName keeps a bundle inside its folder, and control characters out of the terminal.
+var validName = regexp.MustCompile(`^[^./\\\pC][^/\\\pC]*$`)
 
 // Check returns why the plan cannot run, as [Mistakes] unless it is incomplete. It starts nothing.
 func (p Plan) Check() error {

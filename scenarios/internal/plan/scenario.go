@@ -63,14 +63,6 @@ func (p Plan) Scenario() engine.Scenario {
 	return s
 }
 
-func (p Plan) command(set engine.Settings) string {
-	c := fmt.Sprintf("%s --seed %d", p.Command, set.Seed)
-	if set.Env.Simulated() { // only there does the seed repeat the run, and not just the plan
-		c += " --backend " + set.Env.Backend
-	}
-	return c
-}
-
 func (p Plan) recovery() time.Duration {
 	return cmp.Or(time.Duration(p.Checks.Recovery), defaultRecovery)
 }
