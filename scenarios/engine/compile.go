@@ -79,8 +79,38 @@ func (c *compiler) compile(i int, s StepSpec) ([]Step, error) {
 		return c.fault(d, s, c.specs[i+1:])
 	}
 	step, err := c.own(i, s)
+	if err = cmp.Or(err, checkUsed(s, step.Spec)); err != nil {
+		return nil, err
+	}
 	step.Spec.At = s.At
-	return []Step{step}, err
+	return []Step{step}, nil
+}
+
+// checkUsed returns an error if the step that was made of one of the engine's verbs lacks a part of
+// what was given.
+func checkUsed(given, made StepSpec) error {
+	target := given.Target
+	switch given.Verb {
+	case verb.Choose:
+		target = made.Target // it takes any
+	case verb.WaitOps:
+		target.Account, target.Domain = "", "" // the history has only the names of streams
+	case verb.Start:
+		if target.Role == faults.RoleAll {
+			target.Role = ""
+		}
+	}
+	switch {
+	case target.String() != made.Target.String():
+		return fmt.Errorf("%s cannot have the target %s", given.Verb, given.Target)
+	case given.Of != made.Of:
+		return fmt.Errorf("%s cannot aim at the nodes of %s", given.Verb, given.Of)
+	case given.For != made.For:
+		return fmt.Errorf("%s has no duration", given.Verb)
+	case len(given.Args) > 0 && len(made.Args) == 0:
+		return fmt.Errorf("%s has no parameters", given.Verb)
+	}
+	return nil
 }
 
 func (c *compiler) newLabel(i int, name string) string {
@@ -149,15 +179,10 @@ func (c *compiler) own(i int, s StepSpec) (Step, error) {
 		return Heal(s.Of), nil
 	}
 	step, err := waitOrControl(s, cmp.Or(s.Label, fmt.Sprintf("step %d", i+1)))
-	switch {
-	case err != nil:
-		return step, err
-	case s.At != nil && s.Verb != verb.Wait:
-		return step, fmt.Errorf("%s waits for the steps before it, so it cannot have a time", s.Verb)
-	case s.Of != "" || s.For != step.Spec.For:
-		return step, fmt.Errorf("%s takes neither a duration nor the nodes of another step", s.Verb)
+	if err == nil && s.At != nil && s.Verb != verb.Wait {
+		err = fmt.Errorf("%s waits for the steps before it, so it cannot have a time", s.Verb)
 	}
-	return step, nil
+	return step, err
 }
 
 // waitOrControl compiles the verbs that no other step refers to.

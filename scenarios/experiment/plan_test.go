@@ -185,6 +185,8 @@ func TestMistakesOfMeaning(t *testing.T) {
 		head + "{fault: kill, target: n4}\n  - {fault: add-node, target: n4}": "5: n4 is not in the cluster yet",
 		head + "{fault: mark, label: faults-end}":                             "5: the run sets the mark",
 		head + "{fault: reload, set: &a {b: *a}}":                             "contains itself",
+		head + "{fault: wait-ops, target: CHAOZ, count: 5}":                   "5: no test client writes to CHAOZ",
+		head + "{fault: choose, label: a, target: leader of CHAOZ}":           "5: there is no stream CHAOZ",
 	} {
 		if _, err := read(t, content); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%s\ngives %v, want %q", content, err, want)

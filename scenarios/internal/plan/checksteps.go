@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
@@ -25,19 +26,35 @@ const (
 
 func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
 	before := len(*ms)
-	for i, s := range p.Steps {
-		if d, ok := faults.Lookup(s.Verb); ok {
-			ms.add(InSteps, i, cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, p.Layout()),
-				p.checkRequired(s), p.checkOrder(i), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects),
-				p.checkNotDeleted(i)))
-		} else if s.Verb == verb.Mark && (s.Label == firstMark || s.Label == lastMark) {
-			ms.add(InSteps, i, fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label))
-		}
+	for i := range p.Steps {
+		ms.add(InSteps, i, p.checkStep(i, objects))
 	}
 	if len(*ms) == before { // it would repeat them
 		_, err := engine.Compile(p.Steps)
 		ms.add(InSteps, 0, err)
 	}
+}
+
+func (p Plan) checkStep(i int, objects []planner.Object) error {
+	s := p.Steps[i]
+	switch d, ok := faults.Lookup(s.Verb); {
+	case ok:
+		return cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, p.Layout()), p.checkRequired(s),
+			p.checkOrder(i), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects), p.checkNotDeleted(i))
+	case s.Verb == verb.Mark && (s.Label == firstMark || s.Label == lastMark):
+		return fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label)
+	case s.Verb == verb.WaitOps:
+		return p.checkWritten(s.Target.Stream)
+	}
+	return p.checkNames(i, objects)
+}
+
+// checkWritten refuses a wait for writes that no client makes.
+func (p Plan) checkWritten(stream string) error {
+	if stream == "" || slices.ContainsFunc(p.Workloads, func(w load.Spec) bool { return w.To == stream }) {
+		return nil
+	}
+	return fmt.Errorf("no test client writes to %s, so the wait would never end", stream)
 }
 
 // aimOf is the target of a step. One that names an earlier step has the nodes of that one.
