@@ -109,6 +109,11 @@ func TestPlayedSteps(t *testing.T) {
 		"each": {`{"verb":"stop","label":"a","target":{"role":"each"}}`,
 			"stop on each; stop on n1; heal on the nodes of a-n1; converge; stop on n2; heal on the nodes of a-n2; " +
 				"converge; stop on n3; heal on the nodes of a-n3"},
+		"a fault begins after one that ends at its time": {
+			`{"verb":"stop","label":"b","target":{"nodes":["n1"]},"at":"1ms"},
+			{"verb":"kill","label":"a","target":{"nodes":["n1"]},"at":"0s","for":"1ms"}`,
+			"kill on n1 at 0s; wait at 0s for 1ms; heal on the nodes of a at 1ms; stop on n1 at 1ms; " +
+				"heal on the nodes of b at 1ms"},
 		"a time line waits for the step that it heals": {
 			`{"verb":"kill","label":"a","at":"20ms"},{"verb":"heal","of":"a","at":"0s"},{"verb":"mark","label":"m"}`,
 			"kill at 20ms; heal on the nodes of a at 0s; mark"},

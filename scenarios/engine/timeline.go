@@ -30,9 +30,47 @@ func prefix(steps []Step, match func(Step) bool) int {
 	return len(steps)
 }
 
-// timeLine runs each lane in a goroutine of its own, so that a slow one delays no other. A step
-// that refers to another one waits until that has hit its nodes. No lane begins after one has
-// failed.
+// A lane is a step on a time line, together with those that follow it: a fault is held and healed.
+type lane struct {
+	steps      []Step
+	hit, ended chan struct{} // closed after the first step and after the last one, or instead of them
+}
+
+func lanesOf(steps []Step) (lanes []lane) {
+	for len(steps) > 0 {
+		n := 1 + prefix(steps[1:], func(s Step) bool { return s.follows })
+		lanes, steps = append(lanes, lane{steps[:n], make(chan struct{}), make(chan struct{})}), steps[n:]
+	}
+	return lanes
+}
+
+func (l lane) begin() time.Duration { return time.Duration(*l.steps[0].Spec.At) }
+
+func (l lane) end() time.Duration { return time.Duration(*l.steps[len(l.steps)-1].Spec.At) }
+
+// healsItself reports whether the lane is a fault with its own victims and its own end.
+func (l lane) healsItself() bool { return len(l.steps) > 1 && l.steps[0].Spec.Of == "" }
+
+// awaited lists what a lane waits for, besides its time. A step that refers to another one waits until
+// that has hit its nodes. Faults keep their planned order: those with one time begin as they are
+// listed, and none begins before one is healed that was to end by then.
+func awaited(lanes []lane, i int) (all []chan struct{}) {
+	l := lanes[i]
+	for k, other := range lanes {
+		first, both := other.steps[0], l.healsItself() && other.healsItself()
+		names := first.Kind == KindInject || first.Spec.Verb == verb.Choose
+		switch {
+		case k < i && names && first.Spec.Label == l.steps[0].Spec.Of, k < i && both && other.begin() == l.begin():
+			all = append(all, other.hit)
+		case both && other.begin() < l.begin() && other.end() <= l.begin():
+			all = append(all, other.ended)
+		}
+	}
+	return all
+}
+
+// timeLine runs each lane in a goroutine of its own, so that a slow one delays only those that
+// depend on it. No lane begins after one has failed.
 //
 //	0s   inject ── hold ───────────── heal
 //	2s        inject ── hold ── heal
@@ -40,27 +78,21 @@ func prefix(steps []Step, match func(Step) bool) int {
 func (r *Run) timeLine(ctx context.Context, steps []Step) bool {
 	pending, abort := context.WithCancel(ctx)
 	defer abort()
-	began, hit := time.Now(), map[string]chan struct{}{} // by label
+	began, lanes := time.Now(), lanesOf(steps)
 	var wg sync.WaitGroup
-	for len(steps) > 0 {
-		lane := steps[:1+prefix(steps[1:], func(s Step) bool { return s.follows })]
-		steps = steps[len(lane):]
-		first := lane[0].Spec
-		earlier, done := hit[first.Of], make(chan struct{})
-		if lane[0].Kind == KindInject || first.Verb == verb.Choose {
-			hit[first.Label] = done
-		}
+	for i, l := range lanes {
 		wg.Go(func() {
-			await.Sleep(pending, time.Until(began.Add(time.Duration(*first.At))))
-			if earlier != nil {
-				<-earlier
+			defer close(l.ended)
+			await.Sleep(pending, time.Until(began.Add(l.begin())))
+			for _, done := range awaited(lanes, i) {
+				<-done
 			}
-			ok := pending.Err() == nil && r.step(ctx, lane[0])
+			ok := pending.Err() == nil && r.step(ctx, l.steps[0])
 			if !ok {
 				abort()
 			}
-			close(done)
-			if ok && slices.ContainsFunc(lane[1:], func(s Step) bool { return !r.step(ctx, s) }) {
+			close(l.hit)
+			if ok && slices.ContainsFunc(l.steps[1:], func(s Step) bool { return !r.step(ctx, s) }) {
 				abort()
 			}
 		})
