@@ -76,6 +76,9 @@ func (s *session) printPlans() error {
 		}
 		p := planned{Scenario: sc.Name, Doc: sc.Doc, SUT: o.SUT, Seed: o.Seed}
 		for _, st := range sc.Steps(engine.NewPlan(sc, own, o.Seed, o.Full, o.Random)) {
+			if at := st.Spec.At; at != nil {
+				st.Name += " at " + at.String()
+			}
 			p.Steps = append(p.Steps, st.Name)
 		}
 		p.Plan = s.publicPlan(sc, engine.NewPlan(sc, own, o.Seed, o.Full, o.Random))
