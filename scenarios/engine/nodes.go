@@ -33,9 +33,15 @@ func (r *Run) Node(id cluster.NodeID) cluster.Node { return cluster.Find(r.Clust
 // StartAll starts all nodes at the same time, but leaf nodes after their hubs.
 func StartAll() Step {
 	return Do("start all nodes", func(ctx context.Context, r *Run) error {
+		waiting, giveUp := context.WithCancel(ctx)
+		defer giveUp()
 		return r.eachNode(func(n cluster.Node) error {
-			r.awaitHub(ctx, n.ID())
-			return r.StartNode(ctx, n.ID())
+			r.awaitHub(waiting, n.ID())
+			err := r.StartNode(ctx, n.ID())
+			if err != nil {
+				giveUp() // the step has failed, so no leaf need wait
+			}
+			return err
 		})
 	}).As(StepSpec{Verb: verb.Start})
 }
