@@ -79,13 +79,13 @@ func TestPlansHaveSeedsOfTheirOwn(t *testing.T) {
 // No scenario passes if its cluster cannot be created, or if its nodes do not start.
 func TestBrokenClusters(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
-	builds := func(set *engine.Settings) {
-		set.Build = cluster.Build{Kind: cluster.Membershipd}
-		set.Previous = map[cluster.Kind]cluster.Build{
-			cluster.Membershipd: {Kind: cluster.Membershipd}, cluster.NATSServer: {Kind: cluster.NATSServer},
-		}
-	}
 	for _, s := range scenarios.All() {
+		builds := func(set *engine.Settings) {
+			set.Build = cluster.Build{Kind: enginetest.Kinds(s)[0]}
+			set.Previous = map[cluster.Kind]cluster.Build{
+				cluster.Membershipd: {Kind: cluster.Membershipd}, cluster.NATSServer: {Kind: cluster.NATSServer},
+			}
+		}
 		t.Run(s.Name, func(t *testing.T) {
 			b := &enginetest.Backend{T: t, CreateErr: enginetest.ErrBroken}
 			enginetest.Execute(t.Context(), t, s, b, builds, enginetest.WithHosts(b)).
