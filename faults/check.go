@@ -22,8 +22,7 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 	if err := d.checkStore(target, top); err != nil {
 		return err
 	}
-	call := Call{Target: target, Args: args}
-	f, err := d.Make(call)
+	f, err := d.Make(Call{Target: target, Args: args})
 	if err != nil {
 		return err
 	}
@@ -32,10 +31,7 @@ func (d Definition) Check(target Target, args json.RawMessage, top cluster.Topol
 			return fmt.Errorf("%s: %w", d.Name, err)
 		}
 	}
-	if d.Fits == nil {
-		return nil
-	}
-	return d.Fits(call, top)
+	return nil
 }
 
 // checkStore refuses a fault of the disk on a leaf that stores nothing.

@@ -26,9 +26,6 @@ type Definition struct {
 	Params reflect.Type
 	// Make makes it for one step. It returns an error for parameters that are not valid.
 	Make func(Call) (Fault, error)
-	// Fits returns why a topology cannot take the step, beyond what [Definition.Check] finds by
-	// itself. It may be nil. The call has no victims.
-	Fits func(Call, cluster.Topology) error
 
 	parameters []Parameter
 }
@@ -56,8 +53,7 @@ const (
 	EndsProcess Trait = 1 << iota // the daemon exits, or had exited
 	LosesData                     // what the node had stored and synced is lost or damaged
 	MovesClock
-	Instant     // it is done once and stays done: it has no duration, and nothing heals it
-	NeedsSystem // it always needs a user of the system account; see [Definition.Requires]
+	Instant // it is done once and stays done: it has no duration, and nothing heals it
 
 	wholeCluster // a step without a target aims at all nodes
 )

@@ -66,7 +66,7 @@ func (d Definition) Requires(target Target, args json.RawMessage) Requirements {
 	if a, ok := f.(*action); ok {
 		return a.requires
 	}
-	return Requirements{System: d.Has(NeedsSystem)}
+	return Requirements{}
 }
 
 // DefaultTarget is the target of a step that names none.
@@ -85,7 +85,7 @@ func defineAction[P any](d Definition, defaults P, build func(P, *console) (oper
 		d.MinVictims = 1
 	}
 	return withParams(d, defaults, func(p P, call Call) (Fault, error) {
-		c := &console{Call: call, requires: Requirements{System: d.Has(NeedsSystem)}}
+		c := &console{Call: call}
 		op, err := build(p, c)
 		if err != nil {
 			return nil, fmt.Errorf("%s: %w", d.Name, err)

@@ -65,16 +65,6 @@ func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[len(
 // NodesOf returns the other machines, in the order of [Job.Nodes]. Each has the name of its node.
 func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:len(w.Machines)-1] }
 
-// MachineOf returns the machine of a node, or nil.
-func MachineOf(w *simulation.World, id cluster.NodeID) *simulation.Machine {
-	for _, m := range NodesOf(w) {
-		if m.Name == string(id) {
-			return m
-		}
-	}
-	return nil
-}
-
 // added returns the programs that have been added so far.
 func (r *Runner) added() map[string]*simulation.Program {
 	r.mu.Lock()

@@ -2,6 +2,7 @@ package simulated_test
 
 import (
 	"encoding/json"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -62,9 +63,9 @@ func TestOneSeedIsOneRunOfAnyTopology(t *testing.T) {
 	if proof.Status != reports.StatusPass {
 		t.Errorf("%s: %s", proof.Status, proof.Why)
 	}
-	moved := simulated.MachineOf(first, "n1").IP()
+	moved := machineOf(first, "n1").IP()
 	for id, want := range map[cluster.NodeID]string{"n1": "Entering lame duck mode", "n2": moved + ":", "n6": "is ready"} {
-		log, err := simulated.MachineOf(first, id).Root.Read(inside.LogFile)
+		log, err := machineOf(first, id).Root.Read(inside.LogFile)
 		must(t, err)
 		if !strings.Contains(string(log), want) {
 			t.Errorf("the log of %s lacks %q", id, want)
@@ -93,4 +94,9 @@ func must(t *testing.T, err error) {
 	if err != nil {
 		t.Fatal(err)
 	}
+}
+
+func machineOf(w *simulation.World, id cluster.NodeID) *simulation.Machine {
+	nodes := simulated.NodesOf(w)
+	return nodes[slices.IndexFunc(nodes, func(m *simulation.Machine) bool { return m.Name == string(id) })]
 }

@@ -57,9 +57,6 @@ const (
 	LinkLeaf    Link = "leaf"
 )
 
-// Links lists the kinds of links.
-func Links() []Link { return []Link{LinkClient, LinkRoute, LinkGateway, LinkLeaf} }
-
 // Port is where a node with a host of its own listens for this kind of link.
 func (l Link) Port() int {
 	return map[Link]int{LinkClient: 4222, LinkRoute: 6222, LinkGateway: 7222, LinkLeaf: 7422}[l]
