@@ -5,6 +5,7 @@ import (
 	"maps"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 
@@ -177,8 +178,20 @@ func (f *File) readReloads(p *Problems) {
 	for _, x := range f.Faults {
 		for key, value := range x.args {
 			if path, ok := value.(configFile); ok {
-				x.args[key] = cmp.Or(f.readNodeConfig(p, node{Line: x.Line, Config: string(path)}), plan.Unconfigured()).Settings
+				c := cmp.Or(f.readNodeConfig(p, node{Line: x.Line, Config: string(path)}), plan.Unconfigured())
+				if x.args[key] = c.Settings; !f.hasLinksOf(c) {
+					f.LeftOut = append(f.LeftOut, "the changes of gateway and leafnodes in "+string(path)+
+						" are left out: a reload takes those with 'set'")
+				}
 			}
 		}
 	}
+}
+
+// hasLinksOf reports whether some node begins with the same settings of gateways and leaf links.
+func (f *File) hasLinksOf(c *cluster.ServerConfig) bool {
+	same := func(o *cluster.ServerConfig) bool {
+		return o != nil && reflect.DeepEqual(o.Gateway, c.Gateway) && reflect.DeepEqual(o.Leafnodes, c.Leafnodes)
+	}
+	return same(f.Settings) || slices.ContainsFunc(slices.Collect(maps.Values(f.configs)), same)
 }

@@ -257,3 +257,19 @@ func TestBackendThatCannotPlay(t *testing.T) {
 		t.Errorf("%v, want %s", err, want)
 	}
 }
+
+func TestReloadNamesTheLinksThatItLeavesOut(t *testing.T) {
+	for content, noted := range map[string]bool{"debug: true": false, "leafnodes {compression: off}": true} {
+		path := write(t, "faults: [{fault: reload, config: new.conf}]")
+		if err := os.WriteFile(filepath.Join(filepath.Dir(path), "new.conf"), []byte(content), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		f, err := experiment.Read(path)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if notes := strings.Join(f.Notes(), "\n"); strings.Contains(notes, "a reload takes those with 'set'") != noted {
+			t.Errorf("%s has the notes %q", content, notes)
+		}
+	}
+}
