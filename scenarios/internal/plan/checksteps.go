@@ -45,8 +45,20 @@ func (p Plan) checkStep(i int, objects []planner.Object) error {
 		return fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label)
 	case s.Verb == verb.WaitOps:
 		return p.checkWritten(s.Target.Stream)
+	case s.Verb == verb.KillAll || s.Verb == verb.StopAll:
+		return p.checkFollowed(i, verb.Start)
+	case s.Verb == verb.PauseClients:
+		return p.checkFollowed(i, verb.ResumeClients)
 	}
 	return p.checkNames(i, objects)
+}
+
+// checkFollowed refuses a step that nothing undoes: the claims would blame the cluster for it.
+func (p Plan) checkFollowed(i int, by string) error {
+	if slices.ContainsFunc(p.Steps[i:], func(s engine.StepSpec) bool { return s.Verb == by }) {
+		return nil
+	}
+	return fmt.Errorf("%s needs a later %s, or the run cannot recover", p.Steps[i].Verb, by)
 }
 
 // checkWritten refuses a wait for writes that no client makes.
