@@ -105,7 +105,6 @@ func TestKindsAreNotCompared(t *testing.T) {
 		"scenarios/runner/file.go":           {1, "only the daemon has seeded bugs"},
 		"scenarios/runner/runner.go":         {1, "only the daemon is built from source"},
 		"scenarios/runner/report.go":         {2, "a command leaves out the default of --sut"},
-		"scenarios/select.go":                {2, "negative controls go with runs about the daemon"},
 		"scenarios/trackrecord/published.go": {1, "only a clone can build the daemon"},
 		"cmd/chaos/compat.go":                {2, "a former flag named the daemon's file"},
 	})
