@@ -413,6 +413,7 @@ func TestListTellsTheRuns(t *testing.T) {
 	}
 	const plain = "nats-server@v2.15.3"
 	daily, dailyPlain, full := in("membershipd", false), in(plain, false), in("membershipd", true)
+	fullPlain := in(plain, true)
 	lines := map[string][]string{}
 	for line := range strings.Lines(inProcess(t, "list").out) {
 		words := strings.Fields(line)
@@ -423,7 +424,7 @@ func TestListTellsTheRuns(t *testing.T) {
 	}
 	nightly := 0
 	for _, l := range decode[[]listed](t, inProcess(t, "list", "--json")) {
-		if l.Default != daily[l.Name] || l.Nightly == l.Default || !full[l.Name] {
+		if l.Default != daily[l.Name] || l.Nightly == l.Default || !full[l.Name] && !fullPlain[l.Name] {
 			t.Errorf("%s: default %t, nightly %t; in the default run: %t, in the whole one: %t", l.Name, l.Default, l.Nightly,
 				daily[l.Name], full[l.Name])
 		}
@@ -432,8 +433,10 @@ func TestListTellsTheRuns(t *testing.T) {
 			run = "nightly"
 			nightly++
 		}
-		if !in(plain, true)[l.Name] {
+		if !fullPlain[l.Name] {
 			about = "membershipd"
+		} else if !full[l.Name] {
+			about = "nats-server"
 		}
 		if dailyPlain[l.Name] != (run == "default" && about == "any") {
 			t.Errorf("%s: in the default run about plain nats-server: %t", l.Name, dailyPlain[l.Name])

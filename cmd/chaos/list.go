@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -46,7 +47,7 @@ func (l listed) about() string {
 	if l.membershipdOnly {
 		return string(cluster.Membershipd)
 	}
-	return "any"
+	return cmp.Or(l.Only, "any")
 }
 
 func listCmd() *cobra.Command {
@@ -57,7 +58,8 @@ func listCmd() *cobra.Command {
 		Long: `list prints each scenario with its family, the runs that include it, the builds that it tests,
 about how long it takes, and which backends cannot run it. "default" scenarios are in every
 'chaos run' that names none. "nightly" ones need --full, or their name. A run on plain nats-server
-leaves out negative controls, and scenarios that test membershipd only.`,
+leaves out negative controls, and scenarios that test membershipd only. One on membershipd leaves
+out those that test nats-server only.`,
 		Example: "  chaos list\n  chaos list --steps --seed 7\n  chaos list --faults\n  chaos list --workloads",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if workloads {
