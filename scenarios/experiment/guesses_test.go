@@ -48,7 +48,7 @@ func TestActionThatCannotWorkIsRefused(t *testing.T) {
 	} {
 		_, err := read(t, "cluster: {tags: [ssd]}\nfaults: ["+steps+"]")
 		if (err == nil) != (want == "") || err != nil &&
-			!(strings.Contains(err.Error(), want) && strings.Contains(err.Error(), "chaos.yaml:2: ")) {
+			(!strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "chaos.yaml:2: ")) {
 			t.Errorf("%s\ngives %v, want %q", steps, err, want)
 		}
 	}
@@ -67,7 +67,8 @@ checks: {copies_complete: [B]}
 	if got := string(p.Steps[0].Args); got != want {
 		t.Errorf("the edit is %s", got)
 	}
-	if bytes := p.Objects[0].StreamConfig.MaxBytes; bytes != 1<<30 || !strings.Contains(string(p.Workloads[0].Args), "2048") {
+	bytes := p.Objects[0].StreamConfig.MaxBytes
+	if bytes != 1<<30 || !strings.Contains(string(p.Workloads[0].Args), "2048") {
 		t.Errorf("A takes %d bytes, and its clients have %s", bytes, p.Workloads[0].Args)
 	}
 }

@@ -133,7 +133,7 @@ func (s stored) decode() (f Finding, err error) {
 	if err := f.checkNodes(); err != nil {
 		return f, err
 	}
-	p, unread := f.Target.plan()
+	p, unread := f.plan()
 	if s.Plan != nil {
 		for _, step := range oneByOne(s.Plan.Steps) {
 			if step.At == nil && !planner.IsFault(step) {

@@ -25,7 +25,7 @@ const writesReturn = 40 * time.Second
 // Plan returns the run as a plan that any backend can try. It reads the target's experiment, if there
 // is one.
 func (f Finding) Plan() (plan.Plan, error) {
-	base, err := f.Target.plan()
+	base, err := f.plan()
 	if err != nil {
 		return base, err
 	}

@@ -133,8 +133,8 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 	p = s.opts.fixed(p)
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p
-		if next.Steps, next.Command = steps, again; next.Check() != nil { // a step needs one that was removed
-			return false, nil
+		if next.Steps, next.Command = steps, again; next.Check() != nil {
+			return false, nil //nolint:nilerr // a step needs one that was removed
 		}
 		return s.fails(ctx, next.Story(), func(one *Options) ([]reports.Proof, error) {
 			return RunPlan(ctx, one, io.Discard, next)

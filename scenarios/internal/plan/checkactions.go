@@ -26,7 +26,7 @@ func (p Plan) checkRoom(s engine.StepSpec) error {
 		}
 	}
 	if s.Target.Stream == "" || json.Unmarshal(s.Args, &args) != nil {
-		return nil // the step's definition reports wrong parameters
+		return nil //nolint:nilerr // the step's definition reports wrong parameters
 	}
 	replicas, largest := cmp.Or(args.Set.NumReplicas, args.Set.Replicas), 0
 	for _, c := range p.Layout().Clusters {

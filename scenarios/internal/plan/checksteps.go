@@ -171,7 +171,7 @@ func (p Plan) checkOrder(i int) error {
 func checkReload(s engine.StepSpec) error {
 	var args struct{ Set, Config cluster.Settings }
 	if s.Verb != reload || json.Unmarshal(s.Args, &args) != nil {
-		return nil
+		return nil //nolint:nilerr // the step's definition reports wrong parameters
 	}
 	return cmp.Or(natsconf.CheckChanges(args.Set), checkConfined(args.Config))
 }
