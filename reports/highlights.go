@@ -35,10 +35,23 @@ func Headline(proofs []Proof) string {
 func problemLines(proofs []Proof) (lines []string) {
 	for _, p := range slices.SortedStableFunc(slices.Values(proofs), worseProof) {
 		if p.doubtful() {
-			lines = append(lines, fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.reason()))
+			lines = append(lines, fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.reason())+p.example())
 		}
 	}
 	return lines
+}
+
+// example is the first witness of the gravest claim that failed, or "". A reason has only counts.
+func (p Proof) example() string {
+	failed := p.Failed()
+	if len(failed) == 0 || len(failed[0].Result.Witnesses) == 0 {
+		return ""
+	}
+	first := failed[0].Result.Witnesses[0].Text
+	if strings.Contains(p.reason(), strings.TrimSuffix(first, ".")) {
+		return ""
+	}
+	return fmt.Sprintf(" Example (%s): %s", failed[0].Claim.ID, sentence(first))
 }
 
 // doubtful reports whether the scenario ran and did not pass.

@@ -206,6 +206,13 @@ func TestOperatorActionIsNoFaultAndItsRefusalNoErrorOfTheHarness(t *testing.T) {
 	wantInOrder(t, map[string]string{"report": all["report"]}, "was refused: no suitable peers", "1 operator action")
 }
 
+func TestHeadlineHasAnExampleOfTheFailure(t *testing.T) {
+	p, all := outputs(t, smallHistory(), sampleEvidence("node-kill", tooSlow()))
+	if want := p.Failed()[0].Result.Witnesses[0].Text; !strings.Contains(all["headline"], want) {
+		t.Errorf("%q lacks %q", all["headline"], want)
+	}
+}
+
 func TestIndexMissesAPlannedScenario(t *testing.T) {
 	ev := sampleEvidence("node-kill", intact())
 	ev.Plan.Scenarios = append(ev.Plan.Scenarios, "partition")

@@ -42,6 +42,7 @@ type display struct {
 	worked   time.Duration // expected durations of the finished scenarios
 	drawn    int           // lines below the output
 	drawnAt  time.Time
+	waited   bool // a line has said that the only scenario is queued
 }
 
 type runningScenario struct {
@@ -84,6 +85,10 @@ func (d *display) show(p engine.Progress) {
 		return
 	}
 	if p.Done == "" {
+		if d.size == nil && !d.waited && strings.HasPrefix(p.Phase, suite.Queued) && d.total == 1 {
+			d.waited = true // or a log would be silent for minutes
+			d.draw(fmt.Sprintf("%s  %-19s %s\n", since(d.start), p.Scenario, p.Phase))
+		}
 		if time.Since(d.drawnAt) >= redrawEvery {
 			d.draw("")
 		}

@@ -40,6 +40,17 @@ func TestDisplayInFile(t *testing.T) {
 	}
 }
 
+func TestLogSaysOnceThatTheRunWaits(t *testing.T) {
+	var out text
+	d := newDisplay(&out, false, time.Now(), exampleList[:1])
+	for range 2 {
+		d.show(engine.Progress{Scenario: "node-kill", Phase: "queued: busy"})
+	}
+	if got := out.String()[len("   0:00  "):]; got != "node-kill           queued: busy\n" {
+		t.Errorf("got %q", got)
+	}
+}
+
 // TestDisplayOnTerminal reads the screen at each step: finished scenarios above, running ones
 // below.
 func TestDisplayOnTerminal(t *testing.T) {
