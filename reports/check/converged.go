@@ -2,6 +2,7 @@ package check
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
@@ -61,7 +62,7 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		case c.underReplicated(v):
 			wrong, why = under, fmt.Sprintf("the smallest R was %d", v.Replicas)
 		case !v.OK || !v.Current || len(v.Ready) < cmp.Or(v.Members, c.Nodes, defaultNodes) || c.buckets() > v.Buckets:
-			wrong, why = failed, fmt.Sprintf("ready: %s; all replicas current: %t; %s",
+			wrong, why = failed, complaint(h, e.At, v.Ready)+fmt.Sprintf("ready: %s; all replicas current: %t; %s",
 				orDash(strings.Join(v.Ready, ", ")), v.Current, orDash(v.Why))
 			if c.Buckets >= 0 {
 				why += fmt.Sprintf("; buckets: %d", v.Buckets)
@@ -90,6 +91,19 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		pass: fmt.Sprintf("The cluster converged %d of %d times, in %.3f s (median), %.3f s at most.", n, n, median(took),
 			quantile(took, 1)),
 	}, nil
+}
+
+// complaint quotes the last error that /healthz gave before a time, of a node that was not ready
+// then. It is "" without one.
+func complaint(h *history.History, at int64, ready []string) (text string) {
+	for _, s := range h.Health {
+		var answer struct{ Error string }
+		if s.At <= at && s.Probe == "ready" && !slices.Contains(ready, s.Node) &&
+			json.Unmarshal([]byte(s.Reason), &answer) == nil && answer.Error != "" {
+			text = fmt.Sprintf("%s says %q; ", s.Node, answer.Error)
+		}
+	}
+	return text
 }
 
 func (c Converged) buckets() int { return cmp.Or(c.Buckets, defaultBuckets) }
