@@ -32,6 +32,7 @@ type Service struct {
 	Clients   int
 	Rate      float64 // requests a second and client, open loop
 	AnswersAt string  // the cluster or node at which other connections receive the answers; "" for none
+	NewInbox  bool    // each request subscribes to its answer, as 'nats request' does; not with AnswersAt
 
 	Responders Scope  // an Account of "" is that of the requesters
 	ListenOn   string // what the responders subscribe to; "" means Subject
@@ -66,7 +67,9 @@ func (w *Service) Setup(ctx context.Context, e *Env) error {
 	if err != nil {
 		return err
 	}
-	if w.AnswersAt == "" {
+	if w.NewInbox {
+		err = w.Connect(ctx, e, "requester", w.Clients)
+	} else if w.AnswersAt == "" {
 		err = w.subscribe(ctx, e, "requester", w.Clients, w.receiver())
 	} else if err = w.Connect(ctx, e, "requester", w.Clients); err == nil {
 		elsewhere := e.In(Scope{Account: e.scope.Account, At: w.AnswersAt})
@@ -113,16 +116,20 @@ func (w *Service) receiver() func(c *Client) (*nats.Subscription, error) {
 	i := -1
 	return func(c *Client) (*nats.Subscription, error) {
 		i++
-		prefix := w.replyTo(i, "")
-		return c.nc.Subscribe(prefix+">", func(m *nats.Msg) {
-			id := strings.TrimPrefix(m.Subject, prefix)
-			if !noResponders(m) && !strings.HasPrefix(id, probePrefix) {
-				w.record(c, check.KindAnswer, id, idIn(m.Data))
-			}
-			if answer, ok := w.waiting.LoadAndDelete(id); ok {
-				answer.(chan *nats.Msg) <- m
-			}
-		})
+		return c.nc.Subscribe(w.replyTo(i, ">"), w.receive(c, i))
+	}
+}
+
+// receive handles the answers for the i-th requester.
+func (w *Service) receive(c *Client, i int) nats.MsgHandler {
+	return func(m *nats.Msg) {
+		id := strings.TrimPrefix(m.Subject, w.replyTo(i, ""))
+		if !noResponders(m) && !strings.HasPrefix(id, probePrefix) {
+			w.record(c, check.KindAnswer, id, idIn(m.Data))
+		}
+		if answer, ok := w.waiting.LoadAndDelete(id); ok {
+			answer.(chan *nats.Msg) <- m
+		}
 	}
 }
 
@@ -148,6 +155,13 @@ func (w *Service) ask(ctx context.Context, i int, id string, n int) error {
 	answer := make(chan *nats.Msg, 1)
 	w.waiting.Store(id, answer)
 	defer w.waiting.Delete(id)
+	if c := w.Members[i]; w.NewInbox {
+		inbox, err := c.nc.Subscribe(w.replyTo(i, id), w.receive(c, i))
+		if err != nil {
+			return err
+		}
+		defer func() { _ = inbox.Unsubscribe() }() // a closed connection has none
+	}
 	to, data := subject.Fill(w.Subject, fmt.Sprintf("p%d", i)), fmt.Appendf(nil, "%s %s %d", w.inbox, id, n)
 	if err := w.Members[i].nc.PublishRequest(to, w.replyTo(i, id), data); err != nil {
 		return err

@@ -2,6 +2,7 @@ package load
 
 import (
 	"cmp"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -17,6 +18,7 @@ type RequestOptions struct {
 	Clients    int     `json:"clients,omitempty" max:"200" doc:"the number of requesters"`
 	Rate       float64 `json:"rate,omitempty" max:"10000" doc:"requests a second and client"`
 	AnswersAt  string  `json:"answers_at,omitempty" doc:"the cluster or node at which other connections get the answers"`
+	NewInbox   bool    `json:"new_inbox,omitempty" doc:"each request subscribes to its answer, as 'nats request' does"`
 	Responder  string  `json:"responder,omitempty" account:"true" doc:"the account of the responders, if it is another"`
 	RespondsAt string  `json:"responds_at,omitempty" doc:"the cluster or node of the responders; default: all hubs"`
 	ListensOn  string  `json:"listens_on,omitempty" doc:"the responders' subject, if an import or a mapping changes it"`
@@ -38,7 +40,8 @@ func request() Definition {
 		},
 	}, RequestOptions{Clients: 3, Rate: 10}, func(o RequestOptions, c *call) (Load, error) {
 		w := &workload.Service{Subject: c.To, Clients: o.Clients, Rate: o.Rate, AnswersAt: o.AnswersAt,
-			Responders: workload.Scope{Account: o.Responder, At: o.RespondsAt}, ListenOn: o.ListensOn, Queue: o.Queue}
+			Responders: workload.Scope{Account: o.Responder, At: o.RespondsAt}, ListenOn: o.ListensOn, Queue: o.Queue,
+			NewInbox: o.NewInbox}
 		l := Load{Clients: clients(w), Writes: c.To,
 			Before: []engine.Step{engine.Converge("before the last requests"),
 				engine.Hold("requests are answered again", check.Reconnection+lastRequests)},
@@ -55,6 +58,8 @@ func (c *call) checkRequest(o RequestOptions) error {
 	switch {
 	case o.ListensOn != "" && !subject.Valid(o.ListensOn):
 		return fmt.Errorf("listens_on is %q, which is no valid subject", o.ListensOn)
+	case o.NewInbox && o.AnswersAt != "":
+		return errors.New("give new_inbox or answers_at, not both: a new inbox is on the connection that asks")
 	case strings.ContainsAny(o.Queue, " \t\r\n"):
 		return fmt.Errorf("queue is %q, and a name has no blanks", o.Queue)
 	}
