@@ -127,6 +127,7 @@ type consumerConfig struct {
 	AckWait     int64     `json:"ack_wait"`
 	BackOff     []int64   `json:"backoff"`
 	MaxDeliver  int       `json:"max_deliver"`
+	MaxPending  int       `json:"max_ack_pending"`
 	Filter      string    `json:"filter_subject"`
 	Filters     []string  `json:"filter_subjects"`
 	HeadersOnly bool      `json:"headers_only"`
@@ -221,6 +222,16 @@ func (t timeline[C]) latest() *C {
 		}
 	}
 	return new(C)
+}
+
+// lastExisted returns until when the stream or consumer may have existed; 0 for never.
+func (t timeline[C]) lastExisted() (until int64) {
+	for _, v := range t {
+		if v.config != nil {
+			until = max(until, v.To)
+		}
+	}
+	return until
 }
 
 func anyConfig[C any](*C) bool { return true }

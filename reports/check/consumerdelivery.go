@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
@@ -94,7 +95,7 @@ func (c *consumerModel) fate(e *entry) string {
 	return "the stream no longer has it"
 }
 
-// existence demands the consumer at the end, unless it was deleted.
+// existence demands the consumer at the end with its last configuration, unless it was deleted.
 func (c *consumerModel) existence(name string) *violation {
 	v, end := newViolation(CodeConsumerGone, promiseMetadata, ""), since(c.end)
 	switch {
@@ -102,6 +103,11 @@ func (c *consumerModel) existence(name string) *violation {
 		v.reason = fmt.Sprintf("The consumer %s is gone, although no client deleted it.", name)
 	case c.state != nil && !c.configs.ever(end, anyConfig):
 		v.code, v.reason = CodeCameBack, fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
+	case c.state != nil && c.lostConfig():
+		v.code, v.reason = CodeConfigChanged, fmt.Sprintf("The consumer %s has another configuration than it was last "+
+			"given.", name)
+		v.add(atTime(c.end), "its configuration is %s", c.state.Config)
+		return v
 	default:
 		return v
 	}
@@ -109,8 +115,21 @@ func (c *consumerModel) existence(name string) *violation {
 	return v
 }
 
+// lostConfig reports whether the consumer can have only one configuration at the end, and has
+// another one. Its replicas follow those of the stream.
+func (c *consumerModel) lostConfig() bool {
+	has := parseConfig[consumerConfig](c.state.Config)
+	given := without(c.configs, func(v version[consumerConfig]) bool { return v.To < c.end })
+	if has == nil || len(given) != 1 || given[0].config == nil {
+		return false
+	}
+	has.Replicas = given[0].config.Replicas
+	return !reflect.DeepEqual(has, given[0].config)
+}
+
 func (c *consumerModel) judgeDeliveries(name string) []*violation {
-	outside := newViolation(CodeOutsideFilter, promiseFilter, "deliveries of %s were outside its filters", name)
+	outside := newViolation(CodeOutsideFilter, promiseFilter, "deliveries of %s were outside its filters, or before its "+
+		"start", name)
 	differs := newViolation(CodeDelivDiffers, promiseFilter, "deliveries of %s differ from what was published", name)
 	often := newViolation(CodeTooOften, promiseLimit, "deliveries of %s were more than its max_deliver", name)
 	again := newViolation(CodeRedelivered, promiseConsumer, "messages were delivered by %s after their confirmed ack",
@@ -121,6 +140,8 @@ func (c *consumerModel) judgeDeliveries(name string) []*violation {
 		switch {
 		case !c.mayWant(d.Key, during):
 			outside.add(at, "%s got sequence %d, which has the subject %s", d.Client, d.Seq, d.Key)
+		case c.beforeStart(d):
+			outside.add(at, "%s got sequence %d, which is before the consumer's start", d.Client, d.Seq)
 		case e.unasked && e.op == nil && !c.stream.mayHold(e.value):
 			differs.add(at, "%s got %q at sequence %d, which no client sent", d.Client, d.Value, d.Seq)
 		case otherKey(e.subject, d.Key):
@@ -129,8 +150,10 @@ func (c *consumerModel) judgeDeliveries(name string) []*violation {
 			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
 		case !c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.allows(d.Count) }):
 			often.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
+		case c.arrivedTooOften(d):
+			often.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
 		case c.ackedBefore(d):
-			again.add(at, "%s got sequence %d for a pull that it made after the ack was confirmed", d.Client, d.Seq)
+			again.add(at, "%s got sequence %d, which was sent after its ack was confirmed", d.Client, d.Seq)
 		}
 	}
 	return []*violation{outside, differs, often, again}
@@ -140,12 +163,28 @@ func (c *consumerConfig) allows(deliveries uint64) bool {
 	return c.MaxDeliver <= 0 || deliveries <= uint64(c.MaxDeliver)
 }
 
-// ackedBefore reports whether the same consumer had confirmed an ack of the message before the
-// pull.
+// arrivedTooOften counts the arrivals itself, as long as nothing disturbs the server's count. Each
+// subscriber of a push consumer may get the same delivery.
+func (c *consumerModel) arrivedTooOften(d delivered) bool {
+	all := c.byEntry[d.entry]
+	if len(all) < 2 {
+		return false
+	}
+	n, during := uint64(0), Span{d.At, d.At}
+	for _, o := range all {
+		if o.At <= d.At && (d.Kind != kindPush || o.Client == d.Client) && !c.stream.troubled(Span{o.At - inTransit, d.At}) {
+			n, during.From = n+1, min(during.From, o.At)
+		}
+	}
+	return c.configs.always(during, func(cfg *consumerConfig) bool { return !cfg.allows(n) })
+}
+
+// ackedBefore reports whether the same consumer had confirmed an ack of the message before it sent
+// the delivery.
 func (c *consumerModel) ackedBefore(d delivered) bool {
 	return slices.ContainsFunc(c.byEntry[d.entry], func(first *history.Delivery) bool {
 		between := Span{first.At, d.At}
-		return first.Ack == history.OK && first.Acked < d.Asked &&
+		return first.Ack == history.OK && first.Acked < c.sentAfter(d) &&
 			c.configs.always(between, func(cfg *consumerConfig) bool { return c.durable(cfg) || !c.stream.troubled(between) })
 	})
 }

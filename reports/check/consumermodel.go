@@ -23,12 +23,15 @@ type consumerModel struct {
 	read    bool // by test clients alone
 	configs timeline[consumerConfig]
 	created int64                  // when an operator action last created it; 0 for never
+	born    int64                  // it was not created before this time
+	rival   int64                  // until then an earlier consumer of its name may have delivered
 	state   *history.ConsumerState // at the end; nil if it did not exist
 	end     int64                  // when the clients gave up waiting for messages
 
 	deliveries []delivered // in order of arrival
 	byEntry    map[*entry][]*history.Delivery
 	byValue    map[string]bool
+	nameless   bool            // the record does not show which message some delivery was
 	passed     map[*entry]Span // for one that did not arrive: when the consumer went past it
 }
 
@@ -53,10 +56,10 @@ func newConsumerModel(s *streamModel, name string, changes []history.Change) *co
 	for _, change := range changes {
 		switch effect := s.effect(change); {
 		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
-			c.configs.replace(effect, parseConfig[consumerConfig](change.After))
 			if change.Kind == history.ChangeCreated {
-				c.created = effect.To
+				c.created, c.born, c.rival = effect.To, effect.From, min(c.configs.lastExisted(), effect.To)
 			}
+			c.configs.replace(effect, parseConfig[consumerConfig](change.After))
 		case change.Consumer == "" && change.Kind == history.ChangeRestored:
 			if c.state == nil {
 				effect.To = forever // the backup may have lacked consumers
@@ -78,7 +81,7 @@ func (c *consumerModel) restore(backup int64, effect Span) {
 			effect.To = forever
 		}
 	}
-	c.created = 0
+	c.created, c.born = 0, 0
 }
 
 // load finds the deliveries. The stream must have its entries.
@@ -96,7 +99,7 @@ func (c *consumerModel) load() {
 	}
 	slices.SortStableFunc(c.deliveries, func(a, b delivered) int { return cmp.Compare(a.At, b.At) })
 	for _, d := range c.deliveries {
-		if d.entry != nil {
+		if c.nameless = c.nameless || d.entry == nil; d.entry != nil {
 			c.byEntry[d.entry], c.byValue[d.entry.value] = append(c.byEntry[d.entry], d.Delivery), true
 		}
 	}
@@ -142,13 +145,49 @@ func (c *consumerModel) wants(e *entry, until int64) bool {
 	})
 }
 
-// misses reports whether an entry had to arrive, and did not.
-func (c *consumerModel) misses(e *entry) bool {
+// beforeStart reports whether a delivery is of a message that the stream had when the consumer was
+// created, and that its deliver policy skips. Later messages are not judged: given a start beyond
+// the end of the stream, a server may begin with the next message.
+func (c *consumerModel) beforeStart(d delivered) bool {
+	s, e, cfg := c.stream, d.entry, c.configs.latest()
+	if e == nil || e.To >= c.born || c.sentAfter(d) < c.rival {
+		return false
+	}
+	return cfg.Deliver == "new" || e.seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)
+}
+
+// sentAfter returns a time before which the server had not sent a delivery.
+func (c *consumerModel) sentAfter(d delivered) int64 {
+	if d.Kind != kindPush {
+		return d.Asked
+	}
+	t := d.Asked - inTransit
+	for _, trouble := range slices.Backward(c.stream.trouble) {
+		if trouble.overlaps(Span{t, d.At}) { // it may have held the message up
+			t = min(t, trouble.From-inTransit)
+		}
+	}
+	return max(t, 0)
+}
+
+// holdsBack reports whether an entry did not arrive, and an interest stream must keep it for the
+// consumer.
+func (c *consumerModel) holdsBack(e *entry) bool {
 	if !c.read {
 		return false
 	}
 	c.load()
-	return !c.byValue[e.value] && c.owes(e)
+	return !c.byValue[e.value] && (c.owes(e) || c.state != nil && !c.mayHaveAcked(e) && c.wants(e, c.end) && c.repeats(e))
+}
+
+// mayHaveAcked reports whether an entry may have been acknowledged to the consumer.
+func (c *consumerModel) mayHaveAcked(e *entry) bool {
+	during := since(e.From)
+	if !c.read || c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.Ack != ackEach }) {
+		return c.mayWant(e.subject, during)
+	}
+	c.load()
+	return c.byValue[e.value] || c.nameless && c.mayWant(e.subject, during)
 }
 
 // owes reports whether the consumer had to deliver an entry that did not arrive. A message that is

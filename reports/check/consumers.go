@@ -29,6 +29,7 @@ type Consumers struct {
 // Kinds of consumers, as in Delivery.Kind.
 const (
 	kindPull    = "pull"
+	kindPush    = "push"
 	kindOrdered = "ordered"
 	kindWatch   = "watch"
 )

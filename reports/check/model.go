@@ -172,6 +172,11 @@ func (m *model) after(t int64, wall time.Time) bool {
 	return wall.IsZero() || m.h.Start.Add(time.Duration(t)-time.Second).After(wall)
 }
 
+// before reports whether a moment of the record is certainly before a time of day, for the nodes too.
+func (m *model) before(t int64, wall time.Time) bool {
+	return !wall.IsZero() && m.clocks.To == 0 && m.h.Start.Add(time.Duration(t)+time.Second).Before(wall)
+}
+
 // resets are the deletions of the stream. Its sequences begin again after each.
 func (s *streamModel) resets() []history.Change {
 	return without(s.changes, func(c history.Change) bool { return c.Kind != history.ChangeDeleted })

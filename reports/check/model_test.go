@@ -109,6 +109,15 @@ func (s *story) deliver(n int, at int64, count uint64) *story {
 	return s
 }
 
+// pushed turns the deliveries into those of a push consumer.
+func (s *story) pushed() *story {
+	for i := range s.h.Deliveries {
+		d := &s.h.Deliveries[i]
+		d.Kind, d.Asked = "push", d.At
+	}
+	return s
+}
+
 // fault lasts a second, and the cluster converges at once.
 func (s *story) fault(name string, at int64) *story {
 	converged := history.ConvergedEvent("after", history.Convergence{OK: true})
@@ -173,6 +182,21 @@ func purgedTo(seq uint64) history.Change {
 	return history.Change{Kind: history.ChangePurged, FirstSeq: 1, LastSeq: seq, SureSeq: seq}
 }
 
+func consumerDeleted() history.Change {
+	return history.Change{Kind: history.ChangeDeleted, Consumer: "c"}
+}
+
+func noConsumers(m *history.Metadata) { m.Consumers = nil }
+
+func paused(m *history.Metadata) { m.Consumers[0].Paused = true }
+
+// configured gives the consumer a configuration for its last description.
+func configured(fields string) func(*history.Metadata) {
+	return func(m *history.Metadata) {
+		m.Consumers = []history.ConsumerState{{Name: "c", Config: consumerConfig(fields)}}
+	}
+}
+
 func edited(consumer, config string) history.Change {
 	return history.Change{Kind: history.ChangeEdited, Consumer: consumer, After: config}
 }
@@ -188,6 +212,8 @@ func TestStreamKeepsWhatItsConfigurationPromises(t *testing.T) {
 		return newStory("").change(10, history.Change{Kind: history.ChangeDeleted}).
 			change(10, history.Change{Kind: history.ChangeRestored, After: object(""), BackupAt: 3*sec + 500*ms})
 	}
+	const byWildcard = `"subject_transform":{"src":"s.*","dest":"t.s.{{wildcard(1)}}"},`
+	abandoned := func() *story { return newStory(isQueue).consumer("", 1).change(20, consumerDeleted()) }
 	raised := func() *story { return newStory(maxMsgs3).change(5, edited("", object(`"max_msgs":100,`))) }
 	runTable(t, []tableCase{
 		{"no limit, one lost", c, newStory("").holds(upTo(10, 1)...).end(), lost},
@@ -213,6 +239,20 @@ func TestStreamKeepsWhatItsConfigurationPromises(t *testing.T) {
 		{"a queue keeps what no consumer selects", c,
 			newStory(isQueue).consumer(onlyOdd, 1, 3, 5, 7, 9).holds(2, 4, 6, 8, 10).end(), pass},
 		{"a queue loses it", c, newStory(isQueue).consumer(onlyOdd, 1, 3, 5, 7, 9).holds(2, 4, 6, 8).end(), lost},
+		{"a queue keeps the messages of a deleted consumer", c, abandoned().holds(upTo(10, 1)...).end(noConsumers), pass},
+		{"it loses one", c, abandoned().holds(upTo(10, 1, 2)...).end(noConsumers), lost},
+		{"a queue loses one that max_deliver gave up", c, newStory(isQueue).consumer(`"max_deliver":1,`, upTo(10, 4)...).
+			fault("kill", 4*sec).holds().end(), lost},
+		{"interest keeps them for a paused consumer", c,
+			newStory(isInterest).consumer("", 1).holds(upTo(10, 1)...).end(paused), pass},
+		{"it loses one for it", c, newStory(isInterest).consumer("", 1).holds(upTo(10, 1, 2)...).end(paused), lost},
+		{"a deleted consumer has no interest", c, newStory(isInterest).consumer("", 1).
+			change(20, consumerDeleted()).holds().end(noConsumers), pass},
+		{"wildcard", c, newStory(byWildcard).holdsFrom1("S", "t.", upTo(10)...).end(), pass},
+		{"wildcard is ignored", c, newStory(byWildcard).holds(upTo(10)...).end(), fail(check.CodeWrongSubject)},
+		{"twice", c, newStory("").holdsFrom1("S", "", append(upTo(10), 3)...).end(), fail(check.CodeDuplicated)},
+		{"out of order", c, newStory("").holdsFrom1("S", "", append(upTo(8), 10, 9)...).end(),
+			fail(check.CodeWrongSequence)},
 		{"no interest", c, newStory(isInterest).consumer(onlyOdd, 1, 3, 5, 7, 9).holds().end(), pass},
 		{"removed despite interest", c, newStory(isInterest).consumer(onlyOdd, 1, 3, 5, 7).holds().end(), lost},
 		{"transformed", c, newStory(`"subject_transform":{"dest":"t.>"},`).holdsFrom1("S", "t.", upTo(10)...).end(), pass},
@@ -243,7 +283,6 @@ func TestRetention(t *testing.T) {
 	t.Parallel()
 	c, kept := check.Retention{Target: "S"}, fail(check.CodeNotRemoved)
 	withTTL := func() *story { return newStory(`"allow_msg_ttl":true,`).ttl(5 * sec) }
-	deleted := history.Change{Kind: history.ChangeDeleted, Consumer: "c"}
 	runTable(t, []tableCase{
 		{"nothing is due", c, newStory(`"max_msgs":50,`).holds(upTo(10)...).end(), open(check.CodeNotPromised)},
 		{"over max_msgs", c, newStory(maxMsgs3).holds(7, 8, 9, 10).end(), fail(check.CodeOverLimit)},
@@ -259,8 +298,8 @@ func TestRetention(t *testing.T) {
 		{"a queue keeps an acked one", c, newStory(isQueue).consumer("", upTo(10)...).holds(4).end(), kept},
 		{"interest keeps an unacked one", c, newStory(isInterest).consumer("", upTo(9)...).holds(10).end(), pass},
 		{"interest keeps one without interest", c, newStory(isInterest).consumer(onlyOdd, 1).holds(2).end(), kept},
-		{"interest keeps one for a deleted consumer", c, newStory(isInterest).consumer("", 1).change(20, deleted).holds(2).
-			end(func(m *history.Metadata) { m.Consumers = nil }), kept},
+		{"interest keeps one for a deleted consumer", c, newStory(isInterest).consumer("", 1).change(20, consumerDeleted()).
+			holds(2).end(noConsumers), kept},
 	})
 }
 
@@ -275,8 +314,18 @@ func TestConsumerDelivery(t *testing.T) {
 	gets := func(config string, ns ...int) *story { return newStory("").consumer(config, ns...).holds(upTo(10)...) }
 	const noAcks = `"ack_policy":"none",`
 	widened, narrowed := edited("c", consumerConfig("")), edited("c", consumerConfig(onlyOdd))
-	deleted := history.Change{Kind: history.ChangeDeleted, Consumer: "c"}
-	gone := func(m *history.Metadata) { m.Consumers = nil }
+	deleted, gone := consumerDeleted(), noConsumers
+	// late creates the consumer after m5. It gets its messages after m10.
+	late := func(config string, ns ...int) history.History {
+		s := gets("").change(5, history.Change{Kind: history.ChangeCreated, Consumer: "c", After: consumerConfig(config)})
+		s.streams[0].Consumers = nil
+		for _, n := range ns {
+			s.deliver(n, 11*sec, 1)
+		}
+		return s.end(configured(config))
+	}
+	const onlyNew, from4 = `"deliver_policy":"new",`, `"deliver_policy":"by_start_sequence","opt_start_seq":4,`
+	pushedAgain := func(at int64) *story { return gets("", upTo(10)...).deliver(3, at, 2).pushed() }
 	runTable(t, []tableCase{
 		{"one is missing", c, gets("", upTo(10, 4)...).end(), missed},
 		{"a fault is no excuse with acks", c, gets("", upTo(10, 4)...).fault("kill", 4*sec).end(), missed},
@@ -292,16 +341,28 @@ func TestConsumerDelivery(t *testing.T) {
 			deliver(10, 50*sec, 1).holds(8, 9, 10).end(), pass},
 		{"before its start", c, gets(`"opt_start_seq":9,`, 9, 10).end(), pass},
 		{"outside its filter", c, gets(onlyOdd, 1, 2, 3, 5, 7, 9).end(), fail(check.CodeOutsideFilter)},
-		{"a wider filter", c, gets(onlyOdd, upTo(10, 2, 4)...).change(5, widened).end(), pass},
-		{"a wider filter is ignored", c, gets(onlyOdd, 1, 3, 5, 7, 9).change(5, widened).end(), missed},
-		{"a narrower filter", c, gets("", upTo(10, 6, 8, 10)...).change(5, narrowed).end(), pass},
-		{"a narrower filter is ignored", c, gets("", upTo(10)...).change(5, narrowed).end(), fail(check.CodeOutsideFilter)},
+		{"a wider filter", c, gets(onlyOdd, upTo(10, 2, 4)...).change(5, widened).end(configured("")), pass},
+		{"a wider filter is ignored", c, gets(onlyOdd, 1, 3, 5, 7, 9).change(5, widened).end(configured("")), missed},
+		{"a narrower filter", c, gets("", upTo(10, 6, 8, 10)...).change(5, narrowed).end(configured(onlyOdd)), pass},
+		{"an edit is undone", c, gets("", upTo(10, 6, 8, 10)...).change(5, narrowed).end(), fail(check.CodeConfigChanged)},
+		{"only new ones", c, late(onlyNew, 6, 7, 8, 9, 10), pass},
+		{"an old one too", c, late(onlyNew, 5, 6, 7, 8, 9, 10), fail(check.CodeOutsideFilter)},
+		{"from a sequence", c, late(from4, upTo(10, 1, 2, 3)...), pass},
+		{"from an earlier one", c, late(from4, upTo(10, 1, 2)...), fail(check.CodeOutsideFilter)},
+		{"from a later one", c, late(from4, upTo(10, 1, 2, 3, 4)...), missed},
+		{"pushed again after its ack", c, pushedAgain(20 * sec).end(), fail(check.CodeRedelivered)},
+		{"pushed again by a new leader", c, pushedAgain(20*sec).fault("kill", 18*sec).end(), fail(check.CodeRedelivered)},
+		{"a push crosses the ack", c, pushedAgain(4 * sec).end(), pass},
+		{"a fault holds it up", c, pushedAgain(10*sec).fault("pause", 4*sec).end(), pass},
+		{"too often, and not counted", c, gets(noAcks+`"max_deliver":1,`, upTo(10)...).deliver(3, 20*sec, 1).end(),
+			fail(check.CodeTooOften)},
+		{"a narrower filter is ignored", c, gets("", upTo(10)...).change(5, narrowed).end(configured(onlyOdd)),
+			fail(check.CodeOutsideFilter)},
 		{"deleted", c, gets("", upTo(5)...).change(5, deleted).end(gone), pass},
 		{"deleted, and back", c, gets("", upTo(5)...).change(5, deleted).end(), fail(check.CodeCameBack)},
 		{"gone", c, gets("", upTo(10)...).end(gone), fail(check.CodeConsumerGone)},
 		{"inactive", c, gets(`"inactive_threshold":5,`).end(gone), open(check.CodeNotPromised)},
-		{"paused", c, gets("", 1).end(func(m *history.Metadata) { m.Consumers[0].Paused = true }),
-			open(check.CodeNotPromised)},
+		{"paused", c, gets("", 1).end(paused), open(check.CodeNotPromised)},
 		{"again after its ack", c, gets("", upTo(10)...).deliver(3, 20*sec, 2).end(), fail(check.CodeRedelivered)},
 		{"never sent", c, gets("", upTo(11)...).end(), fail(check.CodeDelivDiffers)},
 	})

@@ -200,10 +200,10 @@ func (s *streamModel) mayBeConsumed(e *entry) bool {
 	}
 	taken := s.Shared || s.configs.ever(during, func(c *streamConfig) bool { return c.Retention == interest })
 	for _, c := range s.consumers {
-		if c.misses(e) {
+		if c.holdsBack(e) {
 			return false
 		}
-		taken = taken || c.mayWant(e.subject, during)
+		taken = taken || c.mayHaveAcked(e)
 	}
 	return taken || s.copiedAway(e.subject)
 }

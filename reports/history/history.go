@@ -163,7 +163,8 @@ type Delivery struct {
 	// some only while there are MinPending.
 	Pending    uint64 `json:"pending,omitempty"`
 	MinPending uint64 `json:"min_pending,omitempty"`
-	// when the client made the pull that this answers, or its watch began; 0 for other deliveries
+	// When the client made the pull that this answers, or its watch began. For a push delivery it is At,
+	// if the client kept up with its subscription. It is 0 for other deliveries.
 	Asked int64   `json:"asked,omitempty"`
 	At    int64   `json:"at"`
 	Acked int64   `json:"acked,omitempty"` // when a double ack was confirmed; 0 when it was not, or none was asked for

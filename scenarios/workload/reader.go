@@ -235,8 +235,12 @@ func (r *reader) pull(ctx context.Context, info consumerInfo) error {
 // subscribe reads a push consumer until ctx ends, or until the consumer delivers elsewhere.
 func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 	backlog := make(chan arrival, pushBacklog)
+	behind := false // messages may have waited in the subscription
 	sub, err := r.c.nc.QueueSubscribe(info.config.Subject, info.config.Queue, func(m *nats.Msg) {
 		if a, ok := r.arrived(m, "push"); ok {
+			if behind = behind || len(backlog) == cap(backlog); !behind {
+				a.Asked = a.At
+			}
 			backlog <- a
 		} else if reply := cmp.Or(m.Reply, m.Header.Get("Nats-Consumer-Stalled")); reply != "" {
 			_ = r.c.nc.Publish(reply, nil) // flow control; the next heartbeat asks again
