@@ -92,14 +92,12 @@ func newModel(h *history.History) *model {
 
 // isTargetOf reports whether a change is of this stream, or of one of its consumers.
 func (s *streamModel) isTargetOf(c history.Change) bool {
-	if c.Stream != s.Name {
-		return false
-	}
-	twin := false // in the same account
 	for _, o := range s.streams {
-		twin = twin || o != s && o.Name == s.Name && o.Account == s.Account && o.Domain == c.Domain
+		if o != s && o.IsNamed(c.Stream, c.Account) && o.IsIn(c.Domain) {
+			return false
+		}
 	}
-	return !twin && (c.Account == s.Account || c.Account == "" && s.Usual)
+	return s.IsNamed(c.Stream, c.Account)
 }
 
 // follow makes the timelines of the stream and of its consumers.

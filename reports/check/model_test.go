@@ -282,9 +282,18 @@ func (example) RetentionOfDeletion() (check.Checker, history.History) {
 func TestRetention(t *testing.T) {
 	t.Parallel()
 	c, kept := check.Retention{Target: "S"}, fail(check.CodeNotRemoved)
+	namesake := func() history.History {
+		s := newStory("").change(50, purgedTo(10)).holds().stream("S in shop", `"mirror":{"name":"S"},`)
+		hub, leaf := s.streams[0].Use, s.streams[1].Use
+		hub.Domain, leaf.Name, leaf.Domain, leaf.OnLeaf = "hub", "S", "shop", true
+		return s.holdsFrom1("S in shop", "", upTo(10)...).end()
+	}
 	withTTL := func() *story { return newStory(`"allow_msg_ttl":true,`).ttl(5 * sec) }
 	runTable(t, []tableCase{
 		{"nothing is due", c, newStory(`"max_msgs":50,`).holds(upTo(10)...).end(), open(check.CodeNotPromised)},
+		{"a full stream refuses more", c, newStory(`"max_msgs":10,"discard":"new",`).holds(upTo(10)...).end(), pass},
+		{"a purge in the hub is not one of its namesake on a leaf", check.Retention{Target: "S in shop"}, namesake(),
+			open(check.CodeNotPromised)},
 		{"over max_msgs", c, newStory(maxMsgs3).holds(7, 8, 9, 10).end(), fail(check.CodeOverLimit)},
 		{"over the limit of a subject", c, newStory(perSubject).holds(5, 7, 9, 10).end(), fail(check.CodeOverLimit)},
 		{"over max_bytes", c, newStory(`"max_bytes":300,`).holds(10).end(func(m *history.Metadata) { m.Bytes = 301 }),

@@ -85,7 +85,7 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	if timed > 0 {
 		j.pass += fmt.Sprintf(" %d lookups found no message that expired early or late.", timed)
 	}
-	if removed+timed == 0 {
+	if limit := s.configs.latest().MaxMsgs; removed+timed == 0 && (limit <= 0 || int64(len(s.rb.items)) < limit) {
 		j.doubt = inconclusive(CodeNotPromised, "What %s removes: no limit, no age and no ack of a test client made a "+
 			"message due in this run.", c.Target)
 	}

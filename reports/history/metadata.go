@@ -44,7 +44,8 @@ type Use struct {
 	Account string `json:"account,omitempty"` // as nodes name it
 	Usual   bool   `json:"usual,omitempty"`   // the account is that of steps which name none
 	Domain  string `json:"domain,omitempty"`
-	Group   string `json:"group,omitempty"` // as in Replica.Target
+	OnLeaf  bool   `json:"on_leaf,omitempty"` // the domain is not that of the hubs
+	Group   string `json:"group,omitempty"`   // as in Replica.Target
 
 	// Origins has the targets of the streams that it may copy, by [OriginKey].
 	Origins map[string]string `json:"origins,omitempty"`
@@ -52,6 +53,14 @@ type Use struct {
 	// Shared says that the record lacks some of its writers or readers, such as the user's application.
 	Shared bool `json:"shared,omitempty"`
 }
+
+// IsNamed reports whether a [Change] or a step with that stream and account may mean the stream.
+func (u Use) IsNamed(stream, account string) bool {
+	return stream == u.Name && (account == u.Account || account == "" && u.Usual)
+}
+
+// IsIn reports whether the stream is in the domain of a [Change] or a step; "" is that of the hubs.
+func (u Use) IsIn(domain string) bool { return domain == u.Domain || domain == "" && !u.OnLeaf }
 
 // OriginKey names an origin as a mirror or source does: by its name and its external API, if any.
 func OriginKey(name, api string) string { return name + " " + api }

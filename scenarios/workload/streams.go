@@ -248,7 +248,18 @@ func (g *Group) drain(ctx context.Context, stream string) error {
 	if err != nil {
 		return err
 	}
-	return c.drain(ctx, stream, stream, streamItem)
+	return c.drain(ctx, stream, stream, c.item)
+}
+
+// item is [streamItem], but keeps nothing of the payload of another application's message.
+func (c *Client) item(m *message) history.Item {
+	it := streamItem(m)
+	if strings.HasPrefix(it.Value, "damaged:") {
+		if value := c.valueOf(m.header(), m.Data); strings.HasPrefix(value, history.Foreign) {
+			it.Value = value
+		}
+	}
+	return it
 }
 
 // streamItem names a message by the id in its header and payload. If they differ, the name is one

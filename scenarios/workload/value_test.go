@@ -107,3 +107,13 @@ func TestRegisterPlan(t *testing.T) {
 		t.Errorf("got %+v after a conflict, want a read", op)
 	}
 }
+
+func TestTheRecordKeepsNoPayloadOfAnApplication(t *testing.T) {
+	c := &Client{Name: "pub-0", env: &Env{Seed: 7}}
+	if got := c.item(&message{Data: []byte("card 1234")}).Value; !strings.HasPrefix(got, history.Foreign) {
+		t.Errorf("a message of an application is recorded as %q", got)
+	}
+	if got := c.item(&message{Data: payload(c.value(1), 64)}).Value; !strings.HasPrefix(got, "damaged:") {
+		t.Errorf("a test message without its header is recorded as %q", got)
+	}
+}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/unibus/unibus/scenarios/internal/subject"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -18,24 +19,48 @@ func (c *call) named(account string) string {
 	return cmp.Or(account, c.Context.Account, cluster.DefaultAccount)
 }
 
-// home is the cluster that has the target's stream, or whose JetStream has it.
-func (c *call) home() cluster.Site {
-	place := c.From
-	if writers := c.writers(); len(writers) > 0 { // the first one creates it
-		place = c.all[writers[0]].From
+// Places returns for each spec the cluster or the node at which its stream is created; "" for the
+// first cluster.
+func Places(specs []Spec, ctx Context) (places []string) {
+	specs = completed(specs)
+	for i, s := range specs {
+		places = append(places, (&call{s, ctx, specs, i}).place())
 	}
+	return places
+}
+
+func (c *call) place() string {
 	if o := c.object(c.Stream()); o != nil {
-		place = o.Cluster
+		return c.placeOf(*o)
 	}
-	site, ok := c.site(place)
+	if writers := c.writers(); len(writers) > 0 { // the first one creates it
+		return c.all[writers[0]].From
+	}
+	return c.From
+}
+
+func (c *call) placeOf(o workload.Object) string {
+	o, _ = o.PlacedIn(c.topology())
+	return o.Cluster
+}
+
+// home is the cluster that has the target's stream.
+func (c *call) home() cluster.Site { return Home(c.topology(), c.place()) }
+
+// Home returns the cluster whose JetStream serves the clients of a cluster or node. It is the first
+// one for "".
+func Home(t cluster.Topology, place string) cluster.Site {
+	site, ok := siteOf(t, place)
 	for ok && !site.HasJetStream() {
-		site, ok = c.site(site.LeafOf)
+		site, ok = t.Site(site.LeafOf)
 	}
 	if !ok {
-		return c.topology().Hubs()[0]
+		return t.Hubs()[0]
 	}
 	return site
 }
+
+func (c *call) domainOf(o workload.Object) string { return Home(c.topology(), c.placeOf(o)).Domain }
 
 // replicas names streams beside the target's as nodes do.
 func (c *call) replicas(streams ...string) (names []string) {
@@ -52,7 +77,7 @@ func (c *call) scope() workload.Scope {
 	if c.account() != c.named("") {
 		s.Account = c.Account
 	}
-	if from, _ := c.site(c.From); c.From == "" && home.LeafOf != "" {
+	if from, _ := siteOf(c.topology(), c.From); c.From == "" && home.LeafOf != "" {
 		s.At = home.Name
 	} else if c.From != "" && from.Domain != home.Domain {
 		s.Domain = home.Domain
@@ -60,14 +85,38 @@ func (c *call) scope() workload.Scope {
 	return s
 }
 
-// object returns the user's stream of that name in the clients' account, or nil.
+// object returns the user's stream of that name in the clients' account, or nil. Where several
+// domains have one, it is one that the workload can use, and then that of the clients' domain.
 func (c *call) object(stream string) *workload.Object {
-	for i, o := range c.Context.Objects {
-		if o.Stream == stream && o.StreamConfig != nil && c.named(o.Account) == c.account() {
-			return &c.Context.Objects[i]
-		}
+	all := c.namesakes(stream)
+	if usable := slices.DeleteFunc(slices.Clone(all), func(o workload.Object) bool { return !c.canUse(o) }); len(usable) > 0 {
+		all = usable
 	}
-	return nil
+	if len(all) == 0 {
+		return nil
+	}
+	return &all[max(0, slices.IndexFunc(all, func(o workload.Object) bool {
+		return c.From != "" && c.domainOf(o) == Home(c.topology(), c.From).Domain
+	}))]
+}
+
+// namesakes are the user's streams of that name in the clients' account.
+func (c *call) namesakes(stream string) []workload.Object {
+	return slices.DeleteFunc(slices.Clone(c.Context.Objects), func(o workload.Object) bool {
+		return o.Stream != stream || o.StreamConfig == nil || c.named(o.Account) != c.account()
+	})
+}
+
+// canUse reports whether a stream has the workload's consumer, or takes its messages.
+func (c *call) canUse(stream workload.Object) bool {
+	d, _ := Lookup(c.Do)
+	if d.To != ToConsumer {
+		return d.Has(Reads) || len(stream.Origins()) == 0 || len(stream.Subjects) > 0
+	}
+	return slices.ContainsFunc(c.Context.Objects, func(o workload.Object) bool {
+		return o.ConsumerConfig != nil && o.Stream+"/"+o.ConsumerConfig.Durable == c.To &&
+			c.named(o.Account) == c.account() && c.domainOf(o) == c.domainOf(stream)
+	})
 }
 
 // copies are the user's streams that mirror or source the target.
@@ -92,7 +141,7 @@ func (c *call) writers() (indexes []int) {
 }
 
 // checkSharing refuses a reader without a stream, and writers that would take each other's messages
-// for damage. A history names a stream without its account.
+// for damage.
 func (c *call) checkSharing(d Definition) error {
 	writers := c.writers()
 	if d.Has(Reads) && len(writers) == 0 && c.object(c.Stream()) == nil {
@@ -106,13 +155,33 @@ func (c *call) checkSharing(d Definition) error {
 		return errors.New("it is in the list twice")
 	}
 	for _, i := range writers {
-		other := c.all[i]
-		switch {
-		case i == c.index:
-		case c.named(other.Account) != c.account():
-			return errors.New("a workload in another account has a target of the same name: rename one")
-		case !d.Has(Reads) && i < c.index && !mix(other.Do, c.Do):
+		if other := c.all[i]; !d.Has(Reads) && i < c.index && !mix(other.Do, c.Do) {
 			return fmt.Errorf("%s writes there too, and would not know these messages: give each its own target", other.Do)
+		}
+	}
+	return nil
+}
+
+// checkNamesakes refuses workloads on two streams of one name: the record of their operations has
+// neither account nor domain. That of consume has both.
+func (c *call) checkNamesakes(d Definition) error {
+	if c.Stream() == "" || d.To == ToConsumer {
+		return nil
+	}
+	for i, s := range c.all[:c.index] {
+		switch other := (&call{s, c.Context, c.all, i}); {
+		case s.Do == Consume || s.Stream() != c.Stream():
+		case other.account() != c.account():
+			return errors.New("a workload in another account has a target of the same name: rename one")
+		case other.home().Domain != c.home().Domain:
+			return errors.New("a workload in another domain has a target of the same name: rename one")
+		}
+	}
+	own := c.object(c.Stream())
+	for _, o := range c.namesakes(c.Stream()) {
+		if !d.Has(Reads) && c.domainOf(o) != c.domainOf(*own) && subject.Overlap(o.Subjects, own.Subjects) {
+			return errors.New("a stream in another domain has the same name and subjects, so no client can tell " +
+				"which one acknowledges: rename one")
 		}
 	}
 	return nil

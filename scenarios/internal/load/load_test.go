@@ -3,6 +3,7 @@ package load_test
 import (
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"os"
 	"slices"
@@ -133,6 +134,37 @@ func TestClientsGoWhereTheirStreamIs(t *testing.T) {
 		}
 		if _, got := workload.Unwrap(set.Clients()[0]); got != want || set[0].Replicas[0] != "SHOP/A in far" {
 			t.Errorf("from %q: %+v with the replicas %q, want %+v", from, got, set[0].Replicas, want)
+		}
+	}
+}
+
+func TestStreamsOfOneNameDoNotMix(t *testing.T) {
+	const mirror, reader = `{"name": "A", "mirror": {"name": "A"}}`, `{"stream_name": "A", "config": {"durable_name": "d"}}`
+	to := func(do, to, from string) load.Spec { return load.Spec{Do: do, To: to, From: from} }
+	hub, other := to(load.Publish, "A", "hub"), load.Spec{Do: load.Publish, To: "A", Account: "BANK"}
+	for _, c := range []struct {
+		onLeaf string
+		specs  []load.Spec
+		want   string // the places of their streams, or a part of the error
+	}{
+		{mirror, []load.Spec{to(load.Publish, "A", "edge"), to(load.Consume, "A/d", "")}, `["" "edge"]`},
+		{mirror, []load.Spec{to(load.OrderedConsumer, "A", "edge")}, `["edge"]`},
+		{mirror, []load.Spec{to(load.Publish, "B", "edge"), to(load.Publish, "B", "hub")}, `["edge" "edge"]`},
+		{mirror, []load.Spec{hub, to(load.OrderedConsumer, "A", "edge")}, "a workload in another domain"},
+		{mirror, []load.Spec{hub, other}, "a workload in another account"},
+		{`{"name": "A", "subjects": ["b.>"]}`, []load.Spec{hub, to(load.Publish, "A", "n4")}, "a workload in another domain"},
+		{plain, []load.Spec{hub}, "the same name and subjects"},
+	} {
+		ctx := with(t, plain, c.onLeaf, reader)
+		ctx.Topology = cluster.Topology{Clusters: []cluster.Site{{Name: "hub", Nodes: cluster.Numbered(1, 3)},
+			{Name: "edge", LeafOf: "hub", Domain: "far", Nodes: cluster.Numbered(4, 1)}}}
+		ctx.Objects[1].Cluster, ctx.Objects[2].Cluster = "edge", "edge"
+		got := fmt.Sprintf("%q", load.Places(c.specs, ctx))
+		if _, err := load.Make(c.specs, ctx); err != nil {
+			got = err.Error()
+		}
+		if !strings.Contains(got, c.want) {
+			t.Errorf("%v: got %s, want %s", c.specs, got, c.want)
 		}
 	}
 }

@@ -80,12 +80,7 @@ func (e *Error) Unwrap() error { return e.Err }
 // Make makes new clients for the specs. It starts nothing, so it also validates them. The error joins
 // one [*Error] for each spec that is wrong.
 func Make(specs []Spec, ctx Context) (Set, error) {
-	specs = slices.Clone(specs)
-	for i, s := range specs {
-		if d, ok := Lookup(s.Do); ok {
-			specs[i].Do, specs[i].To = d.Name, cmp.Or(s.To, d.Default)
-		}
-	}
+	specs = completed(specs)
 	var set Set
 	var errs []error
 	for i, s := range specs {
@@ -100,6 +95,17 @@ func Make(specs []Spec, ctx Context) (Set, error) {
 		return nil, errors.Join(errs...)
 	}
 	return set, nil
+}
+
+// completed gives each spec the name of its definition, and its default target.
+func completed(specs []Spec) []Spec {
+	specs = slices.Clone(specs)
+	for i, s := range specs {
+		if d, ok := Lookup(s.Do); ok {
+			specs[i].Do, specs[i].To = d.Name, cmp.Or(s.To, d.Default)
+		}
+	}
+	return specs
 }
 
 // call is one spec with everything around it.
@@ -118,7 +124,8 @@ func (c *call) load() (Load, error) {
 	if !d.RunsOn(c.Context.Kind) {
 		return Load{}, errors.New("it tests membershipd, and does not run on plain nats-server")
 	}
-	if err := cmp.Or(d.checkTarget(c.To), c.checkPlace("from", c.From), c.checkSharing(d)); err != nil {
+	if err := cmp.Or(d.checkTarget(c.To), c.checkPlace("from", c.From), c.checkNamesakes(d),
+		c.checkSharing(d)); err != nil {
 		return Load{}, err
 	}
 	l, err := d.make(c)
@@ -165,7 +172,7 @@ func (d Definition) checkTarget(to string) error {
 
 // checkPlace returns an error unless the topology has a cluster or a node of that name.
 func (c *call) checkPlace(key, place string) error {
-	if _, ok := c.site(place); !ok && place != "" {
+	if _, ok := siteOf(c.topology(), place); !ok && place != "" {
 		return fmt.Errorf("%s is %s, but no cluster or node has that name", key, place)
 	}
 	return nil
@@ -175,12 +182,12 @@ func (c *call) topology() cluster.Topology {
 	return cluster.Spec{Topology: c.Context.Topology}.Layout()
 }
 
-// site is the cluster of that name, or that of the node.
-func (c *call) site(place string) (cluster.Site, bool) {
-	if site, ok := c.topology().Site(place); ok {
+// siteOf returns the cluster of that name, or that of the node.
+func siteOf(t cluster.Topology, place string) (cluster.Site, bool) {
+	if site, ok := t.Site(place); ok {
 		return site, true
 	}
-	return c.topology().SiteOf(cluster.NodeID(place))
+	return t.SiteOf(cluster.NodeID(place))
 }
 
 // Clients lists the clients of all workloads, in the order in which they are set up and read back.

@@ -25,10 +25,16 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	if p.App != nil {
 		cs = p.App().Claims(r)
 	}
-	var written []string
+	var written, refused []string
 	for _, l := range loads {
-		if l.Do == load.Publish && !slices.Contains(written, l.To) {
-			written = append(written, l.To)
+		if l.Do != load.Publish || slices.Contains(written, l.To) {
+			continue
+		}
+		written = append(written, l.To)
+		if why := p.promises().Refuses(r, l.To); why != "" && p.Checks.LongestWriteGap == 0 {
+			refused = append(refused, l.To)
+			r.NotExamined(fmt.Sprintf("Whether writes to %s go on: %s.", l.To, why))
+		} else {
 			cs = append(cs, p.writesGoOn(l.To))
 		}
 	}
@@ -36,7 +42,8 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	if len(p.actions()) > 0 {
 		cs = append(cs, engine.FaultsInForce(r))
 	}
-	return Numbered(append(cs, p.enoughTraffic(loads)))
+	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(refused, l.To) })
+	return Numbered(append(cs, p.enoughTraffic(served)))
 }
 
 // DataClaims are about what the cluster stores and delivers, whatever the faults were.

@@ -97,8 +97,8 @@ func (c *claims) adopt(claim reports.Claim) {
 // wasEmptied reports whether an operator action purged or deleted the stream.
 func (c *claims) wasEmptied(s *stream) bool {
 	return slices.ContainsFunc(history.Changes(c.h), func(x history.Change) bool {
-		return x.Stream == s.Use.Name && x.Consumer == "" && (x.Kind == history.ChangePurged ||
-			x.Kind == history.ChangeDeleted)
+		return s.isMeant(x.Stream, x.Account, x.Domain, c.all) && x.Consumer == "" &&
+			(x.Kind == history.ChangePurged || x.Kind == history.ChangeDeleted)
 	})
 }
 

@@ -23,8 +23,13 @@ type description struct {
 	Age        int64    `json:"max_age"`
 	TTL        bool     `json:"allow_msg_ttl"`
 
+	Discard       string `json:"discard"`
+	NewPerSubject bool   `json:"discard_new_per_subject"`
+	Sealed        bool   `json:"sealed"`
+
 	group string // its name in the record of replicas
 	gone  bool
+	last  history.Metadata
 }
 
 // described returns the configuration of the plan where the record has none.
@@ -36,6 +41,7 @@ func (c *claims) described(s *stream) (d description) {
 	}
 	for _, e := range c.h.Events {
 		if m, ok := e.Metadata(); ok && m.Target == s.Target && m.Use != nil {
+			d.last = m
 			d.group, d.gone, config = m.Use.Group, m.Status == history.StreamAbsent, []byte(cmp.Or(m.Config, string(config)))
 		}
 	}

@@ -8,6 +8,7 @@
 package promise
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -42,9 +43,11 @@ func (p Promises) Check() error {
 			errs = append(errs, fmt.Errorf("copies_complete names %s, but %s", name, why))
 		}
 	}
-	for _, w := range p.Workloads {
+	for i, home := range p.homes() {
+		w := p.Workloads[i]
 		_, consumer, _ := strings.Cut(w.To, "/")
-		if s := all.find(p.placeOf(w)); w.Do == load.Consume && (s == nil || !slices.Contains(s.consumers, consumer)) {
+		s := all.find(p.place(w.Stream(), w.Account, home))
+		if w.Do == load.Consume && (s == nil || !slices.Contains(s.consumers, consumer)) {
 			errs = append(errs, fmt.Errorf("consume reads %s, but there is no such consumer; add it to 'consumers'", w.To))
 		}
 	}
@@ -84,8 +87,9 @@ func (p Promises) Clients(ofLoad []workload.Workload) []workload.Workload {
 	for _, w := range ofLoad {
 		inner, scope := workload.Unwrap(w)
 		if c, ok := inner.(*workload.Consume); ok {
-			spec := load.Spec{Do: load.Consume, To: c.Stream, Account: scope.Account, From: scope.At}
-			if s := all.find(p.placeOf(spec)); s != nil {
+			at := p.place(c.Stream, scope.Account, scope.At)
+			at.domain = cmp.Or(scope.Domain, at.domain)
+			if s := all.find(at); s != nil {
 				c.Target = s.Target
 			}
 		}

@@ -2,11 +2,15 @@ package promise
 
 import (
 	"encoding/json"
+	"io"
 	"maps"
 	"slices"
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -100,6 +104,44 @@ func TestPlacementStaysWhereTheTopologyHasRoom(t *testing.T) {
 		o, left := streamIn(t, "", "", `{"name":"A","placement":`+config+`}`).PlacedIn(hubAndLeaf())
 		if kept, _ := json.Marshal(o.StreamConfig.Placement); string(kept) != want.kept || left != want.left {
 			t.Errorf("%s: kept %s, left out %q", config, kept, left)
+		}
+	}
+}
+
+func TestAStepMeansOneOfTwoNamesakes(t *testing.T) {
+	p := Promises{Topology: hubAndLeaf(),
+		Objects: []workload.Object{streamIn(t, "", "", `{"name":"A"}`), streamIn(t, "", "shop", `{"name":"A"}`)}}
+	for domain, want := range map[string]int{"": 0, "edge": 1} {
+		p.Steps = []engine.StepSpec{{Verb: "create-consumer", Target: faults.Target{Stream: "A", Consumer: "c", Domain: domain}}}
+		if all := p.streams(); len(all[want].consumers) != 1 || len(all[1-want].consumers) != 0 {
+			t.Errorf("in the domain %q: the hub gets %q, the leaf %q", domain, all[0].consumers, all[1].consumers)
+		}
+	}
+}
+
+func TestOnlyAFullStreamMayRefusePublishes(t *testing.T) {
+	for _, c := range []struct {
+		config string
+		msgs   uint64 // at the end
+		want   bool
+	}{
+		{`"max_msgs":5,"discard":"new"`, 5, true},
+		{`"max_msgs":5,"discard":"new"`, 4, false},
+		{`"max_msgs":5`, 5, false},
+		{`"max_bytes":550,"discard":"new"`, 5, true},
+		{`"max_bytes":550,"discard":"new"`, 4, false},
+		{`"max_msgs":5,"discard":"new","retention":"workqueue"`, 0, true}, // its consumer is read at the end
+	} {
+		rec, err := history.NewRecorder(io.Discard)
+		if err != nil {
+			t.Fatal(err)
+		}
+		rec.Last(func(h *history.History) { h.Ops = []history.Op{{Target: "A", Err: errNotStored, Bytes: 60}} })
+		rec.Event(history.MetadataEvent("last", history.Metadata{Target: "A", Status: history.StreamFound, Msgs: c.msgs,
+			Bytes: 100 * c.msgs, Use: &history.Use{}}))
+		p := Promises{Objects: []workload.Object{streamIn(t, "", "", `{"name":"A",`+c.config+`}`), consumerOf(t, "A", "c")}}
+		if why := p.Refuses(&engine.Run{Rec: rec}, "A"); (why != "") != c.want {
+			t.Errorf("%s with %d messages: the reason is %q", c.config, c.msgs, why)
 		}
 	}
 }

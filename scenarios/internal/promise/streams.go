@@ -20,7 +20,9 @@ type stream struct {
 
 	object    *workload.Object // nil for one that a workload creates
 	consumers []string         // of the user
+	consumed  []string         // those of them that are read during the run
 	origins   []workload.Origin
+	plain     bool   // a workload records it under its name alone
 	written   bool   // by test clients
 	published bool   // by those of publish or fill
 	unjudged  string // why its messages cannot be judged; "" if they can
@@ -48,31 +50,13 @@ func (p Promises) layout() cluster.Topology { return cluster.Spec{Topology: p.To
 
 // place is that of a stream as the clients of a cluster or node see it.
 func (p Promises) place(name, account, at string) place {
-	t := p.layout()
-	site, ok := t.Site(at)
-	if !ok {
-		if site, ok = t.SiteOf(cluster.NodeID(at)); !ok {
-			site = t.Hubs()[0]
-		}
-	}
-	for !site.HasJetStream() {
-		site, _ = t.Site(site.LeafOf)
-	}
-	return place{name, cmp.Or(account, p.Account), site.Domain}
+	return place{name, cmp.Or(account, p.Account), load.Home(p.layout(), at).Domain}
 }
 
-// homeOf is the cluster or node that has the stream of a workload. Clients work on the user's first
-// stream of that name in their account, wherever they connect.
-func (p Promises) homeOf(w load.Spec) string {
-	for _, o := range p.objects() {
-		if o.StreamConfig != nil && o.Stream == w.Stream() && cmp.Or(o.Account, p.Account) == cmp.Or(w.Account, p.Account) {
-			return o.Cluster
-		}
-	}
-	return w.From
+// homes has for each workload the cluster or node at which its stream is created.
+func (p Promises) homes() []string {
+	return load.Places(p.Workloads, load.Context{Topology: p.Topology, Account: p.Account, Objects: p.Objects})
 }
-
-func (p Promises) placeOf(w load.Spec) place { return p.place(w.Stream(), w.Account, p.homeOf(w)) }
 
 // objects gives streams the cluster of their placement, and consumers the place of their stream.
 func (p Promises) objects() []workload.Object {
@@ -98,7 +82,7 @@ func (p Promises) streams() (all streams) {
 		if all.find(where) == nil {
 			all = append(all, &stream{Observed: workload.Observed{Scope: workload.Scope{Account: account, At: at},
 				DescribeOnly: true, Use: history.Use{Name: name, Account: where.account, Domain: where.domain,
-					Usual: where.account == p.Account, Shared: p.App}}})
+					Usual: where.account == p.Account, OnLeaf: load.Home(p.layout(), at).LeafOf != "", Shared: p.App}}})
 		}
 		return all.find(where)
 	}
@@ -110,15 +94,17 @@ func (p Promises) streams() (all streams) {
 			s.consumers = append(s.consumers, o.ConsumerConfig.Durable)
 		}
 	}
-	for _, w := range p.Workloads {
+	for i, home := range p.homes() {
+		w := p.Workloads[i]
 		d, _ := load.Lookup(w.Do)
-		if all.find(p.placeOf(w)) != nil || slices.Contains(steadyWriters, d.Name) || all.copies(w.Stream()) {
-			add(w.Stream(), w.Account, p.homeOf(w)).usedBy(d, w)
+		if all.find(p.place(w.Stream(), w.Account, home)) != nil || slices.Contains(steadyWriters, d.Name) ||
+			all.copies(w.Stream()) {
+			add(w.Stream(), w.Account, home).usedBy(d, w)
 		}
 	}
 	for _, s := range all {
-		s.follow(p.Steps)
-		s.Use.Shared = s.Use.Shared || p.feeds(s)
+		s.follow(p.Steps, all)
+		s.Use.Shared = s.Use.Shared || p.feeds(s, all)
 		if !p.App {
 			s.Use.Read = slices.Clone(s.consumers)
 		}
@@ -142,10 +128,11 @@ func (all streams) copies(name string) bool {
 }
 
 func (s *stream) usedBy(d load.Definition, w load.Spec) {
+	s.plain = s.plain || d.Name != load.Consume
 	switch {
 	case d.Name == load.Consume:
 		_, consumer, _ := strings.Cut(w.To, "/")
-		s.Use.Read = append(s.Use.Read, consumer)
+		s.Use.Read, s.consumed = append(s.Use.Read, consumer), append(s.consumed, consumer)
 	case d.Name == load.Publish || d.Name == load.Fill:
 		s.written, s.published, s.DescribeOnly = true, true, false
 		var o load.PublishOptions
@@ -158,11 +145,10 @@ func (s *stream) usedBy(d load.Definition, w load.Spec) {
 }
 
 // follow adds the consumers and the origins that steps give the stream.
-func (s *stream) follow(steps []engine.StepSpec) {
+func (s *stream) follow(steps []engine.StepSpec, all streams) {
 	for _, step := range steps {
 		t := step.Target
-		if t.Stream != s.Use.Name || t.Account != s.Use.Account && (t.Account != "" || !s.Use.Usual) ||
-			t.Domain != "" && t.Domain != s.Use.Domain {
+		if !s.isMeant(t.Stream, t.Account, t.Domain, all) {
 			continue
 		}
 		if step.Verb == "create-consumer" && !slices.Contains(s.consumers, t.Consumer) {
@@ -188,9 +174,21 @@ func originsSetBy(step engine.StepSpec) []workload.Origin {
 	return edit.Origins()
 }
 
-// feeds reports whether a stream republishes to subjects of s, or a workload sends to them.
-func (p Promises) feeds(s *stream) bool {
+// isMeant reports whether the target of a step is the stream.
+func (s *stream) isMeant(name, account, domain string, all streams) bool {
+	meant := func(o *stream) bool { return o.Use.IsNamed(name, account) && o.Use.IsIn(domain) }
+	return meant(s) || s.Use.IsNamed(name, account) && all.first(meant) == nil
+}
+
+// feeds reports whether a stream republishes to subjects of s, or a workload sends to them. So do
+// the writers of a stream in another domain that has some of these subjects too.
+func (p Promises) feeds(s *stream, all streams) bool {
 	var sent []string
+	for _, o := range all {
+		if o != s && o.written && o.object != nil && o.Use.Account == s.Use.Account {
+			sent = append(sent, o.object.Subjects...)
+		}
+	}
 	for _, o := range p.Objects {
 		if o.StreamConfig != nil && o.StreamConfig.RePublish != nil {
 			fixed, _, mapped := strings.Cut(o.StreamConfig.RePublish.Destination, "{{")
@@ -205,27 +203,21 @@ func (p Promises) feeds(s *stream) bool {
 			sent = append(sent, cmp.Or(w.To, d.Default), cmp.Or(w.To, d.Default)+".>")
 		}
 	}
-	return s.object != nil && slices.ContainsFunc(s.object.Subjects, func(own string) bool {
-		return slices.ContainsFunc(sent, func(to string) bool { _, ok := subject.Intersect(own, to); return ok })
-	})
+	return s.object != nil && subject.Overlap(s.object.Subjects, sent)
 }
 
 // name gives each stream its target in the record. Workloads record plain names, so of several
-// streams with one name the one that they write to keeps it.
+// streams with one name the one that they use keeps it. Package load refuses a second one.
 func (all streams) name() {
 	for _, s := range all {
 		same := slices.DeleteFunc(slices.Clone(all), func(o *stream) bool { return o.Use.Name != s.Use.Name })
-		plain := cmp.Or(same.first(func(o *stream) bool { return o.written }), same[0])
+		plain := cmp.Or(same.first(func(o *stream) bool { return o.plain }), same[0])
 		switch s.Target = s.Use.Name; {
 		case s == plain:
 		case s.Use.Domain != plain.Use.Domain && s.Use.Account == plain.Use.Account:
 			s.Target += " in " + cmp.Or(s.Use.Domain, "the hub")
 		default:
 			s.Target = strings.TrimSuffix(s.Use.Account+"/"+s.Target+" in "+s.Use.Domain, " in ")
-		}
-		if s != plain && s.written {
-			s.unjudged = "test clients write to two streams of that name"
-			plain.unjudged = s.unjudged
 		}
 	}
 }

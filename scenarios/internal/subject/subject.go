@@ -46,6 +46,13 @@ func Intersect(a, b string) (both string, ok bool) {
 	return strings.Join(x, "."), len(x) == len(y)
 }
 
+// Overlap reports whether some subject matches one of a and one of b.
+func Overlap(a, b []string) bool {
+	return slices.ContainsFunc(a, func(x string) bool {
+		return slices.ContainsFunc(b, func(y string) bool { _, ok := Intersect(x, y); return ok })
+	})
+}
+
 // Covers reports whether filter matches everything that s matches.
 func Covers(filter, s string) bool {
 	both, ok := Intersect(filter, s)
