@@ -17,7 +17,7 @@ const (
 	// changeSpreads is how long a change may take to reach all nodes, after a probe has seen it.
 	changeSpreads = int64(500 * time.Millisecond)
 	// aftermath is how long a fault may disturb clients once the cluster has converged.
-	aftermath = int64(5 * time.Second)
+	aftermath = int64(Reconnection)
 )
 
 // model is what the configurations of a run's streams and consumers promise about each message.
@@ -67,7 +67,7 @@ func modelOf(h *history.History, target string) (*streamModel, error) {
 }
 
 func newModel(h *history.History) *model {
-	m := &model{h: h, streams: map[string]*streamModel{}, faults: history.Faults(h)}
+	m := &model{h: h, streams: map[string]*streamModel{}, faults: append(history.Faults(h), restarts(h)...)}
 	m.findTrouble()
 	for i := range h.Ops {
 		m.largest = max(m.largest, h.Ops[i].Bytes)
@@ -146,6 +146,21 @@ func (m *model) recovered(f history.FaultRun) int64 {
 		}
 	}
 	return forever
+}
+
+// restarts are the stops and starts of nodes by steps such as kill-all, while clients worked. They
+// disturb as faults do. A node sends its clients away before it has stopped.
+func restarts(h *history.History) (all []history.FaultRun) {
+	work := Span{forever, 0}
+	for i := range h.Ops {
+		work = Span{min(work.From, h.Ops[i].Invoke), max(work.To, h.Ops[i].Complete)}
+	}
+	for i := range h.Events {
+		if e := &h.Events[i]; startsOrStops(e) && e.Name != history.NodeExited && work.Has(e.At) {
+			all = append(all, history.FaultRun{Name: e.Name, Decided: e.At - aftermath, Healed: e.At})
+		}
+	}
+	return all
 }
 
 func (m *model) findTrouble() {

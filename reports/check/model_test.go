@@ -127,6 +127,14 @@ func (s *story) fault(name string, at int64) *story {
 	return s
 }
 
+// killAll is a step that the record does not have as a fault.
+func (s *story) killAll(at int64) *story {
+	converged := history.ConvergedEvent("after", history.Convergence{OK: true})
+	converged.At = at + sec
+	s.h.Events = append(s.h.Events, history.Event{Kind: "node", Name: "stopped with SIGKILL", At: at}, converged)
+	return s
+}
+
 // change is of S, and takes effect shortly after a publish of that second.
 func (s *story) change(second int64, c history.Change) *story {
 	c.Stream, c.From, c.To, c.Seen = "S", second*sec+100*ms, second*sec+200*ms, true
@@ -339,6 +347,7 @@ func TestConsumerDelivery(t *testing.T) {
 		{"one is missing", c, gets("", upTo(10, 4)...).end(), missed},
 		{"a fault is no excuse with acks", c, gets("", upTo(10, 4)...).fault("kill", 4*sec).end(), missed},
 		{"it is one without acks", c, gets(noAcks, upTo(10, 4)...).fault("kill", 4*sec).end(), pass},
+		{"so is kill-all", c, gets(noAcks, upTo(10, 4)...).killAll(4 * sec).end(), pass},
 		{"and with one attempt", c, gets(`"max_deliver":1,`, upTo(10, 4)...).fault("kill", 4*sec).end(), pass},
 		{"but not a later fault", c, gets(noAcks, upTo(10, 4)...).fault("kill", 40*sec).end(), missed},
 		{"an unknown outcome that was stored", c, newStory("").publish(11, 0, 11*sec).consumer("", upTo(10)...).

@@ -119,7 +119,7 @@ func disturbances(h *history.History) (all []Span) {
 		switch e := &h.Events[i]; {
 		case e.Kind == "fault" && e.Data["instant"] == true:
 			instant[e.Name] = true
-		case e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit:
+		case startsOrStops(e):
 			all = append(all, Span{e.At - int64(Reconnection), e.At}) // a node that stops sends its clients away first
 		}
 	}
@@ -133,6 +133,10 @@ func disturbances(h *history.History) (all []Span) {
 		}
 	}
 	return all
+}
+
+func startsOrStops(e *history.Event) bool {
+	return e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit
 }
 
 func (c Replies) corruptions() []Corruption {
