@@ -89,7 +89,8 @@ func (c *call) scope() workload.Scope {
 // domains have one, it is one that the workload can use, and then that of the clients' domain.
 func (c *call) object(stream string) *workload.Object {
 	all := c.namesakes(stream)
-	if usable := slices.DeleteFunc(slices.Clone(all), func(o workload.Object) bool { return !c.canUse(o) }); len(usable) > 0 {
+	usable := slices.DeleteFunc(slices.Clone(all), func(o workload.Object) bool { return !c.canUse(o) })
+	if len(usable) > 0 {
 		all = usable
 	}
 	if len(all) == 0 {

@@ -139,7 +139,8 @@ func TestClientsGoWhereTheirStreamIs(t *testing.T) {
 }
 
 func TestStreamsOfOneNameDoNotMix(t *testing.T) {
-	const mirror, reader = `{"name": "A", "mirror": {"name": "A"}}`, `{"stream_name": "A", "config": {"durable_name": "d"}}`
+	const mirror = `{"name": "A", "mirror": {"name": "A"}}`
+	const reader = `{"stream_name": "A", "config": {"durable_name": "d"}}`
 	to := func(do, to, from string) load.Spec { return load.Spec{Do: do, To: to, From: from} }
 	hub, other := to(load.Publish, "A", "hub"), load.Spec{Do: load.Publish, To: "A", Account: "BANK"}
 	for _, c := range []struct {

@@ -112,7 +112,8 @@ func TestAStepMeansOneOfTwoNamesakes(t *testing.T) {
 	p := Promises{Topology: hubAndLeaf(),
 		Objects: []workload.Object{streamIn(t, "", "", `{"name":"A"}`), streamIn(t, "", "shop", `{"name":"A"}`)}}
 	for domain, want := range map[string]int{"": 0, "edge": 1} {
-		p.Steps = []engine.StepSpec{{Verb: "create-consumer", Target: faults.Target{Stream: "A", Consumer: "c", Domain: domain}}}
+		target := faults.Target{Stream: "A", Consumer: "c", Domain: domain}
+		p.Steps = []engine.StepSpec{{Verb: "create-consumer", Target: target}}
 		if all := p.streams(); len(all[want].consumers) != 1 || len(all[1-want].consumers) != 0 {
 			t.Errorf("in the domain %q: the hub gets %q, the leaf %q", domain, all[0].consumers, all[1].consumers)
 		}
