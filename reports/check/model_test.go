@@ -190,6 +190,12 @@ func purgedTo(seq uint64) history.Change {
 	return history.Change{Kind: history.ChangePurged, FirstSeq: 1, LastSeq: seq, SureSeq: seq}
 }
 
+// restored replaces S after m10 by a backup of m1 to m3.
+func restored() *story {
+	return newStory("").change(10, history.Change{Kind: history.ChangeDeleted}).
+		change(10, history.Change{Kind: history.ChangeRestored, After: object(""), BackupAt: 3*sec + 500*ms, LastSeq: 3})
+}
+
 func consumerDeleted() history.Change {
 	return history.Change{Kind: history.ChangeDeleted, Consumer: "c"}
 }
@@ -216,10 +222,6 @@ func (example) StreamAsConfigured() (check.Checker, history.History) {
 func TestStreamKeepsWhatItsConfigurationPromises(t *testing.T) {
 	t.Parallel()
 	c, lost := check.StreamAccounting{Target: "S", AsConfigured: true}, fail(check.CodeAckedMissing)
-	restored := func() *story {
-		return newStory("").change(10, history.Change{Kind: history.ChangeDeleted}).
-			change(10, history.Change{Kind: history.ChangeRestored, After: object(""), BackupAt: 3*sec + 500*ms})
-	}
 	const byWildcard = `"subject_transform":{"src":"s.*","dest":"t.s.{{wildcard(1)}}"},`
 	abandoned := func() *story { return newStory(isQueue).consumer("", 1).change(20, consumerDeleted()) }
 	raised := func() *story { return newStory(maxMsgs3).change(5, edited("", object(`"max_msgs":100,`))) }
@@ -311,6 +313,8 @@ func TestRetention(t *testing.T) {
 		{"a TTL never ends", c, withTTL().holds(10).end(), fail(check.CodeExpiredLate)},
 		{"a deposed leader answers", c, withTTL().fault("pause", 7*sec).lookup(7*sec+500*ms, 0).holds().end(), pass},
 		{"a clock was behind", c, withTTL().fault("clock-back", 7*sec).holds(10).end(), pass},
+		{"restored", c, restored().holds(1, 2, 3).end(), pass},
+		{"restored with a message from after the backup", c, restored().holds(1, 2, 3, 7).end(), fail(check.CodeCameBack)},
 		{"a purge leaves one", c, newStory("").change(5, purgedTo(5)).holds(5, 6).end(), kept},
 		{"a queue keeps an acked one", c, newStory(isQueue).consumer("", upTo(10)...).holds(4).end(), kept},
 		{"interest keeps an unacked one", c, newStory(isInterest).consumer("", upTo(9)...).holds(10).end(), pass},

@@ -92,9 +92,13 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// deleted reports whether an entry was in the stream when that was deleted for good.
+// deleted reports whether an entry was in the stream when that was deleted, and no backup brought
+// it back.
 func (s *streamModel) deleted(e *entry) bool {
-	_, restored := s.restoredAfter(e.From)
+	restored := slices.ContainsFunc(s.changes, func(c history.Change) bool {
+		unsure := s.effect(c).To > c.To+changeSpreads // a fault may have cost the answer that has LastSeq
+		return c.Kind == history.ChangeRestored && c.To >= e.From && (unsure || e.seq <= c.LastSeq)
+	})
 	return e.link == nil && e.once && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
 		return c.Kind == history.ChangeDeleted && c.Seen && e.To < c.From
 	})
