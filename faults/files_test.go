@@ -64,12 +64,12 @@ func newStoring(t *testing.T) storingCluster {
 }
 
 // contents reads all files of n2.
-func (c storingCluster) contents(t *testing.T) map[string]string {
+func (c storingCluster) contents(ctx context.Context, t *testing.T) map[string]string {
 	t.Helper()
 	dir, all := c.stores[1].(storingNode).dir, map[string]string{}
-	files, err := dir.Files(t.Context())
+	files, err := dir.Files(ctx)
 	for _, f := range files {
-		b, readErr := dir.ReadFile(t.Context(), f.Path, 0, datadir.MaxChunk)
+		b, readErr := dir.ReadFile(ctx, f.Path, 0, datadir.MaxChunk)
 		all[f.Path], err = string(b), errors.Join(err, readErr)
 	}
 	if err != nil {
@@ -95,7 +95,7 @@ func TestFaultsOnFiles(t *testing.T) {
 		t.Run(tc.fault, func(t *testing.T) {
 			t.Parallel()
 			c := newStoring(t)
-			before, want := c.contents(t), c.contents(t)
+			before, want := c.contents(t.Context(), t), c.contents(t.Context(), t)
 			i, s := newInjector(c)
 			noop := faults.Noop(step(t, tc.fault, tc.args, "n2"))
 			if err := i.Inject(t.Context(), noop); !errors.Is(err, faults.ErrNotInForce) {
@@ -104,8 +104,8 @@ func TestFaultsOnFiles(t *testing.T) {
 			maps.Copy(want, tc.changes)
 			maps.DeleteFunc(want, func(_, content string) bool { return content == removed })
 			s.stages = nil
-			err := i.Run(t.Context(), step(t, tc.fault, tc.args, "n2"), func(context.Context) error {
-				if got := c.contents(t); !reflect.DeepEqual(got, want) {
+			err := i.Run(t.Context(), step(t, tc.fault, tc.args, "n2"), func(ctx context.Context) error {
+				if got := c.contents(ctx, t); !reflect.DeepEqual(got, want) {
 					t.Errorf("files %q, want %q", got, want)
 				}
 				return nil
@@ -113,7 +113,7 @@ func TestFaultsOnFiles(t *testing.T) {
 			if err != nil || !slices.Equal(s.stages, wholeRun) || !c.node("n2").state.Running {
 				t.Errorf("run: %v, stages %v, then %+v", err, s.stages, c.node("n2").state)
 			}
-			if got := c.contents(t); tc.fault == "wrong-disk" && !reflect.DeepEqual(got, before) {
+			if got := c.contents(t.Context(), t); tc.fault == "wrong-disk" && !reflect.DeepEqual(got, before) {
 				t.Errorf("after healing: %q, want %q", got, before)
 			}
 		})

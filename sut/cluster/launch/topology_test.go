@@ -274,7 +274,8 @@ const elsewhere = `
 	Listen: 192.0.2.1:4222
 	accounts { A { jetstream: enabled, users: [{user: till, password: secret}] } }
 	Cluster { Routes: [nats://192.0.2.1:6222], Advertise: 192.0.2.1:6222 }
-	GATEWAY { name: x, listen: 192.0.2.1:7222, advertise: 192.0.2.1:7222, gateways: [{name: y, url: nats://192.0.2.2:7222}] }
+	GATEWAY { name: x, listen: 192.0.2.1:7222, advertise: 192.0.2.1:7222
+		gateways: [{name: y, url: nats://192.0.2.2:7222}] }
 	LeafNodes { Advertise: 192.0.2.1:7422, Remotes: [
 		{URL: "nats-leaf://till:secret@192.0.2.3:7422", Account: A, deny_exports: private, proxy { url: http://192.0.2.4 }}
 	] }

@@ -272,7 +272,8 @@ func (a linkAgent) dial(ctx context.Context, p agent.DialParams) (r agent.DialRe
 		return r, agent.BadRequest("%q is not the port of a node", p.Address)
 	}
 	addr := a.nodes[to].ports.client.Addr
-	if proxy := a.proxies[direction{a.node, a.nodes[to].id}]; port != strconv.Itoa(cluster.LinkClient.Port()) && proxy != nil {
+	proxy := a.proxies[direction{a.node, a.nodes[to].id}]
+	if port != strconv.Itoa(cluster.LinkClient.Port()) && proxy != nil {
 		addr = proxy.Addr().String()
 	}
 	ctx, cancel := context.WithTimeout(ctx, time.Duration(cmp.Or(p.TimeoutMS, 1000))*time.Millisecond)
