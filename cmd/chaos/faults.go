@@ -155,6 +155,10 @@ func printRows(out io.Writer, list faultRows, asJSON bool) error {
 	_, _ = fmt.Fprintln(tw, "\nFAULT\tGROUP\tINJECTED\tIN FORCE\tOTHER NODES\tHEALED\tNO-OP CAUGHT\tTO FORCE\tTO "+
 		"HEAL\tMEASURED")
 	for _, r := range list {
+		if !r.Inject && r.Seen == "" {
+			_, _ = fmt.Fprintf(tw, "%s\t%s\t-\t-\t-\t-\t-\t-\t-\tNOT RUN\n", r.Fault, r.Group)
+			continue
+		}
 		_, _ = fmt.Fprintf(tw, "%s\t%s\t%s\t%s\t%s\t%s\t%s\t%.0f ms\t%.0f ms\t%s\n", r.Fault, r.Group, yes(r.Inject),
 			yes(r.InForce), r.Others, yes(r.Heal),
 			yes(r.Noop), r.ForceMS, r.HealMS, text.Ellipsis(r.Seen, 90))
