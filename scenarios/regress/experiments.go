@@ -45,6 +45,22 @@ func asExperiments() []PublishedBug {
 		Source: issues + "8423", Fixed: []string{"v2.15.3"},
 		Signatures: Signatures{{"schedules-fire", []string{check.CodeNeverFired}}},
 	}, {
+		ID: "5865", Title: "a mirror with one replica stops at a message with Nats-Expected-Stream",
+		Source: issues + "5865", Fixed: []string{"v2.12.3"},
+		Signatures: Signatures{{"copy-backup", []string{check.CodeBehind}}},
+	}, {
+		ID: "6894", Title: "the answer of a leaf node with permissions does not reach another cluster",
+		Source: issues + "6894", Fixed: []string{"v2.12.3"},
+		Signatures: Signatures{{"requests-answered", []string{check.CodeNoAnswer}}},
+	}, {
+		ID: "8003", Title: "a stream that gets replicas and a subject in one edit takes no publish to that subject",
+		Source: issues + "8003", Fixed: []string{"v2.14.3"},
+		Signatures: Signatures{{"subjects-orders", []string{check.CodeDeafSubject}}},
+	}, {
+		ID: "8431", Title: "a filtered source removes the other subjects of a work queue",
+		Source: issues + "8431", Fixed: []string{"v2.15.3"},
+		Signatures: Signatures{{"stream-intact", []string{check.CodeAckedMissing}}},
+	}, {
 		ID: "8630", Title: "a source in another account stops after 2 MB", Source: issues + "8630",
 		ControlNote: "with $JS.FC.> exported", Note: "a mistake in the configuration, which the server does not report",
 		Signatures: Signatures{{"copy-history", []string{check.CodeBehind}}},
