@@ -107,6 +107,21 @@ func (s *streamModel) addCopy(l *link, o *entry, rank int) {
 		once: o.once && !restored && !l.circle, sure: copied == yes && s.mustCopy(l, o), link: l, origin: o, rank: rank})
 }
 
+// owedFrom returns since when a link had to exist to get a message. One that names its start also
+// gets what the origin had before an edit added the link.
+func (s *streamModel) owedFrom(l *link, o *entry) int64 {
+	from := o.From
+	if l.StartSeq == 0 && l.StartTime.IsZero() || !o.present {
+		return from
+	}
+	for _, v := range s.configs {
+		if v.config != nil && v.To < forever && !slices.ContainsFunc(v.config.origins(), l.same) {
+			from = max(from, v.To+1)
+		}
+	}
+	return from
+}
+
 // mustCopy reports whether a link had to copy a message that its filters select.
 func (s *streamModel) mustCopy(l *link, o *entry) bool {
 	if o.seq == 0 || o.seq < l.StartSeq || !s.after(o.From, l.StartTime) || o.To >= l.lapses {
@@ -116,7 +131,7 @@ func (s *streamModel) mustCopy(l *link, o *entry) bool {
 		return !slices.ContainsFunc(c.origins(), l.same) ||
 			c.MaxMsgSize > 0 && (o.op == nil || o.op.Bytes == 0 || o.op.Bytes+copyHeader > c.MaxMsgSize)
 	}
-	if s.configs.ever(since(o.From), refuses) || l.circle && o.origin != nil {
+	if s.configs.ever(since(s.owedFrom(l, o)), refuses) || l.circle && o.origin != nil {
 		return false
 	}
 	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effect(c).To >= o.From }) {
