@@ -225,7 +225,7 @@ _ = idle`; strings.ReplaceAll(r.Code, "`", "~") != want {
 func TestDamage(t *testing.T) {
 	const stopped = "n2: not running (exit code 0); n2: jetstream/"
 	for _, tc := range []struct{ verb, args, detail, want string }{
-		{"damage", `{"graceful":true}`, "MY APP/streams/S/msgs/2.blk at 7: 2a, before 0a; 90 bytes, before 90 (x)",
+		{"damage", `{"graceful":true}`, "MY APP/streams/S/msgs/2.blk at 7: 2a73, before 0a73; 90 bytes, before 90 (x)",
 			`c.halt("n2", c.terminate) c.flipBit("n2", "jetstream/*/streams/S/msgs/2.blk", 7, 0x20)`},
 		{"damage", `{}`, "SYS/_js_/S-R3F-aB1/snapshots/snap.1.9 at 7: nothing, before 0a0b; 7 bytes, before 90 (x)",
 			`c.truncate("n2", "jetstream/*/_js_/S-R3F-*/snapshots/snap.*", 7)`},

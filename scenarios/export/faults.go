@@ -61,9 +61,9 @@ func (s *script) fault(st step) bool {
 }
 
 // damaged is how the probe describes one damaged file of one node: its path below the account, the
-// offset, the bytes there now and before, and the two sizes. Bundles have no other record of it.
+// offset, the first byte there now and before, and the two sizes. Bundles have no other record of it.
 var damaged = regexp.MustCompile(
-	`(?:^|; )[^:;]+: jetstream/[^/]+/(.+) at (\d+): (\w+), before (\w+); (\d+) bytes, before (\d+) \(`)
+	`(?:^|; )[^:;]+: jetstream/[^/]+/(.+) at (\d+): (\w\w)\w*, before (\w\w)\w*; (\d+) bytes, before (\d+) \(`)
 
 // ownNames are parts of a path that differ from run to run: those of Raft groups and snapshots.
 var ownNames = regexp.MustCompile(`(^_js_/[SC]-R\d+[FM]-|/snapshots/snap\.)[^/]+`)
@@ -75,7 +75,7 @@ func (s *script) damage(st step, e history.Event) bool {
 		return false
 	}
 	path, offset, size, sizeBefore := "jetstream/*/"+ownNames.ReplaceAllString(m[1], "$1*"), m[2], m[5], m[6]
-	now, _ := strconv.ParseUint(m[3], 16, 8) // of a flipped bit, each is one byte
+	now, _ := strconv.ParseUint(m[3], 16, 8) // 0 after a truncation
 	before, _ := strconv.ParseUint(m[4], 16, 8)
 	s.choose(st, e.Nodes)
 	node := s.nodesOf(st.Label)

@@ -145,7 +145,7 @@ func (s *script) operateOnNodes(st step, args actionArgs, recorded []string) boo
 	case "peer-remove":
 		s.add("c.removePeer(%q, %s)", args.Stream, nodes())
 	case "upgrade":
-		s.add("c.upgrade(%q, %t, %s) // in lame duck mode", args.To, args.LameDuck, nodes())
+		s.add("c.upgrade(%q, %t, %s) // whether in lame duck mode", args.To, args.LameDuck, nodes())
 	case "rollout":
 		if args.Grace != 0 || args.Probe != "" {
 			s.lack("the grace and the probe of the rollout: it waits for each exit, and then for /healthz")
