@@ -355,8 +355,8 @@ func TestRandomFaultsFlags(t *testing.T) {
 func TestEveryCommandHasHelpWithAnExample(t *testing.T) {
 	var visit func(*cobra.Command)
 	visit = func(c *cobra.Command) {
-		if c.Name() == "completion" || c.Name() == "help" {
-			return // cobra's own
+		if c.Name() == "completion" || c.Name() == "help" || c.IsAdditionalHelpTopicCommand() {
+			return // cobra's own, or a page of the help
 		}
 		t.Run(c.CommandPath(), func(t *testing.T) {
 			args := append(strings.Fields(c.CommandPath())[1:], "--help")

@@ -26,7 +26,7 @@ func TestHelpExplainsFewCommandsAndNamesAll(t *testing.T) {
 
 func TestMisspeltCommands(t *testing.T) {
 	for word, want := range map[string]string{
-		"rnu": "'run'?", "explor": "'explore'?", "Check": "'check'?", "verfy": "'verify'?", "track": "'track-record'?",
+		"rnu": "'run'?", "exploer": "'explore'?", "Check": "'check'?", "verfy": "'verify'?", "track": "'track-record'?",
 		"chaos.yaml": "'chaos run chaos.yaml'?", "node-kill": "'chaos run node-kill'?", "frobnicate": "'chaos --help'",
 	} {
 		if err := unknownCommand(rootCmd(), []string{word, "--json"}); err == nil || !strings.HasSuffix(err.Error(), want) {
