@@ -79,6 +79,7 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		{"", "set Nats-Msg-Id themselves", []string{`publish A {"headers": {"Nats-Msg-Id": "x"}}`}},
 		{"", "takes 1s or more", []string{`publish A {"ttl": "10ms"}`}},
 		{"", "no cluster or node has that name", []string{`request price {"answers_at": "leaf2"}`}},
+		{"", "not both", []string{`request price {"answers_at": "n2", "new_inbox": true}`}},
 		{"", "nothing creates the stream", []string{"ordered-consumer A"}},
 		{"", "publish writes there too", []string{"publish A", "append A"}},
 		{"", "in the list twice", []string{"core", "core"}},
