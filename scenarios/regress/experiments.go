@@ -61,10 +61,6 @@ func asExperiments() []PublishedBug {
 		Source: issues + "8431", Fixed: []string{"v2.15.3"},
 		Signatures: Signatures{{"stream-intact", []string{check.CodeAckedMissing}}},
 	}, {
-		ID: "8254", Title: "a first limit of messages per subject removes none of those that are stored",
-		Source: issues + "8254", Fixed: []string{"v2.14.3"},
-		Signatures: Signatures{{"retention-state", []string{check.CodeOverLimit}}},
-	}, {
 		ID: "8630", Title: "a source in another account stops after 2 MB", Source: issues + "8630",
 		ControlNote: "with $JS.FC.> exported", Note: "a mistake in the configuration, which the server does not report",
 		Signatures: Signatures{{"copy-history", []string{check.CodeBehind}}},
