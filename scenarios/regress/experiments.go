@@ -61,6 +61,10 @@ func asExperiments() []PublishedBug {
 		Source: issues + "8431", Fixed: []string{"v2.15.3"},
 		Signatures: Signatures{{"stream-intact", []string{check.CodeAckedMissing}}},
 	}, {
+		ID: "6759", Title: "a mirror with one subject transform does not start if its account may copy only that subject",
+		Source: issues + "6759", Fixed: []string{"v2.11.2"},
+		Signatures: Signatures{{"copy-copy", []string{check.CodeBehind}}},
+	}, {
 		ID: "8630", Title: "a source in another account stops after 2 MB", Source: issues + "8630",
 		ControlNote: "with $JS.FC.> exported", Note: "a mistake in the configuration, which the server does not report",
 		Signatures: Signatures{{"copy-history", []string{check.CodeBehind}}},
