@@ -57,7 +57,12 @@ func (c *Cluster) Verify(streams ...string) {
 
 func (c *Cluster) judge(cfg jetstream.StreamConfig) {
 	c.t.Helper()
-	checks := []check.Checker{check.StreamAccounting{Target: cfg.Name, First: cfg.FirstSeq}}
+	purged, err := c.purgedUpTo(cfg)
+	if err != nil {
+		c.t.Errorf("cannot verify %s: %v; call Verify before that action", cfg.Name, err)
+		return
+	}
+	checks := []check.Checker{check.StreamAccounting{Target: cfg.Name, First: max(cfg.FirstSeq, purged+1)}}
 	if cfg.Retention == jetstream.WorkQueuePolicy {
 		checks = []check.Checker{check.WorkQueue{Target: cfg.Name, MinHandled: -1}}
 	} else if why := workload.Deletes(cfg); why != "" {
@@ -69,8 +74,11 @@ func (c *Cluster) judge(cfg jetstream.StreamConfig) {
 	h := &history.History{}
 	c.env.Recorder.Last(func(all *history.History) {
 		h.Ops, h.Drains = publishes(all, cfg), slices.Clone(all.Drains)
-		h.Events = slices.Clone(all.Events) // with what actions did to streams
 		h.Items, h.Deliveries = slices.Clone(all.Items), slices.Clone(all.Deliveries)
+	})
+	h.Ops = slices.DeleteFunc(h.Ops, func(op history.Op) bool { return op.Seq > 0 && op.Seq <= purged })
+	h.Deliveries = slices.DeleteFunc(h.Deliveries, func(d history.Delivery) bool {
+		return d.Target == cfg.Name && purged > 0 && d.Seq <= purged
 	})
 	for _, one := range checks {
 		r := check.Judge(one, h)
@@ -83,6 +91,23 @@ func (c *Cluster) judge(cfg jetstream.StreamConfig) {
 		}
 		c.t.Error(strings.Join(lines, "\n"))
 	}
+}
+
+// purgedUpTo returns the last sequence that [Cluster.Do] has purged from the start of a stream, or 0.
+// It fails if an action has removed other messages.
+func (c *Cluster) purgedUpTo(cfg jetstream.StreamConfig) (last uint64, _ error) {
+	var changes []history.Change
+	c.env.Recorder.Last(func(h *history.History) { changes = history.Changes(h) })
+	for _, x := range changes {
+		switch {
+		case x.Stream != cfg.Name || x.Consumer != "":
+		case x.Kind == history.ChangePurged && x.Subject == "" && x.FirstSeq <= max(cfg.FirstSeq, last+1):
+			last = max(last, x.LastSeq)
+		case x.Kind == history.ChangePurged || x.Kind == history.ChangeDeleted:
+			return 0, errors.New("an action has deleted it, or removed other messages than its oldest")
+		}
+	}
+	return last, nil
 }
 
 // awaitReceived waits until the program has received everything that the stream holds. It returns
