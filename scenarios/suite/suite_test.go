@@ -59,6 +59,7 @@ func TestScenarios(t *testing.T) {
 	set.Progress = progress
 	specs(list, set, cfg, gone)
 	sc, rc := GinkgoConfiguration()
+	sc.RandomizeAllSpecs = true // otherwise Ginkgo ignores priorities within a container, and sorts by name
 	rc.GithubOutput = os.Getenv("GITHUB_ACTIONS") == "true"
 	RunSpecs(t, "unibus chaos", sc, rc)
 }
@@ -69,8 +70,9 @@ func specs(list []engine.Scenario, set engine.Settings, cfg suite.Config, gone <
 		timeout = fullTimeout
 	}
 	Describe("a cluster of three", func() {
-		for _, s := range list {
-			It(s.Name+": "+s.Doc, Label(s.Family), SpecTimeout(timeout), GracePeriod(gracePeriod), func(ctx SpecContext) {
+		for i, s := range list {
+			name, inOrder := s.Name+": "+s.Doc, SpecPriority(len(list)-i)
+			It(name, Label(s.Family), inOrder, SpecTimeout(timeout), GracePeriod(gracePeriod), func(ctx SpecContext) {
 				run, stop := until(ctx, gone)
 				defer stop()
 				leave, err := suite.Enter(run, s.Name, set.Progress)
