@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strconv"
 
 	"golang.org/x/sync/errgroup"
@@ -70,6 +71,8 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 		"--succinct", "--timeout=12h", "--junit-report=junit.xml", "--output-dir="+s.cfg.OutDir, tests)
 	cmd.Dir = s.cfg.Source
 	cmd.Env = append(dir.env(), suite.ConfigEnv+"="+cfg, suite.ProgressEnv+"="+socket)
+	// Each process gets its share of the cores. Idle threads would look for work, and slow the nodes.
+	cmd.Env = append([]string{fmt.Sprint("GOMAXPROCS=", max(1, runtime.GOMAXPROCS(0)/procs))}, cmd.Env...)
 	cmd.Stdout, cmd.Stderr = log, log
 	// inherited down to the suite's processes, which write to both folders as long as one of them
 	// lives

@@ -25,7 +25,11 @@ const (
 	sampleTimeout  = time.Second
 	sampleBody     = 300 // bytes of an answer that are kept
 	sampleInFlight = 3   // seconds' worth of samples that one probe may have out
-	membersEvery   = 250 * time.Millisecond
+	// A connection costs more than a poll, so polls share one. After redialEvery they dial again, and
+	// notice a node that accepts no more connections.
+	redialEvery  = time.Second
+	idlePerHost  = 3 // the endpoints of a node
+	membersEvery = 250 * time.Millisecond
 
 	loginHz      = 1 // logins a second at each node
 	loginTimeout = 3 * time.Second
@@ -58,8 +62,7 @@ type probe struct {
 
 // Run implements Workload.
 func (w *Health) Run(ctx context.Context, e *workload.Env) error {
-	// Every poll dials. A kept connection could outlive the daemon's restart, or a closed listener.
-	tr := &http.Transport{DisableKeepAlives: true, DisableCompression: true, Proxy: nil}
+	tr := &http.Transport{MaxIdleConnsPerHost: idlePerHost, DisableCompression: true, Proxy: nil}
 	defer tr.CloseIdleConnections()
 	cl := &http.Client{
 		Transport:     tr,
@@ -70,6 +73,11 @@ func (w *Health) Run(ctx context.Context, e *workload.Env) error {
 	}
 	var wg sync.WaitGroup
 	defer wg.Wait()
+	wg.Go(func() {
+		for await.Sleep(ctx, redialEvery) {
+			tr.CloseIdleConnections()
+		}
+	})
 	// a seed file is refused if there are users already
 	if s := e.Cluster.Spec(); s.Build.Kind.Server().HasControlAPI() && s.SeedFile == nil {
 		wg.Go(func() { w.addUser(ctx, e) })
