@@ -31,11 +31,11 @@ type Queue struct {
 	Poll    time.Duration
 }
 
-// On two cores one cluster under load causes a pressure of about 50 %, and three cause more than 90
-// %.
+// On two cores one cluster under load causes a pressure of about 50 %. The cores are busy all
+// the time from about 92 % on.
 const (
-	limit   = 80
-	spacing = 12 * time.Second
+	limit   = 92
+	spacing = 6 * time.Second
 	poll    = 500 * time.Millisecond
 )
 

@@ -10,7 +10,7 @@ import "github.com/unibus/unibus/scenarios/engine"
 
 // DefaultProcs is how many clusters may run at once. Scenarios mostly wait, so there may be more of
 // them than cores. Package admission queues them on a slow machine.
-const DefaultProcs = 4
+const DefaultProcs = 6
 
 // Options of a run.
 type Options struct {
