@@ -41,8 +41,16 @@ type revocations struct {
 
 type revocation struct {
 	access.Effect
-	done chan struct{} // the user's commands may pass
-	once sync.Once
+	taken bool          // a sweep has begun since the change; guarded by revocations.mu
+	done  chan struct{} // the user's commands may pass
+	once  sync.Once
+}
+
+// concerns says whether the user may have lost one of these streams.
+func (r *revocation) concerns(names map[string]bool) bool {
+	return slices.ContainsFunc(r.Streams, func(s string) bool {
+		return names[s] || s == access.AnyStream && len(names) > 0
+	})
 }
 
 func (r *revocation) release() { r.once.Do(func() { close(r.done) }) }
@@ -106,6 +114,7 @@ func (r *revocations) take(names map[string]bool) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, v := range r.open {
+		v.taken = true
 		for _, s := range v.Streams {
 			names[s] = true
 		}
@@ -114,12 +123,13 @@ func (r *revocations) take(names map[string]bool) bool {
 }
 
 // finish lets the users go on whose streams are not in failed. The others have waited long enough
-// after holdLimit.
+// after holdLimit. A revocation that came during the sweep waits for the next one: this one may not
+// have looked at its streams, or did so with the former rights.
 func (r *revocations) finish(failed map[string]bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.open = slices.DeleteFunc(r.open, func(v *revocation) bool {
-		if !slices.ContainsFunc(v.Streams, func(s string) bool { return failed[s] }) {
+		if v.taken && !v.concerns(failed) {
 			v.release()
 		}
 		select {
