@@ -50,6 +50,7 @@ func RunSelfTests(s Spec, h *history.History, seed uint64) []SelfTest {
 	if err != nil {
 		return nil // Run has reported it
 	}
+	h = lastReadBacks(h)
 	var out []SelfTest
 	for _, k := range append(c.corruptions(), completeBeforeInvoke) {
 		pick := fnv.New64a()
@@ -66,6 +67,37 @@ func RunSelfTests(s Spec, h *history.History, seed uint64) []SelfTest {
 		out = append(out, t)
 	}
 	return out
+}
+
+// lastReadBacks is h with only the last read-back of each target. Checkers judge that one, so they
+// would rightly pass a corruption of an earlier one.
+func lastReadBacks(h *history.History) *history.History {
+	var drains []history.Drain
+	last := map[string]int{}    // index in h.Drains, by target
+	earlier := map[string]int{} // items, by target
+	for i, d := range h.Drains {
+		last[d.Target] = i
+	}
+	for i, d := range h.Drains {
+		if i == last[d.Target] {
+			drains = append(drains, d)
+		} else {
+			earlier[d.Target] += d.Items
+		}
+	}
+	if len(earlier) == 0 {
+		return h
+	}
+	short := *h
+	short.Drains, short.Items = drains, make([]history.Item, 0, len(h.Items))
+	for _, it := range h.Items {
+		if earlier[it.Target] > 0 {
+			earlier[it.Target]--
+		} else {
+			short.Items = append(short.Items, it)
+		}
+	}
+	return &short
 }
 
 // pick returns the index of a random element that fits, or -1.

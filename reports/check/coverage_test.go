@@ -5,6 +5,8 @@ import (
 	"slices"
 	"testing"
 
+	"pgregory.net/rapid"
+
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
@@ -47,6 +49,30 @@ func TestExamplesPassAndTheirCorruptionsAreDetected(t *testing.T) {
 				if applied[name] = applied[name] || s.Applied; s.Applied && !s.Detected {
 					t.Errorf("%s: %s (%s) gives %q", x.claim.Name(), s.Corruption.Name, s.Note, s.Result.Code)
 				}
+			}
+		}
+	}
+}
+
+// Several workloads may read the same target back, as they do with the audit trail.
+func TestCorruptionsAreDetectedAfterSeveralReadBacks(t *testing.T) {
+	t.Parallel()
+	all := examples()
+	for seed := range 3 {
+		w := rapid.Custom(drawWorld).Example(seed)
+		for _, c := range goodClaims() {
+			all = append(all, passing{c, w.h})
+		}
+	}
+	for _, x := range all {
+		if check.Judge(x.claim, &x.history).Verdict != check.Pass {
+			continue // a generated history may have too little for a claim
+		}
+		h := x.history
+		h.Items, h.Drains = slices.Repeat(h.Items, 4), slices.Repeat(h.Drains, 4)
+		for _, s := range check.RunSelfTests(check.Of(x.claim), &h, 1) {
+			if s.Applied && !s.Detected {
+				t.Errorf("%s: %s (%s) gives %q", x.claim.Name(), s.Corruption.Name, s.Note, s.Result.Code)
 			}
 		}
 	}
