@@ -124,6 +124,7 @@ type PullConsumer struct {
 	name     string // of the consumer; "" means Durable, the only one
 	refusals Refusals
 	priority Priority
+	handover *handover
 	consumers
 }
 
@@ -175,6 +176,9 @@ func (w *PullConsumer) Setup(ctx context.Context, e *Env) error {
 func (w *PullConsumer) setup(ctx context.Context, e *Env, label string) error {
 	w.Target, w.Clients = cmp.Or(w.Target, "ORDERS"), cmp.Or(w.Clients, 3)
 	w.stream, w.read, w.behind = w.Target, w.work, w.undelivered
+	if w.Clients > 1 {
+		w.handover = &handover{done: make(chan struct{})}
+	}
 	if err := w.Connect(ctx, e, label, w.Clients); err != nil {
 		return err
 	}
@@ -205,9 +209,10 @@ func (w *PullConsumer) work(ctx context.Context, c *Client, i int) {
 	var acks sync.WaitGroup
 	defer acks.Wait()
 	var cons jetstream.Consumer
-	share := w.priority.share(c.env, i)
+	share := w.priority.share(c.env, i, w.handover)
 	for share.wait(ctx) {
 		if err := w.pull(ctx, c, &cons, share, func(m jetstream.Msg, asked int64) {
+			share.served()
 			d := w.delivery(c, m)
 			d.Asked, d.MinPending = asked, share.minPending
 			slots <- struct{}{}
@@ -223,7 +228,7 @@ func (w *PullConsumer) work(ctx context.Context, c *Client, i int) {
 }
 
 // pull makes one request, and passes on its messages with the time just before the request.
-func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Consumer, s share,
+func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Consumer, s *share,
 	handle func(m jetstream.Msg, asked int64)) (err error) {
 	if *cons == nil {
 		ctx, cancel := context.WithTimeout(ctx, APITimeout)

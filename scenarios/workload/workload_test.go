@@ -151,6 +151,7 @@ func TestWorkloads(t *testing.T) {
 		check.DeliveryTimes{Target: "NOTICES", MinPauses: 1}, check.StreamAccounting{Target: "RECENT", MaxMsgs: 40},
 		check.KeyRemoval{Target: "files"}, check.Recreation{Target: "TEMP", MinStreams: 3},
 		check.WorkQueue{Target: "TASKS", MinAcked: 20, MinHandled: 40, Consumers: []string{"pinned", "overflow"}},
+		check.PriorityGroup{Target: "TASKS", Consumer: "pinned", Pinned: true, MinDeliveries: 20},
 		check.PriorityGroup{Target: "TASKS", Consumer: "overflow", MinDeliveries: 20},
 		check.StreamMetadata{Target: "LEDGER", Last: workload.DescribedLast, KeepsStart: true},
 		check.StreamMetadata{Target: "JOBS", Last: workload.DescribedLast}, check.Answers{},

@@ -175,8 +175,7 @@ func priorityGroups() Definition {
 			Priorities: map[string]workload.Priority{pinned: {Pinned: pinnedFor},
 				overflow: {MinPending: helpFrom, TakeRate: o.Rate}}}
 		return c.queue(w,
-			engine.Claim("one-client-pinned", "While a client is pinned, no other one gets messages, also after the leader "+
-				"of the consumer was killed.",
+			engine.Claim("one-client-pinned", "While a client is pinned, no other one gets messages.",
 				check.PriorityGroup{Target: c.To, Consumer: pinned, Pinned: true, MinDeliveries: c.least(100)}),
 			engine.Claim("help-when-pending", fmt.Sprintf("Clients that help get messages only while at least %d are "+
 				"pending.", helpFrom), check.PriorityGroup{Target: c.To, Consumer: overflow, MinDeliveries: c.least(100)}),
