@@ -159,7 +159,7 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		if i < 0 {
 			return ""
 		}
-		s.replaceItems(h, f(slices.Clone(s.rb.items), i, len(s.rb.items)-1))
+		s.rb.replace(h, f(slices.Clone(s.rb.items), i, len(s.rb.items)-1))
 		return fmt.Sprintf("damaged the copy of %q", s.rb.items[i].Value)
 	}
 }

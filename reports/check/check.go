@@ -22,7 +22,8 @@ type Checker interface {
 	Name() string // as in scenarios and proofs
 	// judge returns an error, made by inconclusive, if the history cannot be judged.
 	judge(h *history.History) (judgement, error)
-	// corruptions are the checker's self-tests for these parameters.
+	// corruptions are the checker's self-tests for these parameters. Those of one call get copies of
+	// the same history, so they may share what they find in it.
 	corruptions() []Corruption
 }
 

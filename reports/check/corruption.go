@@ -24,14 +24,18 @@ type Corruption struct {
 // way. The slices of h are still the original's: clone one before changing its elements.
 type corruptFunc func(h *history.History, rng *rand.Rand) string
 
-// completeBeforeInvoke suits every checker, see [Judge].
+// completeBeforeInvoke suits every checker, see [Judge]. One operation that contradicts itself is
+// enough, so the others are left out: a copy of them for each claim would take long.
 var completeBeforeInvoke = Corruption{"complete-before-invoke", Inconclusive, CodeBadClock, "an acked operation",
 	func(h *history.History, rng *rand.Rand) string {
-		return change(rng, &h.Ops, func(op *history.Op) bool { return op.Outcome == history.OK && op.Invoke > 1 },
-			func(op *history.Op) string {
-				op.Complete = op.Invoke - 1
-				return fmt.Sprintf("moved the ack of operation %d before its invocation", op.ID)
-			})
+		i := pick(rng, h.Ops, func(op *history.Op) bool { return op.Outcome == history.OK && op.Invoke > 1 })
+		if i < 0 {
+			return ""
+		}
+		op := h.Ops[i]
+		op.Complete = op.Invoke - 1
+		h.Ops = []history.Op{op}
+		return fmt.Sprintf("moved the ack of operation %d before its invocation", op.ID)
 	}}
 
 // SelfTest is the result of one corruption.

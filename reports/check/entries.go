@@ -57,7 +57,9 @@ func (s *streamModel) load() error {
 	if s.err != nil {
 		return s.err
 	}
-	s.byValue, s.bySeq = map[string][]*entry{}, map[placement]*entry{}
+	n := len(s.rb.items) // of most streams, about all entries
+	s.byValue, s.bySeq = make(map[string][]*entry, n), make(map[placement]*entry, n)
+	s.entries = make([]*entry, 0, n)
 	s.addPublished()
 	if s.err = s.addCopied(); s.err != nil {
 		return s.err
@@ -80,8 +82,7 @@ func (s *streamModel) add(e *entry) *entry {
 // addPublished adds an entry for each sequence that was acked, and one for each message of which
 // only unknown outcomes are known.
 func (s *streamModel) addPublished() {
-	attempts := map[string][]*history.Op{}
-	var ids []string
+	attempts, ids := make(map[string][]*history.Op, len(s.rb.items)), make([]string, 0, len(s.rb.items))
 	for op := range operations(s.h, s.target, publishes...) {
 		if op.Outcome == history.Failed {
 			continue
@@ -103,7 +104,8 @@ func (s *streamModel) addPublished() {
 			}
 		}
 		if s.byValue[id] == nil {
-			s.add(&unknown)
+			e := unknown // only this copy goes to the heap
+			s.add(&e)
 		}
 	}
 }

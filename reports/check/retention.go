@@ -270,14 +270,14 @@ func (s *streamModel) putBack(h *history.History, rng *rand.Rand, fits func(*ent
 	}
 	e := s.entries[i]
 	at, _ := slices.BinarySearchFunc(s.rb.items, e.seq, bySeq)
-	s.replaceItems(h, slices.Insert(slices.Clone(s.rb.items), at,
+	s.rb.replace(h, slices.Insert(slices.Clone(s.rb.items), at,
 		history.Item{Target: s.target, Seq: e.seq, Key: e.subject, Value: e.value}))
 	return fmt.Sprintf("left sequence %d in the stream", e.seq)
 }
 
-// replaceItems records that the stream was read back once more, with other messages.
-func (s *streamModel) replaceItems(h *history.History, items []history.Item) {
-	d := s.rb.drain
+// replace records that the stream was read back once more, with other messages.
+func (rb readback) replace(h *history.History, items []history.Item) {
+	d := rb.drain
 	d.Items = len(items)
 	h.Items, h.Drains = slices.Concat(h.Items, items), append(slices.Clone(h.Drains), d)
 }

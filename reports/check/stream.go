@@ -86,7 +86,7 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 		c.First = configuredFirst(h, c.Target)
 	}
 	l := &ledger{
-		StreamAccounting: c, rb: rb, config: config, messages: map[string]*message{},
+		StreamAccounting: c, rb: rb, config: config, messages: make(map[string]*message, len(rb.items)),
 		missing: newViolation(CodeAckedMissing, promiseAck, "acked messages are missing from %s", c.Target),
 		sequence: newViolation(CodeWrongSequence, promiseLog, "acks named a sequence of %s that holds another message",
 			c.Target),

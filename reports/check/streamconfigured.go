@@ -79,41 +79,60 @@ func (l *ledger) configuredJudgement(lost [3]int) judgement {
 
 func (c StreamAccounting) configuredCorruptions() []Corruption {
 	const needs = "an acked message that the stream must keep"
+	corruptKept := c.keptCorrupter()
 	return []Corruption{
-		{"drop-acked", Fail, CodeAckedMissing, needs, c.corruptKept(func(items []history.Item, i int) []history.Item {
+		{"drop-acked", Fail, CodeAckedMissing, needs, corruptKept(func(items []history.Item, i int) []history.Item {
 			return slices.Delete(items, i, i+1)
 		})},
-		{"change-subject", Fail, CodeWrongSubject, needs, c.corruptKept(func(items []history.Item, i int) []history.Item {
+		{"change-subject", Fail, CodeWrongSubject, needs, corruptKept(func(items []history.Item, i int) []history.Item {
 			items[i].Key = neverSent
 			return items
 		})},
-		{"duplicate-one", Fail, CodeDuplicated, needs, c.corruptKept(func(items []history.Item, i int) []history.Item {
+		{"duplicate-one", Fail, CodeDuplicated, needs, corruptKept(func(items []history.Item, i int) []history.Item {
 			again := items[i]
 			again.Seq = items[len(items)-1].Seq + 1
 			return append(items, again)
 		})},
-		{"damage-one", Fail, CodeNeverSent, needs, c.corruptKept(func(items []history.Item, _ int) []history.Item {
+		{"damage-one", Fail, CodeNeverSent, needs, corruptKept(func(items []history.Item, _ int) []history.Item {
 			return append(items, history.Item{Target: c.Target, Seq: items[len(items)-1].Seq + 1, Value: "damaged:"})
 		})},
 	}
 }
 
-// corruptKept gives f what was read back, and the index of an acked message that the stream must
-// keep.
-func (c StreamAccounting) corruptKept(f func(items []history.Item, i int) []history.Item) corruptFunc {
-	return func(h *history.History, rng *rand.Rand) string {
-		s, err := modelOf(h, c.Target)
-		if err != nil {
-			return ""
+// itemsEdit changes what was read back; i is the index of an acked message that the stream must keep.
+type itemsEdit func(items []history.Item, i int) []history.Item
+
+// keptCorrupter makes corruptions that share one model of the stream, which takes long to build.
+func (c StreamAccounting) keptCorrupter() func(itemsEdit) corruptFunc {
+	var rb readback
+	var kept []int // indexes in rb.items
+	return func(edit itemsEdit) corruptFunc {
+		return func(h *history.History, rng *rand.Rand) string {
+			if kept == nil {
+				rb, kept = c.keptItems(h)
+			}
+			if len(kept) == 0 {
+				return ""
+			}
+			i := kept[rng.IntN(len(kept))]
+			rb.replace(h, edit(slices.Clone(rb.items), i))
+			return fmt.Sprintf("damaged what was read back of %q", rb.items[i].Value)
 		}
-		i := pick(rng, s.rb.items, func(it *history.Item) bool {
-			e := s.bySeq[placement{it.Value, it.Seq}]
-			return e.link == nil && e.once && e.op.Seq == e.seq && s.stores(e.op.Key, e.Span) != "" && s.mustHold(e)
-		})
-		if i < 0 {
-			return ""
-		}
-		s.replaceItems(h, f(slices.Clone(s.rb.items), i))
-		return fmt.Sprintf("damaged what was read back of %q", s.rb.items[i].Value)
 	}
+}
+
+// keptItems returns what was read back, and the indexes of the acked messages that must be there.
+func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
+	kept := []int{}
+	s, err := modelOf(h, c.Target)
+	if err != nil {
+		return readback{}, kept
+	}
+	for i, it := range s.rb.items {
+		e := s.bySeq[placement{it.Value, it.Seq}]
+		if e.link == nil && e.once && e.op.Seq == e.seq && s.stores(e.op.Key, e.Span) != "" && s.mustHold(e) {
+			kept = append(kept, i)
+		}
+	}
+	return s.rb, kept
 }
