@@ -82,13 +82,13 @@ type Run struct {
 
 // Execute runs a scenario, and returns its proof and the folder of its bundle. An error means that
 // no bundle could be written; every other failure is in the proof. The cluster is gone when Execute
-// returns, also after ctx was cancelled.
+// returns, also after ctx was cancelled. Execute then waits five seconds at most for the proof.
 func Execute(ctx context.Context, s Scenario, set Settings) (reports.Proof, string, error) {
 	r, ev, err := record(ctx, s, set)
 	if err != nil {
 		return reports.Proof{}, filepath.Join(set.OutDir, s.Name), err
 	}
-	return r.judge(ev)
+	return r.judge(ctx, ev)
 }
 
 // Record runs a scenario like Execute, but does not seal and judge the bundle: see
@@ -183,19 +183,49 @@ func (r *Run) firstBuild() (b cluster.Build, missing string) {
 	return b, ""
 }
 
-func (r *Run) judge(ev reports.Evidence) (reports.Proof, string, error) {
-	dir := r.bundle.Dir()
-	sealed, err := r.bundle.Seal(ev)
-	if err != nil {
-		return reports.Proof{}, dir, err
-	}
+// judgeGrace is how long a cancelled run waits for its proof. Only a very long record takes more.
+const judgeGrace = 5 * time.Second
+
+func (r *Run) judge(ctx context.Context, ev reports.Evidence) (reports.Proof, string, error) {
 	r.setPhase("judging the evidence")
-	p, err := sealed.Finish()
-	if err != nil {
-		return p, dir, err
+	r.Rec.Last(func(h *history.History) { *h = history.History{} }) // Seal reads it from the file again
+	p, err := unlessCancelled(ctx, judgeGrace, func() (reports.Proof, error) {
+		sealed, err := r.bundle.Seal(ev)
+		if err != nil {
+			return reports.Proof{}, err
+		}
+		return sealed.Finish()
+	})
+	if err == nil {
+		r.emit(string(p.Status), p.Why)
 	}
-	r.emit(string(p.Status), p.Why)
-	return p, dir, nil
+	return p, r.bundle.Dir(), err
+}
+
+// unlessCancelled waits for judge, which cannot be stopped, until some time after ctx was cancelled. A
+// deadline does not count: a run that took too long needs its proof.
+func unlessCancelled(ctx context.Context, grace time.Duration, judge func() (reports.Proof, error)) (
+	reports.Proof, error) {
+	var p reports.Proof
+	done := make(chan error, 1)
+	go func() {
+		var err error
+		p, err = judge()
+		done <- err
+	}()
+	var late <-chan time.Time
+	for ended := ctx.Done(); ; {
+		select {
+		case err := <-done:
+			return p, err
+		case <-ended:
+			if ended = nil; errors.Is(ctx.Err(), context.Canceled) {
+				late = time.After(grace)
+			}
+		case <-late:
+			return reports.Proof{}, fmt.Errorf("judge the evidence: %w", ctx.Err())
+		}
+	}
 }
 
 func (r *Run) evidence() reports.Evidence {
