@@ -47,7 +47,7 @@ type Run struct {
 	Steps    []Step
 
 	Cluster cluster.Cluster
-	Rec     *history.Recorder
+	Rec     *history.Recorder // forgets the record once the run is judged
 	Env     *workload.Env
 
 	// Chosen holds the nodes that steps selected, by the name of the fault or of [Choose].
