@@ -26,12 +26,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-//go:linkname lameDuckMode github.com/nats-io/nats-server/v2/server.(*Server).lameDuckMode
-func lameDuckMode(*server.Server)
-
-//go:linkname isLameDuckMode github.com/nats-io/nats-server/v2/server.(*Server).isLameDuckMode
-func isLameDuckMode(*server.Server) bool
-
 func run(s *server.Server) error {
 	c := make(chan os.Signal, 4)
 	signal.Notify(c, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR2)
@@ -56,8 +50,37 @@ func run(s *server.Server) error {
 }
 `
 
+// lameDuck completes signals, and noLameDuck does for a fork whose methods have other names.
+const (
+	lameDuck = `
+//go:linkname lameDuckMode github.com/nats-io/nats-server/v2/server.(*Server).lameDuckMode
+func lameDuckMode(*server.Server)
+
+//go:linkname isLameDuckMode github.com/nats-io/nats-server/v2/server.(*Server).isLameDuckMode
+func isLameDuckMode(*server.Server) bool
+`
+	noLameDuck = `
+func lameDuckMode(s *server.Server) { s.Errorf("This source has no lame duck mode that the simulation can start") }
+
+func isLameDuckMode(*server.Server) bool { return false }
+`
+)
+
+// lameDuckOf looks at the source first: the linker crashes if it lacks a method.
+func lameDuckOf(source string) string {
+	text, _ := os.ReadFile(filepath.Join(source, "server", "server.go")) // without it there is no such method
+	for _, method := range []string{"lameDuckMode", "isLameDuckMode"} {
+		if !strings.Contains(string(text), "func (s *Server) "+method+"()") {
+			return noLameDuck
+		}
+	}
+	return lameDuck
+}
+
 // signalsName tells builds with other code for signals apart in the cache.
-func signalsName() string { return fmt.Sprintf("signals%08x", crc32.ChecksumIEEE([]byte(signals))) }
+func signalsName() string {
+	return fmt.Sprintf("signals%08x", crc32.ChecksumIEEE([]byte(signals+lameDuck)))
+}
 
 // addSignals copies the main package of nats-server to dir, which has a go.mod that requires it, and
 // adds signals.
@@ -75,5 +98,5 @@ func (b *builder) addSignals(ctx context.Context, dir string) error {
 	}
 	main := strings.Replace(string(text), runServer, "run(s)", 1)
 	return errors.Join(os.WriteFile(filepath.Join(dir, "main.go"), []byte(main), 0o644),
-		os.WriteFile(filepath.Join(dir, "signals.go"), []byte(signals), 0o644))
+		os.WriteFile(filepath.Join(dir, "signals.go"), []byte(signals+lameDuckOf(source)), 0o644))
 }
