@@ -176,6 +176,7 @@ func TestHistoryHasNoSecrets(t *testing.T) {
 }
 
 func TestClusterGetsWhatTheScenarioNames(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	s := enginetest.Scenario(engine.StartAll())
 	s.Topology, s.Builds = cluster.Single(5, 1), []string{"v2.14.3"}
 	s.Accounts = []string{"SHOP", cluster.DefaultAccount, workload.SystemAccount}

@@ -32,6 +32,7 @@ func burn() engine.Step {
 // execute runs these steps after the start of all nodes.
 func execute(t *testing.T, b *enginetest.Backend, steps ...engine.Step) enginetest.Result {
 	t.Helper()
+	t.Setenv("TMPDIR", t.TempDir()) // other runs on this machine have folders there too
 	return enginetest.Execute(t.Context(), t, enginetest.Scenario(append([]engine.Step{engine.StartAll()}, steps...)...),
 		b)
 }
@@ -309,6 +310,7 @@ func TestWorkloadsAreClosed(t *testing.T) {
 }
 
 func TestNotRun(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	s := enginetest.Scenario(engine.StartAll())
 	s.Needs = append(s.Needs, cluster.CapNetwork)
 	b := &enginetest.Backend{T: t, Missing: cluster.Capabilities{cluster.CapNetwork: "there is no wire"}}
@@ -332,6 +334,7 @@ func TestExecuteRefusesAFolderWithOtherFiles(t *testing.T) {
 }
 
 func TestProgressEndsWithTheVerdict(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
 	var mu sync.Mutex
 	var seen []engine.Progress
 	got := enginetest.Execute(t.Context(), t, enginetest.Scenario(engine.StartAll()), &enginetest.Backend{T: t},

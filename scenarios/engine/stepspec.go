@@ -122,6 +122,9 @@ func (s StepSpec) Public() (public StepSpec, withheld []string) {
 			withheld = append(withheld, key)
 		}
 	}
+	if withheld == nil {
+		return s, nil
+	}
 	return s.WithArgs(args), withheld
 }
 
