@@ -186,7 +186,7 @@ func TestMistakesOfMeaning(t *testing.T) {
 		head + "{fault: mark, label: faults-end}":                             "5: the run sets the mark",
 		head + "{fault: reload, set: &a {b: *a}}":                             "contains itself",
 		head + "{fault: kill-all}":                                            "5: kill-all needs a later start",
-		head + "{fault: pause-clients}":                                       "5: pause-clients needs a later resume-clients",
+		head + "{fault: pause-clients}":                                       "5: pause-clients needs a later resume",
 		head + "{fault: wait-ops, target: CHAOZ, count: 5}":                   "5: no test client writes to CHAOZ",
 		head + "{fault: choose, label: a, target: leader of CHAOZ}":           "5: there is no stream CHAOZ",
 	} {
