@@ -37,6 +37,7 @@ type display struct {
 	mu       sync.Mutex
 	expected map[string]time.Duration // of the scenarios that have not finished
 	total    int
+	verdict  *firstVerdict
 	first    time.Time // when the first scenario began
 	running  []*runningScenario
 	worked   time.Duration // expected durations of the finished scenarios
@@ -52,7 +53,8 @@ type runningScenario struct {
 
 // newDisplay makes the display of one run. Its caller closes it.
 func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenario) *display {
-	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list)}
+	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list),
+		verdict: newFirstVerdict(list)}
 	for _, s := range list {
 		d.expected[s.Name] = time.Duration(s.Seconds) * time.Second
 	}
@@ -95,6 +97,9 @@ func (d *display) show(p engine.Progress) {
 		return
 	}
 	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), oneLine(p.Why)))
+	if verdict := d.verdict.add(p.Scenario, reports.Status(p.Done)); verdict != "" && len(d.expected) > 0 {
+		d.draw(fmt.Sprintf("%s  first verdict: %s. %d more follow.\n", since(d.start), verdict, len(d.expected)))
+	}
 }
 
 // oneLine makes text of a user, a server or an application safe for one line of a terminal.

@@ -8,7 +8,6 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -139,8 +138,7 @@ func (s *session) check() error {
 	if err := s.applyShard(); err != nil {
 		return err
 	}
-	// Longest first: the last scenario to end decides how long the run takes.
-	slices.SortStableFunc(s.list, func(a, b engine.Scenario) int { return b.Seconds - a.Seconds })
+	sortByStart(s.list)
 	if !o.Seeded {
 		o.Seed, o.Seeded = newSeed(), true
 	}

@@ -127,11 +127,13 @@ func daily(t *testing.T) []engine.Scenario {
 	return list
 }
 
-func TestLongestFirst(t *testing.T) {
-	s := sessionOf(t, "")
-	if !slices.IsSortedFunc(s.list, func(a, b engine.Scenario) int { return b.Seconds - a.Seconds }) ||
-		len(s.list) != len(daily(t)) {
-		t.Errorf("%d scenarios, not the longest first", len(s.list))
+func TestRequiredAndThenLongestFirst(t *testing.T) {
+	list := sessionOf(t, "").list
+	n := slices.IndexFunc(list, func(s engine.Scenario) bool { return !required(s) })
+	longer := func(a, b engine.Scenario) int { return b.Seconds - a.Seconds }
+	if n < 1 || slices.ContainsFunc(list[n:], required) || !slices.IsSortedFunc(list[:n], longer) ||
+		!slices.IsSortedFunc(list[n:], longer) || len(list) != len(daily(t)) {
+		t.Errorf("%d scenarios, of which %d required ones are first, or not the longest first", len(list), n)
 	}
 }
 

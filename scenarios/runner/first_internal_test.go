@@ -1,0 +1,34 @@
+package runner
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
+)
+
+func TestRequiredFamiliesRunAndReportFirst(t *testing.T) {
+	list := []engine.Scenario{{Name: "long", Family: "acl", Seconds: 900}, {Name: "kill", Family: "node-kill", Seconds: 1},
+		{Name: "cold", Family: "cold-start", Seconds: 2}, {Name: "short", Family: "acl", Seconds: 3}}
+	sortByStart(list)
+	var out strings.Builder
+	d := newDisplay(&out, false, time.Now(), list)
+	for _, s := range list {
+		status := reports.StatusPass
+		if s.Name == "cold" {
+			status = reports.StatusFail
+		}
+		d.show(engine.Progress{Scenario: s.Name, Done: string(status)})
+	}
+	var got []string
+	for line := range strings.Lines(out.String()) {
+		got = append(got, strings.Join(strings.Fields(line)[1:], " "))
+	}
+	want := "cold FAIL|kill PASS|first verdict: 1 of 2 scenarios pass in cold-start, node-kill; cold FAIL. 2 more follow." +
+		"|long PASS|short PASS"
+	if strings.Join(got, "|") != want {
+		t.Errorf("got\n%s\nwant %s", &out, want)
+	}
+}
