@@ -26,8 +26,8 @@ func TestRequiredFamiliesRunAndReportFirst(t *testing.T) {
 	for line := range strings.Lines(out.String()) {
 		got = append(got, strings.Join(strings.Fields(line)[1:], " "))
 	}
-	want := "cold FAIL|kill PASS|first verdict: 1 of 2 scenarios pass in cold-start, node-kill; cold FAIL. 2 more follow." +
-		"|long PASS|short PASS"
+	want := "cold FAIL|kill PASS|first verdict: 1 of 2 scenarios pass in cold-start, node-kill; cold FAIL." +
+		" 2 more follow.|long PASS|short PASS"
 	if strings.Join(got, "|") != want {
 		t.Errorf("got\n%s\nwant %s", &out, want)
 	}
