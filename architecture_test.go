@@ -65,7 +65,7 @@ var onlyImporters = []struct {
 	{"github.com/anishathalye/porcupine", []string{"reports/check/linear"}, "one place searches for linearizations"},
 	{"github.com/nats-io/nats.go",
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
-			"scenarios/natstest", "sut/checkup"},
+			"scenarios/internal/generate", "scenarios/natstest", "sut/checkup"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started"},
@@ -178,6 +178,7 @@ var floors = []string{
 	"scenarios/internal/planner",
 	"scenarios/internal/promise",
 	"scenarios/internal/load",
+	"scenarios/internal/generate",
 	"scenarios/traffic",
 	"scenarios/engine",
 	"scenarios/workload/access",

@@ -32,7 +32,7 @@ func checkers() []Checker {
 	return []Checker{
 		StreamAccounting{}, Deduplication{}, Appends{}, WorkQueue{}, StreamMetadata{}, ReplicaAgreement{}, StreamCopy{},
 		Recreation{}, Schedules{}, Followed{}, Replies{},
-		Retention{}, CatchUp{}, ConsumerDelivery{}, Subjects{}, FailedPublishes{},
+		Retention{}, CatchUp{}, ConsumerDelivery{}, Subjects{}, FailedPublishes{}, JetStream{},
 		KVLinearizable{}, KVDurable{}, CASSerialized{}, StaleReads{}, KeyRemoval{},
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},

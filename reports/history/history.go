@@ -115,6 +115,8 @@ type Op struct {
 	Answer string `json:"answer,omitempty"`
 	// "timeout", "no-responders", "disconnected", "conflict", "nats:10077", or the error's text
 	Err string `json:"err,omitempty"`
+
+	Wire *Wire `json:"wire,omitempty"` // of the kinds [Sent], [Subscribe], [Unsubscribe] and [Received]
 }
 
 // Foreign begins the Value of a message that no test client sent. A hash of its payload follows.

@@ -89,7 +89,7 @@ func definitions() []Definition {
 	return []Definition{
 		publish(), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(), rescale(), recreate(),
 		core(), limits(), largeObjects(), fill(), orderedConsumer(), pullConsumer(), watch(), keyRemoval(), refusals(),
-		interest(), priorityGroups(), sources(), schedule(), request(), consume(),
+		interest(), priorityGroups(), sources(), schedule(), request(), consume(), jetStream(),
 		seedFile(), settings(), permissions(), users(), logins(), controlAPI(), health(), expiry(), placement(),
 		accessMatrix(),
 	}

@@ -1,0 +1,47 @@
+package history
+
+// Operations that are recorded as they were on the wire. Key is the subject. The record does not
+// interpret an answer: the outcome OK only says that one came.
+const (
+	// Sent is a published message or a request, with its answers. A publish without a reply subject is
+	// OK once the server has answered a PING behind it.
+	Sent Kind = "sent"
+	// Subscribe is OK once the server has answered a PING behind it. Value is the queue group.
+	Subscribe Kind = "subscribe"
+	// Unsubscribe ends the subscription whose operation has the id Prev.
+	Unsubscribe Kind = "unsubscribe"
+	// Received is a message for the subscription whose operation has the id Prev.
+	Received Kind = "received"
+)
+
+// Pad is the byte that clients put in front of a payload to make it large. They use a multiple of
+// three, so that base64 keeps it apart from the rest.
+const Pad = '.'
+
+// Wire is what one operation sent and received.
+type Wire struct {
+	Account string `json:"account,omitempty"` // of the client; "" for the usual one
+	Message        // that was sent; for [Received], the one that arrived
+	// Answers are in the order of their arrival. A pull and a batch of direct gets have several.
+	Answers []Message `json:"answers,omitempty"`
+}
+
+// Message is one NATS message.
+type Message struct {
+	At      int64               `json:"at,omitempty"`      // when an answer arrived
+	Subject string              `json:"subject,omitempty"` // of an answer; "" for the inbox
+	Reply   string              `json:"reply,omitempty"`   // of a message that arrived
+	Header  map[string][]string `json:"header,omitempty"`  // a status is in "Status" and "Description"
+	// Data is the payload without its padding. That of a stored message inside a JSON answer is left
+	// out too.
+	Data    string `json:"data,omitempty"`
+	Padding int    `json:"padding,omitempty"` // how many [Pad] bytes are left out
+}
+
+// Get returns the first value of a header, or "".
+func (m Message) Get(header string) string {
+	if values := m.Header[header]; len(values) > 0 {
+		return values[0]
+	}
+	return ""
+}

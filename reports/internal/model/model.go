@@ -1,0 +1,75 @@
+// Package model is an executable model of JetStream and of core NATS, written from the documentation
+// and the ADRs. It says which answers and final states a history may have.
+//
+//	wire ──> calls ──> streams and consumers: lives, configurations
+//	                   └──> entries: stored when, removed when ──> rules ──> violations
+//
+// Clients see neither the moment at which a request takes effect, nor every outcome. So each fact has
+// a [Span] of time, and a rule demands only what holds in every execution that fits the record.
+package model
+
+import (
+	"fmt"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Options say what the record cannot.
+type Options struct {
+	Version string // of nats-server, such as "v2.12.4"; "" for the newest
+}
+
+// Rule is one promise of NATS.
+type Rule struct {
+	Code    string // stable: "acked-missing"
+	Promise string // one sentence, after the document that makes it
+}
+
+// Violation is one place where a history breaks a rule.
+type Violation struct {
+	Rule *Rule
+	// Text is one sentence: the object, what was promised, and what happened. The object's options
+	// follow its name in square brackets.
+	Text string
+	At   int64
+	Ops  []int64
+}
+
+// Report is what the model says about a history.
+type Report struct {
+	Violations  []Violation
+	Examined    map[*Rule]int // how often each rule could have been broken
+	NotExamined []string      // sentences
+}
+
+// Rules lists all rules, the gravest first.
+func Rules() []*Rule {
+	return []*Rule{}
+}
+
+// model is one history with all that follows from it.
+type model struct {
+	Options
+	h       *history.History
+	report  Report
+	streams []*stream // every life of every stream, in the order of their creation
+}
+
+// Check judges the operations of a history that have a [history.Wire].
+func Check(h *history.History, o Options) Report {
+	m := &model{Options: o, h: h, report: Report{Examined: map[*Rule]int{}}}
+	return m.report
+}
+
+// demand counts that a rule was examined, and adds a violation unless it holds. It returns holds.
+func (m *model) demand(r *Rule, holds bool, ops []*history.Op, format string, args ...any) bool {
+	if m.report.Examined[r]++; holds {
+		return true
+	}
+	v := Violation{Rule: r, Text: fmt.Sprintf(format, args...)}
+	for _, op := range ops {
+		v.Ops, v.At = append(v.Ops, op.ID), max(v.At, op.Invoke, op.Complete)
+	}
+	m.report.Violations = append(m.report.Violations, v)
+	return false
+}

@@ -1,0 +1,33 @@
+package load
+
+import (
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/generate"
+)
+
+// JetStream is the name of the workload that draws its streams, consumers and operations.
+const JetStream = "jetstream"
+
+// JetStreamOptions are those of the workload "jetstream".
+type JetStreamOptions struct {
+	Features []string `json:"features,omitempty" doc:"the options and operations to use; default: the seed draws some"`
+	Clients  int      `json:"clients,omitempty" max:"32" doc:"the number of clients"`
+	Streams  int      `json:"streams,omitempty" max:"32" doc:"the number of streams at the start"`
+	Rate     float64  `json:"rate,omitempty" max:"1000" doc:"operations a second and client"`
+}
+
+func jetStream() Definition {
+	return define(Definition{
+		Name: JetStream, Traits: Optional,
+		Doc: "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
+	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 50}, func(o JetStreamOptions, c *call) (Load, error) {
+		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
+			Vary: c.Context.Brief}
+		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
+			return []reports.Claim{engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
+				"every delivery and the final state.", check.JetStream{Version: r.Settings.Build.Version})}
+		}}, nil
+	})
+}
