@@ -5,6 +5,7 @@ import (
 	"context"
 	"math/rand/v2"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -22,6 +23,7 @@ type actor struct {
 	*world
 	client *workload.Client
 	rand   *rand.Rand
+	focus  *focus // nil outside a collision
 }
 
 func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }
@@ -44,17 +46,41 @@ func (a *actor) request(ctx context.Context, m *nats.Msg) (answer *nats.Msg) {
 	return answer
 }
 
+// pipeline sends requests in order without waiting for answers. It returns those, or nil for each.
+func (a *actor) pipeline(ctx context.Context, requests []*nats.Msg) []*nats.Msg {
+	answers := make([]*nats.Msg, len(requests))
+	var wg sync.WaitGroup
+	for i, m := range requests {
+		sent := make(chan struct{})
+		wg.Go(func() {
+			a.exchange(ctx, m, answerWithin, func() { close(sent) }, func(answer *nats.Msg) bool {
+				answers[i] = answer
+				return false
+			})
+		})
+		<-sent
+	}
+	wg.Wait()
+	return answers
+}
+
 // gather sends a request that has several answers. It passes each to more, until that returns false.
 func (a *actor) gather(ctx context.Context, m *nats.Msg, within time.Duration, more func(*nats.Msg) bool) {
+	a.exchange(ctx, m, within, func() {}, more)
+}
+
+// exchange is gather, and calls sent once the request is on its way or has failed.
+func (a *actor) exchange(ctx context.Context, m *nats.Msg, within time.Duration, sent func(),
+	more func(*nats.Msg) bool) {
 	op := a.op(history.Sent, m)
 	a.client.Do(ctx, op, within, func(ctx context.Context) error {
 		m.Reply = a.conn().NewInbox()
 		sub, err := a.conn().SubscribeSync(m.Reply)
-		if err != nil {
-			return err
+		if err == nil {
+			defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
+			err = a.conn().PublishMsg(m)
 		}
-		defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
-		for err = a.conn().PublishMsg(m); err == nil; {
+		for sent(); err == nil; {
 			var answer *nats.Msg
 			if answer, err = sub.NextMsgWithContext(ctx); err == nil {
 				if op.Wire.Answers = append(op.Wire.Answers, a.arrived(answer)); !more(answer) {

@@ -13,6 +13,8 @@ type Feature struct {
 	Doc   string   // what clients do with it
 	Since string   // the first release of nats-server that has it; "" for all
 	Needs []string // features that come with it
+	// Weight says how many times as often as usual the feature is drawn; 0 means 1.
+	Weight int
 }
 
 // Features lists all features.

@@ -15,6 +15,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats.go/jetstream"
+
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 )
@@ -43,11 +45,18 @@ type area struct {
 	// setup creates objects, and audit reads them back after the faults. Both may be nil. An audit
 	// only records: its error means that the harness failed.
 	setup, audit func(context.Context, *actor) error
+	// shape alters the configuration of a new stream, and edit that of an update. Both may be nil.
+	shape, edit func(*actor, *jetstream.StreamConfig)
+	// created and deleted learn of streams, once the server has confirmed. Both may be nil.
+	created func(context.Context, *actor, stream)
+	deleted func(name string)
 }
 
 // areas makes those of one run. They are set up in this order, and audited in the opposite one.
 func areas() []area {
-	return []area{}
+	return []area{
+		streams(),
+	}
 }
 
 // An operation is something that an actor can do next.
@@ -105,7 +114,9 @@ func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
 }
 
 // Drain implements workload.Workload.
-func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
+func (g *Generator) Drain(ctx context.Context, e *workload.Env) (err error) {
+	e.Recorder.Mark("audit")
+	g.world.gaveUp.Store(false)
 	for _, a := range slices.Backward(g.world.areas) {
 		if a.audit != nil {
 			err = errors.Join(err, a.audit(ctx, g.world.actors[0]))
@@ -118,5 +129,3 @@ func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
 type runtimeSource struct{}
 
 func (runtimeSource) Uint64() uint64 { return rand.Uint64() }
-
-func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }

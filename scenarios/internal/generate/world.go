@@ -1,9 +1,11 @@
 package generate
 
 import (
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -17,19 +19,33 @@ type world struct {
 	features []string
 	areas    []area
 	actors   []*actor
+	initial  int // the number of streams at the start
+
+	serial atomic.Uint64 // of the last id
+	gaveUp atomic.Bool   // see insist
 
 	mu      sync.Mutex
 	streams []stream
+	names   []string // of all streams that may ever have existed
 }
 
 // stream is what the actors believe about one.
 type stream struct {
 	jetstream.StreamConfig
-	last uint64 // sequence
+	first, last uint64 // sequences
+	private     bool   // only the area that created it changes its messages and options
 }
 
+func every(stream) bool { return true }
+
+func (s stream) shared() bool { return !s.private }
+
+// plain reports whether the stream takes ordinary messages.
+func (s stream) plain() bool { return s.shared() && len(s.Subjects) > 0 && !s.AllowMsgCounter }
+
 func newWorld(e *workload.Env, g *Generator) *world {
-	w := &world{env: e, version: e.Cluster.Spec().Build.Version, features: g.Features, areas: areas()}
+	w := &world{env: e, version: e.Cluster.Spec().Build.Version, features: g.Features, areas: areas(),
+		initial: g.Streams}
 	if w.features == nil {
 		w.features = Draw(rand.New(rand.NewPCG(e.Seed, workload.Hash(Target))), w.version)
 	}
@@ -40,13 +56,89 @@ func newWorld(e *workload.Env, g *Generator) *world {
 // on reports whether the run uses a feature.
 func (w *world) on(feature string) bool { return slices.Contains(w.features, feature) }
 
+// since reports whether the servers are at least of a release.
+func (w *world) since(release string) bool { return Feature{Since: release}.In(w.version) }
+
+// newName returns S1, S2 and so on, given "S".
+func (w *world) newName(prefix string) string {
+	if name := w.env.Label(prefix); name != prefix {
+		return name
+	}
+	return prefix + "1"
+}
+
+func (w *world) allStreams() []stream {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.streams)
+}
+
+func (w *world) stream(name string) (stream, bool) {
+	for _, s := range w.allStreams() {
+		if s.Name == name {
+			return s, true
+		}
+	}
+	return stream{}, false
+}
+
+// remember adds a stream, in the place of one with the same name.
+func (w *world) remember(s stream) {
+	w.forget(s.Name)
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	if w.streams = append(w.streams, s); !slices.Contains(w.names, s.Name) {
+		w.names = append(w.names, s.Name)
+	}
+}
+
+func (w *world) forget(name string) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.streams = slices.DeleteFunc(w.streams, func(s stream) bool { return s.Name == name })
+}
+
+// learn changes the belief about a stream.
+func (w *world) learn(name string, change func(*stream)) {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for i := range w.streams {
+		if w.streams[i].Name == name {
+			change(&w.streams[i])
+		}
+	}
+}
+
+// id returns a word that is unique in the run.
+func (a *actor) id() string { return fmt.Sprintf("%s-%d", a.client.Name, a.serial.Add(1)) }
+
+// uses decides whether one object or request gets a feature. Most do, if the run has it.
+func (a *actor) uses(feature string) bool { return a.on(feature) && !a.oneIn(4) }
+
+func (a *actor) oneIn(n int) bool { return a.rand.IntN(n) == 0 }
+
+func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
+
+func among[T any](a *actor, values ...T) T { return pick(a.rand, values) }
+
+// choose picks an object to work on. All actors of a collision pick the same.
+func choose[T any](a *actor, from []T) T {
+	if a.focus != nil {
+		return from[a.focus.index%len(from)]
+	}
+	return pick(a.rand, from)
+}
+
 // anyStream picks one of the streams that fit.
 func (a *actor) anyStream(fits func(stream) bool) (stream, bool) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	all := slices.DeleteFunc(slices.Clone(a.streams), func(s stream) bool { return !fits(s) })
+	all := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !fits(s) })
 	if len(all) == 0 {
 		return stream{}, false
 	}
-	return pick(a.rand, all), true
+	for _, s := range all {
+		if a.focus != nil && s.Name == a.focus.stream {
+			return s, true
+		}
+	}
+	return choose(a, all), true
 }

@@ -1,0 +1,239 @@
+package generate
+
+import (
+	"cmp"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+type config = jetstream.StreamConfig
+
+// An option is a feature that sets fields of a stream's configuration.
+type option struct {
+	Feature
+	set func(*actor, *config)
+	// unset takes the option back in an edit. It is nil if servers refuse that.
+	unset func(*config)
+	fixed bool // at the creation
+}
+
+const (
+	v210, v211, v212 = "v2.10.0", "v2.11.0", "v2.12.0"
+	// smallBlocks is the largest max_bytes with which a file store gets blocks of 32 kB. It keeps them
+	// until it restarts.
+	smallBlocks = 127_000
+)
+
+func streamOptions() []option { return append(limitOptions(), otherOptions()...) }
+
+// limitOptions remove or refuse messages. The limits are small enough to be hit.
+func limitOptions() []option {
+	return []option{{
+		Feature: Feature{Name: "max_msgs", Doc: "streams keep few messages", Weight: 2},
+		set:     func(a *actor, c *config) { c.MaxMsgs = among[int64](a, 1, 3, 10, 25) },
+		unset:   func(c *config) { c.MaxMsgs = 0 },
+	}, {
+		Feature: Feature{Name: "max_bytes", Doc: "streams keep few bytes"},
+		set: func(a *actor, c *config) {
+			if c.MaxBytes = among[int64](a, 700, 2000, 6000); a.on("blocks") {
+				c.MaxBytes = among[int64](a, 40_000, 80_000, smallBlocks)
+			}
+		},
+		unset: func(c *config) { c.MaxBytes = 0 },
+	}, {
+		Feature: Feature{Name: "max_age", Doc: "messages expire within seconds", Weight: 2},
+		set: func(a *actor, c *config) {
+			c.MaxAge = among[time.Duration](a, 300, 1000, 3000, 10_000) * time.Millisecond
+		},
+		unset: func(c *config) { c.MaxAge = 0 },
+	}, {
+		Feature: Feature{Name: "max_msgs_per_subject", Doc: "streams keep few messages of each subject", Weight: 3},
+		set:     func(a *actor, c *config) { c.MaxMsgsPerSubject = among[int64](a, 1, 1, 2, 5) },
+		unset:   func(c *config) { c.MaxMsgsPerSubject = 0 },
+	}, {
+		Feature: Feature{Name: "max_msg_size", Doc: "streams refuse large messages"},
+		set:     func(a *actor, c *config) { c.MaxMsgSize = among[int32](a, 200, 620, 7000) },
+		unset:   func(c *config) { c.MaxMsgSize = 0 },
+	}, {
+		Feature: Feature{Name: "discard_new", Doc: "full streams refuse messages", Weight: 2},
+		set: func(a *actor, c *config) {
+			if c.Discard = jetstream.DiscardNew; c.MaxBytes <= 0 {
+				c.MaxMsgs = cmp.Or(c.MaxMsgs, among[int64](a, 5, 15, 40))
+			}
+		},
+		unset: func(c *config) { c.Discard = jetstream.DiscardOld },
+	}, {
+		Feature: Feature{Name: "discard_new_per_subject", Doc: "full subjects refuse messages",
+			Needs: []string{"max_msgs_per_subject"}},
+		set:   func(_ *actor, c *config) { c.Discard, c.DiscardNewPerSubject = jetstream.DiscardNew, true },
+		unset: func(c *config) { c.DiscardNewPerSubject = false },
+	}, {
+		Feature: Feature{Name: "interest", Doc: "streams keep messages until all consumers have them", Weight: 3},
+		set:     func(_ *actor, c *config) { c.Retention = jetstream.InterestPolicy },
+		unset:   func(c *config) { c.Retention = jetstream.LimitsPolicy },
+	}, {
+		Feature: Feature{Name: "workqueue", Doc: "streams keep messages until one consumer has them", Weight: 3},
+		set:     func(_ *actor, c *config) { c.Retention = jetstream.WorkQueuePolicy },
+		fixed:   true,
+	}, {
+		Feature: Feature{Name: "rollup", Doc: "a message replaces those of its subject or stream"},
+		set:     func(_ *actor, c *config) { c.AllowRollup = true },
+		unset:   func(c *config) { c.AllowRollup = false },
+	}, {
+		Feature: Feature{Name: "msg_ttl", Doc: "messages have their own time to live", Since: v211, Weight: 2},
+		set:     func(_ *actor, c *config) { c.AllowMsgTTL = true },
+	}, {
+		Feature: Feature{Name: "delete_markers", Doc: "a marker replaces the last message of a subject when it expires",
+			Since: v211, Needs: []string{"msg_ttl", "max_age"}},
+		set:   func(a *actor, c *config) { c.SubjectDeleteMarkerTTL = among(a, time.Second, 3*time.Second, time.Hour) },
+		unset: func(c *config) { c.SubjectDeleteMarkerTTL = 0 },
+	}, {
+		Feature: Feature{Name: "max_consumers", Doc: "streams allow few consumers"},
+		set:     func(a *actor, c *config) { c.MaxConsumers = among(a, 1, 2, 3) },
+		fixed:   true,
+	}, {
+		Feature: Feature{Name: "consumer_limits", Doc: "streams limit the options of their consumers", Since: v210},
+		set: func(a *actor, c *config) {
+			c.ConsumerLimits = jetstream.StreamConsumerLimits{MaxAckPending: among(a, 5, 1000),
+				InactiveThreshold: among(a, 0, time.Hour)}
+		},
+		unset: func(c *config) { c.ConsumerLimits = jetstream.StreamConsumerLimits{} },
+	}}
+}
+
+func otherOptions() []option {
+	return []option{{
+		Feature: Feature{Name: "memory", Doc: "streams are kept in memory", Weight: 3},
+		set:     func(_ *actor, c *config) { c.Storage = jetstream.MemoryStorage },
+		fixed:   true,
+	}, {
+		Feature: Feature{Name: "replicas", Doc: "streams have from one to five replicas, and not always three", Weight: 3},
+		set:     func(a *actor, c *config) { c.Replicas = a.anyReplicas() },
+		fixed:   true, // see "scale"
+	}, {
+		Feature: Feature{Name: "placement", Doc: "streams name their cluster"},
+		set: func(a *actor, c *config) {
+			if name := a.conn().ConnectedClusterName(); name != "" {
+				c.Placement = &jetstream.Placement{Cluster: name}
+			}
+		},
+		unset: func(c *config) { c.Placement = nil },
+	}, {
+		Feature: Feature{Name: "persist_async", Doc: "streams with one replica acknowledge before they write",
+			Since: v212},
+		set: func(a *actor, c *config) {
+			if a.oneIn(2) {
+				c.PersistMode, c.Replicas = jetstream.AsyncPersistMode, 1
+			}
+		},
+		fixed: true,
+	}, {
+		Feature: Feature{Name: "compression", Doc: "full blocks are compressed", Since: v210, Needs: []string{"blocks"}},
+		set:     func(_ *actor, c *config) { c.Compression = jetstream.S2Compression },
+		unset:   func(c *config) { c.Compression = jetstream.NoCompression },
+	}, {
+		Feature: Feature{Name: "first_seq", Doc: "streams do not begin at sequence 1", Since: v210},
+		set:     func(a *actor, c *config) { c.FirstSeq = among[uint64](a, 2, 1000, 1<<32-5) },
+		fixed:   true,
+	}, {
+		Feature: Feature{Name: "duplicate_window", Doc: "streams soon forget the ids of messages",
+			Needs: []string{"msg_id"}},
+		set:   func(a *actor, c *config) { c.Duplicates = among[time.Duration](a, 200, 1000, 5000) * time.Millisecond },
+		unset: func(c *config) { c.Duplicates = 0 },
+	}, {
+		Feature: Feature{Name: "subjects", Doc: "streams listen on several subjects, and edits change them"},
+		set: func(a *actor, c *config) {
+			if len(c.Subjects) > 0 {
+				c.Subjects = []string{c.Name + ".a.*", c.Name + ".b.*", c.Name + ".c.*"}[:2+a.rand.IntN(2)]
+			}
+		},
+	}, {
+		Feature: Feature{Name: "subject_transform", Doc: "streams store some messages under another subject",
+			Since: v210},
+		set: func(_ *actor, c *config) {
+			c.SubjectTransform = &jetstream.SubjectTransformConfig{Source: c.Name + ".b.>", Destination: c.Name + ".c.>"}
+		},
+		unset: func(c *config) { c.SubjectTransform = nil },
+	}, {
+		Feature: Feature{Name: "allow_direct", Doc: "every replica answers reads", Weight: 3},
+		set:     func(_ *actor, c *config) { c.AllowDirect = true },
+		unset:   func(c *config) { c.AllowDirect = false },
+	}, {
+		Feature: Feature{Name: "deny", Doc: "streams refuse deletes or purges", Needs: []string{"delete_msg", "purge"}},
+		set: func(a *actor, c *config) {
+			c.DenyDelete, c.DenyPurge = c.DenyDelete || a.oneIn(2), c.DenyPurge || a.oneIn(2)
+		},
+	}, {
+		Feature: Feature{Name: "metadata", Doc: "streams have a description and metadata", Since: v210},
+		set:     func(a *actor, c *config) { c.Description, c.Metadata = a.id(), map[string]string{"by": a.id()} },
+		unset:   func(c *config) { c.Description, c.Metadata = "", nil },
+	}}
+}
+
+func optionFeatures() (all []Feature) {
+	for _, o := range streamOptions() {
+		all = append(all, o.Feature)
+	}
+	return all
+}
+
+// drawStream returns the configuration of a new stream.
+func (a *actor) drawStream() jetstream.StreamConfig { return a.drawNamed(a.newName("S")) }
+
+func (a *actor) drawNamed(name string) config {
+	c := config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.replicas()}
+	for _, o := range streamOptions() {
+		if a.uses(o.Name) {
+			o.set(a, &c)
+		}
+	}
+	for _, area := range a.areas {
+		if area.shape != nil {
+			area.shape(a, &c)
+		}
+	}
+	return c
+}
+
+// replicas is their usual number.
+func (w *world) replicas() int { return min(3, w.nodes()) }
+
+func (a *actor) anyReplicas() int { return min(among(a, 1, 1, 2, 3, 3, 5, 5), a.nodes()) }
+
+func (w *world) nodes() int { return max(1, len(w.env.Nodes())) }
+
+// reconcile drops the options that servers refuse together with others.
+func reconcile(c *config) {
+	if c.Mirror != nil {
+		c.Subjects, c.Sources, c.SubjectTransform, c.FirstSeq, c.SubjectDeleteMarkerTTL = nil, nil, nil, 0, 0
+		c.AllowMsgCounter, c.AllowAtomicPublish, c.AllowBatchPublish = false, false, false
+	}
+	if c.Mirror != nil || len(c.Sources) > 0 || c.AllowMsgCounter {
+		c.AllowMsgSchedules = false
+	}
+	if c.AllowMsgCounter {
+		c.Retention, c.AllowMsgTTL, c.SubjectDeleteMarkerTTL = jetstream.LimitsPolicy, false, 0
+	}
+	if c.AllowMsgCounter || c.AllowMsgSchedules {
+		c.Discard = jetstream.DiscardOld
+	}
+	if c.Discard != jetstream.DiscardNew || c.MaxMsgsPerSubject <= 0 {
+		c.DiscardNewPerSubject = false
+	}
+	if c.SubjectDeleteMarkerTTL > 0 {
+		c.AllowMsgTTL = true
+	}
+	if c.SubjectDeleteMarkerTTL > 0 || c.AllowMsgSchedules {
+		c.AllowRollup, c.DenyPurge = true, false
+	}
+	if c.DenyPurge {
+		c.AllowRollup = false
+	}
+	if c.MaxAge > 0 {
+		c.Duplicates = min(c.Duplicates, c.MaxAge)
+	}
+	if c.Storage != jetstream.FileStorage || c.Replicas > 1 || c.AllowAtomicPublish {
+		c.PersistMode = jetstream.DefaultPersistMode
+	}
+}
