@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	jsmodel "github.com/unibus/unibus/reports/internal/model"
 )
 
 // forever is a time after the end of every record.
@@ -15,24 +16,24 @@ const forever = math.MaxInt64
 
 // streamConfig is the part of a stream's configuration that makes promises, as the API has it.
 type streamConfig struct {
-	Subjects      []string   `json:"subjects"`
-	Retention     string     `json:"retention"`
-	MaxMsgs       int64      `json:"max_msgs"`
-	MaxBytes      int64      `json:"max_bytes"`
-	MaxPerSubject int64      `json:"max_msgs_per_subject"`
-	MaxMsgSize    int        `json:"max_msg_size"`
-	MaxAge        int64      `json:"max_age"`
-	Discard       string     `json:"discard"`
-	NewPerSubject bool       `json:"discard_new_per_subject"`
-	Duplicates    int64      `json:"duplicate_window"`
-	Replicas      int        `json:"num_replicas"`
-	AllowTTL      bool       `json:"allow_msg_ttl"`
-	MarkerTTL     int64      `json:"subject_delete_marker_ttl"`
-	Schedules     bool       `json:"allow_msg_schedules"`
-	NoAck         bool       `json:"no_ack"`
-	Transform     *transform `json:"subject_transform"`
-	Mirror        *source    `json:"mirror"`
-	Sources       []*source  `json:"sources"`
+	Subjects      []string           `json:"subjects"`
+	Retention     string             `json:"retention"`
+	MaxMsgs       int64              `json:"max_msgs"`
+	MaxBytes      int64              `json:"max_bytes"`
+	MaxPerSubject int64              `json:"max_msgs_per_subject"`
+	MaxMsgSize    int                `json:"max_msg_size"`
+	MaxAge        int64              `json:"max_age"`
+	Discard       string             `json:"discard"`
+	NewPerSubject bool               `json:"discard_new_per_subject"`
+	Duplicates    int64              `json:"duplicate_window"`
+	Replicas      int                `json:"num_replicas"`
+	AllowTTL      bool               `json:"allow_msg_ttl"`
+	MarkerTTL     int64              `json:"subject_delete_marker_ttl"`
+	Schedules     bool               `json:"allow_msg_schedules"`
+	NoAck         bool               `json:"no_ack"`
+	Transform     *jsmodel.Transform `json:"subject_transform"`
+	Mirror        *source            `json:"mirror"`
+	Sources       []*source          `json:"sources"`
 }
 
 // Values of configurations.
@@ -52,7 +53,7 @@ func (c *streamConfig) stores(published string) string {
 	if c.Transform == nil || published == "" {
 		return published
 	}
-	if stored, ok := c.Transform.apply(published); ok {
+	if stored, ok := c.Transform.Apply(published); ok {
 		return stored
 	}
 	return published
@@ -82,11 +83,11 @@ func (c *streamConfig) origins() []*source {
 
 // source is a mirror's or a source's configuration.
 type source struct {
-	Name       string      `json:"name"`
-	StartSeq   uint64      `json:"opt_start_seq"`
-	StartTime  time.Time   `json:"opt_start_time"`
-	Filter     string      `json:"filter_subject"`
-	Transforms []transform `json:"subject_transforms"`
+	Name       string              `json:"name"`
+	StartSeq   uint64              `json:"opt_start_seq"`
+	StartTime  time.Time           `json:"opt_start_time"`
+	Filter     string              `json:"filter_subject"`
+	Transforms []jsmodel.Transform `json:"subject_transforms"`
 	External   struct {
 		API string `json:"api"`
 	} `json:"external"`
@@ -111,7 +112,7 @@ func (s *source) copies(from string) (to string, ok choice) {
 		return from, yes
 	}
 	for _, t := range s.Transforms {
-		if to, ok := t.apply(from); ok {
+		if to, ok := t.Apply(from); ok {
 			return to, yes
 		}
 	}

@@ -10,6 +10,7 @@ package model
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -44,7 +45,7 @@ type Report struct {
 
 // Rules lists all rules, the gravest first.
 func Rules() []*Rule {
-	return []*Rule{}
+	return slices.Concat[[]*Rule]()
 }
 
 // model is one history with all that follows from it.
@@ -52,13 +53,38 @@ type model struct {
 	Options
 	h       *history.History
 	report  Report
-	streams []*stream // every life of every stream, in the order of their creation
+	calls   []*call   // in the order of their invocation
+	streams []*stream // every life of every stream; those of one name are in order
+	trouble []Span    // in order, without overlaps
+	clocks  Span      // from the first wrong clock on; never for none
+	audit   int64     // when it began; forever for none
 }
 
 // Check judges the operations of a history that have a [history.Wire].
 func Check(h *history.History, o Options) Report {
 	m := &model{Options: o, h: h, report: Report{Examined: map[*Rule]int{}}}
+	m.decode()
+	m.findTrouble()
+	for _, c := range m.calls {
+		m.findEffect(c)
+	}
+	m.findStreams()
+
+	// What clients saw of the messages.
+
+	m.each((*stream).findEntries)
+
+	// What may remove messages. The limits come last: they depend on all other removals.
+
+	// The rules.
 	return m.report
+}
+
+// each takes one step for all streams.
+func (m *model) each(step func(*stream)) {
+	for _, s := range m.streams {
+		step(s)
+	}
 }
 
 // demand counts that a rule was examined, and adds a violation unless it holds. It returns holds.

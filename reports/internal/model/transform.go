@@ -1,4 +1,4 @@
-package check
+package model
 
 import (
 	"cmp"
@@ -10,13 +10,15 @@ import (
 	"github.com/unibus/unibus/reports/history"
 )
 
-// transform is a subject transform of a stream, a mirror or a source.
-type transform struct {
+// Transform is a subject transform of a stream, a mirror or a source.
+type Transform struct {
 	Src  string `json:"src"`
 	Dest string `json:"dest"`
 }
 
-func (t transform) apply(from string) (to string, ok bool) {
+// Apply returns what becomes of a subject, and whether the transform selects it. The result is "" for
+// a mapping function that the model does not know.
+func (t Transform) Apply(from string) (to string, ok bool) {
 	src := cmp.Or(t.Src, ">")
 	switch {
 	case !history.Matches(src, from):

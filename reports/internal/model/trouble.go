@@ -1,0 +1,117 @@
+package model
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Audit is the name of the mark at which the clients begin to read everything back.
+const Audit = "audit"
+
+const (
+	// spreads is how long a change takes to reach all replicas, without a fault.
+	spreads = int64(time.Second)
+	// aftermath is how long a fault may disturb clients once the cluster has converged.
+	aftermath = int64(5 * time.Second)
+	// election is how long a group may be in disorder after a request has changed its leader or peers.
+	election = int64(15 * time.Second)
+	// clockSlack is how much the clocks of clients and nodes may differ without a fault.
+	clockSlack = int64(100 * time.Millisecond)
+)
+
+// findTrouble finds the times in which deposed leaders and lagging replicas may answer.
+func (m *model) findTrouble() {
+	m.audit, m.clocks = forever, never
+	if at, ok := m.h.Mark(Audit); ok {
+		m.audit = at
+	}
+	var all []Span
+	for _, f := range history.Faults(m.h) {
+		all = append(all, Span{f.Decided, m.recovered(f.Until())})
+		if strings.Contains(f.Name, "clock") {
+			m.clocks = since(min(m.clocks.From, f.Decided))
+		}
+	}
+	for i := range m.h.Events { // a node sends its clients away before it has stopped
+		e := &m.h.Events[i]
+		if e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit && len(m.calls) > 0 &&
+			e.At > m.calls[0].Invoke {
+			all = append(all, Span{e.At - aftermath, m.recovered(e.At)})
+		}
+	}
+	for _, c := range m.calls {
+		switch {
+		case strings.Contains(c.api, "STEPDOWN"), strings.HasSuffix(c.api, ".REMOVE"), strings.HasSuffix(c.api, ".MOVE"):
+			all = append(all, Span{c.Invoke, c.Invoke + election})
+		case c.Outcome == history.Unknown && c.api == apiUpdate:
+			all = append(all, Span{c.Invoke, c.Invoke + election})
+		}
+	}
+	m.addTrouble(append(all, m.rescalings()...))
+}
+
+// addTrouble merges spans. Those that began before the audit end with it.
+func (m *model) addTrouble(all []Span) {
+	slices.SortFunc(all, func(a, b Span) int { return cmp.Compare(a.From, b.From) })
+	for _, s := range all {
+		if s.From < m.audit {
+			s.To = min(s.To, m.audit-1)
+		}
+		if n := len(m.trouble); n > 0 && m.trouble[n-1].overlaps(s) {
+			m.trouble[n-1].To = max(m.trouble[n-1].To, s.To)
+		} else {
+			m.trouble = append(m.trouble, s)
+		}
+	}
+}
+
+// rescalings are the times after edits that may have changed the peers of a stream.
+func (m *model) rescalings() (all []Span) {
+	peers := map[string]string{}
+	for _, c := range m.calls {
+		if c.config == nil || c.Outcome == history.Failed {
+			continue
+		}
+		key, now := c.account+" "+c.stream, c.config.peers()
+		if was, known := peers[key]; !known {
+			peers[key] = now
+		} else if was != now {
+			peers[key] = "" // several
+			all = append(all, Span{c.Invoke, c.Invoke + election})
+		}
+	}
+	return all
+}
+
+// recovered returns when a fault that ended at t has certainly stopped disturbing clients.
+func (m *model) recovered(t int64) int64 {
+	for i := range m.h.Events {
+		if e := &m.h.Events[i]; e.At >= t {
+			if c, ok := e.Convergence(); ok && c.OK {
+				return e.At + aftermath
+			}
+		}
+	}
+	return forever
+}
+
+// troubled reports whether a fault, an election or their aftermath overlaps a span.
+func (m *model) troubled(s Span) bool { return slices.ContainsFunc(m.trouble, s.overlaps) }
+
+// settled returns when all nodes know what one of them knew at t.
+func (m *model) settled(t int64) int64 {
+	end := later(t, spreads)
+	for _, s := range m.trouble {
+		if s.overlaps(Span{t, end}) {
+			end = max(end, s.To)
+		}
+	}
+	if t < m.audit {
+		return min(end, m.audit-1)
+	}
+	return end
+}
