@@ -21,9 +21,24 @@ const answerWithin = 2 * time.Second
 // receives.
 type actor struct {
 	*world
+	env    *workload.Env // in its own scope
 	client *workload.Client
 	rand   *rand.Rand
 	focus  *focus // nil outside a collision
+}
+
+// connect returns one more actor, at the i-th node of a scope. It does only what its caller asks for.
+func (a *actor) connect(ctx context.Context, scope workload.Scope, i int) (*actor, error) {
+	e := a.env.In(scope)
+	c, err := e.Connect(ctx, e.Label("guest"), i)
+	if err != nil {
+		return nil, err
+	}
+	guest := &actor{world: a.world, env: e, client: c, rand: c.RandFor(c.Name)}
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	a.guests = append(a.guests, guest)
+	return guest, nil
 }
 
 func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }

@@ -24,7 +24,7 @@ func (a *actor) collide(ctx context.Context, operations []operation) {
 	op := pick(a.rand, operations)
 	var wg sync.WaitGroup
 	for range 2 + a.rand.IntN(2) {
-		rival := &actor{world: a.world, client: pick(a.rand, a.actors).client, focus: common,
+		rival := &actor{world: a.world, env: a.env, client: pick(a.rand, a.actors).client, focus: common,
 			rand: rand.New(rand.NewPCG(a.rand.Uint64(), 0))}
 		if !a.oneIn(4) { // otherwise the operation meets itself
 			op = pick(a.rand, operations)

@@ -1,8 +1,11 @@
 package generate
 
 import (
+	"fmt"
+	"math"
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"golang.org/x/mod/semver"
 )
@@ -30,11 +33,31 @@ func (f Feature) In(version string) bool {
 	return f.Since == "" || semver.Major(version) != "v2" || semver.Compare(version, f.Since) >= 0
 }
 
-// Draw chooses some of the features that a release has.
+// Check refuses a name that is no feature of a release; "" is the newest.
+func Check(names []string, version string) error {
+	all := Features()
+	for _, name := range withNeeded(names) {
+		i := slices.IndexFunc(all, func(f Feature) bool { return f.Name == name })
+		if i < 0 {
+			var known []string
+			for _, f := range all {
+				known = append(known, f.Name)
+			}
+			return fmt.Errorf("no feature is called %q; choose from %s", name, strings.Join(known, ", "))
+		}
+		if !all[i].In(version) {
+			return fmt.Errorf("the feature %s needs nats-server %s or later, and this is %s", name, all[i].Since, version)
+		}
+	}
+	return nil
+}
+
+// Draw chooses some of the features that a release has. Sparse draws let each feature run often and
+// undisturbed. Dense ones have most of the pairs.
 func Draw(rng *rand.Rand, version string) (names []string) {
-	const oneIn = 6
+	density := pick(rng, []float64{1. / 24, 1. / 12, 1. / 12, 1. / 5})
 	for _, f := range Features() {
-		if f.In(version) && rng.IntN(oneIn) == 0 {
+		if f.In(version) && rng.Float64() > math.Pow(1-density, float64(max(f.Weight, 1))) {
 			names = append(names, f.Name)
 		}
 	}

@@ -13,16 +13,21 @@ import (
 	"errors"
 	"math/rand/v2"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 )
 
 // Target is that of all recorded operations.
 const Target = "jetstream"
+
+// inFlight is how long the audit waits for operations that timed out, and may still take effect.
+const inFlight = time.Second
 
 // Generator is the workload.
 type Generator struct {
@@ -59,25 +64,21 @@ func areas() []area {
 	}
 }
 
-// An operation is something that an actor can do next.
-type operation struct {
-	name    string
-	feature string // that must be on; "" for none
-	weight  int    // 10 is usual
-	do      func(context.Context, *actor)
-}
-
 // Name implements workload.Workload.
 func (*Generator) Name() string { return Target }
 
 // Setup implements workload.Workload.
 func (g *Generator) Setup(ctx context.Context, e *workload.Env) error {
+	if err := Check(g.Features, e.Cluster.Spec().Build.Version); err != nil {
+		return err
+	}
 	if err := g.Connect(ctx, e, "actor", g.Clients); err != nil {
 		return err
 	}
 	g.world = newWorld(e, g)
+	e.Recorder.Event(history.Event{Kind: "note", Name: "features", Detail: strings.Join(g.world.features, " ")})
 	for _, c := range g.Members {
-		g.world.actors = append(g.world.actors, &actor{world: g.world, client: c, rand: c.RandFor(c.Name)})
+		g.world.actors = append(g.world.actors, &actor{world: g.world, env: e, client: c, rand: c.RandFor(c.Name)})
 	}
 	for _, a := range g.world.areas {
 		if a.setup == nil {
@@ -92,22 +93,15 @@ func (g *Generator) Setup(ctx context.Context, e *workload.Env) error {
 
 // Run implements workload.Workload.
 func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
-	var deck []operation
-	for _, a := range g.world.areas {
-		for _, op := range a.operations {
-			if op.feature == "" || g.world.on(op.feature) {
-				deck = append(deck, slices.Repeat([]operation{op}, op.weight)...)
-			}
-		}
-	}
+	deck := newDeck(g.world, g.Vary)
 	pause := float64(e.Pause(time.Duration(float64(time.Second) / g.Rate)))
 	return g.Each(ctx, e, func(_ *workload.Client, i int) int {
 		a := g.world.actors[i]
 		if g.Vary {
 			a.rand = rand.New(runtimeSource{})
 		}
-		for len(deck) > 0 && await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*pause)) {
-			pick(a.rand, deck).do(ctx, a)
+		for await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*pause)) {
+			deck.next(a.rand).do(ctx, a)
 		}
 		return 0
 	})
@@ -115,6 +109,7 @@ func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
 
 // Drain implements workload.Workload.
 func (g *Generator) Drain(ctx context.Context, e *workload.Env) (err error) {
+	await.Sleep(ctx, inFlight)
 	e.Recorder.Mark("audit")
 	g.world.gaveUp.Store(false)
 	for _, a := range slices.Backward(g.world.areas) {
@@ -123,6 +118,15 @@ func (g *Generator) Drain(ctx context.Context, e *workload.Env) (err error) {
 		}
 	}
 	return cmp.Or(err, ctx.Err())
+}
+
+// Close implements workload.Workload.
+func (g *Generator) Close() {
+	if g.Group.Close(); g.world != nil {
+		for _, guest := range g.world.guests {
+			guest.client.Close()
+		}
+	}
 }
 
 // runtimeSource is the runtime's source of random numbers.

@@ -2,6 +2,7 @@ package generate
 
 import (
 	"cmp"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
@@ -19,7 +20,7 @@ type option struct {
 }
 
 const (
-	v210, v211, v212 = "v2.10.0", "v2.11.0", "v2.12.0"
+	v210, v211, v212, v215 = "v2.10.0", "v2.11.0", "v2.12.0", "v2.15.0"
 	// smallBlocks is the largest max_bytes with which a file store gets blocks of 32 kB. It keeps them
 	// until it restarts.
 	smallBlocks = 127_000
@@ -114,7 +115,7 @@ func otherOptions() []option {
 	}, {
 		Feature: Feature{Name: "placement", Doc: "streams name their cluster"},
 		set: func(a *actor, c *config) {
-			if name := a.conn().ConnectedClusterName(); name != "" {
+			if name := a.conn().ConnectedClusterName(); name != "" && a.env.Scope().At == "" {
 				c.Placement = &jetstream.Placement{Cluster: name}
 			}
 		},
@@ -183,10 +184,13 @@ func (a *actor) drawStream() jetstream.StreamConfig { return a.drawNamed(a.newNa
 
 func (a *actor) drawNamed(name string) config {
 	c := config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.replicas()}
-	for _, o := range streamOptions() {
-		if a.uses(o.Name) {
-			o.set(a, &c)
-		}
+	options := slices.DeleteFunc(streamOptions(), func(o option) bool { return !a.uses(o.Name) })
+	for most := 2 + a.rand.IntN(4); len(options) > most; { // one tight limit hides all others
+		i := a.rand.IntN(len(options))
+		options = slices.Delete(options, i, i+1)
+	}
+	for _, o := range options {
+		o.set(a, &c)
 	}
 	for _, area := range a.areas {
 		if area.shape != nil {
@@ -195,13 +199,6 @@ func (a *actor) drawNamed(name string) config {
 	}
 	return c
 }
-
-// replicas is their usual number.
-func (w *world) replicas() int { return min(3, w.nodes()) }
-
-func (a *actor) anyReplicas() int { return min(among(a, 1, 1, 2, 3, 3, 5, 5), a.nodes()) }
-
-func (w *world) nodes() int { return max(1, len(w.env.Nodes())) }
 
 // reconcile drops the options that servers refuse together with others.
 func reconcile(c *config) {

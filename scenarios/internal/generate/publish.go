@@ -2,6 +2,7 @@ package generate
 
 import (
 	"context"
+	"strconv"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -32,4 +33,101 @@ func (a *actor) acknowledged(answer *nats.Msg) (jetstream.PubAck, error) {
 	ack, err := decode[jetstream.PubAck](answer)
 	a.learn(ack.Stream, func(s *stream) { s.last = max(s.last, ack.Sequence) })
 	return ack, err
+}
+
+func publishFeatures() []Feature {
+	return []Feature{
+		{Name: "msg_id", Doc: "messages have ids; clients repeat them, above all after a timeout", Weight: 3},
+		{Name: "expected", Doc: "publishes expect a stream, a last sequence or a last id", Weight: 2},
+		{Name: "expected_subject", Doc: "publishes expect the last sequence of a subject", Weight: 2},
+		{Name: "bursts", Doc: "clients publish many messages without waiting for acknowledgements", Weight: 3},
+		{Name: "no_ack", Doc: "clients publish without a reply subject, also to a stream that never acknowledges"},
+		{Name: "many_subjects", Doc: "streams have hundreds of subjects, and not six"},
+	}
+}
+
+func publishOperations() []operation {
+	return []operation{
+		{name: "publish", weight: 50, do: onStream(stream.plain, (*actor).publishOne)},
+		{name: "burst", feature: "bursts", weight: 4, do: onStream(stream.plain, (*actor).burst)},
+		{name: "compare and set", feature: "expected_subject", weight: 15,
+			do: onStream(stream.plain, (*actor).compareAndSet)},
+		{name: "publish without reply", feature: "no_ack", weight: 10, do: onStream(
+			func(s stream) bool { return s.plain() || s.NoAck },
+			func(a *actor, ctx context.Context, s stream) { a.send(ctx, a.withHeaders(s)) })},
+	}
+}
+
+// withHeaders is a new message that uses some features of the run and the stream.
+func (a *actor) withHeaders(s stream) *nats.Msg {
+	m := a.message(s)
+	if a.uses("msg_id") {
+		m.Header.Set(jetstream.MsgIDHeader, a.recentID(among[uint64](a, 0, 0, 0, 0, 1, 3, 20)))
+	}
+	if s.AllowRollup && a.on("rollup") && a.oneIn(8) {
+		m.Header.Set(jetstream.MsgRollup, among(a, "sub", "sub", "sub", "all"))
+	}
+	if s.AllowMsgTTL && a.oneIn(2) {
+		m.Header.Set(jetstream.MsgTTLHeader, among(a, "1s", "1s", "2", "5s", "1h", "never"))
+	}
+	if a.on("expected") {
+		switch a.rand.IntN(10) {
+		case 0, 1:
+			m.Header.Set(jetstream.ExpectedLastSeqHeader, strconv.FormatUint(s.last, 10))
+		case 2:
+			m.Header.Set(jetstream.ExpectedStreamHeader, among(a, s.Name, s.Name, "OTHER"))
+		case 3:
+			m.Header.Set(jetstream.ExpectedLastMsgIDHeader, a.recentID(1))
+		}
+	}
+	return m
+}
+
+// recentID is the id that the newest message got, or one so many messages before it.
+func (w *world) recentID(back uint64) string {
+	newest := w.serial.Load()
+	return "m" + strconv.FormatUint(newest-min(back, newest), 10)
+}
+
+func (a *actor) publishOne(ctx context.Context, s stream) { a.publishAgain(ctx, a.withHeaders(s)) }
+
+// publishAgain repeats a message with an id while its fate is unknown. Each attempt has its own
+// payload, so that the record shows which one was stored.
+func (a *actor) publishAgain(ctx context.Context, m *nats.Msg) {
+	const attempts = 3
+	for range attempts {
+		_, err := a.publish(ctx, m)
+		if !transient(err) || m.Header.Get(jetstream.MsgIDHeader) == "" || ctx.Err() != nil {
+			return
+		}
+		m = &nats.Msg{Subject: m.Subject, Header: m.Header, Data: a.payload()}
+	}
+}
+
+func (a *actor) burst(ctx context.Context, s stream) {
+	messages := make([]*nats.Msg, among(a, 2, 3, 5, 10, 20))
+	for i := range messages {
+		messages[i] = a.withHeaders(s)
+		s.last++
+	}
+	a.publishAll(ctx, messages)
+}
+
+func (a *actor) publishAll(ctx context.Context, messages []*nats.Msg) {
+	for _, answer := range a.pipeline(ctx, messages) {
+		_, _ = a.acknowledged(answer) // it is in the record
+	}
+}
+
+// compareAndSet reads the last message of a subject, and publishes on condition that it still is.
+func (a *actor) compareAndSet(ctx context.Context, s stream) {
+	m := a.withHeaders(s)
+	subject := m.Subject
+	if a.since(v211) && a.oneIn(4) {
+		subject = a.filter(s)
+		m.Header.Set(jetstream.ExpectedLastSubjSeqSubjHeader, subject)
+	}
+	last, _ := a.get(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
+	m.Header.Set(jetstream.ExpectedLastSubjSeqHeader, strconv.FormatUint(last, 10))
+	a.publishAgain(ctx, m)
 }

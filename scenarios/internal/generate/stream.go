@@ -3,27 +3,64 @@ package generate
 import (
 	"cmp"
 	"context"
+	"errors"
+	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 )
 
 // streams is the area of streams: their options, publishes, reads and administration.
 func streams() area {
 	return area{
-		features: optionFeatures(),
-		operations: []operation{
-			{name: "publish", weight: 40, do: onStream(stream.plain, func(a *actor, ctx context.Context, s stream) {
-				_, _ = a.publish(ctx, a.message(s))
-			})},
-		},
-		setup: func(ctx context.Context, a *actor) error {
-			for range a.initial {
-				a.establish(ctx, stream{StreamConfig: a.drawStream()})
-			}
-			return ctx.Err()
-		},
+		features: slices.Concat(optionFeatures(), publishFeatures(), readFeatures(), adminFeatures(), peerFeatures(),
+			backupFeatures(), invalidFeatures(), []Feature{
+				{Name: "prefill", Doc: "streams begin with many messages, and with gaps", Weight: 2},
+				{Name: "blocks", Doc: "large messages fill many small blocks", Weight: 4, Needs: []string{"prefill"}},
+				{Name: "many_streams", Doc: "there are eight more streams"},
+				{Name: "collisions", Doc: "several clients work on one object at the same instant", Weight: 8},
+			}),
+		operations: slices.Concat(publishOperations(), readOperations(), adminOperations(), peerOperations(),
+			backupOperations(), invalidOperations()),
+		setup: setUpStreams, audit: auditStreams,
+	}
+}
+
+func setUpStreams(ctx context.Context, a *actor) error {
+	const many = 8
+	n := a.initial
+	if a.on("many_streams") {
+		n += many
+	}
+	for i := range n {
+		c := a.drawStream()
+		_ = a.insist(ctx, func() error { return a.createDrawn(ctx, c) }) // a limit may refuse it
+		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initial && a.uses("prefill") {
+			a.prefill(ctx, s)
+		}
+	}
+	if a.on("no_ack") {
+		name := a.newName("S")
+		a.establish(ctx, stream{private: true,
+			StreamConfig: config{Name: name, Subjects: []string{name + ".>"}, Replicas: a.replicas(), NoAck: true}})
+	}
+	return a.connectOperator(ctx)
+}
+
+// prefill publishes in rounds, and deletes a run of messages after most of them.
+func (a *actor) prefill(ctx context.Context, s stream) {
+	const round = 15
+	for range among(a, 2, 4, 6) {
+		messages := make([]*nats.Msg, round)
+		for i := range messages {
+			messages[i] = a.message(s)
+		}
+		a.publishAll(ctx, messages)
+		if now, ok := a.stream(s.Name); ok && !a.oneIn(3) {
+			a.deleteRun(ctx, s.Name, a.sequence(now), among[uint64](a, 1, 3, 12))
+		}
 	}
 }
 
@@ -39,15 +76,34 @@ func onStream(fits func(stream) bool, do func(*actor, context.Context, stream)) 
 // create remembers the stream unless the server has clearly refused it.
 func (a *actor) create(ctx context.Context, s stream) error {
 	reconcile(&s.StreamConfig)
+	s.first, s.last = max(s.FirstSeq, 1), max(s.FirstSeq, 1)-1
 	err := a.api(ctx, "STREAM.CREATE."+s.Name, encode(s.StreamConfig))
-	if err == nil || transient(err) {
-		s.first, s.last = max(s.FirstSeq, 1), max(s.FirstSeq, 1)-1
+	a.concludeCreation(ctx, s, err)
+	return err
+}
+
+func (a *actor) concludeCreation(ctx context.Context, s stream, err error) {
+	if err == nil || errors.Is(err, errNoAnswer) {
 		a.remember(s)
 	}
 	for _, area := range a.areas {
 		if err == nil && area.created != nil {
 			area.created(ctx, a, s)
 		}
+	}
+}
+
+// createDrawn is create, with small blocks if the run wants them. Only max_bytes at the creation can
+// bring those about, so an update may lift that limit again.
+func (a *actor) createDrawn(ctx context.Context, c config) error {
+	if !a.on("blocks") || c.Storage != jetstream.FileStorage || c.MaxBytes > 0 {
+		return a.create(ctx, stream{StreamConfig: c})
+	}
+	small := c
+	small.MaxBytes = smallBlocks
+	err := a.create(ctx, stream{StreamConfig: small})
+	if err == nil && !a.oneIn(4) {
+		_ = a.update(ctx, c)
 	}
 	return err
 }

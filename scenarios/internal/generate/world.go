@@ -19,10 +19,13 @@ type world struct {
 	features []string
 	areas    []area
 	actors   []*actor
-	initial  int // the number of streams at the start
+	guests   []*actor // see connect
+	operator *actor   // in the system account; nil for none
+	initial  int      // the number of streams at the start
 
-	serial atomic.Uint64 // of the last id
-	gaveUp atomic.Bool   // see insist
+	serial      atomic.Uint64 // of the last id
+	gaveUp      atomic.Bool   // see insist
+	peerRemoved sync.Map      // by the name of a stream
 
 	mu      sync.Mutex
 	streams []stream
@@ -42,6 +45,8 @@ func (s stream) shared() bool { return !s.private }
 
 // plain reports whether the stream takes ordinary messages.
 func (s stream) plain() bool { return s.shared() && len(s.Subjects) > 0 && !s.AllowMsgCounter }
+
+func (s stream) open() bool { return s.plain() && !s.Sealed }
 
 func newWorld(e *workload.Env, g *Generator) *world {
 	w := &world{env: e, version: e.Cluster.Spec().Build.Version, features: g.Features, areas: areas(),
@@ -71,6 +76,16 @@ func (w *world) allStreams() []stream {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return slices.Clone(w.streams)
+}
+
+func (w *world) count(fits func(stream) bool) int {
+	return len(slices.DeleteFunc(w.allStreams(), func(s stream) bool { return !fits(s) }))
+}
+
+func (w *world) everyName() []string {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return slices.Clone(w.names)
 }
 
 func (w *world) stream(name string) (stream, bool) {

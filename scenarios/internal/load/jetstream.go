@@ -23,6 +23,9 @@ func jetStream() Definition {
 		Name: JetStream, Traits: Optional,
 		Doc: "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
 	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 50}, func(o JetStreamOptions, c *call) (Load, error) {
+		if err := generate.Check(o.Features, ""); err != nil {
+			return Load{}, err
+		}
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
 			Vary: c.Context.Brief}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {

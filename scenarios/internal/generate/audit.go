@@ -1,0 +1,76 @@
+package generate
+
+import (
+	"context"
+	"maps"
+	"slices"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+const (
+	// scanned is how many messages of a stream the audit reads at most. Its info lists the others.
+	scanned = 150
+	// queried is how many subjects of a stream the audit looks up.
+	queried = 6
+)
+
+// auditStreams reads back every stream that may exist.
+func auditStreams(ctx context.Context, a *actor) error {
+	for _, list := range []string{"STREAM.NAMES", "INFO"} {
+		_ = a.insist(ctx, func() error { return a.api(ctx, list, nil) })
+	}
+	for _, name := range a.everyName() {
+		a.auditStream(ctx, name)
+	}
+	return nil
+}
+
+func (a *actor) auditStream(ctx context.Context, name string) {
+	var info jetstream.StreamInfo
+	describe := func() (err error) {
+		info, err = a.info(ctx, name, details{Deleted: true, Subjects: ">"})
+		return err
+	}
+	if a.insist(ctx, describe) != nil {
+		return
+	}
+	a.scan(ctx, name, info.State)
+	subjects := slices.Sorted(maps.Keys(info.State.Subjects))
+	for _, i := range a.rand.Perm(len(subjects))[:min(len(subjects), queried)] {
+		_, _ = a.getPatiently(ctx, name, query{LastFor: subjects[i]})
+	}
+	s, known := a.stream(name)
+	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck {
+		_ = a.insist(ctx, func() error {
+			_, err := a.publish(ctx, &nats.Msg{Subject: a.subject(s), Data: []byte(a.id())})
+			return err
+		})
+		_ = a.insist(ctx, describe)
+	}
+}
+
+// scan reads from one message to the next until the stream ends. It skips the middle of a long one.
+func (a *actor) scan(ctx context.Context, name string, state jetstream.StreamState) {
+	const head = scanned / 3
+	next := uint64(1)
+	for n := 0; n <= 2*scanned; n++ { // schedules and sources may add messages for ever
+		if n == head && state.Msgs > scanned {
+			next = max(next, state.LastSeq-(scanned-head))
+		}
+		found, err := a.getPatiently(ctx, name, query{Seq: next, NextFor: ">"})
+		if err != nil {
+			return
+		}
+		next = found + 1
+	}
+}
+
+func (a *actor) getPatiently(ctx context.Context, name string, q query) (seq uint64, err error) {
+	err = a.insist(ctx, func() (err error) {
+		seq, err = a.get(ctx, name, q)
+		return err
+	})
+	return seq, err
+}

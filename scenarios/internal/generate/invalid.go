@@ -1,0 +1,104 @@
+package generate
+
+import (
+	"context"
+	"encoding/json"
+	"reflect"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+func invalidFeatures() []Feature {
+	return []Feature{{Name: "invalid", Doc: "clients send odd values, broken JSON and forbidden updates", Weight: 2}}
+}
+
+func invalidOperations() []operation {
+	return []operation{
+		{name: "odd request", feature: "invalid", weight: 6, do: onStream(stream.shared, (*actor).oddRequest)},
+		{name: "odd header", feature: "invalid", weight: 4, do: onStream(stream.plain, (*actor).oddHeader)},
+		{name: "odd stream", feature: "invalid", weight: 2, do: func(ctx context.Context, a *actor) { a.oddStream(ctx) }},
+		{name: "forbidden update", feature: "invalid", weight: 2, do: onStream(stream.plain, (*actor).forbiddenUpdate)},
+	}
+}
+
+// odd returns a request in JSON in which one field has an extreme value, mostly of the right type.
+func odd[Request any](a *actor, r Request) []byte {
+	fields := map[string]json.RawMessage{}
+	_ = json.Unmarshal(encode(r), &fields) // an object
+	t := reflect.TypeFor[Request]()
+	field := t.Field(a.rand.IntN(t.NumField()))
+	value := among(a, "-1", "-2", "0", "1", "2147483647", "9223372036854775807", "18446744073709551615")
+	switch field.Type.Kind() {
+	case reflect.String:
+		value = among(a, `""`, `" "`, `"."`, `"a..b"`, `">.a"`, `"*"`, `"a b"`, `"a/b"`)
+	case reflect.Slice:
+		value = among(a, `[]`, `[null]`, `[""]`, `[{}]`, `["a..b"]`, `["odd","odd"]`)
+	case reflect.Pointer, reflect.Struct, reflect.Map:
+		value = among(a, `null`, `{}`, `{"":""}`, `"0001-01-01T00:00:00Z"`, `"9999-12-31T23:59:59Z"`)
+	case reflect.Bool:
+		value = "true"
+	default:
+	}
+	name, _, _ := strings.Cut(field.Tag.Get("json"), ",")
+	fields[name] = json.RawMessage(value)
+	return encode(fields)
+}
+
+func (a *actor) oddRequest(ctx context.Context, s stream) {
+	type page struct {
+		Offset   int    `json:"offset,omitempty"`
+		Subject  string `json:"subject,omitempty"`
+		Subjects string `json:"subjects_filter,omitempty"`
+	}
+	subject, body := "STREAM.MSG.GET."+s.Name, odd(a, a.drawQuery(s))
+	switch a.rand.IntN(6) {
+	case 0:
+		subject, body = "STREAM.INFO."+s.Name, odd(a, page{Subjects: ">"})
+	case 1:
+		subject, body = among(a, "STREAM.NAMES", "STREAM.LIST", "CONSUMER.NAMES."+s.Name), odd(a, page{})
+	case 2:
+		subject, body = "STREAM.PURGE."+s.Name, odd(a, jetstream.StreamPurgeRequest{Subject: a.subject(s)})
+	case 3:
+		subject = "STREAM." + among(a, "UPDATE", "PURGE", "MSG.DELETE", "SNAPSHOT", "PEER.REMOVE") + "." + s.Name
+		body = []byte(among(a, "{", "[]", `"x"`, "\x00"))
+	case 4:
+		subject, body = "STREAM."+among(a, "INFO", "PURGE", "DELETE", "LEADER.STEPDOWN")+".NONE", nil
+	}
+	_ = a.api(ctx, subject, body)
+}
+
+func (a *actor) oddHeader(ctx context.Context, s stream) {
+	m := a.withHeaders(s)
+	m.Header.Set(among(a, jetstream.MsgRollup, jetstream.MsgTTLHeader, jetstream.ExpectedLastSeqHeader,
+		jetstream.ExpectedLastSubjSeqHeader, jetstream.ExpectedLastSubjSeqSubjHeader, jetstream.ExpectedStreamHeader),
+		among(a, "", "x", "-1", "1ms", "99999999999999999999"))
+	_, _ = a.publish(ctx, m)
+}
+
+// oddStream deletes the stream again, if the server accepts it.
+func (a *actor) oddStream(ctx context.Context) {
+	c := a.drawNamed(a.newName("ODD"))
+	reconcile(&c)
+	if err := a.api(ctx, "STREAM.CREATE."+c.Name, odd(a, c)); err == nil || transient(err) {
+		_ = a.api(ctx, "STREAM.DELETE."+c.Name, nil)
+	}
+}
+
+func (a *actor) forbiddenUpdate(ctx context.Context, s stream) {
+	c := s.StreamConfig
+	switch a.rand.IntN(5) {
+	case 0:
+		c.Name = "OTHER"
+	case 1:
+		c.Replicas = among(a, -1, 6)
+	case 2:
+		c.MaxAge = among[time.Duration](a, -1, 1)
+	case 3:
+		c.Subjects = []string{c.Name + ".>", c.Name + "..a"}
+	case 4:
+		c.Mirror = &jetstream.StreamSource{Name: "NONE"}
+	}
+	_ = a.api(ctx, "STREAM.UPDATE."+s.Name, encode(c))
+}

@@ -1,0 +1,130 @@
+package generate
+
+import (
+	"context"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+func peerFeatures() []Feature {
+	return []Feature{
+		{Name: "stepdown", Doc: "leaders of streams step down", Weight: 4},
+		{Name: "meta_stepdown", Doc: "the meta leader steps down, if the run has a user in the system account", Weight: 2},
+		{Name: "scale", Doc: "streams get more or fewer replicas", Weight: 4},
+		{Name: "move", Doc: "streams move to other nodes or clusters, and some moves are cancelled", Weight: 3},
+		{Name: "peer_remove", Doc: "a stream loses a replica, if another node can take it", Weight: 2},
+	}
+}
+
+func peerOperations() []operation {
+	replicated := func(s stream) bool { return s.Replicas > 1 }
+	return []operation{
+		{name: "step down", feature: "stepdown", weight: 2, do: onStream(replicated, (*actor).stepDown)},
+		{name: "meta step down", feature: "meta_stepdown", weight: 1, do: func(ctx context.Context, a *actor) {
+			if a.operator != nil {
+				_ = a.operator.api(ctx, "META.LEADER.STEPDOWN", nil)
+			}
+		}},
+		{name: "scale", feature: "scale", weight: 2, do: onStream(every, func(a *actor, ctx context.Context, s stream) {
+			s.Replicas = a.anyReplicas()
+			_ = a.update(ctx, s.StreamConfig)
+		})},
+		{name: "move", feature: "move", weight: 1, do: onStream(every, (*actor).move)},
+		{name: "remove peer", feature: "peer_remove", weight: 1, do: onStream(replicated, (*actor).removePeer)},
+	}
+}
+
+// connectOperator connects to the system account, if the run has a user there and a use for it.
+func (a *actor) connectOperator(ctx context.Context) (err error) {
+	_, possible := a.env.Users[workload.SystemAccount]
+	if possible && a.nodes() > 1 && (a.on("meta_stepdown") || a.on("move")) {
+		scope := a.env.Scope()
+		scope.Account = workload.SystemAccount
+		a.operator, err = a.connect(ctx, scope, 1)
+	}
+	return err
+}
+
+// home is the cluster that stores the streams, unless they are placed elsewhere.
+func (w *world) home() cluster.Site {
+	t, domain := w.env.Cluster.Spec().Layout(), w.env.Scope().Domain
+	for _, site := range t.Clusters {
+		if domain != "" && site.Domain == domain {
+			return site
+		}
+	}
+	for _, n := range w.env.Nodes() {
+		if site, ok := t.SiteOf(n.ID()); ok && site.HasJetStream() {
+			return site
+		}
+	}
+	return t.Hubs()[0]
+}
+
+// nodes counts the members of the home cluster.
+func (w *world) nodes() int { return max(1, len(w.env.In(workload.Scope{At: w.home().Name}).Nodes())) }
+
+// replicas is their usual number.
+func (w *world) replicas() int { return min(3, w.nodes()) }
+
+func (a *actor) anyReplicas() int { return min(among(a, 1, 1, 2, 3, 3, 5, 5), a.nodes()) }
+
+// anyPeer picks a node that has a replica of the stream now, and tells how many have one.
+func (a *actor) anyPeer(ctx context.Context, s stream) (peer string, peers int) {
+	info, err := a.info(ctx, s.Name, details{})
+	if err != nil || info.Cluster == nil || info.Cluster.Leader == "" {
+		return "", 0
+	}
+	names := []string{info.Cluster.Leader}
+	for _, r := range info.Cluster.Replicas {
+		names = append(names, r.Name)
+	}
+	return pick(a.rand, names), len(names)
+}
+
+func (a *actor) stepDown(ctx context.Context, s stream) {
+	var body []byte
+	if a.since(v211) && a.oneIn(3) {
+		peer, _ := a.anyPeer(ctx, s)
+		body = encode(map[string]map[string]string{"placement": {"preferred": peer}})
+	}
+	_ = a.api(ctx, "STREAM.LEADER.STEPDOWN."+s.Name, body)
+}
+
+// move places a stream in a cluster, takes it off one node, or cancels that.
+func (a *actor) move(ctx context.Context, s stream) {
+	layout := a.env.Cluster.Spec()
+	hubs := layout.Layout().Hubs()
+	// A program with a control API keeps moves to itself.
+	operates := a.operator != nil && !layout.Build.Kind.Server().HasControlAPI()
+	switch name := a.env.Account() + "." + s.Name; {
+	case len(hubs) > 1 && a.home().LeafOf == "" && a.oneIn(2):
+		s.Placement = &jetstream.Placement{Cluster: pick(a.rand, hubs).Name}
+		_ = a.update(ctx, s.StreamConfig)
+	case operates && a.oneIn(4):
+		_ = a.operator.api(ctx, "ACCOUNT.STREAM.CANCEL_MOVE."+name, nil)
+	case a.since(v215) && a.oneIn(3):
+		if peer, peers := a.anyPeer(ctx, s); peers > 0 {
+			_ = a.api(ctx, "STREAM.PEER.EVACUATE."+s.Name, encode(map[string]string{"peer": peer}))
+		}
+	case operates:
+		if peer, peers := a.anyPeer(ctx, s); peers > 0 {
+			_ = a.operator.api(ctx, "ACCOUNT.STREAM.MOVE."+name, encode(map[string]string{"server": peer}))
+		}
+	}
+}
+
+// removePeer takes at most one replica from a stream. The replica is gone at once, so two removals
+// could destroy a majority.
+func (a *actor) removePeer(ctx context.Context, s stream) {
+	peer, peers := a.anyPeer(ctx, s)
+	if peers < 3 || peers >= a.nodes() {
+		return
+	}
+	if _, again := a.peerRemoved.LoadOrStore(s.Name, true); !again {
+		_ = a.api(ctx, "STREAM.PEER.REMOVE."+s.Name, encode(map[string]string{"peer": peer}))
+	}
+}
