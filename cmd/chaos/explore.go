@@ -40,13 +40,15 @@ func exploreCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "explore", Short: "Search for unknown faults: random faults on simulated clusters, each run exact",
 		Args: cobra.NoArgs,
-		Long: `explore runs random faults on simulated clusters, each with two of the workloads. It continues
-from moments at which a run reached a new function of the server, log line or combination of faults.
+		Long: `explore runs random faults on simulated clusters, each with its own topology, settings, workloads
+and features. It continues from clusters and moments at which a run reached something new.
 For each cause of a failed claim it writes a finding: a small file that repeats the run exactly.
 OUT/exploration.json has the totals, and the functions that no run has reached.
 
 ` + titled("Workloads:", plain) + titled("  with membershipd:", all) + titled("  only when named:", optional) +
-			titled("Faults and actions:", verbs) + titled("  only when named:", named) + `
+			titled("Faults and actions:", verbs) + titled("  only when named:", named) +
+			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
+			titled("Features:", explore.Features()) + `
 It needs neither Docker nor privileges. Exit codes: 0 no finding, 1 findings, 2 bad input, 3
 no run has ended, or every run was inconclusive.`,
 		Example: `  chaos explore --for 10m
@@ -55,6 +57,7 @@ no run has ended, or every run was inconclusive.`,
   chaos explore -f chaos.yaml                   your configuration, streams and test clients
   chaos explore --faults kill,pause,partition   leave out what you know to fail
   chaos explore --faults kill,edit-stream,purge operator actions, too
+  chaos explore --features purge,max_msgs       only these features of JetStream
   chaos explore --nodes 5                       a larger cluster
   chaos explore --workloads key-value --faults-for 20s    one feature, with longer outages
   chaos explore --for 1h --shard 2/4            one of four jobs; 'chaos merge' joins them
@@ -70,11 +73,17 @@ no run has ended, or every run was inconclusive.`,
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
 		"`experiment` whose cluster, streams and test clients are used; it may not have an app")
-	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes, 1 to 9 (default 3); membershipd needs 3 or more")
+	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes, 1 to 9, in place of --topologies; membershipd needs 3")
 	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil, "`names` of workloads, comma separated; see above")
-	for _, inFile := range []string{"sut", "sync", "nodes", "workloads"} {
+	fl.StringSliceVar(&f.opts.Features, "features", nil,
+		"`names` of the features that the workload jetstream uses (default: each cluster draws some)")
+	fl.StringSliceVar(&f.opts.Topologies, "topologies", nil, "`names` of those that clusters draw; see above")
+	fl.StringSliceVar(&f.opts.Settings, "settings", nil,
+		"`names` of settings of nats-server, or "+explore.NoSettings+" (default: each cluster draws some)")
+	for _, inFile := range []string{"sut", "sync", "nodes", "workloads", "features", "topologies", "settings"} {
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
 	}
+	cmd.MarkFlagsMutuallyExclusive("nodes", "topologies")
 	fl.DurationVar(&f.opts.FaultsFor, "faults-for", 0,
 		"virtual `time` of the faults in each run (default 5s, and up to 15s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,

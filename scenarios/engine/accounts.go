@@ -2,6 +2,7 @@ package engine
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/unibus/unibus/faults"
@@ -12,7 +13,8 @@ import (
 // accounts lists those besides the usual one in which the scenario, its steps or their clients
 // work.
 func (s Scenario) accounts(steps []Step) []string {
-	all := slices.Clone(s.Accounts)
+	added, _ := s.ServerSettings["accounts"].(cluster.Settings)
+	all := slices.AppendSeq(slices.Clone(s.Accounts), maps.Keys(added))
 	for _, step := range steps {
 		all = append(all, step.accounts...)
 		d, ok := faults.Lookup(step.Spec.Verb)

@@ -34,7 +34,7 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 	replicas, sync := cmp.Or(s.Replicas, defaultReplicas), cmp.Or(s.Sync, set.Sync, "always")
 	return Preparation{s.Control, s.Upgrade, s.TLS, replicas, sync},
 		ok && len(s.FirstAdmins) == 0 && !s.Hosts && s.Size == 0 && s.Spare == 0 && !s.SecondSite && s.Config == nil &&
-			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0
+			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0 && s.ServerSettings == nil
 }
 
 // Prepared is a cluster that has converged, before the scenario is known that uses it.

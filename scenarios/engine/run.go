@@ -242,7 +242,8 @@ func (r *Run) evidence() reports.Evidence {
 		Plan: plan, Scenario: s.Name, Family: s.Family, Doc: s.Doc, Variant: s.Variant(),
 		Seed: set.Seed, Command: command, Started: r.started.UTC(), Harness: set.Harness, Env: set.Env,
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
-			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config}),
+			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config,
+				Settings: s.ServerSettings}),
 			OwnConfig: s.Config != nil && len(s.Config.Settings) > 0 ||
 				slices.ContainsFunc(s.Topology.Nodes(), func(n cluster.NodeSpec) bool { return n.Config != nil })},
 	}
@@ -321,8 +322,8 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	spec := cluster.Spec{
 		RunID: set.RunID, Name: s.Name, Build: first, Replicas: s.Replicas, Sync: cmp.Or(s.Sync, set.Sync),
 		AdminKey: id.Public(), PlainText: set.PlainText && !s.TLS || s.Config != nil && !s.Config.TLS(), SeedFile: seed,
-		FullHealth: set.FullHealth,
-		Size:       s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: r.builds(),
+		FullHealth: set.FullHealth, Settings: s.ServerSettings,
+		Size: s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: r.builds(),
 		Partition: slices.Contains(s.Needs, cluster.CapPartition),
 	}
 	if s.SecondSite {

@@ -74,6 +74,9 @@ type Scenario struct {
 	// Accounts are those besides the usual one in which clients or steps work; see [workload.Scope].
 	// The engine adds the accounts of [workload.In] and of operator actions.
 	Accounts []string
+	// ServerSettings are merged into the configuration of plain nats-server. Clients can work in the
+	// accounts that they add.
+	ServerSettings cluster.Settings
 
 	// OutsideFaults says that faults are injected which the engine does not know of. The caller adds them
 	// to the history, and makes the claim [NoUnplannedExit] itself.

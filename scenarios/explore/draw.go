@@ -18,7 +18,7 @@ import (
 
 var (
 	// harmless are the operator actions that the checkers of all workloads cope with.
-	harmless = []string{"step-down", "lame-duck"}
+	harmless = []string{"step-down", "lame-duck", "reload", "peer-remove", "add-node", "move-stream"}
 	// survivable are the faults of disks, clocks and resources that the servers promise to survive.
 	survivable = []string{"power-failure", "torn-write", "crash", "damage", "wipe", "wrong-disk", "disk-full",
 		"write-error", "fsync-error", "slow-fsync", "clock-forward", "clock-back", "oom-kill"}
@@ -60,8 +60,10 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 	p := s.plan(start)
 	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
 		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !hasSystem(p), Objects: p.Targets(s.job.Build.Kind)}
-	for _, name := range start.Workloads {
-		d, _ := load.Lookup(name)
+	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !start.survives(verb) })
+	sp.Retires = s.Experiment == "" && !start.generated()
+	for _, d := range start.definitions() {
+		sp.Retires = sp.Retires && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
 		if d.Has(load.Ages) && sp.Server.Server().Promises(cluster.GuardsClock) {
 			sp.MaxAge = load.MaxAge - maxRun
 		}
@@ -89,18 +91,39 @@ func draw(sp planner.Space, m moment, seed uint64) []engine.StepSpec {
 		sp.Verbs, sp.QuorumLoss = known, false
 		return sp.Alone(rng, until)
 	}
-	all := slices.Clone(m.run.Steps)
-	for _, next := range sp.Timeline(rng, all, time.Duration(m.at), until) {
-		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return disturbs(o, next) || disturbs(next, o) }) {
-			all = append(all, next)
+	const tries = 8 // a timeline may be empty, and a run without a fault shows little
+	for range tries {
+		if steps := fitting(m.run.Steps, sp.Timeline(rng, m.run.Steps, time.Duration(m.at), until)); len(steps) > 0 {
+			return steps
 		}
 	}
-	return all[len(m.run.Steps):]
+	return nil
+}
+
+// fitting returns those of the next steps that get in the way of no other.
+func fitting(before, next []engine.StepSpec) []engine.StepSpec {
+	all := slices.Clone(before)
+	for _, step := range next {
+		if !slices.ContainsFunc(all, func(o engine.StepSpec) bool { return disturbs(o, step) || disturbs(step, o) }) {
+			all = append(all, step)
+		}
+	}
+	return all[len(before):]
+}
+
+// retires reports whether a step takes a node out of its cluster.
+func retires(step engine.StepSpec) bool {
+	return step.Verb == "peer-remove" && len(step.Args) == 0 && len(step.Target.Nodes) > 0
 }
 
 // disturbs reports whether b gets in the way of a step of the harness. Its probes take the same fault on
 // another node for their own, and it does not know when the injector keeps a daemon down.
 func disturbs(a, b engine.StepSpec) bool {
+	if retires(a) { // the end of a fault would start the node again
+		d, _ := faults.Lookup(b.Verb)
+		return retires(b) || d.Has(faults.LosesData) || b.Verb == "wrong-disk" ||
+			d.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
+	}
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false
 	}

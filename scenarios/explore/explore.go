@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -23,15 +22,11 @@ import (
 )
 
 const (
-	longOneIn    = 8                // one cluster in so many gets longFaults
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
-	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
-	// each of them more often.
-	workloadsAtOnce = 2
-	runsOfCluster   = 12 // that begin where its load begins
-	runsOfMoment    = 3  // that continue from a moment at which something was new
-	maxMoments      = 3  // of one cluster
+	runsOfCluster = 4 // that begin where its load begins
+	runsOfMoment  = 2 // that continue from a moment at which something was new
+	maxMoments    = 1 // of one cluster
 )
 
 // Options of Explore. A limit of 0 is no limit.
@@ -44,6 +39,9 @@ type Options struct {
 	Workloads     []string      // nil means the usual [Workloads]
 	FaultsFor     time.Duration // in each run; 0 means that each cluster draws it
 	Stages        []string      // nil means all [Stages]
+	Topologies    []string      // nil means all [Topologies] that the server supports
+	Settings      []string      // of [Settings] for every cluster, or [NoSettings]; nil lets each draw some
+	Features      []string      // of [Features] for every cluster; nil lets each draw some
 
 	For      time.Duration // real time
 	Runs     int
@@ -62,7 +60,9 @@ func (o Options) Check() error {
 		return fmt.Errorf("faults go on for 1s to %v, not for %v", maxFaultsFor, o.FaultsFor)
 	}
 	verbs := o.withVerbs().Verbs
-	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs), allKnown("stage", o.Stages, Stages())}
+	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs), allKnown("stage", o.Stages, Stages()),
+		allKnown("topology", o.Topologies, Topologies()), allKnown("feature", o.Features, Features()),
+		allKnown("setting", o.Settings, append(Settings(), NoSettings))}
 	for _, verb := range verbs {
 		if d, ok := faults.Lookup(verb); ok {
 			errs = append(errs, simulable(d))
@@ -74,6 +74,9 @@ func (o Options) Check() error {
 	}
 	return cmp.Or(cmp.Or(errs...), allKnown("workload", currentNames(o.Workloads), names))
 }
+
+// Features names the options and operations of the workload jetstream.
+func Features() []string { return Setup{}.features(Options{}) }
 
 // currentNames replaces the former names of workloads.
 func currentNames(workloads []string) (names []string) {
@@ -104,9 +107,9 @@ type explorer struct {
 	reached reached
 
 	mu      sync.Mutex
-	next    uint64   // seed
-	deck    []string // workloads that have not had their turn
-	begun   int      // runs
+	next    uint64 // seed
+	swarm   swarm
+	begun   int // runs
 	stale   int
 	summary Summary
 }
@@ -120,10 +123,10 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	}
 	opts.Shard, opts.Shards = max(1, opts.Shard), max(1, opts.Shards)
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + uint64(opts.Shard-1),
-		reached: reached{texts: map[string]bool{}},
+		swarm: swarm{Setup: s, opts: opts}, reached: reached{texts: map[string]bool{}},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
-			Notes: slices.Concat(s.notes, notes), NotTried: tried(opts.Verbs, opts.Workloads)}}
+			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
 	workers, running := errgroup.WithContext(ctx)
 	for range max(1, opts.Workers) {
 		workers.Go(func() (err error) {
@@ -144,26 +147,26 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 	usual, optional := s.workloads()
 	opts.Workloads = currentNames(opts.Workloads)
-	if err := cmp.Or(opts.Check(), s.Check(),
+	if err := cmp.Or(opts.Check(), s.Check(), s.checkVariety(opts),
 		allKnown("workload", opts.Workloads, slices.Concat(usual, optional))); err != nil {
 		return opts, nil, err
 	}
 	if len(opts.Stages) == 0 {
 		// A first start is the same with all workloads, so it is drawn less often.
-		opts.Stages = append(slices.Repeat([]string{Running, Restarted}, 4), FirstStart)
+		opts.Stages = append(slices.Repeat([]string{Running, Restarted, Lagging}, 3), Running, FirstStart)
 	}
 	if len(opts.Workloads) == 0 {
-		opts.Workloads = usual
+		if opts.Workloads = usual; len(opts.Features) > 0 {
+			opts.Workloads = []string{load.JetStream}
+		}
 	}
 	notes, opts = opts.Notes(), opts.withVerbs()
 	verbs, named := opts.Verbs, len(opts.Verbs) > 0
 	if !named {
 		verbs, _ = Verbs()
 	}
-	sp := s.space(Start{Workloads: opts.Workloads}, opts)
 	opts.Verbs = slices.DeleteFunc(verbs, func(verb string) bool {
-		sp.Verbs = []string{verb}
-		why := sp.Check()
+		why := s.whyNever(verb, opts)
 		if why != nil && named {
 			notes = append(notes, why.Error())
 		}
@@ -173,6 +176,44 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 		err = errors.New(strings.Join(notes, "; "))
 	}
 	return opts, notes, err
+}
+
+// checkVariety returns why no cluster can have a topology, a setting or a feature of the options.
+func (s Setup) checkVariety(opts Options) error {
+	if len(opts.Workloads) == 0 && s.Experiment == "" {
+		opts.Workloads = []string{load.JetStream}
+	}
+	asked := varietyOf(simulated.Variant{Settings: without(opts.Settings, NoSettings), Features: opts.Features})[1:]
+	for _, name := range opts.Topologies {
+		asked = append(asked, "topology "+name)
+	}
+	if missing := without(asked, s.variety(opts)...); len(missing) > 0 {
+		return fmt.Errorf("%s cannot have the %s with these options", s.Build, strings.Join(missing, ", "))
+	}
+	return nil
+}
+
+// whyNever returns why no cluster can draw a fault, or nil.
+func (s Setup) whyNever(verb string, opts Options) (why error) {
+	start := Start{Workloads: without(opts.Workloads, load.JetStream)}
+	if len(start.Workloads) == 0 {
+		start.Workloads = opts.Workloads
+	}
+	if start.Settings = opts.Settings; !start.survives(verb) {
+		return fmt.Errorf("%s cannot be drawn: with these workloads and settings it may lose data by design", verb)
+	}
+	opts.Verbs = []string{verb}
+	all := s.topologies(opts)
+	if len(all) == 0 {
+		all = []topology{{}}
+	}
+	for _, t := range all {
+		start.Topology = t.name
+		if why = s.space(start, opts).Check(); why == nil {
+			break
+		}
+	}
+	return why
 }
 
 // wanted reports whether more runs are wanted, and counts n of them as begun.
@@ -196,42 +237,24 @@ func (e *explorer) seed() uint64 {
 	return seed
 }
 
-// drawStart deals the workloads like cards, so that each has its turn soon.
-func (e *explorer) drawStart() Start {
-	s := Start{Seed: e.seed(), FaultsFor: Offset(shortFaults)}
-	rng := rand.New(rand.NewPCG(s.Seed, 1))
-	s.Stage = e.opts.Stages[rng.IntN(len(e.opts.Stages))]
+func (e *explorer) drawRecipe() recipe {
+	seed := e.seed()
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if len(e.deck) == 0 {
-		for _, i := range rng.Perm(len(e.opts.Workloads)) {
-			e.deck = append(e.deck, e.opts.Workloads[i])
-		}
-	}
-	n := min(workloadsAtOnce, len(e.deck))
-	s.Workloads, e.deck = slices.Clone(e.deck[:n]), e.deck[n:]
-	if rng.IntN(longOneIn) == 0 {
-		s.FaultsFor = Offset(longFaults)
-	}
-	for _, name := range s.Workloads {
-		d, _ := load.Lookup(name)
-		s.FaultsFor = max(s.FaultsFor, Offset(d.Outage))
-	}
-	s.FaultsFor = cmp.Or(Offset(e.opts.FaultsFor), s.FaultsFor)
-	return s
+	return e.swarm.draw(seed)
 }
 
 // exploreCluster forms a cluster, and does a number of runs on copies of it.
 func (e *explorer) exploreCluster(ctx context.Context) error {
-	start := e.drawStart()
-	space := e.space(start, e.opts)
-	p, err := newPlayer(ctx, e.Setup, start, Output{})
+	r := e.drawRecipe()
+	space := e.swarm.spaceOf(r)
+	p, err := newPlayer(ctx, e.Setup, r.Start, Output{})
 	if err != nil {
 		return err
 	}
 	todo, moments := slices.Repeat([]moment{p.root}, runsOfCluster), 0
 	if !p.loaded {
-		todo, space.Verbs = todo[:1], nil // the claims say why
+		todo, space = todo[:1], planner.Space{} // the claims say why
 	}
 	for i := 0; len(todo) > 0 && e.wanted(1); i++ {
 		// What the first run reaches is new because of its workloads, not because of its faults.
@@ -279,6 +302,7 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 		e.stale = 0
 	}
 	s, functions := &e.summary, e.runner.Functions(e.job.Build)
+	s.NotTried = without(s.NotTried, varietyOf(r.Run.Variant)...)
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.reached.unreached(functions)
 	for _, f := range s.Count(r) {

@@ -33,10 +33,10 @@ func injector3(fs ...Fault) *injector { return newInjector(three, steps3(fs...))
 func drawn(size int, seed uint64, opts Options) Run {
 	s := Setup{Target: Target{Nodes: size}}
 	s.job.Build.Kind = cluster.Membershipd
-	run := Run{Start: Start{7, []string{"key-value"}, Restarted, Offset(longFaults)},
+	run := Run{Start: Start{Seed: 7, Workloads: []string{"key-value"}, Stage: Restarted, FaultsFor: Offset(longFaults)},
 		Reseeds: []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}}}
 	run.Steps = draw(s.space(run.Start, opts.withVerbs()), moment{run: run}, seed)
-	return run.withFaults(s.topology())
+	return run.withFaults(s.layout(run.Start))
 }
 
 // Whatever is drawn comes back from a file as it was, and its plan can run.

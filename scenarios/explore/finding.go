@@ -136,7 +136,7 @@ func (s stored) decode() (f Finding, err error) {
 	p, unread := f.plan()
 	if s.Plan != nil {
 		for _, step := range oneByOne(s.Plan.Steps) {
-			if step.At == nil && !planner.IsFault(step) {
+			if step.At == nil && (!planner.IsFault(step) || isPrepared(step)) {
 				continue
 			}
 			if len(step.Args) > 0 {
@@ -203,7 +203,7 @@ func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error)
 	if out.Dir != "" {
 		obs.ended = func(harness *simulation.Machine) error { return s.writeBundle(harness, f, out.Dir, began) }
 	}
-	run, err := f.withSteps(s.topology())
+	run, err := f.withSteps(s.layout(f.Start))
 	if err != nil {
 		return Result{}, err
 	}

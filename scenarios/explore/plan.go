@@ -4,7 +4,6 @@ package explore
 
 import (
 	"bytes"
-	"cmp"
 	"slices"
 	"time"
 
@@ -35,8 +34,9 @@ func (f Finding) Plan() (plan.Plan, error) {
 	return f.planOn(base), nil
 }
 
-// plan returns the cluster of a target, with the streams and clients of its experiment.
-func (t Target) plan() (plan.Plan, error) {
+// plan returns the cluster of a finding, with the streams and clients of its experiment.
+func (f Finding) plan() (plan.Plan, error) {
+	t := f.Target
 	if t.Experiment != "" {
 		x, err := experiment.Read(t.Experiment)
 		if err != nil {
@@ -45,7 +45,7 @@ func (t Target) plan() (plan.Plan, error) {
 		return withoutSteps(x.Plan()), nil
 	}
 	p := plan.Plan{Server: t.Build, Mutant: t.Mutant, Sync: t.Sync,
-		Topology: cluster.Single(cmp.Or(t.Nodes, cluster.DefaultSize), 0)}
+		Topology: layoutOf(f.Variant, t.Nodes), Settings: settingsOf(f.Variant)}
 	p.Kind, _, _ = program.Parse(t.Build) // a finding can be read where its source folder is missing
 	return p, nil
 }
@@ -54,16 +54,32 @@ func (t Target) plan() (plan.Plan, error) {
 // restarts all nodes by chance, the plan always does.
 func (f Finding) planOn(p plan.Plan) plan.Plan {
 	p.Format, p.Name, p.Seed, p.FaultsFirst = plan.Format, f.Name(), &f.Seed, f.Stage == FirstStart
-	p.Workloads = slices.Concat(p.Workloads, lightSpecs(f.Workloads, p.ServerKind()))
+	p.Workloads = slices.Concat(p.Workloads, lightSpecs(f.Workloads, f.Variant, p.ServerKind()))
 	p.Checks.LongestWriteGap = faults.Duration(time.Duration(f.FaultsFor) + writesReturn)
-	if p.Steps = nil; f.Stage == Restarted {
-		work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(trafficFor)}
-		p.Steps = []engine.StepSpec{work, {Verb: verb.StopAll}, {Verb: verb.Start}, {Verb: verb.WaitHealthy}, work}
+	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(trafficFor)}
+	down := func(label string, d faults.Duration) engine.StepSpec {
+		last := lastNode(cluster.Spec{Topology: p.Topology}.Layout())
+		return engine.StepSpec{Verb: "kill", Label: label, Target: faults.Target{Nodes: []cluster.NodeID{last}}, For: d}
 	}
-	p.Steps = slices.Concat(p.Steps, joined(f.Steps),
-		[]engine.StepSpec{{Verb: verb.Converge, Label: "after the faults"}, {Verb: verb.KillAll}, {Verb: verb.Start}})
+	switch p.Steps = nil; f.Stage {
+	case Restarted:
+		p.Steps = []engine.StepSpec{work, {Verb: verb.StopAll}, {Verb: verb.Start}, {Verb: verb.WaitHealthy}, work}
+	case Lagging:
+		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(trafficFor+compactedAfter))}
+	}
+	if p.Steps = append(p.Steps, joined(f.Steps)...); f.OneDown {
+		p.Steps = append(p.Steps, down(oneDown, p.Checks.LongestWriteGap+work.For))
+	}
+	p.Steps = append(p.Steps, engine.StepSpec{Verb: verb.Converge, Label: "after the faults"},
+		engine.StepSpec{Verb: verb.KillAll}, engine.StepSpec{Verb: verb.Start})
 	return p
 }
+
+// oneDown is the label of the step for [simulated.Variant.OneDown].
+const oneDown = "one-down"
+
+// isPrepared reports whether a fault of a plan follows from the start, and was not drawn.
+func isPrepared(step engine.StepSpec) bool { return step.Label == Lagging || step.Label == oneDown }
 
 // ShownBy returns the claims of a run of [Finding.Plan] that fail as the finding does: its own claim, one
 // with its code, or one about recovery if the explored cluster did not recover either.

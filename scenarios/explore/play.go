@@ -48,9 +48,9 @@ type player struct {
 // newPlayer forms the cluster and begins the load. All runs continue from there, and write to out.
 func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, error) {
 	p := &player{Setup: s}
-	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.topology()
+	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.layout(start)
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
-		Stage: start.Stage, Nodes: s.Nodes}
+		Stage: start.Stage, Nodes: s.Nodes, Variant: start.Variant}
 	w, harness, err := s.runner.World(p.job)
 	if err != nil {
 		return nil, err

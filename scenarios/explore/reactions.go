@@ -25,7 +25,7 @@ var reactedTo = []string{"partition", "kill", "pause", "clock-forward", "clock-b
 // reactions says what the health endpoints must answer during the first fault, until it ends or the next
 // one begins. Only then is the state of the cluster known.
 func (r Run) reactions(t cluster.Topology) (all []reaction) {
-	if len(r.Steps) == 0 || r.Stage == FirstStart {
+	if len(r.Steps) == 0 || r.Stage == FirstStart || r.Stage == Lagging {
 		return nil
 	}
 	f := r.Steps[0]

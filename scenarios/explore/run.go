@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -40,6 +41,7 @@ type Start struct {
 	Workloads []string `json:"workloads,omitempty"`
 	Stage     string   `json:"stage,omitempty"` // "" means Running
 	FaultsFor Offset   `json:"faults_for"`      // then the cluster must recover
+	simulated.Variant
 }
 
 // A Reseed is a moment at which a run continues with other random events.
@@ -110,7 +112,8 @@ func (r Run) check(t cluster.Topology) error {
 			return fmt.Errorf("step %d (%s): %w", i+1, step.Verb, err)
 		}
 	}
-	return Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor),
+	return Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor), Features: r.Features,
+		Settings: r.Settings, Topologies: []string{cmp.Or(r.Topology, usualTopology)},
 		Stages: []string{cmp.Or(r.Stage, Running)}}.Check()
 }
 

@@ -14,6 +14,7 @@ package explore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"math/rand/v2"
 	"slices"
 	"syscall"
@@ -22,7 +23,6 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/load"
@@ -44,6 +44,8 @@ const (
 	restartOneIn = 3
 	// trafficFor is how long clients work outside the faults, at the stages that need that.
 	trafficFor = 4 * time.Second
+	// compactedAfter is when every Raft group of nats-server has taken a snapshot, however short its log.
+	compactedAfter = 2*time.Minute + time.Second
 	// maxIdle is the period of slow timers in the servers. A cluster is idle for a random part of it,
 	// or the faults would always meet these timers at the same point.
 	maxIdle = 10 * time.Second
@@ -59,10 +61,13 @@ const (
 	// Restarted is after some traffic and a clean stop, which compacts the Raft logs. A complete log
 	// repairs much that goes wrong in a stream's files.
 	Restarted = "restarted"
+	// Lagging is when a node returns that was down while the others went on and compacted their Raft
+	// logs. It must catch up from snapshots.
+	Lagging = "lagging"
 )
 
 // Stages lists the stages.
-func Stages() []string { return []string{FirstStart, Running, Restarted} }
+func Stages() []string { return []string{FirstStart, Running, Restarted, Lagging} }
 
 // Scenario puts some workloads on a cluster, and waits while faults are injected.
 func Scenario(x simulated.Exploration) engine.Scenario {
@@ -72,10 +77,13 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
 		Doc:   "random faults under light traffic, injected by 'chaos explore'",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
-		Accounts: []string{workload.SystemAccount},
+		Accounts: []string{workload.SystemAccount}, ServerSettings: settingsOf(x.Variant),
 	}
-	top := s.Layout()
-	all, _ := makeParts(x.Workloads, engine.DefaultKind, top) // the steps report it
+	top := layoutOf(x.Variant, x.Nodes)
+	if x.Topology != "" {
+		s.Topology, s.Size = top, len(top.Members())
+	}
+	all, _ := makeParts(x, engine.DefaultKind, top) // the steps report it
 	for _, p := range all {
 		for _, l := range p.loads {
 			s.FirstAdmins, s.Accounts = append(s.FirstAdmins, l.Admins...), append(s.Accounts, l.Accounts...)
@@ -83,7 +91,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	}
 	s.Steps = func(p *engine.Plan) []engine.Step {
 		var err error
-		if parts, err = makeParts(x.Workloads, p.Kind, top); err != nil {
+		if parts, err = makeParts(x, p.Kind, top); err != nil {
 			return []engine.Step{engine.Do("make the workloads", func(context.Context, *engine.Run) error { return err })}
 		}
 		if slices.ContainsFunc(parts, func(p part) bool { return p.name == load.Health }) {
@@ -92,18 +100,11 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		return steps(parts, x)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		cs, replicas := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}, []string{}
+		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}
 		for _, p := range parts {
 			cs = slices.Concat(cs, p.claims(r), p.recovers(r))
-			for _, l := range p.loads {
-				replicas = append(replicas, l.Replicas...)
-			}
 		}
-		if n := min(len(top.Members()), cluster.DefaultSize); len(replicas) > 0 && n > 1 && !deleted(r) {
-			cs = append(cs, engine.Claim("replicas-agree", "The files of all replicas hold the same messages, every "+
-				"checksum verified.",
-				check.ReplicaAgreement{Targets: replicas, Source: history.SourceBlocks, Nodes: n, AllowDeleted: true}))
-		}
+		cs = append(cs, replicasAgree(r, parts, x.Variant)...)
 		return append(cs, health.claims...)
 	}
 	return s
@@ -157,6 +158,9 @@ func steps(parts []part, x simulated.Exploration, last ...engine.Step) []engine.
 		before, after = append(before, b...), append(after, a...)
 	}
 	record, start := recordFaults(), slices.Insert(begin, 0, engine.StartLoad(clients...))
+	if x.OneDown {
+		before = append(withOneDown(parts), before...)
+	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
 		engine.PauseLoad(), engine.Converge("after the faults"), record, restartSometimes(parts),
 		engine.ReadBackWithin(readWithin),
@@ -177,8 +181,40 @@ func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine
 	case Restarted:
 		return slices.Concat(start, steps{formed}, startLoad,
 			steps{work, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), work}, hit)
+	case Lagging:
+		return slices.Concat(start, steps{formed}, startLoad, steps{engine.Hold("no fault", rand.N(trafficFor)), killLast(),
+			work, engine.PauseLoad(), engine.Hold("the logs are compacted", compactedAfter), engine.ResumeLoad(),
+			engine.Hold("the logs grow again", rand.N(time.Second)), startLast()}, hit)
 	}
 	return slices.Concat(start, steps{formed, engine.Hold("idle", rand.N(maxIdle))}, startLoad, hit)
+}
+
+// withOneDown demands writes from a majority, whatever the faults have left in its logs.
+func withOneDown(parts []part) []engine.Step {
+	steps := []engine.Step{killLast()}
+	for _, p := range parts {
+		if slices.Contains(steady, p.name) {
+			writes := engine.MoreWrites(p.loads[0].Writes, 1)
+			writes.Name += " while one node is down"
+			steps = append(steps, engine.Hold("answers in flight arrive", time.Second), p.measured(writes))
+		}
+	}
+	return append(steps, startLast())
+}
+
+func killLast() engine.Step {
+	return engine.Do("kill the last node", func(ctx context.Context, r *engine.Run) error {
+		return r.StopNode(ctx, lastNode(r.Plan.Topology), syscall.SIGKILL)
+	})
+}
+
+func startLast() engine.Step {
+	return engine.Do("start the last node", func(ctx context.Context, r *engine.Run) error {
+		if err := r.StartNode(ctx, lastNode(r.Plan.Topology)); !errors.Is(err, cluster.ErrRunning) {
+			return err
+		}
+		return nil // the supervisor was faster
+	})
 }
 
 // restartSometimes kills all nodes and starts them once more: some damage shows only then. A

@@ -121,14 +121,15 @@ func (s Setup) plan(start Start) plan.Plan {
 	if s.Experiment != "" {
 		return s.file
 	}
-	return plan.Plan{Topology: s.topology(), Workloads: lightSpecs(start.Workloads, s.job.Build.Kind)}
+	return plan.Plan{Topology: s.layout(start), Workloads: lightSpecs(start.Workloads, start.Variant, s.job.Build.Kind)}
 }
 
-func (s Setup) topology() cluster.Topology {
+// layout returns the topology of a start.
+func (s Setup) layout(start Start) cluster.Topology {
 	if s.Experiment != "" {
 		return s.file.Topology
 	}
-	return cluster.Spec{Size: s.Nodes}.Layout()
+	return layoutOf(start.Variant, s.Nodes)
 }
 
 // Close frees the compiled programs.

@@ -25,7 +25,7 @@ const (
 // with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
 	var err error
-	if f.Run, err = f.withSteps(setup.topology()); err != nil {
+	if f.Run, err = f.withSteps(setup.layout(f.Start)); err != nil {
 		return f, err
 	}
 	p, err := newPlayer(ctx, setup, f.Start, Output{})

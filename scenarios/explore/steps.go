@@ -17,6 +17,9 @@ import (
 const (
 	// stepPoll is how often the harness looks for a step from the explorer.
 	stepPoll = 50 * time.Millisecond
+	// watchMove is how long the harness watches a move. The clients' traffic meanwhile is expensive, and
+	// the wait for convergence sees a move that never ends.
+	watchMove = 15 * time.Second
 	// dataNotTaken has the verb of a step that was not taken, in a note of the history.
 	dataNotTaken = "not_taken"
 )
@@ -54,6 +57,11 @@ func takeSteps(d time.Duration) engine.Step {
 // take takes one step. Other faults may keep the cluster from taking it, or a probe from seeing it.
 // That is no failure: the history has it, and the totals count it.
 func take(ctx context.Context, r *engine.Run, spec engine.StepSpec) {
+	if spec.Verb == "move-stream" {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, watchMove)
+		defer cancel()
+	}
 	steps, err := engine.Compile([]engine.StepSpec{spec})
 	for i := 0; i < len(steps) && err == nil; i++ {
 		if err = steps[i].Do(ctx, r); err != nil && i > 0 {

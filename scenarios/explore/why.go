@@ -23,7 +23,7 @@ type Chance struct {
 // made the failure likely.
 func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report func(Chance)) error {
 	var err error
-	if f.Run, err = f.withSteps(s.topology()); err != nil {
+	if f.Run, err = f.withSteps(s.layout(f.Start)); err != nil {
 		return err
 	}
 	p, err := newPlayer(ctx, s, f.Start, Output{})
@@ -67,7 +67,7 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, error] {
 	const sameCluster = 3
 	return func(yield func(Result, error) bool) {
-		run, err := run.withSteps(s.topology())
+		run, err := run.withSteps(s.layout(run.Start))
 		if err != nil {
 			yield(Result{}, err)
 			return

@@ -2,6 +2,7 @@ package explore
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,19 +13,41 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Workloads names those that a kind of build can have. The optional ones run only when they are named.
-func Workloads(kind cluster.Kind) (usual, optional []string) { return load.Names(kind) }
+func Workloads(kind cluster.Kind) (usual, optional []string) {
+	usual, optional = load.Names(kind)
+	if i := slices.Index(optional, load.JetStream); i >= 0 {
+		usual, optional = append(usual, load.JetStream), slices.Delete(optional, i, i+1)
+	}
+	return usual, optional
+}
+
+// steady are the workloads that keep one stream with three replicas. It must take writes with two.
+var steady = []string{load.Publish, load.KeyValue, load.Append}
+
+// light is what runs under the name of a definition.
+func light(d load.Definition, v simulated.Variant) []load.Spec {
+	specs := d.Light()
+	if d.Name == load.JetStream {
+		options := load.JetStreamOptions{Features: v.Features, Clients: v.Clients, Streams: v.Streams, Rate: v.Rate}
+		if args, err := json.Marshal(options); err == nil && string(args) != "{}" { // these types cannot fail
+			specs[0].Args = args
+		}
+	}
+	return specs
+}
 
 // lightSpecs is what runs under these names. It leaves out what does not run on the kind of build.
-func lightSpecs(names []string, kind cluster.Kind) (specs []load.Spec) {
+func lightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs []load.Spec) {
 	for _, name := range names {
 		if d, ok := load.Lookup(name); ok && d.RunsOn(kind) {
-			specs = append(specs, d.Light()...)
+			specs = append(specs, light(d, v)...)
 		}
 	}
 	return specs
@@ -40,13 +63,14 @@ type part struct {
 
 // makeParts makes new clients for the workloads that run on a kind of build. A part keeps the name that
 // it was given, so that the claims of old findings keep theirs.
-func makeParts(names []string, kind cluster.Kind, t cluster.Topology) (parts []part, err error) {
+func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (parts []part, err error) {
+	names := x.Workloads
 	for _, d := range load.All() {
 		i := slices.IndexFunc(names, func(name string) bool { return name == d.Name || name == d.Former })
 		if i < 0 || !d.RunsOn(kind) {
 			continue
 		}
-		loads, err := load.Make(d.Light(), load.Context{Kind: kind, Topology: t, Brief: true})
+		loads, err := load.Make(light(d, x.Variant), load.Context{Kind: kind, Topology: t, Brief: true})
 		if err != nil {
 			return nil, err
 		}

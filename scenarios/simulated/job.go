@@ -71,6 +71,23 @@ type Exploration struct {
 	Stage     string        `json:"stage"`
 	FaultsFor time.Duration `json:"faults_for"`
 	Nodes     int           `json:"nodes"` // 0 means 3
+	Variant
+}
+
+// A Variant is what a cluster of an exploration has drawn. The zero value is one cluster with the
+// harness's own configuration.
+type Variant struct {
+	Topology string   `json:"topology,omitempty"` // one of explore.Topologies, in the place of a number of nodes
+	Settings []string `json:"settings,omitempty"` // of explore.Settings
+	// OneDown stops a node after the faults. The others must take writes without it.
+	OneDown bool `json:"one_down,omitempty"`
+
+	// The options of the workload jetstream.
+
+	Features []string `json:"features,omitempty"`
+	Clients  int      `json:"clients,omitempty"`
+	Streams  int      `json:"streams,omitempty"`
+	Rate     float64  `json:"rate,omitempty"`
 }
 
 // Program is the name of a build in a world: the program's name, "@", and its digest.

@@ -130,6 +130,8 @@ type Spec struct {
 	Builds   map[string]Build // of single nodes, by NodeSpec.Build
 	// AccountKeys are public nkeys of the harness's clients in further accounts of Config, by account.
 	AccountKeys map[string]string
+	// Settings are merged into the configuration of plain nats-server, see [Reconfigurable].
+	Settings Settings
 }
 
 // ServerConfig is a user's own configuration of nats-server. Backends add addresses, routes, names,

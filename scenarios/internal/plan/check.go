@@ -149,7 +149,10 @@ func (p Plan) checkTopology() error {
 	if least := kind.Server().MinNodes(); len(top.Members()) < least {
 		return fmt.Errorf("%s needs %d nodes or more", kind, least)
 	}
-	return launch.Supports(kind, top)
+	if len(p.Settings) > 0 && kind.Server().HasControlAPI() {
+		return fmt.Errorf("%s does not take the settings of nats-server: remove them", kind)
+	}
+	return cmp.Or(checkConfined(p.Settings), launch.Supports(kind, top))
 }
 
 // checkConfined refuses settings that would lead out of the test. Only a plan that was written by
@@ -171,7 +174,8 @@ func checkConfined(settings cluster.Settings) error {
 
 // checkAccount returns why test clients cannot work in an account.
 func (p Plan) checkAccount(name string) error {
-	known := []string{p.account()}
+	added, _ := p.Settings["accounts"].(cluster.Settings)
+	known := slices.AppendSeq([]string{p.account()}, maps.Keys(added))
 	for _, c := range p.configs() {
 		accounts, _ := c.Settings["accounts"].(cluster.Settings)
 		known = slices.AppendSeq(slices.AppendSeq(known, maps.Keys(accounts)), maps.Keys(c.Logins))

@@ -36,6 +36,8 @@ type Plan struct {
 	Sync     string                `json:"sync,omitempty"`   // see [engine.Scenario]
 	Topology cluster.Topology      `json:"topology"`
 	Config   *cluster.ServerConfig `json:"config,omitempty"` // a user's own; it may contain secrets
+	// Settings are merged into the configuration of plain nats-server. Printed plans show them.
+	Settings cluster.Settings `json:"settings,omitempty"`
 
 	Objects   []workload.Object `json:"objects,omitempty"` // streams and consumers to create
 	Workloads []load.Spec       `json:"workloads"`

@@ -47,6 +47,9 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 	}
 	const variants = 1000
 	n := seed % variants // so that each step changes something
+	if d.Name == "peer-remove" && s.Retires && len(s.hubs()) > copies+1 {
+		add(some(seed, s.hubs(), 1), "")
+	}
 	for _, o := range s.aims(d, seed) {
 		roomy := o.Replicas > 0 && o.Replicas < len(s.hubs())
 		switch t := o.Target; d.Name {

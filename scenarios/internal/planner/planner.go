@@ -38,6 +38,9 @@ type Space struct {
 	TimelyAging bool            // a claim says that messages do not expire late
 	Threats     [][]string      // for each workload, the verbs that are most likely to break its claims
 	Fixed       map[string]Args // parameters that are not drawn, by verb
+	Few         []string        // the verbs that timelines use; nil lets each draw some
+	Gap         time.Duration   // the mean time between two faults; 0 lets each timeline draw it
+	Retires     bool            // peer-remove may take a node out of a cluster of five or more
 }
 
 // An Object is a stream or a consumer of the plan.
@@ -107,6 +110,14 @@ func (s Space) lacks(d faults.Definition) string {
 		}
 	}
 	return "the plan has no " + cmp.Or(wants[d.Name], string(d.On), fmt.Sprintf("cluster of %d nodes", d.MinVictims))
+}
+
+// Possible lists those of the verbs that can be drawn.
+func (s Space) Possible() (verbs []string) {
+	for _, d := range s.definitions() {
+		verbs = append(verbs, d.Name)
+	}
+	return verbs
 }
 
 // definitions are those of the verbs that can be drawn, in their order.

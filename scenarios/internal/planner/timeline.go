@@ -1,6 +1,7 @@
 package planner
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"reflect"
 	"slices"
@@ -43,10 +44,11 @@ func family(d faults.Definition) string {
 
 const others = "others"
 
-func (s Space) drawMix(rng *rand.Rand) mix {
-	var names []string
-	families := map[string][]faults.Definition{}
-	for _, d := range s.focus(rng).definitions() {
+// families returns the definitions by family, and the names of the families as often as their weight
+// says.
+func (s Space) families() (names []string, families map[string][]faults.Definition) {
+	families = map[string][]faults.Definition{}
+	for _, d := range s.definitions() {
 		name := family(d)
 		if families[name] = append(families[name], d); len(families[name]) == 1 {
 			names = append(names, slices.Repeat([]string{name}, max(1, proven[name]))...)
@@ -55,8 +57,28 @@ func (s Space) drawMix(rng *rand.Rand) mix {
 			families[name] = append(families[name], d)
 		}
 	}
-	m := mix{gap: 500*time.Millisecond + upTo(rng, 4*time.Second), majority: s.QuorumLoss && rng.IntN(2) == 0,
-		lasting: rng.IntN(4) == 0}
+	return names, families
+}
+
+// Some draws up to n verbs for [Space.Few].
+func (s Space) Some(rng *rand.Rand, n int) (verbs []string) {
+	names, families := s.families()
+	for range min(n, len(names)) {
+		verbs = append(verbs, pick(rng, families[pick(rng, names)]).Name)
+	}
+	return among(s.Verbs, verbs)
+}
+
+func (s Space) drawMix(rng *rand.Rand) mix {
+	s = s.focus(rng)
+	names, families := s.families()
+	m := mix{gap: cmp.Or(s.Gap, 500*time.Millisecond+upTo(rng, 4*time.Second)),
+		majority: s.QuorumLoss && rng.IntN(2) == 0, lasting: rng.IntN(4) == 0}
+	if len(s.Few) > 0 {
+		s.Verbs = s.Few
+		m.verbs = s.definitions()
+		return m
+	}
 	for _, name := range names {
 		if rng.IntN(2) == 0 {
 			m.verbs = append(m.verbs, pick(rng, families[name]))
@@ -72,7 +94,7 @@ func (s Space) drawMix(rng *rand.Rand) mix {
 func (s Space) focus(rng *rand.Rand) Space {
 	for _, threats := range s.Threats {
 		if few := among(threats, s.Verbs); len(few) > 0 && rng.IntN(3) == 0 {
-			s.Verbs = few
+			s.Verbs, s.Few = few, nil
 			break
 		}
 	}
@@ -124,6 +146,9 @@ func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duratio
 		steps := s.choices(d, rng.Uint64())
 		if step = pick(rng, steps); d.On == faults.OnNodes && wants[d.Name] == "" {
 			step.Target = s.drawNodes(rng, d) // by name, so that other faults can keep off the node
+		}
+		if d.Name == "reload" {
+			step.Args = nil // a finding withholds settings, so its replay would differ
 		}
 	} else {
 		args, fixed := s.Fixed[d.Name]

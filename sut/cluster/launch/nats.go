@@ -99,7 +99,10 @@ func (n Node) config() (*cluster.ServerConfig, error) {
 			return nil, err
 		}
 	}
-	for _, changes := range n.changes {
+	for _, changes := range append([]settings{n.Spec.Settings}, n.changes...) {
+		if changes == nil {
+			continue
+		}
 		allowed, _ := natsconf.Confine(changes, "")
 		c.Settings = merged(c.Settings, allowed.Settings)
 		c.Gateway, c.Leafnodes = merged(c.Gateway, allowed.Gateway), merged(c.Leafnodes, allowed.Leafnodes)
@@ -205,6 +208,9 @@ func (n Node) tls(old any, cert, key, ca string) settings {
 // SyncPolicy returns the sync policy that the nodes really have, for evidence. Releases before
 // v2.10 ignore the setting.
 func SyncPolicy(spec cluster.Spec) string {
+	if v := block(spec.Settings["jetstream"])["sync_interval"]; v != nil {
+		return fmt.Sprint(v)
+	}
 	if spec.Config != nil {
 		js := block(spec.Config.Settings["jetstream"])
 		for _, key := range []string{"sync_interval", "sync"} {

@@ -1,0 +1,283 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/generate"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
+)
+
+const (
+	// generatedPercent of the clusters get the workload jetstream. A server with workloads of its own
+	// gets it in a third as many.
+	generatedPercent = 70
+
+	longPercent    = 20 // of the clusters get longFaults
+	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
+	fewPercent     = 60 // of the clusters get only a few kinds of faults
+
+	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
+	// each of them more often.
+	workloadsAtOnce = 2
+
+	// NoSettings is the name in Options.Settings that leaves the configuration as it is.
+	NoSettings = "none"
+)
+
+// membership are the actions that change the peers of Raft groups.
+var membership = []string{"peer-remove", "add-node", "move-stream"}
+
+// A recipe is a start, and how the faults of its runs are drawn.
+type recipe struct {
+	Start
+	Verbs []string `json:"verbs,omitempty"` // nil for all
+	Gap   Offset   `json:"gap,omitempty"`   // the mean time between two faults; 0 lets each run draw it
+}
+
+// A swarm draws recipes. Each has only a few of all that there is: what is frequent in every cluster
+// would hide what is rare.
+type swarm struct {
+	Setup
+	opts Options
+	deck []string // workloads that have not had their turn
+}
+
+func (s *swarm) draw(seed uint64) recipe {
+	rng := rand.New(rand.NewPCG(seed, 1))
+	r := recipe{Start: Start{Seed: seed, Workloads: s.drawWorkloads(rng)}}
+	for _, part := range s.parts() {
+		part(rng, &r)
+	}
+	return r
+}
+
+// parts draw one part of a recipe each. A part may depend on those before it.
+func (s *swarm) parts() []func(*rand.Rand, *recipe) {
+	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawFeatures, s.drawStage, s.drawFaults}
+}
+
+// drawWorkloads deals the hand-written workloads like cards, so that each has its turn soon.
+func (s *swarm) drawWorkloads(rng *rand.Rand) (names []string) {
+	written, percent := without(s.opts.Workloads, load.JetStream), generatedPercent
+	if s.job.Build.Kind.Server().HasControlAPI() {
+		percent /= 3
+	}
+	if len(written) < len(s.opts.Workloads) && (len(written) == 0 || draws(rng, percent)) {
+		return []string{load.JetStream}
+	}
+	if len(s.deck) == 0 {
+		s.deck = shuffled(rng, written)
+	}
+	n := min(workloadsAtOnce, len(s.deck))
+	names, s.deck = slices.Clone(s.deck[:n]), s.deck[n:]
+	return names
+}
+
+// topologies are those that the target can have, and that the options allow.
+func (s Setup) topologies(opts Options) []topology {
+	if s.Nodes != 0 || s.Experiment != "" {
+		return nil
+	}
+	kind := s.job.Build.Kind
+	return slices.DeleteFunc(topologies(), func(t topology) bool {
+		return len(t.Members()) < kind.Server().MinNodes() || launch.Supports(kind, t.Topology) != nil ||
+			len(opts.Topologies) > 0 && !slices.Contains(opts.Topologies, t.name)
+	})
+}
+
+func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
+	var deck []string
+	for _, t := range s.topologies(s.opts) {
+		// Only the generator has clients in all clusters, and streams of any size.
+		suits := r.generated() || len(t.Clusters) == 1 && len(t.Members()) > 1
+		if r.Topology = t.name; (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
+			deck = append(deck, slices.Repeat([]string{t.name}, t.weight)...)
+		}
+	}
+	if r.Topology = ""; len(deck) == 0 {
+		deck = s.opts.Topologies
+	}
+	if len(deck) > 0 {
+		r.Topology = pick(rng, deck)
+	}
+	if r.Topology == usualTopology {
+		r.Topology = ""
+	}
+}
+
+// settings are those that the target can have, and that the options allow.
+func (s Setup) settings(opts Options) []setting {
+	if s.Experiment != "" || s.job.Build.Kind.Server().HasControlAPI() {
+		return nil
+	}
+	return slices.DeleteFunc(settings(), func(x setting) bool {
+		return !generate.Feature{Since: x.since}.In(s.job.Build.Version) || x.name == periodicSync && s.Sync != "" ||
+			len(opts.Settings) > 0 && !slices.Contains(opts.Settings, x.name)
+	})
+}
+
+func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
+	r.Settings = nil
+	has := map[need]bool{nothing: true, routes: len(s.layout(r.Start).Members()) > 1, generator: r.generated()}
+	for _, x := range s.settings(s.opts) {
+		wanted := len(s.opts.Settings) > 0 || draws(rng, x.percent)
+		if before := r.Settings; wanted && has[x.needs] && !hasGroup(r.Variant, x.group) {
+			if r.Settings = append(r.Settings, x.name); len(s.opts.Settings) == 0 && !s.hasFaults(r.Start) {
+				r.Settings = before
+			}
+		}
+	}
+}
+
+// features are those that the target has, and that the options allow.
+func (s Setup) features(opts Options) (names []string) {
+	for _, f := range generate.Features() {
+		if f.In(s.job.Build.Version) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
+			names = append(names, f.Name)
+		}
+	}
+	return names
+}
+
+func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
+	if !r.generated() {
+		return
+	}
+	r.Clients, r.Streams, r.Rate = 2+rng.IntN(5), 1+rng.IntN(3), pick(rng, []float64{25, 50, 50, 100})
+	all := s.features(s.opts)
+	if r.Features = all; len(s.opts.Features) > 0 || len(all) == 0 {
+		return
+	}
+	drawn := generate.Draw(rng, s.job.Build.Version)
+	if len(s.layout(r.Start).Clusters) > 1 {
+		drawn = append(drawn, "core", "queue_groups")
+	}
+	if slices.Contains(r.Settings, secondAccount) {
+		drawn = append(drawn, "imports")
+	}
+	if r.Features = among(all, drawn); len(r.Features) == 0 { // the generator would draw some itself
+		r.Features = []string{pick(rng, all)}
+	}
+}
+
+func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
+	stages := s.opts.Stages
+	// The workloads for membershipd alone expect that all nodes run outside the faults.
+	spares := len(s.layout(r.Start).Clusters[0].Members()) >= cluster.DefaultSize &&
+		!slices.ContainsFunc(r.definitions(), func(d load.Definition) bool { return !d.RunsOn(cluster.NATSServer) })
+	if others := without(stages, Lagging); !spares && len(others) > 0 {
+		stages = others
+	}
+	r.Stage, r.FaultsFor = pick(rng, stages), Offset(shortFaults)
+	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, steady)) > 0 && draws(rng, oneDownPercent)
+	if draws(rng, longPercent) {
+		r.FaultsFor = Offset(longFaults)
+	}
+	for _, d := range r.definitions() {
+		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage))
+	}
+	r.FaultsFor = cmp.Or(Offset(s.opts.FaultsFor), r.FaultsFor)
+}
+
+func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
+	r.Verbs, r.Gap = nil, 0
+	sp := s.space(r.Start, s.opts)
+	changes := among(membership, sp.Possible())
+	if len(changes) == 0 && !draws(rng, fewPercent) {
+		return
+	}
+	r.Verbs = sp.Some(rng, 2+rng.IntN(4))
+	if len(changes) > 0 { // a spare node and a fifth one are there for that
+		r.Verbs = append(without(r.Verbs, changes...), changes...)
+	}
+	const shortestGap, longestGap = 300 * time.Millisecond, 3 * time.Second
+	r.Gap = Offset((shortestGap + time.Duration(rng.Int64N(int64(longestGap-shortestGap)))).Round(time.Millisecond))
+}
+
+// hasFaults reports whether some fault of the options can hit a start.
+func (s *swarm) hasFaults(start Start) bool { return len(s.space(start, s.opts).Possible()) > 0 }
+
+// spaceOf is what the runs of a recipe are drawn from.
+func (s *swarm) spaceOf(r recipe) planner.Space {
+	sp := s.space(r.Start, s.opts)
+	sp.Few, sp.Gap = among(r.Verbs, sp.Possible()), time.Duration(r.Gap)
+	return sp
+}
+
+// survives reports whether the data of a start is promised to survive a kind of fault. The planner
+// decides about combinations.
+func (s Start) survives(verb string) bool {
+	d, _ := faults.Lookup(verb)
+	switch {
+	case d.Has(faults.LosesData), d.Has(faults.MovesClock), verb == "wrong-disk":
+		// The generator draws single replicas and short lives. A node that lags can outvote nothing.
+		return !s.generated() && s.Stage != Lagging && (!s.OneDown || !d.Has(faults.LosesData))
+	case verb == "power-failure", verb == "torn-write":
+		return !slices.Contains(s.Settings, periodicSync)
+	case slices.Contains(membership, verb):
+		return !s.OneDown // a group that is changing may need all its peers
+	}
+	return true
+}
+
+// generated reports whether the workload jetstream runs.
+func (s Start) generated() bool { return slices.Contains(s.Workloads, load.JetStream) }
+
+func (s Start) definitions() (all []load.Definition) {
+	for _, name := range s.Workloads {
+		d, _ := load.Lookup(name)
+		all = append(all, d)
+	}
+	return all
+}
+
+// variety names all that clusters can draw besides faults and workloads, as [Summary.NotTried] does.
+func (s Setup) variety(opts Options) (names []string) {
+	for _, t := range s.topologies(opts) {
+		names = append(names, "topology "+t.name)
+	}
+	var v simulated.Variant
+	for _, x := range s.settings(opts) {
+		v.Settings = append(v.Settings, x.name)
+	}
+	if slices.Contains(opts.Workloads, load.JetStream) {
+		v.Features = s.features(opts)
+	}
+	return append(names, varietyOf(v)[1:]...)
+}
+
+// varietyOf names the topology of a variant, and then its settings and features.
+func varietyOf(v simulated.Variant) []string {
+	names := []string{"topology " + cmp.Or(v.Topology, usualTopology)}
+	for _, name := range v.Settings {
+		names = append(names, "setting "+name)
+	}
+	for _, name := range v.Features {
+		names = append(names, "feature "+name)
+	}
+	return names
+}
+
+func draws(rng *rand.Rand, percent int) bool { return rng.IntN(100) < percent }
+
+func pick[T any](rng *rand.Rand, from []T) T { return from[rng.IntN(len(from))] }
+
+func shuffled[T any](rng *rand.Rand, list []T) []T {
+	list = slices.Clone(list)
+	rng.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
+	return list
+}
+
+func without(names []string, gone ...string) []string {
+	return slices.DeleteFunc(slices.Clone(names), func(name string) bool { return slices.Contains(gone, name) })
+}

@@ -1,0 +1,96 @@
+package explore
+
+import (
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+func swarmOf(t *testing.T, kind cluster.Kind, version string, opts Options) *swarm {
+	t.Helper()
+	var s Setup
+	s.job.Build = cluster.Build{Kind: kind, Version: version}
+	s.Build = s.job.Build.String()
+	opts, _, err := s.complete(opts)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return &swarm{Setup: s, opts: opts}
+}
+
+// Whatever a cluster draws comes back from a finding's file, and gives a plan that can run.
+func TestTheSwarmDrawsEverything(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []cluster.Kind{cluster.NATSServer, cluster.Membershipd} {
+		s, file := swarmOf(t, kind, program.LatestServer, Options{}), t.TempDir()+"/f.json"
+		left := slices.Concat(Stages(), s.opts.Workloads, slices.DeleteFunc(s.variety(s.opts), func(name string) bool {
+			return strings.HasPrefix(name, "feature ") // the generator tests how they are drawn
+		}))
+		for seed := uint64(0); len(left) > 0 && seed < 1000; seed++ {
+			r := s.draw(seed)
+			run := Run{Start: r.Start, Reseeds: []Reseed{{}}}
+			if run.Steps = draw(s.spaceOf(r), moment{run: run}, seed); len(run.Steps) == 0 {
+				t.Errorf("%+v has no fault", r)
+			}
+			left = without(left, slices.Concat(varietyOf(r.Variant), r.Workloads, []string{r.Stage})...)
+			f := Finding{Format: FindingFormat, Target: s.Target, Failure: Failure{Claim: "a", Code: "b"},
+				Run: run.withFaults(s.layout(r.Start))}
+			if err := f.Write(file); err != nil {
+				t.Fatal(err)
+			}
+			if got, err := ReadFinding(file); err != nil || !reflect.DeepEqual(got, f) {
+				t.Fatalf("got %+v, want %+v (%v)", got, f, err)
+			}
+			p := must(f.Plan())(t)
+			if err := p.Check(); err != nil || len(p.Settings) == 0 != (len(r.Settings) == 0) ||
+				!reflect.DeepEqual(p.Topology, s.layout(r.Start)) {
+				t.Fatalf("%+v has the plan %+v (%v)", f.Run, p, err)
+			}
+		}
+		if len(left) > 0 {
+			t.Errorf("%s: no cluster has drawn %v", kind, left)
+		}
+	}
+}
+
+func TestTheSwarmDrawsOnlyWhatIsPromised(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		kind    cluster.Kind
+		version string
+		opts    Options
+		never   []string
+	}{
+		"an old release": {cluster.NATSServer, "v2.10.22", Options{}, []string{"meta-compact", "account-traffic"}},
+		"no sync": {cluster.NATSServer, program.LatestServer, Options{Settings: []string{periodicSync}},
+			[]string{"power-failure", "torn-write"}},
+		"only power failures": {cluster.NATSServer, program.LatestServer, Options{Verbs: []string{"power-failure"}},
+			[]string{periodicSync}},
+		"the generator": {cluster.Membershipd, "", Options{Workloads: []string{load.JetStream}},
+			[]string{"wipe", "damage", "clock-forward", "one", "gateways", "aes"}},
+	} {
+		s := swarmOf(t, c.kind, c.version, c.opts)
+		for seed := range uint64(40) {
+			r := s.draw(seed)
+			if had := among(c.never, slices.Concat(s.spaceOf(r).Possible(), r.Settings, []string{r.Topology})); len(had) > 0 {
+				t.Errorf("%s: a cluster has %v", name, had)
+			}
+		}
+	}
+}
+
+func TestImpossibleVarietyIsRefused(t *testing.T) {
+	var s Setup
+	s.job.Build.Kind = cluster.Membershipd
+	for _, opts := range []Options{{Topologies: []string{"leaf"}}, {Topologies: []string{"ring"}},
+		{Settings: []string{"aes"}}, {Features: []string{"mqtt"}}} {
+		if _, _, err := s.complete(opts); err == nil {
+			t.Errorf("%+v is accepted", opts)
+		}
+	}
+}
