@@ -238,7 +238,7 @@ func getStatus(ctx context.Context, url string) *status {
 
 // agreement compares the replicas of all nodes and returns the first difference.
 func agreement(vs []View, agreed map[string]bool) (current, identical bool, why string) {
-	copies := map[string][]*Stream{}
+	copies := map[string][]replica{}
 	home, members := map[string]string{}, map[string][]string{} // the cluster of each stream, and their nodes
 	for i := range vs {
 		if vs[i].Err != nil {
@@ -249,7 +249,7 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 		}
 		for j := range vs[i].Streams {
 			s := &vs[i].Streams[j]
-			copies[s.Target], home[s.Target] = append(copies[s.Target], s), vs[i].site.Name
+			copies[s.Target], home[s.Target] = append(copies[s.Target], replica{vs[i].Node, s}), vs[i].site.Name
 		}
 	}
 	current, identical = true, true
@@ -270,37 +270,94 @@ func agreement(vs []View, agreed map[string]bool) (current, identical bool, why 
 // streamAgrees compares the copies of a stream. It has too many while it moves, and cannot have
 // more than its cluster has members, which are not known without a topology. A stream that has no
 // other node to go to may still list one that was removed.
-func streamAgrees(target string, ss []*Stream, members []string) (current, same bool, why string) {
-	first := ss[0]
-	if r := min(first.Replicas, cmp.Or(len(members), first.Replicas)); r > 0 && len(ss) != r {
-		return false, false, fmt.Sprintf("%s: %d of %d copies exist", target, len(ss), r)
-	}
-	leaders := map[string]bool{}
-	for _, s := range ss {
-		leaders[s.Leader] = true
-	}
-	if first.Replicas > 1 && (len(leaders) != 1 || leaders[""]) {
-		return false, false, fmt.Sprintf("%s: the nodes do not agree on a leader", target)
-	}
-	var lag []string
-	for _, s := range ss {
-		for _, p := range s.Peers {
-			removed := len(ss) < first.Replicas && !slices.Contains(members, p.Name)
-			if !p.Current && !removed && p.Name != s.Leader && s.hasCurrentView() {
-				lag = append(lag, p.Name)
-			}
-		}
-	}
-	if len(lag) > 0 {
-		return false, false, fmt.Sprintf("%s: not current: %s", target, strings.Join(lag, ", "))
+//
+// The reason names the replica and what it lacks. Figures follow in parentheses.
+func streamAgrees(target string, ss []replica, members []string) (current, same bool, why string) {
+	why = cmp.Or(miscounted(ss, members), leaderless(ss), lagging(ss, members))
+	if why != "" {
+		return false, false, target + ": " + why
 	}
 	for _, s := range ss[1:] {
-		if s.First != first.First || s.Last != first.Last || s.Msgs != first.Msgs || s.Bytes != first.Bytes {
-			return true, false, fmt.Sprintf("%s: copies differ (%d..%d, %d messages against %d..%d, %d messages)",
-				target, first.First, first.Last, first.Msgs, s.First, s.Last, s.Msgs)
+		if why = cmp.Or(ss[0].lacks(s), s.lacks(ss[0])); why != "" {
+			return true, false, fmt.Sprintf("%s: %s (%s; %s)", target, why, ss[0].holds(), s.holds())
 		}
 	}
 	return true, true, ""
+}
+
+// replica is the copy of a stream on one node.
+type replica struct {
+	node cluster.NodeID
+	*Stream
+}
+
+func (r replica) holds() string {
+	return fmt.Sprintf("%s has %d messages of %d bytes in %d..%d", r.node, r.Msgs, r.Bytes, r.First, r.Last)
+}
+
+// lacks names the gravest difference between two replicas, if r is the one with less.
+func (r replica) lacks(o replica) string {
+	what, less := "bytes of the messages that %s has", r.Bytes < o.Bytes
+	switch {
+	case r.Last != o.Last:
+		what, less = "the last messages that %s has", r.Last < o.Last
+	case r.First != o.First:
+		what, less = "old messages that %s still has", r.First > o.First
+	case r.Msgs != o.Msgs:
+		what, less = "messages in the middle that %s has", r.Msgs < o.Msgs
+	}
+	if !less {
+		return ""
+	}
+	return fmt.Sprintf("the replica on %s lacks "+what, r.node, o.node)
+}
+
+func miscounted(ss []replica, members []string) string {
+	want := min(ss[0].Replicas, cmp.Or(len(members), ss[0].Replicas))
+	if want <= 0 || len(ss) == want {
+		return ""
+	}
+	why, nodes := "a replica is missing", []string{}
+	if len(ss) > want {
+		why = "a replica is left over"
+	}
+	for _, s := range ss {
+		nodes = append(nodes, string(s.node))
+	}
+	return fmt.Sprintf("%s (%d are configured; found on %s)", why, want, strings.Join(nodes, ", "))
+}
+
+func leaderless(ss []replica) string {
+	leaders, views := map[string]bool{}, []string{}
+	for _, s := range ss {
+		leaders[s.Leader] = true
+		views = append(views, fmt.Sprintf("%s names %s", s.node, cmp.Or(s.Leader, "none")))
+	}
+	switch {
+	case ss[0].Replicas <= 1 || len(leaders) == 1 && !leaders[""]:
+		return ""
+	case len(leaders) == 1:
+		return "its replicas elect no leader"
+	}
+	return fmt.Sprintf("its replicas disagree on the leader (%s)", strings.Join(views, ", "))
+}
+
+func lagging(ss []replica, members []string) string {
+	for _, s := range ss {
+		for _, p := range s.Peers {
+			removed := len(ss) < ss[0].Replicas && !slices.Contains(members, p.Name)
+			if p.Current || removed || p.Name == s.Leader || !s.hasCurrentView() {
+				continue
+			}
+			figures := []string{fmt.Sprintf("%d Raft entries behind", p.Lag), s.holds()}
+			if i := slices.IndexFunc(ss, func(r replica) bool { return string(r.node) == p.Name }); i >= 0 {
+				figures = append(figures, ss[i].holds())
+			}
+			return fmt.Sprintf("the replica on %s does not catch up with the leader %s (%s)", p.Name, s.node,
+				strings.Join(figures, "; "))
+		}
+	}
+	return ""
 }
 
 // hasCurrentView reports whether this view knows which peers are current: a follower reports all

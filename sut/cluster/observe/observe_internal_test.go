@@ -149,25 +149,31 @@ func TestAgreement(t *testing.T) {
 		current, identical bool
 		why                string
 	}{
-		"nothing there":    {[]View{view("n1"), view("n2"), view("n3")}, true, true, ""},
-		"all alike":        {all(n1, [3]uint64{5, 5, 5}), true, true, ""},
-		"empty":            {all(n1, [3]uint64{}), true, true, ""},
-		"one replica lags": {all(n1, [3]uint64{5, 5, 5}, "n3"), false, false, "BUS/ORDERS: not current: n3"},
+		"nothing there": {[]View{view("n1"), view("n2"), view("n3")}, true, true, ""},
+		"all alike":     {all(n1, [3]uint64{5, 5, 5}), true, true, ""},
+		"empty":         {all(n1, [3]uint64{}), true, true, ""},
+		"one replica lags": {all(n1, [3]uint64{5, 5, 5}, "n3"), false, false,
+			"BUS/ORDERS: the replica on n3 does not catch up with the leader n1 (0 Raft entries behind; " +
+				"n1 has 5 messages of 50 bytes in 1..5; n3 has 5 messages of 50 bytes in 1..5)"},
 		"both lag": {all(n1, [3]uint64{5, 5, 5}, "n2", "n3"), false, false,
-			"BUS/ORDERS: not current: n2, n3"},
-		"a copy is missing": {all(n1, [3]uint64{5, 5, 5})[:2], false, false, "BUS/ORDERS: 2 of 3 copies exist"},
+			"BUS/ORDERS: the replica on n2 does not catch up with the leader n1 (0 Raft entries behind; " +
+				"n1 has 5 messages of 50 bytes in 1..5; n2 has 5 messages of 50 bytes in 1..5)"},
+		"a copy is missing": {all(n1, [3]uint64{5, 5, 5})[:2], false, false,
+			"BUS/ORDERS: a replica is missing (3 are configured; found on n1, n2)"},
 		"copies differ": {all(n1, [3]uint64{5, 5, 4}), true, false,
-			"BUS/ORDERS: copies differ (1..5, 5 messages against 1..4, 4 messages)"},
+			"BUS/ORDERS: the replica on n3 lacks the last messages that n1 has " +
+				"(n1 has 5 messages of 50 bytes in 1..5; n3 has 4 messages of 40 bytes in 1..4)"},
 		"no leader": {all([3]string{}, [3]uint64{5, 5, 5}), false, false,
-			"BUS/ORDERS: the nodes do not agree on a leader"},
+			"BUS/ORDERS: its replicas elect no leader"},
 		"two leaders": {all([3]string{"n1", "n2", "n2"}, [3]uint64{5, 5, 5}), false, false,
-			"BUS/ORDERS: the nodes do not agree on a leader"},
+			"BUS/ORDERS: its replicas disagree on the leader (n1 names n1, n2 names n2, n3 names n2)"},
 		"one does not know": {all([3]string{"n1", "n1", ""}, [3]uint64{5, 5, 5}), false, false,
-			"BUS/ORDERS: the nodes do not agree on a leader"},
+			"BUS/ORDERS: its replicas disagree on the leader (n1 names n1, n2 names n1, n3 names none)"},
 		"one does not answer": {silent, false, false, "n3 does not answer: connection refused"},
 		"R1":                  {[]View{view("n1"), view("n2", one), view("n3")}, true, true, ""},
 		"the first of two is named": {[]View{view("n1", orders("n1", "n1", 1),
-			copied{account: "A", stream: "S", replicas: 2}), view("n2"), view("n3")}, false, false, "A/S: 1 of 2 copies exist"},
+			copied{account: "A", stream: "S", replicas: 2}), view("n2"), view("n3")}, false, false,
+			"A/S: a replica is missing (2 are configured; found on n1)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			current, identical, why := agreement(c.views, map[string]bool{})
@@ -256,7 +262,7 @@ func TestWaitConverged(t *testing.T) {
 			for i, n := range c.nodes {
 				n.jsz = always(meta("n1", orders(string(n.id), "n1", uint64(5+i))))
 			}
-		}, false, "BUS/ORDERS: copies differ"},
+		}, false, "BUS/ORDERS: the replica on n"},
 		"alike in one look": {Want{}, func(c *fakeCluster) {
 			for _, n := range c.nodes {
 				n.jsz = func(look int) string { // written to: the followers are behind in each look but the third

@@ -33,7 +33,7 @@ func TestTopologyConverges(t *testing.T) {
 		"n3 has 1 of 2 leaf links to east":     func(n []*fakeNode) { n[2].pages["/varz"] = `{"leaf":{"remotes":[{},{}]}}` },
 		"n2 has no meta leader":                func(n []*fakeNode) { n[1].jsz = always(meta("")) },
 		"n1 follows the meta leader n1, and n2 follows n2": func(n []*fakeNode) { n[1].jsz = always(meta("n2")) },
-		"BUS/ORDERS: 2 of 1 copies exist": func(n []*fakeNode) {
+		"BUS/ORDERS: a replica is left over (1 are configured; found on n1, n2)": func(n []*fakeNode) {
 			n[0].jsz, n[1].jsz = always(meta("n1", single)), always(meta("n1", single))
 		},
 	} {
