@@ -49,8 +49,8 @@ OUT/exploration.json has the totals, and the functions that no run has reached.
 			titled("Faults and actions:", verbs) + titled("  only when named:", named) +
 			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
 			titled("Features:", explore.Features()) + `
-It needs neither Docker nor privileges. Exit codes: 0 no finding, 1 findings, 2 bad input, 3
-no run has ended, or every run was inconclusive.`,
+It needs neither Docker nor privileges. Exit codes: 0 no finding or only known bugs, 1 findings,
+2 bad input, 3 no run has ended, or every run was inconclusive.`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
@@ -89,6 +89,7 @@ no run has ended, or every run was inconclusive.`,
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
 	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
+	fl.BoolVar(&f.opts.AllNew, "all-new", false, "do not recognise known bugs: they are findings like any other")
 	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
 	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
 	fl.DurationVar(&f.opts.For, "for", 10*time.Minute, "`duration` of the search; 0 for no limit")

@@ -50,3 +50,14 @@ func TestExploreWithoutEvidenceDoesNotPass(t *testing.T) {
 		}
 	}
 }
+
+func TestExploreListsKnownBugsApart(t *testing.T) {
+	var out strings.Builder
+	known := []explore.Cause{{Name: "a-b", Runs: 3, Bug: "job-stays", File: "known-job-stays.json"}}
+	err := saveSummary(&out, t.TempDir(), explore.Summary{Runs: 9, Known: known})
+	for _, want := range []string{"0 findings", "known bug job-stays: a job", "3  known-job-stays.json"} {
+		if err != nil || !strings.Contains(out.String(), want) {
+			t.Errorf("the verdict is %v; want none, and %q in:\n%s", err, want, &out)
+		}
+	}
+}

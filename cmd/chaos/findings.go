@@ -5,10 +5,10 @@ import (
 	"fmt"
 	"io"
 	"maps"
-	"path/filepath"
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/explore"
 )
@@ -17,26 +17,41 @@ import (
 type findings struct {
 	dir   string
 	out   io.Writer
-	saved []explore.Cause
+	saved map[string]explore.Finding // by file
 }
 
 func (fs *findings) save(f explore.Finding) error {
 	path, err := f.Save(fs.dir)
-	_, _ = fmt.Fprintf(fs.out, "FOUND   %s (%s): %s\n", f.Claim, f.Code, f.Detail)
+	out := printable(fs.out)
+	if f.Known != "" {
+		_, _ = fmt.Fprintf(out, "known   %s: %s\n", f.Known, f.Detail)
+	} else {
+		_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n", f.Claim, f.Code, f.Detail)
+		printIndented(out, f.Explanation()...)
+	}
 	if err != nil {
 		return err
 	}
-	_, _ = fmt.Fprintf(fs.out, "        %s\n        %s\n", explore.ReplayCommand(path), explore.RunCommand(path))
-	fs.saved = append(fs.saved, explore.Cause{Name: f.Name(), Text: f.Cause, File: filepath.Base(path)})
+	if f.Known == "" {
+		printIndented(out, explore.ReplayCommand(path), explore.RunCommand(path))
+	}
+	if fs.saved == nil {
+		fs.saved = map[string]explore.Finding{}
+	}
+	fs.saved[path] = f
 	return nil
+}
+
+func printIndented(out io.Writer, lines ...string) {
+	for _, line := range lines {
+		_, _ = fmt.Fprintln(out, "        "+line)
+	}
 }
 
 // nameFiles tells the summary where its findings are.
 func (fs *findings) nameFiles(s explore.Summary) {
-	for _, saved := range fs.saved {
-		if c := s.CauseOf(saved.Name, saved.Text); c != nil {
-			c.File = saved.File
-		}
+	for file, f := range fs.saved {
+		s.Saved(f, file)
 	}
 }
 
@@ -84,6 +99,22 @@ func printCounts(out io.Writer, s explore.Summary) {
 				_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
 			}
 		}
+	}
+	printKnown(out, s.Known)
+}
+
+// printKnown lists the known bugs that runs have shown, each with its findings.
+func printKnown(out io.Writer, known []explore.Cause) {
+	last := ""
+	for _, c := range slices.SortedStableFunc(slices.Values(known), func(a, b explore.Cause) int {
+		return cmp.Compare(a.Bug, b.Bug)
+	}) {
+		if c.Bug != last {
+			bug := bugs.Lookup(c.Bug)
+			_, _ = fmt.Fprintf(out, "known bug %s: %s (%s)\n", bug.ID, bug.What, bug.Link)
+		}
+		last = c.Bug
+		_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, cmp.Or(c.File, c.Name))
 	}
 }
 

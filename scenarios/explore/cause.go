@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,8 +13,11 @@ import (
 
 // A symptom is one way in which a claim has failed.
 type symptom struct {
-	detail string // as it was seen
-	cause  string // without what differs between two runs that show the same bug
+	detail  string   // as it was seen
+	cause   string   // without what differs between two runs that show the same bug
+	promise string   // that is broken
+	errors  []string // see [Finding.Errors]
+	known   string   // see [Result.Known]
 }
 
 // toldByWitness are the codes whose reason does not say which object is wrong, or how.
@@ -22,23 +26,21 @@ var toldByWitness = []string{check.CodeWrongAnswer, check.CodeRefused,
 
 // symptoms returns those of a result that is a failure.
 func symptoms(res check.Result, logs nodeLogs) []symptom {
+	s := symptom{detail: detail(res), cause: general(res.Reason), promise: res.Promise}
 	if len(res.Witnesses) == 0 {
-		return []symptom{{res.Reason, general(res.Reason)}}
+		s.errors = logs.recent(0)
+		return []symptom{s}
 	}
 	first := res.Witnesses[0]
-	s := symptom{detail(res), general(res.Reason)}
+	s.errors = logs.recent(first.At)
 	switch {
 	case res.Code == check.CodeAssertion: // they have nothing to do with each other
-		all := []symptom{{s.detail, general(first.Text)}}
-		for _, w := range res.Witnesses[1:] {
-			all = append(all, symptom{res.Reason + " One of them: " + w.Text, general(w.Text)})
-		}
-		return all
+		return perWitness(res, logs, "An assertion in the server's code failed: ", general)
 	case res.Code == check.CodeNotConverged:
-		why, ready := stall(first.Text)
-		s.cause = general(why)
-		s = s.with(logs.lastErrors(first.At, ready))
+		s = s.stalled(first, logs)
 	case res.Code == check.CodeOutOfBounds: // a client was not served
+		s.detail = noWrites.ReplaceAllString(first.Text,
+			"$1 must take writes again after the faults, but accepted too few or none in $2.")
 		s.cause = general(first.Text)
 		s = s.with(logs.lastErrors(first.At, nil))
 	case slices.Contains(toldByWitness, res.Code):
@@ -47,47 +49,63 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 	return []symptom{s}
 }
 
-// with adds what the nodes have logged. A stall looks the same from outside, whatever its cause is.
+// violations returns the symptoms of one broken rule of the model.
+func violations(res check.Result, logs nodeLogs) []symptom {
+	return perWitness(res, logs, "", anonymous)
+}
+
+func perWitness(res check.Result, logs nodeLogs, prefix string, cause func(string) string) (all []symptom) {
+	for _, w := range res.Witnesses {
+		all = append(all,
+			symptom{detail: prefix + w.Text, cause: cause(w.Text), promise: res.Promise, errors: logs.recent(w.At)})
+	}
+	return all
+}
+
+// with adds to the cause what the nodes have logged. A stall looks the same from outside, whatever
+// its cause is.
 func (s symptom) with(lines []logLine) symptom {
-	var seen, causes []string
+	var causes []string
 	for _, l := range lines {
-		if cause := l.general(); !slices.Contains(causes, cause) {
-			seen, causes = append(seen, l.node+": "+l.text), append(causes, cause)
-		}
+		causes = append(causes, l.general())
 	}
-	if len(seen) == 0 {
-		return s
+	if slices.Sort(causes); len(causes) > 0 {
+		s.cause += "; last errors: " + strings.Join(slices.Compact(causes), "; ")
 	}
-	slices.Sort(causes)
-	return symptom{strings.TrimSuffix(s.detail, ".") + ". Last errors: " + strings.Join(seen, "; "),
-		s.cause + "; last errors: " + strings.Join(causes, "; ")}
+	return s
 }
 
 var (
-	notConverged = regexp.MustCompile(`(?s)ready: (.*?); all replicas current: \w+; (.*?)(; buckets: -?\d+)?$`)
-	copiesDiffer = regexp.MustCompile(`\((\d+)\.\.(\d+), (\d+) messages against (\d+)\.\.(\d+), (\d+) messages\)`)
+	// notConverged matches a witness of [check.Converged].
+	notConverged = regexp.MustCompile(`(?s)^(.*?), (\d+)\.\d+ s after the last start: (.*?)ready: (.*?); ` +
+		`all replicas current: \w+; (.*?)(; buckets: -?\d+)?$`)
+	noWrites      = regexp.MustCompile(`wait for \d+ more writes to (\S+) failed: no \d+ successful .* within (\w+)`)
+	inParentheses = regexp.MustCompile(` \([^()]*\)$`)
 )
 
-// stall takes from a witness of [check.Converged] what was missing, and which nodes were ready.
-func stall(witness string) (why string, ready []string) {
-	m := notConverged.FindStringSubmatch(witness)
+// stalled says what a cluster lacked when the harness gave up on it.
+func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
+	m := notConverged.FindStringSubmatch(w.Text)
 	if m == nil {
-		return witness, nil
+		s.cause = general(w.Text)
+		return s.with(logs.lastErrors(w.At, nil))
 	}
-	why, ready = m[2], strings.Split(m[1], ", ")
-	if d := copiesDiffer.FindStringSubmatch(why); d != nil {
-		what := "in size"
-		switch {
-		case d[2] != d[5]:
-			what = "in their last sequence"
-		case d[1] != d[4]:
-			what = "in their first sequence"
-		case d[3] != d[6]:
-			what = "between their first and last sequence"
-		}
-		why = strings.Replace(why, d[0], what, 1)
-	}
-	return why, ready
+	wait, seconds, complaint, ready, why := m[1], m[2], m[3], m[4], m[5]
+	s.detail = fmt.Sprintf("The cluster must recover, but had not after %s s (%s): %s%s.", seconds, wait, complaint, why)
+	s.cause = general(inParentheses.ReplaceAllString(why, ""))
+	return s.with(logs.lastErrors(w.At, strings.Split(ready, ", ")))
+}
+
+var (
+	options  = regexp.MustCompile(` ?\[[^\]]*\]`)
+	numbered = regexp.MustCompile(`[\w.$*>/-]*\d([\wµ.$*>/-]*[\w*>])?`)
+	listed   = regexp.MustCompile(`\bN((,| and| or| to)? N\b)+`)
+)
+
+// anonymous is [general] for a violation of the model. Its objects are drawn, so that their names and
+// options are particulars too.
+func anonymous(text string) string {
+	return listed.ReplaceAllString(general(numbered.ReplaceAllString(options.ReplaceAllString(text, ""), "N")), "N")
 }
 
 var (

@@ -37,14 +37,13 @@ func stalled(t *testing.T, why, log string, ready ...string) Result {
 // Each group is one cause, and no two groups are the same.
 func TestCauses(t *testing.T) {
 	const wrn, notReady = "[3] 2030/01/01 00:00:11.952202 [WRN] ", "2 of 3 nodes are ready"
-	const differ = "BUS/A: copies differ (1..9, 9 messages against "
+	const ends = "BUS/A: the replica on n2 lacks the last messages that n1 has (n2 has 8 messages in 1..8)"
 	groups := [][]Result{
-		{stalled(t, differ+"1..8, 8 messages)", ""), stalled(t, differ+"1..200, 200 messages)", "")},
-		{stalled(t, differ+"4..9, 6 messages)", "")},
-		{stalled(t, differ+"1..9, 7 messages)", "")},
-		{stalled(t, "BUS/S1: not current: n1", ""), stalled(t, "BUS/S1: not current: n2, n3", "")},
-		{stalled(t, "BUS/S2: not current: n1", "")},
-		{stalled(t, "BUS/TEMP-0-0: 2 of 3 copies exist", ""), stalled(t, "BUS/TEMP-1-12: 1 of 3 copies exist", "")},
+		{stalled(t, ends, ""), stalled(t, "BUS/A: the replica on n1 lacks the last messages that n3 has (n1 has none)", "")},
+		{stalled(t, "BUS/A: the replica on n2 lacks old messages that n1 still has (n2 has 6 messages in 4..9)", "")},
+		{stalled(t, "BUS/S1: has no leader", "")},
+		{stalled(t, "BUS/S2: has no leader", "")},
+		{stalled(t, "BUS/TEMP-0-0: has 2 replicas", ""), stalled(t, "BUS/TEMP-1-12: has 1 replicas", "")},
 		{
 			stalled(t, notReady, ""), stalled(t, "0 of 3 nodes are ready", wrn+"Waiting for routing to be established..."),
 			stalled(t, notReady, wrn+"of a node that is ready", "n1", "n2"),
@@ -127,7 +126,7 @@ func TestEachCauseHasItsFile(t *testing.T) {
 			if again, _ := f.Save(dir); err != nil || again != file {
 				t.Fatalf("the finding is saved as %s and as %s (%v)", file, again, err)
 			}
-			s.Causes = append(s.Causes, Cause{f.Name(), cause, 1, filepath.Base(file)})
+			s.Causes = append(s.Causes, Cause{Name: f.Name(), Text: cause, Runs: 1, File: filepath.Base(file)})
 		}
 		if err := s.Write(dir); err != nil {
 			t.Fatal(err)

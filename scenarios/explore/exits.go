@@ -20,7 +20,7 @@ import (
 )
 
 // failExits adds a failure for each way in which servers have exited against the plan.
-func (r *Result) failExits(c check.Exits, h *history.History) {
+func (r *Result) failExits(c check.Exits, h *history.History, lastErrors ...string) {
 	causes, reason := c.Causes(h), check.Judge(c, h).Reason // which begins a part with each cause's sentence
 	for i, cause := range causes {
 		said := reason
@@ -28,7 +28,8 @@ func (r *Result) failExits(c check.Exits, h *history.History) {
 			said, _, _ = strings.Cut(reason, causes[i+1].Sentence)
 		}
 		reason = reason[len(said):]
-		r.fail(engine.ExitsClaim, cause.Code, symptom{strings.TrimSpace(said), strings.TrimSuffix(cause.Sentence, ".")})
+		r.fail(engine.ExitsClaim, cause.Code,
+			symptom{detail: strings.TrimSpace(said), cause: strings.TrimSuffix(cause.Sentence, "."), errors: lastErrors})
 	}
 }
 

@@ -47,6 +47,7 @@ type Options struct {
 	Runs     int
 	Stale    int // end after so many runs in a row that reached nothing new
 	Findings int
+	AllNew   bool // known bugs are findings like any other
 
 	Report func(Summary)       // after each run
 	Found  func(Finding) error // a run in which a claim does not hold, the first for each cause
@@ -305,6 +306,9 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	s.NotTried = without(s.NotTried, varietyOf(r.Run.Variant)...)
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.reached.unreached(functions)
+	if e.opts.AllNew {
+		r.forgetKnown()
+	}
 	for _, f := range s.Count(r) {
 		if e.opts.Found != nil {
 			if err := e.opts.Found(e.Finding(r, f)); err != nil {

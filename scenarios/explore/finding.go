@@ -35,6 +35,12 @@ type Finding struct {
 	Hash   string `json:"hash"`   // of the whole run
 	Failure
 	Cause string `json:"cause,omitempty"` // see [Result.Cause]; older findings have none
+	// Server is the build with the version that it states, if Build is a folder.
+	Server  string `json:"server,omitempty"`
+	Promise string `json:"promise,omitempty"` // that is broken, and who makes it
+	// Errors are the last warnings and errors of each node before the failure: "n1: ...".
+	Errors []string `json:"errors,omitempty"`
+	Known  string   `json:"known,omitempty"` // see [Result.Known]
 	Run
 }
 
@@ -65,7 +71,30 @@ func (f Finding) encode() ([]byte, error) {
 
 // Finding describes one failure of a run.
 func (s Setup) Finding(r Result, f Failure) Finding {
-	return Finding{FindingFormat, s.Target, s.job.Build.Digest, r.Hash, f, r.Cause(f), r.Run}
+	seen := r.symptoms[f]
+	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
+		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: seen.known, Run: r.Run}
+	if r.build != s.Build {
+		found.Server = r.build
+	}
+	return found
+}
+
+// Explanation is what a reader needs after the detail: the promise, the plan, and each node's last error.
+func (f Finding) Explanation() (lines []string) {
+	if f.Promise != "" {
+		lines = append(lines, "promise: "+f.Promise)
+	}
+	lines = append(lines, "plan:    "+strings.Join(f.Circumstances(), ", "))
+	for _, step := range f.Lines() {
+		lines = append(lines, "        "+step)
+	}
+	for i, line := range f.Errors {
+		if node, _, _ := strings.Cut(line, " "); i+1 == len(f.Errors) || !strings.HasPrefix(f.Errors[i+1], node) {
+			lines = append(lines, "error:   "+line)
+		}
+	}
+	return lines
 }
 
 // FindingFile is where a folder has the first finding with a [Failure.Name].
@@ -81,13 +110,17 @@ func (f Finding) Write(file string) error {
 }
 
 // Save writes the finding to a new file in a folder, and returns its path: NAME.json, NAME-2.json
-// and so on. A file that has this very finding is not written again.
+// and so on, or known-BUG.json. A file that has this very finding is not written again.
 func (f Finding) Save(dir string) (string, error) {
 	b, err := f.encode()
 	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
 		return "", fmt.Errorf("save a finding: %w", err)
 	}
-	for n, path := 2, FindingFile(dir, f.Name()); ; n, path = n+1, FindingFile(dir, fmt.Sprintf("%s-%d", f.Name(), n)) {
+	name := f.Name()
+	if f.Known != "" {
+		name = "known-" + f.Known
+	}
+	for n, path := 2, FindingFile(dir, name); ; n, path = n+1, FindingFile(dir, fmt.Sprintf("%s-%d", name, n)) {
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
 		if err == nil {
 			_, err = file.Write(b)

@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"iter"
 	"maps"
 	"regexp"
 	"slices"
@@ -52,24 +53,49 @@ func (l nodeLogs) lastErrors(at int64, ready []string) (last []logLine) {
 		if len(ready) < len(l.text) && slices.Contains(ready, node) {
 			continue
 		}
-		if text := lastError(l.text[node], l.start.Add(time.Duration(at))); text != "" {
+		for text := range l.complaints(node, at) {
 			last = append(last, logLine{node, text})
+			break
 		}
 	}
 	return last
 }
 
-func lastError(log string, until time.Time) string {
-	for _, line := range slices.Backward(strings.Split(log, "\n")) {
-		m := complaint.FindStringSubmatch(line)
-		if m == nil || routine.MatchString(line) {
-			continue
-		}
-		if at, err := time.Parse(time.DateTime, strings.Join(m[1:4], "-")+" "+m[4]); err == nil && !at.After(until) {
-			return m[5]
+// errorsOfNode is how many of its last warnings and errors a finding keeps.
+const errorsOfNode = 6
+
+// recent returns each node's last warnings and errors that differ in more than their particulars,
+// the oldest first.
+func (l nodeLogs) recent(at int64) (all []string) {
+	for _, node := range slices.Sorted(maps.Keys(l.text)) {
+		first, seen := len(all), map[string]bool{}
+		for text := range l.complaints(node, at) {
+			if kind := (logLine{node, text}).general(); !seen[kind] {
+				all, seen[kind] = slices.Insert(all, first, node+": "+text), true
+			}
+			if len(seen) == errorsOfNode {
+				break
+			}
 		}
 	}
-	return ""
+	return all
+}
+
+// complaints goes back through a node's warnings and errors, from a time of the history; 0 means its end.
+func (l nodeLogs) complaints(node string, at int64) iter.Seq[string] {
+	until := l.start.Add(time.Duration(at))
+	return func(yield func(string) bool) {
+		for _, line := range slices.Backward(strings.Split(l.text[node], "\n")) {
+			m := complaint.FindStringSubmatch(line)
+			if m == nil || routine.MatchString(line) {
+				continue
+			}
+			t, err := time.Parse(time.DateTime, strings.Join(m[1:4], "-")+" "+m[4])
+			if err == nil && (at == 0 || !t.After(until)) && !yield(m[5]) {
+				return
+			}
+		}
+	}
 }
 
 func (l logLine) general() string { return general(objectNames.ReplaceAllString(l.text, "")) }

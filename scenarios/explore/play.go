@@ -186,8 +186,9 @@ func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector
 		return res, err
 	}
 	res.failExits(check.Exits{Membershipd: p.job.Build.Kind.Server().Promises(cluster.DocumentsExits)}, h)
-	last := logsOf(w, h.Start).lastErrors(int64(w.Now()), nil)
-	res.fail(f.Claim, f.Code, symptom{f.Detail, "a node is in a busy loop"}.with(last))
+	logs := logsOf(w, h.Start)
+	busy := symptom{detail: f.Detail, cause: "a node is in a busy loop", errors: logs.recent(0)}
+	res.fail(f.Claim, f.Code, busy.with(logs.lastErrors(0, nil)))
 	return res, nil
 }
 

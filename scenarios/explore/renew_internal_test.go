@@ -10,7 +10,7 @@ import (
 func TestRenewSaysWhatItDid(t *testing.T) {
 	lost := Failure{Claim: "stream-intact", Code: "acked-missing"}
 	fails := func(hash, cause string) Result {
-		return Result{Hash: hash, Failed: []Failure{lost}, causes: map[Failure]string{lost: cause}}
+		return Result{Hash: hash, Failed: []Failure{lost}, symptoms: map[Failure]symptom{lost: {cause: cause}}}
 	}
 	var s Setup
 	s.job.Build.Digest = "today"

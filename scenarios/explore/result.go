@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -29,7 +30,9 @@ type Result struct {
 	Failed  []Failure     // claims that do not hold; none for a good run
 	Open    []string      // claims that the run shows nothing about
 
-	causes      map[Failure]string
+	build       string // as "nats-server@v2.15.3", also for a source folder
+	nodes       int
+	symptoms    map[Failure]symptom
 	notExamined []string // as in the evidence
 	notTaken    []string // the verb of each step that the harness could not take
 }
@@ -57,7 +60,7 @@ func (r Result) Like(f Failure) *Failure {
 // Cause says what went wrong in one of the run's failures: the object, the kind of difference,
 // and for a stall the nodes' last errors. It has no numbers, times, nodes or generated names, so that
 // runs which show the same bug mostly have the same cause.
-func (r Result) Cause(f Failure) string { return r.causes[f] }
+func (r Result) Cause(f Failure) string { return r.symptoms[f].cause }
 
 // Same returns the failure with the name and the cause of a finding, or nil. A finding without a cause
 // has any.
@@ -70,14 +73,19 @@ func (r Result) Same(f Finding) *Failure {
 	return nil
 }
 
-// fail adds a failure for each cause that is new to the run.
+// fail adds a failure for each cause that is new to the run. A known bug hides no other failure with
+// the same cause.
 func (r *Result) fail(claim, code string, all ...symptom) {
-	if r.causes == nil {
-		r.causes = map[Failure]string{}
+	if r.symptoms == nil {
+		r.symptoms = map[Failure]symptom{}
 	}
 	for _, s := range all {
-		if f := (Failure{claim, code, s.detail}); r.Same(Finding{Failure: f, Cause: s.cause}) == nil {
-			r.Failed, r.causes[f] = append(r.Failed, f), s.cause
+		f := Failure{claim, code, s.detail}
+		s.known = r.recognise(f, s)
+		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
+			return o == f || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
+		}) {
+			r.Failed, r.symptoms[f] = append(r.Failed, f), s
 		}
 	}
 }
@@ -95,7 +103,7 @@ func (r *Result) judge(w *simulation.World) error {
 }
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
-	r.notExamined = ev.NotExamined
+	r.notExamined, r.build, r.nodes = ev.NotExamined, buildOf(ev.Build), len(logs.text)
 	exited := false
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)
@@ -109,8 +117,16 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 			if err := json.Unmarshal(c.Spec.Params, &checker); err != nil {
 				return fmt.Errorf("check %s: %w", c.ID, err)
 			}
-			r.failExits(checker, h)
+			r.failExits(checker, h, logs.recent(0)...)
 			exited = true
+		case res.Verdict == check.Fail && c.Spec.Checker == (check.JetStream{}).Name():
+			rules, err := c.Spec.Failures(h)
+			if err != nil {
+				return fmt.Errorf("check %s: %w", c.ID, err)
+			}
+			for _, rule := range rules {
+				r.fail(c.ID, rule.Code, violations(rule, logs)...)
+			}
 		case res.Verdict == check.Fail:
 			r.fail(c.ID, res.Code, symptoms(res, logs)...)
 		case res.Verdict == check.Inconclusive:
@@ -118,7 +134,8 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		}
 	}
 	if len(ev.Errors) > 0 && !exited { // a step that finds a server dead has an error too
-		r.fail(HarnessClaim, "error", symptom{ev.Errors[0], general(ev.Errors[0])})
+		r.fail(HarnessClaim, "error",
+			symptom{detail: ev.Errors[0], cause: general(ev.Errors[0]), errors: logs.recent(0)})
 	}
 	for _, e := range h.Events {
 		if verb, ok := e.Data[dataNotTaken].(string); ok {

@@ -31,6 +31,8 @@ type Summary struct {
 	Failed map[string]int `json:"failed"`
 	// Causes has one element for each finding, in the order in which they were found.
 	Causes []Cause `json:"causes,omitempty"`
+	// Known has the findings that show known bugs. Causes and Failed leave them out.
+	Known []Cause `json:"known,omitempty"`
 	// Inconclusive counts the other runs with too little evidence for some claim.
 	Inconclusive int `json:"inconclusive"`
 	// NotJudged counts these by claim and reason.
@@ -52,9 +54,10 @@ type Cause struct {
 	Text string `json:"cause"` // see [Result.Cause]
 	Runs int    `json:"runs"`
 	File string `json:"file,omitempty"` // in the folder of the summary; "" means [FindingFile]
+	Bug  string `json:"bug,omitempty"`  // see [Result.Known]
 }
 
-// Findings is the number of causes.
+// Findings is the number of causes that are no known bugs.
 func (s Summary) Findings() int { return max(len(s.Causes), len(s.Failed)) }
 
 // Count adds a run, and returns those of its failures whose cause is new.
@@ -72,11 +75,13 @@ func (s *Summary) Count(r Result) (found []Failure) {
 			s.NotJudged[why]++
 		}
 	}
+	counted := map[string]bool{}
 	for _, f := range r.Failed {
-		if *r.Like(f) == f { // once for each run
+		if r.Known(f) == "" && !counted[f.Name()] {
+			counted[f.Name()] = true
 			s.Failed[f.Name()]++
 		}
-		if s.addCause(Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1}) {
+		if s.addCause(Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f)}) {
 			found = append(found, f)
 		}
 	}
@@ -126,18 +131,35 @@ func (s *Summary) addNotes(notes []string) {
 
 // addCause reports whether the cause is new.
 func (s *Summary) addCause(c Cause) bool {
-	if have := s.CauseOf(c.Name, c.Text); have != nil {
+	switch have := s.cause(c); {
+	case have != nil:
 		have.Runs += c.Runs
 		return false
+	case c.Bug != "":
+		s.Known = append(s.Known, c)
+	default:
+		s.Causes = append(s.Causes, c)
 	}
-	s.Causes = append(s.Causes, c)
 	return true
 }
 
+// Saved notes the file of a finding that the summary has counted.
+func (s Summary) Saved(f Finding, file string) {
+	if c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known}); c != nil {
+		c.File = filepath.Base(file)
+	}
+}
+
 // CauseOf returns an element of Causes, or nil.
-func (s Summary) CauseOf(name, text string) *Cause {
-	if i := slices.IndexFunc(s.Causes, func(c Cause) bool { return c.Name == name && c.Text == text }); i >= 0 {
-		return &s.Causes[i]
+func (s Summary) CauseOf(name, text string) *Cause { return s.cause(Cause{Name: name, Text: text}) }
+
+func (s Summary) cause(like Cause) *Cause {
+	for _, list := range [][]Cause{s.Causes, s.Known} {
+		for i, c := range list {
+			if c.Name == like.Name && c.Text == like.Text && c.Bug == like.Bug {
+				return &list[i]
+			}
+		}
 	}
 	return nil
 }
@@ -148,6 +170,9 @@ func (s Summary) String() string {
 	line := fmt.Sprintf("%7v  %d runs (%.0f a minute), %.1f virtual hours, %d of %d functions reached, %d findings",
 		elapsed.Round(time.Second), s.Runs, float64(s.Runs)/max(elapsed, 1).Minutes(), time.Duration(s.Virtual).Hours(),
 		s.Functions-len(s.Unreached), s.Functions, s.Findings())
+	if len(s.Known) > 0 {
+		line += fmt.Sprintf(" and %d of known bugs", len(s.Known))
+	}
 	if s.Inconclusive > 0 {
 		line += fmt.Sprintf(", %d runs inconclusive", s.Inconclusive)
 	}
@@ -175,7 +200,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 			if err != nil {
 				return Summary{}, nil, err
 			}
-			name := f.Name() + " " + f.Cause
+			name := f.Name() + " " + f.Cause + " " + f.Known
 			if have, ok := smallest[name]; !ok || len(f.Steps) < len(have.Steps) {
 				smallest[name] = f
 			}
@@ -188,9 +213,24 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 	return whole, found, nil
 }
 
+// ReadExploration returns the totals and all findings in the folder of an exploration.
+func ReadExploration(dir string) (s Summary, found []Finding, err error) {
+	if err := readJSON(filepath.Join(dir, SummaryFile), &s); err != nil {
+		return s, nil, err
+	}
+	for _, file := range s.files(dir) {
+		f, err := ReadFinding(file)
+		if err != nil {
+			return s, nil, err
+		}
+		found = append(found, f)
+	}
+	return s, found, nil
+}
+
 // files lists the findings in the folder of the summary. Older summaries have no causes.
 func (s Summary) files(dir string) (files []string) {
-	for _, c := range s.Causes {
+	for _, c := range slices.Concat(s.Causes, s.Known) {
 		files = append(files, FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name)))
 	}
 	if len(s.Causes) == 0 {
@@ -233,8 +273,8 @@ func (s *Summary) add(shard Summary) {
 	for name, n := range shard.Failed {
 		s.Failed[name] += n
 	}
-	for _, c := range shard.Causes {
-		s.addCause(Cause{Name: c.Name, Text: c.Text, Runs: c.Runs})
+	for _, c := range slices.Concat(shard.Causes, shard.Known) {
+		s.addCause(Cause{Name: c.Name, Text: c.Text, Runs: c.Runs, Bug: c.Bug})
 	}
 	s.addNotes(shard.Notes)
 	s.Inconclusive += shard.Inconclusive

@@ -1,0 +1,104 @@
+// Package bugs lists the known bugs of nats-server, and recognises them in the failure of a run.
+package bugs
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/semver"
+)
+
+// A Bug is a defect that somebody has traced to the server.
+type Bug struct {
+	ID          string
+	What        string // one sentence
+	Link        string // to an issue, or to a finding in this repository
+	Releases    []Span
+	Membershipd bool        // the daemon does not avoid it
+	Signatures  []Signature // one for each way in which it shows
+}
+
+// A Span is the releases from one, up to and without another. Until is "" if no fix is known.
+type Span struct{ From, Until string }
+
+// A Signature tells one bug from others with the same symptom. All its parts are regular expressions,
+// and each must match a line of the same part of a [Failure].
+type Signature struct {
+	Name     string   `yaml:"name"` // must match the whole name
+	Text     []string `yaml:"text"`
+	Errors   []string `yaml:"errors"`
+	Steps    []string `yaml:"steps"`
+	Features []string `yaml:"features"`
+}
+
+// A Failure is what a run shows of a bug.
+type Failure struct {
+	Name     string   // "CLAIM-CODE"
+	Text     string   // what happened
+	Errors   []string // the nodes' last warnings and errors
+	Steps    []string // faults and operator actions, with their parameters and nodes
+	Features []string // workloads, their features, and the stage
+}
+
+// Matches reports whether a failure has the signature. A malformed pattern matches nothing.
+func (s Signature) Matches(f Failure) bool {
+	return allMatch([]string{"^(" + s.Name + ")$"}, f.Name) && allMatch(s.Text, f.Text) &&
+		allMatch(s.Errors, f.Errors...) && allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...)
+}
+
+func allMatch(patterns []string, lines ...string) bool {
+	for _, p := range patterns {
+		if re, err := regexp.Compile(p); err != nil || !slices.ContainsFunc(lines, re.MatchString) {
+			return false
+		}
+	}
+	return true
+}
+
+// Check returns an error for a malformed pattern.
+func (s Signature) Check() error {
+	for _, p := range slices.Concat([]string{s.Name}, s.Text, s.Errors, s.Steps, s.Features) {
+		if _, err := regexp.Compile(p); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// AnyMatches reports whether a failure has one of the signatures.
+func AnyMatches(all []Signature, f Failure) bool {
+	return slices.ContainsFunc(all, func(s Signature) bool { return s.Matches(f) })
+}
+
+// In reports whether a build has the bug: "membershipd", or "nats-server@v2.15.3". A version such as
+// v2.15.4-dev lies between two releases.
+func (b Bug) In(build string) bool {
+	_, version, ok := strings.Cut(build, "@")
+	if !ok {
+		return b.Membershipd && build != ""
+	}
+	return slices.ContainsFunc(b.Releases, func(s Span) bool {
+		return semver.Compare(version, s.From) >= 0 && (s.Until == "" || semver.Compare(version, s.Until) < 0)
+	})
+}
+
+// Recognise returns the ID of the known bug of a build that a failure shows, or "".
+func Recognise(build string, f Failure) string {
+	for _, b := range Known() {
+		if b.In(build) && AnyMatches(b.Signatures, f) {
+			return b.ID
+		}
+	}
+	return ""
+}
+
+// Lookup returns a known bug. One that only another release of this program knows has just its ID.
+func Lookup(id string) Bug {
+	for _, b := range Known() {
+		if b.ID == id {
+			return b
+		}
+	}
+	return Bug{ID: id}
+}

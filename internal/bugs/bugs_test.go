@@ -1,0 +1,63 @@
+package bugs_test
+
+import (
+	"os"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/internal/bugs"
+)
+
+func TestKnownBugsAreWellFormed(t *testing.T) {
+	seen := map[string]bool{}
+	for _, b := range bugs.Known() {
+		if seen[b.ID] || b.What == "" || len(b.Releases) == 0 || len(b.Signatures) == 0 {
+			t.Errorf("%s is listed twice, or incomplete", b.ID)
+		}
+		seen[b.ID] = true
+		if file, _, _ := strings.Cut(b.Link, "#"); !strings.HasPrefix(file, "https://") {
+			if _, err := os.Stat("../../" + file); err != nil {
+				t.Errorf("%s: %v", b.ID, err)
+			}
+		}
+		for _, s := range b.Signatures {
+			if err := s.Check(); err != nil || len(s.Text)+len(s.Errors)+len(s.Steps) == 0 {
+				t.Errorf("%s: the signature %+v is malformed, or has only a name (%v)", b.ID, s, err)
+			}
+		}
+	}
+}
+
+func TestEveryPartOfASignatureCounts(t *testing.T) {
+	s := bugs.Signature{Name: "a-b|c-d", Text: []string{"lost"}, Errors: []string{"disk", "full$"},
+		Steps: []string{"kill"}, Features: []string{"^ttl$"}}
+	for name, change := range map[string]func(*bugs.Failure){
+		"":          func(*bugs.Failure) {},
+		"name":      func(f *bugs.Failure) { f.Name = "a-b-c" },
+		"text":      func(f *bugs.Failure) { f.Text = "stalled" },
+		"one error": func(f *bugs.Failure) { f.Errors = f.Errors[:1] },
+		"steps":     func(f *bugs.Failure) { f.Steps = nil },
+		"features":  func(f *bugs.Failure) { f.Features = []string{"no-ttl"} },
+	} {
+		f := bugs.Failure{Name: "a-b", Text: "S lost 7", Errors: []string{"n1: disk", "n2: full"},
+			Steps: []string{"pause on n1", "kill on n2"}, Features: []string{"ttl"}}
+		if change(&f); s.Matches(f) != (name == "") {
+			t.Errorf("with a change of %q, Matches is %t", name, s.Matches(f))
+		}
+	}
+}
+
+func TestBugsKeepToTheirReleases(t *testing.T) {
+	b := bugs.Bug{Releases: []bugs.Span{{From: "v2.11.0", Until: "v2.11.2"}, {From: "v2.15.3"}}}
+	for build, want := range map[string]bool{
+		"nats-server@v2.10.29": false, "nats-server@v2.11.0": true, "nats-server@v2.11.2-dev": true,
+		"nats-server@v2.11.2": false, "nats-server@v2.16.0-dev": true, "nats-server@": false, "membershipd": false,
+	} {
+		if b.In(build) != want {
+			t.Errorf("%s: want %t", build, want)
+		}
+	}
+	if b.Membershipd = true; !b.In("membershipd") {
+		t.Error("membershipd has the bug")
+	}
+}

@@ -1,0 +1,52 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/internal/bugs"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Known returns the name of the known bug that a failure of the run shows, or "".
+func (r Result) Known(f Failure) string { return r.symptoms[f].known }
+
+func (r Result) recognise(f Failure, s symptom) string {
+	found := Finding{Target: Target{Nodes: r.nodes}, Failure: f, Errors: s.errors, Run: r.Run}
+	return bugs.Recognise(r.build, found.Marks())
+}
+
+// forgetKnown makes all failures of the run new.
+func (r *Result) forgetKnown() {
+	for f, s := range r.symptoms {
+		s.known = ""
+		r.symptoms[f] = s
+	}
+}
+
+// buildOf names a source folder by the version that it states.
+func buildOf(b reports.Build) string {
+	return cluster.Build{Kind: cluster.Kind(b.Kind), Version: b.Version}.String()
+}
+
+// Marks is what the signatures of bugs are compared with.
+func (f Finding) Marks() bugs.Failure {
+	return bugs.Failure{Name: f.Name(), Text: f.Detail, Steps: f.Lines(), Features: f.Circumstances(),
+		Errors: append(slices.Clip(f.Errors), f.Detail)} // the detail of an older finding has its errors
+}
+
+// Circumstances names all of a run but its steps: the cluster, its settings, the stage and the clients.
+func (f Finding) Circumstances() []string {
+	all := []string{fmt.Sprintf("%d nodes", len(layoutOf(f.Variant, f.Nodes).Members()))}
+	if f.Topology != "" {
+		all = append(all, "topology "+f.Topology)
+	}
+	if f.OneDown {
+		all = append(all, oneDown)
+	}
+	return slices.Concat(all, f.Settings, []string{cmp.Or(f.Stage, Running)}, f.Workloads, f.Features)
+}

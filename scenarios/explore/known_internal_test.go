@@ -1,0 +1,93 @@
+package explore
+
+import (
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster/simulation"
+)
+
+const behind = "BUS/LIMITED: the replica on n2 lacks old messages that n1 still has (n1 has 6 messages in 4..9)"
+
+// diverged is a run with the symptom of the known bug limit-change.
+func diverged(t *testing.T, version, workload string) Result {
+	t.Helper()
+	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: behind})
+	e.At = int64(time.Minute)
+	ev := converges
+	ev.Build = reports.Build{Kind: "nats-server", Version: version}
+	const at = "\n[3] 2030/01/01 00:00:11.952202 [WRN] "
+	logs := nodeLogs{simulation.Epoch, map[string]string{"n1": at + "lags 1" + at + "gap" + at + "lags 2", "n2": ""}}
+	r := Result{Run: Run{Start: Start{Workloads: []string{workload}}, Reseeds: []Reseed{{}}}}
+	if err := r.judgeRecord(ev, &history.History{Events: []history.Event{e}}, logs); err != nil {
+		t.Fatal(err)
+	}
+	return r
+}
+
+func TestAFindingExplainsItself(t *testing.T) {
+	r := diverged(t, "v2.15.3", "publish")
+	f := Setup{Target: Target{Build: "/src/nats-server"}}.Finding(r, r.Failed[0])
+	if want := "The cluster must recover, but had not after 60 s (after the faults): " + behind + "."; f.Detail != want {
+		t.Errorf("the detail is %q", f.Detail)
+	}
+	if !reflect.DeepEqual(f.Errors, []string{"n1: gap", "n1: lags 2"}) || f.Server != "nats-server@v2.15.3" {
+		t.Errorf("the errors of %s are %q", f.Server, f.Errors)
+	}
+	if text := strings.Join(f.Explanation(), "\n"); !strings.Contains(text, "all nodes become ready") ||
+		!strings.HasSuffix(text, "n1: lags 2") || strings.Contains(text, "gap") {
+		t.Errorf("the explanation is:\n%s", text)
+	}
+}
+
+// The runs have one cause, and only two of them show the known bug.
+func TestAKnownBugHidesNoOther(t *testing.T) {
+	forgotten := diverged(t, "v2.15.3", "limits")
+	forgotten.forgetKnown()
+	dir, s := t.TempDir(), Summary{Shard: 1, Shards: 1}
+	for i, r := range []Result{diverged(t, "v2.15.3", "limits"), diverged(t, "v2.15.4-dev", "limits"),
+		diverged(t, "v2.15.3", "publish"), diverged(t, "v2.12.1", "limits"), forgotten} {
+		for _, failure := range s.Count(r) {
+			f := Setup{}.Finding(r, failure)
+			file, err := f.Save(dir)
+			if err != nil {
+				t.Fatal(err)
+			}
+			s.Saved(f, file)
+		}
+		if (s.Findings() == 0) != (i < 2) {
+			t.Fatalf("after run %d: %#v", i, s)
+		}
+	}
+	if err := s.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	whole, found, err := Merge([]string{dir})
+	if err != nil || len(found) != 2 || len(whole.Known) != 1 || whole.Known[0].Runs != 2 || whole.Causes[0].Runs != 3 ||
+		s.Known[0].File != filepath.Base(FindingFile(dir, "known-limit-change")) {
+		t.Errorf("%#v is merged into %#v, with %d findings (%v)", s, whole, len(found), err)
+	}
+}
+
+func TestViolationsOfTheModelLoseTheirParticulars(t *testing.T) {
+	var r Result
+	r.fail("model-allows", "lost", violations(check.Result{Witnesses: []check.Witness{
+		{Text: "Stream S1 [R3, file, max_msgs] lost sequence 17 on s1.a.b, which it had acknowledged."},
+		{Text: "Stream S12 [R1, memory] lost sequence 2, 3 and 5 on s12.x, which it had acknowledged."},
+		{Text: "Stream S1 [R3, file] lost its consumer C2 [pull] after 1.5s."},
+	}}, nodeLogs{})...)
+	var got []string
+	for _, f := range r.Failed {
+		got = append(got, r.Cause(f))
+	}
+	want := []string{"Stream N lost sequence N on N, which it had acknowledged", "Stream N lost its consumer N after N"}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("the causes are %q", got)
+	}
+}
