@@ -18,6 +18,7 @@ const (
 	apiCreate    = "STREAM.CREATE"
 	apiUpdate    = "STREAM.UPDATE"
 	apiDelete    = "STREAM.DELETE"
+	apiRestore   = "STREAM.RESTORE"
 	apiInfo      = "STREAM.INFO"
 	apiNames     = "STREAM.NAMES"
 	apiList      = "STREAM.LIST"
@@ -102,6 +103,9 @@ func (m *model) decode() {
 			c.decodeSubject()
 			c.decodeAnswer()
 			m.calls = append(m.calls, c)
+			if c.api == apiPublish {
+				m.published[op.Wire.Data] = append(m.published[op.Wire.Data], c)
+			}
 		}
 	}
 	slices.SortStableFunc(m.calls, byInvocation)
@@ -137,6 +141,10 @@ func (c *call) decodeSubject() {
 	c.rest = strings.Join(t, ".")
 	if c.api == apiCreate || c.api == apiUpdate {
 		c.config = parseConfig([]byte(c.Wire.Data))
+	}
+	if c.api == apiRestore {
+		r, _ := request[streamInfo](c)
+		c.config = parseConfig(r.Config)
 	}
 }
 
@@ -176,8 +184,13 @@ func (m *model) findEffect(c *call) {
 	c.effect, c.Span, c.latest = maybe, since(c.Invoke), m.settled(end)
 	c.spread = c.latest
 	switch {
-	case c.Outcome == history.Failed && c.answered == forever, c.code != 0 && c.certainlyRefused():
+	case c.Outcome == history.Failed && c.answered == forever, c.code != 0 && c.certainlyRefused(),
+		c.ack.Duplicate && c.calm:
 		c.effect, c.Span, c.latest = no, never, end
+	case c.ack.Duplicate: // another leader may have stored it
+	case c.api == apiRestore: // the snapshot follows
+		c.latest = m.settled(end + election)
+		c.spread = c.latest
 	case c.answered != forever && c.code == 0 && (c.api != apiPublish || c.ack.Seq != 0):
 		c.effect, c.To, c.latest = yes, c.answered, c.answered
 	case c.calm && c.answered == forever && c.Outcome != history.OK && c.Invoke < m.audit:

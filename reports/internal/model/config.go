@@ -80,6 +80,12 @@ func parseConfig(text []byte) *streamConfig {
 	if len(c.Subjects) == 0 && !c.copies() {
 		c.Subjects = []string{c.Name}
 	}
+	if c.MarkerTTL > 0 || c.AllowSchedule {
+		c.AllowRollup, c.DenyPurge, c.AllowTTL = true, false, c.AllowTTL || c.MarkerTTL > 0
+	}
+	if c.Sealed {
+		c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, "new", true, true, false
+	}
 	return c
 }
 

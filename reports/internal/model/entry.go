@@ -1,10 +1,16 @@
 package model
 
 import (
+	"cmp"
+	"math"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 )
+
+// mostEntries bounds the sequences of one stream. More than that come from a wrong answer.
+const mostEntries = 1 << 18
 
 // entry is one sequence of a stream.
 type entry struct {
@@ -15,7 +21,22 @@ type entry struct {
 	cause           string // of removed.To: "a purge"
 	by              *call  // that published it; nil if that is unknown, or the server did
 	seen            []sighting
+	size            amount // in the stream's account of bytes
+	time            int64  // its timestamp, if a client has seen it
+
+	// The leader had it at held or later, so what happened before did not remove it. A replica may have
+	// been faster: it may lack the entry from excused on.
+	held, excused int64
+	heldBy        *history.Op
+	// It stays until kept, unless the entry with the sequence displacer or a later one displaces it.
+	kept      int64
+	displacer uint64
 }
+
+// amount is a number of which only bounds are known.
+type amount struct{ least, most int64 }
+
+func (a amount) has(n int64) bool { return a.least <= n && n <= a.most }
 
 // sighting is a stored message that a client got.
 type sighting struct {
@@ -27,6 +48,8 @@ type sighting struct {
 	time    int64       // its timestamp in ns since 1970; 0 if the answer has none
 	fresh   bool        // the only leader answered, so a removal before during.From is a violation
 	partial bool        // the answer has no payload
+	bare    bool        // the answer has no headers
+	header  int         // bytes of the stored header; 0 if they are unknown
 }
 
 // see adds a sighting. It must come before [stream.findEntries].
@@ -34,18 +57,52 @@ func (s *stream) see(x sighting) { s.sightings = append(s.sightings, x) }
 
 // entry returns the entry of a sequence, or nil.
 func (s *stream) entry(seq uint64) *entry {
-	if len(s.entries) == 0 || seq < s.entries[0].seq || seq-s.entries[0].seq >= uint64(len(s.entries)) {
+	if rest := s.between(seq, seq); len(rest) > 0 {
+		return rest[0]
+	}
+	return nil
+}
+
+// between returns the entries from one sequence up to and including another.
+func (s *stream) between(first, last uint64) []*entry {
+	if len(s.entries) == 0 {
 		return nil
 	}
-	return s.entries[seq-s.entries[0].seq]
+	base := s.entries[0].seq
+	if first, last = max(first, base), min(last, base+uint64(len(s.entries))-1); first > last {
+		return nil
+	}
+	return s.entries[first-base : last-base+1]
 }
 
 // remove notes a cause for which an entry is removed within a span. To is forever if it may stay.
 func (e *entry) remove(when Span, cause string) {
-	if when.To < e.removed.To {
-		e.cause = cause
+	e.mayRemove(when)
+	e.gone(when.To, cause)
+}
+
+// mayRemove notes something that may remove the entry within a window, and not later.
+func (e *entry) mayRemove(window Span) {
+	if e.mayDisplace(window, math.MaxUint64) {
+		e.kept = min(e.kept, max(window.From, e.held))
 	}
-	e.removed = e.removed.first(when)
+}
+
+// mayDisplace notes that storing a later sequence may remove the entry. It returns false if a client
+// has seen that it did not.
+func (e *entry) mayDisplace(window Span, by uint64) bool {
+	if e.excused = min(e.excused, window.From); window.To < e.held {
+		return false
+	}
+	e.removed.From, e.displacer = min(e.removed.From, max(window.From, e.held)), min(e.displacer, by)
+	return true
+}
+
+// gone notes a time by which the entry must have been removed.
+func (e *entry) gone(by int64, cause string) {
+	if by < e.removed.To {
+		e.removed.To, e.cause = by, cause
+	}
 }
 
 // must reports whether the entry was certainly in the stream throughout a span.
@@ -54,7 +111,245 @@ func (e *entry) must(during Span) bool { return e.stored.before(during) && durin
 // may reports whether the entry can have been in the stream at some moment of a span.
 func (e *entry) may(during Span) bool { return !during.before(e.stored) && !e.removed.before(during) }
 
-// findEntries makes an entry of each sequence.
+// precedes reports whether the entry was certainly in the stream when a later one arrived.
+func (e *entry) precedes(next *entry) bool { return e.kept > next.stored.To && e.displacer >= next.seq }
+
+// matches reports whether a filter certainly selects the entry. The filter "" selects all.
+func (e *entry) matches(filter string) bool {
+	return filter == "" || filter == ">" || e.Subject != "" && history.Matches(filter, e.Subject)
+}
+
+func (e *entry) mayMatch(filter string) bool { return e.Subject == "" || e.matches(filter) }
+
+// hold notes that the leader had the entry at some moment after the invocation of an operation.
+func (e *entry) hold(from int64, op *history.Op) {
+	if from > e.held {
+		e.held, e.heldBy = from, op
+	}
+}
+
+// generates reports whether the stream may have entries that no client published to it.
+func (s *stream) generates() bool {
+	return s.inherits || s.configs.ever(since(0), func(c *streamConfig) bool {
+		return c.copies() || c.AllowSchedule || c.MarkerTTL > 0
+	})
+}
+
+// findEntries makes an entry of each sequence, with all that acks and reads say about it.
 func (s *stream) findEntries() {
-	s.unplaced = slices.Clone(s.calls)
+	s.makeEntries()
+	for _, c := range s.calls {
+		s.placeAck(c)
+	}
+	slices.SortStableFunc(s.sightings, func(a, b sighting) int { return cmp.Compare(a.during.To, b.during.To) })
+	for _, x := range s.sightings {
+		s.placeSighting(x)
+	}
+	s.findPublishers()
+	for _, r := range s.reads {
+		s.placeRead(r)
+	}
+	s.orderEntries()
+	s.findUnplaced()
+	for _, e := range s.entries {
+		e.size = s.sizeOf(e)
+		if e.by == nil && (e.Subject == "" || s.inherits) {
+			e.mayRemove(since(0)) // it may be a gap, or have a past or a TTL that the record lacks
+		}
+	}
+}
+
+// firstSeq returns the sequence with which the stream began, or a lower one.
+func (s *stream) firstSeq() uint64 {
+	first := uint64(math.MaxUint64)
+	for _, v := range s.configs {
+		first = min(first, max(v.value.FirstSeq, 1))
+	}
+	return first
+}
+
+func (s *stream) makeEntries() {
+	first, last := s.firstSeq(), uint64(0)
+	note := func(seq uint64, op *history.Op) {
+		if seq >= first && s.demand(sequenceGap, seq-first < mostEntries || s.generates(), []*history.Op{op},
+			"%v has sequence %d, far more than was published.", s, seq) {
+			last = max(last, seq)
+		}
+	}
+	for _, c := range s.calls {
+		note(c.ack.Seq, c.Op)
+	}
+	for _, x := range s.sightings {
+		note(x.seq, x.op)
+	}
+	for _, r := range s.reads {
+		note(r.reached, r.Op)
+	}
+	for seq := max(first, last-min(last, mostEntries)); seq <= last; seq++ {
+		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never,
+			excused: forever, kept: forever, displacer: math.MaxUint64})
+	}
+}
+
+func (s *stream) placeAck(c *call) {
+	if c.api != apiPublish || c.ack.Seq == 0 || c.code != 0 {
+		return
+	}
+	s.demand(sequenceOrder, c.ack.Seq >= s.firstSeq(), ops(c), "%v acknowledged sequence %d, and its first_seq is %d.",
+		s, c.ack.Seq, s.firstSeq())
+	e := s.entry(c.ack.Seq)
+	if e == nil {
+		return
+	}
+	e.stored.To = min(e.stored.To, c.answered)
+	if c.ack.Duplicate || strings.HasPrefix(c.Wire.Get("Nats-Batch-Commit"), "eob") {
+		return // the sequence is that of another message
+	}
+	if s.demand(sequenceReused, e.by == nil, ops(e.by, c), "%v acknowledged two messages with sequence %d.", s, e.seq) {
+		e.by, e.Message = c, c.Wire.Message
+		e.Subject = s.storedSubject(c)
+	}
+}
+
+// storedSubject returns the subject under which a publish is stored, or "" if that is not certain.
+func (s *stream) storedSubject(c *call) string {
+	subject := s.configs.at(c.From).stores(c.Key)
+	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.stores(c.Key) != subject }) {
+		return ""
+	}
+	return subject
+}
+
+func (s *stream) placeSighting(x sighting) {
+	e := s.entry(x.seq)
+	if e == nil {
+		return
+	}
+	if x.fresh {
+		e.stored.To = min(e.stored.To, x.during.To)
+		e.hold(x.during.From, x.op)
+	} else {
+		e.stored.To = min(e.stored.To, s.settled(x.during.To)) // a replica may be ahead of its leader
+	}
+	if e.by != nil && !e.by.interpreted {
+		s.compareWithPublish(e, x)
+	}
+	s.compareWithSightings(e, x)
+	complete := func(x sighting) bool { return !x.partial && !x.bare }
+	if !slices.ContainsFunc(e.seen, complete) && (complete(x) || e.by == nil) {
+		e.Message = x.Message
+	}
+	e.Subject, e.time, e.seen = cmp.Or(e.Subject, x.Subject), cmp.Or(e.time, x.time), append(e.seen, x)
+}
+
+// placeRead takes from a read how far the stream had come, and what it held.
+func (s *stream) placeRead(r *read) {
+	if e := s.entry(r.reached); e != nil && r.fresh {
+		e.stored.To = min(e.stored.To, r.answered)
+	} else if e != nil {
+		e.stored.To = min(e.stored.To, s.settled(r.during.To))
+	}
+	if r.state == nil || !r.fresh {
+		return
+	}
+	if e := s.entry(r.state.Last + 1); e != nil && e.by == nil {
+		e.stored.From = max(e.stored.From, min(r.From, e.stored.To))
+	}
+	for _, e := range s.between(r.state.First, r.state.Last) {
+		if r.state.lists(e.seq) {
+			e.hold(r.From, r.Op)
+		}
+	}
+}
+
+// orderEntries narrows the times of storing: a stream gives out its sequences in order.
+func (s *stream) orderEntries() {
+	var latest *entry // of the published ones so far, the one that was sent last
+	for i, e := range s.entries {
+		if e.by != nil && (latest == nil || e.by.Invoke > latest.by.Invoke) {
+			latest, e.stored.From = e, max(e.stored.From, e.by.Invoke)
+		}
+		if latest != nil && !s.demand(sequenceOrder, latest.by.Invoke <= e.stored.To, ops(latest.by, e.by),
+			"%v gave sequence %d to a message that was sent after it had stored sequence %d.", s, latest.seq, e.seq) {
+			latest = nil
+		}
+		if i > 0 {
+			e.stored.From = max(e.stored.From, s.entries[i-1].stored.From)
+		}
+	}
+	for i := len(s.entries) - 2; i >= 0; i-- {
+		s.entries[i].stored.To = min(s.entries[i].stored.To, s.entries[i+1].stored.To)
+	}
+}
+
+// findUnplaced finds the publishes that may fill a hole or follow the last entry, and when the first
+// entry that no client knows of may follow.
+func (s *stream) findUnplaced() {
+	placed, end, last := map[*history.Op]bool{}, s.alive.From, s.firstSeq()-1
+	var holes []*entry
+	for _, e := range s.entries {
+		if end, last = e.stored.From, e.seq; e.by != nil {
+			placed[e.by.Op] = true
+		} else {
+			holes = append(holes, e)
+		}
+	}
+	for _, r := range s.reads {
+		if r.fresh && r.state != nil && r.state.Last <= last {
+			end = max(end, r.From)
+		}
+	}
+	if s.open = forever; s.generates() {
+		s.open = end
+	}
+	for _, c := range s.all() {
+		if c.api != apiPublish || placed[c.Op] || c.effect == no || c.effect == yes && c.ack.Seq != 0 {
+			continue
+		}
+		if c.latest >= end {
+			s.open = min(s.open, max(c.From, end))
+		} else if !slices.ContainsFunc(holes, func(e *entry) bool { return e.stored.overlaps(c.window()) }) {
+			continue
+		}
+		s.unplaced = append(s.unplaced, c)
+	}
+	s.judgeHoles(holes)
+}
+
+// sizeOf returns the bytes that an entry counts for.
+func (s *stream) sizeOf(e *entry) amount {
+	const memoryRecord, fileRecord, headerLength, added, largest = 16, 30, 4, 512, 1 << 23
+	bytes := func(header int) int64 {
+		n := int64(len(e.Subject) + header + e.Padding + len(e.Data))
+		if s.configs.at(e.stored.From).Storage == "memory" {
+			return n + memoryRecord
+		}
+		return n + fileRecord + int64(min(header, headerLength))
+	}
+	whole := false
+	for _, x := range e.seen {
+		if whole = whole || !x.partial; whole && !x.bare && (x.header > 0 || len(x.Header) == 0) {
+			return amount{bytes(x.header), bytes(x.header)}
+		}
+	}
+	switch plain := e.by != nil && !e.by.interpreted && e.Subject != ""; {
+	case plain && !rewritesHeader(e.by.Wire.Message):
+		return amount{bytes(headerBytes(e.by.Wire.Header)), bytes(headerBytes(e.by.Wire.Header))}
+	case plain, whole:
+		return amount{bytes(0), bytes(headerBytes(e.Header)) + added}
+	}
+	return amount{0, largest}
+}
+
+// headerBytes returns the length of headers on the wire.
+func headerBytes(header map[string][]string) (n int) {
+	for name, values := range header {
+		for _, v := range values {
+			n += len(name + ": " + v + "\r\n")
+		}
+	}
+	if n == 0 {
+		return 0
+	}
+	return n + len("NATS/1.0\r\n\r\n")
 }

@@ -17,7 +17,8 @@ import (
 
 // Options say what the record cannot.
 type Options struct {
-	Version string // of nats-server, such as "v2.12.4"; "" for the newest
+	Version  string // of nats-server, such as "v2.12.4"; "" for the newest
+	Unsynced bool   // servers acknowledge writes that a power failure may lose
 }
 
 // Rule is one promise of NATS.
@@ -45,24 +46,25 @@ type Report struct {
 
 // Rules lists all rules, the gravest first.
 func Rules() []*Rule {
-	return slices.Concat[[]*Rule]()
+	return slices.Concat(streamRules())
 }
 
 // model is one history with all that follows from it.
 type model struct {
 	Options
-	h       *history.History
-	report  Report
-	calls   []*call   // in the order of their invocation
-	streams []*stream // every life of every stream; those of one name are in order
-	trouble []Span    // in order, without overlaps
-	clocks  Span      // from the first wrong clock on; never for none
-	audit   int64     // when it began; forever for none
+	h         *history.History
+	report    Report
+	calls     []*call            // in the order of their invocation
+	streams   []*stream          // every life of every stream; those of one name are in order
+	published map[string][]*call // by payload
+	trouble   []Span             // in order, without overlaps
+	clocks    Span               // from the first wrong clock on; never for none
+	audit     int64              // when it began; forever for none
 }
 
 // Check judges the operations of a history that have a [history.Wire].
 func Check(h *history.History, o Options) Report {
-	m := &model{Options: o, h: h, report: Report{Examined: map[*Rule]int{}}}
+	m := &model{Options: o, h: h, published: map[string][]*call{}, report: Report{Examined: map[*Rule]int{}}}
 	m.decode()
 	m.findTrouble()
 	for _, c := range m.calls {
@@ -71,12 +73,22 @@ func Check(h *history.History, o Options) Report {
 	m.findStreams()
 
 	// What clients saw of the messages.
+	m.each((*stream).findReads)
 
 	m.each((*stream).findEntries)
 
 	// What may remove messages. The limits come last: they depend on all other removals.
+	m.each((*stream).mayBeConsumed)
+	m.each((*stream).mayBeScheduled)
+	m.each((*stream).findRemovals)
 
 	// The rules.
+	m.each((*stream).judgeReads)
+	m.each((*stream).judgeStates)
+	m.each((*stream).judgePublishes)
+	m.each((*stream).judgeAdministration)
+	m.each((*stream).judgeLiveness)
+	m.judgeNames()
 	return m.report
 }
 

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -12,17 +13,20 @@ type stream struct {
 	account, name    string
 	created, deleted Span
 	alive            Span // in which any node may have answered for it
-	// inherits is set if a deletion before this life may have failed. The life may then continue the
-	// one before, with messages and consumers that its own calls do not explain.
+	// inherits is set if the life may continue an earlier one: a deletion may have failed, a snapshot was
+	// restored, or the stream may have lost its memory. It may then have messages and consumers that its
+	// own calls do not explain.
 	inherits bool
 	configs  timeline[streamConfig]
 	// calls are those that certainly went to this life, and strays those that may have gone to another
 	// life or stream. A stray is a copy whose effect is maybe, and its answer proves nothing.
 	calls, strays []*call
 
+	reads     []*read
 	sightings []sighting
 	entries   []*entry // by sequence, without gaps
 	unplaced  []*call  // publishes that may have been stored, at a sequence that no client saw
+	open      int64    // from this time on it may have entries beyond the known ones; forever if not
 }
 
 // String is the beginning of a violation: "Stream S1 [R3, file, max_msgs]".
@@ -76,55 +80,76 @@ func (m *model) findStreams() {
 	}
 }
 
-// deletion is a time in which one or more deletions of a stream may have taken effect.
-type deletion struct {
-	window Span
-	done   int64 // when one was confirmed; forever for none
-	spread int64 // until when a node may have answered for the deleted stream
+// A rupture is a time in which a stream may have been deleted, or may have lost its contents.
+type rupture struct {
+	window  Span
+	done    int64 // when a deletion was confirmed; forever for none
+	spread  int64 // until when a node may have answered for the stream as it was before
+	amnesia bool  // the stream may begin anew without a creation
 }
 
-func deletions(calls []*call) (all []deletion) {
+// ruptures returns those of a stream in order, without overlaps.
+func (m *model) ruptures(calls []*call) (merged []rupture) {
+	var all []rupture
 	for _, c := range calls {
-		if c.api != apiDelete || c.effect == no {
-			continue
+		if c.api == apiDelete && c.effect != no {
+			all = append(all, rupture{c.window(), c.To, c.spread, false})
 		}
-		if n := len(all); n == 0 || all[n-1].window.To < c.From {
-			all = append(all, deletion{window: c.window(), done: forever})
+		if c.config != nil && c.effect != no {
+			for _, during := range m.amnesias(c.config) {
+				all = append(all, rupture{during, forever, during.To, true})
+			}
 		}
-		d := &all[len(all)-1]
-		d.window.To, d.done, d.spread = max(d.window.To, c.latest), min(d.done, c.To), max(d.spread, c.spread)
 	}
-	return all
+	slices.SortStableFunc(all, func(a, b rupture) int { return cmp.Compare(a.window.From, b.window.From) })
+	for _, r := range all {
+		if n := len(merged); n == 0 || merged[n-1].window.To < r.window.From {
+			merged = append(merged, r)
+		}
+		d := &merged[len(merged)-1]
+		d.window.To, d.done, d.spread = max(d.window.To, r.window.To), min(d.done, r.done), max(d.spread, r.spread)
+		d.amnesia = d.amnesia || r.amnesia
+	}
+	return merged
 }
 
-// findLives adds a life for each time between two deletions in which the stream may have existed.
+// findLives adds a life for each time between two ruptures in which the stream may have existed.
 func (m *model) findLives(calls []*call) {
 	var before *stream
-	from := Span{-1, -1} // the window of the last deletion
-	for _, d := range append(deletions(calls), deletion{never, forever, forever}) {
+	past := rupture{window: Span{-1, -1}}
+	for _, next := range append(m.ruptures(calls), rupture{never, forever, forever, false}) {
 		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, created: never,
-			deleted: Span{d.window.From, d.done}}
-		for _, c := range calls {
-			if c.config != nil && c.api == apiCreate && c.effect != no && c.window().overlaps(Span{from.From, d.window.To}) {
-				s.created.From = min(s.created.From, max(c.From, from.From))
-			}
-			if (c.api == apiCreate || c.api == apiInfo && c.calm) && c.effect == yes && c.From > from.To &&
-				c.To < d.window.From {
-				s.created.To = min(s.created.To, c.To)
-			}
-		}
+			deleted: Span{next.window.From, next.done}}
+		s.findCreation(calls, past.window, next.window)
 		survives := before != nil && before.deleted.To == forever
+		if before != nil && past.amnesia && (survives || before.deleted.To >= past.window.From) {
+			s.created.From, s.inherits = past.window.From, true
+		}
 		switch {
 		case s.created.From != forever:
-			s.alive, s.inherits = Span{s.created.From, d.spread}, survives
-			if survives {
-				s.alive.From, s.created.From = from.From, from.From
+			if s.inherits = s.inherits || survives; survives {
+				s.created.From = past.window.From
 			}
+			s.alive = Span{s.created.From, next.spread}
 			m.streams, before = append(m.streams, s), s
 		case survives:
-			before.deleted.To, before.alive.To = d.done, d.spread
+			before.deleted.To, before.alive.To = next.done, next.spread
 		}
-		from = d.window
+		past = next
+	}
+}
+
+// findCreation finds when the stream was created between two ruptures, or within them.
+func (s *stream) findCreation(calls []*call, past, next Span) {
+	for _, c := range calls {
+		creates := c.api == apiCreate || c.api == apiRestore
+		if creates && c.config != nil && c.effect != no && c.window().overlaps(Span{past.From, next.To}) {
+			s.created.From = min(s.created.From, max(c.From, past.From))
+			s.inherits = s.inherits || c.api == apiRestore
+		}
+		if (creates || c.api == apiInfo && c.calm) && c.effect == yes && c.From > past.To && c.To < next.From {
+			s.created.To = min(s.created.To, c.To)
+		}
 	}
 }
 

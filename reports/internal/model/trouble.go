@@ -115,3 +115,42 @@ func (m *model) settled(t int64) int64 {
 	}
 	return end
 }
+
+// calmFor returns the first span from t on that has a length and no trouble.
+func (m *model) calmFor(t, length int64) Span {
+	for _, s := range m.trouble {
+		if s.overlaps(Span{t, later(t, length)}) {
+			t = later(s.To, 1)
+		}
+	}
+	return Span{t, later(t, length)}
+}
+
+// amnesias returns the troubled times in which a stream may lose messages without breaking a promise:
+// a majority of its replicas lost their memory, their unsynced writes or their disks.
+func (m *model) amnesias(c *streamConfig) (all []Span) {
+	forgets := []string{"wipe", "damage", "wrong-disk", "lying-fsync", "peer-remove", "remove-node"}
+	if m.Unsynced || c.Storage == "memory" || c.PersistMode == "async" {
+		forgets = append(forgets, "power", "torn-write", "crash")
+	}
+	if c.Storage == "memory" || c.PersistMode == "async" {
+		forgets = append(forgets, "kill", "stop", "start", "exited", "lame-duck", "upgrade", "rollout", "error", "full")
+	}
+	for _, during := range m.trouble {
+		nodes := map[string]bool{}
+		for i := range m.h.Events {
+			e := &m.h.Events[i]
+			if (e.Kind == "fault" && e.Stage != history.StageOthers || e.Kind == "node") &&
+				during.overlaps(Span{e.At, e.At}) &&
+				slices.ContainsFunc(forgets, func(verb string) bool { return strings.Contains(e.Name, verb) }) {
+				for _, n := range e.Nodes {
+					nodes[n] = true
+				}
+			}
+		}
+		if 2*len(nodes) >= c.Replicas {
+			all = append(all, during)
+		}
+	}
+	return all
+}

@@ -1,0 +1,201 @@
+package model
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// judgeAdministration judges the answers to requests that change a stream or describe it.
+func (s *stream) judgeAdministration() {
+	for _, c := range s.calls {
+		if c.code == errNoStream && c.calm && c.config == nil && c.consumer == "" && !s.judgeExistence(c) {
+			return
+		}
+		switch c.api {
+		case apiInfo:
+			s.judgeConfig(c)
+		case apiCreate, apiUpdate:
+			s.judgeEdit(c)
+		case apiPurge:
+			s.judgeDenial(c, "purge", func(x *streamConfig) bool { return x.DenyPurge })
+		case apiMsgDelete:
+			s.judgeDenial(c, "deletion of a message", func(x *streamConfig) bool { return x.DenyDelete })
+			s.judgeDeletion(c)
+		}
+	}
+}
+
+// judgeExistence judges an answer that does not know the stream.
+func (s *stream) judgeExistence(c *call) bool {
+	known := s.exists(Span{c.Invoke - spreads, c.answered}) || c.Invoke >= s.audit && s.exists(Span{s.audit, c.answered})
+	return s.demand(streamLost, !known, ops(c), "%v is gone, and nothing deleted it.", s)
+}
+
+// essence is what the model compares of two configurations. The server fills in other fields.
+func (c *streamConfig) essence() string {
+	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, c.Replicas, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
+		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.discardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
+		c.Mirror != nil, string(c.fields["description"]))
+}
+
+func (s *stream) judgeConfig(c *call) {
+	info, _ := answer[streamInfo](c)
+	if got := parseConfig(info.Config); got != nil && info.led() && c.calm {
+		s.demand(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool { return x.essence() == got.essence() }),
+			ops(c), "%v reports a configuration that is not the last confirmed one.", s)
+	}
+}
+
+// invalid returns why no server may accept a configuration, or "".
+func (c *streamConfig) invalid() string {
+	switch {
+	case c.Replicas > 5:
+		return "more than five replicas"
+	case c.MaxAge < 0 || c.Duplicates < 0:
+		return "a negative duration"
+	case c.NewPerSubject && (!c.discardsNew() || c.MaxPerSubject <= 0):
+		return "discard_new_per_subject without its limit or policy"
+	case c.Mirror != nil && (len(c.Sources) > 0 || len(c.Subjects) > 0):
+		return "a mirror with subjects or sources"
+	case slices.ContainsFunc(c.Subjects, func(subject string) bool {
+		return slices.Contains(strings.Split(subject, "."), "") || strings.Contains(subject, " ")
+	}):
+		return "an invalid subject"
+	}
+	return ""
+}
+
+// fixes reports whether a configuration has a setting that no edit may change to that of another.
+func (c *streamConfig) fixes(next *streamConfig) bool {
+	return c.Storage != next.Storage || (c.Retention == workQueue) != (next.Retention == workQueue) ||
+		c.Sealed && !next.Sealed || c.DenyDelete && !next.DenyDelete || c.AllowTTL && !next.AllowTTL ||
+		c.AllowCounter != next.AllowCounter || c.Mirror == nil && next.Mirror != nil
+}
+
+func (s *stream) judgeEdit(c *call) {
+	if c.effect != yes || !s.demand(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
+		return
+	}
+	s.demand(wronglyAccepted, c.config.invalid() == "", ops(c), "%v accepted %s.", s, c.config.invalid())
+	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.by == c })
+	s.demand(wronglyAccepted, s.inherits || !others.always(c.window(), func(x *streamConfig) bool {
+		return x.fixes(c.config)
+	}), ops(c), "%v accepted a change of a setting that is fixed.", s)
+}
+
+// judgeDenial demands that a stream refuses a removal if, and only if, it is configured to.
+func (s *stream) judgeDenial(c *call, what string, denies func(*streamConfig) bool) {
+	if c.effect == yes {
+		s.demand(wronglyAccepted, !s.configs.always(c.window(), denies), ops(c), "%v accepted a %s that it must deny.", s,
+			what)
+	} else if c.calm && (c.code == errSealed || strings.HasSuffix(c.reason, "not permitted")) {
+		s.demand(wrongRefusal, s.configs.ever(c.window(), denies), ops(c), "%v denied a %s that it allows.", s, what)
+	}
+}
+
+func (s *stream) judgeDeletion(c *call) {
+	const errNoSequence = 10043
+	notFound := c.code == errNoSequence || c.code == errMsgDelete && strings.Contains(c.reason, "no message found")
+	if e := s.named(c); e != nil && c.calm && notFound {
+		s.demand(ackedMissing, !e.must(c.window()), ops(e.by, c), "%v did not find sequence %d to delete it.", s, e.seq)
+	}
+}
+
+// judgeNames demands that the cluster knows the streams that exist, and no others.
+func (m *model) judgeNames() {
+	for _, c := range m.calls {
+		if !c.calm || c.effect != yes {
+			continue
+		}
+		if names, complete := c.listed(); names != nil {
+			for _, name := range names {
+				m.judgeListed(c, name)
+			}
+			for _, s := range m.streams {
+				if complete && s.account == c.account && !slices.Contains(names, s.name) {
+					s.judgeExistence(c)
+				}
+			}
+		}
+	}
+}
+
+// listed returns the streams that an answer knows of, and whether it must name all.
+func (c *call) listed() (names []string, complete bool) {
+	q, understood := request[struct {
+		Subject string
+		Offset  int
+	}](c)
+	all := understood && q.Subject == "" && q.Offset == 0
+	switch c.api {
+	case apiInfo:
+		return []string{c.stream}, false
+	case apiNames:
+		a, ok := answer[struct{ Streams []string }](c)
+		return append([]string{}, a.Streams...), ok && all
+	case apiList:
+		a, ok := answer[struct {
+			Streams []struct{ Config struct{ Name string } }
+			Missing []string
+		}](c)
+		names = append([]string{}, a.Missing...)
+		for _, s := range a.Streams {
+			names = append(names, s.Config.Name)
+		}
+		return names, ok && all
+	}
+	return nil, false
+}
+
+func (m *model) judgeListed(c *call, name string) {
+	if before := m.lives(c.account, name, Span{0, c.answered}); len(before) > 0 {
+		m.demand(streamCameBack, len(m.lives(c.account, name, c.window())) > 0, ops(c),
+			"%v exists although it was deleted.", before[len(before)-1])
+	} else if slices.ContainsFunc(m.calls, func(o *call) bool { return o.api == apiCreate && o.stream == name }) {
+		m.demand(streamCameBack, false, ops(c), "Stream %s exists although its creation was refused.", name)
+	}
+}
+
+// judgeLiveness demands that a stream answers the last attempts of the audit.
+func (s *stream) judgeLiveness() {
+	last := map[string]*call{}
+	for _, c := range s.calls {
+		if c.Invoke >= s.audit && c.calm && !c.interpreted {
+			last[c.api] = c
+		}
+	}
+	if c := last[apiInfo]; c != nil {
+		info, _ := answer[streamInfo](c)
+		if !s.demand(streamStalled, info.led() || c.code == errNoStream,
+			ops(c), "%v has no leader that answers after the faults: %s.", s, c.failure()) || !info.led() {
+			return
+		}
+	}
+	if c := last[apiMsgGet]; c != nil {
+		s.demand(streamStalled, !c.stalled(), ops(c), "%v gives no message after the faults: %s.", s, c.failure())
+	}
+	if c := last[apiPublish]; c != nil && last[apiInfo] != nil && s.configs.always(c.window(), func(x *streamConfig) bool {
+		return x.listens(c.Key) && !x.NoAck
+	}) {
+		s.demand(streamStalled, !c.stalled(), ops(c), "%v takes no message after the faults: %s.", s, c.failure())
+	}
+}
+
+// stalled reports whether a call got no answer, or one that says that the stream is out of order.
+func (c *call) stalled() bool {
+	const sequenceMismatch, offline = 10063, 10118
+	return c.answered == forever || slices.Contains([]int{errUnavailable, sequenceMismatch, offline}, c.code) ||
+		c.code == errStore && !strings.HasPrefix(c.reason, "maximum")
+}
+
+// failure says how a call ended.
+func (c *call) failure() string {
+	switch {
+	case c.code != 0:
+		return c.reason
+	case c.Err != "":
+		return c.Err
+	}
+	return "no leader"
+}

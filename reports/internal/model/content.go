@@ -1,0 +1,142 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// rewritten reports whether the server may change or drop a header before it stores a message.
+func rewritten(header string) bool {
+	return strings.HasPrefix(header, "Nats-") && header != headerID && header != headerRollup
+}
+
+func rewritesHeader(m history.Message) bool {
+	for name := range m.Header {
+		if rewritten(name) {
+			return true
+		}
+	}
+	return false
+}
+
+// compareWithPublish demands that a client reads what the publisher of an entry sent.
+func (s *stream) compareWithPublish(e *entry, x sighting) {
+	sent, both := e.by.Wire.Message, []*history.Op{e.by.Op, x.op}
+	if !x.partial && x.Data != sent.Data && len(s.published[x.Data]) > 0 {
+		s.demand(sequenceReused, false, both, "%v has another message at sequence %d than the one that it acknowledged.",
+			s, e.seq)
+		return
+	}
+	same := x.partial || x.Data == sent.Data && x.Padding == sent.Padding
+	for name, values := range sent.Header {
+		same = same && (x.bare || rewritten(name) || slices.Equal(values, x.Header[name]))
+	}
+	s.demand(contentChanged, same, both, "%v changed the payload or the headers of sequence %d.", s, e.seq)
+	s.demand(contentChanged, x.Subject == "" || s.configs.ever(e.by.window(), func(c *streamConfig) bool {
+		return c.stores(e.by.Key) == x.Subject || c.stores(e.by.Key) == ""
+	}), both, "%v has sequence %d under the subject %s, and it was published to %s.", s, e.seq, x.Subject, e.by.Key)
+}
+
+// compareWithSightings demands that all readers of a sequence get the same message.
+func (s *stream) compareWithSightings(e *entry, x sighting) {
+	if len(e.seen) == 0 {
+		return
+	}
+	was := e.seen[len(e.seen)-1]
+	both := []*history.Op{was.op, x.op}
+	same := (x.Subject == was.Subject || x.Subject == "" || was.Subject == "") &&
+		(x.partial || was.partial || x.Data == was.Data && x.Padding == was.Padding)
+	if s.demand(sequenceReused, same, both, "%v gave two different messages for sequence %d.", s, e.seq) {
+		s.demand(contentChanged, x.time == 0 || e.time == 0 || x.time == e.time || s.inherits, both,
+			"%v gave two different timestamps for sequence %d.", s, e.seq)
+	}
+}
+
+// findPublishers finds, by its payload, the publish of each entry that no ack explains.
+func (s *stream) findPublishers() {
+	placed, mine := map[*history.Op]*entry{}, map[*history.Op]*call{}
+	for _, c := range s.all() {
+		mine[c.Op] = c
+	}
+	for _, e := range s.entries {
+		if e.by != nil {
+			placed[e.by.Op] = e
+		}
+	}
+	for _, e := range s.entries {
+		i := slices.IndexFunc(e.seen, func(x sighting) bool { return !x.partial && x.Data != "" })
+		if e.by != nil || i < 0 {
+			continue
+		}
+		sent := s.published[e.seen[i].Data]
+		k := slices.IndexFunc(sent, func(c *call) bool {
+			return mine[c.Op] != nil && c.effect == maybe && placed[c.Op] == nil && c.Invoke <= e.stored.To &&
+				(!s.generates() || s.storedSubject(c) == e.Subject)
+		})
+		if k < 0 {
+			s.judgeStranger(e, e.seen[i], placed)
+			continue
+		}
+		if e.by, placed[sent[k].Op] = mine[sent[k].Op], e; !e.by.interpreted && len(sent) == 1 {
+			s.compareWithPublish(e, e.seen[i])
+		}
+	}
+}
+
+// judgeStranger judges a stored message that no publish with an open outcome explains.
+func (s *stream) judgeStranger(e *entry, x sighting, placed map[*history.Op]*entry) {
+	sent := s.published[x.Data]
+	if s.inherits || x.Get("Nats-Scheduler") != "" || slices.ContainsFunc(sent, func(c *call) bool { return c.interpreted }) ||
+		s.configs.ever(since(0), func(c *streamConfig) bool {
+			return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && (x.bare || x.Get("Nats-Stream-Source") != "")
+		}) || x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name { // republished by another stream
+		return
+	}
+	if len(sent) == 0 {
+		s.demand(neverSent, false, []*history.Op{x.op}, "%v has a message at sequence %d that no client sent.", s, e.seq)
+		return
+	}
+	for _, c := range sent {
+		if other := placed[c.Op]; other != nil {
+			s.demand(storedTwice, false, []*history.Op{c.Op, x.op}, "%v stored one publish twice, at sequences %d and %d.",
+				s, other.seq, e.seq)
+			return
+		}
+	}
+	c := sent[len(sent)-1]
+	switch both := []*history.Op{c.Op, x.op}; {
+	case c.effect == no:
+		s.demand(refusedStored, false, both, "%v has a message at sequence %d that it had refused.", s, e.seq)
+	case c.latest < s.alive.From:
+		s.demand(cameBack, false, both, "%v has a message at sequence %d from before its creation.", s, e.seq)
+	default:
+		s.demand(neverSent, false, both, "%v has a message at sequence %d that no client sent to it.", s, e.seq)
+	}
+}
+
+// judgeHoles demands a publish for each sequence whose publisher is unknown.
+func (s *stream) judgeHoles(holes []*entry) {
+	if s.generates() {
+		return
+	}
+	skipped := uint64(0) // a purge beyond the end moves it
+	for _, c := range s.all() {
+		if r, ok := request[purge](c); c.api == apiPurge && ok {
+			skipped = max(skipped, r.Seq)
+		}
+	}
+	left := len(s.unplaced)
+	for _, e := range holes {
+		if e.seq < skipped || len(e.seen) > 0 {
+			continue
+		}
+		left--
+		if !s.demand(sequenceGap, left >= 0 && slices.ContainsFunc(s.unplaced, func(c *call) bool {
+			return c.Invoke <= e.stored.To
+		}), nil, "%v used up sequence %d, and no publish can have got it.", s, e.seq) {
+			return
+		}
+	}
+}

@@ -1,0 +1,133 @@
+package model
+
+import (
+	"encoding/json"
+	"maps"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// streamState is the state in a stream's info.
+type streamState struct {
+	Msgs        int64            `json:"messages"`
+	Bytes       int64            `json:"bytes"`
+	First       uint64           `json:"first_seq"`
+	Last        uint64           `json:"last_seq"`
+	NumDeleted  int64            `json:"num_deleted"`
+	Deleted     []uint64         `json:"deleted"`
+	NumSubjects int64            `json:"num_subjects"`
+	Subjects    map[string]int64 `json:"subjects"`
+}
+
+// streamInfo is the answer to a creation, an edit or a request for it.
+type streamInfo struct {
+	Config  json.RawMessage
+	State   *streamState
+	Cluster *struct{ Leader string }
+}
+
+// led reports whether a leader answered. Any replica answers for a stream that has none.
+func (i streamInfo) led() bool { return i.State != nil && (i.Cluster == nil || i.Cluster.Leader != "") }
+
+// lists reports whether the state says that the stream holds a sequence between its first and last.
+func (t *streamState) lists(seq uint64) bool {
+	_, deleted := slices.BinarySearch(t.Deleted, seq)
+	return t.Msgs > 0 && !deleted && (seq == t.First || int64(len(t.Deleted)) == t.NumDeleted)
+}
+
+func (s *stream) readInfo(r *read) {
+	info, _ := answer[streamInfo](r.call)
+	if !info.led() {
+		return
+	}
+	t := info.State
+	slices.Sort(t.Deleted)
+	r.state, r.reached, s.reads = t, t.Last, append(s.reads, r)
+	first := t.First
+	if t.Msgs == 0 {
+		first = t.Last + 1
+	}
+	r.lacks = []absence{{last: max(first, 1) - 1, passed: true}, {first: t.Last + 1, last: endless}}
+	for _, seq := range t.Deleted {
+		r.lacks = append(r.lacks, absence{first: seq, last: seq, passed: true})
+	}
+}
+
+// tally is what a stream may have held during a span.
+type tally struct {
+	msgs, bytes amount
+	subjects    map[string]amount // the messages of unknown subjects are under ""
+}
+
+func (s *stream) tally(during Span) tally {
+	t := tally{subjects: map[string]amount{}}
+	for _, e := range s.entries {
+		n := amount{0, 1}
+		if e.must(during) {
+			n.least = 1
+		} else if !e.may(during) {
+			continue
+		}
+		t.msgs = amount{t.msgs.least + n.least, t.msgs.most + 1}
+		t.bytes = amount{t.bytes.least + n.least*e.size.least, t.bytes.most + e.size.most}
+		t.subjects[e.Subject] = amount{t.subjects[e.Subject].least + n.least, t.subjects[e.Subject].most + 1}
+	}
+	return t
+}
+
+// judgeStates demands that the counters in each info fit the messages.
+func (s *stream) judgeStates() {
+	for _, r := range s.reads {
+		if r.state != nil && r.fresh && (!s.judgeState(r) || !s.judgeSubjects(r)) {
+			return // a wrong counter stays wrong
+		}
+	}
+}
+
+func (s *stream) judgeState(r *read) bool {
+	t, model, evidence := r.state, s.tally(r.during), ops(r.call)
+	next := s.entry(t.Last + 1)
+	return s.demand(sequenceReused, next == nil || !next.stored.before(r.during), evidence,
+		"%v went back to the last sequence %d.", s, t.Last) &&
+		s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,
+			"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, t.Msgs, t.NumDeleted, t.First, t.Last) &&
+		s.demand(wrongState, model.msgs.has(t.Msgs), evidence, "%v counts %d messages, and holds from %d to %d.", s,
+			t.Msgs, model.msgs.least, model.msgs.most) &&
+		s.demand(wrongState, model.bytes.has(t.Bytes), evidence, "%v counts %d bytes, and holds from %d to %d.", s,
+			t.Bytes, model.bytes.least, model.bytes.most) &&
+		s.withinLimit(r, maxMsgs, t.Msgs) && s.withinLimit(r, maxBytes, t.Bytes)
+}
+
+func (s *stream) withinLimit(r *read, l limit, n int64) bool {
+	most := s.loosest(l, r.during)
+	return most == forever || s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.name,
+		most)
+}
+
+// judgeSubjects judges the counts of subjects. The server takes them after the rest of the state.
+func (s *stream) judgeSubjects(r *read) bool {
+	q, _ := request[struct {
+		Filter string `json:"subjects_filter"`
+		Offset int
+	}](r.call)
+	next := s.entry(r.state.Last + 1)
+	if q.Filter == "" || q.Offset != 0 || next == nil && s.open <= r.during.To {
+		return true
+	}
+	model := s.tally(r.during).subjects
+	subjects := slices.AppendSeq(slices.Collect(maps.Keys(model)), maps.Keys(r.state.Subjects))
+	slices.Sort(subjects)
+	for _, subject := range slices.Compact(subjects) {
+		n, holds := r.state.Subjects[subject], amount{model[subject].least, model[subject].most + model[""].most}
+		if subject == "" || !history.Matches(q.Filter, subject) && n == 0 {
+			continue
+		}
+		if !s.demand(wrongState, holds.has(n) && history.Matches(q.Filter, subject), ops(r.call),
+			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, holds.least, holds.most) ||
+			!s.withinLimit(r, maxPerSubject, n) {
+			return false
+		}
+	}
+	return true
+}
