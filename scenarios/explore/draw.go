@@ -119,6 +119,9 @@ func retires(step engine.StepSpec) bool {
 // disturbs reports whether b gets in the way of a step of the harness. Its probes take the same fault on
 // another node for their own, and it does not know when the injector keeps a daemon down.
 func disturbs(a, b engine.StepSpec) bool {
+	if a.Verb == "add-node" && b.Verb == a.Verb {
+		return true
+	}
 	if retires(a) { // the end of a fault would start the node again
 		d, _ := faults.Lookup(b.Verb)
 		return retires(b) || d.Has(faults.LosesData) || b.Verb == "wrong-disk" ||

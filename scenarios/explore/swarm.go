@@ -4,6 +4,7 @@ package explore
 
 import (
 	"cmp"
+	"math"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -22,7 +23,7 @@ const (
 	// gets it in a third as many.
 	generatedPercent = 70
 
-	longPercent    = 20 // of the clusters get longFaults
+	longPercent    = 30 // of the clusters get longFaults
 	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
 	fewPercent     = 60 // of the clusters get only a few kinds of faults
 
@@ -63,7 +64,7 @@ func (s *swarm) draw(seed uint64) recipe {
 
 // parts draw one part of a recipe each. A part may depend on those before it.
 func (s *swarm) parts() []func(*rand.Rand, *recipe) {
-	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawFeatures, s.drawStage, s.drawFaults}
+	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, s.drawFaults}
 }
 
 // drawWorkloads deals the hand-written workloads like cards, so that each has its turn soon.
@@ -153,7 +154,10 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	if !r.generated() {
 		return
 	}
-	r.Clients, r.Streams, r.Rate = 2+rng.IntN(5), 1+rng.IntN(3), pick(rng, []float64{25, 50, 50, 100})
+	r.Clients, r.Streams = 2+rng.IntN(5), 1+rng.IntN(3)
+	// The operations are what a run costs, so a long one has fewer each second.
+	operations, seconds := pick(rng, []float64{150, 300, 300, 600}), (time.Duration(r.FaultsFor) + trafficFor).Seconds()
+	r.Rate = math.Round(operations / float64(r.Clients) / seconds / simulated.Density)
 	all := s.features(s.opts)
 	if r.Features = all; len(s.opts.Features) > 0 || len(all) == 0 {
 		return
@@ -180,7 +184,7 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	}
 	r.Stage, r.FaultsFor = pick(rng, stages), Offset(shortFaults)
 	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, steady)) > 0 && draws(rng, oneDownPercent)
-	if draws(rng, longPercent) {
+	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) {
 		r.FaultsFor = Offset(longFaults)
 	}
 	for _, d := range r.definitions() {
