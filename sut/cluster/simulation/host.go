@@ -44,17 +44,23 @@ var network = []hostFunc{
 		return e
 	}},
 	// A program calls woken first when it resumes. The result is the number of a signal that has come,
-	// plus 256 if the program has to take new random state, which a branch from a snapshot needs.
+	// plus 256 if the program has to take new random state, which a branch from a snapshot needs,
+	// plus 512 if it has to collect its garbage.
 	{"woken", "i", func(c *call) errno {
-		const newSeed, seedSize = 256, 32
+		const newSeed, collect, seedSize = 256, 512, 32
 		what := c.nextSignal()
 		if c.reseed {
 			c.reseed = false
 			c.random(c.mem[c.u32(0):][:seedSize])
 			what |= newSeed
 		}
+		if c.collect {
+			c.collect = false
+			what |= collect
+		}
 		return what
 	}},
+	{"pause", "lii", func(c *call) errno { return c.pauseAt(c.args[0], c.u32(1), c.u32(2) != 0) }},
 	// grow lets the program use its memory up to an address. The result is -1 if that is too much.
 	{"grow", "l", func(c *call) errno {
 		if !c.running.grow(c.args[0]) {

@@ -23,6 +23,7 @@ type Program struct {
 	rt       wazero.Runtime
 	compiled wazero.CompiledModule
 	wasm     []byte
+	layout   rewrite.Layout
 	fresh    *image // a memory in which nothing has run yet
 
 	mu   sync.Mutex
@@ -32,10 +33,11 @@ type Program struct {
 // An instance is a module with a memory. A paused program has all its state in its memory, so an
 // instance can run one program after another.
 type instance struct {
-	mod   api.Module
-	start api.Function
-	mem   *memory
-	call  call // the present host call; to allocate each one is slow
+	mod    api.Module
+	start  api.Function
+	mem    *memory
+	layout *rewrite.Layout
+	call   call // the present host call; to allocate each one is slow
 }
 
 // covered begins the names of the functions whose coverage is recorded.
@@ -71,7 +73,7 @@ func Load(ctx context.Context, wasm []byte, cache string) (*Program, error) {
 	if err != nil {
 		return nil, err
 	}
-	p.wasm, p.Functions = wasm, rewritten.Functions
+	p.wasm, p.Functions, p.layout = wasm, rewritten.Functions, rewritten.Layout
 	return p, nil
 }
 
@@ -107,7 +109,7 @@ func compile(ctx context.Context, wasm []byte, cache string) (*Program, error) {
 func (p *Program) Close(ctx context.Context) error { return p.rt.Close(ctx) }
 
 func (p *Program) instantiate() (*instance, error) {
-	in := &instance{}
+	in := &instance{layout: &p.layout}
 	allocate := func(_, limit uint64) experimental.LinearMemory {
 		in.mem = newMemory(limit)
 		return in.mem

@@ -58,6 +58,7 @@ func TestRewrittenProgram(t *testing.T) {
 				t.Errorf("seed %d: it prints\n%s\nwant\n%s", seed, got, want)
 			}
 			clear(rewrite.CoverageIn(b.running.mem.bytes())[:])
+			b.TakeBlocks(nil)
 			if !bytes.Equal(a.running.mem.bytes(), b.running.mem.bytes()) {
 				t.Errorf("seed %d: the memories differ", seed)
 			}

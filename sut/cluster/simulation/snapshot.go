@@ -36,9 +36,9 @@ func (s *Snapshot) Branch(seed uint64) (*World, error) {
 	// Without the time, a branch with the seed of its world would draw the same numbers again, such as
 	// keys that the programs use already.
 	moment := uint64(w.now) << streamBits
-	w.rand = stream(seed, moment|1)
+	w.seed, w.rand = seed, stream(seed, moment|1)
 	for i, m := range w.Machines {
-		m.rand = stream(seed, moment|uint64(2+i))
+		m.rand, m.pausing.chosen = stream(seed, moment|uint64(2+i)), false
 		if s.images[i] == nil {
 			continue
 		}
@@ -96,6 +96,7 @@ func (m *Machine) copy(w *World, disks copyDisks) *Machine {
 	}
 	c.rules, c.listening, c.datagrams = copyRules(m.rules), maps.Clone(m.listening), maps.Clone(m.datagrams)
 	c.delays, c.exits, c.signals = maps.Clone(m.delays), slices.Clone(m.exits), slices.Clone(m.signals)
+	c.pausing.done = slices.Clip(m.pausing.done)
 	for token, d := range c.delays {
 		c.delays[token] = delay{until: d.until}
 	}

@@ -56,6 +56,7 @@ type World struct {
 	ends  []*endpoint
 	links []Link
 	moves uint64 // how often machines have changed their address
+	seed  uint64 // of the world, or of its last branch
 	rand  *rand.Rand
 	sum   hash.Hash
 }
@@ -125,6 +126,9 @@ type Machine struct {
 	delays      map[uint32]delay
 	lastDelay   uint32
 	coverage    rewrite.Coverage
+	left        leftBlocks
+	pausing     pausing
+	collect     bool // the program must collect its garbage when it resumes
 
 	ending  cluster.Exit // what the running program was sent
 	exits   []cluster.Exit
@@ -200,7 +204,8 @@ func (q *eventQueue) Pop() any {
 // New makes a world of machines m0, m1, ... that run p. All links are like l. No program runs yet:
 // see Machine.Start.
 func New(p *Program, seed uint64, machines int, l Link) *World {
-	w := &World{Step: defaultStep, rand: stream(seed, 1), sum: sha256.New(), links: make([]Link, machines*machines)}
+	w := &World{Step: defaultStep, seed: seed, rand: stream(seed, 1), sum: sha256.New()}
+	w.links = make([]Link, machines*machines)
 	for i := range w.links {
 		w.links[i] = l
 	}
@@ -334,6 +339,7 @@ func (m *Machine) run() {
 	m.wakeAt = -1
 	m.time = max(m.time, m.w.now)
 	m.until = forever
+	m.announcePauses()
 	ctx := context.WithValue(context.Background(), machineKey{}, m)
 	began := time.Now()
 	err := m.running.start.CallWithStack(ctx, nil)
@@ -385,6 +391,7 @@ func (m *Machine) end(tell bool) {
 		}
 	}
 	m.updateCoverage()
+	m.left, m.collect = leftBlocks{m.running.layout, m.TakeBlocks(nil)}, false
 	m.Program.release(m.running)
 	m.running, m.listeners, m.files, m.delays = nil, nil, nil, nil
 	m.generation++

@@ -10,7 +10,9 @@
 //   - receives signals: os/signal works;
 //   - uses the network: TCP connections and queries for names go to the host;
 //   - waits for a slow disk: one goroutine waits, not the whole program;
-//   - words its errors: as on Linux.
+//   - words its errors: as on Linux;
+//   - takes locks: the host can hold a goroutine up there;
+//   - spends processor time: see speedups.
 package overlay
 
 import (
@@ -40,6 +42,7 @@ type patch struct{ name, file, anchor, text string }
 var patches = []patch{
 	{"pause instead of blocking", "runtime/netpoll_wasip1.go", "\tvar toRun gList\n", `	if int32(nevents) < 0 {
 		unlock(&mtx)
+		simPublish()
 		simIdle() // returns when the host starts the module again
 		return simWoken()
 	}
@@ -110,6 +113,60 @@ var patches = []patch{
 		"\tnetfd = newFD(\"tcp\", d)\n\tsimAddrs(netfd)\n"},
 }
 
+// locks reports each lock to simLock, with its call site.
+var locks = []patch{
+	{"caller of a lock", "sync/mutex.go", "\tisync \"internal/sync\"\n",
+		"\t\"internal/runtime/sys\"\n\tisync \"internal/sync\"\n"},
+	{"caller of a read-write lock", "sync/rwmutex.go", "\t\"internal/race\"\n",
+		"\t\"internal/race\"\n\t\"internal/runtime/sys\"\n"},
+	reportLock("sync/mutex.go", "func (m *Mutex) Lock() {\n"),
+	reportLock("sync/rwmutex.go", "func (rw *RWMutex) Lock() {\n"),
+	reportLock("sync/rwmutex.go", "func (rw *RWMutex) RLock() {\n"),
+	{"one report for a write lock", "sync/rwmutex.go", "\trw.w.Lock()\n", "\trw.w.mu.Lock()\n"},
+	after("gap after an unlock", "sync/mutex.go", "func (m *Mutex) Unlock() {\n", "\tsimGap = true\n"),
+	after("gap after a read lock", "sync/rwmutex.go", "func (rw *RWMutex) RUnlock() {\n", "\tsimGap = true\n"),
+	after("no gap after a switch", "runtime/proc.go", "func execute(gp *g, inheritTime bool) {\n", "\tsimGap = false\n"),
+}
+
+// speedups change no result. Calls are slow in WebAssembly, and a program has only one thread.
+var speedups = []patch{
+	{"plain lock", "internal/sync/mutex.go", "\tif atomic.CompareAndSwapInt32(&m.state, 0, mutexLocked) {\n",
+		"\tif m.state == 0 {\n\t\tm.state = mutexLocked\n"},
+	{"plain unlock", "internal/sync/mutex.go", "\tnew := atomic.AddInt32(&m.state, -mutexLocked)\n",
+		"\tm.state -= mutexLocked\n\tnew := m.state\n"},
+	{"plain count of readers", "sync/atomic/type.go", "return AddInt32(&x.v, delta)", "x.v += delta; return x.v"},
+	inline("Load"), inline("Loadp"), inline("LoadAcq"), inline("Load8"), inline("Load64"), inline("Loaduintptr"),
+	inline("Loadint32"), inline("Loadint64"), inline("Store"), inline("StoreRel"), inline("Store8"), inline("Store64"),
+	inline("Xadd"), inline("Xadd64"), inline("Xaddint32"), inline("Xaddint64"), inline("Xchg"), inline("Cas"),
+	inline("CasRel"), inline("Cas64"), inline("Casuintptr"),
+	{"stacks that seldom grow", "runtime/stack.go", "\tstackMin = 2048\n", "\tstackMin = 8192\n"},
+	// nats-server makes one key when it starts. The table for that takes as long as 30 keys without it.
+	{"first keys without a table", "crypto/internal/fips140/edwards25519/scalarmult.go",
+		"func (v *Point) ScalarBaseMult(x *Scalar) *Point {\n", `func (v *Point) ScalarBaseMult(x *Scalar) *Point {
+	if simKeys++; simKeys < 30 {
+		return v.ScalarMult(x, NewGeneratorPoint())
+	}
+	return v.usualScalarBaseMult(x)
+}
+
+var simKeys int
+
+func (v *Point) usualScalarBaseMult(x *Scalar) *Point {
+`},
+}
+
+func after(name, file, anchor, text string) patch { return patch{name, file, anchor, anchor + text} }
+
+func reportLock(file, head string) patch {
+	return patch{"report a lock", file, head, "//go:noinline\n" + head + "\tsimLock(sys.GetCallerPC())\n"}
+}
+
+// inline lets the compiler inline an atomic operation of the runtime.
+func inline(name string) patch {
+	head := "func " + name + "("
+	return patch{"inline " + name, "internal/runtime/atomic/atomic_wasm.go", "//go:noinline\n" + head, head}
+}
+
 // Overlay is a patched part of one GOROOT.
 type Overlay struct {
 	src   string            // GOROOT/src
@@ -120,7 +177,7 @@ type Overlay struct {
 // apply.
 func New(goroot string) (*Overlay, error) {
 	o := &Overlay{src: filepath.Join(goroot, "src"), files: map[string]string{}}
-	for _, p := range patches {
+	for _, p := range slices.Concat(patches, locks, speedups) {
 		text, ok := o.files[p.file]
 		if !ok {
 			b, err := os.ReadFile(filepath.Join(o.src, filepath.FromSlash(p.file)))
@@ -134,7 +191,7 @@ func New(goroot string) (*Overlay, error) {
 		}
 		o.files[p.file] = strings.Replace(text, p.anchor, p.text, 1)
 	}
-	for _, pkg := range []string{"net", "runtime", "syscall"} {
+	for _, pkg := range []string{"net", "runtime", "sync", "syscall"} {
 		dir := path.Join("add", pkg)
 		entries, err := added.ReadDir(dir)
 		if err != nil {

@@ -27,6 +27,7 @@ func (f *function) encode() []byte {
 		e.out = append(e.out, 1, typ)
 	}
 	e.emit(reloadSP...)
+	e.emit(f.entry...)
 	e.region(span{0, len(f.blocks)}, false)
 	e.emit(instruction{opUnreachable, 0}, instruction{opEnd, 0})
 	return e.out

@@ -31,13 +31,6 @@ func (c *Coverage) Add(other *Coverage) (added int) {
 // Has reports whether a function is in the set.
 func (c *Coverage) Has(function int) bool { return c[function/8]&(1<<(function%8)) != 0 }
 
-// cover makes the function set a bit when it is called.
-func (f *function) cover(bit int) {
-	zero, at := instruction{opLocalGet, f.addLocal(typeI32)}, int64(coverageAt+bit/8)
-	set := code{zero, zero, {opI32Load8, at}, {opI32Const, 1 << (bit % 8)}, {opI32Or, 0}, {opI32Store8, at}}
-	f.blocks[0].code = append(set, f.blocks[0].code...)
-}
-
 var (
 	// The linker replaces these characters of names by "_".
 	punctuation = regexp.MustCompile(`[^\w.]`)
@@ -48,28 +41,26 @@ var (
 
 // chooseFunctions gives a bit to each function in the packages below the prefixes. It returns the bits
 // by the position in the code section, and the name for each bit.
-func chooseFunctions(sections []section, prefixes []string) (bit map[int]int, names []string) {
+func chooseFunctions(all, prefixes []string) (bit map[int]int, names []string) {
 	var written []string
 	for _, p := range prefixes {
 		written = append(written, punctuation.ReplaceAllString(p, "_"))
 	}
 	bit = map[int]int{}
-	imported, r := functionNames(sections)
-	for r.more() && len(names) < 8*coverageSize {
-		index, name := r.unsigned(), string(r.sized())
+	for at, name := range all {
 		i := slices.IndexFunc(written, func(prefix string) bool { return strings.HasPrefix(name, prefix) })
-		if i >= 0 && !generated.MatchString(name) {
-			bit[int(index-imported)] = len(names)
+		if i >= 0 && !generated.MatchString(name) && len(names) < 8*coverageSize {
+			bit[at] = len(names)
 			names = append(names, receiver.ReplaceAllString(prefixes[i]+name[len(written[i]):], ".(*$1)."))
 		}
 	}
 	return bit, names
 }
 
-// functionNames finds the list of function indexes with their names. Imports have the lowest indexes.
-func functionNames(sections []section) (imported int64, list *reader) {
+// functionNames returns the names by the position in the code section. Imports have lower indexes.
+func functionNames(sections []section) (imported int64, names []string) {
 	const ofFunctions = 1
-	list = &reader{}
+	list := &reader{}
 	for _, s := range sections {
 		switch r := (&reader{rest: s.content}); {
 		case s.id == sectionImport:
@@ -79,5 +70,10 @@ func functionNames(sections []section) (imported int64, list *reader) {
 			list.unsigned() // its length
 		}
 	}
-	return imported, list
+	for list.more() {
+		if index, name := list.unsigned(), list.sized(); index == imported+int64(len(names)) {
+			names = append(names, string(name))
+		}
+	}
+	return imported, names
 }

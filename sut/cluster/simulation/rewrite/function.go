@@ -15,6 +15,7 @@ const (
 // A function is a Go function as a list of basic blocks.
 type function struct {
 	locals []byte // the type of each, after the parameter
+	entry  code   // runs at each call, also at one that resumes the function
 	blocks []block
 }
 
@@ -60,11 +61,8 @@ var (
 // parse splits a function into its basic blocks. It returns false for a function of another shape,
 // such as most that are written in assembly language.
 func parse(body []byte) (*function, bool) {
-	r, f := &reader{rest: body}, &function{}
-	for n := r.unsigned(); n > 0 && r.more(); n-- {
-		count := uint8(r.unsigned()) // Go has 49 registers
-		f.locals = append(f.locals, slices.Repeat([]byte{r.byte()}, int(count))...)
-	}
+	r := &reader{rest: body}
+	f := &function{locals: r.locals()}
 	table, outer, ok := parseDispatch(r)
 	if !ok {
 		return nil, false
@@ -85,6 +83,15 @@ func parse(body []byte) (*function, bool) {
 	f.blocks[count-1].code = append(f.blocks[count-1].code, instruction{opUnreachable, 0})
 	f.addBlock(slices.Clone(unwind))
 	return f, true
+}
+
+// locals reads the type of each variable at the beginning of a function.
+func (r *reader) locals() (types []byte) {
+	for n := r.unsigned(); n > 0 && r.more(); n-- {
+		count := uint8(r.unsigned()) // Go has 49 registers
+		types = append(types, slices.Repeat([]byte{r.byte()}, int(count))...)
+	}
+	return types
 }
 
 // parseDispatch reads the beginning of a function. It returns the block for each value of localPC,

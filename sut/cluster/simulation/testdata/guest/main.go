@@ -48,6 +48,10 @@ func main() {
 		}
 	case "language":
 		language()
+	case "race":
+		race()
+	case "leak":
+		leak()
 	case "busy":
 		for began := time.Now(); time.Since(began) >= 0; {
 		}
