@@ -46,7 +46,7 @@ type Report struct {
 
 // Rules lists all rules, the gravest first.
 func Rules() []*Rule {
-	return slices.Concat(streamRules())
+	return slices.Concat(streamRules(), copyRules(), batchRules(), counterRules(), scheduleRules(), coreRules())
 }
 
 // model is one history with all that follows from it.
@@ -57,9 +57,10 @@ type model struct {
 	calls     []*call            // in the order of their invocation
 	streams   []*stream          // every life of every stream; those of one name are in order
 	published map[string][]*call // by payload
-	trouble   []Span             // in order, without overlaps
-	clocks    Span               // from the first wrong clock on; never for none
-	audit     int64              // when it began; forever for none
+	batches   []*batch
+	trouble   []Span // in order, without overlaps
+	clocks    Span   // from the first wrong clock on; never for none
+	audit     int64  // when it began; forever for none
 }
 
 // Check judges the operations of a history that have a [history.Wire].
@@ -70,16 +71,21 @@ func Check(h *history.History, o Options) Report {
 	for _, c := range m.calls {
 		m.findEffect(c)
 	}
+	m.markInterpreted()
+	m.findBatches()
 	m.findStreams()
 
 	// What clients saw of the messages.
 	m.each((*stream).findReads)
+	m.seeRepublished()
+	m.each((*stream).seeBatches)
 
 	m.each((*stream).findEntries)
 
 	// What may remove messages. The limits come last: they depend on all other removals.
 	m.each((*stream).mayBeConsumed)
 	m.each((*stream).mayBeScheduled)
+	m.each((*stream).mayBeCopied)
 	m.each((*stream).findRemovals)
 
 	// The rules.
@@ -89,6 +95,12 @@ func Check(h *history.History, o Options) Report {
 	m.each((*stream).judgeAdministration)
 	m.each((*stream).judgeLiveness)
 	m.judgeNames()
+	m.each((*stream).judgeCopies)
+	m.each((*stream).judgeFastBatches)
+	m.each((*stream).judgeCounters)
+	m.each((*stream).judgeSum)
+	m.each((*stream).judgeSchedules)
+	m.judgeCore()
 	return m.report
 }
 

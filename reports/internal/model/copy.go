@@ -1,0 +1,342 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+var (
+	copySkipped = &Rule{"copy-skipped",
+		"A mirror or a source skips only messages that its origin has removed (ADR-59, ADR-60)."}
+	copyForeign = &Rule{"copy-differs",
+		"A mirror or a source stores the messages of its origin that its filter, start and transforms select (ADR-59)."}
+	copyOrder   = &Rule{"copy-duplicated", "A source stores each message once, in the order of its origin (ADR-59)."}
+	copyStalled = &Rule{"copy-stalled", "A mirror or a source resumes by itself once it can reach its origin (ADR-59)."}
+)
+
+func copyRules() []*Rule {
+	return []*Rule{copySkipped, copyForeign, copyOrder, copyStalled, republished}
+}
+
+// always is the whole record.
+var always = Span{0, forever}
+
+func (c *streamConfig) origins() []source {
+	if c.Mirror != nil {
+		return []source{*c.Mirror}
+	}
+	return c.Sources
+}
+
+// id is what the header Nats-Stream-Source says of a source: its name, filters and destinations.
+func (src source) id() string {
+	if len(src.Transforms) == 0 {
+		return src.Name + " " + cmp.Or(src.Filter, ">") + " >"
+	}
+	var from, to []string
+	for _, t := range src.Transforms {
+		from, to = append(from, cmp.Or(t.Src, ">")), append(to, cmp.Or(t.Dest, ">"))
+	}
+	return src.Name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
+}
+
+// selects returns the subject under which a message is copied, and whether it is.
+func (src source) selects(subject string) (string, bool) {
+	for _, t := range src.Transforms {
+		if to, ok := t.Apply(subject); ok {
+			return to, true
+		}
+	}
+	return subject, len(src.Transforms) == 0 && history.Matches(cmp.Or(src.Filter, ">"), subject)
+}
+
+// link is a mirror or one source of a stream, through all edits.
+type link struct {
+	source // with the latest start that it ever had
+
+	copy     *stream
+	earliest uint64    // start that it ever had
+	lives    []*stream // of the origin
+}
+
+func (s *stream) links() (all []*link) {
+	for _, c := range s.configs.during(always) {
+		for _, src := range c.origins() {
+			i := slices.IndexFunc(all, func(l *link) bool { return l.id() == src.id() })
+			if i < 0 {
+				all = append(all, &link{src, s, src.StartSeq, s.lives(s.account, src.Name, always)})
+				continue
+			}
+			l := all[i]
+			l.earliest, l.StartSeq = min(l.earliest, src.StartSeq), max(l.StartSeq, src.StartSeq)
+			l.StartTime = cmp.Or(l.StartTime, src.StartTime)
+		}
+	}
+	return all
+}
+
+// copied reports whether another stream mirrors or sources this one.
+func (s *stream) copied() bool {
+	return slices.ContainsFunc(s.streams, func(other *stream) bool {
+		return slices.ContainsFunc(other.links(), func(l *link) bool { return slices.Contains(l.lives, s) })
+	})
+}
+
+// mayBeCopied notes the removals that copying causes: the hidden consumer of a copy acknowledges
+// messages, and a copied header removes messages as it did in the origin.
+func (s *stream) mayBeCopied() {
+	if s.importsRemovals() || s.configs.ever(always, (*streamConfig).consumes) && s.copied() {
+		for _, e := range s.entries {
+			e.remove(since(e.stored.From), "copying")
+		}
+	}
+}
+
+func (s *stream) importsRemovals() bool {
+	return slices.ContainsFunc(s.links(), func(l *link) bool {
+		return slices.ContainsFunc(l.lives, func(origin *stream) bool {
+			return origin.configs.ever(always, func(c *streamConfig) bool {
+				return c.AllowRollup || c.AllowTTL || c.copies()
+			})
+		})
+	})
+}
+
+// trims reports whether limits may have removed the oldest messages.
+func (s *stream) trims() bool {
+	return s.configs.ever(always, func(c *streamConfig) bool { return c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxAge > 0 })
+}
+
+// thins reports whether anything but the retention policy may have removed messages from the middle.
+func (s *stream) thins() bool {
+	return s.importsRemovals() || s.configs.ever(always, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
+		slices.ContainsFunc(s.all(), func(c *call) bool {
+			return c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup)+c.Wire.Get(headerTTL) != ""
+		})
+}
+
+// refuses reports whether the stream may turn away a message that the server has for it.
+func (s *stream) refuses() bool {
+	return s.configs.ever(always, func(c *streamConfig) bool { return c.discardsNew() || c.MaxMsgSize > 0 || c.Sealed })
+}
+
+// inventory says which sequences a stream had in the audit, once the clients had waited for it.
+type inventory struct {
+	First   uint64   `json:"first_seq"`
+	Last    uint64   `json:"last_seq"`
+	Deleted []uint64 `json:"deleted"`
+
+	by *call
+}
+
+func (v inventory) has(seq uint64) bool {
+	return v.First <= seq && seq <= v.Last && !slices.Contains(v.Deleted, seq)
+}
+
+// inventory returns the first one. Its call is nil if there is none.
+func (s *stream) inventory() inventory {
+	for _, c := range s.calls {
+		if c.api != apiInfo || c.Invoke < s.audit || !strings.Contains(c.Wire.Data, "deleted_details") {
+			continue
+		}
+		if info, ok := answer[struct{ State inventory }](c); ok {
+			info.State.by = c
+			return info.State
+		}
+	}
+	return inventory{}
+}
+
+// atLeast reports whether the servers are of a release or a later one.
+func (m *model) atLeast(release string) bool {
+	return semver.Major(m.Version) != "v2" || semver.Compare(m.Version, release) >= 0
+}
+
+func (s *stream) judgeCopies() {
+	for _, l := range s.links() {
+		switch {
+		case s.configs.ever(always, func(c *streamConfig) bool { return c.AllowCounter }): // see judgeSum
+		case s.inherits || slices.ContainsFunc(l.lives, func(o *stream) bool { return o.inherits }):
+			s.report.NotExamined = append(s.report.NotExamined,
+				fmt.Sprintf("What %s copied from %s: one of them may have begun again.", s.name, l.Name))
+		case s.configs.always(always, func(c *streamConfig) bool { return c.Mirror != nil }):
+			l.judgeMirror()
+		default:
+			l.judgeSource()
+		}
+	}
+}
+
+// position is a sequence in one life of an origin.
+type position struct {
+	origin *stream
+	seq    uint64
+}
+
+// trace checks an entry of the copy against the origin's sequence, and returns the life that had it.
+// That is nil if the model cannot tell.
+func (l *link) trace(e *entry, seq uint64) position {
+	var unknown []*stream
+	for _, origin := range l.lives {
+		switch o := origin.entry(seq); {
+		case o == nil || o.Subject == "":
+			unknown = append(unknown, origin)
+		case o.Data == e.Data || e.Data == "" || o.Data == "": // a client may have seen only the headers
+			if len(l.lives) > 1 && (e.Data == "" || o.Data == "") {
+				return position{}
+			}
+			subject, selected := l.selects(o.Subject)
+			transforms := l.copy.configs.ever(always, func(c *streamConfig) bool { return c.Transform != nil })
+			l.copy.demand(copyForeign, selected && seq >= l.earliest && (subject == e.Subject || transforms), seenBy(e),
+				"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, seq, l.Name, e.Subject)
+			return position{origin, seq}
+		}
+	}
+	l.copy.demand(copyForeign, len(unknown) > 0, seenBy(e),
+		"%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
+	if len(unknown) == 1 && len(l.lives) == 1 {
+		return position{unknown[0], seq}
+	}
+	return position{}
+}
+
+// seenBy returns the first operation that showed an entry.
+func seenBy(e *entry) []*history.Op {
+	if len(e.seen) == 0 {
+		return ops(e.by)
+	}
+	return []*history.Op{e.seen[0].op}
+}
+
+// owes reports whether the copy had to get an entry of its origin, if it was ready by a time.
+func (l *link) owes(origin *stream, o *entry, by int64) bool {
+	_, selected := l.selects(o.Subject)
+	return selected && o.Subject != "" && o.seq >= l.StartSeq && o.stored.To < origin.audit &&
+		o.Get(headerID) == "" && (o.removed.From > by || l.drains(origin))
+}
+
+// drains reports whether only this link removes the messages of an origin, after it has stored them.
+func (l *link) drains(origin *stream) bool {
+	return origin.atLeast("v2.14.0") && origin.configs.always(always, (*streamConfig).consumes) &&
+		!origin.trims() && !origin.thins() && len(l.copy.links()) == 1 &&
+		!slices.ContainsFunc(origin.all(), func(c *call) bool { return c.consumer != "" })
+}
+
+// firstOwed returns the first entry after a position and before a sequence that the copy had to get.
+func (l *link) firstOwed(after position, before uint64, by int64) *entry {
+	for _, o := range after.origin.entries {
+		if after.seq < o.seq && o.seq < before && l.owes(after.origin, o, by) {
+			return o
+		}
+	}
+	return nil
+}
+
+// beginning returns where the copy must begin, if the model knows. An interest stream drops the
+// messages that come before the hidden consumer.
+func (l *link) beginning() position {
+	if len(l.lives) != 1 || l.StartTime != "" ||
+		l.lives[0].configs.ever(always, func(c *streamConfig) bool { return c.Retention == interest }) {
+		return position{}
+	}
+	return position{origin: l.lives[0]}
+}
+
+func (l *link) judgeMirror() {
+	s, from, has := l.copy, l.beginning(), l.copy.inventory()
+	for _, e := range s.entries {
+		if e.Subject != "" {
+			if at := l.trace(e, e.seq); from.origin == nil && len(l.lives) == 1 {
+				from = at
+			}
+		}
+	}
+	if from.origin == nil || has.by == nil {
+		return
+	}
+	if !s.thins() && !s.refuses() && !s.configs.ever(always, (*streamConfig).consumes) {
+		for _, o := range from.origin.entries {
+			if from.seq < o.seq && o.seq <= has.Last && (o.seq > has.First || !s.trims()) &&
+				l.owes(from.origin, o, has.by.answered) && !s.demand(copySkipped, has.has(o.seq), ops(o.by, has.by),
+				"%v skipped sequence %d of its origin. %v had it.", s, o.seq, from.origin) {
+				break
+			}
+		}
+	}
+	l.judgeEnd(position{from.origin, max(from.seq, has.Last)}, has)
+}
+
+// judgeSource follows the entries of one source. Behind an entry that no client saw, it no longer
+// knows what was copied last.
+func (l *link) judgeSource() {
+	s, has := l.copy, l.copy.inventory()
+	var last position
+	var lastEntry *entry
+	exact := has.by != nil && has.First <= 1 // a stream that lacks its first message starts a source by time
+	if exact {
+		last = l.beginning()
+	}
+	for _, e := range s.entries {
+		if has.by != nil && e.seq > has.Last {
+			break
+		}
+		fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
+		if len(fields) < 4 || fields[0]+" "+fields[2]+" "+fields[3] != l.id() {
+			exact = exact && (len(fields) >= 4 || e.by != nil)
+			continue
+		}
+		at := l.trace(e, number(fields[1]))
+		if at.origin != nil && at.origin == last.origin && l.remembers(lastEntry, s.storedBy(e)) {
+			l.judgeStep(last, at, e, exact)
+		}
+		last, lastEntry, exact = at, e, true
+	}
+	if exact && last.origin != nil && has.by != nil && l.remembers(lastEntry, has.by.answered) &&
+		(has.Last == 0 || s.entry(has.Last) != nil) {
+		l.judgeEnd(last, has)
+	}
+}
+
+// storedBy returns a time by which an entry was stored. Its timestamp may tell an earlier one than
+// the clients do.
+func (s *stream) storedBy(e *entry) int64 {
+	if e.time == 0 || s.clocks != never {
+		return e.stored.To
+	}
+	return min(e.stored.To, e.time-s.h.Start.UnixNano()+clockSlack)
+}
+
+// remembers reports whether a source still knew at a time that it had copied an entry. Older servers
+// know only what the copy still has.
+func (l *link) remembers(e *entry, at int64) bool {
+	return e == nil || e.removed.From > at || l.copy.atLeast("v2.15.0")
+}
+
+func (l *link) judgeStep(last, at position, e *entry, exact bool) {
+	s := l.copy
+	if s.demand(copyOrder, at.seq > last.seq, seenBy(e), "%v stored sequence %d of %s at %d, after sequence %d.", s,
+		at.seq, l.Name, e.seq, last.seq) && exact && !s.refuses() {
+		o := l.firstOwed(last, at.seq, s.storedBy(e))
+		s.demand(copySkipped, o == nil, seenBy(e), "%v skipped sequence %d of a source. %v had it.", s,
+			cmp.Or(o, e).seq, at.origin)
+	}
+}
+
+// judgeEnd demands that the copy had caught up in the audit.
+func (l *link) judgeEnd(last position, has inventory) {
+	s, now := l.copy, has.by.window()
+	if s.refuses() || !last.origin.exists(Span{s.audit, now.To}) || !s.configs.always(now, func(c *streamConfig) bool {
+		return slices.ContainsFunc(c.origins(), func(src source) bool { return src.id() == l.id() })
+	}) {
+		return
+	}
+	o := l.firstOwed(last, forever, now.To)
+	s.demand(copyStalled, o == nil, ops(has.by), "%v had not copied sequence %d of its origin after the faults. %v had it.",
+		s, cmp.Or(o, &entry{}).seq, last.origin)
+}

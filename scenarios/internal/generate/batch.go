@@ -1,0 +1,143 @@
+package generate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/await"
+)
+
+func batchArea() area {
+	atomics := []string{"atomic"}
+	takesAtomic := func(s stream) bool { return s.plain() && s.AllowAtomicPublish }
+	var sentLarge atomic.Bool
+	return area{
+		features: []Feature{
+			{Name: "atomic", Doc: "clients publish batches that are stored whole or not at all", Since: v212, Weight: 3},
+			{Name: "atomic_conditions", Doc: "batches expect sequences, and have ids and roll-ups", Since: "v2.12.1",
+				Needs: atomics},
+			{Name: "atomic_broken", Doc: "batches have gaps, or are abandoned", Since: v212, Needs: atomics},
+			{Name: "atomic_eob", Doc: "batches end with a message that is not stored", Since: v214, Needs: atomics},
+			{Name: "atomic_large", Doc: "one batch has as many messages as allowed, or one more", Since: v212,
+				Needs: atomics},
+			{Name: "batched", Doc: "clients publish fast batches under flow control", Since: v214, Weight: 2},
+		},
+		operations: []operation{
+			{"atomic batch", "atomic", 12, onStream(takesAtomic, func(a *actor, ctx context.Context, s stream) {
+				const mostInBatch = 1000
+				size := among(a, 1, 2, 2, 3, 3, 5, 12)
+				if a.on("atomic_large") && a.oneIn(200) && !sentLarge.Swap(true) {
+					size = mostInBatch + a.rand.IntN(2)
+				}
+				a.sendBatch(ctx, a.drawBatch(s, size))
+			})},
+			{"fast batch", "batched", 8,
+				onStream(func(s stream) bool { return s.plain() && s.AllowBatchPublish }, (*actor).fastBatch)},
+		},
+		shape: func(a *actor, c *config) { c.AllowAtomicPublish, c.AllowBatchPublish = a.on("atomic"), a.on("batched") },
+		edit: func(a *actor, c *config) { // to turn them off abandons the open batches
+			c.AllowAtomicPublish, c.AllowBatchPublish = a.uses("atomic"), a.uses("batched")
+		},
+	}
+}
+
+func (a *actor) drawBatch(s stream, size int) (batch []*nats.Msg) {
+	id := a.id()
+	for i := range size {
+		m := a.message(s)
+		m.Header.Set("Nats-Batch-Id", id)
+		m.Header.Set("Nats-Batch-Sequence", strconv.Itoa(i+1))
+		batch = append(batch, m)
+	}
+	if a.on("atomic_conditions") {
+		a.addCondition(s, batch)
+	}
+	commit := batch[size-1].Header
+	if commit.Set("Nats-Batch-Commit", "1"); a.on("atomic_eob") && a.oneIn(3) {
+		commit.Set("Nats-Batch-Commit", "eob")
+	}
+	if i := a.rand.IntN(size); a.on("atomic_broken") && a.oneIn(5) {
+		batch = slices.Delete(batch, i, i+1)
+	}
+	return batch
+}
+
+// addCondition may add a header for which the server must check the whole batch before it stores any.
+func (a *actor) addCondition(s stream, batch []*nats.Msg) {
+	last, anywhere := strconv.FormatUint(s.last, 10), pick(a.rand, batch).Header
+	switch a.rand.IntN(6) {
+	case 0:
+		batch[0].Header.Set(jetstream.ExpectedLastSeqHeader, last)
+	case 1:
+		anywhere.Set(jetstream.ExpectedLastSubjSeqHeader, among(a, "0", last))
+	case 2:
+		anywhere.Set(jetstream.MsgIDHeader, fmt.Sprint("batch-", a.rand.IntN(30)))
+	case 3:
+		if s.AllowRollup {
+			anywhere.Set(jetstream.MsgRollup, jetstream.MsgRollupSubject)
+		}
+	}
+}
+
+// sendBatch sometimes pauses, so that other batches and changes of the leader come in between.
+func (a *actor) sendBatch(ctx context.Context, batch []*nats.Msg) {
+	if half := len(batch) / 2; a.oneIn(3) {
+		a.pipeline(ctx, batch[:half])
+		await.Sleep(ctx, among[time.Duration](a, 1, 20, 300)*time.Millisecond)
+		batch = batch[half:]
+	}
+	if answers := a.pipeline(ctx, batch); len(answers) > 0 {
+		_, _ = a.acknowledged(answers[len(answers)-1])
+	}
+}
+
+// fastBatch publishes one that fails at a gap. Its last message is recorded with the final ack, and
+// without those of flow control.
+func (a *actor) fastBatch(ctx context.Context, s stream) {
+	const start, add, commit = 0, 1, 2
+	prefix := a.conn().NewInbox() + "." + a.id()
+	control, err := a.conn().SubscribeSync(prefix + ".>")
+	if err != nil {
+		return // the connection is closed
+	}
+	defer func() { _ = control.Unsubscribe() }()
+	size, flow := among(a, 1, 2, 4, 8, 16), among(a, 1, 3, 10)
+	for i, step := 1, start; i <= size; i, step = i+1, add {
+		if i == size {
+			step = commit
+		}
+		m := a.message(s)
+		m.Reply = fmt.Sprintf("%s.%d.fail.%d.%d.$FI", prefix, flow, i, step)
+		op := a.op(history.Sent, m)
+		op.Wire.Reply = strings.TrimPrefix(m.Reply, prefix[:strings.LastIndex(prefix, ".")])
+		a.client.Do(ctx, op, answerWithin, func(ctx context.Context) error {
+			if err := a.conn().PublishMsg(m); err != nil || step != commit {
+				return err
+			}
+			return a.awaitFinalAck(ctx, control, op)
+		})
+	}
+}
+
+func (a *actor) awaitFinalAck(ctx context.Context, control *nats.Subscription, op *history.Op) error {
+	for {
+		answer, err := control.NextMsgWithContext(ctx)
+		if err != nil {
+			return fmt.Errorf("no final ack: %v", err) //nolint:errorlint // "no responders" may mean an earlier message
+		}
+		if !strings.Contains(string(answer.Data), `"type":`) {
+			op.Wire.Answers = []history.Message{a.arrived(answer)}
+			_, _ = a.acknowledged(answer)
+			return nil
+		}
+	}
+}

@@ -1,0 +1,240 @@
+package generate
+
+import (
+	"context"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
+)
+
+const v214 = "v2.14.0"
+
+// copies makes mirrors and streams with sources. The other areas then work on them, and on their
+// origins, as on any stream.
+type copies struct {
+	origins sync.Map // the names of streams that are copied
+}
+
+func copyArea() area {
+	c := &copies{}
+	sources := []string{"sources"}
+	return area{
+		features: []Feature{
+			{Name: "mirror", Doc: "a stream mirrors another", Weight: 3},
+			{Name: "sources", Doc: "a stream copies several others", Weight: 3},
+			{Name: "source_filter", Doc: "mirrors and sources select subjects", Weight: 4},
+			{Name: "source_transforms", Doc: "mirrors and sources change subjects", Since: v210, Weight: 3},
+			{Name: "source_start", Doc: "mirrors and sources begin at a sequence or a time", Weight: 2},
+			{Name: "source_edits", Doc: "edits add and remove sources", Needs: sources},
+			{Name: "late_copies", Doc: "mirrors and sources are also created during the faults", Weight: 2},
+			{Name: "consumed_origin", Doc: "a mirror or a source is the only consumer of a work queue or an interest stream",
+				Since: v214, Needs: sources, Weight: 2},
+			{Name: "republish", Doc: "streams publish what they store"},
+		},
+		operations: []operation{
+			{"edit sources", "source_edits", 2, onStream(hasSources, c.editSources)},
+			{"create copy", "late_copies", 1, c.createLate},
+			{"publish to origin", "consumed_origin", 20, onStream(isConsumedOrigin, (*actor).publishPlain)},
+		},
+		shape: c.shape, edit: c.keepCopyable, setup: c.setup, audit: auditCopies,
+	}
+}
+
+func isCopy(s stream) bool { return s.Mirror != nil || len(s.Sources) > 0 }
+
+func hasSources(s stream) bool { return s.shared() && len(s.Sources) > 0 }
+
+func isConsumedOrigin(s stream) bool { return s.private && s.Retention != jetstream.LimitsPolicy }
+
+// copyable leaves out streams whose consumers the copy would disturb, and those with direct gets: a
+// mirror would answer them too.
+func copyable(s stream) bool {
+	return s.plain() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect
+}
+
+func (a *actor) publishPlain(ctx context.Context, s stream) { _, _ = a.publish(ctx, a.message(s)) }
+
+func (c *copies) shape(a *actor, cfg *config) {
+	if a.uses("republish") {
+		cfg.RePublish = &jetstream.RePublish{Source: ">", Destination: "re.>", HeadersOnly: a.oneIn(3)}
+	}
+	c.keepCopyable(a, cfg)
+}
+
+func (c *copies) keepCopyable(_ *actor, cfg *config) {
+	if _, copied := c.origins.Load(cfg.Name); copied {
+		cfg.Retention, cfg.AllowDirect = jetstream.LimitsPolicy, false
+	}
+}
+
+func (c *copies) setup(ctx context.Context, a *actor) error {
+	if a.on("republish") {
+		a.subscribe(ctx, "re.>", "", func(*nats.Msg) {})
+	}
+	if _, ok := a.anyStream(copyable); !ok && (a.on("mirror") || a.on("sources")) {
+		name := a.newName("S")
+		c.origins.Store(name, true)
+		a.establish(ctx, stream{StreamConfig: a.drawNamed(name)})
+	}
+	for _, kind := range []string{"mirror", "sources"} {
+		if s, ok := c.draw(a, kind); ok {
+			a.establish(ctx, s)
+		}
+	}
+	if a.on("consumed_origin") {
+		origin, copied := a.ownStream("O"), a.ownStream("C")
+		origin.Retention = among(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
+		if copied.Subjects = nil; a.oneIn(2) {
+			copied.Mirror = a.drawSource(origin)
+		} else {
+			copied.Sources = []*jetstream.StreamSource{a.drawSource(origin)}
+		}
+		a.establish(ctx, origin)
+		a.establish(ctx, copied)
+	}
+	return ctx.Err()
+}
+
+// ownStream returns a private stream without limits.
+func (a *actor) ownStream(prefix string) stream {
+	name := a.newName(prefix)
+	drawn := a.drawNamed(name)
+	return stream{private: true, StreamConfig: config{Name: name, Subjects: []string{name + ".>"},
+		Replicas: drawn.Replicas, Storage: drawn.Storage, Compression: drawn.Compression}}
+}
+
+func (c *copies) createLate(ctx context.Context, a *actor) {
+	const mostCopies = 4
+	n := len(slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !isCopy(s) }))
+	if s, ok := c.draw(a, among(a, "mirror", "sources")); ok && n < mostCopies {
+		_ = a.create(ctx, s) // the model judges the answer
+	}
+}
+
+// draw returns a new copy. Half of them have no limits, so that the model sees all that they got.
+func (c *copies) draw(a *actor, kind string) (s stream, ok bool) {
+	if !a.on(kind) {
+		return s, false
+	}
+	if s = a.ownStream("C"); a.oneIn(2) {
+		s.StreamConfig = a.drawNamed(s.Name)
+	}
+	s.private, s.SubjectTransform = false, nil
+	if kind == "mirror" {
+		s.Mirror, ok = c.anySource(a)
+		return s, ok
+	}
+	if a.oneIn(2) {
+		s.Subjects = nil
+	}
+	for range 1 + a.rand.IntN(3) {
+		c.addSource(a, &s.StreamConfig)
+	}
+	return s, len(s.Sources) > 0
+}
+
+func (c *copies) anySource(a *actor) (*jetstream.StreamSource, bool) {
+	origin, ok := a.anyStream(copyable)
+	if !ok {
+		return nil, false
+	}
+	c.origins.Store(origin.Name, true)
+	return a.drawSource(origin), true
+}
+
+// addSource adds one unless it shares subjects with another one of the same origin.
+func (c *copies) addSource(a *actor, cfg *config) {
+	src, ok := c.anySource(a)
+	if ok && !slices.ContainsFunc(cfg.Sources, func(other *jetstream.StreamSource) bool {
+		return other.Name == src.Name &&
+			(other.FilterSubject == "" || src.FilterSubject == "" || other.FilterSubject == src.FilterSubject)
+	}) {
+		cfg.Sources = append(slices.Clone(cfg.Sources), src)
+	}
+}
+
+func (a *actor) drawSource(origin stream) *jetstream.StreamSource {
+	src := &jetstream.StreamSource{Name: origin.Name}
+	under := func(tokens string) string { return origin.Name + "." + tokens }
+	switch {
+	case a.on("source_transforms") && a.oneIn(2):
+		src.SubjectTransforms = []jetstream.SubjectTransformConfig{
+			{Source: under("a.*"), Destination: under("c.{{wildcard(1)}}")}, {Source: under("b.>")}}[:1+a.rand.IntN(2)]
+	case a.uses("source_filter"):
+		src.FilterSubject = under(among(a, "a.>", "b.*", "c.1"))
+	}
+	switch {
+	case !a.uses("source_start"):
+	case a.oneIn(4):
+		now := time.Now()
+		src.OptStartTime = &now
+	default:
+		src.OptStartSeq = a.sequence(origin)
+	}
+	return src
+}
+
+func (c *copies) editSources(a *actor, ctx context.Context, s stream) {
+	if i := a.rand.IntN(len(s.Sources)); len(s.Sources) > 1 && a.oneIn(2) {
+		s.Sources = slices.Delete(slices.Clone(s.Sources), i, i+1)
+	} else if c.addSource(a, &s.StreamConfig); a.oneIn(3) {
+		s.Sources = s.Sources[len(s.Sources)-1:]
+	}
+	_ = a.update(ctx, s.StreamConfig) // the model judges the answer
+}
+
+// auditCopies waits until the copies have caught up, and reads them.
+func auditCopies(ctx context.Context, a *actor) error {
+	// A copy waits 30 s for the answer of its origin, and longer and longer between its attempts.
+	const patience, quietPolls = 90 * time.Second, 3
+	all := slices.DeleteFunc(a.allStreams(), func(s stream) bool { return !isCopy(s) })
+	waiting, cancel := context.WithTimeout(ctx, patience)
+	defer cancel()
+	for quiet := 0; len(all) > 0 && quiet < quietPolls && await.Sleep(waiting, time.Second); {
+		if quiet++; slices.ContainsFunc(all, func(s stream) bool { return a.lags(ctx, s) }) {
+			quiet = 0
+		}
+	}
+	for _, s := range all {
+		a.readAll(ctx, s)
+	}
+	return nil
+}
+
+// lags reports whether a copy is behind an origin that exists, or has lost touch with it.
+func (a *actor) lags(ctx context.Context, s stream) bool {
+	const heartbeat = 1100 * time.Millisecond
+	info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
+	return transient(err) || slices.ContainsFunc(append(info.Sources, info.Mirror),
+		func(src *jetstream.StreamSourceInfo) bool {
+			if src == nil || src.Lag == 0 && src.Active >= 0 && src.Active < heartbeat {
+				return false
+			}
+			err := a.api(ctx, "STREAM.INFO."+src.Name, nil)
+			return err == nil || transient(err)
+		})
+}
+
+// readAll asks which sequences a stream has, and reads the newest few hundred.
+func (a *actor) readAll(ctx context.Context, s stream) {
+	const most = 400
+	var info jetstream.StreamInfo
+	err := a.insist(ctx, func() (err error) {
+		info, err = call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, []byte(`{"deleted_details":true}`))
+		return err
+	})
+	state := info.State
+	for seq, n := state.LastSeq, min(state.Msgs, most); !transient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
+		if _, deleted := slices.BinarySearch(state.Deleted, seq); !deleted {
+			err = a.insist(ctx, func() error {
+				return a.api(ctx, "STREAM.MSG.GET."+s.Name, encode(map[string]uint64{"seq": seq}))
+			})
+			n--
+		}
+	}
+}

@@ -1,0 +1,238 @@
+package generate
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+)
+
+// The account peerAccount, if a run has it, imports the stream "core.a.>" and the service "core.b.*".
+// It sees both behind peerPrefix.
+const (
+	peerAccount = "PEER"
+	peerPrefix  = "peer."
+)
+
+const (
+	maxSubscriptions = 10
+	interestWithin   = 20 * time.Second // how long the audit waits for the interest to be exact
+)
+
+var (
+	coreSubjects = []string{"core.a.x", "core.a.y", "core.b.x", "core.b.y"}
+	coreFilters  = append([]string{"core.a.*", "core.b.>", "core.*.x", "core.>"}, coreSubjects...)
+)
+
+// core publishes to subscriptions that come and go, at all sites and in two accounts.
+type core struct {
+	clients []*actor
+
+	mu       sync.Mutex
+	subs     []subscription
+	sent     int
+	arrivals map[string]int // by payload, during the audit
+}
+
+type subscription struct {
+	client        *actor
+	filter, queue string
+	end           func(context.Context)
+}
+
+func coreArea() area {
+	c := &core{}
+	return area{
+		features: []Feature{
+			{Name: "core", Doc: "publish and request without JetStream, to subscriptions that come and go"},
+			{Name: "queue_groups", Doc: "subscribe in queue groups", Needs: []string{"core"}},
+			{Name: "imports", Doc: "use a stream and a service of another account, if the account PEER imports them",
+				Needs: []string{"core"}},
+		},
+		operations: []operation{
+			{"core publish", "core", 15, c.publish},
+			{"core request", "core", 2, c.request},
+			{"subscribe", "core", 5, c.subscribe},
+			{"unsubscribe", "core", 4, c.unsubscribe},
+		},
+		setup: c.connect,
+		audit: c.audit,
+	}
+}
+
+// connect adds a client at each node.
+func (c *core) connect(ctx context.Context, a *actor) error {
+	if !a.on("core") {
+		return nil
+	}
+	var scopes []workload.Scope
+	_, imports := a.env.Users[peerAccount]
+	for _, n := range a.env.Cluster.Nodes() {
+		site, _ := a.env.Cluster.Spec().Topology.SiteOf(n.ID())
+		scopes = append(scopes, workload.Scope{At: site.Name})
+		if imports && a.on("imports") && site.LeafOf == "" {
+			scopes = append(scopes, workload.Scope{At: site.Name, Account: peerAccount})
+		}
+	}
+	taken := map[workload.Scope]int{}
+	for _, scope := range scopes {
+		client, err := a.connect(ctx, scope, taken[scope])
+		if err != nil {
+			return err
+		}
+		c.clients = append(c.clients, client)
+		taken[scope]++
+	}
+	return nil
+}
+
+func (a *actor) isPeer() bool { return a.env.Scope().Account == peerAccount }
+
+// local returns a subject as the actor's account names it.
+func (a *actor) local(subject string) string {
+	if a.isPeer() {
+		return peerPrefix + subject
+	}
+	return subject
+}
+
+func (c *core) message(from *actor, subject string, size int) *nats.Msg {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.sent++
+	return &nats.Msg{Subject: from.local(subject), Data: padded(fmt.Sprint("core-", c.sent), size)}
+}
+
+func (c *core) publish(ctx context.Context, a *actor) {
+	from := pick(a.rand, c.clients)
+	for range 1 + a.rand.IntN(3) {
+		from.send(ctx, c.message(from, pick(a.rand, coreSubjects), pick(a.rand, []int{0, 0, 0, 600, 9000})))
+	}
+}
+
+// request asks the subjects of the service only: an answer does not return through an imported stream.
+func (c *core) request(ctx context.Context, a *actor) {
+	from := pick(a.rand, c.clients)
+	from.request(ctx, c.message(from, pick(a.rand, coreSubjects[2:]), 0))
+}
+
+func (c *core) subscribe(ctx context.Context, a *actor) {
+	s := subscription{client: pick(a.rand, c.clients), filter: pick(a.rand, coreFilters)}
+	if a.on("queue_groups") && a.rand.IntN(2) == 0 {
+		i := a.rand.IntN(3) // few groups, so that each has several members
+		s.filter, s.queue = coreFilters[i], fmt.Sprint("q", i)
+	}
+	if s.client.isPeer() { // its own requests to the service stay out of its subscriptions
+		s.filter = peerPrefix + pick(a.rand, []string{"core.a.*", "core.a.x"})
+		if s.queue != "" {
+			s.filter, s.queue = peerPrefix+"core.a.*", "peers"
+		}
+	}
+	s.end = s.client.subscribe(ctx, s.filter, s.queue, c.echo)
+	c.mu.Lock()
+	c.subs = append(c.subs, s)
+	full := len(c.subs) > maxSubscriptions
+	c.mu.Unlock()
+	if full {
+		c.unsubscribe(ctx, a)
+	}
+}
+
+// echo answers a request with its payload.
+func (c *core) echo(m *nats.Msg) {
+	if m.Reply != "" {
+		_ = m.Respond(m.Data) // the requester records that no answer came
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.arrivals != nil {
+		c.arrivals[string(m.Data)]++
+	}
+}
+
+func (c *core) unsubscribe(ctx context.Context, a *actor) {
+	c.mu.Lock()
+	if len(c.subs) == 0 {
+		c.mu.Unlock()
+		return
+	}
+	i := a.rand.IntN(len(c.subs))
+	s := c.subs[i]
+	c.subs = slices.Delete(c.subs, i, i+1)
+	c.mu.Unlock()
+	s.end(ctx)
+}
+
+// audit probes the interest twice: with the subscriptions that lived through the faults, and with none.
+func (c *core) audit(ctx context.Context, _ *actor) error {
+	c.mu.Lock()
+	c.arrivals = map[string]int{}
+	subs := c.subs
+	c.subs = nil
+	c.mu.Unlock()
+	c.probeAll(ctx, subs)
+	for _, s := range subs {
+		s.end(ctx)
+	}
+	c.probeAll(ctx, nil)
+	return nil
+}
+
+func (c *core) probeAll(ctx context.Context, subs []subscription) {
+	patience, cancel := context.WithTimeout(ctx, interestWithin)
+	defer cancel()
+	for _, from := range c.clients {
+		for _, subject := range coreSubjects {
+			for !c.probe(ctx, from, subject, receivers(subs, from, subject)) && await.Sleep(patience, time.Second) {
+			}
+		}
+	}
+}
+
+// probe reports whether a message reaches so many receivers.
+func (c *core) probe(ctx context.Context, from *actor, subject string, receivers int) bool {
+	m := c.message(from, subject, 0)
+	if receivers == 0 {
+		op := from.op(history.Sent, m)
+		return history.Failed == from.client.Do(ctx, op, answerWithin, func(ctx context.Context) error {
+			_, err := from.conn().RequestMsgWithContext(ctx, m)
+			return err
+		})
+	}
+	from.send(ctx, m)
+	ctx, cancel := context.WithTimeout(ctx, answerWithin)
+	defer cancel()
+	for await.Sleep(ctx, 5*time.Millisecond) {
+		c.mu.Lock()
+		n := c.arrivals[string(m.Data)]
+		c.mu.Unlock()
+		if n >= receivers {
+			return true
+		}
+	}
+	return false
+}
+
+// receivers counts the plain subscriptions and the queue groups that a message is for.
+func receivers(subs []subscription, from *actor, subject string) (n int) {
+	groups := map[string]bool{}
+	exported := strings.HasPrefix(subject, "core.a.")
+	for _, s := range subs {
+		switch {
+		case !history.Matches(s.filter, s.client.local(subject)), exported && from.isPeer() && !s.client.isPeer():
+		case s.queue == "":
+			n++
+		default:
+			groups[s.queue] = true
+		}
+	}
+	return n + len(groups)
+}
