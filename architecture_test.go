@@ -176,6 +176,7 @@ var floors = []string{
 	"scenarios/coverage",
 	"scenarios/internal/plan",
 	"scenarios/internal/planner",
+	"scenarios/internal/raft",
 	"scenarios/internal/promise",
 	"scenarios/internal/load",
 	"scenarios/internal/generate",

@@ -274,10 +274,14 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 func (e *explorer) run(ctx context.Context, p *player, space planner.Space, from moment, mayKeep bool) (
 	kept *moment, err error) {
 	news, seed := 0, e.seed()
+	steps, aimed := drawAimed(space, from, seed)
 	obs := observer{
-		line: func(line string) { news += e.reached.addLine(line) },
+		tactic: aimed,
+		line:   func(line string) { news += e.reached.addLine(line) },
 		pause: func(w *simulation.World, in *injector, at Offset, take func() moment) {
-			news += e.reached.addState(in.state())
+			for _, state := range append(in.raft.States(), in.state()) {
+				news += e.reached.addState(state)
+			}
 			for _, m := range simulated.NodesOf(w) {
 				if m.Program == w.Programs[simulated.Program(e.job.Build)] { // others number their functions otherwise
 					news += e.reached.addFunctions(m.Coverage())
@@ -288,7 +292,7 @@ func (e *explorer) run(ctx context.Context, p *player, space planner.Space, from
 			}
 		},
 	}
-	res, err := p.continueFrom(ctx, from, seed, draw(space, from, seed), obs)
+	res, err := p.continueFrom(ctx, from, seed, steps, obs)
 	if err != nil {
 		return nil, err
 	}

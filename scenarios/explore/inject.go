@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -71,6 +72,9 @@ type injector struct {
 
 	now     time.Duration // of the latest change to a disk, as World.Now
 	journal journal
+
+	raft   *raft.Monitor // has followed the world since its first start
+	synced bool          // a power failure takes nothing that a server has acknowledged
 }
 
 // A fault is a step of a run. It never changes, so copies of an injector share it.
@@ -89,12 +93,14 @@ type change struct {
 }
 
 func newInjector(t cluster.Topology, steps []engine.StepSpec) *injector {
-	in := &injector{topology: t, ids: cluster.Site{Nodes: t.Nodes()}.IDs(), traps: map[*fault]int{}}
+	in := &injector{topology: t, ids: cluster.Site{Nodes: t.Nodes()}.IDs(), traps: map[*fault]int{},
+		raft: raft.New(t)}
 	in.add(steps)
 	return in
 }
 
-// add plans more steps. Changes at the same time keep the order of their steps: a replay depends on it.
+// add plans more steps. Changes at the same time have the order in which their steps begin, whenever
+// they were added: a replay depends on it.
 func (in *injector) add(steps []engine.StepSpec) {
 	for _, step := range oneByOne(steps) {
 		f := &fault{StepSpec: step, args: planner.ArgsOf(step), direct: isDirect(step)}
@@ -103,13 +109,16 @@ func (in *injector) add(steps []engine.StepSpec) {
 		}
 		in.changes = append(in.changes, change{begin(step), f, false}, change{end(step), f, true})
 	}
-	slices.SortStableFunc(in.changes, func(a, b change) int { return cmp.Compare(a.at, b.at) })
+	slices.SortStableFunc(in.changes, func(a, b change) int {
+		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(*a.fault.At, *b.fault.At))
+	})
 }
 
 // clone copies an injector, for another world that continues from the same snapshot. Faults in
 // force at that time end as planned. Later ones are replaced by more.
 func (in *injector) clone(at Offset, more []engine.StepSpec) *injector {
 	out := *in
+	out.raft = in.raft.Clone()
 	out.active, out.traps, out.journal = slices.Clone(in.active), maps.Clone(in.traps), slices.Clone(in.journal)
 	out.next, out.changes = 0, slices.DeleteFunc(slices.Clone(in.changes[in.next:]), func(c change) bool {
 		return !c.end || begin(c.fault.StepSpec) >= at
@@ -139,12 +148,12 @@ func (in *injector) state() string {
 	return strings.Join(all, "|")
 }
 
-// until is when the next change is due.
-func (in *injector) until() (Offset, bool) {
+// dueBy is when the next change is due, but no later than a limit.
+func (in *injector) dueBy(limit Offset) Offset {
 	if in.next == len(in.changes) {
-		return 0, false
+		return limit
 	}
-	return in.changes[in.next].at, true
+	return min(limit, in.changes[in.next].at)
 }
 
 // apply makes all changes that are due at a time.
@@ -157,6 +166,7 @@ func (in *injector) apply(w *simulation.World, now Offset) (err error) {
 		} else {
 			in.active = append(in.active, f)
 		}
+		in.tellRaft(f)
 		if f.direct && (c.end || f.Verb != "crash") {
 			in.journal = append(in.journal, entry{w.Now(), f, c.end})
 		}
@@ -319,12 +329,12 @@ func (f *fault) impair(l *simulation.Link, from, to bool) {
 	}
 }
 
-// watch sets the hooks that close the traps. A world that continues from a snapshot needs them
-// again.
+// watch sets the hooks of the disks, which close the traps.
 func (in *injector) watch(w *simulation.World) {
 	for i := range in.ids {
 		w.Machines[i].OnDisk = func(s simulation.DiskStep) simulation.Crash {
 			in.now = w.Now()
+			in.raft.Changed(i, s.Op, s.Path)
 			return in.onDisk(i, s.Path)
 		}
 	}

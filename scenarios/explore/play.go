@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -40,6 +41,7 @@ type moment struct {
 // A player runs one cluster with one load.
 type player struct {
 	Setup
+	out    Output
 	root   moment        // the load has just begun
 	begin  time.Duration // the same moment, as World.Now
 	loaded bool          // false if the harness ended before the load began
@@ -47,7 +49,7 @@ type player struct {
 
 // newPlayer forms the cluster and begins the load. All runs continue from there, and write to out.
 func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, error) {
-	p := &player{Setup: s}
+	p := &player{Setup: s, out: out}
 	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.layout(start)
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
 		Stage: start.Stage, Nodes: s.Nodes, Variant: start.Variant}
@@ -56,9 +58,9 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 		return nil, err
 	}
 	defer w.Close()
-	if w.Log = out.Log; out.Traffic {
-		w.OnSegment = out.logSegment
-	}
+	in := newInjector(p.job.Topology, nil)
+	w.Log, in.synced = out.Log, s.syncs(start)
+	p.watch(w, in, nil)
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
 		begun = begun || at.Label == faultsPhase
@@ -77,14 +79,15 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 		return nil, fmt.Errorf("form a cluster with the seed %d: %w", start.Seed, err)
 	}
 	p.begin, p.loaded = w.Now(), begun
-	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: newInjector(p.job.Topology, nil)}
+	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: in}
 	return p, nil
 }
 
 // An observer looks at a run while it is played. Everything in it may be nil.
 type observer struct {
-	line  func(line string)                       // a node has written a line
-	ended func(harness *simulation.Machine) error // the harness has ended, and its files can be read
+	tactic *tactic                                 // adds steps to the run
+	line   func(line string)                       // a node has written a line
+	ended  func(harness *simulation.Machine) error // the harness has ended, and its files can be read
 	// pause is called at the end of each slice; take makes a snapshot.
 	pause func(w *simulation.World, in *injector, at Offset, take func() moment)
 }
@@ -108,28 +111,27 @@ func (p *player) repeat(ctx context.Context, run Run, obs observer) (Result, err
 	if err != nil {
 		return Result{}, err
 	}
-	return p.play(ctx, w, newInjector(p.job.Topology, run.Steps), run, run.Reseeds[1:], obs)
+	return p.play(ctx, w, p.root.injector.clone(0, run.Steps), run, run.Reseeds[1:], obs)
 }
 
 // play runs w to its end. It closes w.
 func (p *player) play(ctx context.Context, w *simulation.World, in *injector, run Run, reseeds []Reseed,
 	obs observer) (Result, error) {
 	defer func() { w.Close() }()
-	run = run.withFaults(p.job.Topology)
 	var harness *simulation.Machine
 	output := &simulated.Output{}
 	hooks := func() {
 		harness = simulated.HarnessOf(w)
 		harness.OnLine = output.Line
-		for _, m := range simulated.NodesOf(w) {
-			m.OnLine = obs.line
-		}
-		in.watch(w)
+		p.watch(w, in, obs.line)
 	}
 	hooks()
 	now := func() Offset { return Offset(w.Now() - p.begin) }
+	if obs.tactic != nil {
+		in.raft.OnMoment = func(m raft.Moment) { obs.tactic.see(m, now()) }
+	}
 	known := -1 // entries of the journal that the harness was told
-	ended := func() bool { return !harness.Running() }
+	interrupted := func() bool { return !harness.Running() || obs.tactic.due() }
 	for harness.Running() && now() < Offset(maxRun) {
 		if err := ctx.Err(); err != nil {
 			return Result{}, err
@@ -153,10 +155,9 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			}
 		}
 		until := now().next(slice)
-		if at, ok := in.until(); ok && at < until {
-			until = at
+		for w.RunUntil(time.Duration(in.dueBy(until)-now()), interrupted) && harness.Running() {
+			obs.tactic.resolve(&run, in, now(), func(node int) bool { return w.Machines[node].Running() })
 		}
-		w.RunUntil(time.Duration(until-now()), ended)
 		if failed := busyLoop(w); failed != nil {
 			return p.cutShort(ctx, w, in, run, failed[0])
 		}
@@ -164,7 +165,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
 		}
 	}
-	res := Result{Run: run, Hash: w.Hash(), Virtual: time.Duration(now())}
+	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: time.Duration(now())}
 	if err := output.Check(harness, maxRun); err != nil {
 		return res, err
 	}
@@ -174,13 +175,14 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 	}
 	err := res.judge(w)
+	res.judgeRaft(w, in.raft)
 	return res, err
 }
 
 // cutShort is the result of a run that ends with a busy loop. Of its claims only that about exits can
 // be judged.
 func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector, run Run, f Failure) (Result, error) {
-	res := Result{Run: run, Hash: w.Hash(), Virtual: w.Now() - p.begin}
+	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: w.Now() - p.begin}
 	h, err := exitsSoFar(ctx, w, in.journal)
 	if err != nil {
 		return res, err

@@ -198,6 +198,9 @@ func (w *World) send(id int, kind segmentKind, data []byte) {
 	if o.machine < 0 {
 		return
 	}
+	if w.OnSend != nil && kind == segmentData {
+		w.OnSend(Segment{w.Now(), w.endName(id), w.endName(id ^ 1), data})
+	}
 	at := m.now() + w.delay(w.packet(id, len(data)), m.now())
 	if k := len(o.queue); k > 0 {
 		at = max(at, o.queue[k-1].at)

@@ -43,6 +43,8 @@ type World struct {
 	// OnSegment is called with all data that arrives over TCP. It must not change the data. Branches
 	// keep it, like Log.
 	OnSegment func(Segment)
+	// OnSend is like OnSegment, but is called when the data is written. It may never arrive.
+	OnSend func(Segment)
 	// Executables puts the file of each program at /proc/self/exe. Programs read it slowly.
 	Executables bool
 	// Step is how far a machine's time advances with each host call: virtual time for computing.
@@ -63,7 +65,7 @@ type World struct {
 
 // A Segment is what one write to a TCP connection has sent.
 type Segment struct {
-	At       time.Duration // when it arrived, as [World.Now]
+	At       time.Duration // when it arrived or was written, as [World.Now]
 	From, To string        // the name of a machine, and the port: "m0:4222"
 	Data     []byte
 }

@@ -1,0 +1,135 @@
+package raft
+
+import (
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+)
+
+// groupsDir has a directory for each of a node's groups.
+const groupsDir = "/_js_/"
+
+// Changed takes a change that a node makes to its disk: "mkdir", "create" or "truncate".
+func (m *Monitor) Changed(node int, op, file string) {
+	_, below, ok := strings.Cut(file, groupsDir)
+	if !ok || op == "write" || op == "sync" {
+		return
+	}
+	name, below, _ := strings.Cut(below, "/")
+	g := m.group(node, name)
+	switch r := &g.replicas[node]; {
+	case op == "mkdir" && below == "": // the node is new to the group, or had left it
+		*r = replica{lostTerm: max(r.term, r.lostTerm), lostLog: later(r.held, r.lostLog)}
+		g.tell(Join, node, g.leader())
+	case op == "mkdir" && below == "snapshots": // a log in memory begins anew
+		*r = replica{term: r.term, termAt: r.termAt, lostTerm: r.lostTerm, lostLog: later(r.held, r.lostLog)}
+	case op == "create" && path.Dir(below) == "snapshots":
+		g.tell(SnapshotWrite, node, g.leader())
+	case op == "truncate" && path.Ext(below) == ".blk":
+		g.tell(Truncation, node, g.leader())
+	}
+}
+
+func later(a, b position) position {
+	if a.Covers(b) {
+		return a
+	}
+	return b
+}
+
+// A Disk has the files of a node.
+type Disk interface {
+	Files(dir string) []string // all below it
+	Read(file string) ([]byte, error)
+}
+
+// Inspect compares a node's files with what it has acknowledged, at the end of a run.
+func (m *Monitor) Inspect(node int, d Disk) {
+	if m.blind != "" || m.distrusted.has(node) {
+		return
+	}
+	files := map[string][]string{}
+	for _, file := range d.Files("/") {
+		if _, below, ok := strings.Cut(file, groupsDir); ok {
+			name, _, _ := strings.Cut(below, "/")
+			files[name] = append(files[name], file)
+		}
+	}
+	for _, g := range m.sortedGroups() {
+		own := files[g.name]
+		if peers := find(own, "peers.idx"); peers != "" && g.domain == m.nodes[node].domain && g.config().members.has(node) {
+			g.inspectMembers(node, d, peers)
+			if find(own, "meta.inf") != "" && find(own, "meta.key") == "" { // neither in memory nor encrypted
+				g.inspectLog(node, d, own)
+			}
+		}
+	}
+}
+
+func find(files []string, name string) string {
+	if i := slices.IndexFunc(files, func(file string) bool { return path.Base(file) == name }); i >= 0 {
+		return files[i]
+	}
+	return ""
+}
+
+// inspectMembers checks a node that has the whole log of the newest leader.
+func (g *group) inspectMembers(node int, d Disk, file string) {
+	b, err := d.Read(file)
+	if last := g.reigns[g.newest].last; err != nil || g.m.lax || g.replicas[node].held != last || g.committed != last {
+		return
+	}
+	peers, _ := decodeMembers(b)
+	if stored, c := g.members(peers...), g.config(); c.complete() && stored != c.members {
+		g.blame(node, MembersDiffer, "ends with the members %s, but by its log they are %s", g.m.list(stored),
+			g.m.list(c.members))
+	}
+}
+
+// inspectLog checks the entries between a node's snapshot and the last committed one that it had.
+func (g *group) inspectLog(node int, d Disk, files []string) {
+	var snapshot uint64
+	stored := map[uint64]appendEntry{}
+	for _, file := range files {
+		var p position
+		if _, err := fmt.Sscanf(path.Base(file), "snap.%d.%d", &p.Term, &p.Index); err == nil {
+			snapshot = max(snapshot, p.Index)
+		} else if path.Ext(file) == ".blk" {
+			block, err := d.Read(file)
+			if err != nil {
+				return
+			}
+			readBlock(block, stored)
+		}
+	}
+	for p := g.replicas[node].safe; p.Index > snapshot; p.Index-- {
+		want, known := g.entries[p]
+		switch got, ok := stored[p.Index]; {
+		case !known:
+			return
+		case !ok:
+			g.blame(node, CommitLost, "ends without the committed %s in its files", describe(p))
+		case got.last() != p || got.sum != want.sum:
+			g.blame(node, EntriesDiffer, "ends with another entry in its files than the committed %s", describe(p))
+		}
+		p.Term = want.previousTerm
+	}
+}
+
+// readBlock adds the entries of a block file. Each is a record without a subject:
+//
+//	length(4) sequence(8) timestamp(8) 0(2) entry checksum(8)
+func readBlock(b []byte, into map[uint64]appendEntry) {
+	const head, sum = 22, 8
+	for len(b) >= head+sum {
+		size := int(le.Uint32(b))
+		if size < head+sum || size > len(b) {
+			return
+		}
+		if a, ok := decodeAppend(b[head : size-sum]); ok {
+			into[le.Uint64(b[4:])] = a
+		}
+		b = b[size:]
+	}
+}

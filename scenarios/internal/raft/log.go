@@ -1,0 +1,105 @@
+package raft
+
+import "slices"
+
+// An entry is one of a log. Entries form a tree, whose branches are the logs that have diverged.
+type entry struct {
+	sum          uint32
+	previousTerm uint64
+	config       config // from this entry on
+}
+
+// A config is the membership of a group. The zero value is one that is not known.
+type config struct {
+	members   set
+	size      int    // more than the members while the meta group forms
+	before    set    // the members before the last change
+	changedAt uint64 // index of the last entry that added or removed one
+}
+
+func (c config) known() bool    { return c.size > 0 }
+func (c config) complete() bool { return c.known() && c.size == c.members.size() }
+
+func (c config) quorum(s set) bool {
+	if c.complete() {
+		s &= c.members
+	}
+	return s.size() > c.size/2
+}
+
+// config returns that of the newest leader.
+func (g *group) config() config { return g.entries[g.reigns[g.newest].last].config }
+
+// members finds the nodes with some peer IDs.
+func (g *group) members(peers ...string) (s set) {
+	for _, peer := range peers {
+		n := slices.IndexFunc(g.m.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
+		if n < 0 {
+			g.giveUp("it got a member behind a leaf connection, or one with an unknown name")
+			continue
+		}
+		s = s.with(n)
+	}
+	return s
+}
+
+// record adds an entry to the tree, and reports whether it is new.
+func (g *group) record(sender int, a appendEntry) bool {
+	old, known := g.entries[a.last()]
+	if known && (old.sum != a.sum || old.previousTerm != a.previous.Term) {
+		g.blame(sender, EntriesDiffer, "sent an %s that differs from the one that was sent before", describe(a.last()))
+	}
+	if old.config.known() {
+		return false
+	}
+	c := g.entries[a.previous].config
+	for _, p := range a.parts {
+		switch p.kind {
+		case partMembers:
+			peers, size := decodeMembers(p.data)
+			c.members, c.size = g.members(peers...), size
+		case partAdd, partRemove:
+			c = g.change(sender, c, p, a)
+		case partNormal:
+			if g.name == metaGroup && !known {
+				g.m.learnNames(p.data)
+			}
+		}
+	}
+	g.entries[a.last()] = entry{a.sum, a.previous.Term, c}
+	return !known
+}
+
+// change adds or removes a member.
+func (g *group) change(sender int, c config, p part, a appendEntry) config {
+	if c.changedAt > a.commit && !g.m.lax {
+		g.blame(sender, TwoChanges, "changed the members in %s before the change in entry %d was committed",
+			describe(a.last()), c.changedAt)
+	}
+	if !c.known() {
+		return c
+	}
+	next := config{members: c.members | g.members(string(p.data)), before: c.members, changedAt: a.last().Index}
+	if p.kind == partRemove {
+		next.members &^= g.members(string(p.data))
+	}
+	next.size = next.members.size()
+	return next
+}
+
+// at returns the entry with an index in the log that ends with last. It fails at a gap.
+func (g *group) at(last position, index uint64) (position, bool) {
+	for {
+		e, known := g.entries[last]
+		if !known || last.Index <= index {
+			return last, known && last.Index == index
+		}
+		last = position{Term: e.previousTerm, Index: last.Index - 1}
+	}
+}
+
+// lacks reports whether the log that ends with last is without an entry for certain.
+func (g *group) lacks(last, p position) bool {
+	found, known := g.at(last, p.Index)
+	return last.Index < p.Index || known && found != p
+}

@@ -1,0 +1,163 @@
+package raft
+
+import (
+	"bytes"
+	"encoding/binary"
+	"encoding/json"
+	"hash/crc32"
+	"io"
+
+	"github.com/klauspost/compress/s2"
+
+	"github.com/unibus/unibus/sut/store"
+)
+
+// All numbers are little endian. Sizes are in bytes.
+var le = binary.LittleEndian
+
+const peerLen = 8
+
+type position = store.Position
+
+func positionAt(b []byte) position { return position{Term: le.Uint64(b), Index: le.Uint64(b[8:])} }
+
+// An appendEntry is a heartbeat, or has the parts of one entry. The log stores it as it was sent:
+//
+//	leader(8) term(8) commit(8) previous(16) count(2) [length(4) type(1) data]... later additions
+type appendEntry struct {
+	leader       string
+	term, commit uint64
+	previous     position
+	parts        []part
+	sum          uint32 // of the parts
+}
+
+type part struct {
+	kind byte
+	data []byte
+}
+
+// Types of parts.
+const (
+	partNormal   = 0
+	partMembers  = 2
+	partAdd      = 3
+	partRemove   = 4
+	partTransfer = 5
+	partSnapshot = 6
+)
+
+func decodeAppend(b []byte) (a appendEntry, ok bool) {
+	const head = 42
+	if len(b) < head {
+		return a, false
+	}
+	a = appendEntry{leader: string(b[:peerLen]), term: le.Uint64(b[8:]), commit: le.Uint64(b[16:]),
+		previous: positionAt(b[24:])}
+	rest := b[head:]
+	for range le.Uint16(b[head-2:]) {
+		if len(rest) < 4 {
+			return a, false
+		}
+		size := int(le.Uint32(rest))
+		if rest = rest[4:]; size <= 0 || size > len(rest) {
+			return a, false
+		}
+		a.parts, rest = append(a.parts, part{rest[0], rest[1:size]}), rest[size:]
+	}
+	a.sum = crc32.ChecksumIEEE(b[head : len(b)-len(rest)])
+	return a, true
+}
+
+// last is the end of the sender's log.
+func (a appendEntry) last() position {
+	if len(a.parts) == 0 {
+		return a.previous
+	}
+	return position{Term: a.term, Index: a.previous.Index + 1}
+}
+
+// isSnapshot reports whether a catch-up sends a snapshot in place of the entries until previous.
+func (a appendEntry) isSnapshot() bool {
+	return len(a.parts) == 2 && a.parts[0].kind == partSnapshot && a.parts[1].kind == partMembers
+}
+
+// An ack answers an appendEntry: last(16) peer(8) success(1).
+type ack struct {
+	last    position
+	peer    string
+	success bool
+}
+
+func decodeAck(b []byte) (ack, bool) {
+	if len(b) != 25 {
+		return ack{}, false
+	}
+	return ack{positionAt(b), string(b[16:24]), b[24] == 1}, true
+}
+
+// A voteRequest is term(8) last(16) candidate(8).
+type voteRequest struct {
+	term      uint64
+	last      position
+	candidate string
+}
+
+func decodeVoteRequest(b []byte) (voteRequest, bool) {
+	if len(b) != 32 {
+		return voteRequest{}, false
+	}
+	return voteRequest{le.Uint64(b), positionAt(b[8:]), string(b[24:])}, true
+}
+
+// A vote is term(8) peer(8) flags(1).
+type vote struct {
+	term           uint64
+	peer           string
+	granted, empty bool // empty: the voter has no log
+}
+
+func decodeVote(b []byte) (vote, bool) {
+	if len(b) != 17 {
+		return vote{}, false
+	}
+	return vote{le.Uint64(b), string(b[8:16]), b[16]&1 != 0, b[16]&2 != 0}, true
+}
+
+// decodeMembers reads size(4) count(4) [peer(8)]... The size is larger than the count while the meta
+// group forms.
+func decodeMembers(b []byte) (peers []string, size int) {
+	const head = 8
+	if len(b) < head || len(b) < head+peerLen*int(le.Uint32(b[4:])) {
+		return nil, 0
+	}
+	for i := range int(le.Uint32(b[4:])) {
+		peers = append(peers, string(b[head+peerLen*i:][:peerLen]))
+	}
+	return peers, int(le.Uint32(b))
+}
+
+// learnNames reads an entry of the meta group. If it assigns a stream or a consumer to a group, it is
+// one byte and then JSON, which may be compressed.
+func (m *Monitor) learnNames(data []byte) {
+	if len(data) < 2 {
+		return
+	}
+	var r io.Reader = bytes.NewReader(data[1:])
+	if data[1] != '{' {
+		r = s2.NewReader(r)
+	}
+	var assigned struct {
+		Group      struct{ Name string }
+		Stream     json.RawMessage // its configuration, or for a consumer its name
+		Name, Sync string
+	}
+	var stream struct{ Name string }
+	switch {
+	case json.NewDecoder(r).Decode(&assigned) != nil || assigned.Group.Name == "":
+	case json.Unmarshal(assigned.Stream, &stream.Name) == nil:
+		m.names[assigned.Group.Name] = "consumer " + stream.Name + " > " + assigned.Name
+	case json.Unmarshal(assigned.Stream, &stream) == nil:
+		m.names[assigned.Group.Name], m.syncs[assigned.Sync] = "stream "+stream.Name, assigned.Group.Name
+	}
+}
