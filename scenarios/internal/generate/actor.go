@@ -41,6 +41,11 @@ func (a *actor) connect(ctx context.Context, scope workload.Scope, i int) (*acto
 	return guest, nil
 }
 
+// fork returns an actor for another goroutine.
+func (a *actor) fork(c *workload.Client) *actor {
+	return &actor{world: a.world, env: a.env, client: c, rand: rand.New(rand.NewPCG(a.rand.Uint64(), 0))}
+}
+
 func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }
 
 // op begins the record of an operation.

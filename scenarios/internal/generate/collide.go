@@ -2,7 +2,6 @@ package generate
 
 import (
 	"context"
-	"math/rand/v2"
 	"sync"
 	"time"
 
@@ -24,8 +23,8 @@ func (a *actor) collide(ctx context.Context, operations []operation) {
 	op := pick(a.rand, operations)
 	var wg sync.WaitGroup
 	for range 2 + a.rand.IntN(2) {
-		rival := &actor{world: a.world, env: a.env, client: pick(a.rand, a.actors).client, focus: common,
-			rand: rand.New(rand.NewPCG(a.rand.Uint64(), 0))}
+		rival := a.fork(pick(a.rand, a.actors).client)
+		rival.focus = common
 		if !a.oneIn(4) { // otherwise the operation meets itself
 			op = pick(a.rand, operations)
 		}

@@ -5,6 +5,9 @@ import (
 	"math/rand/v2"
 	"slices"
 	"sync"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
 )
 
 // An operation is something that an actor can do next.
@@ -68,4 +71,24 @@ func (d *deck) next(rng *rand.Rand) operation {
 		})
 	}
 	return d.operations[pick(rng, d.cards)]
+}
+
+// work does one operation after the other until ctx ends. It leaves a slow one behind: clients that
+// all wait for one stream's timeouts would do nothing just while a fault is in force.
+func (a *actor) work(ctx context.Context, d *deck, pause time.Duration) {
+	const slow, mostAtOnce = 200 * time.Millisecond, 4
+	var running sync.WaitGroup
+	defer running.Wait()
+	slots := make(chan struct{}, mostAtOnce)
+	for await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*float64(pause))) {
+		slots <- struct{}{}
+		op, worker := d.next(a.rand), a.fork(a.client)
+		waiting, done := context.WithTimeout(ctx, slow)
+		running.Go(func() {
+			op.do(ctx, worker)
+			<-slots
+			done()
+		})
+		<-waiting.Done()
+	}
 }

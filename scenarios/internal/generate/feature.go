@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"math/rand/v2"
@@ -17,7 +18,7 @@ type Feature struct {
 	Since string   // the first release of nats-server that has it; "" for all
 	Needs []string // features that come with it
 	// Weight says how many times as often as usual the feature is drawn; 0 means 1.
-	Weight int
+	Weight float64
 }
 
 // Features lists all features.
@@ -57,7 +58,7 @@ func Check(names []string, version string) error {
 func Draw(rng *rand.Rand, version string) (names []string) {
 	density := pick(rng, []float64{1. / 24, 1. / 12, 1. / 12, 1. / 5})
 	for _, f := range Features() {
-		if f.In(version) && rng.Float64() > math.Pow(1-density, float64(max(f.Weight, 1))) {
+		if f.In(version) && rng.Float64() > math.Pow(1-density, cmp.Or(f.Weight, 1)) {
 			names = append(names, f.Name)
 		}
 	}

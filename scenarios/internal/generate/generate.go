@@ -95,15 +95,13 @@ func (g *Generator) Setup(ctx context.Context, e *workload.Env) error {
 // Run implements workload.Workload.
 func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
 	deck := newDeck(g.world, g.Vary)
-	pause := float64(e.Pause(time.Duration(float64(time.Second) / g.Rate)))
+	pause := e.Pause(time.Duration(float64(time.Second) / g.Rate))
 	return g.Each(ctx, e, func(_ *workload.Client, i int) int {
 		a := g.world.actors[i]
 		if g.Vary {
 			a.rand = rand.New(runtimeSource{})
 		}
-		for await.Sleep(ctx, time.Duration(a.rand.ExpFloat64()*pause)) {
-			deck.next(a.rand).do(ctx, a)
-		}
+		a.work(ctx, deck, pause)
 		return 0
 	})
 }

@@ -31,12 +31,14 @@ func record(t *testing.T, g *generate.Generator, nodes int, seed uint64, ops int
 	must(err)
 	id, err := workload.NewIdentity()
 	must(err)
+	operator, err := workload.NewIdentity()
+	must(err)
 	backend := process.New(process.Options{Dir: t.TempDir()})
 	defer func() { must(backend.Close()) }()
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
 	c, err := backend.NewCluster(ctx, cluster.Spec{RunID: "test", Name: "generate", Build: server, Size: nodes,
-		AdminKey: id.Public(), PlainText: true, Sync: "2m"})
+		AdminKey: id.Public(), SystemKey: operator.Public(), PlainText: true, Sync: "2m"})
 	must(err)
 	for _, n := range c.Nodes() {
 		must(n.Start(ctx))
@@ -52,7 +54,8 @@ func record(t *testing.T, g *generate.Generator, nodes int, seed uint64, ops int
 	var file bytes.Buffer
 	rec, err := history.NewRecorder(&file)
 	must(err)
-	e := &workload.Env{Cluster: c, Recorder: rec, Seed: seed, Identity: id}
+	e := &workload.Env{Cluster: c, Recorder: rec, Seed: seed, Identity: id,
+		Users: map[string]workload.Identity{workload.SystemAccount: operator}}
 	defer g.Close()
 	must(g.Setup(ctx, e))
 	running, stop := context.WithCancel(ctx)

@@ -48,14 +48,12 @@ func odd[Request any](a *actor, r Request) []byte {
 
 func (a *actor) oddRequest(ctx context.Context, s stream) {
 	type page struct {
-		Offset   int    `json:"offset,omitempty"`
-		Subject  string `json:"subject,omitempty"`
-		Subjects string `json:"subjects_filter,omitempty"`
+		Offset int `json:"offset"`
 	}
 	subject, body := "STREAM.MSG.GET."+s.Name, odd(a, a.drawQuery(s))
 	switch a.rand.IntN(6) {
 	case 0:
-		subject, body = "STREAM.INFO."+s.Name, odd(a, page{Subjects: ">"})
+		subject, body = "STREAM.INFO."+s.Name, among(a, odd(a, page{}), odd(a, details{}))
 	case 1:
 		subject, body = among(a, "STREAM.NAMES", "STREAM.LIST", "CONSUMER.NAMES."+s.Name), odd(a, page{})
 	case 2:

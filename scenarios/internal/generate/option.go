@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/workload"
 )
 
 type config = jetstream.StreamConfig
@@ -115,8 +117,9 @@ func otherOptions() []option {
 	}, {
 		Feature: Feature{Name: "placement", Doc: "streams name their cluster"},
 		set: func(a *actor, c *config) {
-			if name := a.conn().ConnectedClusterName(); name != "" && a.env.Scope().At == "" {
-				c.Placement = &jetstream.Placement{Cluster: name}
+			c.Placement = &jetstream.Placement{}
+			if a.env.Scope() == (workload.Scope{}) {
+				c.Placement.Cluster = a.conn().ConnectedClusterName()
 			}
 		},
 		unset: func(c *config) { c.Placement = nil },

@@ -38,7 +38,10 @@ func (a *actor) acknowledged(answer *nats.Msg) (jetstream.PubAck, error) {
 func publishFeatures() []Feature {
 	return []Feature{
 		{Name: "msg_id", Doc: "messages have ids; clients repeat them, above all after a timeout", Weight: 3},
-		{Name: "expected", Doc: "publishes expect a stream, a last sequence or a last id", Weight: 2},
+		{Name: "expected", Doc: "publishes expect a stream or a last sequence", Weight: 2},
+		// Rare, because one mismatch stops a replicated stream of v2.15.3. Such a run shows nothing else.
+		{Name: "expected_msg_id", Doc: "publishes expect the id of the last message", Weight: 0.1,
+			Needs: []string{"msg_id"}},
 		{Name: "expected_subject", Doc: "publishes expect the last sequence of a subject", Weight: 2},
 		{Name: "bursts", Doc: "clients publish many messages without waiting for acknowledgements", Weight: 3},
 		{Name: "no_ack", Doc: "clients publish without a reply subject, also to a stream that never acknowledges"},
@@ -76,9 +79,10 @@ func (a *actor) withHeaders(s stream) *nats.Msg {
 			m.Header.Set(jetstream.ExpectedLastSeqHeader, strconv.FormatUint(s.last, 10))
 		case 2:
 			m.Header.Set(jetstream.ExpectedStreamHeader, among(a, s.Name, s.Name, "OTHER"))
-		case 3:
-			m.Header.Set(jetstream.ExpectedLastMsgIDHeader, a.recentID(1))
 		}
+	}
+	if a.on("expected_msg_id") && a.oneIn(10) {
+		m.Header.Set(jetstream.ExpectedLastMsgIDHeader, a.recentID(1))
 	}
 	return m
 }

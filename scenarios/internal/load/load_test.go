@@ -82,7 +82,7 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		{"", "not both", []string{`request price {"answers_at": "n2", "new_inbox": true}`}},
 		{"", "nothing creates the stream", []string{"ordered-consumer A"}},
 		{"", "publish writes there too", []string{"publish A", "append A"}},
-		{"", `no feature is called "prge"`, []string{`jetstream {"features": ["prge"]}`}},
+		{"", `no feature is called "prge"`, []string{`jetstream  {"features": ["prge"]}`}},
 		{"", "in the list twice", []string{"core", "core"}},
 		{plain, "does not store b.c", []string{`publish A {"subjects": ["b.c"]}`}},
 		{plain, "set allow_msg_ttl", []string{`publish A {"ttl": "1s"}`}},
