@@ -48,7 +48,8 @@ func (s *stream) compareWithSightings(e *entry, x sighting) {
 	both := []*history.Op{was.op, x.op}
 	same := (x.Subject == was.Subject || x.Subject == "" || was.Subject == "") &&
 		(x.partial || was.partial || x.Data == was.Data && x.Padding == was.Padding)
-	if s.demand(sequenceReused, same, both, "%v gave two different messages for sequence %d.", s, e.seq) {
+	compared := e.by != nil && !e.by.interpreted // with the publish
+	if s.demand(sequenceReused, same || compared, both, "%v gave two different messages for sequence %d.", s, e.seq) {
 		s.demand(contentChanged, x.time == 0 || e.time == 0 || x.time == e.time || s.inherits, both,
 			"%v gave two different timestamps for sequence %d.", s, e.seq)
 	}
@@ -67,6 +68,11 @@ func (s *stream) findPublishers() {
 	}
 	for _, e := range s.entries {
 		i := slices.IndexFunc(e.seen, func(x sighting) bool { return !x.partial && x.Data != "" })
+		if i >= 0 { // a message without a publisher breaks one of these
+			s.report.Examined[neverSent]++
+			s.report.Examined[refusedStored]++
+			s.report.Examined[cameBack]++
+		}
 		if e.by != nil || i < 0 {
 			continue
 		}

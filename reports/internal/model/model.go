@@ -42,6 +42,9 @@ type Report struct {
 	Violations  []Violation
 	Examined    map[*Rule]int // how often each rule could have been broken
 	NotExamined []string      // sentences
+	// Firm are the ids of the STREAM.MSG.GET operations whose answer is the only one that the model
+	// allows: a published message that nothing can have removed.
+	Firm []int64
 }
 
 // Rules lists all rules, the gravest first.

@@ -15,7 +15,7 @@ type example struct {
 }
 
 func examples() []example {
-	return slices.Concat(copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())
+	return slices.Concat(streamExamples(), copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())
 }
 
 func TestEachRuleRejectsAHistoryThatBreaksIt(t *testing.T) {

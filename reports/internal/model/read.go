@@ -251,6 +251,7 @@ func (s *stream) judgeReads() {
 		}
 	}
 	for _, e := range s.entries {
+		s.noteFirm(e)
 		e.removed.From = min(e.removed.From, e.removed.To) // later rules need not repeat a violation
 	}
 }
@@ -292,4 +293,16 @@ func (s *stream) judgePresence(e *entry) bool {
 		}
 	}
 	return true
+}
+
+func (s *stream) noteFirm(e *entry) {
+	if e.by == nil || e.by.interpreted || e.by.effect != yes {
+		return
+	}
+	for _, x := range e.seen {
+		if x.fresh && strings.Contains(x.op.Key, apiMsgGet) && e.stored.before(x.during) && x.during.To < e.excused &&
+			!s.troubled(x.during) {
+			s.report.Firm = append(s.report.Firm, x.op.ID)
+		}
+	}
 }

@@ -1,0 +1,283 @@
+package model
+
+import (
+	"encoding/base64"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// story writes what happens to the stream S.
+type story struct{ *script }
+
+// either returns the first for a sound history, and the second for a broken one.
+func either[T any](broken bool, sound, wrong T) T {
+	if broken {
+		return wrong
+	}
+	return sound
+}
+
+func (s story) api(subject, request, answer string) {
+	s.request("$JS.API."+subject, history.Message{Data: request}, history.Message{Data: answer})
+}
+
+func configOfS(options string) string { return `{` + options + `"name":"S","subjects":["s.>"]}` }
+
+func (s story) configure(api, options string) {
+	s.api(api+".S", configOfS(options), `{"config":`+configOfS(options)+`}`)
+}
+
+// send publishes to s.a, or to the subject in front of a colon. Headers are names and values in turn.
+func (s story) send(data, answer string, headers ...string) {
+	m, subject := history.Message{Data: data, Header: map[string][]string{}}, "a"
+	if before, _, found := strings.Cut(data, ":"); found {
+		subject = before
+	}
+	for i := 0; i < len(headers); i += 2 {
+		m.Header[headers[i]] = []string{headers[i+1]}
+	}
+	if answer == "" {
+		s.request("s."+subject, m)
+		return
+	}
+	s.request("s."+subject, m, history.Message{Data: answer})
+}
+
+func acked(seq int) string { return fmt.Sprintf(`{"stream":"S","seq":%d}`, seq) }
+
+func refused(code int, reason string) string {
+	return fmt.Sprintf(`{"stream":"S","error":{"err_code":%d,"description":%q}}`, code, reason)
+}
+
+func (s story) fill(payloads ...string) {
+	for i, data := range payloads {
+		s.send(data, acked(i+1))
+	}
+}
+
+// finds gets a sequence of the subject s.a. The payload "" stands for no message.
+func (s story) finds(seq int, data string) { s.gets(fmt.Sprintf(`{"seq":%d}`, seq), seq, data) }
+
+func (s story) gets(request string, seq int, data string) {
+	found := fmt.Sprintf(`{"message":{"subject":"s.a","seq":%d,"data":%q,"time":"2026-01-01T00:00:00Z"}}`, seq,
+		base64.StdEncoding.EncodeToString([]byte(data)))
+	s.api(apiMsgGet+".S", request, either(data == "", found, refused(errNoMessage, "no message found")))
+}
+
+// describes gets the info of a stream whose messages have no header and a payload of one byte.
+func (s story) describes(options string, msgs, first, last int) {
+	s.api(apiInfo+".S", "", fmt.Sprintf(`{"config":%s,"state":{"messages":%d,"bytes":%d,"first_seq":%d,"last_seq":%d}}`,
+		configOfS(options), msgs, 34*msgs, first, last))
+}
+
+func (s story) wait(d time.Duration) { s.now += int64(d) }
+
+func (s story) event(kind, name string) {
+	s.now++
+	s.Events = append(s.Events, history.Event{At: s.now, Kind: kind, Name: name, Nodes: []string{"n1"}})
+}
+
+// told is an example that begins with the creation of S.
+func told(name string, rule *Rule, options string, tell func(s story, broken bool)) example {
+	return example{name, rule, func(s *script, broken bool) {
+		story{s}.configure(apiCreate, options)
+		tell(story{s}, broken)
+	}}
+}
+
+// removes are two examples: something must remove sequence 1, and must leave sequence 2.
+func removes(name, options string, tell func(s story)) []example {
+	write := func(first, second string) func(story, bool) {
+		return func(s story, broken bool) {
+			s.fill("a", "b")
+			tell(s)
+			s.finds(1, either(broken, "", first))
+			s.finds(2, either(broken, "b", second))
+		}
+	}
+	return []example{told(name, cameBack, options, write("a", "b")), told(name, ackedMissing, options, write("", ""))}
+}
+
+func removalExamples() (all []example) {
+	add := func(name, options string, tell func(s story)) { all = append(all, removes(name, options, tell)...) }
+	add("max_msgs", `"max_msgs":2,`, func(s story) { s.send("c", acked(3)) })
+	add("max_bytes", `"max_bytes":68,`, func(s story) { s.send("c", acked(3)) })
+	add("max_msgs_per_subject", `"max_msgs_per_subject":2,`, func(s story) {
+		s.send("c", acked(3))
+		s.send("other:d", acked(4))
+	})
+	add("purge", "", func(s story) { s.api(apiPurge+".S", `{"seq":2}`, `{}`) })
+	add("purge with keep", "", func(s story) { s.api(apiPurge+".S", `{"keep":1,"filter":"s.*"}`, `{}`) })
+	add("deletion", "", func(s story) { s.api(apiMsgDelete+".S", `{"seq":1}`, `{}`) })
+	return append(all,
+		told("max_age", cameBack, `"max_age":1000000000,`, func(s story, broken bool) {
+			s.fill("a")
+			s.wait(time.Minute)
+			s.finds(1, either(broken, "", "a"))
+		}),
+		told("TTL", ackedMissing, `"allow_msg_ttl":true,`, func(s story, broken bool) {
+			s.send("a", acked(1), headerTTL, either(broken, "1s", "1h"))
+			s.wait(time.Minute)
+			s.finds(1, "")
+		}),
+		told("roll-up", cameBack, `"allow_rollup_hdrs":true,`, func(s story, broken bool) {
+			s.fill("a")
+			s.send("b", acked(2), headerRollup, "sub")
+			s.finds(1, either(broken, "", "a"))
+		}),
+		told("a purge without an answer", ackedMissing, "", func(s story, broken bool) {
+			s.fill("a")
+			s.request("$JS.API."+apiPurge+".S", history.Message{Data: either(broken, "", `{"filter":"s.b"}`)})
+			s.finds(1, "")
+		}),
+		told("a publish without an answer", ackedMissing, `"max_msgs":1,`, func(s story, broken bool) {
+			s.fill("a")
+			s.send("b", either(broken, "", refused(errTooLarge, "")))
+			s.finds(1, "")
+		}),
+		told("a lower limit", ackedMissing, "", func(s story, broken bool) {
+			s.fill("a", "b")
+			s.configure(apiUpdate, either(broken, `"max_msgs":1,`, `"max_msgs":2,`))
+			s.finds(1, "")
+		}),
+		example{"a restart", ackedMissing, func(w *script, broken bool) {
+			s := story{w}
+			s.configure(apiCreate, either(broken, `"storage":"memory",`, ""))
+			s.fill("a")
+			s.wait(time.Minute)
+			s.event("node", "started")
+			s.event("mark", Audit)
+			s.describes(either(broken, `"storage":"memory",`, ""), 0, 0, 0)
+		}})
+}
+
+func publishExamples() []example {
+	const window = `"duplicate_window":1000000000,`
+	expects := func(header, sound, wrong string) example {
+		return told(header, conditionIgnored, `"max_msgs_per_subject":1,`, func(s story, broken bool) {
+			s.send("a", acked(1))
+			s.send("b", acked(2), headerID, "second")
+			s.send("c", acked(3), header, either(broken, sound, wrong))
+		})
+	}
+	return []example{
+		told("two acks", sequenceReused, "", func(s story, broken bool) {
+			s.fill("a")
+			s.send("b", acked(either(broken, 2, 1)))
+		}),
+		told("order", sequenceOrder, "", func(s story, broken bool) {
+			s.send("a", acked(either(broken, 1, 2)))
+			s.send("b", acked(either(broken, 2, 1)))
+		}),
+		told("gap", sequenceGap, "", func(s story, broken bool) {
+			s.send("a", either(broken, "", refused(errTooLarge, "")))
+			s.send("b", acked(2))
+		}),
+		told("payload", contentChanged, "", func(s story, broken bool) {
+			s.fill("a")
+			s.finds(1, either(broken, "a", "x"))
+		}),
+		told("window", storedTwice, window, func(s story, broken bool) {
+			s.send("a", acked(1), headerID, "x")
+			s.wait(either(broken, time.Second, 0))
+			s.send("b", acked(2), headerID, "x")
+		}),
+		told("another id", wrongDuplicate, window, func(s story, broken bool) {
+			s.send("a", acked(1), headerID, "x")
+			s.send("b", `{"stream":"S","seq":1,"duplicate":true}`, headerID, either(broken, "x", "y"))
+		}),
+		expects(headerLastSeq, "2", "1"), expects(headerSubjectSeq, "2", "0"), expects(headerLastID, "second", "first"),
+		told("refused", refusedStored, "", func(s story, broken bool) {
+			s.send("a", either(broken, "", refused(errWrongStream, "")), headerStream, either(broken, "S", "T"))
+			s.finds(1, "a")
+		}),
+		told("stranger", neverSent, "", func(s story, broken bool) {
+			s.send("a", "")
+			s.finds(1, either(broken, "a", "x"))
+		}),
+		told("too large", wronglyAccepted, `"max_msg_size":2,`, func(s story, broken bool) {
+			s.fill(either(broken, "ab", "abc"))
+		}),
+		told("condition", wrongRefusal, "", func(s story, broken bool) {
+			s.fill("a")
+			s.send("b", refused(errWrongLastSeq, ""), headerSubjectSeq, either(broken, "0", "1"))
+		}),
+		told("full", wrongRefusal, `"discard":"new","max_msgs":2,`, func(s story, broken bool) {
+			s.fill(either(broken, []string{"a", "b"}, []string{"a"})...)
+			s.send("c", refused(errStore, "maximum messages exceeded"))
+		}),
+	}
+}
+
+func streamExamples() []example {
+	return append(append(removalExamples(), publishExamples()...),
+		told("filter", wrongMessage, "", func(s story, broken bool) {
+			s.fill("a")
+			s.gets(either(broken, `{"last_by_subj":"s.*"}`, `{"last_by_subj":"s.b"}`), 1, "a")
+		}),
+		told("last of a subject", ackedMissing, "", func(s story, broken bool) {
+			s.fill("a", "b")
+			s.gets(`{"last_by_subj":"s.a"}`, either(broken, 2, 1), either(broken, "b", "a"))
+		}),
+		told("count", wrongState, "", func(s story, broken bool) {
+			s.fill("a", "b")
+			s.describes("", either(broken, 2, 3), 1, 2)
+		}),
+		told("lowered", overLimit, "", func(s story, broken bool) {
+			s.fill("a", "b")
+			s.configure(apiUpdate, `"max_msgs":1,`)
+			s.wait(time.Minute)
+			s.describes(`"max_msgs":1,`, either(broken, 1, 2), either(broken, 2, 1), 2)
+		}),
+		told("edit", configLost, "", func(s story, broken bool) {
+			s.configure(apiUpdate, `"max_msgs":1,`)
+			s.wait(time.Minute)
+			s.describes(either(broken, `"max_msgs":1,`, ""), 0, 0, 0)
+		}),
+		told("storage", wronglyAccepted, "", func(s story, broken bool) {
+			s.configure(apiUpdate, either(broken, "", `"storage":"memory",`))
+		}),
+		told("names", streamLost, "", func(s story, broken bool) {
+			s.wait(time.Minute)
+			s.request("$JS.API."+apiDelete+either(broken, ".S", ".T"), history.Message{})
+			s.api(apiNames, "", `{}`)
+		}),
+		told("names", streamCameBack, "", func(s story, broken bool) {
+			s.api(apiDelete+either(broken, ".T", ".S"), "", `{}`)
+			s.wait(time.Minute)
+			s.api(apiNames, "", `{"streams":["S"]}`)
+		}),
+		told("created again", cameBack, "", func(s story, broken bool) {
+			s.fill("a")
+			s.api(apiDelete+".S", "", `{}`)
+			s.wait(time.Minute)
+			s.configure(apiCreate, "")
+			s.send("b", "")
+			s.finds(1, either(broken, "b", "a"))
+		}),
+		told("audit", streamStalled, "", func(s story, broken bool) {
+			s.event("mark", Audit)
+			s.describes("", 0, 0, 0)
+			s.send("a", "")
+			s.send("b", either(broken, acked(1), refused(errUnavailable, "temporarily unavailable")))
+		}))
+}
+
+func TestADeposedLeaderMayAnswer(t *testing.T) {
+	t.Parallel()
+	s := story{&script{}}
+	s.configure(apiCreate, `"num_replicas":3,`)
+	s.event("fault", "partition[n1]#1")
+	s.fill("a")
+	s.finds(1, "")
+	s.send("b", refused(errWrongLastSeq, ""), headerLastSeq, "1")
+	s.event("mark", Audit)
+	s.finds(2, "b")
+	if r := Check(&s.History, Options{}); len(r.Violations) > 0 {
+		t.Errorf("violations: %+v", r.Violations)
+	}
+}
