@@ -13,14 +13,6 @@ import (
 // story writes what happens to the stream S.
 type story struct{ *script }
 
-// either returns the first for a sound history, and the second for a broken one.
-func either[T any](broken bool, sound, wrong T) T {
-	if broken {
-		return wrong
-	}
-	return sound
-}
-
 func (s story) api(subject, request, answer string) {
 	s.request("$JS.API."+subject, history.Message{Data: request}, history.Message{Data: answer})
 }
