@@ -79,6 +79,9 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 		return nil, fmt.Errorf("form a cluster with the seed %d: %w", start.Seed, err)
 	}
 	p.begin, p.loaded = w.Now(), begun
+	for _, m := range simulated.NodesOf(w) {
+		m.PauseAtLocks(simulation.Pauses{Strategy: start.LockPauses}, p.begin+time.Duration(start.FaultsFor))
+	}
 	p.root = moment{snapshot: w.Snapshot(), run: Run{Start: start}, injector: in}
 	return p, nil
 }

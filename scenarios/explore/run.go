@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 // A Run says exactly what happens in a run. Two runs of the same builds with equal values are equal
@@ -41,6 +42,8 @@ type Start struct {
 	Workloads []string `json:"workloads,omitempty"`
 	Stage     string   `json:"stage,omitempty"` // "" means Running
 	FaultsFor Offset   `json:"faults_for"`      // then the cluster must recover
+	// LockPauses holds up goroutines of the nodes while faults go on. Each reseed chooses other sites.
+	LockPauses simulation.PauseStrategy `json:"lock_pauses,omitempty"`
 	simulated.Variant
 }
 
@@ -106,6 +109,9 @@ func describe(step engine.StepSpec) string {
 func (r Run) check(t cluster.Topology) error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
 		return errors.New("the run has no seed for its beginning")
+	}
+	if err := (simulation.Pauses{Strategy: r.LockPauses}).Check(); err != nil {
+		return err
 	}
 	for i, step := range r.Steps {
 		if err := r.checkStep(step, t); err != nil {

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
+	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
 const (
@@ -26,6 +27,8 @@ const (
 	longPercent    = 30 // of the clusters get longFaults
 	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
 	fewPercent     = 60 // of the clusters get only a few kinds of faults
+
+	lockPausesPercent = 50 // of the clusters
 
 	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
 	// each of them more often.
@@ -64,7 +67,8 @@ func (s *swarm) draw(seed uint64) recipe {
 
 // parts draw one part of a recipe each. A part may depend on those before it.
 func (s *swarm) parts() []func(*rand.Rand, *recipe) {
-	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, s.drawFaults}
+	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, s.drawFaults,
+		drawLockPauses}
 }
 
 // drawWorkloads deals the hand-written workloads like cards, so that each has its turn soon.
@@ -206,6 +210,19 @@ func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 	}
 	const shortestGap, longestGap = 300 * time.Millisecond, 3 * time.Second
 	r.Gap = Offset((shortestGap + time.Duration(rng.Int64N(int64(longestGap-shortestGap)))).Round(time.Millisecond))
+}
+
+// drawLockPauses lets no time pass at locks under a hand-written workload: some of their claims have
+// deadlines that only a fault extends.
+func drawLockPauses(rng *rand.Rand, r *recipe) {
+	switch {
+	case !draws(rng, lockPausesPercent):
+		r.LockPauses = ""
+	case slices.Equal(r.Workloads, []string{load.JetStream}):
+		r.LockPauses = pick(rng, simulation.PauseStrategies())
+	default:
+		r.LockPauses = simulation.Yield
+	}
 }
 
 // hasFaults reports whether some fault of the options can hit a start.
