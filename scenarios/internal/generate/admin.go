@@ -23,17 +23,17 @@ func adminOperations() []operation {
 		{name: "purge", feature: "purge", weight: 4, do: onStream(stream.shared, (*actor).purge)},
 		{name: "delete messages", feature: "delete_msg", weight: 10,
 			do: onStream(stream.shared, func(a *actor, ctx context.Context, s stream) {
-				a.deleteRun(ctx, s.Name, a.sequence(s), among[uint64](a, 1, 1, 1, 1, 2, 8))
+				a.deleteRun(ctx, s, among[uint64](a, 1, 1, 1, 1, 2, 8))
 			})},
 		{name: "edit", feature: "edit", weight: 4, do: onStream(stream.shared, (*actor).editStream)},
 		{name: "seal", feature: "seal", weight: 1, do: onStream(stream.plain, (*actor).seal)},
 		{name: "create stream", weight: 2, do: func(ctx context.Context, a *actor) { a.replenish(ctx) }},
 		{name: "delete stream", feature: "delete_stream", weight: 1,
-			do: onStream(stream.shared, func(a *actor, ctx context.Context, s stream) {
+			do: onStream(stream.disposable, func(a *actor, ctx context.Context, s stream) {
 				_ = a.deleteStream(ctx, s.Name)
 				a.replenish(ctx)
 			})},
-		{name: "recreate", feature: "recreate", weight: 1, do: onStream(stream.shared, (*actor).recreate)},
+		{name: "recreate", feature: "recreate", weight: 1, do: onStream(stream.disposable, (*actor).recreate)},
 	}
 }
 
@@ -49,17 +49,20 @@ func (a *actor) purge(ctx context.Context, s stream) {
 }
 
 // deleteRun deletes n messages in a row, forwards or backwards.
-func (a *actor) deleteRun(ctx context.Context, name string, first, n uint64) {
+func (a *actor) deleteRun(ctx context.Context, s stream, n uint64) {
 	type request struct {
 		Seq     uint64 `json:"seq"`
 		NoErase bool   `json:"no_erase,omitempty"`
 	}
-	noErase, backwards := !a.oneIn(3), a.oneIn(2)
+	first, noErase, backwards := a.sequence(s), !a.oneIn(3), a.oneIn(2)
+	if n > 1 && s.last >= n {
+		first = min(first, s.last-n+1)
+	}
 	for i := range n {
 		if backwards {
 			i = n - 1 - i
 		}
-		if transient(a.api(ctx, "STREAM.MSG.DELETE."+name, encode(request{first + i, noErase}))) {
+		if transient(a.api(ctx, "STREAM.MSG.DELETE."+s.Name, encode(request{first + i, noErase}))) {
 			return
 		}
 	}

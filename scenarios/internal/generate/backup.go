@@ -26,7 +26,7 @@ func backupOperations() []operation {
 		{name: "snapshot", feature: "snapshot", weight: 2,
 			do: onStream(every, func(a *actor, ctx context.Context, s stream) { a.snapshot(ctx, s) })},
 		{name: "restore", feature: "restore", weight: 1,
-			do: onStream(stream.shared, func(a *actor, ctx context.Context, s stream) {
+			do: onStream(stream.disposable, func(a *actor, ctx context.Context, s stream) {
 				if b, ok := a.snapshot(ctx, s); ok && a.deleteStream(ctx, s.Name) == nil {
 					a.restore(ctx, s, b)
 				}

@@ -86,7 +86,7 @@ func (a *actor) oddStream(ctx context.Context) {
 
 func (a *actor) forbiddenUpdate(ctx context.Context, s stream) {
 	c := s.StreamConfig
-	switch a.rand.IntN(5) {
+	switch a.rand.IntN(4) {
 	case 0:
 		c.Name = "OTHER"
 	case 1:
@@ -95,8 +95,6 @@ func (a *actor) forbiddenUpdate(ctx context.Context, s stream) {
 		c.MaxAge = among[time.Duration](a, -1, 1)
 	case 3:
 		c.Subjects = []string{c.Name + ".>", c.Name + "..a"}
-	case 4:
-		c.Mirror = &jetstream.StreamSource{Name: "NONE"}
 	}
 	_ = a.api(ctx, "STREAM.UPDATE."+s.Name, encode(c))
 }

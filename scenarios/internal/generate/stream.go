@@ -37,6 +37,7 @@ func setUpStreams(ctx context.Context, a *actor) error {
 	for i := range n {
 		c := a.drawStream()
 		_ = a.insist(ctx, func() error { return a.createDrawn(ctx, c) }) // a limit may refuse it
+		a.learn(c.Name, func(s *stream) { s.lasting = i == 0 && n > 1 })
 		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initial && a.uses("prefill") {
 			a.prefill(ctx, s)
 		}
@@ -59,7 +60,7 @@ func (a *actor) prefill(ctx context.Context, s stream) {
 		}
 		a.publishAll(ctx, messages)
 		if now, ok := a.stream(s.Name); ok && !a.oneIn(3) {
-			a.deleteRun(ctx, s.Name, a.sequence(now), among[uint64](a, 1, 3, 12))
+			a.deleteRun(ctx, now, among[uint64](a, 1, 3, 12))
 		}
 	}
 }

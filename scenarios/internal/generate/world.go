@@ -37,6 +37,7 @@ type stream struct {
 	jetstream.StreamConfig
 	first, last uint64 // sequences
 	private     bool   // only the area that created it changes its messages and options
+	lasting     bool   // never deleted, so that the audit sees what became of its messages
 }
 
 func every(stream) bool { return true }
@@ -45,6 +46,8 @@ func (s stream) shared() bool { return !s.private }
 
 // plain reports whether the stream takes ordinary messages.
 func (s stream) plain() bool { return s.shared() && len(s.Subjects) > 0 && !s.AllowMsgCounter }
+
+func (s stream) disposable() bool { return s.shared() && !s.lasting }
 
 func (s stream) open() bool { return s.plain() && !s.Sealed }
 
