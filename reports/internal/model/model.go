@@ -49,7 +49,7 @@ type Report struct {
 
 // Rules lists all rules, the gravest first.
 func Rules() []*Rule {
-	return slices.Concat(streamRules(), copyRules(), batchRules(), counterRules(), scheduleRules(), coreRules())
+	return slices.Concat(streamRules(), consumerRules(), copyRules(), batchRules(), counterRules(), scheduleRules(), coreRules())
 }
 
 // model is one history with all that follows from it.
@@ -80,13 +80,14 @@ func Check(h *history.History, o Options) Report {
 
 	// What clients saw of the messages.
 	m.each((*stream).findReads)
+	m.findConsumers()
 	m.seeRepublished()
 	m.each((*stream).seeBatches)
 
 	m.each((*stream).findEntries)
 
 	// What may remove messages. The limits come last: they depend on all other removals.
-	m.each((*stream).mayBeConsumed)
+	m.each((*stream).consume)
 	m.each((*stream).mayBeScheduled)
 	m.each((*stream).mayBeCopied)
 	m.each((*stream).findRemovals)
@@ -98,6 +99,7 @@ func Check(h *history.History, o Options) Report {
 	m.each((*stream).judgeAdministration)
 	m.each((*stream).judgeLiveness)
 	m.judgeNames()
+	m.each((*stream).judgeConsumers)
 	m.each((*stream).judgeCopies)
 	m.each((*stream).judgeFastBatches)
 	m.each((*stream).judgeCounters)

@@ -301,15 +301,6 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 	}
 }
 
-// mayBeConsumed lets interest and work-queue retention remove any entry.
-func (s *stream) mayBeConsumed() {
-	if s.configs.ever(since(0), (*streamConfig).consumes) {
-		for _, e := range s.entries {
-			e.mayRemove(since(0))
-		}
-	}
-}
-
 // mayBeScheduled lets the server remove any schedule.
 func (s *stream) mayBeScheduled() {
 	for _, e := range s.entries {

@@ -22,6 +22,7 @@ type stream struct {
 	// life or stream. A stray is a copy whose effect is maybe, and its answer proves nothing.
 	calls, strays []*call
 
+	consumers []*consumer
 	reads     []*read
 	sightings []sighting
 	entries   []*entry // by sequence, without gaps

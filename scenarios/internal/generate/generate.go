@@ -61,6 +61,7 @@ type area struct {
 func areas() []area {
 	return []area{
 		streams(),
+		consumerArea(),
 		bucketArea(), batchArea(), copyArea(), counterArea(), scheduleArea(), coreArea(),
 	}
 }

@@ -1,0 +1,250 @@
+package model
+
+import (
+	"cmp"
+	"encoding/json"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// receipt is what the ack subject of a delivery says.
+type receipt struct {
+	count  uint64 // 1 for the first delivery of the message
+	seq    uint64 // of the stream
+	number uint64 // the consumer's sequence, which counts all deliveries
+	time   int64  // the message's timestamp
+}
+
+// parseAck reads an ack subject.
+func parseAck(subject string) (stream, consumer string, r receipt, ok bool) {
+	x := call{Op: &history.Op{Key: subject}}
+	x.decodeSubject()
+	t := strings.Split(x.rest, ".")
+	if x.api != apiAck || len(t) < 5 {
+		return "", "", r, false
+	}
+	return x.stream, x.consumer, receipt{number(t[0]), number(t[1]), number(t[2]), int64(number(t[3]))}, true
+}
+
+// delivery is a message that a consumer sent to a client.
+type delivery struct {
+	history.Message
+	receipt
+	op   *history.Op
+	sent Span
+}
+
+// ack is any answer of a client to a delivery.
+type ack struct {
+	*call
+	receipt
+	to *delivery // nil if the record does not have it
+}
+
+// settles reports whether the consumer is to deliver the message no more.
+func (a ack) settles() bool { return !strings.HasPrefix(a.Wire.Data, "-NAK") && a.Wire.Data != "+WPI" }
+
+// redelivery returns the earliest time for which a nak asks.
+func (a ack) redelivery() int64 {
+	options, nak := strings.CutPrefix(a.Wire.Data, "-NAK")
+	if !nak {
+		return forever
+	}
+	var asked struct{ Delay int64 }
+	if json.Unmarshal([]byte(options), &asked) != nil {
+		return a.From
+	}
+	return a.From + asked.Delay
+}
+
+// findPushes gives the consumers what their subscribers received.
+func (m *model) findPushes() {
+	subscribed := map[uint64]int64{}
+	for i := range m.h.Ops {
+		if op := &m.h.Ops[i]; op.Kind == history.Subscribe {
+			subscribed[uint64(op.ID)] = op.Invoke
+		}
+	}
+	for i := range m.h.Ops {
+		op := &m.h.Ops[i]
+		if op.Kind != history.Received || op.Wire == nil {
+			continue
+		}
+		stream, name, r, ok := parseAck(op.Wire.Reply)
+		if !ok {
+			continue
+		}
+		d := &delivery{op.Wire.Message, r, op, Span{subscribed[op.Prev], op.Invoke}}
+		if d.Subject = op.Key; !m.troubled(m.lately(Span{op.Invoke, op.Invoke})) {
+			d.sent.From = max(d.sent.From, op.Invoke-spreads)
+		}
+		lives := m.lives(op.Wire.Account, stream, d.sent)
+		for _, s := range lives {
+			if c := s.consumer(name); c != nil {
+				c.deliveries, c.vague = append(c.deliveries, d), c.vague || len(lives) > 1
+			}
+		}
+	}
+}
+
+// findDeliveries adds the answers to pulls, and shows all deliveries to the stream.
+func (c *consumer) findDeliveries() {
+	for _, x := range c.calls[apiPull] {
+		for _, m := range x.Wire.Answers {
+			if _, _, r, ok := parseAck(m.Reply); ok {
+				c.deliveries = append(c.deliveries, &delivery{m, r, x.Op, Span{x.Invoke, m.At}})
+			}
+		}
+	}
+	slices.SortStableFunc(c.deliveries, func(a, b *delivery) int { return cmp.Compare(a.sent.To, b.sent.To) })
+	c.bySeq = map[uint64][]*delivery{}
+	for _, d := range c.deliveries {
+		if c.bySeq[d.seq] = append(c.bySeq[d.seq], d); !c.vague {
+			during := Span{d.sent.From - spreads, d.sent.To}
+			c.stream.see(sighting{Message: d.Message, seq: d.seq, op: d.op, during: during, time: d.time,
+				fresh: !c.troubled(during), partial: d.Get("Nats-Msg-Size") != ""})
+		}
+	}
+}
+
+func (c *consumer) findAcks() {
+	c.acks = map[uint64][]ack{}
+	for _, x := range c.calls[apiAck] {
+		_, _, r, _ := parseAck(x.Key)
+		a := ack{call: x, receipt: r}
+		if i := slices.IndexFunc(c.bySeq[r.seq], func(d *delivery) bool { return d.Reply == x.Key }); i >= 0 {
+			a.to = c.bySeq[r.seq][i]
+		}
+		c.acks[r.seq] = append(c.acks[r.seq], a)
+		if n := len(c.rising); a.settles() && (n == 0 || c.rising[n-1].seq < a.seq) {
+			c.rising = append(c.rising, a)
+		}
+	}
+}
+
+// confirmed returns an ack of a sequence that the consumer had confirmed before a span, and must
+// still know at its end.
+func (c *consumer) confirmed(seq uint64, at Span) *call {
+	acks := c.acks[seq]
+	if c.ever(func(x *consumerConfig) bool { return x.AckPolicy == ackAll }) {
+		// An ack below the floor is confirmed at once, even if the floor is not yet committed.
+		acks = slices.DeleteFunc(slices.Clone(c.rising), func(a ack) bool { return a.seq < seq })
+	}
+	for _, a := range acks {
+		if a.settles() && a.before(at) && a.to != nil && c.counts(Span{a.to.sent.From, at.To}) {
+			return a.call
+		}
+	}
+	return nil
+}
+
+func (c *consumer) judgeDeliveries() {
+	numbered := map[uint64]*delivery{}
+	var open []*delivery
+	for _, d := range c.deliveries {
+		c.judgeSelection(d)
+		c.judgeRedelivery(d)
+		c.judgePause(d)
+		open = c.judgeWindow(d, open)
+		if o := numbered[d.number]; o != nil && c.counts(Span{min(o.sent.From, d.sent.From), d.sent.To}) {
+			c.demand(consumerRewound, o.receipt == d.receipt, []*history.Op{o.op, d.op},
+				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.number, o.seq, d.seq)
+		}
+		numbered[d.number] = d
+	}
+}
+
+func (c *consumer) judgeSelection(d *delivery) {
+	e, evidence := c.stream.entry(d.seq), []*history.Op{d.op}
+	if e == nil || c.vague {
+		return
+	}
+	// A message that was once selected is delivered again, whatever the filters have become.
+	during := Span{min(e.stored.From, d.sent.From), d.sent.To}
+	c.demand(notSelected, c.mayWant(e, during), evidence,
+		"%v delivered sequence %d (%s), which is outside its filters or before its start.", c, d.seq, d.Subject)
+	bare := d.Get("Nats-Msg-Size") != "" && d.Data == ""
+	c.demand(notSelected, c.configs.ever(d.sent, func(x *consumerConfig) bool { return x.HeadersOnly == bare }) ||
+		e.Get("Nats-Msg-Size") != "", evidence, "%v did not keep to headers_only with sequence %d.", c, d.seq)
+}
+
+func (c *consumer) judgeRedelivery(d *delivery) {
+	if !c.always((*consumerConfig).awaitsAcks) {
+		return
+	}
+	acked := c.confirmed(d.seq, d.sent)
+	c.demand(ackedRedelivered, acked == nil, append(ops(acked), d.op),
+		"%v delivered sequence %d again, after it had confirmed its ack.", c, d.seq)
+
+	times, from := map[uint64]bool{d.number: true}, d.sent.From
+	for _, o := range c.bySeq[d.seq] {
+		if between := (Span{o.sent.From, d.sent.To}); o.number < d.number && o.sent.To <= d.sent.To && c.counts(between) {
+			times[o.number], from = true, min(from, o.sent.From)
+			if o.count > 0 && o.count+1 == d.count && !c.troubled(between) {
+				c.judgeWait(o, d)
+			}
+		}
+	}
+	if n := max(len(times), int(d.count)); c.configs.always(Span{from, d.sent.To}, (*consumerConfig).givesUp) {
+		c.demand(deliveredTooOften, c.configs.ever(Span{from, d.sent.To}, func(x *consumerConfig) bool {
+			return n <= x.MaxDeliver
+		}), []*history.Op{d.op}, "%v delivered sequence %d %d times, more than its max_deliver.", c, d.seq, n)
+	}
+}
+
+func (c *consumer) judgeWait(before, d *delivery) {
+	due := int64(forever)
+	for _, x := range c.configs.during(Span{before.sent.From, d.sent.To}) {
+		due = min(due, before.sent.From+x.wait(before.count))
+	}
+	for _, a := range c.acks[d.seq] {
+		if a.latest >= before.sent.From {
+			due = min(due, a.redelivery())
+		}
+	}
+	c.demand(deliveredTooSoon, d.sent.To >= due-clockSlack, []*history.Op{before.op, d.op},
+		"%v delivered sequence %d again %d ms before its wait for the ack was over.", c, d.seq, (due-d.sent.To)/1e6)
+}
+
+func (c *consumer) judgePause(d *delivery) {
+	var pause *call // the last that may have come before the delivery
+	for _, x := range c.calls[apiPause] {
+		if x.From > d.sent.To {
+			break
+		}
+		if pause != nil && pause.spread >= x.From {
+			return // their order is unknown
+		}
+		pause = x
+	}
+	if pause == nil || pause.spread >= d.sent.From {
+		return
+	}
+	state, ok := answer[struct {
+		Remaining int64 `json:"pause_remaining"`
+	}](pause)
+	if between := (Span{pause.From, d.sent.To}); ok && !c.troubled(between) && c.remembers(between) {
+		c.demand(deliveredTooSoon, d.sent.To >= pause.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
+			"%v delivered sequence %d while it was paused.", c, d.seq)
+	}
+}
+
+// judgeWindow is given the first deliveries that were certainly unacknowledged at the one before, and
+// returns those after this one.
+func (c *consumer) judgeWindow(d *delivery, open []*delivery) []*delivery {
+	limited := func(x *consumerConfig) bool { return x.MaxAckPending > 0 }
+	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).givesUp) {
+		return open
+	}
+	open = slices.DeleteFunc(open, func(o *delivery) bool {
+		e := c.stream.entry(o.seq)
+		return e == nil || o.seq >= d.seq || min(e.removed.From, c.released(e, d.sent.To)) <= d.sent.To ||
+			!c.counts(Span{min(o.sent.From, d.sent.From), d.sent.To})
+	})
+	c.demand(deliveredTooSoon, c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(open) < x.MaxAckPending }),
+		[]*history.Op{d.op}, "%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.",
+		c, d.seq, len(open))
+	return append(open, d)
+}

@@ -1,0 +1,127 @@
+package generate
+
+import (
+	"context"
+	"math"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
+)
+
+// The pace of the audit of a consumer.
+const (
+	auditPull  = 200 * time.Millisecond // the expiry of a pull
+	auditStall = 12 * time.Second       // without a delivery: longer than any wait that the actors draw
+	auditLimit = 40 * time.Second       // for a consumer that never runs dry
+)
+
+// audit describes every consumer, and then takes all that each still has.
+func (cs *consumers) audit(ctx context.Context, a *actor) error {
+	all := cs.list(func(*consumer) bool { return true })
+	for _, c := range all {
+		c.unsubscribe(ctx)
+	}
+	for _, c := range all {
+		if a.describeConsumer(ctx, c) {
+			a.drainConsumer(ctx, c)
+		}
+	}
+	for _, s := range a.allStreams() {
+		if !s.shared() || !a.on("consumers") {
+			continue
+		}
+		_ = a.insist(ctx, func() error { return a.api(ctx, "CONSUMER.NAMES."+s.Name, nil) })
+		if s.Retention == jetstream.LimitsPolicy {
+			a.readAfresh(ctx, s)
+		} else {
+			a.awaitRemovals(ctx, s)
+		}
+	}
+	return ctx.Err()
+}
+
+// describeConsumer reports whether the consumer exists, and has answered.
+func (a *actor) describeConsumer(ctx context.Context, c *consumer) bool {
+	return a.insist(ctx, func() error {
+		_, err := a.consumerInfo(ctx, c)
+		return err
+	}) == nil
+}
+
+// drainConsumer acknowledges all deliveries, until nothing is pending or the consumer stalls.
+func (a *actor) drainConsumer(ctx context.Context, c *consumer) {
+	defer c.unsubscribe(ctx)
+	if c.believed().PauseUntil != nil {
+		_ = a.insist(ctx, func() error { return a.api(ctx, c.subject("PAUSE"), nil) })
+	}
+	began := time.Now()
+	for progress := began; ctx.Err() == nil; {
+		delivered := a.takeMore(ctx, c)
+		if delivered {
+			progress = time.Now()
+		}
+		over := time.Since(progress) > auditStall || time.Since(began) > auditLimit
+		if delivered && !over {
+			continue
+		}
+		info, err := a.consumerInfo(ctx, c)
+		if over || !transient(err) && info.NumPending == 0 && info.NumAckPending == 0 {
+			return
+		}
+		await.Sleep(ctx, auditPull+time.Since(progress)/4)
+	}
+}
+
+// takeMore acknowledges what is held or comes at once, and reports whether anything came.
+func (a *actor) takeMore(ctx context.Context, c *consumer) bool {
+	var before, after int
+	c.change(func() { before = c.deliveries })
+	if c.believed().DeliverSubject == "" {
+		r := c.plainPull(100, auditPull)
+		r.NoWait = true
+		a.pull(ctx, c, r)
+	} else {
+		a.listen(ctx, c)
+		await.Sleep(ctx, auditPull/10)
+	}
+	for _, subject := range c.take(math.MaxInt) {
+		if !a.confirm(ctx, &nats.Msg{Subject: subject}) {
+			break
+		}
+	}
+	c.change(func() { after = c.deliveries })
+	return after > before
+}
+
+// readAfresh compares the server's indexes with the stream: new consumers count what their filters
+// and starts select, and deliver the first of it.
+func (a *actor) readAfresh(ctx context.Context, s stream) {
+	for range 3 {
+		c := &consumer{stream: s.Name, name: a.newName("C")}
+		cfg := jetstream.ConsumerConfig{Name: c.name, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true}
+		if !a.oneIn(4) {
+			a.drawFilters(s, &cfg)
+		}
+		if !a.oneIn(3) {
+			a.drawStart(s, &cfg)
+		}
+		if a.putConsumer(ctx, c, "create", cfg) == nil {
+			a.pull(ctx, c, pullRequest{Batch: 20, NoWait: true})
+			a.inspectConsumer(ctx, c)
+			a.deleteConsumer(ctx, c)
+		}
+	}
+}
+
+// awaitRemovals gives a stream time to remove what its consumers have acknowledged.
+func (a *actor) awaitRemovals(ctx context.Context, s stream) {
+	for pause := auditPull; pause < auditStall/4; pause *= 2 {
+		info, err := call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, nil)
+		if !transient(err) && info.State.Msgs == 0 || !await.Sleep(ctx, pause) {
+			return
+		}
+	}
+}
