@@ -1,30 +1,61 @@
 package main
 
 import (
+	"errors"
 	"fmt"
+	"io"
+	"os"
 
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/export"
 )
 
 func exportCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "export BUNDLE [DIR]", Short: "Make a reproduction for people without this program", Args: cobra.RangeArgs(1, 2),
+		Use: "export BUNDLE [DIR] | FINDING [FILE]", Short: "Make a reproduction for people without this program",
+		Args: cobra.RangeArgs(1, 2),
 		Long: `export turns a recorded run on nats-server into a folder (default reproduce-SCENARIO) that needs
 nothing but Go: the servers' configuration, a test that starts the release and repeats the steps,
 and a README with the steps and what the run has shown. It fits into an issue.
 
 A plain test cannot make every fault, and no report contains your configuration. export lists what
-is missing.`,
+is missing.
+
+A finding of 'chaos explore' becomes a report in the form of nats-server's issue template, in FILE or
+on standard output. Shrink it first.`,
 		Example: `  chaos export proofs/track-record/6888-v2.10.22/track-6888
-  cd reproduce-track-6888 && go test -mod=mod -v -count=5 -failfast .`,
+  cd reproduce-track-6888 && go test -mod=mod -v -count=5 -failfast .
+  chaos export findings/model-allows-acked-missing.small.json issue.md`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			stopOnSignal()
+			if explore.IsFinding(args[0]) {
+				return exportFinding(cmd.OutOrStdout(), args)
+			}
 			return runExport(cmd, args)
 		},
 	}
+}
+
+func exportFinding(out io.Writer, args []string) (err error) {
+	f, err := explore.ReadFinding(args[0])
+	if err != nil {
+		return err
+	}
+	defect, err := f.Defect()
+	if err != nil {
+		return err
+	}
+	if len(args) == 1 {
+		return defect.Write(out)
+	}
+	file, err := os.OpenFile(args[1], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
+	if err != nil {
+		return fmt.Errorf("write the report: %w", err)
+	}
+	return errors.Join(defect.Write(file), file.Close())
 }
 
 func runExport(cmd *cobra.Command, args []string) error {

@@ -1,0 +1,67 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"cmp"
+	"encoding/json"
+	"path/filepath"
+	"runtime/debug"
+	"strings"
+
+	"github.com/unibus/unibus/internal/bugs"
+	"github.com/unibus/unibus/scenarios/export"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Defect returns the finding as a report for the maintainers of nats-server. It has no path of this
+// machine in its build or its experiment.
+func (f Finding) Defect() (export.Defect, error) {
+	if f.Mutant != "" || cmp.Or(f.Server, f.Build) == string(cluster.Membershipd) {
+		return export.Defect{}, export.ErrNotServer
+	}
+	d := export.Defect{Observed: f.Detail, Errors: f.Errors, Steps: f.Lines(), Configuration: f.configuration(),
+		Expected: cmp.Or(f.Promise, "The claim "+f.Claim+" holds.")}
+	if filepath.IsAbs(f.Build) {
+		f.Build = "./" + filepath.Base(f.Build)
+	}
+	if f.Experiment != "" {
+		f.Experiment = filepath.Base(f.Experiment)
+	}
+	d.Versions = []string{f.Build, "nats.go " + clientVersion()}
+	if f.Server != "" {
+		d.Versions[0] += ", which states that it is " + f.Server
+	}
+	if bug := bugs.Lookup(f.Known); f.Known != "" {
+		d.Known = bug.ID + ": " + bug.What
+	}
+	file, err := f.encode()
+	d.Finding = string(file)
+	return d, err
+}
+
+func (f Finding) configuration() []string {
+	if f.Experiment != "" {
+		return []string{"as in " + filepath.Base(f.Experiment) + ", which is not part of this report"}
+	}
+	lines := []string{strings.Join(f.Circumstances(), ", ")}
+	if !hasGroup(f.Variant, periodicSync) {
+		lines = append(lines, "sync_interval: "+cmp.Or(f.Sync, "always"))
+	}
+	if settings, err := json.Marshal(settingsOf(f.Variant)); err == nil && len(f.Settings) > 0 {
+		lines = append(lines, "settings: "+string(settings))
+	}
+	return lines
+}
+
+// clientVersion is that of this program, whose clients a replay uses.
+func clientVersion() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, dep := range info.Deps {
+			if dep.Path == "github.com/nats-io/nats.go" {
+				return dep.Version
+			}
+		}
+	}
+	return "(unknown version)"
+}
