@@ -212,9 +212,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 			if err != nil && !errors.Is(err, explore.ErrPasses) {
 				return err
 			}
-			for _, o := range res.Failed {
-				_, _ = fmt.Fprintf(cmd.OutOrStdout(), "FAIL    %s (%s): %s\n", o.Claim, o.Code, o.Detail)
-			}
+			printFailures(cmd.OutOrStdout(), setup, res)
 			if gone != nil {
 				return gone
 			}

@@ -125,3 +125,16 @@ func printFinding(out io.Writer, f explore.Finding) {
 		_, _ = fmt.Fprintln(out, "  "+line)
 	}
 }
+
+// printFailures prints what a replay has shown.
+func printFailures(out io.Writer, s explore.Setup, res explore.Result) {
+	out = printable(out)
+	for _, failure := range res.Failed {
+		f := s.Finding(res, failure)
+		_, _ = fmt.Fprintf(out, "FAIL    %s (%s): %s\n", f.Claim, f.Code, f.Detail)
+		if f.Known != "" {
+			printIndented(out, "known:   "+f.Known)
+		}
+		printIndented(out, f.Errors...)
+	}
+}
