@@ -18,6 +18,7 @@ FOR ?=
 ALLOW_QUORUM_LOSS ?= $(ANY)
 ONLY_FAULTS ?= $(KEEP)
 N ?= 20
+RUNS ?= 2000
 FUZZTIME ?= 10s
 SUTS ?= membershipd,nats-server@v2.15.3
 
@@ -33,7 +34,7 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) --procs $(PROCS) --backend $(BACKEND) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID))
 
-.PHONY: bin/chaos help chaos simulate explore test race matrix soak faults track-record mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
+.PHONY: bin/chaos help chaos simulate explore test race matrix soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
 help: ## this list
 	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -91,6 +92,10 @@ faults: bin/chaos ## every fault of the catalogue on a real cluster, with what w
 track-record: bin/chaos ## catch published bugs of nats-server again, rewrite the table (BUG=6888 BACKEND=simulation REPEAT=10)
 	@$(CHAOS) track-record --out $(OUT)/track-record --backend $(BACKEND) $(if $(REPEAT),--repeat $(REPEAT)) \
 		$(if $(filter command,$(firstword $(origin PROCS))),--procs $(PROCS)) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
+
+benchmark: bin/chaos ## how many real bugs of nats-server plain exploration finds (RUNS=2000 on each release, HELD_OUT=1)
+	@$(CHAOS) track-record --explore $(RUNS) --out $(OUT) --procs $(PROCS) $(if $(call on,$(HELD_OUT)),--held-out) \
+		$(if $(SEED),--seed $(SEED))
 
 mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness must find all of them (MUTANT=cas-ignored)
 	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
