@@ -1,6 +1,7 @@
 package generate
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"time"
@@ -14,8 +15,9 @@ import (
 // The pace of the audit of a consumer.
 const (
 	auditPull  = 200 * time.Millisecond // the expiry of a pull
-	auditStall = 12 * time.Second       // without a delivery: longer than any wait that the actors draw
-	auditLimit = 40 * time.Second       // for a consumer that never runs dry
+	auditBatch = 100
+	auditStall = 12 * time.Second // without a delivery: longer than any wait that the actors draw
+	auditLimit = 40 * time.Second // for a consumer that never runs dry
 )
 
 // audit describes every consumer, and then takes all that each still has.
@@ -79,8 +81,8 @@ func (a *actor) drainConsumer(ctx context.Context, c *consumer) {
 func (a *actor) takeMore(ctx context.Context, c *consumer) bool {
 	var before, after int
 	c.change(func() { before = c.deliveries })
-	if c.believed().DeliverSubject == "" {
-		r := c.plainPull(100, auditPull)
+	if cfg := c.believed(); cfg.DeliverSubject == "" {
+		r := c.plainPull(min(auditBatch, cmp.Or(max(cfg.MaxAckPending, 0), auditBatch)), auditPull)
 		r.NoWait = true
 		a.pull(ctx, c, r)
 	} else {

@@ -21,7 +21,9 @@ type Consumer struct {
 type consumerDetail struct {
 	Name   string `json:"name"`
 	Config struct {
-		Durable string `json:"durable_name"`
+		Durable     string `json:"durable_name"`
+		Description string `json:"description"`
+		PauseUntil  string `json:"pause_until"`
 	} `json:"config"`
 	Cluster     *raftGroup `json:"cluster"`
 	Delivered   position   `json:"delivered"`
@@ -77,14 +79,24 @@ func durables(j *jsz, domain string) (cs []Consumer) {
 					continue
 				}
 				replicas := 1 + len(cmp.Or(d.Cluster, &raftGroup{}).Replicas)
-				cs = append(cs, Consumer{InDomain(a.Name+"/"+s.Name+"/"+d.Name, domain),
-					fmt.Sprintf("delivered up to %d/%d, acknowledged up to %d/%d, %d unacknowledged, %d redelivered",
-						d.Delivered.Stream, d.Delivered.Consumer, d.AckFloor.Stream, d.AckFloor.Consumer, d.Pending,
-						d.Redelivered), replicas})
+				cs = append(cs, Consumer{InDomain(a.Name+"/"+s.Name+"/"+d.Name, domain), d.state(), replicas})
 			}
 		}
 	}
 	return cs
+}
+
+// state ends with the description, by which a client can tell configurations apart.
+func (d consumerDetail) state() string {
+	state := fmt.Sprintf("delivered up to %d/%d, acknowledged up to %d/%d, %d unacknowledged, %d redelivered",
+		d.Delivered.Stream, d.Delivered.Consumer, d.AckFloor.Stream, d.AckFloor.Consumer, d.Pending, d.Redelivered)
+	if until, err := time.Parse(time.RFC3339, d.Config.PauseUntil); err == nil && !until.IsZero() {
+		state += ", paused until " + until.UTC().Format(time.RFC3339Nano)
+	}
+	if d.Config.Description != "" {
+		state += ", described as " + d.Config.Description
+	}
+	return state
 }
 
 // agree reports whether no two nodes have a different state of a consumer.
