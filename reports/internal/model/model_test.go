@@ -15,7 +15,8 @@ type example struct {
 }
 
 func examples() []example {
-	return slices.Concat(streamExamples(), copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())
+	return slices.Concat(streamExamples(), consumerExamples(),
+		copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())
 }
 
 func TestEachRuleRejectsAHistoryThatBreaksIt(t *testing.T) {
