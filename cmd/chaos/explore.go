@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"runtime"
 	"slices"
 	"strings"
@@ -28,6 +29,7 @@ type exploreFlags struct {
 	shard  string
 	opts   explore.Options
 	out    string
+	corpus string
 	json   bool
 }
 
@@ -99,6 +101,8 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.StringVar(&f.shard, "shard", "", "only every n-th seed, such as 2/4; /4 takes the `part` from JOB_COMPLETION_INDEX")
 	fl.IntVar(&f.opts.Workers, "procs", runtime.GOMAXPROCS(0), "runs at the same time")
 	fl.StringVar(&f.out, "out", "findings", "`directory` for findings")
+	fl.StringVar(&f.corpus, "corpus", "",
+		"`file` that lets the next exploration go on where this one ends, or none (default OUT/"+explore.CorpusFile+")")
 	return cmd
 }
 
@@ -132,6 +136,9 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 		return err
 	}
 	last := time.Now()
+	if f.corpus != "none" {
+		f.opts.Corpus = cmp.Or(f.corpus, filepath.Join(f.out, explore.CorpusFile))
+	}
 	f.opts.Shard, f.opts.Shards = sh.Index, sh.Count
 	f.opts.Report = func(s explore.Summary) {
 		if time.Since(last) >= 5*time.Second {
@@ -288,7 +295,8 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 		return err
 	}
 	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
-		_, _ = fmt.Fprintf(out, "try %d: %d workloads and %d faults are left\n", tries, len(left.Workloads), len(left.Steps))
+		_, _ = fmt.Fprintf(out, "try %d: %d workloads, %d features, %d settings and %d faults are left\n", tries,
+			len(left.Workloads), len(left.Features), len(left.Settings), len(left.Steps))
 	})
 	if errors.Is(err, explore.ErrPasses) {
 		return reports.StatusInconclusive.Errorf("%w", err)

@@ -121,6 +121,9 @@ func printKnown(out io.Writer, known []explore.Cause) {
 func printFinding(out io.Writer, f explore.Finding) {
 	_, _ = fmt.Fprintf(out, "%s on %s (%s), with the workloads %v and %d faults:\n", f.Claim, f.Build,
 		cmp.Or(f.Stage, explore.Running), f.Workloads, len(f.Steps))
+	if drawn := f.Drawn(); drawn != "" {
+		_, _ = fmt.Fprintln(out, "  "+drawn)
+	}
 	for _, line := range f.Lines() {
 		_, _ = fmt.Fprintln(out, "  "+line)
 	}

@@ -26,7 +26,8 @@ func mergeCmd() *cobra.Command {
 All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
 Every planned scenario must have exactly one.
 
-For the shards of 'chaos explore' it adds up the totals, and keeps the smallest finding of each cause.
+For the shards of 'chaos explore' it adds up the totals, joins the corpora, and keeps the smallest
+finding of each cause.
 
 Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused.`,
 		Example: `  chaos run --seed 7 --run-id nightly-42 --shard 1/3 --out part-1      on one machine each
@@ -87,6 +88,11 @@ func mergeFindings(w io.Writer, out string, shards []string) error {
 			return err
 		}
 	}
+	notes, err := explore.MergeCorpora(shards, out)
+	if err != nil {
+		return err
+	}
+	whole.Notes = append(whole.Notes, notes...)
 	saved.nameFiles(whole)
 	return saveSummary(w, out, whole)
 }

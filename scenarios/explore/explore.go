@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -24,9 +25,10 @@ import (
 const (
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
-	runsOfCluster = 4 // that begin where its load begins
-	runsOfMoment  = 2 // that continue from a moment at which something was new
-	maxMoments    = 1 // of one cluster
+	// A cluster gets minRuns, and moreRuns for each that gains more than is usual.
+	minRuns, moreRuns, maxRuns = 3, 2, 12
+
+	saveEvery = 200 // runs; an exploration that is killed keeps most of its corpus
 )
 
 // Options of Explore. A limit of 0 is no limit.
@@ -43,6 +45,10 @@ type Options struct {
 	Settings      []string      // of [Settings] for every cluster, or [NoSettings]; nil lets each draw some
 	Features      []string      // of [Features] for every cluster; nil lets each draw some
 
+	// Corpus is the file in which an exploration keeps what it has reached, and its best runs; "" for
+	// none. The next one goes on from there, with the seeds that follow.
+	Corpus string
+
 	For      time.Duration // real time
 	Runs     int
 	Stale    int // end after so many runs in a row that reached nothing new
@@ -52,7 +58,8 @@ type Options struct {
 	Report func(Summary)       // after each run
 	Found  func(Finding) error // a run in which a claim does not hold, the first for each cause
 
-	fixed map[string]planner.Args // see [Options.withVerbs]
+	fixed      map[string]planner.Args // see [Options.withVerbs]
+	namesVerbs bool                    // every run then has some of them
 }
 
 // Check returns what is wrong with the options for any target.
@@ -99,17 +106,17 @@ func allKnown(noun string, given, known []string) error {
 	return nil
 }
 
-// An explorer runs random plans. It goes on from moments at which a run reached something new: a
-// function of the server, a log line, or a combination of faults.
+// An explorer runs random plans. It goes on from clusters and moments at which a run reached something
+// rare: a block of the server's code, a state of Raft, a log line, or a combination of faults.
 type explorer struct {
 	Setup
-	opts    Options
-	began   time.Time
-	reached reached
+	opts  Options
+	began time.Time
 
 	mu      sync.Mutex
 	next    uint64 // seed
 	swarm   swarm
+	corpus  *corpus
 	begun   int // runs
 	stale   int
 	summary Summary
@@ -123,8 +130,16 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 		return Summary{}, err
 	}
 	opts.Shard, opts.Shards = max(1, opts.Shard), max(1, opts.Shards)
-	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + uint64(opts.Shard-1),
-		swarm: swarm{Setup: s, opts: opts}, reached: reached{texts: map[string]bool{}},
+	c, err := readCorpus(opts.Corpus)
+	if errors.Is(err, errNoCorpus) {
+		return Summary{}, err
+	} else if err != nil {
+		notes = append(notes, fmt.Sprintf("the exploration began without its corpus, and replaced it: %v", err))
+	} else if c.Seeds > 0 {
+		notes = append(notes, fmt.Sprintf("the exploration went on from its corpus, with the seed %d", opts.Seed+c.Seeds))
+	}
+	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
+		swarm: swarm{Setup: s, opts: opts}, corpus: c,
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
 			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
@@ -137,10 +152,10 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 			return err
 		})
 	}
-	if err := workers.Wait(); ctx.Err() == nil {
+	if err := workers.Wait(); err != nil && ctx.Err() == nil {
 		return e.summary, err
 	}
-	return e.summary, nil
+	return e.summary, e.save()
 }
 
 // complete checks the options, and fills in their defaults. Its notes name the faults that were asked
@@ -163,7 +178,7 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 	}
 	notes, opts = opts.Notes(), opts.withVerbs()
 	verbs, named := opts.Verbs, len(opts.Verbs) > 0
-	if !named {
+	if opts.namesVerbs = named; !named {
 		verbs, _ = Verbs()
 	}
 	opts.Verbs = slices.DeleteFunc(verbs, func(verb string) bool {
@@ -238,65 +253,111 @@ func (e *explorer) seed() uint64 {
 	return seed
 }
 
-func (e *explorer) drawRecipe() recipe {
+// exploreCluster forms a cluster, and does runs on copies of it for as long as they gain something.
+func (e *explorer) exploreCluster(ctx context.Context) error {
 	seed := e.seed()
 	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.swarm.draw(seed)
-}
-
-// exploreCluster forms a cluster, and does a number of runs on copies of it.
-func (e *explorer) exploreCluster(ctx context.Context) error {
-	r := e.drawRecipe()
-	space := e.swarm.spaceOf(r)
-	p, err := newPlayer(ctx, e.Setup, r.Start, Output{})
+	start := e.swarm.next(e.corpus, seed)
+	e.mu.Unlock()
+	p, err := newPlayer(ctx, e.Setup, start.Start, Output{})
 	if err != nil {
 		return err
 	}
-	todo, moments := slices.Repeat([]moment{p.root}, runsOfCluster), 0
-	if !p.loaded {
-		todo, space = todo[:1], planner.Space{} // the claims say why
+	c, runs := &search{player: p, space: e.swarm.spaceOf(start.recipe), best: start}, minRuns
+	if c.best.Score = 0; !p.loaded {
+		c.space, c.best.Reseeds, runs = planner.Space{}, nil, 1 // the claims say why
 	}
-	for i := 0; len(todo) > 0 && e.wanted(1); i++ {
-		// What the first run reaches is new because of its workloads, not because of its faults.
-		next, err := e.run(ctx, p, space, todo[0], i > 0 && moments < maxMoments)
+	for ; c.runs < min(runs, maxRuns) && e.wanted(1); c.runs++ {
+		score, err := e.run(ctx, c)
 		if err != nil {
 			return err
 		}
-		if todo = todo[1:]; next != nil {
-			todo, moments = append(slices.Repeat([]moment{*next}, runsOfMoment), todo...), moments+1
+		if score > 1 && c.runs > 0 { // the first run gains by the cluster, and not by its faults
+			runs += moreRuns
 		}
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if c.runs > 0 {
+		e.summary.Clusters++
+	}
+	if c.best.Score > 1 {
+		e.corpus.add(c.best)
 	}
 	return nil
 }
 
-// run does one run. If it may keep a moment, it returns the first one at which something was new.
-func (e *explorer) run(ctx context.Context, p *player, space planner.Space, from moment, mayKeep bool) (
-	kept *moment, err error) {
-	news, seed := 0, e.seed()
-	steps, aimed := drawAimed(space, from, seed)
+// A search is the runs of one cluster.
+type search struct {
+	*player
+	space planner.Space
+	runs  int
+	best  sample   // of the corpus, until a run has a score
+	todo  []moment // at which something was new
+}
+
+// run does one run, and returns its score.
+func (e *explorer) run(ctx context.Context, c *search) (score float64, err error) {
+	seed, v := e.seed(), &visit{all: &e.corpus.reached}
+	var kept *moment
+	var blocks []int
 	obs := observer{
-		tactic: aimed,
-		line:   func(line string) { news += e.reached.addLine(line) },
+		line: v.addLine,
 		pause: func(w *simulation.World, in *injector, at Offset, take func() moment) {
 			for _, state := range append(in.raft.States(), in.state()) {
-				news += e.reached.addState(state)
+				v.addState(state)
 			}
 			for _, m := range simulated.NodesOf(w) {
-				if m.Program == w.Programs[simulated.Program(e.job.Build)] { // others number their functions otherwise
-					news += e.reached.addFunctions(m.Coverage())
+				if m.Program == w.Programs[simulated.Program(e.job.Build)] { // others number their code otherwise
+					blocks = m.TakeBlocks(blocks[:0])
+					v.addCode(m.Program.Numbering(), blocks, m.Coverage())
 				}
 			}
-			if news > 0 && mayKeep && kept == nil && at < from.run.FaultsFor-Offset(time.Second) {
+			if v.news > 0 && kept == nil && c.runs > 0 && at < c.best.FaultsFor-Offset(time.Second) {
 				kept = new(take())
 			}
 		},
 	}
-	res, err := p.continueFrom(ctx, from, seed, steps, obs)
+	res, from, err := c.next(ctx, seed, obs)
 	if err != nil {
-		return nil, err
+		return 0, err
 	}
-	return kept, e.count(res, from.at, news)
+	if len(res.Failed) == 0 { // more of the same would mostly repeat the finding
+		e.mu.Lock()
+		score = e.corpus.score(v.gain)
+		e.mu.Unlock()
+	}
+	if score > 1 && kept != nil {
+		c.todo = slices.Repeat([]moment{*kept}, moreRuns)
+	}
+	if score > max(1, c.best.Score) {
+		c.best.Reseeds, c.best.Steps, c.best.Score = res.Run.Reseeds, res.Run.Steps, score
+	}
+	return score, e.count(res, from, v.news)
+}
+
+// next continues from a moment, forks the run of a sample, or begins anew. It returns where it began.
+func (c *search) next(ctx context.Context, seed uint64, obs observer) (_ Result, from Offset, err error) {
+	m := c.root
+	if len(c.todo) > 0 {
+		m, c.todo = c.todo[0], c.todo[1:]
+	} else if len(c.best.Reseeds) > 0 && c.best.Score == 0 {
+		res, err := c.repeat(ctx, forked(c.space, c.best.run(), seed), obs)
+		return res, 0, err
+	}
+	var steps []engine.StepSpec
+	steps, obs.tactic = drawAimed(c.space, m, seed)
+	res, err := c.continueFrom(ctx, m, seed, steps, obs)
+	return res, m.at, err
+}
+
+// save writes the corpus, if it has a file. The caller holds the lock.
+func (e *explorer) save() error {
+	if e.opts.Corpus == "" || e.summary.Runs == 0 {
+		return nil
+	}
+	e.corpus.Seeds = e.next - e.opts.Seed
+	return e.corpus.write(e.opts.Corpus)
 }
 
 // count adds a run to the totals and hands on what it found.
@@ -309,7 +370,7 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	s, functions := &e.summary, e.runner.Functions(e.job.Build)
 	s.NotTried = without(s.NotTried, varietyOf(r.Run.Variant)...)
 	s.Virtual += Offset(r.Virtual) - from
-	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.reached.unreached(functions)
+	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.corpus.unreached(functions)
 	if e.opts.AllNew {
 		r.forgetKnown()
 	}
@@ -322,6 +383,9 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	}
 	if e.opts.Report != nil {
 		e.opts.Report(*s)
+	}
+	if s.Runs%saveEvery == 0 {
+		return e.save()
 	}
 	return nil
 }

@@ -205,7 +205,7 @@ func TestImpossibleRunsAreRefused(t *testing.T) {
 }
 
 func TestLogLinesAreNewOnce(t *testing.T) {
-	r := reached{texts: map[string]bool{}}
+	r := &reached{}
 	for _, c := range []struct {
 		line string
 		want int
@@ -214,8 +214,9 @@ func TestLogLinesAreNewOnce(t *testing.T) {
 		{"00:01:02.1 RAFT [44jzkV9D - S-R3F-rcULHn2w] Catchup of 'BUS > kv' took 17µs on n2", 0},
 		{"00:01:02.1 RAFT [44jzkV9D - _meta_] Catchup of 'BUS > A' stalled on n2", 1},
 	} {
-		if got := r.addLine(c.line); got != c.want {
-			t.Errorf("%s: %d new, want %d", c.line, got, c.want)
+		v := visit{all: r}
+		if v.addLine(c.line); v.news != c.want {
+			t.Errorf("%s: %d new, want %d", c.line, v.news, c.want)
 		}
 	}
 }

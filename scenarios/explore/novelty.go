@@ -3,39 +3,50 @@
 package explore
 
 import (
+	"hash/fnv"
 	"regexp"
 	"sync"
 
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
 )
 
-// reached is what all runs so far have reached. Its methods return how much of their argument is new.
-type reached struct {
-	mu        sync.Mutex
-	functions rewrite.Coverage
-	texts     map[string]bool
-}
+const (
+	// stateSlots is the size of the table of states. States that share a slot count as one.
+	stateSlots = 1 << 17
+	// common is how many runs must reach something until it is worth nothing.
+	common = 4
+)
 
-func (r *reached) addFunctions(c *rewrite.Coverage) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	return r.functions.Add(c)
-}
+// A tally has for each numbered thing how many runs have reached it, up to [common].
+type tally []uint8
 
-// particulars are what differs between two log lines that say the same: quoted names, and words with
-// digits or in capitals.
-var particulars = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|[\w$.+/:-]*([0-9]|[A-Z]\w*[A-Z])[\w$.+/:µ-]*`)
+// grown returns a tally of n things or more.
+func (t tally) grown(n int) tally { return append(t, make(tally, max(0, n-len(t)))...) }
 
-func (r *reached) addLine(line string) int { return r.addState(particulars.ReplaceAllString(line, "")) }
-
-func (r *reached) addState(state string) int {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if r.texts[state] {
-		return 0
+// merged counts for each thing the larger number.
+func (t tally) merged(other tally) tally {
+	t = t.grown(len(other))
+	for i, n := range other {
+		t[i] = max(t[i], n)
 	}
-	r.texts[state] = true
-	return 1
+	return t
+}
+
+// reached is what all runs so far have reached.
+type reached struct {
+	Numbering string `json:"numbering"` // of the blocks; each build has its own
+	Blocks    tally  `json:"blocks"`    // of the server's code
+	States    tally  `json:"states"`    // of Raft, of the faults in force, and log lines; by their hashes
+
+	mu        sync.Mutex
+	functions rewrite.Coverage // of this exploration alone, for its totals
+}
+
+// useNumbering forgets the blocks of another build.
+func (r *reached) useNumbering(numbering string) {
+	if r.Numbering != numbering {
+		r.Numbering, r.Blocks = numbering, nil
+	}
 }
 
 // unreached returns the names of the functions that have not run.
@@ -49,3 +60,50 @@ func (r *reached) unreached(names []string) (left []string) {
 	}
 	return left
 }
+
+// A visit is what one run reaches.
+type visit struct {
+	all            *reached
+	blocks, states tally // 1 for what it has reached
+
+	news int     // that no run had reached
+	gain float64 // 1 for each of these, and half as much for each run that came before
+}
+
+func (v *visit) count(all, own *tally, i int) {
+	if *own = own.grown(i + 1); (*own)[i] > 0 {
+		return
+	}
+	*all, (*own)[i] = all.grown(i+1), 1
+	before := (*all)[i]
+	if before == 0 {
+		v.news++
+	}
+	if before < common {
+		v.gain, (*all)[i] = v.gain+1/float64(int(1)<<before), before+1
+	}
+}
+
+func (v *visit) addCode(numbering string, blocks []int, functions *rewrite.Coverage) {
+	v.all.mu.Lock()
+	defer v.all.mu.Unlock()
+	v.all.functions.Add(functions)
+	v.all.useNumbering(numbering)
+	for _, block := range blocks {
+		v.count(&v.all.Blocks, &v.blocks, block)
+	}
+}
+
+func (v *visit) addState(state string) {
+	h := fnv.New32a()
+	_, _ = h.Write([]byte(state)) // a hash accepts every write
+	v.all.mu.Lock()
+	defer v.all.mu.Unlock()
+	v.count(&v.all.States, &v.states, int(h.Sum32()%stateSlots))
+}
+
+// particulars are what differs between two log lines that say the same: quoted names, and words with
+// digits or in capitals.
+var particulars = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|[\w$.+/:-]*([0-9]|[A-Z]\w*[A-Z])[\w$.+/:µ-]*`)
+
+func (v *visit) addLine(line string) { v.addState(particulars.ReplaceAllString(line, "")) }

@@ -47,6 +47,24 @@ type Start struct {
 	simulated.Variant
 }
 
+// Drawn describes in one line what the cluster has drawn besides its workloads; "" for nothing.
+func (s Start) Drawn() string {
+	var parts []string
+	add := func(label string, names ...string) {
+		if list := strings.Join(names, ", "); list != "" {
+			parts = append(parts, label+": "+list)
+		}
+	}
+	add("topology", s.Topology)
+	add("settings", s.Settings...)
+	add("features", s.Features...)
+	add("pauses at locks", string(s.LockPauses))
+	if s.OneDown {
+		parts = append(parts, "one node is down after the faults")
+	}
+	return strings.Join(parts, "; ")
+}
+
 // A Reseed is a moment at which a run continues with other random events.
 type Reseed struct {
 	At   Offset `json:"at"`
@@ -118,9 +136,13 @@ func (r Run) check(t cluster.Topology) error {
 			return fmt.Errorf("step %d (%s): %w", i+1, step.Verb, err)
 		}
 	}
-	return Options{Workloads: r.Workloads, FaultsFor: time.Duration(r.FaultsFor), Features: r.Features,
-		Settings: r.Settings, Topologies: []string{cmp.Or(r.Topology, usualTopology)},
-		Stages: []string{cmp.Or(r.Stage, Running)}}.Check()
+	return r.Start.check()
+}
+
+func (s Start) check() error {
+	return cmp.Or(simulation.Pauses{Strategy: s.LockPauses}.Check(), Options{Workloads: s.Workloads,
+		FaultsFor: time.Duration(s.FaultsFor), Features: s.Features, Settings: s.Settings,
+		Topologies: []string{cmp.Or(s.Topology, usualTopology)}, Stages: []string{cmp.Or(s.Stage, Running)}}.Check())
 }
 
 func (r Run) checkStep(step engine.StepSpec, t cluster.Topology) error {

@@ -3,6 +3,7 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -15,12 +16,12 @@ import (
 const (
 	// shortest is the length below which the time of a fault is not reduced any further.
 	shortest = 50 * time.Millisecond
-	// variations is how many runs may show that a workload is not needed. Without it the whole run is
-	// another one.
+	// variations is how many runs may show that a part of the start is not needed. Without it the whole
+	// run is another one.
 	variations = 9
 )
 
-// Shrink looks for a smaller run that fails with the same cause: fewer workloads, fewer steps, then
+// Shrink looks for a smaller run that fails with the same cause: a simpler start, fewer steps, then
 // simpler ones. Each try is exact, so a step that remains is needed. Report is called after each try
 // with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
@@ -38,7 +39,7 @@ func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, 
 	} else if !ok {
 		return f, ErrPasses
 	}
-	for _, step := range []func(context.Context) error{s.removeWorkloads, s.shrinkSteps} {
+	for _, step := range []func(context.Context) error{s.simplifyStart, s.shrinkSteps} {
 		if err := step(ctx); err != nil {
 			return s.best, fmt.Errorf("try %d: %w", s.tries+1, err)
 		}
@@ -69,25 +70,81 @@ func (s *shrinker) keep(res Result) bool {
 	return same != nil
 }
 
-// removeWorkloads leaves out all workloads that the failure does not need.
-func (s *shrinker) removeWorkloads(ctx context.Context) error {
-	_, err := Reduce(s.best.Workloads, func(names []string) (bool, error) {
-		run := s.best.Run
-		run.Workloads = names
-		for res, err := range Variations(ctx, s.Setup, run, variations) {
-			if err != nil || s.keep(res) {
-				return err == nil, err
+// simplifyStart leaves out the workloads, features, settings and nodes that the failure does not need.
+func (s *shrinker) simplifyStart(ctx context.Context) (err error) {
+	for _, list := range []func(*Start) *[]string{
+		func(s *Start) *[]string { return &s.Workloads },
+		func(s *Start) *[]string { return &s.Settings },
+		func(s *Start) *[]string { return &s.Features },
+	} {
+		_, err := Reduce(*list(&s.best.Start), func(names []string) (bool, error) {
+			run := s.best.Run
+			if *list(&run.Start) = nil; len(names) > 0 {
+				*list(&run.Start) = names
 			}
-			if !slices.Contains(res.Claims, s.best.Claim) {
-				break // the claim is about a workload that is left out
+			if len(run.Features) == 0 && len(s.best.Features) > 0 {
+				return false, nil // the generator would draw its own
+			}
+			return s.vary(ctx, run)
+		})
+		if err != nil {
+			return err
+		}
+	}
+	for _, simplify := range simplifications {
+		if run := s.best.Run; simplify(&run) && s.fits(run) {
+			if _, err := s.vary(ctx, run); err != nil {
+				return err
 			}
 		}
-		return false, nil
-	})
-	if err == nil {
-		s.player, err = newPlayer(ctx, s.Setup, s.best.Start, Output{})
 	}
+	s.player, err = newPlayer(ctx, s.Setup, s.best.Start, Output{})
 	return err
+}
+
+// simplifications report whether they have changed a run.
+var simplifications = []func(*Run) bool{
+	func(r *Run) bool { return replace(&r.LockPauses, "") },
+	func(r *Run) bool { return replace(&r.OneDown, false) },
+	func(r *Run) bool { return r.Stage != "" && replace(&r.Stage, Running) },
+	func(r *Run) bool { return r.Topology != "one" && onFewerNodes(r, "") },
+	func(r *Run) bool { return r.generated() && !r.OneDown && r.Stage != Lagging && onFewerNodes(r, "one") },
+	func(r *Run) bool { return r.Streams > 0 && replace(&r.Streams, 1) },
+	func(r *Run) bool { return r.Clients > 0 && replace(&r.Clients, 2) },
+}
+
+func replace[T comparable](value *T, with T) (changed bool) {
+	changed, *value = *value != with, with
+	return changed
+}
+
+// onFewerNodes moves a run to another topology, without the steps that this cannot take.
+func onFewerNodes(r *Run, topology string) bool {
+	changed := replace(&r.Topology, topology)
+	t := layoutOf(r.Variant, 0)
+	r.Steps = slices.DeleteFunc(slices.Clone(r.Steps), func(step engine.StepSpec) bool { return r.checkStep(step, t) != nil })
+	*r = r.withFaults(t)
+	return changed
+}
+
+// fits reports whether the target can have the topology of a run.
+func (s *shrinker) fits(run Run) bool {
+	return run.Topology == s.best.Topology ||
+		len(s.topologies(Options{Topologies: []string{cmp.Or(run.Topology, usualTopology)}})) > 0
+}
+
+// vary keeps a run with another start, if one of its variations fails in the same way.
+func (s *shrinker) vary(ctx context.Context, run Run) (bool, error) {
+	fewer := len(run.Workloads) < len(s.best.Workloads)
+	for res, err := range Variations(ctx, s.Setup, run, variations) {
+		if err != nil || s.keep(res) {
+			return err == nil, err
+		}
+		if fewer && !slices.Contains(res.Claims, s.best.Claim) {
+			break // the claim is about a workload that is left out
+		}
+	}
+	return false, nil
 }
 
 // shrinkSteps leaves out what the failure does not need of the steps.

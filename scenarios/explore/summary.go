@@ -24,9 +24,10 @@ type Summary struct {
 	Shard  int    `json:"shard"` // from 1
 	Shards int    `json:"shards"`
 
-	Runs    int    `json:"runs"`
-	Virtual Offset `json:"virtual"` // that all runs together lasted
-	Elapsed Offset `json:"elapsed"`
+	Runs     int    `json:"runs"`
+	Clusters int    `json:"clusters,omitempty"` // that were formed for them
+	Virtual  Offset `json:"virtual"`            // that all runs together lasted
+	Elapsed  Offset `json:"elapsed"`
 	// Failed counts the failing runs by [Failure.Name].
 	Failed map[string]int `json:"failed"`
 	// Causes has one element for each finding, in the order in which they were found.
@@ -37,7 +38,7 @@ type Summary struct {
 	Inconclusive int `json:"inconclusive"`
 	// NotJudged counts these by claim and reason.
 	NotJudged map[string]int `json:"not_judged"`
-	// NotTried lists the faults and workloads that were asked for, and that no run had.
+	// NotTried lists the faults, workloads, topologies, settings and features that no run had.
 	NotTried []string `json:"not_tried,omitempty"`
 	// NotTaken counts the steps that the cluster refused, or whose effect no probe saw, by their verb.
 	NotTaken map[string]int `json:"not_taken,omitempty"`
@@ -270,6 +271,7 @@ func readShards(dirs []string) ([]Summary, error) {
 // add counts a shard that ran at the same time.
 func (s *Summary) add(shard Summary) {
 	s.Runs, s.Virtual, s.Elapsed = s.Runs+shard.Runs, s.Virtual+shard.Virtual, max(s.Elapsed, shard.Elapsed)
+	s.Clusters += shard.Clusters
 	for name, n := range shard.Failed {
 		s.Failed[name] += n
 	}

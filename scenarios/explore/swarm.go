@@ -27,6 +27,8 @@ const (
 	longPercent    = 30 // of the clusters get longFaults
 	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
 	fewPercent     = 60 // of the clusters get only a few kinds of faults
+	// calmPercent of the generator's clusters get no fault. The model allows the least there.
+	calmPercent = 8
 
 	lockPausesPercent = 50 // of the clusters
 
@@ -46,6 +48,7 @@ type recipe struct {
 	Start
 	Verbs []string `json:"verbs,omitempty"` // nil for all
 	Gap   Offset   `json:"gap,omitempty"`   // the mean time between two faults; 0 lets each run draw it
+	Calm  bool     `json:"calm,omitempty"`  // no faults at all
 }
 
 // A swarm draws recipes. Each has only a few of all that there is: what is frequent in every cluster
@@ -54,6 +57,8 @@ type swarm struct {
 	Setup
 	opts Options
 	deck []string // workloads that have not had their turn
+
+	drawable []string // see [swarm.admits]
 }
 
 func (s *swarm) draw(seed uint64) recipe {
@@ -67,8 +72,8 @@ func (s *swarm) draw(seed uint64) recipe {
 
 // parts draw one part of a recipe each. A part may depend on those before it.
 func (s *swarm) parts() []func(*rand.Rand, *recipe) {
-	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, s.drawFaults,
-		drawLockPauses}
+	return []func(*rand.Rand, *recipe){s.drawTopology, s.drawSettings, s.drawStage, s.drawFeatures, drawRate,
+		s.drawFaults, drawLockPauses}
 }
 
 // drawWorkloads deals the hand-written workloads like cards, so that each has its turn soon.
@@ -159,9 +164,6 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 		return
 	}
 	r.Clients, r.Streams = 2+rng.IntN(5), 1+rng.IntN(3)
-	// The operations are what a run costs, so a long one has fewer each second.
-	operations, seconds := pick(rng, []float64{150, 300, 300, 600}), (time.Duration(r.FaultsFor) + trafficFor).Seconds()
-	r.Rate = math.Round(operations / float64(r.Clients) / seconds / simulated.Density)
 	all := s.features(s.opts)
 	if r.Features = all; len(s.opts.Features) > 0 || len(all) == 0 {
 		return
@@ -175,6 +177,14 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	}
 	if r.Features = among(all, drawn); len(r.Features) == 0 { // the generator would draw some itself
 		r.Features = []string{pick(rng, all)}
+	}
+}
+
+// drawRate gives a long run fewer operations each second: they are what it costs.
+func drawRate(rng *rand.Rand, r *recipe) {
+	if r.generated() {
+		operations, seconds := pick(rng, []float64{150, 300, 300, 600}), (time.Duration(r.FaultsFor) + trafficFor).Seconds()
+		r.Rate = math.Round(operations / float64(max(1, r.Clients)) / seconds / simulated.Density)
 	}
 }
 
@@ -199,6 +209,9 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 
 func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
 	r.Verbs, r.Gap = nil, 0
+	if r.Calm = r.generated() && r.Stage != FirstStart && draws(rng, calmPercent); r.Calm {
+		return
+	}
 	sp := s.space(r.Start, s.opts)
 	changes := among(membership, sp.Possible())
 	if len(changes) == 0 && !draws(rng, fewPercent) {
@@ -226,11 +239,20 @@ func drawLockPauses(rng *rand.Rand, r *recipe) {
 }
 
 // hasFaults reports whether some fault of the options can hit a start.
-func (s *swarm) hasFaults(start Start) bool { return len(s.space(start, s.opts).Possible()) > 0 }
+func (s *swarm) hasFaults(start Start) bool {
+	sp := s.space(start, s.opts)
+	return slices.ContainsFunc(sp.Verbs, func(verb string) bool {
+		sp.Verbs = []string{verb}
+		return sp.Check() == nil
+	})
+}
 
 // spaceOf is what the runs of a recipe are drawn from.
 func (s *swarm) spaceOf(r recipe) planner.Space {
 	sp := s.space(r.Start, s.opts)
+	if r.Calm && !s.opts.namesVerbs {
+		sp.Verbs = nil
+	}
 	sp.Few, sp.Gap = among(r.Verbs, sp.Possible()), time.Duration(r.Gap)
 	return sp
 }

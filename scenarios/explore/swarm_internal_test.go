@@ -34,8 +34,8 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 		for seed := uint64(0); len(left) > 0 && seed < 1000; seed++ {
 			r := s.draw(seed)
 			run := Run{Start: r.Start, Reseeds: []Reseed{{}}}
-			if run.Steps = draw(s.spaceOf(r), moment{run: run}, seed); len(run.Steps) == 0 {
-				t.Errorf("%+v has no fault", r)
+			if run.Steps = draw(s.spaceOf(r), moment{run: run}, seed); len(run.Steps) == 0 != r.Calm {
+				t.Errorf("%+v has the steps %v", r, run.Steps)
 			}
 			left = without(left, slices.Concat(varietyOf(r.Variant), r.Workloads, []string{r.Stage})...)
 			f := Finding{Format: FindingFormat, Target: s.Target, Failure: Failure{Claim: "a", Code: "b"},

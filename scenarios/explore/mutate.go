@@ -1,0 +1,105 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/unibus/unibus/scenarios/internal/planner"
+)
+
+// mutatedPercent of the clusters are made from a sample, as long as the corpus has good ones.
+const mutatedPercent = 40
+
+// next returns a new recipe, or one that is made from a sample. If that has the sample's very start, it
+// also has its steps.
+func (s *swarm) next(c *corpus, seed uint64) sample {
+	rng, deck := rand.New(rand.NewPCG(seed, 2)), s.deck
+	fresh := s.draw(seed)
+	if !draws(rng, mutatedPercent) {
+		return sample{recipe: fresh}
+	}
+	// The generator keeps its share of the clusters.
+	old, ok := c.take(rng, func(o sample) bool { return o.generated() == fresh.generated() && s.admits(o.Start) })
+	if !ok {
+		return sample{recipe: fresh}
+	}
+	s.deck = deck
+	r := old.recipe
+	switch r.Seed = seed; rng.IntN(4) {
+	case 0:
+		if s.admitsRun(old) {
+			return old
+		}
+	case 1:
+		s.drawTopology(rng, &r)
+		s.drawSettings(rng, &r)
+		fallthrough
+	case 2:
+		s.drawStage(rng, &r)
+		drawRate(rng, &r)
+		s.drawFaults(rng, &r)
+	case 3:
+		s.crossFeatures(rng, &r, fresh.Features)
+		drawLockPauses(rng, &r)
+	}
+	return sample{recipe: r}
+}
+
+// crossFeatures keeps most features of a recipe, and adds some of the others.
+func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
+	some := func(names []string, percent int) []string {
+		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !draws(rng, percent) })
+	}
+	crossed := among(s.features(s.opts), append(some(r.Features, 70), some(others, 30)...))
+	if len(crossed) > 0 && len(s.opts.Features) == 0 {
+		r.Features = crossed
+	}
+}
+
+// admits reports whether the swarm could have drawn a start. The corpus may be from other options, and
+// from another build.
+func (s *swarm) admits(start Start) bool {
+	o, names := s.opts, varietyOf(start.Variant)
+	if start.Topology == "" && len(s.topologies(o)) == 0 { // the target has its own
+		names = names[1:]
+	}
+	if s.drawable == nil {
+		s.drawable = slices.Concat(s.variety(o), o.Workloads, o.Stages)
+	}
+	return len(without(slices.Concat(names, start.Workloads, []string{start.Stage}), s.drawable...)) == 0 &&
+		(len(start.Workloads) == 0) == (s.Experiment != "") && (o.FaultsFor == 0 || Offset(o.FaultsFor) == start.FaultsFor) &&
+		len(without(o.Features, start.Features...)) == 0 &&
+		len(without(without(o.Settings, NoSettings), start.Settings...)) == 0 && start.FaultsFor > 0 &&
+		start.check() == nil
+}
+
+// admitsRun reports whether the swarm could have drawn the steps of a sample.
+func (s *swarm) admitsRun(old sample) bool {
+	sp := s.spaceOf(old.recipe)
+	if old.run().check(sp.Topology) != nil {
+		return false
+	}
+	possible := sp.Possible()
+	for i, step := range old.Steps {
+		if !slices.Contains(possible, step.Verb) || !sp.Survives(old.Steps[:i], step) {
+			return false
+		}
+	}
+	return true
+}
+
+func (s sample) run() Run { return Run{Start: s.Start, Reseeds: s.Reseeds, Steps: s.Steps} }
+
+// forked returns a run that is the same as old for a while, and then goes on with other faults and other
+// random events.
+func forked(sp planner.Space, old Run, seed uint64) Run {
+	slicesOfFaults := uint64(old.FaultsFor / Offset(slice))
+	at := Offset(1+rand.New(rand.NewPCG(seed, 3)).Uint64N(slicesOfFaults-1)) * Offset(slice)
+	run := Run{Start: old.Start, Steps: between(old.Steps, 0, at)}
+	run.Reseeds = append(slices.DeleteFunc(slices.Clone(old.Reseeds), func(r Reseed) bool { return r.At >= at }),
+		Reseed{at, seed})
+	run.Steps = slices.Concat(run.Steps, draw(sp, moment{at: at, run: run}, seed))
+	return run
+}
