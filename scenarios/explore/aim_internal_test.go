@@ -1,0 +1,74 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/raft"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+func TestAimsBecomeSteps(t *testing.T) {
+	elected := []raft.Kind{raft.Elected}
+	tc := &tactic{group: "S-", rng: rand.New(rand.NewPCG(1, 1)),
+		space: planner.Space{Topology: three, Server: cluster.NATSServer}, aims: []aim{
+			{at: elected, verb: "partition", hold: forGood},
+			{at: elected, verb: "kill", hold: time.Second, delay: 2 * time.Millisecond, relieves: true},
+			{at: []raft.Kind{raft.CatchUp}, skip: 1, role: peer, verb: "pause", hold: forGood},
+			{at: elected, verb: "wipe", hold: time.Second},
+		}}
+	run, in := Run{Start: Start{FaultsFor: 10 * second}}, newInjector(three, nil)
+	for i, m := range []raft.Moment{
+		{Kind: raft.Elected, Group: "_meta_", Node: 2},
+		{Kind: raft.Elected, Group: "S-a", Node: 0}, // the first aim
+		{Kind: raft.Elected, Group: "S-b", Node: 2},
+		{Kind: raft.Elected, Group: "S-a", Node: 0},
+		{Kind: raft.Elected, Group: "S-a", Node: 1}, // the second
+		{Kind: raft.CatchUp, Group: "S-a", Node: 0, Peer: 1},
+		{Kind: raft.CatchUp, Group: "S-a", Node: 0, Peer: 2}, // the third
+		{Kind: raft.Elected, Group: "S-a", Node: 1},          // nats-server need not survive a wipe
+	} {
+		now := Offset(i) * second
+		if tc.see(m, now); tc.due() {
+			tc.resolve(&run, in, now, func(int) bool { return true })
+		}
+	}
+	want := []string{"  1.000s  partition on n1, for 3.002s", "  4.002s  kill on n2, for 1s",
+		"  6.000s  pause on n3, for 4s"}
+	if got := run.Lines(); !slices.Equal(got, want) {
+		t.Errorf("the steps are %q, want %q", got, want)
+	}
+	same := func(a, b change) bool { return a.at == b.at && a.end == b.end && a.fault.Verb == b.fault.Verb }
+	if replay := newInjector(three, run.Steps); !slices.EqualFunc(in.changes, replay.changes, same) {
+		t.Errorf("the injector has the changes %v, and that of a replay %v", in.changes, replay.changes)
+	}
+}
+
+// A real server shows that the monitor reads its traffic, and that the steps alone repeat the run.
+func TestAnAimedRunIsReplayedWithoutItsAims(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds nats-server")
+	}
+	ctx := t.Context()
+	s := must(Prepare(ctx, Target{Build: "nats-server@" + program.LatestServer}, nil))(t)
+	start := Start{Seed: 1, Workloads: []string{"publish"}, FaultsFor: 25 * second}
+	p := must(newPlayer(ctx, s, start, Output{}))(t)
+	tc := &tactic{group: "S-", rng: rand.New(rand.NewPCG(1, 1)), space: s.space(start, Options{}), aims: []aim{
+		{at: []raft.Kind{raft.Append}, verb: "partition", hold: forGood},
+		{at: []raft.Kind{raft.Elected}, verb: "kill", hold: time.Second, delay: 20 * time.Millisecond, relieves: true},
+	}}
+	res := must(p.continueFrom(ctx, p.root, 1, []engine.StepSpec{}, observer{tactic: tc}))(t)
+	if len(res.Run.Steps) != 2 || len(res.Failed) > 0 || !slices.Contains(res.Claims, raftClaim) {
+		t.Fatalf("after the steps %q, of the claims %v these fail: %+v", res.Run.Lines(), res.Claims, res.Failed)
+	}
+	if again := must(p.repeat(ctx, res.Run, observer{}))(t); again.Hash != res.Hash {
+		t.Errorf("the replay of %q is another run", res.Run.Lines())
+	}
+}
