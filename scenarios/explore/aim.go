@@ -48,7 +48,7 @@ const (
 type tactic struct {
 	aims  []aim
 	from  Offset
-	group string // how the group's name begins; the first hit settles the rest
+	group string // how the group's name begins; the first hit settles the rest, unless it is ""
 	space planner.Space
 	rng   *rand.Rand
 
@@ -112,7 +112,9 @@ func (t *tactic) resolve(run *Run, in *injector, now Offset, running func(node i
 	}
 	run.Steps = slices.Insert(run.Steps, i, step)
 	in.add([]engine.StepSpec{step})
-	t.aims, t.group, t.last, t.from = t.aims[1:], m.Group, step, Offset(at)
+	if t.aims, t.last, t.from = t.aims[1:], step, Offset(at); t.group != "" {
+		t.group = m.Group
+	}
 }
 
 // relieve ends the last step early. Its copies share the pointer to its time.

@@ -15,7 +15,7 @@ import (
 )
 
 const (
-	aimedPercent = 60 // of the runs have a tactic
+	aimedPercent = 70 // of the runs have a tactic
 	// election is the longest time that followers wait for a silent leader.
 	election = 9 * time.Second
 	// forGood holds a fault until the faults end, or the next aim relieves it.
@@ -51,12 +51,12 @@ func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tac
 	}
 	d := aimDrawer{rng, sp.Possible(), left}
 	t := &tactic{space: sp, rng: rng, from: m.at + Offset(d.upTo(left/5)),
-		group: pick(rng, []string{"_meta_", "S-", "S-", "C-"})}
+		group: pick(rng, []string{"_meta_", "S-", "S-", "C-", "", ""})}
 	provoking := []func() []aim{d.election, d.catchUp, d.snapshot}
 	if left > election {
-		provoking = append(provoking, d.chain, d.chain, d.chain, d.outage)
+		provoking = append(provoking, d.chain, d.chain, d.chain, d.chain, d.outage, d.outage)
 	}
-	if draws(rng, 25) {
+	if draws(rng, 20) {
 		t.aims, t.group = d.ambush(), ""
 	} else if t.aims = pick(rng, provoking)(); t.aims[0].verb != "" && draws(rng, 60) {
 		steps = nil

@@ -24,7 +24,7 @@ const (
 	// gets it in a third as many.
 	generatedPercent = 70
 
-	longPercent    = 30 // of the clusters get longFaults
+	longPercent    = 50 // of the clusters get longFaults
 	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
 	fewPercent     = 60 // of the clusters get only a few kinds of faults
 	// calmPercent of the generator's clusters get no fault. The model allows the least there.
@@ -200,6 +200,9 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, steady)) > 0 && draws(rng, oneDownPercent)
 	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) {
 		r.FaultsFor = Offset(longFaults)
+		if r.generated() && draws(rng, 50) { // time for a chain of elections, at the same number of operations
+			r.FaultsFor = Offset(maxFaultsFor)
+		}
 	}
 	for _, d := range r.definitions() {
 		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage))
