@@ -121,6 +121,11 @@ func (c *consumer) findRestarts() {
 			c.restarts = append(c.restarts, c.amnesias(&streamConfig{Storage: "memory", Replicas: n})...)
 		}
 	}
+	for _, x := range c.stream.all() {
+		if strings.HasSuffix(x.api, ".REMOVE") && c.ever(func(x *consumerConfig) bool { return c.replicas(x) < 3 }) {
+			c.restarts = append(c.restarts, Span{x.Invoke, x.spread})
+		}
+	}
 }
 
 // replicas returns the fewest that a configuration may have meant.

@@ -209,17 +209,18 @@ func (c *consumer) judgeWait(before, d *delivery) {
 }
 
 func (c *consumer) judgePause(d *delivery) {
-	var pause *call // the last that may have come before the delivery
+	var pause *call   // the last that may have come before the delivery
+	var earlier int64 // when all before it had taken effect
 	for _, x := range c.calls[apiPause] {
 		if x.From > d.sent.To {
 			break
 		}
-		if pause != nil && pause.spread >= x.From {
-			return // their order is unknown
+		if pause != nil {
+			earlier = max(earlier, pause.latest)
 		}
 		pause = x
 	}
-	if pause == nil || pause.spread >= d.sent.From {
+	if pause == nil || earlier >= pause.From || pause.spread >= d.sent.From {
 		return
 	}
 	state, ok := answer[struct {

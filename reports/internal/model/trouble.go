@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
@@ -45,7 +46,7 @@ func (m *model) findTrouble() {
 	}
 	for _, c := range m.calls {
 		switch {
-		case strings.Contains(c.api, "STEPDOWN"), strings.HasSuffix(c.api, ".REMOVE"), strings.HasSuffix(c.api, ".MOVE"):
+		case strings.Contains(c.api, "STEPDOWN"), strings.Contains(c.api, ".PEER."), strings.HasSuffix(c.api, "MOVE"):
 			all = append(all, Span{c.Invoke, c.Invoke + election})
 		case c.Outcome == history.Unknown && c.api == apiUpdate:
 			all = append(all, Span{c.Invoke, c.Invoke + election})
@@ -69,14 +70,14 @@ func (m *model) addTrouble(all []Span) {
 	}
 }
 
-// rescalings are the times after edits that may have changed the peers of a stream.
+// rescalings are the times after edits that may have changed the peers of a stream or a consumer.
 func (m *model) rescalings() (all []Span) {
 	peers := map[string]string{}
 	for _, c := range m.calls {
-		if c.config == nil || c.Outcome == history.Failed {
+		key, now := c.account+" "+c.stream+" "+c.consumer, c.peers()
+		if now == "" || c.Outcome == history.Failed {
 			continue
 		}
-		key, now := c.account+" "+c.stream, c.config.peers()
 		if was, known := peers[key]; !known {
 			peers[key] = now
 		} else if was != now {
@@ -85,6 +86,19 @@ func (m *model) rescalings() (all []Span) {
 		}
 	}
 	return all
+}
+
+// peers is all in a request that decides which nodes hold a stream or a consumer, or "".
+func (c *call) peers() string {
+	if c.config != nil {
+		return c.config.peers()
+	}
+	if c.api == apiConsumerCreate {
+		if r, _ := request[consumerRequest](c); r.Config != nil {
+			return strconv.Itoa(r.Config.Replicas)
+		}
+	}
+	return ""
 }
 
 // recovered returns when a fault that ended at t has certainly stopped disturbing clients.

@@ -49,6 +49,7 @@ func consumerArea() area {
 			{"consumer_update", "consumer_update", 5, cs.onConsumer((*actor).updateConsumer)},
 			{"consumer_scale", "consumer_scale", 3, cs.onConsumer((*actor).scaleConsumer)},
 			{"consumer_step_down", "consumer_step_down", 3, cs.onConsumer((*actor).stepDownConsumer)},
+			{"consumer_evacuate", "consumer_evacuate", 2, cs.onConsumer((*actor).evacuateConsumer)},
 			{"consumer_pause", "pause", 3, cs.onConsumer((*actor).pauseConsumer)},
 			{"consumer_reset", "consumer_reset", 2, cs.onConsumer((*actor).resetConsumer)},
 			{"consumer_unpin", "pinned_client", 2, cs.onConsumer((*actor).unpinConsumer)},
@@ -197,6 +198,13 @@ func (a *actor) scaleConsumer(ctx context.Context, c *consumer) {
 
 func (a *actor) stepDownConsumer(ctx context.Context, c *consumer) {
 	_ = a.api(ctx, c.subject("LEADER.STEPDOWN"), nil)
+}
+
+// evacuateConsumer moves one away from its leader's node.
+func (a *actor) evacuateConsumer(ctx context.Context, c *consumer) {
+	if info, err := a.consumerInfo(ctx, c); err == nil && info.Cluster != nil {
+		_ = a.api(ctx, c.subject("PEER.EVACUATE"), encode(map[string]string{"peer": info.Cluster.Leader}))
+	}
 }
 
 // pauseConsumer pauses one for a moment or until the audit, or resumes it.
