@@ -78,6 +78,13 @@ func Known() []Bug {
 			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
 		},
 	}, {
+		ID: "expected-id", Link: "scenarios/regress/README.md#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
+		What: "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
+		Signatures: []Signature{
+			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{`last msgid mismatch`}},
+			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
+		},
+	}, {
 		ID: "chunks-reordered", Link: "scenarios/regress/README.md#too-rare-for-a-test", Releases: unfixed,
 		Membershipd: true,
 		What:        "nats.go repeats the refused chunks of an object in any order, so that no read of it succeeds",

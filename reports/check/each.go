@@ -1,6 +1,9 @@
 package check
 
-import "github.com/unibus/unibus/reports/history"
+import (
+	"github.com/unibus/unibus/reports/history"
+	jsmodel "github.com/unibus/unibus/reports/internal/model"
+)
 
 // Failures judges h like [Spec.Run], but gives each broken promise a result of its own.
 func (s Spec) Failures(h *history.History) (all []Result, err error) {
@@ -15,4 +18,10 @@ func (s Spec) Failures(h *history.History) (all []Result, err error) {
 		}
 	}
 	return all, nil
+}
+
+// StreamOptions names the options of each stream that a history created on the wire, as the violations
+// of [JetStream] do: "R3, file, max_msgs".
+func StreamOptions(h *history.History) map[string]string {
+	return jsmodel.Check(h, jsmodel.Options{}).Options
 }

@@ -3,21 +3,27 @@
 package explore
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 // A symptom is one way in which a claim has failed.
 type symptom struct {
-	detail  string   // as it was seen
-	cause   string   // without what differs between two runs that show the same bug
-	promise string   // that is broken
-	errors  []string // see [Finding.Errors]
-	known   string   // see [Result.Known]
+	detail  string // as it was seen
+	cause   string // without what differs between two runs that show the same bug
+	promise string // that is broken
+	at      int64  // in the history; 0 for its end
+
+	// [Result.fail] adds these.
+	errors []string // see [Finding.Errors]
+	known  string   // see [Result.Known]
 }
 
 // toldByWitness are the codes whose reason does not say which object is wrong, or how.
@@ -28,14 +34,13 @@ var toldByWitness = []string{check.CodeWrongAnswer, check.CodeRefused,
 func symptoms(res check.Result, logs nodeLogs) []symptom {
 	s := symptom{detail: detail(res), cause: general(res.Reason), promise: res.Promise}
 	if len(res.Witnesses) == 0 {
-		s.errors = logs.recent(0)
 		return []symptom{s}
 	}
 	first := res.Witnesses[0]
-	s.errors = logs.recent(first.At)
+	s.at = first.At
 	switch {
 	case res.Code == check.CodeAssertion: // they have nothing to do with each other
-		return perWitness(res, logs, "An assertion in the server's code failed: ", general)
+		return perWitness(res, "An assertion in the server's code failed: ", general)
 	case res.Code == check.CodeNotConverged:
 		s = s.stalled(first, logs)
 	case res.Code == check.CodeOutOfBounds: // a client was not served
@@ -43,6 +48,8 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 			"$1 must take writes again after the faults, but accepted too few or none in $2.")
 		s.cause = general(first.Text)
 		s = s.with(logs.lastErrors(first.At, nil))
+	case res.Code == check.CodeReplicasDiffer && twoReplicas.MatchString(first.Text):
+		return diverged(res)
 	case slices.Contains(toldByWitness, res.Code):
 		s.cause = general(first.Text)
 	}
@@ -50,14 +57,13 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 }
 
 // violations returns the symptoms of one broken rule of the model.
-func violations(res check.Result, logs nodeLogs) []symptom {
-	return perWitness(res, logs, "", anonymous)
+func violations(res check.Result) []symptom {
+	return perWitness(res, "", anonymous)
 }
 
-func perWitness(res check.Result, logs nodeLogs, prefix string, cause func(string) string) (all []symptom) {
+func perWitness(res check.Result, prefix string, cause func(string) string) (all []symptom) {
 	for _, w := range res.Witnesses {
-		all = append(all,
-			symptom{detail: prefix + w.Text, cause: cause(w.Text), promise: res.Promise, errors: logs.recent(w.At)})
+		all = append(all, symptom{detail: prefix + w.Text, cause: cause(w.Text), promise: res.Promise, at: w.At})
 	}
 	return all
 }
@@ -96,16 +102,59 @@ func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
 	return s.with(logs.lastErrors(w.At, strings.Split(ready, ", ")))
 }
 
+// twoReplicas matches a witness of [check.ReplicaAgreement] for a stream.
+var twoReplicas = regexp.MustCompile(`^(\S+) \(\w+\): ` +
+	`((\S+) has (\d+ messages from \d+ to \d+)).*, ((\S+) has (\d+ messages from \d+ to \d+))`)
+
+// diverged says which replica of each stream lacks what.
+func diverged(res check.Result) (all []symptom) {
+	figures := func(text string) *observe.Stream {
+		s := &observe.Stream{}
+		_, _ = fmt.Sscanf(text, "%d messages from %d to %d", &s.Msgs, &s.First, &s.Last) // as twoReplicas has matched
+		return s
+	}
+	for _, w := range res.Witnesses {
+		s := symptom{detail: w.Text, cause: general(w.Text), promise: res.Promise, at: w.At}
+		if m := twoReplicas.FindStringSubmatch(w.Text); m != nil {
+			what := m[1] + ": " + cmp.Or(
+				observe.Difference(cluster.NodeID(m[3]), figures(m[4]), cluster.NodeID(m[6]), figures(m[7])),
+				fmt.Sprintf("the replica on %s has other messages than that on %s", m[3], m[6]))
+			s.detail = fmt.Sprintf("All replicas must store the same, but in %s (%s; %s).", what, m[2], m[5])
+			s.cause = general(what)
+		}
+		all = append(all, s)
+	}
+	return all
+}
+
 var (
-	options  = regexp.MustCompile(` ?\[[^\]]*\]`)
-	numbered = regexp.MustCompile(`[\w.$*>/-]*\d([\wµ.$*>/-]*[\w*>])?`)
-	listed   = regexp.MustCompile(`\bN((,| and| or| to)? N\b)+`)
+	streamName = regexp.MustCompile(`\b\w+/(\w+)`)
+	drawnName  = regexp.MustCompile(`\b([A-Z][A-Z_]*)\d+\b`)
+)
+
+// withOptions adds to the detail the options of the generated stream that it names first. Which of
+// several such streams it was does not count for the cause.
+func (s symptom) withOptions(options map[string]string) symptom {
+	for _, at := range streamName.FindAllStringSubmatchIndex(s.detail, -1) {
+		if drawn, ok := options[s.detail[at[2]:at[3]]]; ok {
+			s.detail = s.detail[:at[1]] + " [" + drawn + "]" + s.detail[at[1]:]
+			s.cause = drawnName.ReplaceAllString(s.cause, "${1}N")
+			break
+		}
+	}
+	return s
+}
+
+var (
+	bracketed = regexp.MustCompile(` ?\[[^\]]*\]`)
+	numbered  = regexp.MustCompile(`[\w.$*>/-]*\d([\wµ.$*>/-]*[\w*>])?`)
+	listed    = regexp.MustCompile(`\bN((,| and| or| to)? N\b)+`)
 )
 
 // anonymous is [general] for a violation of the model. Its objects are drawn, so that their names and
 // options are particulars too.
 func anonymous(text string) string {
-	return listed.ReplaceAllString(general(numbered.ReplaceAllString(options.ReplaceAllString(text, ""), "N")), "N")
+	return listed.ReplaceAllString(general(numbered.ReplaceAllString(bracketed.ReplaceAllString(text, ""), "N")), "N")
 }
 
 var (

@@ -20,7 +20,7 @@ import (
 )
 
 // failExits adds a failure for each way in which servers have exited against the plan.
-func (r *Result) failExits(c check.Exits, h *history.History, lastErrors ...string) {
+func (r *Result) failExits(c check.Exits, h *history.History) {
 	causes, reason := c.Causes(h), check.Judge(c, h).Reason // which begins a part with each cause's sentence
 	for i, cause := range causes {
 		said := reason
@@ -29,7 +29,7 @@ func (r *Result) failExits(c check.Exits, h *history.History, lastErrors ...stri
 		}
 		reason = reason[len(said):]
 		r.fail(engine.ExitsClaim, cause.Code,
-			symptom{detail: strings.TrimSpace(said), cause: strings.TrimSuffix(cause.Sentence, "."), errors: lastErrors})
+			symptom{detail: strings.TrimSpace(said), cause: strings.TrimSuffix(cause.Sentence, ".")})
 	}
 }
 

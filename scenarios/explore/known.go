@@ -16,7 +16,7 @@ import (
 func (r Result) Known(f Failure) string { return r.symptoms[f].known }
 
 func (r Result) recognise(f Failure, s symptom) string {
-	found := Finding{Target: Target{Nodes: r.nodes}, Failure: f, Errors: s.errors, Run: r.Run}
+	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
 	return bugs.Recognise(r.build, found.Marks())
 }
 

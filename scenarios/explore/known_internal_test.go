@@ -15,8 +15,8 @@ import (
 
 const behind = "BUS/LIMITED: the replica on n2 lacks old messages that n1 still has (n1 has 6 messages in 4..9)"
 
-// diverged is a run with the symptom of the known bug limit-change.
-func diverged(t *testing.T, version, workload string) Result {
+// limitChanged is a run with the symptom of the known bug limit-change.
+func limitChanged(t *testing.T, version, workload string) Result {
 	t.Helper()
 	e := history.ConvergedEvent("after the faults", history.Convergence{Seconds: 60, Why: behind})
 	e.At = int64(time.Minute)
@@ -32,7 +32,7 @@ func diverged(t *testing.T, version, workload string) Result {
 }
 
 func TestAFindingExplainsItself(t *testing.T) {
-	r := diverged(t, "v2.15.3", "publish")
+	r := limitChanged(t, "v2.15.3", "publish")
 	f := Setup{Target: Target{Build: "/src/nats-server"}}.Finding(r, r.Failed[0])
 	if want := "The cluster must recover, but had not after 60 s (after the faults): " + behind + "."; f.Detail != want {
 		t.Errorf("the detail is %q", f.Detail)
@@ -48,11 +48,11 @@ func TestAFindingExplainsItself(t *testing.T) {
 
 // The runs have one cause, and only two of them show the known bug.
 func TestAKnownBugHidesNoOther(t *testing.T) {
-	forgotten := diverged(t, "v2.15.3", "limits")
+	forgotten := limitChanged(t, "v2.15.3", "limits")
 	forgotten.forgetKnown()
 	dir, s := t.TempDir(), Summary{Shard: 1, Shards: 1}
-	for i, r := range []Result{diverged(t, "v2.15.3", "limits"), diverged(t, "v2.15.4-dev", "limits"),
-		diverged(t, "v2.15.3", "publish"), diverged(t, "v2.12.1", "limits"), forgotten} {
+	for i, r := range []Result{limitChanged(t, "v2.15.3", "limits"), limitChanged(t, "v2.15.4-dev", "limits"),
+		limitChanged(t, "v2.15.3", "publish"), limitChanged(t, "v2.12.1", "limits"), forgotten} {
 		for _, failure := range s.Count(r) {
 			f := Setup{}.Finding(r, failure)
 			file, err := f.Save(dir)
@@ -81,7 +81,7 @@ func TestViolationsOfTheModelLoseTheirParticulars(t *testing.T) {
 		{Text: "Stream S1 [R3, file, max_msgs] lost sequence 17 on s1.a.b, which it had acknowledged."},
 		{Text: "Stream S12 [R1, memory] lost sequence 2, 3 and 5 on s12.x, which it had acknowledged."},
 		{Text: "Stream S1 [R3, file] lost its consumer C2 [pull] after 1.5s."},
-	}}, nodeLogs{})...)
+	}})...)
 	var got []string
 	for _, f := range r.Failed {
 		got = append(got, r.Cause(f))
@@ -89,5 +89,27 @@ func TestViolationsOfTheModelLoseTheirParticulars(t *testing.T) {
 	want := []string{"Stream N lost sequence N on N, which it had acknowledged", "Stream N lost its consumer N after N"}
 	if !reflect.DeepEqual(got, want) {
 		t.Errorf("the causes are %q", got)
+	}
+}
+
+func TestADivergedStreamIsNamedWithItsOptions(t *testing.T) {
+	r := Result{options: func() map[string]string { return map[string]string{"S1": "R3, file", "S2": "R5, file"} }}
+	const rest = " (blocks): n3 has 7 messages from 1 to 8, digest ab, n1 has 6 messages from 1 to 8, digest cd"
+	r.fail("replicas-agree", check.CodeReplicasDiffer, symptoms(check.Result{Code: check.CodeReplicasDiffer,
+		Witnesses: []check.Witness{{Text: "BUS/S1" + rest}, {Text: "BUS/S2" + rest}}}, nodeLogs{})...)
+	const want = "All replicas must store the same, but in BUS/S1 [R3, file]: the replica on n1 lacks messages in " +
+		"the middle that n3 has (n3 has 7 messages from 1 to 8; n1 has 6 messages from 1 to 8)."
+	if len(r.Failed) != 1 || r.Failed[0].Detail != want {
+		t.Errorf("got %q", r.Failed)
+	}
+}
+
+func TestAFailedProbeCountsOnlyWhileItFails(t *testing.T) {
+	const at = "\n[3] 2030/01/01 00:00:11.000000 [WRN] "
+	logs := nodeLogs{simulation.Epoch, map[string]string{"n1": at + "gap" + at + "Healthcheck failed: behind"}}
+	for until, want := range map[time.Duration]int{10 * time.Second: 0, 12 * time.Second: 2, time.Minute: 1, 0: 1} {
+		if got := logs.recent(int64(until)); len(got) != want {
+			t.Errorf("until %v: %q", until, got)
+		}
 	}
 }

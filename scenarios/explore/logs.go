@@ -41,7 +41,10 @@ var (
 	routine = regexp.MustCompile(`(?i)connect to route|waiting for routing|not established contact|` +
 		`metalayer (blocking |async )?snapshot|shutting down|store is closed|plaintext passwords|readloop processing|` +
 		`took too long|slow consumer|connection reset|broken pipe|i/o timeout|stream state (outdated|too short)|` +
-		`copy was repaired|on catchup request`)
+		`copy was repaired|on catchup request|state is outdated|state from index errored: prior state|` +
+		`detected prior state|falling behind`)
+	// unhealthy is logged for each probe. It is routine too, unless the node still says so.
+	unhealthy = regexp.MustCompile(`^Healthcheck failed`)
 	// objectNames are in quotes, brackets or paths. Of many in the same trouble, any is the last.
 	objectNames = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|/data/[^ "\\]*/| node=\S+| from=\S+|\bmsg=`)
 )
@@ -61,8 +64,10 @@ func (l nodeLogs) lastErrors(at int64, ready []string) (last []logLine) {
 	return last
 }
 
-// errorsOfNode is how many of its last warnings and errors a finding keeps.
-const errorsOfNode = 6
+const (
+	errorsOfNode   = 8 // how many of its last warnings and errors a finding keeps
+	stillUnhealthy = 3 * time.Second
+)
 
 // recent returns each node's last warnings and errors that differ in more than their particulars,
 // the oldest first.
@@ -91,7 +96,11 @@ func (l nodeLogs) complaints(node string, at int64) iter.Seq[string] {
 				continue
 			}
 			t, err := time.Parse(time.DateTime, strings.Join(m[1:4], "-")+" "+m[4])
-			if err == nil && (at == 0 || !t.After(until)) && !yield(m[5]) {
+			if err != nil || at != 0 && t.After(until) ||
+				unhealthy.MatchString(m[5]) && (at == 0 || until.Sub(t) > stillUnhealthy) {
+				continue
+			}
+			if !yield(m[5]) {
 				return
 			}
 		}

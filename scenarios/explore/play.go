@@ -190,10 +190,10 @@ func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector
 	if err != nil {
 		return res, err
 	}
+	res.build, res.logs = p.job.Build.String(), logsOf(w, h.Start)
 	res.failExits(check.Exits{Membershipd: p.job.Build.Kind.Server().Promises(cluster.DocumentsExits)}, h)
-	logs := logsOf(w, h.Start)
-	busy := symptom{detail: f.Detail, cause: "a node is in a busy loop", errors: logs.recent(0)}
-	res.fail(f.Claim, f.Code, busy.with(logs.lastErrors(0, nil)))
+	busy := symptom{detail: f.Detail, cause: "a node is in a busy loop"}
+	res.fail(f.Claim, f.Code, busy.with(res.logs.lastErrors(0, nil)))
 	return res, nil
 }
 

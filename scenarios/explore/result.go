@@ -9,6 +9,7 @@ import (
 	"path"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -31,7 +32,8 @@ type Result struct {
 	Open    []string      // claims that the run shows nothing about
 
 	build       string // as "nats-server@v2.15.3", also for a source folder
-	nodes       int
+	logs        nodeLogs
+	options     func() map[string]string // see [check.StreamOptions]; nil if there is no history
 	symptoms    map[Failure]symptom
 	notExamined []string // as in the evidence
 	notTaken    []string // the verb of each step that the harness could not take
@@ -80,7 +82,11 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		r.symptoms = map[Failure]symptom{}
 	}
 	for _, s := range all {
+		if r.options != nil {
+			s = s.withOptions(r.options())
+		}
 		f := Failure{claim, code, s.detail}
+		s.errors = r.logs.recent(s.at)
 		s.known = r.recognise(f, s)
 		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
 			return o == f || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
@@ -103,7 +109,8 @@ func (r *Result) judge(w *simulation.World) error {
 }
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
-	r.notExamined, r.build, r.nodes = ev.NotExamined, buildOf(ev.Build), len(logs.text)
+	r.notExamined, r.build, r.logs = ev.NotExamined, buildOf(ev.Build), logs
+	r.options = sync.OnceValue(func() map[string]string { return check.StreamOptions(h) })
 	exited := false
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)
@@ -117,7 +124,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 			if err := json.Unmarshal(c.Spec.Params, &checker); err != nil {
 				return fmt.Errorf("check %s: %w", c.ID, err)
 			}
-			r.failExits(checker, h, logs.recent(0)...)
+			r.failExits(checker, h)
 			exited = true
 		case res.Verdict == check.Fail && c.Spec.Checker == (check.JetStream{}).Name():
 			rules, err := c.Spec.Failures(h)
@@ -125,7 +132,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 				return fmt.Errorf("check %s: %w", c.ID, err)
 			}
 			for _, rule := range rules {
-				r.fail(c.ID, rule.Code, violations(rule, logs)...)
+				r.fail(c.ID, rule.Code, violations(rule)...)
 			}
 		case res.Verdict == check.Fail:
 			r.fail(c.ID, res.Code, symptoms(res, logs)...)
@@ -134,8 +141,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		}
 	}
 	if len(ev.Errors) > 0 && !exited { // a step that finds a server dead has an error too
-		r.fail(HarnessClaim, "error",
-			symptom{detail: ev.Errors[0], cause: general(ev.Errors[0]), errors: logs.recent(0)})
+		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: general(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
 		if verb, ok := e.Data[dataNotTaken].(string); ok {

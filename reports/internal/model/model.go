@@ -42,6 +42,8 @@ type Report struct {
 	Violations  []Violation
 	Examined    map[*Rule]int // how often each rule could have been broken
 	NotExamined []string      // sentences
+	// Options has those of each stream at its end, by its name: "R3, file, max_msgs".
+	Options map[string]string
 	// Firm are the ids of the STREAM.MSG.GET operations whose answer is the only one that the model
 	// allows: a published message that nothing can have removed.
 	Firm []int64
@@ -106,6 +108,8 @@ func Check(h *history.History, o Options) Report {
 	m.each((*stream).judgeSum)
 	m.each((*stream).judgeSchedules)
 	m.judgeCore()
+	m.report.Options = map[string]string{}
+	m.each(func(s *stream) { m.report.Options[s.name] = fmt.Sprint(s.configs.at(forever)) })
 	return m.report
 }
 

@@ -278,7 +278,7 @@ func streamAgrees(target string, ss []replica, members []string) (current, same 
 		return false, false, target + ": " + why
 	}
 	for _, s := range ss[1:] {
-		if why = cmp.Or(ss[0].lacks(s), s.lacks(ss[0])); why != "" {
+		if why = Difference(ss[0].node, ss[0].Stream, s.node, s.Stream); why != "" {
 			return true, false, fmt.Sprintf("%s: %s (%s; %s)", target, why, ss[0].holds(), s.holds())
 		}
 	}
@@ -295,7 +295,13 @@ func (r replica) holds() string {
 	return fmt.Sprintf("%s has %d messages of %d bytes in %d..%d", r.node, r.Msgs, r.Bytes, r.First, r.Last)
 }
 
-// lacks names the gravest difference between two replicas, if r is the one with less.
+// Difference says which of two replicas of a stream lacks what. It is "" if their figures are equal.
+func Difference(node cluster.NodeID, s *Stream, otherNode cluster.NodeID, other *Stream) string {
+	a, b := replica{node, s}, replica{otherNode, other}
+	return cmp.Or(a.lacks(b), b.lacks(a))
+}
+
+// lacks names the gravest difference, if r is the one with less.
 func (r replica) lacks(o replica) string {
 	what, less := "bytes of the messages that %s has", r.Bytes < o.Bytes
 	switch {
