@@ -58,9 +58,7 @@ func (c *streamConfig) invalid() string {
 		return "discard_new_per_subject without its limit or policy"
 	case c.Mirror != nil && (len(c.Sources) > 0 || len(c.Subjects) > 0):
 		return "a mirror with subjects or sources"
-	case slices.ContainsFunc(c.Subjects, func(subject string) bool {
-		return slices.Contains(strings.Split(subject, "."), "") || strings.Contains(subject, " ")
-	}):
+	case !wellFormed(c.Subjects...):
 		return "an invalid subject"
 	}
 	return ""

@@ -142,3 +142,11 @@ func number(text string) uint64 {
 	n, _ := strconv.ParseUint(text, 10, 64)
 	return n
 }
+
+// wellFormed reports whether each filter is valid or empty.
+func wellFormed(filters ...string) bool {
+	return !slices.ContainsFunc(filters, func(f string) bool {
+		dotted := "." + f + "."
+		return f != "" && (strings.Contains(dotted, "..") || strings.Contains(f, " ") || strings.Contains("."+f, ".>."))
+	})
+}

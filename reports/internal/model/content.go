@@ -122,18 +122,23 @@ func (s *stream) judgeStranger(e *entry, x sighting, placed map[*history.Op]*ent
 	}
 }
 
+// skipped returns the highest sequence up to which a purge may have moved the end of the stream.
+func (s *stream) skipped() (seq uint64) {
+	for _, c := range slices.Concat(s.calls, s.strays) {
+		if c.api == apiPurge {
+			r, _ := request[purge](c)
+			seq = max(seq, r.Seq)
+		}
+	}
+	return seq
+}
+
 // judgeHoles demands a publish for each sequence whose publisher is unknown.
 func (s *stream) judgeHoles(holes []*entry) {
 	if s.generates() {
 		return
 	}
-	skipped := uint64(0) // a purge beyond the end moves it
-	for _, c := range s.all() {
-		if r, ok := request[purge](c); c.api == apiPurge && ok {
-			skipped = max(skipped, r.Seq)
-		}
-	}
-	left := len(s.unplaced)
+	left, skipped := len(s.unplaced), s.skipped()
 	for _, e := range holes {
 		if e.seq < skipped || len(e.seen) > 0 {
 			continue

@@ -171,7 +171,7 @@ func (s *stream) firstSeq() uint64 {
 func (s *stream) makeEntries() {
 	first, last := s.firstSeq(), uint64(0)
 	note := func(seq uint64, op *history.Op) {
-		if seq >= first && s.demand(sequenceGap, seq-first < mostEntries || s.generates(), []*history.Op{op},
+		if seq >= first && seq != endless && s.demand(sequenceGap, seq-first < mostEntries || s.generates() || seq < s.skipped(), []*history.Op{op},
 			"%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)
 		}

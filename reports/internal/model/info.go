@@ -107,12 +107,12 @@ func (s *stream) withinLimit(r *read, l limit, n int64) bool {
 
 // judgeSubjects judges the counts of subjects. The server takes them after the rest of the state.
 func (s *stream) judgeSubjects(r *read) bool {
-	q, _ := request[struct {
+	q, understood := request[struct {
 		Filter string `json:"subjects_filter"`
 		Offset int
 	}](r.call)
 	next := s.entry(r.state.Last + 1)
-	if q.Filter == "" || q.Offset != 0 || next == nil && s.open <= r.during.To {
+	if !understood || q.Filter == "" || !wellFormed(q.Filter) || q.Offset != 0 || next == nil && s.open <= r.during.To {
 		return true
 	}
 	model := s.tally(r.during).subjects

@@ -110,7 +110,24 @@ func Check(h *history.History, o Options) Report {
 	m.judgeCore()
 	m.report.Options = map[string]string{}
 	m.each(func(s *stream) { m.report.Options[s.name] = fmt.Sprint(s.configs.at(forever)) })
+	m.nameGaps()
 	return m.report
+}
+
+// nameGaps says what the rules of streams have left out.
+func (m *model) nameGaps() {
+	for text, applies := range map[string]bool{
+		"The record has no audit, so the final state is unknown.": m.audit == forever,
+		"A stream may have begun anew: after a restore, a deletion without an answer, or the loss of its memory. " +
+			"It was not compared with its past.": slices.ContainsFunc(m.streams, func(s *stream) bool { return s.inherits }),
+		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
+			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
+	} {
+		if applies {
+			m.report.NotExamined = append(m.report.NotExamined, text)
+		}
+	}
+	slices.Sort(m.report.NotExamined)
 }
 
 // each takes one step for all streams.

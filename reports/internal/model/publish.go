@@ -3,6 +3,7 @@ package model
 import (
 	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 )
 
@@ -80,8 +81,8 @@ func (s *stream) expectedSubject(c *call) string {
 
 // expects returns the sequence in a header of a publish, and whether it has one.
 func (c *call) expects(header string) (uint64, bool) {
-	text := c.Wire.Get(header)
-	return number(text), text != "" && strings.Trim(text, "0123456789") == ""
+	seq, err := strconv.ParseUint(c.Wire.Get(header), 10, 63)
+	return seq, err == nil
 }
 
 // judgeConditions demands that what a stored publish expected was true.

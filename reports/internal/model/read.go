@@ -137,14 +137,18 @@ func (s *stream) mirroredDirectly() bool {
 // addRead adds the messages of an answer, and the absences that follow from it. The answer is complete
 // if no limit of the request has cut it short.
 func (s *stream) addRead(r *read, q get, complete bool, got ...sighting) {
+	odd := !wellFormed(append([]string{q.LastFor, q.NextFor}, q.MultiLast...)...) || q.Batch < 0 || q.MaxBytes < 0 ||
+		slices.Contains(q.MultiLast, "") || q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))
 	for i, x := range got {
 		x.op, x.during, x.fresh = r.Op, r.during, r.fresh
-		s.demand(wrongMessage, q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
+		s.demand(wrongMessage, odd || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
 			"%v answered a get with sequence %d, which the request does not select.", s, x.seq)
 		s.see(x)
 		r.reached = max(r.reached, x.seq)
 	}
-	r.lacks, s.reads = q.absences(got, complete), append(s.reads, r)
+	if s.reads = append(s.reads, r); !odd {
+		r.lacks = q.absences(got, complete)
+	}
 }
 
 func (q get) selects(x sighting) bool {

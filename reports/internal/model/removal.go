@@ -1,7 +1,9 @@
 package model
 
 import (
+	"cmp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 )
@@ -45,14 +47,17 @@ func (s *stream) findRemovals() {
 		s.mayDisplace(s.entries, l)
 	}
 	for _, c := range s.calls {
-		if r, _ := request[purge](c); c.api == apiPurge && c.effect == yes && r.Keep > 0 {
-			s.purgeAllBut(c, r)
+		if c.api == apiPurge && c.effect == yes {
+			s.purgeAllBut(c)
 		}
 	}
 }
 
 func (s *stream) purge(c *call) {
 	r, understood := request[purge](c)
+	if !wellFormed(r.Filter) {
+		r.Filter, understood = "", false
+	}
 	newer := 0
 	for _, e := range slices.Backward(s.entries) {
 		if c.latest < e.stored.From || !e.mayMatch(r.Filter) || r.Seq > 0 && e.seq >= r.Seq {
@@ -71,7 +76,11 @@ func (s *stream) purge(c *call) {
 }
 
 // purgeAllBut notes what a confirmed purge that keeps some messages has certainly removed.
-func (s *stream) purgeAllBut(c *call, r purge) {
+func (s *stream) purgeAllBut(c *call) {
+	r, _ := request[purge](c)
+	if r.Keep <= 0 || !wellFormed(r.Filter) {
+		return
+	}
 	newer := 0
 	for _, e := range slices.Backward(s.entries) {
 		if !e.matches(r.Filter) || !e.stored.before(c.Span) {
@@ -106,7 +115,8 @@ func parseTTL(text string) (ttl int64, valid bool) {
 	if d, err := time.ParseDuration(text); err == nil {
 		return int64(d.Truncate(time.Second)), d >= time.Second
 	}
-	return int64(number(text)) * int64(time.Second), strings.Trim(text, "0123456789") == ""
+	seconds, err := strconv.ParseUint(cmp.Or(text, "0"), 10, 32)
+	return int64(seconds) * int64(time.Second), err == nil
 }
 
 // life returns how long a message with a TTL, or with 0, stays in the stream.

@@ -23,6 +23,7 @@ type stream struct {
 	calls, strays []*call
 
 	consumers []*consumer
+	acked     uint64 // the highest sequence that it acknowledged before its deletion
 	reads     []*read
 	sightings []sighting
 	entries   []*entry // by sequence, without gaps
@@ -158,7 +159,7 @@ func (s *stream) findCreation(calls []*call, past, next Span) {
 func (m *model) assign(c *call) {
 	var reached []*stream
 	for _, s := range m.streams {
-		if s.account != c.account || !s.alive.overlaps(c.window()) {
+		if s.account != c.account || !s.alive.overlaps(c.window()) || s.outlived(c) {
 			continue
 		}
 		if s.name == c.stream || c.stream == "" && c.effect != no &&
@@ -169,11 +170,20 @@ func (m *model) assign(c *call) {
 	for _, s := range reached {
 		if len(reached) == 1 {
 			s.calls = append(s.calls, c)
+			if !c.ack.Duplicate && c.To < s.deleted.From {
+				s.acked = max(s.acked, c.ack.Seq)
+			}
 		} else if stray := *c; c.effect != no {
 			stray.effect, stray.To = maybe, forever
 			s.strays = append(s.strays, &stray)
 		}
 	}
+}
+
+// outlived reports whether an ack must be of a later life: this one is deleted, and had given out the
+// sequence before.
+func (s *stream) outlived(c *call) bool {
+	return s.deleted.before(c.Span) && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.acked
 }
 
 // all returns the calls and the strays in the order of their invocation.

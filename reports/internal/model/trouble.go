@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -24,6 +25,9 @@ const (
 	clockSlack = int64(100 * time.Millisecond)
 )
 
+// changesPeers matches the subjects of requests that change the leader or the peers of a group.
+var changesPeers = regexp.MustCompile(`STEPDOWN|MOVE|EVACUATE`)
+
 // findTrouble finds the times in which deposed leaders and lagging replicas may answer.
 func (m *model) findTrouble() {
 	m.audit, m.clocks = forever, never
@@ -45,10 +49,7 @@ func (m *model) findTrouble() {
 		}
 	}
 	for _, c := range m.calls {
-		switch {
-		case strings.Contains(c.api, "STEPDOWN"), strings.Contains(c.api, ".PEER."), strings.HasSuffix(c.api, "MOVE"):
-			all = append(all, Span{c.Invoke, c.Invoke + election})
-		case c.Outcome == history.Unknown && c.api == apiUpdate:
+		if c.api != apiPublish && c.Outcome != history.Failed && changesPeers.MatchString(c.Key) {
 			all = append(all, Span{c.Invoke, c.Invoke + election})
 		}
 	}
