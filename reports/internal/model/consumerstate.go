@@ -2,7 +2,9 @@ package model
 
 import (
 	"cmp"
+	"fmt"
 	"maps"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -257,7 +259,8 @@ func (c *consumer) judgeReplicas() {
 	for _, r := range c.h.Replicas {
 		if r.Source == history.SourceConsumers && strings.HasSuffix(r.Target, "/"+c.stream.name+"/"+c.name) &&
 			r.At > c.audit && c.stream.alive.To == forever {
-			states[r.Digest], wanted, at = append(states[r.Digest], r.Node), max(wanted, r.Replicas), r.At
+			state := c.comparable(r)
+			states[state], wanted, at = append(states[state], r.Node), max(wanted, r.Replicas), r.At
 		}
 	}
 	if len(states) == 0 {
@@ -276,6 +279,22 @@ func (c *consumer) judgeReplicas() {
 			c.demand(consumerDiverged, len(states) == 1, nil, "%v differs between its replicas [%s].", c,
 				strings.Join(all, "; "))
 	}
+}
+
+// streamSequence finds those of the stream in the state of a replica: "delivered up to 17/3".
+var streamSequence = regexp.MustCompile(`\d+/`)
+
+// comparable moves the sequences of a replica back to the last message that matters to the consumer.
+// Each replica passes over gaps and over other subjects at its own pace.
+func (c *consumer) comparable(r history.Replica) string {
+	return streamSequence.ReplaceAllStringFunc(r.Digest, func(seq string) string {
+		for _, e := range slices.Backward(c.stream.between(0, number(strings.TrimSuffix(seq, "/")))) {
+			if e.must(Span{r.At, r.At}) && c.owes(e, r.At) {
+				return fmt.Sprint(e.seq, "/")
+			}
+		}
+		return "0/"
+	})
 }
 
 // judgePartition compares the filters of two consumers of a work queue.
