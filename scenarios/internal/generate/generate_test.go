@@ -19,7 +19,7 @@ import (
 )
 
 // record runs a generator on child processes without faults, until it has done so many operations.
-func record(t *testing.T, g *generate.Generator, nodes int, seed uint64, ops int64) *history.History {
+func record(t *testing.T, g workload.Workload, nodes int, seed uint64, ops int64) *history.History {
 	t.Helper()
 	must := func(err error) {
 		t.Helper()
@@ -71,6 +71,11 @@ func record(t *testing.T, g *generate.Generator, nodes int, seed uint64, ops int
 	must(err)
 	return h
 }
+
+// withoutAudit saves the time of reading everything back.
+type withoutAudit struct{ *generate.Generator }
+
+func (withoutAudit) Drain(context.Context, *workload.Env) error { return nil }
 
 func TestTheModelAllowsWhatAServerDoes(t *testing.T) {
 	t.Parallel()

@@ -233,7 +233,10 @@ func reconcile(c *config) {
 	if c.MaxAge > 0 {
 		c.Duplicates = min(c.Duplicates, c.MaxAge)
 	}
-	if c.Storage != jetstream.FileStorage || c.Replicas > 1 || c.AllowAtomicPublish {
+	if c.Storage != jetstream.FileStorage || c.Replicas > 1 {
 		c.PersistMode = jetstream.DefaultPersistMode
+	}
+	if c.PersistMode == jetstream.AsyncPersistMode {
+		c.AllowAtomicPublish = false
 	}
 }
