@@ -9,7 +9,9 @@ import (
 
 func adminFeatures() []Feature {
 	return []Feature{
-		{Name: "purge", Doc: "streams are purged: all, by subject, up to a sequence, all but some", Weight: 4},
+		{Name: "purge", Doc: "streams are purged: all of them, by subject, or up to a sequence", Weight: 4},
+		// Rare, because replicas of v2.15.3 differ once one has replayed such a purge.
+		{Name: "purge_keep", Doc: "purges keep the newest messages", Weight: 0.3, Needs: []string{"purge"}},
 		{Name: "delete_msg", Doc: "messages are deleted or erased, alone or in runs", Weight: 4},
 		{Name: "edit", Doc: "updates set and unset the options of the run", Weight: 4},
 		{Name: "seal", Doc: "streams are sealed"},
@@ -39,11 +41,10 @@ func adminOperations() []operation {
 
 func (a *actor) purge(ctx context.Context, s stream) {
 	r := jetstream.StreamPurgeRequest{Subject: among(a, "", a.subject(s), a.filter(s))}
-	switch a.rand.IntN(3) {
-	case 0:
-		r.Sequence = a.sequence(s)
-	case 1:
+	if a.on("purge_keep") && a.oneIn(2) {
 		r.Keep = among[uint64](a, 1, 2, 10)
+	} else if a.oneIn(2) {
+		r.Sequence = a.sequence(s)
 	}
 	_ = a.api(ctx, "STREAM.PURGE."+s.Name, encode(r))
 }

@@ -57,7 +57,8 @@ func (a *actor) oddRequest(ctx context.Context, s stream) {
 	case 1:
 		subject, body = among(a, "STREAM.NAMES", "STREAM.LIST", "CONSUMER.NAMES."+s.Name), odd(a, page{})
 	case 2:
-		subject, body = "STREAM.PURGE."+s.Name, odd(a, jetstream.StreamPurgeRequest{Subject: a.subject(s)})
+		subject = "STREAM.PURGE." + s.Name
+		body = []byte(among(a, `{"seq":2,"keep":1}`, `{"seq":-1}`, `{"filter":"a..b"}`, `{"filter":"OTHER.>"}`))
 	case 3:
 		subject = "STREAM." + among(a, "UPDATE", "PURGE", "MSG.DELETE", "SNAPSHOT", "PEER.REMOVE") + "." + s.Name
 		body = []byte(among(a, "{", "[]", `"x"`, "\x00"))

@@ -5,6 +5,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/generate"
+	"github.com/unibus/unibus/sut/cluster/launch"
 )
 
 // JetStream is the name of the workload that draws its streams, consumers and operations.
@@ -29,8 +30,10 @@ func jetStream() Definition {
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
 			Vary: c.Context.Brief}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
+			model := check.JetStream{Version: r.Settings.Build.Version,
+				Unsynced: r.Cluster != nil && launch.SyncPolicy(r.Cluster.Spec()) != "always"}
 			return []reports.Claim{engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
-				"every delivery and the final state.", check.JetStream{Version: r.Settings.Build.Version})}
+				"every delivery and the final state.", model)}
 		}}, nil
 	})
 }
