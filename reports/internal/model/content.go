@@ -78,7 +78,7 @@ func (s *stream) findPublishers() {
 		}
 		sent := s.published[e.seen[i].Data]
 		k := slices.IndexFunc(sent, func(c *call) bool {
-			return mine[c.Op] != nil && c.effect == maybe && placed[c.Op] == nil && c.Invoke <= e.stored.To &&
+			return mine[c.Op] != nil && mine[c.Op].effect == maybe && placed[c.Op] == nil && c.Invoke <= e.stored.To &&
 				(!s.generates() || s.storedSubject(c) == e.Subject)
 		})
 		if k < 0 {

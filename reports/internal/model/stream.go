@@ -23,6 +23,7 @@ type stream struct {
 	calls, strays []*call
 
 	consumers []*consumer
+	over      int64  // from then on it is deleted, and no further deletion is open
 	acked     uint64 // the highest sequence that it acknowledged before its deletion
 	reads     []*read
 	sightings []sighting
@@ -121,7 +122,7 @@ func (m *model) findLives(calls []*call) {
 	past := rupture{window: Span{-1, -1}}
 	for _, next := range append(m.ruptures(calls), rupture{never, forever, forever, false}) {
 		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, created: never,
-			deleted: Span{next.window.From, next.done}}
+			deleted: Span{next.window.From, next.done}, over: max(next.done, next.window.To)}
 		s.findCreation(calls, past.window, next.window)
 		survives := before != nil && before.deleted.To == forever
 		if before != nil && past.amnesia && (survives || before.deleted.To >= past.window.From) {
@@ -135,7 +136,7 @@ func (m *model) findLives(calls []*call) {
 			s.alive = Span{s.created.From, next.spread}
 			m.streams, before = append(m.streams, s), s
 		case survives:
-			before.deleted.To, before.alive.To = next.done, next.spread
+			before.deleted.To, before.alive.To, before.over = next.done, next.spread, s.over
 		}
 		past = next
 	}
@@ -183,7 +184,7 @@ func (m *model) assign(c *call) {
 // outlived reports whether an ack must be of a later life: this one is deleted, and had given out the
 // sequence before.
 func (s *stream) outlived(c *call) bool {
-	return s.deleted.before(c.Span) && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.acked
+	return s.over < c.From && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.acked
 }
 
 // all returns the calls and the strays in the order of their invocation.

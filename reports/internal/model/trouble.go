@@ -41,19 +41,33 @@ func (m *model) findTrouble() {
 			m.clocks = since(min(m.clocks.From, f.Decided))
 		}
 	}
-	for i := range m.h.Events { // a node sends its clients away before it has stopped
-		e := &m.h.Events[i]
-		if e.Kind == "node" && e.Name != history.NodeWatched && e.Name != history.NodeMayExit && len(m.calls) > 0 &&
-			e.At > m.calls[0].Invoke {
-			all = append(all, Span{e.At - aftermath, m.recovered(e.At)})
-		}
-	}
 	for _, c := range m.calls {
 		if c.api != apiPublish && c.Outcome != history.Failed && changesPeers.MatchString(c.Key) {
 			all = append(all, Span{c.Invoke, c.Invoke + election})
 		}
 	}
-	m.addTrouble(append(all, m.rescalings()...))
+	m.addTrouble(slices.Concat(all, m.restarts(), m.rescalings()))
+}
+
+// restarts are the times around the stops and starts of nodes while clients worked.
+func (m *model) restarts() (all []Span) {
+	work := Span{forever, 0}
+	for _, c := range m.calls {
+		work = Span{min(work.From, c.Invoke), max(work.To, c.Invoke, c.Complete)}
+	}
+	for i := range m.h.Events {
+		e := &m.h.Events[i]
+		if e.Kind != "node" || e.Name == history.NodeWatched || e.Name == history.NodeMayExit ||
+			!work.overlaps(Span{e.At, e.At}) {
+			continue
+		}
+		from := e.At - spreads
+		if strings.HasPrefix(e.Name, "stopped") { // a node sends its clients away before that
+			from = e.At - aftermath
+		}
+		all = append(all, Span{from, m.recovered(e.At)})
+	}
+	return all
 }
 
 // addTrouble merges spans. Those that began before the audit end with it.
