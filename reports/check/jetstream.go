@@ -17,13 +17,16 @@ type JetStream struct {
 	// Unsynced says that servers acknowledge writes before they sync them. A power failure of a majority
 	// may then lose messages.
 	Unsynced bool `json:"unsynced,omitempty"`
+	// Quotas says that the account or the servers limit storage or assets. Mirrors, sources and schedules
+	// may then stall.
+	Quotas bool `json:"quotas,omitempty"`
 }
 
 // Name implements Checker.
 func (JetStream) Name() string { return "jetstream" }
 
 func (c JetStream) options() jsmodel.Options {
-	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced}
+	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced, Quotas: c.Quotas}
 }
 
 func (c JetStream) judge(h *history.History) (judgement, error) {

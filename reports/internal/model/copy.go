@@ -123,7 +123,8 @@ func (s *stream) thins() bool {
 
 // refuses reports whether the stream may turn away a message that the server has for it.
 func (s *stream) refuses() bool {
-	return s.configs.ever(always, func(c *streamConfig) bool { return c.discardsNew() || c.MaxMsgSize > 0 || c.Sealed })
+	return s.Quotas ||
+		s.configs.ever(always, func(c *streamConfig) bool { return c.discardsNew() || c.MaxMsgSize > 0 || c.Sealed })
 }
 
 // inventory says which sequences a stream had in the audit, once the clients had waited for it.
@@ -313,9 +314,28 @@ func (s *stream) storedBy(e *entry) int64 {
 }
 
 // remembers reports whether a source still knew at a time that it had copied an entry. Older servers
-// know only what the copy still has.
+// know only what the copy still has, and so does one that has crashed.
 func (l *link) remembers(e *entry, at int64) bool {
-	return e == nil || e.removed.From > at || l.copy.atLeast("v2.15.0")
+	if e == nil || e.removed.From > at {
+		return true
+	}
+	s, between := l.copy, Span{e.stored.From, at}
+	return s.atLeast("v2.15.0") && l.configured(between) && !s.crashes(between)
+}
+
+func (l *link) configured(during Span) bool {
+	return l.copy.configs.always(during, func(c *streamConfig) bool {
+		return slices.ContainsFunc(c.origins(), func(src source) bool { return src.id() == l.id() })
+	})
+}
+
+// crashes reports whether a node may have stopped during a span without saving its state.
+func (m *model) crashes(during Span) bool {
+	return slices.ContainsFunc(history.Faults(m.h), func(f history.FaultRun) bool {
+		return during.overlaps(Span{f.Decided, m.recovered(f.Until())}) &&
+			slices.ContainsFunc([]string{"kill", "power", "crash", "torn", "error", "full"},
+				func(verb string) bool { return strings.Contains(f.Name, verb) })
+	})
 }
 
 func (l *link) judgeStep(last, at position, e *entry, exact bool) {
@@ -331,12 +351,12 @@ func (l *link) judgeStep(last, at position, e *entry, exact bool) {
 // judgeEnd demands that the copy had caught up in the audit.
 func (l *link) judgeEnd(last position, has inventory) {
 	s, now := l.copy, has.by.window()
-	if s.refuses() || !last.origin.exists(Span{s.audit, now.To}) || !s.configs.always(now, func(c *streamConfig) bool {
-		return slices.ContainsFunc(c.origins(), func(src source) bool { return src.id() == l.id() })
-	}) {
+	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.fields["consumer_limits"]), "max_ack") }
+	if s.refuses() || !last.origin.exists(Span{s.audit, now.To}) || !l.configured(now) ||
+		last.origin.configs.ever(always, limitsAcks) {
 		return
 	}
 	o := l.firstOwed(last, forever, now.To)
-	s.demand(copyStalled, o == nil, ops(has.by), "%v had not copied sequence %d of its origin after the faults. %v had it.",
-		s, cmp.Or(o, &entry{}).seq, last.origin)
+	s.demand(copyStalled, o == nil, ops(has.by),
+		"%v had not copied sequence %d of its origin after the faults. %v had it.", s, cmp.Or(o, &entry{}).seq, last.origin)
 }

@@ -79,7 +79,8 @@ func canSum(sum int64, terms []int64, n int64) bool {
 // judgeSum compares a counter that has only sources with their values in the audit.
 func (s *stream) judgeSum() {
 	has := s.inventory()
-	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || has.by == nil || s.inherits {
+	if c := s.configs.at(forever); !c.AllowCounter || len(c.Subjects) > 0 || has.by == nil || s.inherits ||
+		s.refuses() {
 		return
 	}
 	want := map[string]int64{}

@@ -19,6 +19,7 @@ import (
 type Options struct {
 	Version  string // of nats-server, such as "v2.12.4"; "" for the newest
 	Unsynced bool   // servers acknowledge writes that a power failure may lose
+	Quotas   bool   // limits of the account or the servers may keep a stream from storing
 }
 
 // Rule is one promise of NATS.

@@ -31,9 +31,9 @@ func (m *model) seeRepublished() {
 		m.demand(republished, slices.ContainsFunc(s.configs.during(x.during), func(c *streamConfig) bool {
 			return c.Republish != nil && c.Republish.leadsTo(x.Subject, op.Key)
 		}), []*history.Op{op}, "%v republished a message of %s to %s.", s, x.Subject, op.Key)
-		if before := first[message{s, x.seq}]; before != nil && !s.inherits {
-			m.demand(republished, before.Node != op.Node, []*history.Op{before, op}, "%v republished sequence %d twice.", s,
-				x.seq)
+		if before := first[message{s, x.seq}]; before != nil && !s.inherits { // a node may apply its log again
+			m.demand(republished, m.troubled(Span{before.Invoke, op.Invoke}), []*history.Op{before, op},
+				"%v republished sequence %d twice.", s, x.seq)
 		}
 		first[message{s, x.seq}] = op
 	}

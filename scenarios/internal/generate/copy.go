@@ -30,6 +30,8 @@ func copyArea() area {
 			{Name: "source_filter", Doc: "mirrors and sources select subjects", Weight: 4},
 			{Name: "source_transforms", Doc: "mirrors and sources change subjects", Since: v210, Weight: 3},
 			{Name: "source_start", Doc: "mirrors and sources begin at a sequence or a time", Weight: 2},
+			{Name: "sparse_mirror", Doc: "mirrors with a filter or a start are replicated", Weight: 0.3,
+				Needs: []string{"mirror", "source_filter"}},
 			{Name: "source_edits", Doc: "edits add and remove sources", Needs: sources},
 			{Name: "late_copies", Doc: "mirrors and sources are also created during the faults", Weight: 2},
 			{Name: "consumed_origin", Doc: "a mirror or a source is the only consumer of a work queue or an interest stream",
@@ -52,9 +54,10 @@ func hasSources(s stream) bool { return s.shared() && len(s.Sources) > 0 }
 func isConsumedOrigin(s stream) bool { return s.private && s.Retention != jetstream.LimitsPolicy }
 
 // copyable leaves out streams whose consumers the copy would disturb, and those with direct gets: a
-// mirror would answer them too.
+// mirror would answer them too. A limit on pending acks makes the origin refuse the copy's consumer.
 func copyable(s stream) bool {
-	return s.plain() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect
+	return s.plain() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect &&
+		s.ConsumerLimits.MaxAckPending == 0
 }
 
 func (a *actor) publishPlain(ctx context.Context, s stream) { _, _ = a.publish(ctx, a.message(s)) }
@@ -68,7 +71,7 @@ func (c *copies) shape(a *actor, cfg *config) {
 
 func (c *copies) keepCopyable(_ *actor, cfg *config) {
 	if _, copied := c.origins.Load(cfg.Name); copied {
-		cfg.Retention, cfg.AllowDirect = jetstream.LimitsPolicy, false
+		cfg.Retention, cfg.AllowDirect, cfg.ConsumerLimits.MaxAckPending = jetstream.LimitsPolicy, false, 0
 	}
 }
 
@@ -90,7 +93,7 @@ func (c *copies) setup(ctx context.Context, a *actor) error {
 		origin, copied := a.ownStream("O"), a.ownStream("C")
 		origin.Retention = among(a, jetstream.WorkQueuePolicy, jetstream.InterestPolicy)
 		if copied.Subjects = nil; a.oneIn(2) {
-			copied.Mirror = a.drawSource(origin)
+			a.mirror(&copied, a.drawSource(origin))
 		} else {
 			copied.Sources = []*jetstream.StreamSource{a.drawSource(origin)}
 		}
@@ -126,7 +129,10 @@ func (c *copies) draw(a *actor, kind string) (s stream, ok bool) {
 	}
 	s.private, s.SubjectTransform = false, nil
 	if kind == "mirror" {
-		s.Mirror, ok = c.anySource(a)
+		src, ok := c.anySource(a)
+		if ok {
+			a.mirror(&s, src)
+		}
 		return s, ok
 	}
 	if a.oneIn(2) {
@@ -136,6 +142,15 @@ func (c *copies) draw(a *actor, kind string) (s stream, ok bool) {
 		c.addSource(a, &s.StreamConfig)
 	}
 	return s, len(s.Sources) > 0
+}
+
+// mirror seldom replicates one that skips messages. In v2.15.3 its followers often stop at the first
+// gap, which would hide all other findings of the run.
+func (a *actor) mirror(s *stream, src *jetstream.StreamSource) {
+	whole := src.FilterSubject == "" && src.SubjectTransforms == nil && src.OptStartSeq == 0 && src.OptStartTime == nil
+	if s.Mirror = src; !whole && !a.on("sparse_mirror") {
+		s.Replicas = 1
+	}
 }
 
 func (c *copies) anySource(a *actor) (*jetstream.StreamSource, bool) {

@@ -1,6 +1,9 @@
 package load
 
 import (
+	"fmt"
+	"regexp"
+
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -30,10 +33,16 @@ func jetStream() Definition {
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
 			Vary: c.Context.Brief}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
-			model := check.JetStream{Version: r.Settings.Build.Version,
-				Unsynced: r.Cluster != nil && launch.SyncPolicy(r.Cluster.Spec()) != "always"}
+			model := check.JetStream{Version: r.Settings.Build.Version}
+			if r.Cluster != nil {
+				model.Unsynced = launch.SyncPolicy(r.Cluster.Spec()) != "always"
+				model.Quotas = quota.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
+			}
 			return []reports.Claim{engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
 				"every delivery and the final state.", model)}
 		}}, nil
 	})
 }
+
+// quota matches the settings that limit storage or assets, at any depth.
+var quota = regexp.MustCompile(`max_(file|mem|ha_assets|consumers|ack_pending)`)
