@@ -119,11 +119,8 @@ func printKnown(out io.Writer, known []explore.Cause) {
 }
 
 func printFinding(out io.Writer, f explore.Finding) {
-	_, _ = fmt.Fprintf(out, "%s on %s (%s), with the workloads %v and %d faults:\n", f.Claim, f.Build,
-		cmp.Or(f.Stage, explore.Running), f.Workloads, len(f.Steps))
-	if drawn := f.Drawn(); drawn != "" {
-		_, _ = fmt.Fprintln(out, "  "+drawn)
-	}
+	_, _ = fmt.Fprintf(out, "%s on %s (%s), with %d faults:\n", f.Claim, f.Build, strings.Join(f.Circumstances(), ", "),
+		len(f.Steps))
 	for _, line := range f.Lines() {
 		_, _ = fmt.Fprintln(out, "  "+line)
 	}

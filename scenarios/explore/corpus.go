@@ -25,14 +25,16 @@ const (
 	maxScore   = 8    // so that no lucky run takes over
 	minScore   = 0.25 // a sample loses half its score each time that it is used
 	// usualOver is about how many runs the usual gain is the mean of. It falls as the search goes on.
-	usualOver = 16
+	usualOver = 8
 )
 
 // A corpus is what an exploration has learned. The next one goes on from there.
 type corpus struct {
-	Format  string   `json:"format"`
-	Seeds   uint64   `json:"seeds"` // that were used, from Options.Seed on
-	Usual   float64  `json:"usual"` // gain of recent runs
+	Format string `json:"format"`
+	Seeds  uint64 `json:"seeds"` // that were used, from Options.Seed on
+	// The first run of a cluster gains by its start, and the others gain by their faults.
+	First   usual    `json:"first"`
+	Later   usual    `json:"later"`
 	Samples []sample `json:"samples"`
 	reached
 }
@@ -45,16 +47,19 @@ type sample struct {
 	Score   float64           `json:"score"`
 }
 
-// score returns how many times the usual gain a run has.
-func (c *corpus) score(gain float64) float64 {
+// usual is the mean gain of recent runs.
+type usual float64
+
+// score returns how many times the usual gain a run has, and counts it.
+func (u *usual) score(gain float64) float64 {
 	const least = 1 // late in a search most runs gain nothing
-	usual := max(c.Usual, least)
-	score := min(gain/usual, maxScore)
-	if c.Usual == 0 { // to the first run everything is new
-		c.Usual, score = max(least, gain/usualOver), 0
+	if *u <= 0 {    // to the first run everything is new
+		*u = usual(max(least, gain/4))
+		return 0
 	}
-	c.Usual += (min(gain, maxScore*usual) - c.Usual) / usualOver
-	return score
+	mean := max(float64(*u), least)
+	*u += (usual(min(gain, maxScore*mean)) - *u) / usualOver
+	return min(gain/mean, maxScore)
 }
 
 // add keeps the samples with the highest scores.
@@ -98,7 +103,6 @@ func readCorpus(file string) (*corpus, error) {
 		err = json.Unmarshal(b, c)
 	}
 	if err == nil && c.Format == corpusFormat {
-		c.Usual = max(0, c.Usual)
 		c.add()
 		return c, nil
 	}
@@ -140,7 +144,8 @@ func MergeCorpora(dirs []string, out string) (notes []string, err error) {
 			continue
 		}
 		whole.useNumbering(c.Numbering)
-		whole.Format, whole.Seeds, whole.Usual = c.Format, max(whole.Seeds, c.Seeds), max(whole.Usual, c.Usual)
+		whole.Format, whole.Seeds = c.Format, max(whole.Seeds, c.Seeds)
+		whole.First, whole.Later = max(whole.First, c.First), max(whole.Later, c.Later)
 		whole.Blocks, whole.States = whole.Blocks.merged(c.Blocks), whole.States.merged(c.States)
 		whole.add(slices.DeleteFunc(c.Samples, func(s sample) bool { // shards may begin with the same corpus
 			return slices.ContainsFunc(whole.Samples, func(o sample) bool {

@@ -60,8 +60,8 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 	p := s.plan(start)
 	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
 		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !hasSystem(p), Objects: p.Targets(s.job.Build.Kind)}
-	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !start.survives(verb) })
-	sp.Retires = s.Experiment == "" && !start.generated()
+	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !s.survives(start, verb) })
+	sp.Retires, sp.Corrupts = s.Experiment == "" && !start.hasSingleCopies(), start.Corrupts
 	for _, d := range start.definitions() {
 		sp.Retires = sp.Retires && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
 		if d.Has(load.Ages) && sp.Server.Server().Promises(cluster.GuardsClock) {

@@ -26,7 +26,7 @@ const (
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster gets minRuns, and moreRuns for each that gains more than is usual.
-	minRuns, moreRuns, maxRuns = 3, 2, 12
+	minRuns, moreRuns, maxRuns = 3, 2, 11
 
 	saveEvery = 200 // runs; an exploration that is killed keeps most of its corpus
 )
@@ -215,8 +215,9 @@ func (s Setup) whyNever(verb string, opts Options) (why error) {
 	if len(start.Workloads) == 0 {
 		start.Workloads = opts.Workloads
 	}
-	if start.Settings = opts.Settings; !start.survives(verb) {
-		return fmt.Errorf("%s cannot be drawn: with these workloads and settings it may lose data by design", verb)
+	start.Settings, start.Features, start.Corrupts = opts.Settings, opts.Features, s.corruptible()
+	if !s.survives(start, verb) {
+		return fmt.Errorf("%s cannot be drawn: %s does not promise to survive it with these options", verb, s.Build)
 	}
 	opts.Verbs = []string{verb}
 	all := s.topologies(opts)
@@ -263,7 +264,8 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	c, runs := &search{player: p, space: e.swarm.spaceOf(start.recipe), best: start}, minRuns
+	c, runs := &search{player: p, space: e.swarm.spaceOf(start.recipe), best: start,
+		visit: visit{all: &e.corpus.reached}}, minRuns
 	if c.best.Score = 0; !p.loaded {
 		c.space, c.best.Reseeds, runs = planner.Space{}, nil, 1 // the claims say why
 	}
@@ -272,7 +274,7 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		if score > 1 && c.runs > 0 { // the first run gains by the cluster, and not by its faults
+		if score > 1 {
 			runs += moreRuns
 		}
 	}
@@ -291,6 +293,7 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 type search struct {
 	*player
 	space planner.Space
+	visit visit
 	runs  int
 	best  sample   // of the corpus, until a run has a score
 	todo  []moment // at which something was new
@@ -298,7 +301,10 @@ type search struct {
 
 // run does one run, and returns its score.
 func (e *explorer) run(ctx context.Context, c *search) (score float64, err error) {
-	seed, v := e.seed(), &visit{all: &e.corpus.reached}
+	seed, v, usual := e.seed(), &c.visit, &e.corpus.Later
+	if v.news, v.gain = 0, 0; c.runs == 0 {
+		usual = &e.corpus.First
+	}
 	var kept *moment
 	var blocks []int
 	obs := observer{
@@ -324,7 +330,7 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	}
 	if len(res.Failed) == 0 { // more of the same would mostly repeat the finding
 		e.mu.Lock()
-		score = e.corpus.score(v.gain)
+		score = usual.score(v.gain)
 		e.mu.Unlock()
 	}
 	if score > 1 && kept != nil {

@@ -48,5 +48,11 @@ func (f Finding) Circumstances() []string {
 	if f.OneDown {
 		all = append(all, oneDown)
 	}
+	if f.Corrupts {
+		all = append(all, "corrupts")
+	}
+	if f.LockPauses != "" {
+		all = append(all, "lock pauses "+string(f.LockPauses))
+	}
 	return slices.Concat(all, f.Settings, []string{cmp.Or(f.Stage, Running)}, f.Workloads, f.Features)
 }

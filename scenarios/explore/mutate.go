@@ -72,6 +72,7 @@ func (s *swarm) admits(start Start) bool {
 		(len(start.Workloads) == 0) == (s.Experiment != "") && (o.FaultsFor == 0 || Offset(o.FaultsFor) == start.FaultsFor) &&
 		len(without(o.Features, start.Features...)) == 0 &&
 		len(without(without(o.Settings, NoSettings), start.Settings...)) == 0 && start.FaultsFor > 0 &&
+		(!start.Corrupts || s.corruptible() && slices.Contains(o.Verbs, "damage")) &&
 		start.check() == nil
 }
 

@@ -13,11 +13,11 @@ import (
 const (
 	// stateSlots is the size of the table of states. States that share a slot count as one.
 	stateSlots = 1 << 17
-	// common is how many runs must reach something until it is worth nothing.
+	// common is how many clusters must reach something until it is worth nothing.
 	common = 4
 )
 
-// A tally has for each numbered thing how many runs have reached it, up to [common].
+// A tally has for each numbered thing how many clusters have reached it, up to [common].
 type tally []uint8
 
 // grown returns a tally of n things or more.
@@ -61,13 +61,16 @@ func (r *reached) unreached(names []string) (left []string) {
 	return left
 }
 
-// A visit is what one run reaches.
+// A visit is what the runs of one cluster reach. A cluster counts once for each thing, or its runs would
+// gain by repeating each other.
 type visit struct {
 	all            *reached
 	blocks, states tally // 1 for what it has reached
 
-	news int     // that no run had reached
-	gain float64 // 1 for each of these, and half as much for each run that came before
+	// Of the current run:
+
+	news int     // things that no run had reached
+	gain float64 // 1 for each of these, and half as much for each cluster that came before
 }
 
 func (v *visit) count(all, own *tally, i int) {

@@ -178,7 +178,9 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 	}
 	err := res.judge(w)
-	res.judgeRaft(w, in.raft)
+	if res.judgeRaft(w, in.raft); run.Corrupts {
+		res.keepPanicsAndHangs()
+	}
 	return res, err
 }
 

@@ -44,25 +44,10 @@ type Start struct {
 	FaultsFor Offset   `json:"faults_for"`      // then the cluster must recover
 	// LockPauses holds up goroutines of the nodes while faults go on. Each reseed chooses other sites.
 	LockPauses simulation.PauseStrategy `json:"lock_pauses,omitempty"`
+	// Corrupts allows damage to the files of a server that does not promise to repair them. The run then
+	// fails only if a node panics or hangs.
+	Corrupts bool `json:"corrupts,omitempty"`
 	simulated.Variant
-}
-
-// Drawn describes in one line what the cluster has drawn besides its workloads; "" for nothing.
-func (s Start) Drawn() string {
-	var parts []string
-	add := func(label string, names ...string) {
-		if list := strings.Join(names, ", "); list != "" {
-			parts = append(parts, label+": "+list)
-		}
-	}
-	add("topology", s.Topology)
-	add("settings", s.Settings...)
-	add("features", s.Features...)
-	add("pauses at locks", string(s.LockPauses))
-	if s.OneDown {
-		parts = append(parts, "one node is down after the faults")
-	}
-	return strings.Join(parts, "; ")
 }
 
 // A Reseed is a moment at which a run continues with other random events.
@@ -127,9 +112,6 @@ func describe(step engine.StepSpec) string {
 func (r Run) check(t cluster.Topology) error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
 		return errors.New("the run has no seed for its beginning")
-	}
-	if err := (simulation.Pauses{Strategy: r.LockPauses}).Check(); err != nil {
-		return err
 	}
 	for i, step := range r.Steps {
 		if err := r.checkStep(step, t); err != nil {

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/generate"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
@@ -28,7 +30,8 @@ const (
 	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
 	fewPercent     = 60 // of the clusters get only a few kinds of faults
 	// calmPercent of the generator's clusters get no fault. The model allows the least there.
-	calmPercent = 8
+	calmPercent     = 8
+	corruptsPercent = 5 // of the clusters that can have [Start.Corrupts]
 
 	lockPausesPercent = 50 // of the clusters
 
@@ -42,6 +45,9 @@ const (
 
 // membership are the actions that change the peers of Raft groups.
 var membership = []string{"peer-remove", "add-node", "move-stream"}
+
+// singleCopies are the generator's features with streams or consumers that have one replica.
+var singleCopies = []string{"replicas", "scale", "persist_async", "consumer_replicas", "consumer_scale", "ephemeral"}
 
 // A recipe is a start, and how the faults of its runs are drawn.
 type recipe struct {
@@ -169,8 +175,10 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 		return
 	}
 	drawn := generate.Draw(rng, s.job.Build.Version)
-	if len(s.layout(r.Start).Clusters) > 1 {
+	if t := s.layout(r.Start); len(t.Clusters) > 1 {
 		drawn = append(drawn, "core", "queue_groups")
+	} else if len(t.Members()) > cluster.DefaultSize && draws(rng, 50) {
+		drawn = without(drawn, singleCopies...) // so that a node can be removed
 	}
 	if slices.Contains(r.Settings, secondAccount) {
 		drawn = append(drawn, "imports")
@@ -211,8 +219,14 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 }
 
 func (s *swarm) drawFaults(rng *rand.Rand, r *recipe) {
-	r.Verbs, r.Gap = nil, 0
-	if r.Calm = r.generated() && r.Stage != FirstStart && draws(rng, calmPercent); r.Calm {
+	r.Verbs, r.Gap, r.Corrupts = nil, 0, false
+	if r.Calm = r.generated() && !s.opts.namesVerbs && r.Stage != FirstStart && draws(rng, calmPercent); r.Calm {
+		return
+	}
+	r.Corrupts = s.corruptible() && slices.Contains(s.opts.Verbs, "damage") &&
+		(draws(rng, corruptsPercent) && r.Stage != FirstStart || !s.hasFaults(r.Start))
+	if r.Corrupts {
+		r.Verbs, r.Gap = []string{"damage"}, Offset(time.Second)
 		return
 	}
 	sp := s.space(r.Start, s.opts)
@@ -260,20 +274,47 @@ func (s *swarm) spaceOf(r recipe) planner.Space {
 	return sp
 }
 
-// survives reports whether the data of a start is promised to survive a kind of fault. The planner
-// decides about combinations.
-func (s Start) survives(verb string) bool {
+// survives reports whether a start is promised to survive a kind of fault. The planner decides about
+// combinations.
+func (s Setup) survives(start Start, verb string) bool {
 	d, _ := faults.Lookup(verb)
+	server := s.job.Build.Kind.Server()
+	// The generator draws single replicas and short lives. A node that lags can outvote nothing.
+	outvoted := !start.generated() && start.Stage != Lagging
 	switch {
-	case d.Has(faults.LosesData), d.Has(faults.MovesClock), verb == "wrong-disk":
-		// The generator draws single replicas and short lives. A node that lags can outvote nothing.
-		return !s.generated() && s.Stage != Lagging && (!s.OneDown || !d.Has(faults.LosesData))
-	case verb == "power-failure", verb == "torn-write":
-		return !slices.Contains(s.Settings, periodicSync)
+	case verb == "damage" && start.Corrupts:
+		return true
+	case verb == "wrong-disk":
+		return outvoted && server.Promises(cluster.RefusesForeignStore)
+	case d.Has(faults.LosesData):
+		return outvoted && server.Promises(cluster.RepairsStore) && !start.OneDown
+	case d.Has(faults.MovesClock):
+		return outvoted
+	case verb == "power-failure", verb == "torn-write", verb == "fsync-error": // they lose what was not synced
+		return !slices.Contains(start.Settings, periodicSync)
 	case slices.Contains(membership, verb):
-		return !s.OneDown // a group that is changing may need all its peers
+		return !start.OneDown // a group that is changing may need all its peers
 	}
 	return true
+}
+
+// corruptible reports whether a start may have [Start.Corrupts].
+func (s Setup) corruptible() bool {
+	return s.Experiment == "" && !s.job.Build.Kind.Server().Promises(cluster.RepairsStore)
+}
+
+// keepPanicsAndHangs leaves those failures that count in a run with [Start.Corrupts].
+func (r *Result) keepPanicsAndHangs() {
+	r.Failed = slices.DeleteFunc(r.Failed, func(f Failure) bool {
+		return f.Claim != engine.ExitsClaim || f.Code == check.CodeExited
+	})
+	r.Claims, r.Open = []string{engine.ExitsClaim}, nil
+	r.notExamined = []string{"After damage to the files of plain nats-server: all but panics and hangs."}
+}
+
+// hasSingleCopies reports whether the generator may keep something on one node alone.
+func (s Start) hasSingleCopies() bool {
+	return s.generated() && (len(s.Features) == 0 || len(among(s.Features, singleCopies)) > 0)
 }
 
 // generated reports whether the workload jetstream runs.

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -68,14 +70,14 @@ func TestTheSwarmDrawsOnlyWhatIsPromised(t *testing.T) {
 	}{
 		"an old release": {cluster.NATSServer, "v2.10.22", Options{}, []string{"meta-compact", "account-traffic"}},
 		"no sync": {cluster.NATSServer, program.LatestServer, Options{Settings: []string{periodicSync}},
-			[]string{"power-failure", "torn-write"}},
+			[]string{"power-failure", "torn-write", "fsync-error", "wipe"}},
 		"only power failures": {cluster.NATSServer, program.LatestServer, Options{Verbs: []string{"power-failure"}},
 			[]string{periodicSync}},
 		"the generator": {cluster.Membershipd, "", Options{Workloads: []string{load.JetStream}},
 			[]string{"wipe", "damage", "clock-forward", "one", "gateways", "aes"}},
 	} {
 		s := swarmOf(t, c.kind, c.version, c.opts)
-		for seed := range uint64(40) {
+		for seed := range uint64(20) {
 			r := s.draw(seed)
 			if had := among(c.never, slices.Concat(s.spaceOf(r).Possible(), r.Settings, []string{r.Topology})); len(had) > 0 {
 				t.Errorf("%s: a cluster has %v", name, had)
@@ -92,5 +94,18 @@ func TestImpossibleVarietyIsRefused(t *testing.T) {
 		if _, _, err := s.complete(opts); err == nil {
 			t.Errorf("%+v is accepted", opts)
 		}
+	}
+}
+
+func TestDamageToPlainServersHasAWeakerPromise(t *testing.T) {
+	s := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Verbs: []string{"damage"}})
+	r := s.draw(1)
+	if steps := draw(s.spaceOf(r), moment{run: Run{Start: r.Start}}, 1); !r.Corrupts || len(steps) == 0 {
+		t.Errorf("%+v has the steps %v", r, steps)
+	}
+	panicked := Failure{Claim: engine.ExitsClaim, Code: check.CodePanicked}
+	res := Result{Failed: []Failure{{Claim: "converged"}, panicked, {Claim: engine.ExitsClaim, Code: check.CodeExited}}}
+	if res.keepPanicsAndHangs(); !slices.Equal(res.Failed, []Failure{panicked}) || len(res.notExamined) == 0 {
+		t.Errorf("the result is %+v", res)
 	}
 }

@@ -1,7 +1,9 @@
 package planner
 
 import (
+	"cmp"
 	"encoding/json"
+	"fmt"
 	"math/rand/v2"
 	"time"
 
@@ -96,4 +98,11 @@ func drawArgs(rng *rand.Rand, verb string, power bool) Args {
 		}
 	}
 	return a
+}
+
+// drawCorruption draws the parameters of any damage to any file.
+func drawCorruption(rng *rand.Rand) json.RawMessage {
+	return fmt.Appendf(nil, `{"how":%q,"file":%q,"pick":%d,"graceful":%t}`,
+		pick(rng, []string{"bit-flip", "truncate", "remove"}), cmp.Or(pick(rng, pairs), ".blk"), 1+rng.IntN(1<<30),
+		rng.IntN(2) == 0)
 }

@@ -41,6 +41,7 @@ type Space struct {
 	Few         []string        // the verbs that timelines use; nil lets each draw some
 	Gap         time.Duration   // the mean time between two faults; 0 lets each timeline draw it
 	Retires     bool            // peer-remove may take a node out of a cluster of five or more
+	Corrupts    bool            // files may be damaged, truncated or removed, whatever the server promises
 }
 
 // An Object is a stream or a consumer of the plan.

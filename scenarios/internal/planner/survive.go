@@ -20,8 +20,8 @@ const (
 
 // Survives reports whether the server promises to survive one more step of a timeline.
 func (s Space) Survives(before []engine.StepSpec, next engine.StepSpec) bool {
-	all := append(slices.Clone(before), next)
-	return s.restores(next) && s.keepsACopy(all) && s.keepsTime(before, next) &&
+	keepsData := s.Corrupts || s.restores(next) && s.keepsACopy(append(slices.Clone(before), next))
+	return keepsData && s.keepsTime(before, next) &&
 		!slices.ContainsFunc(before, func(o engine.StepSpec) bool { return mixUpDisks(o, next) || mixUpDisks(next, o) })
 }
 

@@ -156,6 +156,9 @@ func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duratio
 			args = drawArgs(rng, d.Name, slices.Contains(s.Verbs, "power-failure"))
 		}
 		step.Target, step.Args = s.drawNodes(rng, d), args.JSON()
+		if s.Corrupts && d.Name == "damage" {
+			step.Args = drawCorruption(rng)
+		}
 	}
 	step.At = new(faults.Duration(at.Truncate(time.Microsecond)))
 	if !d.Has(faults.Instant) {
