@@ -29,7 +29,7 @@ func gravityOf(r ClaimResult) gravity {
 		return gravityOpen
 	}
 	switch r.Result.Code {
-	case check.CodePanicked, check.CodeExited, check.CodeAssertion:
+	case check.CodePanicked, check.CodeExited, check.CodeAssertion, check.CodeDataRace:
 		return gravityCrash
 	case check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeHistoryLost, check.CodeStreamGone,
 		check.CodeStreamReset, check.CodeStartLost, check.CodeSequenceGap, check.CodeExpiredEarly,

@@ -299,7 +299,7 @@ func observed(r ClaimResult) string {
 		return why
 	}
 	switch r.Claim.Spec.Checker {
-	case check.Assertions{}.Name(), check.Converged{}.Name(), check.Measured{}.Name():
+	case check.Assertions{}.Name(), check.Converged{}.Name(), check.Measured{}.Name(), check.Races{}.Name():
 		if first := r.Result.Witnesses[0].Text; !strings.Contains(why, first) {
 			why += " First: " + sentence(text.Ellipsis(oneLine(first), maxQuoted))
 		}

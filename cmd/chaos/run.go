@@ -71,6 +71,8 @@ prints it, or a finding of 'chaos explore'. --server replaces its server.`,
 	cmd.Flags().BoolVar(&f.DryRun, "dry-run", false,
 		"print the plan of each chosen scenario for this seed, with targets and times, with --json one line each; nothing "+
 			"is run")
+	cmd.Flags().BoolVar(&f.Race, "race", false,
+		"build the servers with Go's race detector, and fail on its reports; needs child processes and a C compiler")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
 	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "for",

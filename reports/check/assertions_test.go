@@ -25,3 +25,13 @@ func TestAssertions(t *testing.T) {
 		{"none", check.Assertions{}, history.History{}, open(check.CodeTooFewEvents)},
 	})
 }
+
+func TestRaces(t *testing.T) {
+	t.Parallel()
+	searched, race := history.Event{Kind: check.KindRaceSearch}, history.Event{Kind: check.KindRace, Detail: "write"}
+	runTable(t, []tableCase{
+		{"no report", check.Races{}, history.History{Events: []history.Event{searched}}, pass},
+		{"a report", check.Races{}, history.History{Events: []history.Event{race, searched}}, fail(check.CodeDataRace)},
+		{"no log", check.Races{}, history.History{}, open(check.CodeTooFewEvents)},
+	})
+}

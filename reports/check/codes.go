@@ -84,6 +84,7 @@ const (
 	CodeContentsDiffer = "contents-differ"
 	CodeTooSlow        = "too-slow"
 	CodeAssertion      = "assertion-failed" // in the server's own code
+	CodeDataRace       = "data-race"
 	CodePanicked       = "panicked"
 	CodeExited         = "exited" // a server, without a cause in the plan
 	CodeHung           = "hung-at-stop"
@@ -161,6 +162,7 @@ const (
 		"and Create if the key does not exist; otherwise they fail."
 	promiseReply  = "NATS (core documentation, request-reply): a reply goes to the inbox of its request."
 	promiseAssert = "The server's developers: what an assertion in its code says is true whenever it is reached."
+	promiseNoRace = "The Go memory model: a program that changes data which another goroutine uses must serialize that."
 	promiseRuns   = "The server's documentation: it runs until it is told to stop, and then it stops. It exits by " +
 		"itself only for a documented reason."
 	promiseQuorum = "NATS (JetStream documentation, clustering): without a quorum of its replicas a stream accepts " +

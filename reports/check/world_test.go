@@ -251,6 +251,7 @@ func (w *world) rest() {
 		Nodes: []string{"n1"}, Data: map[string]any{check.DataHolds: true}})
 	h.Events = append(h.Events, history.Exit{Node: "n2", At: lostAt, Code: 137, Killed: true}.Event(),
 		history.Event{At: endAt, Kind: "node", Name: history.NodeWatched, Nodes: []string{"n1", "n2", "n3"}})
+	h.Events = append(h.Events, history.Event{At: endAt, Kind: check.KindRaceSearch, Nodes: []string{"n1"}})
 	h.Events = append(h.Events, converged("start", 0), converged("end", endAt))
 	h.Events = append(h.Events, described("before", sec, 10), described("after", endAt, 20))
 	h.Events = append(h.Events, measurement("swap-1", "n1",
@@ -362,6 +363,7 @@ func goodClaims() []check.Checker {
 		check.Answers{},
 		check.Assertions{},
 		check.Exits{},
+		check.Races{},
 		check.NoAck{Window: outage, GraceSeconds: 0.1, MaxSilenceSeconds: 1},
 		check.Availability{Window: check.Window{From: "back", To: "end"}, MaxGapSeconds: 4, WithinSeconds: 4},
 		check.HealthCheck{Probe: "ready", Nodes: nodes, Window: outage, GraceSeconds: 1, Want: check.WantNever200,

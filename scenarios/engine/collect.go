@@ -32,6 +32,7 @@ func (r *Run) finish(ctx context.Context) {
 	r.endDaemons(ctx, ctx.Err() != nil)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), collectTimeout)
 	defer cancel()
+	r.readRaces(ctx)
 	if err := r.Cluster.Collect(ctx, r.bundle.LogDir()); err != nil {
 		r.fail("collect logs", err)
 	}

@@ -18,12 +18,13 @@ type claimInputs struct {
 	Chosen  map[string][]cluster.NodeID `json:"chosen,omitempty"`  // nodes that steps chose
 	Density float64                     `json:"density,omitempty"` // share of the usual operations
 	Exits   bool                        `json:"exits,omitempty"`   // the exits of the servers were recorded
+	Race    bool                        `json:"race,omitempty"`    // the build has the race detector
 }
 
 // Claims returns the claims of a run that has ended, with the inputs that lead to them.
 func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
-		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched}
+		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -34,6 +35,9 @@ func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	}
 	if r.assertionsRecorded() {
 		claims = append(claims, r.assertionsHold())
+	}
+	if in.Race {
+		claims = append(claims, noDataRace())
 	}
 	claims = r.withExitsClaim(claims)
 	for i := range claims {
@@ -56,7 +60,8 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 	if err := history.DecodeJSON(ev.Inputs, &in); err != nil {
 		return nil, fmt.Errorf("read the inputs of the claims: %w", err)
 	}
-	build := cluster.Build{Kind: cluster.Kind(ev.Build.Kind), Version: ev.Build.Version, Digest: ev.Build.Digest}
+	build := cluster.Build{Kind: cluster.Kind(ev.Build.Kind), Version: ev.Build.Version, Digest: ev.Build.Digest,
+		Race: in.Race}
 	r, err := DryRun(s, Settings{
 		Backend: recordedBackend{missing: in.Missing}, Build: build, NATSServer: build, Seed: ev.Seed, Full: in.Full,
 		Random: in.Random, Env: ev.Env, Density: in.Density,

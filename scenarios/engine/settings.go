@@ -52,12 +52,15 @@ type Settings struct {
 func (set Settings) Command(scenario string) string {
 	c := fmt.Sprintf("make chaos SCENARIO=%s SEED=%d", scenario, set.Seed)
 	sut, full, simulated := " SUT=", " FULL=1", " BACKEND=simulation"
-	if set.Source == "" {
+	if set.Source == "" || set.Build.Race {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
 		sut, full, simulated = " --sut ", " --full", " --backend simulation"
 	}
 	if name := set.Build.Name(); name != string(DefaultKind) {
 		c += sut + name
+	}
+	if set.Build.Race {
+		c += " --race"
 	}
 	if set.Full {
 		c += full

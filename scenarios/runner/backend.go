@@ -15,7 +15,10 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-var errNotSimulated = errors.New("the simulation cannot run programs for this system: add --backend process")
+var (
+	errNotSimulated       = errors.New("the simulation cannot run programs for this system: add --backend process")
+	errRaceNeedsProcesses = errors.New("--race needs child processes: leave --backend out")
+)
 
 // Backends lists the values of --backend besides "auto".
 func Backends() []string { return backend.Names() }
@@ -49,7 +52,14 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 	if err := s.sweepFolders(ctx); err != nil {
 		return err
 	}
-	b, why, err := backend.Choose(ctx, s.opts.Backend, otherwise)
+	name := s.opts.Backend
+	if s.opts.Race && name == backend.Auto {
+		name = backend.Processes().Name
+	}
+	if s.opts.Race && backend.Named(name).GOOS != "" {
+		return errRaceNeedsProcesses
+	}
+	b, why, err := backend.Choose(ctx, name, otherwise)
 	if err != nil {
 		return err
 	}

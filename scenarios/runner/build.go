@@ -18,7 +18,7 @@ import (
 
 // buildOptions are those for programs of the backend.
 func (s *session) buildOptions() program.Options {
-	opts := program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS}
+	opts := program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS, Race: s.opts.Race}
 	if s.backend().Simulated {
 		opts.Log = lines(s.note)
 	}
@@ -155,6 +155,9 @@ func Harness(version string) reports.Build {
 
 // describe describes harness and machine for proofs, and builds the images.
 func (s *session) describe(ctx context.Context) error {
+	if s.opts.Race && !s.cfg.Build.Race {
+		return fmt.Errorf("--race: %s was built without -race; name a release or a folder with the source", s.cfg.Build.File)
+	}
 	s.cfg.Env = Environment(s.opts.Procs)
 	s.cfg.Env.Backend = s.cfg.Backend
 	s.cfg.Harness = Harness(s.opts.Version)

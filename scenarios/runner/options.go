@@ -23,6 +23,7 @@ type Options struct {
 	Seeded    bool // the seed was given; otherwise a run draws one
 	Procs     int  // most clusters at once
 	Full      bool // every case instead of a sample, and the nightly scenarios
+	Race      bool // the servers have Go's race detector, and are child processes
 	Random    engine.RandomFaults
 	Shard     string // "2/4" for a part of the scenarios; "" for all
 	RunID     string // of all shards; "" makes one

@@ -63,9 +63,9 @@ func (s *session) missing() []string {
 // command returns the command that repeats the run.
 func (s *session) command() string {
 	if len(s.list) == 1 && s.list[0].Command != nil {
-		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed, Env: s.cfg.Env})
+		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed, Env: s.cfg.Env, Build: s.cfg.Build.Build})
 	}
-	if s.cfg.Source == "" {
+	if s.cfg.Source == "" || s.opts.Race {
 		return s.commandWithoutMake(s.opts.Scenarios)
 	}
 	c := fmt.Sprintf("make chaos SEED=%d", s.cfg.Seed)
@@ -96,6 +96,9 @@ func (s *session) commandWithoutMake(names string) string {
 	c += fmt.Sprintf(" --seed %d", s.cfg.Seed)
 	if s.opts.Full {
 		c += " --full"
+	}
+	if s.opts.Race {
+		c += " --race"
 	}
 	if s.opts.Backend != "auto" {
 		c += " --backend " + s.opts.Backend

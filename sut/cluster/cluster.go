@@ -43,6 +43,7 @@ type Build struct {
 	Path    string `json:"-"`                // static binary on this host
 	Digest  string `json:"digest"`           // "sha256:<hex>" of that binary
 	Source  string `json:"source,omitempty"` // module, package or folder that it was built from, or the program given
+	Race    bool   `json:"race,omitempty"`   // it has Go's race detector
 }
 
 // String returns "membershipd" or "nats-server@v2.15.3".

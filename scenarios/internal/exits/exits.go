@@ -1,5 +1,5 @@
 // Package exits turns the exits of a node, and what its processes said last, into events of a
-// history. [check.Exits] judges them.
+// history. [check.Exits] judges them. It also finds the reports of the race detector in a log.
 package exits
 
 import (

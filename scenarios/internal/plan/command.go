@@ -23,6 +23,9 @@ func Quoted(text string) string {
 
 func (p Plan) command(set engine.Settings) string {
 	c := fmt.Sprintf("%s --seed %d", p.Command, set.Seed)
+	if set.Build.Race {
+		c += " --race"
+	}
 	if set.Env.Simulated() { // only there does the seed repeat the run, and not just the plan
 		c += " --backend " + set.Env.Backend
 	}

@@ -193,7 +193,8 @@ func (n *node) start() (*child, error) {
 }
 
 func (n *node) environment() []string {
-	return []string{"HOME=" + n.dir, "PATH=/usr/bin:/bin", "TMPDIR=" + n.dir}
+	const race = "GORACE=exitcode=0 atexit_sleep_ms=0" // a data race shows in the log, and changes no exit
+	return []string{"HOME=" + n.dir, "PATH=/usr/bin:/bin", "TMPDIR=" + n.dir, race}
 }
 
 func (c *child) reap(log string) {

@@ -38,6 +38,7 @@ type Options struct {
 	GOOS   string    // target system; "" means this one. Containers need "linux", simulated machines Simulated.
 	GOARCH string    // target processor; "" means this one
 	Log    io.Writer // one line per build; nil for none
+	Race   bool      // servers get Go's race detector, which needs a C compiler; they are not static then
 }
 
 // Simulated is the GOOS of programs for simulated machines: see package sut/cluster/simulation.
@@ -98,7 +99,7 @@ type variant struct {
 // own builds a package of this tree. Only the daemon has a version, so that a commit to the daemon
 // does not change the other programs.
 func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version string, err error) {
-	if b.Source == "" && Packed() && v.suffix == "" {
+	if b.Source == "" && Packed() && v.suffix == "" && !b.Race {
 		return b.unpack(filepath.Base(pkg))
 	}
 	tree, err := b.source(ctx)
@@ -115,7 +116,7 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 		flags += " -X main.version=" + version
 	}
 	b.log(name, version)
-	entry := name + v.kind + "-" + b.goos() + "-"
+	entry := name + v.kind + b.raced() + "-" + b.goos() + "-"
 	lock, err := b.lock(ctx, entry+"last")
 	if err != nil {
 		return "", "", err
@@ -156,11 +157,11 @@ func writeProgram(path string, from io.Reader) error {
 // parallel tests, one builds.
 func (b *builder) release(ctx context.Context, version string) (string, error) {
 	const name = "nats-server"
-	if Packed() && version == LatestServer {
+	if Packed() && version == LatestServer && !b.Race {
 		path, _, err := b.unpack(name)
 		return path, err
 	}
-	entry := fmt.Sprintf("%s-%s-%s-%s", name, version, b.goos(), b.goarch())
+	entry := fmt.Sprintf("%s-%s-%s-%s", name, version, b.goos(), b.goarch()) + b.raced()
 	if b.GOOS == Simulated {
 		if err := b.useOwnToolchain(ctx); err != nil {
 			return "", err
@@ -334,6 +335,12 @@ func (b *builder) build(ctx context.Context, dir, out, pkg string, v variant, fl
 		args = []string{"test", "-c", "-vet=off"}
 	}
 	args = slices.Concat(args, []string{"-trimpath", "-buildvcs=false", "-o", out}, flags, v.flags)
+	if b.Race {
+		if err := b.checkRace(ctx, dir); err != nil {
+			return err
+		}
+		args = append(args, "-race")
+	}
 	tags := v.tags
 	if b.GOOS == Simulated {
 		if err := b.useToolchain(ctx, dir); err != nil {
@@ -365,6 +372,9 @@ func (b *builder) run(ctx context.Context, dir string, args ...string) (string, 
 	cmd.Dir = dir
 	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GO111MODULE=on", "GOOS="+b.goos(),
 		"GOARCH="+b.goarch())
+	if b.Race && runtime.GOOS != "darwin" {
+		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
+	}
 	out, err := cmd.Output()
 	switch {
 	case err == nil:

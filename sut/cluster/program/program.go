@@ -141,6 +141,7 @@ func describe(b cluster.Build, err error) (cluster.Build, error) {
 	if err != nil {
 		return cluster.Build{}, fmt.Errorf("build %s: %w", b.Source, err)
 	}
+	b.Race = hasRaceDetector(b.Path)
 	return b, nil
 }
 
@@ -260,7 +261,7 @@ func File(ctx context.Context, kind cluster.Kind, path string) (cluster.Build, e
 	if err != nil {
 		return cluster.Build{}, err
 	}
-	b := cluster.Build{Kind: kind, Version: "given", Path: path, Digest: digest, Source: path}
+	b := cluster.Build{Kind: kind, Version: "given", Path: path, Digest: digest, Source: path, Race: hasRaceDetector(path)}
 	if kind == cluster.NATSServer {
 		b.Version, err = versionOf(ctx, path)
 	}
@@ -304,6 +305,7 @@ func Ginkgo(ctx context.Context, o Options) (string, error) {
 }
 
 func tool(ctx context.Context, pkg string, o Options, v variant) (string, error) {
+	o.Race = false
 	b, err := newBuilder(o)
 	if err != nil {
 		return "", err

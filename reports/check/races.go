@@ -1,0 +1,54 @@
+package check
+
+import (
+	"fmt"
+	"math/rand/v2"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Kinds of the events that Races judges.
+const (
+	// KindRace is a report of Go's race detector. Its Detail has the two accesses.
+	KindRace = "data-race"
+	// KindRaceSearch says that the whole log of a node was searched for such reports.
+	KindRaceSearch = "race-search"
+)
+
+// Races demands that the race detector has reported nothing in any server.
+type Races struct{}
+
+// Name implements Checker.
+func (Races) Name() string { return "races" }
+
+func (Races) judge(h *history.History) (judgement, error) {
+	races := newViolation(CodeDataRace, promiseNoRace, "data races were reported")
+	logs := 0
+	for i := range h.Events {
+		switch e := &h.Events[i]; e.Kind {
+		case KindRaceSearch:
+			logs++
+		case KindRace:
+			races.add(atTime(e.At), "on %s: %s", strings.Join(e.Nodes, ", "), e.Detail)
+		}
+	}
+	return judgement{
+		figures: []Figure{count("logs", logs)},
+		broken:  []*violation{races},
+		doubt:   tooFew(CodeTooFewEvents, logs, 1, "logs were searched"),
+		pass:    fmt.Sprintf("The race detector reported nothing in the logs of %d nodes.", logs),
+	}, nil
+}
+
+func (Races) corruptions() []Corruption {
+	return []Corruption{{"report-race", Fail, CodeDataRace, "a log that was searched", reportRace}}
+}
+
+func reportRace(h *history.History, rng *rand.Rand) string {
+	isSearch := func(e *history.Event) bool { return e.Kind == KindRaceSearch }
+	return change(rng, &h.Events, isSearch, func(e *history.Event) string {
+		e.Kind, e.Detail = KindRace, "a write and a read"
+		return "let the detector report a race on " + strings.Join(e.Nodes, ", ")
+	})
+}

@@ -1,0 +1,35 @@
+package engine
+
+import (
+	"context"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/exits"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// readRaces records what the race detector has reported, if the build has it.
+func (r *Run) readRaces(ctx context.Context) {
+	if !r.Build.Race {
+		return
+	}
+	for _, n := range r.watched {
+		log, err := cluster.ReadLog(ctx, n)
+		if err != nil {
+			r.fail("search the log of "+string(n.ID())+" for data races", err)
+			continue
+		}
+		nodes := []string{string(n.ID())}
+		for _, race := range exits.Races(log) {
+			r.Rec.Event(history.Event{Kind: check.KindRace, Name: "data race", Nodes: nodes, Detail: race})
+		}
+		r.Rec.Event(history.Event{Kind: check.KindRaceSearch, Name: "searched for data races", Nodes: nodes})
+	}
+}
+
+// noDataRace is a claim of every scenario whose build has the race detector.
+func noDataRace() reports.Claim {
+	return Claim("no-data-race", "Go's race detector reported nothing in any server.", check.Races{})
+}
