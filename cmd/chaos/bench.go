@@ -22,6 +22,8 @@ type benchFlags struct {
 	opts       bench.Options
 	list       bool
 	simulation bool
+	explore    bool
+	runs       int
 }
 
 func benchCmd() *cobra.Command {
@@ -34,7 +36,8 @@ with TLS 1.3 and sync always. Each ratio has its 95 % interval. Rates depend on 
 load, so compare the ratios.
 
 With --simulation it compares how long scenarios take on real clusters and on simulated machines. The
-simulation does fewer operations.`,
+simulation does fewer operations. It then prints how many runs 'chaos explore' does in a processor
+minute. --explore measures only that, also as JSON.`,
 		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n  chaos bench --simulation",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
@@ -44,6 +47,12 @@ simulation does fewer operations.`,
 					_, _ = fmt.Fprintf(t, "%s\t%s\n", n[0], n[1]) // Flush returns the first error
 				}
 				return t.Flush()
+			}
+			if f.runs < 1 {
+				return errors.New("--runs must be at least 1")
+			}
+			if f.explore {
+				return benchExploration(cmd.Context(), f, out)
 			}
 			if f.simulation {
 				return benchSimulation(cmd.Context(), f, out)
@@ -57,6 +66,8 @@ simulation does fewer operations.`,
 	fl.IntVar(&f.opts.Rounds, "rounds", 8, "pairs of measurements; six are needed for an interval of 95 %")
 	fl.DurationVar(&f.opts.Window, "window", time.Second, "length of one measurement")
 	fl.BoolVar(&f.simulation, "simulation", false, "compare the time of scenarios with the simulation, and no loads")
+	fl.BoolVar(&f.explore, "explore", false, "measure only the runs of 'chaos explore' in a processor minute")
+	fl.IntVar(&f.runs, "runs", 200, "explored runs of each server, for --simulation and --explore")
 	fl.StringVar(&f.run.Backend, "backend", "auto", "docker, process or auto")
 	fl.BoolVar(&f.run.JSON, "json", false, "print JSON")
 	return cmd
@@ -105,6 +116,30 @@ func benchSimulation(ctx context.Context, f *benchFlags, out io.Writer) error {
 	_, _ = fmt.Fprint(t, "\nSCENARIO\tREAL CLUSTER\tSIMULATION\tRATIO\n")
 	for _, r := range rows {
 		_, _ = fmt.Fprintf(t, "%s\t%.1f s\t%.1f s\t%.1f\n", r.Scenario, r.Real, r.Simulation, r.Ratio)
+	}
+	if err := t.Flush(); err != nil {
+		return err
+	}
+	return benchExploration(ctx, f, out)
+}
+
+func benchExploration(ctx context.Context, f *benchFlags, out io.Writer) error {
+	log := out
+	if f.run.JSON {
+		log = io.Discard
+	}
+	rows, err := bench.Exploration(ctx, f.runs, log)
+	if err != nil {
+		return err
+	}
+	if f.run.JSON {
+		return json.NewEncoder(out).Encode(rows)
+	}
+	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	// Flush returns the first error
+	_, _ = fmt.Fprint(t, "\nEXPLORED\tRUNS\tPROCESSOR TIME\tRUNS A PROCESSOR MINUTE\n")
+	for _, r := range rows {
+		_, _ = fmt.Fprintf(t, "%s\t%d\t%.1f s\t%.0f\n", r.Server, r.Runs, r.Seconds, r.PerMinute)
 	}
 	return t.Flush()
 }
