@@ -70,7 +70,7 @@ func TestPanicIsAFinding(t *testing.T) {
 	for _, stage := range []string{Running, FirstStart} {
 		t.Run("at the start, stage "+stage, func(t *testing.T) {
 			var found []Failure
-			must(Explore(ctx, s, Options{Runs: 1, Stages: []string{stage}, Kinds: []string{Kill},
+			must(Explore(ctx, s, Options{Runs: 1, Stages: []string{stage}, Kinds: []string{Kill}, Workloads: []string{"core"},
 				Found: func(f Finding) error { found = append(found, f.Failure); return nil }}))(t)
 			if len(found) == 0 || !quoted(found[0]) {
 				t.Errorf("the findings are %+v", found)

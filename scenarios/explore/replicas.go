@@ -1,6 +1,7 @@
 package explore
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -16,7 +17,7 @@ import (
 
 // replicasAgree is the claim about the files of the workloads' streams. What the nodes report about
 // these and all other streams is compared by [engine.Converged].
-func replicasAgree(r *engine.Run, parts []part, v simulated.Variant) []reports.Claim {
+func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []reports.Claim {
 	c := check.ReplicaAgreement{Source: history.SourceBlocks, AllowDeleted: true,
 		Nodes: min(len(r.Plan.Nodes()), cluster.DefaultSize)}
 	for _, p := range parts {
@@ -28,17 +29,41 @@ func replicasAgree(r *engine.Run, parts []part, v simulated.Variant) []reports.C
 			r.Rec.Last(func(h *history.History) { c.Targets = append(c.Targets, generatedFiles(h)...) })
 		}
 	}
-	switch {
-	case c.Nodes == 1 || deleted(r):
+	if c.Nodes == 1 || deleted(r) {
 		return nil
-	case hasGroup(v, encryption):
-		r.NotExamined("The files of encrypted streams; their replicas are compared by what the nodes report.")
-		return nil
-	case len(c.Targets) == 0:
+	}
+	if c.Configured || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) || hasGroup(x.Variant, encryption) {
+		all := len(c.Targets)
+		r.Rec.Last(func(h *history.History) {
+			c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool { return !filesAreCurrent(h, target) })
+		})
+		if len(c.Targets) < all {
+			r.NotExamined("The files of streams that are encrypted, or behind the memory of their node. What the nodes " +
+				"report about them is compared.")
+		}
+	}
+	if len(c.Targets) == 0 {
 		return nil
 	}
 	return []reports.Claim{engine.Claim("replicas-agree",
 		"The files of all replicas hold the same messages, every checksum verified.", c)}
+}
+
+// filesAreCurrent reports whether the files of each replica have as many messages as its node reports.
+// A running node may not have flushed yet. It writes no tombstone for what a limit or a catch-up removes.
+func filesAreCurrent(h *history.History, target string) bool {
+	type size struct{ messages, last uint64 }
+	reported, read := map[string]size{}, map[string]size{}
+	for _, r := range h.Replicas {
+		switch {
+		case r.Target != target:
+		case r.Source == history.SourceJsz:
+			reported[r.Node] = size{r.Msgs, r.Last}
+		case r.Source == history.SourceBlocks && r.Err == "":
+			read[r.Node] = size{r.Msgs, r.Last}
+		}
+	}
+	return maps.Equal(reported, read)
 }
 
 // generatedFiles lists the streams that the generator has created, and that end with several replicas

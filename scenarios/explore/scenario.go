@@ -104,7 +104,7 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 		for _, p := range parts {
 			cs = slices.Concat(cs, p.claims(r), p.recovers(r))
 		}
-		cs = append(cs, replicasAgree(r, parts, x.Variant)...)
+		cs = append(cs, replicasAgree(r, parts, x)...)
 		return append(cs, health.claims...)
 	}
 	return s

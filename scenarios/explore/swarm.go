@@ -191,7 +191,7 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 // drawRate gives a long run fewer operations each second: they are what it costs.
 func drawRate(rng *rand.Rand, r *recipe) {
 	if r.generated() {
-		operations, seconds := pick(rng, []float64{150, 300, 300, 600}), (time.Duration(r.FaultsFor) + trafficFor).Seconds()
+		operations, seconds := pick(rng, []float64{100, 200, 200, 400}), (time.Duration(r.FaultsFor) + trafficFor).Seconds()
 		r.Rate = math.Round(operations / float64(max(1, r.Clients)) / seconds / simulated.Density)
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/sut/cluster"
@@ -29,7 +30,8 @@ func swarmOf(t *testing.T, kind cluster.Kind, version string, opts Options) *swa
 func TestTheSwarmDrawsEverything(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []cluster.Kind{cluster.NATSServer, cluster.Membershipd} {
-		s, file := swarmOf(t, kind, program.LatestServer, Options{}), t.TempDir()+"/f.json"
+		opts := Options{Workloads: []string{load.JetStream, load.Publish, load.Append}}
+		s, file := swarmOf(t, kind, program.LatestServer, opts), t.TempDir()+"/f.json"
 		left := slices.Concat(Stages(), s.opts.Workloads, slices.DeleteFunc(s.variety(s.opts), func(name string) bool {
 			return strings.HasPrefix(name, "feature ") // the generator tests how they are drawn
 		}))
@@ -107,5 +109,19 @@ func TestDamageToPlainServersHasAWeakerPromise(t *testing.T) {
 	res := Result{Failed: []Failure{{Claim: "converged"}, panicked, {Claim: engine.ExitsClaim, Code: check.CodeExited}}}
 	if res.keepPanicsAndHangs(); !slices.Equal(res.Failed, []Failure{panicked}) || len(res.notExamined) == 0 {
 		t.Errorf("the result is %+v", res)
+	}
+}
+
+func TestOnlyCurrentFilesAreCompared(t *testing.T) {
+	replica := func(source, node string, messages uint64) history.Replica {
+		return history.Replica{Target: "BUS/S", Source: source, Node: node, Msgs: messages, Last: 9}
+	}
+	both := []history.Replica{replica(history.SourceJsz, "n1", 5), replica(history.SourceBlocks, "n1", 5)}
+	for inFiles, want := range map[uint64]bool{7: true, 8: false} {
+		h := &history.History{Replicas: append(slices.Clone(both), replica(history.SourceJsz, "n2", 7),
+			replica(history.SourceBlocks, "n2", inFiles))}
+		if filesAreCurrent(h, "BUS/S") != want {
+			t.Errorf("with %d of 7 messages in its files, n2 is current: %t", inFiles, !want)
+		}
 	}
 }

@@ -20,13 +20,7 @@ import (
 )
 
 // Workloads names those that a kind of build can have. The optional ones run only when they are named.
-func Workloads(kind cluster.Kind) (usual, optional []string) {
-	usual, optional = load.Names(kind)
-	if i := slices.Index(optional, load.JetStream); i >= 0 {
-		usual, optional = append(usual, load.JetStream), slices.Delete(optional, i, i+1)
-	}
-	return usual, optional
-}
+func Workloads(kind cluster.Kind) (usual, optional []string) { return load.Names(kind) }
 
 // steady are the workloads that keep one stream with three replicas. It must take writes with two.
 var steady = []string{load.Publish, load.KeyValue, load.Append}
