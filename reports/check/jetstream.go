@@ -14,8 +14,8 @@ import (
 // delivery that was recorded as it was on the wire.
 type JetStream struct {
 	Version string `json:"version,omitempty"` // of nats-server; "" for the newest
-	// Unsynced says that servers acknowledge writes before they sync them. A power failure of a majority
-	// may then lose messages.
+	// Unsynced says that servers acknowledge writes before they sync them. A power failure of a
+	// majority may then lose messages.
 	Unsynced bool `json:"unsynced,omitempty"`
 	// Quotas says that the account or the servers limit storage or assets. Mirrors, sources and schedules
 	// may then stall.

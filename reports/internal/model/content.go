@@ -91,13 +91,21 @@ func (s *stream) findPublishers() {
 	}
 }
 
+// mayHaveMade reports whether a message may come from the past of the stream, or from the server.
+func (s *stream) mayHaveMade(x sighting) bool {
+	republished := x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name
+	sourced := x.bare || x.Get("Nats-Stream-Source") != ""
+	return s.inherits || republished || x.Get("Nats-Scheduler") != "" ||
+		slices.ContainsFunc(s.published[x.Data], func(c *call) bool { return c.interpreted }) ||
+		s.configs.ever(since(0), func(c *streamConfig) bool {
+			return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && sourced
+		})
+}
+
 // judgeStranger judges a stored message that no publish with an open outcome explains.
 func (s *stream) judgeStranger(e *entry, x sighting, placed map[*history.Op]*entry) {
 	sent := s.published[x.Data]
-	if s.inherits || x.Get("Nats-Scheduler") != "" || slices.ContainsFunc(sent, func(c *call) bool { return c.interpreted }) ||
-		s.configs.ever(since(0), func(c *streamConfig) bool {
-			return c.Mirror != nil || c.AllowCounter || len(c.Sources) > 0 && (x.bare || x.Get("Nats-Stream-Source") != "")
-		}) || x.Get("Nats-Stream") != "" && x.Get("Nats-Stream") != s.name { // republished by another stream
+	if s.mayHaveMade(x) {
 		return
 	}
 	if len(sent) == 0 {

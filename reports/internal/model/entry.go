@@ -24,8 +24,8 @@ type entry struct {
 	size            amount // in the stream's account of bytes
 	time            int64  // its timestamp, if a client has seen it
 
-	// The leader had it at held or later, so what happened before did not remove it. A replica may have
-	// been faster: it may lack the entry from excused on.
+	// The leader had it at held or later, so what happened before did not remove it. A replica may
+	// have been faster: it may lack the entry from excused on.
 	held, excused int64
 	heldBy        *history.Op
 	// It stays until kept, unless the entry with the sequence displacer or a later one displaces it.
@@ -88,8 +88,8 @@ func (e *entry) mayRemove(window Span) {
 	}
 }
 
-// mayDisplace notes that storing a later sequence may remove the entry. It returns false if a client
-// has seen that it did not.
+// mayDisplace notes that storing a later sequence may remove the entry. It returns false if a
+// client has seen that it did not.
 func (e *entry) mayDisplace(window Span, by uint64) bool {
 	if e.excused = min(e.excused, window.From); window.To < e.held {
 		return false
@@ -171,8 +171,11 @@ func (s *stream) firstSeq() uint64 {
 func (s *stream) makeEntries() {
 	first, last := s.firstSeq(), uint64(0)
 	note := func(seq uint64, op *history.Op) {
-		if seq >= first && seq != endless && s.demand(sequenceGap, seq-first < mostEntries || s.generates() || seq < s.skipped(), []*history.Op{op},
-			"%v has sequence %d, far more than was published.", s, seq) {
+		if seq < first || seq == endless {
+			return
+		}
+		near := seq-first < mostEntries || s.generates() || seq < s.skipped()
+		if s.demand(sequenceGap, near, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)
 		}
 	}
@@ -282,8 +285,8 @@ func (s *stream) orderEntries() {
 	}
 }
 
-// findUnplaced finds the publishes that may fill a hole or follow the last entry, and when the first
-// entry that no client knows of may follow.
+// findUnplaced finds the publishes that may fill a hole or follow the last entry, and when the
+// first entry that no client knows of may follow.
 func (s *stream) findUnplaced() {
 	placed, end, last := map[*history.Op]bool{}, s.alive.From, s.firstSeq()-1
 	var holes []*entry

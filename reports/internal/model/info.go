@@ -101,6 +101,11 @@ func (s *stream) judgeState(r *read) bool {
 
 func (s *stream) withinLimit(r *read, l limit, n int64) bool {
 	most := s.loosest(l, r.during)
+	if s.configs.ever(r.during, l.refuses) { // it may keep what a higher limit let in
+		if most = s.loosest(l, Span{0, r.during.To}); s.inherits {
+			return true
+		}
+	}
 	return most == forever || s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.name,
 		most)
 }

@@ -1,11 +1,11 @@
-// Package model is an executable model of JetStream and of core NATS, written from the documentation
-// and the ADRs. It says which answers and final states a history may have.
+// Package model is an executable model of JetStream and of core NATS, written from the
+// documentation and the ADRs. It says which answers and final states a history may have.
 //
 //	wire ──> calls ──> streams and consumers: lives, configurations
 //	                   └──> entries: stored when, removed when ──> rules ──> violations
 //
-// Clients see neither the moment at which a request takes effect, nor every outcome. So each fact has
-// a [Span] of time, and a rule demands only what holds in every execution that fits the record.
+// Clients see neither the moment at which a request takes effect, nor every outcome. So each fact
+// has a [Span] of time, and a rule demands only what holds in every execution that fits the record.
 package model
 
 import (
@@ -52,7 +52,8 @@ type Report struct {
 
 // Rules lists all rules, the gravest first.
 func Rules() []*Rule {
-	return slices.Concat(streamRules(), consumerRules(), copyRules(), batchRules(), counterRules(), scheduleRules(), coreRules())
+	return slices.Concat(streamRules(), consumerRules(), copyRules(), batchRules(), counterRules(), scheduleRules(),
+		coreRules())
 }
 
 // model is one history with all that follows from it.

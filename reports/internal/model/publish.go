@@ -74,7 +74,8 @@ func (s *stream) judgeAdmission(c *call) {
 	s.demand(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)
 }
 
-// expectedSubject returns the filter whose last sequence a publish names, or "" if that is not certain.
+// expectedSubject returns the filter whose last sequence a publish names, or "" if that is not
+// certain.
 func (s *stream) expectedSubject(c *call) string {
 	return cmp.Or(c.Wire.Get(headerWhichSubject), s.storedSubject(c))
 }
@@ -101,14 +102,19 @@ func (s *stream) judgeConditions(e *entry, c *call) {
 		return
 	}
 	named := s.entry(last)
-	s.demand(conditionIgnored, last == 0 || named != nil && last < e.seq && named.mayMatch(filter) && named.may(c.window()),
+	s.demand(conditionIgnored, last == 0 || named != nil && last < e.seq && named.mayMatch(filter) &&
+		named.may(c.window()),
 		ops(c), "%v stored a message at sequence %d that expected sequence %d, which its subject did not have.", s, e.seq,
 		last)
 	for _, newer := range slices.Backward(s.between(last+1, e.seq-1)) {
 		if newer.precedes(e) && newer.matches(filter) {
+			what := "subject"
+			if filter != newer.Subject {
+				what = "wildcard filter"
+			}
 			s.demand(conditionIgnored, false, ops(newer.by, c),
-				"%v stored a message at sequence %d that expected sequence %d, and its subject was at %d.", s, e.seq, last,
-				newer.seq)
+				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.", s, e.seq,
+				last, what, newer.seq)
 			return
 		}
 	}
@@ -153,12 +159,18 @@ func (s *stream) judgeDuplicate(c *call) {
 
 // alone reports whether no other message can have been on its way into the stream during a call.
 func (s *stream) alone(c *call) bool {
-	overlaps := func(o *call) bool { return o != c && o.api == apiPublish && o.window().overlaps(c.window()) }
-	return !s.generates() && !slices.ContainsFunc(s.calls, overlaps) && !slices.ContainsFunc(s.strays, overlaps) &&
-		!slices.ContainsFunc(s.calls, func(o *call) bool { return o.interpreted && o.Invoke < c.latest && c.Invoke < o.spread })
+	overlaps := func(o *call) bool {
+		during := o.window()
+		if o.interpreted { // a batch is stored after its answers
+			during.To = o.spread
+		}
+		return o != c && o.api == apiPublish && during.overlaps(c.window())
+	}
+	return !s.generates() && !slices.ContainsFunc(s.calls, overlaps) && !slices.ContainsFunc(s.strays, overlaps)
 }
 
-// mayRefuse reports whether the state may justify the refusal of a publish. It does not know all codes.
+// mayRefuse reports whether the state may justify the refusal of a publish. It does not know all
+// codes.
 func (s *stream) mayRefuse(c *call) bool {
 	switch c.code {
 	case errSealed, errTooLarge, errWrongStream, errTTLDisabled, errInvalidTTL, errRollup:

@@ -134,8 +134,8 @@ func (s *stream) mirroredDirectly() bool {
 	})
 }
 
-// addRead adds the messages of an answer, and the absences that follow from it. The answer is complete
-// if no limit of the request has cut it short.
+// addRead adds the messages of an answer, and the absences that follow from it. The answer is
+// complete if no limit of the request has cut it short.
 func (s *stream) addRead(r *read, q get, complete bool, got ...sighting) {
 	odd := !wellFormed(append([]string{q.LastFor, q.NextFor}, q.MultiLast...)...) || q.Batch < 0 || q.MaxBytes < 0 ||
 		slices.Contains(q.MultiLast, "") || q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))

@@ -21,9 +21,9 @@ type purge struct {
 // findRemovals finds when each entry may and must have been removed. It comes after the removals by
 // consumers and schedules.
 //
-// A limit removes an entry if enough newer ones are present. "May" counts those that may be present,
-// and "must" those that are. A newer entry that the same limit has removed still counts for "must",
-// because that limit takes the oldest first. This fixes the order of the steps.
+// A limit removes an entry if enough newer ones are present. "May" counts those that may be
+// present, and "must" those that are. A newer entry that the same limit has removed still counts
+// for "must", because that limit takes the oldest first. This fixes the order of the steps.
 func (s *stream) findRemovals() {
 	for _, c := range s.all() {
 		switch {
@@ -267,6 +267,9 @@ func (s *stream) mustDisplace(entries []*entry, l limit) {
 	oldest := 0 // that the limit may have left
 	for i, next := range entries {
 		room := s.loosest(l, next.stored)
+		if s.configs.ever(next.stored, l.refuses) {
+			continue // it need not drop anything, also after an edit has lowered it
+		}
 		for k := i; k >= oldest && room != forever; k-- {
 			if e := entries[k]; next.stored.before(e.removed) {
 				room -= l.weight(e).least
@@ -278,8 +281,8 @@ func (s *stream) mustDisplace(entries []*entry, l limit) {
 	}
 }
 
-// mayDisplace notes which entries a limit may remove when each one is stored, or when an edit lowers
-// the limit before the next one.
+// mayDisplace notes which entries a limit may remove when each one is stored, or when an edit
+// lowers the limit before the next one.
 func (s *stream) mayDisplace(entries []*entry, l limit) {
 	if !s.configs.ever(since(0), l.on) {
 		return

@@ -13,9 +13,9 @@ type stream struct {
 	account, name    string
 	created, deleted Span
 	alive            Span // in which any node may have answered for it
-	// inherits is set if the life may continue an earlier one: a deletion may have failed, a snapshot was
-	// restored, or the stream may have lost its memory. It may then have messages and consumers that its
-	// own calls do not explain.
+	// inherits is set if the life may continue an earlier one: a deletion may have failed, a snapshot
+	// was restored, or the stream may have lost its memory. It may then have messages and consumers
+	// that its own calls do not explain.
 	inherits bool
 	configs  timeline[streamConfig]
 	// calls are those that certainly went to this life, and strays those that may have gone to another
@@ -181,8 +181,8 @@ func (m *model) assign(c *call) {
 	}
 }
 
-// outlived reports whether an ack must be of a later life: this one is deleted, and had given out the
-// sequence before.
+// outlived reports whether an ack must be of a later life: this one is deleted, and had given out
+// the sequence before.
 func (s *stream) outlived(c *call) bool {
 	return s.over < c.From && c.effect == yes && c.ack.Seq != 0 && c.ack.Seq <= s.acked
 }

@@ -23,7 +23,8 @@ func (s story) configure(api, options string) {
 	s.api(api+".S", configOfS(options), `{"config":`+configOfS(options)+`}`)
 }
 
-// send publishes to s.a, or to the subject in front of a colon. Headers are names and values in turn.
+// send publishes to s.a, or to the subject in front of a colon. Headers are names and values in
+// turn.
 func (s story) send(data, answer string, headers ...string) {
 	m, subject := history.Message{Data: data, Header: map[string][]string{}}, "a"
 	if before, _, found := strings.Cut(data, ":"); found {

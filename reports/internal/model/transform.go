@@ -16,8 +16,8 @@ type Transform struct {
 	Dest string `json:"dest"`
 }
 
-// Apply returns what becomes of a subject, and whether the transform selects it. The result is "" for
-// a mapping function that the model does not know.
+// Apply returns what becomes of a subject, and whether the transform selects it. The result is ""
+// for a mapping function that the model does not know.
 func (t Transform) Apply(from string) (to string, ok bool) {
 	src := cmp.Or(t.Src, ">")
 	switch {

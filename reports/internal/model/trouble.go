@@ -155,8 +155,8 @@ func (m *model) calmFor(t, length int64) Span {
 	return Span{t, later(t, length)}
 }
 
-// amnesias returns the troubled times in which a stream may lose messages without breaking a promise:
-// a majority of its replicas lost their memory, their unsynced writes or their disks.
+// amnesias returns the troubled times in which a stream may lose messages without breaking a
+// promise: a majority of its replicas lost their memory, their unsynced writes or their disks.
 func (m *model) amnesias(c *streamConfig) (all []Span) {
 	forgets := []string{"wipe", "damage", "wrong-disk", "lying-fsync", "peer-remove", "remove-node"}
 	if m.Unsynced || c.Storage == "memory" || c.PersistMode == "async" {
