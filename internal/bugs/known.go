@@ -1,9 +1,15 @@
 package bugs
 
-const kept = "scenarios/regress/testdata/"
+const (
+	page = "scenarios/regress/README.md"
+	kept = "scenarios/regress/testdata/"
+)
 
-// stall is the name of a failure in which a client or a replica waits in vain.
-const stall = `converged-not-converged|.*-recovers-out-of-bounds`
+// Names of failures.
+const (
+	stall  = `converged-not-converged|.*-recovers-out-of-bounds`      // a client or a replica waits in vain
+	differ = `converged-not-converged|replicas-agree-replicas-differ` // in what the nodes report, or in their files
+)
 
 // Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line that
 // the server logs, or the fault that the bug takes. Otherwise it would hide the next bug. A bug without
@@ -11,6 +17,7 @@ const stall = `converged-not-converged|.*-recovers-out-of-bounds`
 func Known() []Bug {
 	unfixed := []Span{{From: "v2.15.3"}}
 	metaCrash := []string{`crash \(.*file: meta\.(sum|inf)`}
+	const mirrorStopped = `failed to apply delete range .*expected sequence does not match store`
 	return []Bug{{
 		ID: "update-crash", Link: kept + "update-crash.json", Releases: unfixed,
 		What: "a stream is unknown after a crash between the writes of meta.inf and meta.sum",
@@ -78,14 +85,22 @@ func Known() []Bug {
 			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
 		},
 	}, {
-		ID: "expected-id", Link: "scenarios/regress/README.md#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
+		ID: "expected-id", Link: page + "#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
 		What: "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
 		Signatures: []Signature{
 			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{`last msgid mismatch`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
 		},
 	}, {
-		ID: "chunks-reordered", Link: "scenarios/regress/README.md#too-rare-for-a-test", Releases: unfixed,
+		ID: "mirror-start", Link: page + "#findings-in-2153", Releases: unfixed,
+		What: "only the leader of an empty mirror moves its first sequence, and the next gap stops the followers",
+		Signatures: []Signature{
+			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{mirrorStopped}, Features: []string{`mirror`}},
+			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`}, Errors: []string{mirrorStopped}},
+			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`, `(has 0 messages.*){2}`, ` 0(\.\.| to )0\b`}},
+		},
+	}, {
+		ID: "chunks-reordered", Link: page + "#too-rare-for-a-test", Releases: unfixed,
 		Membershipd: true,
 		What:        "nats.go repeats the refused chunks of an object in any order, so that no read of it succeeds",
 		Signatures: []Signature{
