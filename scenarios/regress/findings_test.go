@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -102,6 +103,7 @@ func mustPass(t *testing.T, s explore.Setup, f explore.Finding) {
 func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 	t.Helper()
 	if res, err := explore.Replay(t.Context(), s, f, explore.Output{}); err == nil && res.Hash == f.Hash {
+		mustRecognise(t, res, *res.Like(f.Failure), file)
 		return
 	}
 	for res, err := range explore.Variations(t.Context(), s, f.Run, untilFailure) {
@@ -113,8 +115,19 @@ func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 			t.Fatal(err)
 		}
 		if same != nil {
+			mustRecognise(t, res, *same, file)
 			return
 		}
 	}
 	t.Errorf("%s: none of %d runs fails with %s", s.Build, untilFailure, f.Name())
+}
+
+// mustRecognise holds that the signature of a known bug fits the finding that it links to.
+func mustRecognise(t *testing.T, res explore.Result, f explore.Failure, file string) {
+	t.Helper()
+	for _, bug := range bugs.Known() {
+		if strings.HasSuffix(bug.Link, file) && res.Known(f) != bug.ID {
+			t.Errorf("%s is not recognised in: %s", bug.ID, f.Detail)
+		}
+	}
 }

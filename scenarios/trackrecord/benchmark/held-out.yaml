@@ -30,7 +30,7 @@
     - name: '.*-(acked-missing|wrong-message)'
       text: ['\[[^\]]*file']
       steps: ['kill|crash|power-failure|torn-write']
-      features: ['delete|purge']
+      features: ['delete_msg|purge', '^blocks$']
 
 - pull: 7908
   class: divergence
@@ -39,8 +39,8 @@
   has: v2.12.1
   fixed: v2.12.7
   signatures:
-    - name: '.*-(redelivered-after-ack|replicas-differ|consumer.*differ.*)'
-      text: ['[Cc]onsumer']
+    - name: '.*-(acked-redelivered|consumer-rewound|consumer-diverged)'
+      steps: ['kill|crash|power-failure|torn-write|stop|restart']
       features: ['scale']
 
 - pull: 8043
@@ -68,9 +68,8 @@
   has: v2.12.1
   fixed: v2.12.7
   signatures:
-    - name: 'model-allows-.*(stall|not-delivered|pin).*'
+    - name: '.*-(consumer-stalled|not-delivered)'
       text: ['pinned']
-      features: ['unpin']
 
 - pull: 8142
   class: divergence

@@ -24,9 +24,8 @@
   has: v2.14.0
   fixed: v2.15.3
   signatures:
-    - name: 'model-allows-.*(consumer-(lost|gone|state)|ack|redeliver).*'
-      text: ['[Cc]onsumer']
-      features: ['consumer_(create|invalid|recreate)|collide']
+    - name: '.*-(consumer-(lost|gone|rewound|diverged)|acked-redelivered)'
+      features: ['invalid|collisions|max_consumers']
 
 - pull: 7594
   class: loss
@@ -104,7 +103,7 @@
   has: v2.12.1
   fixed: v2.12.7
   signatures:
-    - name: '.*-(.*stall.*|not-delivered|not-its-turn|.*overflow.*)'
+    - name: '.*-(consumer-stalled|not-delivered)'
       text: ['overflow']
 
 - pull: 7956
@@ -126,7 +125,7 @@
     - name: '.*'
       errors: ['Resetting WAL state', 'Got an error loading \d+ index']
     - name: '.*-assertion-failed'
-      text: ['(?i)WAL.*reset|reset.*WAL']
+      text: ['WAL truncate lost commits']
 
 - pull: 7697
   class: crash
