@@ -191,6 +191,7 @@ var floors = []string{
 	"scenarios/room",
 	"scenarios/admission",
 	"scenarios/internal/backend",
+	"scenarios/internal/bugs",
 	"scenarios/internal/exits",
 	"scenarios/internal/subject",
 	"scenarios/internal/verb",

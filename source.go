@@ -11,7 +11,6 @@ import "embed"
 //go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go
 //go:embed docker/[a-z]*.go docker/*/[a-z]*.go docker/Dockerfile
 //go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/[a-z]*.go
-//go:embed internal/*/[a-z]*.go
 //go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/assets reports/gate/*.yaml
 //go:embed scenarios/[a-z]*.go scenarios/*/[a-z]*.go scenarios/*/*/[a-z]*.go scenarios/experiment/init.yaml
 //go:embed scenarios/regress/experiments

@@ -8,7 +8,6 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/explore"
 )
@@ -110,8 +109,7 @@ func printKnown(out io.Writer, known []explore.Cause) {
 		return cmp.Compare(a.Bug, b.Bug)
 	}) {
 		if c.Bug != last {
-			bug := bugs.Lookup(c.Bug)
-			_, _ = fmt.Fprintf(out, "known bug %s: %s (%s)\n", bug.ID, bug.What, bug.Link)
+			_, _ = fmt.Fprintln(out, "known bug", explore.DescribeBug(c.Bug))
 		}
 		last = c.Bug
 		_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, cmp.Or(c.File, c.Name))

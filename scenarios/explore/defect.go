@@ -9,7 +9,6 @@ import (
 	"runtime/debug"
 	"strings"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/scenarios/export"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -21,7 +20,7 @@ func (f Finding) Defect() (export.Defect, error) {
 		return export.Defect{}, export.ErrNotServer
 	}
 	d := export.Defect{Observed: f.Detail, Errors: f.Errors, Steps: f.Lines(), Configuration: f.configuration(),
-		Expected: cmp.Or(f.Promise, "The claim "+f.Claim+" holds.")}
+		Expected: cmp.Or(f.Promise, "The claim "+f.Claim+" holds."), Known: DescribeBug(f.Known)}
 	if filepath.IsAbs(f.Build) {
 		f.Build = "./" + filepath.Base(f.Build)
 	}
@@ -31,9 +30,6 @@ func (f Finding) Defect() (export.Defect, error) {
 	d.Versions = []string{f.Build, "nats.go " + clientVersion()}
 	if f.Server != "" {
 		d.Versions[0] += ", which states that it is " + f.Server
-	}
-	if bug := bugs.Lookup(f.Known); f.Known != "" {
-		d.Known = bug.ID + ": " + bug.What
 	}
 	file, err := f.encode()
 	d.Finding = string(file)

@@ -7,13 +7,23 @@ import (
 	"fmt"
 	"slices"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/internal/bugs"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Known returns the name of the known bug that a failure of the run shows, or "".
 func (r Result) Known(f Failure) string { return r.symptoms[f].known }
+
+// DescribeBug says what a known bug does, and where it is written down.
+func DescribeBug(name string) string {
+	for _, b := range bugs.Known() {
+		if b.ID == name {
+			return fmt.Sprintf("%s: %s (%s)", b.ID, b.What, b.Link)
+		}
+	}
+	return name // only another release of chaos knows it
+}
 
 func (r Result) recognise(f Failure, s symptom) string {
 	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}

@@ -8,8 +8,8 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/bugs"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

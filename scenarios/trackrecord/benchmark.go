@@ -12,8 +12,8 @@ import (
 
 	"go.yaml.in/yaml/v3"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/bugs"
 	"github.com/unibus/unibus/sut/cluster"
 )
 

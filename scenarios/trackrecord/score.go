@@ -10,8 +10,8 @@ import (
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/bugs"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 

@@ -8,8 +8,8 @@ import (
 
 	"golang.org/x/mod/semver"
 
-	"github.com/unibus/unibus/internal/bugs"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/bugs"
 )
 
 // Its messages name no bug, because some are held out.

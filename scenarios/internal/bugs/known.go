@@ -56,6 +56,7 @@ func Known() []Bug {
 		What: "a message that was delivered while the clock was ahead is not redelivered in time",
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`: 0 messages to deliver, [1-9]\d* to ack`}, Steps: []string{`clock-forward`}},
+			{Name: `work-queue-not-redelivered`, Steps: []string{`clock-forward`}},
 		},
 	}, {
 		ID: "job-stays", Link: kept + "job-stays.json", Releases: unfixed,
@@ -98,6 +99,20 @@ func Known() []Bug {
 			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{mirrorStopped}, Features: []string{`mirror`}},
 			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`}, Errors: []string{mirrorStopped}},
 			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`, `(has 0 messages.*){2}`, ` 0(\.\.| to )0\b`}},
+		},
+	}, {
+		ID: "purge-keep", Link: page + "#findings-in-2153", Releases: unfixed,
+		What: "a replica that replays its Raft log skips a purge with keep, and keeps those messages",
+		Signatures: []Signature{
+			{Name: differ, Text: []string{`lacks (old messages|messages in the middle)`}, Features: []string{`^purge_keep$`}},
+			{Name: `model-allows-not-removed`, Text: []string{`\[R[2-5].* after a purge with keep`}},
+		},
+	}, {
+		ID: "filter-not-unique", Link: page + "#findings-in-2153", Releases: unfixed,
+		What: "a consumer of a work queue keeps a failed assignment, and its nodes stay unhealthy",
+		Signatures: []Signature{
+			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
+				Errors: []string{`consumer assignment error: filtered consumer not unique on workqueue`}},
 		},
 	}, {
 		ID: "chunks-reordered", Link: page + "#too-rare-for-a-test", Releases: unfixed,

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/internal/bugs"
+	"github.com/unibus/unibus/scenarios/internal/bugs"
 )
 
 func TestKnownBugsAreWellFormed(t *testing.T) {
@@ -16,7 +16,7 @@ func TestKnownBugsAreWellFormed(t *testing.T) {
 		}
 		seen[b.ID] = true
 		if file, _, _ := strings.Cut(b.Link, "#"); !strings.HasPrefix(file, "https://") {
-			if _, err := os.Stat("../../" + file); err != nil {
+			if _, err := os.Stat("../../../" + file); err != nil {
 				t.Errorf("%s: %v", b.ID, err)
 			}
 		}

@@ -92,13 +92,3 @@ func Recognise(build string, f Failure) string {
 	}
 	return ""
 }
-
-// Lookup returns a known bug. One that only another release of this program knows has just its ID.
-func Lookup(id string) Bug {
-	for _, b := range Known() {
-		if b.ID == id {
-			return b
-		}
-	}
-	return Bug{ID: id}
-}
