@@ -1,5 +1,7 @@
 package raft
 
+import "slices"
+
 // maxFailedElections is how many elections in a row a healthy quorum may waste. A member with an old log
 // wastes one, and a split vote another.
 const maxFailedElections = 5
@@ -110,6 +112,10 @@ func (g *group) elected(leader int, a appendEntry) reign {
 	// Since 2.15 a node without a log helps to win only if all members agree.
 	if seen && !g.m.lax && c.complete() && !c.quorum(b.granted&^b.empty) && c.members&^b.granted != 0 {
 		r.forgetful = g.m.distrusted != 0
+	}
+	holds := func(x replica) bool { return x.held.Index > 0 }
+	if r.forgetful && r.base.Index == 0 && !slices.ContainsFunc(g.replicas, holds) {
+		g.committed, g.committedIn = position{}, 0 // all members have lost their memory: the log begins anew
 	}
 	if a.term > g.committedIn {
 		g.checkComplete(a.term, r, g.committed)

@@ -56,6 +56,17 @@ var traces = []struct {
 		t.restartInMemory(n2)
 		t.elect(n3, n2, 2, pos(1, 1))
 	}},
+	{"a new log after all have lost their memory", "", func(t *trace) {
+		for n := range 3 {
+			t.restartInMemory(n)
+		}
+		t.campaign(n3, 2, pos(0, 0))
+		t.vote(n1, n3, 2, grantedEmpty)
+		t.vote(n2, n3, 2, grantedEmpty)
+		t.append(n3, 2, 0, pos(0, 0), members(n1, n2, n3))
+		t.ack(n1, n3, pos(2, 1))
+		t.append(n3, 2, 1, pos(2, 1))
+	}},
 	{"a majority with an empty log", StaleLeader, func(t *trace) {
 		t.restartInMemory(n2)
 		t.campaign(n3, 2, pos(1, 1))
