@@ -33,8 +33,8 @@ type consumer struct {
 	starts  []*start // one for each call that may have created it
 	// restarts are the times in which it may have forgotten what it had delivered.
 	restarts []Span
-	// vague is set if its stream may have been replaced under it. Its deliveries and acks then prove
-	// nothing about the entries.
+	// vague is set if its stream may have been replaced under it. Its deliveries and acks then
+	// prove nothing about the entries.
 	vague bool
 
 	deliveries []*delivery            // in the order of their arrival
@@ -159,8 +159,8 @@ func (c *consumer) counts(during Span) bool {
 		c.modern() && c.always(func(x *consumerConfig) bool { return x.awaitsAcks() && !x.FlowControl }))
 }
 
-// modern reports whether the servers are of release 2.11 or later, which made the state of replicated
-// consumers consistent.
+// modern reports whether the servers are of release 2.11 or later, which made the state of
+// replicated consumers consistent.
 func (c *consumer) modern() bool {
 	return !strings.HasPrefix(c.Version, "v2.10.") && !strings.HasPrefix(c.Version, "v2.9.")
 }

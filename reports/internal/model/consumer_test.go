@@ -38,7 +38,8 @@ func (s story) reports(options string, delivered, floor, ackPending, pending int
 }
 
 func (s story) lacks(lacks bool) {
-	s.api(apiConsumerInfo+".S.C", "", either(lacks, `{"config":`+consumerJSON("")+`}`, refused(errNoConsumer, "not found")))
+	found := `{"config":` + consumerJSON("") + `}`
+	s.api(apiConsumerInfo+".S.C", "", either(lacks, found, refused(errNoConsumer, "not found")))
 }
 
 func (s story) audits() {
@@ -100,9 +101,9 @@ func consumerExamples() []example {
 		}),
 		consumed("replicas", consumerDiverged, "", "", func(s story, broken bool) {
 			s.audits()
-			for node, state := range map[string]string{"n1": "x", "n2": either(broken, "x", "y")} {
+			for node, seq := range map[string]int{"n1": 3, "n2": either(broken, 9, 2)} { // nothing follows 3
 				s.Replicas = append(s.Replicas, history.Replica{Node: node, Target: "A/S/C", At: s.now + 1,
-					Source: history.SourceConsumers, Digest: state, Replicas: 2})
+					Source: history.SourceConsumers, Digest: fmt.Sprintf("delivered up to %d/3", seq), Replicas: 2})
 			}
 		}),
 		told("wildcard", queueShared, `"retention":"workqueue",`, func(s story, broken bool) {

@@ -6,8 +6,8 @@ import "slices"
 type start struct {
 	*call
 	config *consumerConfig
-	// The highest selected sequences that the stream certainly and possibly had at that moment. The key
-	// is the subject for last_per_subject, and "" for all subjects and unknown ones.
+	// The highest selected sequences that the stream certainly and possibly had at that moment. The
+	// key is the subject for last_per_subject, and "" for all subjects and unknown ones.
 	certain, possible map[string]uint64
 }
 
@@ -70,8 +70,8 @@ func certainly(is bool) effect {
 	return no
 }
 
-// owes reports whether the consumer had to deliver an entry, unless that was removed, by all that it
-// was told until a time.
+// owes reports whether the consumer had to deliver an entry, unless that was removed, by all that
+// it was told until a time.
 func (c *consumer) owes(e *entry, until int64) bool { return until < c.excused(e, until) }
 
 // excused returns the earliest time from which the consumer may pass over an entry.
@@ -99,8 +99,8 @@ func (c *consumer) mayWant(e *entry, during Span) bool {
 		slices.ContainsFunc(c.starts, func(s *start) bool { return c.includes(s, e, during.To) != no })
 }
 
-// released returns the earliest time at which the consumer may have been done with an entry. It does
-// not count that the consumer gives up after max_deliver.
+// released returns the earliest time at which the consumer may have been done with an entry. It
+// does not count that the consumer gives up after max_deliver.
 func (c *consumer) released(e *entry, until int64) int64 {
 	if !c.always((*consumerConfig).awaitsAcks) {
 		return 0
@@ -144,7 +144,8 @@ func (s *stream) consume() {
 // removalWithin is how long a calm stream may keep a message that no consumer needs.
 const removalWithin = 5 * spreads / 2
 
-// hasHiddenConsumers reports whether the stream may have consumers that the record does not explain.
+// hasHiddenConsumers reports whether the stream may have consumers that the record does not
+// explain.
 func (s *stream) hasHiddenConsumers() bool {
 	return s.inherits || s.copied() || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.vague })
 }
@@ -178,8 +179,8 @@ func (c *consumer) knownBy(x *call) int64 {
 	return x.spread
 }
 
-// lets returns the earliest time at which the consumer lets its stream remove an entry. A message that
-// has used up its deliveries stays, but a purge or a reset makes the consumer forget that.
+// lets returns the earliest time at which the consumer lets its stream remove an entry. A message
+// that has used up its deliveries stays, but a purge or a reset makes the consumer forget that.
 func (c *consumer) lets(e *entry) int64 {
 	keeps := c.modern() && len(c.restarts) == 0 &&
 		!slices.ContainsFunc(c.stream.calls, func(x *call) bool { return x.api == apiPurge }) &&
@@ -198,7 +199,8 @@ func (s *stream) drained(e *entry, queue bool) int64 {
 			continue
 		}
 		last, ok := c.lastInfo()
-		if !ok || !last.idle() || !c.owes(e, last.answered) || c.ever((*consumerConfig).givesUp) && c.confirmed(e.seq, last.Span) == nil {
+		if !ok || !last.idle() || !c.owes(e, last.answered) ||
+			c.ever((*consumerConfig).givesUp) && c.confirmed(e.seq, last.Span) == nil {
 			return forever
 		}
 		t, taken = max(t, last.answered), true

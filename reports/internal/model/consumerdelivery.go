@@ -232,8 +232,8 @@ func (c *consumer) judgePause(d *delivery) {
 	}
 }
 
-// judgeWindow is given the first deliveries that were certainly unacknowledged at the one before, and
-// returns those after this one.
+// judgeWindow is given the first deliveries that were certainly unacknowledged at the one before,
+// and returns those after this one.
 func (c *consumer) judgeWindow(d *delivery, open []*delivery) []*delivery {
 	limited := func(x *consumerConfig) bool { return x.MaxAckPending > 0 }
 	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).givesUp) {
@@ -244,8 +244,8 @@ func (c *consumer) judgeWindow(d *delivery, open []*delivery) []*delivery {
 		return e == nil || o.seq >= d.seq || min(e.removed.From, c.released(e, d.sent.To)) <= d.sent.To ||
 			!c.counts(Span{min(o.sent.From, d.sent.From), d.sent.To})
 	})
-	c.demand(deliveredTooSoon, c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(open) < x.MaxAckPending }),
-		[]*history.Op{d.op}, "%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.",
-		c, d.seq, len(open))
+	room := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(open) < x.MaxAckPending })
+	c.demand(deliveredTooSoon, room, []*history.Op{d.op},
+		"%v delivered sequence %d with %d messages unacknowledged, beyond its max_ack_pending.", c, d.seq, len(open))
 	return append(open, d)
 }

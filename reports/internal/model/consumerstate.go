@@ -2,11 +2,7 @@ package model
 
 import (
 	"cmp"
-	"fmt"
-	"maps"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -21,7 +17,7 @@ var (
 		"A consumer delivers each message that it selects, and its ack floor passes none without an ack."}
 	consumerStalled  = &Rule{"consumer-stalled", "A consumer of a healthy cluster answers, and delivers what is pending."}
 	ackedRedelivered = &Rule{"acked-redelivered", "A message whose ack was confirmed is not delivered again."}
-	consumerRewound  = &Rule{"consumer-rewound", "The sequences of a consumer do not fall behind its deliveries and acks."}
+	consumerRewound  = &Rule{"consumer-rewound", "The sequences of a consumer keep up with its deliveries and acks."}
 	consumerDiverged = &Rule{"consumer-diverged", "The replicas of a consumer have the same state and configuration."}
 	consumerChanged  = &Rule{"consumer-config", "A consumer has the configuration that it was last given."}
 	notSelected      = &Rule{"not-selected",
@@ -140,8 +136,8 @@ func (c *consumer) judgeInfo(i consumerInfo) {
 	}
 }
 
-// judgeFloor demands an ack for all that the consumer has put behind it. A stale answer must keep to
-// that too.
+// judgeFloor demands an ack for all that the consumer has put behind it. A stale answer must keep
+// to that too.
 func (c *consumer) judgeFloor(i consumerInfo) {
 	if c.ever((*consumerConfig).givesUp) {
 		return
@@ -250,51 +246,6 @@ func (c *consumer) judgeProgress() {
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	c.demand(consumerStalled, last.AckPending == 0 || last.Pending > 0 || last.Invoke-quiet < stall, ops(last.call),
 		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
-}
-
-// judgeReplicas looks at what each node says about its own replica at the end. Nodes report only
-// durable consumers.
-func (c *consumer) judgeReplicas() {
-	states, wanted, at := map[string][]string{}, 0, int64(0)
-	for _, r := range c.h.Replicas {
-		if r.Source == history.SourceConsumers && strings.HasSuffix(r.Target, "/"+c.stream.name+"/"+c.name) &&
-			r.At > c.audit && c.stream.alive.To == forever {
-			state := c.comparable(r)
-			states[state], wanted, at = append(states[state], r.Node), max(wanted, r.Replicas), r.At
-		}
-	}
-	if len(states) == 0 {
-		return
-	}
-	var all []string
-	holders := 0
-	for _, state := range slices.Sorted(maps.Keys(states)) {
-		slices.Sort(states[state])
-		all, holders = append(all, strings.Join(states[state], " and ")+": "+state), holders+len(states[state])
-	}
-	if c.deleter(since(at)) != nil {
-		c.judgePresence(true, since(at), "the monitoring of a node", nil)
-	} else if c.ends(at) > at {
-		_ = c.demand(consumerDiverged, holders == wanted, nil, "%v is on %d nodes instead of %d.", c, holders, wanted) &&
-			c.demand(consumerDiverged, len(states) == 1, nil, "%v differs between its replicas [%s].", c,
-				strings.Join(all, "; "))
-	}
-}
-
-// streamSequence finds those of the stream in the state of a replica: "delivered up to 17/3".
-var streamSequence = regexp.MustCompile(`\d+/`)
-
-// comparable moves the sequences of a replica back to the last message that matters to the consumer.
-// Each replica passes over gaps and over other subjects at its own pace.
-func (c *consumer) comparable(r history.Replica) string {
-	return streamSequence.ReplaceAllStringFunc(r.Digest, func(seq string) string {
-		for _, e := range slices.Backward(c.stream.between(0, number(strings.TrimSuffix(seq, "/")))) {
-			if e.must(Span{r.At, r.At}) && c.owes(e, r.At) {
-				return fmt.Sprint(e.seq, "/")
-			}
-		}
-		return "0/"
-	})
 }
 
 // judgePartition compares the filters of two consumers of a work queue.

@@ -42,7 +42,7 @@ func consumerArea() area {
 			{"acknowledge", "consumers", 10, cs.onConsumer((*actor).acknowledge)},
 			{"consumer_info", "consumers", 6, cs.onConsumer((*actor).inspectConsumer)},
 			{"consumer_list", "consumers", 1, cs.onConsumer((*actor).listConsumers)},
-			{"consumer_create", "consumers", 2, onStream(stream.shared, cs.add)},
+			{"consumer_create", "consumers", 2, onStream(stream.keepsUnwanted, cs.add)},
 			{"consumer_create_more", "consumer_delete", 4, onStream(stream.shared, cs.add)},
 			{"consumer_delete", "consumer_delete", 3, cs.onConsumer((*actor).deleteConsumer)},
 			{"consumer_recreate", "consumer_recreate", 3, cs.onConsumer((*actor).recreateConsumer)},
@@ -60,6 +60,11 @@ func consumerArea() area {
 		deleted: cs.streamDeleted,
 	}
 }
+
+// keepsUnwanted reports whether a shared stream stores messages that no consumer wants. The
+// replicas of other streams diverge if a new consumer races with a publish: a known bug, which most
+// runs avoid.
+func (s stream) keepsUnwanted() bool { return s.shared() && s.Retention != jetstream.InterestPolicy }
 
 func (cs *consumers) setup(ctx context.Context, a *actor) error {
 	for _, s := range a.allStreams() {

@@ -137,13 +137,13 @@ func covers(wide, narrow string) bool {
 func (a *actor) drawStart(s stream, cfg *jetstream.ConsumerConfig) {
 	cfg.DeliverPolicy = among(a, jetstream.DeliverLastPolicy, jetstream.DeliverNewPolicy,
 		jetstream.DeliverByStartSequencePolicy, jetstream.DeliverByStartTimePolicy, jetstream.DeliverLastPerSubjectPolicy)
-	switch {
-	case cfg.DeliverPolicy == jetstream.DeliverByStartSequencePolicy:
+	switch policy := cfg.DeliverPolicy; {
+	case policy == jetstream.DeliverByStartSequencePolicy:
 		cfg.OptStartSeq = a.sequence(s)
-	case cfg.DeliverPolicy == jetstream.DeliverByStartTimePolicy:
+	case policy == jetstream.DeliverByStartTimePolicy:
 		start := time.Now().Add(-time.Duration(a.rand.Int64N(int64(among(a, time.Second, 30*time.Second))))).UTC()
 		cfg.OptStartTime = &start
-	case cfg.DeliverPolicy == jetstream.DeliverLastPerSubjectPolicy && cfg.FilterSubject == "" && cfg.FilterSubjects == nil:
+	case policy == jetstream.DeliverLastPerSubjectPolicy && cfg.FilterSubject == "" && cfg.FilterSubjects == nil:
 		cfg.FilterSubject = ">"
 	}
 }

@@ -1,0 +1,77 @@
+package model
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// replicaParts are those of the state of a consumer's replica: "delivered up to 17/3, ...".
+var replicaParts = []struct {
+	name string
+	text *regexp.Regexp
+	// lazy is set if a replica corrects this part only as a leader, after the consumer has given up
+	// a message.
+	lazy bool
+}{
+	{"configuration", regexp.MustCompile(`(paused until|described as).*`), false},
+	{"last delivery", regexp.MustCompile(`delivered up to \d+/\d+`), false},
+	{"unacknowledged messages", regexp.MustCompile(`\d+ unacknowledged`), false},
+	{"ack floor", regexp.MustCompile(`acknowledged up to \d+/\d+`), true},
+	{"redelivered messages", regexp.MustCompile(`\d+ redelivered`), true},
+}
+
+var streamSequence = regexp.MustCompile(`\d+/`)
+
+// judgeReplicas looks at what each node says about its own replica at the end. Nodes report only
+// durable consumers.
+func (c *consumer) judgeReplicas() {
+	var all []history.Replica
+	for _, r := range c.h.Replicas {
+		if r.Source == history.SourceConsumers && strings.HasSuffix(r.Target, "/"+c.stream.name+"/"+c.name) {
+			all = append(all, r)
+		}
+	}
+	if len(all) == 0 || all[0].At < c.audit || c.stream.alive.To != forever {
+		return
+	}
+	if at := all[0].At; c.deleter(since(at)) != nil {
+		c.judgePresence(true, since(at), "the monitoring of a node", nil)
+	} else if c.ends(at) > at {
+		slices.SortFunc(all, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
+		c.compareReplicas(all)
+	}
+}
+
+func (c *consumer) compareReplicas(all []history.Replica) {
+	for _, r := range all {
+		if !c.demand(consumerDiverged, r.Replicas == len(all), nil, "%v is on %d nodes, but %s counts %d replicas.", c,
+			len(all), r.Node, r.Replicas) {
+			return
+		}
+		for _, part := range replicaParts {
+			one, other := part.text.FindString(all[0].Digest), part.text.FindString(r.Digest)
+			same := c.comparable(one, r.At) == c.comparable(other, r.At) || part.lazy && c.ever((*consumerConfig).givesUp)
+			if !c.demand(consumerDiverged, same, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,
+				part.name, all[0].Node, all[0].Digest, r.Node, r.Digest) {
+				return
+			}
+		}
+	}
+}
+
+// comparable moves each sequence of the stream in a text back to the last message that matters to
+// the consumer. Each replica passes over gaps and over other subjects at its own pace.
+func (c *consumer) comparable(text string, at int64) string {
+	return streamSequence.ReplaceAllStringFunc(text, func(seq string) string {
+		for _, e := range slices.Backward(c.stream.between(0, number(strings.TrimSuffix(seq, "/")))) {
+			if e.must(Span{at, at}) && c.owes(e, at) {
+				return fmt.Sprint(e.seq, "/")
+			}
+		}
+		return "0/"
+	})
+}
