@@ -4,6 +4,7 @@ import (
 	"context"
 	"maps"
 	"slices"
+	"strconv"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -14,6 +15,8 @@ const (
 	scanned = 150
 	// queried is how many subjects of a stream the audit looks up.
 	queried = 6
+	// repeated is how many ids of messages the audit publishes again to a stream.
+	repeated = 10
 )
 
 // auditStreams reads back every stream that may exist.
@@ -43,11 +46,34 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 	}
 	s, known := a.stream(name)
 	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck {
-		_ = a.insist(ctx, func() error {
-			_, err := a.publish(ctx, &nats.Msg{Subject: a.subject(s), Data: []byte(a.id())})
+		a.writeTo(ctx, s)
+		_ = a.insist(ctx, describe)
+	}
+}
+
+// writeTo publishes once, and then with each condition. A change of leader can leave the state behind
+// these checks wrong, and during the faults no refusal proves that.
+func (a *actor) writeTo(ctx context.Context, s stream) {
+	write := func(subject string, header nats.Header) (ack jetstream.PubAck, err error) {
+		err = a.insist(ctx, func() (err error) {
+			ack, err = a.publish(ctx, &nats.Msg{Subject: subject, Header: header, Data: []byte(a.id())})
 			return err
 		})
-		_ = a.insist(ctx, describe)
+		return ack, err
+	}
+	expecting := func(header string, seq uint64) nats.Header { return nats.Header{header: {strconv.FormatUint(seq, 10)}} }
+	ack, err := write(a.subject(s), nil)
+	if err != nil {
+		return
+	}
+	_, _ = write(a.subject(s), expecting(jetstream.ExpectedLastSeqHeader, ack.Sequence))
+	for range queried / 2 {
+		subject := a.subject(s)
+		last, _ := a.getPatiently(ctx, s.Name, query{LastFor: subject}) // 0 expects no message
+		_, _ = write(subject, expecting(jetstream.ExpectedLastSubjSeqHeader, last))
+	}
+	for _, id := range s.ids {
+		_, _ = write(a.subject(s), nats.Header{jetstream.MsgIDHeader: {id}})
 	}
 }
 

@@ -72,7 +72,7 @@ func (a *actor) oddHeader(ctx context.Context, s stream) {
 	m := a.withHeaders(s)
 	m.Header.Set(among(a, jetstream.MsgRollup, jetstream.MsgTTLHeader, jetstream.ExpectedLastSeqHeader,
 		jetstream.ExpectedLastSubjSeqHeader, jetstream.ExpectedLastSubjSeqSubjHeader, jetstream.ExpectedStreamHeader),
-		among(a, "", "x", "-1", "1ms", "99999999999999999999"))
+		among(a, "x", "-1", "1ms", "99999999999999999999"))
 	_, _ = a.publish(ctx, m)
 }
 

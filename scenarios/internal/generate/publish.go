@@ -65,7 +65,9 @@ func publishOperations() []operation {
 func (a *actor) withHeaders(s stream) *nats.Msg {
 	m := a.message(s)
 	if a.uses("msg_id") {
-		m.Header.Set(jetstream.MsgIDHeader, a.recentID(among[uint64](a, 0, 0, 0, 0, 1, 3, 20)))
+		id := a.recentID(among[uint64](a, 0, 0, 0, 0, 1, 3, 20))
+		m.Header.Set(jetstream.MsgIDHeader, id)
+		a.learn(s.Name, func(s *stream) { s.ids = append([]string{id}, s.ids[:min(len(s.ids), repeated-1)]...) })
 	}
 	if s.AllowRollup && a.on("rollup") && a.oneIn(8) {
 		m.Header.Set(jetstream.MsgRollup, among(a, "sub", "sub", "sub", "all"))

@@ -35,9 +35,10 @@ type world struct {
 // stream is what the actors believe about one.
 type stream struct {
 	jetstream.StreamConfig
-	first, last uint64 // sequences
-	private     bool   // only the area that created it changes its messages and options
-	lasting     bool   // never deleted, so that the audit sees what became of its messages
+	first, last uint64   // sequences
+	ids         []string // of the newest messages
+	private     bool     // only the area that created it changes its messages and options
+	lasting     bool     // never deleted, so that the audit sees what became of its messages
 }
 
 func every(stream) bool { return true }
