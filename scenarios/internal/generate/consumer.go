@@ -35,6 +35,7 @@ type consumer struct {
 
 func consumerArea() area {
 	cs := &consumers{}
+	add := func(a *actor, ctx context.Context, s stream) { cs.add(ctx, a, s) }
 	return area{
 		features: consumerFeatures(),
 		operations: []operation{
@@ -42,8 +43,8 @@ func consumerArea() area {
 			{"acknowledge", "consumers", 10, cs.onConsumer((*actor).acknowledge)},
 			{"consumer_info", "consumers", 6, cs.onConsumer((*actor).inspectConsumer)},
 			{"consumer_list", "consumers", 1, cs.onConsumer((*actor).listConsumers)},
-			{"consumer_create", "consumers", 2, onStream(stream.keepsUnwanted, cs.add)},
-			{"consumer_create_more", "consumer_delete", 4, onStream(stream.shared, cs.add)},
+			{"consumer_create", "consumers", 2, onStream(stream.keepsUnwanted, add)},
+			{"consumer_create_more", "consumer_delete", 4, onStream(stream.shared, add)},
 			{"consumer_delete", "consumer_delete", 3, cs.onConsumer((*actor).deleteConsumer)},
 			{"consumer_recreate", "consumer_recreate", 3, cs.onConsumer((*actor).recreateConsumer)},
 			{"consumer_update", "consumer_update", 5, cs.onConsumer((*actor).updateConsumer)},
@@ -69,7 +70,7 @@ func (s stream) keepsUnwanted() bool { return s.shared() && s.Retention != jetst
 func (cs *consumers) setup(ctx context.Context, a *actor) error {
 	for _, s := range a.allStreams() {
 		for n := among(a, 1, 1, 2, 3); n > 0 && s.shared() && a.on("consumers"); n-- {
-			cs.add(a, ctx, s)
+			cs.add(ctx, a, s)
 		}
 	}
 	return ctx.Err()
@@ -108,7 +109,7 @@ func (cs *consumers) streamDeleted(name string) {
 }
 
 // add creates a consumer with a new name.
-func (cs *consumers) add(a *actor, ctx context.Context, s stream) {
+func (cs *consumers) add(ctx context.Context, a *actor, s stream) {
 	if len(cs.of(s.Name)) >= mostConsumers {
 		return
 	}
