@@ -20,8 +20,8 @@ func (s Spec) Failures(h *history.History) (all []Result, err error) {
 	return all, nil
 }
 
-// StreamOptions names the options of each stream that a history created on the wire, as the violations
-// of [JetStream] do: "R3, file, max_msgs".
+// StreamOptions names the options of each stream that a history created on the wire, as the
+// violations of [JetStream] do: "R3, file, max_msgs".
 func StreamOptions(h *history.History) map[string]string {
 	return jsmodel.Check(h, jsmodel.Options{}).Options
 }

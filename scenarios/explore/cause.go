@@ -151,8 +151,8 @@ var (
 	listed    = regexp.MustCompile(`\bN((,| and| or| to)? N\b)+`)
 )
 
-// anonymous is [general] for a violation of the model. Its objects are drawn, so that their names and
-// options are particulars too.
+// anonymous is [general] for a violation of the model. Its objects are drawn, so that their names
+// and options are particulars too.
 func anonymous(text string) string {
 	return listed.ReplaceAllString(general(numbered.ReplaceAllString(bracketed.ReplaceAllString(text, ""), "N")), "N")
 }

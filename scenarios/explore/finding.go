@@ -80,7 +80,8 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 	return found
 }
 
-// Explanation is what a reader needs after the detail: the promise, the plan, and each node's last error.
+// Explanation is what a reader needs after the detail: the promise, the plan, and each node's last
+// error.
 func (f Finding) Explanation() (lines []string) {
 	if f.Promise != "" {
 		lines = append(lines, "promise: "+f.Promise)

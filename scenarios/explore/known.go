@@ -49,7 +49,8 @@ func (f Finding) Marks() bugs.Failure {
 		Errors: append(slices.Clip(f.Errors), f.Detail)} // the detail of an older finding has its errors
 }
 
-// Circumstances names all of a run but its steps: the cluster, its settings, the stage and the clients.
+// Circumstances names all of a run but its steps: the cluster, its settings, the stage and the
+// clients.
 func (f Finding) Circumstances() []string {
 	all := []string{fmt.Sprintf("%d nodes", len(layoutOf(f.Variant, f.Nodes).Members()))}
 	if f.Topology != "" {

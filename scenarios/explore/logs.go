@@ -86,7 +86,8 @@ func (l nodeLogs) recent(at int64) (all []string) {
 	return all
 }
 
-// complaints goes back through a node's warnings and errors, from a time of the history; 0 means its end.
+// complaints goes back through a node's warnings and errors, from a time of the history; 0 means
+// its end.
 func (l nodeLogs) complaints(node string, at int64) iter.Seq[string] {
 	until := l.start.Add(time.Duration(at))
 	return func(yield func(string) bool) {

@@ -75,8 +75,8 @@ func (r Result) Same(f Finding) *Failure {
 	return nil
 }
 
-// fail adds a failure for each cause that is new to the run. A known bug hides no other failure with
-// the same cause.
+// fail adds a failure for each cause that is new to the run. A known bug hides no other failure
+// with the same cause.
 func (r *Result) fail(claim, code string, all ...symptom) {
 	if r.symptoms == nil {
 		r.symptoms = map[Failure]symptom{}

@@ -105,15 +105,16 @@ func (s *scorer) judge(bug drawnBug) (_ Outcome, why string) {
 	return Found, shown[own].Text
 }
 
-// fitsAnother reports whether a finding on the release that has a bug may as well show another one: of
-// the benchmark, or a known bug of the newest release.
+// fitsAnother reports whether a finding on the release that has a bug may as well show another one:
+// of the benchmark, or a known bug of the newest release.
 func (s *scorer) fitsAnother(bug drawnBug, f bugs.Failure) bool {
 	return slices.ContainsFunc(s.all, func(o drawnBug) bool {
 		return o.Pull != bug.Pull && o.Has == bug.Has && bugs.AnyMatches(o.Signatures, f)
 	}) || bugs.Recognise(buildOf(program.LatestServer), f) != ""
 }
 
-// showing returns the findings of a release that have a bug's signature, and whether it was explored.
+// showing returns the findings of a release that have a bug's signature, and whether it was
+// explored.
 func (s *scorer) showing(bug drawnBug, release string) (shown []bugs.Failure, explored bool) {
 	if _, read := s.findings[release]; !read {
 		s.read(release)

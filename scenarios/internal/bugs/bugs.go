@@ -22,8 +22,8 @@ type Bug struct {
 // A Span is the releases from one, up to and without another. Until is "" if no fix is known.
 type Span struct{ From, Until string }
 
-// A Signature tells one bug from others with the same symptom. All its parts are regular expressions,
-// and each must match a line of the same part of a [Failure].
+// A Signature tells one bug from others with the same symptom. All its parts are regular
+// expressions, and each must match a line of the same part of a [Failure].
 type Signature struct {
 	Name     string   `yaml:"name"` // must match the whole name
 	Text     []string `yaml:"text"`
@@ -71,8 +71,8 @@ func AnyMatches(all []Signature, f Failure) bool {
 	return slices.ContainsFunc(all, func(s Signature) bool { return s.Matches(f) })
 }
 
-// In reports whether a build has the bug: "membershipd", or "nats-server@v2.15.3". A version such as
-// v2.15.4-dev lies between two releases.
+// In reports whether a build has the bug: "membershipd", or "nats-server@v2.15.3". A version such
+// as v2.15.4-dev lies between two releases.
 func (b Bug) In(build string) bool {
 	_, version, ok := strings.Cut(build, "@")
 	if !ok {

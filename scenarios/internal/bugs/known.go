@@ -1,8 +1,9 @@
 package bugs
 
 const (
-	page = "scenarios/regress/README.md"
-	kept = "scenarios/regress/testdata/"
+	page   = "scenarios/regress/README.md"
+	kept   = "scenarios/regress/testdata/"
+	unkept = page + "#findings-in-2153" // for a bug without a file
 )
 
 // Names of failures.
@@ -11,13 +12,14 @@ const (
 	differ = `converged-not-converged|replicas-agree-replicas-differ` // in what the nodes report, or in their files
 )
 
-// Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line that
-// the server logs, or the fault that the bug takes. Otherwise it would hide the next bug. A bug without
-// such a mark is not listed, and neither is a release on which nobody has seen it.
+// Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line
+// that the server logs, or the fault that the bug takes. Otherwise it would hide the next bug. A
+// bug without such a mark is not listed, and neither is a release on which nobody has seen it.
 func Known() []Bug {
 	unfixed := []Span{{From: "v2.15.3"}}
 	metaCrash := []string{`crash \(.*file: meta\.(sum|inf)`}
 	const mirrorStopped = `failed to apply delete range .*expected sequence does not match store`
+	unreadable, failedWrite := []string{`error reading compression reader`}, []string{`write-error|disk-full`}
 	return []Bug{{
 		ID: "update-crash", Link: kept + "update-crash.json", Releases: unfixed,
 		What: "a stream is unknown after a crash between the writes of meta.inf and meta.sum",
@@ -93,7 +95,7 @@ func Known() []Bug {
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
 		},
 	}, {
-		ID: "mirror-start", Link: page + "#findings-in-2153", Releases: unfixed,
+		ID: "mirror-start", Link: unkept, Releases: unfixed,
 		What: "only the leader of an empty mirror moves its first sequence, and the next gap stops the followers",
 		Signatures: []Signature{
 			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{mirrorStopped}, Features: []string{`mirror`}},
@@ -101,18 +103,38 @@ func Known() []Bug {
 			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`, `(has 0 messages.*){2}`, ` 0(\.\.| to )0\b`}},
 		},
 	}, {
-		ID: "purge-keep", Link: page + "#findings-in-2153", Releases: unfixed,
+		ID: "purge-keep", Link: unkept, Releases: unfixed,
 		What: "a replica that replays its Raft log skips a purge with keep, and keeps those messages",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{`lacks (old messages|messages in the middle)`}, Features: []string{`^purge_keep$`}},
 			{Name: `model-allows-not-removed`, Text: []string{`\[R[2-5].* after a purge with keep`}},
 		},
 	}, {
-		ID: "filter-not-unique", Link: page + "#findings-in-2153", Releases: unfixed,
+		ID: "filter-not-unique", Link: unkept, Releases: unfixed,
 		What: "a consumer of a work queue keeps a failed assignment, and its nodes stay unhealthy",
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
 				Errors: []string{`consumer assignment error: filtered consumer not unique on workqueue`}},
+		},
+	}, {
+		ID: "interest-race", Link: unkept, Releases: unfixed,
+		What: "only some replicas of an interest stream keep a message that races with a change of its consumers",
+		Signatures: []Signature{
+			{Name: differ, Text: []string{`\[[^\]]*interest.* lacks messages in the middle`},
+				Features: []string{`^(consumer_delete|consumer_recreate|ephemeral|inactive_threshold)$`}},
+		},
+	}, {
+		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a failed write leaves a block of a compressed stream unreadable",
+		Signatures: []Signature{
+			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited`, Errors: unreadable, Steps: failedWrite},
+			{Name: `model-allows-.*`, Text: []string{`\[[^\]]*compression`}, Errors: unreadable, Steps: failedWrite},
+		},
+	}, {
+		ID: "expected-wildcard", Link: unkept, Releases: unfixed,
+		What: "a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter",
+		Signatures: []Signature{
+			{Name: `model-allows-condition-ignored`, Text: []string{`\[R[2-5].* its wildcard filter was at`}},
 		},
 	}, {
 		ID: "chunks-reordered", Link: page + "#too-rare-for-a-test", Releases: unfixed,
