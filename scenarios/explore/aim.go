@@ -43,8 +43,8 @@ const (
 	survivors             // all members but the last victims
 )
 
-// A tactic makes ordinary steps of its aims while a run is played, one after the other. So a finding
-// needs no aims to be replayed or shrunk.
+// A tactic makes ordinary steps of its aims while a run is played, one after the other. So a
+// finding needs no aims to be replayed or shrunk.
 type tactic struct {
 	aims  []aim
 	from  Offset

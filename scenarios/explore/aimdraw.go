@@ -41,8 +41,8 @@ var (
 	changing   = []raft.Kind{raft.MembershipChange, raft.Join, raft.Transfer}
 )
 
-// drawAimed is [draw], with a tactic in some runs. A tactic that makes its own moments often goes without
-// other faults, which would spoil them.
+// drawAimed is [draw], with a tactic in some runs. A tactic that makes its own moments often goes
+// without other faults, which would spoil them.
 func drawAimed(sp planner.Space, m moment, seed uint64) ([]engine.StepSpec, *tactic) {
 	steps, rng := draw(sp, m, seed), rand.New(rand.NewPCG(seed, 2))
 	left := time.Duration(m.run.FaultsFor - m.at)
@@ -120,8 +120,8 @@ func (d aimDrawer) snapshot() []aim {
 	return append([]aim{d.aim(leading, bystander, dropping, behind+time.Second), restart}, d.strikes(installing)...)
 }
 
-// chain cuts off each new leader with entries that nobody else has, and lets the one before it return.
-// So logs diverge over several terms.
+// chain cuts off each new leader with entries that nobody else has, and lets the one before it
+// return. So logs diverge over several terms.
 func (d aimDrawer) chain() []aim {
 	all := []aim{d.aim(leading, minority, silencing, forGood)}
 	for range 1 + d.rng.IntN(4) {
@@ -133,8 +133,8 @@ func (d aimDrawer) chain() []aim {
 	return append(all, d.strikes(catchingUp)...)
 }
 
-// outage takes the leader and a minority away for good, and briefly disturbs the others' election. They
-// must go on alone.
+// outage takes the leader and a minority away for good, and briefly disturbs the others' election.
+// They must go on alone.
 func (d aimDrawer) outage() []aim {
 	return []aim{d.aim(leading, minority, []string{"kill", "partition"}, forGood),
 		d.aim([]raft.Kind{pick(d.rng, electing)}, pick(d.rng, []role{actor, peer}), dropping, d.upTo(time.Second))}

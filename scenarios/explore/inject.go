@@ -26,8 +26,8 @@ var diskFaults = map[string]cluster.DiskFault{
 	"fsync-error": {Kind: cluster.DiskSyncError}, "slow-fsync": {Kind: cluster.DiskSlowSync},
 }
 
-// isDirect reports whether the injector plays a step itself, to the microsecond and whatever else is in
-// force. It hands all others to the harness, which plays them with their probes.
+// isDirect reports whether the injector plays a step itself, to the microsecond and whatever else
+// is in force. It hands all others to the harness, which plays them with their probes.
 func isDirect(step engine.StepSpec) bool {
 	var a planner.Args
 	args := json.NewDecoder(bytes.NewReader(step.Args))
@@ -99,8 +99,8 @@ func newInjector(t cluster.Topology, steps []engine.StepSpec) *injector {
 	return in
 }
 
-// add plans more steps. Changes at the same time have the order in which their steps begin, whenever
-// they were added: a replay depends on it.
+// add plans more steps. Changes at the same time have the order in which their steps begin,
+// whenever they were added: a replay depends on it.
 func (in *injector) add(steps []engine.StepSpec) {
 	for _, step := range oneByOne(steps) {
 		f := &fault{StepSpec: step, args: planner.ArgsOf(step), direct: isDirect(step)}

@@ -184,8 +184,8 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	return res, err
 }
 
-// cutShort is the result of a run that ends with a busy loop. Of its claims only that about exits can
-// be judged.
+// cutShort is the result of a run that ends with a busy loop. Of its claims only that about exits
+// can be judged.
 func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector, run Run, f Failure) (Result, error) {
 	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: w.Now() - p.begin}
 	h, err := exitsSoFar(ctx, w, in.journal)

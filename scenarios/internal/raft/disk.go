@@ -10,7 +10,7 @@ import (
 // groupsDir has a directory for each of a node's groups.
 const groupsDir = "/_js_/"
 
-// Changed takes a change that a node makes to its disk: "mkdir", "create" or "truncate".
+// Changed takes a change that a node makes to its disk, such as "mkdir" or "truncate".
 func (m *Monitor) Changed(node int, op, file string) {
 	_, below, ok := strings.Cut(file, groupsDir)
 	if !ok || op == "write" || op == "sync" {
@@ -22,7 +22,8 @@ func (m *Monitor) Changed(node int, op, file string) {
 	case op == "mkdir" && below == "": // the node is new to the group, or had left it
 		*r = replica{lostTerm: max(r.term, r.lostTerm), lostLog: later(r.held, r.lostLog)}
 		g.tell(Join, node, g.leader())
-	case op == "mkdir" && below == "snapshots": // a log in memory begins anew
+	case op == "mkdir" && below == "snapshots", // a log in memory begins anew
+		op == "unlink" && below == "meta.inf": // the node deletes the group, and may crash halfway
 		*r = replica{term: r.term, termAt: r.termAt, lostTerm: r.lostTerm, lostLog: later(r.held, r.lostLog)}
 	case op == "create" && path.Dir(below) == "snapshots":
 		g.tell(SnapshotWrite, node, g.leader())
@@ -58,7 +59,8 @@ func (m *Monitor) Inspect(node int, d Disk) {
 	}
 	for _, g := range m.sortedGroups() {
 		own := files[g.name]
-		if peers := find(own, "peers.idx"); peers != "" && g.domain == m.nodes[node].domain && g.config().members.has(node) {
+		peers := find(own, "peers.idx")
+		if peers != "" && g.domain == m.nodes[node].domain && g.config().members.has(node) {
 			g.inspectMembers(node, d, peers)
 			if find(own, "meta.inf") != "" && find(own, "meta.key") == "" { // neither in memory nor encrypted
 				g.inspectLog(node, d, own)

@@ -2,8 +2,8 @@ package raft
 
 import "slices"
 
-// maxFailedElections is how many elections in a row a healthy quorum may waste. A member with an old log
-// wastes one, and a split vote another.
+// maxFailedElections is how many elections in a row a healthy quorum may waste. A member with an
+// old log wastes one, and a split vote another.
 const maxFailedElections = 5
 
 // A ballot is a candidate's election, with the answers that have arrived.

@@ -10,8 +10,8 @@ import (
 
 const metaGroup = "_meta_"
 
-// A group is what the traffic has shown of a Raft group. It has gaps: a node sends nothing while no other
-// one listens.
+// A group is what the traffic has shown of a Raft group. It has gaps: a node sends nothing while no
+// other one listens.
 type group struct {
 	groupID
 	m *Monitor

@@ -42,7 +42,8 @@ func (g *group) tell(kind Kind, node, peer int) {
 	}
 }
 
-// States describes each group without names, terms and indexes, so that there are few different ones.
+// States describes each group without names, terms and indexes, so that there are few different
+// ones.
 func (m *Monitor) States() (states []string) {
 	for _, g := range m.groups {
 		if g.config().known() {

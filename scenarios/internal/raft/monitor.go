@@ -5,8 +5,8 @@
 //	changes to the disks ── Changed ───────┼─ Monitor ─┼── OnMoment: when to inject a fault
 //	files at the end ── Inspect ───────────┘           └── States: what is new to a search
 //
-// A node is bound by a message when it sends it. A vote or an acknowledgement counts for a quorum only
-// when it has arrived.
+// A node is bound by a message when it sends it. A vote or an acknowledgement counts for a quorum
+// only when it has arrived.
 package raft
 
 import (
@@ -116,12 +116,12 @@ func (m *Monitor) Clone() *Monitor {
 	return &c
 }
 
-// Distrust tells that a fault may take from a node what it has stored. The node is then not blamed for
-// what it forgets.
+// Distrust tells that a fault may take from a node what it has stored. The node is then not blamed
+// for what it forgets.
 func (m *Monitor) Distrust(node int) { m.distrusted = m.distrusted.with(node) }
 
-// ExpectLeaders tells whether the nodes that answer each other are free of faults from now on. A quorum
-// of them must then elect a leader, whatever has become of the others.
+// ExpectLeaders tells whether the nodes that answer each other are free of faults from now on. A
+// quorum of them must then elect a leader, whatever has become of the others.
 func (m *Monitor) ExpectLeaders(calm bool) {
 	m.calm = calm
 	for _, g := range m.groups {
@@ -129,7 +129,8 @@ func (m *Monitor) ExpectLeaders(calm bool) {
 	}
 }
 
-// Logged takes a line of a node's log. An operator may override the quorum, which only the log tells.
+// Logged takes a line of a node's log. An operator may override the quorum, which only the log
+// tells.
 func (m *Monitor) Logged(line string) {
 	if !strings.Contains(line, "] Evicted peers") && !strings.Contains(line, "] Unsafe quorum rescue") {
 		return

@@ -144,6 +144,10 @@ var traces = []struct {
 	{"files with other members", MembersDiffer, func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2), "a")) }},
 	{"files with another entry", EntriesDiffer, func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2, n3), "x")) }},
 	{"files without an entry", CommitLost, func(t *trace) { t.Inspect(n2, t.disk(members(n1, n2, n3), "")) }},
+	{"files that were being deleted", "", func(t *trace) {
+		t.Changed(n2, "unlink", t.dir()+"/meta.inf")
+		t.Inspect(n2, t.disk(members(n1, n2, n3), ""))
+	}},
 	{"files with a snapshot", "", func(t *trace) {
 		d := t.disk(members(n1, n2, n3), "")
 		d[t.dir()+"/snapshots/snap.1.2"] = nil

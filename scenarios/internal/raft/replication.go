@@ -75,7 +75,8 @@ func (g *group) commit(a appendEntry) {
 	}
 }
 
-// holders returns the leader of a term, and the nodes that have told it of their logs up to an index.
+// holders returns the leader of a term, and the nodes that have told it of their logs up to an
+// index.
 func (g *group) holders(term, index uint64) set {
 	s := set(0).with(g.reigns[term].leader)
 	for n := range g.replicas {
@@ -86,7 +87,8 @@ func (g *group) holders(term, index uint64) set {
 	return s
 }
 
-// hadQuorum reports whether the leader of a term may have committed p. Any membership since p counts.
+// hadQuorum reports whether the leader of a term may have committed p. Any membership since p
+// counts.
 func (g *group) hadQuorum(term uint64, p position) bool {
 	holders := g.holders(term, p.Index)
 	for last := g.reigns[term].last; last.Index >= p.Index; last.Index-- {
@@ -100,8 +102,8 @@ func (g *group) hadQuorum(term uint64, p position) bool {
 	return false
 }
 
-// acknowledged takes a follower's word that its log ends with last. It is void if the follower has voted
-// in a later term.
+// acknowledged takes a follower's word that its log ends with last. It is void if the follower has
+// voted in a later term.
 func (g *group) acknowledged(follower, leader int, last position, at stamp) receipt {
 	r := &g.replicas[follower]
 	if reign, ok := g.reigns[last.Term]; !ok || reign.leader != leader || last.Term < r.term && at.after(r.termAt) {

@@ -31,8 +31,8 @@ func (c *conn) clone() *conn {
 // A stamp tells when a node has sent a message, and on which connection.
 type stamp struct{ at, opened int }
 
-// after reports whether a node has made a message after another one for certain. Its connections do not
-// keep step with each other.
+// after reports whether a node has made a message after another one for certain. Its connections do
+// not keep step with each other.
 func (s stamp) after(o stamp) bool { return s.opened == o.opened || s.opened > o.at }
 
 // A message is one of the NATS protocol. It keeps only subjects that matter here.
@@ -138,8 +138,8 @@ func (m *Monitor) parse(b []byte) (msg message, n int) {
 	return msg, n + size + len(crlf)
 }
 
-// nextSubject finds a subject of Raft or of a stream's catch-up. It skips the account, which only some
-// routes name, and the prefix that gateways give to replies.
+// nextSubject finds a subject of Raft or of a stream's catch-up. It skips the account, which only
+// some routes name, and the prefix that gateways give to replies.
 func nextSubject(args []byte) (subject string, rest []byte) {
 	for _, prefix := range []string{"$NRG.", "$JSC."} {
 		if i := bytes.Index(args, []byte(prefix)); i >= 0 {

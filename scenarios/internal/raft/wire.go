@@ -124,8 +124,8 @@ func decodeVote(b []byte) (vote, bool) {
 	return vote{le.Uint64(b), string(b[8:16]), b[16]&1 != 0, b[16]&2 != 0}, true
 }
 
-// decodeMembers reads size(4) count(4) [peer(8)]... The size is larger than the count while the meta
-// group forms.
+// decodeMembers reads size(4) count(4) [peer(8)]... The size is larger than the count while the
+// meta group forms.
 func decodeMembers(b []byte) (peers []string, size int) {
 	const head = 8
 	if len(b) < head || len(b) < head+peerLen*int(le.Uint32(b[4:])) {
@@ -137,8 +137,8 @@ func decodeMembers(b []byte) (peers []string, size int) {
 	return peers, int(le.Uint32(b))
 }
 
-// learnNames reads an entry of the meta group. If it assigns a stream or a consumer to a group, it is
-// one byte and then JSON, which may be compressed.
+// learnNames reads an entry of the meta group. If it assigns a stream or a consumer to a group, it
+// is one byte and then JSON, which may be compressed.
 func (m *Monitor) learnNames(data []byte) {
 	if len(data) < 2 {
 		return
