@@ -122,6 +122,8 @@ func (m *model) nameGaps() {
 		"The record has no audit, so the final state is unknown.": m.audit == forever,
 		"A stream may have begun anew: after a restore, a deletion without an answer, or the loss of its memory. " +
 			"It was not compared with its past.": slices.ContainsFunc(m.streams, func(s *stream) bool { return s.inherits }),
+		"Whether a delete marker follows the last message of a subject.": slices.ContainsFunc(m.calls,
+			func(c *call) bool { return c.config != nil && c.config.MarkerTTL > 0 }),
 		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
 			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
 	} {

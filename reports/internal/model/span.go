@@ -15,12 +15,6 @@ var never = Span{forever, forever}
 // before reports whether s certainly happened before o can have.
 func (s Span) before(o Span) bool { return s.To < o.From }
 
-// first returns the span of whichever of the two happened first.
-func (s Span) first(o Span) Span { return Span{min(s.From, o.From), min(s.To, o.To)} }
-
-// last returns the span by which both have happened.
-func (s Span) last(o Span) Span { return Span{max(s.From, o.From), max(s.To, o.To)} }
-
 // since returns the time from t on.
 func since(t int64) Span { return Span{t, forever} }
 
