@@ -133,9 +133,11 @@ func otherOptions() []option {
 		},
 		fixed: true,
 	}, {
-		Feature: Feature{Name: "compression", Doc: "full blocks are compressed", Since: v210, Needs: []string{"blocks"}},
-		set:     func(_ *actor, c *config) { c.Compression = jetstream.S2Compression },
-		unset:   func(c *config) { c.Compression = jetstream.NoCompression },
+		// Rare, because crashes and write errors damage the compressed blocks of v2.15.3.
+		Feature: Feature{Name: "compression", Doc: "full blocks are compressed", Since: v210, Weight: 0.4,
+			Needs: []string{"blocks"}},
+		set:   func(_ *actor, c *config) { c.Compression = jetstream.S2Compression },
+		unset: func(c *config) { c.Compression = jetstream.NoCompression },
 	}, {
 		Feature: Feature{Name: "first_seq", Doc: "streams do not begin at sequence 1", Since: v210},
 		set:     func(a *actor, c *config) { c.FirstSeq = among[uint64](a, 2, 1000, 1<<32-5) },

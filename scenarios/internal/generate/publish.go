@@ -43,6 +43,9 @@ func publishFeatures() []Feature {
 		{Name: "expected_msg_id", Doc: "publishes expect the id of the last message", Weight: 0.1,
 			Needs: []string{"msg_id"}},
 		{Name: "expected_subject", Doc: "publishes expect the last sequence of a subject", Weight: 2},
+		// Rare, because v2.15.3 overlooks the messages in flight that match a wildcard.
+		{Name: "expected_filter", Doc: "publishes expect the last sequence of another subject or a filter", Since: v211,
+			Weight: 0.4, Needs: []string{"expected_subject"}},
 		{Name: "bursts", Doc: "clients publish many messages without waiting for acknowledgements", Weight: 3},
 		{Name: "no_ack", Doc: "clients publish without a reply subject, also to a stream that never acknowledges"},
 		{Name: "many_subjects", Doc: "streams have hundreds of subjects, and not six"},
@@ -129,7 +132,7 @@ func (a *actor) publishAll(ctx context.Context, messages []*nats.Msg) {
 func (a *actor) compareAndSet(ctx context.Context, s stream) {
 	m := a.withHeaders(s)
 	subject := m.Subject
-	if a.since(v211) && a.oneIn(4) {
+	if a.on("expected_filter") && a.oneIn(2) {
 		subject = a.filter(s)
 		m.Header.Set(jetstream.ExpectedLastSubjSeqSubjHeader, subject)
 	}
