@@ -97,9 +97,13 @@ func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
 		return s.with(logs.lastErrors(w.At, nil))
 	}
 	wait, seconds, complaint, ready, why := m[1], m[2], m[3], m[4], m[5]
-	s.detail = fmt.Sprintf("The cluster must recover, but had not after %s s (%s): %s%s.", seconds, wait, complaint, why)
+	last := logs.lastErrors(w.At, strings.Split(ready, ", "))
 	s.cause = general(inParentheses.ReplaceAllString(why, ""))
-	return s.with(logs.lastErrors(w.At, strings.Split(ready, ", ")))
+	if strings.HasSuffix(why, "nodes are ready") && complaint == "" && len(last) > 0 { // the log names the object
+		why += ", and " + last[0].node + " says: " + last[0].text
+	}
+	s.detail = fmt.Sprintf("The cluster must recover, but had not after %s s (%s): %s%s.", seconds, wait, complaint, why)
+	return s.with(last)
 }
 
 // twoReplicas matches a witness of [check.ReplicaAgreement] for a stream.

@@ -113,3 +113,11 @@ func TestAFailedProbeCountsOnlyWhileItFails(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeThatIsNotReadySaysWhy(t *testing.T) {
+	const log = "[3] 2030/01/01 00:00:59.000000 [WRN] Healthcheck failed: no S1"
+	r := stalled(t, "2 of 3 nodes are ready", log, "n2", "n3")
+	if got := r.Failed[0].Detail; !strings.HasSuffix(got, "are ready, and n1 says: Healthcheck failed: no S1.") {
+		t.Errorf("the detail is %q", got)
+	}
+}
