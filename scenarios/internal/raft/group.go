@@ -145,10 +145,9 @@ func describe(p position) string { return fmt.Sprintf("entry %d of term %d", p.I
 // A set has nodes, by their numbers.
 type set uint64
 
-func (s set) with(n int) set    { return s | 1<<n }
-func (s set) without(n int) set { return s &^ (1 << n) }
-func (s set) has(n int) bool    { return s&(1<<n) != 0 }
-func (s set) size() int         { return bits.OnesCount64(uint64(s)) }
+func (s set) with(n int) set { return s | 1<<n }
+func (s set) has(n int) bool { return s&(1<<n) != 0 }
+func (s set) size() int      { return bits.OnesCount64(uint64(s)) }
 
 func (s set) nodes() (all []int) {
 	for ; s != 0; s &= s - 1 {
