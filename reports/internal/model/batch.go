@@ -40,8 +40,8 @@ func (b *batch) whole() bool {
 		!slices.ContainsFunc(b.sent, func(c *call) bool { return c.Outcome == history.Failed })
 }
 
-// findBatches gives each message of a batch the outcome of its commit. The rules for single messages
-// then hold for it.
+// findBatches gives each message of a batch the outcome of its commit. The rules for single
+// messages then hold for it.
 func (m *model) findBatches() {
 	byID := map[string]*batch{}
 	for _, c := range m.calls {
@@ -96,7 +96,8 @@ func (m *model) settleAtomic(b *batch) {
 	}
 }
 
-// settleFast keeps the final ack only if it counts all messages. Any other may be about an earlier one.
+// settleFast keeps the final ack only if it counts all messages. Any other may be about an earlier
+// one.
 func (m *model) settleFast(b *batch) {
 	acked := b.commit != nil && b.commit.effect == yes && b.commit.ack.Count == uint64(len(b.sent))
 	for _, c := range b.sent {

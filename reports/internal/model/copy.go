@@ -113,7 +113,8 @@ func (s *stream) trims() bool {
 	return s.configs.ever(always, func(c *streamConfig) bool { return c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxAge > 0 })
 }
 
-// thins reports whether anything but the retention policy may have removed messages from the middle.
+// thins reports whether anything but the retention policy may have removed messages from the
+// middle.
 func (s *stream) thins() bool {
 	return s.importsRemovals() || s.configs.ever(always, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
 		slices.ContainsFunc(s.all(), func(c *call) bool {
@@ -180,8 +181,8 @@ type position struct {
 	seq    uint64
 }
 
-// trace checks an entry of the copy against the origin's sequence, and returns the life that had it.
-// That is nil if the model cannot tell.
+// trace checks an entry of the copy against the origin's sequence, and returns the life that had
+// it. That is nil if the model cannot tell.
 func (l *link) trace(e *entry, seq uint64) position {
 	var unknown []*stream
 	for _, origin := range l.lives {
@@ -194,7 +195,8 @@ func (l *link) trace(e *entry, seq uint64) position {
 			}
 			subject, selected := l.selects(o.Subject)
 			transforms := l.copy.configs.ever(always, func(c *streamConfig) bool { return c.Transform != nil })
-			l.copy.demand(copyForeign, selected && seq >= l.earliest && (subject == e.Subject || transforms), seenBy(e),
+			started := seq >= l.earliest || len(l.lives) > 1 // some servers lower a start beyond the origin's end
+			l.copy.demand(copyForeign, selected && started && (subject == e.Subject || transforms), seenBy(e),
 				"%v has sequence %d of %s under %s, against its filter, start or transform.", l.copy, seq, l.Name, e.Subject)
 			return position{origin, seq}
 		}
@@ -222,14 +224,16 @@ func (l *link) owes(origin *stream, o *entry, by int64) bool {
 		o.Get(headerID) == "" && (o.removed.From > by || l.drains(origin))
 }
 
-// drains reports whether only this link removes the messages of an origin, after it has stored them.
+// drains reports whether only this link removes the messages of an origin, after it has stored
+// them.
 func (l *link) drains(origin *stream) bool {
 	return origin.atLeast("v2.14.0") && origin.configs.always(always, (*streamConfig).consumes) &&
 		!origin.trims() && !origin.thins() && len(l.copy.links()) == 1 &&
 		!slices.ContainsFunc(origin.all(), func(c *call) bool { return c.consumer != "" })
 }
 
-// firstOwed returns the first entry after a position and before a sequence that the copy had to get.
+// firstOwed returns the first entry after a position and before a sequence that the copy had to
+// get.
 func (l *link) firstOwed(after position, before uint64, by int64) *entry {
 	for _, o := range after.origin.entries {
 		if after.seq < o.seq && o.seq < before && l.owes(after.origin, o, by) {
@@ -313,14 +317,15 @@ func (s *stream) storedBy(e *entry) int64 {
 	return min(e.stored.To, e.time-s.h.Start.UnixNano()+clockSlack)
 }
 
-// remembers reports whether a source still knew at a time that it had copied an entry. Older servers
-// know only what the copy still has, and so does one that has crashed.
+// remembers reports whether a source still knew at a time that it had copied an entry. Older
+// servers know only what the copy still has, and so does one that has crashed. A source that an
+// edit has removed may begin again.
 func (l *link) remembers(e *entry, at int64) bool {
-	if e == nil || e.removed.From > at {
+	if e == nil {
 		return true
 	}
 	s, between := l.copy, Span{e.stored.From, at}
-	return s.atLeast("v2.15.0") && l.configured(between) && !s.crashes(between)
+	return l.configured(between) && (e.removed.From > at || s.atLeast("v2.15.0") && !s.crashes(between))
 }
 
 func (l *link) configured(during Span) bool {

@@ -66,7 +66,8 @@ func (s *script) inventory(stream string, first, last int, deleted ...int) {
 			last-first+1-len(deleted), first, last, len(deleted), strings.ReplaceAll(fmt.Sprint(deleted), " ", ",")))
 }
 
-// copyOfThree creates the stream C, and its origin O with the messages a, b and c on O.a, O.b and O.a.
+// copyOfThree creates the stream C, and its origin O with the messages a, b and c on O.a, O.b and
+// O.a.
 func (s *script) copyOfThree(origin, fields string) {
 	s.createWith("O", `"subjects":["O.>"]`+origin)
 	s.createWith("C", fields)
@@ -97,6 +98,20 @@ func copyExamples() []example {
 		{"at the beginning", copySkipped, sources("", 2, 3)},
 		{"of a work queue", copySkipped, sources(`,"retention":"workqueue"`, 1, 3)},
 		{"twice", copyOrder, sources("", 1, 2, 2, 3)},
+		{"unless an edit removed the source", copyOrder, func(s *script, broken bool) {
+			s.copyOfThree("", source)
+			s.found("C", 1, "O.a", "a", "Nats-Stream-Source: O 1 > >")
+			if !broken {
+				for _, fields := range []string{`"subjects":["C.>"]`, source} {
+					s.request("$JS.API.STREAM.UPDATE.C", answerf(`{"name":"C",%s}`, fields), answerf("{}"))
+					s.now += int64(time.Minute)
+				}
+			}
+			s.found("C", 2, "O.a", "a", "Nats-Stream-Source: O 1 > >")
+			s.createWith("D", source) // so that the rule is examined
+			s.found("D", 1, "O.a", "a", "Nats-Stream-Source: O 1 > >")
+			s.found("D", 2, "O.b", "b", "Nats-Stream-Source: O 2 > >")
+		}},
 		{"a source", copyStalled, sources("", 1, 2)},
 		{"against the filter", copyForeign, func(s *script, broken bool) {
 			s.copyOfThree("", `"sources":[{"name":"O","filter_subject":"O.a"}]`)

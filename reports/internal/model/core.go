@@ -67,7 +67,8 @@ func (s *coreSubscription) receiver() string {
 	return s.Wire.Account + " " + s.Value
 }
 
-// subjectOf returns the subject under which the subscription must see a message, or "" if it must not.
+// subjectOf returns the subject under which the subscription must see a message, or "" if it must
+// not.
 func (s *coreSubscription) subjectOf(sent *history.Op) string {
 	subject, from, to := sent.Key, sent.Wire.Account, s.Wire.Account
 	switch {
@@ -187,8 +188,8 @@ func (c *coreTraffic) judgeArrivals(s *coreSubscription) {
 	}
 }
 
-// lastProbes returns the last message of the audit from each client to each subject, for each set of
-// subscriptions. The earlier ones may have come before the interest had spread.
+// lastProbes returns the last message of the audit from each client to each subject, for each set
+// of subscriptions. The earlier ones may have come before the interest had spread.
 func (c *coreTraffic) lastProbes() []*history.Op {
 	last := map[string]*history.Op{}
 	for _, op := range c.sent {

@@ -22,7 +22,8 @@ func signed(text string) int64 {
 	return n
 }
 
-// increments returns those that were acknowledged, by sequence, and those that may have been stored.
+// increments returns those that were acknowledged, by sequence, and those that may have been
+// stored.
 func (s *stream) increments() (acked, open []*call) {
 	for _, c := range s.all() {
 		switch {

@@ -81,7 +81,8 @@ func (s *stream) judgeSchedules() {
 	}
 }
 
-// readAll reports whether clients have read every message that the stream ever stored, but for schedules.
+// readAll reports whether clients have read every message that the stream ever stored, but for
+// schedules.
 func (s *stream) readAll(has inventory) bool {
 	for seq := has.First; seq <= has.Last; seq++ {
 		if e := s.entry(seq); has.has(seq) && (e == nil || e.Subject == "") {

@@ -71,7 +71,8 @@ func (a *actor) drawBatch(s stream, size int) (batch []*nats.Msg) {
 	return batch
 }
 
-// addCondition may add a header for which the server must check the whole batch before it stores any.
+// addCondition may add a header for which the server must check the whole batch before it stores
+// any.
 func (a *actor) addCondition(s stream, batch []*nats.Msg) {
 	last, anywhere := strconv.FormatUint(s.last, 10), pick(a.rand, batch).Header
 	switch a.rand.IntN(6) {

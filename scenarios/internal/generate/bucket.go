@@ -12,8 +12,8 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 )
 
-// bucketArea uses key-value buckets (ADR-8) and object stores (ADR-20) as the streams that they are.
-// The rules for streams judge them.
+// bucketArea uses key-value buckets (ADR-8) and object stores (ADR-20) as the streams that they
+// are. The rules for streams judge them.
 func bucketArea() area {
 	return area{
 		features: []Feature{

@@ -39,7 +39,7 @@ func copyArea() area {
 			{Name: "republish", Doc: "streams publish what they store"},
 		},
 		operations: []operation{
-			{"edit sources", "source_edits", 2, onStream(hasSources, c.editSources)},
+			{"edit sources", "source_edits", 2, c.editSources},
 			{"create copy", "late_copies", 1, c.createLate},
 			{"publish to origin", "consumed_origin", 20, onStream(isConsumedOrigin, (*actor).publishPlain)},
 		},
@@ -54,7 +54,8 @@ func hasSources(s stream) bool { return s.shared() && len(s.Sources) > 0 }
 func isConsumedOrigin(s stream) bool { return s.private && s.Retention != jetstream.LimitsPolicy }
 
 // copyable leaves out streams whose consumers the copy would disturb, and those with direct gets: a
-// mirror would answer them too. A limit on pending acks makes the origin refuse the copy's consumer.
+// mirror would answer them too. A limit on pending acks makes the origin refuse the copy's
+// consumer.
 func copyable(s stream) bool {
 	return s.plain() && !isCopy(s) && s.Retention == jetstream.LimitsPolicy && !s.AllowDirect &&
 		s.ConsumerLimits.MaxAckPending == 0
@@ -144,8 +145,8 @@ func (c *copies) draw(a *actor, kind string) (s stream, ok bool) {
 	return s, len(s.Sources) > 0
 }
 
-// mirror seldom replicates one that skips messages. In v2.15.3 its followers often stop at the first
-// gap, which would hide all other findings of the run.
+// mirror seldom replicates one that skips messages. In v2.15.3 its followers often stop at the
+// first gap, which would hide all other findings of the run.
 func (a *actor) mirror(s *stream, src *jetstream.StreamSource) {
 	whole := src.FilterSubject == "" && src.SubjectTransforms == nil && src.OptStartSeq == 0 && src.OptStartTime == nil
 	if s.Mirror = src; !whole && !a.on("sparse_mirror") {
@@ -194,7 +195,11 @@ func (a *actor) drawSource(origin stream) *jetstream.StreamSource {
 	return src
 }
 
-func (c *copies) editSources(a *actor, ctx context.Context, s stream) {
+func (c *copies) editSources(ctx context.Context, a *actor) {
+	s, ok := a.anyStream(hasSources)
+	if !ok {
+		return
+	}
 	if i := a.rand.IntN(len(s.Sources)); len(s.Sources) > 1 && a.oneIn(2) {
 		s.Sources = slices.Delete(slices.Clone(s.Sources), i, i+1)
 	} else if c.addSource(a, &s.StreamConfig); a.oneIn(3) {

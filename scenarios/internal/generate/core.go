@@ -15,8 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// The account peerAccount, if a run has it, imports the stream "core.a.>" and the service "core.b.*".
-// It sees both behind peerPrefix.
+// The account peerAccount, if a run has it, imports the stream "core.a.>" and the service
+// "core.b.*". It sees both behind peerPrefix.
 const (
 	peerAccount = "PEER"
 	peerPrefix  = "peer."
@@ -118,7 +118,8 @@ func (c *core) publish(ctx context.Context, a *actor) {
 	}
 }
 
-// request asks the subjects of the service only: an answer does not return through an imported stream.
+// request asks the subjects of the service only: an answer does not return through an imported
+// stream.
 func (c *core) request(ctx context.Context, a *actor) {
 	from := pick(a.rand, c.clients)
 	from.request(ctx, c.message(from, pick(a.rand, coreSubjects[2:]), 0))
@@ -171,7 +172,8 @@ func (c *core) unsubscribe(ctx context.Context, a *actor) {
 	s.end(ctx)
 }
 
-// audit probes the interest twice: with the subscriptions that lived through the faults, and with none.
+// audit probes the interest twice: with the subscriptions that lived through the faults, and with
+// none.
 func (c *core) audit(ctx context.Context, _ *actor) error {
 	c.mu.Lock()
 	c.arrivals = map[string]int{}
