@@ -13,13 +13,11 @@ import (
 var replicaParts = []struct {
 	name string
 	text *regexp.Regexp
-	// lazy is set if a replica corrects this part only as a leader, after the consumer has given up
-	// a message.
-	lazy bool
+	lazy bool // only a leader corrects it after a delivery was abandoned
 }{
 	{"configuration", regexp.MustCompile(`(paused until|described as).*`), false},
 	{"last delivery", regexp.MustCompile(`delivered up to \d+/\d+`), false},
-	{"unacknowledged messages", regexp.MustCompile(`\d+ unacknowledged`), false},
+	{"unacknowledged messages", regexp.MustCompile(`\d+ unacknowledged`), true},
 	{"ack floor", regexp.MustCompile(`acknowledged up to \d+/\d+`), true},
 	{"redelivered messages", regexp.MustCompile(`\d+ redelivered`), true},
 }
@@ -54,13 +52,22 @@ func (c *consumer) compareReplicas(all []history.Replica) {
 		}
 		for _, part := range replicaParts {
 			one, other := part.text.FindString(all[0].Digest), part.text.FindString(r.Digest)
-			same := c.comparable(one, r.At) == c.comparable(other, r.At) || part.lazy && c.ever((*consumerConfig).givesUp)
+			same := c.comparable(one, r.At) == c.comparable(other, r.At) || part.lazy && c.abandons(r.At)
 			if !c.demand(consumerDiverged, same, nil, "%v has replicas that disagree on the %s [%s: %s; %s: %s].", c,
 				part.name, all[0].Node, all[0].Digest, r.Node, r.Digest) {
 				return
 			}
 		}
 	}
+}
+
+// abandons reports whether a delivery may have ended without an ack: by max_deliver, or because the
+// stream removed its message.
+func (c *consumer) abandons(at int64) bool {
+	return c.ever((*consumerConfig).givesUp) || slices.ContainsFunc(c.deliveries, func(d *delivery) bool {
+		e := c.stream.entry(d.seq)
+		return e == nil || e.removed.From < min(at, c.released(e, at))
+	})
 }
 
 // comparable moves each sequence of the stream in a text back to the last message that matters to
