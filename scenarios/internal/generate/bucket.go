@@ -24,7 +24,11 @@ func bucketArea() area {
 		operations: []operation{
 			{"write key", "kv", 30, onStream(isBucket, (*actor).writeKey)},
 			{"compact bucket", "kv", 1, onStream(isBucket, func(a *actor, ctx context.Context, s stream) {
-				a.purgeSubject(ctx, s, a.key(s), among[uint64](a, 0, 1))
+				var keep uint64
+				if a.uses("purge_keep") {
+					keep = 1
+				}
+				a.purgeSubject(ctx, s, a.key(s), keep)
 			})},
 			{"write object", "objects", 8, onStream(isObjectStore, (*actor).writeObject)},
 		},
