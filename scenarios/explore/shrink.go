@@ -122,7 +122,8 @@ func replace[T comparable](value *T, with T) (changed bool) {
 func onFewerNodes(r *Run, topology string) bool {
 	changed := replace(&r.Topology, topology)
 	t := layoutOf(r.Variant, 0)
-	r.Steps = slices.DeleteFunc(slices.Clone(r.Steps), func(step engine.StepSpec) bool { return r.checkStep(step, t) != nil })
+	impossible := func(step engine.StepSpec) bool { return r.checkStep(step, t) != nil }
+	r.Steps = slices.DeleteFunc(slices.Clone(r.Steps), impossible)
 	*r = r.withFaults(t)
 	return changed
 }
