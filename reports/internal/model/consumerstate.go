@@ -142,7 +142,8 @@ func (c *consumer) judgeFloor(i consumerInfo) {
 	if c.ever((*consumerConfig).givesUp) {
 		return
 	}
-	done := i.Invoke >= c.audit && i.idle()
+	last, _ := c.lastInfo()
+	done := i.call == last.call && i.idle()
 	for _, e := range c.stream.entries {
 		if (e.seq <= i.Floor.Seq || done && e.stored.To < c.audit) && e.stored.To != forever && i.To < e.removed.From &&
 			c.owes(e, i.To) && !c.demand(consumerSkipped, c.released(e, i.To) <= i.To, ops(e.by, i.call),
