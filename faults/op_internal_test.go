@@ -85,7 +85,7 @@ func TestReloadSendsTheDifferenceOfFiles(t *testing.T) {
 	if got := asJSON(changes); got != `{"b":null,"c":3,"js":{"x":null,"z":true}}` {
 		t.Errorf("the difference is %s", got)
 	}
-	if got := merged(old, changes); !reflect.DeepEqual(got, next) {
+	if got := cluster.Merged(old, changes); !reflect.DeepEqual(got, next) {
 		t.Errorf("the changes lead to %v", got)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"syscall"
 	"time"
 
@@ -99,14 +98,14 @@ func (r *reload) changes(id cluster.NodeID) cluster.Settings {
 	if o.settings == nil {
 		o.settings = map[cluster.NodeID]cluster.Settings{}
 	}
-	o.settings[id] = merged(now, changes)
+	o.settings[id] = cluster.Merged(now, changes)
 	return changes
 }
 
 // difference returns the changes that make next of old.
 func difference(old, next cluster.Settings) cluster.Settings {
 	changes := cluster.Settings{}
-	for key := range merged(old, next) {
+	for key := range cluster.Merged(old, next) {
 		was, wasBlock := old[key].(cluster.Settings)
 		block, isBlock := next[key].(cluster.Settings)
 		switch {
@@ -118,23 +117,6 @@ func difference(old, next cluster.Settings) cluster.Settings {
 		}
 	}
 	return changes
-}
-
-// merged applies changes as [cluster.Reconfigurable] does.
-func merged(old, changes cluster.Settings) cluster.Settings {
-	out := maps.Collect(maps.All(old))
-	for key, value := range changes {
-		switch block, isBlock := value.(cluster.Settings); {
-		case value == nil:
-			delete(out, key)
-		case isBlock:
-			was, _ := old[key].(cluster.Settings)
-			out[key] = merged(was, block)
-		default:
-			out[key] = value
-		}
-	}
-	return out
 }
 
 // signal sends SIGHUP, and waits until the node has read the file or has logged why it did not.

@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"maps"
 	"syscall"
 )
 
@@ -20,6 +21,23 @@ type Reconfigurable interface {
 
 // Settings are a configuration of nats-server, as its parser returns them.
 type Settings = map[string]any
+
+// Merged returns a copy of old with changes. Blocks are merged key by key, and nil removes a key.
+func Merged(old, changes Settings) Settings {
+	out := maps.Collect(maps.All(old))
+	for key, value := range changes {
+		switch value := value.(type) {
+		case nil:
+			delete(out, key)
+		case Settings:
+			was, _ := old[key].(Settings)
+			out[key] = Merged(was, value)
+		default:
+			out[key] = value
+		}
+	}
+	return out
+}
 
 // Relocatable is implemented by nodes that can change their address, as a pod does (CapAddresses).
 // The topology must have DNS.

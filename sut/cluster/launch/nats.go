@@ -104,8 +104,9 @@ func (n Node) config() (*cluster.ServerConfig, error) {
 			continue
 		}
 		allowed, _ := natsconf.Confine(changes, "")
-		c.Settings = merged(c.Settings, allowed.Settings)
-		c.Gateway, c.Leafnodes = merged(c.Gateway, allowed.Gateway), merged(c.Leafnodes, allowed.Leafnodes)
+		c.Settings = cluster.Merged(c.Settings, allowed.Settings)
+		c.Gateway = cluster.Merged(c.Gateway, allowed.Gateway)
+		c.Leafnodes = cluster.Merged(c.Leafnodes, allowed.Leafnodes)
 	}
 	return &c, nil
 }
@@ -121,7 +122,7 @@ func (n Node) natsServer() (Command, error) {
 	n.addLogins(s, c)
 	n.identify(s)
 	if c.Resolver != nil && len(n.Spec.Topology.Clusters) > 0 {
-		s["resolver"] = merged(c.Resolver, settings{"dir": path.Join(n.DataDir, "jwt")})
+		s["resolver"] = cluster.Merged(c.Resolver, settings{"dir": path.Join(n.DataDir, "jwt")})
 	}
 	if n.TLS == nil {
 		delete(s, "tls")

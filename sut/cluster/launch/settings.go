@@ -29,22 +29,6 @@ func text(v any) string {
 	return s
 }
 
-// merged returns a copy of s with changes. Blocks are merged key by key, and nil removes a key.
-func merged(s, changes settings) settings {
-	s = block(s)
-	for key, v := range changes {
-		switch v := v.(type) {
-		case nil:
-			delete(s, key)
-		case settings:
-			s[key] = merged(block(s[key]), v)
-		default:
-			s[key] = v
-		}
-	}
-	return s
-}
-
 func urls(scheme string, login *url.Userinfo, addresses []string) (all []string) {
 	for _, a := range addresses {
 		all = append(all, (&url.URL{Scheme: scheme, User: login, Host: a}).String())
