@@ -143,6 +143,15 @@ func New(cfg Config) (*Daemon, error) {
 
 // Run runs the node. It returns nil if ctx ended it, and an error otherwise.
 func (d *Daemon) Run(ctx context.Context) error {
+	err := d.run(ctx)
+	if ended := ctx.Err(); ended != nil && errors.Is(err, ended) {
+		d.log.Info("this node was stopped while it started", "interrupted", err)
+		return nil
+	}
+	return err
+}
+
+func (d *Daemon) run(ctx context.Context) error {
 	d.started = time.Now()
 	d.warnOfOnDamage()
 	if mutant.Planted != mutant.None {
