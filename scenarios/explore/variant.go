@@ -2,7 +2,6 @@ package explore
 
 import (
 	"cmp"
-	"maps"
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -131,22 +130,8 @@ func Settings() (names []string) {
 func settingsOf(v simulated.Variant) (all cluster.Settings) {
 	for _, s := range settings() {
 		if slices.Contains(v.Settings, s.name) {
-			all = union(all, s.values)
+			all = cluster.Merged(all, s.values)
 		}
-	}
-	return all
-}
-
-// union merges blocks of settings key by key.
-func union(a, b cluster.Settings) cluster.Settings {
-	all := cluster.Settings{}
-	maps.Copy(all, a)
-	for key, value := range b {
-		if block, ok := value.(cluster.Settings); ok {
-			old, _ := all[key].(cluster.Settings)
-			value = union(old, block)
-		}
-		all[key] = value
 	}
 	return all
 }
