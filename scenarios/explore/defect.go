@@ -16,7 +16,7 @@ import (
 // Defect returns the finding as a report for the maintainers of nats-server. It has no path of this
 // machine in its build or its experiment.
 func (f Finding) Defect() (export.Defect, error) {
-	if f.Mutant != "" || cmp.Or(f.Server, f.Build) == string(cluster.Membershipd) {
+	if f.Mutant != "" || cluster.Kind(cmp.Or(f.Server, f.Build)).Server().HasControlAPI() {
 		return export.Defect{}, export.ErrNotServer
 	}
 	d := export.Defect{Observed: f.Detail, Errors: f.Errors, Steps: f.Lines(), Configuration: f.configuration(),
