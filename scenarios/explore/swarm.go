@@ -22,8 +22,8 @@ import (
 )
 
 const (
-	// generatedPercent of the clusters get the workload jetstream. A server with workloads of its own
-	// gets it in a third as many.
+	// generatedPercent of the clusters get the workload jetstream, if it is one of several. A server with
+	// workloads of its own gets it in a third as many.
 	generatedPercent = 70
 
 	longPercent    = 50 // of the clusters get longFaults

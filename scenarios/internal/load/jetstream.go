@@ -24,8 +24,8 @@ type JetStreamOptions struct {
 
 func jetStream() Definition {
 	return define(Definition{
-		Name: JetStream,
-		Doc:  "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
+		Name: JetStream, Traits: Optional,
+		Doc: "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
 	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *call) (Load, error) {
 		if err := generate.Check(o.Features, ""); err != nil {
 			return Load{}, err
