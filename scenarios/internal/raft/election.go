@@ -105,7 +105,7 @@ func (g *group) elected(leader int, a appendEntry) reign {
 				g.m.list(announced.members), g.m.list(logged.members))
 		}
 	}
-	if seen && c.known() && !c.quorum(b.granted) {
+	if seen && c.known() && !c.elects(b.granted) {
 		g.blame(leader, NoMajority, "became the leader of term %d with the votes of %s; the members are %s", a.term,
 			g.m.list(b.granted), g.m.list(c.members))
 	}

@@ -13,6 +13,7 @@ type entry struct {
 type config struct {
 	members   set
 	size      int    // more than the members while the meta group forms
+	forming   int    // the configured size, until the group has had so many members; then 0
 	before    set    // the members before the last change
 	changedAt uint64 // index of the last entry that added or removed one
 }
@@ -25,6 +26,12 @@ func (c config) quorum(s set) bool {
 		s &= c.members
 	}
 	return s.size() > c.size/2
+}
+
+// elects reports whether some votes win an election. Adding a member to a group that forms lowers its
+// size, but a candidate that has not applied that entry still counts by the configured one.
+func (c config) elects(votes set) bool {
+	return c.quorum(votes) || c.forming > 0 && votes.size() > c.forming/2
 }
 
 // config returns that of the newest leader.
@@ -57,13 +64,16 @@ func (g *group) record(sender int, a appendEntry) bool {
 		switch p.kind {
 		case partMembers:
 			peers, size := decodeMembers(p.data)
-			c.members, c.size = g.members(peers...), size
+			c.members, c.size, c.forming = g.members(peers...), size, max(c.forming, size)
 		case partAdd, partRemove:
 			c = g.change(sender, c, p, a)
 		case partNormal:
 			if g.name == metaGroup && !known {
 				g.m.learnNames(p.data)
 			}
+		}
+		if c.members.size() >= c.forming {
+			c.forming = 0
 		}
 	}
 	g.entries[a.last()] = entry{a.sum, a.previous.Term, c}
@@ -83,7 +93,7 @@ func (g *group) change(sender int, c config, p part, a appendEntry) config {
 	if p.kind == partRemove {
 		next.members &^= g.members(string(p.data))
 	}
-	next.size = next.members.size()
+	next.size, next.forming = next.members.size(), c.forming
 	return next
 }
 

@@ -217,3 +217,21 @@ func TestMomentsAndStates(t *testing.T) {
 		t.Errorf("got the states %q", s)
 	}
 }
+
+// The first leader knows only itself, and adds a second member. The third node may still vote.
+func TestAGroupThatFormsElectsByItsConfiguredSize(t *testing.T) {
+	for size, wrong := range map[uint32]bool{3: false, 2: true} {
+		tr, first := newTrace(), members(n1)
+		le.PutUint32(first.data, size)
+		tr.campaign(n1, 1, pos(0, 0))
+		tr.vote(n2, n1, 1, granted)
+		tr.append(n1, 1, 0, pos(0, 0), first)
+		tr.append(n1, 1, 0, pos(1, 1), part{partAdd, []byte(peerOf(n2))})
+		tr.campaign(n2, 2, pos(1, 2))
+		tr.vote(n3, n2, 2, granted)
+		tr.append(n2, 2, 0, pos(1, 2))
+		if v := tr.Violations(); (len(v) == 1 && v[0].Code == NoMajority) != wrong || !wrong && len(v) > 0 {
+			t.Errorf("a configured size of %d: %v", size, v)
+		}
+	}
+}
