@@ -64,7 +64,7 @@ func Known() []Bug {
 		ID: "job-stays", Link: kept + "job-stays.json", Releases: unfixed,
 		What: "a job that was acknowledged just before all nodes crashed stays in its work queue",
 		Signatures: []Signature{
-			{Name: `work-queue-not-removed`, Text: []string{`^1 jobs are still`},
+			{Name: `work-queue-not-removed`, Text: []string{`^[12] jobs are still`},
 				Steps: []string{`crash .* on n1`, `crash .* on n2`, `crash .* on n3`}},
 		},
 	}, {
