@@ -26,7 +26,7 @@ const (
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster gets minRuns, and moreRuns for each that gains more than is usual.
-	minRuns, moreRuns, maxRuns = 3, 2, 11
+	minRuns, moreRuns, maxRuns = 5, 2, 15
 
 	saveEvery = 200 // runs; an exploration that is killed keeps most of its corpus
 )
@@ -168,8 +168,9 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 		return opts, nil, err
 	}
 	if len(opts.Stages) == 0 {
-		// A first start is the same with all workloads, so it is drawn less often.
-		opts.Stages = append(slices.Repeat([]string{Running, Restarted, Lagging}, 3), Running, FirstStart)
+		// A first start is the same with all workloads, and a node lags only after minutes. So these two
+		// are drawn less often.
+		opts.Stages = append(slices.Repeat([]string{Running, Restarted}, 4), Lagging, Lagging, FirstStart)
 	}
 	if len(opts.Workloads) == 0 {
 		if opts.Workloads = usual; len(opts.Features) > 0 {

@@ -26,7 +26,10 @@ const (
 	// workloads of its own gets it in a third as many.
 	generatedPercent = 70
 
-	longPercent    = 50 // of the clusters get longFaults
+	// longPercent of the generator's clusters get longFaults, and half as many of the others: their
+	// clients do not slow down in a long run.
+	longPercent = 50
+
 	oneDownPercent = 40 // of those that can have [simulated.Variant.OneDown]
 	fewPercent     = 60 // of the clusters get only a few kinds of faults
 	// calmPercent of the generator's clusters get no fault. The model allows the least there.
@@ -206,7 +209,7 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	}
 	r.Stage, r.FaultsFor = pick(rng, stages), Offset(shortFaults)
 	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, steady)) > 0 && draws(rng, oneDownPercent)
-	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) {
+	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) && (r.generated() || draws(rng, 50)) {
 		r.FaultsFor = Offset(longFaults)
 		if r.generated() && draws(rng, 50) { // time for a chain of elections, at the same number of operations
 			r.FaultsFor = Offset(maxFaultsFor)
