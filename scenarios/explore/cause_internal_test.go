@@ -109,7 +109,7 @@ func TestWhatWasNotJudgedIsNamed(t *testing.T) {
 	if !strings.HasSuffix(s.String(), "0 findings, 1 runs inconclusive") ||
 		s.NotJudged["converged: too-few-events"] != 1 ||
 		s.NotJudged["stopped early: NODE refuses"] != 1 || !reflect.DeepEqual(s.NotTried, []string{"fault wipe"}) ||
-		s.NotTaken[Wipe] != 1 || !reflect.DeepEqual(s.Notes, ev.NotExamined) {
+		s.NotTaken[Wipe] != 1 || !reflect.DeepEqual(s.Notes, []string{"not examined: The mirror M has no claim."}) {
 		t.Errorf("got %#v", s)
 	}
 }

@@ -69,7 +69,9 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	s.Runs++
 	had := tried(s.countSteps(r), r.Run.Workloads)
 	s.NotTried = slices.DeleteFunc(slices.Clone(s.NotTried), func(x string) bool { return slices.Contains(had, x) })
-	s.addNotes(r.notExamined)
+	for _, what := range r.notExamined {
+		s.addNotes([]string{"not examined: " + what})
+	}
 	if len(r.Failed) == 0 && len(r.Open) > 0 {
 		s.Inconclusive++
 		for _, why := range r.Open {
