@@ -36,7 +36,8 @@ func (s *stream) compareWithPublish(e *entry, x sighting) {
 	s.demand(contentChanged, same, both, "%v changed the payload or the headers of sequence %d.", s, e.seq)
 	s.demand(contentChanged, x.Subject == "" || s.configs.ever(e.by.window(), func(c *streamConfig) bool {
 		return c.stores(e.by.Key) == x.Subject || c.stores(e.by.Key) == ""
-	}), both, "%v has sequence %d under the subject %s, and it was published to %s.", s, e.seq, x.Subject, e.by.Key)
+	}), both, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
+		e.seq, x.Subject, e.by.Key)
 }
 
 // compareWithSightings demands that all readers of a sequence get the same message.
