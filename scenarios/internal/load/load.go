@@ -47,7 +47,9 @@ type Definition struct {
 	// adopts is set if it can work on a stream of the user's. Others need settings of their own.
 	adopts bool
 	// light is what exploration runs under this name; nil for the defaults.
-	light    []Spec
+	light []Spec
+	// example replaces the defaults in [Definition.Example]; nil keeps them.
+	example  []Spec
 	defaults reflect.Value // a Params
 	make     func(*call) (Load, error)
 }
@@ -155,6 +157,9 @@ func (d Definition) Light() []Spec {
 // Example returns specs that run the workload with its defaults where they are enough. Those of
 // different definitions can run together.
 func (d Definition) Example() []Spec {
+	if d.example != nil {
+		return slices.Clone(d.example)
+	}
 	if d.Has(Reads) || slices.ContainsFunc(d.Options(), func(o Option) bool { return o.Needed }) {
 		return d.Light()
 	}
