@@ -73,22 +73,22 @@ jobs:
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: proofs-topologies, path: proofs, retention-days: 30 }
-  # Random faults on simulated clusters. A finding is a small file that repeats the run.
+  # Random faults on simulated clusters. A finding is a small file that repeats the run. Each night goes on
+  # from the corpus of the last one.
   explore:
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     strategy:
       fail-fast: false
-      matrix:
-        include: [{ shard: 1, faults: 5s }, { shard: 2, faults: 20s }]
+      matrix: { shard: [1, 2] }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - run: make bin/chaos
-      - run: >-
-          bin/chaos explore --for 1h --seed ${{ github.run_number }}000000
-          --shard ${{ matrix.shard }}/2 --faults-for ${{ matrix.faults }}
+      - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: findings/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
+      - run: bin/chaos explore --for 1h --seed ${{ github.run_number }}000000 --shard ${{ matrix.shard }}/2
       - if: always() && matrix.shard == 1
         run: go test -timeout 20m ./scenarios/regress -older
       - if: always()
@@ -106,6 +106,9 @@ jobs:
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { pattern: explored-*, path: parts }
       - run: make bin/chaos && bin/chaos merge --out findings parts/explored-* >> "$GITHUB_STEP_SUMMARY"
+      - if: always()
+        uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: findings/corpus.json, key: "corpus-${{ github.run_id }}" }
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: findings, path: findings, retention-days: 90 }
