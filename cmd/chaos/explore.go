@@ -87,7 +87,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	}
 	cmd.MarkFlagsMutuallyExclusive("nodes", "topologies")
 	fl.DurationVar(&f.opts.FaultsFor, "faults-for", 0,
-		"virtual `time` of the faults in each run (default 5s, and up to 15s in some clusters)")
+		"virtual `time` of the faults in each run (default 5s, and up to 30s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
 	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
