@@ -20,9 +20,11 @@ const (
 	shortestHold = faults.Duration(100 * time.Millisecond)
 	// patience is how long a tactic waits for its kind of group. Then it takes any.
 	patience = Offset(1500 * time.Millisecond)
+	// longestWait is how long a tactic waits for its next moment. Then another one takes its place.
+	longestWait = Offset(election + 2*time.Second)
 )
 
-// An aim is a fault that waits for a moment of Raft, and hits a role.
+// An aim is a fault or an operator action that waits for a moment of Raft, and hits a role.
 type aim struct {
 	at          []raft.Kind
 	skip        int // so many such moments pass first
@@ -30,6 +32,8 @@ type aim struct {
 	verb        string
 	delay, hold time.Duration
 	relieves    bool // it spares the last victims, and ends their fault
+	roams       bool // it takes a moment of any group
+	optional    bool // the aim after it does not wait for it
 }
 
 // A role is the part that nodes play in a moment.
@@ -38,6 +42,7 @@ type role uint8
 const (
 	actor     role = iota // see [raft.Kind]
 	peer                  // of the actor
+	couple                // both
 	bystander             // some other member
 	minority              // the actor, and as many other members as leave a quorum
 	survivors             // all members but the last victims
@@ -48,11 +53,14 @@ const (
 type tactic struct {
 	aims  []aim
 	from  Offset
-	group string // how the group's name begins; the first hit settles the rest, unless it is ""
+	group string // how the group's name begins; each hit settles the rest, unless it is ""
 	space planner.Space
 	rng   *rand.Rand
+	next  func(now Offset) // draws other aims in place of these; nil for none
 
-	sighted *raft.Moment    // the moment of the first aim, until it is resolved
+	details []string        // of the run's log lines and file changes, sorted
+	sighted *raft.Moment    // until it is resolved
+	aimed   int             // the aim that it is for
 	last    engine.StepSpec // that an aim has become
 }
 
@@ -61,17 +69,46 @@ func (t *tactic) due() bool { return t != nil && t.sighted != nil }
 
 // see takes a moment of a run.
 func (t *tactic) see(m raft.Moment, now Offset) {
-	if len(t.aims) == 0 || t.sighted != nil || now < t.from {
+	if t.sighted != nil || t.isRoutine(m) || now < t.from {
 		return
 	}
-	a, anyGroup := &t.aims[0], t.last.At == nil && now > t.from+patience
-	if !slices.Contains(a.at, m.Kind) || !anyGroup && !strings.HasPrefix(m.Group, t.group) ||
-		a.relieves && t.hit(m.Node) {
+	if t.next != nil && (len(t.aims) == 0 && now > end(t.last) || now > t.from+longestWait) {
+		t.next(now)
 		return
 	}
-	if a.skip--; a.skip < 0 {
-		t.sighted = &m
+	for i := range t.aims {
+		a := &t.aims[i]
+		if t.suits(*a, m, now) {
+			if a.skip--; a.skip < 0 {
+				t.sighted, t.aimed = &m, i
+			}
+		}
+		if t.sighted != nil || !a.optional {
+			return
+		}
 	}
+}
+
+// isRoutine reports whether the run has had such a log line or file change before. So an aim hits a rare
+// kind as often as a frequent one.
+func (t *tactic) isRoutine(m raft.Moment) bool {
+	if m.Detail == "" {
+		return false
+	}
+	if m.Kind == raft.LogLine {
+		m.Detail = particulars.ReplaceAllString(m.Detail, "")
+	}
+	i, seen := slices.BinarySearch(t.details, m.Detail)
+	if !seen {
+		t.details = slices.Insert(t.details, i, m.Detail)
+	}
+	return seen
+}
+
+func (t *tactic) suits(a aim, m raft.Moment, now Offset) bool {
+	anyGroup := a.roams || t.last.At == nil && now > t.from+patience
+	return slices.Contains(a.at, m.Kind) && (anyGroup || strings.HasPrefix(m.Group, t.group)) &&
+		!(a.relieves && t.hit(m.Node))
 }
 
 func (t *tactic) id(node int) cluster.NodeID { return t.space.Topology.Nodes()[node].ID }
@@ -82,24 +119,16 @@ func (t *tactic) hit(node int) bool { return slices.Contains(t.last.Target.Nodes
 // resolve adds the step for the moment that has come to a run and its injector. If the server need
 // not survive that step, the aim waits for its next moment.
 func (t *tactic) resolve(run *Run, in *injector, now Offset, running func(node int) bool) {
-	a, m := t.aims[0], *t.sighted
+	a, m := t.aims[t.aimed], *t.sighted
 	t.sighted = nil
 	at := faults.Duration((time.Duration(now) + a.delay).Truncate(time.Microsecond) + time.Microsecond)
 	left := faults.Duration(run.FaultsFor) - at
-	step := engine.StepSpec{Verb: a.verb, At: &at}
-	if a.verb != "step-down" { // which needs no target for the meta group
-		step.Args, step.For = t.args(a.verb).JSON(), min(left, max(shortestHold, faults.Duration(a.hold)))
-		for _, n := range t.victims(a, m) {
-			if n != raft.Nobody && running(n) && !slices.Contains(step.Target.Nodes, t.id(n)) {
-				step.Target.Nodes = append(step.Target.Nodes, t.id(n))
-			}
-		}
-		if len(step.Target.Nodes) == 0 {
-			return
-		}
+	step, ok := t.step(a, m, running)
+	if step.At = &at; !isAction(a.verb) {
+		step.For = min(left, max(shortestHold, faults.Duration(a.hold)))
 	}
-	if left < shortestHold || run.checkStep(step, t.space.Topology) != nil || !t.space.Survives(run.Steps, step) ||
-		len(fitting(run.Steps, []engine.StepSpec{step})) == 0 {
+	if !ok || left < shortestHold || run.checkStep(step, t.space.Topology) != nil ||
+		!t.space.Survives(run.Steps, step) || len(fitting(run.Steps, []engine.StepSpec{step})) == 0 {
 		return
 	}
 	run.Steps = slices.Clone(run.Steps)
@@ -112,9 +141,34 @@ func (t *tactic) resolve(run *Run, in *injector, now Offset, running func(node i
 	}
 	run.Steps = slices.Insert(run.Steps, i, step)
 	in.add([]engine.StepSpec{step})
-	if t.aims, t.last, t.from = t.aims[1:], step, Offset(at); t.group != "" {
+	if t.aims, t.last, t.from = slices.Delete(t.aims, t.aimed, t.aimed+1), step, Offset(at); t.group != "" {
 		t.group = m.Group
 	}
+}
+
+func isAction(verb string) bool {
+	d, _ := faults.Lookup(verb)
+	return d.Group == faults.GroupOperator
+}
+
+// step returns what an aim does at a moment, without times. An operator action is about the moment's group.
+func (t *tactic) step(a aim, m raft.Moment, running func(node int) bool) (step engine.StepSpec, ok bool) {
+	var nodes []cluster.NodeID
+	for _, n := range t.victims(a, m) {
+		if n != raft.Nobody && running(n) && !slices.Contains(nodes, t.id(n)) {
+			nodes = append(nodes, t.id(n))
+		}
+	}
+	if !isAction(a.verb) {
+		return engine.StepSpec{Verb: a.verb, Target: faults.Target{Nodes: nodes}, Args: t.args(a.verb).JSON()},
+			len(nodes) > 0
+	}
+	step, ok = t.space.Action(t.rng, a.verb, planner.Object{Replicas: len(m.Members),
+		Target: faults.Target{Account: m.Asset.Account, Stream: m.Asset.Stream, Consumer: m.Asset.Consumer}})
+	if retires(step) && len(nodes) > 0 {
+		step.Target.Nodes = nodes[:1]
+	}
+	return step, ok && (m.Asset.Stream != "" || m.Group == raft.MetaGroup)
 }
 
 // relieve ends the last step early. Its copies share the pointer to its time.
@@ -134,10 +188,14 @@ func (t *tactic) relieve(run *Run, in *injector, at faults.Duration) {
 func (t *tactic) victims(a aim, m raft.Moment) []int {
 	others := slices.DeleteFunc(shuffled(t.rng, m.Members), func(n int) bool { return n == m.Node })
 	switch {
+	case a.verb == "cut-links" && m.Peer != raft.Nobody && m.Peer != m.Node:
+		return []int{m.Node, m.Peer}
 	case a.verb == "cut-links":
 		return append([]int{m.Node}, others[:min(1, len(others))]...)
 	case a.role == peer && m.Peer != raft.Nobody:
 		return []int{m.Peer}
+	case a.role == couple:
+		return []int{m.Node, m.Peer}
 	case a.role == peer, a.role == bystander:
 		return others[:min(1, len(others))]
 	case a.role == minority && a.verb != "isolate":

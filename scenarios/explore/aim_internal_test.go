@@ -24,8 +24,7 @@ func TestAimsBecomeSteps(t *testing.T) {
 			{at: []raft.Kind{raft.CatchUp}, skip: 1, role: peer, verb: "pause", hold: forGood},
 			{at: elected, verb: "wipe", hold: time.Second},
 		}}
-	run, in := Run{Start: Start{FaultsFor: 10 * second}}, newInjector(three, nil)
-	for i, m := range []raft.Moment{
+	run, in := tc.play([]raft.Moment{
 		{Kind: raft.Elected, Group: "_meta_", Node: 2},
 		{Kind: raft.Elected, Group: "S-a", Node: 0}, // the first aim
 		{Kind: raft.Elected, Group: "S-b", Node: 2},
@@ -34,14 +33,9 @@ func TestAimsBecomeSteps(t *testing.T) {
 		{Kind: raft.CatchUp, Group: "S-a", Node: 0, Peer: 1},
 		{Kind: raft.CatchUp, Group: "S-a", Node: 0, Peer: 2}, // the third
 		{Kind: raft.Elected, Group: "S-a", Node: 1},          // nats-server need not survive a wipe
-	} {
-		now := Offset(i) * second
-		if tc.see(m, now); tc.due() {
-			tc.resolve(&run, in, now, func(int) bool { return true })
-		}
-	}
+	}...)
 	want := []string{"  1.000s  partition on n1, for 3.002s", "  4.002s  kill on n2, for 1s",
-		"  6.000s  pause on n3, for 4s"}
+		"  6.000s  pause on n3, for 24s"}
 	if got := run.Lines(); !slices.Equal(got, want) {
 		t.Errorf("the steps are %q, want %q", got, want)
 	}
@@ -70,5 +64,62 @@ func TestAnAimedRunIsReplayedWithoutItsAims(t *testing.T) {
 	}
 	if again := must(p.repeat(ctx, res.Run, observer{}))(t); again.Hash != res.Hash {
 		t.Errorf("the replay of %q is another run", res.Run.Lines())
+	}
+}
+
+// play shows a tactic one moment a second, and returns the steps that it makes.
+func (tc *tactic) play(moments ...raft.Moment) (Run, *injector) {
+	run, in := Run{Start: Start{FaultsFor: 30 * second}}, newInjector(tc.space.Topology, nil)
+	for i, m := range moments {
+		now := Offset(i) * second
+		if tc.see(m, now); tc.due() {
+			tc.resolve(&run, in, now, func(int) bool { return true })
+		}
+	}
+	return run, in
+}
+
+func TestWhatATacticWaitsFor(t *testing.T) {
+	type aims = []aim
+	type moments = []raft.Moment
+	at := func(kinds ...raft.Kind) []raft.Kind { return kinds }
+	line := func(node int, text string) raft.Moment {
+		return raft.Moment{Kind: raft.LogLine, Node: node, Detail: text}
+	}
+	beat := raft.Moment{Kind: raft.Heartbeat, Group: raft.MetaGroup, Node: 2, Members: []int{0, 1, 2, 3, 4}}
+	orders := raft.Moment{Kind: raft.Heartbeat, Group: "S-a", Members: []int{0, 1, 2}, Asset: raft.Asset{Stream: "ORDERS"}}
+	for name, c := range map[string]struct {
+		aims, next aims
+		moments    moments
+		want       []string
+	}{
+		"a new kind of log line": {
+			aims:    aims{{at: at(raft.LogLine), skip: 1, verb: "kill"}},
+			moments: moments{line(0, "Stream 'A' has 1"), line(1, "Stream 'B' has 2"), line(2, "Resetting WAL")},
+			want:    []string{"  2.000s  kill on n3, for 100ms"}},
+		"an optional aim that is overtaken": {
+			aims: aims{{at: at(raft.Truncation), verb: "kill", optional: true}, {at: at(raft.Heartbeat), verb: "pause"},
+				{at: at(raft.Vote), verb: "stop"}},
+			moments: moments{{Kind: raft.Vote}, beat, {Kind: raft.Truncation}},
+			want:    []string{"  1.000s  pause on n3, for 100ms", "  2.000s  kill on n1, for 100ms"}},
+		"a moment that never comes": {
+			aims: aims{{at: at(raft.Truncation), verb: "kill"}}, next: aims{{at: at(raft.Heartbeat), verb: "pause"}},
+			moments: slices.Repeat(moments{beat}, 14),
+			want:    []string{" 13.000s  pause on n3, for 100ms"}},
+		"actions on the moment's group": {
+			aims: aims{{at: at(raft.Heartbeat), verb: "step-down"}, {at: at(raft.Heartbeat), verb: "peer-remove"},
+				{at: at(raft.MembershipChange), verb: "partition", role: couple}},
+			moments: moments{orders, orders, beat, {Kind: raft.MembershipChange, Node: 1, Peer: 4}},
+			want: []string{"  0.000s  step-down on ORDERS", "  2.000s  peer-remove on n3",
+				"  3.000s  partition on n2 n5, for 100ms"}},
+	} {
+		tc := &tactic{aims: c.aims, rng: rand.New(rand.NewPCG(1, 1)),
+			space: planner.Space{Topology: cluster.Single(5, 0), Server: cluster.NATSServer, Unlisted: true, Retires: true}}
+		if c.next != nil {
+			tc.next = func(now Offset) { tc.aims, tc.from = c.next, now }
+		}
+		if run, _ := tc.play(c.moments...); !slices.Equal(run.Lines(), c.want) {
+			t.Errorf("%s: the steps are %q, want %q", name, run.Lines(), c.want)
+		}
 	}
 }

@@ -62,6 +62,7 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !hasSystem(p), Objects: p.Targets(s.job.Build.Kind)}
 	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !s.survives(start, verb) })
 	sp.Retires, sp.Corrupts = s.Experiment == "" && !start.hasSingleCopies(), start.Corrupts
+	sp.Unlisted = start.generated() && !sp.Server.Server().HasControlAPI() // that keeps moves to itself
 	for _, d := range start.definitions() {
 		sp.Retires = sp.Retires && !d.Has(load.Unreplicated) && d.RunsOn(cluster.NATSServer)
 		if d.Has(load.Ages) && sp.Server.Server().Promises(cluster.GuardsClock) {

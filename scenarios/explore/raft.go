@@ -24,9 +24,9 @@ func (p *player) watch(w *simulation.World, in *injector, line func(string)) {
 			p.out.logSegment(s)
 		}
 	}
-	for _, m := range simulated.NodesOf(w) {
+	for n, m := range simulated.NodesOf(w) {
 		m.OnLine = func(text string) {
-			if in.raft.Logged(text); line != nil {
+			if in.raft.Logged(n, text); line != nil {
 				line(text)
 			}
 		}
@@ -35,7 +35,7 @@ func (p *player) watch(w *simulation.World, in *injector, line func(string)) {
 
 // syncs reports whether the servers are known to sync each write before they acknowledge it.
 func (s Setup) syncs(start Start) bool {
-	return s.Experiment == "" && cmp.Or(s.Sync, "always") == "always" && !slices.Contains(start.Settings, periodicSync)
+	return s.Experiment == "" && cmp.Or(s.Sync, "always") == "always" && !hasGroup(start.Variant, periodicSync)
 }
 
 // tellRaft tells the monitor that a fault has begun or ended.

@@ -25,6 +25,21 @@ func (s Space) choices(d faults.Definition, seed uint64) []engine.StepSpec {
 	return slices.DeleteFunc(s.proposals(d, seed), func(step engine.StepSpec) bool { return s.refuses(d, step) != nil })
 }
 
+// Action draws an operator action on an object. An object without a stream stands for the meta group.
+func (s Space) Action(rng *rand.Rand, verb string, o Object) (engine.StepSpec, bool) {
+	about := func(t faults.Target) bool { return t.Stream == o.Stream && t.Consumer == o.Consumer }
+	// Such clients remove replicas themselves. A second removal could destroy a majority.
+	if s.Unlisted && o.Stream != "" && verb != "peer-remove" {
+		s.Objects = []Object{o}
+	}
+	d, _ := faults.Lookup(verb)
+	steps := slices.DeleteFunc(s.choices(d, rng.Uint64()), func(step engine.StepSpec) bool { return !about(step.Target) })
+	if len(steps) == 0 {
+		return engine.StepSpec{}, false
+	}
+	return pick(rng, steps), true
+}
+
 func (s Space) refuses(d faults.Definition, step engine.StepSpec) error {
 	switch needs := d.Requires(step.Target, step.Args); {
 	case needs.Only != "" && needs.Only != s.Server:
@@ -51,7 +66,7 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 		add(some(seed, s.hubs(), 1), "")
 	}
 	for _, o := range s.aims(d, seed) {
-		roomy := o.Replicas > 0 && o.Replicas < len(s.hubs())
+		roomy := o.Replicas > 0 && o.Replicas < s.largestHub()
 		switch t := o.Target; d.Name {
 		case "edit-stream", "edit-consumer": // it takes the way of every edit, and keeps every promise
 			add(t, `{"set":{"description":"edit %d"}}`, n)
@@ -60,7 +75,7 @@ func (s Space) proposals(d faults.Definition, seed uint64) (steps []engine.StepS
 			add(t, "")
 		case "move-stream":
 			if roomy {
-				add(t, `{"from":"leader"}`)
+				add(t, `{"from":%q}`, []faults.Role{faults.RoleLeader, faults.RoleFollower}[min(int(n%2), o.Replicas-1)])
 			}
 		case "peer-remove":
 			if t.Role = faults.RoleReplica; roomy && o.Replicas > 1 {
@@ -161,6 +176,14 @@ const operator = "operator"
 // hubs lists the members of the meta group.
 func (s Space) hubs() []cluster.NodeID {
 	return cluster.Topology{Clusters: s.Topology.Hubs()}.Members()
+}
+
+// largestHub counts the members of the largest cluster that is no leaf. A stream's replicas stay in one.
+func (s Space) largestHub() (most int) {
+	for _, site := range s.Topology.Hubs() {
+		most = max(most, len(site.Members()))
+	}
+	return most
 }
 
 // after returns the space without what a step has used up.

@@ -69,9 +69,10 @@ func Usual(verb string) Args {
 
 // pairs are files that nats-server writes one after the other and that belong together. A crash
 // between the two has found more bugs than any other fault. The names with a star are the Raft logs of
-// streams, consumers and the meta group. The empty name stands for any file.
+// streams, consumers and the meta group, and the blocks of streams. A purge renames "msgs__". The empty
+// name stands for any file.
 var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
-	"/S-R*.blk", "/C-R*.blk", "/_meta_/*.blk", ""}
+	"/S-R*.blk", "/C-R*.blk", "/_meta_/*.blk", "/streams/*.blk", "/streams/", "msgs__", ""}
 
 // checked are parts of the names of files that have checksums. Messages are damaged most often.
 var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.",
@@ -85,6 +86,9 @@ func drawArgs(rng *rand.Rand, verb string, power bool) Args {
 		a.Keep = &keep
 	case "crash":
 		a.File, a.Write = pick(rng, pairs), 1+rng.IntN(1+rng.IntN(20))
+		if a.File == "msgs__" { // a purge has few steps
+			a.Write = 1 + a.Write%4
+		}
 		if power && rng.IntN(2) == 0 {
 			a.PowerFailure, a.Keep = true, new(min(keep, 50))
 		}

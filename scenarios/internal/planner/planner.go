@@ -40,6 +40,7 @@ type Space struct {
 	Fixed       map[string]Args // parameters that are not drawn, by verb
 	Few         []string        // the verbs that timelines use; nil lets each draw some
 	Gap         time.Duration   // the mean time between two faults; 0 lets each timeline draw it
+	Unlisted    bool            // clients also draw streams and consumers, which may be moved and lose their leaders
 	Retires     bool            // peer-remove may take a node out of a cluster of five or more
 	Corrupts    bool            // files may be damaged, truncated or removed, whatever the server promises
 }

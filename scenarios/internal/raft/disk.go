@@ -1,10 +1,12 @@
 package raft
 
 import (
+	"cmp"
 	"fmt"
 	"path"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // groupsDir has a directory for each of a node's groups.
@@ -13,12 +15,13 @@ const groupsDir = "/_js_/"
 // Changed takes a change that a node makes to its disk, such as "mkdir" or "truncate".
 func (m *Monitor) Changed(node int, op, file string) {
 	_, below, ok := strings.Cut(file, groupsDir)
-	if !ok || op == "write" || op == "sync" {
-		return
-	}
 	name, below, _ := strings.Cut(below, "/")
-	g := m.group(node, name)
+	g := m.group(node, cmp.Or(name, MetaGroup))
+	if m.OnMoment != nil {
+		g.tellDetail(FileChange, node, g.leader(), op+" "+kindOfFile(file))
+	}
 	switch r := &g.replicas[node]; {
+	case !ok:
 	case op == "mkdir" && below == "": // the node is new to the group, or had left it
 		*r = replica{lostTerm: max(r.term, r.lostTerm), lostLog: later(r.held, r.lostLog)}
 		g.tell(Join, node, g.leader())
@@ -30,6 +33,22 @@ func (m *Monitor) Changed(node int, op, file string) {
 	case op == "truncate" && path.Ext(below) == ".blk":
 		g.tell(Truncation, node, g.leader())
 	}
+}
+
+// kindOfFile is the same for files that have the same job: "S- tav.idx", "obs o.dat" or "streams .blk".
+func kindOfFile(file string) string {
+	owners := []string{MetaGroup, "/S-", "/C-", "/obs/", "/streams/", ""}
+	owner := owners[slices.IndexFunc(owners, func(part string) bool { return strings.Contains(file, part) })]
+	name := path.Base(file)
+	if path.Ext(name) == "" { // a directory, whose name may be drawn
+		name = ""
+	}
+	return strings.Trim(owner, "/") + " " + strings.Map(func(r rune) rune {
+		if unicode.IsDigit(r) {
+			return -1
+		}
+		return r
+	}, name)
 }
 
 func later(a, b position) position {

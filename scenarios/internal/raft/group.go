@@ -8,7 +8,8 @@ import (
 	"strings"
 )
 
-const metaGroup = "_meta_"
+// MetaGroup is the name of the group that assigns streams and consumers to the others.
+const MetaGroup = "_meta_"
 
 // A group is what the traffic has shown of a Raft group. It has gaps: a node sends nothing while no
 // other one listens.
@@ -83,7 +84,7 @@ func (g *group) violate(code, format string, args ...any) {
 // kind is the same for all groups of streams, and for all of consumers.
 func (g *group) kind() string {
 	switch {
-	case g.name == metaGroup:
+	case g.name == MetaGroup:
 		return "the meta group"
 	case strings.HasPrefix(g.name, "C-"):
 		return "the group of a consumer"

@@ -37,11 +37,16 @@ func (c config) elects(votes set) bool {
 // config returns that of the newest leader.
 func (g *group) config() config { return g.entries[g.reigns[g.newest].last].config }
 
+// nodeOf returns the node with a peer ID, or [Nobody].
+func (g *group) nodeOf(peer string) int {
+	return slices.IndexFunc(g.m.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
+}
+
 // members finds the nodes with some peer IDs.
 func (g *group) members(peers ...string) (s set) {
 	for _, peer := range peers {
-		n := slices.IndexFunc(g.m.nodes, func(n node) bool { return n.peer == peer && n.domain == g.domain })
-		if n < 0 {
+		n := g.nodeOf(peer)
+		if n == Nobody {
 			g.giveUp("it got a member behind a leaf connection, or one with an unknown name")
 			continue
 		}
@@ -68,8 +73,8 @@ func (g *group) record(sender int, a appendEntry) bool {
 		case partAdd, partRemove:
 			c = g.change(sender, c, p, a)
 		case partNormal:
-			if g.name == metaGroup && !known {
-				g.m.learnNames(p.data)
+			if g.name == MetaGroup && !known {
+				g.assign(sender, p.data)
 			}
 		}
 		if c.members.size() >= c.forming {
@@ -78,6 +83,18 @@ func (g *group) record(sender int, a appendEntry) bool {
 	}
 	g.entries[a.last()] = entry{a.sum, a.previous.Term, c}
 	return !known
+}
+
+// assign takes a part of an entry of the meta group.
+func (g *group) assign(leader int, data []byte) {
+	a, ok := decodeAssignment(data)
+	if !ok {
+		return
+	}
+	if g.m.assets[a.group] = a.Asset; a.sync != "" {
+		g.m.syncs[a.sync] = a.group
+	}
+	g.tell(Assignment, leader, g.m.group(leader, a.group).leader())
 }
 
 // change adds or removes a member.

@@ -14,7 +14,8 @@ const (
 	Append           Kind = "append"            // the leader, whose entry has not arrived anywhere
 	Commit           Kind = "commit"            // the leader, whose followers do not know it yet
 	Heartbeat        Kind = "heartbeat"         // the leader
-	MembershipChange Kind = "membership change" // the leader that proposes it
+	MembershipChange Kind = "membership change" // the leader that proposes it; the node that it adds or removes
+	Assignment       Kind = "assignment"        // the meta leader; the leader of the stream or consumer that it changes
 	Transfer         Kind = "transfer"          // the leader that steps down
 	CatchUp          Kind = "catch-up"          // the follower that asks for it; the leader
 	CatchUpEntry     Kind = "catch-up entry"    // the follower that is sent one; the leader
@@ -23,6 +24,8 @@ const (
 	StreamCatchUp    Kind = "stream catch-up"   // the replica that fetches messages; the one that serves it
 	SnapshotWrite    Kind = "snapshot write"    // a node that writes or installs one; the leader
 	Truncation       Kind = "truncation"        // a node that cuts its log; the leader
+	LogLine          Kind = "log line"          // the node that has written it; the meta leader
+	FileChange       Kind = "file change"       // a node that changes any file; the leader of the file's group
 )
 
 // Nobody stands for a node that is not known.
@@ -31,14 +34,22 @@ const Nobody = -1
 // A Moment is a step that a group is taking.
 type Moment struct {
 	Kind       Kind
-	Group      string // "_meta_", or it begins with "S-" for a stream and "C-" for a consumer
+	Group      string // [MetaGroup], or it begins with "S-" for a stream and "C-" for a consumer
 	Node, Peer int
 	Members    []int // nil if they are not known
+	Asset      Asset
+	// Detail is the text of a LogLine, or the operation and the kind of file of a FileChange.
+	Detail string
 }
 
-func (g *group) tell(kind Kind, node, peer int) {
+// An Asset is the stream or the consumer that a group replicates. The meta group has the zero value.
+type Asset struct{ Account, Stream, Consumer string }
+
+func (g *group) tell(kind Kind, node, peer int) { g.tellDetail(kind, node, peer, "") }
+
+func (g *group) tellDetail(kind Kind, node, peer int, detail string) {
 	if g.m.OnMoment != nil {
-		g.m.OnMoment(Moment{kind, g.name, node, peer, g.config().members.nodes()})
+		g.m.OnMoment(Moment{kind, g.name, node, peer, g.config().members.nodes(), g.m.assets[g.name], detail})
 	}
 }
 

@@ -2,7 +2,7 @@
 // broken rule is a bug even if no client was harmed yet.
 //
 //	routes and gateways ── Sent, Arrived ──┐           ┌── Violations, NotExamined
-//	changes to the disks ── Changed ───────┼─ Monitor ─┼── OnMoment: when to inject a fault
+//	logs and disks ── Logged, Changed ─────┼─ Monitor ─┼── OnMoment: when to inject a fault
 //	files at the end ── Inspect ───────────┘           └── States: what is new to a search
 //
 // A node is bound by a message when it sends it. A vote or an acknowledgement counts for a quorum
@@ -53,7 +53,7 @@ type Monitor struct {
 	conns      map[[2]string]*conn
 	inboxes    map[string]inbox
 	groups     map[groupID]*group
-	names      map[string]string // of streams and consumers, by group
+	assets     map[string]Asset  // by group
 	syncs      map[string]string // groups, by the subject on which their streams catch up
 	distrusted set
 	calm       bool   // see [Monitor.ExpectLeaders]
@@ -88,7 +88,7 @@ const (
 // New returns a monitor for nodes that have not started yet. It numbers them as the topology does.
 func New(t cluster.Topology) *Monitor {
 	m := &Monitor{conns: map[[2]string]*conn{}, inboxes: map[string]inbox{}, groups: map[groupID]*group{},
-		names: map[string]string{}, syncs: map[string]string{}}
+		assets: map[string]Asset{}, syncs: map[string]string{}}
 	for _, site := range t.Clusters {
 		for _, id := range site.IDs() {
 			n := node{name: string(id), peer: store.PeerID(string(id))}
@@ -105,7 +105,7 @@ func New(t cluster.Topology) *Monitor {
 func (m *Monitor) Clone() *Monitor {
 	c := *m
 	c.OnMoment, c.violations = nil, slices.Clone(m.violations)
-	c.inboxes, c.names, c.syncs = maps.Clone(m.inboxes), maps.Clone(m.names), maps.Clone(m.syncs)
+	c.inboxes, c.assets, c.syncs = maps.Clone(m.inboxes), maps.Clone(m.assets), maps.Clone(m.syncs)
 	c.conns, c.groups = maps.Clone(m.conns), maps.Clone(m.groups)
 	for key, old := range c.conns {
 		c.conns[key] = old.clone()
@@ -131,7 +131,9 @@ func (m *Monitor) ExpectLeaders(calm bool) {
 
 // Logged takes a line of a node's log. An operator may override the quorum, which only the log
 // tells.
-func (m *Monitor) Logged(line string) {
+func (m *Monitor) Logged(node int, line string) {
+	meta := m.group(node, MetaGroup)
+	meta.tellDetail(LogLine, node, meta.leader(), line)
 	if !strings.Contains(line, "] Evicted peers") && !strings.Contains(line, "] Unsafe quorum rescue") {
 		return
 	}
@@ -236,11 +238,13 @@ func (m *Monitor) list(s set) string {
 
 // title names a group for a reader.
 func (m *Monitor) title(name string) string {
-	switch {
-	case name == metaGroup:
+	switch a := m.assets[name]; {
+	case name == MetaGroup:
 		return "the meta group"
-	case m.names[name] == "":
-		return "the group " + name
+	case a.Consumer != "":
+		return fmt.Sprintf("the group %s of consumer %s > %s", name, a.Stream, a.Consumer)
+	case a.Stream != "":
+		return fmt.Sprintf("the group %s of stream %s", name, a.Stream)
 	}
-	return fmt.Sprintf("the group %s of %s", name, m.names[name])
+	return "the group " + name
 }

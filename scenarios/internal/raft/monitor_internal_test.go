@@ -1,6 +1,7 @@
 package raft
 
 import (
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -48,7 +49,7 @@ var traces = []struct {
 	}},
 	{"the vote of a stranger", NoMajority, func(t *trace) { t.elect(n2, n4, 2, pos(1, 2)) }},
 	{"a quorum that an operator has lowered", excused, func(t *trace) {
-		t.Logged("[WRN] RAFT [abc - " + stream + "] Evicted peers [x y], cluster size is now 1")
+		t.Logged(n2, "[WRN] RAFT [abc - "+stream+"] Evicted peers [x y], cluster size is now 1")
 		t.elect(n2, n4, 2, pos(1, 2))
 	}},
 	{"a vote for an old log", StaleVote, func(t *trace) { t.elect(n3, n2, 2, pos(1, 1)) }},
@@ -153,6 +154,7 @@ var traces = []struct {
 		d[t.dir()+"/snapshots/snap.1.2"] = nil
 		t.Inspect(n2, d)
 	}},
+	{"the probe of a half-open connection", "", func(t *trace) { t.write(n1, n3, "\n\n") }},
 	{"TLS", excused, func(t *trace) { t.write(n1, n3, "\x16\x03\x01") }},
 	{"compression", excused, func(t *trace) { t.write(n1, n3, "\xff\x06\x00\x00S2sTwO") }},
 	{"an older release", excused, func(t *trace) { t.write(n1, n3, `INFO {"version":"2.12.1"}`+"\r\n") }},
@@ -186,7 +188,7 @@ func TestAViolationNamesItsStreamOrConsumer(t *testing.T) {
 		`{"name":"C1","stream":"ORDERS","group":{"name":"` + stream + `"}}`: "of consumer ORDERS > C1, both n1 and n3",
 	} {
 		tr := newTrace()
-		tr.group = metaGroup
+		tr.group = MetaGroup
 		tr.commitTwo()
 		tr.append(n1, 1, 2, pos(1, 2), normal("\x00"+assignment))
 		tr.group = stream
@@ -209,7 +211,7 @@ func TestMomentsAndStates(t *testing.T) {
 	tr.send(n2, n3, tr.inbox("c", n3), encodeAppend(n2, 2, 2, pos(1, 2), part{partSnapshot, nil}, members(n1, n2, n3)))
 	tr.Changed(n3, "create", tr.dir()+"/snapshots/snap.1.2.tmp")
 	want := []Kind{Campaign, Vote, Elected, Append, Commit, Append, Campaign, Vote, Elected, CatchUp, SnapshotSent,
-		SnapshotWrite}
+		FileChange, SnapshotWrite}
 	if !slices.Equal(got, want) {
 		t.Errorf("got the moments %q, want %q", got, want)
 	}
@@ -233,5 +235,33 @@ func TestAGroupThatFormsElectsByItsConfiguredSize(t *testing.T) {
 		if v := tr.Violations(); (len(v) == 1 && v[0].Code == NoMajority) != wrong || !wrong && len(v) > 0 {
 			t.Errorf("a configured size of %d: %v", size, v)
 		}
+	}
+}
+
+func TestAMomentSaysWhatItIsAbout(t *testing.T) {
+	tr := newTrace()
+	tr.commitTwo()
+	tr.group = MetaGroup
+	tr.elect(n3, n2, 1, pos(0, 0))
+	var got []Moment
+	tr.OnMoment = func(m Moment) { got = append(got, m) }
+	tr.append(n3, 1, 0, pos(1, 1),
+		normal("\x00"+`{"client":{"acc":"A"},"stream":{"name":"ORDERS"},"group":{"name":"`+stream+`"}}`))
+	tr.group = stream
+	tr.append(n1, 1, 2, pos(1, 2), part{partRemove, []byte(peerOf(n2))})
+	tr.Changed(n2, "rename", tr.dir()+"/snapshots/snap.1.20")
+	tr.Changed(n2, "write", "jetstream/A/streams/ORDERS/obs/C1/o.dat")
+	tr.Logged(n2, "hello")
+	all, rest, orders := []int{n1, n2, n3}, []int{n1, n3}, Asset{Account: "A", Stream: "ORDERS"}
+	want := []Moment{
+		{Assignment, MetaGroup, n3, n1, all, Asset{}, ""},
+		{Append, MetaGroup, n3, Nobody, all, Asset{}, ""},
+		{MembershipChange, stream, n1, n2, rest, orders, ""},
+		{FileChange, stream, n2, n1, rest, orders, "rename S- snap.."},
+		{FileChange, MetaGroup, n2, n3, all, Asset{}, "write obs o.dat"},
+		{LogLine, MetaGroup, n2, n3, all, Asset{}, "hello"},
+	}
+	if !reflect.DeepEqual(got, want) {
+		t.Errorf("got the moments\n%v, want\n%v", got, want)
 	}
 }

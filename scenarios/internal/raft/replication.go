@@ -30,7 +30,11 @@ func (g *group) appended(leader int, a appendEntry, at stamp) {
 	if commits {
 		g.commit(a)
 	}
-	g.tell(momentOf(a, !reigns, fresh, commits), leader, Nobody)
+	kind, peer := momentOf(a, !reigns, fresh, commits), Nobody
+	if kind == MembershipChange {
+		peer = g.nodeOf(string(a.parts[0].data))
+	}
+	g.tell(kind, leader, peer)
 }
 
 func momentOf(a appendEntry, first, fresh, commits bool) Kind {

@@ -110,6 +110,9 @@ var (
 
 // parse returns the first message of b and its length, which is 0 if it is not complete.
 func (m *Monitor) parse(b []byte) (msg message, n int) {
+	if len(b) > 0 && b[0] == '\n' { // the probe of a half-open fault
+		return msg, 1
+	}
 	if len(b) > 0 && (b[0] < '+' || b[0] > 'Z') {
 		m.blind = "routes or gateways are encrypted or compressed"
 		return msg, 0

@@ -2,6 +2,7 @@ package raft
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"encoding/json"
 	"hash/crc32"
@@ -137,27 +138,31 @@ func decodeMembers(b []byte) (peers []string, size int) {
 	return peers, int(le.Uint32(b))
 }
 
-// learnNames reads an entry of the meta group. If it assigns a stream or a consumer to a group, it
-// is one byte and then JSON, which may be compressed.
-func (m *Monitor) learnNames(data []byte) {
+// An assignment is an entry of the meta group that gives a stream or a consumer to a group, or deletes it.
+type assignment struct {
+	Asset
+	group, sync string
+}
+
+// decodeAssignment reads one byte and then JSON, which may be compressed.
+func decodeAssignment(data []byte) (assignment, bool) {
 	if len(data) < 2 {
-		return
+		return assignment{}, false
 	}
 	var r io.Reader = bytes.NewReader(data[1:])
 	if data[1] != '{' {
 		r = s2.NewReader(r)
 	}
-	var assigned struct {
+	var raw struct {
+		Client     struct{ Acc, Svc string }
 		Group      struct{ Name string }
 		Stream     json.RawMessage // its configuration, or for a consumer its name
 		Name, Sync string
 	}
-	var stream struct{ Name string }
-	switch {
-	case json.NewDecoder(r).Decode(&assigned) != nil || assigned.Group.Name == "":
-	case json.Unmarshal(assigned.Stream, &stream.Name) == nil:
-		m.names[assigned.Group.Name] = "consumer " + stream.Name + " > " + assigned.Name
-	case json.Unmarshal(assigned.Stream, &stream) == nil:
-		m.names[assigned.Group.Name], m.syncs[assigned.Sync] = "stream "+stream.Name, assigned.Group.Name
+	if json.NewDecoder(r).Decode(&raw) != nil || raw.Group.Name == "" {
+		return assignment{}, false
 	}
+	var stream struct{ Name string }
+	ok := json.Unmarshal(raw.Stream, &stream.Name) == nil || json.Unmarshal(raw.Stream, &stream) == nil
+	return assignment{Asset{cmp.Or(raw.Client.Svc, raw.Client.Acc), stream.Name, raw.Name}, raw.Group.Name, raw.Sync}, ok
 }
