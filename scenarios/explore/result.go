@@ -33,6 +33,7 @@ type Result struct {
 
 	build       string // as "nats-server@v2.15.3", also for a source folder
 	logs        nodeLogs
+	history     *history.History         // nil if there is none
 	options     func() map[string]string // see [check.StreamOptions]; nil if there is no history
 	symptoms    map[Failure]symptom
 	notExamined []string // as in the evidence
@@ -109,7 +110,7 @@ func (r *Result) judge(w *simulation.World) error {
 }
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
-	r.notExamined, r.build, r.logs = ev.NotExamined, buildOf(ev.Build), logs
+	r.notExamined, r.build, r.logs, r.history = ev.NotExamined, buildOf(ev.Build), logs, h
 	r.options = sync.OnceValue(func() map[string]string { return check.StreamOptions(h) })
 	exited := false
 	for _, c := range ev.Claims {
