@@ -1,13 +1,8 @@
 package simulation
 
 import (
-	"context"
 	"fmt"
 	"math"
-	"slices"
-
-	"github.com/tetratelabs/wazero"
-	"github.com/tetratelabs/wazero/api"
 )
 
 // network is what the overlay's packages net and runtime import. Addresses are ip<<16 | port.
@@ -99,43 +94,18 @@ var network = []hostFunc{
 	}},
 }
 
-// withoutResult are the host functions that return nothing.
-var withoutResult = []string{"proc_exit", "addrs"}
+// hostModules has the functions that programs can import, by their module.
+var hostModules = map[string][]hostFunc{"wasi_snapshot_preview1": wasi, "sim": network}
 
-func hostModules(ctx context.Context, rt wazero.Runtime) error {
-	for module, funcs := range map[string][]hostFunc{"wasi_snapshot_preview1": wasi, "sim": network} {
-		b := rt.NewHostModuleBuilder(module)
-		for _, h := range funcs {
-			var params, results []api.ValueType
-			for _, p := range h.params {
-				params = append(params, map[rune]api.ValueType{'i': api.ValueTypeI32, 'l': api.ValueTypeI64}[p])
-			}
-			if !slices.Contains(withoutResult, h.name) {
-				results = []api.ValueType{api.ValueTypeI32}
-			}
-			b.NewFunctionBuilder().WithGoModuleFunction(h.bind(results != nil), params, results).Export(h.name)
-		}
-		if _, err := b.Instantiate(ctx); err != nil {
-			return err
-		}
+// serve answers a call of m's program. A panic ends the program.
+func (h *hostFunc) serve(m *Machine, args []uint64) errno {
+	if m.time > m.w.now+int64(maxBusy) {
+		panic(fmt.Sprintf("[FTL] %s has computed for %v without a pause", m.Name, maxBusy))
 	}
-	return nil
-}
-
-func (h hostFunc) bind(result bool) api.GoModuleFunc {
-	return func(ctx context.Context, _ api.Module, stack []uint64) {
-		m := ctx.Value(machineKey{}).(*Machine)
-		if m.time > m.w.now+int64(maxBusy) {
-			panic(fmt.Sprintf("%s has computed for %v without a pause", m.Name, maxBusy))
-		}
-		e := errNoSystem
-		if h.f != nil {
-			c := &m.running.call
-			*c = call{m, m.running.mem.bytes(), stack}
-			e = h.f(c)
-		}
-		if result {
-			stack[0] = uint64(e)
-		}
+	if h.f == nil {
+		return errNoSystem
 	}
+	c := &m.running.call
+	*c = call{m, m.running.mem.bytes(), args}
+	return h.f(c)
 }

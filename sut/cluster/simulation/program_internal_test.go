@@ -3,6 +3,8 @@ package simulation
 import (
 	"bytes"
 	"os"
+	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
@@ -12,8 +14,8 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
 )
 
-// guests compiles testdata/guest as Go has written it, and rewritten.
-func guests(tb testing.TB) (original, rewritten *Program) {
+// guests compiles testdata/guest as Go has written it, and for each engine of this host.
+func guests(tb testing.TB) (original *Program, engines map[string]*Program) {
 	tb.Helper()
 	path, err := program.Module(tb.Context(), "./sut/cluster/simulation/testdata/guest", program.Options{})
 	if err != nil {
@@ -23,13 +25,22 @@ func guests(tb testing.TB) (original, rewritten *Program) {
 	if err != nil {
 		tb.Fatal(err)
 	}
-	if original, err = compile(tb.Context(), wasm, ""); err != nil {
-		tb.Fatal(err)
+	load := func(e engine, rewritten rewrite.Result, err error) (p *Program) {
+		if err == nil {
+			p, err = newProgram(e, wasm, rewritten)
+		}
+		if err != nil {
+			tb.Fatal(err)
+		}
+		return p
 	}
-	if rewritten, err = LoadFile(tb.Context(), path); err != nil {
-		tb.Fatal(err)
+	cache := filepath.Join(filepath.Dir(path), "machine-code")
+	engines = map[string]*Program{"portable": load(loadPortable(tb.Context(), wasm, cache))}
+	if runtime.GOOS == "linux" && runtime.GOARCH == "amd64" {
+		engines["native"] = load(loadNative(wasm))
 	}
-	return original, rewritten
+	e, err := compilePortable(tb.Context(), wasm, cache)
+	return load(e, rewrite.Result{}, err), engines
 }
 
 // runLanguage runs the guest until it has used many features of Go. The caller closes the world.
@@ -49,7 +60,13 @@ func runLanguage(tb testing.TB, p *Program, seed uint64) (m *Machine, output str
 }
 
 func TestRewrittenProgram(t *testing.T) {
-	original, rewritten := guests(t)
+	original, engines := guests(t)
+	for name, rewritten := range engines {
+		t.Run(name, func(t *testing.T) { testRewritten(t, original, rewritten) })
+	}
+}
+
+func testRewritten(t *testing.T, original, rewritten *Program) {
 	t.Run("does the same", func(t *testing.T) {
 		for seed := range uint64(3) {
 			a, want := runLanguage(t, original, seed)
@@ -68,12 +85,12 @@ func TestRewrittenProgram(t *testing.T) {
 	})
 	t.Run("reuses its memory", func(t *testing.T) {
 		first, _ := runLanguage(t, rewritten, 1)
-		want, size := slices.Clone(first.running.mem.bytes()), first.running.mem.size
+		want, size := slices.Clone(first.running.mem.bytes()), first.running.mem.dirty
 		first.w.Close()
 		second, _ := runLanguage(t, rewritten, 1)
 		defer second.w.Close()
-		if mem := second.running.mem; !bytes.Equal(mem.bytes(), want) || mem.size != size {
-			t.Errorf("the same run leaves another memory, of %d bytes after %d", mem.size, size)
+		if mem := second.running.mem; !bytes.Equal(mem.bytes(), want) || mem.dirty != size {
+			t.Errorf("the same run leaves another memory, of %d bytes after %d", mem.dirty, size)
 		}
 	})
 	t.Run("records its coverage", func(t *testing.T) { // a function that was not rewritten records none
@@ -97,8 +114,9 @@ func TestLoadRefusesOtherFiles(t *testing.T) {
 }
 
 func BenchmarkRewrite(b *testing.B) {
-	original, rewritten := guests(b)
-	for name, p := range map[string]*Program{"original": original, "rewritten": rewritten} {
+	original, engines := guests(b)
+	engines["original"] = original
+	for name, p := range engines {
 		b.Run(name, func(b *testing.B) {
 			for b.Loop() {
 				m, _ := runLanguage(b, p, 1)

@@ -23,8 +23,6 @@ const maxBusy = 30 * time.Second
 // epoll_wait.
 const shortestWait = int64(time.Millisecond)
 
-type machineKey struct{}
-
 type fileKind uint8
 
 const (

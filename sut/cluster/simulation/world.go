@@ -8,7 +8,6 @@ package simulation
 import (
 	"cmp"
 	"container/heap"
-	"context"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -342,9 +341,8 @@ func (m *Machine) run() {
 	m.time = max(m.time, m.w.now)
 	m.until = forever
 	m.announcePauses()
-	ctx := context.WithValue(context.Background(), machineKey{}, m)
 	began := time.Now()
-	err := m.running.start.CallWithStack(ctx, nil)
+	err := m.running.resume(m)
 	m.Busy += time.Since(began)
 	switch {
 	case err == nil:

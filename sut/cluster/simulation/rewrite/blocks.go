@@ -29,8 +29,7 @@ func (l Layout) FunctionOfBlock(block int) int { return sort.SearchInts(l.ends, 
 
 // FunctionAt returns the index in [Result.Functions] for a program counter, if that function is covered.
 func (l Layout) FunctionAt(pc uint64) (int, bool) {
-	const first = 0x1000 // funcValueOffset in Go's linker
-	bit, ok := l.bits[int(uint32(pc>>16))-first]
+	bit, ok := l.bits[int(uint32(pc>>16))-firstInTable]
 	return bit, ok
 }
 
@@ -41,12 +40,12 @@ func (l Layout) first(bit int) int {
 	return l.ends[bit-1]
 }
 
-// number gives the blocks their numbers. counts has how many each function has.
-func (l *Layout) number(names []string, counts []int) {
+// number gives the blocks their numbers. targets has those of each function.
+func (l *Layout) number(names []string, targets [][]int64) {
 	h, end := sha256.New(), 0
-	for bit, n := range counts {
-		if l.shared != 0 && end+n <= maxBlocks {
-			end += n
+	for bit, blocks := range targets {
+		if l.shared != 0 && end+len(blocks) <= maxBlocks {
+			end += len(blocks)
 		}
 		l.ends = append(l.ends, end)
 		_, _ = fmt.Fprintln(h, names[bit], end) // a hash takes everything

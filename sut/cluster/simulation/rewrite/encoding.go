@@ -45,6 +45,8 @@ const (
 	opI32Eqz       opcode = 0x45 // the first numeric instruction
 	opI32LtU       opcode = 0x49
 	opI64Eqz       opcode = 0x50
+	opF32Eq        opcode = 0x5b
+	opF64Eq        opcode = 0x61
 	opF64Ge        opcode = 0x66
 	opI32Add       opcode = 0x6a
 	opI32Sub       opcode = 0x6b
@@ -52,8 +54,15 @@ const (
 	opI32Rotr      opcode = 0x78
 	opI64Add       opcode = 0x7c
 	opI64Rotr      opcode = 0x8a
+	opF32Abs       opcode = 0x8b
+	opF64Abs       opcode = 0x99
 	opI32Wrap      opcode = 0xa7
+	opI64ExtendS   opcode = 0xac
 	opI64Extend    opcode = 0xad
+	opF32Convert   opcode = 0xb4 // from 64 bits
+	opF32Demote    opcode = 0xb6
+	opF64Convert   opcode = 0xb9 // from 64 bits
+	opF64Promote   opcode = 0xbb
 	opI64Extend32  opcode = 0xc4 // the last numeric instruction
 
 	// Opcodes of two bytes.

@@ -12,6 +12,9 @@ const (
 	localSP  = 1 // a copy of the stack pointer
 )
 
+// firstInTable is the index for indirect calls of the first function: funcValueOffset in Go's linker.
+const firstInTable = 0x1000
+
 // A function is a Go function as a list of basic blocks.
 type function struct {
 	locals []byte // the type of each, after the parameter

@@ -38,3 +38,20 @@ func (f *function) sharePanics() {
 		f.blocks[i].code = out
 	}
 }
+
+// moveChecksAside moves the failure of each nil check to a block of its own at the function's end, and
+// the call of morestack too. Neither returns: after morestack, the function begins again.
+func (f *function) moveChecksAside() {
+	for i, b := range f.blocks {
+		out := b.code[:0]
+		for c := b.code; len(c) > 0; {
+			if !c.hasPrefix(nilCheck) {
+				out, c = append(out, c[0]), c[1:]
+				continue
+			}
+			aside := f.addBlock(slices.Concat(c[1:callAt+1], code{{opReturn, 0}}))
+			out, c = append(out, instruction{opGotoIf, aside}), c[len(nilCheck):]
+		}
+		f.blocks[i].code = out
+	}
+}

@@ -1,10 +1,10 @@
-// Package rewrite makes a Go program for WebAssembly about twice as fast under wazero, and records
-// which of its functions and blocks run. Apart from that record, the program writes the same bytes to
-// its memory and makes the same host calls as before.
+// Package rewrite makes a Go program for WebAssembly faster, and records which of its functions and
+// blocks run. Apart from that record, the program writes the same bytes to its memory and makes the same
+// host calls as before. [Translate] gives machine code for amd64, and [Module] WebAssembly for wazero.
 //
 // Go must be able to resume a function after any call. So its compiler wraps each function in a loop
 // around a jump table, and every jump goes through that table. wazero translates this as it stands,
-// and adds 50 bytes of bounds check to most loads and stores. Each function passes these steps:
+// and adds 50 bytes of bounds check to most loads and stores. In Module each function passes these steps:
 //
 //	parse         split it into basic blocks                              function.go
 //	inlineCopies  replace short calls of memmove by loads and stores      copies.go
@@ -18,9 +18,11 @@
 package rewrite
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
 	"sync"
 )
 
@@ -28,9 +30,14 @@ const header = "\x00asm\x01\x00\x00\x00"
 
 // IDs of sections.
 const (
-	sectionCustom = 0
-	sectionImport = 2
-	sectionCode   = 10
+	sectionCustom   = 0
+	sectionType     = 1
+	sectionImport   = 2
+	sectionFunction = 3
+	sectionMemory   = 5
+	sectionExport   = 7
+	sectionCode     = 10
+	sectionData     = 11
 )
 
 type section struct {
@@ -47,34 +54,28 @@ type Result struct {
 	Layout
 }
 
-// Module rewrites a module. It records the coverage of the packages whose import paths begin with one
-// of the prefixes.
+// Module rewrites a module for wazero. It records the coverage of the packages whose import paths begin
+// with one of the prefixes.
 func Module(wasm []byte, prefixes ...string) (Result, error) {
-	r := &reader{rest: wasm}
-	if string(r.take(int64(len(header)))) != header {
-		return Result{}, errors.New("the file is not a WebAssembly module")
+	m, err := readModule(wasm, prefixes)
+	if err != nil {
+		return Result{}, err
 	}
-	var sections []section
-	for r.more() {
-		sections = append(sections, section{r.byte(), r.sized()})
-	}
-	if r.err != nil {
-		return Result{}, fmt.Errorf("read the sections of the module: %w", r.err)
-	}
-	imported, names := functionNames(sections)
-	m := &module{names: names, isImplicit: map[int64]bool{}}
-	m.bits, m.Functions = chooseFunctions(names, prefixes)
-	for i, name := range names {
-		if implicit.MatchString(name) {
-			m.isImplicit[imported+int64(i)] = true
+	inParallel(len(m.bodies), func(i int) {
+		if f, ok := parse(m.bodies[i]); ok {
+			f.inlineCopies()
+			f.sharePanics()
+			f.shareChecks()
+			m.cover(i, f)
+			m.bodies[i] = f.encode()
 		}
-	}
+	})
 	m.Wasm = append(make([]byte, 0, len(wasm)+len(wasm)/8), header...)
-	for _, s := range sections {
-		var err error
+	for _, s := range m.sections {
 		if s.id == sectionCode {
-			if s.content, err = m.rewriteCode(s.content); err != nil {
-				return Result{}, fmt.Errorf("read the functions of the module: %w", err)
+			s.content = appendUnsigned(make([]byte, 0, cap(m.Wasm)), int64(len(m.bodies)))
+			for _, b := range m.bodies {
+				s.content = appendSized(s.content, b)
 			}
 		}
 		m.Wasm = appendSized(append(m.Wasm, s.id), s.content)
@@ -82,49 +83,62 @@ func Module(wasm []byte, prefixes ...string) (Result, error) {
 	return m.Result, nil
 }
 
-// A module is being rewritten.
+// A module is being rewritten. Its functions are listed by their position in the code section.
 type module struct {
 	Result
-	names      []string // by the position in the code section
-	isImplicit map[int64]bool
+	sections []section
+	names    []string
+	bodies   [][]byte
+	targets  [][]int64 // of the branches in each of Functions
 }
 
-// rewriteCode rewrites all functions.
-func (m *module) rewriteCode(content []byte) ([]byte, error) {
-	r := &reader{rest: content}
-	out := appendUnsigned(make([]byte, 0, len(content)+len(content)/8), r.unsigned())
-	var bodies [][]byte
-	for r.more() {
-		bodies = append(bodies, r.sized())
+// readModule finds the functions, and numbers those that are covered and their blocks.
+func readModule(wasm []byte, prefixes []string) (*module, error) {
+	m, r := &module{}, &reader{rest: wasm}
+	if string(r.take(int64(len(header)))) != header {
+		return nil, errors.New("the file is not a WebAssembly module")
 	}
-	m.shared = findShared(m.names, bodies)
-	targets, counts := make([][]int64, len(m.Functions)), make([]int, len(m.Functions))
-	inParallel(len(bodies), func(i int) {
+	for r.more() {
+		m.sections = append(m.sections, section{r.byte(), r.sized()})
+	}
+	if err := cmp.Or(r.err, m.each(sectionCode, func(r *reader) { m.bodies = append(m.bodies, r.sized()) })); err != nil {
+		return nil, fmt.Errorf("read the sections of the module: %w", err)
+	}
+	imported, names := functionNames(m.sections)
+	m.names, m.shared = names, findShared(names, m.bodies)
+	m.bits, m.Functions = chooseFunctions(names, prefixes)
+	isImplicit := map[int64]bool{}
+	for i, name := range names {
+		isImplicit[imported+int64(i)] = implicit.MatchString(name)
+	}
+	m.targets = make([][]int64, len(m.Functions))
+	inParallel(len(m.bodies), func(i int) {
 		if bit, covered := m.bits[i]; covered {
-			if f, ok := parse(bodies[i]); ok {
-				targets[bit] = f.branchTargets(m.isImplicit)
-				counts[bit] = len(targets[bit])
+			if f, ok := parse(m.bodies[i]); ok {
+				m.targets[bit] = f.branchTargets(isImplicit)
 			}
 		}
 	})
-	m.number(m.Functions, counts)
-	inParallel(len(bodies), func(i int) {
-		f, ok := parse(bodies[i])
-		if !ok {
-			return
-		}
-		f.inlineCopies()
-		f.sharePanics()
-		f.shareChecks()
-		if bit, covered := m.bits[i]; covered {
-			f.cover(m.Layout, bit, targets[bit])
-		}
-		bodies[i] = f.encode()
-	})
-	for _, b := range bodies {
-		out = appendSized(out, b)
+	m.number(m.Functions, m.targets)
+	return m, nil
+}
+
+// each calls read for each entry of a section.
+func (m *module) each(id byte, read func(*reader)) error {
+	r := &reader{}
+	if i := slices.IndexFunc(m.sections, func(s section) bool { return s.id == id }); i >= 0 {
+		r.rest = m.sections[i].content
 	}
-	return out, r.err
+	for n := r.unsigned(); n > 0 && r.err == nil; n-- {
+		read(r)
+	}
+	return r.err
+}
+
+func (m *module) cover(position int, f *function) {
+	if bit, covered := m.bits[position]; covered {
+		f.cover(m.Layout, bit, m.targets[bit])
+	}
 }
 
 // inParallel calls f with each number below n.

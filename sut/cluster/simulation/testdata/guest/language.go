@@ -26,6 +26,7 @@ func language() {
 	for range 8 {
 		fmt.Println(<-done)
 	}
+	fmt.Println(numbers())
 	fmt.Println("done")
 	time.Sleep(time.Hour)
 }
