@@ -7,6 +7,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -148,7 +149,8 @@ func keyRemoval() Definition {
 				return Load{}, fmt.Errorf("ttl is %v, and nats-server counts whole seconds", ttl)
 			}
 			return Load{Clients: clients(&workload.Sessions{Target: c.To, Clients: o.Clients, Rate: o.Rate, TTL: ttl}),
-				Writes: c.To, claims: claim(engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
+				Writes: c.To, Before: c.awaitConfirmed(history.Delete),
+				claims: claim(engine.Claim("keys-stay-removed", "A deleted, purged or expired key is never found "+
 					"again, and no key disappears before.", check.KeyRemoval{Target: c.To, Expiring: workload.ExpiringSession,
 					TTLSeconds: ttl.Seconds(), GraceSeconds: expiryLate, MinEach: c.least(10)}))}, nil
 		})
@@ -174,7 +176,8 @@ func stored(d Definition, bytes int) Definition {
 	d.To, d.Default, d.light = ToStore, d.Name, []Spec{With(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
 	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *call) (Load, error) {
 		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
-			Writes: c.To, claims: claim(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every "+
-				"other one is read whole.", check.KeyRemoval{Target: c.To, MinEach: c.least(3)}))}, nil
+			Writes: c.To, Before: c.awaitConfirmed(history.Delete),
+			claims: claim(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every other one is "+
+				"read whole.", check.KeyRemoval{Target: c.To, MinEach: c.least(3)}))}, nil
 	})
 }

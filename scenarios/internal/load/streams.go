@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -83,9 +84,35 @@ func trimmed(d Definition, sameLimit bool) Definition {
 			return Load{}, fmt.Errorf("max_msgs is %d, and must be at least 4", o.MaxMsgs)
 		}
 		w := &workload.Recent{Target: c.To, Rate: o.Rate, MaxMsgs: o.MaxMsgs, SameLimit: sameLimit}
-		return Load{Clients: clients(w), Writes: c.To, claims: claim(engine.Claim(d.Name+"-exact",
-			"Purges and limits remove the oldest messages, and nothing else.",
-			check.StreamAccounting{Target: c.To, MinAcked: c.least(50), MaxMsgs: o.MaxMsgs}))}, nil
+		return Load{Clients: clients(w), Writes: c.To, Before: c.awaitConfirmed(history.Purge, history.Edit),
+			claims: claim(engine.Claim(d.Name+"-exact", "Purges and limits remove the oldest messages, and nothing else.",
+				check.StreamAccounting{Target: c.To, MinAcked: c.least(50), MaxMsgs: o.MaxMsgs}))}, nil
+	})
+}
+
+// awaitConfirmed lets the clients go on until an operation of each kind has succeeded. Faults may
+// defeat all the rare ones in the seconds of an explored run, whose claim would be inconclusive.
+func (c *call) awaitConfirmed(kinds ...history.Kind) (steps []engine.Step) {
+	if !c.Context.Brief {
+		return nil
+	}
+	for _, kind := range kinds {
+		what := fmt.Sprintf("confirmed %s in %s", kind, c.To)
+		confirmed := func(op history.Op) bool { return op.Target == c.To && op.Kind == kind && op.Outcome == history.OK }
+		steps = append(steps, awaitRecord("wait for a "+what, what, func(h *history.History) bool {
+			return slices.ContainsFunc(h.Ops, confirmed)
+		}))
+	}
+	return steps
+}
+
+// awaitRecord is a step that waits until the record has something.
+func awaitRecord(name, what string, has func(*history.History) bool) engine.Step {
+	return engine.Do(name, func(ctx context.Context, r *engine.Run) error {
+		return r.Until(ctx, time.Minute, what, func(context.Context) (done bool) {
+			r.Rec.Last(func(h *history.History) { done = has(h) })
+			return done
+		})
 	})
 }
 
@@ -174,14 +201,10 @@ func recreate() Definition {
 }
 
 func awaitDeletion(prefix string) engine.Step {
-	return engine.Do("wait until a stream was read back and deleted", func(ctx context.Context, r *engine.Run) error {
-		return r.Until(ctx, time.Minute, "deletion of a stream", func(context.Context) (done bool) {
-			r.Rec.Last(func(h *history.History) {
-				done = check.Judge(check.Recreation{Target: prefix}, h).Verdict != check.Inconclusive
-			})
-			return done
+	return awaitRecord("wait until a stream was read back and deleted", "deletion of a stream",
+		func(h *history.History) bool {
+			return check.Judge(check.Recreation{Target: prefix}, h).Verdict != check.Inconclusive
 		})
-	})
 }
 
 func core() Definition {
