@@ -23,8 +23,12 @@ func consume() Definition {
 	return define(Definition{
 		Name: Consume, To: ToConsumer, Traits: Reads | Optional, adopts: true,
 		Doc: "reads your consumer as an application does; it delivers every message of its filters, and no others",
-		Features: []Feature{feature("durable consumers of any configuration",
-			func(w *workload.Consume) string { return w.Stream }, check.ConsumerDelivery{})},
+		Features: []Feature{
+			feature("durable consumers with acks", func(w *workload.PullConsumer) string { return w.Target },
+				check.Consumers{}).of("pull"),
+			feature("durable consumers of any configuration", func(w *workload.Consume) string { return w.Stream },
+				check.ConsumerDelivery{}),
+		},
 	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *call) (Load, error) {
 		stream, consumer, _ := strings.Cut(c.To, "/")
 		return Load{Clients: clients(&workload.Consume{Stream: stream, Consumer: consumer, Clients: o.Clients,

@@ -15,18 +15,14 @@ import (
 // OrderedConsumer is the name of the workload that follows a stream.
 const OrderedConsumer = "ordered-consumer"
 
-// behindPublishers is what exploration runs for a reader: a publisher to a stream of its own, and it.
-func behindPublishers(reader, stream string) []Spec {
-	return []Spec{With(Publish, stream, lightPublishers(1)), With(reader, stream, ReaderOptions{Clients: 1})}
-}
-
 func orderedConsumer() Definition {
 	return define(Definition{
 		Name: OrderedConsumer, To: ToStream, Default: traffic.OrdersStream, Traits: Reads | Optional, adopts: true,
 		Doc: "reads a stream with ordered consumers; each receives every message, once and in order",
 		Features: []Feature{feature("ordered consumers", func(w *workload.OrderedConsumer) string { return w.Target },
 			check.Consumers{}, check.Followed{}).of("ordered")},
-		light: behindPublishers(OrderedConsumer, "FOLLOWED"),
+		light: []Spec{With(Publish, "FOLLOWED", lightPublishers(1)),
+			With(OrderedConsumer, "FOLLOWED", ReaderOptions{Clients: 1})},
 	}, ReaderOptions{Clients: traffic.Followers}, func(o ReaderOptions, c *call) (Load, error) {
 		if own := c.object(c.To); own != nil && own.StreamConfig.Retention == workload.WorkQueuePolicy {
 			return Load{}, errors.New("a work queue takes no ordered consumer: use 'consume', or read a copy of it")
@@ -42,45 +38,18 @@ func (c *call) followed(r *engine.Run, followers int) []reports.Claim {
 	case replaced:
 		r.NotExamined(fmt.Sprintf("The ordered consumers of %s: %s.", c.To, changed))
 		return nil
-	case changed == "" && c.irregular() == "":
+	case changed == "" && c.regular():
 		return []reports.Claim{traffic.Followed(c.To, followers)}
 	}
 	return []reports.Claim{engine.Claim("ordered-consumer", "The ordered consumers receive every message that the stream "+
 		"still has, once and in order.", check.Followed{Target: c.To, MinClients: followers, MinDeliveries: c.least(100)})}
 }
 
-// irregular returns why the stream does not hold exactly what test clients sent to it, or "".
-func (c *call) irregular() string {
+// regular reports whether the stream holds exactly what test clients sent to it.
+func (c *call) regular() bool {
 	writers := c.writers()
-	switch {
-	case len(writers) == 0:
-		return "no test client writes to it"
-	case c.Context.App:
-		return "your application may write to it"
-	case !slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do):
-		return c.all[writers[0]].Do + " does more than publish to it"
-	}
-	return c.removes()
-}
-
-func pullConsumer() Definition {
-	const name = "pull-consumer"
-	return define(Definition{
-		Name: name, To: ToStream, Default: traffic.OrdersStream, Traits: Reads | Optional, adopts: true,
-		Doc: "creates a durable consumer and acks its messages; it skips none, and repeats none after its ack",
-		Features: []Feature{feature("durable consumers with acks", func(w *workload.PullConsumer) string { return w.Target },
-			check.Consumers{}).of("pull")},
-		light: behindPublishers(name, "PULLED"),
-	}, ReaderOptions{Clients: traffic.PullClients}, func(o ReaderOptions, c *call) (Load, error) {
-		if why := c.irregular(); why != "" {
-			return Load{}, fmt.Errorf("the stream must keep what publishers send, but %s: use 'consume'", why)
-		}
-		return Load{Clients: clients(&workload.PullConsumer{Target: c.To, Clients: o.Clients}),
-			Creates: []string{c.To + "/" + workload.Durable},
-			claims: claim(engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again "+
-				"after its ack was confirmed.", check.Consumers{Target: c.To, Kinds: []string{"pull"},
-				MinDeliveries: c.least(100), Complete: true}))}, nil
-	})
+	return len(writers) > 0 && slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do) &&
+		!c.Context.App && c.removes() == ""
 }
 
 // RateOptions are those of workloads with a fixed number of clients.

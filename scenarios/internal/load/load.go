@@ -90,8 +90,8 @@ const MaxAge = 30 * time.Minute
 func definitions() []Definition {
 	return []Definition{
 		publish(), keyValue(), workQueue(), appends(), purges(), objects(), consumers(), mirror(), rescale(), recreate(),
-		core(), limits(), largeObjects(), fill(), orderedConsumer(), pullConsumer(), watch(), keyRemoval(), refusals(),
-		interest(), priorityGroups(), sources(), schedule(), request(), consume(), jetStream(),
+		core(), limits(), largeObjects(), fill(), orderedConsumer(), watch(), keyRemoval(), refusals(),
+		interest(), priorityGroups(), schedule(), request(), consume(), jetStream(),
 		seedFile(), settings(), permissions(), users(), logins(), controlAPI(), health(), expiry(), placement(),
 		accessMatrix(),
 	}

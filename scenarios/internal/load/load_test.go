@@ -91,7 +91,6 @@ func TestBadSpecsAreRefused(t *testing.T) {
 		{plain, "settings of its own", []string{"purges A"}},
 		{plain, "would answer too", []string{"request a.b"}},
 		{short, "could not tell how the stream ends", []string{"append A"}},
-		{short, "use 'consume'", []string{"publish A", "pull-consumer A"}},
 		{timers, "takes no ordered consumer", []string{"ordered-consumer A"}},
 		{timers, "does not store late", []string{`schedule A {"target": "late"}`}},
 		{copied, "publish to its origin", []string{"publish C"}},

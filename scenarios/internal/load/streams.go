@@ -122,17 +122,6 @@ func publishersOf(stream string, o ClientOptions) *workload.Streams {
 		Rate: o.Rate, PayloadBytes: lightPublishers(1).Size}
 }
 
-// copyClaims adds that the origins keep what was published. Exploration has publish for that.
-func (c *call) copyClaims(origins []string, copied reports.Claim) func(*engine.Run) []reports.Claim {
-	cs := []reports.Claim{copied}
-	for _, stream := range origins {
-		if !c.Context.Brief {
-			cs = append(cs, traffic.Intact(stream, 1))
-		}
-	}
-	return claim(cs...)
-}
-
 func mirror() Definition {
 	return define(Definition{
 		Name: "mirror", To: ToStream, Default: "SALES",
@@ -141,26 +130,13 @@ func mirror() Definition {
 			check.StreamCopy{})},
 	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
 		name := c.To + "_MIRROR"
+		cs := []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
+			"same sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
+		if !c.Context.Brief { // exploration has publish for that
+			cs = append(cs, traffic.Intact(c.To, 1))
+		}
 		return Load{Clients: clients(publishersOf(c.To, o), &workload.Copy{Target: name, Mirror: c.To}),
-			Creates: []string{name}, Writes: c.To, Replicas: c.replicas(c.To, name),
-			claims: c.copyClaims([]string{c.To}, engine.Claim("mirror-complete", "The mirror of a stream ends with the "+
-				"same messages at the same sequences.",
-				check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1}))}, nil
-	})
-}
-
-func sources() Definition {
-	return define(Definition{
-		Name: "sources", To: ToStream, Default: "REGIONS", Traits: Optional,
-		Doc: "publishes to STREAM_A and STREAM_B; the stream sources both, and ends with their messages",
-	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
-		origins := []string{c.To + "_A", c.To + "_B"}
-		return Load{Creates: origins, Writes: origins[0], Replicas: c.replicas(c.To, origins[0], origins[1]),
-			Clients: clients(publishersOf(origins[0], o), publishersOf(origins[1], o),
-				&workload.Copy{Target: c.To, Sources: origins}),
-			claims: c.copyClaims(origins, engine.Claim("sources-complete", "A stream with two sources ends with the "+
-				"messages of both: each once, and in the order of its source.",
-				check.StreamCopy{Target: c.To, Origins: origins, MinMessages: 1}))}, nil
+			Creates: []string{name}, Writes: c.To, Replicas: c.replicas(c.To, name), claims: claim(cs...)}, nil
 	})
 }
 
