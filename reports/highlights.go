@@ -26,7 +26,7 @@ func Headline(proofs []Proof) string {
 		lines = append(lines, s)
 	}
 	for i := range lines {
-		lines[i] = oneLine(lines[i])
+		lines[i] = OneLine(lines[i])
 	}
 	return strings.Join(lines, "\n")
 }

@@ -301,7 +301,7 @@ func observed(r ClaimResult) string {
 	switch r.Claim.Spec.Checker {
 	case check.Assertions{}.Name(), check.Converged{}.Name(), check.Measured{}.Name(), check.Races{}.Name():
 		if first := r.Result.Witnesses[0].Text; !strings.Contains(why, first) {
-			why += " First: " + sentence(text.Ellipsis(oneLine(first), maxQuoted))
+			why += " First: " + sentence(text.Ellipsis(OneLine(first), maxQuoted))
 		}
 	}
 	return why

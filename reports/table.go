@@ -265,7 +265,7 @@ func columnWidths(rows []row, total int) [6]int {
 	var w [6]int
 	for _, r := range rows {
 		for i, c := range r.cells {
-			w[i] = max(w[i], utf8.RuneCountInString(oneLine(c)))
+			w[i] = max(w[i], utf8.RuneCountInString(OneLine(c)))
 		}
 	}
 	floor := [6]int{14, 18, 12, 24, 4, 24}
@@ -287,7 +287,7 @@ func columnWidths(rows []row, total int) [6]int {
 func (r row) line(w [6]int, colour bool) string {
 	var b strings.Builder
 	for i, c := range r.cells {
-		cell := text.Ellipsis(oneLine(c), w[i])
+		cell := text.Ellipsis(OneLine(c), w[i])
 		pad := strings.Repeat(" ", max(0, w[i]-utf8.RuneCountInString(cell)))
 		if i == 2 && r.tone != "" {
 			cell = paint(cell, r.tone, colour)
@@ -315,8 +315,8 @@ func sum(w [6]int) int {
 	return n
 }
 
-// oneLine removes what could move the cursor or break the table.
-func oneLine(s string) string { return strings.ReplaceAll(Printable(s), "\n", " ") }
+// OneLine makes text of a user, a server or an application safe for one line of a terminal.
+func OneLine(s string) string { return strings.ReplaceAll(Printable(s), "\n", " ") }
 
 // Printable replaces control characters other than line ends, and those that reverse the direction
 // of text: a bundle may come from anyone, and must not send escape sequences to a terminal.

@@ -96,14 +96,12 @@ func (d *display) show(p engine.Progress) {
 		}
 		return
 	}
-	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(), oneLine(p.Why)))
+	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(),
+		reports.OneLine(p.Why)))
 	if verdict := d.verdict.add(p.Scenario, reports.Status(p.Done)); verdict != "" && len(d.expected) > 0 {
 		d.draw(fmt.Sprintf("%s  first verdict: %s. %d more follow.\n", since(d.start), verdict, len(d.expected)))
 	}
 }
-
-// oneLine makes text of a user, a server or an application safe for one line of a terminal.
-func oneLine(text string) string { return strings.ReplaceAll(reports.Printable(text), "\n", " ") }
 
 // update reports whether the phase or the faults in force have changed.
 func (d *display) update(p engine.Progress) bool {
@@ -199,7 +197,7 @@ func (r *runningScenario) line() string {
 	if r.Ops > 0 {
 		s += fmt.Sprintf("  %d ops, %d ok", r.Ops, r.OK)
 	}
-	return oneLine(s)
+	return reports.OneLine(s)
 }
 
 func truncate(s string, width int) string {

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
@@ -65,7 +66,7 @@ func (s *session) printPlans() error {
 	}
 	for _, note := range s.experiment.Notes {
 		if !o.JSON {
-			_, _ = fmt.Fprintln(w, "note:", oneLine(note))
+			_, _ = fmt.Fprintln(w, "note:", reports.OneLine(note))
 		}
 	}
 	var errs []error
@@ -103,9 +104,9 @@ func (p planned) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(p)
 	}
-	_, err := fmt.Fprintf(w, "\n%s: %s\n", p.Scenario, oneLine(p.Doc))
+	_, err := fmt.Fprintf(w, "\n%s: %s\n", p.Scenario, reports.OneLine(p.Doc))
 	for i, st := range p.Steps {
-		_, _ = fmt.Fprintf(w, "  %3d %s\n", i+1, oneLine(st))
+		_, _ = fmt.Fprintf(w, "  %3d %s\n", i+1, reports.OneLine(st))
 	}
 	return err
 }
