@@ -167,12 +167,12 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 // provablyCopied reports whether the model would demand an entry and its subject, had no client
 // seen it.
 func (s *streamModel) provablyCopied(e *entry) bool {
-	subject, copied := e.link.copies(e.origin.subject)
+	subject, copied := e.link.Selects(e.origin.subject)
 	limited := func(c *streamConfig) bool {
-		return c.consumes() || c.MaxPerSubject > 0 || s.room(c) > 0 && s.room(c) <= s.rb.drain.Last
+		return c.Consumes() || c.MaxPerSubject > 0 || s.room(c) > 0 && s.room(c) <= s.rb.drain.Last
 	}
-	return copied == yes && s.stores(subject, since(e.From)) != "" && s.mustCopy(e.link, e.origin) && s.mustHold(e) &&
-		!s.configs.ever(since(0), limited) && !slices.ContainsFunc(s.changes, func(c history.Change) bool {
+	return copied && e.origin.subject != "" && s.stores(subject, since(e.From)) != "" && s.mustCopy(e.link, e.origin) &&
+		s.mustHold(e) && !s.configs.ever(since(0), limited) && !slices.ContainsFunc(s.changes, func(c history.Change) bool {
 		return c.Kind == history.ChangePurged && s.effect(c).To >= e.From
 	})
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
-	"reflect"
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
@@ -118,13 +117,16 @@ func (c *consumerModel) existence(name string) *violation {
 // lostConfig reports whether the consumer can have only one configuration at the end, and has
 // another one. Its replicas follow those of the stream.
 func (c *consumerModel) lostConfig() bool {
-	has := parseConfig[consumerConfig](c.state.Config)
+	has := parseConsumer(c.state.Config)
 	given := without(c.configs, func(v version[consumerConfig]) bool { return v.To < c.end })
 	if has == nil || len(given) != 1 || given[0].config == nil {
 		return false
 	}
-	has.Replicas = given[0].config.Replicas
-	return !reflect.DeepEqual(has, given[0].config)
+	promises := func(c *consumerConfig) string {
+		return fmt.Sprintln(c.DeliverPolicy, c.StartSeq, c.StartTime, c.AckPolicy, c.AckWait, c.BackOff, c.MaxDeliver,
+			c.MaxAckPending, c.Filter, c.Filters, c.HeadersOnly, c.Inactive, c.Memory)
+	}
+	return promises(has) != promises(given[0].config)
 }
 
 func (c *consumerModel) judgeDeliveries(name string) []*violation {
@@ -148,7 +150,7 @@ func (c *consumerModel) judgeDeliveries(name string) []*violation {
 			differs.add(at, "%s got %q with the subject %s instead of %s", d.Client, d.Value, d.Key, e.subject)
 		case d.Bytes > 0 && !c.configs.ever(during, func(cfg *consumerConfig) bool { return !cfg.HeadersOnly }):
 			differs.add(at, "%s got %d bytes of payload with sequence %d, despite headers_only", d.Client, d.Bytes, d.Seq)
-		case !c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.allows(d.Count) }):
+		case !c.configs.ever(during, func(cfg *consumerConfig) bool { return allows(cfg, d.Count) }):
 			often.add(at, "%s got sequence %d for the %dth time", d.Client, d.Seq, d.Count)
 		case c.arrivedTooOften(d):
 			often.add(at, "%s got sequence %d once too often; the server counted %d deliveries", d.Client, d.Seq, d.Count)
@@ -159,7 +161,7 @@ func (c *consumerModel) judgeDeliveries(name string) []*violation {
 	return []*violation{outside, differs, often, again}
 }
 
-func (c *consumerConfig) allows(deliveries uint64) bool {
+func allows(c *consumerConfig, deliveries uint64) bool {
 	return c.MaxDeliver <= 0 || deliveries <= uint64(c.MaxDeliver)
 }
 
@@ -176,7 +178,7 @@ func (c *consumerModel) arrivedTooOften(d delivered) bool {
 			n, during.From = n+1, min(during.From, o.At)
 		}
 	}
-	return c.configs.always(during, func(cfg *consumerConfig) bool { return !cfg.allows(n) })
+	return c.configs.always(during, func(cfg *consumerConfig) bool { return !allows(cfg, n) })
 }
 
 // ackedBefore reports whether the same consumer had confirmed an ack of the message before it sent
@@ -193,7 +195,7 @@ func (c ConsumerDelivery) corruptions() []Corruption {
 	return []Corruption{
 		{"drop-delivery", Fail, CodeNotDelivered, "a message that the consumer owed", c.dropDelivery},
 		{"deliver-other-subject", Fail, CodeOutsideFilter, "a consumer with a filter", c.changeOne(
-			func(cfg *consumerConfig) bool { return cfg.selects(neverSent) == no },
+			func(cfg *consumerConfig) bool { return !cfg.Selects(neverSent) },
 			func(d *history.Delivery) { d.Key = neverSent })},
 		{"deliver-too-often", Fail, CodeTooOften, "a consumer with max_deliver", c.changeOne(
 			func(cfg *consumerConfig) bool { return cfg.MaxDeliver > 0 },

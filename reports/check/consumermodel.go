@@ -52,14 +52,14 @@ func newConsumerModel(s *streamModel, name string, changes []history.Change) *co
 	c := &consumerModel{stream: s, name: name, read: slices.Contains(s.Read, name), state: stateOf(s.last, name),
 		end: s.last.event.At}
 	first := cmp.Or(stateOf(s.first, name), &history.ConsumerState{})
-	c.configs.replace(Span{}, parseConfig[consumerConfig](first.Config))
+	c.configs.replace(Span{}, parseConsumer(first.Config))
 	for _, change := range changes {
 		switch effect := s.effect(change); {
 		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
 			if change.Kind == history.ChangeCreated {
 				c.created, c.born, c.rival = effect.To, effect.From, min(c.configs.lastExisted(), effect.To)
 			}
-			c.configs.replace(effect, parseConfig[consumerConfig](change.After))
+			c.configs.replace(effect, parseConsumer(change.After))
 		case change.Consumer == "" && change.Kind == history.ChangeRestored:
 			if c.state == nil {
 				effect.To = forever // the backup may have lacked consumers
@@ -68,7 +68,7 @@ func newConsumerModel(s *streamModel, name string, changes []history.Change) *co
 		}
 	}
 	if c.state != nil && !c.configs.ever(since(0), anyConfig) { // another client has created it
-		c.configs.replace(since(0), cmp.Or(parseConfig[consumerConfig](c.state.Config), &consumerConfig{}))
+		c.configs.replace(since(0), cmp.Or(parseConsumer(c.state.Config), &consumerConfig{}))
 	}
 	return c
 }
@@ -129,19 +129,19 @@ func (c *consumerModel) findPassed() {
 
 // mayWant reports whether the consumer may have selected a subject at some time of a span.
 func (c *consumerModel) mayWant(subject string, during Span) bool {
-	return c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.selects(subject) != no })
+	return c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.MaySelect(subject) })
 }
 
 // wants reports whether the consumer certainly selected an entry, from when it was stored until a
 // time.
 func (c *consumerModel) wants(e *entry, until int64) bool {
 	s, from := c.stream, e.From
-	if policy := c.configs.latest().Deliver; e.From <= c.created && c.created < until &&
-		(policy == "all" || policy == "by_start_sequence") && !s.configs.ever(since(from), (*streamConfig).consumes) {
+	if policy := c.configs.latest().DeliverPolicy; e.From <= c.created && c.created < until &&
+		(policy == "all" || policy == "by_start_sequence") && !s.configs.ever(since(from), (*streamConfig).Consumes) {
 		from = c.created + 1 // a new consumer begins with what the stream has
 	}
 	return c.configs.always(Span{from, max(from, until)}, func(cfg *consumerConfig) bool {
-		return cfg.selects(e.subject) == yes && max(e.seq, e.floor) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
+		return cfg.Selects(e.subject) && max(e.seq, e.floor) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
 	})
 }
 
@@ -153,7 +153,7 @@ func (c *consumerModel) beforeStart(d delivered) bool {
 	if e == nil || e.To >= c.born || c.sentAfter(d) < c.rival {
 		return false
 	}
-	return cfg.Deliver == "new" || e.seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)
+	return cfg.DeliverPolicy == "new" || e.seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)
 }
 
 // sentAfter returns a time before which the server had not sent a delivery.
@@ -183,7 +183,7 @@ func (c *consumerModel) holdsBack(e *entry) bool {
 // mayHaveAcked reports whether an entry may have been acknowledged to the consumer.
 func (c *consumerModel) mayHaveAcked(e *entry) bool {
 	during := since(e.From)
-	if !c.read || c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.Ack != ackEach }) {
+	if !c.read || c.configs.ever(during, func(cfg *consumerConfig) bool { return cfg.AckPolicy != ackEach }) {
 		return c.mayWant(e.subject, during)
 	}
 	c.load()
@@ -208,10 +208,10 @@ func (c *consumerModel) owes(e *entry) bool {
 // repeats reports whether the consumer delivers an entry more often than faults can have lost it.
 func (c *consumerModel) repeats(e *entry) bool {
 	return c.configs.always(since(max(e.From, c.created+1)), func(cfg *consumerConfig) bool {
-		if cfg.Ack != ackEach || !c.durable(cfg) && cfg.Deliver != "all" {
+		if cfg.AckPolicy != ackEach || !c.durable(cfg) && cfg.DeliverPolicy != "all" {
 			return false
 		}
-		wait, _ := cfg.waits()
+		wait, _ := waits(cfg)
 		lost := int64(0)
 		for _, t := range c.stream.trouble {
 			if t.To >= e.From {
@@ -224,14 +224,14 @@ func (c *consumerModel) repeats(e *entry) bool {
 
 // durable reports whether the consumer's state outlasts the crash of a node.
 func (c *consumerModel) durable(cfg *consumerConfig) bool {
-	return !cfg.InMemory && cfg.Replicas != 1 &&
+	return !cfg.Memory && cfg.Replicas != 1 &&
 		!c.stream.configs.ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
 }
 
 // unfinished returns why the consumer need not have delivered everything at the end, or "".
 func (c *consumerModel) unfinished() string {
 	cfg, trouble := c.configs.latest(), c.stream.trouble
-	_, wait := cfg.waits()
+	_, wait := waits(cfg)
 	switch n := len(c.deliveries); {
 	case c.state == nil && cfg.Inactive > 0 && c.configs.always(since(c.end), anyConfig):
 		return "the server has deleted it after its inactive_threshold"
@@ -256,7 +256,7 @@ func (c *consumerModel) done(e *entry) int64 {
 		switch {
 		case undone || cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver) && d.Acked-d.At >= c.shortestWait():
 			return forever // the consumer may have given it up before the ack
-		case cfg.Ack == ackNone:
+		case cfg.AckPolicy == ackNone:
 			return d.At
 		case d.Ack == history.OK:
 			return d.Acked
@@ -266,6 +266,6 @@ func (c *consumerModel) done(e *entry) int64 {
 }
 
 func (c *consumerModel) shortestWait() int64 {
-	least, _ := c.configs.latest().waits()
+	least, _ := waits(c.configs.latest())
 	return least / 2
 }

@@ -114,8 +114,8 @@ func (s *streamModel) addPublished() {
 func (s *streamModel) stores(published string, within Span) string {
 	var stored []string
 	for _, v := range s.configs {
-		if v.overlaps(within) && v.config != nil {
-			stored = append(stored, v.config.stores(published))
+		if v.overlaps(within) && v.config != nil && published != "" {
+			stored = append(stored, v.config.Stores(published))
 		}
 	}
 	if stored = slices.Compact(stored); len(stored) != 1 {
@@ -208,7 +208,7 @@ func (s *streamModel) mayHold(value string) bool {
 
 // hasOtherWriters reports whether other clients, or the server itself, may write to the stream.
 func (s *streamModel) hasOtherWriters() bool {
-	return s.Shared || s.configs.ever(since(0), func(c *streamConfig) bool { return c.Schedules || c.MarkerTTL > 0 })
+	return s.Shared || s.configs.ever(since(0), func(c *streamConfig) bool { return c.AllowSchedule || c.MarkerTTL > 0 })
 }
 
 // place is where a witness about the entry is in the record.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	jsmodel "github.com/unibus/unibus/reports/internal/model"
 )
 
 const (
@@ -20,12 +21,19 @@ const (
 
 // link is the mirror, or one source, of a stream.
 type link struct {
-	*source
+	jsmodel.Source
 	from   *streamModel // nil for a stream that the record lacks
 	circle bool         // from copies this stream, too
 	// Messages that the origin stored from the time lapses on need not be copied, for the reason why.
 	lapses int64
 	why    string
+}
+
+func originKey(src jsmodel.Source) string { return history.OriginKey(src.Name, src.External.API) }
+
+// same reports whether a source copies the same messages as the link.
+func (l *link) same(src jsmodel.Source) bool {
+	return originKey(l.Source) == originKey(src) && l.Filter == src.Filter && slices.Equal(l.Transforms, src.Transforms)
 }
 
 // addCopied adds an entry for each message that a link may have copied.
@@ -34,9 +42,9 @@ func (s *streamModel) addCopied() error {
 		if v.config == nil {
 			continue
 		}
-		for _, src := range v.config.origins() {
+		for _, src := range v.config.Origins() {
 			if !slices.ContainsFunc(s.links, func(l *link) bool { return l.same(src) }) {
-				s.links = append(s.links, &link{source: src, from: s.streams[s.Origins[src.key()]], lapses: forever})
+				s.links = append(s.links, &link{Source: src, from: s.streams[s.Origins[originKey(src)]], lapses: forever})
 			}
 		}
 	}
@@ -66,8 +74,8 @@ func (s *streamModel) addCopied() error {
 
 // reaches reports whether the stream copies another one, over at most so many links.
 func (s *streamModel) reaches(to *streamModel, hops int) bool {
-	for _, src := range s.configs.latest().origins() {
-		if from := s.streams[s.Origins[src.key()]]; from == to || from != nil && hops > 0 && from.reaches(to, hops-1) {
+	for _, src := range s.configs.latest().Origins() {
+		if from := s.streams[s.Origins[originKey(src)]]; from == to || from != nil && hops > 0 && from.reaches(to, hops-1) {
 			return true
 		}
 	}
@@ -95,8 +103,10 @@ func (l *link) findLapse(mirror bool) {
 }
 
 func (s *streamModel) addCopy(l *link, o *entry, rank int) {
-	subject, copied := l.copies(o.subject)
-	if copied == no {
+	subject, copied := l.Selects(o.subject)
+	if o.subject == "" { // a filter may or may not select it
+		subject, copied = "", l.Filter == "" && len(l.Transforms) == 0
+	} else if !copied {
 		return
 	}
 	if !l.from.ordered(o) {
@@ -104,18 +114,18 @@ func (s *streamModel) addCopy(l *link, o *entry, rank int) {
 	}
 	_, restored := l.from.restoredAfter(o.From)
 	s.add(&entry{Span: since(o.From), value: o.value, subject: s.stores(subject, since(o.From)), ttl: o.ttl, op: o.op,
-		once: o.once && !restored && !l.circle, sure: copied == yes && s.mustCopy(l, o), link: l, origin: o, rank: rank})
+		once: o.once && !restored && !l.circle, sure: copied && s.mustCopy(l, o), link: l, origin: o, rank: rank})
 }
 
 // owedFrom returns since when a link had to exist to get a message. One that names its start also
 // gets what the origin had before an edit added the link.
 func (s *streamModel) owedFrom(l *link, o *entry) int64 {
 	from := o.From
-	if l.StartSeq == 0 && l.StartTime.IsZero() || !o.present {
+	if l.StartSeq == 0 && l.StartTime == "" || !o.present {
 		return from
 	}
 	for _, v := range s.configs {
-		if v.config != nil && v.To < forever && !slices.ContainsFunc(v.config.origins(), l.same) {
+		if v.config != nil && v.To < forever && !slices.ContainsFunc(v.config.Origins(), l.same) {
 			from = max(from, v.To+1)
 		}
 	}
@@ -124,12 +134,13 @@ func (s *streamModel) owedFrom(l *link, o *entry) int64 {
 
 // mustCopy reports whether a link had to copy a message that its filters select.
 func (s *streamModel) mustCopy(l *link, o *entry) bool {
-	if o.seq == 0 || o.seq < l.StartSeq || !s.after(o.From, l.StartTime) || o.To >= l.lapses {
+	start, _ := time.Parse(time.RFC3339, l.StartTime) // it is zero for none
+	if o.seq == 0 || o.seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapses {
 		return false
 	}
 	refuses := func(c *streamConfig) bool {
-		return !slices.ContainsFunc(c.origins(), l.same) ||
-			c.MaxMsgSize > 0 && (o.op == nil || o.op.Bytes == 0 || o.op.Bytes+copyHeader > c.MaxMsgSize)
+		return !slices.ContainsFunc(c.Origins(), l.same) ||
+			c.MaxMsgSize > 0 && (o.op == nil || o.op.Bytes == 0 || int64(o.op.Bytes+copyHeader) > c.MaxMsgSize)
 	}
 	if s.configs.ever(since(s.owedFrom(l, o)), refuses) || l.circle && o.origin != nil {
 		return false
@@ -144,9 +155,9 @@ func (s *streamModel) mustCopy(l *link, o *entry) bool {
 func (s *streamModel) copiedAway(subject string) bool {
 	for _, to := range s.streams {
 		if to.configs.ever(since(0), func(c *streamConfig) bool {
-			return slices.ContainsFunc(c.origins(), func(src *source) bool {
-				_, copied := src.copies(subject)
-				return to.Origins[src.key()] == s.target && copied != no
+			return slices.ContainsFunc(c.Origins(), func(src jsmodel.Source) bool {
+				_, copied := src.Selects(subject)
+				return to.Origins[originKey(src)] == s.target && (copied || subject == "")
 			})
 		}) {
 			return true

@@ -28,6 +28,10 @@ const (
 //
 // Clients see neither the moment at which a change takes effect, nor every outcome. So the model
 // demands only what holds in every execution that fits the record.
+//
+// [JetStream] judges the wire of clients that make every request themselves. This record has neither
+// the wire nor all clients, and its streams may have a million messages. README.md says which
+// promises only these checkers examine.
 type model struct {
 	h       *history.History
 	streams map[string]*streamModel // by target
@@ -102,14 +106,14 @@ func (s *streamModel) isTargetOf(c history.Change) bool {
 
 // follow makes the timelines of the stream and of its consumers.
 func (s *streamModel) follow(changes []history.Change) {
-	s.configs.replace(Span{}, parseConfig[streamConfig](s.first.Config))
+	s.configs.replace(Span{}, parseStream(s.first.Config))
 	for _, c := range changes {
 		if c.Consumer != "" {
 			continue
 		}
 		s.changes = append(s.changes, c)
 		if c.After != "" || c.Kind == history.ChangeDeleted {
-			s.configs.replace(s.effect(c), parseConfig[streamConfig](c.After))
+			s.configs.replace(s.effect(c), parseStream(c.After))
 		}
 	}
 	s.consumers = map[string]*consumerModel{}

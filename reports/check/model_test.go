@@ -458,7 +458,7 @@ func TestSubjects(t *testing.T) {
 	runTable(t, []tableCase{
 		{"deaf for a time", c, deaf().end(), fail(check.CodeDeafSubject)},
 		{"a fault in between", c, deaf().fault("kill", 25*sec).end(), pass},
-		{"no longer its subject", c, deaf().change(15, edited("", object(""))).end(), pass},
+		{"no longer its subject", c, deaf().change(15, edited("", object(`"sources":[{"name":"X"}],`))).end(), pass},
 		{"not allowed to publish", c, newStory("").probe(storyEnd, "permissions violation").end(),
 			open(check.CodeNotPromised)},
 	})

@@ -74,7 +74,7 @@ func (s *streamModel) operatorRemoves(e *entry) int64 {
 
 // expires returns the earliest time at which an entry may expire.
 func (s *streamModel) expires(c *streamConfig, e *entry) int64 {
-	least, _ := c.life(e.ttl)
+	least, _ := life(c, e.ttl)
 	if least == forever {
 		return forever
 	}
@@ -114,7 +114,7 @@ func (s *streamModel) displaces(c *streamConfig, e *entry, l *epochLog) int64 {
 		t = e.From
 	}
 	if c.MaxPerSubject > 0 && (!c.NewPerSubject || edited || e.seq == 0) {
-		if e.subject == "" || c.NewPerSubject && e.seq == 0 || s.Shared && c.consumes() {
+		if e.subject == "" || c.NewPerSubject && e.seq == 0 || s.Shared && c.Consumes() {
 			return e.From
 		}
 		t = min(t, l.superseded(e, int(c.MaxPerSubject)))
@@ -188,14 +188,14 @@ func (s *streamModel) mustHold(e *entry) bool {
 
 // keepsAll reports whether the stream may have removed nothing.
 func (s *streamModel) keepsAll() bool {
-	return !s.configs.ever(since(0), (*streamConfig).consumes) && len(s.resets()) == 0 &&
+	return !s.configs.ever(since(0), (*streamConfig).Consumes) && len(s.resets()) == 0 &&
 		!slices.ContainsFunc(s.entries, func(e *entry) bool { return e.kept <= s.rb.drain.At })
 }
 
 // mayBeConsumed reports whether interest or work-queue retention may have removed an entry.
 func (s *streamModel) mayBeConsumed(e *entry) bool {
 	during := since(e.From)
-	if !s.configs.ever(during, (*streamConfig).consumes) {
+	if !s.configs.ever(during, (*streamConfig).Consumes) {
 		return false
 	}
 	taken := s.Shared || s.configs.ever(during, func(c *streamConfig) bool { return c.Retention == interest })

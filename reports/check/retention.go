@@ -121,7 +121,7 @@ func (s *streamModel) purged(e *entry) bool {
 func (s *streamModel) consumed(e *entry) bool {
 	during, by := since(e.From), s.rb.drain.At-int64(RemovalGrace)
 	retention := s.configs.latest().Retention
-	if !s.configs.always(during, func(c *streamConfig) bool { return c.consumes() && c.Retention == retention }) {
+	if !s.configs.always(during, func(c *streamConfig) bool { return c.Consumes() && c.Retention == retention }) {
 		return false
 	}
 	acked, held := false, s.Shared || e.To > by || s.copiedAway(e.subject)
@@ -141,7 +141,7 @@ func (s *streamModel) overdue(e *entry, at int64) bool {
 		return false
 	}
 	return s.configs.always(grace, func(c *streamConfig) bool {
-		_, most := c.life(e.ttl)
+		_, most := life(c, e.ttl)
 		ownTTL := e.op == nil && c.AllowTTL // the record does not have it
 		return !ownTTL && later(e.To, most) < grace.From
 	})
@@ -181,7 +181,7 @@ func (s *streamModel) judgeLookups(late *violation) (early *violation, judged in
 // young reports whether a lookup had to find an entry.
 func (s *streamModel) young(e *entry, op *history.Op) bool {
 	return e.To < op.Invoke && e.kept > op.Complete && e.op != nil &&
-		(e.link == nil || e.epoch == len(s.resets())) && !s.configs.ever(since(e.From), (*streamConfig).consumes)
+		(e.link == nil || e.epoch == len(s.resets())) && !s.configs.ever(since(e.From), (*streamConfig).Consumes)
 }
 
 func (s *streamModel) judgeLimits() *violation {

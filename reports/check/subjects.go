@@ -62,9 +62,7 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 func (s *streamModel) silence(probes []*history.Op) (first, last *history.Op) {
 	for _, op := range probes {
 		during := Span{op.Invoke, op.Complete}
-		serves := s.configs.always(during, func(c *streamConfig) bool {
-			return !c.NoAck && slices.ContainsFunc(c.Subjects, func(f string) bool { return history.Matches(f, op.Key) })
-		})
+		serves := s.configs.always(during, func(c *streamConfig) bool { return !c.NoAck && c.Listens(op.Key) })
 		switch {
 		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.troubled(during):
 			first = nil

@@ -63,6 +63,8 @@ type source struct {
 	StartTime  string      `json:"opt_start_time"`
 	Filter     string      `json:"filter_subject"`
 	Transforms []Transform `json:"subject_transforms"`
+
+	External struct{ API string } `json:"external"`
 }
 
 type republish struct {
