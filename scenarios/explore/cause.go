@@ -23,7 +23,8 @@ type symptom struct {
 
 	// [Result.fail] adds these.
 	errors []string // see [Finding.Errors]
-	known  string   // see [Result.Known]
+	stream string   // the generated one that the detail names; "" for none
+	known  string   // the bug whose signature it has
 }
 
 // toldByWitness are the codes whose reason does not say which object is wrong, or how.
@@ -132,7 +133,8 @@ func diverged(res check.Result) (all []symptom) {
 }
 
 var (
-	streamName = regexp.MustCompile(`\b\w+/(\w+)`)
+	// streamName matches "BUS/S1", "stream S1", "'BUS > S1" and `"stream":"S1`.
+	streamName = regexp.MustCompile(`(\w/|[Ss]tream[ ":]+|'\w+ > )(\w+)`)
 	drawnName  = regexp.MustCompile(`\b([A-Z][A-Z_]*)\d+\b`)
 )
 
@@ -140,11 +142,19 @@ var (
 // several such streams it was does not count for the cause.
 func (s symptom) withOptions(options map[string]string) symptom {
 	for _, at := range streamName.FindAllStringSubmatchIndex(s.detail, -1) {
-		if drawn, ok := options[s.detail[at[2]:at[3]]]; ok {
-			s.detail = s.detail[:at[1]] + " [" + drawn + "]" + s.detail[at[1]:]
-			s.cause = drawnName.ReplaceAllString(s.cause, "${1}N")
-			break
+		before, name, after := s.detail[:at[1]], s.detail[at[4]:at[5]], s.detail[at[1]:]
+		drawn, ok := options[name]
+		switch {
+		case !ok:
+			continue
+		case strings.HasPrefix(after, " ["):
+		case strings.HasSuffix(before, "/"+name):
+			s.detail = before + " [" + drawn + "]" + after
+		default: // the server's own words stay as they are
+			s.detail = fmt.Sprintf("%s. The stream is %s [%s].", strings.TrimSuffix(s.detail, "."), name, drawn)
 		}
+		s.stream, s.cause = name, drawnName.ReplaceAllString(s.cause, "${1}N")
+		break
 	}
 	return s
 }

@@ -73,7 +73,7 @@ func (f Finding) encode() ([]byte, error) {
 func (s Setup) Finding(r Result, f Failure) Finding {
 	seen := r.symptoms[f]
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
-		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: seen.known, Run: r.Run}
+		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Run: r.Run}
 	if r.build != s.Build {
 		found.Server = r.build
 	}

@@ -5,6 +5,7 @@ package explore
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"slices"
 
 	"github.com/unibus/unibus/reports"
@@ -12,8 +13,17 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Known returns the name of the known bug that a failure of the run shows, or "".
-func (r Result) Known(f Failure) string { return r.symptoms[f].known }
+// Known returns the name of the known bug that a failure of the run shows, or "". Once a known bug has
+// damaged a stream, it also explains the other failures of that stream in the run.
+func (r Result) Known(f Failure) string {
+	s := r.symptoms[f]
+	for _, other := range r.Failed {
+		if o := r.symptoms[other]; s.stream != "" && o.stream == s.stream && bugs.Damages(o.known) {
+			s.known = cmp.Or(s.known, o.known)
+		}
+	}
+	return s.known
+}
 
 // DescribeBug says what a known bug does, and where it is written down.
 func DescribeBug(name string) string {
@@ -27,7 +37,9 @@ func DescribeBug(name string) string {
 
 func (r Result) recognise(f Failure, s symptom) string {
 	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
-	return bugs.Recognise(r.build, found.Marks())
+	marks := found.Marks()
+	marks.Stream, marks.Logs = s.stream, slices.Collect(maps.Values(r.logs.text))
+	return bugs.Recognise(r.build, marks)
 }
 
 // forgetKnown makes all failures of the run new.

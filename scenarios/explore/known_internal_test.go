@@ -121,3 +121,19 @@ func TestANodeThatIsNotReadySaysWhy(t *testing.T) {
 		t.Errorf("the detail is %q", got)
 	}
 }
+
+func TestAKnownBugExplainsOnlyTheStreamThatItDamaged(t *testing.T) {
+	const mirror = "R3, file, mirror"
+	r := Result{build: "nats-server@v2.15.3",
+		options: func() map[string]string { return map[string]string{"C1": mirror, "S1": "R3, file"} }}
+	r.fail("model-allows", "wrong-state", symptom{detail: "Stream C1 [" + mirror + "] counts 2 messages.", cause: "a"},
+		symptom{detail: "Consumer C1 [ack_none] of stream S1 [R3, file] counts 2 messages.", cause: "b"})
+	r.fail("assertions-hold", check.CodeAssertion, symptom{detail: `{"err":"last sequence mismatch","stream":"C1"}`})
+	var got []string
+	for _, f := range r.Failed {
+		got = append(got, r.Known(f))
+	}
+	if !reflect.DeepEqual(got, []string{"mirror-start", "", "mirror-start"}) {
+		t.Errorf("%q are known as %q", r.Failed, got)
+	}
+}

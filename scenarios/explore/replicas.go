@@ -32,6 +32,10 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 	if c.Nodes == 1 || deleted(r) {
 		return nil
 	}
+	if !convergedLast(r) {
+		r.NotExamined("The files of replicas, because the cluster has not converged.")
+		return nil
+	}
 	if c.Configured || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) || hasGroup(x.Variant, encryption) {
 		all := len(c.Targets)
 		r.Rec.Last(func(h *history.History) {
@@ -47,6 +51,18 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 	}
 	return []reports.Claim{engine.Claim("replicas-agree",
 		"The files of all replicas hold the same messages, every checksum verified.", c)}
+}
+
+// convergedLast reports whether the last wait for convergence succeeded.
+func convergedLast(r *engine.Run) (ok bool) {
+	r.Rec.Last(func(h *history.History) {
+		for i := range h.Events {
+			if c, is := h.Events[i].Convergence(); is {
+				ok = c.OK
+			}
+		}
+	})
+	return ok
 }
 
 // filesAreCurrent reports whether the files of each replica have as many messages as its node reports.

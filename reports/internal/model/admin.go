@@ -47,11 +47,16 @@ func (s *stream) judgeConfig(c *call) {
 	}
 }
 
+// invalid reports whether a call asks for a configuration that no server may accept.
+func (c *call) invalid() bool {
+	return c.config != nil && (c.config.invalid() != "" || c.api == apiUpdate && c.config.Name != c.stream)
+}
+
 // invalid returns why no server may accept a configuration, or "".
 func (c *streamConfig) invalid() string {
 	switch {
-	case c.Replicas > 5:
-		return "more than five replicas"
+	case c.Replicas > 5 || strings.HasPrefix(string(c.fields["num_replicas"]), "-"):
+		return "fewer replicas than one, or more than five"
 	case c.MaxAge < 0 || c.Duplicates < 0:
 		return "a negative duration"
 	case c.NewPerSubject && (!c.discardsNew() || c.MaxPerSubject <= 0):

@@ -185,7 +185,7 @@ func (m *model) findEffect(c *call) {
 	c.spread = c.latest
 	switch {
 	case c.Outcome == history.Failed && c.answered == forever, c.code != 0 && c.certainlyRefused(),
-		c.ack.Duplicate && c.calm:
+		c.ack.Duplicate && c.calm, c.invalid() && (c.code != 0 || c.answered == forever):
 		c.effect, c.Span, c.latest = no, never, end
 	case c.ack.Duplicate: // another leader may have stored it
 	case c.api == apiRestore: // the snapshot follows

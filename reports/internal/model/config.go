@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"encoding/json"
 	"fmt"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -116,9 +117,9 @@ func (c *streamConfig) stores(subject string) string {
 // peers is all that decides which nodes hold the stream.
 func (c *streamConfig) peers() string { return fmt.Sprint(c.Replicas, string(c.fields["placement"])) }
 
-// String lists the options that are on: "R3, file, workqueue, max_msgs".
-func (c *streamConfig) String() string {
-	var options []string
+// options returns the values of those that are on, by their names.
+func (c *streamConfig) options() map[string]string {
+	on := map[string]string{}
 	for name, value := range c.fields {
 		switch {
 		case slices.Contains([]string{"0", "-1", "false", "null", "{}", "[]", `""`, `"none"`, `"old"`, `"default"`},
@@ -126,17 +127,21 @@ func (c *streamConfig) String() string {
 		case slices.Contains([]string{"name", "subjects", "num_replicas", "storage", "retention", "metadata",
 			"description", "duplicate_window"}, name):
 		case name == "discard":
-			options = append(options, "discard_new")
+			on["discard_new"] = string(value)
 		default:
-			options = append(options, name)
+			on[name] = string(value)
 		}
 	}
-	slices.Sort(options)
+	return on
+}
+
+// String lists the options that are on: "R3, file, workqueue, max_msgs".
+func (c *streamConfig) String() string {
 	head := []string{"R" + strconv.Itoa(c.Replicas), c.Storage}
 	if c.consumes() {
 		head = append(head, c.Retention)
 	}
-	return strings.Join(append(head, options...), ", ")
+	return strings.Join(append(head, slices.Sorted(maps.Keys(c.options()))...), ", ")
 }
 
 // number returns the value of a decimal number, or 0.

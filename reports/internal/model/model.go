@@ -43,7 +43,7 @@ type Report struct {
 	Violations  []Violation
 	Examined    map[*Rule]int // how often each rule could have been broken
 	NotExamined []string      // sentences
-	// Options has those of each stream at its end, by its name: "R3, file, max_msgs".
+	// Options has those of each stream at its end, by its name: "R3, file, max_msgs; after restart".
 	Options map[string]string
 	// Firm are the ids of the STREAM.MSG.GET operations whose answer is the only one that the model
 	// allows: a published message that nothing can have removed.
@@ -111,7 +111,7 @@ func Check(h *history.History, o Options) Report {
 	m.each((*stream).judgeSchedules)
 	m.judgeCore()
 	m.report.Options = map[string]string{}
-	m.each(func(s *stream) { m.report.Options[s.name] = fmt.Sprint(s.configs.at(forever)) })
+	m.each(func(s *stream) { m.report.Options[s.name] = s.brackets(forever) })
 	m.nameGaps()
 	return m.report
 }
@@ -146,10 +146,16 @@ func (m *model) demand(r *Rule, holds bool, ops []*history.Op, format string, ar
 	if m.report.Examined[r]++; holds {
 		return true
 	}
-	v := Violation{Rule: r, Text: fmt.Sprintf(format, args...)}
+	v := Violation{Rule: r}
 	for _, op := range ops {
 		v.Ops, v.At = append(v.Ops, op.ID), max(v.At, op.Invoke, op.Complete)
 	}
+	for i, arg := range args {
+		if s, ok := arg.(*stream); ok && v.At > 0 {
+			args[i] = s.title(v.At)
+		}
+	}
+	v.Text = fmt.Sprintf(format, args...)
 	m.report.Violations = append(m.report.Violations, v)
 	return false
 }

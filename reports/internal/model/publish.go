@@ -69,6 +69,9 @@ func (s *stream) judgeAdmission(c *call) {
 		if x.Retention == interest { // a message without interest is dropped unread
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL || code == errTTLDisabled })
 		}
+		if overflows(c.Wire.Get(headerTTL)) {
+			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL })
+		}
 		return len(codes) == 0 && x.listens(c.Key)
 	})
 	s.demand(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)

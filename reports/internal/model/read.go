@@ -66,6 +66,7 @@ func (s *stream) findReads() {
 
 func (s *stream) readMessage(r *read) {
 	q, understood := request[get](r.call)
+	q.MultiLast = nil // only a direct get has it
 	body, _ := answer[struct {
 		Message *struct {
 			Subject    string

@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"errors"
 	"slices"
 	"strconv"
 	"strings"
@@ -119,6 +120,13 @@ func parseTTL(text string) (ttl int64, valid bool) {
 	return int64(seconds) * int64(time.Second), err == nil
 }
 
+// overflows reports whether the value of Nats-TTL is a number that is too large to be a time. Servers
+// may refuse it, or take it for any other.
+func overflows(ttl string) bool {
+	_, err := strconv.ParseUint(ttl, 10, 32)
+	return errors.Is(err, strconv.ErrRange)
+}
+
 // life returns how long a message with a TTL, or with 0, stays in the stream.
 func (c *streamConfig) life(ttl int64) amount {
 	age := c.MaxAge
@@ -143,7 +151,7 @@ func (s *stream) expire() {
 			if v.value.Mirror != nil || e.by == nil && s.inherits {
 				born = 0 // it has kept its timestamp
 			}
-			if !known && v.value.AllowTTL {
+			if (!known || overflows(e.Get(headerTTL))) && v.value.AllowTTL {
 				life = amount{0, forever}
 			}
 			if life.least == forever || v.until < e.stored.From {
@@ -289,7 +297,9 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 	}
 	var present []*entry
 	for i, last := range entries {
-		present = append(slices.DeleteFunc(present, func(e *entry) bool { return e.removed.before(last.stored) }), last)
+		present = append(slices.DeleteFunc(present, func(e *entry) bool {
+			return e.removed.before(last.stored) && e.held <= e.removed.To
+		}), last)
 		newest := since(last.stored.From)
 		if i+1 < len(entries) {
 			newest.To = entries[i+1].stored.To

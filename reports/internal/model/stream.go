@@ -32,8 +32,10 @@ type stream struct {
 	open      int64    // from this time on it may have entries beyond the known ones; forever if not
 }
 
-// String is the beginning of a violation: "Stream S1 [R3, file, max_msgs]".
-func (s *stream) String() string { return fmt.Sprintf("Stream %s [%v]", s.name, s.configs.at(forever)) }
+// title is the beginning of a violation at a time: "Stream S1 [R3, file, max_msgs]".
+func (s *stream) title(at int64) string { return fmt.Sprintf("Stream %s [%s]", s.name, s.brackets(at)) }
+
+func (s *stream) String() string { return s.title(forever) }
 
 // exists reports whether the stream certainly existed throughout a span.
 func (s *stream) exists(during Span) bool {

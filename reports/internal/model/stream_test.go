@@ -195,6 +195,10 @@ func publishExamples() []example {
 		told("too large", wronglyAccepted, `"max_msg_size":2,`, func(s story, broken bool) {
 			s.fill(either(broken, "ab", "abc"))
 		}),
+		told("a TTL that overflows", wronglyAccepted, `"allow_msg_ttl":true,`, func(s story, broken bool) {
+			s.send("a", acked(1), headerTTL, either(broken, "99999999999999999999", "-1"))
+			s.finds(1, "")
+		}),
 		told("condition", wrongRefusal, "", func(s story, broken bool) {
 			s.fill("a")
 			s.send("b", refused(errWrongLastSeq, ""), headerSubjectSeq, either(broken, "0", "1"))
@@ -211,6 +215,16 @@ func streamExamples() []example {
 		told("filter", wrongMessage, "", func(s story, broken bool) {
 			s.fill("a")
 			s.gets(either(broken, `{"last_by_subj":"s.*"}`, `{"last_by_subj":"s.b"}`), 1, "a")
+		}),
+		told("a field of direct gets", wrongMessage, "", func(s story, broken bool) {
+			s.fill("a", "b")
+			s.gets(`{"seq":1,"multi_last":["odd"]}`, either(broken, 1, 2), either(broken, "a", "b"))
+		}),
+		told("an invalid edit without an answer", ackedMissing, "", func(s story, broken bool) {
+			s.fill("a", "b")
+			s.request("$JS.API."+apiUpdate+".S",
+				history.Message{Data: configOfS(`"max_msgs":1,` + either(broken, "", `"num_replicas":-1,`))})
+			s.finds(1, "")
 		}),
 		told("last of a subject", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a", "b")
@@ -271,6 +285,24 @@ func TestADeposedLeaderMayAnswer(t *testing.T) {
 	s.event("mark", Audit)
 	s.finds(2, "b")
 	if r := Check(&s.History, Options{}); len(r.Violations) > 0 {
+		t.Errorf("violations: %+v", r.Violations)
+	}
+}
+
+func TestAViolationNamesTheOptionsAndThePastOfItsTime(t *testing.T) {
+	t.Parallel()
+	s := story{&script{}}
+	s.configure(apiCreate, `"max_bytes":999,`)
+	s.configure(apiUpdate, `"max_msgs":5,`) // of an empty stream
+	s.fill("a")
+	s.event("node", "started")
+	s.configure(apiUpdate, `"max_msgs":9,`)
+	s.api(apiPurge+".S", `{"keep":1}`, `{}`)
+	s.event("node", "started")
+	s.send("b", acked(1))
+	s.configure(apiUpdate, `"sealed":true,`)
+	const want = "Stream S [R1, file, max_msgs; after edit of max_msgs, purge with keep, restart] acknowledged two"
+	if r := Check(&s.History, Options{}); len(r.Violations) == 0 || !strings.HasPrefix(r.Violations[0].Text, want) {
 		t.Errorf("violations: %+v", r.Violations)
 	}
 }

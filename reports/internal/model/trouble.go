@@ -90,7 +90,7 @@ func (m *model) rescalings() (all []Span) {
 	peers := map[string]string{}
 	for _, c := range m.calls {
 		key, now := c.account+" "+c.stream+" "+c.consumer, c.peers()
-		if now == "" || c.Outcome == history.Failed {
+		if now == "" || c.Outcome == history.Failed || c.invalid() {
 			continue
 		}
 		if was, known := peers[key]; !known {
@@ -155,26 +155,41 @@ func (m *model) calmFor(t, length int64) Span {
 	return Span{t, later(t, length)}
 }
 
+// Parts of the names of events in which a node loses something.
+var (
+	losesDisk   = []string{"wipe", "damage", "wrong-disk", "lying-fsync", "peer-remove", "remove-node"}
+	losesCache  = []string{"power", "torn-write", "crash"}
+	losesMemory = slices.Concat(losesCache,
+		[]string{"kill", "stop", "start", "exited", "lame-duck", "upgrade", "rollout", "error", "full"})
+)
+
+// events returns the faults and the events of nodes within a span whose name has one of the verbs.
+func (m *model) events(during Span, verbs []string) (all []*history.Event) {
+	for i := range m.h.Events {
+		e := &m.h.Events[i]
+		if (e.Kind == "fault" && e.Stage != history.StageOthers || e.Kind == "node") &&
+			during.overlaps(Span{e.At, e.At}) &&
+			slices.ContainsFunc(verbs, func(verb string) bool { return strings.Contains(e.Name, verb) }) {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
 // amnesias returns the troubled times in which a stream may lose messages without breaking a
 // promise: a majority of its replicas lost their memory, their unsynced writes or their disks.
 func (m *model) amnesias(c *streamConfig) (all []Span) {
-	forgets := []string{"wipe", "damage", "wrong-disk", "lying-fsync", "peer-remove", "remove-node"}
-	if m.Unsynced || c.Storage == "memory" || c.PersistMode == "async" {
-		forgets = append(forgets, "power", "torn-write", "crash")
-	}
+	forgets := losesDisk
 	if c.Storage == "memory" || c.PersistMode == "async" {
-		forgets = append(forgets, "kill", "stop", "start", "exited", "lame-duck", "upgrade", "rollout", "error", "full")
+		forgets = slices.Concat(losesDisk, losesMemory)
+	} else if m.Unsynced {
+		forgets = slices.Concat(losesDisk, losesCache)
 	}
 	for _, during := range m.trouble {
 		nodes := map[string]bool{}
-		for i := range m.h.Events {
-			e := &m.h.Events[i]
-			if (e.Kind == "fault" && e.Stage != history.StageOthers || e.Kind == "node") &&
-				during.overlaps(Span{e.At, e.At}) &&
-				slices.ContainsFunc(forgets, func(verb string) bool { return strings.Contains(e.Name, verb) }) {
-				for _, n := range e.Nodes {
-					nodes[n] = true
-				}
+		for _, e := range m.events(during, forgets) {
+			for _, n := range e.Nodes {
+				nodes[n] = true
 			}
 		}
 		if 2*len(nodes) >= c.Replicas {

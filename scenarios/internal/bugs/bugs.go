@@ -2,6 +2,7 @@
 package bugs
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,6 +17,7 @@ type Bug struct {
 	Link        string // to an issue, or to a finding in this repository
 	Releases    []Span
 	Membershipd bool        // the daemon does not avoid it
+	Damages     bool        // the stream that a failure names may be wrong in any other way too
 	Signatures  []Signature // one for each way in which it shows
 }
 
@@ -30,6 +32,8 @@ type Signature struct {
 	Errors   []string `yaml:"errors"`
 	Steps    []string `yaml:"steps"`
 	Features []string `yaml:"features"`
+	// Logs must each match the whole log of a node. The word STREAM stands for that of the failure.
+	Logs []string `yaml:"logs"`
 }
 
 // A Failure is what a run shows of a bug.
@@ -39,12 +43,19 @@ type Failure struct {
 	Errors   []string // the nodes' last warnings and errors
 	Steps    []string // faults and operator actions, with their parameters and nodes
 	Features []string // workloads, their features, and the stage
+	Stream   string   // that the text names; "" for any
+	Logs     []string // of the nodes; a stored finding has none
 }
 
 // Matches reports whether a failure has the signature. A malformed pattern matches nothing.
 func (s Signature) Matches(f Failure) bool {
+	var logs []string
+	for _, p := range s.Logs {
+		logs = append(logs, strings.ReplaceAll(p, "STREAM", cmp.Or(regexp.QuoteMeta(f.Stream), `[\w-]+`)))
+	}
 	return allMatch([]string{"^(" + s.Name + ")$"}, f.Name) && allMatch(s.Text, f.Text) &&
-		allMatch(s.Errors, f.Errors...) && allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...)
+		allMatch(s.Errors, f.Errors...) && allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...) &&
+		allMatch(logs, f.Logs...)
 }
 
 func allMatch(patterns []string, lines ...string) bool {
@@ -58,7 +69,7 @@ func allMatch(patterns []string, lines ...string) bool {
 
 // Check returns an error for a malformed pattern.
 func (s Signature) Check() error {
-	for _, p := range slices.Concat([]string{s.Name}, s.Text, s.Errors, s.Steps, s.Features) {
+	for _, p := range slices.Concat([]string{s.Name}, s.Text, s.Errors, s.Steps, s.Features, s.Logs) {
 		if _, err := regexp.Compile(p); err != nil {
 			return err
 		}
@@ -91,4 +102,9 @@ func Recognise(build string, f Failure) string {
 		}
 	}
 	return ""
+}
+
+// Damages reports whether the known bug with an ID leaves its stream wrong in other ways too.
+func Damages(id string) bool {
+	return id != "" && slices.ContainsFunc(Known(), func(b Bug) bool { return b.ID == id && b.Damages })
 }

@@ -21,7 +21,7 @@ func TestKnownBugsAreWellFormed(t *testing.T) {
 			}
 		}
 		for _, s := range b.Signatures {
-			if err := s.Check(); err != nil || len(s.Text)+len(s.Errors)+len(s.Steps) == 0 {
+			if err := s.Check(); err != nil || len(s.Text)+len(s.Errors)+len(s.Steps)+len(s.Logs) == 0 {
 				t.Errorf("%s: the signature %+v is malformed, or has only a name (%v)", b.ID, s, err)
 			}
 		}
@@ -30,17 +30,19 @@ func TestKnownBugsAreWellFormed(t *testing.T) {
 
 func TestEveryPartOfASignatureCounts(t *testing.T) {
 	s := bugs.Signature{Name: "a-b|c-d", Text: []string{"lost"}, Errors: []string{"disk", "full$"},
-		Steps: []string{"kill"}, Features: []string{"^ttl$"}}
+		Steps: []string{"kill"}, Features: []string{"^ttl$"}, Logs: []string{"reset STREAM"}}
 	for name, change := range map[string]func(*bugs.Failure){
 		"":          func(*bugs.Failure) {},
 		"name":      func(f *bugs.Failure) { f.Name = "a-b-c" },
 		"text":      func(f *bugs.Failure) { f.Text = "stalled" },
 		"one error": func(f *bugs.Failure) { f.Errors = f.Errors[:1] },
+		"stream":    func(f *bugs.Failure) { f.Stream = "T" },
 		"steps":     func(f *bugs.Failure) { f.Steps = nil },
 		"features":  func(f *bugs.Failure) { f.Features = []string{"no-ttl"} },
 	} {
 		f := bugs.Failure{Name: "a-b", Text: "S lost 7", Errors: []string{"n1: disk", "n2: full"},
-			Steps: []string{"pause on n1", "kill on n2"}, Features: []string{"ttl"}}
+			Steps: []string{"pause on n1", "kill on n2"}, Features: []string{"ttl"}, Stream: "S",
+			Logs: []string{"", "start\nreset S\n"}}
 		if change(&f); s.Matches(f) != (name == "") {
 			t.Errorf("with a change of %q, Matches is %t", name, s.Matches(f))
 		}

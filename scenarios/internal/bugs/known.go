@@ -1,5 +1,7 @@
 package bugs
 
+import "slices"
+
 const (
 	page   = "scenarios/regress/README.md"
 	kept   = "scenarios/regress/testdata/"
@@ -15,11 +17,13 @@ const (
 // Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line
 // that the server logs, or the fault that the bug takes. Otherwise it would hide the next bug. A
 // bug without such a mark is not listed, and neither is a release on which nobody has seen it.
-func Known() []Bug {
-	unfixed := []Span{{From: "v2.15.3"}}
+func Known() []Bug { return slices.Concat(ofFixedWorkloads(), ofReplay(), ofStreams()) }
+
+// unfixed are the releases with a bug that was found in the newest one.
+var unfixed = []Span{{From: "v2.15.3"}}
+
+func ofFixedWorkloads() []Bug {
 	metaCrash := []string{`crash \(.*file: meta\.(sum|inf)`}
-	const mirrorStopped = `failed to apply delete range .*expected sequence does not match store`
-	unreadable, failedWrite := []string{`error reading compression reader`}, []string{`write-error|disk-full`}
 	return []Bug{{
 		ID: "update-crash", Link: kept + "update-crash.json", Releases: unfixed,
 		What: "a stream is unknown after a crash between the writes of meta.inf and meta.sum",
@@ -82,59 +86,11 @@ func Known() []Bug {
 				Errors: []string{`(?i)no space left`}, Steps: []string{`disk-full`}},
 		},
 	}, {
-		ID: "limit-change", Link: kept + "limit-change.json", Releases: unfixed, Membershipd: true,
-		What: "replicas differ after max_msgs was lowered and raised while one of them was behind",
-		Signatures: []Signature{
-			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
-		},
-	}, {
-		ID: "expected-id", Link: page + "#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
-		What: "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
-		Signatures: []Signature{
-			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{`last msgid mismatch`}},
-			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
-		},
-	}, {
-		ID: "mirror-start", Link: unkept, Releases: unfixed,
-		What: "only the leader of an empty mirror moves its first sequence, and the next gap stops the followers",
-		Signatures: []Signature{
-			{Name: stall + `|model-allows-.*-stalled`, Errors: []string{mirrorStopped}, Features: []string{`mirror`}},
-			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`}, Errors: []string{mirrorStopped}},
-			{Name: differ, Text: []string{`\[[^\]]*mirror.* lacks the last`, `(has 0 messages.*){2}`, ` 0(\.\.| to )0\b`}},
-		},
-	}, {
-		ID: "purge-keep", Link: unkept, Releases: unfixed,
-		What: "a replica that replays its Raft log skips a purge with keep, and keeps those messages",
-		Signatures: []Signature{
-			{Name: differ, Text: []string{`lacks (old messages|messages in the middle)`}, Features: []string{`^purge_keep$`}},
-			{Name: `model-allows-not-removed`, Text: []string{`\[R[2-5].* after a purge with keep`}},
-		},
-	}, {
 		ID: "filter-not-unique", Link: unkept, Releases: unfixed,
 		What: "a consumer of a work queue keeps a failed assignment, and its nodes stay unhealthy",
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
 				Errors: []string{`consumer assignment error: filtered consumer not unique on workqueue`}},
-		},
-	}, {
-		ID: "interest-race", Link: unkept, Releases: unfixed,
-		What: "only some replicas of an interest stream keep a message that races with a change of its consumers",
-		Signatures: []Signature{
-			{Name: differ, Text: []string{`\[[^\]]*interest.* lacks messages in the middle`},
-				Features: []string{`^(consumer_delete|consumer_recreate|ephemeral|inactive_threshold)$`}},
-		},
-	}, {
-		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true,
-		What: "a failed write leaves a block of a compressed stream unreadable",
-		Signatures: []Signature{
-			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited`, Errors: unreadable, Steps: failedWrite},
-			{Name: `model-allows-.*`, Text: []string{`\[[^\]]*compression`}, Errors: unreadable, Steps: failedWrite},
-		},
-	}, {
-		ID: "expected-wildcard", Link: unkept, Releases: unfixed,
-		What: "a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter",
-		Signatures: []Signature{
-			{Name: `model-allows-condition-ignored`, Text: []string{`\[R[2-5].* its wildcard filter was at`}},
 		},
 	}, {
 		ID: "chunks-reordered", Link: page + "#too-rare-for-a-test", Releases: unfixed,

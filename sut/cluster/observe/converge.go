@@ -307,7 +307,7 @@ func (r replica) lacks(o replica) string {
 	switch {
 	case r.Last != o.Last:
 		what, less = "the last messages that %s has", r.Last < o.Last
-	case r.First != o.First:
+	case r.First != o.First && r.Msgs+o.Msgs > 0: // an empty stream starts at 0, 1 or last+1
 		what, less = "old messages that %s still has", r.First > o.First
 	case r.Msgs != o.Msgs:
 		what, less = "messages in the middle that %s has", r.Msgs < o.Msgs

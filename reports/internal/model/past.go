@@ -1,0 +1,98 @@
+package model
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// A milestone is something in the past of a stream that helps to explain a violation.
+type milestone struct {
+	at   int64
+	what string
+}
+
+// brackets has the options of the stream at a time, and what had happened to it:
+// "R3, file, max_msgs; after edit of max_msgs, purge with keep, restart". Known bugs are told by this.
+func (s *stream) brackets(at int64) string {
+	written := s.written()
+	all := slices.Concat(s.edits(written), s.requests(written))
+	for _, e := range s.events(Span{written, at}, losesMemory) {
+		all = append(all, milestone{e.At, "restart"})
+	}
+	slices.SortStableFunc(all, func(a, b milestone) int { return cmp.Compare(a.at, b.at) })
+	var past []string
+	for _, m := range all {
+		if m.what == "restart" && m.at <= at { // the last one counts, and the first of all others
+			past = slices.DeleteFunc(past, func(what string) bool { return what == m.what })
+		}
+		if m.at <= at && !slices.Contains(past, m.what) {
+			past = append(past, m.what)
+		}
+	}
+	if len(past) == 0 {
+		return s.configs.at(at).String()
+	}
+	return fmt.Sprintf("%v; after %s", s.configs.at(at), strings.Join(past, ", "))
+}
+
+// written returns when the stream may have got its first message.
+func (s *stream) written() int64 {
+	if s.inherits || s.configs.ever(since(0), (*streamConfig).copies) {
+		return s.alive.From
+	}
+	for _, c := range s.all() {
+		if c.api == apiPublish {
+			return c.Invoke
+		}
+	}
+	return forever
+}
+
+// edits names each option that was changed while the stream may have had messages.
+func (s *stream) edits(written int64) (all []milestone) {
+	settings := func(c *streamConfig) map[string]string {
+		on := c.options()
+		on["num_replicas"], on["retention"] = fmt.Sprint(c.Replicas), c.Retention
+		return on
+	}
+	for i, v := range s.configs[1:] {
+		was, is := settings(s.configs[i].value), settings(v.value)
+		names := slices.AppendSeq(slices.Collect(maps.Keys(was)), maps.Keys(is))
+		slices.Sort(names)
+		for _, name := range names {
+			if was[name] != is[name] && v.by.latest >= written {
+				all = append(all, milestone{v.set.From, "edit of " + name})
+			}
+		}
+	}
+	return all
+}
+
+// requests names those that replicas may carry out in different ways.
+func (s *stream) requests(written int64) (all []milestone) {
+	for _, c := range s.all() {
+		what := ""
+		switch {
+		case c.effect == no:
+		case c.api == apiRestore:
+			what = "restore"
+		case c.api == apiPurge:
+			if r, _ := request[purge](c); r.Keep > 0 {
+				what = "purge with keep"
+			}
+		case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
+			if c.latest >= written && s.configs.ever(since(c.Invoke), (*streamConfig).consumes) {
+				what = "change of consumers"
+			}
+		case strings.EqualFold(c.Wire.Get(headerTTL), "never"):
+			what = "TTL never"
+		}
+		if what != "" {
+			all = append(all, milestone{c.Invoke, what})
+		}
+	}
+	return all
+}

@@ -1,0 +1,94 @@
+package bugs
+
+// Parts of the texts of failures. The model puts the options and the past of a stream in brackets:
+// "S1 [R3, file, max_msgs; after edit of max_msgs, restart]".
+const (
+	replicated = `\[R[2-5], [^\]]*`
+	then       = `[^\]]*` // later in the same brackets
+	// removedElsewhere is said of replicas that have stored the same sequences.
+	removedElsewhere = `lacks (old messages|messages in the middle|bytes)|has other messages`
+	// cameBack is said of a message that a client reads after its removal.
+	cameBack = `later had it again|after it was gone`
+)
+
+// ofReplay are the bugs in which replicas apply the same Raft log in different ways.
+func ofReplay() []Bug {
+	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl)`
+	const edited, transformed = replicated + `edit of ` + limit + `\b`, replicated + `edit of subject_transform`
+	return []Bug{{
+		ID: "limit-change", Link: kept + "limit-change.json", Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a replica applies its Raft log with the limits of now, not with those at the time of each entry",
+		Signatures: []Signature{
+			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
+			{Name: differ, Text: []string{edited, removedElsewhere}},
+			{Name: `model-allows-not-removed`, Text: []string{edited + then + `restart`, `after ` + limit + `|expiry|` + cameBack}},
+		},
+	}, {
+		ID: "transform-change", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a replica applies its Raft log with the subject transform of now, and changes the subjects of messages",
+		Signatures: []Signature{
+			{Name: differ, Text: []string{transformed, `has other messages`}},
+			{Name: differ, Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest)`, removedElsewhere}},
+			{Name: `model-allows-content-changed`, Text: []string{transformed, `under the subject`}},
+		},
+	}, {
+		ID: "purge-keep", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a replica that replays its Raft log skips a purge with keep, and keeps those messages",
+		Signatures: []Signature{
+			{Name: differ, Text: []string{replicated + `purge with keep` + then + `restart`, removedElsewhere}},
+			{Name: `model-allows-not-removed`,
+				Text: []string{replicated + `purge with keep` + then + `restart`, `after a purge with keep|` + cameBack}},
+		},
+	}, {
+		ID: "interest-race", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "each replica of an interest stream decides by its consumers of the moment whether it stores a message",
+		Signatures: []Signature{
+			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
+		},
+	}}
+}
+
+// ofStreams are the other bugs of streams that the generator finds.
+func ofStreams() []Bug {
+	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
+	unreadable, failedWrite := []string{`error reading compression reader`}, []string{`write-error|disk-full`}
+	return []Bug{{
+		ID: "expected-id", Link: page + "#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
+		Membershipd: true, Damages: true,
+		What: "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
+		Signatures: []Signature{
+			{Name: stalled, Logs: []string{`> STREAM': last msgid mismatch`}},
+			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
+		},
+	}, {
+		ID: "expected-wildcard", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter",
+		Signatures: []Signature{
+			{Name: `model-allows-condition-ignored`, Text: []string{replicated + `.* its wildcard filter was at`}},
+		},
+	}, {
+		ID: "mirror-start", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "only the leader of an empty mirror moves its first sequence, and the next gap stops the followers",
+		Signatures: []Signature{
+			{Name: stalled + `|` + differ,
+				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
+			{Name: differ, Text: []string{mirror + `.* lacks the last`, `(has 0 messages.*){2}`}},
+			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
+		},
+	}, {
+		ID: "emptied-store", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader",
+		Signatures: []Signature{
+			{Name: stalled + `|raft-rules-election-stalled`, Steps: []string{`power|torn-write`},
+				Logs: []string{`(?s)Restored 0 messages for stream '\w+ > STREAM'.*> STREAM' resetting first sequence.*` +
+					`> STREAM': catchup aborted, no leader`}},
+		},
+	}, {
+		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a failed write leaves a block of a compressed stream unreadable",
+		Signatures: []Signature{
+			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited`, Errors: unreadable, Steps: failedWrite},
+			{Name: `model-allows-.*`, Text: []string{`\[[^\]]*compression`}, Errors: unreadable, Steps: failedWrite},
+		},
+	}}
+}
