@@ -54,8 +54,8 @@ func ofStreams() []Bug {
 	unreadable, failedWrite := []string{`error reading compression reader`}, []string{`write-error|disk-full`}
 	return []Bug{{
 		ID: "expected-id", Link: page + "#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
-		Membershipd: true, Damages: true,
-		What: "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
+		Damages: true,
+		What:    "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
 		Signatures: []Signature{
 			{Name: stalled, Logs: []string{`> STREAM': last msgid mismatch`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
