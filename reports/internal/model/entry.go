@@ -31,6 +31,7 @@ type entry struct {
 	// It stays until kept, unless the entry with the sequence displacer or a later one displaces it.
 	kept      int64
 	displacer uint64
+	limited   int64 // from when on a limit may have removed it; 0 if none may have
 }
 
 // amount is a number of which only bounds are known.

@@ -88,6 +88,9 @@ func (s *stream) judgeStates() {
 func (s *stream) judgeState(r *read) bool {
 	t, model, evidence := r.state, s.tally(r.during), ops(r.call)
 	next := s.entry(t.Last + 1)
+	if extra := t.Msgs - model.msgs.most; extra > 0 && extra <= int64(len(s.returnable(r.Invoke))) {
+		return s.demand(cameBack, false, evidence, "%v counts a message that was gone.%s", s, forgotten)
+	}
 	return s.demand(sequenceReused, next == nil || !next.stored.before(r.during), evidence,
 		"%v went back to the last sequence %d.", s, t.Last) &&
 		s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,

@@ -22,6 +22,9 @@ func (s *stream) brackets(at int64) string {
 	for _, e := range s.events(Span{written, at}, losesMemory) {
 		all = append(all, milestone{e.At, "restart"})
 	}
+	for _, e := range s.returnable(at) {
+		all = append(all, milestone{e.limited, "room under a limit"})
+	}
 	slices.SortStableFunc(all, func(a, b milestone) int { return cmp.Compare(a.at, b.at) })
 	var past []string
 	for _, m := range all {
@@ -87,7 +90,8 @@ func (s *stream) requests(written int64) (all []milestone) {
 			if c.latest >= written && s.configs.ever(since(c.Invoke), (*streamConfig).consumes) {
 				what = "change of consumers"
 			}
-		case strings.EqualFold(c.Wire.Get(headerTTL), "never"):
+		case strings.EqualFold(c.Wire.Get(headerTTL), "never") &&
+			s.configs.ever(since(c.Invoke), func(x *streamConfig) bool { return x.MaxAge > 0 }):
 			what = "TTL never"
 		}
 		if what != "" {
@@ -95,4 +99,36 @@ func (s *stream) requests(written int64) (all []milestone) {
 		}
 	}
 	return all
+}
+
+// forgotten ends a violation about messages of [stream.returnable].
+const forgotten = " A limit had removed it before a restart, and has room for it again."
+
+// returnable lists the entries that a limit may have removed before a restart, and that would fit
+// into the stream again at a time. A file store forgets such removals unless it stops cleanly.
+func (s *stream) returnable(at int64) (all []*entry) {
+	restarted, now := int64(-1), Span{min(at, forever-1), min(at, forever-1)}
+	for _, e := range s.events(Span{0, at}, losesMemory) {
+		restarted = max(restarted, e.At)
+	}
+	var msgs, bytes int64
+	subjects := map[string]int64{}
+	for _, e := range slices.Backward(s.entries) {
+		if e.must(now) && (e.limited == 0 || e.limited > at) {
+			msgs, bytes = msgs+1, bytes+e.size.least
+			subjects[e.Subject]++
+		} else if e.limited != 0 && e.limited <= restarted && msgs < s.loosest(maxMsgs, now) &&
+			bytes+e.size.least <= s.loosest(maxBytes, now) && subjects[e.Subject] < s.loosest(maxPerSubject, now) {
+			all = append(all, e)
+		}
+	}
+	return all
+}
+
+// returned is [forgotten] if that may explain why an entry is there at a time, or else "".
+func (s *stream) returned(e *entry, at int64) string {
+	if e.limited != 0 && slices.Contains(s.returnable(at), e) {
+		return forgotten
+	}
+	return ""
 }

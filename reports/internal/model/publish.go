@@ -137,8 +137,8 @@ func (s *stream) judgeMessageIDs() {
 		}
 		both := Span{first.stored.From, e.stored.To}
 		// A node that starts or catches up learns the ids from the messages that are left.
-		forgotten := s.troubled(both) && first.excused <= both.To
-		s.demand(storedTwice, forgotten || !both.before(s.clocks) || s.configs.ever(both, func(c *streamConfig) bool {
+		unlearned := s.troubled(both) && first.excused <= both.To
+		s.demand(storedTwice, unlearned || !both.before(s.clocks) || s.configs.ever(both, func(c *streamConfig) bool {
 			return both.To-both.From+clockSlack >= c.Duplicates
 		}), ops(first.by, e.by), "%v stored one message id at sequences %d and %d, within its duplicate window.", s,
 			first.seq, e.seq)

@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"cmp"
+	"fmt"
 	"math"
 	"slices"
 	"strings"
@@ -262,19 +263,22 @@ func (s *stream) judgeReads() {
 }
 
 func (s *stream) reportAbsence(r *read, e *entry) {
+	what := fmt.Sprintf("sequence %d", e.seq)
+	if ttl := e.Get(headerTTL); ttl != "" {
+		what += " with the TTL " + ttl
+	}
 	switch evidence := ops(e.by, r.call); {
 	case !r.fresh:
-		s.demand(ackedMissing, false, evidence, "%v has a replica that lacks sequence %d, which nothing removed.", s, e.seq)
+		s.demand(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.", s, what)
 	case e.held > r.during.To && e.excused <= r.during.To:
-		s.demand(cameBack, false, append(evidence, e.heldBy), "%v had removed sequence %d, and later had it again.", s, e.seq)
+		s.demand(cameBack, false, append(evidence, e.heldBy), "%v had removed %s, and later had it again.%s", s, what,
+			s.returned(e, e.held))
 	case e.held > r.during.To:
-		s.demand(ackedMissing, false, append(evidence, e.heldBy), "%v did not find sequence %d, and later had it again.",
-			s, e.seq)
+		s.demand(ackedMissing, false, append(evidence, e.heldBy), "%v did not find %s, and later had it again.", s, what)
 	case e.by != nil && e.by.effect == yes:
-		s.demand(ackedMissing, false, evidence, "%v lost sequence %d, which it had acknowledged and nothing removed.", s,
-			e.seq)
+		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had acknowledged and nothing removed.", s, what)
 	default:
-		s.demand(ackedMissing, false, evidence, "%v lost sequence %d, which it had stored and nothing removed.", s, e.seq)
+		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.", s, what)
 	}
 }
 
@@ -284,17 +288,17 @@ func (s *stream) judgePresence(e *entry) bool {
 		return true
 	}
 	cause := cmp.Or(e.cause, "it was gone")
-	if !s.demand(cameBack, e.held <= e.removed.To, append(ops(e.by), e.heldBy), "%v still had sequence %d after %s.", s,
-		e.seq, cause) {
-		return false
+	if s.report.Examined[cameBack]++; e.held > e.removed.To {
+		return s.demand(cameBack, false, append(ops(e.by), e.heldBy), "%v still had sequence %d after %s.%s", s, e.seq,
+			cause, s.returned(e, e.held))
 	}
 	for _, x := range e.seen {
 		if x.fresh || !strings.Contains(x.op.Key, apiDirectGet) || s.troubled(x.during) {
 			continue
 		}
-		if !s.demand(cameBack, x.during.From <= s.calmFor(e.removed.To, expiryGrace).To, append(ops(e.by), x.op),
-			"%v has a replica that still had sequence %d after %s.", s, e.seq, cause) {
-			return false
+		if x.during.From > s.calmFor(e.removed.To, expiryGrace).To {
+			return s.demand(cameBack, false, append(ops(e.by), x.op),
+				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.returned(e, x.during.From))
 		}
 	}
 	return true

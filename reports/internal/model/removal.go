@@ -317,6 +317,9 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 			for _, e := range slices.Backward(present) {
 				if room -= l.weight(e).most; room < 0 {
 					e.mayDisplace(window, last.seq)
+					if window.From <= e.removed.To && (e.limited == 0 || window.From < e.limited) {
+						e.limited = window.From
+					}
 				}
 			}
 		}

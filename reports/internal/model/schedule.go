@@ -66,7 +66,7 @@ func (s *stream) judgeSchedules() {
 		}
 		if len(firings) > 0 {
 			s.demand(scheduleTwice, len(firings) == 1, append(ops(c), seenBy(firings[len(firings)-1])...),
-				"%v fired the schedule %q %d times.", s, c.Wire.Data, len(firings))
+				"%v fired the schedule %q %d times.%s", s, c.Wire.Data, len(firings), s.interrupted(firings[0]))
 		}
 		if c.effect != yes || has.by == nil || s.refuses() || s.clocks != never {
 			continue
@@ -79,6 +79,15 @@ func (s *stream) judgeSchedules() {
 				"%v lost the schedule at sequence %d without firing it.", s, c.ack.Seq)
 		}
 	}
+}
+
+// interrupted is a sentence if a node crashed just as a message was stored, or else "".
+func (s *stream) interrupted(e *entry) string {
+	at := e.time - s.h.Start.UnixNano()
+	if e.time == 0 || len(s.events(Span{at, at + spreads}, append([]string{"kill"}, losesCache...))) == 0 {
+		return ""
+	}
+	return " A node crashed right after the first."
 }
 
 // readAll reports whether clients have read every message that the stream ever stored, but for

@@ -306,3 +306,24 @@ func TestAViolationNamesTheOptionsAndThePastOfItsTime(t *testing.T) {
 		t.Errorf("violations: %+v", r.Violations)
 	}
 }
+
+func TestAMessageIsForgottenOnlyWithARestartAndRoomForIt(t *testing.T) {
+	t.Parallel()
+	for _, x := range []struct{ restart, room bool }{{true, true}, {true, false}, {false, true}} {
+		s := story{&script{}}
+		s.configure(apiCreate, `"max_msgs":1,`)
+		s.fill("a", "b")
+		if x.room {
+			s.api(apiMsgDelete+".S", `{"seq":2}`, `{}`)
+		}
+		if s.wait(time.Minute); x.restart {
+			s.event("node", "started")
+		}
+		s.event("mark", Audit)
+		s.finds(1, "a")
+		r := Check(&s.History, Options{})
+		if len(r.Violations) != 1 || strings.HasSuffix(r.Violations[0].Text, forgotten) != (x.restart && x.room) {
+			t.Errorf("%+v: violations %+v", x, r.Violations)
+		}
+	}
+}

@@ -52,7 +52,31 @@ func ofReplay() []Bug {
 func ofStreams() []Bug {
 	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
 	unreadable, failedWrite := []string{`error reading compression reader`}, []string{`write-error|disk-full`}
+	periodicSync := []string{`^periodic-sync$`}
+	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
+		ID: "limit-forgotten", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a limit writes no tombstones, so its messages are back after a crash if there is room for them",
+		Signatures: []Signature{
+			{Name: `model-allows-not-removed`, Text: []string{`\[R1, file.*has room for it again`}},
+			{Name: `model-allows-not-removed`, Text: []string{`, file.*has room for it again`}, Features: periodicSync},
+			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere},
+				Features: periodicSync},
+		},
+	}, {
+		ID: "never-expires", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a server that starts applies max_age to messages with the TTL never",
+		Signatures: []Signature{
+			{Name: differ, Text: []string{immortal, `lacks old messages`}},
+			{Name: `model-allows-acked-missing`, Text: []string{immortal, `with the TTL never`}},
+		},
+	}, {
+		ID: "schedule-crash", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a single replica fires a schedule again if it crashes before it has removed the schedule",
+		Signatures: []Signature{
+			{Name: `model-allows-schedule-fired-twice`, Text: []string{`\[R1, file.* 2 times. A node crashed right after`}},
+		},
+	}, {
 		ID: "expected-id", Link: page + "#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
 		Damages: true,
 		What:    "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
