@@ -25,7 +25,7 @@ type JetStreamOptions struct {
 func jetStream() Definition {
 	return define(Definition{
 		Name: JetStream,
-		Doc: "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
+		Doc:  "draws streams, consumers and operations from the whole API; a model of NATS allows every answer",
 		// Drawn features may meet a bug of nats-server, or change the leaders of other workloads.
 		example: []Spec{{Do: JetStream, Args: []byte(`{"features": ["replicas", "max_msgs", "msg_id", "consumers"]}`)}},
 	}, JetStreamOptions{Clients: 4, Streams: 2, Rate: 20}, func(o JetStreamOptions, c *call) (Load, error) {
