@@ -108,7 +108,7 @@ func (t *tactic) isRoutine(m raft.Moment) bool {
 func (t *tactic) suits(a aim, m raft.Moment, now Offset) bool {
 	anyGroup := a.roams || t.last.At == nil && now > t.from+patience
 	return slices.Contains(a.at, m.Kind) && (anyGroup || strings.HasPrefix(m.Group, t.group)) &&
-		!(a.relieves && t.hit(m.Node))
+		(!a.relieves || !t.hit(m.Node))
 }
 
 func (t *tactic) id(node int) cluster.NodeID { return t.space.Topology.Nodes()[node].ID }
