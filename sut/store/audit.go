@@ -30,8 +30,10 @@ func (a Audited) Emptied(upTo uint64) bool {
 
 // OnlyEndDamaged reports whether all damage follows the last readable record.
 func (a Audited) OnlyEndDamaged() bool {
-	return len(a.Holes) == 1 && a.Holes[0].Before == 0 && a.Holes[0].After == a.Last &&
-		!slices.ContainsFunc(a.Damaged, func(d Damage) bool { return !d.Last })
+	return len(a.Holes) == 1 && a.Holes[0].Before == 0 && !slices.ContainsFunc(a.Damaged, func(d Damage) bool {
+		// A message after a bad record closes the hole. Last is then higher only because of a tombstone.
+		return !d.Last || d.Kind != Checksum && a.Holes[0].After != a.Last
+	})
 }
 
 // Audit verifies the checksum of every record of a stopped stream or Raft log. It compares each

@@ -404,6 +404,26 @@ func TestPowerFailureDuringSync(t *testing.T) {
 	}
 }
 
+// TestTornEntryAfterCompaction: each log has only the tombstone of a compaction, and then a torn entry.
+func TestTornEntryAfterCompaction(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.makeLogs()
+	for i := range n.dirs {
+		msgs := filepath.Join(n.copyOf(i).Dir, "msgs")
+		must(t, os.RemoveAll(msgs))
+		must(t, os.Mkdir(msgs, 0o700))
+		must(t, n.copyOf(i).Extend(t.Context(), messages, t.TempDir()))
+		must(t, os.Truncate(filepath.Join(msgs, "1.blk"), 200))
+	}
+	n.repairAll()
+	for i := range n.dirs {
+		if found, err := n.copyOf(i).Audit(t.Context()); err != nil || len(found.Damaged) > 0 {
+			t.Errorf("n%d: %+v, %v", i+1, found, err)
+		}
+	}
+}
+
 // TestLogOfDeletedStream: a node does not wait for a Raft log that no other node has. It keeps what is
 // before the damage.
 func TestLogOfDeletedStream(t *testing.T) {

@@ -258,7 +258,11 @@ func (g *Guard) healLog(ctx context.Context, peers *others, d *damage) error {
 		return err
 	}
 	if len(d.found.Holes) > 0 {
-		if err := d.Cut(ctx, d.found.Holes[0], g.aside(d)); err != nil {
+		h := d.found.Holes[0]
+		if d.found.OnlyEndDamaged() {
+			h.After = d.found.Last // a compacted log keeps its last index in a tombstone
+		}
+		if err := d.Cut(ctx, h, g.aside(d)); err != nil {
 			return err
 		}
 	}
