@@ -61,6 +61,11 @@ func (s Stream) Consumers() ([]Consumer, error) {
 	return all, nil
 }
 
+// ResetConsumer removes the state of a consumer from a stopped stream, and keeps its configuration.
+func (s Stream) ResetConsumer(name string) error {
+	return os.Remove(filepath.Join(s.Dir, consumersDir, name, consumerFile))
+}
+
 // stays reports whether a consumer is durable and has no time limit, according to its
 // configuration.
 func stays(file string) bool {

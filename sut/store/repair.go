@@ -82,6 +82,19 @@ func (s Stream) DropCaches() error {
 	return errors.Join(err, syncDir(dir))
 }
 
+// SyncEnd syncs the last block of a stopped stream or Raft log.
+func (s Stream) SyncEnd() error {
+	files, err := blockFiles(blockDir(s.Dir))
+	if len(files) == 0 {
+		return err
+	}
+	f, err := os.OpenFile(files[len(files)-1].path, os.O_WRONLY, 0)
+	if err != nil {
+		return err
+	}
+	return errors.Join(f.Sync(), f.Close())
+}
+
 // DropMetadata moves damaged metadata to aside. The server writes them again from the stream's
 // configuration in the meta group.
 func (s Stream) DropMetadata(aside string) error {

@@ -105,7 +105,7 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	size, took := int64(0), time.Since(began)
 	for _, d := range all {
 		size += d.found.Bytes
-		if err := g.dropIndexAhead(d); err != nil {
+		if err := errors.Join(g.dropIndexAhead(d), g.resetTornConsumers(d.Stream)); err != nil {
 			return nil, err
 		}
 		d.compareWithLog(ctx, logOf[d.Target()])

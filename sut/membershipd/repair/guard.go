@@ -91,6 +91,9 @@ func (g *Guard) Repair(ctx context.Context, connect streams.Connector) (bool, er
 	if err := store.FinishRepairs(g.cfg.DataDir); err != nil {
 		return false, fmt.Errorf("finish the last repair: %w", err)
 	}
+	if err := g.syncEnds(); err != nil {
+		return false, err
+	}
 	if err := g.useSentSnapshots(ctx); err != nil {
 		return false, err
 	}
