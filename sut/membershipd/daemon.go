@@ -479,14 +479,18 @@ func (d *Daemon) peersUp() map[string]bool {
 }
 
 // connectInternal connects in process with the node's own identity. The name selects the account.
-func connectInternal(srv *server.Server, s secrets, name string) (*nats.Conn, error) {
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.Nkey(s.publicKey, s.identity.Sign),
-		nats.MaxReconnects(-1), nats.ReconnectWait(internalReconnect), nats.ReconnectBufSize(-1), nats.IgnoreAuthErrorAbort(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the monitor notices what matters
-	if err != nil {
-		return nil, fmt.Errorf("connect to the embedded server: %w", err)
+func connectInternal(srv nats.InProcessConnProvider, s secrets, name string) (nc *nats.Conn, err error) {
+	const attempts = 5 // a handshake times out if the process is paused meanwhile
+	for range attempts {
+		nc, err = nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.Nkey(s.publicKey, s.identity.Sign),
+			nats.MaxReconnects(-1), nats.ReconnectWait(internalReconnect), nats.ReconnectBufSize(-1),
+			nats.IgnoreAuthErrorAbort(),
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the monitor notices what matters
+		if err == nil {
+			return nc, nil
+		}
 	}
-	return nc, nil
+	return nil, fmt.Errorf("connect to the embedded server: %w", err)
 }
 
 func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *server.Server, nc, sys,
