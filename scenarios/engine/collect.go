@@ -27,14 +27,27 @@ const (
 
 // finish heals all faults, stops the clients and collects the evidence. It has its own time limit,
 // so that an interrupted run keeps its evidence.
-func (r *Run) finish(ctx context.Context) {
+func (r *Run) finish(ctx context.Context, teardown ...Step) {
 	r.collect(ctx)
+	r.tearDown(ctx, teardown)
 	r.endDaemons(ctx, ctx.Err() != nil)
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), collectTimeout)
 	defer cancel()
 	r.readRaces(ctx)
 	if err := r.Cluster.Collect(ctx, r.bundle.LogDir()); err != nil {
 		r.fail("collect logs", err)
+	}
+}
+
+// tearDown lets the frozen daemons go on, and takes steps.
+func (r *Run) tearDown(ctx context.Context, steps []Step) {
+	if len(steps) == 0 || r.eachNode(func(n cluster.Node) error { return n.Signal(ctx, cluster.SIGCONT) }) != nil {
+		return // the claim about exits judges a daemon that has ended
+	}
+	for _, s := range steps {
+		if !r.step(ctx, s) {
+			return
+		}
 	}
 }
 

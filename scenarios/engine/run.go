@@ -266,10 +266,12 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	if !r.Scenario.Unsampled {
 		r.startSampler(ctx)
 	}
+	var teardown []Step
 	if r.allSteps(ctx) {
 		r.Rec.Mark(stepsDone)
+		teardown = r.Scenario.Teardown
 	}
-	r.finish(ctx)
+	r.finish(ctx, teardown...)
 	if ctx.Err() == nil {
 		r.blameExits()
 	}

@@ -36,6 +36,8 @@ type Scenario struct {
 
 	// Steps plans the run. It is called once, before the cluster is created.
 	Steps func(p *Plan) []Step
+	// Teardown follows if all steps were done, once the stores have been read. It may destroy data.
+	Teardown []Step
 	// Claims is called once, after the last step.
 	Claims func(r *Run) []reports.Claim
 

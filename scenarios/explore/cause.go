@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/internal/leak"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 )
@@ -44,6 +45,9 @@ func symptoms(res check.Result, logs nodeLogs) []symptom {
 		return perWitness(res, "An assertion in the server's code failed: ", general)
 	case res.Code == check.CodeNotConverged:
 		s = s.stalled(first, logs)
+	case strings.HasPrefix(first.Text, leak.Teardown):
+		_, s.detail, _ = strings.Cut(first.Text, ": ")
+		s.cause, s.promise = general(s.detail), "A server gives back what it held for clients and streams that are gone."
 	case res.Code == check.CodeOutOfBounds: // a client was not served
 		s.detail = noWrites.ReplaceAllString(first.Text,
 			"$1 must take writes again after the faults, but accepted too few or none in $2.")

@@ -6,10 +6,12 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/leak"
 	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
@@ -122,7 +124,12 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	obs observer) (Result, error) {
 	defer func() { w.Close() }()
 	var harness *simulation.Machine
-	output := &simulated.Output{}
+	inspect := sync.OnceFunc(func() { inspectRaft(w, in.raft) })
+	output := &simulated.Output{Progress: func(at engine.Progress) {
+		if at.Phase == leak.Teardown { // it deletes the logs
+			inspect()
+		}
+	}}
 	hooks := func() {
 		harness = simulated.HarnessOf(w)
 		harness.OnLine = output.Line
@@ -177,8 +184,9 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			return res, err
 		}
 	}
+	inspect()
 	err := res.judge(w)
-	if res.judgeRaft(w, in.raft); run.Corrupts {
+	if res.judgeRaft(in.raft); run.Corrupts {
 		res.keepPanicsAndHangs()
 	}
 	return res, err

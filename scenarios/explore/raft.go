@@ -56,11 +56,15 @@ func (in *injector) tellRaft(f *fault) {
 	}
 }
 
-// judgeRaft adds the rules that a run has broken.
-func (r *Result) judgeRaft(w *simulation.World, m *raft.Monitor) {
+// inspectRaft shows the nodes' files to the monitor.
+func inspectRaft(w *simulation.World, m *raft.Monitor) {
 	for n, machine := range simulated.NodesOf(w) {
 		m.Inspect(n, machine.Disk)
 	}
+}
+
+// judgeRaft adds the rules that a run has broken.
+func (r *Result) judgeRaft(m *raft.Monitor) {
 	r.Claims, r.notExamined = append(r.Claims, raftClaim), append(r.notExamined, m.NotExamined()...)
 	for _, v := range m.Violations() {
 		r.fail(raftClaim, v.Code, symptom{detail: v.Text, cause: general(v.Rule)})

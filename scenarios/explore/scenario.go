@@ -25,6 +25,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/leak"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -72,12 +73,13 @@ func Stages() []string { return []string{FirstStart, Running, Restarted, Lagging
 // Scenario puts some workloads on a cluster, and waits while faults are injected.
 func Scenario(x simulated.Exploration) engine.Scenario {
 	var parts []part
-	health := &reactions{}
+	health, leaks := &reactions{}, &leak.Check{}
 	s := engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
 		Doc:   "random faults under light traffic, injected by 'chaos explore'",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
 		Accounts: []string{workload.SystemAccount}, ServerSettings: settingsOf(x.Variant),
+		Teardown: []engine.Step{leaks.Teardown()},
 	}
 	top := layoutOf(x.Variant, x.Nodes)
 	if x.Topology != "" {
@@ -95,17 +97,16 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 			return []engine.Step{engine.Do("make the workloads", func(context.Context, *engine.Run) error { return err })}
 		}
 		if slices.ContainsFunc(parts, func(p part) bool { return p.name == load.Health }) {
-			return steps(parts, x, health.read())
+			return steps(parts, x, []engine.Step{leaks.Level()}, health.read())
 		}
-		return steps(parts, x)
+		return steps(parts, x, []engine.Step{leaks.Level()})
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}
 		for _, p := range parts {
 			cs = slices.Concat(cs, p.claims(r), p.recovers(r))
 		}
-		cs = append(cs, replicasAgree(r, parts, x)...)
-		return append(cs, health.claims...)
+		return slices.Concat(cs, replicasAgree(r, parts, x), health.claims, leaks.Claims(r))
 	}
 	return s
 }
@@ -126,7 +127,7 @@ func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	}
 	s.Steps = func(run *engine.Plan) []engine.Step {
 		own.clients, own.loads = p.Work(run.Kind)
-		return steps([]part{own}, x)
+		return steps([]part{own}, x, nil)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
 		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, p.DataClaims(r),
@@ -149,7 +150,8 @@ func hasSystem(p plan.Plan) bool {
 }
 
 // steps start the clients, wait while faults are injected, and then until all clients have recovered.
-func steps(parts []part, x simulated.Exploration, last ...engine.Step) []engine.Step {
+// The steps first come before the clients.
+func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
 	var clients []workload.Workload
 	var begin, before, after []engine.Step
 	for _, p := range parts {
@@ -157,7 +159,7 @@ func steps(parts []part, x simulated.Exploration, last ...engine.Step) []engine.
 		clients, begin = append(clients, c...), append(begin, p.loads.Begin()...)
 		before, after = append(before, b...), append(after, a...)
 	}
-	record, start := recordFaults(), slices.Insert(begin, 0, engine.StartLoad(clients...))
+	record, start := recordFaults(), slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
 	if x.OneDown {
 		before = append(withOneDown(parts), before...)
 	}

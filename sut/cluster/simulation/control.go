@@ -38,6 +38,10 @@ var controls = func() map[string]handler {
 		handle(control.Faults, func(m *Machine, _ agent.None) ([]cluster.DiskFaultState, error) {
 			return m.Disk.Faults(), nil
 		}),
+		handle(control.Collect, func(m *Machine, _ agent.None) (uint64, error) {
+			m.Collect()
+			return m.Usage().LiveHeap, nil
+		}),
 		// no fault expires
 		handle(agent.Renew, func(*Machine, agent.None) (agent.RenewResult, error) { return agent.RenewResult{}, nil }),
 		handle(agent.SetNetworkFault, (*Machine).setNetworkFault),

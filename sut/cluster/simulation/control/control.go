@@ -26,6 +26,8 @@ const (
 	SetFault   agent.Method[cluster.DiskFault, agent.None]        = "set-disk-fault"
 	ClearFault agent.Method[string, agent.None]                   = "clear-disk-fault" // by id
 	Faults     agent.Method[agent.None, []cluster.DiskFaultState] = "disk-faults"
+	// Collect starts a collection of garbage, and returns the bytes in use at the one before.
+	Collect agent.Method[agent.None, uint64] = "collect-garbage"
 )
 
 // StartParams says what to run.

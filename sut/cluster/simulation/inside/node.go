@@ -66,6 +66,15 @@ func (n *node) Assertions(context.Context) ([]byte, error) {
 	return b, err
 }
 
+// LiveHeap collects the daemon's garbage, and returns the bytes that stay in use.
+func (n *node) LiveHeap(ctx context.Context) (bytes uint64, err error) {
+	const calls, collection = 3, 20 * time.Millisecond // a sync.Pool keeps its buffers through one collection
+	for i := 0; i < calls && err == nil && await.Sleep(ctx, collection); i++ {
+		bytes, err = control.Collect.Call(ctx, n, agent.None{})
+	}
+	return bytes, errors.Join(err, ctx.Err())
+}
+
 // Agent is the machine itself.
 func (n *node) Agent() cluster.Agent { return n.machine }
 

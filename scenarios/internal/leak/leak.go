@@ -1,0 +1,143 @@
+// Package leak checks that servers give back their goroutines and their memory, once the clients have
+// left and their streams are deleted.
+package leak
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"path"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
+)
+
+const (
+	// Claim is the id of the claim.
+	Claim = "no-leak"
+	// Teardown names the step that deletes the streams, and its measurement.
+	Teardown = "release goroutines and memory"
+
+	// The pauses between two looks double. Together they outlast the pings that end a dead connection.
+	firstPause, lastPause = 500 * time.Millisecond, 256 * time.Second
+)
+
+// A Check belongs to one run. Its zero value is ready.
+type Check struct {
+	level    *usage // the highest of all nodes, because roles move; nil if it is unknown
+	nodes    []cluster.NodeID
+	own      []string // streams of the servers themselves
+	measured bool
+}
+
+// Level is the step that notes what the nodes hold before the clients come.
+func (c *Check) Level() engine.Step {
+	return engine.Do("count goroutines and memory", func(ctx context.Context, r *engine.Run) error {
+		level := usage{goroutines: map[string]int{}}
+		for _, n := range r.Cluster.Nodes() {
+			u, ok := goroutines(ctx, n)
+			if !ok {
+				return ctx.Err()
+			}
+			u.heap = heap(ctx, n)
+			level.raise(u)
+		}
+		c.level, c.nodes, c.own = &level, cluster.IDs(r.Cluster), c.streams(ctx, r)
+		return nil
+	})
+}
+
+// Teardown is the step that deletes all new streams, and waits until the nodes are back at their level.
+func (c *Check) Teardown() engine.Step {
+	return engine.Do(Teardown, func(ctx context.Context, r *engine.Run) error {
+		if c.level == nil || !slices.Equal(c.nodes, cluster.IDs(r.Cluster)) || !c.deleteStreams(ctx, r) {
+			return ctx.Err()
+		}
+		why, left := "", slices.Clone(r.Cluster.Nodes())
+		for pause := firstPause; len(left) > 0 && pause <= lastPause && await.Sleep(ctx, pause); pause *= 2 {
+			left = slices.DeleteFunc(left, func(n cluster.Node) bool {
+				holds := c.excess(ctx, n)
+				if holds != "" {
+					why = fmt.Sprintf("Without clients and their streams, %s has %s.", n.ID(), holds)
+				}
+				return holds == ""
+			})
+		}
+		if c.measured = true; len(left) == 0 {
+			why = ""
+		}
+		r.Measure(Teardown, why, map[string]any{check.FigureFailed: why != ""})
+		return ctx.Err()
+	})
+}
+
+// Claims has none if the run gave no chance to compare, and then notes that.
+func (c *Check) Claims(r *engine.Run) []reports.Claim {
+	if !c.measured {
+		r.NotExamined("Leaks, in a run that ends early, changes the cluster's members or cannot delete a stream.")
+		return nil
+	}
+	return []reports.Claim{engine.Claim(Claim, "Goroutines and memory return to their level from before the clients.",
+		check.Measured{Names: []string{Teardown}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
+}
+
+// streams lists those that clients have created.
+func (c *Check) streams(ctx context.Context, r *engine.Run) (targets []string) {
+	for _, v := range observe.All(ctx, r.Cluster) {
+		for _, s := range v.Streams {
+			if !slices.Contains(c.own, s.Target) && !slices.Contains(targets, s.Target) {
+				targets = append(targets, s.Target)
+			}
+		}
+	}
+	return targets
+}
+
+// deleteStreams reports whether the cluster has confirmed each deletion.
+func (c *Check) deleteStreams(ctx context.Context, r *engine.Run) bool {
+	return r.Env.With(ctx, "teardown", func(client *workload.Client) error {
+		for _, target := range c.streams(ctx, r) {
+			if err := client.JS.DeleteStream(ctx, path.Base(target)); err != nil {
+				r.Note("a stream was not deleted", target+": "+err.Error())
+				return err
+			}
+		}
+		return nil
+	}) == nil
+}
+
+// excess collects garbage only once the goroutines are gone, because that is expensive.
+func (c *Check) excess(ctx context.Context, n cluster.Node) string {
+	u, ok := goroutines(ctx, n)
+	if !ok {
+		return "stopped answering"
+	}
+	if u.excess(*c.level) == "" {
+		u.heap = heap(ctx, n)
+	}
+	return u.excess(*c.level)
+}
+
+func goroutines(ctx context.Context, n cluster.Node) (_ usage, answered bool) {
+	status, dump, err := observe.Get(ctx, n.Endpoints().Monitor+"/stacksz")
+	return usage{goroutines: jobs(string(dump))}, err == nil && status == http.StatusOK
+}
+
+// A collector is a node of a backend that can measure the heap.
+type collector interface {
+	LiveHeap(context.Context) (bytes uint64, err error)
+}
+
+func heap(ctx context.Context, n cluster.Node) (bytes uint64) {
+	if c, ok := n.(collector); ok {
+		bytes, _ = c.LiveHeap(ctx) // it fails only with ctx, which ends the run
+	}
+	return bytes
+}
