@@ -32,9 +32,10 @@ func (s *stream) judgeExistence(c *call) bool {
 	return s.demand(streamLost, !known, ops(c), "%v is gone, and nothing deleted it.", s)
 }
 
-// essence is what the model compares of two configurations. The server fills in other fields.
+// essence is what the model compares of two configurations, besides the replicas. The server fills in
+// other fields.
 func (c *streamConfig) essence() string {
-	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, c.Replicas, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
+	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
 		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.discardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
 		c.Mirror != nil, string(c.fields["description"]))
 }
@@ -42,9 +43,20 @@ func (c *streamConfig) essence() string {
 func (s *stream) judgeConfig(c *call) {
 	info, _ := answer[streamInfo](c)
 	if got := parseConfig(info.Config); got != nil && info.led() && c.calm {
-		s.demand(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool { return x.essence() == got.essence() }),
-			ops(c), "%v reports a configuration that is not the last confirmed one.", s)
+		undone := s.cancelled(c.answered) && s.configs.ever(always, func(x *streamConfig) bool {
+			return x.Replicas == got.Replicas
+		})
+		s.demand(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
+			return x.essence() == got.essence() && (x.Replicas == got.Replicas || undone)
+		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
 	}
+}
+
+// cancelled reports whether an operator may have cancelled a move by a time. That undoes a scaling too.
+func (s *stream) cancelled(by int64) bool {
+	return slices.ContainsFunc(s.model.calls, func(c *call) bool {
+		return c.From <= by && strings.Contains(c.Key, ".CANCEL_MOVE.") && strings.HasSuffix(c.Key, "."+s.name)
+	})
 }
 
 // invalid reports whether a call asks for a configuration that no server may accept.

@@ -84,6 +84,26 @@ func consumerExamples() []example {
 			s.audits()
 			s.reports("", either(broken, 1, 0), 0, 1, 2)
 		}),
+		told("the last message is gone", consumerMiscounted, "", func(s story, broken bool) {
+			const last = `,"deliver_policy":"last"`
+			if s.fill("a"); !broken {
+				s.send("b", acked(2))
+				s.api(apiMsgDelete+".S", `{"seq":2}`, `{}`)
+			}
+			s.audits()
+			s.makes("C", last)
+			s.reports(last, 0, 0, 0, 0)
+		}),
+		consumed("one is held back", consumerMiscounted, "", `,"replay_policy":"original"`, func(s story, broken bool) {
+			s.audits()
+			s.reports(`,"replay_policy":"original"`, 0, 0, 0, either(broken, 2, 1))
+		}),
+		told("cancelled scaling", configLost, "", func(s story, broken bool) {
+			s.configure(apiUpdate, `"num_replicas":3,`)
+			s.api("ACCOUNT.STREAM.CANCEL_MOVE.A."+either(broken, "S", "T"), "", `{}`)
+			s.audits()
+			s.describes("", 0, 0, 0)
+		}),
 		consumed("num_pending", consumerMiscounted, "", "", func(s story, broken bool) {
 			s.audits()
 			s.reports("", 0, 0, 0, either(broken, 3, 4))

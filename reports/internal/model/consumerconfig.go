@@ -92,6 +92,9 @@ func (c *consumerConfig) awaitsAcks() bool {
 
 func (c *consumerConfig) givesUp() bool { return c.MaxDeliver > 0 }
 
+// paced reports whether the consumer may hold a message back. Its info counts that one nowhere.
+func (c *consumerConfig) paced() bool { return c.ReplayPolicy == "original" }
+
 func (c *consumerConfig) pushes() bool { return c.DeliverSubject != "" }
 
 // wait is how long the consumer waits for the ack of the nth delivery.
@@ -119,7 +122,7 @@ func (c *consumerConfig) String() string {
 		"ephemeral": c.Durable == "", "mem_storage": c.Memory, "push": c.pushes(), "flow_control": c.FlowControl,
 		"filter_subject": c.Filter != "", "filter_subjects": len(c.Filters) > 0, "max_deliver": c.givesUp(),
 		"backoff": len(c.BackOff) > 0, "max_ack_pending": c.MaxAckPending > 0, "inactive_threshold": c.Inactive > 0,
-		"replay_original": c.ReplayPolicy == "original", c.PriorityPolicy: c.PriorityPolicy != "",
+		"replay_original": c.paced(), c.PriorityPolicy: c.PriorityPolicy != "",
 	} {
 		if is {
 			on = append(on, option)

@@ -57,10 +57,18 @@ func (c *consumer) includes(s *start, e *entry, until int64) effect {
 	case !calm || !e.stored.before(during) || s.certain == nil:
 	case policy != deliverLast && policy != deliverLastPerSubject, e.seq < s.certain[s.key(e)]:
 		return no
+	case policy == deliverLast && s.config.selects("") && c.stream.followed(e, during.To):
+		// Without a filter the consumer begins at the last sequence, even if its message is gone.
 	case e.seq >= max(s.possible[s.key(e)], s.possible[""]):
 		return yes
 	}
 	return maybe
+}
+
+// followed reports whether the stream may have given out a later sequence by a time.
+func (s *stream) followed(e *entry, by int64) bool {
+	next := s.entry(e.seq + 1)
+	return s.open <= by || next != nil && next.stored.From <= by
 }
 
 func certainly(is bool) effect {

@@ -18,7 +18,7 @@ var replicaParts = []struct {
 	{"configuration", regexp.MustCompile(`(paused until|described as).*`), false},
 	{"last delivery", regexp.MustCompile(`delivered up to \d+/\d+`), false},
 	{"unacknowledged messages", regexp.MustCompile(`\d+ unacknowledged`), true},
-	{"ack floor", regexp.MustCompile(`acknowledged up to \d+/\d+`), true},
+	{"ack floor", regexp.MustCompile(`acknowledged up to \d+/`), true}, // replicas number redeliveries differently
 	{"redelivered messages", regexp.MustCompile(`\d+ redelivered`), true},
 }
 
@@ -38,7 +38,7 @@ func (c *consumer) judgeReplicas() {
 	}
 	if at := all[0].At; c.deleter(since(at)) != nil {
 		c.judgePresence(true, since(at), "the monitoring of a node", nil)
-	} else if c.ends(at) > at {
+	} else if c.ends(at) > at && !c.ever((*consumerConfig).paced) {
 		slices.SortFunc(all, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
 		c.compareReplicas(all)
 	}

@@ -56,7 +56,7 @@ type sequences struct {
 	Seq    uint64 `json:"stream_seq"`
 }
 
-func (i consumerInfo) idle() bool { return i.Pending == 0 && i.AckPending == 0 }
+func (i consumerInfo) idle() bool { return i.Pending == 0 && i.AckPending == 0 && !i.Config.paced() }
 
 func (c *consumer) findInfos() {
 	for _, x := range c.calls[apiConsumerInfo] {
@@ -185,6 +185,9 @@ func (c *consumer) judgePending(i consumerInfo) {
 			}
 		}
 	}
+	if i.Config.paced() {
+		least--
+	}
 	c.demand(consumerMiscounted, i.Pending >= least, ops(i.call),
 		"%v has a num_pending of %d, but at least %d messages wait for it.", c, i.Pending, least)
 	c.demand(consumerMiscounted, i.Pending <= most, ops(i.call),
@@ -236,7 +239,7 @@ func (c *consumer) judgeProgress() {
 		c.demand(consumerStalled, answered && last.To > x.Invoke-stall, ops(by, x),
 			"%v does not describe itself after the faults: %s.", c, cmp.Or(x.reason, x.Err))
 	}
-	if !answered || last.Config.ReplayPolicy == "original" {
+	if !answered || last.Config.paced() {
 		return
 	}
 	quiet := c.infos[slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.audit })].To
@@ -245,8 +248,9 @@ func (c *consumer) judgeProgress() {
 	}
 	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < stall, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
-	c.demand(consumerStalled, last.AckPending == 0 || last.Pending > 0 || last.Invoke-quiet < stall, ops(last.call),
-		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
+	redelivers := last.Config.awaitsAcks() // flow control leaves that to the client, which resets the consumer
+	c.demand(consumerStalled, !redelivers || last.AckPending == 0 || last.Pending > 0 || last.Invoke-quiet < stall,
+		ops(last.call), "%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
 
 // judgePartition compares the filters of two consumers of a work queue.

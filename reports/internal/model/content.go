@@ -148,6 +148,9 @@ func (s *stream) judgeHoles(holes []*entry) {
 		return
 	}
 	left, skipped := len(s.unplaced), s.skipped()
+	for _, v := range s.configs { // any of the creations may have made this life
+		skipped = max(skipped, v.value.FirstSeq)
+	}
 	for _, e := range holes {
 		if e.seq < skipped || len(e.seen) > 0 {
 			continue

@@ -62,7 +62,7 @@ func (m *model) restarts() (all []Span) {
 			continue
 		}
 		from := e.At - spreads
-		if strings.HasPrefix(e.Name, "stopped") { // a node sends its clients away before that
+		if strings.HasPrefix(e.Name, "stopped") && !strings.HasSuffix(e.Name, "SIGKILL") { // it sent its clients away
 			from = e.At - aftermath
 		}
 		all = append(all, Span{from, m.recovered(e.At)})

@@ -3,8 +3,8 @@ package raft
 import "slices"
 
 // maxFailedElections is how many elections in a row a healthy quorum may waste. A member with an
-// old log wastes one, and a split vote another.
-const maxFailedElections = 5
+// old log wastes one, and a split vote another. Both are more likely in a large group.
+func maxFailedElections(members int) int { return max(5, 3*members-4) }
 
 // A ballot is a candidate's election, with the answers that have arrived.
 type ballot struct {
@@ -84,9 +84,9 @@ func (g *group) count(voter, candidate int, v vote) {
 	if !g.m.calm || !settled || v.term <= g.newest || c.quorum(before) || !c.quorum(b.answered&^b.empty) {
 		return
 	}
-	if g.failedElections++; g.failedElections > maxFailedElections {
+	if g.failedElections++; g.failedElections > maxFailedElections(c.members.size()) {
 		g.violate(ElectionStalled, "%d elections in a row had no winner, although a quorum took part in each",
-			maxFailedElections)
+			maxFailedElections(c.members.size()))
 	}
 }
 
