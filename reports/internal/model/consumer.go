@@ -44,11 +44,12 @@ type consumer struct {
 	infos      []consumerInfo
 }
 
-// String is the beginning of a violation: "Consumer C1 [ack_explicit] of stream S1 [R3, file]".
-func (c *consumer) String() string {
-	return fmt.Sprintf("Consumer %s [%v] of stream %s [%v]", c.name, c.configs.at(forever), c.stream.name,
-		c.stream.configs.at(forever))
+// title is the beginning of a violation at a time: "Consumer C1 [ack_explicit] of stream S1 [R3, file]".
+func (c *consumer) title(at int64) string {
+	return fmt.Sprintf("Consumer %s [%s] of stream %s [%s]", c.name, c.brackets(at), c.stream.name, c.stream.brackets(at))
 }
+
+func (c *consumer) String() string { return c.title(forever) }
 
 // findConsumers gives each stream its consumers, and each consumer its deliveries.
 func (m *model) findConsumers() {

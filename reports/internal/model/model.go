@@ -151,8 +151,8 @@ func (m *model) demand(r *Rule, holds bool, ops []*history.Op, format string, ar
 		v.Ops, v.At = append(v.Ops, op.ID), max(v.At, op.Invoke, op.Complete)
 	}
 	for i, arg := range args {
-		if s, ok := arg.(*stream); ok && v.At > 0 {
-			args[i] = s.title(v.At)
+		if object, ok := arg.(interface{ title(at int64) string }); ok && v.At > 0 {
+			args[i] = object.title(v.At)
 		}
 	}
 	v.Text = fmt.Sprintf(format, args...)

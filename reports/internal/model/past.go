@@ -25,6 +25,34 @@ func (s *stream) brackets(at int64) string {
 	for _, e := range s.returnable(at) {
 		all = append(all, milestone{e.limited, "room under a limit"})
 	}
+	return withPast(s.configs.at(at), all, at)
+}
+
+// brackets is the same for a consumer: "ack_explicit, filter_subject; after edit of filter, fault".
+func (c *consumer) brackets(at int64) string {
+	var all []milestone
+	for i, v := range c.configs[1:] {
+		if was := c.configs[i].value; !slices.Equal(was.filters(), v.value.filters()) {
+			all = append(all, milestone{v.set.From, "edit of filter"})
+		} else if was.Replicas != v.value.Replicas {
+			all = append(all, milestone{v.set.From, "edit of num_replicas"})
+		}
+	}
+	for _, s := range c.starts[1:] {
+		all = append(all, milestone{s.Invoke, "second creation"})
+	}
+	for _, x := range c.calls[apiReset] {
+		all = append(all, milestone{x.Invoke, "reset"})
+	}
+	for _, during := range c.trouble {
+		if during.To >= c.starts[0].Invoke {
+			all = append(all, milestone{during.From, "fault"})
+		}
+	}
+	return withPast(c.configs.at(at), all, at)
+}
+
+func withPast(options fmt.Stringer, all []milestone, at int64) string {
 	slices.SortStableFunc(all, func(a, b milestone) int { return cmp.Compare(a.at, b.at) })
 	var past []string
 	for _, m := range all {
@@ -36,9 +64,9 @@ func (s *stream) brackets(at int64) string {
 		}
 	}
 	if len(past) == 0 {
-		return s.configs.at(at).String()
+		return options.String()
 	}
-	return fmt.Sprintf("%v; after %s", s.configs.at(at), strings.Join(past, ", "))
+	return fmt.Sprintf("%v; after %s", options, strings.Join(past, ", "))
 }
 
 // written returns when the stream may have got its first message.
@@ -79,12 +107,20 @@ func (s *stream) requests(written int64) (all []milestone) {
 	for _, c := range s.all() {
 		what := ""
 		switch {
+		case c.api == apiMsgDelete && c.effect != yes:
+			if e := s.named(c); e != nil && c.Invoke < e.stored.To {
+				what = "deletion ahead"
+			}
 		case c.effect == no:
 		case c.api == apiRestore:
 			what = "restore"
 		case c.api == apiPurge:
 			if r, _ := request[purge](c); r.Keep > 0 {
 				what = "purge with keep"
+			} else if r.Filter != "" {
+				what = "filtered purge"
+			} else {
+				what = "purge"
 			}
 		case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
 			if c.latest >= written && s.configs.ever(since(c.Invoke), (*streamConfig).consumes) {
