@@ -20,8 +20,9 @@ func (s Spec) Failures(h *history.History) (all []Result, err error) {
 	return all, nil
 }
 
-// StreamOptions names the options of each stream that a history created on the wire, as the
-// violations of [JetStream] do: "R3, file, max_msgs".
-func StreamOptions(h *history.History) map[string]string {
-	return jsmodel.Check(h, jsmodel.Options{}).Options
+// Modelled returns what the model of [JetStream] sees in a history, apart from violations: the options of
+// each stream by its name, such as "R3, file, max_msgs", and the kinds of situations that occurred.
+func Modelled(h *history.History) (options map[string]string, states []string) {
+	r := jsmodel.Check(h, jsmodel.Options{})
+	return r.Options, r.States
 }

@@ -26,7 +26,9 @@ const (
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster gets minRuns, and moreRuns for each that gains more than is usual.
-	minRuns, moreRuns, maxRuns = 5, 2, 15
+	minRuns, moreRuns, maxRuns = 3, 2, 9
+	// maxFailed runs end a cluster. More would mostly repeat their findings.
+	maxFailed = 2
 
 	saveEvery = 200 // runs; an exploration that is killed keeps most of its corpus
 )
@@ -107,7 +109,8 @@ func allKnown(noun string, given, known []string) error {
 }
 
 // An explorer runs random plans. It goes on from clusters and moments at which a run reached something
-// rare: a block of the server's code, a state of Raft, a log line, or a combination of faults.
+// rare: a block of the server's code, a state of Raft or of the model, a log line, or a combination of
+// faults.
 type explorer struct {
 	Setup
 	opts  Options
@@ -270,7 +273,7 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 	if c.best.Score = 0; !p.loaded {
 		c.space, c.best.Reseeds, runs = planner.Space{}, nil, 1 // the claims say why
 	}
-	for ; c.runs < min(runs, maxRuns) && e.wanted(1); c.runs++ {
+	for ; c.runs < min(runs, maxRuns) && c.failed < maxFailed && e.wanted(1); c.runs++ {
 		score, err := e.run(ctx, c)
 		if err != nil {
 			return err
@@ -293,11 +296,12 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 // A search is the runs of one cluster.
 type search struct {
 	*player
-	space planner.Space
-	visit visit
-	runs  int
-	best  sample   // of the corpus, until a run has a score
-	todo  []moment // at which something was new
+	space  planner.Space
+	visit  visit
+	runs   int
+	failed int
+	best   sample   // of the corpus, until a run has a score
+	todo   []moment // at which something was new
 }
 
 // run does one run, and returns its score.
@@ -329,7 +333,12 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	if err != nil {
 		return 0, err
 	}
-	if len(res.Failed) == 0 { // more of the same would mostly repeat the finding
+	for _, state := range res.states {
+		v.addState(state)
+	}
+	if len(res.Failed) > 0 {
+		c.failed++
+	} else {
 		e.mu.Lock()
 		score = usual.score(v.gain)
 		e.mu.Unlock()

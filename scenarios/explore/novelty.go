@@ -36,7 +36,7 @@ func (t tally) merged(other tally) tally {
 type reached struct {
 	Numbering string `json:"numbering"` // of the blocks; each build has its own
 	Blocks    tally  `json:"blocks"`    // of the server's code
-	States    tally  `json:"states"`    // of Raft, of the faults in force, and log lines; by their hashes
+	States    tally  `json:"states"`    // of Raft, of the model, of the faults in force, and log lines; by their hashes
 
 	mu        sync.Mutex
 	functions rewrite.Coverage // of this exploration alone, for its totals

@@ -9,7 +9,6 @@ import (
 	"path"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"github.com/klauspost/compress/zstd"
@@ -33,8 +32,8 @@ type Result struct {
 
 	build       string // as "nats-server@v2.15.3", also for a source folder
 	logs        nodeLogs
-	history     *history.History         // nil if there is none
-	options     func() map[string]string // see [check.StreamOptions]; nil if there is no history
+	options     map[string]string // see [check.Modelled]
+	states      []string
 	symptoms    map[Failure]symptom
 	notExamined []string // as in the evidence
 	notTaken    []string // the verb of each step that the harness could not take
@@ -83,9 +82,7 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		r.symptoms = map[Failure]symptom{}
 	}
 	for _, s := range all {
-		if r.options != nil {
-			s = s.withOptions(r.options())
-		}
+		s = s.withOptions(r.options)
 		f := Failure{claim, code, s.detail}
 		s.errors = r.logs.recent(s.at)
 		s.known = r.recognise(f, s)
@@ -110,8 +107,8 @@ func (r *Result) judge(w *simulation.World) error {
 }
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
-	r.notExamined, r.build, r.logs, r.history = ev.NotExamined, buildOf(ev.Build), logs, h
-	r.options = sync.OnceValue(func() map[string]string { return check.StreamOptions(h) })
+	r.notExamined, r.build, r.logs = ev.NotExamined, buildOf(ev.Build), logs
+	r.options, r.states = check.Modelled(h)
 	exited := false
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)

@@ -45,6 +45,8 @@ type Report struct {
 	NotExamined []string      // sentences
 	// Options has those of each stream at its end, by its name: "R3, file, max_msgs; after restart".
 	Options map[string]string
+	// States are the kinds of situations that the record has, for the guidance of a search.
+	States []string
 	// Firm are the ids of the STREAM.MSG.GET operations whose answer is the only one that the model
 	// allows: a published message that nothing can have removed.
 	Firm []int64
@@ -112,6 +114,7 @@ func Check(h *history.History, o Options) Report {
 	m.judgeCore()
 	m.report.Options = map[string]string{}
 	m.each(func(s *stream) { m.report.Options[s.name] = s.brackets(forever) })
+	m.report.States = m.states()
 	m.nameGaps()
 	return m.report
 }

@@ -327,3 +327,16 @@ func TestAMessageIsForgottenOnlyWithARestartAndRoomForIt(t *testing.T) {
 		}
 	}
 }
+
+func TestStatesTellSituationsApartAndNotTheirParticulars(t *testing.T) {
+	t.Parallel()
+	states := func(payloads ...string) string {
+		s := story{&script{}}
+		s.configure(apiCreate, `"max_msgs":2,`)
+		s.fill(payloads...)
+		return fmt.Sprint(Check(&s.History, Options{}).States)
+	}
+	if one, two, full := states("a"), states("b", "c"), states("a", "b", "c"); one != two || two == full {
+		t.Errorf("only the limit may make a difference: %q, %q, %q", one, two, full)
+	}
+}
