@@ -30,6 +30,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -42,7 +43,9 @@ const (
 	shortFaults = 5 * time.Second
 	longFaults  = 15 * time.Second
 	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
-	restartOneIn = 3
+	restartOneIn = 2
+	// cachesExpire is when an idle file store has dropped the messages that it had in memory.
+	cachesExpire = 11 * time.Second
 	// trafficFor is how long clients work outside the faults, at the stages that need that.
 	trafficFor = 4 * time.Second
 	// compactedAfter is when every Raft group of nats-server has taken a snapshot, however short its log.
@@ -219,17 +222,23 @@ func startLast() engine.Step {
 	})
 }
 
-// restartSometimes kills all nodes and starts them once more: some damage shows only then. A
+// restartSometimes ends all nodes and starts them once more: some damage shows only then. A
 // server that promises to survive it may lose its power instead. The seed of the run decides all this,
 // and which node starts first.
 func restartSometimes(parts []part) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
+		if rand.IntN(4) == 0 && !await.Sleep(ctx, cachesExpire) {
+			return ctx.Err()
+		}
 		if rand.IntN(restartOneIn) > 0 {
 			return nil
 		}
 		ids := cluster.IDs(r.Cluster)
 		rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
 		end := engine.StopAll(syscall.SIGKILL)
+		if rand.IntN(3) == 0 {
+			end = engine.StopAll(syscall.SIGTERM) // the nodes then start from their indexes and snapshots
+		}
 		if r.Plan.Server().Promises(cluster.SurvivesPowerFailure) && cmp.Or(r.Settings.Sync, "always") == "always" &&
 			rand.IntN(2) == 0 {
 			end = engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {

@@ -24,7 +24,7 @@ import (
 const (
 	// generatedPercent of the clusters get the workload jetstream, if it is one of several. A server with
 	// workloads of its own gets it in a third as many.
-	generatedPercent = 70
+	generatedPercent = 80
 
 	// longPercent of the generator's clusters get longFaults, and half as many of the others: their
 	// clients do not slow down in a long run.
@@ -140,7 +140,7 @@ func (s Setup) settings(opts Options) []setting {
 		return nil
 	}
 	return slices.DeleteFunc(settings(), func(x setting) bool {
-		return !generate.Feature{Since: x.since}.In(s.job.Build.Version) || x.name == periodicSync && s.Sync != "" ||
+		return !generate.Feature{Since: x.since}.In(s.job.Build.Version) || x.group == periodicSync && s.Sync != "" ||
 			len(opts.Settings) > 0 && !slices.Contains(opts.Settings, x.name)
 	})
 }
@@ -294,7 +294,7 @@ func (s Setup) survives(start Start, verb string) bool {
 	case d.Has(faults.MovesClock):
 		return outvoted
 	case verb == "power-failure", verb == "torn-write", verb == "fsync-error": // they lose what was not synced
-		return !slices.Contains(start.Settings, periodicSync)
+		return !hasGroup(start.Variant, periodicSync)
 	case slices.Contains(membership, verb):
 		return !start.OneDown // a group that is changing may need all its peers
 	}

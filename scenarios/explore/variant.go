@@ -84,8 +84,8 @@ const (
 
 // Settings that other code asks for.
 const (
-	encryption    = "encryption" // a group
-	periodicSync  = "periodic-sync"
+	encryption    = "encryption"    // a group
+	periodicSync  = "periodic-sync" // also a group
 	secondAccount = "second-account"
 )
 
@@ -98,7 +98,9 @@ func settings() []setting {
 	return []setting{
 		{"aes", encryption, "", 6, nothing, js(s{"key": key, "cipher": "aes"})},
 		{"chacha", encryption, "", 6, nothing, js(s{"key": key, "cipher": "chacha"})},
-		{periodicSync, "", "v2.10.0", 35, nothing, js(s{"sync_interval": "2m"})},
+		{periodicSync, periodicSync, "v2.10.0", 20, nothing, js(s{"sync_interval": "2m"})},
+		// Each periodic sync also compacts blocks, and drops tombstones.
+		{"frequent-sync", periodicSync, "v2.10.0", 25, nothing, js(s{"sync_interval": "1s"})},
 		{"meta-compact", "", "v2.12.2", 20, routes, js(s{"meta_compact": 4})},
 		{"meta-compact-sync", "", "v2.15.0", 10, routes, js(s{"meta_compact_sync": true})},
 		{"slow-catchup", "", "v2.10.0", 15, routes, js(s{"max_outstanding_catchup": kiB})},

@@ -13,6 +13,9 @@ func adminFeatures() []Feature {
 		// Rare, because replicas of v2.15.3 differ once one has replayed such a purge.
 		{Name: "purge_keep", Doc: "purges keep the newest messages", Weight: 0.3, Needs: []string{"purge"}},
 		{Name: "delete_msg", Doc: "messages are deleted or erased, alone or in runs", Weight: 4},
+		// Rare, because v2.15.3 carries out such a refused deletion when it replays its Raft log.
+		{Name: "delete_ahead", Doc: "deletions name sequences that do not exist yet", Weight: 0.3,
+			Needs: []string{"delete_msg"}},
 		{Name: "edit", Doc: "updates set and unset the options of the run", Weight: 4},
 		{Name: "seal", Doc: "streams are sealed"},
 		{Name: "delete_stream", Doc: "streams are deleted, and new ones created", Weight: 3},
@@ -62,6 +65,9 @@ func (a *actor) deleteRun(ctx context.Context, s stream, n uint64) {
 	for i := range n {
 		if backwards {
 			i = n - 1 - i
+		}
+		if first+i > s.last && !a.on("delete_ahead") {
+			continue
 		}
 		if transient(a.api(ctx, "STREAM.MSG.DELETE."+s.Name, encode(request{first + i, noErase}))) {
 			return

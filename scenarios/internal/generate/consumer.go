@@ -241,6 +241,10 @@ func (a *actor) misuseConsumer(ctx context.Context, c *consumer) {
 			pullRequest{Group: "unknown", ID: "unknown", NoWait: true}, pullRequest{MaxBytes: 1, NoWait: true}))
 		return
 	}
+	if s, ok := a.stream(c.stream); ok && a.oneIn(3) { // the name is taken
+		_ = a.putConsumer(ctx, c, "create", a.drawConsumer(s, c.name))
+		return
+	}
 	among(a,
 		func() { cfg.FilterSubject, cfg.FilterSubjects = "", []string{c.stream + ".>", c.stream + ".a.>"} },
 		func() { cfg.FilterSubject, cfg.FilterSubjects = c.stream+"..a", nil },

@@ -62,7 +62,7 @@ func areas() []area {
 	return []area{
 		streams(),
 		consumerArea(),
-		bucketArea(), batchArea(), copyArea(), counterArea(), scheduleArea(), coreArea(),
+		bucketArea(), batchArea(), copyArea(), counterArea(), scheduleArea(), coreArea(), monitoringArea(),
 	}
 }
 

@@ -72,8 +72,8 @@ func (a *actor) oddHeader(ctx context.Context, s stream) {
 	m := a.withHeaders(s)
 	m.Header.Set(among(a, jetstream.MsgRollup, jetstream.MsgTTLHeader, jetstream.ExpectedLastSeqHeader,
 		jetstream.ExpectedLastSubjSeqHeader, jetstream.ExpectedLastSubjSeqSubjHeader, jetstream.ExpectedStreamHeader),
-		among(a, "x", "-1", "1ms", "99999999999999999999"))
-	_, _ = a.publish(ctx, m)
+		among(a, "x", "-1", "1ms", "1h", "99999999999999999999"))
+	a.publishAgain(ctx, m)
 }
 
 // oddStream deletes the stream again, if the server accepts it.

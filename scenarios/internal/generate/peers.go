@@ -24,7 +24,7 @@ func peerOperations() []operation {
 	return []operation{
 		{name: "step down", feature: "stepdown", weight: 2, do: onStream(replicated, (*actor).stepDown)},
 		{name: "meta step down", feature: "meta_stepdown", weight: 1, do: func(ctx context.Context, a *actor) {
-			if a.operator != nil {
+			if a.operator != nil && a.nodes() > 1 {
 				_ = a.operator.api(ctx, "META.LEADER.STEPDOWN", nil)
 			}
 		}},
@@ -40,7 +40,7 @@ func peerOperations() []operation {
 // connectOperator connects to the system account, if the run has a user there and a use for it.
 func (a *actor) connectOperator(ctx context.Context) (err error) {
 	_, possible := a.env.Users[workload.SystemAccount]
-	if possible && a.nodes() > 1 && (a.on("meta_stepdown") || a.on("move")) {
+	if possible && (a.on("monitoring") || a.nodes() > 1 && (a.on("meta_stepdown") || a.on("move"))) {
 		scope := a.env.Scope()
 		scope.Account = workload.SystemAccount
 		a.operator, err = a.connect(ctx, scope, 1)
@@ -99,7 +99,7 @@ func (a *actor) move(ctx context.Context, s stream) {
 	layout := a.env.Cluster.Spec()
 	hubs := layout.Layout().Hubs()
 	// A program with a control API keeps moves to itself.
-	operates := a.operator != nil && !layout.Build.Kind.Server().HasControlAPI()
+	operates := a.operator != nil && a.nodes() > 1 && !layout.Build.Kind.Server().HasControlAPI()
 	switch name := a.env.Account() + "." + s.Name; {
 	case len(hubs) > 1 && a.home().LeafOf == "" && a.oneIn(2):
 		s.Placement = &jetstream.Placement{Cluster: pick(a.rand, hubs).Name}

@@ -48,6 +48,7 @@ func publishFeatures() []Feature {
 			Weight: 0.4, Needs: []string{"expected_subject"}},
 		{Name: "bursts", Doc: "clients publish many messages without waiting for acknowledgements", Weight: 3},
 		{Name: "no_ack", Doc: "clients publish without a reply subject, also to a stream that never acknowledges"},
+		{Name: "trace", Doc: "servers trace the way of some messages", Since: v211},
 		{Name: "many_subjects", Doc: "streams have hundreds of subjects, and not six"},
 	}
 }
@@ -75,8 +76,11 @@ func (a *actor) withHeaders(s stream) *nats.Msg {
 	if s.AllowRollup && a.on("rollup") && a.oneIn(8) {
 		m.Header.Set(jetstream.MsgRollup, among(a, "sub", "sub", "sub", "all"))
 	}
-	if s.AllowMsgTTL && a.oneIn(2) {
+	if s.AllowMsgTTL && a.oneIn(2) || a.on("msg_ttl") && a.oneIn(20) {
 		m.Header.Set(jetstream.MsgTTLHeader, among(a, "1s", "1s", "2", "5s", "1h", "never"))
+	}
+	if a.on("trace") && a.oneIn(8) {
+		m.Header.Set("Nats-Trace-Dest", "trace")
 	}
 	if a.on("expected") {
 		switch a.rand.IntN(10) {
@@ -100,16 +104,19 @@ func (w *world) recentID(back uint64) string {
 
 func (a *actor) publishOne(ctx context.Context, s stream) { a.publishAgain(ctx, a.withHeaders(s)) }
 
-// publishAgain repeats a message with an id while its fate is unknown. Each attempt has its own
+// publishAgain repeats a message with an id until it is acknowledged. Each attempt has its own
 // payload, so that the record shows which one was stored.
 func (a *actor) publishAgain(ctx context.Context, m *nats.Msg) {
 	const attempts = 3
 	for range attempts {
 		_, err := a.publish(ctx, m)
-		if !transient(err) || m.Header.Get(jetstream.MsgIDHeader) == "" || ctx.Err() != nil {
+		id := m.Header.Get(jetstream.MsgIDHeader)
+		if err == nil || id == "" || ctx.Err() != nil {
 			return
 		}
-		m = &nats.Msg{Subject: m.Subject, Header: m.Header, Data: a.payload()}
+		if m = (&nats.Msg{Subject: m.Subject, Header: m.Header, Data: a.payload()}); !transient(err) {
+			m.Header = nats.Header{jetstream.MsgIDHeader: {id}} // a refusal must not use up the id
+		}
 	}
 }
 
