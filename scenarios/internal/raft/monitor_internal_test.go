@@ -130,14 +130,14 @@ var traces = []struct {
 	}},
 	{"elections without end", ElectionStalled, func(t *trace) {
 		t.ExpectLeaders(true)
-		for term := range uint64(maxFailedElections + 1) {
+		for term := range uint64(maxFailedElections(3) + 1) {
 			t.campaign(n3, 2+term, pos(1, 1))
 			t.vote(n2, n3, 2+term, denied)
 		}
 	}},
 	{"elections without a quorum", "", func(t *trace) {
 		t.ExpectLeaders(true)
-		for term := range uint64(2 * maxFailedElections) {
+		for term := range uint64(2 * maxFailedElections(3)) {
 			t.campaign(n3, 2+term, pos(1, 1))
 		}
 	}},
