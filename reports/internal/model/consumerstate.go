@@ -259,6 +259,6 @@ func (c *consumer) judgePartition(o *consumer) {
 	other, foundOther := o.lastInfo()
 	if found && foundOther && !c.stream.inherits && c.stream.configs.at(forever).Retention == workQueue {
 		c.demand(queueShared, !mine.Config.collides(other.Config), ops(mine.call, other.call),
-			"%v shares subjects with the consumer %s.", c, o.name)
+			"%v shares subjects with the consumer %s [%s].", c, o.name, o.brackets(forever))
 	}
 }

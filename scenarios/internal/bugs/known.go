@@ -17,7 +17,7 @@ const (
 // Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line
 // that the server logs, or the fault that the bug takes. Otherwise it would hide the next bug. A
 // bug without such a mark is not listed, and neither is a release on which nobody has seen it.
-func Known() []Bug { return slices.Concat(ofFixedWorkloads(), ofReplay(), ofStreams()) }
+func Known() []Bug { return slices.Concat(ofFixedWorkloads(), ofReplay(), ofStreams(), ofConsumers()) }
 
 // unfixed are the releases with a bug that was found in the newest one.
 var unfixed = []Span{{From: "v2.15.3"}}

@@ -21,15 +21,25 @@ func ofReplay() []Bug {
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
 			{Name: differ, Text: []string{edited, removedElsewhere}},
-			{Name: `model-allows-not-removed`, Text: []string{edited + then + `restart`, `after ` + limit + `|expiry|` + cameBack}},
+			{Name: `model-allows-not-removed`,
+				Text: []string{edited + then + `restart`, `after ` + limit + `|expiry|` + cameBack}},
 		},
 	}, {
 		ID: "transform-change", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a replica applies its Raft log with the subject transform of now, and changes the subjects of messages",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{transformed, `has other messages`}},
-			{Name: differ, Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest)`, removedElsewhere}},
+			{Name: differ,
+				Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest)`, removedElsewhere}},
 			{Name: `model-allows-content-changed`, Text: []string{transformed, `under the subject`}},
+			{Name: `model-allows-(sequence-reused|wrong-state)`, Text: []string{transformed, `different messages|of the subject`}},
+		},
+	}, {
+		ID: "delete-ahead", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a refused deletion of a future sequence removes that message when a replica replays its Raft log",
+		Signatures: []Signature{
+			{Name: differ + `|model-allows-acked-missing`,
+				Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere + `|nothing removed`}},
 		},
 	}, {
 		ID: "purge-keep", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
@@ -51,15 +61,13 @@ func ofReplay() []Bug {
 // ofStreams are the other bugs of streams that the generator finds.
 func ofStreams() []Bug {
 	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
-	unreadable, failedWrite := []string{`error reading compression reader`}, []string{`write-error|disk-full`}
-	periodicSync := []string{`^periodic-sync$`}
+	periodicSync := []string{`^(periodic|frequent)-sync$`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
 		ID: "limit-forgotten", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a limit writes no tombstones, so its messages are back after a crash if there is room for them",
 		Signatures: []Signature{
-			{Name: `model-allows-not-removed`, Text: []string{`\[R1, file.*has room for it again`}},
-			{Name: `model-allows-not-removed`, Text: []string{`, file.*has room for it again`}, Features: periodicSync},
+			{Name: `model-allows-not-removed`, Text: []string{`, file.*has room for it again`}},
 			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere},
 				Features: periodicSync},
 		},
@@ -108,11 +116,23 @@ func ofStreams() []Bug {
 					`> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
-		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true,
-		What: "a failed write leaves a block of a compressed stream unreadable",
+		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a block of a compressed stream becomes unreadable after a restart or a failed write",
 		Signatures: []Signature{
-			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited`, Errors: unreadable, Steps: failedWrite},
-			{Name: `model-allows-.*`, Text: []string{`\[[^\]]*compression`}, Errors: unreadable, Steps: failedWrite},
+			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited|model-allows-.*`,
+				Logs: []string{`STREAM['\]].*error reading compression reader`}},
+		},
+	}, {
+		ID: "restore-stalled", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a restore that a fault interrupts leaves a failed assignment, and its node stays unhealthy",
+		Signatures: []Signature{
+			{Name: stalled, Logs: []string{`restore for stream '\w+ > STREAM' is stalled`}},
+		},
+	}, {
+		ID: "restored-peer", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a node that joins a restored stream does not create its replica",
+		Signatures: []Signature{
+			{Name: stall, Text: []string{replicated + `restore.*a replica is missing`}},
 		},
 	}}
 }

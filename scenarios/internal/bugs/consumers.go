@@ -1,0 +1,33 @@
+package bugs
+
+// ofConsumers are the bugs of consumers that the generator finds.
+func ofConsumers() []Bug {
+	const consumer = `^Consumer \w+ \[` + then
+	return []Bug{{
+		ID: "filter-ignored", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "last_per_subject ignores a filter that covers the stream's subjects, although the stream holds others",
+		Signatures: []Signature{
+			{Name: `model-allows-(not-selected|consumer-miscounted)`, Text: []string{
+				consumer + `deliver_last_per_subject` + then + `filter_subject`, `, file` + then + `(sources|subject_transform)`}},
+		},
+	}, {
+		ID: "queue-refiltered", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a cluster accepts an edit that makes the filters of two consumers of a work queue overlap",
+		Signatures: []Signature{
+			{Name: `model-allows-work-queue-shared`, Text: []string{`edit of filter`}},
+		},
+	}, {
+		ID: "pending-replayed", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "num_pending counts delivered messages again when the stream's replica catches up with its consumer",
+		Signatures: []Signature{
+			{Name: `model-allows-consumer-miscounted`,
+				Text: []string{consumer + `fault`, `stream \w+ ` + replicated, `num_pending of \d+, but at most`}},
+		},
+	}, {
+		ID: "purge-floor", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a filtered purge moves the ack floor of a consumer past messages of other subjects",
+		Signatures: []Signature{
+			{Name: `model-allows-consumer-skipped`, Text: []string{`filtered purge.*is done with sequence`}},
+		},
+	}}
+}
