@@ -12,6 +12,9 @@ import (
 // mostEntries bounds the sequences of one stream. More than that come from a wrong answer.
 const mostEntries = 1 << 18
 
+// mostGenerated bounds the messages that a stream makes by itself in a short record.
+const mostGenerated = 1 << 12
+
 // entry is one sequence of a stream.
 type entry struct {
 	history.Message // as it is stored; Subject is "" if no client has seen it
@@ -189,7 +192,9 @@ func (s *stream) makeEntries() {
 	for _, r := range s.reads {
 		note(r.reached, r.Op)
 	}
-	for seq := max(first, last-min(last, mostEntries)); seq <= last; seq++ {
+	// A mirror or a purge can jump over billions of sequences, and some rules are quadratic in the entries.
+	most := uint64(min(mostEntries, mostGenerated+4*len(s.h.Ops)))
+	for seq := max(first, last-min(last, most)); seq <= last; seq++ {
 		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never,
 			excused: forever, kept: forever, displacer: math.MaxUint64})
 	}

@@ -340,3 +340,14 @@ func TestStatesTellSituationsApartAndNotTheirParticulars(t *testing.T) {
 		t.Errorf("only the limit may make a difference: %q, %q, %q", one, two, full)
 	}
 }
+
+func TestAJumpOfSequencesMakesFewEntries(t *testing.T) {
+	t.Parallel()
+	const far = 1 << 32
+	s := &stream{inherits: true, sightings: []sighting{{seq: far}},
+		configs: timeline[streamConfig]{{value: &streamConfig{}}},
+		model:   &model{h: &history.History{}, report: Report{Examined: map[*Rule]int{}}}}
+	if s.makeEntries(); s.entry(far) == nil || len(s.entries) > mostGenerated+1 {
+		t.Errorf("%d entries; the last is %v", len(s.entries), s.entry(far))
+	}
+}
