@@ -5,9 +5,11 @@ package leak
 import (
 	"context"
 	"fmt"
+	"maps"
 	"net/http"
 	"path"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -25,8 +27,8 @@ const (
 	// Teardown names the step that deletes the streams, and its measurement.
 	Teardown = "release goroutines and memory"
 
-	// The pauses between two looks double. Together they outlast the pings that end a dead connection.
-	firstPause, lastPause = 500 * time.Millisecond, 256 * time.Second
+	// The pauses between two looks double. Together they outlast the timeouts of catch-ups and sources.
+	firstPause, lastPause = 500 * time.Millisecond, 64 * time.Second
 )
 
 // A Check belongs to one run. Its zero value is ready.
@@ -118,6 +120,9 @@ func (c *Check) excess(ctx context.Context, n cluster.Node) string {
 	u, ok := goroutines(ctx, n)
 	if !ok {
 		return "stopped answering"
+	}
+	if len(c.own) > 0 { // the servers watch their own streams, with consumers that come and go
+		maps.DeleteFunc(u.goroutines, func(job string, _ int) bool { return strings.Contains(job, "(*consumer)") })
 	}
 	if u.excess(*c.level) == "" {
 		u.heap = heap(ctx, n)

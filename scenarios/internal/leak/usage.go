@@ -22,10 +22,11 @@ var (
 	frame = regexp.MustCompile(`(?m)^(?:\S*/)?(\S+)\(.*\)$`)
 	// starter matches closures, which only start the function that names a job.
 	starter = regexp.MustCompile(`\.(func|gowrap)\d`)
+	// links matches the jobs that connections need. Servers open some only when they first use them.
+	links = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
 )
 
-// jobs counts the goroutines in a dump by their outermost named function. It leaves out those of HTTP
-// connections, which are the harness's own.
+// jobs counts the goroutines in a dump by their outermost named function. It leaves out those of [links].
 func jobs(dump string) map[string]int {
 	count := map[string]int{}
 	for stack := range strings.SplitSeq(dump, "\n\n") {
@@ -35,7 +36,7 @@ func jobs(dump string) map[string]int {
 				job = m[1]
 			}
 		}
-		if job != "" && !strings.HasPrefix(job, "http.") {
+		if job != "" && !links.MatchString(job) {
 			count[job]++
 		}
 	}
