@@ -146,6 +146,8 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		case set.source != history.SourceJsz && r.Digest == "":
 			a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnreadable, "%s's replica of %s has no digest.", node, target))
 			continue
+		case r.Damaged > 0 && r.Damage != "":
+			a.damaged.add(atTime(r.At), "%s's replica of %s is damaged in %s", node, target, r.Damage)
 		case r.Damaged > 0 || r.Deleted > 0 && !c.AllowDeleted:
 			a.damaged.add(atTime(r.At), "%s's replica of %s (%s): %d damaged records, %d sequences missing inside, %d "+
 				"messages from %d to %d", node, target, set.source, r.Damaged, r.Deleted, r.Msgs, r.First, r.Last)

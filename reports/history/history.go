@@ -213,6 +213,7 @@ type Replica struct {
 	// the state in words
 	Digest   string `json:"digest,omitempty"`
 	Damaged  int    `json:"damaged"`          // "blocks": records whose own checksum is wrong
+	Damage   string `json:"damage,omitempty"` // "blocks": what is wrong with the first of them
 	Replicas int    `json:"replicas"`         // configured R
 	Leader   string `json:"leader,omitempty"` // "jsz": who this node thinks leads
 	Lag      uint64 `json:"lag,omitempty"`

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -45,5 +46,8 @@ func Record(nodeID string, s store.Stream, c store.Copy, err error) history.Repl
 	}
 	r.First, r.Last, r.Msgs, r.Bytes = c.First, c.Last, c.Msgs, c.Bytes
 	r.Deleted, r.Digest, r.Damaged = c.Deleted, c.Digest, c.Corrupt()
+	if i := slices.IndexFunc(c.Damaged, func(d store.Damage) bool { return !d.Crash }); i >= 0 {
+		r.Damage = fmt.Sprintf("block %d: %s", c.Damaged[i].Block, c.Damaged[i].Why)
+	}
 	return r
 }

@@ -76,7 +76,7 @@ func (r Result) Same(f Finding) *Failure {
 }
 
 // fail adds a failure for each cause that is new to the run. A known bug hides no other failure
-// with the same cause.
+// with the same cause. A stream that is wrong breaks many rules: only the gravest, which comes first, counts.
 func (r *Result) fail(claim, code string, all ...symptom) {
 	if r.symptoms == nil {
 		r.symptoms = map[Failure]symptom{}
@@ -87,7 +87,8 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		s.errors = r.logs.recent(s.at)
 		s.known = r.recognise(f, s)
 		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
-			return o == f || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
+			follows := s.stream != "" && o.Claim == claim && r.symptoms[o].stream == s.stream && r.Known(o) == ""
+			return o == f || follows || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
 		}) {
 			r.Failed, r.symptoms[f] = append(r.Failed, f), s
 		}
