@@ -1,6 +1,6 @@
 package bugs
 
-// ofConsumers are the bugs of consumers that the generator finds.
+// ofConsumers are the bugs of consumers and subscriptions that the generator finds.
 func ofConsumers() []Bug {
 	const consumer = `^Consumer \w+ \[` + then
 	return []Bug{{
@@ -22,6 +22,12 @@ func ofConsumers() []Bug {
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-miscounted`,
 				Text: []string{consumer + `fault`, `stream \w+ ` + replicated, `num_pending of \d+, but at most`}},
+		},
+	}, {
+		ID: "queue-bounce", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a node whose queue subscriber has just left routes the message back, and plain subscribers get it twice",
+		Signatures: []Signature{
+			{Name: `model-allows-core-duplicated`, Text: []string{`\[plain`}, Features: []string{`^queue_groups$`}},
 		},
 	}, {
 		ID: "purge-floor", Link: unkept, Releases: unfixed, Membershipd: true,

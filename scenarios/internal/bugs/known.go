@@ -90,7 +90,7 @@ func ofFixedWorkloads() []Bug {
 		What: "a consumer of a work queue keeps a failed assignment, and its nodes stay unhealthy",
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
-				Errors: []string{`consumer assignment error: filtered consumer not unique on workqueue`}},
+				Errors: []string{`consumer assignment error: .* on workqueue stream`}},
 		},
 	}, {
 		ID: "chunks-reordered", Link: page + "#too-rare-for-a-test", Releases: unfixed,

@@ -32,7 +32,8 @@ func ofReplay() []Bug {
 			{Name: differ,
 				Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest)`, removedElsewhere}},
 			{Name: `model-allows-content-changed`, Text: []string{transformed, `under the subject`}},
-			{Name: `model-allows-(sequence-reused|wrong-state)`, Text: []string{transformed, `different messages|of the subject`}},
+			{Name: `model-allows-(sequence-reused|wrong-state)`,
+				Text: []string{transformed, `different messages|of the subject`}},
 		},
 	}, {
 		ID: "delete-ahead", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
@@ -40,6 +41,19 @@ func ofReplay() []Bug {
 		Signatures: []Signature{
 			{Name: differ + `|model-allows-acked-missing`,
 				Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere + `|nothing removed`}},
+		},
+	}, {
+		ID: "expired-replayed", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a replica stores expired messages again from its Raft log, and keeps them for another max_age",
+		Signatures: []Signature{
+			{Name: `model-allows-not-removed`, Text: []string{replicated + `max_age` + then + `restart`, `expiry|` + cameBack}},
+		},
+	}, {
+		ID: "scaled", Link: page + "#clean-on-membershipd", Releases: unfixed, Damages: true,
+		What: "a stream that got more replicas elects no leader after a restart: each replica waits for a catch-up",
+		Signatures: []Signature{
+			{Name: stall + `|.*-stalled`,
+				Logs: []string{`remapping for '\w+ > STREAM' from "S-R1`, `> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
 		ID: "purge-keep", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
@@ -62,6 +76,7 @@ func ofReplay() []Bug {
 func ofStreams() []Bug {
 	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
 	periodicSync := []string{`^(periodic|frequent)-sync$`}
+	powerLoss := []string{`power|torn-write`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
 		ID: "limit-forgotten", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
@@ -111,7 +126,7 @@ func ofStreams() []Bug {
 		ID: "emptied-store", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader",
 		Signatures: []Signature{
-			{Name: stalled + `|raft-rules-election-stalled`, Steps: []string{`power|torn-write`},
+			{Name: stalled + `|raft-rules-election-stalled`, Steps: powerLoss,
 				Logs: []string{`(?s)Restored 0 messages for stream '\w+ > STREAM'.*> STREAM' resetting first sequence.*` +
 					`> STREAM': catchup aborted, no leader`}},
 		},
@@ -121,6 +136,28 @@ func ofStreams() []Bug {
 		Signatures: []Signature{
 			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited|model-allows-.*`,
 				Logs: []string{`STREAM['\]].*error reading compression reader`}},
+		},
+	}, {
+		ID: "sealed-schedules", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a sealed stream with schedules does not start again: sealing sets discard new, which schedules forbid",
+		Signatures: []Signature{
+			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`allow_msg_schedules` + then + `sealed`},
+				Logs: []string{`message scheduling cannot use discard new`}},
+		},
+	}, {
+		ID: "batch-at-limit", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a single replica stores only a part of an atomic batch when the server's storage limit is reached",
+		Signatures: []Signature{
+			{Name: `model-allows-(batch-.*|sequence-reused|acked-missing)`, Text: []string{`\[R1, ` + then + `allow_atomic`},
+				Logs: []string{`resource limits exceeded for server`}},
+		},
+	}, {
+		ID: "async-metadata", Link: unkept, Releases: unfixed, Damages: true,
+		What: "persist_mode async syncs neither keys nor metadata: after a power failure the stream fails, or its server",
+		Signatures: []Signature{
+			{Name: stalled + `|no-unplanned-exit-panicked`, Logs: []string{`\(\*fileStore\)\.recoverAEK`},
+				Steps: powerLoss, Features: []string{`^persist_async$`}},
+			{Name: stalled, Text: []string{`persist_mode`, `error creating store|could not be recovered`}, Steps: powerLoss},
 		},
 	}, {
 		ID: "restore-stalled", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
