@@ -120,12 +120,12 @@ func retires(step engine.StepSpec) bool {
 // disturbs reports whether b gets in the way of a step of the harness. Its probes take the same fault on
 // another node for their own, and it does not know when the injector keeps a daemon down.
 func disturbs(a, b engine.StepSpec) bool {
-	if a.Verb == "add-node" && b.Verb == a.Verb {
-		return true
+	if (a.Verb == "add-node" || a.Verb == "peer-remove") && b.Verb == a.Verb {
+		return true // a cluster has one spare node, and two removals can destroy a majority
 	}
 	if retires(a) { // the end of a fault would start the node again
 		d, _ := faults.Lookup(b.Verb)
-		return retires(b) || d.Has(faults.LosesData) || b.Verb == "wrong-disk" ||
+		return d.Has(faults.LosesData) || b.Verb == "wrong-disk" ||
 			d.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
 	}
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {

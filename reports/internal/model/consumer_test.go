@@ -61,6 +61,7 @@ func consumerExamples() []example {
 	return append(deliveryExamples(),
 		consumed("info", consumerLost, "", "", func(s story, broken bool) { s.lacks(broken) }),
 		consumed("names", consumerLost, "", "", func(s story, broken bool) {
+			s.api(apiConsumerNames+".S", `{"offset":1}`, `{}`)
 			s.api(apiConsumerNames+".S", "", either(broken, `{"consumers":["C"]}`, `{}`))
 		}),
 		consumed("info", consumerReturned, "", "", func(s story, broken bool) {

@@ -102,7 +102,8 @@ func (c *consumer) judgeExistence() {
 		if x.api != apiConsumerNames || !x.calm {
 			continue
 		}
-		if list, ok := answer[struct{ Consumers []string }](x); ok {
+		page, understood := request[struct{ Offset int }](x)
+		if list, ok := answer[struct{ Consumers []string }](x); ok && understood && page.Offset == 0 {
 			c.judgePresence(slices.Contains(list.Consumers, c.name), x.Span, "the list of names", x)
 		}
 	}

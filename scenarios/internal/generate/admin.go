@@ -17,7 +17,7 @@ func adminFeatures() []Feature {
 		{Name: "delete_ahead", Doc: "deletions name sequences that do not exist yet", Weight: 0.3,
 			Needs: []string{"delete_msg"}},
 		{Name: "edit", Doc: "updates set and unset the options of the run", Weight: 4},
-		{Name: "seal", Doc: "streams are sealed"},
+		{Name: "seal", Doc: "streams are sealed", Weight: 0.4},
 		{Name: "delete_stream", Doc: "streams are deleted, and new ones created", Weight: 3},
 		{Name: "recreate", Doc: "streams are deleted, and created again under the same name", Weight: 2},
 	}

@@ -33,7 +33,7 @@ func consumerFeatures() []Feature {
 		{Name: "filter_subject", Doc: "give consumers one filter", Weight: 3},
 		{Name: "filter_subjects", Doc: "give consumers several filters", Weight: 2},
 		{Name: "deliver_policy", Doc: "start consumers at the end, at a sequence or at a time", Weight: 2},
-		{Name: "replay_original", Doc: "deliver at the pace of the publishers"},
+		{Name: "replay_original", Doc: "deliver at the pace of the publishers", Weight: 0.3},
 		{Name: "headers_only", Doc: "deliver no payloads"},
 		{Name: "ack_all", Doc: "acknowledge all earlier messages with each ack"},
 		{Name: "ack_none", Doc: "deliver without acks"},

@@ -77,7 +77,11 @@ func (a *actor) withHeaders(s stream) *nats.Msg {
 		m.Header.Set(jetstream.MsgRollup, among(a, "sub", "sub", "sub", "all"))
 	}
 	if s.AllowMsgTTL && a.oneIn(2) || a.on("msg_ttl") && a.oneIn(20) {
-		m.Header.Set(jetstream.MsgTTLHeader, among(a, "1s", "1s", "2", "5s", "1h", "never"))
+		longest := "never"
+		if s.MaxAge > 0 && !a.oneIn(20) { // v2.15.3 lets those expire at its next start
+			longest = "1h"
+		}
+		m.Header.Set(jetstream.MsgTTLHeader, among(a, "1s", "1s", "2", "5s", "1h", longest))
 	}
 	if a.on("trace") && a.oneIn(8) {
 		m.Header.Set("Nats-Trace-Dest", "trace")

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
 )
 
 // streams is the area of streams: their options, publishes, reads and administration.
@@ -34,13 +36,20 @@ func setUpStreams(ctx context.Context, a *actor) error {
 	if a.on("many_streams") {
 		n += many
 	}
+	var filled []stream
 	for i := range n {
 		c := a.drawStream()
 		_ = a.insist(ctx, func() error { return a.createDrawn(ctx, c) }) // a limit may refuse it
 		a.learn(c.Name, func(s *stream) { s.lasting = i == 0 && n > 1 })
 		if s, ok := a.stream(c.Name); ok && s.plain() && i < a.initial && a.uses("prefill") {
-			a.prefill(ctx, s)
+			filled = append(filled, s)
 		}
+	}
+	if a.on("blocks") {
+		await.Sleep(ctx, inFlight) // until the model is sure that createDrawn has lifted its limit
+	}
+	for _, s := range filled {
+		a.prefill(ctx, s)
 	}
 	if a.on("no_ack") {
 		name := a.newName("S")
