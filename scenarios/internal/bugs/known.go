@@ -86,11 +86,26 @@ func ofFixedWorkloads() []Bug {
 				Errors: []string{`(?i)no space left`}, Steps: []string{`disk-full`}},
 		},
 	}, {
-		ID: "filter-not-unique", Link: unkept, Releases: unfixed,
-		What: "a consumer of a work queue keeps a failed assignment, and its nodes stay unhealthy",
+		ID: "filter-not-unique", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a refused consumer of a work queue keeps its assignment: it comes back, or its nodes stay unhealthy",
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
 				Errors: []string{`consumer assignment error: .* on workqueue stream`}},
+			{Name: `converged-not-converged|model-allows-work-queue-shared`, Text: []string{`assignment error|shares`},
+				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
+		},
+	}, {
+		ID: "condition-disk-full", Link: unkept, Releases: unfixed,
+		What: "a leader whose last write has failed lets a client create a key that exists",
+		Signatures: []Signature{
+			{Name: `kv-linearizable-not-linearizable|model-allows-condition-ignored`,
+				Steps: []string{`disk-full|write-error`}, Logs: []string{`Filestore \[STREAM\] Critical write error`}},
+		},
+	}, {
+		ID: "kill-unsynced", Link: unkept, Releases: unfixed,
+		What: "a node that was killed before a sync acknowledges that Raft entry, and a power failure then takes it",
+		Signatures: []Signature{
+			{Name: `raft-rules-commit-lost`, Steps: []string{`slow-fsync`, `power|torn-write`}},
 		},
 	}, {
 		ID: "chunks-reordered", Link: page + "#too-rare-for-a-test", Releases: unfixed,

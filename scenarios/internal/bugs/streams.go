@@ -13,7 +13,7 @@ const (
 
 // ofReplay are the bugs in which replicas apply the same Raft log in different ways.
 func ofReplay() []Bug {
-	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl)`
+	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl|discard_new|sealed)`
 	const edited, transformed = replicated + `edit of ` + limit + `\b`, replicated + `edit of subject_transform`
 	return []Bug{{
 		ID: "limit-change", Link: kept + "limit-change.json", Releases: unfixed, Membershipd: true, Damages: true,
@@ -68,6 +68,7 @@ func ofReplay() []Bug {
 		What: "each replica of an interest stream decides by its consumers of the moment whether it stores a message",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
+			{Name: differ, Text: []string{replicated + `edit of retention`, removedElsewhere}},
 		},
 	}}
 }
@@ -75,7 +76,6 @@ func ofReplay() []Bug {
 // ofStreams are the other bugs of streams that the generator finds.
 func ofStreams() []Bug {
 	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
-	periodicSync := []string{`^(periodic|frequent)-sync$`}
 	powerLoss := []string{`power|torn-write`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
@@ -83,8 +83,7 @@ func ofStreams() []Bug {
 		What: "a limit writes no tombstones, so its messages are back after a crash if there is room for them",
 		Signatures: []Signature{
 			{Name: `model-allows-not-removed`, Text: []string{`, file.*has room for it again`}},
-			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere},
-				Features: periodicSync},
+			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere}},
 		},
 	}, {
 		ID: "never-expires", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
@@ -131,6 +130,13 @@ func ofStreams() []Bug {
 					`> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
+		ID: "memory-leaderless", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a stream in memory elects no leader if its leader restarts while a replica catches up",
+		Signatures: []Signature{
+			{Name: stalled, Text: []string{replicated + `memory` + then + `restart`},
+				Logs: []string{`(?s)(> STREAM': catchup aborted, no leader.*){5}`}},
+		},
+	}, {
 		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a block of a compressed stream becomes unreadable after a restart or a failed write",
 		Signatures: []Signature{
@@ -138,11 +144,11 @@ func ofStreams() []Bug {
 				Logs: []string{`STREAM['\]].*error reading compression reader`}},
 		},
 	}, {
-		ID: "sealed-schedules", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a sealed stream with schedules does not start again: sealing sets discard new, which schedules forbid",
+		ID: "sealed-invalid", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		What: "a sealed stream with schedules or delete markers does not start again: its configuration is invalid",
 		Signatures: []Signature{
-			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`allow_msg_schedules` + then + `sealed`},
-				Logs: []string{`message scheduling cannot use discard new`}},
+			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`edit of sealed|, sealed`},
+				Logs: []string{`> STREAM'.*(scheduling cannot use discard new|can not cancel deny purge)`}},
 		},
 	}, {
 		ID: "batch-at-limit", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
