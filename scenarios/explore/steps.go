@@ -57,7 +57,7 @@ func takeSteps(d time.Duration) engine.Step {
 // take takes one step. Other faults may keep the cluster from taking it, or a probe from seeing it.
 // That is no failure: the history has it, and the totals count it.
 func take(ctx context.Context, r *engine.Run, spec engine.StepSpec) {
-	if spec.Verb == "move-stream" {
+	if spec.Verb == "move-stream" || spec.Verb == "peer-remove" && spec.Target.Stream != "" {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, watchMove)
 		defer cancel()

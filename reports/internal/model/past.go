@@ -108,7 +108,7 @@ func (s *stream) requests(written int64) (all []milestone) {
 		what := ""
 		switch {
 		case c.api == apiMsgDelete && c.effect != yes:
-			if e := s.named(c); e != nil && c.Invoke < e.stored.To {
+			if e := s.named(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.reason, "EOF")) {
 				what = "deletion ahead"
 			}
 		case c.effect == no:

@@ -9,7 +9,6 @@ import (
 	"net/http"
 	"path"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -121,8 +120,8 @@ func (c *Check) excess(ctx context.Context, n cluster.Node) string {
 	if !ok {
 		return "stopped answering"
 	}
-	if len(c.own) > 0 { // the servers watch their own streams, with consumers that come and go
-		maps.DeleteFunc(u.goroutines, func(job string, _ int) bool { return strings.Contains(job, "(*consumer)") })
+	if len(c.own) > 0 {
+		maps.DeleteFunc(u.goroutines, func(job string, _ int) bool { return passing.MatchString(job) })
 	}
 	if u.excess(*c.level) == "" {
 		u.heap = heap(ctx, n)

@@ -3,6 +3,7 @@ package leak
 import (
 	"fmt"
 	"maps"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -18,29 +19,31 @@ type usage struct {
 }
 
 var (
-	// frame matches a call in a stack trace, and has its function without the package's path.
-	frame = regexp.MustCompile(`(?m)^(?:\S*/)?(\S+)\(.*\)$`)
-	// starter matches closures, which only start the function that names a job.
-	starter = regexp.MustCompile(`\.(func|gowrap)\d`)
 	// links matches the jobs that connections need. Servers open some only when they first use them.
 	links = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
+	// passing matches the jobs that come and go as long as a server uses streams of its own.
+	passing = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)`)
 )
 
-// jobs counts the goroutines in a dump by their outermost named function. It leaves out those of [links].
+// jobs counts the goroutines in a dump, without those of [links].
 func jobs(dump string) map[string]int {
 	count := map[string]int{}
 	for stack := range strings.SplitSeq(dump, "\n\n") {
-		job := ""
-		for _, m := range frame.FindAllStringSubmatch(stack, -1) {
-			if job == "" || !starter.MatchString(m[1]) {
-				job = m[1]
-			}
-		}
-		if job != "" && !links.MatchString(job) {
-			count[job]++
+		count[jobOf(stack)]++
+	}
+	maps.DeleteFunc(count, func(job string, _ int) bool { return job == "" || links.MatchString(job) })
+	return count
+}
+
+// jobOf returns the outermost function of a stack that is no closure, such as "server.(*raft).run".
+func jobOf(stack string) (job string) {
+	for line := range strings.SplitSeq(stack, "\n") {
+		arguments := strings.LastIndexByte(line, '(')
+		if arguments > 0 && strings.HasSuffix(line, ")") && (job == "" || !strings.Contains(line, ".func")) {
+			job = path.Base(line[:arguments])
 		}
 	}
-	return count
+	return job
 }
 
 // raise makes u at least as high as o.
