@@ -105,7 +105,8 @@ func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
 	last := logs.lastErrors(w.At, strings.Split(ready, ", "))
 	s.cause = general(inParentheses.ReplaceAllString(why, ""))
 	if strings.HasSuffix(why, "nodes are ready") && complaint == "" && len(last) > 0 { // the log names the object
-		why += ", and " + last[0].node + " says: " + last[0].text
+		l := last[max(0, slices.IndexFunc(last, func(l logLine) bool { return unhealthy.MatchString(l.text) }))]
+		why += ", and " + l.node + " says: " + l.text
 	}
 	s.detail = fmt.Sprintf("The cluster must recover, but had not after %s s (%s): %s%s.", seconds, wait, complaint, why)
 	return s.with(last)

@@ -67,6 +67,7 @@ func convergedLast(r *engine.Run) (ok bool) {
 
 // filesAreCurrent reports whether the files of each replica have as many messages as its node reports.
 // A running node may not have flushed yet. It writes no tombstone for what a limit or a catch-up removes.
+// Its index.db may name blocks that it has removed since.
 func filesAreCurrent(h *history.History, target string) bool {
 	type size struct{ messages, last uint64 }
 	reported, read := map[string]size{}, map[string]size{}
@@ -75,7 +76,7 @@ func filesAreCurrent(h *history.History, target string) bool {
 		case r.Target != target:
 		case r.Source == history.SourceJsz:
 			reported[r.Node] = size{r.Msgs, r.Last}
-		case r.Source == history.SourceBlocks && r.Err == "":
+		case r.Source == history.SourceBlocks && r.Err == "" && !strings.Contains(r.Damage, "index.db"):
 			read[r.Node] = size{r.Msgs, r.Last}
 		}
 	}

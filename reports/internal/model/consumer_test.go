@@ -105,6 +105,21 @@ func consumerExamples() []example {
 			s.audits()
 			s.describes("", 0, 0, 0)
 		}),
+		told("an id as a sequence", wrongRefusal, "", func(s story, broken bool) {
+			s.send("a", acked(1), headerID, "one")
+			s.send("b", refused(errWrongLastSeq, ""), headerLastID, either(broken, "other", "one"))
+		}),
+		consumed("a lost delivery of a deleted message", consumerDiverged, "", "", func(s story, broken bool) {
+			if !broken {
+				s.api(apiMsgDelete+".S", `{"seq":1}`, `{}`)
+			}
+			s.audits()
+			s.reports("", 1, 0, 0, 2)
+			for i, node := range []string{"n1", "n2"} {
+				s.Replicas = append(s.Replicas, history.Replica{Node: node, Target: "A/S/C", At: s.now + 1,
+					Source: history.SourceConsumers, Digest: fmt.Sprintf("%d unacknowledged", i), Replicas: 2})
+			}
+		}),
 		consumed("num_pending", consumerMiscounted, "", "", func(s story, broken bool) {
 			s.audits()
 			s.reports("", 0, 0, 0, either(broken, 3, 4))

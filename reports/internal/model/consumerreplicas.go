@@ -64,10 +64,13 @@ func (c *consumer) compareReplicas(all []history.Replica) {
 // abandons reports whether a delivery may have ended without an ack: by max_deliver, or because the
 // stream removed its message.
 func (c *consumer) abandons(at int64) bool {
-	return c.ever((*consumerConfig).givesUp) || slices.ContainsFunc(c.deliveries, func(d *delivery) bool {
-		e := c.stream.entry(d.seq)
-		return e == nil || e.removed.From < min(at, c.released(e, at))
-	})
+	removed := func(e *entry) bool { return e == nil || e.removed.From < min(at, c.released(e, at)) }
+	last, _ := c.lastInfo()
+	if last.Delivered.Number > uint64(len(c.deliveries)) && slices.ContainsFunc(c.stream.entries, removed) {
+		return true // any of them may have been lost on its way
+	}
+	return c.ever((*consumerConfig).givesUp) ||
+		slices.ContainsFunc(c.deliveries, func(d *delivery) bool { return removed(c.stream.entry(d.seq)) })
 }
 
 // comparable moves each sequence of the stream in a text back to the last message that matters to

@@ -198,7 +198,7 @@ func (c *consumer) judgePending(i consumerInfo) {
 // judgeBooks compares the consumer's counts with all its deliveries. Each of its sequences that no
 // client saw may stand for one message.
 func (c *consumer) judgeBooks(i consumerInfo) {
-	if !c.counts(Span{c.starts[0].Invoke, i.To}) {
+	if !c.counts(Span{c.starts[0].Invoke, i.To}) || i.Config.paced() {
 		return
 	}
 	seen, unacked := map[uint64]bool{}, map[uint64]bool{}

@@ -1,6 +1,7 @@
 package model
 
 import (
+	"cmp"
 	"slices"
 	"strings"
 
@@ -80,7 +81,7 @@ func (s *stream) findPublishers() {
 		sent := s.published[e.seen[i].Data]
 		k := slices.IndexFunc(sent, func(c *call) bool {
 			return mine[c.Op] != nil && mine[c.Op].effect == maybe && placed[c.Op] == nil && c.Invoke <= e.stored.To &&
-				(!s.generates() || s.storedSubject(c) == e.Subject)
+				(!s.generates() || cmp.Or(s.storedSubject(c), e.Subject) == e.Subject)
 		})
 		if k < 0 {
 			s.judgeStranger(e, e.seen[i], placed)

@@ -325,12 +325,17 @@ func (s *stream) findUnplaced() {
 	s.judgeHoles(holes)
 }
 
-// sizeOf returns the bytes that an entry counts for.
+// sizeOf returns the bytes that an entry counts for. A name that was created twice may have either storage.
 func (s *stream) sizeOf(e *entry) amount {
+	inMemory := func(c *streamConfig) bool { return c.Storage == "memory" }
+	return amount{e.sizeIn(s.configs.ever(always, inMemory)).least, e.sizeIn(s.configs.always(always, inMemory)).most}
+}
+
+func (e *entry) sizeIn(memory bool) amount {
 	const memoryRecord, fileRecord, headerLength, added, largest = 16, 30, 4, 512, 1 << 23
 	bytes := func(header int) int64 {
 		n := int64(len(e.Subject) + header + e.Padding + len(e.Data))
-		if s.configs.at(e.stored.From).Storage == "memory" {
+		if memory {
 			return n + memoryRecord
 		}
 		return n + fileRecord + int64(min(header, headerLength))

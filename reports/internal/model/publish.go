@@ -181,13 +181,12 @@ func (s *stream) mayRefuse(c *call) bool {
 			return slices.Contains(x.forbids(c), c.code) || c.code == errTooLarge && x.MaxMsgSize > 0 && len(c.Wire.Header) > 0
 		})
 	case errWrongLastSeq:
-		return !s.alone(c) || s.mayMiss(c)
+		// membershipd turns an expected id into an expected sequence.
+		return !s.alone(c) || s.mayMiss(c) || c.Wire.Get(headerLastID) != "" && s.mayMissID(c)
 	case errWrongLastUnknown, errDuplicateInWork: // another publish is not yet committed
 		return !s.alone(c)
 	case errWrongLastID:
-		last := s.lastBefore(c)
-		return !s.alone(c) || last == nil || last.by == nil || last.by.Wire.Get(headerID) != c.Wire.Get(headerLastID) ||
-			s.troubled(Span{last.stored.From, c.Invoke})
+		return !s.alone(c) || s.mayMissID(c)
 	case errStore:
 		return !strings.HasPrefix(c.reason, "maximum") || s.mayBeFull(c)
 	}
@@ -202,6 +201,13 @@ func (s *stream) lastBefore(c *call) *entry {
 		}
 	}
 	return nil
+}
+
+// mayMissID reports whether the last message may have had another id than a publish expected.
+func (s *stream) mayMissID(c *call) bool {
+	last := s.lastBefore(c)
+	return last == nil || last.by == nil || last.by.Wire.Get(headerID) != c.Wire.Get(headerLastID) ||
+		!last.must(c.window()) || s.troubled(Span{last.stored.From, c.Invoke})
 }
 
 // mayMiss reports whether a sequence that a publish expected may have been wrong.

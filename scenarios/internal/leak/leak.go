@@ -34,7 +34,7 @@ const (
 type Check struct {
 	level    *usage // the highest of all nodes, because roles move; nil if it is unknown
 	nodes    []cluster.NodeID
-	own      []string // streams of the servers themselves
+	own      placement // of the servers' own streams
 	measured bool
 }
 
@@ -50,7 +50,7 @@ func (c *Check) Level() engine.Step {
 			u.heap = heap(ctx, n)
 			level.raise(u)
 		}
-		c.level, c.nodes, c.own = &level, cluster.IDs(r.Cluster), c.streams(ctx, r)
+		c.level, c.nodes, c.own = &level, cluster.IDs(r.Cluster), placementOf(ctx, r.Cluster)
 		return nil
 	})
 }
@@ -82,36 +82,38 @@ func (c *Check) Teardown() engine.Step {
 // Claims has none if the run gave no chance to compare, and then notes that.
 func (c *Check) Claims(r *engine.Run) []reports.Claim {
 	if !c.measured {
-		r.NotExamined("Leaks, in a run that ends early, changes the cluster's members or cannot delete a stream.")
+		r.NotExamined("Leaks, in a run that ends early, changes members or does not get back to its first streams.")
 		return nil
 	}
 	return []reports.Claim{engine.Claim(Claim, "Goroutines and memory return to their level from before the clients.",
 		check.Measured{Names: []string{Teardown}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
 }
 
-// streams lists those that clients have created.
-func (c *Check) streams(ctx context.Context, r *engine.Run) (targets []string) {
-	for _, v := range observe.All(ctx, r.Cluster) {
+// placement has the nodes of each stream.
+type placement map[string][]cluster.NodeID
+
+func placementOf(ctx context.Context, c cluster.Cluster) placement {
+	p := placement{}
+	for _, v := range observe.All(ctx, c) {
 		for _, s := range v.Streams {
-			if !slices.Contains(c.own, s.Target) && !slices.Contains(targets, s.Target) {
-				targets = append(targets, s.Target)
-			}
+			p[s.Target] = append(p[s.Target], v.Node)
 		}
 	}
-	return targets
+	return p
 }
 
-// deleteStreams reports whether the cluster has confirmed each deletion.
+// deleteStreams deletes those of the clients. It reports whether the placement is then as at the level.
 func (c *Check) deleteStreams(ctx context.Context, r *engine.Run) bool {
-	return r.Env.With(ctx, "teardown", func(client *workload.Client) error {
-		for _, target := range c.streams(ctx, r) {
-			if err := client.JS.DeleteStream(ctx, path.Base(target)); err != nil {
-				r.Note("a stream was not deleted", target+": "+err.Error())
-				return err
+	now := placementOf(ctx, r.Cluster)
+	err := r.Env.With(ctx, "teardown", func(client *workload.Client) error {
+		for _, target := range slices.Sorted(maps.Keys(now)) {
+			if c.own[target] == nil && client.JS.DeleteStream(ctx, path.Base(target)) == nil {
+				delete(now, target)
 			}
 		}
 		return nil
-	}) == nil
+	})
+	return err == nil && maps.EqualFunc(now, c.own, slices.Equal)
 }
 
 // excess collects garbage only once the goroutines are gone, because that is expensive.
