@@ -145,11 +145,15 @@ func (c *consumer) judgeFloor(i consumerInfo) {
 	}
 	last, _ := c.lastInfo()
 	done := i.call == last.call && i.idle()
-	for _, e := range c.stream.entries {
+	hint := ""
+	for _, e := range slices.Backward(c.stream.entries) {
+		if e.seq <= i.Floor.Seq && e.removed.From <= i.To {
+			hint = " A later message may have been removed."
+		}
 		if (e.seq <= i.Floor.Seq || done && e.stored.To < c.audit) && e.stored.To != forever && i.To < e.removed.From &&
 			c.owes(e, i.To) && !c.demand(consumerSkipped, c.released(e, i.To) <= i.To, ops(e.by, i.call),
-			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.", c, e.seq,
-			len(c.bySeq[e.seq])) {
+			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
+			len(c.bySeq[e.seq]), hint) {
 			return
 		}
 	}

@@ -30,6 +30,13 @@ func ofConsumers() []Bug {
 			{Name: `model-allows-core-duplicated`, Text: []string{`\[plain`}, Features: []string{`^queue_groups$`}},
 		},
 	}, {
+		ID: "ack-all-removed", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "with the ack policy all, the removal of a delivered message acknowledges all before it",
+		Signatures: []Signature{
+			{Name: `model-allows-consumer-skipped`,
+				Text: []string{consumer + `ack_all`, `A later message may have been removed`}},
+		},
+	}, {
 		ID: "purge-floor", Link: unkept, Releases: unfixed, Membershipd: true,
 		What: "a filtered purge moves the ack floor of a consumer past messages of other subjects",
 		Signatures: []Signature{

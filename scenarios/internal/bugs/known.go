@@ -90,7 +90,7 @@ func ofFixedWorkloads() []Bug {
 		What: "a refused consumer of a work queue keeps its assignment: it comes back, or its nodes stay unhealthy",
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
-				Errors: []string{`consumer assignment error: .* on workqueue stream`}},
+				Errors: []string{`assignment error: .* on workqueue stream`}},
 			{Name: `converged-not-converged|model-allows-work-queue-shared`, Text: []string{`assignment error|shares`},
 				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
 		},
@@ -100,6 +100,12 @@ func ofFixedWorkloads() []Bug {
 		Signatures: []Signature{
 			{Name: `kv-linearizable-not-linearizable|model-allows-condition-ignored`,
 				Steps: []string{`disk-full|write-error`}, Logs: []string{`Filestore \[STREAM\] Critical write error`}},
+		},
+	}, {
+		ID: "fsync-restart", Link: page + "#clean-on-membershipd", Releases: unfixed,
+		What: "after a failed fsync and a restart the server trusts the page cache, which a power failure then takes",
+		Signatures: []Signature{
+			{Name: `raft-rules-commit-lost`, Steps: []string{`fsync-error`, `power|torn-write`}},
 		},
 	}, {
 		ID: "kill-unsynced", Link: unkept, Releases: unfixed,

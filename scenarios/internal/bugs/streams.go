@@ -13,7 +13,8 @@ const (
 
 // ofReplay are the bugs in which replicas apply the same Raft log in different ways.
 func ofReplay() []Bug {
-	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl|discard_new|sealed)`
+	const limit = `(max_msgs|max_bytes|max_msgs_per_subject|max_age|subject_delete_marker_ttl|discard_new|` +
+		`sealed|allow_rollup_hdrs)`
 	const edited, transformed = replicated + `edit of ` + limit + `\b`, replicated + `edit of subject_transform`
 	return []Bug{{
 		ID: "limit-change", Link: kept + "limit-change.json", Releases: unfixed, Membershipd: true, Damages: true,
@@ -120,6 +121,18 @@ func ofStreams() []Bug {
 				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
 			{Name: differ, Text: []string{mirror + `.* lacks the last`, `(has 0 messages.*){2}`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
+		},
+	}, {
+		ID: "mirror-unlimited", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a replicated mirror that discards new messages ignores its limits",
+		Signatures: []Signature{
+			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
+		},
+	}, {
+		ID: "removed-block", Link: unkept, Releases: unfixed, Damages: true,
+		What: "the periodic sync opens a block that was just removed, and the error stops the replica",
+		Signatures: []Signature{
+			{Name: stalled, Logs: []string{`> STREAM'.*write error: open : `}},
 		},
 	}, {
 		ID: "emptied-store", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
