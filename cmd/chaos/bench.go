@@ -137,9 +137,9 @@ func benchExploration(ctx context.Context, f *benchFlags, out io.Writer) error {
 	}
 	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 	// Flush returns the first error
-	_, _ = fmt.Fprint(t, "\nEXPLORED\tRUNS\tPROCESSOR TIME\tRUNS A PROCESSOR MINUTE\n")
+	_, _ = fmt.Fprint(t, "\nEXPLORED\tMIX\tRUNS\tPROCESSOR TIME\tRUNS A PROCESSOR MINUTE\n")
 	for _, r := range rows {
-		_, _ = fmt.Fprintf(t, "%s\t%d\t%.1f s\t%.0f\n", r.Server, r.Runs, r.Seconds, r.PerMinute)
+		_, _ = fmt.Fprintf(t, "%s\t%s\t%d\t%.1f s\t%.0f\n", r.Server, r.Mix, r.Runs, r.Seconds, r.PerMinute)
 	}
 	return t.Flush()
 }
