@@ -176,10 +176,11 @@ func (s *stream) rollUp() {
 	if !s.configs.ever(since(0), allows) {
 		return
 	}
-	copies := s.configs.ever(since(0), (*streamConfig).copies)
+	// Copies and delete markers can be roll-ups that no client sent or saw.
+	makes := s.configs.ever(always, func(c *streamConfig) bool { return c.copies() || c.MarkerTTL > 0 })
 	for i, next := range s.entries {
 		filter, rolls := rollUpFilter(next.Get(headerRollup), next.Subject)
-		hidden := copies && next.by == nil && !slices.ContainsFunc(next.seen, func(x sighting) bool { return !x.bare })
+		hidden := makes && next.by == nil && !slices.ContainsFunc(next.seen, func(x sighting) bool { return !x.bare })
 		if !rolls && !hidden {
 			continue
 		}
@@ -194,7 +195,7 @@ func (s *stream) rollUp() {
 		}
 	}
 	for _, e := range s.entries {
-		if copies {
+		if makes {
 			e.mayRemove(since(s.open))
 		}
 		for _, c := range s.unplaced {
