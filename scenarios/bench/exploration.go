@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/explore"
-	"github.com/unibus/unibus/scenarios/internal/load"
+	workloads "github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -42,7 +42,7 @@ func Exploration(ctx context.Context, runs int, log io.Writer) (speeds []Speed, 
 func fixedMix(kind cluster.Kind) explore.Options {
 	usual, _ := explore.Workloads(kind)
 	return explore.Options{Topologies: []string{"three"}, Settings: []string{explore.NoSettings},
-		Workloads: slices.DeleteFunc(usual, func(name string) bool { return name == load.JetStream }),
+		Workloads: slices.DeleteFunc(usual, func(name string) bool { return name == workloads.JetStream }),
 		Stages:    []string{explore.FirstStart, explore.Running, explore.Restarted}, FaultsFor: 5 * time.Second}
 }
 
