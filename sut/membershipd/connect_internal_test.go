@@ -1,6 +1,7 @@
 package membershipd
 
 import (
+	"io"
 	"net"
 	"testing"
 
@@ -19,7 +20,8 @@ func (p *pausedOnce) InProcessConn() (net.Conn, error) {
 		return p.Server.InProcessConn()
 	}
 	p.resumed = true
-	silent, _ := net.Pipe()
+	silent, far := net.Pipe()
+	go func() { _, _ = io.Copy(io.Discard, far) }()
 	return silent, nil
 }
 

@@ -68,6 +68,9 @@ func (a *Server) userAdd(ctx context.Context, who caller, data []byte) (any, err
 	if err := checkAdd(req); err != nil {
 		return nil, err
 	}
+	if err := a.catchUpRoles(ctx, req.Role); err != nil {
+		return nil, err
+	}
 	ch, err := a.commit(ctx, who, "users.add", access.Users, func(caller) (plan, error) { return a.planAdd(req, nil) })
 	if err != nil || req.SSO.IsZero() {
 		return ch, err
@@ -157,6 +160,17 @@ func (a *Server) keyIsFree(key, name string) error {
 	return nil
 }
 
+// catchUpRoles must come before a user gets a role: this node may have missed its creation or deletion.
+// Built-in roles need no bucket.
+func (a *Server) catchUpRoles(ctx context.Context, names ...string) error {
+	for _, name := range names {
+		if r, _ := a.users.Index().Role(name); !r.Builtin {
+			return a.catchUp(ctx, access.Roles)
+		}
+	}
+	return nil
+}
+
 func (a *Server) roleExists(name string) error {
 	if _, ok := a.users.Index().Role(name); !ok {
 		return control.Errorf(control.NotFound, "there is no role %q", name)
@@ -173,6 +187,13 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	}
 	if n := len(req.Users); n == 0 || n > control.MaxImport {
 		return nil, control.Errorf(control.Invalid, "%d users: want 1 to %d", n, control.MaxImport)
+	}
+	var roles []string
+	for _, u := range req.Users {
+		roles = append(roles, u.Role)
+	}
+	if err := a.catchUpRoles(ctx, roles...); err != nil {
+		return nil, err
 	}
 	release, err := a.lockBucket(ctx, access.Users)
 	if err != nil {
@@ -399,6 +420,9 @@ func (a *Server) userSetRole(ctx context.Context, who caller, data []byte) (any,
 		return nil, err
 	}
 	if err := firstInvalid(access.CheckName("role", req.Role)); err != nil {
+		return nil, err
+	}
+	if err := a.catchUpRoles(ctx, req.Role); err != nil {
 		return nil, err
 	}
 	return a.changeUser(ctx, who, "users.setrole", req.Name, req.Expect, func(u *access.User) error {
