@@ -39,6 +39,8 @@ type answer struct {
 	Node  string    `json:"node"`
 	Ready bool      `json:"ready"`
 	Time  time.Time `json:"time"`
+	// Horizon is the latest time that the node knows a wrong clock to have shown.
+	Horizon time.Time `json:"horizon,omitzero"`
 }
 
 // offset is how far this node's clock is ahead of another one's.
@@ -50,7 +52,7 @@ type offset struct {
 
 // Answer replies to another node's question.
 func (c *Monitor) Answer(ready func() bool, m *nats.Msg) {
-	body, err := json.Marshal(answer{Node: c.name, Ready: ready(), Time: c.now().UTC()})
+	body, err := json.Marshal(answer{Node: c.name, Ready: ready(), Time: c.now().UTC(), Horizon: c.correctUntil()})
 	if err == nil {
 		_ = m.Respond(body) // the other node asks again
 	}
@@ -70,6 +72,7 @@ func (c *Monitor) Answer(ready func() bool, m *nats.Msg) {
 //	no answers, or no clear result ---------------------------------------> start
 func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect streams.Connector,
 	because func(why string)) (bool, error) {
+	c.sawTime(last)
 	away := c.now().Sub(last)
 	left, err := c.WasWrong()
 	if err != nil {
@@ -134,6 +137,8 @@ func (c *Monitor) askOthers(ctx context.Context, nc *nats.Conn) (offsets []offse
 			slices.ContainsFunc(offsets, func(o offset) bool { return o.node == a.Node }) {
 			return false
 		}
+		c.sawTime(a.Time)
+		c.sawTime(a.Horizon)
 		// The answers took at most answersWithin, which is far below Tolerance.
 		offsets = append(offsets, offset{a.Node, a.Ready, asked.Round(0).Sub(a.Time)})
 		return len(offsets) == c.size()-1

@@ -12,23 +12,45 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
+const (
+	// horizonFile is in the data directory.
+	horizonFile = "clock-horizon"
+	// correctFor is how long after a wrong clock a node corrects times of delivery, at most.
+	correctFor = 24 * time.Hour
+)
+
+// sawTime notes a time that some node's clock has shown, if it lies in the future.
+func (c *Monitor) sawTime(t time.Time) {
+	if t.Sub(c.now()) > Tolerance {
+		c.horizon.add(t)
+	}
+}
+
+// correctUntil returns the latest time that a clock is known to have shown.
+func (c *Monitor) correctUntil() time.Time { return c.horizon.atMost(c.now().Add(correctFor)) }
+
 // CorrectDeliveries corrects times of delivery that lie in the future, until ctx ends.
 //
 // A consumer's leader replicates when it delivered a message, by its own clock. If that was a day
-// ahead, every later leader waits a day before it delivers the message again.
+// ahead, every later leader waits a day before it delivers the message again. A nak with a delay
+// also leaves a time in the future. So nothing is corrected unless a clock was ahead.
 func (c *Monitor) CorrectDeliveries(ctx context.Context, srv *server.Server) error {
 	for await.Sleep(ctx, compareInterval) {
-		account, err := srv.LookupAccount(streams.AccountBus)
-		if err != nil {
-			continue // the server is stopping
-		}
-		n, err := unexported.RestartAckWait(account, time.Now().Add(Tolerance))
-		if err != nil {
+		if err := c.correctOnce(srv); err != nil {
 			return fmt.Errorf("correct times of delivery: %w", err)
-		}
-		if n > 0 {
-			c.log.Warn("messages were delivered while a clock was ahead: their ack wait begins again", "messages", n)
 		}
 	}
 	return nil
+}
+
+func (c *Monitor) correctOnce(srv *server.Server) error {
+	account, _ := srv.LookupAccount(streams.AccountBus) // nil while the server stops
+	if account == nil || !c.correctUntil().After(c.now()) {
+		return nil
+	}
+	n, err := unexported.RestartAckWait(account, time.Now().Add(Tolerance))
+	if n > 0 {
+		c.log.Warn("messages were delivered while a clock was ahead: their ack wait begins again", "messages", n)
+	}
+	return err
 }

@@ -54,6 +54,16 @@ func (u *unconfirmed) add(t time.Time) {
 	}
 }
 
+// atMost lowers the time to a limit, and returns it.
+func (u *unconfirmed) atMost(limit time.Time) time.Time {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	if u.latest.After(limit) {
+		u.store(limit)
+	}
+	return u.latest
+}
+
 // compared records whether another node agreed when the clock showed t.
 func (u *unconfirmed) compared(t time.Time, agreed bool) {
 	u.mu.Lock()

@@ -51,6 +51,7 @@ type Monitor struct {
 	note  func(why string) // for the next start
 
 	unconfirmed *unconfirmed
+	horizon     *unconfirmed // the same for the clocks of all nodes; it ends only when its time has come
 
 	mu    sync.Mutex
 	at    time.Time
@@ -70,7 +71,8 @@ type Config struct {
 // New returns a Monitor for this node.
 func New(c Config, log *slog.Logger) *Monitor {
 	return &Monitor{name: c.Name, dir: c.DataDir, size: c.ClusterSize, leave: c.OnClock != Ignore, log: log, now: c.Now,
-		fatal: c.Fatal, unconfirmed: loadUnconfirmed(filepath.Join(c.DataDir, unconfirmedFile), log)}
+		fatal: c.Fatal, unconfirmed: loadUnconfirmed(filepath.Join(c.DataDir, unconfirmedFile), log),
+		horizon: loadUnconfirmed(filepath.Join(c.DataDir, horizonFile), log)}
 }
 
 // Watch compares until ctx ends or the others outvote this node. In that case it writes a note for
@@ -120,7 +122,9 @@ func (c *Monitor) metronome(ctx context.Context, due chan<- struct{}) {
 		}
 		if is > was+Tolerance {
 			c.unconfirmed.add(c.now())
+			c.horizon.add(c.now())
 		}
+		c.sawTime(c.now().Add(was - is)) // before a jump back
 		was, asked = is, time.Now()
 		select {
 		case due <- struct{}{}:

@@ -1,0 +1,52 @@
+package clock
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+func must[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+// withDelayedMessage starts a server that is to deliver one message again in an hour.
+func withDelayedMessage(t *testing.T) (*server.Server, *server.Account) {
+	opts := &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true}
+	must(opts, opts.ProcessConfigString(`accounts {`+streams.AccountBus+` {jetstream: true, users: [{user: u}]}}`))
+	srv := must(server.NewServer(opts))
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	nc := must(nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("u", "")))
+	defer nc.Close()
+	js := must(nc.JetStream())
+	must(js.AddStream(&nats.StreamConfig{Name: "JOBS"}))
+	must(js.Publish("JOBS", nil))
+	job := must(must(js.PullSubscribe("JOBS", "workers")).Fetch(1))[0]
+	must(nc.Request(job.Reply, []byte("-NAK 1h"), time.Minute))
+	return srv, must(srv.LookupAccount(streams.AccountBus))
+}
+
+func TestDeliveriesAreCorrectedOnlyAfterAWrongClock(t *testing.T) {
+	for ahead, wantDelayed := range map[time.Duration]int{0: 1, time.Hour: 0} {
+		t.Run(ahead.String(), func(t *testing.T) {
+			t.Parallel()
+			srv, account := withDelayedMessage(t)
+			config, log := Config{DataDir: t.TempDir(), Now: time.Now}, slog.New(slog.DiscardHandler)
+			New(config, log).sawTime(time.Now().Add(ahead))
+			must(srv, New(config, log).correctOnce(srv)) // after a restart
+			if n := must(unexported.RestartAckWait(account, time.Now().Add(time.Minute))); n != wantDelayed {
+				t.Errorf("%d messages are still delayed, want %d", n, wantDelayed)
+			}
+		})
+	}
+}
