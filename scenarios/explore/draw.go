@@ -131,7 +131,10 @@ func disturbs(a, b engine.StepSpec) bool {
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false
 	}
-	ends := func(step engine.StepSpec) bool { d, _ := faults.Lookup(step.Verb); return d.Has(faults.EndsProcess) }
+	ends := func(step engine.StepSpec) bool {
+		d, _ := faults.Lookup(step.Verb)
+		return d.Has(faults.EndsProcess) || planner.Usual(step.Verb).Restart
+	}
 	return a.Verb == b.Verb || ends(a) && (ends(b) || b.Verb == "pause") &&
 		slices.ContainsFunc(a.Target.Nodes, func(id cluster.NodeID) bool { return slices.Contains(b.Target.Nodes, id) })
 }

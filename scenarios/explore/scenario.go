@@ -32,6 +32,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 const (
@@ -167,11 +168,26 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 		before = append(withOneDown(parts), before...)
 	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
-		engine.PauseLoad(), engine.Converge("after the faults"), record, restartSometimes(parts),
+		engine.PauseLoad(), converge(x, "after the faults"), record, restartSometimes(x, parts),
 		engine.ReadBackWithin(readWithin),
 	}, after, last, []engine.Step{
-		engine.Converge("at the end"), // a node that ended because its clock was wrong may still be catching up
+		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
+}
+
+// converge is [engine.Converge], with more time if consumers remove generated messages. A replica that
+// has missed an ack finds that out at its next periodic check.
+func converge(x simulated.Exploration, when string) engine.Step {
+	step := engine.Converge(when)
+	if slices.Contains(x.Features, "interest") || slices.Contains(x.Features, "workqueue") {
+		step.Do = func(ctx context.Context, r *engine.Run) error {
+			waiting, cancel := context.WithTimeout(ctx, check.LateRemoval)
+			defer cancel()
+			observe.WaitConverged(waiting, r.Cluster, observe.Want{Every: 3 * time.Second})
+			return r.Converge(ctx, when)
+		}
+	}
+	return step
 }
 
 // untilHealed are the steps until the faults are over and the clients work.
@@ -225,7 +241,7 @@ func startLast() engine.Step {
 // restartSometimes ends all nodes and starts them once more: some damage shows only then. A
 // server that promises to survive it may lose its power instead. The seed of the run decides all this,
 // and which node starts first.
-func restartSometimes(parts []part) engine.Step {
+func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
 		if rand.IntN(4) == 0 && !await.Sleep(ctx, cachesExpire) {
 			return ctx.Err()
@@ -255,7 +271,7 @@ func restartSometimes(parts []part) engine.Step {
 				}
 			}
 		}
-		for _, s := range append(steps, engine.Start(0, ids[1:]...), engine.Converge("started once more")) {
+		for _, s := range append(steps, engine.Start(0, ids[1:]...), converge(x, "started once more")) {
 			if err := s.Do(ctx, r); err != nil {
 				return err
 			}

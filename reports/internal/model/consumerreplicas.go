@@ -66,7 +66,12 @@ func (c *consumer) compareReplicas(all []history.Replica) {
 func (c *consumer) abandons(at int64) bool {
 	removed := func(e *entry) bool { return e == nil || e.removed.From < min(at, c.released(e, at)) }
 	last, _ := c.lastInfo()
-	if last.Delivered.Number > uint64(len(c.deliveries)) && slices.ContainsFunc(c.stream.entries, removed) {
+	numbers := map[uint64]bool{}
+	for _, d := range c.deliveries {
+		numbers[d.number] = true
+	}
+	unseen := last.Delivered.Number > uint64(len(numbers)) || !c.counts(Span{c.starts[0].Invoke, at})
+	if c.stream.inherits || unseen && slices.ContainsFunc(c.stream.entries, removed) {
 		return true // any of them may have been lost on its way
 	}
 	return c.ever((*consumerConfig).givesUp) ||

@@ -253,7 +253,8 @@ func (c *consumer) judgeProgress() {
 	}
 	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < stall, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
-	redelivers := last.Config.awaitsAcks() // flow control leaves that to the client, which resets the consumer
+	// Flow control leaves redelivery to the client. A stream that began anew lacks the messages.
+	redelivers := last.Config.awaitsAcks() && !c.stream.inherits
 	c.demand(consumerStalled, !redelivers || last.AckPending == 0 || last.Pending > 0 || last.Invoke-quiet < stall,
 		ops(last.call), "%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }

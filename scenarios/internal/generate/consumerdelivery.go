@@ -127,6 +127,8 @@ func (a *actor) listen(ctx context.Context, c *consumer) {
 		}
 	})
 	c.change(func() { c.subscriptions = append(c.subscriptions, end) })
+	// Paused clients acknowledge nothing, and would get thousands of redeliveries.
+	context.AfterFunc(ctx, func() { c.unsubscribe(context.WithoutCancel(ctx)) })
 }
 
 // position names the last delivery in an answer to flow control.
