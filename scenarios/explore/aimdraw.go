@@ -83,7 +83,7 @@ func (d aimDrawer) tactic() []aim {
 	if d.nodes >= cluster.DefaultSize {
 		deck = append(deck, d.ambush, d.election, d.catchUp, d.snapshot, d.snapshot)
 		if d.left > election {
-			deck = append(deck, d.chain, d.chain, d.chain, d.outage)
+			deck = append(deck, d.chain, d.chain, d.chain, d.outage, d.staleLeader, d.staleLeader)
 		}
 	}
 	if len(among(membership, d.verbs)) > 0 {
@@ -151,6 +151,16 @@ func (d aimDrawer) snapshot() []aim {
 func (d aimDrawer) chain() []aim {
 	return slices.Concat([]aim{d.aim(leading, minority, silencing, forGood)}, d.links(1+d.rng.IntN(4)),
 		d.strikes(catchingUp))
+}
+
+// staleLeader cuts off a leader and restarts it meanwhile. It returns with entries behind its snapshot
+// that were never committed.
+func (d aimDrawer) staleLeader() []aim {
+	restart := d.aim(leading, actor, []string{"stop", "stop", "kill"}, time.Second/4)
+	restart.delay = d.upTo(election / 2)
+	cut := d.aim([]raft.Kind{raft.Append}, actor, []string{"partition"}, election+d.upTo(election/2))
+	cut.delay = time.Microsecond
+	return append([]aim{cut, restart}, d.strikes(catchingUp)...)
 }
 
 // links draws the later aims of a chain.

@@ -45,8 +45,8 @@ const (
 	longFaults  = 15 * time.Second
 	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
 	restartOneIn = 2
-	// cachesExpire is when an idle file store has dropped the messages that it had in memory.
-	cachesExpire = 11 * time.Second
+	// By these times an idle file store has dropped its cached messages, and its indexes of subjects.
+	cachesExpire, indexesExpire = 11 * time.Second, 135 * time.Second
 	// trafficFor is how long clients work outside the faults, at the stages that need that.
 	trafficFor = 4 * time.Second
 	// compactedAfter is when every Raft group of nats-server has taken a snapshot, however short its log.
@@ -168,7 +168,7 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 		before = append(withOneDown(parts), before...)
 	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
-		engine.PauseLoad(), converge(x, "after the faults"), record, restartSometimes(x, parts),
+		engine.PauseLoad(), converge(x, "after the faults"), record, restSometimes(), restartSometimes(x, parts),
 		engine.ReadBackWithin(readWithin),
 	}, after, last, []engine.Step{
 		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
@@ -238,14 +238,24 @@ func startLast() engine.Step {
 	})
 }
 
+// restSometimes leaves the cluster idle in some runs, so that it reads from its files afterwards.
+func restSometimes() engine.Step {
+	return engine.Do("rest, in some runs", func(ctx context.Context, _ *engine.Run) error {
+		switch percent := rand.IntN(100); {
+		case percent < 3:
+			await.Sleep(ctx, indexesExpire)
+		case percent < 20:
+			await.Sleep(ctx, cachesExpire)
+		}
+		return ctx.Err()
+	})
+}
+
 // restartSometimes ends all nodes and starts them once more: some damage shows only then. A
 // server that promises to survive it may lose its power instead. The seed of the run decides all this,
 // and which node starts first.
 func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
 	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
-		if rand.IntN(4) == 0 && !await.Sleep(ctx, cachesExpire) {
-			return ctx.Err()
-		}
 		if rand.IntN(restartOneIn) > 0 {
 			return nil
 		}

@@ -104,7 +104,9 @@ func (a *actor) readAfresh(ctx context.Context, s stream) {
 	for range 3 {
 		c := &consumer{stream: s.Name, name: a.newName("C")}
 		cfg := jetstream.ConsumerConfig{Name: c.name, AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true}
-		if !a.oneIn(4) {
+		if a.since(v210) && a.oneIn(4) {
+			a.drawSeveralFilters(s, &cfg)
+		} else if !a.oneIn(4) {
 			a.drawFilters(s, &cfg)
 		}
 		if !a.oneIn(3) {

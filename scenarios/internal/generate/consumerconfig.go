@@ -110,12 +110,17 @@ func (a *actor) editConsumer(s stream, cfg jetstream.ConsumerConfig) jetstream.C
 	return cfg
 }
 
-// drawFilters draws one filter, or some of which none covers another.
+// drawFilters draws one filter, or several.
 func (a *actor) drawFilters(s stream, cfg *jetstream.ConsumerConfig) {
 	if !a.uses("filter_subjects") {
 		cfg.FilterSubject = a.filter(s)
 		return
 	}
+	a.drawSeveralFilters(s, cfg)
+}
+
+// drawSeveralFilters draws some of which none covers another.
+func (a *actor) drawSeveralFilters(s stream, cfg *jetstream.ConsumerConfig) {
 	for range among(a, 2, 3, 5) {
 		f := among(a, a.filter, a.subject)(s)
 		if !slices.ContainsFunc(cfg.FilterSubjects, func(g string) bool { return covers(f, g) || covers(g, f) }) {

@@ -11,6 +11,8 @@ import (
 // payload is unique in the run.
 func (a *actor) payload() []byte {
 	switch {
+	case a.on("bulk") && a.oneIn(6):
+		return padded(a.id(), among(a, 70_000, 140_000, 300_000))
 	case a.on("blocks"):
 		return padded(a.id(), among(a, 0, 3000, 6000, 11000))
 	case a.on("max_bytes"), a.on("max_msg_size"), a.on("compression"):
@@ -48,6 +50,8 @@ func publishFeatures() []Feature {
 			Weight: 0.4, Needs: []string{"expected_subject"}},
 		{Name: "bursts", Doc: "clients publish many messages without waiting for acknowledgements", Weight: 3},
 		{Name: "no_ack", Doc: "clients publish without a reply subject, also to a stream that never acknowledges"},
+		// Rare, because it is slow. Flow control, and batches over several Raft entries, need megabytes.
+		{Name: "bulk", Doc: "some messages have up to 300 kB", Weight: 0.6},
 		{Name: "trace", Doc: "servers trace the way of some messages", Since: v211},
 		{Name: "many_subjects", Doc: "streams have hundreds of subjects, and not six"},
 	}
