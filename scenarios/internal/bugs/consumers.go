@@ -11,6 +11,14 @@ func ofConsumers() []Bug {
 				consumer + `deliver_last_per_subject` + then + `filter_subject`, `, file` + then + `(sources|subject_transform)`}},
 		},
 	}, {
+		ID: "last-deleted", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "the deliver policy last begins at the first message if the last block of its filter has lost all matches",
+		Signatures: []Signature{
+			{Name: `model-allows-(not-selected|consumer-miscounted)`,
+				Text:     []string{consumer + `deliver_last, ` + then + `filter_subject`, `, file`},
+				Features: []string{`^(blocks|compression|bulk)$`}},
+		},
+	}, {
 		ID: "queue-refiltered", Link: unkept, Releases: unfixed, Membershipd: true,
 		What: "a cluster accepts an edit that makes the filters of two consumers of a work queue overlap",
 		Signatures: []Signature{

@@ -31,7 +31,8 @@ func ofReplay() []Bug {
 		Signatures: []Signature{
 			{Name: differ, Text: []string{transformed, `has other messages`}},
 			{Name: differ,
-				Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest)`, removedElsewhere}},
+				Text: []string{transformed, replicated + `(max_msgs_per_subject|allow_rollup|interest|workqueue|filtered)`,
+					removedElsewhere}},
 			{Name: `model-allows-content-changed`, Text: []string{transformed, `under the subject`}},
 			{Name: `model-allows-(sequence-reused|wrong-state)`,
 				Text: []string{transformed, `different messages|of the subject`}},
@@ -141,6 +142,13 @@ func ofStreams() []Bug {
 			{Name: stalled + `|raft-rules-election-stalled`, Steps: powerLoss,
 				Logs: []string{`(?s)Restored 0 messages for stream '\w+ > STREAM'.*> STREAM' resetting first sequence.*` +
 					`> STREAM': catchup aborted, no leader`}},
+		},
+	}, {
+		ID: "power-hole", Link: unkept, Releases: unfixed, Damages: true,
+		What: "a power failure leaves unwritten pages inside a block, and the replica does not refill them from its log",
+		Signatures: []Signature{
+			{Name: stall + `|replicas-agree-.*|model-allows-.*`, Text: []string{replicated}, Steps: powerLoss,
+				Logs: []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}},
 		},
 	}, {
 		ID: "memory-leaderless", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
