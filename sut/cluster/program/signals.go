@@ -26,11 +26,17 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+var trapped = make(chan os.Signal, 4)
+
+// The simulation drops a signal that has no handler, and a pause at a lock can come before run.
+func init() { signal.Notify(trapped, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR2) }
+
 func run(s *server.Server) error {
-	c := make(chan os.Signal, 4)
-	signal.Notify(c, syscall.SIGINT, syscall.SIGTERM, syscall.SIGHUP, syscall.SIGUSR2)
+	if len(trapped) > 0 && <-trapped != syscall.SIGHUP {
+		os.Exit(0)
+	}
 	go func() {
-		for sig := range c {
+		for sig := range trapped {
 			s.Noticef("Trapped %q signal", sig)
 			switch {
 			case sig == syscall.SIGHUP:
