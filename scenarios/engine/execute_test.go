@@ -410,3 +410,17 @@ func TestRecovery(t *testing.T) {
 		t.Errorf("a later step ran: %t; errors %q", later, got.Evidence.Errors)
 	}
 }
+
+func TestTeardownFollowsOnlyAllSteps(t *testing.T) {
+	for want, last := range map[bool]engine.Step{true: engine.Mark("end"), false: burn()} {
+		t.Setenv("TMPDIR", t.TempDir())
+		s, done := enginetest.Scenario(engine.StartAll(), last), false
+		s.Teardown = []engine.Step{engine.Do("tear down", func(context.Context, *engine.Run) error {
+			done = true
+			return nil
+		})}
+		if enginetest.Execute(t.Context(), t, s, &enginetest.Backend{T: t}); done != want {
+			t.Errorf("after %q the teardown ran: %t", last.Name, done)
+		}
+	}
+}

@@ -79,15 +79,17 @@ func (b Benchmark) Run(ctx context.Context) (Score, error) {
 	if entries, _ := os.ReadDir(b.Dir); b.Runs > 0 && len(entries) > 0 { // a missing folder is empty
 		return Score{}, fmt.Errorf("%s is not empty; remove it, or score it with --score", b.Dir)
 	}
-	for {
-		score, err := b.score(all)
-		if err != nil || b.Runs == 0 || len(score.Missing) == 0 {
-			return score, err
+	explored := map[string]bool{}
+	for _, bug := range all {
+		if b.Runs == 0 || explored[bug.Has] {
+			continue
 		}
-		if err := b.explore(ctx, score.Missing[0]); err != nil {
-			return score, fmt.Errorf("explore %s: %w", score.Missing[0], err)
+		if err := b.explore(ctx, bug.Has); err != nil {
+			return Score{}, fmt.Errorf("explore %s: %w", bug.Has, err)
 		}
+		explored[bug.Has] = true
 	}
+	return b.score(all, func(t trial) (int, error) { return b.try(ctx, t) })
 }
 
 func buildOf(release string) string {

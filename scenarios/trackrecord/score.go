@@ -61,12 +61,13 @@ type scorer struct {
 	Score
 	dir      string
 	all      []drawnBug
-	findings map[string][]bugs.Failure
+	try      func(trial) (int, error)
+	findings map[string][]explore.Finding
 	err      error
 }
 
-func (b Benchmark) score(all []drawnBug) (Score, error) {
-	s := &scorer{dir: b.Dir, all: all, findings: map[string][]bugs.Failure{}}
+func (b Benchmark) score(all []drawnBug, try func(trial) (int, error)) (Score, error) {
+	s := &scorer{dir: b.Dir, all: all, try: try, findings: map[string][]explore.Finding{}}
 	for _, name := range []string{openPart, heldOutPart} {
 		if name == heldOutPart && !b.HeldOut {
 			continue
@@ -85,24 +86,35 @@ func (b Benchmark) score(all []drawnBug) (Score, error) {
 }
 
 func (s *scorer) judge(bug drawnBug) (_ Outcome, why string) {
-	shown, ok := s.showing(bug, bug.Has)
+	shown, ok := s.showing(bug)
 	switch {
 	case !ok:
 		return NotExplored, "needs " + bug.Has
 	case len(shown) == 0:
 		return Missed, ""
 	}
-	own := slices.IndexFunc(shown, func(f bugs.Failure) bool { return !s.fitsAnother(bug, f) })
-	if own < 0 {
-		return Ambiguous, "fits another bug too: " + shown[0].Text
+	why = "fits another bug too: " + shown[0].Detail
+	shown = slices.DeleteFunc(shown, func(f explore.Finding) bool { return s.fitsAnother(bug, f.Marks()) })
+	slices.SortStableFunc(shown, func(a, b explore.Finding) int { return len(a.Steps) - len(b.Steps) })
+	for _, f := range shown[:min(len(shown), mostTrials)] {
+		repeats := s.count(bug, f, bug.Has, trialRuns)
+		switch {
+		case repeats < leastRepeats:
+			why = "does not repeat: " + f.Detail
+		case s.count(bug, f, bug.Fixed, 1) > 0:
+			why = "also on " + bug.Fixed + ": " + f.Detail
+		default:
+			return Found, fmt.Sprintf("in %d of %d runs, and in none on %s: %s", repeats, trialRuns, bug.Fixed, f.Detail)
+		}
 	}
-	switch still, ok := s.showing(bug, bug.Fixed); {
-	case !ok:
-		return NotExplored, "shows on " + bug.Has + ", and needs " + bug.Fixed
-	case len(still) > 0:
-		return Ambiguous, "also on " + bug.Fixed + ": " + still[0].Text
+	return Ambiguous, why
+}
+
+func (s *scorer) count(bug drawnBug, f explore.Finding, release string, enough int) (n int) {
+	if s.err == nil {
+		n, s.err = s.try(trial{bug, f, release, enough})
 	}
-	return Found, shown[own].Text
+	return n
 }
 
 // fitsAnother reports whether a finding on the release that has a bug may as well show another one:
@@ -113,14 +125,14 @@ func (s *scorer) fitsAnother(bug drawnBug, f bugs.Failure) bool {
 	}) || bugs.Recognise(buildOf(program.LatestServer), f) != ""
 }
 
-// showing returns the findings of a release that have a bug's signature, and whether it was
-// explored.
-func (s *scorer) showing(bug drawnBug, release string) (shown []bugs.Failure, explored bool) {
+// showing returns the findings that have a bug's signature, and whether its release was explored.
+func (s *scorer) showing(bug drawnBug) (shown []explore.Finding, explored bool) {
+	release := bug.Has
 	if _, read := s.findings[release]; !read {
 		s.read(release)
 	}
 	for _, f := range s.findings[release] {
-		if bugs.AnyMatches(bug.Signatures, f) {
+		if bugs.AnyMatches(bug.Signatures, f.Marks()) {
 			shown = append(shown, f)
 		}
 	}
@@ -142,7 +154,7 @@ func (s *scorer) read(release string) {
 	s.Explored = append(s.Explored, Explored{release, sum.Runs, sum.Elapsed})
 	for _, f := range found {
 		if f.Claim != explore.HarnessClaim {
-			s.findings[release] = append(s.findings[release], f.Marks())
+			s.findings[release] = append(s.findings[release], f)
 		}
 	}
 }

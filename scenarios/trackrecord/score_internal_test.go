@@ -55,7 +55,9 @@ func explored(t *testing.T, dir, release string, texts ...string) {
 func TestScore(t *testing.T) {
 	b := Benchmark{Dir: t.TempDir()}
 	explored(t, b.Dir, "v1.0.0", "lost", "stalled", "crashed twice", "forked")
-	explored(t, b.Dir, "v1.0.1", "stalled")
+	repeats := map[string]int{"lost v1.0.0": 5, "stalled v1.0.0": 5, "stalled v1.0.1": 1, "crashed twice v1.0.0": 5,
+		"forked v1.0.0": leastRepeats - 1}
+	try := func(t trial) (int, error) { return repeats[t.finding.Detail+" "+t.release], nil }
 	var all []drawnBug
 	var want []Outcome
 	for i, c := range []struct {
@@ -66,7 +68,7 @@ func TestScore(t *testing.T) {
 		{"stalled", "v1.0.0", "v1.0.1", Ambiguous},
 		{"crashed", "v1.0.0", "v1.0.1", Ambiguous},
 		{"leaked", "v1.0.0", "v1.0.9", Missed},
-		{"forked", "v1.0.0", "v1.0.2", NotExplored},
+		{"forked", "v1.0.0", "v1.0.2", Ambiguous},
 		{"lost", "v0.9.0", "v1.0.1", NotExplored},
 	} {
 		all = append(all, drawnBug{Pull: i, Has: c.has, Fixed: c.fixed, part: openPart,
@@ -75,17 +77,17 @@ func TestScore(t *testing.T) {
 	}
 	all = append(all, drawnBug{Pull: 9, What: "a secret", Has: "v1.0.0", part: heldOutPart,
 		Signatures: []bugs.Signature{{Name: "a-b", Text: []string{"twice"}}}})
-	score, err := b.score(all)
+	score, err := b.score(all, try)
 	var got []Outcome
 	for _, bug := range score.Parts[0].Bugs {
 		got = append(got, bug.Outcome)
 	}
-	if err != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(score.Missing, []string{"v1.0.2", "v0.9.0"}) ||
-		!strings.HasSuffix(score.String(), "open part: 1 of 6 found, 2 ambiguous, 1 missed, 2 not explored\n") {
+	if err != nil || !reflect.DeepEqual(got, want) || !reflect.DeepEqual(score.Missing, []string{"v0.9.0"}) ||
+		!strings.HasSuffix(score.String(), "open part: 1 of 6 found, 3 ambiguous, 1 missed, 1 not explored\n") {
 		t.Errorf("%v are missing (%v):\n%s", score.Missing, err, score)
 	}
 	b.HeldOut = true
-	if score, err = b.score(all); err != nil || !strings.Contains(score.String(), "a secret") {
+	if score, err = b.score(all, try); err != nil || !strings.Contains(score.String(), "a secret") {
 		t.Errorf("with the held-out part (%v):\n%s", err, score)
 	}
 }
