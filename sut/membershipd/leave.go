@@ -21,8 +21,9 @@ import (
 )
 
 const (
-	leftFile     = "removed.json"   // in the data directory of a node that was removed from its cluster
-	evacuateWait = 30 * time.Second // before the cluster is asked again to copy this node's streams
+	leftFile       = "removed.json"   // in the data directory of a node that was removed from its cluster
+	evacuateWait   = 30 * time.Second // before the cluster is asked again to copy this node's streams
+	evacuateAnswer = 2 * time.Second  // the request is lost if the meta leader changes
 )
 
 // wasRemoved reports whether this node was removed from its cluster.
@@ -68,6 +69,8 @@ func (l *leaver) leave(ctx context.Context) (resp control.NodeRemoveResponse, er
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if time.Since(l.asked) > evacuateWait {
+		ctx, cancel := context.WithTimeout(ctx, evacuateAnswer)
+		defer cancel()
 		err := l.sys.Call(ctx, server.JSApiEvacuateServer, server.JSApiMetaServerEvacuateRequest{Server: l.node},
 			&struct{}{})
 		if err != nil {
