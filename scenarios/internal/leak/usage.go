@@ -39,7 +39,8 @@ func jobs(dump string) map[string]int {
 func jobOf(stack string) (job string) {
 	for line := range strings.SplitSeq(stack, "\n") {
 		arguments := strings.LastIndexByte(line, '(')
-		if arguments > 0 && strings.HasSuffix(line, ")") && (job == "" || !strings.Contains(line, ".func")) {
+		call := arguments > 0 && strings.HasSuffix(line, ")") && !strings.HasPrefix(line, "runtime.")
+		if call && (job == "" || !strings.Contains(line, ".func")) {
 			job = path.Base(line[:arguments])
 		}
 	}
