@@ -130,12 +130,6 @@ func ofStreams() []Bug {
 			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
 		},
 	}, {
-		ID: "removed-block", Link: unkept, Releases: unfixed, Damages: true,
-		What: "the periodic sync opens a block that was just removed, and the error stops the replica",
-		Signatures: []Signature{
-			{Name: stalled, Logs: []string{`> STREAM'.*write error: open : `}},
-		},
-	}, {
 		ID: "emptied-store", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader",
 		Signatures: []Signature{

@@ -134,6 +134,9 @@ func signals() {
 
 // write makes two files that belong together, only the first of them synced.
 func write(dir string) {
+	if _, err := os.Open(""); !os.IsNotExist(err) {
+		check(fmt.Errorf("open an empty path: %w", err))
+	}
 	check(os.MkdirAll(dir, 0o755))
 	f, err := os.Create(dir + "/first")
 	check(err)
