@@ -42,7 +42,7 @@ var (
 		`metalayer (blocking |async )?snapshot|shutting down|store is closed|plaintext passwords|readloop processing|` +
 		`took too long|slow consumer|connection reset|broken pipe|i/o timeout|stream state (outdated|too short)|` +
 		`copy was repaired|on catchup request|state is outdated|state from index errored: prior state|` +
-		`detected prior state|falling behind`)
+		`detected prior state|falling behind|internal inconsistency on write|index errored: corrupt state`)
 	// unhealthy is logged for each probe. It is routine too, unless the node still says so.
 	unhealthy = regexp.MustCompile(`^Healthcheck failed`)
 	// objectNames are in quotes, brackets or paths. Of many in the same trouble, any is the last.

@@ -33,7 +33,7 @@ func takeSteps(d time.Duration) engine.Step {
 	step := engine.Hold(faultsPhase, d)
 	step.Do = func(ctx context.Context, r *engine.Run) error {
 		var running sync.WaitGroup
-		defer running.Wait()
+		defer awaitSteps(ctx, r, &running)
 		for n, end := 1, time.Now().Add(d); ; {
 			b, err := os.ReadFile(stepFile(n))
 			if errors.Is(err, os.ErrNotExist) {
@@ -52,6 +52,16 @@ func takeSteps(d time.Duration) engine.Step {
 		}
 	}
 	return step
+}
+
+// awaitSteps pauses the clients if a step lasts long. Minutes of their traffic would be too much to read
+// back.
+func awaitSteps(ctx context.Context, r *engine.Run, running *sync.WaitGroup) {
+	if done, inTime := await.AtMost(watchMove, running.Wait); !inTime {
+		_ = engine.PauseLoad().Do(ctx, r) // neither step can fail
+		<-done
+		_ = engine.ResumeLoad().Do(ctx, r)
+	}
 }
 
 // take takes one step. Other faults may keep the cluster from taking it, or a probe from seeing it.
