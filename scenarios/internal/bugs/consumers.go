@@ -45,6 +45,20 @@ func ofConsumers() []Bug {
 				Text: []string{consumer + `ack_all`, `A later message may have been removed`}},
 		},
 	}, {
+		ID: "paced-skip", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a consumer with the replay policy original skips the message that it holds back when its leader changes",
+		Signatures: []Signature{
+			{Name: `model-allows-consumer-skipped`,
+				Text: []string{consumer + `replay_original` + then + `fault`, `delivered 0 times`}},
+		},
+	}, {
+		ID: "recreated-consumer", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "a node that replays the deletion and a new creation of a consumer takes them for an edit, and stays unready",
+		Signatures: []Signature{
+			{Name: stall, Text: []string{`nodes are ready`}, Features: []string{`^consumer_recreate$`},
+				Errors: []string{`Consumer create failed during update .* can not be updated`}},
+		},
+	}, {
 		ID: "purge-floor", Link: unkept, Releases: unfixed, Membershipd: true,
 		What: "a filtered purge moves the ack floor of a consumer past messages of other subjects",
 		Signatures: []Signature{

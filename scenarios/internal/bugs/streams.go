@@ -24,6 +24,7 @@ func ofReplay() []Bug {
 			{Name: differ, Text: []string{edited, removedElsewhere}},
 			{Name: `model-allows-not-removed`,
 				Text: []string{edited + then + `restart`, `after ` + limit + `|expiry|` + cameBack}},
+			{Name: `model-allows-consumer-skipped`, Text: []string{edited + then + `restart`, `never delivered`}},
 		},
 	}, {
 		ID: "transform-change", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
