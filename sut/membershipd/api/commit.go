@@ -65,6 +65,9 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 	}
 	var want access.Revisions
 	want[b] = seq
+	if u, ok := p.record.(access.User); ok && !u.Disabled {
+		want[access.Roles] = a.revisionOfRoles(u.Role)
+	}
 	if p.unchanged && b == access.Members {
 		// A membership also ends with its room or its user. A node that lacks that change still grants it.
 		mine, _ := a.users.Index().Revisions()

@@ -36,3 +36,15 @@ func TestAStoredRoleIsGivenOnlyIfItsBucketAnswers(t *testing.T) {
 	}
 	c.add(a, "eve", "admin")
 }
+
+func TestAUserIsAppliedWithItsRole(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 0)
+	a := c.node("n1")
+	clerk := c.change(a.rolePut, map[string]string{"name": "clerk"})
+	c.change(a.rolePut, map[string]string{"name": "other"})
+	if builtIn, got := a.revisionOfRoles("admin"), a.revisionOfRoles("clerk", "admin"); builtIn != 0 ||
+		got != clerk.Revision {
+		t.Errorf("the revisions are %d and %d, want 0 and %d", builtIn, got, clerk.Revision)
+	}
+}

@@ -171,6 +171,15 @@ func (a *Server) catchUpRoles(ctx context.Context, names ...string) error {
 	return nil
 }
 
+// revisionOfRoles is what a node must have applied before it lets the users of these roles in.
+func (a *Server) revisionOfRoles(names ...string) (revision uint64) {
+	for _, name := range names {
+		r, _ := a.users.Index().Role(name)
+		revision = max(revision, r.Revision)
+	}
+	return revision
+}
+
 func (a *Server) roleExists(name string) error {
 	if _, ok := a.users.Index().Role(name); !ok {
 		return control.Errorf(control.NotFound, "there is no role %q", name)
@@ -217,7 +226,8 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 		}
 		resp.Error = e
 	}
-	resp.Applied, resp.Pending = a.waitFollowers(ctx, access.Revisions{access.Users: resp.Revision})
+	resp.Applied, resp.Pending = a.waitFollowers(ctx,
+		access.Revisions{access.Users: resp.Revision, access.Roles: a.revisionOfRoles(roles...)})
 	return resp, nil
 }
 
