@@ -212,7 +212,13 @@ func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine
 
 // withOneDown demands writes from a majority, whatever the faults have left in its logs.
 func withOneDown(parts []part) []engine.Step {
-	steps := []engine.Step{killLast()}
+	repaired := engine.Do("wait for repairs", func(ctx context.Context, r *engine.Run) error {
+		if !r.Plan.Server().Promises(cluster.RepairsStore) {
+			return nil
+		}
+		return engine.WaitHealthy().Do(ctx, r) // a node with a torn log needs the answers of all others
+	})
+	steps := []engine.Step{repaired, killLast()}
 	for _, p := range parts {
 		if slices.Contains(steady, p.name) {
 			writes := engine.MoreWrites(p.loads[0].Writes, 1)
