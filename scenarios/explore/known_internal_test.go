@@ -93,7 +93,7 @@ func TestViolationsOfTheModelLoseTheirParticulars(t *testing.T) {
 }
 
 func TestADivergedStreamIsNamedWithItsOptions(t *testing.T) {
-	r := Result{options: func() map[string]string { return map[string]string{"S1": "R3, file", "S2": "R5, file"} }}
+	r := Result{options: map[string]string{"S1": "R3, file", "S2": "R5, file"}}
 	const rest = " (blocks): n3 has 7 messages from 1 to 8, digest ab, n1 has 6 messages from 1 to 8, digest cd"
 	r.fail("replicas-agree", check.CodeReplicasDiffer, symptoms(check.Result{Code: check.CodeReplicasDiffer,
 		Witnesses: []check.Witness{{Text: "BUS/S1" + rest}, {Text: "BUS/S2" + rest}}}, nodeLogs{})...)
@@ -125,7 +125,7 @@ func TestANodeThatIsNotReadySaysWhy(t *testing.T) {
 func TestAKnownBugExplainsOnlyTheStreamThatItDamaged(t *testing.T) {
 	const mirror = "R3, file, mirror"
 	r := Result{build: "nats-server@v2.15.3",
-		options: func() map[string]string { return map[string]string{"C1": mirror, "S1": "R3, file"} }}
+		options: map[string]string{"C1": mirror, "S1": "R3, file"}}
 	r.fail("model-allows", "wrong-state", symptom{detail: "Stream C1 [" + mirror + "] counts 2 messages.", cause: "a"},
 		symptom{detail: "Consumer C1 [ack_none] of stream S1 [R3, file] counts 2 messages.", cause: "b"})
 	r.fail("assertions-hold", check.CodeAssertion, symptom{detail: `{"err":"last sequence mismatch","stream":"C1"}`})
@@ -135,5 +135,14 @@ func TestAKnownBugExplainsOnlyTheStreamThatItDamaged(t *testing.T) {
 	}
 	if !reflect.DeepEqual(got, []string{"mirror-start", "", "mirror-start"}) {
 		t.Errorf("%q are known as %q", r.Failed, got)
+	}
+}
+
+func TestABrokenStreamIsOneFinding(t *testing.T) {
+	r := Result{options: map[string]string{"S1": "R1, file", "S2": "R1, file"}}
+	r.fail("model-allows", "acked-missing", symptom{detail: "Stream S1 lost a message."})
+	r.fail("model-allows", "wrong-state", symptom{detail: "Stream S1 counts 2."}, symptom{detail: "Stream S2 counts 2."})
+	if len(r.Failed) != 2 || r.Failed[0].Code != "acked-missing" || !strings.HasPrefix(r.Failed[1].Detail, "Stream S2") {
+		t.Errorf("got %q", r.Failed)
 	}
 }

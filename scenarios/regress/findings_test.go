@@ -14,15 +14,15 @@ import (
 )
 
 var (
-	update = flag.Bool("update", false, "rewrite the findings in testdata, so that they repeat exactly with this tree")
-	older  = flag.Bool("older", false, "also build older releases of nats-server, and repeat their findings")
+	update    = flag.Bool("update", false, "rewrite the findings in testdata, so that they repeat exactly with this tree")
+	older     = flag.Bool("older", false, "also build older releases of nats-server, and repeat their findings")
+	generated = flag.Bool("generated", false, "repeat the findings of the generator in place of the others")
+	// Any change of the harness makes another run of a finding. So the tests repeat its faults.
+	untilFailure = flag.Int("runs", 150, "of a finding, until it fails; the rarest does in about one of ten")
 )
 
-// Any change of the harness makes another run of a finding. So the tests repeat its faults.
-const (
-	untilFailure = 150 // runs; the rarest finding fails in about one of ten
-	withoutBug   = 4
-)
+// withoutBug is how many runs must pass.
+const withoutBug = 4
 
 // avoided are the bugs of nats-server that membershipd must not have.
 var avoided = []string{
@@ -37,6 +37,9 @@ func TestFindings(t *testing.T) {
 		t.Skip("builds both servers for the simulation")
 	}
 	files, err := filepath.Glob("testdata/*.json")
+	if *generated {
+		files, err = filepath.Glob("testdata/generated/*.json")
+	}
 	readme, errReadme := os.ReadFile("README.md")
 	if err != nil || errReadme != nil || len(files) == 0 {
 		t.Fatalf("%d findings: %v, %v", len(files), err, errReadme)
@@ -102,12 +105,12 @@ func mustPass(t *testing.T, s explore.Setup, f explore.Finding) {
 
 func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 	t.Helper()
-	if res, err := explore.Replay(t.Context(), s, f, explore.Output{}); err == nil && res.Hash == f.Hash {
-		mustRecognise(t, res, *res.Like(f.Failure), file)
+	res, _ := explore.Replay(t.Context(), s, f, explore.Output{}) // the variations report an error
+	if res.Hash == f.Hash && shown(res, f, file) != nil {
 		return
 	}
-	for res, err := range explore.Variations(t.Context(), s, f.Run, untilFailure) {
-		same := res.Like(f.Failure)
+	for res, err := range explore.Variations(t.Context(), s, f.Run, *untilFailure) {
+		same := shown(res, f, file)
 		if same != nil && *update {
 			err = s.Finding(res, *same).Write(file)
 		}
@@ -115,19 +118,30 @@ func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 			t.Fatal(err)
 		}
 		if same != nil {
-			mustRecognise(t, res, *same, file)
 			return
 		}
 	}
-	t.Errorf("%s: none of %d runs fails with %s", s.Build, untilFailure, f.Name())
+	t.Errorf("%s: none of %d runs fails with %s, and with its signature", s.Build, *untilFailure, f.Name())
 }
 
-// mustRecognise holds that the signature of a known bug fits the finding that it links to.
-func mustRecognise(t *testing.T, res explore.Result, f explore.Failure, file string) {
-	t.Helper()
+// shown returns the failure that a file is kept for. It must have the signature of the known bug that
+// links to the file.
+func shown(res explore.Result, f explore.Finding, file string) *explore.Failure {
+	known := bugs.Known()
+	bug := slices.IndexFunc(known, func(b bugs.Bug) bool { return strings.HasSuffix(b.Link, file) })
+	for i, failure := range res.Failed {
+		if failure.Name() == f.Name() && (bug < 0 || res.Known(failure) == known[bug].ID) {
+			return &res.Failed[i]
+		}
+	}
+	return nil
+}
+
+func TestThePageListsEveryKnownBug(t *testing.T) {
+	page, err := os.ReadFile("README.md")
 	for _, bug := range bugs.Known() {
-		if strings.HasSuffix(bug.Link, file) && res.Known(f) != bug.ID {
-			t.Errorf("%s is not recognised in: %s", bug.ID, f.Detail)
+		if !strings.Contains(string(page), "`"+bug.ID+"`") && !strings.Contains(string(page), "["+bug.ID+"]") {
+			t.Errorf("README.md lacks %s (%v)", bug.ID, err)
 		}
 	}
 }
