@@ -102,10 +102,10 @@ var patches = []patch{
 		"\t\t\treturn string(s[0]|('a'-'A')) + s[1:]\n\t\t}\n\t}\n\treturn \"errno \""},
 	{"text of EIO", "syscall/tables_wasip1.go", `"I/O error"`, `"input/output error"`},
 	// nats-server forgets the name of a block that it has removed, and may then use it once more.
-	emptyPath("Open(path string, openmode int, perm uint32) (int, error)", "-1, "),
-	emptyPath("Stat(path string, st *Stat_t) error", ""),
-	emptyPath("Unlink(path string) error", ""),
-	emptyPath("Rmdir(path string) error", ""),
+	{"empty path in open", "os/file_open_wasip1.go", "syscall.EINVAL", "syscall.ENOENT"},
+	emptyPath("Stat(path string, st *Stat_t) error"),
+	emptyPath("Unlink(path string) error"),
+	emptyPath("Rmdir(path string) error"),
 	{"TCP sockets", "net/net_fake.go", "\tif raddr != nil && ctrlCtxFn != nil {\n",
 		`	if sotype == syscall.SOCK_STREAM && (family == syscall.AF_INET || raddr == nil && laddr.(*TCPAddr).isWildcard()) {
 		return simSocket(ctx, net, family, sotype, laddr, raddr)
@@ -119,8 +119,8 @@ var patches = []patch{
 }
 
 // emptyPath makes a function of package syscall say that the file "" does not exist, as on Linux.
-func emptyPath(function, results string) patch {
-	head := "func " + function + " {\n\tif path == \"\" {\n\t\treturn " + results
+func emptyPath(function string) patch {
+	head := "func " + function + " {\n\tif path == \"\" {\n\t\treturn "
 	return patch{"empty path in " + function, "syscall/fs_wasip1.go", head + "EINVAL", head + "ENOENT"}
 }
 
