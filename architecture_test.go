@@ -177,6 +177,7 @@ var floors = []string{
 	"scenarios/internal/plan",
 	"scenarios/internal/planner",
 	"scenarios/internal/raft",
+	"scenarios/internal/leak",
 	"scenarios/internal/promise",
 	"scenarios/internal/load",
 	"scenarios/internal/generate",
