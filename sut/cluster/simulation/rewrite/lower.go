@@ -36,6 +36,7 @@ type lowering struct {
 	saved  []amd64.Operand // by a helper, for its caller
 	stack  []value
 	scopes []scope
+	block  int  // the present one
 	rest   code // of the block, after the present instruction
 	err    error
 }
@@ -67,6 +68,7 @@ func (t *translator) lower(f *function, self callee) (amd64.Function, error) {
 	}
 	for i, b := range f.blocks {
 		l.Place(amd64.Label(i))
+		l.block = i
 		for l.rest = b.code; len(l.rest) > 0 && l.err == nil; {
 			in := l.rest[0]
 			l.rest = l.rest[1:]
@@ -202,6 +204,8 @@ func (l *lowering) control(in instruction) {
 		} else if in.op == opLoop {
 			l.Place(s.branch)
 		}
+	case in.op.isGoto() && int(in.arg) <= l.block:
+		l.jumpBack(in.op == opGotoIf, amd64.Label(in.arg))
 	case in.op.isGoto():
 		l.jump(in.op == opGotoIf, amd64.Label(in.arg))
 	case in.arg > int64(innermost):
@@ -232,6 +236,18 @@ func (l *lowering) jump(conditional bool, to amd64.Label) {
 	} else if v := l.pop(); v != constant(0) {
 		l.JumpIf(l.condition(v), to)
 	}
+}
+
+// jumpBack uses up fuel. Nothing else can end a loop that never calls the host.
+func (l *lowering) jumpBack(conditional bool, to amd64.Label) {
+	next := l.NewLabel()
+	if conditional {
+		l.JumpIf(l.condition(l.pop()).Not(), next)
+	}
+	l.Constant(amd64.Sub|amd64.Wide, amd64.Fuel(), 1)
+	l.JumpIf(amd64.NotEqual, to)
+	l.Unary(amd64.Call, amd64.Trap.Operand())
+	l.Place(next)
 }
 
 // leave returns. A Go function that unwinds goes straight to the outermost one, so no other caller

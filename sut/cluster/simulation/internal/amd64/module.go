@@ -58,6 +58,7 @@ type state struct {
 	slots     [Slots]uint64
 	arguments [Arguments]uint64
 	routines  [routines]uintptr
+	fuel      uint64
 	outermost uintptr
 	table     uintptr
 	globals   [Globals]uint64
@@ -78,6 +79,9 @@ func Argument(i int) Operand { return field(unsafe.Offsetof(state{}.arguments), 
 
 // Slot is for a value that has no register.
 func Slot(i int) Operand { return field(unsafe.Offsetof(state{}.slots), i) }
+
+// Fuel is how many more times the program may jump back before its next request. At 0 it must trap.
+func Fuel() Operand { return field(unsafe.Offsetof(state{}.fuel), 0) }
 
 // Outermost is for the routine Unwind.
 func Outermost() Operand { return field(unsafe.Offsetof(state{}.outermost), 0) }

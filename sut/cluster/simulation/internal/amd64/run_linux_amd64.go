@@ -18,6 +18,9 @@ const (
 	// reach is how far an address, a length and one more vector lead together.
 	reach = 2*MaxMemory + 16
 
+	// maxLoops is the [Fuel] between two requests. It lasts for seconds.
+	maxLoops = 1 << 29
+
 	alignment = 16 // of functions
 	hugePage  = 2 << 20
 	maxFrames = 30 // in an error
@@ -133,10 +136,14 @@ func (in *Instance) Run(host func(request int, arguments []uint64)) (err error) 
 	s, top := in.state, in.stack[len(in.stack)-2:]
 	top[0], top[1], s.stack = in.code.start, s.routines[finish], address(&top[0])
 	for {
+		s.fuel = maxLoops
 		switch request := enter(&in.Memory[0], s.arguments[0]); request {
 		case finished:
 			return nil
 		case trapped:
+			if s.fuel == 0 {
+				panic("[FTL] the program seems to be in an endless loop")
+			}
 			panic("wasm error: unreachable")
 		default:
 			host(request, s.arguments[:])

@@ -52,6 +52,9 @@ func main() {
 		race()
 	case "leak":
 		leak()
+	case "endless": // never calls the host
+		for {
+		}
 	case "busy":
 		for began := time.Now(); time.Since(began) >= 0; {
 		}
