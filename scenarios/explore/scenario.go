@@ -179,7 +179,8 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 // has missed an ack finds that out at its next periodic check.
 func converge(x simulated.Exploration, when string) engine.Step {
 	step := engine.Converge(when)
-	if slices.Contains(x.Features, "interest") || slices.Contains(x.Features, "workqueue") {
+	consumed := []string{"interest", "workqueue", "consumed_origin"}
+	if slices.ContainsFunc(x.Features, func(name string) bool { return slices.Contains(consumed, name) }) {
 		step.Do = func(ctx context.Context, r *engine.Run) error {
 			waiting, cancel := context.WithTimeout(ctx, check.LateRemoval)
 			defer cancel()

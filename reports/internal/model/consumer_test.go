@@ -241,3 +241,20 @@ func TestFiltersCollide(t *testing.T) {
 		}
 	}
 }
+
+func TestAConsumerMayBeAheadOfTheLeaderOfItsStream(t *testing.T) {
+	t.Parallel()
+	const options = `"num_replicas":3,`
+	s := story{&script{}}
+	s.configure(apiCreate, options)
+	s.makes("C", "")
+	s.fill("a")
+	slow := &s.Ops[len(s.Ops)-1]
+	slow.Complete += int64(time.Second)
+	slow.Wire.Answers[0].At = slow.Complete
+	s.pulls(1, 1, 1)
+	s.describes(options, 0, 0, 0)
+	if r := Check(&s.History, Options{}); len(r.Violations) > 0 {
+		t.Errorf("violations: %+v", r.Violations)
+	}
+}

@@ -235,10 +235,13 @@ func (s *stream) placeSighting(x sighting) {
 		return
 	}
 	if x.fresh {
-		e.stored.To = min(e.stored.To, x.during.To)
 		e.hold(x.during.From, x.op)
-	} else {
-		e.stored.To = min(e.stored.To, s.settled(x.during.To)) // a replica may be ahead of its leader
+	}
+	switch { // a replica may be ahead of its leader, and a consumer may read from it
+	case x.fresh && (e.by == nil || strings.Contains(x.op.Key, apiMsgGet)):
+		e.stored.To = min(e.stored.To, x.during.To)
+	case e.by == nil:
+		e.stored.To = min(e.stored.To, s.settled(x.during.To))
 	}
 	if e.by != nil && !e.by.interpreted {
 		s.compareWithPublish(e, x)

@@ -116,8 +116,8 @@ func (s *stream) judgeConditions(e *entry, c *call) {
 				what = "wildcard filter"
 			}
 			s.demand(conditionIgnored, false, ops(newer.by, c),
-				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.", s, e.seq,
-				last, what, newer.seq)
+				"%v stored a message at sequence %d that expected sequence %d, and its %s was at %d.%s", s, e.seq,
+				last, what, newer.seq, s.returned(newer, newer.held))
 			return
 		}
 	}

@@ -85,7 +85,7 @@ func ofStreams() []Bug {
 		ID: "limit-forgotten", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a limit writes no tombstones, so its messages are back after a crash if there is room for them",
 		Signatures: []Signature{
-			{Name: `model-allows-not-removed`, Text: []string{`, file.*has room for it again`}},
+			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file.*has room for it again`}},
 			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere}},
 		},
 	}, {
