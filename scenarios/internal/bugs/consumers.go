@@ -4,7 +4,8 @@ package bugs
 func ofConsumers() []Bug {
 	const consumer = `^Consumer \w+ \[` + then
 	return []Bug{{
-		ID: "filter-ignored", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "filter-ignored", Link: drawn + "filter-ignored.json",
+		Releases: unfixed, Membershipd: true,
 		What: "last_per_subject ignores a filter that covers the stream's subjects, although the stream holds others",
 		Signatures: []Signature{
 			{Name: `model-allows-(not-selected|consumer-miscounted)`, Text: []string{
@@ -19,13 +20,15 @@ func ofConsumers() []Bug {
 				Features: []string{`^(blocks|compression|bulk)$`}},
 		},
 	}, {
-		ID: "queue-refiltered", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "queue-refiltered", Link: drawn + "queue-refiltered.json",
+		Releases: unfixed, Membershipd: true,
 		What: "a cluster accepts an edit that makes the filters of two consumers of a work queue overlap",
 		Signatures: []Signature{
 			{Name: `model-allows-work-queue-shared`, Text: []string{`edit of filter`}},
 		},
 	}, {
-		ID: "pending-replayed", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "pending-replayed", Link: drawn + "pending-replayed.json",
+		Releases: unfixed, Membershipd: true,
 		What: "num_pending counts delivered messages again when the stream's replica catches up with its consumer",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-miscounted`,
@@ -45,7 +48,8 @@ func ofConsumers() []Bug {
 				Text: []string{consumer + `ack_all`, `A later message may have been removed`}},
 		},
 	}, {
-		ID: "paced-skip", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "paced-skip", Link: drawn + "paced-skip.json",
+		Releases: unfixed, Membershipd: true,
 		What: "a consumer with the replay policy original skips the message that it holds back when its leader changes",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-skipped`,

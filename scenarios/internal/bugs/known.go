@@ -5,7 +5,8 @@ import "slices"
 const (
 	page   = "scenarios/regress/README.md"
 	kept   = "scenarios/regress/testdata/"
-	unkept = page + "#findings-in-2153" // for a bug without a file
+	drawn  = kept + "generated/"
+	unkept = page + "#findings-of-the-generator" // for a bug without a file
 )
 
 // Names of failures.
@@ -86,7 +87,8 @@ func ofFixedWorkloads() []Bug {
 				Errors: []string{`(?i)no space left`}, Steps: []string{`disk-full`}},
 		},
 	}, {
-		ID: "filter-not-unique", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "filter-not-unique", Link: drawn + "filter-not-unique.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a refused consumer of a work queue keeps its assignment: it comes back, or its nodes stay unhealthy",
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
@@ -95,8 +97,9 @@ func ofFixedWorkloads() []Bug {
 				Logs: []string{`> STREAM > \w+' rejected by assigned member: .* on workqueue`}},
 		},
 	}, {
-		ID: "condition-disk-full", Link: unkept, Releases: unfixed,
-		What: "a leader whose last write has failed lets a client create a key that exists",
+		ID: "condition-disk-full", Link: drawn + "condition-disk-full.json",
+		Releases: unfixed,
+		What:     "a leader whose last write has failed lets a client create a key that exists",
 		Signatures: []Signature{
 			{Name: `kv-linearizable-not-linearizable|model-allows-condition-ignored`,
 				Steps: []string{`disk-full|write-error`}, Logs: []string{`Filestore \[STREAM\] Critical write error`}},

@@ -27,7 +27,8 @@ func ofReplay() []Bug {
 			{Name: `model-allows-consumer-skipped`, Text: []string{edited + then + `restart`, `never delivered`}},
 		},
 	}, {
-		ID: "transform-change", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "transform-change", Link: drawn + "transform-change.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a replica applies its Raft log with the subject transform of now, and changes the subjects of messages",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{transformed, `has other messages`}},
@@ -39,7 +40,8 @@ func ofReplay() []Bug {
 				Text: []string{transformed, `different messages|of the subject`}},
 		},
 	}, {
-		ID: "delete-ahead", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "delete-ahead", Link: drawn + "delete-ahead.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a refused deletion of a future sequence removes that message when a replica replays its Raft log",
 		Signatures: []Signature{
 			{Name: differ + `|model-allows-acked-missing`,
@@ -59,7 +61,8 @@ func ofReplay() []Bug {
 				Logs: []string{`remapping for '\w+ > STREAM' from "S-R1`, `> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
-		ID: "purge-keep", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "purge-keep", Link: drawn + "purge-keep.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a replica that replays its Raft log skips a purge with keep, and keeps those messages",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `purge with keep` + then + `restart`, removedElsewhere}},
@@ -67,7 +70,8 @@ func ofReplay() []Bug {
 				Text: []string{replicated + `purge with keep` + then + `restart`, `after a purge with keep|` + cameBack}},
 		},
 	}, {
-		ID: "interest-race", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "interest-race", Link: drawn + "interest-race.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "each replica of an interest stream decides by its consumers of the moment whether it stores a message",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
@@ -82,21 +86,24 @@ func ofStreams() []Bug {
 	powerLoss := []string{`power|torn-write`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
-		ID: "limit-forgotten", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "limit-forgotten", Link: drawn + "limit-forgotten.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a limit writes no tombstones, so its messages are back after a crash if there is room for them",
 		Signatures: []Signature{
 			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file.*has room for it again`}},
 			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere}},
 		},
 	}, {
-		ID: "never-expires", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "never-expires", Link: drawn + "never-expires.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a server that starts applies max_age to messages with the TTL never",
 		Signatures: []Signature{
 			{Name: differ, Text: []string{immortal, `lacks old messages`}},
 			{Name: `model-allows-acked-missing`, Text: []string{immortal, `with the TTL never`}},
 		},
 	}, {
-		ID: "schedule-crash", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "schedule-crash", Link: drawn + "schedule-crash.json",
+		Releases: unfixed, Membershipd: true,
 		What: "a single replica fires a schedule again if it crashes before it has removed the schedule",
 		Signatures: []Signature{
 			{Name: `model-allows-schedule-fired-twice`, Text: []string{`\[R1, file.* 2 times. A node crashed right after`}},
@@ -110,13 +117,15 @@ func ofStreams() []Bug {
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
 		},
 	}, {
-		ID: "expected-wildcard", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "expected-wildcard", Link: drawn + "expected-wildcard.json",
+		Releases: unfixed, Membershipd: true,
 		What: "a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter",
 		Signatures: []Signature{
 			{Name: `model-allows-condition-ignored`, Text: []string{replicated + `.* its wildcard filter was at`}},
 		},
 	}, {
-		ID: "mirror-start", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "mirror-start", Link: drawn + "mirror-start.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "only the leader of an empty mirror moves its first sequence, and the next gap stops the followers",
 		Signatures: []Signature{
 			{Name: stalled + `|` + differ,
@@ -125,13 +134,15 @@ func ofStreams() []Bug {
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
 		},
 	}, {
-		ID: "mirror-unlimited", Link: unkept, Releases: unfixed, Membershipd: true,
+		ID: "mirror-unlimited", Link: drawn + "mirror-unlimited.json",
+		Releases: unfixed, Membershipd: true,
 		What: "a replicated mirror that discards new messages ignores its limits",
 		Signatures: []Signature{
 			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
 		},
 	}, {
-		ID: "emptied-store", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "emptied-store", Link: drawn + "emptied-store.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader",
 		Signatures: []Signature{
 			{Name: stalled + `|raft-rules-election-stalled`, Steps: powerLoss,
@@ -146,35 +157,40 @@ func ofStreams() []Bug {
 				Logs: []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}},
 		},
 	}, {
-		ID: "memory-leaderless", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "memory-leaderless", Link: drawn + "memory-leaderless.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a stream in memory elects no leader if its leader restarts while a replica catches up",
 		Signatures: []Signature{
 			{Name: stalled, Text: []string{replicated + `memory` + then + `restart`},
 				Logs: []string{`(?s)(> STREAM': catchup aborted, no leader.*){5}`}},
 		},
 	}, {
-		ID: "compressed-block", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "compressed-block", Link: drawn + "compressed-block.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a block of a compressed stream becomes unreadable after a restart or a failed write",
 		Signatures: []Signature{
 			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited|model-allows-.*`,
 				Logs: []string{`STREAM['\]].*error reading compression reader`}},
 		},
 	}, {
-		ID: "sealed-invalid", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "sealed-invalid", Link: drawn + "sealed-invalid.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a sealed stream with schedules or delete markers does not start again: its configuration is invalid",
 		Signatures: []Signature{
 			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`edit of sealed|, sealed`},
 				Logs: []string{`> STREAM'.*(scheduling cannot use discard new|can not cancel deny purge)`}},
 		},
 	}, {
-		ID: "batch-at-limit", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "batch-at-limit", Link: drawn + "batch-at-limit.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a single replica stores only a part of an atomic batch when the server's storage limit is reached",
 		Signatures: []Signature{
 			{Name: `model-allows-(batch-.*|sequence-reused|acked-missing)`, Text: []string{`\[R1, ` + then + `allow_atomic`},
 				Logs: []string{`resource limits exceeded for server`}},
 		},
 	}, {
-		ID: "async-metadata", Link: unkept, Releases: unfixed, Damages: true,
+		ID: "async-metadata", Link: drawn + "async-metadata.json",
+		Releases: unfixed, Damages: true,
 		What: "persist_mode async syncs neither keys nor metadata: after a power failure the stream fails, or its server",
 		Signatures: []Signature{
 			{Name: stalled + `|no-unplanned-exit-panicked`, Logs: []string{`\(\*fileStore\)\.recoverAEK`},
@@ -182,13 +198,15 @@ func ofStreams() []Bug {
 			{Name: stalled, Text: []string{`persist_mode`, `error creating store|could not be recovered`}, Steps: powerLoss},
 		},
 	}, {
-		ID: "restore-stalled", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "restore-stalled", Link: drawn + "restore-stalled.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a restore that a fault interrupts leaves a failed assignment, and its node stays unhealthy",
 		Signatures: []Signature{
 			{Name: stalled, Logs: []string{`restore for stream '\w+ > STREAM' is stalled`}},
 		},
 	}, {
-		ID: "restored-peer", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
+		ID: "restored-peer", Link: drawn + "restored-peer.json",
+		Releases: unfixed, Membershipd: true, Damages: true,
 		What: "a node that joins a restored stream does not create its replica",
 		Signatures: []Signature{
 			{Name: stall, Text: []string{replicated + `restore.*a replica is missing`}},
