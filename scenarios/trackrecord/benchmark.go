@@ -89,7 +89,12 @@ func (b Benchmark) Run(ctx context.Context) (Score, error) {
 		}
 		explored[bug.Has] = true
 	}
-	return b.score(all, func(t trial) (int, error) { return b.try(ctx, t) })
+	built := map[string]explore.Setup{}
+	score, err := b.score(all, func(t trial) (int, error) { return b.try(ctx, t, built) })
+	for _, setup := range built {
+		err = errors.Join(err, setup.Close(ctx))
+	}
+	return score, err
 }
 
 func buildOf(release string) string {

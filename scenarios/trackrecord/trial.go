@@ -2,7 +2,6 @@ package trackrecord
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 
@@ -24,14 +23,17 @@ type trial struct {
 	enough  int // it ends when so many runs have shown the bug
 }
 
-// try counts the runs that fail the finding's claim, with the signature of the bug.
-func (b Benchmark) try(ctx context.Context, t trial) (shown int, err error) {
+// try counts the runs that fail the finding's claim, with the signature of the bug. It adds what it
+// builds to built.
+func (b Benchmark) try(ctx context.Context, t trial, built map[string]explore.Setup) (shown int, err error) {
 	_, _ = fmt.Fprintf(b.Log, "repeating %s on %s\n", t.finding.Name(), t.release)
-	setup, err := explore.Prepare(ctx, explore.Target{Build: buildOf(t.release)}, b.Log)
-	if err != nil {
-		return 0, err
+	setup, ok := built[t.release]
+	if !ok {
+		if setup, err = explore.Prepare(ctx, explore.Target{Build: buildOf(t.release)}, b.Log); err != nil {
+			return 0, err
+		}
+		built[t.release] = setup
 	}
-	defer func() { err = errors.Join(err, setup.Close(ctx)) }()
 	for res, err := range explore.Variations(ctx, setup, t.finding.Run, trialRuns) {
 		if slices.ContainsFunc(res.Failed, func(f explore.Failure) bool {
 			return f.Name() == t.finding.Name() && bugs.AnyMatches(t.bug.Signatures, setup.Finding(res, f).Marks())
