@@ -80,7 +80,10 @@ func TestAuditFindsOneFlip(t *testing.T) {
 func TestAuditOfRaftGroups(t *testing.T) {
 	t.Parallel()
 	nodes := cluster(t)
-	nodes[0].create(jetstream.StreamConfig{Name: damageStream, Subjects: []string{damageStream}, Replicas: 3})
+	nodes[0].wait("placement", func() error { // a healthy node may not have told the meta leader its resources yet
+		_, err := nodes[0].js.CreateStream(t.Context(), jetstream.StreamConfig{Name: damageStream, Replicas: 3})
+		return err
+	})
 	nodes[0].publish(damageMsgs, one(damageStream), damagePayload)
 	nodes[1].stop(syscall.SIGTERM) // writes snapshots
 	nodes[0].stop(syscall.SIGKILL)
