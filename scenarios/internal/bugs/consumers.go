@@ -35,6 +35,12 @@ func ofConsumers() []Bug {
 				Text: []string{consumer + `fault`, `stream \w+ ` + replicated, `num_pending of \d+, but at most`}},
 		},
 	}, {
+		ID: "pending-refiltered", Link: unkept, Releases: unfixed, Membershipd: true,
+		What: "num_pending does not follow the stream after an edit has removed the consumer's filter",
+		Signatures: []Signature{
+			{Name: `model-allows-consumer-miscounted`, Text: []string{consumer + `edit of filter`, `has a num_pending`}},
+		},
+	}, {
 		ID: "queue-bounce", Link: unkept, Releases: unfixed, Membershipd: true,
 		What: "a node whose queue subscriber has just left routes the message back, and plain subscribers get it twice",
 		Signatures: []Signature{
