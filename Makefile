@@ -18,7 +18,7 @@ FOR ?=
 ALLOW_QUORUM_LOSS ?= $(ANY)
 ONLY_FAULTS ?= $(KEEP)
 N ?= 20
-RUNS ?= 2000
+RUNS ?= 1000
 FUZZTIME ?= 10s
 SUTS ?= membershipd,nats-server@v2.15.3
 
@@ -93,7 +93,7 @@ track-record: bin/chaos ## catch published bugs of nats-server again, rewrite th
 	@$(CHAOS) track-record --out $(OUT)/track-record --backend $(BACKEND) $(if $(REPEAT),--repeat $(REPEAT)) \
 		$(if $(filter command,$(firstword $(origin PROCS))),--procs $(PROCS)) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
 
-benchmark: bin/chaos ## how many real bugs of nats-server plain exploration finds (RUNS=2000 on each release, HELD_OUT=1)
+benchmark: bin/chaos ## how many real bugs of nats-server plain exploration finds (RUNS=1000 on each release, HELD_OUT=1)
 	@$(CHAOS) track-record --explore $(RUNS) --out $(OUT) --procs $(PROCS) $(if $(call on,$(HELD_OUT)),--held-out) \
 		$(if $(SEED),--seed $(SEED))
 
