@@ -110,6 +110,16 @@ type Result struct {
 	// Figures are complete counts. The most telling ones come first: tables show the first three.
 	Figures   []Figure  `json:"figures,omitempty"`
 	Witnesses []Witness `json:"witnesses,omitempty"` // at most MaxWitnesses
+	Fix       string    `json:"fix,omitempty"`       // of a Fail: what usually mends it
+	Warnings  []Warning `json:"warnings,omitempty"`
+}
+
+// Warning is something that a history suggests, and does not prove. It changes no verdict.
+type Warning struct {
+	Code      string    `json:"code"`
+	Reason    string    `json:"reason"`
+	Fix       string    `json:"fix,omitempty"`
+	Witnesses []Witness `json:"witnesses,omitempty"`
 }
 
 // MaxWitnesses is how many witnesses a Result keeps.

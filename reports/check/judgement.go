@@ -18,11 +18,17 @@ type judgement struct {
 	doubt   error        // why a history without violations proves nothing, see inconclusive; nil for no doubt
 	pass    string       // what a history without violations and doubts shows
 	seen    []Witness    // of a pass
+	warned  []*violation // what the history only suggests
 }
 
 // result makes a broken promise a Fail, a doubt Inconclusive, and everything else a Pass.
 func (j judgement) result() Result {
 	r := Result{Verdict: Pass, Reason: j.pass, Figures: j.figures, Witnesses: j.seen}
+	for _, v := range j.warned {
+		if v.count > 0 {
+			r.Warnings = append(r.Warnings, Warning{Code: v.code, Reason: v.sentence(), Fix: v.fix, Witnesses: v.seen})
+		}
+	}
 	var occurred []*violation
 	for _, v := range j.broken {
 		name := strings.ReplaceAll(v.code, "-", "_")
@@ -43,6 +49,7 @@ func (j judgement) result() Result {
 		return r
 	}
 	r.Verdict, r.Code, r.Promise, r.Witnesses = Fail, occurred[0].code, occurred[0].promise, nil
+	r.Fix = occurred[0].fix
 	var reasons []string
 	for _, v := range occurred {
 		reasons = append(reasons, v.sentence())
@@ -85,6 +92,7 @@ type violation struct {
 	count         int
 	of            int    // the count's total; 0 where the sentence needs none
 	reason        string // replaces the sentence made of these
+	fix           string
 	seen          []Witness
 }
 

@@ -35,6 +35,7 @@ const (
 	tReplica  = "replica"
 	tConn     = "conn"
 	tEvent    = "event"
+	tTraffic  = "traffic"
 )
 
 // maxLine bounds the memory that reading a damaged record takes.
@@ -362,6 +363,8 @@ func (h *History) decode(line []byte, reasons map[string]string) error {
 		return push(&h.Conns, body)
 	case tEvent:
 		return push(&h.Events, body)
+	case tTraffic:
+		return push(&h.Traffic, body)
 	}
 	return fmt.Errorf("unknown record type %q", t)
 }

@@ -287,12 +287,13 @@ type History struct {
 	Replicas   []Replica
 	Conns      []Conn
 	Events     []Event
+	Traffic    []*Traffic `json:",omitempty"`
 }
 
 // Empty reports whether nothing was recorded.
 func (h *History) Empty() bool {
 	return len(h.Ops)+len(h.Items)+len(h.Drains)+len(h.Deliveries)+
-		len(h.Health)+len(h.Replicas)+len(h.Conns)+len(h.Events) == 0
+		len(h.Health)+len(h.Replicas)+len(h.Conns)+len(h.Events)+len(h.Traffic) == 0
 }
 
 // Mark returns the time of the mark with that name.

@@ -1,0 +1,124 @@
+package history
+
+// TrafficKind tells what a [Traffic] is about.
+type TrafficKind string
+
+// Kinds of traffic. The comments name the fields that each has, besides At and Instance.
+const (
+	// The life of an instance.
+
+	AppStart TrafficKind = "start"
+	AppExit  TrafficKind = "exit" // Text; By is the application or the harness
+	AppLog   TrafficKind = "log"  // Text is a line of its output
+
+	// Its connections. All have Conn and Node.
+
+	AppDial       TrafficKind = "dial"       // an attempt that ended before the login did; Text says why
+	AppConnect    TrafficKind = "connect"    // Text is the client's name and language
+	AppDisconnect TrafficKind = "disconnect" // By
+	AppError      TrafficKind = "error"      // Text is an -ERR, or why the server dropped the connection
+
+	// What passes through a connection.
+
+	AppSubscribe   TrafficKind = "subscribe"   // Subject, Queue
+	AppUnsubscribe TrafficKind = "unsubscribe" // Subject, Queue
+	// AppPublish has Subject, MsgID, Digest and Keys. With Reply it also has an Outcome: OK with Done,
+	// and with Stream and Seq if a stream answered, or Failed with Done and Text. The outcome is the
+	// servers'. If Fault is set, the application has not seen it.
+	AppPublish TrafficKind = "publish"
+	AppRespond TrafficKind = "respond" // the answer to a request on Subject, which had arrived at Since
+	AppRequest TrafficKind = "request" // to the JetStream API: Subject; Stream and Consumer for a pull
+	// AppDeliver has Subject, MsgID, Digest, Keys and Filter. From a consumer it also has Stream, Consumer,
+	// Seq and Count.
+	AppDeliver TrafficKind = "deliver"
+	AppAck     TrafficKind = "ack" // Stream, Consumer, Seq, Count; Text is one of the Said constants
+
+	// What the servers have.
+
+	AppConsumer TrafficKind = "consumer" // Stream, Consumer, State; Instance is "" if the harness asked
+	AppStream   TrafficKind = "stream"   // Stream, State; it follows the stream's AppStored
+	AppStored   TrafficKind = "stored"   // a message that was read back: Stream, Seq, Subject, MsgID, Digest, Keys
+
+	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
+)
+
+// MaxTraffic bounds the records of messages in one run.
+const MaxTraffic = 2_000_000
+
+// Who has ended a connection or an instance.
+const (
+	ByApplication = "application"
+	ByServer      = "server"
+	ByHarness     = "harness"
+)
+
+// What an application says about a delivery.
+const (
+	SaidAck      = "ack"
+	SaidNak      = "nak"
+	SaidTerm     = "term"
+	SaidProgress = "in-progress"
+)
+
+// Traffic is one thing that a user's application did or received. It has no payload and no
+// credentials. A publish is recorded when its answer arrives, so At is not in order.
+type Traffic struct {
+	At       int64       `json:"at"`
+	Kind     TrafficKind `json:"kind"`
+	Instance string      `json:"app,omitempty"`  // "shop", or "shop-2" where there are several
+	Conn     int         `json:"conn,omitempty"` // counts the connections of the instance, from 1
+	Node     string      `json:"node,omitempty"`
+
+	Subject string `json:"subject,omitempty"`
+	Filter  string `json:"filter,omitempty"` // the subject of the subscription, without a consumer
+	Queue   string `json:"queue,omitempty"`
+	MsgID   string `json:"id,omitempty"`     // Nats-Msg-Id
+	Digest  uint64 `json:"digest,omitempty"` // of the payload, and of the application's own headers
+	Keys    []Key  `json:"keys,omitempty"`
+
+	Stream   string `json:"stream,omitempty"`
+	Consumer string `json:"consumer,omitempty"`
+	Seq      uint64 `json:"seq,omitempty"`   // in the stream
+	Count    uint64 `json:"count,omitempty"` // of deliveries; 1 is the first
+
+	Since       int64   `json:"since,omitempty"`
+	Done        int64   `json:"done,omitempty"`
+	Outcome     Outcome `json:"outcome,omitempty"`
+	Reply       bool    `json:"reply,omitempty"`       // the message asks for an answer
+	Duplicate   bool    `json:"duplicate,omitempty"`   // the stream had it already
+	Conditional bool    `json:"conditional,omitempty"` // it expects a last sequence, or is part of a batch
+
+	By    string `json:"by,omitempty"`
+	Fault string `json:"fault,omitempty"` // the fault that kept it, or its answer, from arriving
+	Text  string `json:"text,omitempty"`
+	State *State `json:"state,omitempty"`
+}
+
+// Key is the value of a field, a header or a token by which a rule matches messages.
+type Key struct {
+	By    string `json:"by"`
+	Value string `json:"value"`
+}
+
+// State is what matters of a stream or a consumer. Times are in ns.
+type State struct {
+	Subjects []string `json:"subjects,omitempty"` // that it stores or selects
+
+	Window int64 `json:"window,omitempty"` // in which a stream detects duplicates
+	// Whole means that the stream has removed no message, and that all were read back.
+	Whole bool `json:"whole,omitempty"`
+
+	Durable    bool   `json:"durable,omitempty"`
+	AckPolicy  string `json:"ack_policy,omitempty"`
+	AckWait    int64  `json:"ack_wait,omitempty"`
+	MaxDeliver int    `json:"max_deliver,omitempty"`
+	Deliver    string `json:"deliver,omitempty"` // the subject of a push consumer
+	Pending    uint64 `json:"pending,omitempty"` // messages that wait for their first delivery
+	AckPending int    `json:"ack_pending,omitempty"`
+}
+
+// Traffic writes what an application did or received.
+func (r *Recorder) Traffic(x Traffic) {
+	r.stamp(&x.At)
+	r.write(tTraffic, &x, func(m *History) { m.Traffic = append(m.Traffic, &x) })
+}
