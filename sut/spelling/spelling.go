@@ -1,4 +1,5 @@
-// Package spelling helps with words that a user has mistyped.
+// Package spelling deals with text as people write it: mistyped words, and files as their editors
+// and shells save them.
 package spelling
 
 import (
