@@ -12,6 +12,7 @@ import (
 const (
 	firstIP    = 10<<24 | 1         // 10.0.0.1, of the first machine
 	firstMoved = 10<<24 | 1<<16 | 1 // 10.1.0.1, of the first machine that moves
+	localhost  = 127<<24 | 1
 	nameServer = uint64(10<<24|254)<<16 | 53
 
 	queryTime    = time.Millisecond
@@ -30,6 +31,14 @@ func (m *Machine) Relocate() error {
 	m.ip = firstMoved + m.w.moves
 	m.w.moves++
 	return nil
+}
+
+// route returns where a connection to an address leads: loopback addresses are the machine's own.
+func (m *Machine) route(addr uint64) uint64 {
+	if ip := addr >> 16; ip == 0 || ip>>24 == localhost>>24 {
+		return m.ip<<16 | uint64(uint16(addr))
+	}
+	return addr
 }
 
 // host returns the machine that has an address, or -1.
@@ -53,11 +62,13 @@ func (w *World) silent(addr uint64) bool {
 
 // query asks the world's name server, which knows the machines and nothing else. The error is
 // errNoEntry for an unknown name, and errAgain if a network fault drops the query. A machine
-// knows its own name without a query, as from /etc/hosts.
+// knows its own name and localhost without a query, as from /etc/hosts.
 func (m *Machine) query(name string, timeout time.Duration) (ip uint64, took time.Duration, _ errno) {
 	name = strings.TrimSuffix(name, ".")
 	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return strings.EqualFold(o.Name, name) })
 	switch {
+	case strings.EqualFold(name, "localhost"):
+		return localhost, 0, 0
 	case i == m.id:
 		return m.ip, 0, 0
 	case m.w.judgeBoth(packet{noConn, m.ip<<16 | probePort, nameServer, udpHeaders}) != accept:

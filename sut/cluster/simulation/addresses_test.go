@@ -78,5 +78,6 @@ func TestNothingLeavesTheWorld(t *testing.T) {
 	defer func() { _ = l.Close() }() // nothing was written
 	w := world(t, 1, 1)
 	wantOutput(t, w, w.Machines[0], "call "+l.Addr().String(), "connection refused")
-	wantOutput(t, w, w.Machines[0], "lookup localhost", "not found: true timeout: false")
+	wantOutput(t, w, w.Machines[0], "call "+strings.Replace(l.Addr().String(), "127.0.0.1", "localhost", 1),
+		"connection refused")
 }

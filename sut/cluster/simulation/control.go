@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"net/netip"
+	"slices"
 	"strings"
 	"syscall"
 	"time"
@@ -20,6 +22,7 @@ var controls = func() map[string]handler {
 	table := map[string]handler{}
 	for _, h := range []handler{
 		handle(control.Reset, (*Machine).reset),
+		handle(control.Find, (*Machine).findMachine),
 		handle(control.Start, (*Machine).startProgram),
 		handle(control.State, (*Machine).state),
 		handle(control.Exits, func(m *Machine, _ agent.None) ([]cluster.Exit, error) { return m.exits, nil }),
@@ -154,7 +157,30 @@ func (m *Machine) startProgram(p control.StartParams) (none agent.None, _ error)
 	}
 	name := p.Program[:max(0, strings.IndexByte(p.Program+"@", '@'))]
 	m.Program, m.Args, m.Env = program, append([]string{name}, p.Args...), p.Env
-	return none, m.Start()
+	if err := m.Start(); err != nil || !p.Output.IsValid() {
+		return none, err
+	}
+	return none, m.pipeOutput(p.Output)
+}
+
+// pipeOutput connects the output of the running program to a listener, or kills the program.
+func (m *Machine) pipeOutput(to netip.AddrPort) error {
+	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return o.IP() == to.Addr().String() })
+	if i < 0 || m.w.Machines[i].listeners[to.Port()] == nil {
+		m.Kill()
+		return fmt.Errorf("no program listens at %v for the output of %s", to, m.Name)
+	}
+	m.pipe, m.piped = m.w.open(m, m.w.Machines[i], to.Port()), true
+	m.w.ends[m.pipe].generation = m.generation
+	return nil
+}
+
+func (m *Machine) findMachine(name string) (int, error) {
+	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return o.Name == name })
+	if i < 0 {
+		return 0, fmt.Errorf("the world has no machine %s", name)
+	}
+	return i, nil
 }
 
 func (m *Machine) state(agent.None) (cluster.State, error) {

@@ -61,8 +61,12 @@ func (c *call) find(fd, at int) (target, error) {
 		return target{}, syscall.EBADF
 	}
 	rel := c.str(at, at+1)
+	full := path.Join(f.path, rel)
+	if err := c.copyShared(full); err != nil {
+		return target{}, err
+	}
 	dir, name, err := f.node.find(rel)
-	return target{dir, name, path.Join(f.path, rel)}, err
+	return target{dir, name, full}, err
 }
 
 func (t target) node() (node, error) {
@@ -73,6 +77,9 @@ func (t target) node() (node, error) {
 }
 
 func (f *file) read(at int64, to []byte) (int, error) {
+	if f.kind == fileOutput { // standard input is empty
+		return 0, nil
+	}
 	if f.handle == nil {
 		return 0, syscall.EISDIR
 	}
@@ -253,6 +260,9 @@ func (c *call) setTimes(t target) error {
 func (c *call) readDir(f *file) error {
 	size, from := int(c.u32(2)), int(c.args[3])
 	if from == 0 {
+		if err := c.listShared(f.path); err != nil {
+			return err
+		}
 		entries, err := f.node.disk.fs.ReadDir(f.node.ino)
 		if err != nil {
 			return err

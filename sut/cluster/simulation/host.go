@@ -28,7 +28,7 @@ var network = []hostFunc{
 		if c.full() {
 			return errTooManyFiles
 		}
-		c.put32(1, c.open(&file{kind: fileSocket, end: c.w.connect(c.Machine, c.args[0])}))
+		c.put32(1, c.open(&file{kind: fileSocket, end: c.w.connect(c.Machine, c.route(c.args[0]))}))
 		return 0
 	}},
 	// resolve sends one query for a name. It stores the address, and how long the program must wait.
@@ -40,10 +40,13 @@ var network = []hostFunc{
 	}},
 	// A program calls woken first when it resumes. The result is the number of a signal that has come,
 	// plus 256 if the program has to take new random state, which a branch from a snapshot needs,
-	// plus 512 if it has to collect its garbage.
+	// plus 512 if it has to collect its garbage, plus 1024 if a signal without a handler ends it.
 	{"woken", "i", func(c *call) errno {
-		const newSeed, collect, seedSize = 256, 512, 32
+		const newSeed, collect, fatal, seedSize = 256, 512, 1024, 32
 		what := c.nextSignal()
+		if c.FatalSignals {
+			what |= fatal
+		}
 		if c.reseed {
 			c.reseed = false
 			c.random(c.mem[c.u32(0):][:seedSize])

@@ -96,7 +96,7 @@ func (m *Machine) copy(w *World, disks copyDisks) *Machine {
 	}
 	c.rules, c.listening, c.datagrams = copyRules(m.rules), maps.Clone(m.listening), maps.Clone(m.datagrams)
 	c.delays, c.exits, c.signals = maps.Clone(m.delays), slices.Clone(m.exits), slices.Clone(m.signals)
-	c.pausing.done = slices.Clip(m.pausing.done)
+	c.pausing.done, c.folder.copied = slices.Clip(m.pausing.done), maps.Clone(m.folder.copied)
 	for token, d := range c.delays {
 		c.delays[token] = delay{until: d.until}
 	}

@@ -128,6 +128,11 @@ func (m *Machine) wall() int64 { return Epoch.UnixNano() + m.time + m.Clock.ahea
 
 // print passes on complete lines of the program's output.
 func (m *Machine) print(p []byte) {
+	if m.piped {
+		const steps, bytesPerStep = 20, 10 // so that maxBusy ends a program that does nothing but print
+		m.work(steps + int64(len(p))/bytesPerStep)
+		m.w.send(m.pipe, segmentData, bytes.Clone(p))
+	}
 	m.line = append(m.line, p...)
 	for {
 		i := bytes.IndexByte(m.line, '\n')
@@ -216,8 +221,8 @@ type hostFunc struct {
 var wasi = []hostFunc{
 	{"args_sizes_get", "ii", func(c *call) errno { return c.sizes(c.Args) }},
 	{"args_get", "ii", func(c *call) errno { return c.strings(c.Args) }},
-	{"environ_sizes_get", "ii", func(c *call) errno { return c.sizes(c.Env) }},
-	{"environ_get", "ii", func(c *call) errno { return c.strings(c.Env) }},
+	{"environ_sizes_get", "ii", func(c *call) errno { return c.sizes(c.environ()) }},
+	{"environ_get", "ii", func(c *call) errno { return c.strings(c.environ()) }},
 	{"clock_time_get", "ili", func(c *call) errno {
 		const realtime, boot = 0, 1e9
 		c.work(1)
@@ -389,6 +394,14 @@ var wasi = []hostFunc{
 		}
 		return 0
 	}},
+}
+
+// environ is the program's environment. Go takes its working directory from there.
+func (m *Machine) environ() []string {
+	if m.Dir == "" {
+		return m.Env
+	}
+	return append([]string{"PWD=" + m.Dir}, m.Env...)
 }
 
 func (c *call) sizes(list []string) errno {

@@ -82,6 +82,7 @@ type Machine struct {
 	Program *Program // what Start runs
 	Args    []string // with the program's name
 	Env     []string
+	Dir     string // the working directory of its programs; "" for the root
 	// Disk is mounted at /data. A power failure takes what was not synced there.
 	Disk *Disk
 	// Root has everything else. It always works, and loses nothing.
@@ -89,6 +90,8 @@ type Machine struct {
 	Clock Clock
 	// LogFile is a file on Root that receives the program's output; "" for none.
 	LogFile string
+	// FatalSignals lets a signal end a program that has no handler for it. Otherwise it is dropped.
+	FatalSignals bool
 	// OnLine is called with each line that the program writes. A snapshot does not keep it.
 	OnLine func(line string)
 	// OnDisk is called before each change to Disk. If it returns a crash, the change does not happen.
@@ -130,6 +133,10 @@ type Machine struct {
 	left        leftBlocks
 	pausing     pausing
 	collect     bool // the program must collect its garbage when it resumes
+
+	folder sharedFolder
+	piped  bool // the output of the running program also goes to the endpoint pipe
+	pipe   int
 
 	ending  cluster.Exit // what the running program was sent
 	exits   []cluster.Exit
@@ -393,12 +400,12 @@ func (m *Machine) end(tell bool) {
 	m.updateCoverage()
 	m.left, m.collect = leftBlocks{m.running.layout, m.TakeBlocks(nil)}, false
 	m.Program.release(m.running)
-	m.running, m.listeners, m.files, m.delays = nil, nil, nil, nil
+	m.running, m.listeners, m.files, m.delays, m.piped = nil, nil, nil, nil, false
 	m.generation++
 }
 
 // Signal sends a signal to the program. SIGKILL, SIGSTOP and SIGCONT act as a kernel does. The
-// program receives others with os/signal, and ignores those that it did not ask for.
+// program receives others with os/signal, see FatalSignals.
 func (m *Machine) Signal(s syscall.Signal) {
 	m.ending.Sent(s, Epoch.Add(m.w.Now()))
 	switch {

@@ -5,6 +5,7 @@ package control
 import (
 	"encoding/json"
 	"fmt"
+	"net/netip"
 	"syscall"
 	"time"
 
@@ -26,6 +27,8 @@ const (
 	SetFault   agent.Method[cluster.DiskFault, agent.None]        = "set-disk-fault"
 	ClearFault agent.Method[string, agent.None]                   = "clear-disk-fault" // by id
 	Faults     agent.Method[agent.None, []cluster.DiskFaultState] = "disk-faults"
+	// Find returns the number of the machine with a name. Any machine answers.
+	Find agent.Method[string, int] = "find-machine"
 	// Collect starts a collection of garbage, and returns the bytes in use at the one before.
 	Collect agent.Method[agent.None, uint64] = "collect-garbage"
 )
@@ -35,6 +38,9 @@ type StartParams struct {
 	Program string   `json:"program"` // as the world knows it
 	Args    []string `json:"args"`    // without the program's name
 	Env     []string `json:"env"`
+	// Output is the address of a listener, which gets a connection with all that the program prints.
+	// The connection ends with the program.
+	Output netip.AddrPort `json:"output,omitzero"`
 }
 
 // Answer is what a method returns.

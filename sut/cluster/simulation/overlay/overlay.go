@@ -100,6 +100,8 @@ var patches = []patch{
 	// nats-server recognizes a full disk by the text of the error.
 	{"errors in lower case", "syscall/syscall_wasip1.go", "\t\t\treturn s\n\t\t}\n\t}\n\treturn \"errno \"",
 		"\t\t\treturn string(s[0]|('a'-'A')) + s[1:]\n\t\t}\n\t}\n\treturn \"errno \""},
+	after("name of the host", "syscall/syscall_wasip1.go", "\tif key == \"kern.hostname\" {\n",
+		"\t\tif name, ok := Getenv(\"HOSTNAME\"); ok {\n\t\t\treturn name, nil\n\t\t}\n"),
 	{"text of EIO", "syscall/tables_wasip1.go", `"I/O error"`, `"input/output error"`},
 	// nats-server forgets the name of a block that it has removed, and may then use it once more.
 	{"empty path in open", "os/file_open_wasip1.go", "syscall.EINVAL", "syscall.ENOENT"},
@@ -181,7 +183,7 @@ func inline(name string) patch {
 // Overlay is a patched part of one GOROOT.
 type Overlay struct {
 	src   string            // GOROOT/src
-	files map[string]string // contents by path below src
+	files map[string]string // contents by path below src, or by absolute path
 }
 
 // New patches the standard library below goroot. The error wraps ErrAnchor when a patch does not
@@ -219,6 +221,13 @@ func New(goroot string) (*Overlay, error) {
 	return o, nil
 }
 
+// With returns an overlay that also has other files, by their absolute paths.
+func (o *Overlay) With(files map[string]string) *Overlay {
+	with := &Overlay{o.src, maps.Clone(o.files)}
+	maps.Copy(with.files, files)
+	return with
+}
+
 // Digest identifies the patched files and the place of their GOROOT.
 func (o *Overlay) Digest() string {
 	h := sha256.New()
@@ -240,11 +249,14 @@ func (o *Overlay) Write(dir string) error {
 	}
 	replace := map[string]string{}
 	for name, text := range o.files {
-		to := filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		from, to := filepath.Join(o.src, filepath.FromSlash(name)), filepath.Join(dir, strings.ReplaceAll(name, "/", "_"))
+		if filepath.IsAbs(name) {
+			from, to = name, filepath.Join(dir, filepath.Base(name))
+		}
 		if err := publish(to, []byte(text)); err != nil {
 			return err
 		}
-		replace[filepath.Join(o.src, filepath.FromSlash(name))] = to
+		replace[from] = to
 	}
 	b, err := json.MarshalIndent(map[string]any{"Replace": replace}, "", "\t")
 	if err != nil {
