@@ -67,6 +67,8 @@ type builder struct {
 	Options
 
 	toolchain toolchain // of builds for the simulation; the zero value is the go command in the PATH
+	foreign   bool      // it builds a [Package], with the settings of its user
+	cgo       bool
 }
 
 func newBuilder(o Options) (*builder, error) {
@@ -94,6 +96,8 @@ type variant struct {
 	tags   []string // build tags
 	flags  []string // of "go build"
 	test   bool     // the test binary of the package instead
+
+	added map[string]string // source files that only a build for the simulation sees, by their paths
 }
 
 // own builds a package of this tree. Only the daemon has a version, so that a commit to the daemon
@@ -117,21 +121,27 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 	}
 	b.log(name, version)
 	entry := name + v.kind + b.raced() + "-" + b.goos() + "-"
-	lock, err := b.lock(ctx, entry+"last")
+	path, err = b.rebuild(ctx, name, entry, entry+"last", func(out string) error {
+		return b.build(ctx, tree, out, pkg, v, flags)
+	})
+	return path, version, err
+}
+
+// rebuild is store for source that changes. The go command does not link again while the program in the
+// folder last is up to date. It may overwrite that file, so callers get a copy.
+func (b *builder) rebuild(ctx context.Context, name, entry, last string, build func(out string) error) (string, error) {
+	lock, err := b.lock(ctx, last)
 	if err != nil {
-		return "", "", err
+		return "", err
 	}
 	defer func() { _ = lock.Close() }() // nothing was written
-	// The go command does not link again while the last program is there and up to date. It may
-	// overwrite that file, so callers get a copy.
-	last := filepath.Join(b.Cache, entry+"last", name)
-	path, err = b.store(name, entry, func(_, out string) error {
-		if err := b.build(ctx, tree, last, pkg, v, flags); err != nil {
+	last = filepath.Join(b.Cache, last, name)
+	return b.store(name, entry, func(_, out string) error {
+		if err := build(last); err != nil {
 			return err
 		}
 		return copyFile(out, last)
 	})
-	return path, version, err
 }
 
 func copyFile(to, from string) error {
@@ -346,11 +356,17 @@ func (b *builder) build(ctx context.Context, dir, out, pkg string, v variant, fl
 		if err := b.useToolchain(ctx, dir); err != nil {
 			return err
 		}
-		file, err := b.toolchain.writeOverlay(b.Cache)
+		cache := b.Cache
+		if v.added != nil { // this overlay is pruned with its program
+			cache = filepath.Dir(out)
+		}
+		file, err := b.toolchain.writeOverlay(cache, v.added)
 		if err != nil {
 			return err
 		}
-		args, tags = append(args, "-overlay", file), append(slices.Clone(tags), assertions)
+		if args = append(args, "-overlay", file); !b.foreign {
+			tags = append(slices.Clone(tags), assertions)
+		}
 	}
 	if len(tags) > 0 {
 		args = append(args, "-tags="+strings.Join(tags, ","))
@@ -365,16 +381,27 @@ var unavailable = []string{
 	"no matching versions", "dial tcp", "cannot find module", "invalid version",
 }
 
-// run runs the go command and returns its output. The caller's flags and workspaces do not change
-// the result.
+// env is what the go command gets besides the caller's environment. The caller's flags and workspaces
+// count only for a [Package].
+func (b *builder) env() []string {
+	env := []string{"GOOS=" + b.goos(), "GOARCH=" + b.goarch()}
+	if !b.foreign {
+		env = append(env, "GOFLAGS=", "GOWORK=off", "GO111MODULE=on")
+	}
+	switch {
+	case b.cgo, b.Race && runtime.GOOS != "darwin":
+		return append(env, "CGO_ENABLED=1")
+	case !b.foreign, b.GOOS == Simulated:
+		return append(env, "CGO_ENABLED=0")
+	}
+	return env
+}
+
+// run runs the go command and returns its output.
 func (b *builder) run(ctx context.Context, dir string, args ...string) (string, error) {
 	cmd := b.toolchain.command(ctx, args...)
 	cmd.Dir = dir
-	cmd.Env = append(cmd.Environ(), "CGO_ENABLED=0", "GOFLAGS=", "GOWORK=off", "GO111MODULE=on", "GOOS="+b.goos(),
-		"GOARCH="+b.goarch())
-	if b.Race && runtime.GOOS != "darwin" {
-		cmd.Env = append(cmd.Env, "CGO_ENABLED=1")
-	}
+	cmd.Env = append(cmd.Environ(), b.env()...)
 	out, err := cmd.Output()
 	switch {
 	case err == nil:
@@ -383,6 +410,8 @@ func (b *builder) run(ctx context.Context, dir string, args ...string) (string, 
 		return "", ctx.Err()
 	case errors.Is(err, exec.ErrNotFound):
 		return "", ErrNoGo
+	case b.foreign:
+		return "", newCompileError(stderrOf(err))
 	}
 	text := stderrOf(err)
 	if slices.ContainsFunc(args, func(a string) bool { return strings.HasPrefix(a, natsPackage) }) &&

@@ -33,7 +33,8 @@ func (t toolchain) command(ctx context.Context, args ...string) *exec.Cmd {
 }
 
 // writeOverlay writes the patched files to the cache and returns the path for "go build -overlay".
-func (t toolchain) writeOverlay(cache string) (string, error) {
+func (t toolchain) writeOverlay(cache string, added map[string]string) (string, error) {
+	t.overlay = t.overlay.With(added)
 	dir := filepath.Join(cache, "overlay-"+t.name())
 	file := filepath.Join(dir, overlay.File)
 	if _, err := os.Stat(file); err == nil {
