@@ -229,6 +229,7 @@ func (c *signOnCluster) testEarlierRelease(t *testing.T) {
 		t.Errorf("they would quarantine the binding: %v", m.Header)
 	}
 
+	user := last("ann") // a request during the election that follows would get no answer
 	c.stop(2)
 	store := access.NewStore(c.confs[2].accessDir())
 	x, err := store.Load()
@@ -236,7 +237,6 @@ func (c *signOnCluster) testEarlierRelease(t *testing.T) {
 		t.Fatal(err)
 	}
 	revisions, _ := x.Revisions()
-	user := last("ann")
 	x.Replace(access.Users, max(revisions[access.Users], m.Seq), []access.Record{
 		{Bucket: access.Users, Key: "ann", Revision: user.Seq, Value: user.Data},
 		{Bucket: access.Users, Key: access.BindingKey("ann"), Revision: m.Seq}})

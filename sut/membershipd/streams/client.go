@@ -38,6 +38,10 @@ const (
 	headerBatchCommit   = "Nats-Batch-Commit"
 )
 
+// longestAnswer bounds a request whose context has no deadline. JetStream never answers one that
+// arrives between two leaders.
+const longestAnswer = time.Minute
+
 var errNotConnected = errors.New("the control plane's connection to the embedded server is down")
 
 // Client calls JetStream's API. One call sends one message and never retries, so the caller knows
@@ -88,6 +92,11 @@ func (a Client) Call(ctx context.Context, subject string, req, resp any) error {
 func (a Client) Exchange(ctx context.Context, msg *nats.Msg, resp any) error {
 	if !a.NC.IsConnected() {
 		return errNotConnected
+	}
+	if _, bounded := ctx.Deadline(); !bounded {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, longestAnswer)
+		defer cancel()
 	}
 	answer, err := a.NC.RequestMsgWithContext(ctx, msg)
 	if err != nil {
