@@ -65,7 +65,8 @@ var onlyImporters = []struct {
 	{"github.com/anishathalye/porcupine", []string{"reports/check/linear"}, "one place searches for linearizations"},
 	{"github.com/nats-io/nats.go",
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
-			"scenarios/internal/generate", "scenarios/natstest", "sut/checkup"},
+			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
+			"scenarios/natstest", "sut/checkup"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started"},
@@ -181,6 +182,8 @@ var floors = []string{
 	"scenarios/internal/promise",
 	"scenarios/internal/load",
 	"scenarios/internal/generate",
+	"scenarios/internal/app",
+	"scenarios/internal/tap",
 	"scenarios/traffic",
 	"scenarios/engine",
 	"scenarios/workload/access",

@@ -1,5 +1,7 @@
 package history
 
+import "strings"
+
 // TrafficKind tells what a [Traffic] is about.
 type TrafficKind string
 
@@ -37,13 +39,14 @@ const (
 
 	AppConsumer TrafficKind = "consumer" // Stream, Consumer, State; Instance is "" if the harness asked
 	AppStream   TrafficKind = "stream"   // Stream, State; it follows the stream's AppStored
-	AppStored   TrafficKind = "stored"   // a message that was read back: Stream, Seq, Subject, MsgID, Digest, Keys
+	AppStored   TrafficKind = "stored"   // of a publish without an answer: Stream, Seq, Subject, MsgID, Digest, Keys
 
+	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
 )
 
 // MaxTraffic bounds the records of messages in one run.
-const MaxTraffic = 2_000_000
+const MaxTraffic = 1_000_000
 
 // Who has ended a connection or an instance.
 const (
@@ -94,6 +97,29 @@ type Traffic struct {
 	State *State `json:"state,omitempty"`
 }
 
+// Family is the subject with a * for each token that looks like an id: "orders.*.paid".
+func (t *Traffic) Family() string {
+	const longestWord = 20
+	tokens := strings.Split(t.Subject, ".")
+	for i, token := range tokens {
+		if i > 0 && (len(token) > longestWord || strings.ContainsAny(token, "0123456789")) {
+			tokens[i] = "*"
+		}
+	}
+	return strings.Join(tokens, ".")
+}
+
+// Rule says what follows what in an application: every order leads to one invoice.
+type Rule struct {
+	Each    string `json:"each"`     // the subjects of the causes
+	LeadsTo string `json:"leads_to"` // the subjects of their effects
+	// By is the value that both have: "order.id" for a field of JSON, "header NAME", "token N" of the
+	// subject, or "payload".
+	By     string `json:"by"`
+	As     string `json:"as,omitempty"`      // where the effect has it, if that differs
+	OrMore bool   `json:"or_more,omitempty"` // a cause may have several effects
+}
+
 // Key is the value of a field, a header or a token by which a rule matches messages.
 type Key struct {
 	By    string `json:"by"`
@@ -108,13 +134,9 @@ type State struct {
 	// Whole means that the stream has removed no message, and that all were read back.
 	Whole bool `json:"whole,omitempty"`
 
-	Durable    bool   `json:"durable,omitempty"`
-	AckPolicy  string `json:"ack_policy,omitempty"`
-	AckWait    int64  `json:"ack_wait,omitempty"`
-	MaxDeliver int    `json:"max_deliver,omitempty"`
-	Deliver    string `json:"deliver,omitempty"` // the subject of a push consumer
-	Pending    uint64 `json:"pending,omitempty"` // messages that wait for their first delivery
-	AckPending int    `json:"ack_pending,omitempty"`
+	Durable bool   `json:"durable,omitempty"`
+	AckWait int64  `json:"ack_wait,omitempty"` // 0 without acks
+	Pending uint64 `json:"pending,omitempty"`  // messages that wait for their first delivery
 }
 
 // Traffic writes what an application did or received.
