@@ -149,7 +149,7 @@ func PowerFail(name string, on faults.Selector, keepPercent int) Step {
 // injectAndSave injects a fault. For a power failure it saves the list of what was lost.
 func (r *Run) injectAndSave(ctx context.Context, name string, f faults.Fault) error {
 	err := r.inject(ctx, name, f)
-	if lost := faults.PowerRecord(f); lost != nil {
+	if lost := faults.PowerRecord(f); lost != nil && r.bundle != nil { // a run of [Begin] has none
 		if err := r.bundle.SaveSnapshot("power-"+name, lost); err != nil {
 			return fmt.Errorf("save the record of %s: %w", name, err)
 		}

@@ -11,6 +11,8 @@
 // with the test. The first test of a release builds it, which takes a minute or two. A server that
 // panics, or exits without a fault that explains it, fails the test.
 //
+// [Simulate] runs the same test many times on simulated machines, and repeats a failure exactly.
+//
 // Methods of [Cluster] fail the test when they cannot do their work. Call them from its goroutine.
 package natstest
 
@@ -22,6 +24,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"runtime"
 	"strings"
 	"testing"
 	"time"
@@ -58,6 +61,8 @@ type Options struct {
 	// SystemUser adds a user of the system account, for actions such as a step-down of the meta leader.
 	// A server without users then refuses clients that send a login.
 	SystemUser bool
+	// Seeds is how many runs [Simulate] makes; 0 means 20. The variable NATSTEST_SEEDS overrides it.
+	Seeds int
 }
 
 // Cluster is a running cluster of nats-server.
@@ -73,8 +78,34 @@ type Cluster struct {
 // Start starts a cluster and waits until it serves. It ends with the test.
 func Start(t testing.TB, o Options) *Cluster {
 	t.Helper()
+	if runtime.GOOS == program.Simulated {
+		t.Fatal("a test that calls Simulate cannot call Start: use the cluster that its body gets")
+	}
+	server, config, err := o.resolve(t.Context(), program.Options{Log: os.Stderr})
+	if err != nil {
+		t.Fatalf("start a cluster: %v", err)
+	}
+	return start(t, o, config, engine.Settings{Backend: process.New(process.Options{}), Build: server})
+}
+
+// resolve reads the configuration, and builds the server.
+func (o Options) resolve(ctx context.Context, build program.Options) (
+	server cluster.Build, config *cluster.ServerConfig, err error) {
+	config = &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}
+	if o.Config != "" {
+		if config, _, err = natsconf.Read(o.Config, "", ""); err != nil {
+			return server, nil, err
+		}
+	}
+	server, err = program.Server(ctx, cmp.Or(o.Server, program.LatestServer), build)
+	return server, config, err
+}
+
+func start(t testing.TB, o Options, config *cluster.ServerConfig, set engine.Settings) *Cluster {
+	t.Helper()
 	c := &Cluster{t: t}
-	if err := c.create(o); err != nil {
+	t.Cleanup(func() { c.check("end the servers", set.Backend.Close()) })
+	if err := c.create(o, config, set); err != nil {
 		t.Fatalf("start a cluster: %v", err)
 	}
 	c.play(engine.StartAll())
@@ -82,30 +113,17 @@ func Start(t testing.TB, o Options) *Cluster {
 	return c
 }
 
-func (c *Cluster) create(o Options) error {
-	server, err := program.Server(c.t.Context(), cmp.Or(o.Server, program.LatestServer),
-		program.Options{Log: os.Stderr})
-	if err != nil {
-		return err
-	}
+func (c *Cluster) create(o Options, config *cluster.ServerConfig, set engine.Settings) (err error) {
 	s := engine.Scenario{Name: "natstest", Size: o.Nodes, Needs: []cluster.Capability{cluster.CapPartition},
-		Config: &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}}
-	if o.Config != "" {
-		if s.Config, _, err = natsconf.Read(o.Config, "", ""); err != nil {
-			return err
-		}
-	}
+		Config: config, PowerFS: runtime.GOOS == program.Simulated}
 	if o.SystemUser {
 		if s.Config.Token != "" {
 			return errors.New("a server with a token has no users, so Options.SystemUser cannot be set")
 		}
 		s.Accounts = []string{workload.SystemAccount}
 	}
-	backend := process.New(process.Options{})
-	c.t.Cleanup(func() { c.check("end the servers", backend.Close()) })
-	c.run, err = engine.Begin(c.t.Context(), s, engine.Settings{Backend: backend, Build: server, RunID: s.Name,
-		PlainText: true})
-	if err != nil {
+	set.RunID, set.PlainText = s.Name, true
+	if c.run, err = engine.Begin(c.t.Context(), s, set); err != nil {
 		return err
 	}
 	c.cluster, c.env = c.run.Cluster, c.run.Env

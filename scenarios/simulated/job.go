@@ -8,6 +8,8 @@ package simulated
 
 import (
 	"encoding/json"
+	"fmt"
+	"os"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -60,6 +62,18 @@ type Job struct {
 	// Topology says which machines the world needs; without clusters, those of three nodes.
 	// [Runner.Run] takes it from the scenario.
 	Topology cluster.Topology `json:"topology,omitzero"`
+}
+
+// ReadJob reads the job on the machine of the harness.
+func ReadJob() (job Job, err error) {
+	b, err := os.ReadFile(JobFile)
+	if err == nil {
+		err = json.Unmarshal(b, &job)
+	}
+	if err != nil {
+		return job, fmt.Errorf("read the job: %w", err)
+	}
+	return job, nil
 }
 
 // Nodes lists the nodes that have a machine, in the order of the machines.

@@ -89,12 +89,17 @@ func NewRunner(ctx context.Context, opts program.Options) (*Runner, error) {
 	if err != nil {
 		return nil, err
 	}
-	p, err := simulation.LoadFile(ctx, file)
+	return NewRunnerWith(ctx, file, opts.Log)
+}
+
+// NewRunnerWith is for worlds whose harness is another program, such as a test. Log may be nil.
+func NewRunnerWith(ctx context.Context, harness string, log io.Writer) (*Runner, error) {
+	p, err := simulation.LoadFile(ctx, harness)
 	if err != nil {
 		return nil, err
 	}
 	return &Runner{
-		harness: p, log: opts.Log, programs: map[string]*simulation.Program{},
+		harness: p, log: log, programs: map[string]*simulation.Program{},
 		prepared: map[preparation]func() *simulation.Snapshot{},
 	}, nil
 }

@@ -7,7 +7,9 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"os"
 	"path"
+	"path/filepath"
 	"strconv"
 
 	"github.com/unibus/unibus/sut/cluster"
@@ -79,4 +81,16 @@ func writeJob(harness *simulation.Machine, job Job) error {
 		return fmt.Errorf("encode the job: %w", err)
 	}
 	return harness.Root.Write(JobFile, b)
+}
+
+// WorkIn makes a folder of the host the working directory of a machine. Its programs can read that
+// folder, and the Go module around it. The host's own path would change the run.
+func WorkIn(m *simulation.Machine, dir, module string) error {
+	const at = "/app"
+	below, err := filepath.Rel(module, dir)
+	if err != nil || !filepath.IsLocal(below) {
+		module, below = dir, "."
+	}
+	m.Dir = path.Join(at, filepath.ToSlash(below))
+	return m.Share(at, os.DirFS(module))
 }

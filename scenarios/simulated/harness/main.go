@@ -38,7 +38,7 @@ func main() {
 }
 
 func run(ctx context.Context) error {
-	job, err := readJob()
+	job, err := simulated.ReadJob()
 	if err != nil {
 		return err
 	}
@@ -49,7 +49,7 @@ func run(ctx context.Context) error {
 		}
 		fmt.Println(simulated.Waiting)
 		for job.Prepare != nil && await.Sleep(ctx, jobPoll) {
-			if job, err = readJob(); err != nil {
+			if job, err = simulated.ReadJob(); err != nil {
 				return err
 			}
 		}
@@ -70,17 +70,6 @@ func run(ctx context.Context) error {
 		return fmt.Errorf("write the evidence: %w", err)
 	}
 	return os.WriteFile(simulated.EvidenceFile, b, 0o644)
-}
-
-func readJob() (job simulated.Job, err error) {
-	b, err := os.ReadFile(simulated.JobFile)
-	if err == nil {
-		err = json.Unmarshal(b, &job)
-	}
-	if err != nil {
-		return job, fmt.Errorf("read the job: %w", err)
-	}
-	return job, nil
 }
 
 // scenario returns the one that the job names or contains.
