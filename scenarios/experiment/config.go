@@ -20,11 +20,11 @@ func (f *File) readCluster(p *Problems) {
 	c := &f.Cluster
 	c.Size, c.Server = cmp.Or(c.Size, cluster.DefaultSize), cmp.Or(c.Server, program.LatestServer)
 	f.checkServer(p, c.Line, c.Server)
-	switch plain := kindOf(f.Server()) == cluster.NATSServer; {
-	case !plain && c.Config != "":
-		p.at(c.Line, "%s writes its own configuration: remove 'config', or test nats-server", c.Server)
-	case c.Config != "":
-		f.Settings = f.readConfig(p, node{Line: c.Line, Config: c.Config}, c.Account)
+	switch plain, usual := kindOf(f.Server()) == cluster.NATSServer, f.usualNode(); {
+	case !plain && usual.configured():
+		p.at(c.Line, "%s writes its own configuration: remove 'config', 'env' and 'args', or test nats-server", c.Server)
+	case usual.configured():
+		f.Settings = f.readConfig(p, usual, cmp.Or(usual.Account, c.Account))
 	case plain:
 		f.Settings = plan.Unconfigured()
 	}
@@ -36,21 +36,62 @@ func (f *File) readCluster(p *Problems) {
 	if c.Account != "" && f.account(c.Account) != f.Account {
 		f.LeftOut = append(f.LeftOut, "the account "+c.Account+" is left out: test clients work in "+f.Account)
 	}
-	f.configs = map[[2]string]*cluster.ServerConfig{}
 	for _, n := range f.nodeSettings() {
 		f.checkServer(p, n.Line, n.Server)
-		if n.Config == "" && n.Account != "" {
+		if !n.configured() && n.Account != "" {
 			p.at(n.Line, "'account' chooses one of the accounts of a 'config' beside it, and there is none")
 		}
-		if key := [2]string{n.Config, n.Account}; n.Config != "" && f.configs[key] == nil {
-			f.configs[key] = f.readNodeConfig(p, n)
+	}
+	f.configs = map[cluster.NodeID]*cluster.ServerConfig{}
+	top, nodes := f.layout(&Problems{})
+	for _, spec := range top.Nodes() {
+		if n := nodes[spec.ID]; n.own && len(p.List) == 0 {
+			f.configs[spec.ID] = f.readNodeConfig(p, n)
 		}
 	}
 	for _, s := range f.topology(&Problems{}).Clusters {
-		if own := s.Nodes[0].Config; own != nil && own.Settings["jetstream"] != nil && !s.HasJetStream() {
-			f.LeftOut = append(f.LeftOut, "the JetStream of "+s.Name+" is left out: a leaf needs a domain of its own for it")
+		f.noteOverrides(s)
+	}
+}
+
+// note adds a sentence to LeftOut, once.
+func (f *File) note(sentence string) {
+	if !slices.Contains(f.LeftOut, sentence) {
+		f.LeftOut = append(f.LeftOut, sentence)
+	}
+}
+
+// noteOverrides names the settings that the topology decides for a cluster.
+func (f *File) noteOverrides(s cluster.Site) {
+	of := cmp.Or(s.Name, "the cluster")
+	for _, n := range s.Nodes {
+		c := cmp.Or(n.Config, f.Settings, plan.Unconfigured())
+		if n.Config != nil && c.Settings["jetstream"] != nil && !s.HasJetStream() {
+			f.note("the JetStream of " + of + " is left out: a leaf needs a domain of its own for it")
+		}
+		if len(n.Tags) > 0 && c.Settings["server_tags"] != nil {
+			f.note("'tags' replace the server_tags of the configuration")
+		}
+		if domain := setting(c, "jetstream", "domain"); domain != "" && s.Domain != "" && domain != s.Domain {
+			f.note("jetstream.domain of " + of + " is " + s.Domain + " instead of " + domain)
+		}
+		if len(s.Nodes) == 1 && c.Settings["cluster"] != nil && (s.LeafOf != "" || len(f.Cluster.Gateways) == 0) {
+			f.note("cluster is left out on " + string(n.ID) + ": it is a single node")
+		} else if name := setting(c, "cluster", "name"); name != "" && s.Name != "" && name != s.Name {
+			f.note("cluster.name is " + s.Name + " instead of " + name)
 		}
 	}
+}
+
+// usualNode has the configuration of nodes without one of their own. That is the first node's if all
+// nodes of the first cluster have their own, because the cluster's may then be incomplete.
+func (f *File) usualNode() node {
+	c := f.Cluster
+	nodes := cluster.Numbered(1, c.Size)
+	if slices.ContainsFunc(nodes, func(n cluster.NodeSpec) bool { return !c.Nodes[string(n.ID)].configured() }) {
+		return c.node()
+	}
+	return c.node().with(c.Nodes["n1"])
 }
 
 // nodeSettings lists all that the file says about further clusters and single nodes.
@@ -68,18 +109,20 @@ func (f *File) nodeSettings() (all []node) {
 }
 
 func (f *File) readConfig(p *Problems, n node, account string) *cluster.ServerConfig {
-	credentials := ""
-	if f.Cluster.Credentials != "" {
-		credentials = f.path(f.Cluster.Credentials)
+	source := natsconf.Source{Env: n.Env, Args: n.Args, Dir: f.Dir, Leaf: n.leaf, Account: account,
+		Server: strings.TrimPrefix(n.Server, string(cluster.NATSServer)+"@")}
+	if n.Config != "" {
+		source.File = f.path(n.Config)
 	}
-	c, notes, err := natsconf.Read(f.path(n.Config), account, credentials)
+	if f.Cluster.Credentials != "" {
+		source.Credentials = f.path(f.Cluster.Credentials)
+	}
+	c, notes, err := source.Read()
 	if err != nil {
 		p.at(n.Line, "%v", err)
 	}
 	for _, note := range notes {
-		if !slices.Contains(f.LeftOut, note) {
-			f.LeftOut = append(f.LeftOut, note)
-		}
+		f.note(note)
 	}
 	return c
 }
@@ -173,12 +216,17 @@ func (f *File) checkServer(p *Problems, line int, name string) {
 // configFile is the path of a configuration that a step reloads.
 type configFile string
 
-// readReloads replaces each configFile by its settings.
+// readReloads replaces each configFile by its settings. Variables and flags outlast a reload.
 func (f *File) readReloads(p *Problems) {
+	_, nodes := f.layout(&Problems{})
 	for _, x := range f.Faults {
 		for key, value := range x.args {
 			if path, ok := value.(configFile); ok {
-				c := cmp.Or(f.readNodeConfig(p, node{Line: x.Line, Config: string(path)}), plan.Unconfigured())
+				n, ok := nodes[cluster.NodeID(x.Target)]
+				if !ok {
+					n = f.usualNode()
+				}
+				c := cmp.Or(f.readNodeConfig(p, n.with(node{Line: x.Line, Config: string(path)})), plan.Unconfigured())
 				if x.args[key] = c.Settings; !f.hasLinksOf(c) {
 					f.LeftOut = append(f.LeftOut, "the changes of gateway and leafnodes in "+string(path)+
 						" are left out: a reload takes those with 'set'")

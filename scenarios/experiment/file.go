@@ -41,10 +41,10 @@ type found struct {
 	LeftOut  []string              // of the user's configuration, streams and consumers
 	Objects  []workload.Object     // streams and consumers to create
 
-	configs  map[[2]string]*cluster.ServerConfig // of single clusters and nodes, by file and account
-	accounts map[string]string                   // public keys, by the names in cluster.accounts
-	lines    []int                               // of Objects
-	renamed  []string                            // notes about former names
+	configs  map[cluster.NodeID]*cluster.ServerConfig // of nodes that have their own
+	accounts map[string]string                        // public keys, by the names in cluster.accounts
+	lines    []int                                    // of Objects
+	renamed  []string                                 // notes about former names
 }
 
 // Cluster is the system under test: one cluster, and those that it is linked to.
@@ -57,6 +57,9 @@ type Cluster struct {
 	Domain string   `yaml:"domain" doc:"the JetStream domain of this cluster and its gateways"`
 	Tags   []string `yaml:"tags" doc:"server_tags of its nodes"`
 	DNS    bool     `yaml:"dns" doc:"nodes dial each other by name"`
+
+	Env  map[string]string `yaml:"env" doc:"environment variables that the configuration sees"`
+	Args []string          `yaml:"args" doc:"nats-server's command line, such as [-js, --user, app]"`
 
 	Gateways []site          `yaml:"gateways" doc:"further clusters, joined to this one and each other by gateways"`
 	Leafs    []leaf          `yaml:"leafs,count" doc:"leaf nodes: their number, or a list"`
@@ -75,6 +78,12 @@ type node struct {
 	Config  string   `yaml:"config" doc:"a configuration of its own; default: that of the cluster"`
 	Account string   `yaml:"account" doc:"of the test clients in that configuration, if it lacks the usual one"`
 	Tags    []string `yaml:"tags" doc:"server_tags"`
+
+	Env  map[string]string `yaml:"env" doc:"environment variables, added to those of the cluster"`
+	Args []string          `yaml:"args" doc:"nats-server's command line; default: that of the cluster"`
+
+	own  bool // its configuration is not that of the cluster
+	leaf bool
 }
 
 // site is a further cluster.

@@ -13,7 +13,7 @@ func TestGuessLeadsToTheRightWord(t *testing.T) {
 		"cluster: {nodes: 5}":                      "write 'size: 5'",
 		"cluster: {clusters: [a, b]}":              `did you mean "gateways"?`,
 		"cluster: {leafs: [{name: a, remote: b}]}": `did you mean "hub"?`,
-		"cluster: {leafs: [{url: b}]}":             "its keys are account, config, domain, hub, name,",
+		"cluster: {leafs: [{url: b}]}":             "its keys are account, args, config, domain,",
 		"streams: [{name: A, domain: b}]":          `did you mean "cluster"?`,
 		"streams: [{name: A, colour: b}]":          "'chaos init --schema' lists",
 		"consumers: [{stream_name: A}]":            `did you mean "stream"?`,

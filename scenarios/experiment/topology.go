@@ -18,6 +18,21 @@ const defaultHub = "hub"
 // and so on. A leaf node has the name of its leaf, and those of a leaf cluster are NAME-1, NAME-2
 // and so on.
 func (f *File) topology(p *Problems) cluster.Topology {
+	top, nodes := f.layout(p)
+	for _, s := range top.Clusters {
+		for i, spec := range s.Nodes {
+			n := nodes[spec.ID]
+			s.Nodes[i].Config, s.Nodes[i].Tags = f.configs[spec.ID], n.Tags
+			if server := f.server(n.Server); server != f.Server() {
+				s.Nodes[i].Build = server
+			}
+		}
+	}
+	return top
+}
+
+// layout returns the bare topology, and all that the file says about each node.
+func (f *File) layout(p *Problems) (cluster.Topology, map[cluster.NodeID]node) {
 	c := f.Cluster
 	if len(c.Gateways)+len(c.Leafs) > 0 {
 		c.Name = cmp.Or(c.Name, setting(f.Settings, "cluster", "name"), defaultHub)
@@ -34,18 +49,22 @@ func (f *File) topology(p *Problems) cluster.Topology {
 		settings = append(settings, s.node)
 	}
 	for i, l := range c.Leafs {
-		if own := setting(f.configOf(l.node), "jetstream", "domain"); own != c.Domain {
-			l.Domain = cmp.Or(l.Domain, own)
+		s := l.cluster(i, first.Name)
+		if own := setting(f.configs[s.Nodes[0].ID], "jetstream", "domain"); own != c.Domain {
+			s.Domain = cmp.Or(s.Domain, own)
 		}
-		top.Clusters = append(top.Clusters, l.cluster(i, first.Name))
+		top.Clusters = append(top.Clusters, s)
 		settings = append(settings, l.node)
 	}
 	for _, x := range f.Faults {
 		addSpares(p, &top, x)
 	}
+	nodes := map[cluster.NodeID]node{}
 	for i, s := range top.Clusters {
-		for j, n := range s.Nodes {
-			s.Nodes[j] = f.equipped(f.equipped(n, settings[i]), c.Nodes[string(n.ID)])
+		common := c.node().with(settings[i])
+		common.leaf = s.LeafOf != ""
+		for _, n := range s.Nodes {
+			nodes[n.ID] = common.with(c.Nodes[string(n.ID)])
 		}
 	}
 	for _, name := range slices.Sorted(maps.Keys(c.Nodes)) {
@@ -54,12 +73,7 @@ func (f *File) topology(p *Problems) cluster.Topology {
 			p.at(c.Nodes[name].Line, "there is no node %s; the nodes are %s", name, strings.Join(all, ", "))
 		}
 	}
-	return top
-}
-
-// configOf is nil without a configuration of its own.
-func (f *File) configOf(n node) *cluster.ServerConfig {
-	return f.configs[[2]string{n.Config, n.Account}]
+	return top, nodes
 }
 
 // setting returns a word from a block of a configuration, or "".
@@ -85,16 +99,27 @@ func (l leaf) cluster(index int, hub string) cluster.Site {
 	return s
 }
 
-// equipped returns a node with what the file says about it, or about its cluster. Tags add up.
-func (f *File) equipped(n cluster.NodeSpec, with node) cluster.NodeSpec {
-	if with.Server != "" {
-		n.Build = f.server(with.Server)
+// node is what all nodes inherit.
+func (c Cluster) node() node {
+	return node{Line: c.Line, Server: c.Server, Config: c.Config, Env: c.Env, Args: c.Args}
+}
+
+func (n node) configured() bool { return n.Config != "" || len(n.Env) > 0 || n.Args != nil }
+
+// with returns n with what the file says about a part of its nodes. Tags and variables add up.
+func (n node) with(part node) node {
+	n.Server, n.Config = cmp.Or(part.Server, n.Server), cmp.Or(part.Config, n.Config)
+	n.Tags, n.Env = slices.Concat(n.Tags, part.Tags), maps.Collect(maps.All(n.Env))
+	maps.Copy(n.Env, part.Env)
+	if part.Args != nil {
+		n.Args = part.Args
 	}
-	if n.Build == f.Server() {
-		n.Build = ""
+	if part.Config != "" || part.Account != "" {
+		n.Account = part.Account
 	}
-	n.Config = cmp.Or(f.configOf(with), n.Config)
-	n.Tags = slices.Concat(n.Tags, with.Tags)
+	if part.configured() {
+		n.Line, n.own = part.Line, true
+	}
 	return n
 }
 

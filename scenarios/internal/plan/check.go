@@ -158,16 +158,15 @@ func (p Plan) checkTopology() error {
 // checkConfined refuses settings that would lead out of the test. Only a plan that was written by
 // hand can have them: [natsconf.Read] removes them.
 func checkConfined(settings cluster.Settings) error {
-	confined, _ := natsconf.Confine(settings, "")
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		kept, ok := confined.Settings[strings.ToLower(key)]
-		word, _ := kept.(string)
-		block, _ := settings[key].(cluster.Settings)
-		keptBlock, _ := kept.(cluster.Settings)
-		asks := strings.HasSuffix(strings.ToLower(key), "resolver") && word != "MEMORY"
-		if !ok || asks || len(block) != len(keptBlock) {
-			return fmt.Errorf("the setting %s has addresses or paths, which the test chooses: remove them", key)
+	allowed, others := natsconf.Confine(settings)
+	for _, link := range []string{"gateway", "leafnodes"} {
+		if allowed[link] != nil {
+			others = append(others, link)
 		}
+	}
+	if len(others) > 0 {
+		return fmt.Errorf("the setting %s has addresses or paths, which the test chooses, or is unknown: remove it",
+			slices.Min(others))
 	}
 	return nil
 }

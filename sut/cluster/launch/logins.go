@@ -63,6 +63,7 @@ func (n Node) addLogins(s settings, c *cluster.ServerConfig) {
 }
 
 func addUser(s settings, account string, user settings) {
+	skipCallout(s, user)
 	if account == globalAccount {
 		s["authorization"] = withUser(s["authorization"], user)
 		return
@@ -72,9 +73,20 @@ func addUser(s settings, account string, user settings) {
 	s["accounts"] = accounts
 }
 
-// withUser returns a copy of a block with one more user.
+// skipCallout lets a user of the harness log in without the user's auth callout service.
+func skipCallout(s, user settings) {
+	if callout, ok := block(s["authorization"])["auth_callout"].(settings); ok {
+		users := append(words(callout["auth_users"]), cmp.Or(text(user["nkey"]), text(user["user"])))
+		s["authorization"] = cluster.Merged(block(s["authorization"]), settings{"auth_callout": settings{"auth_users": users}})
+	}
+}
+
+// withUser returns a copy of a block with one more user, whom its default_permissions do not bind.
 func withUser(old any, user settings) settings {
 	b := block(old)
+	if b["default_permissions"] != nil {
+		user["permissions"] = settings{}
+	}
 	users, _ := b["users"].([]any)
 	b["users"] = append(slices.Clone(users), user)
 	return b

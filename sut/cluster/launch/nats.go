@@ -90,7 +90,8 @@ func (n Node) oldestBuild() string {
 	return version
 }
 
-// config returns the user's configuration or the harness's own, with all changes.
+// config returns the user's configuration or the harness's own, with all changes. All of it passes the
+// allow-list here, wherever it came from.
 func (n Node) config() (*cluster.ServerConfig, error) {
 	c := *configOf(n.Spec, n.ID)
 	if n.Spec.ConfigOf(n.ID) == nil {
@@ -99,15 +100,16 @@ func (n Node) config() (*cluster.ServerConfig, error) {
 			return nil, err
 		}
 	}
+	all := block(c.Settings)
+	all["gateway"], all["leafnodes"] = c.Gateway, c.Leafnodes
+	all, _ = natsconf.Confine(all)
 	for _, changes := range append([]settings{n.Spec.Settings}, n.changes...) {
-		if changes == nil {
-			continue
-		}
-		allowed, _ := natsconf.Confine(changes, "")
-		c.Settings = cluster.Merged(c.Settings, allowed.Settings)
-		c.Gateway = cluster.Merged(c.Gateway, allowed.Gateway)
-		c.Leafnodes = cluster.Merged(c.Leafnodes, allowed.Leafnodes)
+		changes, _ = natsconf.Confine(changes)
+		all, _ = natsconf.Confine(cluster.Merged(all, changes))
 	}
+	c.Settings, c.Gateway, c.Leafnodes = all, block(all["gateway"]), block(all["leafnodes"])
+	delete(all, "gateway")
+	delete(all, "leafnodes")
 	return &c, nil
 }
 
@@ -142,7 +144,7 @@ func (n Node) natsServer() (Command, error) {
 	if err := cmp.Or(err, natsconf.CheckVariables(s)); err != nil {
 		return Command{}, err
 	}
-	content, err := encode(s)
+	content, err := natsconf.Encode(s)
 	if err != nil {
 		return Command{}, err
 	}
@@ -157,9 +159,7 @@ func (n Node) identify(s settings) {
 	if n.Addr.ClientAdvertise != "" {
 		s["client_advertise"] = n.Addr.ClientAdvertise
 	}
-	if spec, _ := n.Spec.Layout().Node(n.ID); len(spec.Tags) > 0 {
-		s["server_tags"] = spec.Tags
-	}
+	n.addTags(s)
 	site, js := n.site(), block(s["jetstream"])
 	js["store_dir"] = n.DataDir
 	if site.Domain != "" {
@@ -199,11 +199,8 @@ func (n Node) gateway(c *cluster.ServerConfig) settings {
 
 // tls has the test's certificates in the place of the user's.
 func (n Node) tls(old any, cert, key, ca string) settings {
-	s := settings{"cert_file": n.conf(cert), "key_file": n.conf(key), "ca_file": n.conf(ca), "timeout": tlsSeconds}
-	if v := block(old)["min_version"]; v != nil {
-		s["min_version"] = v
-	}
-	return s
+	return cluster.Merged(block(old),
+		settings{"cert_file": n.conf(cert), "key_file": n.conf(key), "ca_file": n.conf(ca), "timeout": tlsSeconds})
 }
 
 // SyncPolicy returns the sync policy that the nodes really have, for evidence. Releases before

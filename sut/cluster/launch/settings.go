@@ -1,9 +1,6 @@
 package launch
 
 import (
-	"bytes"
-	"encoding/json"
-	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -36,16 +33,17 @@ func urls(scheme string, login *url.Userinfo, addresses []string) (all []string)
 	return all
 }
 
-// encode writes settings in nats-server's syntax, which accepts JSON as values.
-func encode(s settings) ([]byte, error) {
-	var b bytes.Buffer
-	for _, key := range slices.Sorted(maps.Keys(s)) {
-		fmt.Fprintf(&b, "%s: ", key)
-		e := json.NewEncoder(&b)
-		e.SetEscapeHTML(false) // '>' is a wildcard
-		if err := e.Encode(s[key]); err != nil {
-			return nil, fmt.Errorf("encode %s: %w", key, err)
+// words is a setting that takes one word or several.
+func words(v any) (all []string) {
+	switch v := v.(type) {
+	case string:
+		return []string{v}
+	case []string:
+		return slices.Clone(v)
+	case []any:
+		for _, word := range v {
+			all = append(all, text(word))
 		}
 	}
-	return b.Bytes(), nil
+	return all
 }

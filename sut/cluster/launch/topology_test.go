@@ -285,10 +285,11 @@ func TestNoNodeKnowsAnAddressOutside(t *testing.T) {
 	d := plan(t, config(t, elsewhere, ""), cluster.Site{Name: "east", Nodes: cluster.Numbered(1, 2)},
 		one("west", "n3", "", ""), one("shop", "leaf1", "east", ""))
 	for id, n := range d.nodes {
-		f, err := n.Reconfigure(cluster.Settings{"Gateway": cluster.Settings{"advertise": "192.0.2.5:7222"},
-			"leaf": cluster.Settings{"listen": "192.0.2.5:7422"}})
-		if err != nil || strings.Contains(string(f.Content), "192.0.2.") {
-			t.Errorf("%s: %v\n%s", id, err, f.Content)
+		n.Spec.Settings = cluster.Settings{"Gateway": cluster.Settings{"advertise": "192.0.2.5:7222"},
+			"leaf": cluster.Settings{"listen": "192.0.2.5:7422"}, "of_a_later_release": "192.0.2.6"}
+		n.Spec.Config.Gateway["gateways"] = "192.0.2.7" // as in a plan that was written by hand
+		if content := string(must(launch.Render(*n)).Files[0].Content); strings.Contains(content, "192.0.2.") {
+			t.Errorf("%s has\n%s", id, content)
 		}
 	}
 	if remotes := d.options("n1").LeafNode.Remotes; len(remotes) > 0 {

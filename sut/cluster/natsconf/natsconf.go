@@ -1,113 +1,177 @@
 // Package natsconf reads a user's configuration of nats-server for a cluster under test.
 //
-// Everything stays as it is, except what would tie the test to the user's hosts: addresses, routes,
-// certificates, log files, and connections to other clusters.
+//	file, environment, flags ── parse ── check ── confine ── choose account and login
+//
+// nats-server's own code parses and checks. Nodes then get only the settings on an allow-list, so
+// nothing ties them to the user's hosts. Notes name every setting that is changed or left out.
 package natsconf
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
-	"maps"
+	"net/url"
+	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Read reads a configuration file, with its includes and variables. The harness's clients work in
-// the given account; "" chooses it, where only one can be meant. credentials is a user's file, for
-// accounts in JWTs. The notes tell what was left out.
+// Source is what a server is started with, and how the test uses it. Every field is optional.
+type Source struct {
+	File string            // the configuration; it replaces one that Args name
+	Env  map[string]string // variables, before those of this process
+	Args []string          // nats-server's command line
+	Dir  string            // that a file in Args is relative to
+
+	// Server is the one under test; "" for [Release]. For any other, Read refuses only what that server
+	// must refuse too, and the caller asks the program itself.
+	Server      string
+	Leaf        bool   // the server is a leaf node, which needs no JetStream
+	Account     string // of the harness's clients; "" chooses it
+	Credentials string // the file of a user, for accounts in JWTs
+}
+
+// Read is [Source.Read] for a file alone.
 func Read(path, account, credentials string) (c *cluster.ServerConfig, notes []string, err error) {
-	settings, err := parse(path)
+	return Source{File: path, Account: account, Credentials: credentials}.Read()
+}
+
+// Read returns the configuration of a node under test. The notes tell what differs from the source.
+func (s Source) Read() (c *cluster.ServerConfig, notes []string, err error) {
+	scratch, err := os.MkdirTemp("", "natsconf-")
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+		return nil, nil, fmt.Errorf("read the configuration: %w", err)
 	}
-	c, notes = Confine(settings, filepath.Dir(path))
-	c.Account, settings = account, c.Settings
-	if err := CheckVariables(settings); err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+	defer func() { _ = os.RemoveAll(scratch) }()
+	r := &reader{Source: s, copies: copies{dir: scratch, originals: map[string]string{}},
+		tokens: map[string]token{}, removed: removed{}}
+	if err := r.load(); err != nil {
+		return nil, nil, err
 	}
-	for _, key := range []string{"system_account", "system"} {
-		if name, ok := settings[key].(string); ok {
-			c.System = name
-		}
+	if c, err = r.adapt(); err != nil {
+		return nil, nil, fmt.Errorf("%s: %w", r.name(), err)
 	}
-	if tls, _ := settings["tls"].(map[string]any); tls != nil {
-		notes = append(notes, "tls uses certificates of the test")
-	}
-	hasOperator, err := useJWTs(c, filepath.Dir(path), credentials)
-	if err == nil && !hasOperator {
-		err = logIn(c)
-	}
+	return c, append(r.removed.notes(), r.notes...), nil
+}
+
+// reader is the state of [Source.Read].
+type reader struct {
+	Source
+	copies   copies
+	settings cluster.Settings // all of the source
+	tokens   map[string]token // by the paths of the settings
+	removed  removed
+	notes    []string
+}
+
+func (r *reader) name() string { return cmp.Or(r.File, "the arguments") }
+
+func (r *reader) note(format string, args ...any) {
+	r.notes = append(r.notes, fmt.Sprintf(format, args...))
+}
+
+// load reads the source as nats-server does.
+func (r *reader) load() error {
+	flags, err := r.readFlags()
 	if err != nil {
-		return nil, nil, fmt.Errorf("%s: %w", path, err)
+		return err
 	}
-	return c, notes, nil
+	if err := r.parse(); err != nil {
+		return err
+	}
+	r.settings = cluster.Merged(r.settings, flags)
+	needed, _ := Confine(r.settings)
+	delete(needed, "gateway")
+	delete(needed, "leafnodes")
+	if err := cmp.Or(CheckVariables(needed), r.readJWTs()); err != nil {
+		return fmt.Errorf("%s: %w", r.name(), err)
+	}
+	return r.check()
 }
 
-// logIn decides how the harness's clients log in.
-func logIn(c *cluster.ServerConfig) error {
-	accounts, _ := c.Settings["accounts"].(map[string]any)
-	if len(accounts) > 0 {
-		return chooseAccount(c, accounts)
-	}
-	if c.Account != "" {
-		return fmt.Errorf("there is no account %s: the file has no accounts", c.Account)
-	}
-	auth, _ := c.Settings["authorization"].(map[string]any)
-	switch {
-	case auth["token"] != nil:
-		c.Token = fmt.Sprint(auth["token"])
-		if strings.HasPrefix(c.Token, "$2") {
-			return errors.New("the token is a hash: clients of the test need the token itself")
+// adapt makes the configuration of a node under test.
+func (r *reader) adapt() (*cluster.ServerConfig, error) {
+	r.keepRemoteLogins()
+	s := r.removed.confineBlock(r.settings, topLevel, "")
+	c := &cluster.ServerConfig{Settings: s, System: r.system(), Gateway: block(s["gateway"]),
+		Leafnodes: block(s["leafnodes"])}
+	for _, key := range []string{"gateway", "leafnodes"} {
+		if s[key] != nil {
+			r.note("%s is left out, but for the links of the test's own topology", key)
 		}
-	case auth["user"] != nil || auth["username"] != nil:
-		moveUser(auth)
-	case auth["users"] == nil:
-		c.Open = true
+		delete(s, key)
 	}
-	return nil
+	moveUser(block(c.Leafnodes["authorization"]), "account")
+	if tls := block(s["tls"]); tls["handshake_first"] != nil && tls["handshake_first"] != false {
+		tls["handshake_first"] = "auto"
+		r.note("tls.handshake_first is auto: the test clients wait for the server's INFO")
+	}
+	r.adaptJetStream(s)
+	if r.hasOperator() {
+		return c, r.useJWTs(c)
+	}
+	if s["resolver"] != nil {
+		delete(s, "resolver")
+		r.note("resolver is left out: the configuration has no operator")
+	}
+	return c, r.useAccounts(c)
 }
 
-// moveUser turns a single user into a list, so that the harness's user can be added.
-func moveUser(auth map[string]any, also ...string) {
-	user := map[string]any{}
-	for _, key := range append(also, "user", "username", "pass", "password") {
-		if v := auth[key]; v != nil {
-			user[key] = v
-			delete(auth, key)
-		}
+func (r *reader) adaptJetStream(s cluster.Settings) {
+	js := block(s["jetstream"])
+	if !enabled(s["jetstream"]) && r.Leaf {
+		delete(s, "jetstream")
+	} else if !enabled(s["jetstream"]) {
+		r.note("jetstream is turned on: the configuration has it off, and the test needs it")
 	}
-	if p := auth["default_permissions"]; p != nil {
-		user["permissions"] = p
+	delete(js, "enabled")
+	if tag := text(js["unique_tag"]); tag != "" {
+		r.note("server_tags get a %q of its own for each node, unless the nodes differ in it: "+
+			"jetstream.unique_tag needs that", tag)
 	}
-	auth["users"] = []any{user}
 }
 
-func chooseAccount(c *cluster.ServerConfig, accounts map[string]any) error {
-	if c.Account != "" {
-		if _, ok := accounts[c.Account]; !ok {
-			return fmt.Errorf("there is no account %s; it has %s", c.Account, names(accounts))
-		}
-		return nil
+// enabled reads the setting jetstream of a server or an account.
+func enabled(jetstream any) bool {
+	if b := block(jetstream); b != nil {
+		return b["enabled"] != false
 	}
-	var found []string
-	for name, a := range accounts {
-		account, _ := a.(map[string]any)
-		switch account["jetstream"] {
-		case nil, false, "disabled", "disable":
-		default:
-			found = append(found, name)
-		}
-	}
-	if len(found) != 1 {
-		return fmt.Errorf("%d accounts have JetStream; choose one of %s with 'account'", len(found), names(accounts))
-	}
-	c.Account = found[0]
-	return nil
+	return jetstream == true || strings.HasPrefix(strings.ToLower(text(jetstream)), "enable")
 }
 
-func names(accounts map[string]any) string {
-	return strings.Join(slices.Sorted(maps.Keys(accounts)), ", ")
+// keepRemoteLogins separates the login of each leaf remote from its address: as "user" and "password",
+// or as the content of "credentials". Without one, the link logs in as the test clients do.
+func (r *reader) keepRemoteLogins() {
+	for i, v := range list(block(r.settings["leafnodes"])["remotes"]) {
+		remote := block(v)
+		for _, address := range list(remote["urls"]) {
+			if u, err := url.Parse(text(address)); err == nil && u.User != nil {
+				remote["user"] = u.User.Username()
+				remote["password"], _ = u.User.Password()
+			}
+		}
+		if file := text(remote["credentials"]); file != "" {
+			content, err := spelling.ReadFile(r.find(filepath.Dir(r.File), file), maxJWT)
+			if remote["credentials"] = string(content); err != nil {
+				delete(remote, "credentials")
+				r.note("the credentials of leaf remote %d are left out: they cannot be read", i+1)
+			}
+		}
+	}
+}
+
+// find returns the path of a file that the source names. One that only the servers' hosts have may
+// have a copy of the same name in dir.
+func (r *reader) find(dir, name string) string {
+	path := name
+	if !filepath.IsAbs(path) {
+		path = filepath.Join(dir, name)
+	}
+	if beside := filepath.Join(dir, filepath.Base(name)); !exists(path) && exists(beside) {
+		r.note("%s is not on this machine: the test reads %s", name, filepath.Base(name))
+		return beside
+	}
+	return path
 }

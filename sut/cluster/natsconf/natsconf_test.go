@@ -226,10 +226,8 @@ func writeJWTs(t *testing.T, dir string) (account, credentials string) {
 
 func TestRefuses(t *testing.T) {
 	for content, want := range map[string]string{
-		"port: 4222\njetstream {":                                         "nats.conf: ",
-		"operator: /etc/nats/operator.jwt":                                "read the operator: open /etc/nats/operator.jwt",
-		"accounts { A { jetstream: enabled }, B { jetstream: enabled } }": "choose one of A, B",
-		`authorization { token: "$2a$11$abc" }`:                           "the token is a hash",
+		"port: 4222\njetstream {":          "nats.conf: ",
+		"operator: /etc/nats/operator.jwt": "read the operator: open /etc/nats/operator.jwt",
 	} {
 		if _, _, err := natsconf.Read(file(t, content), "", ""); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%q: %v, want %q", content, err, want)

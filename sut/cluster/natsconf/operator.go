@@ -2,170 +2,157 @@ package natsconf
 
 import (
 	"cmp"
-	"encoding/base64"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
 
+	"github.com/nats-io/jwt/v2"
+
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
-// jwtPrefix is how every JWT begins.
-const jwtPrefix = "eyJ"
-
-// operatorKeys are names of the same setting.
-var operatorKeys = []string{"operator", "operators", "root", "roots", "root_operator", "root_operators"}
-
-// resolverKeys are names of the same setting.
-var resolverKeys = []string{"resolver", "account_resolver", "accounts_resolver"}
-
-// keptOfResolver are the settings of a resolver that do not belong to the user's hosts.
-var keptOfResolver = []string{"allow_delete", "hard_delete", "interval", "limit", "timeout"}
+const (
+	jwtPrefix      = "eyJ" // how every JWT begins
+	maxJWT         = 2 << 20
+	memoryResolver = "MEMORY"
+)
 
 // Errors about accounts in JWTs.
 var (
 	ErrCredentials = errors.New("its accounts are in JWTs: give the test clients a user with 'credentials: FILE.creds'")
-	ErrResolver    = errors.New("its resolver would ask your account server: use 'resolver: MEMORY' with " +
-		"'resolver_preload', as 'nsc generate config --mem-resolver' writes it")
+	ErrResolver    = errors.New("the test asks no server of yours for accounts: copy the resolver's folder from a " +
+		"server to the side of this file, or run 'nsc pull --all' and take 'resolver' and 'resolver_preload' from " +
+		"'nsc generate config --mem-resolver'")
 )
 
-// useJWTs puts the operator and all accounts into the configuration itself, so that no node writes
-// to the user's folders or asks the user's servers. It reports whether the file has an operator.
-func useJWTs(c *cluster.ServerConfig, dir, credentials string) (bool, error) {
-	var operators []string
-	for _, key := range operatorKeys {
-		for _, word := range list(c.Settings[key]) {
-			jwt, err := readJWT(dir, word)
-			if err != nil {
-				return true, fmt.Errorf("read the operator: %w", err)
+func (r *reader) hasOperator() bool {
+	return r.settings["operator"] != nil || r.settings["trusted"] != nil
+}
+
+// system is the system account that the file or its operator names, or "".
+func (r *reader) system() string {
+	name := text(r.settings["system_account"])
+	for _, token := range list(r.settings["operator"]) {
+		if operator, err := jwt.DecodeOperatorClaims(text(token)); err == nil {
+			name = cmp.Or(name, operator.SystemAccount)
+		}
+	}
+	return name
+}
+
+// readJWTs puts the operators and all accounts into the settings themselves, so that no node writes to
+// the user's folders or asks the user's servers.
+func (r *reader) readJWTs() (err error) {
+	if !r.hasOperator() {
+		return nil
+	}
+	operators := list(r.settings["operator"])
+	for i, v := range operators {
+		if name := text(v); name != "" && !strings.HasPrefix(name, jwtPrefix) {
+			if operators[i], err = readJWT(r.find(filepath.Dir(r.File), name)); err != nil {
+				return fmt.Errorf("read the operator: %w; copy the file to the side of the configuration", err)
 			}
-			operators = append(operators, jwt)
 		}
-		delete(c.Settings, key)
+		r.settings["operator"] = operators
 	}
-	if len(operators) == 0 {
-		return false, nil
+	accounts, err := r.readAccounts()
+	switch system := r.system(); {
+	case err != nil:
+		return fmt.Errorf("read the accounts: %w", err)
+	case len(accounts) == 0:
+		return r.lacks("account JWTs")
+	case system != "" && accounts[system] == nil:
+		return r.lacks("JWT of the system account " + system)
 	}
-	c.Settings["operator"] = operators
-	if c.System == "" {
-		operator, _ := readClaims(operators[0]) // the server refuses an operator that is not valid
-		c.System = operator.NATS.SystemAccount
-	}
-	if err := preload(c, dir); err != nil {
-		return true, err
-	}
-	if credentials == "" {
-		return true, ErrCredentials
-	}
-	account, err := AccountOf(credentials)
-	c.Credentials, c.Account = credentials, account
-	return true, err
+	r.settings["resolver_preload"] = accounts
+	return nil
 }
 
-// list returns one or several words.
-func list(v any) (words []string) {
-	if all, ok := v.([]any); ok {
-		for _, one := range all {
-			words = append(words, fmt.Sprint(one))
-		}
-	} else if v != nil {
-		words = []string{fmt.Sprint(v)}
+// readAccounts returns the preloaded JWTs and those in the resolver's folder, by public key.
+func (r *reader) readAccounts() (accounts cluster.Settings, err error) {
+	accounts = cluster.Merged(block(r.settings["resolver_preload"]), nil)
+	dir := text(block(r.settings["resolver"])["dir"])
+	if dir == "" {
+		return accounts, nil
 	}
-	return words
+	dir = r.find(filepath.Dir(r.File), dir)
+	files, _ := os.ReadDir(dir) // often only the servers have it
+	for _, file := range files {
+		if !strings.HasSuffix(file.Name(), ".jwt") {
+			continue
+		}
+		token, err := readJWT(filepath.Join(dir, file.Name()))
+		if err != nil {
+			return nil, err
+		}
+		if account, err := jwt.DecodeAccountClaims(token); err == nil {
+			accounts[account.Subject] = token
+		} else {
+			r.note("%s in the resolver's folder is left out: %v", file.Name(), err)
+		}
+	}
+	return accounts, nil
 }
 
-// readJWT returns a JWT that stands in the configuration, or in a file.
-func readJWT(dir, word string) (string, error) {
-	if strings.HasPrefix(word, jwtPrefix) {
-		return word, nil
+func (r *reader) lacks(what string) error {
+	if dir := text(block(r.settings["resolver"])["dir"]); dir != "" {
+		return fmt.Errorf("the resolver's folder %s has no %s on this machine; %w", dir, what, ErrResolver)
 	}
-	word = below(dir, word)
-	b, err := os.ReadFile(word)
+	return fmt.Errorf("resolver_preload has no %s; %w", what, ErrResolver)
+}
+
+// useJWTs makes the harness's clients log in with the user's credentials. A resolver can stay a full
+// one only with a system account.
+func (r *reader) useJWTs(c *cluster.ServerConfig) (err error) {
+	resolver := c.Settings["resolver"]
+	switch kind := strings.ToUpper(cmp.Or(text(block(resolver)["type"]), text(resolver))); {
+	case kind == "FULL" && c.System != "":
+		c.Resolver = block(resolver)
+	case !strings.HasPrefix(kind, "MEM"):
+		r.note("resolver is %s, with the accounts that are on this machine", memoryResolver)
+	}
+	if c.Settings["resolver"], c.Credentials = memoryResolver, r.Credentials; r.Credentials == "" {
+		return ErrCredentials
+	}
+	if c.Account, err = AccountOf(r.Credentials); err != nil {
+		return err
+	}
+	account, err := jwt.DecodeAccountClaims(text(block(c.Settings["resolver_preload"])[c.Account]))
 	if err != nil {
-		return "", err
+		return r.lacks(fmt.Sprintf("JWT of %s, the account of %s", c.Account, filepath.Base(r.Credentials)))
 	}
-	for line := range strings.Lines(string(b)) {
-		if strings.HasPrefix(line, jwtPrefix) {
-			return strings.TrimSpace(line), nil
-		}
-	}
-	return "", fmt.Errorf("%s has no JWT", word)
-}
-
-// preload copies the accounts from the folder of a resolver. It can stay a full resolver only with a
-// system account.
-func preload(c *cluster.ServerConfig, dir string) error {
-	settings, full := c.Settings, cluster.Settings(nil)
-	accounts, _ := settings["resolver_preload"].(map[string]any)
-	if accounts == nil {
-		accounts = map[string]any{}
-	}
-	for _, key := range resolverKeys {
-		switch v := settings[key].(type) {
-		case string:
-			if !strings.HasPrefix(strings.ToUpper(v), "MEM") {
-				return ErrResolver
-			}
-		case map[string]any:
-			full = only(v, keptOfResolver)
-			files, err := filepath.Glob(filepath.Join(below(dir, fmt.Sprint(lower(v)["dir"])), "*.jwt"))
-			if err != nil {
-				return fmt.Errorf("read the accounts: %w", err)
-			}
-			for _, file := range files {
-				jwt, err := readJWT("", file)
-				if err != nil {
-					return fmt.Errorf("read the accounts: %w", err)
-				}
-				accounts[strings.TrimSuffix(filepath.Base(file), ".jwt")] = jwt
-			}
-		}
-		delete(settings, key)
-	}
-	if len(accounts) == 0 {
-		return ErrResolver
-	}
-	settings["resolver"], settings["resolver_preload"] = "MEMORY", accounts
-	if full != nil && c.System != "" {
-		full["type"], c.Resolver = "full", full
+	if !account.Limits.IsJSEnabled() {
+		r.note("the account %s can have no streams: its JWT has no JetStream", cmp.Or(account.Name, c.Account))
 	}
 	return nil
 }
 
+// readJWT returns the JWT in a file.
+func readJWT(path string) (string, error) {
+	b, err := spelling.ReadFile(path, maxJWT)
+	if err != nil {
+		return "", err
+	}
+	for word := range strings.FieldsSeq(string(b)) {
+		if strings.HasPrefix(word, jwtPrefix) {
+			return word, nil
+		}
+	}
+	return "", fmt.Errorf("%s has no JWT", path)
+}
+
 // AccountOf returns the public key of the account that a file of credentials logs in to.
 func AccountOf(credentials string) (string, error) {
-	jwt, err := readJWT("", credentials)
+	token, err := readJWT(credentials)
 	if err != nil {
 		return "", fmt.Errorf("read the credentials: %w", err)
 	}
-	user, err := readClaims(jwt)
+	user, err := jwt.DecodeUserClaims(token)
 	if err != nil {
 		return "", fmt.Errorf("read the credentials: %s has no valid JWT: %w", credentials, err)
 	}
-	return cmp.Or(user.NATS.Account, user.Issuer), nil
-}
-
-// claims are parts of the JWT of a user or an operator.
-type claims struct {
-	Issuer string `json:"iss"`
-	NATS   struct {
-		Account       string `json:"issuer_account"`
-		SystemAccount string `json:"system_account"`
-	} `json:"nats"`
-}
-
-func readClaims(jwt string) (c claims, err error) {
-	parts := strings.Split(jwt, ".")
-	if len(parts) != 3 {
-		return c, errors.New("it does not have three parts")
-	}
-	payload, err := base64.RawURLEncoding.DecodeString(parts[1])
-	if err != nil {
-		return c, err
-	}
-	err = json.Unmarshal(payload, &c)
-	return c, err
+	return cmp.Or(user.IssuerAccount, user.Issuer), nil
 }
