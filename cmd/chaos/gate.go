@@ -4,7 +4,6 @@ import (
 	"crypto/ed25519"
 	"fmt"
 	"io"
-	"os"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -148,7 +147,7 @@ func (f gateFlags) loadPolicy() (gate.Policy, []byte, error) {
 	text := gate.DefaultYAML()
 	if f.policy != "" {
 		var err error
-		if text, err = os.ReadFile(f.policy); err != nil {
+		if text, err = readExactly(f.policy); err != nil {
 			return gate.Policy{}, nil, fmt.Errorf("read policy: %w", err)
 		}
 	}

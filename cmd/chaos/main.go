@@ -89,6 +89,7 @@ Exit codes: 0 pass, 1 fail, 2 bad input or an invalid proof, 3 inconclusive or n
   chaos run --sut nats-server@v2.15.3     the default scenarios on plain nats-server
   chaos verify proofs/node-kill           check a proof again`,
 		SilenceUsage: true, SilenceErrors: true, DisableSuggestions: true,
+		PersistentPreRunE: checkFlagLimits,
 	}
 	root.SetFlagErrorFunc(flagError)
 	addCommands(root)

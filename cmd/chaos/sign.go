@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports/attest"
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/sut/secret"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // publicSuffix ends the name of the public half of a key pair.
@@ -154,7 +155,7 @@ func privateKey(path string) (ed25519.PrivateKey, error) {
 func publicKeys(paths []string) ([]ed25519.PublicKey, error) {
 	var keys []ed25519.PublicKey
 	for _, path := range paths {
-		b, err := os.ReadFile(path)
+		b, err := spelling.ReadFile(path, maxSmallFile)
 		if err != nil {
 			return nil, fmt.Errorf("read key: %w", err)
 		}
@@ -225,7 +226,7 @@ func admit(w io.Writer, path, build string, keyPaths []string, maxAge time.Durat
 	if err != nil {
 		return fmt.Errorf("admit: %w", err)
 	}
-	file, err := os.ReadFile(path)
+	file, err := spelling.ReadFile(path, maxSmallFile)
 	if err != nil {
 		return fmt.Errorf("admit: %w", err)
 	}

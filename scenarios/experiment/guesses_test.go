@@ -39,7 +39,7 @@ func TestActionThatCannotWorkIsRefused(t *testing.T) {
 		"{fault: move-stream, target: CHAOS, tags: [hdd]}":          "no node has the tag hdd",
 		"{fault: move-stream, target: CHAOS, tags: [SSD]}":          "",
 		"{fault: peer-remove, target: n1, stream: A}":               "there is no stream A",
-		"{fault: kill, for: 9999h}":                                 "more than 24h",
+		"{fault: kill, for: 99h}":                                   "more than 24h",
 		"{fault: peer-remove, target: all}":                         "leaves no cluster",
 		deleted + "{fault: purge, target: CHAOS}":                   "an earlier step deletes CHAOS",
 		deleted + "{fault: kill, target: n1}":                       "",

@@ -19,13 +19,17 @@ import (
 const (
 	defaultFor = 5 * time.Second
 	maxRepeat  = 1000
+	maxFaults  = 5000 // with their repetitions
 )
 
 // steps returns the entries of 'faults' as steps, and the line of each.
 func (f *File) steps(p *Problems, top cluster.Topology) (steps []engine.StepSpec, lines []int) {
 	total, number := 0, 0
 	for _, x := range f.Faults {
-		total += max(1, x.Repeat)
+		if total += min(max(1, x.Repeat), maxRepeat); total > maxFaults {
+			p.at(x.Line, "with their repetitions the faults exceed the limit of %d", maxFaults)
+			return nil, nil
+		}
 	}
 	for i, x := range f.Faults {
 		step, err := f.step(i, top)
@@ -146,8 +150,11 @@ func (f *File) encode(args object, params reflect.Type) json.RawMessage {
 // healedAt returns the index of the later entry that heals one, or 0.
 func (f *File) healedAt(i int) int {
 	label := f.Faults[i].Label
+	if label == "" {
+		return 0
+	}
 	at := slices.IndexFunc(f.Faults[i:], func(y Fault) bool { return y.Fault == verb.Heal && y.Target == label })
-	if at <= 0 || label == "" {
+	if at <= 0 {
 		return 0
 	}
 	return i + at
@@ -175,9 +182,16 @@ func (f *File) then(i int, name string) []engine.StepSpec {
 
 // brokenAfter reports whether a fault that a later entry heals is in force after this one.
 func (f *File) brokenAfter(i int) bool {
-	for j := range i + 1 {
-		if f.healedAt(j) > i {
-			return true
+	unhealed := map[string]bool{}
+	for j, x := range f.Faults {
+		if j <= i && x.Label != "" {
+			unhealed[x.Label] = true
+		}
+		if x.Fault == verb.Heal && unhealed[x.Target] {
+			if j > i {
+				return true
+			}
+			delete(unhealed, x.Target)
 		}
 	}
 	return f.Faults[i].Fault == verb.Start && i+1 < len(f.Faults) && f.Faults[i+1].Fault == verb.Start

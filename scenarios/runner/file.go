@@ -7,7 +7,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"reflect"
 	"strings"
 
@@ -19,6 +18,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // RunFile runs an experiment, a plan as JSON, or a finding of exploration. Options.SUT replaces its
@@ -39,7 +39,10 @@ func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error 
 
 // readJSON reads a plan, unless the file is an experiment.
 func readJSON(path string) (p plan.Plan, isPlan bool, err error) {
-	content, _ := os.ReadFile(path) // experiment.Read reports it
+	content, err := spelling.ReadFile(path, plan.MaxBytes)
+	if err != nil && strings.HasSuffix(path, ".json") { // else experiment.Read reports it
+		return p, true, err
+	}
 	var head struct {
 		Format string          `json:"format"`
 		Plan   json.RawMessage `json:"plan"` // as --dry-run --json prints it

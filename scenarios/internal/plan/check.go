@@ -94,6 +94,9 @@ func (p Plan) Check() error {
 		return fmt.Errorf("the plan was printed without %s: run the file or the scenario that it was printed from",
 			strings.Join(p.Withheld, ", "))
 	}
+	if err := p.checkLimits(); err != nil {
+		return err
+	}
 	var ms Mistakes
 	if !validName.MatchString(p.Name) {
 		ms.add(InName, 0, fmt.Errorf("%q cannot name the folder of a report", p.Name))

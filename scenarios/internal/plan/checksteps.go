@@ -88,7 +88,7 @@ func (p Plan) earlier(i int) (steps []engine.StepSpec) {
 	for at := p.Steps[i].At; at != nil && last+1 < len(p.Steps) && p.Steps[last+1].At != nil; {
 		last++
 	}
-	steps = slices.Clone(p.Steps[:first])
+	steps = slices.Clip(p.Steps[:first])
 	for _, s := range p.Steps[first : last+1] {
 		if s.At != nil && *s.At < *p.Steps[i].At {
 			steps = append(steps, s)
@@ -160,6 +160,9 @@ func (p Plan) checkOrder(i int) error {
 			slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return slices.Contains(requires(x).Nodes, id) })) {
 			return fmt.Errorf("%s is a member already: give the new node another name", id)
 		}
+	}
+	if !slices.ContainsFunc(p.Layout().Nodes(), func(n cluster.NodeSpec) bool { return n.Spare }) {
+		return nil
 	}
 	for _, x := range earlier {
 		joined = slices.Concat(joined, requires(x).Nodes)

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // JSON returns the plan with all its secrets, as [Parse] reads it.
@@ -58,7 +58,7 @@ func (p Plan) Files() (map[string][]byte, error) {
 	}
 	files := map[string][]byte{}
 	for _, path := range slices.DeleteFunc(paths, func(path string) bool { return path == "" }) {
-		b, err := os.ReadFile(path)
+		b, err := spelling.ReadFile(path, MaxBytes)
 		if err != nil {
 			return nil, fmt.Errorf("read the credentials of the test clients: %w", err)
 		}
