@@ -41,6 +41,8 @@ require (
 
 require github.com/tetratelabs/wazero v1.12.0
 
+require github.com/joho/godotenv v1.5.1
+
 require (
 	dario.cat/mergo v1.0.2 // indirect
 	filippo.io/hpke v0.4.0 // indirect

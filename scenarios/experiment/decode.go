@@ -5,7 +5,6 @@ import (
 	"encoding"
 	"encoding/json"
 	"errors"
-	"os"
 	"reflect"
 	"slices"
 	"strconv"
@@ -15,6 +14,7 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 var durationType = reflect.TypeFor[time.Duration]()
@@ -25,7 +25,7 @@ func (p *Problems) decode(n *yaml.Node, v reflect.Value, f field) any {
 	n = cmp.Or(n.Alias, n)
 	kind := v.Kind()
 	switch {
-	case n.Tag == "!!null":
+	case n.Tag == "!!null" || len(p.List) >= maxProblems:
 		return nil
 	case f.file != "" && n.Kind == yaml.ScalarNode:
 		return p.decodeFile(n, f)
@@ -74,7 +74,7 @@ func (p *Problems) decodeAny(n *yaml.Node, f field) (value any) {
 // decodeFile returns what a parameter takes from the file that it names.
 func (p *Problems) decodeFile(n *yaml.Node, f field) any {
 	path := relative(p.dir, n.Value)
-	content, err := os.ReadFile(path)
+	content, err := spelling.ReadFile(path, maxFileBytes)
 	var value any = string(content)
 	switch {
 	case err != nil:
@@ -275,7 +275,7 @@ func scalar(word string, t reflect.Type, foreign bool) (value any, want string) 
 		value = word
 	case kind == reflect.Bool:
 		want = "true or false"
-		if word == "true" || word == "false" {
+		if word = strings.ToLower(word); word == "true" || word == "false" {
 			value = word == "true"
 		}
 	case kind == reflect.Float64:

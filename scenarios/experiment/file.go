@@ -23,11 +23,13 @@ type File struct {
 	Cluster   Cluster    `yaml:"cluster" doc:"the cluster under test"`
 	Streams   []Stream   `yaml:"streams" doc:"streams to create: settings, or files from 'nats stream info --json'"`
 	Consumers []Exported `yaml:"consumers" doc:"consumers to create: settings, or files from 'nats consumer info --json'"`
+	Buckets   []bucket   `yaml:"buckets" doc:"key-value buckets and object stores to create: settings, or files"`
 	Load      []Load     `yaml:"load" doc:"test clients; default: publishers to a stream CHAOS"`
 	App       *App       `yaml:"app" doc:"your application, started beside the cluster with NATS_URL set"`
 	Faults    []Fault    `yaml:"faults" doc:"faults and operator actions: in this order, or each at its time"`
 	Random    *Random    `yaml:"random" doc:"faults that the seed draws, after the others"`
 	Checks    Checks     `yaml:"checks" doc:"bounds; streams and consumers are judged without them"`
+	EnvFile   []string   `yaml:"env_file" doc:"files with NAME=value, for ${NAME} in env and args"`
 
 	found
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -14,6 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 func (f *File) readObjects(p *Problems) {
@@ -24,13 +24,14 @@ func (f *File) readObjects(p *Problems) {
 		}
 		f.Objects, f.lines = append(f.Objects, o), append(f.lines, line)
 	}
-	for _, s := range f.Streams {
+	streams, consumers := f.entries(p)
+	for _, s := range streams {
 		o, err := f.stream(s)
 		o.Account, o.Cluster = f.account(s.Account), s.Cluster
 		add(s.Line, o, err)
 	}
-	for _, c := range f.Consumers {
-		o, err := f.consumer(c)
+	for _, c := range consumers {
+		o, err := consumer(c)
 		if s, ok := f.implied(o.Stream); ok && err == nil {
 			stream, err := f.stream(s)
 			stream.Account = f.account(s.Account)
@@ -75,18 +76,16 @@ func (f *File) streamNamed(name, account, site string) (found workload.Object) {
 	return found
 }
 
-// stream has the settings of its file, and over them those that stand in the experiment.
 func (f *File) stream(s Stream) (workload.Object, error) {
-	settings := object{"num_replicas": min(cluster.DefaultSize, f.sizeOf(s.Cluster))}
-	if s.File != "" {
-		o, err := f.exported(s.File, streamSettings, workload.ReadStream)
-		if err != nil {
-			return o, err
-		}
-		settings = asObject(o.StreamConfig)
+	settings := object{}
+	if s.File == "" {
+		settings["num_replicas"] = min(cluster.DefaultSize, f.sizeOf(s.Cluster))
 	}
 	overlay(settings, s.args, object{"name": s.Name, "subjects": s.Subjects, "num_replicas": s.Replicas,
 		"retention": s.Retention, "storage": s.Storage})
+	if settings["name"] == nil && s.File != "" {
+		return workload.Object{}, fmt.Errorf("%s: a stream has no name; export it with 'nats stream info NAME --json'", s.File)
+	}
 	if settings["name"] == nil {
 		return workload.Object{}, errors.New(`streams needs the key "name" or "file"`)
 	}
@@ -95,17 +94,14 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 	return workload.ReadStream(b)
 }
 
-func (f *File) consumer(c Exported) (workload.Object, error) {
+func consumer(c Exported) (workload.Object, error) {
 	settings := object{}
-	if c.File != "" {
-		o, err := f.exported(c.File, consumerSettings, workload.ReadConsumer)
-		if err != nil {
-			return o, err
-		}
-		settings, c.Stream = asObject(o.ConsumerConfig), cmp.Or(c.Stream, o.Stream)
-	}
 	overlay(settings, c.args, object{"durable_name": c.Name})
 	if delete(settings, "name"); settings["durable_name"] == nil || c.Stream == "" {
+		if c.File != "" {
+			return workload.Object{}, fmt.Errorf(`%s lacks the stream or the durable name of a consumer: `+
+				`add "stream" or "name" to its entry in consumers`, c.File)
+		}
 		return workload.Object{}, errors.New(`consumers needs the keys "stream" and "name", or "file"`)
 	}
 	b, _ := json.Marshal(object{"stream_name": c.Stream, "config": settings}) // plain values
@@ -142,37 +138,104 @@ func (f *File) sizeOf(name string) int {
 	return f.Cluster.Size
 }
 
-// exported reads a file of the nats command.
-func (f *File) exported(
-	name string, config reflect.Type, read func([]byte) (workload.Object, error),
-) (workload.Object, error) {
-	b, err := os.ReadFile(f.path(name))
-	if err != nil {
-		return workload.Object{}, err
-	}
-	o, err := read(b)
-	if err != nil {
-		return o, fmt.Errorf("%s: %w", name, err)
-	}
-	f.noteDropped(name, b, config)
-	return o, nil
-}
-
-// noteDropped notes the settings of an exported stream or consumer that the type of its
-// configuration lacks.
-func (f *File) noteDropped(file string, exported []byte, config reflect.Type) {
-	var settings map[string]json.RawMessage
-	info := struct {
-		Config json.RawMessage `json:"config"`
-	}{exported}
-	if json.Unmarshal(exported, &info) != nil || json.Unmarshal(info.Config, &settings) != nil {
-		return // reading the object has reported it
-	}
-	known := names(fields(config))
-	for _, key := range slices.Sorted(maps.Keys(settings)) {
-		empty := slices.Contains([]string{"null", "false", "0", `""`, "{}", "[]"}, string(settings[key]))
-		if !empty && !slices.Contains(known, strings.ToLower(key)) {
-			f.LeftOut = append(f.LeftOut, fmt.Sprintf("%s: the setting %q is unknown, and is left out", file, key))
+// entries returns one entry for each stream, bucket and consumer, with the settings of its file. A
+// file with both streams and consumers needs to stand in only one of the lists.
+func (f *File) entries(p *Problems) (streams []Stream, consumers []Exported) {
+	listed := slices.Clone(f.Streams)
+	for _, b := range f.Buckets {
+		if s, err := f.streamOf(b); err != nil {
+			p.at(b.Line, "%v", err)
+		} else {
+			listed = append(listed, s)
 		}
 	}
+	full := func() bool { return len(streams)+len(consumers) > maxEntries } // the plan is refused
+	for i := 0; i < len(listed) && !full(); i++ {
+		s := listed[i]
+		file := f.objectFile(p, s.Line, s.File, false)
+		streams = append(streams, s.with(file)...)
+		if !slices.ContainsFunc(f.Consumers, func(c Exported) bool { return c.File == s.File }) {
+			same := Exported{Line: s.Line, File: s.File, Account: s.Account, Cluster: s.Cluster}
+			consumers = append(consumers, same.with(file)...)
+		}
+	}
+	for i := 0; i < len(f.Consumers) && !full(); i++ {
+		c := f.Consumers[i]
+		file := f.objectFile(p, c.Line, c.File, true)
+		consumers = append(consumers, c.with(file)...)
+		if !slices.ContainsFunc(listed, func(s Stream) bool { return s.File == c.File }) {
+			same := Stream{Line: c.Line, File: c.File, Account: c.Account, Cluster: c.Cluster}
+			streams = append(streams, same.with(file)...)
+		}
+	}
+	return streams, consumers
+}
+
+// objectFile reads the file of an entry. Without one it returns a definition that sets nothing.
+func (f *File) objectFile(p *Problems, line int, name string, ofConsumers bool) *objectFile {
+	switch {
+	case name == "" && ofConsumers:
+		return &objectFile{consumers: []consumerOf{{settings: object{}}}}
+	case name == "":
+		return &objectFile{streams: []object{{}}}
+	}
+	content, err := spelling.ReadFile(f.path(name), maxFileBytes)
+	if err != nil {
+		p.at(line, "%v", err)
+		return &objectFile{}
+	}
+	file, err := parseObjectFile(name, content, ofConsumers)
+	if err != nil {
+		p.at(line, "%s: %v", name, err)
+		return &objectFile{}
+	}
+	for _, note := range file.notes {
+		if note = name + ": " + note; !slices.Contains(f.LeftOut, note) {
+			f.LeftOut = append(f.LeftOut, note)
+		}
+	}
+	return file
+}
+
+// with returns the entry once for each stream of a file. Its own settings win.
+func (s Stream) with(file *objectFile) (all []Stream) {
+	for _, settings := range file.streams {
+		maps.Copy(settings, s.args)
+		one := s
+		one.args = settings
+		all = append(all, one)
+	}
+	return all
+}
+
+// with returns the entry once for each consumer of a file. Its own settings win.
+func (c Exported) with(file *objectFile) (all []Exported) {
+	for _, from := range file.consumers {
+		maps.Copy(from.settings, c.args)
+		one := c
+		one.args, one.Stream = from.settings, cmp.Or(c.Stream, from.stream)
+		all = append(all, one)
+	}
+	return all
+}
+
+// ParseObjects returns the streams and consumers in the text of a file that 'streams' can name.
+// The name of a consumer's stream may be missing.
+func ParseObjects(name string, text []byte) (objects []workload.Object, err error) {
+	file, err := parseObjectFile(name, text, false)
+	if err != nil {
+		return nil, err
+	}
+	for _, s := range (Stream{File: name}).with(file) {
+		o, wrong := new(File).stream(s)
+		objects, err = append(objects, o), cmp.Or(err, wrong)
+	}
+	for _, c := range (Exported{File: name}).with(file) {
+		named := c.Stream
+		c.Stream = cmp.Or(named, "unknown")
+		o, wrong := consumer(c)
+		o.Stream = named
+		objects, err = append(objects, o), cmp.Or(err, wrong)
+	}
+	return objects, err
 }

@@ -9,6 +9,9 @@ import (
 	"go.yaml.in/yaml/v3"
 )
 
+// maxProblems is how many mistakes of a file are reported.
+const maxProblems = 100
+
 // Problem is one mistake in a file.
 type Problem struct {
 	Line int
@@ -36,7 +39,8 @@ func (p *Problems) Error() string {
 func (p *Problems) add(n *yaml.Node, format string, args ...any) { p.at(n.Line, format, args...) }
 
 func (p *Problems) at(line int, format string, args ...any) {
-	if one := (Problem{max(line, 1), fmt.Sprintf(format, args...)}); !slices.Contains(p.List, one) {
+	one := Problem{max(line, 1), fmt.Sprintf(format, args...)}
+	if len(p.List) < maxProblems && !slices.Contains(p.List, one) {
 		p.List = append(p.List, one)
 	}
 }

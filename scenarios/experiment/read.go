@@ -1,12 +1,10 @@
 package experiment
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
-	"io"
+	"io/fs"
 	"net/url"
-	"os"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -14,25 +12,32 @@ import (
 	"strconv"
 	"strings"
 
-	"go.yaml.in/yaml/v3"
-
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Read reads an experiment, and the files that it names. An error of type [*Problems] has one line
 // for each mistake.
 func Read(path string) (*File, error) {
-	content, err := os.ReadFile(path)
-	if err != nil {
+	content, err := spelling.ReadFile(path, maxFileBytes)
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("read the experiment: %w; 'chaos init' writes one", err)
 	}
+	if err != nil {
+		return nil, fmt.Errorf("read the experiment: %w", err)
+	}
 	p := &Problems{File: path, dir: filepath.Dir(path)}
-	doc, err := p.document(content)
+	docs, err := documents(content)
 	if err != nil {
 		return nil, syntaxError(path, err)
 	}
 	f := &File{}
-	if doc != nil {
+	if len(docs) > 1 {
+		p.add(docs[1], "a second YAML document begins here, and an experiment is one: remove the '---', or use two files")
+	}
+	if len(docs) > 0 {
+		doc := docs[0].Content[0]
+		p.applyEnvFiles(doc)
 		p.decode(doc, reflect.ValueOf(f).Elem(), field{name: "the experiment"})
 	}
 	f.Source, f.Dir, f.renamed = path, filepath.Dir(path), p.renamed
@@ -45,31 +50,6 @@ func Read(path string) (*File, error) {
 	f.complete(p)
 	return f, p.err()
 }
-
-// document returns the file's YAML document, or nil. Empty ones do not count. A second one is a
-// mistake.
-func (p *Problems) document(content []byte) (first *yaml.Node, err error) {
-	for d := yaml.NewDecoder(bytes.NewReader(content)); ; {
-		var doc yaml.Node
-		switch err := d.Decode(&doc); {
-		case errors.Is(err, io.EOF):
-			return first, nil
-		case err != nil:
-			return nil, err
-		case len(doc.Content) == 0 || doc.Content[0].Tag == "!!null":
-		case first == nil:
-			first = doc.Content[0]
-			if err := doc.Decode(new(any)); err != nil && endless.MatchString(err.Error()) {
-				return nil, err
-			}
-		default:
-			p.add(&doc, "a second YAML document begins here, and an experiment is one: remove the '---', or use two files")
-		}
-	}
-}
-
-// endless matches the errors of the YAML decoder about aliases that cannot be expanded.
-var endless = regexp.MustCompile(`contains itself|excessive aliasing`)
 
 // yamlLine finds the line in an error of the YAML parser.
 var yamlLine = regexp.MustCompile(`^yaml: line ([0-9]+): (.*)`)

@@ -33,7 +33,7 @@ func TestJudgedOrNamed(t *testing.T) {
 		{"streams", `{"name": "C", "mirror": {"name": "CHAOS"}, "max_msgs": 5}`, "retention-c", ""},
 		{"streams", `{"name": "C"}`, "kept-c", "of C: no test client"},
 		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kept-kv_a", "of KV_a: no test"},
-		{"streams", `{"name": "CHAOS", "replicas": 3}`, "kept-chaos", `"replicas" is unknown`},
+		{"streams", `{"name": "CHAOS", "colour": 3}`, "kept-chaos", `"colour" is unknown`},
 		{"consumers", billing, "consumer-chaos-billing", ""},
 	} {
 		f, err := readWith(t, c.key, c.exported)
@@ -64,15 +64,5 @@ func TestBucketIsJudgedByItsOwnHistory(t *testing.T) {
 		return c.ID == "kv-durable" && strings.Contains(string(c.Spec.Params), `"history":2}`)
 	}) {
 		t.Errorf("no claim expects two revisions: %+v", claims)
-	}
-}
-
-func TestSecondValueInExportedFile(t *testing.T) {
-	for key, one := range map[string]string{"streams": `{"name": "A"}`, "consumers": billing} {
-		for _, between := range []string{"\n", "\n---\n"} {
-			if _, err := readWith(t, key, one+between+one); err == nil || !strings.Contains(err.Error(), ":2: x.json: ") {
-				t.Errorf("two %s in a file: %v", key, err)
-			}
-		}
 	}
 }

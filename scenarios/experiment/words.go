@@ -43,6 +43,7 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"size":      upTo(cluster.MaxClusterSize),
 		"replicas":  upTo(5),
 		"retention": {words: []string{"limits", "interest", "workqueue"}},
+		"bucket":    {words: []string{keyValue, objectStore}},
 		"storage":   {words: []string{"file", "memory"}},
 		"restart":   {words: []string{"always", "on-failure", "never"}},
 		"then":      {words: []string{converged}, pattern: durationPattern},
@@ -110,13 +111,21 @@ var synonyms = map[string]string{
 	"peer-remove": "remove-node remove-peer",
 }
 
-// suggest names the word that has this synonym, or else the most similar one, if there is one.
+// suggest names the closest word, if there is one.
 func suggest(word string, words []string) string {
+	if like := closest(word, words); like != "" {
+		return fmt.Sprintf("; did you mean %q?", like)
+	}
+	return ""
+}
+
+// closest returns the word that has this synonym, or else the most similar one, or "".
+func closest(word string, words []string) string {
 	like := slices.DeleteFunc(slices.Clone(words), func(w string) bool {
 		return !slices.Contains(strings.Fields(synonyms[w]), word)
 	})
 	if like = append(like, spelling.Similar(word, words)...); len(like) > 0 {
-		return fmt.Sprintf("; did you mean %q?", like[0])
+		return like[0]
 	}
 	return ""
 }

@@ -1,0 +1,71 @@
+package experiment
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"regexp"
+	"slices"
+
+	"github.com/joho/godotenv"
+	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+var (
+	reference = regexp.MustCompile(`\$\{(\w+)\}`)
+	// address matches the variables that lead an application to the test. A user's file may have the
+	// same names for real servers.
+	address = regexp.MustCompile(`^NATS_(URL|CA|(HOST|PORT)_\w+)$`)
+)
+
+// applyEnvFiles replaces each ${NAME} in 'env' and 'args' that a file in 'env_file' defines.
+func (p *Problems) applyEnvFiles(doc *yaml.Node) {
+	if doc.Kind != yaml.MappingNode {
+		return
+	}
+	for pair := range slices.Chunk(doc.Content, 2) {
+		if pair[0].Value == "env_file" {
+			substitute(doc, p.readEnvFiles(pair[1]), false)
+		}
+	}
+}
+
+// readEnvFiles reads a list of .env files. Later ones win.
+func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
+	var files []string
+	p.decode(list, reflect.ValueOf(&files).Elem(), field{name: "env_file"})
+	all := map[string]string{}
+	for _, name := range files {
+		text, err := spelling.ReadFile(relative(p.dir, name), maxFileBytes)
+		if err != nil {
+			p.add(list, "env_file: %v", err)
+		}
+		variables, err := godotenv.UnmarshalBytes(text)
+		if err != nil { // it quotes the line, which may be secret
+			p.add(list, "env_file: %s has a line that is not NAME=value", name)
+		}
+		maps.Copy(all, variables)
+	}
+	return all
+}
+
+func substitute(n *yaml.Node, variables map[string]string, inside bool) {
+	if n = cmp.Or(n.Alias, n); inside {
+		n.Value = reference.ReplaceAllStringFunc(n.Value, func(ref string) string {
+			name := reference.FindStringSubmatch(ref)[1]
+			if value, ok := variables[name]; ok && !address.MatchString(name) {
+				return value
+			}
+			return ref
+		})
+	}
+	for i, child := range n.Content {
+		key := ""
+		if n.Kind == yaml.MappingNode && i%2 == 1 {
+			key = n.Content[i-1].Value
+		}
+		substitute(child, variables, inside || key == "env" || key == "args")
+	}
+}

@@ -1,0 +1,140 @@
+package experiment
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+)
+
+var errNoObjects = errors.New("it has no stream, consumer or bucket: use the JSON of 'nats stream info --json' or " +
+	"'nats consumer info --json', or NACK resources")
+
+// objectFile is what a file says about streams, consumers and buckets. A bucket is its stream.
+type objectFile struct {
+	streams   []object // settings of the JetStream API
+	consumers []consumerOf
+	notes     []string
+}
+
+// consumerOf is a consumer's settings, and the name of its stream if the file has that.
+type consumerOf struct {
+	stream   string
+	settings object
+}
+
+// parseObjectFile reads JSON or YAML. Settings that fit both kinds are those of a stream, unless
+// consumers are expected.
+func parseObjectFile(path string, content []byte, expectConsumers bool) (*objectFile, error) {
+	parse := yamlValues
+	if strings.HasSuffix(path, ".json") || json.Valid(content) {
+		parse = jsonValues
+	}
+	values, err := parse(content)
+	if err != nil {
+		return nil, err
+	}
+	o := &objectFile{}
+	if err := o.add(values, expectConsumers); err != nil {
+		return nil, err
+	}
+	if len(o.streams)+len(o.consumers) == 0 {
+		return nil, errNoObjects
+	}
+	return o, nil
+}
+
+func jsonValues(content []byte) (values []any, err error) {
+	d := json.NewDecoder(bytes.NewReader(content))
+	for d.UseNumber(); ; {
+		var value any
+		start := d.InputOffset()
+		err := d.Decode(&value)
+		if errors.Is(err, io.EOF) {
+			return values, nil
+		}
+		if err != nil {
+			if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(content[start:], &value)); ok {
+				start += syntax.Offset
+			}
+			return nil, fmt.Errorf("line %d is not valid JSON: %w", 1+bytes.Count(content[:start], []byte("\n")), err)
+		}
+		values = append(values, value)
+	}
+}
+
+func yamlValues(content []byte) ([]any, error) {
+	docs, err := documents(content)
+	values, p := []any{}, &Problems{}
+	for _, doc := range docs {
+		values = append(values, p.decodeAny(doc.Content[0], field{}))
+	}
+	if len(p.List) > 0 {
+		return nil, fmt.Errorf("line %d: %s", p.List[0].Line, p.List[0].Text)
+	}
+	return values, err
+}
+
+// add takes one definition, or a list of them.
+func (o *objectFile) add(value any, expectConsumers bool) error {
+	if list, ok := value.([]any); ok {
+		for _, item := range list {
+			if err := o.add(item, expectConsumers); err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+	switch doc, ok := value.(object); {
+	case !ok:
+		return errNoObjects
+	case len(o.streams)+len(o.consumers) >= maxEntries:
+		return fmt.Errorf("it exceeds the limit of %d streams and consumers", maxEntries)
+	case doc["apiVersion"] == nil:
+		return o.addExport(doc, expectConsumers)
+	case doc["items"] != nil: // of 'kubectl get'
+		return o.add(doc["items"], expectConsumers)
+	default:
+		return o.addResource(doc)
+	}
+}
+
+// addExport takes an answer of the JetStream API, or the configuration in it.
+func (o *objectFile) addExport(doc object, expectConsumers bool) (err error) {
+	stream, _ := doc["stream_name"].(string)
+	delete(doc, "stream_name")
+	settings, d := doc, dialect{file: o, fromServer: doc["created"] != nil}
+	for key, value := range doc {
+		if config, ok := value.(object); ok && strings.EqualFold(key, "config") {
+			settings = config
+		}
+	}
+	switch {
+	case settings["bucket"] != nil:
+		return o.addBucket(keyValue, settings, d)
+	case stream != "" || settings["durable_name"] != nil || expectConsumers && settings["retention"] == nil:
+		return o.addConsumer(stream, settings, d)
+	}
+	return o.addStream(settings, d)
+}
+
+func (o *objectFile) addStream(settings object, d dialect) error {
+	settings, err := d.translate(settings, streamSettings)
+	o.streams = append(o.streams, settings)
+	return err
+}
+
+func (o *objectFile) addConsumer(stream string, settings object, d dialect) error {
+	settings, err := d.translate(settings, consumerSettings)
+	o.consumers = append(o.consumers, consumerOf{stream, settings})
+	return err
+}
+
+func (o *objectFile) note(format string, args ...any) {
+	if note := fmt.Sprintf(format, args...); !slices.Contains(o.notes, note) {
+		o.notes = append(o.notes, note)
+	}
+}

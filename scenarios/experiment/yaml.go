@@ -1,0 +1,110 @@
+package experiment
+
+import (
+	"bytes"
+	"cmp"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"unicode/utf8"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Limits of files.
+const (
+	maxFileBytes = 4 << 20
+	maxEntries   = 2000    // of one list or mapping
+	maxValues    = 500_000 // of one file, with its aliases expanded
+)
+
+// documents parses YAML, and resolves its merge keys. It leaves out empty documents.
+func documents(content []byte) (docs []*yaml.Node, err error) {
+	for i, line := range bytes.Split(content, []byte("\n")) {
+		if !utf8.Valid(line) {
+			return nil, fmt.Errorf("yaml: line %d: the text is not UTF-8: save the file in that encoding", i+1)
+		}
+	}
+	e := expansion{open: map[*yaml.Node]bool{}}
+	for d := yaml.NewDecoder(bytes.NewReader(content)); ; {
+		doc := &yaml.Node{}
+		switch err := d.Decode(doc); {
+		case errors.Is(err, io.EOF):
+			return docs, nil
+		case err != nil && bytes.Contains(content, []byte("\n\t")):
+			return nil, fmt.Errorf("%w; YAML is indented with spaces, and the file has tabs", err)
+		case err != nil:
+			return nil, err
+		case len(doc.Content) == 0 || doc.Content[0].Tag == "!!null":
+			continue
+		}
+		if err := e.visit(doc); err != nil {
+			return nil, err
+		}
+		docs = append(docs, doc)
+	}
+}
+
+// expansion follows the aliases of a file, within the limits.
+type expansion struct {
+	values int
+	open   map[*yaml.Node]bool // the ancestors of the visited node
+}
+
+func (e *expansion) visit(n *yaml.Node) error {
+	n = cmp.Or(n.Alias, n)
+	entries := len(n.Content)
+	if n.Kind == yaml.MappingNode {
+		entries /= 2
+	}
+	switch e.values++; {
+	case e.open[n]:
+		return fmt.Errorf("yaml: line %d: the anchor %q contains itself", n.Line, n.Anchor)
+	case entries > maxEntries:
+		return fmt.Errorf("yaml: line %d: %d entries begin here, and the limit is %d", n.Line, entries, maxEntries)
+	case e.values > maxValues:
+		return fmt.Errorf("yaml: line %d: with its aliases the file exceeds the limit of %d values", n.Line, maxValues)
+	}
+	e.open[n] = true
+	defer delete(e.open, n)
+	for _, child := range n.Content {
+		if err := e.visit(child); err != nil {
+			return err
+		}
+	}
+	if n.Kind == yaml.MappingNode {
+		return merge(n)
+	}
+	return nil
+}
+
+// merge replaces the key "<<" of a mapping by the keys that it stands for. The mapping's own keys
+// win, and then those of earlier sources.
+func merge(n *yaml.Node) error {
+	var pairs, sources []*yaml.Node
+	has := map[string]bool{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		switch {
+		case pair[0].Tag != "!!merge":
+			pairs, has[pair[0].Value] = append(pairs, pair...), true
+		case pair[1].Kind == yaml.SequenceNode:
+			sources = append(sources, pair[1].Content...)
+		default:
+			sources = append(sources, pair[1])
+		}
+	}
+	for _, source := range sources {
+		mapping := cmp.Or(source.Alias, source)
+		if mapping.Kind != yaml.MappingNode {
+			return fmt.Errorf("yaml: line %d: '<<' takes a mapping, or a list of mappings", source.Line)
+		}
+		for pair := range slices.Chunk(mapping.Content, 2) {
+			if !has[pair[0].Value] {
+				pairs, has[pair[0].Value] = append(pairs, pair...), true
+			}
+		}
+	}
+	n.Content = pairs
+	return nil
+}
