@@ -37,7 +37,7 @@ func checkers() []Checker {
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},
 		ACL{}, Effect{}, Users{}, Audited{}, ControlAPI{},
-		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{}, Races{},
+		Faults{}, Preconditions{}, Measured{}, Assertions{}, Exits{}, Races{}, Application{},
 	}
 }
 

@@ -144,3 +144,10 @@ func (r *Recorder) Traffic(x Traffic) {
 	r.stamp(&x.At)
 	r.write(tTraffic, &x, func(m *History) { m.Traffic = append(m.Traffic, &x) })
 }
+
+// LogsSlowConsumer reports whether a line is the error of a client library that has dropped messages.
+func LogsSlowConsumer(line string) bool {
+	line = strings.ToLower(line)
+	return strings.Contains(line, "nats: slow consumer") || strings.Contains(line, "slow consumer, messages dropped") ||
+		strings.Contains(line, "slowconsumerdetected")
+}

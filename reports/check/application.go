@@ -1,0 +1,103 @@
+package check
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/conduct"
+)
+
+// Aspect is what [Application] looks at.
+type Aspect string
+
+// Aspects of an application's traffic.
+const (
+	AppDuplicates Aspect = "duplicates"
+	AppPublishes  Aspect = "publishes"
+	AppFollows    Aspect = "follows"
+	AppAckWait    Aspect = "ack-wait"
+	AppReconnects Aspect = "reconnects"
+	AppReads      Aspect = "reads"
+	AppKeepsUp    Aspect = "keeps-up"
+)
+
+// FigureRedeliveries counts the redeliveries that faults have caused, and that have not arrived yet.
+const FigureRedeliveries = "redeliveries_due"
+
+// appPromises say what NATS leaves to an application.
+var appPromises = map[Aspect]string{
+	AppDuplicates: "JetStream recognises a repeated message only by its Nats-Msg-Id, within the duplicate window.",
+	AppPublishes:  "JetStream promises to keep a message only once it has acknowledged the publish.",
+	AppFollows:    "JetStream delivers at least once, and not again after an ack. The rule is the experiment's own.",
+	AppAckWait:    "JetStream delivers a message again when AckWait passes without an ack or an in-progress.",
+	AppReconnects: "A cluster outlives a server only for clients that keep dialling all of its servers.",
+	AppReads:      "Pulls, subscriptions and ephemeral consumers end with their server. Clients must renew them.",
+	AppKeepsUp:    "NATS drops the messages, or the connection, of a subscriber that does not keep up.",
+}
+
+// Application judges one aspect of a user's application by its traffic. What the traffic proves is
+// a Fail, and what it suggests is a warning. With nothing to judge the code is [CodeNoOps].
+type Application struct {
+	Aspect  Aspect        `json:"aspect"`
+	Rule    *history.Rule `json:"rule,omitempty"`    // for AppFollows
+	Servers int           `json:"servers,omitempty"` // that each instance was given, for AppReconnects
+	// PatienceSeconds is the time without a fault that it gets to repeat a publish, to finish its work
+	// or to reconnect.
+	PatienceSeconds float64 `json:"patience_seconds,omitempty"`
+}
+
+// Name implements Checker.
+func (Application) Name() string { return "application" }
+
+func (c Application) judge(h *history.History) (judgement, error) {
+	run := conduct.New(h, time.Duration(nanos(c.PatienceSeconds)))
+	rep, err := c.examine(run)
+	if err != nil {
+		return judgement{}, err
+	}
+	j := judgement{pass: rep.Summary, figures: []Figure{count("examined", rep.Examined)}}
+	if due := run.Redeliveries(); due > 0 && (c.Aspect == AppDuplicates || c.Aspect == AppFollows) {
+		j.figures = append(j.figures, count(FigureRedeliveries, due))
+	}
+	if rep.Doubt != "" {
+		j.doubt = inconclusive(CodeTooFewArrived, "%s", rep.Doubt)
+	} else if rep.Examined == 0 {
+		j.doubt = inconclusive(CodeNoOps, "The traffic has nothing to judge.")
+	}
+	for _, f := range rep.Findings {
+		v := &violation{code: f.Code, promise: appPromises[c.Aspect], fix: f.Fix, count: f.Count,
+			reason: fmt.Sprintf("%s: %d.", f.What, f.Count)}
+		for _, e := range f.Evidence {
+			v.seen = append(v.seen, Witness{Text: e.Text, At: e.At})
+		}
+		if f.Proven {
+			j.broken = append(j.broken, v)
+		} else {
+			j.warned = append(j.warned, v)
+		}
+	}
+	return j, nil
+}
+
+func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
+	switch c.Aspect {
+	case AppDuplicates:
+		return run.Duplicates(), nil
+	case AppPublishes:
+		return run.Publishes(), nil
+	case AppAckWait:
+		return run.AckWait(), nil
+	case AppReconnects:
+		return run.Connections(c.Servers), nil
+	case AppReads:
+		return run.Readers(), nil
+	case AppKeepsUp:
+		return run.Pace(), nil
+	case AppFollows:
+		if c.Rule != nil {
+			return run.Effects(*c.Rule), nil
+		}
+	}
+	return conduct.Report{}, inconclusive(CodeBadParams, "%q is no aspect, or lacks its rule.", c.Aspect)
+}

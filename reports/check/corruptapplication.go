@@ -1,0 +1,110 @@
+package check
+
+import (
+	"math/rand/v2"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// A mistake turns a copy of a record into the traffic of one more instance, which has a bug.
+type mistake struct {
+	code, does string
+	from       history.TrafficKind
+	make       func(x history.Traffic) []history.Traffic
+}
+
+func (c Application) corruptions() []Corruption {
+	m := map[Aspect]mistake{
+		AppDuplicates: {"retry-without-id", "repeats a publish without an id", history.AppPublish, retryWithoutID},
+		AppPublishes:  {"publish-lost", "ignores a failed publish", history.AppPublish, ignoreFailure},
+		AppFollows:    {"acked-without-work", "acknowledges, and does nothing", history.AppDeliver, c.onlyAck},
+		AppAckWait:    {"ack-wait-exceeded", "works longer than AckWait", history.AppDeliver, workSlowly},
+		AppReconnects: {"never-reconnected", "does not reconnect", history.AppConnect, giveUp},
+		AppReads:      {"stays-silent", "stops reading at a fault", history.AppDeliver, stopReading},
+		AppKeepsUp:    {"slow-consumer", "is a slow consumer", history.AppDeliver, readSlowly},
+	}[c.Aspect]
+	return []Corruption{{"add-" + m.code, Fail, m.code, "such traffic, and a fault with time after it",
+		func(h *history.History, rng *rand.Rand) string {
+			i := pick(rng, h.Traffic, func(x **history.Traffic) bool {
+				return (*x).Kind == m.from && (c.Rule == nil || history.Matches(c.Rule.Each, (*x).Subject))
+			})
+			at := c.lastFault(h)
+			if i < 0 || at == 0 {
+				return ""
+			}
+			x := history.Traffic{At: at, Kind: m.from, Instance: neverSent, Node: h.Traffic[i].Node,
+				Subject: h.Traffic[i].Subject, Digest: h.Traffic[i].Digest, Stream: neverSent, Seq: 1, Reply: true}
+			h.Traffic = slices.Clip(h.Traffic)
+			for _, added := range m.make(x) {
+				h.Traffic = append(h.Traffic, &added)
+			}
+			return "added an instance that " + m.does
+		}}}
+}
+
+// lastFault returns the time at which it ended, or 0 if the patience does not pass after it.
+func (c Application) lastFault(h *history.History) (at int64) {
+	for _, f := range history.Faults(h) {
+		at = max(at, f.Until())
+	}
+	i := slices.IndexFunc(h.Traffic, func(x *history.Traffic) bool {
+		return x.Kind == history.AppEnd || x.Kind == history.AppFull
+	})
+	if i < 0 || h.Traffic[i].At < at+nanos(c.PatienceSeconds+2) {
+		return 0
+	}
+	return at
+}
+
+// then is a record about the same message, some ns later.
+func then(x history.Traffic, ns int64, kind history.TrafficKind, text string) history.Traffic {
+	x.At, x.Kind, x.Text = x.At+ns, kind, text
+	return x
+}
+
+func consumerWith(x history.Traffic, ackWait int64) history.Traffic {
+	x.Kind, x.State = history.AppConsumer, &history.State{Durable: true, Subjects: []string{">"}, AckWait: ackWait}
+	return x
+}
+
+func retryWithoutID(x history.Traffic) []history.Traffic {
+	x.Subject, x.Outcome, x.Done = neverSent, history.OK, x.At+1
+	again := then(x, 1, x.Kind, "")
+	x.Fault, again.Seq = "drop-publish-ack", x.Seq+1
+	return []history.Traffic{x, again}
+}
+
+func ignoreFailure(x history.Traffic) []history.Traffic {
+	x.Subject, x.Outcome, x.Seq = neverSent, history.Failed, 0
+	return []history.Traffic{x}
+}
+
+func (c Application) onlyAck(x history.Traffic) []history.Traffic {
+	x.Consumer, x.Keys = neverSent, []history.Key{{By: c.Rule.By, Value: neverSent}}
+	return []history.Traffic{x, then(x, 1, history.AppAck, history.SaidAck)}
+}
+
+func workSlowly(x history.Traffic) []history.Traffic {
+	x.Consumer = neverSent
+	again := then(x, 2, x.Kind, "")
+	again.Count++
+	return []history.Traffic{consumerWith(x, 1), x, again, then(x, 3, history.AppAck, history.SaidAck),
+		then(again, 3, history.AppAck, history.SaidAck)}
+}
+
+func giveUp(x history.Traffic) []history.Traffic {
+	x.By = history.ByServer
+	return []history.Traffic{x, then(x, 1, history.AppDisconnect, "")}
+}
+
+func stopReading(x history.Traffic) []history.Traffic {
+	x.Subject = neverSent
+	unread := then(x, 1, history.AppPublish, "")
+	x.Consumer, unread.Seq = neverSent, x.Seq+1
+	return []history.Traffic{consumerWith(x, 0), x, unread}
+}
+
+func readSlowly(x history.Traffic) []history.Traffic {
+	return []history.Traffic{then(x, 1, history.AppError, "Slow Consumer")}
+}

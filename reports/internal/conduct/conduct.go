@@ -1,0 +1,197 @@
+// Package conduct finds the usual mistakes of NATS applications in their recorded traffic.
+//
+// Traffic does not show what a program meant. So each check keeps apart what the record proves from
+// what it only suggests, and blames no program for what it had no time to mend.
+package conduct
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Report is the result of one check.
+type Report struct {
+	Examined int    // publishes, deliveries or connections; 0 if there was nothing to judge
+	Summary  string // what holds if nothing is proven
+	Doubt    string // why the check cannot be made; "" if it can
+	Findings []*Finding
+}
+
+// Finding is one kind of mistake.
+type Finding struct {
+	Code     string
+	Proven   bool
+	What     string // as a heading for the count: "Messages stored twice"
+	Fix      string
+	Count    int
+	Evidence []Evidence // of the first ones
+}
+
+// Evidence tells of one occurrence.
+type Evidence struct {
+	At   int64
+	Text string
+}
+
+const maxEvidence = 8
+
+func (r *Report) proof(code, what, fix string) *Finding {
+	f := r.hint(code, what, fix)
+	f.Proven = true
+	return f
+}
+
+func (r *Report) hint(code, what, fix string) *Finding {
+	f := &Finding{Code: code, What: what, Fix: fix}
+	r.Findings = append(r.Findings, f)
+	return f
+}
+
+func (f *Finding) add(at int64, format string, args ...any) {
+	if f.Count++; len(f.Evidence) < maxEvidence {
+		f.Evidence = append(f.Evidence, Evidence{at, fmt.Sprintf(format, args...)})
+	}
+}
+
+// Times in a record are in ns.
+const (
+	second = int64(time.Second)
+
+	// aftermath is how long elections and reconnects may go on after a fault.
+	aftermath = 15 * second
+)
+
+func seconds(t int64) string { return fmt.Sprintf("%.2f s", float64(t)/float64(second)) }
+
+type traffic = history.Traffic
+
+// Run is the traffic of a history, prepared for the checks.
+type Run struct {
+	history  *history.History
+	patience int64
+	end      int64
+	full     bool // the record ends before the run did
+
+	byKind    map[history.TrafficKind][]*traffic // in the order of time
+	lives     map[string][]*life                 // by instance
+	streams   map[string]*history.State
+	consumers map[consumer]*history.State
+	faults    spans
+	disturbed spans // by faults and their aftermath
+	work      []*work
+}
+
+// life is the time from a start of an instance to its exit.
+type life struct {
+	start, end int64
+	endedBy    string // "" if it runs at the end
+}
+
+type consumer struct{ stream, name string }
+
+func consumerOf(x *traffic) consumer { return consumer{x.Stream, x.Consumer} }
+
+func (c consumer) String() string { return c.stream + "/" + c.name }
+
+// New prepares a history. patience is the time without faults that an application gets to repeat a
+// publish, to finish its work or to reconnect.
+func New(h *history.History, patience time.Duration) *Run {
+	r := &Run{history: h, patience: int64(patience), byKind: map[history.TrafficKind][]*traffic{},
+		lives: map[string][]*life{}, streams: map[string]*history.State{}, consumers: map[consumer]*history.State{}}
+	for _, x := range h.Traffic {
+		r.byKind[x.Kind], r.end = append(r.byKind[x.Kind], x), max(r.end, x.At, x.Done)
+		switch {
+		case x.State == nil:
+		case x.Kind == history.AppStream:
+			r.streams[x.Stream] = x.State
+		case x.Kind == history.AppConsumer:
+			r.consumers[consumerOf(x)] = x.State
+		}
+	}
+	for _, all := range r.byKind {
+		slices.SortStableFunc(all, byTime)
+	}
+	for _, x := range slices.Concat(r.of(history.AppEnd), r.of(history.AppFull)) {
+		r.end, r.full = x.At, x.Kind == history.AppFull
+	}
+	for _, f := range history.Faults(h) {
+		r.faults = append(r.faults, span{f.Decided, f.Until()})
+		r.disturbed = append(r.disturbed, span{f.Decided, f.Until() + aftermath})
+	}
+	r.faults, r.disturbed = r.faults.merged(), r.disturbed.merged()
+	r.findLives()
+	r.findWork()
+	return r
+}
+
+func byTime(a, b *traffic) int { return cmp.Compare(a.At, b.At) }
+
+// of returns the records of some kinds in the order of time.
+func (r *Run) of(kinds ...history.TrafficKind) (all []*traffic) {
+	if len(kinds) == 1 {
+		return r.byKind[kinds[0]]
+	}
+	for _, kind := range kinds {
+		all = append(all, r.byKind[kind]...)
+	}
+	slices.SortStableFunc(all, byTime)
+	return all
+}
+
+func (r *Run) findLives() {
+	for _, x := range r.of(history.AppStart, history.AppExit) {
+		if x.Kind == history.AppStart {
+			r.lives[x.Instance] = append(r.lives[x.Instance], &life{start: x.At, end: r.end})
+		} else if l := r.lifeOf(x); x.At < r.end {
+			l.end, l.endedBy = x.At, x.By
+		}
+	}
+}
+
+// lifeOf returns the life in which x happened. A program that the harness did not start has one.
+func (r *Run) lifeOf(x *traffic) *life {
+	if len(r.lives[x.Instance]) == 0 {
+		r.lives[x.Instance] = []*life{{end: r.end}}
+	}
+	lives := r.lives[x.Instance]
+	next, _ := slices.BinarySearchFunc(lives, x.At+1, func(l *life, t int64) int { return cmp.Compare(l.start, t) })
+	return lives[max(next-1, 0)]
+}
+
+// hadTime reports whether the patience passed in one piece, without a fault, between two times.
+func (r *Run) hadTime(from, to int64) bool {
+	return from <= to && r.faults.longestGap(span{from, to}) >= r.patience
+}
+
+// groups is a map that remembers the order of its keys, so that equal records give equal reports.
+type groups[K comparable, V any] struct {
+	keys []K
+	by   map[K]*V
+}
+
+// at adds a zero value for a new key.
+func (g *groups[K, V]) at(k K) *V {
+	if g.by[k] == nil {
+		if g.by == nil {
+			g.by = map[K]*V{}
+		}
+		g.keys, g.by[k] = append(g.keys, k), new(V)
+	}
+	return g.by[k]
+}
+
+func (g *groups[K, V]) all(yield func(K, *V) bool) {
+	for _, k := range g.keys {
+		if !yield(k, g.by[k]) {
+			return
+		}
+	}
+}
+
+func matchesAny(filters []string, subject string) bool {
+	return slices.ContainsFunc(filters, func(filter string) bool { return history.Matches(filter, subject) })
+}

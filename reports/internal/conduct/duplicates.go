@@ -1,0 +1,177 @@
+package conduct
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+const fixRedelivery = "Derive the Nats-Msg-Id of the result from the message that causes it, such as its order number."
+
+// reason is why an application may have sent the same content again.
+type reason int
+
+const (
+	meant       reason = iota // it knew that the first one was stored
+	retry                     // it did not
+	redelivery                // it did the work of one message twice
+	anotherLife               // another process sent the first one
+)
+
+// repeat is two messages with the same content.
+type repeat struct {
+	first, second *message
+	why           reason
+	work          *work // that was delivered again
+}
+
+// duplicates has what explains a repeat.
+type duplicates struct {
+	*Run
+	cutOff      spansBy // acks of these times may have been lost with their connection
+	redelivered []*work
+}
+
+// Duplicates finds messages that are stored twice. Equal content proves that only on subjects where
+// the application never repeats itself without a cause.
+func (r *Run) Duplicates() (rep Report) {
+	d := duplicates{Run: r, cutOff: spansBy{}}
+	for _, x := range r.of(history.AppDisconnect) {
+		if x.By != history.ByApplication {
+			d.cutOff.add(x.Instance, span{x.At - slowAck, x.At})
+		}
+	}
+	d.cutOff.merged()
+	d.redelivered = slices.DeleteFunc(slices.Clone(r.work), func(w *work) bool { return w.prev == nil })
+	messages := slices.DeleteFunc(r.messages(), func(m *message) bool { return inBucket(m.traffic) })
+	d.byContent(&rep, messages)
+	d.byID(&rep, messages)
+	repeated := 0
+	for _, m := range messages {
+		repeated += min(len(m.attempts)-1, 1)
+	}
+	rep.Examined = len(messages)
+	rep.Summary = fmt.Sprintf("None of %d messages is proven to be stored twice. %d were repeated with their id.",
+		len(messages), repeated)
+	return rep
+}
+
+func (d duplicates) byContent(rep *Report, messages []*message) {
+	const fixID = "Give each message a Nats-Msg-Id, and send the same one with every retry."
+	noID := rep.proof("retry-without-id", "Messages stored twice, because they were repeated without an id", fixID)
+	newID := rep.proof("retry-with-new-id", "Messages stored twice, because each attempt had another id",
+		"Make the Nats-Msg-Id once for a message, outside of the loop that retries it.")
+	again := rep.proof("repeated-effect", "Results stored twice, because a redelivery repeated the work", fixRedelivery)
+	maybe := rep.hint("maybe-stored-twice", "Equal messages without an id that may be retries", fixID)
+
+	repeats, habitual := d.repeats(messages)
+	reported := map[*twins]bool{}
+	for _, p := range repeats {
+		first, second, stored := p.first, p.second, p.first.twins.seqs
+		text := fmt.Sprintf("%s %s sent it again at %s.", published(first.last()), second.Instance, seconds(second.At))
+		switch {
+		case len(stored) < 2 || reported[first.twins] || first.last().Outcome == history.Failed:
+			continue
+		case habitual[first.Family()] || p.why == anotherLife:
+			if first.MsgID != "" || !first.Reply || first.confirmed() {
+				continue
+			}
+			maybe.add(first.At, "%s", text)
+		case p.why == redelivery:
+			again.add(second.At, "%s got %s a second time at %s, and published %s again. %s has it as %s.",
+				second.Instance, p.work, seconds(p.work.At), named(second.traffic), first.stream, stored)
+		case first.MsgID == "":
+			noID.add(first.At, "%s %s has it as %s.", text, first.stream, stored)
+		default:
+			newID.add(first.At, "%s The id was %q, and then %q. %s has it as %s.", text, first.MsgID, second.MsgID,
+				first.stream, stored)
+		}
+		reported[first.twins] = true
+	}
+}
+
+// repeats lists those with a cause, and the families of subjects that have others too.
+func (d duplicates) repeats(messages []*message) (all []repeat, habitual map[string]bool) {
+	habitual = map[string]bool{}
+	before := map[*twins]*message{}
+	for _, m := range messages {
+		p := repeat{first: before[m.twins], second: m}
+		if before[m.twins] = m; p.first == nil || p.first.confirmed() && habitual[m.Family()] {
+			continue
+		}
+		if p.why, p.work = d.explain(p.first.last(), m.traffic); p.why == meant ||
+			p.why == retry && m.MsgID != "" && len(p.first.attempts) > 1 { // its retries keep their id
+			habitual[m.Family()] = true
+		} else {
+			all = append(all, p)
+		}
+	}
+	return all, habitual
+}
+
+func (d duplicates) explain(first, second *traffic) (reason, *work) {
+	sameLife := d.lifeOf(first) == d.lifeOf(second)
+	waited := second.At-first.At >= slowAck
+	unsure := !confirmed(first) || first.Done-first.At >= slowAck && waited || d.cutOff[first.Instance].have(first.Done)
+	if sameLife && first.Reply && unsure {
+		return retry, nil
+	}
+	for _, w := range d.redelivered {
+		if !w.mayCause(second) {
+			continue
+		}
+		for earlier := w.prev; earlier != nil; earlier = earlier.prev {
+			if earlier.mayCause(first) {
+				return redelivery, w
+			}
+		}
+	}
+	if !sameLife {
+		return anotherLife, nil
+	}
+	return meant, nil
+}
+
+func (w *work) mayCause(x *traffic) bool { return w.Instance == x.Instance && w.held().has(x.At) }
+
+func (d duplicates) byID(rep *Report, messages []*message) {
+	const fix = "Make the stream's duplicate_window longer than all retries and redeliveries of a message can take."
+	late := rep.proof("retry-after-window", "Messages stored twice, because they were repeated after the duplicate window",
+		fix)
+	reused := rep.hint("id-reused", "Ids that were used again after the duplicate window", fix)
+	forgotten := rep.hint("id-forgotten", "Messages stored twice in spite of their id",
+		"A server that restarts forgets the ids of removed messages. Let consumers recognise a message that they have seen.")
+	for _, m := range messages {
+		if len(m.seqs) < 2 || len(m.attempts) < 2 {
+			continue
+		}
+		first, second := m.storedBy()
+		text := fmt.Sprintf("%s It was sent again %s later. %s has it as %s", published(first),
+			seconds(second.At-first.At), m.stream, m.seqs)
+		stream := d.streams[m.stream]
+		switch why, _ := d.explain(first, second); {
+		case stream == nil || max(second.At, second.Done)-m.At < stream.Window:
+			forgotten.add(first.At, "%s.", text)
+		case why == retry || why == redelivery:
+			late.add(first.At, "%s; its window is %s.", text, seconds(stream.Window))
+		default:
+			reused.add(second.At, "%s; its window is %s.", text, seconds(stream.Window))
+		}
+	}
+}
+
+// storedBy returns the attempts that stored a message first and second, as far as acks tell.
+func (m *message) storedBy() (first, second *traffic) {
+	first, second = m.attempts[0], m.last()
+	for _, x := range m.attempts {
+		switch {
+		case x.Duplicate:
+		case x.Seq == m.seqs[0]:
+			first = x
+		case x.Seq == m.seqs[1]:
+			second = x
+		}
+	}
+	return first, second
+}

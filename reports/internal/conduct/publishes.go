@@ -1,0 +1,140 @@
+package conduct
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Publishes finds messages for streams that got no ack, and that the application did not repeat.
+func (r *Run) Publishes() (rep Report) {
+	const fix = "Wait for the ack of every publish, also of an asynchronous one. Repeat it with the same " +
+		"Nats-Msg-Id until the ack comes."
+	lost := rep.proof("publish-lost", "Messages lost, because their publish got no ack and was not repeated", fix)
+	unsure := rep.hint("publish-not-repeated", "Publishes that got no ack and were not repeated", fix)
+	blind := rep.hint("publish-without-ack", "Publishes to a stream that ask for no ack",
+		"Publish through the JetStream API if the message must not be lost.")
+
+	messages := r.messages()
+	handed, overwritten := r.handovers(messages), map[string]int64{}
+	for _, m := range messages {
+		if inBucket(m.traffic) && m.confirmed() {
+			overwritten[m.Subject] = m.At
+		}
+	}
+	repeated, open := 0, 0
+	for _, m := range messages {
+		x := m.last()
+		life, newest := r.lifeOf(x), m.twins.messages[len(m.twins.messages)-1]
+		if !x.Reply {
+			blind.add(x.At, "%s", published(x))
+		}
+		switch gone, where := r.missing(m); {
+		case confirmed(m.traffic), !x.Reply && !gone:
+		case m.confirmed() || overwritten[m.Subject] > x.At, m != newest && (m.MsgID == "" || !m.habitual()):
+			repeated++
+		case life.endedBy != history.ByApplication && !r.hadTime(max(x.At, x.Done), life.end):
+			open++
+		case !gone:
+			unsure.add(x.At, "%s %s", published(x), where)
+		case handed.over(m) != "":
+			unsure.add(x.At, "%s %s %s", published(x), where, handed.over(m))
+		default:
+			lost.add(x.At, "%s It was never sent again. %s", published(x), where)
+		}
+	}
+	rep.Examined = len(messages)
+	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were repeated.",
+		len(messages), repeated)
+	if open > 0 {
+		rep.Summary += fmt.Sprintf(" %d are not judged: their instance was stopped soon after.", open)
+	}
+	return rep
+}
+
+// habitual reports whether the content is stored so often that an equal message is no retry of m.
+func (m *message) habitual() bool { return len(m.twins.seqs) > 2 }
+
+// missing reports whether m is certainly not stored, and says what is known.
+func (r *Run) missing(m *message) (bool, string) {
+	seqs := m.twins.seqs
+	if m.MsgID != "" && m.habitual() {
+		seqs = m.seqs
+	}
+	refused := !slices.ContainsFunc(m.attempts, func(x *traffic) bool { return x.Outcome != history.Failed })
+	switch stream := r.streams[m.stream]; {
+	case len(seqs) > 0:
+		return false, fmt.Sprintf("%s has it as #%d, which the application cannot know.", m.stream, seqs[len(seqs)-1])
+	case refused && (len(m.twins.messages) == 1 || m.MsgID != ""), stream != nil && stream.Whole && !r.full:
+		return true, m.stream + " does not have it."
+	}
+	return false, "Whether " + m.stream + " stored it is unknown."
+}
+
+// handovers are the times in which an application may have left a failure to somebody else.
+type handovers struct {
+	reported, unfinished spansBy
+	// The families of subjects that it publishes to only on behalf of a request, or of a delivery.
+	forRequest, forDelivery map[string]bool
+}
+
+func (r *Run) handovers(messages []*message) handovers {
+	h, answering, working := handovers{reported: spansBy{}, unfinished: spansBy{}}, spansBy{}, spansBy{}
+	for i := range r.history.Ops {
+		if op := &r.history.Ops[i]; op.Kind == history.Call && op.Outcome == history.Failed {
+			h.reported.add(op.Client, span{op.Invoke - aftermath, op.Invoke})
+		}
+	}
+	for _, x := range r.of(history.AppRespond) {
+		answering.add(x.Instance, span{x.Since, x.At})
+	}
+	for _, w := range r.work {
+		if w.answer == nil && r.ackWait(consumerOf(w.traffic)) == 0 {
+			continue
+		}
+		if working.add(w.Instance, w.held()); !w.said(history.SaidAck) {
+			h.unfinished.add(w.Instance, w.held())
+		}
+	}
+	h.reported, h.unfinished = h.reported.merged(), h.unfinished.merged()
+	h.forRequest, h.forDelivery = within(messages, answering.merged()), within(messages, working.merged())
+	return h
+}
+
+// within returns the families whose acks the application waits for in these times, and nearly only then.
+func within(messages []*message, times spansBy) map[string]bool {
+	if len(times) == 0 {
+		return nil
+	}
+	var counts groups[string, struct{ inside, all int }]
+	for _, m := range messages {
+		if !confirmed(m.traffic) {
+			continue
+		}
+		c := counts.at(m.Family())
+		if c.all++; times[m.Instance].have(m.At) && times[m.Instance].have(m.Done) {
+			c.inside++
+		}
+	}
+	families := map[string]bool{}
+	for family, c := range counts.all {
+		families[family] = 100*c.inside >= 99*c.all
+	}
+	return families
+}
+
+// over says why the application need not have repeated m, or returns "".
+func (h handovers) over(m *message) string {
+	switch x := m.last(); {
+	case inBucket(x):
+		return "The value may have been outdated by then."
+	case h.reported[x.Instance].have(x.At):
+		return "The application reported a failure."
+	case h.forRequest[x.Family()]:
+		return "It acted on a request, and may have told the requester."
+	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].have(x.At):
+		return "It left a delivery unacknowledged, which may have been the cause of this one."
+	}
+	return ""
+}

@@ -1,0 +1,170 @@
+package conduct
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// readerID is the same across reconnects, and for the consumers that a watcher replaces one by one.
+type readerID struct {
+	life          *life // nil where instances share the messages
+	stream, name  string
+	filter, queue string
+}
+
+// reader is a subscription, a queue group, a durable consumer or a watcher.
+type reader struct {
+	durable     bool
+	filters     []string
+	first, last *traffic // deliveries
+	reached     uint64
+	missed      struct { // messages for it after the last one that it got
+		first, last *traffic
+		count       int
+	}
+}
+
+func (rd *reader) String() string {
+	switch x, subjects := rd.last, strings.Join(rd.filters, " "); {
+	case rd.durable:
+		return fmt.Sprintf("The consumer %s of %s", consumerOf(x), x.Instance)
+	case strings.HasPrefix(x.Stream, "KV_"):
+		return fmt.Sprintf("The watcher of %s on %s", x.Instance, subjects)
+	case x.Stream != "":
+		return fmt.Sprintf("The ephemeral consumer of %s on %s in %s", x.Instance, subjects, x.Stream)
+	default:
+		return fmt.Sprintf("The subscription of %s to %s", x.Instance, subjects)
+	}
+}
+
+// readers lists those that ever got a message, and that are not unsubscribed.
+func (r *Run) readers() *groups[readerID, reader] {
+	all := &groups[readerID, reader]{}
+	for _, x := range r.of(history.AppDeliver) {
+		id, filters := r.readerOf(x)
+		if len(filters) == 0 {
+			continue
+		}
+		rd := all.at(id)
+		if rd.first == nil {
+			rd.first, rd.filters, rd.durable = x, filters, id.name != ""
+		}
+		rd.last, rd.reached = x, max(rd.reached, x.Seq)
+	}
+	for _, x := range r.of(history.AppUnsubscribe) {
+		id, _ := r.readerOf(&traffic{At: x.At, Instance: x.Instance, Filter: x.Subject, Queue: x.Queue})
+		if rd := all.by[id]; rd != nil && rd.last.At <= x.At && x.At < r.end {
+			rd.filters = nil
+		}
+	}
+	all.keys = slices.DeleteFunc(all.keys, func(id readerID) bool {
+		return all.by[id].filters == nil || id.life != nil && id.life.endedBy != ""
+	})
+	writes := r.writes()
+	for _, rd := range all.all {
+		if rd.durable || rd.follows() {
+			rd.findMissed(writes)
+		}
+	}
+	return all
+}
+
+func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
+	switch state := r.consumers[consumerOf(x)]; {
+	case x.Stream == "" && x.Filter == "", x.Stream != "" && state == nil:
+		return id, nil
+	case x.Queue != "":
+		return readerID{filter: x.Filter, queue: x.Queue}, []string{x.Filter}
+	case x.Stream == "":
+		return readerID{life: r.lifeOf(x), filter: x.Filter}, []string{x.Filter}
+	case state.Durable:
+		return readerID{stream: x.Stream, name: x.Consumer}, state.Subjects
+	default:
+		return readerID{life: r.lifeOf(x), stream: x.Stream, filter: strings.Join(state.Subjects, " ")}, state.Subjects
+	}
+}
+
+// follows is false for one that read what was there, and was done.
+func (rd *reader) follows() bool { return rd.last.Stream == "" || rd.last.At-rd.first.At >= second }
+
+// writes lists what applications and test clients have published, in the order of time.
+func (r *Run) writes() []*traffic {
+	all := slices.Clone(r.of(history.AppPublish))
+	for i := range r.history.Ops {
+		switch op := &r.history.Ops[i]; {
+		case op.Outcome != history.OK:
+		case op.Kind == history.Publish:
+			all = append(all, &traffic{At: op.Invoke, Subject: op.Key, Stream: op.Target, Seq: op.Seq})
+		case op.Kind == history.Send:
+			all = append(all, &traffic{At: op.Invoke, Subject: op.Target})
+		case op.Kind == history.Put || op.Kind == history.Update:
+			all = append(all, &traffic{At: op.Invoke, Subject: "$KV." + op.Target + "." + op.Key,
+				Stream: "KV_" + op.Target, Seq: op.Seq})
+		}
+	}
+	slices.SortStableFunc(all, byTime)
+	return slices.DeleteFunc(all, func(x *traffic) bool { return x.At > r.end-second || x.Duplicate || x.Fault != "" })
+}
+
+func (rd *reader) findMissed(writes []*traffic) {
+	for _, x := range slices.Backward(writes) {
+		later := x.At > rd.last.At
+		if !later && !rd.durable {
+			return
+		}
+		if rd.last.Stream != "" {
+			later = x.Stream == rd.last.Stream && (later || x.Seq > rd.reached) && x.Seq > 0
+		}
+		if later && matchesAny(rd.filters, x.Subject) {
+			if rd.missed.first, rd.missed.count = x, rd.missed.count+1; rd.missed.last == nil {
+				rd.missed.last = x
+			}
+		}
+	}
+}
+
+// Readers finds subscriptions, consumers and watchers that get nothing after the cluster has
+// recovered, although messages for them were published.
+func (r *Run) Readers() (rep Report) {
+	const fix = "Treat errors of Fetch, Next and watchers as passing: try again, and create the consumer again if it " +
+		"is gone. Subscribe again on each new connection that you open yourself."
+	silent := rep.proof("stays-silent", "Subscriptions, consumers or watchers that stay silent after a fault", fix)
+	ended := rep.hint("stopped-reading", "Subscriptions, consumers or watchers that fell silent without a fault", fix)
+	if r.full {
+		return rep
+	}
+	pulled, holding := map[consumer]int64{}, map[consumer]int64{}
+	for _, x := range r.of(history.AppRequest) {
+		pulled[consumerOf(x)] = x.At
+	}
+	for _, w := range r.work { // it works through what it has fetched, or waits for a redelivery
+		c := consumerOf(w.traffic)
+		if holding[c] = max(holding[c], w.heard); w.next == nil && !w.settled() && pulled[c] > r.end-usualAckWait {
+			holding[c] = max(holding[c], w.heard+r.ackWait(c))
+		}
+	}
+	for _, rd := range r.readers().all {
+		rep.Examined++
+		first, c := rd.missed.first, consumerOf(rd.last)
+		if first == nil || r.lifeOf(rd.last).endedBy == history.ByApplication && len(r.lives[rd.last.Instance]) == 1 ||
+			!r.hadTime(max(first.At, rd.last.At, holding[c]), r.end) ||
+			c.stream == "" && r.disturbed.have(rd.missed.last.At) { // core NATS loses those
+			continue
+		}
+		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.last.At),
+			rd.missed.count)
+		if c.stream != "" && pulled[c] > 0 {
+			text += " Its last pull was at " + seconds(pulled[c]) + "."
+		}
+		if at := max(rd.last.At, first.At); r.disturbed.overlap(span{rd.last.At, at}) {
+			silent.add(at, "%s", text)
+		} else {
+			ended.add(at, "%s", text)
+		}
+	}
+	rep.Summary = fmt.Sprintf("No fault silenced any of %d subscriptions, consumers and watchers.", rep.Examined)
+	return rep
+}
