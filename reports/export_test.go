@@ -16,12 +16,17 @@ import (
 // Internals for the external tests.
 var (
 	ParseManifest = func(b []byte) error { _, err := parseManifest(b); return err }
-	RenderTable   = renderTable
 	RunChecker    = runChecker
 	RendererTag   = rendererTag
 	LogTime       = logTime
 	Finite        = finite
 )
+
+// OnTerminal is the table and the headline on a terminal of that width.
+func OnTerminal(proofs []Proof, columns int, colour bool) string {
+	s := screen{columns, colour}
+	return s.table(proofs, Claims) + s.headline(proofs)
+}
 
 // ReadHistoryLimit reads a record with another bound on its unpacked size.
 func ReadHistoryLimit(dir string, limit int64) error {
@@ -111,6 +116,7 @@ func EncodeHistory(h *history.History) ([]byte, error) {
 	each(h.Health, "health", line)
 	each(h.Replicas, "replica", line)
 	each(h.Conns, "conn", line)
+	each(h.Traffic, "traffic", line)
 	each(h.Events, "event", line)
 	return b.Bytes(), err
 }

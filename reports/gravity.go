@@ -49,11 +49,22 @@ func gravityOf(r ClaimResult) gravity {
 	return gravityWrong
 }
 
-// gravestFirst returns the claims by gravity, and otherwise in the scenario's order.
+// gravestFirst returns the claims by gravity, then those about the application, and otherwise in the
+// scenario's order.
 func (p Proof) gravestFirst() []ClaimResult {
 	return slices.SortedStableFunc(slices.Values(p.Claims), func(a, b ClaimResult) int {
-		return cmp.Compare(gravityOf(a), gravityOf(b))
+		return cmp.Or(cmp.Compare(gravityOf(a), gravityOf(b)), appFirst(a, b))
 	})
+}
+
+func appFirst(a, b ClaimResult) int {
+	switch {
+	case a.Claim.aboutApp() == b.Claim.aboutApp():
+		return 0
+	case a.Claim.aboutApp():
+		return -1
+	}
+	return 1
 }
 
 // Failed returns the claims that failed, the gravest first.

@@ -9,49 +9,27 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// maxProblems is how many scenarios that did not pass a headline explains.
-const maxProblems = 5
-
-// Headline sums up a run in a few lines: the scenarios that did not pass, the gravest first; then
-// what was not examined; then lost writes, the longest gap and faults.
-func Headline(proofs []Proof) string {
-	lines := problemLines(proofs)
-	if more := len(lines) - maxProblems; more > 0 {
-		lines = append(lines[:maxProblems], plural(more, "more scenario")+" did not pass.")
+// lead is the reason of the status, for reports in which the diagnoses follow.
+func (p Proof) lead() string {
+	if failed := p.Failed(); p.Status == StatusFail && len(failed) > 0 && !p.endedEarly() {
+		return claimIDs(failed) + " failed."
 	}
-	for _, s := range notExamined(proofs) {
-		lines = append(lines, notExaminedLabel+s)
-	}
-	if s := highlightsOfAll(proofs).String(); s != "" {
-		lines = append(lines, s)
-	}
-	for i := range lines {
-		lines[i] = OneLine(lines[i])
-	}
-	return strings.Join(lines, "\n")
+	return p.reason()
 }
 
-// problemLines has a line for each scenario that failed or is inconclusive, the gravest first.
-func problemLines(proofs []Proof) (lines []string) {
-	for _, p := range slices.SortedStableFunc(slices.Values(proofs), worseProof) {
-		if p.doubtful() {
-			lines = append(lines, fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.reason())+p.example())
+const warningWord = "WARNING"
+
+// warningsOf lists the warnings of a run. Of several scenarios it names the one of each.
+func warningsOf(proofs []Proof) (all []Diagnosis) {
+	for _, p := range proofs {
+		for _, d := range p.Warnings() {
+			if len(proofs) > 1 {
+				d.Claim = p.Evidence.Name() + ": " + d.Claim
+			}
+			all = append(all, d)
 		}
 	}
-	return lines
-}
-
-// example is the first witness of the gravest claim that failed, or "". A reason has only counts.
-func (p Proof) example() string {
-	failed := p.Failed()
-	if len(failed) == 0 || len(failed[0].Result.Witnesses) == 0 {
-		return ""
-	}
-	first := failed[0].Result.Witnesses[0].Text
-	if strings.Contains(p.reason(), strings.TrimSuffix(first, ".")) {
-		return ""
-	}
-	return fmt.Sprintf(" Example (%s): %s", failed[0].Claim.ID, sentence(first))
+	return all
 }
 
 // doubtful reports whether the scenario ran and did not pass.

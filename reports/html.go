@@ -30,12 +30,12 @@ type page struct {
 	Policy string // Content-Security-Policy: no request to anywhere, no script but this one
 }
 
-func newPage(title string) (page, error) {
+func newPage(title, script string) (page, error) {
 	css, err := sources.ReadFile("assets/style.css")
 	if err != nil {
 		return page{}, err
 	}
-	js, err := sources.ReadFile("assets/report.js")
+	js, err := sources.ReadFile("assets/" + script)
 	if err != nil {
 		return page{}, err
 	}
@@ -52,11 +52,19 @@ func newPage(title string) (page, error) {
 func parse(name string) (*template.Template, error) {
 	return template.New(name).Funcs(template.FuncMap{
 		"stamp": text.Stamp, "ms": millisOf, "thousands": text.Thousands, "millis": text.Duration, "figure": figureLine,
-		"name": figureName, "plural": plural,
+		"name": figureName, "plural": plural, "short": text.Ellipsis, "unfolded": unfolded,
 		"number": text.Number, "word": Status.Word,
 		"time": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 		"secs": func(s float64) string { return text.Number(s) + " s" },
 	}).ParseFS(sources, "assets/"+name, "assets/parts.tmpl")
+}
+
+// unfolded is how many of n entries a list shows before its fold. It never folds a single one.
+func unfolded(most, n int) int {
+	if n <= most+1 {
+		return n
+	}
+	return most
 }
 
 func execute(name string, data any) ([]byte, error) {
@@ -76,8 +84,25 @@ type claimView struct {
 	ClaimResult
 	Word, Class string
 	Params      string
+	Thresholds  []check.Threshold
 	Figures     []check.Figure // without those that are 0
 	Zero        string         // their names
+}
+
+// diagnosisView is a failure or a warning as the report shows it.
+type diagnosisView struct {
+	Diagnosis
+	Word, Class string
+	At          int64
+	Log         []*history.Traffic // of the application, around that time
+}
+
+func viewFailure(d Diagnosis) diagnosisView {
+	return diagnosisView{Diagnosis: d, Word: StatusFail.Word(), Class: toneBad, At: d.at()}
+}
+
+func viewWarning(d Diagnosis) diagnosisView {
+	return diagnosisView{Diagnosis: d, Word: warningWord, Class: toneOpen, At: d.at()}
 }
 
 // faultView is a fault with its durations.
@@ -89,41 +114,46 @@ type faultView struct {
 type reportPage struct {
 	page
 	Proof
-	Word, Class string
-	Heading     string
-	Reason      string
-	Broken      []string    // errors of the harness
-	Positive    []claimView // the gravest first, without those that are folded
-	Folded      []claimView // an early end left them without a verdict
-	Promises    int         // claims that are no negative controls
-	Negative    []claimView
-	SelfTests   []SelfTest
-	Skipped     []SelfTest
-	Faults      []faultView
-	Chart       *chart.Chart
-	Gaps        []chart.GapChart
-	Tally       string // of the self-tests
-	Verified    int
-	Marks       []history.Event
-	Images      []string
-	Timing      bool // timing figures are comparable with other runs
-	Highlights  highlights
-	Record      string   // for the script, see moments
-	Logs        []string // files
+	Word, Class        string
+	Heading            string
+	Reason             string
+	Broken             []string // errors of the harness
+	Failures, Warnings []diagnosisView
+	Instances          []*instance
+	App                []claimView // about the application, the gravest first
+	Open, Passed       []claimView // about the cluster
+	Folded             []claimView // an early end left them without a verdict
+	Promises           int         // claims that are no negative controls
+	Negative           []claimView
+	SelfTests          []SelfTest
+	Skipped            []SelfTest
+	Faults             []faultView
+	Chart              *chart.Chart
+	Gaps               []chart.GapChart
+	Tally              string // of the self-tests
+	Verified           int
+	Marks              []history.Event
+	Images             []string
+	Timing             bool // timing figures are comparable with other runs
+	Highlights         highlights
+	Record             string   // for the script, see moments
+	Logs               []string // files
 }
 
 // reportHTML draws the proof as one file that needs nothing else.
 func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	name, h := p.Evidence.Name(), s.History
-	base, err := newPage(string(p.Status) + ": " + name)
+	base, err := newPage(string(p.Status)+": "+name, "report.js")
 	if err != nil {
 		return nil, fmt.Errorf("draw report: %w", err)
 	}
 	r := reportPage{page: base, Proof: p, Heading: name, Word: p.Status.Word(), Class: statusClass(p.Status)}
 	r.Broken = p.harnessErrors()
 	r.claims()
+	r.diagnoses(h)
+	r.Instances = instancesOf(h)
 	t := count(p)
-	r.Reason, r.Tally = p.reason(), "none judged"
+	r.Reason, r.Tally = p.lead(), "none judged"
 	if t.corrupted > 0 {
 		r.Tally = fmt.Sprintf("%d of %d detected", t.detected, t.corrupted)
 	}
@@ -153,31 +183,44 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 			r.Logs = append(r.Logs, name)
 		}
 	}
-	if r.Record, err = encodeMoments(s); err != nil {
+	if r.Record, err = encodeMoments(s, append(p.Failures(), p.Warnings()...)); err != nil {
 		return nil, fmt.Errorf("draw report: %w", err)
 	}
 	r.Chart, r.Gaps = chart.Draw(h, p.Faults), drawGaps(p.Claims, h)
 	return execute("report.html.tmpl", r)
 }
 
+func (r *reportPage) diagnoses(h *history.History) {
+	r.Failures, r.Warnings = converted(r.Proof.Failures(), viewFailure), converted(r.Proof.Warnings(), viewWarning)
+	for i, d := range r.Failures[:min(len(r.Failures), maxProblems)] {
+		if strings.HasPrefix(d.Claim, appPrefix) {
+			r.Failures[i].Log = logAround(h, d.At)
+		}
+	}
+}
+
 func (r *reportPage) claims() {
 	for _, j := range r.gravestFirst() {
-		v := claimView{ClaimResult: j, Params: compactParams(j.Claim)}
+		v := claimView{ClaimResult: j, Params: compactParams(j.Claim), Thresholds: thresholds(j)}
 		v.figures()
 		v.Word, v.Class = verdictWord(j, r.Status == StatusNotRun)
 		if !j.Claim.NegativeControl() {
 			r.Promises++
+			if j.Satisfied {
+				r.Verified++
+			}
 		}
 		switch {
 		case r.cutOff(j):
 			r.Folded = append(r.Folded, v)
 		case j.Claim.NegativeControl():
 			r.Negative = append(r.Negative, v)
+		case j.Claim.aboutApp():
+			r.App = append(r.App, v)
+		case j.Satisfied:
+			r.Passed = append(r.Passed, v)
 		default:
-			r.Positive = append(r.Positive, v)
-			if j.Satisfied {
-				r.Verified++
-			}
+			r.Open = append(r.Open, v)
 		}
 	}
 }
@@ -247,16 +290,19 @@ type indexRow struct {
 	Doc, Reason string
 	Claims      []claimView // the gravest first
 	Folded      []claimView
+	Warnings    []Diagnosis
 	Highlights  highlights
 }
 
 type indexPage struct {
 	page
 	Index
-	Rows        []indexRow // about the build under test
-	Controls    []indexRow // scenarios that run on another program, as negative controls
-	Overall     string     // the class of the worst bundle
-	Lead        string     // the gravest problem
+	Rows        []indexRow      // about the build under test
+	Controls    []indexRow      // scenarios that run on another program, as negative controls
+	Overall     string          // the class of the worst bundle
+	Lead        string          // the gravest problem
+	Failures    []diagnosisView // of its scenario
+	Warnings    []diagnosisView
 	Highlights  highlights
 	NotExamined []string
 	Build       Build
@@ -264,18 +310,20 @@ type indexPage struct {
 
 // newIndexPage prepares the summary of all bundles.
 func newIndexPage(x Index) (indexPage, error) {
-	base, err := newPage("Chaos run " + x.Info.ID)
+	base, err := newPage("Chaos run "+x.Info.ID, "index.js")
 	if err != nil {
 		return indexPage{}, fmt.Errorf("draw index: %w", err)
 	}
 	proofs := x.proofs()
 	ip := indexPage{page: base, Index: x, Overall: overall(proofs), Highlights: highlightsOfAll(proofs),
-		NotExamined: notExamined(proofs)}
+		NotExamined: notExamined(proofs), Warnings: converted(warningsOf(proofs), viewWarning)}
 	if x.Info.Shard != "" {
 		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
 	}
-	if lines := problemLines(proofs); len(lines) > 0 {
-		ip.Lead = lines[0]
+	if bad := notPassed(proofs); len(bad) > 0 {
+		p := bad[0]
+		ip.Lead = fmt.Sprintf("%s %s: %s", p.Status.Word(), p.Evidence.Name(), p.lead())
+		ip.Failures = converted(p.Failures(), viewFailure)
 	}
 	// Readers look for problems first.
 	for _, e := range slices.SortedStableFunc(slices.Values(x.Bundles),
@@ -283,8 +331,8 @@ func newIndexPage(x Index) (indexPage, error) {
 		r := reportPage{Proof: e.proof()}
 		r.claims()
 		row := indexRow{IndexEntry: e, Word: e.Status.Word(), Class: statusClass(e.Status), Doc: r.Evidence.Doc,
-			Reason: r.reason(), Claims: append(r.Positive, r.Negative...), Folded: r.Folded,
-			Highlights: highlightsOf(r.Proof)}
+			Reason: r.reason(), Claims: slices.Concat(r.App, r.Open, r.Passed, r.Negative), Folded: r.Folded,
+			Warnings: r.Proof.Warnings(), Highlights: highlightsOf(r.Proof)}
 		if r.Evidence.Variant != "" {
 			ip.Controls = append(ip.Controls, row)
 			continue

@@ -252,7 +252,7 @@ func TestTable(t *testing.T) {
 	ev.NotRun = "needs the network capability\x1b[31m"
 	skipped := finish(t, seal(t, nil, ev))
 	text := reports.Table([]reports.Proof{good, skipped}, reports.Claims)
-	for _, want := range []string{"SCENARIO", "node-kill", "stream-intact", "PASS", "FAIL, expected",
+	for _, want := range []string{"(at most 20 s)", "lost writes 0 (at most 0)", "node-kill", "stream-intact", "PASS", "FAIL, expected",
 		"corruptions detected", "NOT RUN", "make chaos SCENARIO=node-kill SEED=7", "acked 3255",
 		"2 scenarios: 1 pass, 1 not run."} {
 		if !strings.Contains(text, want) {
@@ -262,15 +262,7 @@ func TestTable(t *testing.T) {
 	if strings.Contains(text, "\x1b") {
 		t.Error("the plain table has escape sequences")
 	}
-	for _, width := range []int{0, 80, 120, 140, 160, 500} {
-		for _, l := range strings.Split(reports.RenderTable([]reports.Proof{good, skipped}, width, false,
-			reports.Claims), "\n") {
-			if n, most := len([]rune(l)), min(max(width, 120), 160); n > most {
-				t.Errorf("width %d: a line has %d characters: %s", width, n, l)
-			}
-		}
-	}
-	if !strings.Contains(reports.RenderTable([]reports.Proof{good}, 160, true, reports.Claims), "\x1b[32mPASS") {
+	if !strings.Contains(reports.OnTerminal([]reports.Proof{good}, 80, true), "\x1b[32mPASS") {
 		t.Error("the coloured table has no colour")
 	}
 	if got := reports.Table(nil, reports.Brief); !strings.Contains(got, "No scenario was run") {
@@ -287,13 +279,14 @@ func TestBriefTable(t *testing.T) {
 	bad.Claims[0].Satisfied, bad.Claims[0].Result.Verdict, bad.Claims[0].Result.Code = false, check.Fail,
 		"acked-missing"
 	lines := strings.Split(strings.TrimSpace(reports.Table([]reports.Proof{good, bad}, reports.Brief)), "\n")
-	if len(lines) != 7 { // head, rule, one, two, its claim, nothing, summary
+	if len(lines) != 7 { // one, two, its claim and bound, its command, nothing, summary
 		t.Fatalf("%d lines:\n%s", len(lines), strings.Join(lines, "\n"))
 	}
 	for i, want := range map[int][]string{
-		2: {"node-kill", " verified", "PASS", " ops", "corruptions detected"},
-		3: {"partition", "verified", "FAIL", "make chaos SCENARIO=node-kill"},
-		4: {bad.Claims[0].Claim.ID, "FAIL", "acked-missing"},
+		0: {"node-kill", " verified", "PASS", " ops"},
+		1: {"partition", "verified", "FAIL"},
+		2: {bad.Claims[0].Claim.ID, "FAIL", "acked-missing"},
+		4: {"make chaos SCENARIO=node-kill"},
 	} {
 		for _, w := range want {
 			if !strings.Contains(lines[i], w) {

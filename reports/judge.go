@@ -312,11 +312,24 @@ func claimIDs(claims []ClaimResult) string {
 	for _, r := range claims {
 		ids = append(ids, r.Claim.ID)
 	}
-	return strings.Join(ids, ", ")
+	return someOf(ids)
 }
 
-// caveat ends [Proof.Why], so that whoever quotes a verdict also quotes what it does not cover.
+// someOf lists the first names, and counts the others.
+func someOf(names []string) string {
+	const most = 12
+	if len(names) <= most {
+		return strings.Join(names, ", ")
+	}
+	return fmt.Sprintf("%s and %d more", strings.Join(names[:most], ", "), len(names)-most)
+}
+
+// caveat ends [Proof.Why], so that whoever quotes a verdict also quotes its warnings, and what it
+// does not cover.
 func (p Proof) caveat() (s string) {
+	for _, d := range p.Warnings() {
+		s += " Warning: " + d.Observed
+	}
 	for _, what := range p.Evidence.NotExamined {
 		s += " " + notExaminedLabel + sentence(what)
 	}

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/text"
 )
 
 type junitSuites struct {
@@ -87,7 +86,7 @@ func junitCases(p Proof) []junitCase {
 	class := p.Evidence.Name()
 	var grave, run, rest []junitCase
 	for _, r := range p.gravestFirst() {
-		c := junitClaim(class, p.Evidence.NotRun, r)
+		c := junitClaim(p, r)
 		switch {
 		case p.cutOff(r):
 			c.Error, c.Skipped = nil, &junitProblem{Message: "Not judged: the run stopped early."}
@@ -108,6 +107,10 @@ func junitCases(p Proof) []junitCase {
 			Error: &junitProblem{Message: e, Type: "harness"}})
 	}
 	cs := slices.Concat(grave, run, rest)
+	for _, d := range p.Warnings() { // JUnit has no warnings, and viewers hide the output of a pass
+		cs = append(cs, junitCase{Name: "warning " + d.title(), ClassName: class,
+			Skipped: &junitProblem{Message: "Warning: " + d.Observed, Text: junitText(d)}})
+	}
 	for i, s := range p.Evidence.NotExamined {
 		cs = append(cs, junitCase{Name: fmt.Sprintf("not examined %d", i+1), ClassName: class,
 			Skipped: &junitProblem{Message: notExaminedLabel + s}})
@@ -124,9 +127,13 @@ func junitCases(p Proof) []junitCase {
 	return cs
 }
 
-func junitClaim(class, notRun string, r ClaimResult) junitCase {
+func junitClaim(p Proof, r ClaimResult) junitCase {
+	class, notRun := p.Evidence.Name(), p.Evidence.NotRun
 	c := junitCase{Name: r.Claim.ID, ClassName: class, Out: r.Claim.Text}
-	problem := &junitProblem{Message: observed(r), Type: r.Result.Code, Text: witnessText(r)}
+	problem := &junitProblem{Message: observed(r), Type: r.Result.Code}
+	if r.Result.Verdict == check.Fail {
+		problem.Text = junitText(p.diagnose(r)) + "\nPromise: " + r.Result.Promise
+	}
 	switch {
 	case notRun != "":
 		c.Skipped = &junitProblem{Message: notRun}
@@ -146,15 +153,9 @@ func junitClaim(class, notRun string, r ClaimResult) junitCase {
 	return c
 }
 
-func witnessText(r ClaimResult) string {
-	var b strings.Builder
-	if r.Result.Promise != "" {
-		b.WriteString("\nPromise: " + r.Result.Promise)
-	}
-	for _, w := range r.Result.Witnesses {
-		b.WriteString("\n" + text.Stamp(w.At) + " " + w.Text)
-	}
-	return b.String()
+func junitText(d Diagnosis) string {
+	lines := converted(d.fields(check.MaxWitnesses), func(f field) string { return f.label + ": " + f.text })
+	return strings.Join(lines, "\n")
 }
 
 func junitSelfTest(class string, t SelfTest) junitCase {

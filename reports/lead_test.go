@@ -27,7 +27,8 @@ func outputs(t *testing.T, h *history.History, ev reports.Evidence) (reports.Pro
 	must(t, err)
 	junit := read(t, filepath.Join(dir, reports.JUnitFile))
 	must(t, xml.Unmarshal(junit, new(struct{})))
-	all := map[string]string{"why": p.Why, "headline": reports.Headline([]reports.Proof{p})}
+	all := map[string]string{"why": p.Why,
+		"headline": strings.Join(strings.Fields(reports.Headline([]reports.Proof{p})), " ")}
 	for name, b := range map[string][]byte{"matrix": matrix, "junit": junit,
 		"report":  read(t, filepath.Join(dir, reports.ReportFile)),
 		"index":   read(t, filepath.Join(out, reports.IndexHTML)),

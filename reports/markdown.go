@@ -20,6 +20,9 @@ func indexMarkdown(p indexPage) []byte {
 			_, _ = fmt.Fprintf(&b, "**%s**\n\n", markdownText(s))
 		}
 	}
+	for _, d := range slices.Concat(p.Failures[:min(len(p.Failures), maxProblems)], p.Warnings) {
+		b.WriteString(markdownDiagnosis(d))
+	}
 	for _, s := range p.NotExamined {
 		_, _ = fmt.Fprintf(&b, "%s%s\n\n", notExaminedLabel, markdownText(s))
 	}
@@ -30,6 +33,14 @@ func indexMarkdown(p indexPage) []byte {
 	_, _ = fmt.Fprintf(&b, "\nRun %s, seed %d: <code>%s</code>\n", markdownText(p.Info.ID), p.Info.Seed,
 		markdownText(p.Info.Command))
 	return []byte(b.String())
+}
+
+func markdownDiagnosis(d diagnosisView) string {
+	s := fmt.Sprintf("### %s %s\n\n", d.Word, markdownText(d.title()))
+	for _, f := range d.fields(shownEvidence) {
+		s += fmt.Sprintf("- **%s:** %s\n", f.label, markdownText(f.text))
+	}
+	return s + "\n"
 }
 
 // markdownResult is the last cell of a scenario's row.

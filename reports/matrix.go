@@ -81,7 +81,7 @@ func (m Matrix) HTML() ([]byte, error) {
 	if slices.ContainsFunc(m.Columns, func(c MatrixColumn) bool { return !strings.HasPrefix(c.Build, "nats-server@") }) {
 		title = "Which build survives what"
 	}
-	base, err := newPage(title)
+	base, err := newPage(title, "index.js")
 	if err != nil {
 		return nil, fmt.Errorf("draw matrix: %w", err)
 	}

@@ -28,10 +28,12 @@ const (
 
 // moments is the data of the report's script. Times are in milliseconds since the record began.
 type moments struct {
-	Ops     []pageOp   `json:"ops"`
-	Lines   []pageLine `json:"lines"` // of logs, and events of the run
-	AllOps  int        `json:"all_ops"`
-	CutLogs []string   `json:"cut_logs,omitempty"` // files that are here in part
+	Ops        []pageOp     `json:"ops"`
+	Lines      []pageLine   `json:"lines"` // of logs, and events of the run
+	AllOps     int          `json:"all_ops"`
+	Traffic    []pageRecord `json:"traffic"` // of the application, with its log
+	AllTraffic int          `json:"all_traffic"`
+	CutLogs    []string     `json:"cut_logs,omitempty"` // files that are here in part
 }
 
 // pageOp is one operation as an array: id, time, duration (-1 for no answer), client, node, kind,
@@ -41,10 +43,20 @@ type pageOp [12]any
 // pageLine is a line as an array: time, source, text.
 type pageLine [3]any
 
+// pageRecord is a record of an application.
+type pageRecord struct {
+	At       int64  `json:"at"`
+	Instance string `json:"app"`
+	Text     string `json:"text"`
+	Log      bool   `json:"log,omitempty"`
+	Troubled bool   `json:"troubled,omitempty"`
+}
+
 // encodeMoments packs the data for a page: raw deflate in base64 without characters that HTML
 // escapes.
-func encodeMoments(s *Sealed) (string, error) {
+func encodeMoments(s *Sealed, diagnoses []Diagnosis) (string, error) {
 	m := moments{AllOps: len(s.History.Ops), Ops: []pageOp{}, Lines: []pageLine{}}
+	m.addTraffic(s.History, diagnoses)
 	m.addOps(s.History.Ops)
 	slices.SortStableFunc(m.Ops, func(a, b pageOp) int { return cmp.Compare(a[1].(float64), b[1].(float64)) })
 	for _, e := range timeline(s.History) {
@@ -107,11 +119,21 @@ func (m *moments) addOps(ops []history.Op) {
 	}
 }
 
-// addLogs adds the nodes' logs.
+func (m *moments) addTraffic(h *history.History, diagnoses []Diagnosis) {
+	kept, all := pageTraffic(h, diagnoses)
+	m.Traffic, m.AllTraffic = make([]pageRecord, len(kept)), all
+	for i, x := range kept {
+		m.Traffic[i] = pageRecord{millisOf(x.At), x.Instance, text.Ellipsis(describe(x), 600), x.Kind == history.AppLog,
+			x.Troubled()}
+	}
+}
+
+// addLogs adds the log files. The application's lines have their times only in its traffic.
 func (m *moments) addLogs(s *Sealed) error {
 	var names []string
 	for name := range s.manifest {
-		if strings.HasPrefix(name, logDir+"/") {
+		inTraffic := m.AllTraffic > 0 && strings.HasPrefix(name, logDir+"/application")
+		if strings.HasPrefix(name, logDir+"/") && !inTraffic {
 			names = append(names, name)
 		}
 	}

@@ -146,7 +146,7 @@ type Proof struct {
 	Format    string             `json:"format"`
 	Evidence  Evidence           `json:"evidence"`
 	Status    Status             `json:"status"`
-	Why       string             `json:"why"` // the reason for the status, then what was not examined
+	Why       string             `json:"why"` // the reason for the status, then warnings and what was not examined
 	Claims    []ClaimResult      `json:"claims"`
 	SelfTests []SelfTest         `json:"self_tests"`
 	Faults    []history.FaultRun `json:"faults"` // with their measured effect

@@ -3,24 +3,17 @@ package reports
 import (
 	"fmt"
 	"io"
-	"os"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
-	"unicode/utf8"
-
-	"golang.org/x/term"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/text"
 )
 
-// Widths of the table. A narrower terminal wraps it.
 const (
-	minTableWidth = 120
-	maxTableWidth = 160
-	maxFigures    = 3 // per claim
+	maxNameWidth = 26 // a longer name of a claim has a line of its own
+	maxFigures   = 3  // per claim
 )
 
 // Tones of verdicts. They are classes in the reports' style sheet.
@@ -31,15 +24,12 @@ const (
 	toneMuted = "skip"
 )
 
-// ansi colours the tones on a terminal.
-var ansi = map[string]string{toneGood: "\x1b[32m", toneBad: "\x1b[1;31m", toneOpen: "\x1b[33m", toneMuted: "\x1b[2m"}
-
-const ansiEnd = "\x1b[0m"
-
-// row is one line of the table. tone colours the verdict.
+// row is a claim in the table.
 type row struct {
-	cells [6]string // scenario, claim, verdict, figures, seed, run again
-	tone  string
+	word, tone string
+	name       string
+	lines      []string // each is printed whole
+	extras     []string // follow the last line while they fit
 }
 
 // Detail selects what a table shows.
@@ -51,43 +41,73 @@ const (
 	Brief  Detail = true  // one line for a proof that passed; of others also the claims that are not satisfied
 )
 
-// Table is the table of proofs for files and logs, without colours.
-func Table(proofs []Proof, d Detail) string { return renderTable(proofs, maxTableWidth, false, d) }
+// Table is the table of proofs for files and logs: 80 columns wide, and without colours.
+func Table(proofs []Proof, d Detail) string { return plainScreen.table(proofs, d) }
 
-// PrintTable writes the table to w. A terminal gets colours, unless NO_COLOR is set.
+// PrintTable writes the table to w. A terminal gets its own width, and colours unless NO_COLOR is
+// set.
 func PrintTable(w io.Writer, proofs []Proof, d Detail) error {
-	width, colour := maxTableWidth, false
-	if f, ok := w.(*os.File); ok && term.IsTerminal(int(f.Fd())) {
-		colour = os.Getenv("NO_COLOR") == "" && os.Getenv("TERM") != "dumb"
-		if cols, _, err := term.GetSize(int(f.Fd())); err == nil {
-			width = cols
-		}
-	}
-	if _, err := io.WriteString(w, renderTable(proofs, width, colour, d)); err != nil {
+	if _, err := io.WriteString(w, screenOf(w).table(proofs, d)); err != nil {
 		return fmt.Errorf("print table: %w", err)
 	}
 	return nil
 }
 
-func renderTable(proofs []Proof, width int, colour bool, d Detail) string {
-	rows := []row{{cells: [6]string{"SCENARIO", "CLAIM", "VERDICT", "FIGURES", "SEED", "RUN AGAIN"}}}
-	for _, p := range proofs {
-		if d == Brief {
-			rows = append(rows, briefRows(p)...)
-		} else {
-			rows = append(rows, proofRows(p)...)
-		}
-	}
-	w := columnWidths(rows, min(max(width, minTableWidth), maxTableWidth))
+func (s screen) table(proofs []Proof, d Detail) string {
 	var b strings.Builder
-	for i, r := range rows {
-		if i > 0 && r.cells[0] != "" && (d == Claims || i == 1) {
-			b.WriteString(paint(strings.Repeat("-", sum(w)+2*(len(w)-1)), toneMuted, colour) + "\n")
+	heads := s.align("", converted(proofs, scenarioRow))
+	for i, p := range proofs {
+		b.WriteString(heads[i] + strings.Join(s.align("  ", claimRows(p, d)), ""))
+		if p.Evidence.Command != "" && (d == Claims || p.Status != StatusPass) {
+			b.WriteString(text.WrapCommand("  run again: ", OneLine(p.Evidence.Command), s.columns))
 		}
-		b.WriteString(r.line(w, colour) + "\n")
+		if d == Claims || i == len(proofs)-1 {
+			b.WriteString("\n")
+		}
 	}
-	b.WriteString("\n" + Summary(proofs) + "\n")
-	return b.String()
+	return b.String() + s.wrap("", Summary(proofs))
+}
+
+// align prints each row, in columns that all share.
+func (s screen) align(indent string, rows []row) []string {
+	var words, names int
+	for _, r := range rows {
+		words = max(words, len(r.word))
+		if n := text.Width(r.name); n <= maxNameWidth {
+			names = max(names, n)
+		}
+	}
+	return converted(rows, func(r row) (out string) {
+		verdict, name := fmt.Sprintf("%s%-*s  ", indent, words, r.word), OneLine(r.name)
+		blank := strings.Repeat(" ", len(verdict)+names+2)
+		prefix := blank
+		if pad := names - text.Width(name); pad >= 0 {
+			prefix = verdict + name + blank[:pad+2]
+		} else {
+			out = s.wrap(verdict, name)
+		}
+		for _, line := range r.filled(s.columns - len(blank)) {
+			out, prefix = out+s.wrap(prefix, line), blank
+		}
+		return s.paint(out, r.word, r.tone)
+	})
+}
+
+// filled returns the lines with the extras that have room.
+func (r row) filled(room int) []string {
+	lines := slices.Clone(r.lines)
+	if len(lines) == 0 {
+		lines = []string{""}
+	}
+	last := &lines[len(lines)-1]
+	for _, extra := range r.extras {
+		longer := joinSome(", ", *last, extra)
+		if *last != "" && text.Width(longer) > room {
+			break
+		}
+		*last = longer
+	}
+	return lines
 }
 
 // Summary is one line: how many proofs have which status.
@@ -109,29 +129,21 @@ func Summary(proofs []Proof) string {
 	if len(parts) == 0 {
 		return "No scenario was run."
 	}
+	if warnings := len(warningsOf(proofs)); warnings > 0 {
+		parts = append(parts, "with "+plural(warnings, "warning"))
+	}
 	return plural(len(proofs), "scenario") + ": " + strings.Join(parts, ", ") + "."
 }
 
-// claimRows has a row for each claim, the gravest first, and one for all that an early end left
-// without a verdict.
-func claimRows(p Proof, d Detail) []row {
-	listed, folded := p.shown()
-	var open, rest []row
-	for _, r := range listed {
-		word, tone := verdictWord(r, p.Evidence.NotRun != "")
-		line := row{[6]string{"", r.Claim.ID, word, figuresText(r), "", ""}, tone}
-		switch {
-		case !r.Satisfied:
-			open = append(open, line)
-		case d == Claims:
-			rest = append(rest, line)
-		}
+func scenarioRow(p Proof) row {
+	r := row{word: p.Status.Word(), tone: statusClass(p.Status), name: p.Evidence.Name()}
+	t := count(p)
+	r.extras = []string{fmt.Sprintf("%d of %d verified", t.verified+t.expected, t.claims+t.controls),
+		fmt.Sprintf("seed %d", p.Evidence.Seed), text.Thousands(p.Ops) + " ops"}
+	if hasOwnReason(p) {
+		r.extras = []string{text.Ellipsis(p.reason(), maxQuoted)}
 	}
-	if len(folded) > 0 {
-		open = append(open, row{[6]string{"", "(" + plural(len(folded), "claim") + ")", StatusInconclusive.Word(),
-			"not judged: the run stopped early", "", ""}, toneOpen})
-	}
-	return append(open, rest...)
+	return r
 }
 
 // hasOwnReason reports whether the status has a reason that no claim shows.
@@ -140,52 +152,79 @@ func hasOwnReason(p Proof) bool {
 		p.doubtful() && p.gravity() == gravityNothing
 }
 
-func proofRows(p Proof) []row {
-	rows := claimRows(p, Claims)
-	if t := count(p); t.corrupted > 0 {
-		r := row{[6]string{"", "(self-test)", "PASS", selfTestCell(t), "", ""}, toneGood}
+// claimRows begins with the application, and then with the gravest claim. The claims that an early
+// end left without a verdict share one row.
+func claimRows(p Proof, d Detail) (rows []row) {
+	if p.Evidence.NotRun != "" {
+		return nil
+	}
+	listed, folded := p.shown()
+	slices.SortStableFunc(listed, appFirst)
+	for _, r := range listed {
+		if d == Claims || !r.Satisfied || len(r.Result.Warnings) > 0 {
+			rows = append(rows, claimRow(r))
+		}
+	}
+	if len(folded) > 0 {
+		rows = append(rows, row{word: StatusInconclusive.Word(), tone: toneOpen,
+			name: "(" + plural(len(folded), "claim") + ")", lines: []string{"not judged: the run stopped early"}})
+	}
+	if t := count(p); t.corrupted > 0 && d == Claims {
+		r := row{word: "PASS", tone: toneGood, name: "(self-test)",
+			lines: []string{fmt.Sprintf("%d of %d corruptions detected", t.detected, t.corrupted)}}
 		if t.detected < t.corrupted {
-			r.cells[2], r.tone = "FAIL", toneBad
+			r.word, r.tone = "FAIL", toneBad
 		}
 		rows = append(rows, r)
 	}
-	if len(rows) == 0 || hasOwnReason(p) {
-		rows = append([]row{{[6]string{"", "(run)", p.Status.Word(), p.Why, "", ""}, statusClass(p.Status)}},
-			rows...)
-	}
-	rows[0].cells[0] = p.Evidence.Name()
-	rows[0].cells[4] = strconv.FormatUint(p.Evidence.Seed, 10)
-	rows[0].cells[5] = p.Evidence.Command
 	return rows
 }
 
-func selfTestCell(t tally) string {
-	return fmt.Sprintf("%d of %d corruptions detected", t.detected, t.corrupted)
+// claimRow has each bound beside its value, then other figures. A claim without a verdict shows its
+// reason instead.
+func claimRow(c ClaimResult) row {
+	r := row{name: c.Claim.ID}
+	r.word, r.tone = verdictWord(c, false)
+	if c.Result.Verdict == check.Inconclusive {
+		r.lines = []string{joinSome(": ", c.Result.Code, text.Ellipsis(c.Result.Reason, maxQuoted))}
+		return r
+	}
+	if n := len(c.Result.Warnings); n > 0 {
+		r.lines = []string{plural(n, "warning")}
+	}
+	limits := thresholds(c)
+	for _, t := range limits {
+		r.lines = append(r.lines, figureText(t.Figure)+" ("+t.Limit()+")")
+	}
+	if isMeasured(c) {
+		if len(limits) == 0 {
+			r.extras = []string{c.Claim.Text}
+		}
+		return r
+	}
+	for _, f := range headline(c.Result) {
+		if !slices.ContainsFunc(limits, func(t check.Threshold) bool { return t.Figure == f }) {
+			r.extras = append(r.extras, figureText(f))
+		}
+	}
+	if c.Result.Verdict == check.Fail && len(limits) > 0 && !slices.ContainsFunc(limits, exceeded) {
+		r.lines = slices.Insert(r.lines, 0, c.Result.Code) // or the row would show only what is well
+	}
+	return r
 }
 
-// briefRows is one line for a proof, and one for each of its claims that is not satisfied.
-func briefRows(p Proof) []row {
-	t := count(p)
-	var rest []row
-	if p.Evidence.NotRun == "" {
-		rest = claimRows(p, Brief)
+func exceeded(t check.Threshold) bool { return !t.Holds() }
+
+// isMeasured reports whether the claim's figures are those of steps, whose names tell a reader little.
+func isMeasured(c ClaimResult) bool { return c.Claim.Spec.Checker == check.Measured{}.Name() }
+
+// thresholds are the bounds of a claim with a verdict, where their figures were measured.
+func thresholds(c ClaimResult) []check.Threshold {
+	if c.Result.Verdict == check.Inconclusive || c.Claim.Information {
+		return nil
 	}
-	figures := []string{text.Thousands(p.Ops) + " ops"}
-	if t.corrupted > 0 {
-		figures = append(figures, selfTestCell(t))
-	}
-	again := ""
-	if p.Status != StatusPass {
-		again = p.Evidence.Command
-	}
-	if hasOwnReason(p) {
-		figures = []string{p.Why}
-	}
-	claims := fmt.Sprintf("%d of %d verified", t.verified+t.expected, t.claims+t.controls)
-	first := row{[6]string{p.Evidence.Name(), claims, p.Status.Word(), strings.Join(figures, ", "),
-		strconv.FormatUint(p.Evidence.Seed, 10), again},
-		statusClass(p.Status)}
-	return append([]row{first}, rest...)
+	c.Result.Figures = measured(c.Result)
+	return c.Claim.Spec.Thresholds(c.Result)
 }
 
 // verdictWord is the word for a claim's result in tables and reports.
@@ -205,25 +244,6 @@ func verdictWord(r ClaimResult, notRun bool) (word, tone string) {
 		return "FAIL", toneBad
 	}
 	return "INCONCLUSIVE", toneOpen
-}
-
-// figuresText is the first figures of a claim; without a pass, its code comes first. A claim
-// without a verdict shows its reason instead.
-func figuresText(r ClaimResult) string {
-	var parts []string
-	if r.Result.Verdict != check.Pass && r.Result.Code != "" {
-		parts = append(parts, r.Result.Code)
-	}
-	if r.Result.Verdict == check.Inconclusive {
-		return strings.Join(append(parts, r.Result.Reason), ": ")
-	}
-	for _, f := range headline(r.Result) {
-		parts = append(parts, figureText(f))
-	}
-	if len(parts) == 0 {
-		return r.Result.Reason
-	}
-	return strings.Join(parts, ", ")
 }
 
 // headline is the figures that tables show: the one that the code names, then the checker's first
@@ -257,62 +277,6 @@ func figureText(f check.Figure) string { return figureName(f) + " " + figureLine
 // figureName is a figure's name for people, without the unit that it may end with.
 func figureName(f check.Figure) string {
 	return strings.NewReplacer("_", " ", "-", " ").Replace(strings.TrimSuffix(f.Name, "_"+f.Unit))
-}
-
-// columnWidths gives each column what it needs, and shortens the widest text columns to fit the
-// total.
-func columnWidths(rows []row, total int) [6]int {
-	var w [6]int
-	for _, r := range rows {
-		for i, c := range r.cells {
-			w[i] = max(w[i], utf8.RuneCountInString(OneLine(c)))
-		}
-	}
-	floor := [6]int{14, 18, 12, 24, 4, 24}
-	for sum(w)+2*(len(w)-1) > total {
-		widest := -1
-		for _, i := range []int{3, 5, 1, 0, 4, 2} {
-			if w[i] > floor[i] && (widest < 0 || w[i] > w[widest]) {
-				widest = i
-			}
-		}
-		if widest < 0 {
-			break
-		}
-		w[widest]--
-	}
-	return w
-}
-
-func (r row) line(w [6]int, colour bool) string {
-	var b strings.Builder
-	for i, c := range r.cells {
-		cell := text.Ellipsis(OneLine(c), w[i])
-		pad := strings.Repeat(" ", max(0, w[i]-utf8.RuneCountInString(cell)))
-		if i == 2 && r.tone != "" {
-			cell = paint(cell, r.tone, colour)
-		}
-		b.WriteString(cell + pad)
-		if i < len(w)-1 {
-			b.WriteString("  ")
-		}
-	}
-	return strings.TrimRight(b.String(), " ")
-}
-
-func paint(s, tone string, colour bool) string {
-	if !colour || tone == "" {
-		return s
-	}
-	return ansi[tone] + s + ansiEnd
-}
-
-func sum(w [6]int) int {
-	n := 0
-	for _, x := range w {
-		n += x
-	}
-	return n
 }
 
 // OneLine makes text of a user, a server or an application safe for one line of a terminal.

@@ -32,11 +32,26 @@
     return tr;
   }
 
+  // traffic lists what the application did around the open moment, and scrolls to that.
+  function traffic() {
+    var table = $("traffic"), near = data.traffic.filter(function (x) { return Math.abs(x.at - now) <= 500; });
+    var i = near.filter(function (x) { return x.at < now; }).length, from = Math.max(0, i - 250);
+    table.replaceChildren();
+    near.slice(from, from + 500).forEach(function (x) {
+      row(table, [stamp(x.at), x.app, x.text], null, (x.log ? "log" : "") + (x.troubled ? " warn" : "") + (x.at === now ? " chosen" : ""));
+    });
+    if (!near.length) row(table, ["none"]);
+    if (table.rows[i - from]) table.parentNode.scrollTop = table.rows[i - from].offsetTop - 150;
+    if (near.length > 500) $("about").append(" Of the application's records the nearest 500 are listed.");
+    if (data.traffic.length < data.all_traffic) $("about").append(" The page has " + data.traffic.length + " of " + data.all_traffic + " records of the application.");
+  }
+
   // open fills the panel. Values are only of use beside others of the same key.
   function open(title, about, lines, ops, chosen) {
     $("moment").hidden = false;
     $("when").textContent = title;
     $("about").textContent = about;
+    if ($("traffic")) traffic();
     $("lines").replaceChildren(); $("ops").replaceChildren();
     lines.forEach(function (l) {
       row($("lines"), [stamp(l[0]), l[1], l[2]], null, /level=(WARN|ERROR)|\[(WRN|ERR)\]/.test(l[2]) ? "warn" : l[1] === "run" ? "run" : "");
@@ -109,7 +124,7 @@
 
   // The address has the moment that is open, so that it can be shared.
   var at = /^#(t|op)=([\d.]+)$/.exec(location.hash);
-  if (at) at[1] === "t" ? second(at[2] * 1000) : operation(+at[2]);
+  if (at) at[1] === "t" ? second(Math.round(at[2] * 1000)) : operation(+at[2]);
 
   // hairline shows the time under the pointer.
   function hairline() {

@@ -46,6 +46,7 @@ type Chart struct {
 	Bands                  []band
 	FaultLanes             []lane
 	LeaderLanes            []lane
+	AppLanes               []appLane
 	Lat                    panel
 	LatLow, LatHigh        float64 // powers of ten of milliseconds at the ends of the latency panel
 	OK, Failed, Unknown    string
@@ -134,6 +135,9 @@ func Draw(h *history.History, fs []history.FaultRun) (c *Chart) {
 
 func draw(h *history.History, fs []history.FaultRun) *Chart {
 	end := h.End()
+	for _, x := range h.Traffic {
+		end = max(end, x.At)
+	}
 	if end <= 0 {
 		return nil
 	}
@@ -142,8 +146,9 @@ func draw(h *history.History, fs []history.FaultRun) *Chart {
 	c.Ticks = timeTicks(a)
 	c.Bands = faultBands(a, fs, end)
 	y := c.faults(a, fs, end, 16)
-	y = c.leaders(a, h, y)
 	c.Top = y
+	y = c.applications(a, h, y)
+	y = c.leaders(a, h, y)
 	y = c.latency(a, h, y+42)
 	y = c.rates(a, h, y+panelGap)
 	y = c.health(a, h, y+panelGap)
@@ -220,12 +225,7 @@ func (c *Chart) faults(a axis, fs []history.FaultRun, end int64, y float64) floa
 
 // faultBars are the stages of a fault: injected, in force, healing.
 func faultBars(a axis, f history.FaultRun, end int64, y float64) []bar {
-	short, _, _ := strings.Cut(f.Name, "#")
-	if step, fault, ok := strings.Cut(short, " "); ok {
-		if kind, _, _ := strings.Cut(fault, "["); strings.HasSuffix(step, kind) {
-			short = fault // the step's name says no more
-		}
-	}
+	short := f.Label()
 	title := fmt.Sprintf("%s: injected %s", f.Name, text.Stamp(f.Decided))
 	switch {
 	case f.InForce > 0 && f.Action:
@@ -413,6 +413,9 @@ func (c *Chart) marks(a axis, h *history.History, y float64) float64 {
 func r1(v float64) float64 { return math.Round(v*10) / 10 }
 
 // Helpers for the template: places that follow from others.
+
+// X is the place of a time of the record.
+func (c Chart) X(ns int64) float64 { return r1(axis{c.Seconds * 1e9}.x(ns)) }
 
 // BandHeight is the height of the shading.
 func (c Chart) BandHeight() float64 { return r1(c.Bottom - c.Top) }

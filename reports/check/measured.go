@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math/rand/v2"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
@@ -58,6 +59,40 @@ func (b Bound) String() string {
 	return b.Figure + " " + strings.Join(s, " and ")
 }
 
+// words is the bound without its figure: "at most 25".
+func (b Bound) words() string {
+	switch {
+	case b.AtLeast == nil && b.AtMost == nil:
+		return "any value"
+	case b.AtLeast == nil:
+		return "at most " + decimal(*b.AtMost)
+	case b.AtMost == nil:
+		return "at least " + decimal(*b.AtLeast)
+	case *b.AtLeast == *b.AtMost:
+		return "exactly " + decimal(*b.AtMost)
+	}
+	return "from " + decimal(*b.AtLeast) + " to " + decimal(*b.AtMost)
+}
+
+func decimal(v float64) string { return strconv.FormatFloat(round(v), 'f', -1, 64) }
+
+// isOutcome reports whether the bound only demands a success.
+func (b Bound) isOutcome() bool {
+	return b.Figure == FigureFailed && b.holds(0) || b.Figure == "ok" && b.holds(1) && !b.holds(0)
+}
+
+// missedBy says how a measurement is beyond the bound.
+func (b Bound) missedBy(e *history.Event) string {
+	if b.isOutcome() {
+		return strings.TrimSuffix(e.Name+" failed: "+e.Detail, ": ")
+	}
+	if is, ok := e.Data[b.Figure].(bool); ok {
+		return fmt.Sprintf("%s: %q is %t, and must be %t", measurement(e), b.Figure, is, !is)
+	}
+	v, _ := number(e, b.Figure)
+	return fmt.Sprintf("%s: %q is %s, and must be %s", measurement(e), b.Figure, decimal(v), b.words())
+}
+
 func (b Bound) holds(v float64) bool {
 	return (b.AtLeast == nil || v >= *b.AtLeast) && (b.AtMost == nil || v <= *b.AtMost)
 }
@@ -93,12 +128,9 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			switch {
 			case b.holds(v):
 			case i < len(c.Needs):
-				j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%s: %s is %g, %s is needed.", measurement(e),
-					b.Figure, v, b))
-			case b.Figure == FigureFailed:
-				beyond.add(atTime(e.At), "%s failed: %s", e.Name, e.Detail)
+				j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%s.", b.missedBy(e)))
 			default:
-				beyond.add(atTime(e.At), "%s: %s is %g, wanted %s", measurement(e), b.Figure, v, b)
+				beyond.add(atTime(e.At), "%s", b.missedBy(e))
 			}
 		}
 		for _, p := range c.Same {
@@ -112,8 +144,11 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			}
 		}
 	}
-	if beyond.count == 1 {
-		beyond.reason = beyond.seen[0].Text + "."
+	if beyond.count > 0 {
+		beyond.reason = strings.TrimSuffix(beyond.seen[0].Text, ".") + "."
+	}
+	if beyond.count > 1 {
+		beyond.reason += fmt.Sprintf(" This is the first of %d failures.", beyond.count)
 	}
 	j.figures = append(j.figures, count("events", judged), count("nodes", len(nodes)))
 	j.doubt = cmp.Or(j.doubt,

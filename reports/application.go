@@ -1,0 +1,139 @@
+package reports
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
+)
+
+const appPrefix = "app-"
+
+// aboutApp reports whether the claim is about the user's application. Reports begin with those.
+func (c Claim) aboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
+
+// instance counts what one instance of an application did.
+type instance struct {
+	Name                         string
+	Published, Unanswered        int
+	Received, Redelivered, Acked int
+	Starts, Connections          int
+}
+
+func instancesOf(h *history.History) []*instance {
+	byName := map[string]*instance{}
+	for _, x := range h.Traffic {
+		if x.Instance == "" {
+			continue
+		}
+		if byName[x.Instance] == nil {
+			byName[x.Instance] = &instance{Name: x.Instance}
+		}
+		byName[x.Instance].count(x)
+	}
+	return slices.SortedFunc(maps.Values(byName), func(a, b *instance) int { return cmp.Compare(a.Name, b.Name) })
+}
+
+func (in *instance) count(x *history.Traffic) {
+	switch {
+	case x.Kind == history.AppStart:
+		in.Starts++
+	case x.Kind == history.AppConnect:
+		in.Connections++
+	case x.Kind == history.AppAck && x.Text == history.SaidAck:
+		in.Acked++
+	case x.Kind == history.AppPublish:
+		if in.Published++; x.Troubled() {
+			in.Unanswered++
+		}
+	case x.Kind == history.AppDeliver:
+		if in.Received++; x.Count > 1 {
+			in.Redelivered++
+		}
+	}
+}
+
+// logAround returns the last lines that the application printed up to a time, and the next ones.
+func logAround(h *history.History, at int64) []*history.Traffic {
+	const before, after, within = 3, 2, int64(5 * time.Second)
+	var lines []*history.Traffic
+	for _, x := range h.Traffic {
+		if x.Kind == history.AppLog && at > 0 && x.At >= at-within && x.At <= at+within {
+			lines = append(lines, x)
+		}
+	}
+	slices.SortStableFunc(lines, func(a, b *history.Traffic) int { return cmp.Compare(a.At, b.At) })
+	i, _ := slices.BinarySearchFunc(lines, at+1, func(x *history.Traffic, t int64) int { return cmp.Compare(x.At, t) })
+	return lines[max(0, i-before):min(len(lines), i+after)]
+}
+
+// describe is a record of traffic on one line.
+func describe(x *history.Traffic) string {
+	if x.Kind == history.AppLog {
+		return x.Text
+	}
+	parts := []string{joinSome(" ", string(x.Kind), x.Subject)}
+	add := func(has bool, format string, args ...any) {
+		if has {
+			parts = append(parts, fmt.Sprintf(format, args...))
+		}
+	}
+	for _, k := range x.Keys {
+		add(true, "%s=%s", k.By, k.Value)
+	}
+	add(x.MsgID != "", "Nats-Msg-Id %s", x.MsgID)
+	add(x.Seq > 0, "%s #%d", joinSome("/", x.Stream, x.Consumer), x.Seq)
+	add(x.Count > 1, "delivery %d", x.Count)
+	add(x.Duplicate, "a duplicate")
+	add(x.Done > 0, "%s after %s", x.Outcome, text.Duration(x.Done-x.At))
+	add(x.Kind == history.AppPublish && x.Reply && x.Done == 0, "no answer")
+	add(x.Text != "" && x.Text != string(x.Kind), "%s", x.Text)
+	add(x.By != "", "by the %s", x.By)
+	add(x.Node != "", "at %s", x.Node)
+	add(x.Fault != "", "hit by %s", x.Fault)
+	return strings.Join(parts, ", ")
+}
+
+// maxPageTraffic bounds each of the groups in pageTraffic.
+const maxPageTraffic = 10_000
+
+// pageTraffic chooses the records that a page embeds, and counts all. Each group is thinned on its
+// own, so that a flood of messages displaces neither the evidence nor the log.
+func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Traffic, all int) {
+	const slot = int64(500 * time.Millisecond)
+	exact, near := map[int64]bool{}, map[int64]bool{}
+	for _, d := range diagnoses {
+		for _, w := range d.Evidence {
+			exact[w.At], near[w.At/slot-1], near[w.At/slot], near[w.At/slot+1] = true, true, true, true
+		}
+	}
+	var evidence, troubled, logged, around, rest []*history.Traffic
+	for _, x := range h.Traffic {
+		switch {
+		case x.Instance == "":
+		case exact[x.At] || x.Kind == history.AppStart || x.Kind == history.AppConnect:
+			evidence = append(evidence, x)
+		case x.Troubled():
+			troubled = append(troubled, x)
+		case x.Kind == history.AppLog:
+			logged = append(logged, x)
+		case near[x.At/slot]:
+			around = append(around, x)
+		default:
+			rest = append(rest, x)
+		}
+	}
+	for _, group := range [][]*history.Traffic{evidence, troubled, logged, around, rest} {
+		all += len(group)
+		for i, n := 0, min(len(group), maxPageTraffic); i < n; i++ {
+			kept = append(kept, group[int64(i)*int64(len(group))/int64(n)])
+		}
+	}
+	slices.SortStableFunc(kept, func(a, b *history.Traffic) int { return cmp.Compare(a.At, b.At) })
+	return kept, all
+}

@@ -1,0 +1,97 @@
+package check
+
+import (
+	"math"
+	"strings"
+)
+
+// Threshold is a figure of a result, with the bound that the claim sets for it.
+type Threshold struct {
+	Figure Figure
+	Bound  Bound
+}
+
+// Holds reports whether the figure is within its bound.
+func (t Threshold) Holds() bool { return t.Bound.holds(t.Figure.Value) }
+
+// Limit is the bound in words: "at most 25 s".
+func (t Threshold) Limit() string { return strings.TrimSpace(t.Bound.words() + " " + t.Figure.Unit) }
+
+// margin is the distance to the nearer end of the bound, and negative beyond it.
+func (t Threshold) margin() float64 {
+	m := math.Inf(1)
+	if t.Bound.AtLeast != nil {
+		m = t.Figure.Value - *t.Bound.AtLeast
+	}
+	if t.Bound.AtMost != nil {
+		m = min(m, *t.Bound.AtMost-t.Figure.Value)
+	}
+	return m
+}
+
+// bounded is a checker whose parameters limit figures of its results.
+type bounded interface {
+	bounds() []Bound
+}
+
+// Thresholds pairs each bound of this checker with its figure in a result. Of a figure that was
+// measured several times it takes the worst value.
+func (s Spec) Thresholds(r Result) (all []Threshold) {
+	if h := s.Headline(r); h.Acked > 0 {
+		all = append(all, Threshold{count("lost_writes", h.Lost), AtMost("lost_writes", 0)})
+	}
+	c, _ := s.checker() // nil for an unknown one, which Run reports
+	limited, ok := c.(bounded)
+	if !ok {
+		return all
+	}
+	for _, b := range limited.bounds() {
+		var worst *Threshold
+		for _, f := range r.Figures {
+			t := Threshold{Figure{b.Figure, f.Value, f.Unit}, b}
+			if strings.HasSuffix(" "+f.Name, " "+b.Figure) && (worst == nil || t.margin() < worst.margin()) {
+				worst = &t
+			}
+		}
+		if worst != nil {
+			all = append(all, *worst)
+		}
+	}
+	return all
+}
+
+// upTo is the bound of a parameter for which 0 means none.
+func upTo(figure string, limit float64) []Bound {
+	if limit <= 0 {
+		return nil
+	}
+	return []Bound{AtMost(figure, limit)}
+}
+
+func (c ClientGaps) bounds() []Bound       { return upTo("longest_gap_s", c.MaxGapSeconds) }
+func (c Converged) bounds() []Bound        { return upTo("max_s", c.MaxSeconds) }
+func (c Effect) bounds() []Bound           { return upTo("after_confirmed_p99_s", c.MaxP99) }
+func (c Latency) bounds() []Bound          { return upTo("worst_ratio", c.MaxRatio) }
+func (c NoAck) bounds() []Bound            { return upTo("answer_max_s", c.MaxSilenceSeconds) }
+func (c Recreation) bounds() []Bound       { return upTo("slowest_creation_s", c.MaxSeconds) }
+func (c StreamAccounting) bounds() []Bound { return upTo("lost_s", c.MaxLostSeconds) }
+
+func (c Availability) bounds() []Bound {
+	return append(upTo("longest_gap_s", c.MaxGapSeconds), upTo("first_ok_s", c.WithinSeconds)...)
+}
+
+func (c FailedPublishes) bounds() []Bound {
+	if c.Max == nil {
+		return nil
+	}
+	return []Bound{AtMost("failed", float64(*c.Max))}
+}
+
+func (c Measured) bounds() (all []Bound) {
+	for _, b := range c.Bounds {
+		if !b.isOutcome() {
+			all = append(all, b)
+		}
+	}
+	return all
+}

@@ -1,0 +1,131 @@
+package reports
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/text"
+)
+
+// Diagnosis explains a failed claim or a warning: the fault before it, what happened, and what to
+// do. All reports print it.
+type Diagnosis struct {
+	Claim    string          `json:"claim"`
+	Code     string          `json:"code"`
+	Expected string          `json:"expected,omitempty"` // the claim's sentence; "" for a warning
+	Fault    string          `json:"fault,omitempty"`    // near the first evidence; it need not be the cause
+	Observed string          `json:"observed"`
+	Evidence []check.Witness `json:"evidence,omitempty"`
+	Fix      string          `json:"fix,omitempty"`
+}
+
+// Failures explains the claims that failed, the gravest first.
+func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose) }
+
+func (p Proof) diagnose(r ClaimResult) Diagnosis {
+	d := Diagnosis{Claim: r.Claim.ID, Code: r.Result.Code, Expected: r.Claim.Text,
+		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: advice(r)}
+	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
+	var ahead time.Duration
+	switch {
+	case gravityOf(r) == gravityLoss:
+		ahead = time.Hour
+	case d.Code == check.CodeGapTooLong || d.Code == check.CodeStranded:
+		ahead = 2 * time.Second
+	}
+	d.Fault = faultsNear(p.Faults, d.at(), ahead)
+	return d
+}
+
+// Warnings explains what the history suggests, and does not prove.
+func (p Proof) Warnings() (all []Diagnosis) {
+	for _, r := range p.Claims {
+		for _, w := range r.Result.Warnings {
+			d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
+			d.Fault = faultsNear(p.Faults, d.at(), 0)
+			all = append(all, d)
+		}
+	}
+	return all
+}
+
+// at is the time of the first evidence that has one, or 0.
+func (d Diagnosis) at() int64 {
+	for _, w := range d.Evidence {
+		if w.At > 0 {
+			return w.At
+		}
+	}
+	return 0
+}
+
+// faultsNear names the last fault before a time, the others that were in force then, and the next one
+// if it is no further ahead than that.
+func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string {
+	faults = slices.DeleteFunc(slices.Clone(faults), func(f history.FaultRun) bool { return f.Noop || f.InForce == 0 })
+	if at == 0 || len(faults) == 0 {
+		return ""
+	}
+	var near []string
+	name := func(f history.FaultRun, when string) {
+		near = append(near, fmt.Sprintf("%s at %s, %s", f.Label(), text.Stamp(f.Decided), when))
+	}
+	for i, f := range faults {
+		if f.Decided > at {
+			if f.Decided-at <= int64(ahead) {
+				name(f, text.Duration(f.Decided-at)+" later")
+			}
+			break
+		}
+		if last := i+1 == len(faults) || faults[i+1].Decided > at; last {
+			name(f, text.Duration(at-f.Decided)+" earlier")
+		} else if !f.Action && (f.Healing == 0 || f.Healing > at) {
+			name(f, "still in force")
+		}
+	}
+	if len(near) == 0 {
+		return "none before it"
+	}
+	return strings.Join(near, "; ")
+}
+
+// shownEvidence is how many witnesses a diagnosis shows at first sight.
+const shownEvidence = 2
+
+// field is one labelled part of a diagnosis.
+type field struct{ label, text string }
+
+// fields leaves out what is empty, and evidence that says nothing new.
+func (d Diagnosis) fields(evidence int) []field {
+	all := []field{{"Expected", d.Expected}, {"Fault", d.Fault}, {"Observed", d.Observed}}
+	for _, w := range d.Evidence[:min(evidence, len(d.Evidence))] {
+		if strings.Contains(d.Observed, w.Text) {
+			continue
+		}
+		if w.At > 0 {
+			w.Text = text.Stamp(w.At) + " " + w.Text
+		}
+		all = append(all, field{"Evidence", w.Text})
+	}
+	return slices.DeleteFunc(append(all, field{"Fix", d.Fix}), func(f field) bool { return f.text == "" })
+}
+
+func (d Diagnosis) title() string { return d.Claim + " (" + d.Code + ")" }
+
+// String is the diagnosis as the terminal shows it.
+func (d Diagnosis) String() string { return strings.TrimSpace(d.block("", text.DefaultColumns)) }
+
+// maxField is how many characters of a field the terminal shows.
+const maxField = 800
+
+func (d Diagnosis) block(prefix string, columns int) string {
+	s := text.Wrap(prefix, OneLine(d.title()), columns)
+	for _, f := range d.fields(shownEvidence) {
+		s += text.Wrap(fmt.Sprintf("  %-10s", f.label), text.Ellipsis(OneLine(f.text), maxField), columns)
+	}
+	return s
+}

@@ -1,0 +1,14 @@
+package history
+
+import "strings"
+
+// Label is the fault's name without its number, and without a step's name that says no more.
+func (f FaultRun) Label() string {
+	label, _, _ := strings.Cut(f.Name, "#")
+	if step, fault, ok := strings.Cut(label, " "); ok {
+		if kind, _, _ := strings.Cut(fault, "["); strings.HasSuffix(step, kind) {
+			return fault
+		}
+	}
+	return label
+}
