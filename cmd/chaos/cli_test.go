@@ -321,7 +321,7 @@ func TestDryRunJSON(t *testing.T) {
 			t.Errorf("%+v lacks something", p)
 		}
 		for _, st := range p.Steps {
-			if !strings.Contains(words.out, st) {
+			if !strings.Contains(unspaced(words.out), unspaced(st)) {
 				t.Errorf("the plan of %s in words has no %q", p.Scenario, st)
 			}
 		}

@@ -40,7 +40,7 @@ func runExperiment(ctx context.Context, file string, f *runner.Options, out, err
 	err := runner.RunFile(ctx, f, out, file)
 	var mistakes *experiment.Problems
 	if errors.As(err, &mistakes) {
-		_, _ = fmt.Fprintln(errOut, mistakes)
+		printErrors(errOut, "", mistakes.Error())
 		return fmt.Errorf("mistakes in %s: %d", file, len(mistakes.List))
 	}
 	return err

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"os/signal"
 	"strings"
@@ -17,6 +18,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 )
 
 // version is set by the linker in releases.
@@ -43,9 +45,21 @@ func run(ctx context.Context, args []string) int {
 		err = root.ExecuteContext(ctx)
 	}
 	if err != nil && err.Error() != "" {
-		fmt.Fprintln(os.Stderr, "chaos: "+reports.Printable(oneLine(err.Error())))
+		printErrors(os.Stderr, "chaos: ", oneLine(err.Error()))
 	}
 	return exitCode(err)
+}
+
+// printErrors wraps lines only on a terminal. Scripts and editors read one error from each line.
+func printErrors(w io.Writer, prefix, lines string) {
+	columns, terminal := text.Columns(w)
+	for line := range strings.SplitSeq(reports.Printable(lines), "\n") {
+		if terminal {
+			_, _ = io.WriteString(w, text.Wrap(prefix, line, columns))
+		} else {
+			_, _ = fmt.Fprintln(w, prefix+line)
+		}
+	}
 }
 
 // oneLine joins the lines of joined errors.

@@ -21,28 +21,29 @@ func runCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "run [SCENARIO... | FILE]", Short: "Run scenarios on fresh clusters and write their proofs",
 		ValidArgsFunction: completeScenarios,
-		Long: `run builds the system under test, starts a cluster of three for each scenario, breaks it,
-records, judges, and writes one proof bundle per scenario and an index over them. It exits 0
-only when every claim passed and every negative control fired. While it runs no other run may
-write to --out.
+		Long: `run builds the system under test, starts a cluster of three for each scenario,
+breaks it, records, judges, and writes one proof bundle per scenario and an
+index over them. It exits 0 only when every claim passed and every negative
+control fired. While it runs no other run may write to --out.
 
-Where Docker answers, a node is a pod of three containers. Elsewhere it is a simulated machine:
-everything runs in this process, in virtual time, and one seed gives one run. --backend chooses
-otherwise; child processes on 127.0.0.1 are the third choice. The first line says which it is,
-and what is left out.
+Where Docker answers, a node is a pod of three containers. Elsewhere it is a
+simulated machine: everything runs in this process, in virtual time, and one
+seed gives one run. --backend chooses otherwise; child processes on 127.0.0.1
+are the third choice. The first line says which it is, and what is left out.
 
-A scenario is named by its own name or by its family, see 'chaos list'. Without one, all run
-that are not nightly.
+A scenario is named by its own name or by its family, see 'chaos list'. Without
+one, all run that are not nightly.
 
-A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan as --dry-run --json
-prints it, or a finding of 'chaos explore'. --server replaces its server.`,
+A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan
+as --dry-run --json prints it, or a finding of 'chaos explore'. --server
+replaces its server.`,
 		Example: `  chaos run
   chaos run node-kill --seed 7
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
-  chaos run chaos.yaml                         test your own nats-server, see 'chaos init'
-  chaos run chaos.yaml --server v2.15.3        the same with another release
-  chaos run findings/stream-intact.json        try a simulated finding on containers
+  chaos run chaos.yaml                    test your own NATS, see 'chaos init'
+  chaos run chaos.yaml --server v2.15.3   the same with another release
+  chaos run findings/stream-intact.json   try a simulated finding on containers
   chaos run random-faults --for 10m --seed 7
   chaos run random-faults --for 10m --seed 7 --dry-run
   chaos run --seed 7 --run-id nightly-42 --shard 2/4 --out part-2
@@ -63,6 +64,7 @@ prints it, or a finding of 'chaos explore'. --server replaces its server.`,
 			return err
 		},
 	}
+	cmd.SetUsageFunc(narrowUsage)
 	addRunFlags(cmd, f)
 	cmd.Flags().StringVar(&f.Shard, "shard", "", "only this part of the scenarios, such as 2/4; /4 takes the part from "+
 		"JOB_COMPLETION_INDEX or TEST_SHARD_INDEX; see 'chaos merge'")
@@ -80,6 +82,13 @@ prints it, or a finding of 'chaos explore'. --server replaces its server.`,
 		cmd.MarkFlagsMutuallyExclusive("file", other)
 	}
 	return cmd
+}
+
+// narrowUsage is the usual usage in 80 columns.
+func narrowUsage(c *cobra.Command) error {
+	_, err := fmt.Fprintf(c.OutOrStderr(), "Usage:\n  %s\n\nExamples:\n%s\n\nFlags:\n%s", c.UseLine(), c.Example,
+		c.Flags().FlagUsagesWrapped(80))
+	return err
 }
 
 // newOptions returns options that name this program.

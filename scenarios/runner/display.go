@@ -89,18 +89,27 @@ func (d *display) show(p engine.Progress) {
 	if p.Done == "" {
 		if d.size == nil && !d.waited && strings.HasPrefix(p.Phase, suite.Queued) && d.total == 1 {
 			d.waited = true // or a log would be silent for minutes
-			d.draw(fmt.Sprintf("%s  %-19s %s\n", since(d.start), p.Scenario, p.Phase))
+			d.print("%-19s %s", p.Scenario, p.Phase)
 		}
 		if time.Since(d.drawnAt) >= redrawEvery {
 			d.draw("")
 		}
 		return
 	}
-	d.draw(fmt.Sprintf("%s  %-19s %s  %s\n", since(d.start), p.Scenario, reports.Status(p.Done).Word(),
-		reports.OneLine(p.Why)))
-	if verdict := d.verdict.add(p.Scenario, reports.Status(p.Done)); verdict != "" && len(d.expected) > 0 {
-		d.draw(fmt.Sprintf("%s  first verdict: %s. %d more follow.\n", since(d.start), verdict, len(d.expected)))
+	switch {
+	case d.total == 1: // the result follows at once
+		p.Why = ""
+	case reports.Status(p.Done) == reports.StatusPass:
+		p.Why = strings.SplitAfter(p.Why, ". ")[0]
 	}
+	d.print("%-19s %s  %s", p.Scenario, reports.Status(p.Done).Word(), p.Why)
+	if verdict := d.verdict.add(p.Scenario, reports.Status(p.Done)); verdict != "" && len(d.expected) > 0 {
+		d.print("first verdict: %s. %d more follow.", verdict, len(d.expected))
+	}
+}
+
+func (d *display) print(format string, a ...any) {
+	d.draw(wrapped(d.w, since(d.start)+"  ", reports.OneLine(fmt.Sprintf(format, a...))))
 }
 
 // update reports whether the phase or the faults in force have changed.

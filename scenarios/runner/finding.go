@@ -24,7 +24,7 @@ func runFinding(ctx context.Context, o *Options, out io.Writer, path string) err
 	p.Command = explore.RunCommand(path)
 	proofs, err := RunPlan(ctx, o, out, p)
 	if len(proofs) > 0 && !o.JSON {
-		_, _ = fmt.Fprintln(out, verdictOn(f, proofs[0], path))
+		say(out, "", verdictOn(f, proofs[0], path))
 	}
 	return err
 }

@@ -61,12 +61,12 @@ type planned struct {
 func (s *session) printPlans() error {
 	o, w := s.opts, s.out
 	if !o.JSON {
-		_, _ = fmt.Fprintf(w, "seed %d on %s; targets that depend on who leads are picked when the step is reached\n",
-			o.Seed, o.SUT)
+		say(w, "", fmt.Sprintf("seed %d on %s; targets that depend on who leads are picked when the step is reached",
+			o.Seed, o.SUT))
 	}
 	for _, note := range s.experiment.Notes {
 		if !o.JSON {
-			_, _ = fmt.Fprintln(w, "note:", reports.OneLine(note))
+			say(w, "note: ", reports.OneLine(note))
 		}
 	}
 	var errs []error
@@ -104,9 +104,9 @@ func (p planned) print(w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(p)
 	}
-	_, err := fmt.Fprintf(w, "\n%s: %s\n", p.Scenario, reports.OneLine(p.Doc))
+	_, err := io.WriteString(w, wrapped(w, "", "\n"+p.Scenario+": "+reports.OneLine(p.Doc)))
 	for i, st := range p.Steps {
-		_, _ = fmt.Fprintf(w, "  %3d %s\n", i+1, reports.OneLine(st))
+		say(w, fmt.Sprintf("  %3d ", i+1), reports.OneLine(st))
 	}
 	return err
 }

@@ -43,9 +43,10 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		if len(proofs) == 1 {
 			page = filepath.Join(proofs[0].Evidence.Scenario, reports.ReportFile)
 		}
-		_, _ = fmt.Fprintln(s.out, strings.TrimRight("\n"+reports.Headline(s.withMissing(proofs)), "\n"))
-		_, _ = fmt.Fprintf(s.out, "%s in %v; report: %s\n", countScenarios(len(proofs)), took.Round(time.Second),
-			filepath.Join(s.opts.Out, page))
+		_, _ = fmt.Fprintln(s.out)
+		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
+		say(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
+			filepath.Join(s.opts.Out, page)))
 	}
 	return proofs, verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr))
 }
@@ -202,6 +203,12 @@ func summary(ps []reports.Proof) []map[string]any {
 			"claims": len(p.Claims), "ops": p.Ops, "again": p.Evidence.Command}
 		if len(p.Evidence.NotExamined) > 0 {
 			one["not_examined"] = p.Evidence.NotExamined
+		}
+		if failures := p.Failures(); len(failures) > 0 {
+			one["failures"] = failures
+		}
+		if warnings := p.Warnings(); len(warnings) > 0 {
+			one["warnings"] = warnings
 		}
 		out = append(out, one)
 	}

@@ -48,7 +48,7 @@ func newSession(o *Options, out io.Writer) *session {
 func Notes(out io.Writer) func(format string, a ...any) {
 	began := time.Now()
 	return func(format string, a ...any) {
-		_, _ = fmt.Fprintf(out, "%s  %s\n", since(began), reports.Printable(fmt.Sprintf(format, a...)))
+		say(out, since(began)+"  ", fmt.Sprintf(format, a...))
 	}
 }
 
