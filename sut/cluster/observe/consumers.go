@@ -79,7 +79,7 @@ func durables(j *jsz, domain string) (cs []Consumer) {
 					continue
 				}
 				replicas := 1 + len(cmp.Or(d.Cluster, &raftGroup{}).Replicas)
-				cs = append(cs, Consumer{InDomain(a.Name+"/"+s.Name+"/"+d.Name, domain), d.state(), replicas})
+				cs = append(cs, Consumer{InDomain(cmp.Or(a.ID, a.Name)+"/"+s.Name+"/"+d.Name, domain), d.state(), replicas})
 			}
 		}
 	}

@@ -83,6 +83,7 @@ type jsz struct {
 		Size   int    `json:"cluster_size"`
 	} `json:"meta_cluster"`
 	Accounts []struct {
+		ID      string `json:"id"` // as in the store; Name may be the one in its JWT
 		Name    string `json:"name"`
 		Streams []struct {
 			Name    string     `json:"name"`
@@ -185,8 +186,8 @@ func fill(v *View, j *jsz) {
 	}
 	for _, a := range j.Accounts {
 		for _, s := range a.Streams {
-			st := Stream{Target: InDomain(a.Name+"/"+s.Name, v.domain), First: s.State.First, Last: s.State.Last,
-				Msgs: s.State.Msgs, Bytes: s.State.Bytes, Deleted: s.State.Deleted}
+			st := Stream{Target: InDomain(cmp.Or(a.ID, a.Name)+"/"+s.Name, v.domain), First: s.State.First,
+				Last: s.State.Last, Msgs: s.State.Msgs, Bytes: s.State.Bytes, Deleted: s.State.Deleted}
 			if s.Config != nil {
 				st.Replicas = s.Config.Replicas
 			}
