@@ -4,12 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/scenarios/upgrade"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/process"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -82,7 +85,7 @@ func (f *upgradeFlags) run(ctx context.Context, out io.Writer) error {
 	}
 	var notes []string
 	if f.config != "" {
-		if o.Config, notes, err = natsconf.Read(f.config, f.account, f.creds); err != nil {
+		if o.Config, notes, err = f.readConfig(ctx); err != nil {
 			return err
 		}
 	}
@@ -92,6 +95,20 @@ func (f *upgradeFlags) run(ctx context.Context, out io.Writer) error {
 	}
 	return runner.RunExperiment(ctx, &f.Options, out,
 		runner.Experiment{Scenario: o.Scenario(), Server: f.to, Previous: f.from, Notes: notes})
+}
+
+// readConfig refuses a file that either server refuses.
+func (f *upgradeFlags) readConfig(ctx context.Context) (c *cluster.ServerConfig, notes []string, err error) {
+	for _, server := range []string{f.to, f.from} {
+		source := natsconf.Source{File: f.config, Account: f.account, Credentials: f.creds, Server: server}
+		if c, notes, err = source.Read(); err != nil {
+			return nil, nil, err
+		}
+		if err := launch.AskServers(ctx, cluster.Spec{Config: c}, server, os.Stderr); err != nil {
+			return nil, nil, err
+		}
+	}
+	return c, notes, nil
 }
 
 func (f *upgradeFlags) command() string {

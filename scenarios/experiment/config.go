@@ -2,6 +2,8 @@ package experiment
 
 import (
 	"cmp"
+	"context"
+	"io"
 	"maps"
 	"os"
 	"path/filepath"
@@ -11,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -210,6 +213,33 @@ func (f *File) checkServer(p *Problems, line int, name string) {
 	default:
 		p.at(line, "the server %q is neither a release such as %s, nor a commit, nor a program or a folder that exists",
 			name, program.LatestServer)
+	}
+}
+
+// AskServers lets other releases and forks check their configurations, which [Read] cannot do for
+// them. server replaces that of the file unless it is "". It may build programs, and tells log of that.
+func (f *File) AskServers(ctx context.Context, server string, log io.Writer) error {
+	spec := cluster.Spec{Config: f.Settings, Topology: f.topology(&Problems{})}
+	err := launch.AskServers(ctx, spec, cmp.Or(server, f.Server()), log)
+	if err == nil || ctx.Err() != nil {
+		return err
+	}
+	return &Problems{File: f.Source, List: []Problem{{Line: f.Cluster.Line, Text: err.Error()}}}
+}
+
+// checkStorage refuses streams of the user that the configuration has no place for.
+func (f *File) checkStorage(p *Problems) {
+	if f.Settings == nil || len(f.configs) > 0 { // other nodes may have one
+		return
+	}
+	for i, o := range f.Objects {
+		switch rules := f.Settings.Streams[cmp.Or(o.Account, f.Account)]; {
+		case o.StreamConfig == nil:
+		case rules.MemoryOnly && !o.InMemory():
+			p.at(f.lines[i], "the configuration has no file storage: give %s 'storage: memory'", o.Stream)
+		case rules.MaxBytes > 0 && o.StreamConfig.MaxBytes <= 0:
+			p.at(f.lines[i], "the configuration has max_bytes_required: give %s a 'max_bytes'", o.Stream)
+		}
 	}
 }
 

@@ -82,6 +82,7 @@ func (f *File) complete(p *Problems) {
 
 func (f *File) check(p *Problems) {
 	f.noteUnusedOptions(p)
+	f.checkStorage(p)
 	if made, _ := f.plan(p); len(p.List) == 0 {
 		f.locate(p, made.Check())
 	}

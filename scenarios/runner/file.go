@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"reflect"
 	"strings"
 
@@ -75,6 +76,9 @@ func runJSON(ctx context.Context, o *Options, out io.Writer, path string) error 
 func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error {
 	f, err := experiment.Read(path)
 	if err != nil {
+		return err
+	}
+	if err := f.AskServers(ctx, o.SUT, os.Stderr); err != nil {
 		return err
 	}
 	_, err = runPlan(ctx, o, out, f.Plan(), f.Notes())

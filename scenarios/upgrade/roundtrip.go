@@ -160,6 +160,10 @@ func (d *downgrade) wait(ctx context.Context, r *engine.Run, id cluster.NodeID) 
 
 // compare looks for what the upgrade and the downgrade have lost.
 func (d *downgrade) compare(ctx context.Context, r *engine.Run) error {
+	if !d.readsFiles() {
+		r.NotExamined("What the nodes' files have kept: the configuration has encryption, or no file storage.")
+		return nil
+	}
 	var upgraded, downgraded []string
 	for _, id := range cluster.IDs(r.Cluster) {
 		upgraded, downgraded = append(upgraded, d.files("upgraded", id)), append(downgraded, d.files("downgraded", id))
@@ -179,6 +183,12 @@ func (d *downgrade) compare(ctx context.Context, r *engine.Run) error {
 		}
 	}
 	return measureLost(ctx, r, keptByDowngrade, upgraded, downgraded, downgradeStream, "KV_"+downgradeBucket)
+}
+
+// readsFiles reports whether the nodes have files that can be compared.
+func (o RoundTrip) readsFiles() bool {
+	spec := cluster.Spec{Config: o.Config}
+	return o.Config == nil || !spec.Encrypted() && (o.Stores != nil || !o.Config.Streams[spec.Account()].MemoryOnly)
 }
 
 func (o RoundTrip) files(when string, id cluster.NodeID) string {
@@ -202,7 +212,7 @@ func (o RoundTrip) claims(r *engine.Run) []reports.Claim {
 		engine.Claim("converged", "During the upgrade the cluster converged every time: all nodes ready, every replica "+
 			"current and identical.", check.Converged{Min: r.Count(engine.KindConverge), Buckets: -1, Nodes: o.Size}),
 	}
-	if o.Stores != nil {
+	if o.Stores != nil && o.readsFiles() {
 		cs = append(cs, kept("store-kept", "After the upgrade the nodes' files have every stream, message and consumer of "+
 			"your store.", keptByUpgrade))
 	}
@@ -212,7 +222,9 @@ func (o RoundTrip) claims(r *engine.Run) []reports.Claim {
 		engine.Claim("downgraded", fmt.Sprintf("Each node returns with %s, and the cluster converges.", o.From),
 			check.Measured{Names: []string{downgradedPrefix}, Min: o.Size, Nodes: o.Size,
 				Bounds: []check.Bound{check.Exactly("returned", 1)}}),
-		kept("downgrade-kept", "The downgrade loses no stream, message or consumer.", keptByDowngrade),
+	}
+	if o.readsFiles() {
+		back = append(back, kept("downgrade-kept", "The downgrade loses no stream, message or consumer.", keptByDowngrade))
 	}
 	for _, c := range o.served(r, "downgrade", "downgraded", downgradeStream, downgradeBucket) {
 		c.ID = "downgrade-" + c.ID

@@ -77,6 +77,8 @@ func (w *KV) Setup(ctx context.Context, e *Env) error {
 }
 
 func (c *Client) ensureBucket(ctx context.Context, cfg jetstream.KeyValueConfig) error {
+	fit := c.env.fitted(jetstream.StreamConfig{Storage: cfg.Storage, MaxBytes: cfg.MaxBytes})
+	cfg.Storage, cfg.MaxBytes = fit.Storage, fit.MaxBytes
 	return c.ensure(ctx, bucketStream(cfg.Bucket), func(ctx context.Context) error {
 		_, err := c.JS.CreateKeyValue(ctx, cfg)
 		return err

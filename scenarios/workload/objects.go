@@ -121,6 +121,9 @@ func (o Object) PlacedIn(t cluster.Topology) (placed Object, leftOut string) {
 // tagged counts the members that have all tags. A tag after "!" is one that they must not have.
 func tagged(c cluster.Site, tags []string) (n int) {
 	for _, node := range c.Nodes {
+		if len(node.Tags) == 0 {
+			node.Tags = node.Config.Tags()
+		}
 		if !node.Spare && !slices.ContainsFunc(tags, func(tag string) bool {
 			tag, negated := strings.CutPrefix(tag, "!")
 			return negated == slices.ContainsFunc(node.Tags, func(has string) bool { return strings.EqualFold(has, tag) })
@@ -159,7 +162,7 @@ func (w *Objects) Setup(ctx context.Context, e *Env) error {
 		}
 		var err error
 		if o.StreamConfig != nil {
-			err = clients[scope].ensureStream(ctx, *o.StreamConfig)
+			err = clients[scope].ensureAsGiven(ctx, *o.StreamConfig)
 		} else {
 			err = clients[scope].ensureConsumer(ctx, o.Stream, *o.ConsumerConfig)
 		}

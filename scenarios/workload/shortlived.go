@@ -107,7 +107,7 @@ func (w *ShortLived) create(ctx context.Context, c *Client, l *life) bool {
 	for {
 		op := history.Op{Kind: history.Make, Target: l.target(), Value: fmt.Sprintf("R%d", cfg.Replicas)}
 		if l.do(ctx, c, &op, func(ctx context.Context) error {
-			_, err := c.JS.CreateStream(ctx, cfg)
+			_, err := c.JS.CreateStream(ctx, c.env.fitted(cfg))
 			return err
 		}) {
 			return true

@@ -96,6 +96,11 @@ func (w *Streams) Setup(ctx context.Context, e *Env) error {
 // ensureStream creates a stream if it does not exist, and waits until it has a leader and current
 // replicas.
 func (c *Client) ensureStream(ctx context.Context, cfg jetstream.StreamConfig) error {
+	return c.ensureAsGiven(ctx, c.env.fitted(cfg))
+}
+
+// ensureAsGiven is for a stream of the user's, which the test does not adapt.
+func (c *Client) ensureAsGiven(ctx context.Context, cfg jetstream.StreamConfig) error {
 	return c.ensure(ctx, cfg.Name, func(ctx context.Context) error {
 		_, err := c.JS.CreateStream(ctx, cfg)
 		return err

@@ -153,6 +153,8 @@ type ServerConfig struct {
 	// Resolver is the block of a full resolver without its folder. In a Spec with a Topology it replaces
 	// the resolver of Settings, so that accounts can be pushed.
 	Resolver Settings `json:",omitempty"`
+	// Streams has the accounts that do not take every stream.
+	Streams map[string]StreamRules `json:",omitempty"`
 }
 
 // TLS reports whether clients or routes are encrypted.

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Claims returns the claims of the workloads, and those about the streams and consumers.
@@ -28,7 +29,7 @@ func (p Promises) Claims(r *engine.Run, ofLoad []reports.Claim) []reports.Claim 
 			c.ofConsumers(s)
 			c.ofStream(s)
 		}
-		c.ofReplicas()
+		c.ofReplicas(cluster.Spec{Config: r.Scenario.Config, Topology: p.Topology}.Encrypted())
 		c.ofFailures()
 	})
 	for _, o := range p.Objects {
@@ -153,14 +154,19 @@ func (c *claims) ofStream(s *stream) {
 }
 
 // ofReplicas compares files where they are current, and otherwise what the nodes say.
-func (c *claims) ofReplicas() {
+func (c *claims) ofReplicas(encrypted bool) {
+	which := "streams that are in memory, or that remove messages by age or ack."
+	if encrypted {
+		which = "every stream."
+		c.leaveOut("The files of replicas: the configuration has encryption. What the nodes report is compared.")
+	}
 	var files, reported []string
 	for _, s := range c.all {
 		switch d := c.described(s); {
 		case d.gone:
 		case c.stillChanges(s, d):
 			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
-		case d.Storage == "memory" || d.filesMayLag(c.h.End()):
+		case encrypted || d.Storage == "memory" || d.filesMayLag(c.h.End()):
 			reported = append(reported, d.group)
 		default:
 			files = append(files, d.group)
@@ -172,8 +178,7 @@ func (c *claims) ofReplicas() {
 			AllowDeleted: true}))
 	}
 	if len(reported) > 0 {
-		c.made = append(c.made, engine.Claim("replicas-agree", "The nodes report the same sequences and bytes for "+
-			"streams that are in memory, or that remove messages by age or ack.",
+		c.made = append(c.made, engine.Claim("replicas-agree", "The nodes report the same sequences and bytes for "+which,
 			check.ReplicaAgreement{Targets: reported, Source: history.SourceJsz, Configured: true, AllowDeleted: true}))
 	}
 }

@@ -19,9 +19,7 @@ func (n Node) addTags(s settings) {
 	if prefix == "" {
 		return
 	}
-	configured := func(id cluster.NodeID) string {
-		return tagWith(prefix, words(configOf(n.Spec, id).Settings["server_tags"]))
-	}
+	configured := func(id cluster.NodeID) string { return tagWith(prefix, n.Spec.ConfigOf(id).Tags()) }
 	if !slices.ContainsFunc(n.site().Nodes, func(o cluster.NodeSpec) bool {
 		return tagWith(prefix, o.Tags) != "" || configured(o.ID) != configured(n.ID)
 	}) {

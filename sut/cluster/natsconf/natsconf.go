@@ -53,6 +53,7 @@ func (s Source) Read() (c *cluster.ServerConfig, notes []string, err error) {
 	if c, err = r.adapt(); err != nil {
 		return nil, nil, fmt.Errorf("%s: %w", r.name(), err)
 	}
+	r.readStreamRules(c)
 	return c, append(r.removed.notes(), r.notes...), nil
 }
 
