@@ -24,6 +24,7 @@ type Target struct {
 	Domain   string           `json:"domain,omitempty"`  // of the stream; "" for that of the hubs
 	Stream   string           `json:"stream,omitempty"`
 	Consumer string           `json:"consumer,omitempty"`
+	App      string           `json:"app,omitempty"` // an application, or one of its instances
 }
 
 // Role is a way to choose nodes.
@@ -65,7 +66,7 @@ func (t Target) String() string {
 	case t.Role != "":
 		subject = string(t.Role)
 	case subject == "":
-		return cmp.Or(t.Cluster, t.Account)
+		return cmp.Or(t.Cluster, t.Account, t.App)
 	}
 	if t.Cluster != "" {
 		subject += " in " + t.Cluster

@@ -123,7 +123,7 @@ func TestStepsThatCannotBePlayed(t *testing.T) {
 
 func TestEveryFaultFitsWithItsDefaults(t *testing.T) {
 	for _, d := range faults.Definitions() {
-		if d.Group == faults.GroupOperator {
+		if d.Group == faults.GroupOperator || d.On == faults.OnApp {
 			continue
 		}
 		target := faults.Target{Nodes: []cluster.NodeID{"n1", "n2", "n3"}[:d.MinVictims]}

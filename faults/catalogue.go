@@ -35,7 +35,7 @@ func Definitions() []Definition {
 		defineCrash(),
 		defineTornWrite(),
 		defineWrongDisk(),
-	}, operatorActions())
+	}, operatorActions(), applicationFaults())
 }
 
 // Catalogue lists the faults that need nothing but nodes of one cluster. Each has a

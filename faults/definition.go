@@ -12,7 +12,7 @@ import (
 // Definition describes one fault or operator action of the catalogue.
 type Definition struct {
 	Name       string // "kill"
-	Group      string // process, network, disk, clock, resources or operator
+	Group      string // process, network, disk, clock, resources, operator or application
 	Doc        string // what it does, in one sentence
 	Mechanism  string // how it is made
 	MinVictims int    // the fewest nodes that it needs
@@ -43,6 +43,7 @@ const (
 	OnConsumer Object = "consumer"
 	OnGroup    Object = "group" // the Raft group of a stream, of a consumer, or the meta group
 	OnAccount  Object = "account"
+	OnApp      Object = "application"
 )
 
 // Trait is something that planners and claims must know about a fault.

@@ -24,6 +24,10 @@ func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) 
 	if len(fields) == 0 {
 		return t, nil
 	}
+	if on == OnApp {
+		t.App = strings.Join(fields, " ")
+		return t, nil
+	}
 	if on == OnAccount {
 		t.Account = strings.TrimPrefix(strings.Join(fields, " "), "account ")
 		return t, nil

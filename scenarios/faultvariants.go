@@ -48,7 +48,7 @@ func variants() []variant {
 		{"crash-with-power", "crash", n2, `{"file": "/_js_/*.blk", "write": 3, "power_failure": true, "keep": 50}`},
 	}
 	for _, d := range faults.Definitions() {
-		if d.New == nil && d.Group != faults.GroupOperator {
+		if d.New == nil && d.Group != faults.GroupOperator && d.On != faults.OnApp {
 			all = append(all, variant{d.Name, d.Name, []cluster.NodeID{"n2", "n3", "n1"}[:d.MinVictims], ""})
 		}
 	}

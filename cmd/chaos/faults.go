@@ -66,7 +66,7 @@ func runFaults(ctx context.Context, f *runner.Options, out io.Writer) error {
 	proofs, runErr := runner.Run(ctx, f, out)
 	var rows faultRows
 	for _, d := range faults.Definitions() {
-		if d.Group != faults.GroupOperator {
+		if d.Group != faults.GroupOperator && d.On != faults.OnApp {
 			rows = append(rows, &faultRow{Fault: d.Name, Group: d.Group, Others: "-"})
 		}
 	}

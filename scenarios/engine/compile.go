@@ -139,6 +139,8 @@ func (c *compiler) fault(d faults.Definition, s StepSpec, later []StepSpec) ([]S
 	healedLater := slices.ContainsFunc(later, func(l StepSpec) bool { return l.Verb == verb.Heal && l.Of == s.Label })
 	each := d.On == faults.OnNodes && s.Target.Role == faults.RoleEach
 	switch instant := d.Has(faults.Instant); {
+	case d.On == faults.OnApp:
+		return c.appFault(s, healedLater)
 	case instant && (s.For > 0 || healedLater):
 		return nil, fmt.Errorf("%s is done once and stays done: it has no duration, and nothing heals it", d.Name)
 	case healedLater && (s.For > 0 || each):

@@ -31,6 +31,10 @@ type File struct {
 	Checks    Checks     `yaml:"checks" doc:"bounds; streams and consumers are judged without them"`
 	EnvFile   []string   `yaml:"env_file" doc:"files with NAME=value, for ${NAME} in env and args"`
 
+	Apps    []App  `yaml:"apps" doc:"several applications, each with a name"`
+	Follows []rule `yaml:"follows" doc:"what follows what in them: each order leads to one invoice"`
+	Aim     *bool  `yaml:"aim" doc:"try their weak moments before the faults; default: true"`
+
 	found
 }
 
@@ -142,15 +146,6 @@ type Load struct {
 	arguments
 }
 
-// App is the user's application.
-type App struct {
-	Line    int               // in the file
-	Run     string            `yaml:"run" need:"true" doc:"a command line for sh, run in the folder of this file"`
-	Env     map[string]string `yaml:"env" doc:"further variables; it also inherits yours"`
-	Restart string            `yaml:"restart" words:"restart" doc:"when it is started again after its exit"`
-	Health  string            `yaml:"health" doc:"a URL that must answer 2xx"`
-}
-
 // Fault is a fault or an operator action, or several equal ones. Its other keys are its parameters.
 type Fault struct {
 	Line   int            // in the file
@@ -184,4 +179,5 @@ type Checks struct {
 	AppRecovery      string        `yaml:"app_recovery" words:"wait" doc:"until it works again, or any; default: 60s"`
 	LongestAppGap    time.Duration `yaml:"longest_app_gap" doc:"without a success that the application reports"`
 	LongestUnhealthy time.Duration `yaml:"longest_unhealthy" doc:"without a 2xx from the health URL"`
+	AppSkip          []string      `yaml:"app_skip" words:"traffic" doc:"claims about its traffic that are not made"`
 }

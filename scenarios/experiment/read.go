@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"net/url"
 	"path/filepath"
 	"reflect"
 	"regexp"
@@ -67,11 +66,6 @@ func syntaxError(path string, err error) error {
 func (f *File) complete(p *Problems) {
 	if len(f.Load) == 0 {
 		f.Load = []Load{{Do: load.Publish, To: "CHAOS"}}
-	}
-	if f.App != nil && f.App.Health != "" {
-		if u, err := url.Parse(f.App.Health); err != nil || !strings.HasPrefix(u.Scheme, "http") {
-			p.at(f.App.Line, "health is not a URL such as http://127.0.0.1:8080/healthz")
-		}
 	}
 	for _, stage := range []func(*Problems){f.readCluster, f.readObjects, f.readReloads, f.check} {
 		if stage(p); len(p.List) > 0 {

@@ -59,9 +59,7 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	if f.Random != nil {
 		made.Random = &plan.Random{For: faults.Duration(f.Random.For), Verbs: f.Random.Faults}
 	}
-	if app := f.App; app != nil {
-		made.App = func() plan.Guest { return &application{App: *app, checks: f.Checks, dir: f.Dir} }
-	}
+	made.App = f.applications(p, made.Topology)
 	if f.Cluster.Config != "" {
 		made.Doc = fmt.Sprintf("%s with %s: %s", made.Shape(), f.Cluster.Config, made.Story())
 	}
@@ -146,7 +144,7 @@ func (f *File) Clients() []workload.Workload {
 	p := f.Plan()
 	clients := p.Clients(p.ServerKind())
 	if p.App != nil { // it runs once all are set up
-		clients = slices.Insert(clients, 0, workload.Workload(p.App()))
+		clients = slices.Insert(clients, 0, workload.Workload(p.App.Guest()))
 	}
 	return clients
 }

@@ -109,7 +109,7 @@ func (f *File) target(x Fault, top cluster.Topology) (t faults.Target, err error
 		x.Target = string(faults.RoleAll)
 	}
 	if t, err = faults.ParseTarget(x.Target, d.On, top); err != nil {
-		return t, err
+		return t, cmp.Or(f.aimsAtApp(x, top), err)
 	}
 	if x.Fault == verb.Start && len(t.Nodes) == 0 && t.Role != faults.RoleAll {
 		return t, errors.New("start takes names of nodes as its target, or none")

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/spelling"
 )
@@ -47,7 +48,8 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"storage":   {words: []string{"file", "memory"}},
 		"restart":   {words: []string{"always", "on-failure", "never"}},
 		"then":      {words: []string{converged}, pattern: durationPattern},
-		"wait":      {words: []string{unchecked}, pattern: durationPattern},
+		"wait":      {words: []string{app.Unchecked}, pattern: durationPattern},
+		"traffic":   {words: app.TrafficClaimIDs()},
 		"lost":      {words: []string{"0", anyLoss}},
 	}[tag]
 	return v, ok

@@ -82,7 +82,7 @@ func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error 
 		return err
 	}
 	_, err = runPlan(ctx, o, out, f.Plan(), f.Notes())
-	if errors.Is(err, plan.ErrApplication) {
+	if errors.Is(err, plan.ErrApplication) && f.App != nil {
 		return &experiment.Problems{File: path, List: []experiment.Problem{{Line: f.App.Line, Text: err.Error()}}}
 	}
 	return f.Locate(err)

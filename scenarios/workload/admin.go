@@ -46,7 +46,7 @@ func (e *Env) connectAdmin(ctx context.Context, as faults.Login, first int) (fau
 	}
 	nc, err := unibus.Connect(ctx, unibus.Options{
 		Servers: e.servers(first), InOrder: true, Key: key, Authorities: Authorities(e.Cluster),
-		Name: e.NamePrefix + "operator",
+		Name: "operator",
 		NATS: append(login, nats.NoReconnect(), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})),
 	})
 	switch {

@@ -69,7 +69,7 @@ func (e *Env) Connect(ctx context.Context, name string, i int) (*Client, error) 
 	}
 	c.nc, err = unibus.Connect(ctx, unibus.Options{
 		Servers: servers, InOrder: true, Key: key, Authorities: authorities(e.Cluster, e.config()),
-		Name: e.NamePrefix + name, Background: true, NATS: append(c.handlers(), login...),
+		Name: name, Background: true, NATS: append(c.handlers(), login...),
 	})
 	if err != nil {
 		return nil, fmt.Errorf("connect %s: %w", name, err)

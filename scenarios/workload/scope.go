@@ -28,7 +28,7 @@ const SystemAccount = "$SYS"
 // when they connect.
 func (e *Env) In(s Scope) *Env {
 	return &Env{Cluster: e.Cluster, Recorder: e.Recorder, Seed: e.Seed, Identity: e.Identity, Users: e.Users,
-		Log: e.Log, LogDir: e.LogDir, Density: e.Density, NamePrefix: e.NamePrefix, scope: s, parent: e.root()}
+		Log: e.Log, LogDir: e.LogDir, Density: e.Density, scope: s, parent: e.root()}
 }
 
 // root is the Env that has the labels and clients of all scopes.

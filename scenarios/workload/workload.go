@@ -52,8 +52,6 @@ type Env struct {
 	// Density is the share of their usual operations that workloads do, where each one is expensive; 0
 	// means all.
 	Density float64
-	// NamePrefix begins the names of the clients' connections, to tell them from others in /connz.
-	NamePrefix string
 
 	scope  Scope
 	parent *Env // of an Env in a scope; it has the fields below

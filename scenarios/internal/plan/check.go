@@ -104,6 +104,9 @@ func (p Plan) Check() error {
 	if err := p.checkTopology(); err != nil {
 		return append(ms, Mistake{InTopology, 0, err}) // all else depends on it
 	}
+	if p.App != nil {
+		ms.add(InName, 0, p.App.Check(p.Layout()))
+	}
 	for i, s := range p.Workloads {
 		ms.add(InWorkloads, i, p.checkAccount(s.Account))
 	}

@@ -38,6 +38,11 @@ func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
 func (p Plan) checkStep(i int, objects []planner.Object) error {
 	s := p.Steps[i]
 	switch d, ok := faults.Lookup(s.Verb); {
+	case d.On == faults.OnApp && p.App == nil:
+		return fmt.Errorf("%s is a fault on an application, and the file has no 'app'", s.Verb)
+	case d.On == faults.OnApp:
+		_, err := p.App.Select(s.Target.App)
+		return err
 	case ok:
 		return cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, p.Layout()), p.checkRequired(s),
 			p.checkOrder(i), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects), p.checkNotDeleted(i))

@@ -23,7 +23,7 @@ func Window() check.Window { return engine.Window(firstMark, lastMark) }
 func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	loads, _ := p.loads(r.Plan.Kind) // the steps report it
 	if p.App != nil {
-		cs = p.App().Claims(r)
+		cs = p.App.Claims(r, Window())
 	}
 	var written, refused []string
 	for _, l := range loads {
@@ -39,7 +39,7 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 		}
 	}
 	cs = append(append(cs, p.recovers(r)), p.dataClaims(r, loads)...)
-	if len(p.actions()) > 0 {
+	if len(p.actions()) > 0 || p.aims() {
 		cs = append(cs, engine.FaultsInForce(r))
 	}
 	served := slices.DeleteFunc(loads, func(l load.Load) bool { return slices.Contains(refused, l.To) })

@@ -110,6 +110,7 @@ func (p Plan) Public() Plan {
 		}
 	}
 	if p.App != nil {
+		p.App = nil
 		withhold("the application")
 	}
 	return p

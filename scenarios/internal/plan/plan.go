@@ -10,8 +10,8 @@ package plan
 
 import (
 	"github.com/unibus/unibus/faults"
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -54,19 +54,7 @@ type Plan struct {
 	// be read, but not run.
 	Withheld []string `json:"withheld,omitempty"`
 
-	App Application `json:"-"` // nil for none
-}
-
-// Application makes what the user's own program adds to one run.
-type Application func() Guest
-
-// Guest is a client that has steps and claims of its own.
-type Guest interface {
-	workload.Workload
-	// Before runs before the first fault. Watch runs once the cluster has converged after the last
-	// fault, and After runs before the clients stop.
-	Steps() (before, watch, after []engine.Step)
-	Claims(r *engine.Run) []reports.Claim
+	App *app.Config `json:"app,omitempty"` // the user's own programs; nil for none
 }
 
 // Random is steps that the seed draws. They follow the others.

@@ -31,8 +31,9 @@ const (
 	defaultRecovery = time.Minute
 
 	steadyWithin = 15 * time.Second // for the operations that show a steady state; slow clients do fewer
-	baseSeconds  = 60               // start, steady state before and after the faults, evidence
-	faultSeconds = 10               // until the cluster has converged
+	aimLength    = 30 * time.Second
+	baseSeconds  = 60 // start, steady state before and after the faults, evidence
+	faultSeconds = 10 // until the cluster has converged
 )
 
 // Scenario returns the plan for package engine. The plan must have passed [Plan.Check].
@@ -63,6 +64,8 @@ func (p Plan) Scenario() engine.Scenario {
 	return s
 }
 
+func (p Plan) aims() bool { return p.App != nil && p.App.Aim }
+
 func (p Plan) recovery() time.Duration {
 	return cmp.Or(time.Duration(p.Checks.Recovery), defaultRecovery)
 }
@@ -77,8 +80,11 @@ func (p Plan) rest() time.Duration { return max(p.writeGap(), defaultWriteGap) +
 
 func (p Plan) seconds() int {
 	var length time.Duration
+	if p.aims() {
+		length = aimLength
+	}
 	if p.Random != nil {
-		length = time.Duration(p.Random.For)
+		length += time.Duration(p.Random.For)
 	}
 	for _, s := range p.Steps {
 		length += time.Duration(s.For)
@@ -121,6 +127,9 @@ func (p Plan) Shape() string {
 // Story describes the steps: "kill on leader of ORDERS, random faults for 1m0s".
 func (p Plan) Story() string {
 	var what []string
+	if p.aims() {
+		what = append(what, "faults at the application's weak moments")
+	}
 	for _, s := range p.actions() {
 		what = append(what, strings.TrimSuffix(s.Verb+" on "+cmp.Or(s.Of, s.Target.String()), " on "))
 	}
@@ -157,7 +166,7 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 	clients := p.promises().Clients(loads.Clients())
 	var before, watch, after []engine.Step
 	if p.App != nil {
-		guest := p.App()
+		guest := p.App.Guest()
 		clients = slices.Insert(clients, 0, workload.Workload(guest))
 		before, watch, after = guest.Steps()
 	}
@@ -166,7 +175,7 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 		early, own = own, nil
 	}
 	rest := engine.Hold("every client recovers", p.rest())
-	if len(own) == 0 {
+	if len(own) == 0 && !p.aims() {
 		rest = engine.Hold("the clients work", p.rest())
 	} else {
 		own = append(own, engine.Converge("after the last fault"), steady(traffic.OpsBetween, loads))

@@ -60,7 +60,7 @@ var leftOut = map[string]string{
 // Drawable lists the verbs that some space can draw.
 func Drawable() (verbs []string) {
 	for _, d := range faults.Definitions() {
-		if leftOut[d.Name] == "" {
+		if leftOut[d.Name] == "" && d.On != faults.OnApp {
 			verbs = append(verbs, d.Name)
 		}
 	}

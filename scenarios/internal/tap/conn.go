@@ -23,6 +23,7 @@ import (
 const (
 	greetWait    = 30 * time.Second // clients give up sooner
 	lingerFor    = 2 * time.Second  // for the answers to what a closed connection had sent
+	tlsFirstWait = 500 * time.Millisecond
 	stallAfter   = 2 * time.Second
 	tlsHandshake = 0x16 // the first byte of one
 )
@@ -137,9 +138,11 @@ func (c *conn) greet(ctx context.Context, socket net.Conn) (app, server net.Conn
 	}
 	_ = socket.SetReadDeadline(time.Time{})
 	c.advertise(&info)
-	_, _ = app.Write(info.raw) // the read fails too
-	if first, _ := fromApp.Peek(1); len(first) == 0 || first[0] != tlsHandshake {
-		return app, server, nil
+	if !c.tap.opts.TLSFirst || !c.beginsTLS(fromApp, tlsFirstWait) {
+		_, _ = app.Write(info.raw) // the read fails too
+		if info.drop(); !c.beginsTLS(fromApp, greetWait) {
+			return app, server, nil
+		}
 	}
 	if c.tap.opts.TLS == nil {
 		return nil, nil, errors.New("it begins TLS, and the servers have none")
@@ -150,7 +153,15 @@ func (c *conn) greet(ctx context.Context, socket net.Conn) (app, server net.Conn
 	if err := secure.HandshakeContext(ctx); err != nil {
 		return nil, nil, fmt.Errorf("TLS failed; does it trust the file in NATS_CA? %w", err)
 	}
-	return secure, tls.Client(server, toNode), nil
+	_, err = secure.Write(info.raw)
+	return secure, tls.Client(server, toNode), err
+}
+
+func (c *conn) beginsTLS(fromApp *bufio.Reader, within time.Duration) bool {
+	_ = c.socket.SetReadDeadline(time.Now().Add(within))
+	first, _ := fromApp.Peek(1)
+	_ = c.socket.SetReadDeadline(time.Time{})
+	return len(first) > 0 && first[0] == tlsHandshake
 }
 
 // advertise puts the instance's ports into an INFO, so that no client finds a way around the tap.

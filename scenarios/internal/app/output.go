@@ -1,4 +1,4 @@
-package experiment
+package app
 
 import (
 	"bufio"
@@ -16,11 +16,13 @@ import (
 	"sync"
 	"time"
 
+	"golang.org/x/time/rate"
+
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 )
 
-// Limits that keep a talkative application from filling memory and disk. README.md states them.
+// Limits that keep a talkative application from filling memory and disk. The manual states them.
 const (
 	maxLine   = 1 << 20  // bytes of a line that are understood
 	lineEnd   = 64 << 10 // bytes that are kept of each end of a longer line
@@ -29,6 +31,9 @@ const (
 	maxNames  = 500     // different claims that hold, that fail, and different operations
 	maxCalls  = 100_000 // then one success and one failure are recorded every callEvery
 	callEvery = 10 * time.Millisecond
+
+	// The history has some lines for the time line of the report. The log has all.
+	maxLines, linesPerSecond, lineBurst = 5000, 10, 50
 )
 
 // What a claim looks like, also with wrong quotes or none.
@@ -40,11 +45,15 @@ var (
 
 // output keeps what the application prints, and records the operations and claims in it.
 type output struct {
-	rec *history.Recorder
-	log io.Writer
+	rec      *history.Recorder
+	log      io.Writer
+	instance string
+	shown    *rate.Limiter // of the lines on the time line
 
 	mu         sync.Mutex
 	logged     int
+	lines      int             // on the time line
+	dropped    bool            // one of them tells of a slow consumer
 	lastWords  map[bool]string // the last line of this life, by whether it is on standard error
 	noted      map[string]bool
 	claims     map[bool]map[string]bool // that were recorded, by whether they hold
@@ -63,8 +72,9 @@ type operation struct {
 	why       string
 }
 
-func newOutput(rec *history.Recorder, log io.Writer) *output {
-	return &output{rec: rec, log: log, lastWords: map[bool]string{}, noted: map[string]bool{},
+func newOutput(rec *history.Recorder, instance string, log io.Writer) *output {
+	return &output{rec: rec, log: log, instance: instance, shown: rate.NewLimiter(linesPerSecond, lineBurst),
+		lastWords: map[bool]string{}, noted: map[string]bool{},
 		claims: map[bool]map[string]bool{true: {}, false: {}}, lastCall: map[bool]time.Time{},
 		ops: map[string]*operation{}}
 }
@@ -122,10 +132,10 @@ func findClaim(text []byte) int {
 // keep writes to the log.
 func (o *output) keep(text []byte) {
 	if o.logged += len(text); o.logged > maxLog {
-		o.note("application.log ends after %s MiB. Later operations and claims were still judged.",
+		o.note(logName(o.instance)+" ends after %s MiB. Later operations and claims were still judged.",
 			strconv.Itoa(maxLog>>20))
 	} else if _, err := o.log.Write(text); err != nil {
-		o.note("application.log is incomplete: %s.", err.Error())
+		o.note(logName(o.instance)+" is incomplete: %s.", err.Error())
 	}
 }
 
@@ -191,6 +201,7 @@ func (o *output) take(text []byte, stderr bool) {
 		return
 	}
 	o.lastWords[stderr] = shorten(string(text))
+	o.show(o.lastWords[stderr])
 	if stderr && text[0] == '+' && findClaim(text) >= 0 { // sh -x shows commands, not their results
 		o.note("A line of the application mentions a claim, and was not judged: %s", shorten(string(text)))
 		return
@@ -221,6 +232,15 @@ func (o *output) take(text []byte, stderr bool) {
 		o.notUnderstood(`a claim is one line of JSON with "claim" and "ok"`, text)
 	default:
 		o.note("A line of the application mentions a claim, and was not judged: %s", shorten(string(text)))
+	}
+}
+
+// show puts a line on the time line, if there is room. The first one about dropped messages is evidence.
+func (o *output) show(line string) {
+	evidence := !o.dropped && history.LogsSlowConsumer(line)
+	if evidence || o.lines < maxLines && !strings.HasPrefix(line, `{"op"`) && o.shown.Allow() {
+		o.lines, o.dropped = o.lines+1, o.dropped || evidence
+		o.rec.Traffic(history.Traffic{Kind: history.AppLog, Instance: o.instance, Text: line})
 	}
 }
 
@@ -263,7 +283,7 @@ func (o *output) claim(text string, ok bool, why string) {
 	case seen[text]:
 	case len(seen) >= maxNames:
 		o.note("The report lists %s claims of the application that hold, and as many that fail. "+
-			"The others are only in application.log.", strconv.Itoa(maxNames))
+			"The others are only in its log.", strconv.Itoa(maxNames))
 	default:
 		seen[text] = true
 		recordOutcome(o.rec, claimPrefix+strconv.Quote(text), failure) // quoted, no name begins with another
@@ -289,7 +309,7 @@ func (o *output) call(name string, ok bool, why string) {
 		}
 	}
 	o.lastCall[ok] = time.Now()
-	recordCall(o.rec, appTarget, name, ok, why)
+	recordCall(o.rec, o.instance, appTarget, name, ok, why)
 }
 
 // forget begins the time that [output.failing] is about.
@@ -349,9 +369,9 @@ func notExamined(rec *history.Recorder, sentence string) {
 	rec.Event(history.Event{Kind: "note", Name: unexaminedNote, Detail: sentence})
 }
 
-func recordCall(rec *history.Recorder, target, what string, ok bool, why string) {
+func recordCall(rec *history.Recorder, client, target, what string, ok bool, why string) {
 	op := history.Op{
-		Client:  "application",
+		Client:  client,
 		Kind:    history.Call,
 		Target:  target,
 		Key:     what,

@@ -1,49 +1,72 @@
-package experiment
+package app
 
 import (
 	"fmt"
+	"regexp"
 	"slices"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/plan"
 )
 
-// Claims are about the application: its connections, its exits, its health URL, and what it
-// reports.
-func (a *application) Claims(r *engine.Run) (cs []reports.Claim) {
-	if limit, ok := appWait(a.checks.AppStart); ok {
+var piped = regexp.MustCompile(`[^|]\|[^|]`)
+
+// Claims are about the applications: their traffic, their lives, and what they report. Gaps are
+// measured in the window.
+func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) {
+	if limit, ok := allowed(c.Checks.Start); ok {
 		cs = append(cs, holds("app-connects", fmt.Sprintf("The application connects within %v, before the first fault.",
 			limit), appConnects))
 	} else {
 		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
 	}
-	if _, ok := appWait(a.checks.AppRecovery); ok {
+	ofTraffic, unexamined := c.traffic(c.servers(r.Scenario.Layout())).Claims(snapshot(r.Rec))
+	cs = append(cs, ofTraffic...)
+	for _, sentence := range unexamined {
+		r.NotExamined(sentence)
+	}
+	if _, ok := allowed(c.Checks.Recovery); ok {
 		cs = append(cs, holds("app-recovers", "The application works again after the last fault.", appRecovers))
 	} else {
 		r.NotExamined("Whether the application works after the last fault: the file says 'app_recovery: any'.")
 	}
 	cs = append(cs, engine.Claim("app-exits", fmt.Sprintf("The application ends with an error at most %d times.",
-		a.checks.AppFailures), check.Measured{Names: []string{appTarget},
-		Bounds: []check.Bound{check.AtMost("failures", float64(a.checks.AppFailures))}}))
-	if matches(`[^|]\|[^|]`, a.App.Run) {
-		r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
+		c.Checks.Failures), check.Measured{Names: []string{appTarget},
+		Bounds: []check.Bound{check.AtMost("failures", float64(c.Checks.Failures))}}))
+	return append(cs, c.reportedClaims(r, window)...)
+}
+
+func (c Config) traffic(servers int) Traffic {
+	t := Traffic{Follows: c.Follows, Servers: servers, Patience: Patience, Skip: c.Checks.Skip}
+	if c.Checks.Recovery == Unchecked {
+		t.Skip = append(slices.Clip(t.Skip), "app-"+string(check.AppReconnects), "app-"+string(check.AppReads))
 	}
+	return t
+}
+
+// reportedClaims are about what the applications print, and what their health URLs answer.
+func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports.Claim) {
 	said := reported(r)
 	for _, sentence := range said.unexamined {
 		r.NotExamined(sentence)
 	}
-	if said.calls || a.checks.LongestAppGap > 0 {
-		cs = append(cs, serves("app-serves", "The application's operations succeed", appTarget, a.checks.LongestAppGap))
+	if said.calls || c.Checks.LongestGap > 0 {
+		cs = append(cs, serves("app-serves", "The application's operations succeed", appTarget, window, c.Checks.LongestGap))
 	}
-	if a.Health != "" {
-		cs = append(cs, serves("app-healthy", "The application's health URL answers 2xx", healthTarget,
-			a.checks.LongestUnhealthy))
+	for _, s := range c.Specs {
+		if piped.MatchString(s.Run) {
+			r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
+		}
+		if s.Health != "" {
+			cs = append(cs, serves("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,
+				c.Checks.LongestUnhealthy))
+		}
 	}
 	if said.unreadable {
 		cs = append(cs, holds("app-readable", "Every claim of the application can be understood.", appReadable))
@@ -61,13 +84,13 @@ func holds(id, text, name string) reports.Claim {
 		Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})
 }
 
-func serves(id, what, target string, limit time.Duration) reports.Claim {
+func serves(id, what, target string, window check.Window, limit faults.Duration) reports.Claim {
 	text := what + "; the longest time without a success is reported."
 	if limit > 0 {
 		text = fmt.Sprintf("%s; the longest time without a success is below %v.", what, limit)
 	}
-	return engine.Claim(id, text, check.Availability{Window: plan.Window(), Kinds: []string{string(history.Call)},
-		Targets: []string{target}, MaxGapSeconds: limit.Seconds()})
+	return engine.Claim(id, text, check.Availability{Window: window, Kinds: []string{string(history.Call)},
+		Targets: []string{target}, MaxGapSeconds: time.Duration(limit).Seconds()})
 }
 
 // appRecord is what a history has about the application.

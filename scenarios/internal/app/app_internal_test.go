@@ -1,4 +1,4 @@
-package experiment
+package app
 
 import (
 	"context"
@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
-	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
@@ -29,7 +29,12 @@ type judged struct {
 	results         map[string]check.Result // by claim
 }
 
-func setUp(t *testing.T, a *application, c cluster.Cluster) *workload.Env {
+func one(s Spec) *Guest {
+	s.Name = DefaultName
+	return Config{Specs: []Spec{s}}.Guest()
+}
+
+func setUp(t *testing.T, a *Guest, c cluster.Cluster) *workload.Env {
 	t.Helper()
 	rec, err := history.NewRecorder(io.Discard)
 	if err != nil {
@@ -44,13 +49,13 @@ func setUp(t *testing.T, a *application, c cluster.Cluster) *workload.Env {
 	return e
 }
 
-func judge(t *testing.T, a *application, e *workload.Env, checks Checks) judged {
+func judge(t *testing.T, a *Guest, e *workload.Env, checks Checks) judged {
 	t.Helper()
 	e.Recorder.Mark("faults-end")
 	j := judged{results: map[string]check.Result{}}
 	e.Recorder.Last(func(h *history.History) {
 		r := &engine.Run{Rec: history.Recorded(h)}
-		for _, claim := range plan.Numbered((&application{App: a.App, checks: checks}).Claims(r)) {
+		for _, claim := range load.Numbered(Config{Specs: a.Specs, Checks: checks}.Claims(r, engine.Window("faults", "faults-end"))) {
 			var err error
 			if j.results[claim.ID], err = claim.Spec.Run(h); err != nil {
 				t.Error(err)
@@ -67,10 +72,10 @@ func judge(t *testing.T, a *application, e *workload.Env, checks Checks) judged 
 }
 
 // unconnected are the checks of an application that needs no cluster.
-var unconnected = Checks{AppStart: unchecked, AppRecovery: unchecked}
+var unconnected = Checks{Start: Unchecked, Recovery: Unchecked}
 
 // runApp runs an application until done holds.
-func runApp(t *testing.T, a *application, done func(*history.History) bool) judged {
+func runApp(t *testing.T, a *Guest, done func(*history.History) bool) judged {
 	t.Helper()
 	c, err := (&enginetest.Backend{T: t}).NewCluster(t.Context(), cluster.Spec{})
 	if err != nil {
@@ -109,14 +114,14 @@ func want(t *testing.T, results map[string]check.Result, verdicts map[string]che
 func TestApplicationReports(t *testing.T) {
 	health := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
 	defer health.Close()
-	j := runApp(t, &application{App: App{Health: health.URL, Env: map[string]string{"ORDER": "17"}, Run: `
+	j := runApp(t, one(Spec{Health: health.URL, Env: map[string]string{"ORDER": "17"}, Run: `
 		echo "connecting to $NATS_URL"
 		echo '{"op": "store order", "ok": true}'
 		echo '{"op": "store order", "ok": false, "why": "timeout"}'
 		echo '{"claim": "one invoice for each order", "ok": true}'
 		echo '{"claim": "no order is lost", "ok": false, "why": "order '$ORDER'"}'
-		sleep 1000`}},
-		func(h *history.History) bool { return len(h.Ops) >= 3 && len(h.Events) >= 4 })
+		sleep 1000`}),
+		func(h *history.History) bool { return len(h.Ops) >= 3 && len(h.Events) >= 3 })
 	output, results := j.log, j.results
 	if strings.Count(output, "://127.0.0.1:") != 3 && strings.Count(output, ",") < 2 {
 		t.Errorf("NATS_URL does not list three nodes: %s", output)
@@ -130,11 +135,11 @@ func TestApplicationReports(t *testing.T) {
 
 // TestApplicationFails: it is started again, and what it leaves behind ends with it.
 func TestApplicationFails(t *testing.T) {
-	results := runApp(t, &application{App: App{Run: `sleep 1000 & echo "no such table" >&2; exit 3`}},
+	results := runApp(t, one(Spec{Run: `sleep 1000 & echo "no such table" >&2; exit 3`}),
 		func(h *history.History) bool {
 			starts := 0
-			for _, e := range h.Events {
-				if e.Name == "the application starts" {
+			for _, x := range h.Traffic {
+				if x.Kind == history.AppStart {
 					starts++
 				}
 			}
@@ -156,8 +161,8 @@ func TestLastClaim(t *testing.T) {
 	for _, run := range []string{"sh t.sh 9>&1", "exec sh t.sh 9>&1", "cd . && sh t.sh 9>&2; sleep 1000",
 		"sh t.sh 9>&1 & wait"} {
 		t.Run(run, func(t *testing.T) {
-			a := &application{App: App{Run: run}, dir: t.TempDir()}
-			if err := os.WriteFile(filepath.Join(a.dir, "t.sh"), []byte(script), 0o600); err != nil {
+			a := one(Spec{Run: run, Dir: t.TempDir()})
+			if err := os.WriteFile(filepath.Join(a.Specs[0].Dir, "t.sh"), []byte(script), 0o600); err != nil {
 				t.Fatal(err)
 			}
 			j := runApp(t, a, hasOps)
@@ -169,8 +174,9 @@ func TestLastClaim(t *testing.T) {
 }
 
 func TestKilledApplicationIsNamed(t *testing.T) {
-	j := runApp(t, &application{grace: time.Millisecond,
-		App: App{Run: `trap '' TERM; echo '{"op": "start", "ok": true}'; sleep 1000`}}, hasOps)
+	a := one(Spec{Run: `trap '' TERM; echo '{"op": "start", "ok": true}'; sleep 1000`})
+	a.grace = time.Millisecond
+	j := runApp(t, a, hasOps)
 	if !strings.Contains(j.unexamined, "was killed") {
 		t.Errorf("not examined: %s", j.unexamined)
 	}
@@ -178,8 +184,8 @@ func TestKilledApplicationIsNamed(t *testing.T) {
 
 func TestPipeIsNamed(t *testing.T) {
 	for run, named := range map[string]bool{"./t.sh | tee log": true, "./t.sh || true": false} {
-		a := &application{App: App{Run: run}}
-		if j := judge(t, a, setUp(t, a, nil), unconnected); strings.Contains(j.unexamined, "'|'") != named {
+		a := one(Spec{Run: run})
+		if j := judge(t, a, setUp(t, a, oneNode{}), unconnected); strings.Contains(j.unexamined, "'|'") != named {
 			t.Errorf("%s: not examined: %s", run, j.unexamined)
 		}
 	}
@@ -215,9 +221,9 @@ func TestNoClaimIsDropped(t *testing.T) {
 		"broken operation": {printed: `{"op": "a", "ok": fal`, named: "looks like an operation"},
 	} {
 		for _, stderr := range []bool{false, true} {
-			a := &application{}
-			e := setUp(t, a, nil)
-			if err := a.out.read(strings.NewReader(c.printed), stderr); err != nil {
+			a := one(Spec{})
+			e := setUp(t, a, oneNode{})
+			if err := a.instances[0].out.read(strings.NewReader(c.printed), stderr); err != nil {
 				t.Fatal(err)
 			}
 			j, fails := judge(t, a, e, unconnected), ""
@@ -236,13 +242,13 @@ func TestNoClaimIsDropped(t *testing.T) {
 }
 
 func TestManyOperations(t *testing.T) {
-	a := &application{}
-	e := setUp(t, a, nil)
+	a := one(Spec{})
+	e := setUp(t, a, oneNode{})
 	const more = 1000
-	a.out.calls = maxCalls
-	a.out.lastCall[true] = time.Now().Add(time.Hour)
+	a.instances[0].out.calls = maxCalls
+	a.instances[0].out.lastCall[true] = time.Now().Add(time.Hour)
 	printed := strings.Repeat(`{"op": "a", "ok": true}`+"\n", more) + `{"op": "a", "ok": false}`
-	if err := a.out.read(strings.NewReader(printed), false); err != nil {
+	if err := a.instances[0].out.read(strings.NewReader(printed), false); err != nil {
 		t.Fatal(err)
 	}
 	ops, ok := e.Recorder.Counts()

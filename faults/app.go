@@ -1,0 +1,49 @@
+package faults
+
+import (
+	"context"
+	"errors"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// applicationFaults lists the faults on a user's application. Those that are [Instant] wait for a
+// message, and strike one of each stream or consumer.
+func applicationFaults() []Definition {
+	const (
+		byProxy = "the proxy between the application and the nodes"
+		byGroup = "a signal to its process group; the proxy must see it fall silent"
+	)
+	define := func(name, doc, mechanism string, traits Trait) Definition {
+		d := Definition{Name: name, Group: "application", On: OnApp, Doc: doc, Mechanism: mechanism, Traits: traits}
+		return withParams(d, struct{}{}, func(struct{}, Call) (Fault, error) { return onApp{newTarget(name, nil)}, nil })
+	}
+	return []Definition{
+		define("drop-publish-ack", "lets a stream store a publish, and drops the ack", byProxy, Instant),
+		define("drop-publish", "drops a publish to a stream", byProxy, Instant),
+		define("cut-before-ack", "cuts the connection between a delivery and its ack", byProxy, Instant),
+		define("deliver-twice", "drops an ack, and lets the server deliver the message again at once", byProxy, Instant),
+		define("kill-after-ack", "kills the instance right after an ack, and starts it again", byProxy, Instant),
+		define("cut-app", "closes its connections, and refuses new ones", byProxy, 0),
+		define("kill-app", "ends it with SIGKILL; healing starts it again", byGroup, 0),
+		define("stop-app", "ends it with SIGTERM; healing starts it again", byGroup, 0),
+		define("pause-app", "freezes it with SIGSTOP, sockets open; healing sends SIGCONT", byGroup, 0),
+	}
+}
+
+var errOnApp = errors.New("only the engine can make a fault on an application: a cluster has none")
+
+// onApp lets a step be checked like any other. The client that runs the application makes the fault.
+type onApp struct{ target }
+
+func (onApp) Needs() []cluster.Capability                   { return nil }
+func (onApp) Inject(context.Context, cluster.Cluster) error { return errOnApp }
+func (onApp) Heal(context.Context, cluster.Cluster) error   { return nil }
+
+func (onApp) InForce(context.Context, cluster.Cluster) (Observation, error) {
+	return Observation{}, errOnApp
+}
+
+func (onApp) ProbeOthers(context.Context, cluster.Cluster, ...cluster.NodeID) (Observation, bool, error) {
+	return Observation{}, false, nil
+}

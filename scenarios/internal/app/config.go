@@ -1,0 +1,145 @@
+package app
+
+import (
+	"errors"
+	"fmt"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	// DefaultName is that of an application which has none.
+	DefaultName = "application"
+	// MaxInstances bounds those of all applications together.
+	MaxInstances = 32
+	// Unchecked stands in the place of a time that is not bounded.
+	Unchecked = "any"
+)
+
+// Config is the applications of a plan. It may contain secrets.
+type Config struct {
+	Specs   []Spec         `json:"specs"`
+	Follows []history.Rule `json:"follows,omitempty"`
+	Checks  Checks         `json:"checks,omitzero"`
+	// Aim tries each weak moment once, before the steps of the plan.
+	Aim bool `json:"aim,omitempty"`
+}
+
+// Spec is one application. It has Run or Go.
+type Spec struct {
+	Name      string            `json:"name"`
+	Run       string            `json:"run,omitempty"`     // a command line for sh
+	Go        string            `json:"go,omitempty"`      // the folder of a main package
+	Program   string            `json:"program,omitempty"` // that was built from it
+	Args      []string          `json:"args,omitempty"`    // of that program
+	Dir       string            `json:"dir,omitempty"`
+	Env       map[string]string `json:"env,omitempty"`
+	Instances int               `json:"instances,omitempty"` // 0 means 1
+	From      string            `json:"from,omitempty"`      // the cluster or node that it connects to
+	Restart   string            `json:"restart,omitempty"`   // always, never, or else on failure
+	Health    string            `json:"health,omitempty"`    // a URL
+}
+
+// Checks are bounds. A zero value means the default.
+type Checks struct {
+	Failures         int             `json:"failures,omitempty"`
+	Start            string          `json:"start,omitempty"`    // a duration, or [Unchecked]
+	Recovery         string          `json:"recovery,omitempty"` // the same
+	LongestGap       faults.Duration `json:"longest_gap,omitempty"`
+	LongestUnhealthy faults.Duration `json:"longest_unhealthy,omitempty"`
+	Skip             []string        `json:"skip,omitempty"` // of [TrafficClaimIDs]
+}
+
+// Names lists the instances: "shop", or "shop-1" and "shop-2".
+func (s Spec) Names() (names []string) {
+	if s.Instances <= 1 {
+		return []string{s.Name}
+	}
+	for i := range s.Instances {
+		names = append(names, fmt.Sprintf("%s-%d", s.Name, i+1))
+	}
+	return names
+}
+
+// Select returns the instances that a target names: one, those of an application, or all for "".
+func (c Config) Select(target string) ([]string, error) {
+	var all []string
+	for _, s := range c.Specs {
+		if s.Name == target {
+			return s.Names(), nil
+		}
+		all = append(all, s.Names()...)
+	}
+	switch {
+	case slices.Contains(all, target):
+		return []string{target}, nil
+	case target == "" || target == string(faults.RoleAll):
+		return all, nil
+	}
+	return nil, fmt.Errorf("there is no application %s; the instances are %s", target, strings.Join(all, ", "))
+}
+
+// Check returns the first mistake.
+func (c Config) Check(top cluster.Topology) error {
+	taken, instances := map[string]bool{string(faults.RoleAll): true}, 0
+	for _, n := range top.Nodes() {
+		taken[string(n.ID)] = true
+	}
+	for _, s := range c.Specs {
+		if err := s.check(top); err != nil {
+			return err
+		}
+		if instances += max(s.Instances, 1); max(instances, s.Instances) > MaxInstances {
+			return fmt.Errorf("all applications together can have %d instances", MaxInstances)
+		}
+		for _, name := range slices.Compact(append([]string{s.Name}, s.Names()...)) {
+			if taken[name] {
+				return fmt.Errorf("the name %s is taken: give each application a 'name' of its own", name)
+			}
+			taken[name] = true
+		}
+	}
+	return nil
+}
+
+// validName is for names that become a part of a file's name.
+var validName = regexp.MustCompile(`^[a-z0-9][a-z0-9-]{0,62}$`)
+
+func (s Spec) check(top cluster.Topology) error {
+	_, isNode := top.Node(cluster.NodeID(s.From))
+	_, isCluster := top.Site(s.From)
+	health, err := url.Parse(strings.ReplaceAll(s.Health, "${INSTANCE}", "1"))
+	switch {
+	case !validName.MatchString(s.Name):
+		return fmt.Errorf("%q cannot name an application: use up to 63 of a-z, 0-9 and -", s.Name)
+	case (s.Run == "") == (s.Go == ""):
+		return errors.New(`app needs the key "run" (a command line for sh) or "go" (a main package), and not both`)
+	case s.Run != "" && len(s.Args) > 0:
+		return errors.New("args are for 'go': write them into 'run'")
+	case s.Health != "" && (err != nil || !strings.HasPrefix(health.Scheme, "http")):
+		return errors.New("health is not a URL such as http://127.0.0.1:8080/healthz")
+	case s.From != "" && !isNode && !isCluster:
+		return fmt.Errorf("from: there is no node and no cluster %s", s.From)
+	}
+	return nil
+}
+
+// servers is the fewest that an application is given.
+func (c Config) servers(top cluster.Topology) int {
+	fewest := 0
+	for _, hub := range top.Hubs() {
+		fewest += len(hub.Members())
+	}
+	for _, s := range c.Specs {
+		if site, _ := top.Site(s.From); s.From != "" {
+			fewest = min(fewest, max(len(site.Members()), 1))
+		}
+	}
+	return fewest
+}

@@ -1,0 +1,76 @@
+package app
+
+import (
+	"context"
+	"maps"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// host is where instances run.
+type host interface {
+	// harnessIP is the address at which they reach the tap.
+	harnessIP() string
+	// healthURL is that of a command, as the harness reaches it.
+	healthURL(command) string
+	start(ctx context.Context, c command, out *output) (process, error)
+}
+
+// process is a started instance.
+type process interface {
+	// signal takes SIGKILL, cluster.SIGSTOP and cluster.SIGCONT.
+	signal(syscall.Signal)
+	exited() <-chan struct{}
+	// stop ends what is left with SIGTERM, and after the grace with SIGKILL. It returns when the output
+	// is read.
+	stop(grace time.Duration) exit
+}
+
+// exit is how a process has ended.
+type exit struct {
+	code   int // 128+n for signal n
+	text   string
+	forced bool // SIGTERM was not enough
+}
+
+// command is a Spec for one instance: it has that name, and its variables are replaced.
+type command struct {
+	Spec
+	environ []string
+	roots   []byte // for the file that [trusting] names; nil for none
+}
+
+// trusting are the variables by which the nats command, Go, OpenSSL and Node find authorities.
+func trusting(file string) []string {
+	return []string{"NATS_CA=" + file, "SSL_CERT_FILE=" + file, "NODE_EXTRA_CA_CERTS=" + file}
+}
+
+func (in *instance) command() (command, error) {
+	urls, err := in.line.URL()
+	if err != nil {
+		return command{}, err
+	}
+	pairs, nodes := []string{"${NATS_URL}", urls, "${INSTANCE}", strconv.Itoa(in.number)}, in.nodes()
+	for i, url := range strings.Split(urls, ",")[:len(nodes)] {
+		host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "nats://"))
+		node := strings.ToUpper(strings.ReplaceAll(nodes[i].Name, "-", "_"))
+		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port)
+	}
+	expand := strings.NewReplacer(pairs...).Replace
+	c := command{Spec: in.spec, roots: in.guest.roots}
+	c.Name, c.Health, c.Args = in.name, expand(c.Health), nil
+	c.Run = strings.NewReplacer(pairs[2:]...).Replace(c.Run) // the shell has NATS_URL, which env may replace
+	for _, arg := range in.spec.Args {
+		c.Args = append(c.Args, expand(arg))
+	}
+	env := map[string]string{"NATS_URL": urls}
+	maps.Copy(env, c.Env)
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		c.environ = append(c.environ, name+"="+expand(env[name]))
+	}
+	return c, nil
+}
