@@ -1,0 +1,92 @@
+package main
+
+import (
+	"context"
+	"crypto/rand"
+	"encoding/json"
+	"fmt"
+	"log"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// checkout takes four orders a second.
+func (s *shop) checkout(ctx context.Context) {
+	for sleep(ctx, time.Second/4) {
+		id := rand.Text()[:8]
+		order := fmt.Appendf(nil, `{"order": %q, "cents": 1999}`, id)
+		_ = s.nc.Publish("views.page", []byte("checkout")) // a lost one does no harm
+		switch s.bug {
+		case "publish-lost":
+			_, _ = s.js.PublishAsync("orders.new", order, jetstream.WithMsgID(id))
+		case "retry-without-id":
+			s.store(ctx, "orders.new", order)
+		default:
+			s.store(ctx, "orders.new", order, jetstream.WithMsgID(id))
+		}
+	}
+}
+
+// store publishes until the stream has acknowledged the message.
+func (s *shop) store(ctx context.Context, subject string, data []byte, opts ...jetstream.PublishOpt) bool {
+	return retry(ctx, "publish to "+subject, func(ctx context.Context) error {
+		_, err := s.js.Publish(ctx, subject, data, opts...)
+		return err
+	})
+}
+
+// billing writes an invoice for each order.
+func (s *shop) billing(ctx context.Context, orders jetstream.Consumer) {
+	for began := false; ctx.Err() == nil; {
+		m, err := orders.Next(jetstream.FetchMaxWait(timeout))
+		switch {
+		case err == nil:
+			began = true
+			go s.bill(ctx, m)
+		case s.bug == "stays-silent" && began:
+			log.Print("billing ends: ", err)
+			return
+		default:
+			sleep(ctx, timeout/4)
+		}
+	}
+}
+
+func (s *shop) bill(ctx context.Context, m jetstream.Msg) {
+	var order struct{ Order string }
+	if json.Unmarshal(m.Data(), &order) != nil {
+		_ = m.Term()
+		return
+	}
+	id := "invoice-" + order.Order
+	switch s.bug {
+	case "acked-without-work":
+		_ = m.Ack()
+	case "repeated-effect":
+		id = rand.Text()
+	case "ack-wait-exceeded":
+		sleep(ctx, ackWait+time.Second)
+	}
+	if s.store(ctx, "invoices.new", fmt.Appendf(nil, `{"order": %q}`, order.Order), jetstream.WithMsgID(id)) {
+		_ = m.Ack() // without it the order comes again
+	}
+}
+
+// analytics counts page views.
+func (s *shop) analytics(ctx context.Context) error {
+	views := 0
+	sub, err := s.nc.Subscribe("views.>", func(*nats.Msg) {
+		if views++; views%100 == 0 {
+			log.Print(views, " page views")
+		}
+		if s.bug == "slow-consumer" {
+			sleep(ctx, time.Second)
+		}
+	})
+	if err == nil && s.bug == "slow-consumer" {
+		err = sub.SetPendingLimits(20, -1) // with the default of 500,000 it takes two days
+	}
+	return err
+}
