@@ -33,6 +33,9 @@ func (t *Tap) describe(x *history.Traffic, f *frame) {
 			x.Digest += digest([]byte(name + ":" + value)) // in any order
 		}
 	}
+	if t.opts.Inspect != nil {
+		t.opts.Inspect(x, f.payload, func(name string) string { return header(f, name) })
+	}
 	for _, k := range t.keys {
 		if !subject.Covers(k.filter, f.subject) {
 			continue

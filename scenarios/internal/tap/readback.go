@@ -92,15 +92,9 @@ func (t *Tap) readMessages(ctx context.Context, s jetstream.Stream) (recognized 
 
 // recordStored reports whether the application has published m.
 func (t *Tap) recordStored(m jetstream.Msg) bool {
-	f := frame{subject: m.Subject(), payload: m.Data(), header: []byte(crlf)}
-	for name, values := range m.Headers() {
-		for _, value := range values {
-			f.header = fmt.Appendf(f.header, "%s:%s\r\n", name, value)
-		}
-	}
 	x := history.Traffic{Kind: history.AppStored}
 	readAckSubject(m.Reply(), &x)
-	t.describe(&x, &f)
+	t.Describe(&x, m.Subject(), m.Headers(), m.Data())
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	doubt, published := t.published[contentOf(&x)]

@@ -32,6 +32,8 @@ type Options struct {
 	// TLS is for applications that begin a handshake. It has a certificate for Host, and the authorities
 	// of the nodes.
 	TLS *tls.Config
+
+	Inspect Inspector
 	// TLSFirst lets them begin it before the INFO.
 	TLSFirst bool
 }

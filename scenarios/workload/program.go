@@ -1,0 +1,32 @@
+package workload
+
+import (
+	"context"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	unibus "github.com/unibus/unibus/sut/client"
+)
+
+// Dial connects a user's program to other addresses, with the login of the test clients. Unlike
+// theirs, the connection buffers publishes while it reconnects, as nats.go does by default.
+func (e *Env) Dial(ctx context.Context, name string, urls []string) (*nats.Conn, error) {
+	key, login, err := e.login()
+	if err != nil {
+		return nil, err
+	}
+	return unibus.Connect(ctx, unibus.Options{Servers: urls, InOrder: true, Key: key, Name: name, Background: true,
+		NATS: append(login, nats.ReconnectBufSize(nats.DefaultReconnectBufSize))})
+}
+
+// Messages reads a whole stream from its leader. It needs no consumer, and so removes nothing. It
+// fails if the stream changes meanwhile.
+func (c *Client) Messages(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error) {
+	got, _, err := c.readAll(ctx, stream)
+	all := make([]jetstream.RawStreamMsg, len(got))
+	for i, m := range got {
+		all[i] = jetstream.RawStreamMsg{Subject: m.Subject, Sequence: m.Seq, Header: m.header(), Data: m.Data, Time: m.Time}
+	}
+	return all, err
+}
