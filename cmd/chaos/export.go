@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"regexp"
 
 	"github.com/spf13/cobra"
 
@@ -58,6 +59,9 @@ func exportFinding(out io.Writer, args []string) (err error) {
 	return errors.Join(defect.Write(file), file.Close())
 }
 
+// notInFolder matches what would lead to another folder, or what a shell reads.
+var notInFolder = regexp.MustCompile(`[^\pL\pN_.@+-]`)
+
 func runExport(cmd *cobra.Command, args []string) error {
 	proof, err := reports.ReadProof(args[0])
 	if err != nil {
@@ -71,7 +75,7 @@ func runExport(cmd *cobra.Command, args []string) error {
 	if err != nil {
 		return err
 	}
-	dir := "reproduce-" + proof.Evidence.Scenario
+	dir := "reproduce-" + notInFolder.ReplaceAllString(proof.Evidence.Scenario, "-")
 	if len(args) > 1 {
 		dir = args[1]
 	}

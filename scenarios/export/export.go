@@ -36,8 +36,6 @@ var (
 // A bundle may come from anyone, and becomes a program: only plain names get into its code.
 var plainName = regexp.MustCompile(`^[A-Za-z0-9_-]+$`)
 
-func oneLine(s string) string { return strings.Join(strings.Fields(s), " ") }
-
 var durations = regexp.MustCompile(`^[0-9.]+[a-z]+([0-9.]+[a-z]+)*$`)
 
 // ErrNotServer means that the run did not test nats-server.
@@ -139,7 +137,8 @@ func (r *Reproduction) Write(dir string) error {
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
-	t, err := template.New("").Funcs(template.FuncMap{"add": func(a, b int) int { return a + b }}).Parse(files)
+	funcs := template.FuncMap{"add": func(a, b int) int { return a + b }, "text": markdown}
+	t, err := template.New("").Funcs(funcs).Parse(files)
 	if err != nil {
 		return fmt.Errorf("parse the templates: %w", err)
 	}

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/regress"
@@ -105,6 +106,32 @@ time.Sleep(1500 * time.Millisecond) // between two starts
 c.start("n1")
 c.healthy()
 c.lead("ORDERS", stopped)`
+
+func TestTextOfUsersStaysText(t *testing.T) {
+	const raw = "::error::a <b>[x](y) **z** \x1b[2J\n::error::b ##[error]c \u202e\ufeff\x00"
+	p, h := run()
+	p.Evidence.Scenario, p.Evidence.Doc, p.Evidence.Env.OS = raw, raw, raw
+	h.Events = append(h.Events, history.Event{Kind: "phase", Name: raw})
+	r, err := New(p, h)
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.Failed = []reports.ClaimResult{{Claim: reports.Claim{Text: raw},
+		Result: check.Result{Reason: raw, Witnesses: []check.Witness{{Text: raw}}}}}
+	dir := filepath.Join(t.TempDir(), "out")
+	if err := r.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	readme, err := os.ReadFile(filepath.Join(dir, "README.md"))
+	if n := strings.Count(string(readme), `a &lt;b&gt;\[x\](y) \*\*z\*\*`); err != nil || n != 7 {
+		t.Errorf("%d of 7 texts are escaped (%v):\n%s", n, err, readme)
+	}
+	for _, active := range []string{"\x1b", "\n::", "##[", "\u202e"} {
+		if strings.Contains(string(readme), active) {
+			t.Errorf("the README has %q", active)
+		}
+	}
+}
 
 func TestReproduction(t *testing.T) {
 	r, err := New(run())
