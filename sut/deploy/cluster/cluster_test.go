@@ -267,6 +267,31 @@ func TestPlaceholdersAreRefused(t *testing.T) {
 	}
 }
 
+func TestNodesFileAsPeopleSaveIt(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, filled)
+	read := func() string {
+		out, err := exec.CommandContext(t.Context(), "bash", "-c",
+			`source ./lib.bash; read_nodes "$0"; declare -p SETTING NODE_ROUTE`, d.nodes).CombinedOutput()
+		if err != nil {
+			t.Errorf("%v: %s", err, out)
+		}
+		return string(out)
+	}
+	want := read()
+	for name, content := range map[string]string{
+		"quotes":     strings.NewReplacer("=demo", `="demo"`, "SYNC=always", " export SYNC = 'always'").Replace(filled),
+		"Notepad":    "\ufeff" + strings.ReplaceAll(filled, "\n", "\r\n"),
+		"PowerShell": "\xff\xfe" + strings.Join(strings.Split(filled, ""), "\x00") + "\x00",
+		"Latin-1":    "# caf\xe9\n" + filled,
+	} {
+		d.write(d.nodes, content, 0o600)
+		if got := read(); got != want {
+			t.Errorf("%s gives\n%s\nwant\n%s", name, got, want)
+		}
+	}
+}
+
 func TestNodesFileIsChecked(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t, filled)
@@ -288,6 +313,8 @@ func TestNodesFileIsChecked(t *testing.T) {
 		{swap("NODE n1 192", "NODE n;1 192"), "not a valid node name"},
 		{swap("NODE n1 192.0.2.1", "NODE n1 `id`"), "neither a host name nor"},
 		{swap("4222", "70000"), "not a port"},
+		{swap("demo", `"demo'`), "CLUSTER_NAME takes only letters"},
+		{filled + strings.Repeat("#\n", 1<<19), "limit of 1 MiB"},
 		{swap("4222", "0"), "not a port"},
 		{swap("REPLICAS=3", "REPLICAS=5"), "needs as many nodes"},
 		{swap("SYNC=always", ""), "SYNC is missing"},

@@ -37,25 +37,42 @@ readonly name_form='^[A-Za-z0-9][A-Za-z0-9_-]{0,62}$'
 readonly host_form='^[A-Za-z0-9]([A-Za-z0-9.-]{0,251}[A-Za-z0-9])?$'
 readonly ipv4_form='^[0-9]{1,3}(\.[0-9]{1,3}){3}$'
 readonly ssh_form='^([A-Za-z0-9_][A-Za-z0-9_.-]*@)?[A-Za-z0-9][A-Za-z0-9.-]*$'
+readonly setting_form='^(export[[:space:]]+)?([A-Z_]+)[[:space:]]*=[[:space:]]*(.*)$'
+readonly max_nodes_file=$((1 << 20))
+
+# plain_text FILE: prints a file as UTF-8 with Unix line ends, however its editor saved it.
+plain_text() {
+	local encoding=
+	case $(od -An -tx1 -N2 <"$1" | tr -d ' \n') in
+	fffe | ??00) encoding=UTF-16LE ;;
+	feff | 00??) encoding=UTF-16BE ;;
+	esac
+	if [[ -n $encoding ]]; then iconv -f "$encoding" -t UTF-8; else cat; fi <"$1" |
+		LC_ALL=C sed $'s/^\xef\xbb\xbf//; s/\xc2\xa0/ /g; s/\r*$//' | LC_ALL=C tr '\r\0' '\n?'
+}
 
 # read_nodes FILE: reads nodes.env as data, never as shell code, and checks every value.
 read_nodes() {
-	local file=$1 line key value n=0
-	[[ -r $file ]] || die "cannot read $file"
-	local placeholder
-	placeholder=$(grep -vE '^[[:space:]]*#' "$file" | grep -oE '<[^>]*>' | head -n 1 || true)
-	[[ -z $placeholder ]] || die "$file still has the placeholder $placeholder: fill it in"
-	while IFS= read -r line || [[ -n $line ]]; do
+	local file=$1 text line key value n=0 LC_ALL=C
+	[[ -f $file && -r $file ]] || die "cannot read $file"
+	(($(wc -c <"$file") <= max_nodes_file)) || die "$file is larger than the limit of 1 MiB"
+	text=$(plain_text "$file") || die "cannot read $file as text: save it as UTF-8"
+	while read -r line; do
 		n=$((n + 1))
+		((${#line} <= 16384)) || die "$file:$n: the line is longer than the limit of 16 KiB"
 		line=${line%%#*}
 		line=${line%"${line##*[![:space:]]}"}
 		[[ -n $line ]] || continue
+		[[ ! $line =~ [\<][^\>]*[\>] ]] || die "$file still has the placeholder ${BASH_REMATCH[0]}: fill it in"
 		if [[ $line =~ ^NODE[[:space:]] ]]; then
 			read_node "$file:$n" "${line#NODE}"
 			continue
 		fi
-		[[ $line =~ ^([A-Z_]+)=([A-Za-z0-9._:,/-]*)$ ]] || die "$file:$n: want NAME=value or a NODE line"
-		key=${BASH_REMATCH[1]} value=${BASH_REMATCH[2]}
+		[[ $line =~ $setting_form ]] || die "$file:$n: want NAME=value or a NODE line"
+		key=${BASH_REMATCH[2]} value=${BASH_REMATCH[3]}
+		if [[ $value == \"*\" || $value == \'*\' ]]; then value=${value:1:${#value}-2}; fi
+		[[ $value =~ ^[A-Za-z0-9._:,/-]*$ ]] ||
+			die "$file:$n: want NAME=value; $key takes only letters, digits and ._:,/- in straight quotes or none"
 		case $key in
 		CLUSTER_NAME | ROUTE_NETWORK | CLIENT_PORT | ROUTE_PORT | HTTP_PORT | HTTP_BIND | MONITOR_PORT) ;;
 		LEAFNODE_PORT | FIRST_SITE | OIDC_ISSUER | OIDC_AUDIENCE | OIDC_CLAIM | OIDC_ROLES | OIDC_GROUPS) ;;
@@ -64,7 +81,7 @@ read_nodes() {
 		esac
 		[[ -z ${SETTING[$key]+set} ]] || die "$file:$n: $key is set twice"
 		SETTING[$key]=$value
-	done <"$file"
+	done <<<"$text"
 	check_settings "$file"
 }
 
