@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
 
 	"github.com/spf13/cobra"
 
@@ -57,7 +55,7 @@ func newApply(getenv func(string) string) *cobra.Command {
 		Use: "apply --file FILE", Short: "Make users, roles, rooms and members as a file says", Args: cobra.NoArgs,
 		Long: `Make users, roles, rooms and members as a file says. "membershipd export" prints such a
 file, which can live in git. Applying it again changes nothing. Several YAML documents,
-separated by "---", count as one file.
+separated by "---", count as one file. It may be UTF-8 or UTF-16, and have 128 MiB.
 
 Every role, user and room in the file gets exactly what the file says, members included.
 Others stay as they are, unless --prune deletes them. A user without "sso" in the file
@@ -68,7 +66,11 @@ keeps the account of single sign-on that it is bound to.`,
 			if path == "" {
 				return fmt.Errorf("--file is required; \"membershipd export\" prints one")
 			}
-			want, err := readAccessFile(c.InOrStdin(), path)
+			text, err := readText(c.InOrStdin(), path, maxAccessFile)
+			if err != nil {
+				return err
+			}
+			want, err := control.ParseFile(text)
 			if err != nil {
 				return fmt.Errorf("read %s: %w", path, err)
 			}
@@ -85,26 +87,6 @@ keeps the account of single sign-on that it is bound to.`,
 	c.Flags().BoolVar(&dryRun, "dry-run", false, "only print the difference")
 	c.Flags().BoolVar(&prune, "prune", false, "delete roles, users and rooms that the file does not name")
 	return c
-}
-
-func readAccessFile(stdin io.Reader, path string) (control.File, error) {
-	in := stdin
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return control.File{}, err
-		}
-		defer f.Close() //nolint:errcheck // only read
-		in = f
-	}
-	text, err := io.ReadAll(io.LimitReader(in, maxAccessFile+1))
-	switch {
-	case err != nil:
-		return control.File{}, err
-	case len(text) > maxAccessFile:
-		return control.File{}, fmt.Errorf("it has more than %d bytes", maxAccessFile)
-	}
-	return control.ParseFile(text)
 }
 
 func (t *target) apply(ctx context.Context, c *cobra.Command, client *control.Client, want control.File,

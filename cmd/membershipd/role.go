@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -151,19 +150,7 @@ func (f *roleFlags) fromFlags() (access.Role, error) {
 
 // readRole accepts the output of "role show --json", and ignores what only the cluster knows.
 func readRole(path string, stdin io.Reader) (access.Role, error) {
-	in := stdin
-	if path != "-" {
-		file, err := os.Open(path)
-		if err != nil {
-			return access.Role{}, failed(err)
-		}
-		defer file.Close() //nolint:errcheck // only read
-		in = file
-	}
-	b, err := io.ReadAll(io.LimitReader(in, maxRoleFile+1))
-	if err == nil && len(b) > maxRoleFile {
-		err = fmt.Errorf("it has more than %d bytes", maxRoleFile)
-	}
+	b, err := readText(stdin, path, maxRoleFile)
 	if err != nil {
 		return access.Role{}, failed(fmt.Errorf("read the role: %w", err))
 	}

@@ -1,14 +1,14 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"errors"
 	"fmt"
 	"io"
-	"os"
+	"regexp"
 	"strings"
 	"time"
+	"unicode"
 
 	"github.com/spf13/cobra"
 
@@ -49,9 +49,10 @@ func newUserImport(t *target, getenv func(string) string) *cobra.Command {
 	c := &cobra.Command{
 		Use: "import FILE", Short: "Add many users from a file", Args: exactly(1),
 		Long: `Add many users from a file, or from standard input for "-". A line has a name, a
-public nkey and a role. Without a role the user gets that of --role. Empty lines
-and lines that begin with # are skipped. The whole file is checked before anything
-is written.
+public nkey and a role, separated by spaces or as in CSV. Without a role the user
+gets that of --role. Empty lines, a header "name,nkey,role" and text after # are
+skipped. The file may be UTF-8 or UTF-16, and have 128 MiB. All of it is checked
+before anything is written.
 
 Each user is added and audited as with "user add", and existing ones are skipped.
 So the same command continues an interrupted import. It stops at the first refused
@@ -143,15 +144,11 @@ type importLine struct {
 
 // readImport reads and checks a whole file. "-" is standard input.
 func readImport(in io.Reader, path, role string) ([]importLine, error) {
-	if path != "-" {
-		f, err := os.Open(path)
-		if err != nil {
-			return nil, fmt.Errorf("read the users: %w", err)
-		}
-		defer f.Close() //nolint:errcheck // only read
-		in = f
+	text, err := readText(in, path, maxAccessFile)
+	if err != nil {
+		return nil, fmt.Errorf("read the users: %w", err)
 	}
-	lines, err := parseImport(in, role)
+	lines, err := parseImport(string(text), role)
 	if err != nil {
 		return nil, fmt.Errorf("read the users: %w", err)
 	}
@@ -162,19 +159,20 @@ func readImport(in io.Reader, path, role string) ([]importLine, error) {
 }
 
 // parseImport requires different names and keys. The cluster checks the rest.
-func parseImport(in io.Reader, role string) ([]importLine, error) {
-	sc := bufio.NewScanner(in)
-	sc.Buffer(nil, maxImportLine)
+func parseImport(text, role string) ([]importLine, error) {
 	var all []importLine
 	names, keys := map[string]int{}, map[string]int{}
 	n := 0
-	for sc.Scan() {
+	for line := range strings.Lines(text) {
 		n++
-		text := strings.TrimSpace(sc.Text())
-		if text == "" || text[0] == '#' {
+		if line, _, _ = strings.Cut(line, "#"); len(line) > maxImportLine {
+			return nil, fmt.Errorf("line %d: it is longer than the limit of %d bytes", n, maxImportLine)
+		}
+		words := strings.FieldsFunc(line, isSeparator)
+		if len(words) == 0 || importHeader.MatchString(strings.Join(words, " ")) {
 			continue
 		}
-		req, err := parseImportLine(text, role)
+		req, err := parseImportLine(words, role)
 		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", n, err)
 		}
@@ -187,14 +185,16 @@ func parseImport(in io.Reader, role string) ([]importLine, error) {
 		names[access.Skeleton(req.Name)], keys[req.Key] = n, n
 		all = append(all, importLine{number: n, req: req})
 	}
-	if err := sc.Err(); err != nil {
-		return nil, fmt.Errorf("line %d: %w", n+1, err)
-	}
 	return all, nil
 }
 
-func parseImportLine(text, role string) (control.UserAddRequest, error) {
-	words := strings.Fields(text)
+// importHeader matches the titles of the columns in a spreadsheet.
+var importHeader = regexp.MustCompile(`(?i)^(name|user) n?key( role)?$`)
+
+// isSeparator also takes those of CSV. No name, key or role contains one.
+func isSeparator(r rune) bool { return unicode.IsSpace(r) || strings.ContainsRune(",;\"\ufeff", r) }
+
+func parseImportLine(words []string, role string) (control.UserAddRequest, error) {
 	if len(words) < 2 || len(words) > 3 {
 		return control.UserAddRequest{}, fmt.Errorf("%d words: want a name, a public nkey, and a role", len(words))
 	}

@@ -54,7 +54,7 @@ func TestParseImport(t *testing.T) {
 		"nothing but a byte of NUL": {text: "\x00", role: "member", err: "line 1: 1 words"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := parseImport(strings.NewReader(tc.text), tc.role)
+			got, err := parseImport(tc.text, tc.role)
 			if tc.err != "" {
 				if err == nil || !strings.HasPrefix(err.Error(), tc.err) {
 					t.Fatalf("error %v, want %q", err, tc.err)
@@ -70,6 +70,22 @@ func TestParseImport(t *testing.T) {
 				}
 			}
 		})
+	}
+}
+
+func TestImportOfFilesAsPeopleSaveThem(t *testing.T) {
+	want := control.UserAddRequest{Name: "ann", Key: publicKey(t), Role: "admin"}
+	clean := "# team\nann " + want.Key + " admin\n"
+	for name, text := range map[string]string{
+		"a byte-order mark": "\ufeff" + clean,
+		"PowerShell":        "\xff\xfe" + strings.Join(strings.Split(clean, ""), "\x00") + "\x00",
+		"a spreadsheet":     "Name;NKey;Role\r\n\"ann\";" + want.Key + ";admin\r\n;;\r\n",
+		"a comment behind":  "\nann, " + want.Key + ", admin # on call",
+	} {
+		got, err := readImport(strings.NewReader(text), "-", "member")
+		if err != nil || len(got) != 1 || got[0] != (importLine{2, want}) {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
 	}
 }
 
@@ -95,7 +111,7 @@ func FuzzParseImport(f *testing.F) {
 	f.Add("alice UA4HOF77O6K7GPKCGYQRNM2SBEOK2CNGELCLJX7SD37BEXVNOUW6GPYN member\n", "")
 	f.Add("a b\nc d e f", "member")
 	f.Fuzz(func(t *testing.T, text, role string) {
-		got, err := parseImport(strings.NewReader(text), role)
+		got, err := parseImport(text, role)
 		for _, l := range got {
 			if err == nil && (l.number < 1 || l.req.Name == "" || l.req.Role == "" ||
 				!nkeys.IsValidPublicUserKey(l.req.Key)) {

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -65,9 +66,9 @@ type FileRoom struct {
 // a role, a user or a room.
 func ParseFile(text []byte) (File, error) {
 	var f File
-	d := yaml.NewDecoder(bytes.NewReader(text))
+	documents, d := yaml.NewDecoder(bytes.NewReader(text)), &decoder{}
 	for n := 1; ; n++ {
-		switch err := f.addDocument(d); {
+		switch err := f.addDocument(documents, d); {
 		case errors.Is(err, io.EOF):
 			return f, f.check()
 		case err != nil && n > 1:
@@ -79,17 +80,13 @@ func ParseFile(text []byte) (File, error) {
 }
 
 // addDocument adds the next document. It returns io.EOF after the last one.
-func (f *File) addDocument(d *yaml.Decoder) error {
-	var raw map[string]any
-	if err := d.Decode(&raw); err != nil {
-		return err
-	}
-	asJSON, err := json.Marshal(raw)
-	if err != nil {
+func (f *File) addDocument(documents *yaml.Decoder, d *decoder) error {
+	var doc yaml.Node
+	if err := documents.Decode(&doc); err != nil {
 		return err
 	}
 	var part File
-	if err := access.Decode(asJSON, &part); err != nil {
+	if err := d.decode(doc.Content[0], reflect.ValueOf(&part).Elem()); err != nil {
 		return err
 	}
 	return errors.Join(merge("role", &f.Roles, part.Roles), merge("user", &f.Users, part.Users),

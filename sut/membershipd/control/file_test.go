@@ -132,6 +132,41 @@ func TestFileWithSeveralDocuments(t *testing.T) {
 	}
 }
 
+func TestFileReadsNamesAsTheyAreWritten(t *testing.T) {
+	for _, name := range []string{"1001", "007", "1e3", "0x1f", "true", "2030-01-31"} {
+		f := parse(t, strings.ReplaceAll("users: {NAME: {nkey: "+newKey(t)+", role: NAME}}\n"+
+			"rooms: {NAME: {owner: NAME, subjects: [a]}}", "NAME", name))
+		text, err := f.YAML()
+		if f = parse(t, string(text)); err != nil || f.Users[name].Role != name || f.Rooms[name].Owner != name {
+			t.Errorf("%s gives %+v, %v", name, f, err)
+		}
+	}
+}
+
+func TestFileWithMergedKeys(t *testing.T) {
+	f := parse(t, "roles:\n a: &a {publish: [x], deny: [y]}\n b: &b {deny: [z], respond: yes}\n"+
+		" c: {<<: [*a, *b], publish: [w]}")
+	if c := f.Roles["c"]; !slices.Equal(c.Publish, []string{"w"}) || !slices.Equal(c.Deny, []string{"y"}) || !c.Respond {
+		t.Errorf("the role is %+v", c)
+	}
+}
+
+func TestMistakesInAFileHaveTheirLine(t *testing.T) {
+	for text, want := range map[string]string{
+		"users:\n a: {key: x}":                 `line 2: unknown field "key"; want one of nkey, role`,
+		"users:\n - a":                         "line 2, column 2: want entries",
+		"users:\n a: {expires: 31.01.2030}":    "line 2, column 15: want a time",
+		"users: {}\nUsers: {}":                 `line 2: "Users" is given twice`,
+		"roles:\n a: {publish: x}":             "line 2, column 15: want a list",
+		"roles:\n a: {limits: {payload: 1.5}}": "line 2, column 24: want a whole number",
+		"roles:\n a: &a {<<: *a}":              "line 2: more than 32 merges",
+	} {
+		if _, err := control.ParseFile([]byte(text)); err == nil || !strings.HasPrefix(err.Error(), want) {
+			t.Errorf("got %v, want %q, for\n%s", err, want, text)
+		}
+	}
+}
+
 func TestFileWithBindings(t *testing.T) {
 	ann := "users:\n  ann: {nkey: " + newKey(t) + ", role: admin"
 	bound := parse(t, ann+`, sso: {issuer: "https://a.example.com", sub: "107691503500061507151"}}`)

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // StaticKey is a client that can log in without any bucket.
@@ -107,12 +108,14 @@ func readUnwritable(path string) ([]byte, error) {
 		return nil, fmt.Errorf("read the static keys: others than its owner can write %s (mode %04o): run chmod "+
 			"go-w on it", path, perm)
 	}
-	b, err := os.ReadFile(path)
+	b, err := spelling.ReadFile(path, maxStaticFile)
 	if err != nil {
 		return nil, fmt.Errorf("read the static keys: %w", err)
 	}
 	return b, nil
 }
+
+const maxStaticFile = 128 << 20
 
 func parseStaticKeys(path string, b []byte) (map[string]StaticKey, error) {
 	keys := map[string]StaticKey{}

@@ -1,0 +1,150 @@
+package control
+
+import (
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"time"
+
+	"go.yaml.in/yaml/v3"
+)
+
+// Limits of a file with its aliases expanded.
+const (
+	maxValues = 20_000_000
+	maxMerges = 32 // within one another
+)
+
+// decoder reads YAML into types with tags for JSON. Unlike the library's own, it takes linear time for
+// a mapping of many users. A name is read as it is written, even if it looks like a number.
+type decoder struct{ values int }
+
+func (d *decoder) decode(n *yaml.Node, into reflect.Value) (err error) {
+	if n, err = d.visit(n); err != nil || n.ShortTag() == "!!null" {
+		return err
+	}
+	switch kind := into.Kind(); {
+	case kind == reflect.Map:
+		return d.decodeMap(n, into)
+	case kind == reflect.Slice:
+		return d.decodeList(n, into)
+	case kind == reflect.Struct && into.Type() != reflect.TypeFor[time.Time]():
+		return d.decodeStruct(n, into)
+	}
+	return decodeScalar(n, into)
+}
+
+// visit counts a value, and follows an alias.
+func (d *decoder) visit(n *yaml.Node) (*yaml.Node, error) {
+	if d.values++; d.values > maxValues {
+		return nil, fmt.Errorf("line %d: with its aliases the file has more than %d values", n.Line, maxValues)
+	}
+	if n.Kind == yaml.AliasNode {
+		return n.Alias, nil
+	}
+	return n, nil
+}
+
+// decodeScalar repeats no value in its error: it may be a seed.
+func decodeScalar(n *yaml.Node, into reflect.Value) error {
+	ok := n.Kind == yaml.ScalarNode && n.Decode(into.Addr().Interface()) == nil
+	want := "a single word or text"
+	switch {
+	case into.CanInt():
+		var exact float64
+		want, ok = "a whole number", ok && n.Decode(&exact) == nil && exact == float64(into.Int())
+	case into.Kind() == reflect.Bool:
+		want = "true or false"
+	case into.Kind() == reflect.Struct:
+		want = "a time such as 2030-01-31T18:00:00Z"
+	}
+	if !ok {
+		return fmt.Errorf("line %d, column %d: want %s", n.Line, n.Column, want)
+	}
+	return nil
+}
+
+func (d *decoder) decodeList(n *yaml.Node, into reflect.Value) error {
+	if n.Kind != yaml.SequenceNode {
+		return fmt.Errorf("line %d, column %d: want a list such as [a, b]", n.Line, n.Column)
+	}
+	into.Set(reflect.MakeSlice(into.Type(), len(n.Content), len(n.Content)))
+	for i, item := range n.Content {
+		if err := d.decode(item, into.Index(i)); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (d *decoder) decodeMap(n *yaml.Node, into reflect.Value) error {
+	into.Set(reflect.MakeMap(into.Type()))
+	return d.pairs(n, map[string]bool{}, 0, func(key, value *yaml.Node) error {
+		v := reflect.New(into.Type().Elem()).Elem()
+		err := d.decode(value, v)
+		into.SetMapIndex(reflect.ValueOf(key.Value), v)
+		return err
+	})
+}
+
+func (d *decoder) decodeStruct(n *yaml.Node, into reflect.Value) error {
+	names := make([]string, into.NumField())
+	for i := range names {
+		names[i], _, _ = strings.Cut(into.Type().Field(i).Tag.Get("json"), ",")
+	}
+	set := make([]bool, len(names))
+	return d.pairs(n, map[string]bool{}, 0, func(key, value *yaml.Node) error {
+		i := slices.Index(names, strings.ToLower(key.Value))
+		if i < 0 {
+			return fmt.Errorf("line %d: unknown field %.20q; want one of %s", key.Line, key.Value, strings.Join(names, ", "))
+		} else if set[i] {
+			return twice(key)
+		}
+		set[i] = true
+		return d.decode(value, into.Field(i))
+	})
+}
+
+func twice(key *yaml.Node) error {
+	return fmt.Errorf("line %d: %q is given twice", key.Line, key.Value)
+}
+
+// pairs calls do for each key of a mapping, and then for the further ones that it merges with "<<".
+func (d *decoder) pairs(n *yaml.Node, seen map[string]bool, depth int, do func(k, v *yaml.Node) error) error {
+	if n.Kind != yaml.MappingNode {
+		return fmt.Errorf("line %d, column %d: want entries such as 'name: value'", n.Line, n.Column)
+	} else if depth > maxMerges {
+		return fmt.Errorf("line %d: more than %d merges within one another", n.Line, maxMerges)
+	}
+	var merged []*yaml.Node
+	own := map[string]bool{}
+	for pair := range slices.Chunk(n.Content, 2) {
+		key, err := d.visit(pair[0])
+		switch value := pair[1]; {
+		case err != nil:
+		case own[key.Value]:
+			err = twice(key)
+		case key.ShortTag() == "!!merge" && value.Kind == yaml.SequenceNode:
+			merged = value.Content
+		case key.ShortTag() == "!!merge":
+			merged = pair[1:]
+		case !seen[key.Value]:
+			err = do(key, value)
+		}
+		if err != nil {
+			return err
+		}
+		own[key.Value], seen[key.Value] = true, true
+	}
+	for _, m := range merged {
+		m, err := d.visit(m)
+		if err == nil {
+			err = d.pairs(m, seen, depth+1, do)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
