@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -70,6 +71,7 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 	if at == 0 || len(faults) == 0 {
 		return ""
 	}
+	slices.SortStableFunc(faults, func(a, b history.FaultRun) int { return cmp.Compare(a.Decided, b.Decided) })
 	var near []string
 	name := func(f history.FaultRun, when string) {
 		near = append(near, fmt.Sprintf("%s at %s, %s", f.Label(), text.Stamp(f.Decided), when))

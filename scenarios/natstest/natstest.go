@@ -11,6 +11,9 @@
 // with the test. The first test of a release builds it, which takes a minute or two. A server that
 // panics, or exits without a fault that explains it, fails the test.
 //
+// A proxy records what the program sends and receives, so the program needs no change. The proxy also
+// aims faults at single messages: see [Cluster.DropPublishAck] and [Cluster.Follows].
+//
 // [Simulate] runs the same test many times on simulated machines, and repeats a failure exactly.
 //
 // Methods of [Cluster] fail the test when they cannot do their work. Call them from its goroutine.
@@ -63,6 +66,8 @@ type Options struct {
 	SystemUser bool
 	// Seeds is how many runs [Simulate] makes; 0 means 20. The variable NATSTEST_SEEDS overrides it.
 	Seeds int
+	// Patience is how long [Cluster.Verify] waits for retries, consumers and copies; 0 means a minute.
+	Patience time.Duration
 }
 
 // Cluster is a running cluster of nats-server.
@@ -73,6 +78,9 @@ type Cluster struct {
 	env     *workload.Env
 	active  []string // the labels of the faults in force
 	steps   int
+
+	program  tapped
+	patience time.Duration
 }
 
 // Start starts a cluster and waits until it serves. It ends with the test.
@@ -103,7 +111,7 @@ func (o Options) resolve(ctx context.Context, build program.Options) (
 
 func start(t testing.TB, o Options, config *cluster.ServerConfig, set engine.Settings) *Cluster {
 	t.Helper()
-	c := &Cluster{t: t}
+	c := &Cluster{t: t, patience: o.Patience}
 	t.Cleanup(func() { c.check("end the servers", set.Backend.Close()) })
 	if err := c.create(o, config, set); err != nil {
 		t.Fatalf("start a cluster: %v", err)
@@ -128,7 +136,7 @@ func (c *Cluster) create(o Options, config *cluster.ServerConfig, set engine.Set
 	}
 	c.cluster, c.env = c.run.Cluster, c.run.Env
 	c.t.Cleanup(c.close)
-	return nil
+	return c.startTap()
 }
 
 func (c *Cluster) play(steps ...engine.Step) {
@@ -180,42 +188,6 @@ func complaints(ctx context.Context, n cluster.Node) string {
 func (c *Cluster) check(doing string, err error) {
 	if err != nil {
 		c.t.Errorf("%s: %v", doing, err)
-	}
-}
-
-// URL lists the addresses of all nodes, for nats.Connect.
-func (c *Cluster) URL() string {
-	var urls []string
-	for _, n := range c.cluster.Nodes() {
-		urls = append(urls, n.Endpoints().Client)
-	}
-	return strings.Join(urls, ",")
-}
-
-// JetStream returns a connected client, which is recorded. See [Cluster.Record].
-func (c *Cluster) JetStream() jetstream.JetStream {
-	c.t.Helper()
-	var g workload.Group
-	if err := g.Connect(c.t.Context(), c.env, "client", 1); err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(g.Close)
-	js, err := jetstream.New(g.Members[0].JS.Conn())
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	return c.Record(js)
-}
-
-// Record returns a client that publishes through js, and remembers what was acknowledged. Messages
-// get a header Recorded-As. Buckets are not recorded.
-func (c *Cluster) Record(js jetstream.JetStream) jetstream.JetStream { return c.env.Record(js) }
-
-// Received remembers that the program under test has received a message. [Cluster.Verify] then also
-// fails if a stored message was never received.
-func (c *Cluster) Received(m jetstream.Msg) {
-	if err := c.env.Received(m); err != nil {
-		c.t.Error(err)
 	}
 }
 

@@ -114,7 +114,8 @@ func (f *failures) Errorf(format string, args ...any) {
 
 func (f *failures) expect(text string) {
 	f.Helper()
-	if got := strings.Join(f.all, "\n"); !strings.Contains(got, text) || text == "" && got != "" {
+	got := strings.Join(strings.Fields(strings.Join(f.all, " ")), " ")
+	if !strings.Contains(got, text) || text == "" && got != "" {
 		f.Fatalf("verify says %q, want %q", got, text)
 	}
 	f.all = nil
@@ -210,7 +211,7 @@ func TestVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	c.Verify("JOBS")
-	f.expect(`lost", acked at sequence 3, was never delivered and is not in the stream`)
+	f.expect(`lost" was acked at sequence 3 and is not in the stream`)
 }
 
 // TestVerifyEmptyMessages: a message without a body counts like any other, in a stream that begins

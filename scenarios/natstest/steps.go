@@ -38,6 +38,13 @@ func (c *Cluster) Inject(fault faults.Constructor, nodes ...cluster.NodeID) {
 //	c.Do("edit-stream", "ORDERS", `{"set": {"max_age": "1h"}}`)
 func (c *Cluster) Do(action, target, params string) {
 	c.t.Helper()
+	if slices.Contains(aimedFaults, action) {
+		if target+params != "" {
+			c.t.Fatalf("%s waits for a message of the program, and takes no target and no parameters", action)
+		}
+		c.aim(action)
+		return
+	}
 	step, lasts, err := c.compile(action, target, json.RawMessage(params))
 	if err != nil {
 		c.t.Fatalf("%s %s: %v", action, target, err)
