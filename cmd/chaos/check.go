@@ -1,14 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"fmt"
 	"os"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 	"golang.org/x/term"
 
 	"github.com/unibus/unibus/reports"
@@ -17,13 +14,11 @@ import (
 
 // checkFlags is what 'chaos check' takes.
 type checkFlags struct {
-	login    checkup.Login
-	context  string
+	loginFlags
 	monitors []string
 	ignore   []string
 	failOn   string
 	json     bool
-	timeout  time.Duration
 }
 
 func checkCmd() *cobra.Command {
@@ -52,22 +47,11 @@ Exit codes: 0 nothing found, 1 findings as bad as --fail-on or worse, 2 no serve
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.monitors, "monitor", nil, "`URL`s of monitoring ports, one for each server")
-	fl.StringVar(&f.login.Creds, "creds", os.Getenv("NATS_CREDS"), "`file` with the user's credentials")
-	fl.StringVar(&f.login.Nkey, "nkey", os.Getenv("NATS_NKEY"), "`file` with the user's nkey seed")
-	fl.StringVar(&f.login.User, "user", os.Getenv("NATS_USER"), "user `name`")
-	fl.StringVar(&f.login.CA, "tlsca", os.Getenv("NATS_CA"), "`file` with the authorities of the servers' certificates")
-	fl.StringVar(&f.login.Cert, "tlscert", os.Getenv("NATS_CERT"), "`file` with the client's certificate")
-	fl.StringVar(&f.login.Key, "tlskey", os.Getenv("NATS_KEY"), "`file` with the key of --tlscert")
-	fl.BoolVar(&f.login.TLSFirst, "tlsfirst", false, "begin TLS before the server's greeting")
-	fl.StringVar(&f.context, "context", os.Getenv("NATS_CONTEXT"), "saved context of the nats command, by `name`")
-	fl.DurationVar(&f.timeout, "timeout", 3*time.Second, "how long to wait for each answer")
+	f.addTo(fl)
 	fl.StringVar(&f.failOn, "fail-on", string(checkup.Warning),
 		"exit with 1 from this `severity` on: critical, warning or note")
 	fl.StringSliceVar(&f.ignore, "ignore", nil, "checks to leave out")
 	fl.BoolVar(&f.json, "json", false, "print JSON")
-	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
-		return pflag.NormalizedName(strings.Replace(name, "tls-", "tls", 1)) // both spellings are common
-	})
 	return cmd
 }
 
@@ -111,32 +95,11 @@ func (f *checkFlags) sources(url string) (all []checkup.Source, done func(), err
 			return all, done, nil
 		}
 	}
-	login, err := f.complete(url)
-	if err != nil {
-		return nil, done, err
-	}
-	conn, err := checkup.Connect(login, f.timeout)
+	conn, err := f.connect(url)
 	if err != nil {
 		return nil, done, err
 	}
 	return append(all, conn), conn.Close, nil
-}
-
-// complete adds the settings that the command line leaves out. The selected context counts only if
-// no server is named: its password is for its own servers.
-func (f *checkFlags) complete(url string) (checkup.Login, error) {
-	l := f.login
-	l.URL = cmp.Or(url, os.Getenv("NATS_URL"))
-	l.Password, l.Token = os.Getenv("NATS_PASSWORD"), os.Getenv("NATS_TOKEN")
-	if f.context != "" || l.URL == "" {
-		saved, err := checkup.ReadContext(f.context)
-		if err != nil {
-			return l, err
-		}
-		l = l.Or(saved)
-	}
-	l.URL = cmp.Or(l.URL, "nats://127.0.0.1:4222")
-	return l, nil
 }
 
 // checkNames lists the checks for the help, in lines of the usual length.

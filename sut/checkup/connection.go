@@ -1,6 +1,7 @@
 package checkup
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -20,6 +21,8 @@ const quiet = 250 * time.Millisecond
 type Connection struct {
 	Conn    *nats.Conn
 	Timeout time.Duration
+
+	api string // the prefix of the JetStream API; "" for the usual one
 }
 
 func (c Connection) look(ctx context.Context, s *snapshot) error {
@@ -80,15 +83,13 @@ func (c Connection) askAll(ctx context.Context, q question, want int) (map[strin
 			return nil, fmt.Errorf("ask the servers: %w", err)
 		}
 		var envelope struct {
-			Server struct {
-				ID string `json:"id"`
-			} `json:"server"`
-			Data json.RawMessage `json:"data"`
+			Server DeployedNode    `json:"server"`
+			Data   json.RawMessage `json:"data"`
 		}
 		if json.Unmarshal(msg.Data, &envelope) != nil {
 			continue
 		}
-		answers[envelope.Server.ID] = answer{envelope.Data, sent, time.Now()}
+		answers[envelope.Server.ID] = answer{envelope.Data, sent, time.Now(), envelope.Server}
 		known[envelope.Server.ID] = true
 		var r struct {
 			Routes []route `json:"routes"`
@@ -137,7 +138,7 @@ func (c Connection) streams(ctx context.Context) ([]stream, error) {
 			Streams []streamInfo `json:"streams"`
 			Missing []string     `json:"missing"` // their leaders did not answer
 		}
-		if err := c.call(ctx, "$JS.API.STREAM.LIST", len(out), &page); err != nil {
+		if err := c.call(ctx, "STREAM.LIST", len(out), &page); err != nil {
 			return nil, err
 		}
 		for _, info := range page.Streams {
@@ -165,7 +166,7 @@ func (c Connection) consumers(ctx context.Context, stream string) ([]consumerInf
 			Total     int            `json:"total"`
 			Consumers []consumerInfo `json:"consumers"`
 		}
-		if err := c.call(ctx, "$JS.API.CONSUMER.LIST."+stream, len(out), &page); err != nil {
+		if err := c.call(ctx, "CONSUMER.LIST."+stream, len(out), &page); err != nil {
 			return nil, err
 		}
 		if out = append(out, page.Consumers...); len(out) >= page.Total || len(page.Consumers) == 0 {
@@ -178,6 +179,7 @@ func (c Connection) consumers(ctx context.Context, stream string) ([]consumerInf
 func (c Connection) call(ctx context.Context, subject string, offset int, page any) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
+	subject = cmp.Or(c.api, "$JS.API") + "." + subject
 	msg, err := c.Conn.RequestWithContext(ctx, subject, fmt.Appendf(nil, `{"offset":%d}`, offset))
 	if err != nil {
 		return fmt.Errorf("call %s: %w", subject, err)

@@ -2,6 +2,7 @@ package checkup
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"strings"
 	"time"
@@ -103,6 +104,9 @@ type varz struct {
 
 		CertUntil time.Time `json:"tls_cert_not_after"`
 	} `json:"cluster"`
+	Leaf struct {
+		Remotes []struct{} `json:"remotes"`
+	} `json:"leaf"`
 }
 
 type jsz struct {
@@ -143,6 +147,7 @@ type route struct {
 }
 
 type group struct {
+	Name   string `json:"name"` // of the cluster
 	Leader string `json:"leader"`
 	Peers  []peer `json:"replicas"`
 }
@@ -165,6 +170,8 @@ type streamInfo struct {
 	Consumers []consumerInfo `json:"consumer_detail"`
 	Mirror    *origin        `json:"mirror"`
 	Sources   []origin       `json:"sources"`
+
+	raw json.RawMessage
 }
 
 type state struct {
@@ -181,6 +188,8 @@ type consumerInfo struct {
 		Replicas int    `json:"num_replicas"` // 0 for as many as the stream has
 	} `json:"config"`
 	Group *group `json:"cluster"`
+
+	raw json.RawMessage
 }
 
 // origin is a stream that another one copies.

@@ -4,15 +4,13 @@ import (
 	"cmp"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"os"
-	"path/filepath"
 	"strings"
 	"time"
 
+	"github.com/nats-io/jsm.go/natscontext"
 	"github.com/nats-io/nats.go"
 )
 
@@ -28,36 +26,33 @@ type Login struct {
 	Cert     string `json:"cert"`
 	Key      string `json:"key"`
 	TLSFirst bool   `json:"tls_first"`
+
+	jwt, seed string // of a user, from a context
+	path
+}
+
+// path is how the requests of a context reach its servers.
+type path struct {
+	socksProxy, inboxPrefix, api string
 }
 
 // ReadContext reads a context that was saved by the nats command, or the selected one if name is
 // "". If none is selected, the Login is empty.
 func ReadContext(name string) (l Login, err error) {
-	dir := os.Getenv("XDG_CONFIG_HOME")
-	if dir == "" {
-		home, err := os.UserHomeDir()
-		if err != nil {
-			return l, fmt.Errorf("find the contexts of the nats command: %w", err)
-		}
-		dir = filepath.Join(home, ".config")
+	if name = cmp.Or(name, natscontext.SelectedContext()); name == "" {
+		return l, nil
 	}
-	dir = filepath.Join(dir, "nats")
-	if name == "" {
-		selected, err := os.ReadFile(filepath.Join(dir, "context.txt"))
-		name = strings.TrimSpace(string(selected))
-		if errors.Is(err, fs.ErrNotExist) || err == nil && name == "" {
-			return l, nil
-		}
-		if err != nil {
-			return l, fmt.Errorf("read the selected context: %w", err)
-		}
-	}
-	b, err := os.ReadFile(filepath.Join(dir, "context", name+".json"))
+	c, err := natscontext.New(name, true)
 	if err != nil {
 		return l, fmt.Errorf("read the context %s: %w", name, err)
 	}
-	if err := json.Unmarshal(b, &l); err != nil {
-		return l, fmt.Errorf("read the context %s: %w", name, err)
+	l = Login{
+		URL: c.ServerURL(), User: c.User(), Password: c.Password(), Token: c.Token(), Creds: c.Creds(), Nkey: c.NKey(),
+		CA: c.CA(), Cert: c.Certificate(), Key: c.Key(), TLSFirst: c.TLSHandshakeFirst(),
+		jwt: c.UserJWT(), seed: c.UserSeed(), path: path{c.SocksProxy(), c.InboxPrefix(), c.JSAPIPrefix()},
+	}
+	if c.JSDomain() != "" {
+		l.api = "$JS." + c.JSDomain() + ".API"
 	}
 	return l, nil
 }
@@ -67,7 +62,9 @@ func ReadContext(name string) (l Login, err error) {
 func (l Login) Or(other Login) Login {
 	if l.User == "" && l.Token == "" && l.Creds == "" && l.Nkey == "" {
 		l.User, l.Password, l.Token, l.Creds, l.Nkey = other.User, other.Password, other.Token, other.Creds, other.Nkey
+		l.jwt, l.seed = cmp.Or(l.jwt, other.jwt), cmp.Or(l.seed, other.seed)
 	}
+	l.path = cmp.Or(l.path, other.path)
 	if l.Cert == "" {
 		l.Cert, l.Key = other.Cert, other.Key
 	}
@@ -113,21 +110,11 @@ func Connect(l Login, timeout time.Duration) (Connection, error) {
 	if l.TLSFirst {
 		options = append(options, nats.TLSHandshakeFirst())
 	}
-	switch {
-	case l.Creds != "":
-		options = append(options, nats.UserCredentials(l.Creds))
-	case l.Nkey != "":
-		o, err := nats.NkeyOptionFromSeed(l.Nkey)
-		if err != nil {
-			return Connection{}, fmt.Errorf("read the nkey seed: %w", err)
-		}
-		options = append(options, o)
-	case l.User != "":
-		options = append(options, nats.UserInfo(l.User, l.Password))
-	case l.Token != "":
-		options = append(options, nats.Token(l.Token))
+	login, err := l.options()
+	if err != nil {
+		return Connection{}, fmt.Errorf("read the login: %w", err)
 	}
-	nc, err := nats.Connect(l.URL, options...)
+	nc, err := nats.Connect(l.URL, append(options, login...)...)
 	if err != nil {
 		advice := ""
 		switch {
@@ -138,7 +125,27 @@ func Connect(l Login, timeout time.Duration) (Connection, error) {
 		}
 		return Connection{}, fmt.Errorf("connect to %s: %w%s", redact(l.URL), err, advice)
 	}
-	return Connection{nc, timeout}, nil
+	return Connection{nc, timeout, l.api}, nil
+}
+
+// options log in as the nats command does, which also takes references to secrets.
+func (l Login) options() ([]nats.Option, error) {
+	with := []natscontext.Option{natscontext.WithSocksProxy(l.socksProxy), natscontext.WithInboxPrefix(l.inboxPrefix)}
+	switch {
+	case l.Creds != "":
+		with = append(with, natscontext.WithCreds(l.Creds))
+	case l.Nkey != "":
+		with = append(with, natscontext.WithNKey(l.Nkey))
+	case l.User != "":
+		with = append(with, natscontext.WithUser(l.User), natscontext.WithPassword(l.Password))
+	default:
+		with = append(with, natscontext.WithToken(l.Token), natscontext.WithUserJWT(l.jwt), natscontext.WithUserSeed(l.seed))
+	}
+	c, err := natscontext.New("", false, with...)
+	if err != nil {
+		return nil, err
+	}
+	return c.NATSOptions()
 }
 
 // Close closes the connection.

@@ -51,6 +51,7 @@ var questions = []question{
 type answer struct {
 	data           json.RawMessage
 	sent, received time.Time
+	from           DeployedNode // not over HTTP
 }
 
 // readNode reads a server's answers, by endpoint.

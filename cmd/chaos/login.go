@@ -1,0 +1,59 @@
+package main
+
+import (
+	"cmp"
+	"os"
+	"strings"
+	"time"
+
+	"github.com/spf13/pflag"
+
+	"github.com/unibus/unibus/sut/checkup"
+)
+
+// loginFlags say how to reach a running cluster. They are those of the nats command.
+type loginFlags struct {
+	login   checkup.Login
+	context string
+	timeout time.Duration
+}
+
+func (f *loginFlags) addTo(fl *pflag.FlagSet) {
+	fl.StringVar(&f.login.Creds, "creds", os.Getenv("NATS_CREDS"), "`file` with the user's credentials")
+	fl.StringVar(&f.login.Nkey, "nkey", os.Getenv("NATS_NKEY"), "`file` with the user's nkey seed")
+	fl.StringVar(&f.login.User, "user", os.Getenv("NATS_USER"), "user `name`")
+	fl.StringVar(&f.login.CA, "tlsca", os.Getenv("NATS_CA"), "`file` with the authorities of the servers' certificates")
+	fl.StringVar(&f.login.Cert, "tlscert", os.Getenv("NATS_CERT"), "`file` with the client's certificate")
+	fl.StringVar(&f.login.Key, "tlskey", os.Getenv("NATS_KEY"), "`file` with the key of --tlscert")
+	fl.BoolVar(&f.login.TLSFirst, "tlsfirst", false, "begin TLS before the server's greeting")
+	fl.StringVar(&f.context, "context", os.Getenv("NATS_CONTEXT"), "saved context of the nats command, by `name`")
+	fl.DurationVar(&f.timeout, "timeout", 3*time.Second, "how long to wait for each answer")
+	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
+		return pflag.NormalizedName(strings.Replace(name, "tls-", "tls", 1)) // both spellings are common
+	})
+}
+
+func (f *loginFlags) connect(url string) (checkup.Connection, error) {
+	login, err := f.complete(url)
+	if err != nil {
+		return checkup.Connection{}, err
+	}
+	return checkup.Connect(login, f.timeout)
+}
+
+// complete adds the settings that the command line leaves out. The selected context counts only if
+// no server is named: its password is for its own servers.
+func (f *loginFlags) complete(url string) (checkup.Login, error) {
+	l := f.login
+	l.URL = cmp.Or(url, os.Getenv("NATS_URL"))
+	l.Password, l.Token = os.Getenv("NATS_PASSWORD"), os.Getenv("NATS_TOKEN")
+	if f.context != "" || l.URL == "" {
+		saved, err := checkup.ReadContext(f.context)
+		if err != nil {
+			return l, err
+		}
+		l = l.Or(saved)
+	}
+	l.URL = cmp.Or(l.URL, "nats://127.0.0.1:4222")
+	return l, nil
+}
