@@ -1,41 +1,65 @@
 package main
 
 import (
-	"errors"
+	"cmp"
+	"context"
 	"fmt"
-	"io/fs"
+	"io"
 	"os"
 	"os/exec"
+	"strings"
+	"sync"
+	"time"
 
 	"github.com/spf13/cobra"
 
+	"github.com/unibus/unibus/cmd/internal/discover"
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+// initFlags is what 'chaos init' takes.
+type initFlags struct {
+	loginFlags
+	from         []string
+	app          string
+	schema, json bool
+}
+
 func initCmd() *cobra.Command {
-	var schema bool
-	var app string
+	f := &initFlags{}
 	cmd := &cobra.Command{
-		Use: "init [FILE]", Short: "Write an experiment that tests your own nats-server", Args: cobra.MaximumNArgs(1),
-		Long: `init writes a short file (default chaos.yaml) for 'chaos run'. It names the nats.conf of this
-folder and the nats-server on PATH, if there are any. Without them the experiment tests a
-release with its defaults. --app adds a program that uses the cluster, in any language.`,
-		Example: "  chaos init\n  chaos init --app 'python3 shop.py'\n  chaos run chaos.yaml\n" +
-			"  chaos init --schema > chaos.schema.json",
+		Use: "init [FILE]", Short: "Write an experiment for your deployment and application", Args: cobra.MaximumNArgs(1),
+		Long: `init writes a file (default chaos.yaml) for 'chaos run', and says what it found and what not. It
+searches this folder for a Compose file with its applications, manifests of Kubernetes,
+configurations of nats-server, and files with streams, consumers and buckets.
+
+--from names another source: a folder, a file, - for standard input, or the URL of a running
+cluster, which is only read. Of several sources, the first with servers gives the cluster. The
+login is that of 'chaos check'; a password comes from $NATS_PASSWORD.
+
+Exit codes: 0 the file is written, 2 it is not.`,
+		Example: `  chaos init; chaos run chaos.yaml
+  chaos init --app 'python3 shop.py'
+  helm template nats nats/nats -f values.yaml | chaos init --from -
+  chaos init --from nats://192.0.2.1:4222 --creds sys.creds
+  chaos init --from nats.conf --context prod
+  chaos init --schema > chaos.schema.json`,
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if schema {
+			if f.schema {
 				return printSchema(cmd)
 			}
-			path := "chaos.yaml"
-			if len(args) > 0 {
-				path = args[0]
-			}
-			return writeExperiment(cmd, path, app)
+			return f.writeExperiment(cmd, cmp.Or(cmp.Or(args...), "chaos.yaml"))
 		},
 	}
-	cmd.Flags().StringVar(&app, "app", "", "command line of your application, which finds the cluster in NATS_URL")
-	cmd.Flags().BoolVar(&schema, "schema", false, "print the JSON schema of the file, for editors")
+	fl := cmd.Flags()
+	fl.StringArrayVar(&f.from, "from", nil, "`source` to read in place of this folder; can be repeated")
+	fl.StringVar(&f.app, "app", "", "command line of your application, which finds the cluster in NATS_URL")
+	fl.BoolVar(&f.schema, "schema", false, "print the JSON schema of the file, for editors")
+	fl.BoolVar(&f.json, "json", false, "print JSON")
+	f.addTo(fl)
 	return cmd
 }
 
@@ -47,33 +71,71 @@ func printSchema(cmd *cobra.Command) error {
 	return err
 }
 
-func writeExperiment(cmd *cobra.Command, path, app string) error {
-	server, err := exec.LookPath(string(cluster.NATSServer))
+func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
+	d, err := discover.New(path)
 	if err != nil {
-		server = ""
+		return err
 	}
-	config := ""
-	for _, name := range []string{"nats.conf", "nats-server.conf"} {
-		if exists(name) && config == "" {
-			config = name
+	d.App, d.Releases = f.app, sync.OnceValues(func() ([]string, error) {
+		ctx, cancel := context.WithTimeout(cmd.Context(), 15*time.Second)
+		defer cancel()
+		return program.Versions(ctx, "v2.0.0", "v3.0.0", false, program.Options{})
+	})
+	if server, err := exec.LookPath(string(cluster.NATSServer)); err == nil {
+		d.Server = server
+	}
+	var report discover.Report
+	if err = f.readSources(cmd, d); err == nil {
+		report, err = d.Write()
+	}
+	switch {
+	case err != nil:
+		d.Discard()
+		return err
+	case f.json:
+		return printJSON(cmd.OutOrStdout(), report)
+	case !isFile(path):
+		path = "-f " + path
+	}
+	_, err = io.WriteString(cmd.OutOrStdout(), reports.Printable(report.Text("chaos run "+path)))
+	return err
+}
+
+// readSources asks a running cluster only if the command line names one.
+func (f *initFlags) readSources(cmd *cobra.Command, d *discover.Draft) (err error) {
+	ctx, askContext := cmd.Context(), cmd.Flags().Changed("context")
+	if len(f.from) == 0 && !askContext {
+		return d.AddPath(ctx, ".")
+	}
+	for _, source := range f.from {
+		switch {
+		case source == "-":
+			err = d.AddText(ctx, cmd.InOrStdin())
+		case strings.Contains(source, ":") && !exists(source):
+			askContext, err = false, f.readRunning(ctx, d, source)
+		default:
+			err = d.AddPath(ctx, source)
+		}
+		if err != nil {
+			return err
 		}
 	}
-	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
-	if errors.Is(err, fs.ErrExist) {
-		return fmt.Errorf("%s exists already: edit it, or name another file", path)
+	if askContext {
+		return f.readRunning(ctx, d, "")
 	}
+	return nil
+}
+
+func (f *initFlags) readRunning(ctx context.Context, d *discover.Draft, url string) error {
+	conn, err := f.connect(url)
 	if err != nil {
-		return fmt.Errorf("write the experiment: %w", err)
+		return err
 	}
-	yours := experiment.Yours{Server: server, Config: config, App: app}
-	if err := errors.Join(experiment.Template(f, yours), f.Close()); err != nil {
-		return fmt.Errorf("write the experiment: %w", err)
+	defer conn.Close()
+	running, err := conn.Deployment(ctx)
+	if err == nil {
+		d.AddRunning(running)
 	}
-	arg := path
-	if !isFile(path) {
-		arg = "-f " + path
-	}
-	_, err = fmt.Fprintf(cmd.OutOrStdout(), "wrote %s; now run: chaos run %s\n", path, arg)
 	return err
 }
 

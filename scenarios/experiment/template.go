@@ -22,6 +22,11 @@ type Yours struct {
 	Server string // see [Cluster]
 	Config string // path of its configuration
 	App    string // command line of the application
+
+	// Cluster, Objects, Load and Apps are YAML. Each replaces the examples of its section.
+	Cluster, Objects, Load, Apps string
+	Stream                       string // that Load publishes to, and faults aim at
+	AppStart                     string // see [Checks]
 }
 
 // Template writes an experiment.

@@ -1,0 +1,117 @@
+package discover
+
+import (
+	"cmp"
+	"maps"
+	"reflect"
+	"slices"
+
+	"github.com/unibus/unibus/sut/cluster/natsconf"
+)
+
+// clusterSection is the key 'cluster'.
+type clusterSection struct {
+	Main              siteKeys            `yaml:",inline"`
+	Credentials       string              `yaml:"credentials,omitempty"`
+	SystemCredentials string              `yaml:"system_credentials,omitempty"`
+	Gateways          []siteKeys          `yaml:"gateways,omitempty"`
+	Leafs             []siteKeys          `yaml:"leafs,omitempty"`
+	Nodes             map[string]nodeKeys `yaml:"nodes,omitempty"`
+}
+
+type siteKeys struct {
+	Name   string   `yaml:"name,omitempty"`
+	Size   int      `yaml:"size"`
+	Domain string   `yaml:"domain,omitempty"`
+	Hub    string   `yaml:"hub,omitempty"`
+	Shared nodeKeys `yaml:",inline"`
+}
+
+type nodeKeys struct {
+	Server string            `yaml:"server,omitempty"`
+	Config string            `yaml:"config,omitempty"`
+	Args   []string          `yaml:"args,omitempty,flow"`
+	Env    map[string]string `yaml:"env,omitempty"`
+	Tags   []string          `yaml:"tags,omitempty,flow"`
+}
+
+// clusterSection says once what all nodes share, and the rest for each node.
+func (d *Draft) clusterSection() clusterSection {
+	main, servers := d.sites[0], d.servers()
+	var nodes []nodeKeys
+	for _, s := range servers {
+		nodes = append(nodes, nodeKeys{s.release, d.rel(s.config), d.secrets.hideArgs(s.args), d.hideEnv(s.env), s.tags})
+	}
+	c := clusterSection{Nodes: map[string]nodeKeys{}}
+	c.Main = siteKeys{Name: main.name, Size: len(main.servers), Domain: servers[0].domain, Shared: shared(nodes)}
+	for i, n := range nodes {
+		if own := n.without(c.Main.Shared); !reflect.ValueOf(own).IsZero() {
+			c.Nodes[servers[i].node] = own
+		}
+	}
+	for _, s := range d.sites[1:] {
+		keys := siteKeys{Name: s.name, Size: len(s.servers)}
+		if !s.isLeaf() {
+			c.Gateways = append(c.Gateways, keys)
+			continue
+		}
+		if keys.Hub = d.hubOf(s); s.servers[0].domain != c.Main.Domain {
+			keys.Domain = s.servers[0].domain
+		}
+		c.Leafs = append(c.Leafs, keys)
+	}
+	if servers[0].word("operator") != "" {
+		d.chooseCredentials(&c, servers[0])
+	}
+	return c
+}
+
+// shared returns the release of the first node, and what else all nodes have in common.
+func shared(nodes []nodeKeys) nodeKeys {
+	all := nodes[0]
+	all.Env, all.Tags = maps.Clone(all.Env), nil
+	for _, n := range nodes {
+		if n.Config != all.Config {
+			all.Config = ""
+		}
+		if !slices.Equal(n.Args, all.Args) {
+			all.Args = nil
+		}
+		maps.DeleteFunc(all.Env, func(name, value string) bool { return n.Env[name] != value })
+	}
+	return all
+}
+
+func (n nodeKeys) without(shared nodeKeys) nodeKeys {
+	if n.Server == shared.Server {
+		n.Server = ""
+	}
+	if shared.Config != "" {
+		n.Config = ""
+	}
+	if shared.Args != nil {
+		n.Args = nil
+	}
+	for name := range shared.Env {
+		delete(n.Env, name)
+	}
+	if len(n.Env) == 0 {
+		n.Env = nil
+	}
+	return n
+}
+
+// chooseCredentials takes the first users that the configuration knows.
+func (d *Draft) chooseCredentials(c *clusterSection, s *server) {
+	for _, file := range d.credentials {
+		config, _, err := natsconf.Source{File: s.config, Env: s.env, Credentials: file}.Read()
+		switch {
+		case err != nil:
+		case config.Account == config.System:
+			c.SystemCredentials = cmp.Or(c.SystemCredentials, d.rel(file))
+		case c.Credentials == "":
+			c.Credentials = d.rel(file)
+			d.note(Guessed, "test clients log in with %s", file)
+		}
+	}
+}

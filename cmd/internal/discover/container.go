@@ -1,0 +1,231 @@
+package discover
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"maps"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/mattn/go-shellwords"
+	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+const (
+	maxReplicas = 100 // that are read of one service; a test has fewer
+	// oldestRelease is the first that has what the harness asks of a server.
+	oldestRelease = "v2.9.0"
+)
+
+var (
+	serverImage = regexp.MustCompile(`(?:^|/)nats(?:-server)?(?::([\w.-]*))?(?:@.*)?$`)
+	versionTag  = regexp.MustCompile(`^v?(\d+\.\d+)(\.\d+(?:-(?:RC|preview)\.\d+)?)?`)
+	// imageConfigs are where the official images and Bitnami's have their configuration.
+	imageConfigs = []string{"/etc/nats/nats-server.conf", "/nats-server.conf", "/bitnami/nats/conf/nats-server.conf",
+		"/opt/bitnami/nats/conf/nats-server.conf"}
+	// placeFlags say where a server runs. The test chooses that.
+	placeFlags = strings.Fields(`a addr net p port m http_port ms https_port n name server_name sd store_dir
+		cluster cluster_listen cluster_advertise client_advertise`)
+)
+
+// container is a service of Compose, or a container of Kubernetes.
+type container struct {
+	name, image, workdir string
+	command              []string // with the entry point, if that is known
+	env                  map[string]string
+	mounts               []mount // later ones cover earlier ones
+}
+
+// mount is a file or folder in a container. It has a source on this machine, or else a content.
+type mount struct {
+	target, source, content string
+}
+
+func (c container) abs(name string) string {
+	if path.IsAbs(name) {
+		return path.Clean(name)
+	}
+	return path.Join("/", c.workdir, name)
+}
+
+// file finds what the container has at a path.
+func (c container) file(name string) (mount, bool) {
+	for _, m := range slices.Backward(c.mounts) {
+		below := relativeTo(m.target, c.abs(name))
+		if m.source == "" && below == "." {
+			return m, true
+		}
+		if source := filepath.Join(m.source, below); m.source != "" && filepath.IsLocal(below) && isFile(source) {
+			return mount{source: source}, true
+		}
+	}
+	return mount{}, false
+}
+
+func (c container) isServer() bool {
+	return serverImage.MatchString(c.image) || len(c.command) > 0 && path.Base(c.command[0]) == "nats-server"
+}
+
+// script returns what a command such as 'sh -c SCRIPT' runs, or "".
+func script(command []string) string {
+	if len(command) < 3 || !strings.HasSuffix(command[0], "sh") || !strings.HasSuffix(command[1], "c") {
+		return ""
+	}
+	return command[2]
+}
+
+var serverCall = regexp.MustCompile(`(?m)(?:^|[\s/;&])nats-server(?:[ \t]+(.*))?$`)
+
+// serverArgs returns the arguments that nats-server gets.
+func (d *Draft) serverArgs(c container) []string {
+	parser := shellwords.Parser{ParseEnv: true, Getenv: func(name string) string { return c.env[name] }}
+	words, line := c.command, c.env["NATS_EXTRA_ARGS"] // of Bitnami's image
+	if call := serverCall.FindStringSubmatch(strings.ReplaceAll(script(words), "\\\n", " ")); call != nil {
+		d.note(Guessed, "the flags of %s, from its shell script; the rest of the script is not run", c.name)
+		words, line = nil, call[1]
+	}
+	for ; len(words) > 0 && !strings.HasPrefix(words[0], "-"); words = words[1:] {
+		if name := path.Base(words[0]); name != "nats-server" && name != "docker-entrypoint.sh" {
+			d.note(LeftOut, "what %s does in %s before nats-server starts", c.command[0], c.name)
+		}
+		if script(words) != "" {
+			return nil
+		}
+	}
+	more, err := parser.Parse(line)
+	if err != nil {
+		d.note(ToDo, "put the flags of %s into 'args': %v", c.name, err)
+	}
+	return slices.Concat(words, more)
+}
+
+// serverIn reads the nats-server of a container.
+func (d *Draft) serverIn(c container, hosts ...string) *server {
+	s := &server{name: c.name, hosts: hosts, args: d.serverArgs(c), env: maps.Clone(c.env)}
+	s.release = d.releaseOf(c.image)
+	config := s.cutFlag("c", "config")
+	for _, name := range imageConfigs {
+		if _, ok := c.file(name); ok && (len(s.args) == 0 || len(c.command) == 0) {
+			config = cmp.Or(config, name)
+		}
+	}
+	given := len(s.args)
+	if routes := s.cutFlag("routes"); routes != "" {
+		s.routes = hostsOf(strings.Split(routes, ","))
+	}
+	s.cluster = s.cutFlag("cluster_name")
+	if s.cutFlag(placeFlags...); len(s.args) < given {
+		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
+	}
+	if _, ok := c.file(config); ok {
+		d.readMounted(s, c, c.abs(config))
+	} else if config != "" && !slices.Contains(imageConfigs, c.abs(config)) {
+		s.config = d.side.path(path.Base(config))
+		d.note(NotFound, "%s of %s: copy it to %s", config, c.name, s.config)
+	}
+	d.dropUnusedVariables(s)
+	return s
+}
+
+// readMounted names the user's own file if that reads as it does in the container. Otherwise it
+// lays out the container's files in the side folder, one by one as the parser misses them.
+func (d *Draft) readMounted(s *server, c container, config string) {
+	m, _ := c.file(config)
+	if s.config = m.source; m.source != "" && !errors.Is(s.parse(), fs.ErrNotExist) &&
+		!slices.ContainsFunc(s.parsed.Includes, func(file string) bool {
+			inside, ok := c.file(path.Join(path.Dir(config), relativeTo(filepath.Dir(m.source), file)))
+			return ok && inside.source != file
+		}) {
+		return
+	}
+	root := d.side.path(c.name)
+	s.config = filepath.Join(root, config)
+	for tried := map[string]bool{}; ; {
+		missing, ok := errors.AsType[*fs.PathError](s.parse())
+		if !ok || tried[missing.Path] {
+			return // reading the experiment reports what is wrong
+		}
+		tried[missing.Path] = true
+		name := strings.TrimPrefix(missing.Path, root)
+		switch m, ok := c.file(name); {
+		case !ok:
+		case m.source != "":
+			d.side.link(c.name+name, m.source)
+		case secretWord.MatchString(m.content) || urlSecret.MatchString(m.content):
+			d.side.writeSecret(c.name+name, m.content)
+		default:
+			d.side.write(c.name+name, m.content)
+		}
+	}
+}
+
+// dropUnusedVariables keeps those that the configuration refers to, directly or through others.
+func (d *Draft) dropUnusedVariables(s *server) {
+	texts := slices.Collect(maps.Values(s.env))
+	for _, file := range append(s.parsed.Includes, s.config) {
+		text, _ := spelling.ReadFile(file, maxFileBytes) // without it no variable is needed
+		texts = append(texts, string(text))
+	}
+	var unused []string
+	all := strings.Join(texts, "\n")
+	for _, name := range slices.Sorted(maps.Keys(s.env)) {
+		if !strings.Contains(all, "$"+name) {
+			delete(s.env, name)
+			unused = append(unused, name)
+		}
+	}
+	unused = slices.DeleteFunc(unused, func(name string) bool { return name == "POD_NAME" || name == "NATS_EXTRA_ARGS" })
+	if len(unused) > 0 {
+		d.note(LeftOut, "variables that no configuration uses: %s", some(unused))
+	}
+}
+
+// releaseOf returns the release of nats-server in an image.
+func (d *Draft) releaseOf(image string) string {
+	var version []string
+	if m := serverImage.FindStringSubmatch(image); m != nil {
+		version = versionTag.FindStringSubmatch(m[1])
+	}
+	switch {
+	case version == nil:
+		d.note(Guessed, "%s for the image %s, which names no release", program.LatestServer, image)
+		return program.LatestServer
+	case version[2] != "" || semver.Compare("v"+version[1], oldestRelease) < 0:
+		return d.testable("v" + version[1] + version[2])
+	}
+	release := d.newestOf("v" + version[1])
+	d.note(Guessed, "%s for the image %s", release, image)
+	return release
+}
+
+// newestOf returns the last release of a line such as v2.10, or its first if none are listed.
+func (d *Draft) newestOf(line string) string {
+	if line == semver.MajorMinor(program.LatestServer) {
+		return program.LatestServer
+	}
+	releases, err := d.Releases()
+	if err != nil {
+		d.note(NotFound, "the list of releases; put yours into 'server'")
+	}
+	for _, release := range slices.Backward(releases) {
+		if semver.MajorMinor(release) == line {
+			return release
+		}
+	}
+	return line + ".0"
+}
+
+func (d *Draft) testable(release string) string {
+	if semver.Compare(release, oldestRelease) >= 0 {
+		return release
+	}
+	d.note(LeftOut, "the release %s: a test needs %s or later, and runs %s", release, oldestRelease, program.LatestServer)
+	return program.LatestServer
+}

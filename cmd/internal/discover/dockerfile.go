@@ -1,0 +1,113 @@
+package discover
+
+import (
+	"cmp"
+	"encoding/json"
+	"maps"
+	"path"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/compose-spec/compose-go/v2/template"
+	"github.com/compose-spec/compose-go/v2/types"
+	"github.com/mattn/go-shellwords"
+
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// stage is as much of a built image as its Dockerfile shows.
+type stage struct {
+	container
+	entrypoint []string
+	goBuilds   []string // the words of the lines that compile Go, in all stages so far
+}
+
+func dockerfileOf(b *types.BuildConfig) string {
+	if filepath.IsAbs(b.Dockerfile) {
+		return b.Dockerfile
+	}
+	return filepath.Join(b.Context, b.Dockerfile)
+}
+
+// readDockerfile returns the stage that a service runs. It is empty if the file cannot be read.
+func readDockerfile(b *types.BuildConfig) stage {
+	text := b.DockerfileInline
+	if text == "" {
+		content, _ := spelling.ReadFile(dockerfileOf(b), maxFileBytes)
+		text = string(content)
+	}
+	s, name, earlier := stage{container: container{env: map[string]string{}}}, "", map[string]stage{}
+	args := b.Args.ToMapping()
+	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", " ")) {
+		verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
+		expanded, _ := template.SubstituteWithOptions(rest, args.Clone().Merge(s.env).Resolve, template.WithoutLogging)
+		words, _ := shellwords.Parse(expanded) // none for a line that only a shell understands
+		operands := slices.DeleteFunc(words, func(w string) bool { return strings.HasPrefix(w, "--") })
+		switch verb = strings.ToUpper(verb); {
+		case verb == "CMD":
+			s.command = execForm(rest)
+		case verb == "ENTRYPOINT":
+			s.entrypoint = execForm(rest)
+		case verb == "RUN" && (strings.Contains(rest, "go build") || strings.Contains(rest, "go install")):
+			s.goBuilds = append(s.goBuilds, strings.Fields(cmp.Or(expanded, rest))...)
+		case len(operands) == 0 || len(expanded) > maxLine || strings.Contains(rest, "--from="):
+		case verb == "ARG":
+			args.Merge(types.NewMapping(operands))
+		case verb == "FROM" && b.Target != "" && name == b.Target:
+			return s
+		case verb == "FROM":
+			earlier[name] = s
+			s, name = s.from(operands[0], earlier), operands[len(operands)-1]
+		default:
+			s.apply(verb, operands, b.Context)
+		}
+	}
+	return s
+}
+
+// maxLine bounds variables, which can double with every line.
+const maxLine = 1 << 16
+
+// from begins the next stage.
+func (s stage) from(image string, earlier map[string]stage) stage {
+	next, ok := earlier[image]
+	if !ok {
+		next.container = container{image: image, env: map[string]string{}}
+	}
+	next.env, next.mounts, next.goBuilds = maps.Clone(next.env), slices.Clone(next.mounts), s.goBuilds
+	return next
+}
+
+func (s *stage) apply(verb string, operands []string, context string) {
+	last := len(operands) - 1
+	switch {
+	case verb == "WORKDIR":
+		s.workdir = s.abs(operands[0])
+	case verb == "ENV" && !strings.Contains(operands[0], "="):
+		s.env[operands[0]] = strings.Join(operands[1:], " ")
+	case verb == "ENV":
+		maps.Copy(s.env, types.NewMapping(operands))
+	case verb == "COPY" || verb == "ADD":
+		for _, pattern := range operands[:last] {
+			sources, _ := filepath.Glob(filepath.Join(context, pattern)) // none for a wrong pattern
+			for _, source := range sources {
+				m := mount{target: s.abs(operands[last]), source: source}
+				if isFile(source) { // the target may be a folder
+					s.mounts = append(s.mounts, mount{target: path.Join(m.target, path.Base(source)), source: source})
+				}
+				s.mounts = append(s.mounts, m)
+			}
+		}
+	}
+}
+
+func execForm(line string) (words []string) {
+	if json.Unmarshal([]byte(line), &words) == nil {
+		return words
+	}
+	if !strings.ContainsAny(line, "$&|;<>'\"`") {
+		return strings.Fields(line)
+	}
+	return []string{"sh", "-c", line}
+}

@@ -1,0 +1,130 @@
+package discover
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/checkup"
+)
+
+const runningCluster = "the running cluster"
+
+// AddRunning takes what a running cluster has told.
+func (d *Draft) AddRunning(r checkup.Deployment) {
+	if len(d.sites) > 0 {
+		d.note(LeftOut, "the servers of %s: an earlier source gives them", runningCluster)
+	} else {
+		d.addRunningServers(r)
+	}
+	for _, what := range r.Unknown {
+		d.note(NotFound, "%s", what)
+	}
+	var all []workload.Object
+	for _, s := range r.Streams {
+		objects, err := d.addRunningStream(s)
+		if all = append(all, objects...); err != nil {
+			d.note(LeftOut, "the stream %s: %v", s.Name, err)
+		}
+	}
+	if len(all) > 0 {
+		d.note(Found, "%s: %s", runningCluster, describe(all))
+	}
+}
+
+func (d *Draft) addRunningServers(r checkup.Deployment) {
+	var servers []*server
+	configs := map[string]string{} // paths by content
+	for _, n := range r.Nodes {
+		s := &server{name: n.Name, cluster: n.Cluster, domain: n.Domain, tags: n.Tags, leaf: n.Leaf, gateway: !n.Leaf}
+		if m := versionTag.FindStringSubmatch(n.Version); m != nil {
+			s.release = d.testable("v" + m[1] + m[2])
+		}
+		if s.release != "v"+n.Version {
+			d.note(Guessed, "a release in place of the version %s", n.Version)
+		}
+		if content := runningConfig(n, r.Streams); content != "" {
+			if configs[content] == "" {
+				configs[content] = d.side.write(fmt.Sprintf("nats-%d.conf", len(configs)+1), content)
+			}
+			s.config = configs[content]
+		}
+		servers = append(servers, s)
+	}
+	d.adopt(runningCluster+": ", group(servers, routed))
+	if len(configs) == 0 {
+		d.note(NotFound, "the servers' settings and other accounts: only a user of the system account sees them")
+	} else {
+		d.note(LeftOut, "all settings but max_payload, sync_interval and the names of accounts: put your file into 'config'")
+	}
+}
+
+// runningConfig returns the settings that a server has shown, or "".
+func runningConfig(n checkup.DeployedNode, streams []checkup.DeployedStream) string {
+	if n.MaxPayload == 0 {
+		return ""
+	}
+	config := fmt.Sprintf("max_payload: %d\n", n.MaxPayload)
+	if n.SyncInterval != "" {
+		config += fmt.Sprintf("jetstream { sync_interval: %q }\n", n.SyncInterval)
+	}
+	var accounts []string
+	for _, s := range streams {
+		if s.Account != "" {
+			accounts = append(accounts, fmt.Sprintf("  %q: { jetstream: enabled }\n", s.Account))
+		}
+	}
+	if len(accounts) > 0 {
+		config += "accounts {\n" + strings.Join(slices.Compact(accounts), "") + "}\n"
+	}
+	return config
+}
+
+// export is a stream or consumer as 'nats ... info --json' prints it, without its state.
+type export struct {
+	Stream  string                     `json:"stream_name,omitempty"`
+	Created string                     `json:"created"`
+	Config  map[string]json.RawMessage `json:"config"`
+}
+
+// addRunningStream writes one file for a stream and its durable consumers.
+func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, error) {
+	var exports []export
+	for i, info := range append([]json.RawMessage{s.Info}, s.Consumers...) {
+		var e export
+		if err := json.Unmarshal(info, &e); err != nil {
+			return nil, err
+		}
+		delete(e.Config, "metadata") // a test does not use it
+		switch {
+		case string(e.Config["sealed"]) == "true":
+			return nil, errors.New("a sealed stream cannot be created")
+		case i > 0 && e.Config["durable_name"] == nil:
+			d.note(LeftOut, "the consumers of %s that are not durable", s.Name)
+		default:
+			exports = append(exports, e)
+		}
+	}
+	text, _ := json.MarshalIndent(exports, "", "  ") // it was read from JSON
+	name := path.Join("streams", url.PathEscape(s.Account), url.PathEscape(s.Name)+".json")
+	objects, err := experiment.ParseObjects(name, text)
+	f := objectFile{Account: s.Account, objects: objects}
+	if err != nil || d.has(f) {
+		return nil, cmp.Or(err, errors.New("an earlier source has it"))
+	}
+	for _, c := range d.sites[1:] {
+		if c.any(func(x *server) bool { return x.name == s.Node }) {
+			f.Cluster = c.name
+		}
+	}
+	f.File = d.rel(d.side.write(name, string(text)+"\n"))
+	d.objects = append(d.objects, f)
+	return objects, nil
+}

@@ -1,0 +1,137 @@
+package discover
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// site is a cluster, or a single server.
+type site struct {
+	name    string // in the experiment
+	servers []*server
+}
+
+func (c *site) any(is func(*server) bool) bool { return slices.ContainsFunc(c.servers, is) }
+func (c *site) isLeaf() bool                   { return c.any(func(s *server) bool { return s.leaf }) }
+func (c *site) hasGateway() bool               { return c.any(func(s *server) bool { return s.gateway }) }
+
+func (c *site) names() string {
+	var names []string
+	for _, s := range c.servers {
+		names = append(names, s.name)
+	}
+	return some(slices.Compact(names))
+}
+
+// routed reports whether two servers belong to one cluster.
+func routed(a, b *server) bool {
+	return a.cluster != "" && a.cluster == b.cluster || a.isAmong(b.routes...) || b.isAmong(a.routes...)
+}
+
+// group joins servers to sites, directly or through others.
+func group(servers []*server, joined func(a, b *server) bool) (sites []*site) {
+	placed := map[*server]bool{}
+	for _, first := range servers {
+		if placed[first] {
+			continue
+		}
+		members := []*server{first}
+		placed[first] = true
+		for i := 0; i < len(members); i++ {
+			for _, s := range servers {
+				if !placed[s] && joined(members[i], s) {
+					members, placed[s] = append(members, s), true
+				}
+			}
+		}
+		slices.SortFunc(members, func(a, b *server) int { return slices.Index(servers, a) - slices.Index(servers, b) })
+		sites = append(sites, &site{servers: members})
+	}
+	return sites
+}
+
+// adopt takes the largest cluster that is no leaf, and the sites that are linked to it.
+func (d *Draft) adopt(source string, sites []*site) {
+	weight := func(c *site) int {
+		if c.isLeaf() {
+			return 0
+		}
+		return len(c.servers)
+	}
+	slices.SortStableFunc(sites, func(a, b *site) int { return weight(b) - weight(a) })
+	var unlinked []string
+	for i, c := range sites {
+		switch {
+		case i == 0 && len(c.servers) == 1:
+			d.addSite(source, "a single server", c)
+		case i == 0:
+			d.addSite(source, "a cluster of "+count(len(c.servers), "node"), c)
+		case c.isLeaf() && !sites[0].isLeaf():
+			d.addSite(source, count(len(c.servers), "leaf node"), c)
+		case c.hasGateway() && sites[0].hasGateway():
+			d.addSite(source, count(len(c.servers), "node")+" behind a gateway", c)
+		default:
+			unlinked = append(unlinked, c.names())
+		}
+	}
+	if len(unlinked) > 0 {
+		d.note(LeftOut, "%s: not linked to %s", some(unlinked), sites[0].names())
+	}
+	if sites[0].isLeaf() {
+		d.note(NotFound, "the hub of %s, which is tested without its leaf links", sites[0].names())
+	}
+}
+
+// addSite names the nodes as an experiment does.
+func (d *Draft) addSite(source, what string, c *site) {
+	d.note(Found, "%s%s (%s)", source, what, c.names())
+	before := len(d.servers())
+	if room := min(cluster.MaxClusterSize, cluster.MaxNodes-before); len(c.servers) > room {
+		d.note(LeftOut, "%s of %s: a test has up to %d in a cluster, and %d in all", count(len(c.servers)-room, "node"),
+			c.names(), cluster.MaxClusterSize, cluster.MaxNodes)
+		if c.servers = c.servers[:room]; room == 0 {
+			return
+		}
+	}
+	isLeaf := c.isLeaf() && before > 0
+	if c.name = c.servers[0].cluster; isLeaf {
+		c.name = fmt.Sprintf("leaf%d", len(d.sites)-slices.IndexFunc(append(d.sites[1:], c), (*site).isLeaf))
+	}
+	for i, s := range c.servers {
+		switch {
+		case !isLeaf:
+			s.node = fmt.Sprintf("n%d", before+i+1)
+		case len(c.servers) == 1:
+			s.node = c.name
+		default:
+			s.node = fmt.Sprintf("%s-%d", c.name, i+1)
+		}
+	}
+	d.sites = append(d.sites, c)
+}
+
+func (d *Draft) servers() (all []*server) {
+	for _, c := range d.sites {
+		all = append(all, c.servers...)
+	}
+	return all
+}
+
+// hubOf returns the name of the site that a leaf links to, or "" for the main cluster.
+func (d *Draft) hubOf(leaf *site) string {
+	for _, c := range d.sites[1:] {
+		if c != leaf && c.any(func(s *server) bool { return s.isAmong(leaf.servers[0].remotes...) }) {
+			return c.name
+		}
+	}
+	return ""
+}
+
+// passOver notes sources with servers when the draft has its cluster already.
+func (d *Draft) passOver(sources ...string) {
+	if len(sources) > 0 {
+		d.note(LeftOut, "the servers of %s: an experiment has one deployment, and --from chooses it", some(sources))
+	}
+}

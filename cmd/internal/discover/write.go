@@ -1,0 +1,134 @@
+package discover
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// Write writes the experiment, and reads it as a run would.
+func (d *Draft) Write() (Report, error) {
+	d.noteMissing()
+	yours := d.sections()
+	if d.side.err != nil {
+		return Report{}, fmt.Errorf("write the files of the experiment: %w", d.side.err)
+	}
+	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
+	if err == nil {
+		err = errors.Join(experiment.Template(f, yours), f.Close())
+	}
+	if err != nil {
+		return Report{}, fmt.Errorf("write the experiment: %w", err)
+	}
+	if _, err := experiment.Read(d.path); err != nil {
+		for line := range strings.SplitSeq(err.Error(), "\n") {
+			d.note(ToDo, "%s", line)
+		}
+	}
+	slices.SortStableFunc(d.notes, func(a, b Note) int {
+		return slices.Index(outcomes, a.Outcome) - slices.Index(outcomes, b.Outcome)
+	})
+	wd, _ := os.Getwd() // without it the paths stay absolute
+	r := Report{Notes: d.notes, Wrote: []string{relativeTo(wd, d.path)}, Ready: d.notes[len(d.notes)-1].Outcome != ToDo}
+	if d.side.created {
+		r.Wrote = append(r.Wrote, relativeTo(wd, d.side.dir))
+	}
+	return r, nil
+}
+
+func (d *Draft) noteMissing() {
+	if len(d.sites) == 0 {
+		d.note(NotFound, "a configuration of nats-server, a Compose file or manifests with one: "+
+			"the test has %d nodes with the server's defaults", cluster.DefaultSize)
+		d.sites = []*site{{servers: []*server{{}}}}
+		d.sites[0].fill(cluster.DefaultSize)
+	}
+	for _, s := range d.servers() {
+		if s.release == "" {
+			s.release = cmp.Or(d.Server, program.LatestServer)
+			d.note(Guessed, "the server %s", s.release)
+		}
+	}
+	if len(d.objects) == 0 {
+		d.note(NotFound, "streams, consumers or buckets: --from nats://HOST reads them from a running cluster")
+	}
+	if len(d.apps) == 0 && d.App == "" {
+		d.note(NotFound, "an application: --app takes its command line")
+	}
+}
+
+func (d *Draft) hasApps() bool {
+	return d.App != "" || slices.ContainsFunc(d.apps, func(a app) bool { return a.obstacle == "" })
+}
+
+func (d *Draft) sections() experiment.Yours {
+	y := experiment.Yours{App: d.App, Cluster: section("cluster", d.clusterSection()), Apps: d.appsSection()}
+	if objects := d.objectsSection(); len(objects.Streams) > 0 {
+		y.Objects = encode(objects)
+	}
+	loads := d.loads()
+	if at := slices.IndexFunc(loads, func(l load) bool { return l.Do == "publish" }); at >= 0 {
+		y.Load, y.Stream = section("load", loads), loads[at].To
+	} else if len(loads) > 0 {
+		y.Load = section("load", append(loads, load{"publish", "CHAOS", 3, 10}))
+	}
+	if slices.ContainsFunc(d.apps, func(a app) bool { return a.slow && a.obstacle == "" }) {
+		y.AppStart = "10m"
+	}
+	var files []string
+	for _, file := range slices.Backward(d.secrets.used) {
+		files = append(files, d.rel(file))
+	}
+	if d.secrets.copies != "" {
+		files = append(files, d.rel(d.side.writeSecret("secrets.env", d.secrets.copies)))
+	}
+	if len(files) > 0 {
+		y.Cluster = section("env_file", files) + "\n\n" + y.Cluster
+	}
+	if d.side.ignored != "" {
+		d.note(Found, "secrets that the test needs: their copies in %s are hidden from git and other users", d.side.dir)
+	}
+	return y
+}
+
+// appsSection has the applications that cannot run yet as comments.
+func (d *Draft) appsSection() string {
+	if len(d.apps) == 0 {
+		return ""
+	}
+	text := "apps:"
+	for _, a := range d.apps {
+		entry := "\n" + encode([]app{a})
+		if a.obstacle != "" {
+			entry = lineBreak.ReplaceAllString("\n# "+a.Name+": "+a.obstacle+entry, "\n# ")
+		}
+		text += strings.ReplaceAll(entry, "\n", "\n  ")
+	}
+	if !d.hasApps() {
+		return "# " + text
+	}
+	return text
+}
+
+// lineBreak matches all that end a comment of YAML.
+var lineBreak = regexp.MustCompile("[\n\r\u0085\u2028\u2029]")
+
+func section[T any](key string, value T) string { return encode(map[string]T{key: value}) }
+
+func encode(value any) string {
+	var b strings.Builder
+	e := yaml.NewEncoder(&b)
+	e.SetIndent(2)
+	_ = e.Encode(value) // plain values
+	return strings.TrimSuffix(b.String(), "\n")
+}
