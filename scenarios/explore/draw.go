@@ -35,7 +35,7 @@ var (
 func Verbs() (usual, optional []string) {
 	for _, verb := range planner.Drawable() {
 		switch d, _ := faults.Lookup(verb); {
-		case simulable(d) != nil:
+		case simulable(d) != nil, d.On == faults.OnApp:
 		case d.Group == "process", d.Group == "network", slices.Contains(survivable, verb), slices.Contains(harmless, verb):
 			usual = append(usual, verb)
 		default:

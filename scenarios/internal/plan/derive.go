@@ -212,7 +212,15 @@ func (p Plan) aimed(objects []planner.Object) []engine.StepSpec {
 
 func (p Plan) space(kind cluster.Kind, loads load.Set) planner.Space {
 	return planner.Space{Topology: p.Layout(), Server: kind, Verbs: p.Random.verbs(), Objects: p.targets(loads),
-		Converge: true}
+		Apps: p.Instances(), Converge: true}
+}
+
+// Instances names those of all applications.
+func (p Plan) Instances() (names []string) {
+	if p.App != nil {
+		names, _ = p.App.Select("") // this target is always valid
+	}
+	return names
 }
 
 // Drawn returns the plan of one run: random steps are drawn, and every target is complete.

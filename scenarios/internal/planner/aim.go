@@ -106,6 +106,10 @@ func (s Space) aims(d faults.Definition, seed uint64) (all []Object) {
 		}
 	case d.On == faults.OnStream || wants[d.Name] != "":
 		return objects(func(o Object) bool { return o.Consumer == "" })
+	case d.On == faults.OnApp:
+		for _, name := range s.Apps {
+			all = append(all, Object{Target: faults.Target{App: name}})
+		}
 	case d.On == faults.OnConsumer:
 		return objects(func(o Object) bool { return o.Consumer != "" })
 	case d.On == faults.OnGroup:

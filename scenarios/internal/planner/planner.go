@@ -26,6 +26,7 @@ type Space struct {
 	Server   cluster.Kind
 	Verbs    []string // names of [faults.Definitions]
 	Objects  []Object // that operator actions and roles may aim at
+	Apps     []string // the instances of a user's applications
 
 	QuorumLoss bool // faults may hit several nodes at once
 	Converge   bool // a sequence waits for convergence after every fault, and not only after some
@@ -60,7 +61,7 @@ var leftOut = map[string]string{
 // Drawable lists the verbs that some space can draw.
 func Drawable() (verbs []string) {
 	for _, d := range faults.Definitions() {
-		if leftOut[d.Name] == "" && d.On != faults.OnApp {
+		if leftOut[d.Name] == "" {
 			verbs = append(verbs, d.Name)
 		}
 	}

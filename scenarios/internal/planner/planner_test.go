@@ -22,8 +22,9 @@ func everything() cluster.Topology {
 
 func roomy(t cluster.Topology) Space {
 	replicas := min(3, len(t.Members()))
-	return Space{Topology: t, Server: cluster.NATSServer, Verbs: Drawable(), QuorumLoss: true, Objects: []Object{
-		{faults.Target{Stream: "ORDERS"}, replicas}, {faults.Target{Stream: "ORDERS", Consumer: "ship"}, replicas}}}
+	return Space{Topology: t, Server: cluster.NATSServer, Verbs: Drawable(), QuorumLoss: true,
+		Apps: []string{"shop"}, Objects: []Object{
+			{faults.Target{Stream: "ORDERS"}, replicas}, {faults.Target{Stream: "ORDERS", Consumer: "ship"}, replicas}}}
 }
 
 func rng(seed uint64) *rand.Rand { return rand.New(rand.NewPCG(seed, 0)) }

@@ -34,7 +34,7 @@ var proven = map[string]int{
 // ones rarer.
 func family(d faults.Definition) string {
 	switch {
-	case proven[d.Name] > 0:
+	case proven[d.Name] > 0, d.On == faults.OnApp:
 		return d.Name
 	case d.Has(faults.MovesClock), d.Group == "disk", d.Group == operator:
 		return "group " + d.Group
@@ -142,7 +142,7 @@ func (s Space) Alone(rng *rand.Rand, until time.Duration) []engine.StepSpec {
 // timed draws a step that begins at a time, and ends by until.
 func (s Space) timed(rng *rand.Rand, d faults.Definition, at, until time.Duration) engine.StepSpec {
 	step := engine.StepSpec{Verb: d.Name}
-	if d.Group == operator {
+	if d.Group == operator || d.On == faults.OnApp {
 		steps := s.choices(d, rng.Uint64())
 		if step = pick(rng, steps); d.On == faults.OnNodes && wants[d.Name] == "" {
 			step.Target = s.drawNodes(rng, d) // by name, so that other faults can keep off the node
@@ -204,7 +204,7 @@ func (s Space) together(rng *rand.Rand, m mix, step engine.StepSpec, until time.
 		all = append(all, engine.StepSpec{Verb: "isolate", Target: step.Target, Args: Args{Link: AllLinks}.JSON(),
 			At: step.At, For: step.For})
 	}
-	if !m.majority || d.Group == operator || family(d) == others || rng.IntN(2) == 0 {
+	if !m.majority || d.Group == operator || d.On == faults.OnApp || family(d) == others || rng.IntN(2) == 0 {
 		return all
 	}
 	// Nodes fail together: they share their power, or crash at the same step of the same request.
