@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/suite"
@@ -34,7 +35,8 @@ type Experiment struct {
 	File  json.RawMessage
 	Files map[string][]byte
 
-	plan *plan.Plan // that the scenario was made of; nil for none
+	plan     *plan.Plan    // that the scenario was made of; nil for none
+	machines []app.Machine // of its applications, once they are built for the simulation
 }
 
 // RunExperiment runs the scenario in this process, and reports as [Run] does. It needs neither the
@@ -115,6 +117,9 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	opts := s.buildOptions()
 	opts.Log = lines(s.note)
+	if err := s.buildApps(ctx, opts); err != nil {
+		return err
+	}
 	var b cluster.Build
 	var err error
 	if x.plan != nil && x.plan.Mutant != "" {

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster"
@@ -82,7 +83,7 @@ func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error 
 		return err
 	}
 	_, err = runPlan(ctx, o, out, f.Plan(), f.Notes())
-	if errors.Is(err, plan.ErrApplication) && f.App != nil {
+	if errors.Is(err, app.ErrNotSimulated) && f.App != nil {
 		return &experiment.Problems{File: path, List: []experiment.Problem{{Line: f.App.Line, Text: err.Error()}}}
 	}
 	return f.Locate(err)

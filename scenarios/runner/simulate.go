@@ -45,7 +45,7 @@ func (s *session) job(sc engine.Scenario) simulated.Job {
 		Harness: s.cfg.Harness, Plan: s.cfg.Plan, Env: s.cfg.Env,
 	}
 	if s.experiment.File != nil {
-		job.Experiment, job.Files = s.experiment.File, s.experiment.Files
+		job.Experiment, job.Files, job.Apps = s.experiment.File, s.experiment.Files, s.experiment.machines
 		job.PlainText = sc.Config == nil // otherwise as the user's configuration says
 	}
 	for _, name := range sc.Builds {

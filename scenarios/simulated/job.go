@@ -2,7 +2,8 @@
 // but it runs on a simulated machine itself, beside the cluster and in the same virtual time.
 //
 //	this process:  Runner ── world ──┬── one machine for each node, spare ones too
-//	                  │              └── one for package harness (engine, clients, probes)
+//	                  │              ├── one for package harness (engine, clients, probes)
+//	                  │              └── one for each instance of a user's application
 //	                  └── seals and judges the bundle that the harness has recorded
 package simulated
 
@@ -14,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -62,6 +64,8 @@ type Job struct {
 	// Topology says which machines the world needs; without clusters, those of three nodes.
 	// [Runner.Run] takes it from the scenario.
 	Topology cluster.Topology `json:"topology,omitzero"`
+	// Apps are the machines of the experiment's applications. They come last.
+	Apps []app.Machine `json:"-"`
 }
 
 // ReadJob reads the job on the machine of the harness.

@@ -106,16 +106,31 @@ func NewRunnerWith(ctx context.Context, harness string, log io.Writer) (*Runner,
 
 // Add compiles a build for program.Simulated. Jobs can then name it.
 func (r *Runner) Add(ctx context.Context, b cluster.Build) error {
+	return r.add(ctx, Program(b), b.Path)
+}
+
+// AddOthers compiles the Builds and the Apps of a job.
+func (r *Runner) AddOthers(ctx context.Context, job Job) (err error) {
+	for _, b := range job.Builds {
+		err = errors.Join(err, r.Add(ctx, b))
+	}
+	for _, m := range job.Apps {
+		err = errors.Join(err, r.add(ctx, m.Program, m.Path))
+	}
+	return err
+}
+
+func (r *Runner) add(ctx context.Context, name, file string) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.programs[Program(b)] != nil {
+	if r.programs[name] != nil {
 		return nil
 	}
-	p, err := simulation.LoadFile(ctx, b.Path)
+	p, err := simulation.LoadFile(ctx, file)
 	if err != nil {
-		return fmt.Errorf("compile %s: %w", b, err)
+		return fmt.Errorf("compile %s: %w", name, err)
 	}
-	r.programs[Program(b)] = p
+	r.programs[name] = p
 	return nil
 }
 
@@ -149,10 +164,8 @@ func (r *Runner) Run(ctx context.Context, s engine.Scenario, job Job, out string
 func (r *Runner) run(ctx context.Context, s engine.Scenario, job Job, dir string, progress func(engine.Progress)) (
 	reports.Proof, error) {
 	began := time.Now()
-	for _, b := range job.Builds {
-		if err := r.Add(ctx, b); err != nil {
-			return reports.Proof{}, err
-		}
+	if err := r.AddOthers(ctx, job); err != nil {
+		return reports.Proof{}, err
 	}
 	job.Topology = s.Layout()
 	w, harness, err := r.start(ctx, s, job)

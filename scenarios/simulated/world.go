@@ -32,7 +32,7 @@ func (r *Runner) worldWithWorkstation(job Job) (*simulation.World, *simulation.M
 	if err != nil {
 		return nil, nil, err
 	}
-	i := len(w.Machines) - 1
+	i := len(job.Nodes()) + 1
 	m := w.Machines[i]
 	m.Name, m.LogFile = "workstation", inside.LogFile
 	return w, harness, errors.Join(mount(harness, i, m), harness.Root.Mount(tmpDir, m.Disk), m.Root.Mount(tmpDir, m.Disk))
@@ -43,15 +43,21 @@ func (r *Runner) world(job Job, further int) (*simulation.World, *simulation.Mac
 	if len(nodes) > cluster.MaxNodes {
 		return nil, nil, fmt.Errorf("the topology has %d nodes, and the limit is %d", len(nodes), cluster.MaxNodes)
 	}
-	w := simulation.New(nil, job.Seed, len(nodes)+1+further, simulation.LAN)
+	firstApp := len(nodes) + 1 + further
+	w := simulation.New(nil, job.Seed, firstApp+len(job.Apps), simulation.LAN)
 	w.Programs = r.added()
 	harness := w.Machines[len(nodes)]
-	harness.Name, harness.Program, harness.Args = "harness", r.harness, []string{"harness"}
+	harness.Name, harness.Program, harness.Args = inside.Harness, r.harness, []string{"harness"}
 	harness.Env = []string{inside.FewCollections}
 	errs := []error{writeJob(harness, job), harness.Root.MakeDir(tmpDir), harness.Root.MakeDir(OutDir)}
 	for i, m := range w.Machines[:len(nodes)] {
 		m.Name, m.LogFile = string(nodes[i].ID), inside.LogFile
 		errs = append(errs, mount(harness, i, m))
+	}
+	for i, a := range job.Apps {
+		m := w.Machines[firstApp+i]
+		m.Name, m.FatalSignals = a.Name, true
+		errs = append(errs, mount(harness, firstApp+i, m), m.Root.MakeDir(tmpDir), WorkIn(m, a.Dir, a.Module))
 	}
 	return w, harness, errors.Join(errs...)
 }
@@ -62,10 +68,10 @@ func mount(harness *simulation.Machine, i int, m *simulation.Machine) error {
 }
 
 // HarnessOf returns the harness's machine in a world of [Runner.World], or in a branch of one.
-func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[len(w.Machines)-1] }
+func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[w.Find(inside.Harness)] }
 
-// NodesOf returns the other machines, in the order of [Job.Nodes]. Each has the name of its node.
-func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:len(w.Machines)-1] }
+// NodesOf returns those of the nodes, in the order of [Job.Nodes]. Each has the name of its node.
+func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:w.Find(inside.Harness)] }
 
 // added returns the programs that have been added so far.
 func (r *Runner) added() map[string]*simulation.Program {
@@ -87,6 +93,10 @@ func writeJob(harness *simulation.Machine, job Job) error {
 // folder, and the Go module around it. The host's own path would change the run.
 func WorkIn(m *simulation.Machine, dir, module string) error {
 	const at = "/app"
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return err
+	}
 	below, err := filepath.Rel(module, dir)
 	if err != nil || !filepath.IsLocal(below) {
 		module, below = dir, "."

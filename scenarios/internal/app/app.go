@@ -47,7 +47,7 @@ type Guest struct {
 var _ workload.Workload = (*Guest)(nil)
 
 // Guest returns new applications, for one run.
-func (c Config) Guest() *Guest { return &Guest{Config: c, host: children{}, grace: stopGrace} }
+func (c Config) Guest() *Guest { return &Guest{Config: c, host: thisHost(), grace: stopGrace} }
 
 // Name implements workload.Workload.
 func (g *Guest) Name() string { return "your application" }

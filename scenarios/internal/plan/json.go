@@ -3,7 +3,6 @@ package plan
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -67,13 +66,12 @@ func (p Plan) Files() (map[string][]byte, error) {
 	return files, nil
 }
 
-// ErrApplication is why a plan cannot run in the simulation.
-var ErrApplication = errors.New("the simulation cannot run your application: use --backend docker or process")
-
 // Packed returns what a harness in the simulation needs: [Plan.JSON] and [Plan.Files].
 func (p Plan) Packed() (content []byte, files map[string][]byte, err error) {
 	if p.App != nil {
-		return nil, nil, ErrApplication
+		if err := p.App.CanSimulate(); err != nil {
+			return nil, nil, err
+		}
 	}
 	if files, err = p.Files(); err != nil {
 		return nil, nil, err

@@ -33,6 +33,15 @@ func (m *Machine) Relocate() error {
 	return nil
 }
 
+// Find returns the index of the last machine with a name, or -1.
+func (w *World) Find(name string) int {
+	i := len(w.Machines) - 1
+	for i >= 0 && w.Machines[i].Name != name {
+		i--
+	}
+	return i
+}
+
 // route returns where a connection to an address leads: loopback addresses are the machine's own.
 func (m *Machine) route(addr uint64) uint64 {
 	if ip := addr >> 16; ip == 0 || ip>>24 == localhost>>24 {

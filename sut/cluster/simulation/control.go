@@ -176,11 +176,10 @@ func (m *Machine) pipeOutput(to netip.AddrPort) error {
 }
 
 func (m *Machine) findMachine(name string) (int, error) {
-	i := slices.IndexFunc(m.w.Machines, func(o *Machine) bool { return o.Name == name })
-	if i < 0 {
-		return 0, fmt.Errorf("the world has no machine %s", name)
+	if i := m.w.Find(name); i >= 0 {
+		return i, nil
 	}
-	return i, nil
+	return 0, fmt.Errorf("the world has no machine %s", name)
 }
 
 func (m *Machine) state(agent.None) (cluster.State, error) {

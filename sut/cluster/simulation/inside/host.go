@@ -14,6 +14,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation/control"
 )
 
+// Harness is the name of the harness's machine.
+const Harness = "harness"
+
 // A Host is a machine that is no node, such as that of a user's application.
 type Host struct{ machine machine }
 
@@ -21,6 +24,14 @@ type Host struct{ machine machine }
 func FindHost(ctx context.Context, name string) (Host, error) {
 	i, err := control.Find.Call(ctx, machine(0), name)
 	return Host{machine(i)}, err
+}
+
+// OwnIP is the address of the harness's machine, or "" outside a simulation.
+func OwnIP() string {
+	ctx := context.Background() // the simulator answers at once
+	h, _ := FindHost(ctx, Harness)
+	ip, _ := control.Address.Call(ctx, h.machine, agent.None{})
+	return ip
 }
 
 // WriteFile writes a file on the machine, with its directories.
