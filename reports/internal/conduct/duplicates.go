@@ -113,7 +113,8 @@ func (d duplicates) repeats(messages []*message) (all []repeat, habitual map[str
 func (d duplicates) explain(first, second *traffic) (reason, *work) {
 	sameLife := d.lifeOf(first) == d.lifeOf(second)
 	waited := second.At-first.At >= slowAck
-	unsure := !confirmed(first) || first.Done-first.At >= slowAck && waited || d.cutOff[first.Instance].have(first.Done)
+	cutBetween := d.cutOff[first.Instance].have(first.Done) && second.Conn != first.Conn
+	unsure := !confirmed(first) || first.Done-first.At >= slowAck && waited || cutBetween
 	if sameLife && first.Reply && unsure {
 		return retry, nil
 	}
