@@ -74,6 +74,9 @@ keeps the account of single sign-on that it is bound to.`,
 			if err != nil {
 				return fmt.Errorf("read %s: %w", path, err)
 			}
+			if len(want.Roles)+len(want.Users)+len(want.Rooms) == 0 {
+				c.PrintErrf("warning: %s has no role, user or room\n", path)
+			}
 			if prune && !want.HasAdmin() {
 				return fmt.Errorf("%s names no administrator: --prune would delete those that exist", path)
 			}
