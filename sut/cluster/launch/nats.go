@@ -172,7 +172,7 @@ func (n Node) identify(s settings) {
 
 // peers adds the name, addresses and credentials that routes and gateways have in common.
 func (n Node) peers(b settings, listen, advertise string) settings {
-	b["name"], b["listen"] = cmp.Or(n.site().Name, text(b["name"]), "chaos"), listen
+	b["name"], b["listen"] = cmp.Or(n.site().Name, text(b["name"]), n.configuredName(), "chaos"), listen
 	if advertise != "" {
 		b["advertise"] = advertise
 	}
@@ -183,6 +183,15 @@ func (n Node) peers(b settings, listen, advertise string) settings {
 		b["tls"] = n.tls(b["tls"], cluster.FileRouteCert, cluster.FileRouteKey, cluster.FileRouteCA)
 	}
 	return b
+}
+
+// configuredName is the name that some node's configuration gives the cluster, or "". Often only the
+// seed has it.
+func (n Node) configuredName() (name string) {
+	for _, id := range n.site().IDs() {
+		name = cmp.Or(name, text(block(configOf(n.Spec, id).Settings["cluster"])["name"]))
+	}
+	return name
 }
 
 func (n Node) peerLogin() *url.Userinfo { return url.UserPassword(cluster.RouteUser, n.Password) }

@@ -36,7 +36,8 @@ func (r *reader) useAccounts(c *cluster.ServerConfig) error {
 	case strings.HasPrefix(c.Token, "$2a$") || strings.HasPrefix(c.Token, "$2b$") || strings.HasPrefix(c.Token, "$2y$"):
 		c.Token = ""
 		delete(auth, "token")
-		r.note("authorization.token is left out, and every token logs in: the test clients cannot use its hash")
+		r.note("authorization.token is left out: the test clients cannot use its hash; " +
+			"'args: [--auth, TOKEN]' gives them the token")
 	case c.Token != "" && c.Account != "":
 		return errors.New("a token logs in to the global account, which has no JetStream beside other accounts: " +
 			"give an account a user")

@@ -60,6 +60,9 @@ func (e *encoder) value(v any, path string) {
 		for i := range x.Len() {
 			e.value(x.Index(i).Interface(), e.next(i, join(path, strconv.Itoa(i))))
 		}
+		if last := e.Bytes()[e.Len()-1]; last >= '0' && last <= '9' {
+			e.WriteByte(' ') // the parser takes "1]" for the start of a string
+		}
 		e.WriteByte(']')
 	case reflect.Float64: // also the integers of a plan
 		e.WriteString(strconv.FormatFloat(x.Float(), 'f', -1, 64))

@@ -2,8 +2,10 @@ package natsconf
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 
@@ -44,6 +46,29 @@ func parseWith(path string, env map[string]string) (tokens map[string]any, err e
 	return tokens, err
 }
 
+var reference = regexp.MustCompile(`\$\{\w+\}`)
+
+// expanded returns the source with this process's variable for each ${NAME} in Env and Args.
+func (s Source) expanded() Source {
+	globals.Lock()
+	defer globals.Unlock()
+	value := func(ref string) string {
+		name := strings.Trim(ref, "${}")
+		if value, ok := os.LookupEnv(name); ok {
+			return value
+		}
+		return placeholderStart + name + placeholderEnd
+	}
+	s.Env, s.Args = maps.Clone(s.Env), slices.Clone(s.Args)
+	for name, word := range s.Env {
+		s.Env[name] = reference.ReplaceAllStringFunc(word, value)
+	}
+	for i, word := range s.Args {
+		s.Args[i] = reference.ReplaceAllStringFunc(word, value)
+	}
+	return s
+}
+
 // setenv ignores a name that no variable can have: the parser reports a reference to it.
 func setenv(name, value string) (undo func()) {
 	old, had := os.LookupEnv(name)
@@ -58,7 +83,7 @@ func setenv(name, value string) (undo func()) {
 // Read checks all but those of gateways and leaf links, which only some topologies use.
 func CheckVariables(settings cluster.Settings) error {
 	if name := unsetIn(settings); name != "" {
-		return fmt.Errorf("$%s is not set: the file needs it, so export it, or give it with 'env'", name)
+		return fmt.Errorf("$%s is not set: the configuration needs it, so export it first", name)
 	}
 	return nil
 }

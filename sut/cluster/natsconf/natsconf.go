@@ -22,7 +22,7 @@ import (
 type Source struct {
 	File string            // the configuration; it replaces one that Args name
 	Env  map[string]string // variables, before those of this process
-	Args []string          // nats-server's command line
+	Args []string          // nats-server's command line; here and in Env, ${NAME} is expanded
 	Dir  string            // that a file in Args is relative to
 
 	// Server is the one under test; "" for [Release]. For any other, Read refuses only what that server
@@ -45,7 +45,7 @@ func (s Source) Read() (c *cluster.ServerConfig, notes []string, err error) {
 		return nil, nil, fmt.Errorf("read the configuration: %w", err)
 	}
 	defer func() { _ = os.RemoveAll(scratch) }()
-	r := &reader{Source: s, copies: copies{dir: scratch, originals: map[string]string{}},
+	r := &reader{Source: s.expanded(), copies: copies{dir: scratch, originals: map[string]string{}},
 		tokens: map[string]token{}, removed: removed{}}
 	if err := r.load(); err != nil {
 		return nil, nil, err

@@ -149,7 +149,7 @@ func meta(leader string, copies ...copied) string {
 	}
 	accounts := []m{}
 	for name, streams := range byAccount {
-		accounts = append(accounts, m{"name": name, "stream_detail": streams})
+		accounts = append(accounts, m{"id": name, "name": "as its JWT says", "stream_detail": streams})
 	}
 	b, err := json.Marshal(m{"meta_cluster": m{"leader": leader, "cluster_size": 3}, "account_details": accounts})
 	if err != nil {
