@@ -77,7 +77,8 @@ func addUser(s settings, account string, user settings) {
 func skipCallout(s, user settings) {
 	if callout, ok := block(s["authorization"])["auth_callout"].(settings); ok {
 		users := append(words(callout["auth_users"]), cmp.Or(text(user["nkey"]), text(user["user"])))
-		s["authorization"] = cluster.Merged(block(s["authorization"]), settings{"auth_callout": settings{"auth_users": users}})
+		change := settings{"auth_callout": settings{"auth_users": users}}
+		s["authorization"] = cluster.Merged(block(s["authorization"]), change)
 	}
 }
 

@@ -28,6 +28,9 @@ func (r *reader) useAccounts(c *cluster.ServerConfig) error {
 	if err := r.chooseAccount(c); err != nil {
 		return err
 	}
+	if c.Account != "" && auth["users"] != nil {
+		r.note("authorization.users work in the global account, and do not see the streams in %s", c.Account)
+	}
 	if auth["auth_callout"] != nil {
 		r.note("authorization.auth_callout: the test clients are added to auth_users; " +
 			"your application can log in only if your callout service runs with it")

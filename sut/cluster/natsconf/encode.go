@@ -69,7 +69,7 @@ func (e *encoder) value(v any, path string) {
 	case reflect.String, reflect.Struct:
 		e.WriteString(`"` + escapes.Replace(fmt.Sprint(v)) + `"`)
 	default:
-		fmt.Fprint(e, v)
+		fmt.Fprint(&e.Buffer, v)
 	}
 }
 
