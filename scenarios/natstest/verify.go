@@ -53,8 +53,8 @@ func (c *Cluster) Verify(streams ...string) {
 		switch {
 		case p.warning:
 			c.t.Log(p.text)
-		case p.mayPass && v.failed() && time.Now().Before(deadline):
-			c.t.Log("Not waited for: " + p.text)
+		case p.mayPass && time.Now().Before(deadline):
+			c.t.Error(p.text + "\nVerify has not waited for this to pass.")
 		default:
 			c.t.Error(p.text)
 		}

@@ -106,6 +106,14 @@ func TestRetryNeedsAnID(t *testing.T) {
 	r.verify("app-duplicates (retry-without-id) Fault step-2 drop-publish-ack at")
 }
 
+func TestEqualMessagesAroundAKillAreNoRetries(t *testing.T) {
+	r := newRig(t, 0)
+	r.create(jetstream.StreamConfig{Name: "PINGS"})
+	r.publish("PINGS", 1, 1, 1, 1, 1)
+	r.Kill("n1")
+	r.verify("")
+}
+
 func TestUncheckedPublishIsLost(t *testing.T) {
 	r := newRig(t, impatient)
 	r.create(jetstream.StreamConfig{Name: "ORDERS"})
