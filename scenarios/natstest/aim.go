@@ -51,7 +51,8 @@ func (c *Cluster) recordHits() (waiting []problem) {
 			a.struck = true
 			c.t.Logf("%s: %s", label, hit.Text)
 			for _, stage := range []history.Stage{history.StageInForce, history.StageHealing, history.StageHealed} {
-				c.env.Recorder.Event(history.Event{At: hit.At, Kind: "fault", Name: label + " " + a.fault, Stage: stage})
+				c.env.Recorder.Event(history.Event{At: hit.At, Kind: "fault", Name: label + " " + a.fault, Stage: stage,
+					Detail: hit.Text})
 			}
 		}
 		if !a.struck {

@@ -2,6 +2,7 @@ package natstest_test
 
 import (
 	"context"
+	"crypto/rand"
 	"fmt"
 	"testing"
 	"time"
@@ -102,9 +103,11 @@ func createOrders(t testing.TB, js jetstream.JetStream) {
 
 // publish repeats each order until it is acknowledged, as long as the test runs.
 func publish(t testing.TB, js jetstream.JetStream, n int) (acked int) {
+	batch := rand.Text()
 	for acked < n {
+		order := fmt.Sprint(batch, "-", acked)
 		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		_, err := js.Publish(ctx, "orders.new", []byte("an order"))
+		_, err := js.Publish(ctx, "orders.new", []byte(order), jetstream.WithMsgID(order))
 		cancel()
 		if err == nil {
 			acked++

@@ -27,6 +27,8 @@ type recorded struct {
 
 // Record returns a client that records what an application publishes through js, but for buckets.
 // Each message gets a header with its name in the record.
+//
+// Deprecated: package natstest records and verifies a program without changing its messages.
 func (e *Env) Record(js jetstream.JetStream) jetstream.JetStream {
 	return &recorded{JetStream: js, env: e, label: e.Label("application")}
 }
@@ -128,6 +130,8 @@ func recordedName(h nats.Header, seq uint64) string {
 }
 
 // ReadBack records what is in a stream that an application uses, and returns its configuration.
+//
+// Deprecated: package natstest records and verifies a program without changing its messages.
 func (e *Env) ReadBack(ctx context.Context, stream string) (cfg jetstream.StreamConfig, err error) {
 	err = e.With(ctx, "reader", func(c *Client) error {
 		if err := c.drain(ctx, stream, stream, func(m *message) history.Item {
