@@ -24,6 +24,9 @@ type Diagnosis struct {
 	Fix      string          `json:"fix,omitempty"`
 }
 
+// inFlight is how long after a message was sent a fault may still hit it.
+const inFlight = 100 * time.Millisecond
+
 // Failures explains the claims that failed, the gravest first.
 func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose) }
 
@@ -31,7 +34,7 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 	d := Diagnosis{Claim: r.Claim.ID, Code: r.Result.Code, Expected: r.Claim.Text,
 		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: advice(r)}
 	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
-	var ahead time.Duration
+	ahead := inFlight
 	switch {
 	case gravityOf(r) == gravityLoss:
 		ahead = time.Hour
@@ -47,7 +50,7 @@ func (p Proof) Warnings() (all []Diagnosis) {
 	for _, r := range p.Claims {
 		for _, w := range r.Result.Warnings {
 			d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
-			d.Fault = faultsNear(p.Faults, d.at(), 0)
+			d.Fault = faultsNear(p.Faults, d.at(), inFlight)
 			all = append(all, d)
 		}
 	}
@@ -77,6 +80,10 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 		near = append(near, fmt.Sprintf("%s at %s, %s", f.Label(), text.Stamp(f.Decided), when))
 	}
 	for i, f := range faults {
+		if f.Decided == at { // it was aimed at this message
+			name(f, cmp.Or(f.Measured, "at that moment"))
+			break
+		}
 		if f.Decided > at {
 			if f.Decided-at <= int64(ahead) {
 				name(f, text.Duration(f.Decided-at)+" later")
@@ -113,7 +120,7 @@ func (d Diagnosis) fields(evidence int) []field {
 		}
 		all = append(all, field{"Evidence", w.Text})
 	}
-	return slices.DeleteFunc(append(all, field{"Fix", d.Fix}), func(f field) bool { return f.text == "" })
+	return slices.DeleteFunc(append(slices.Compact(all), field{"Fix", d.Fix}), func(f field) bool { return f.text == "" })
 }
 
 func (d Diagnosis) title() string { return d.Claim + " (" + d.Code + ")" }

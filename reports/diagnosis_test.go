@@ -49,6 +49,21 @@ func TestFailureNamesFaultDeedAndFix(t *testing.T) {
 	wantInOrder(t, all, "app-claim", "write-gap")
 }
 
+func TestWarningStandsBesideAPass(t *testing.T) {
+	h := shopHistory()
+	h.Traffic = append(h.Traffic, &history.Traffic{At: 80 * second, Kind: history.AppStream, Stream: "ORDERS",
+		State: &history.State{Subjects: []string{"orders.*"}}})
+	p, all := outputs(t, h, sampleEvidence("shop",
+		positive("app-publishes", "No publish is lost.", check.Application{Aspect: check.AppPublishes})))
+	if p.Status != reports.StatusPass || len(p.Warnings()) != 1 || !strings.Contains(all["junit"], `failures="0"`) {
+		t.Fatalf("%s: %s", p.Status, p.Why)
+	}
+	delete(all, "matrix")
+	wantInOrder(t, all, p.Warnings()[0].Observed)
+	delete(all, "why")
+	wantInOrder(t, all, "publish-without-ack", p.Warnings()[0].Fix)
+}
+
 func TestFaultOfAFailure(t *testing.T) {
 	fault := func(name string, from, to int64) history.FaultRun {
 		return history.FaultRun{Name: name, Decided: from * second, InForce: from * second, Healing: to * second}
@@ -63,6 +78,7 @@ func TestFaultOfAFailure(t *testing.T) {
 		{check.CodeWrongValue, 0, ""},
 		{check.CodeWrongValue, 9, "none before it"},
 		{check.CodeWrongValue, 21, "a at +10.000s, still in force; b at +20.000s, 1 s earlier"},
+		{check.CodeWrongValue, 50, "c at +50.000s, at that moment"},
 		{check.CodeWrongValue, 40, "b at +20.000s, 20 s earlier"},
 		{check.CodeAckedMissing, 2, "a at +10.000s, 8 s later"},
 		{check.CodeGapTooLong, 9, "a at +10.000s, 1 s later"},

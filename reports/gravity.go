@@ -43,7 +43,7 @@ func gravityOf(r ClaimResult) gravity {
 	case check.CodeNotInForce, check.CodeNotHealed, check.CodeOthersAffected, check.CodeWasThere:
 		return gravityFault
 	}
-	if h := r.Claim.Spec.Headline(r.Result); h.Acked > 0 && h.Lost > 0 { // under a code of the checker's own
+	if h := r.Claim.Spec.Headline(r.Result); h.Lost > 0 { // under a code of the checker's own
 		return gravityLoss
 	}
 	return gravityWrong

@@ -73,6 +73,7 @@ type highlights struct {
 	Actions        int     // of operators, whose effect was seen
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
 
+	App               bool   // there is an application, whose publishes these are not
 	Publishes, Failed int    // attempts, and those without an ack
 	Errors            string // of these, in words; "" for several scenarios
 }
@@ -104,6 +105,7 @@ func highlightsOf(p Proof) highlights {
 		if r.Claim.NegativeControl() || r.Result.Verdict == check.Inconclusive {
 			continue
 		}
+		h.App = h.App || r.Claim.aboutApp()
 		own := r.Claim.Spec.Headline(r.Result)
 		if own.Publishes > 0 {
 			h.Publishes, h.Failed, h.Errors = own.Publishes, own.Failed, own.Errors
@@ -126,7 +128,7 @@ func highlightsOf(p Proof) highlights {
 // add sums up scenarios.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
-	h.Actions += o.Actions
+	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
 	h.AppGap = max(h.AppGap, o.AppGap)
 	if o.Failed > 0 {
@@ -168,6 +170,9 @@ func (h highlights) Rest() string {
 	}
 	if h.Gap > 0 {
 		parts = append(parts, "longest write gap "+text.Number(h.Gap)+" s")
+	}
+	if h.App && len(parts) > 0 {
+		parts[0] = "test clients: " + parts[0]
 	}
 	if h.AppGap > 0 {
 		parts = append(parts, "application without success for "+text.Number(h.AppGap)+" s")

@@ -53,7 +53,8 @@ func parse(name string) (*template.Template, error) {
 	return template.New(name).Funcs(template.FuncMap{
 		"stamp": text.Stamp, "ms": millisOf, "thousands": text.Thousands, "millis": text.Duration, "figure": figureLine,
 		"name": figureName, "plural": plural, "short": text.Ellipsis, "unfolded": unfolded,
-		"number": text.Number, "word": Status.Word,
+		"undated": text.Undated,
+		"number":  text.Number, "word": Status.Word,
 		"time": func(t time.Time) string { return t.UTC().Format("2006-01-02 15:04:05 UTC") },
 		"secs": func(s float64) string { return text.Number(s) + " s" },
 	}).ParseFS(sources, "assets/"+name, "assets/parts.tmpl")
@@ -204,7 +205,7 @@ func (r *reportPage) claims() {
 		v := claimView{ClaimResult: j, Params: compactParams(j.Claim), Thresholds: thresholds(j)}
 		v.figures()
 		v.Word, v.Class = verdictWord(j, r.Status == StatusNotRun)
-		if !j.Claim.NegativeControl() {
+		if !j.Claim.NegativeControl() && !j.Claim.Information {
 			r.Promises++
 			if j.Satisfied {
 				r.Verified++

@@ -79,7 +79,7 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 
 // sources is the code that judges and draws.
 //
-//go:embed *.go chart/*.go check/*.go history/*.go text/*.go assets
+//go:embed *.go chart/*.go check/*.go history/*.go internal/*/*.go text/*.go assets
 var sources embed.FS
 
 // thisVersion is the digest of the code that judges and draws, so that it is the same in every

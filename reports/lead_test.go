@@ -136,6 +136,8 @@ func TestReusedRevisionCountsAsLost(t *testing.T) {
 	if got := reports.Headline([]reports.Proof{p}); !strings.Contains(got, "1 of 3 acknowledged writes lost") {
 		t.Error(got)
 	}
+	wantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
+		"lost writes 1 (at most 0)", "missing at the end 0", "three replicas and file storage")
 }
 
 func TestEarlyEndGivesItsReason(t *testing.T) {

@@ -29,16 +29,23 @@ type appLane struct {
 	Logs           []bar
 }
 
-// applications draws a lane for each instance.
-func (c *Chart) applications(a axis, h *history.History, y float64) float64 {
-	byInstance := map[string][]*history.Traffic{}
+// trafficOf has the records of each instance.
+type trafficOf map[string][]*history.Traffic
+
+func byInstance(h *history.History) trafficOf {
+	all := trafficOf{}
 	for _, x := range h.Traffic {
 		if x.Instance != "" {
-			byInstance[x.Instance] = append(byInstance[x.Instance], x)
+			all[x.Instance] = append(all[x.Instance], x)
 		}
 	}
-	for _, name := range slices.Sorted(maps.Keys(byInstance)) {
-		records := byInstance[name]
+	return all
+}
+
+// applications draws a lane for each instance.
+func (c *Chart) applications(a axis, instances trafficOf, y float64) float64 {
+	for _, name := range slices.Sorted(maps.Keys(instances)) {
+		records := instances[name]
 		slices.SortStableFunc(records, func(x, y *history.Traffic) int { return cmp.Compare(x.At, y.At) })
 		l := appLane{Name: name, Y: y, States: states(a, records), Troubles: troubles(a, records),
 			Logs: logMarks(a, records)}
@@ -82,7 +89,7 @@ func states(a axis, records []*history.Traffic) (bars []bar) {
 func stateBar(a axis, from, to int64, nodes []string) bar {
 	class, label := "connected", strings.Join(nodes, " ")
 	if len(nodes) == 0 {
-		class, label = "down", "no connection"
+		class, label = "unconnected", "no connection"
 	}
 	s := span(a, from, to, class, fmt.Sprintf("%s to %s: %s", text.Stamp(from), text.Stamp(to), label))
 	b := bar{X: s.X, W: s.W, Class: s.Class, Title: s.Title}
@@ -140,7 +147,7 @@ func logMarks(a axis, records []*history.Traffic) (marks []bar) {
 		if x.Kind != history.AppLog && x.Kind != history.AppExit {
 			continue
 		}
-		m := bar{At: x.At / 1e6, X: r1(a.x(x.At)), Class: "plain", Title: text.Ellipsis(x.Text, 200)}
+		m := bar{At: x.At / 1e6, X: r1(a.x(x.At)), Class: "plain", Title: text.Ellipsis(text.Undated(x.Text), 200)}
 		if x.Troubled() && x.By != history.ByHarness {
 			m.Class = "alarm"
 		}

@@ -29,7 +29,7 @@ const (
 	MaxDots      = 4000
 	maxBadDots   = 2500 // of which failed and unknown
 	perSlice     = 4    // acked operations kept of each slice of time, where they are too many
-	maxFaultLane = 8
+	maxFaultLane = 12
 	maxLeadLane  = 4
 	maxRateBins  = 600
 	maxMarkRows  = 3
@@ -145,9 +145,10 @@ func draw(h *history.History, fs []history.FaultRun) *Chart {
 	c := &Chart{Width: chartWidth, Left: gutterLeft, Right: chartWidth - gutterRight, Seconds: float64(end) / 1e9}
 	c.Ticks = timeTicks(a)
 	c.Bands = faultBands(a, fs, end)
-	y := c.faults(a, fs, end, 16)
+	instances := byInstance(h)
+	y := c.faults(a, fs, instances, end, 16)
 	c.Top = y
-	y = c.applications(a, h, y)
+	y = c.applications(a, instances, y)
 	y = c.leaders(a, h, y)
 	y = c.latency(a, h, y+42)
 	y = c.rates(a, h, y+panelGap)
@@ -197,13 +198,16 @@ func span(a axis, from, to int64, class, title string) band {
 	return band{X: r1(x), W: r1(max(1, a.x(to)-x)), Class: class, Title: title}
 }
 
-// faults draws a lane for each set of affected nodes.
-func (c *Chart) faults(a axis, fs []history.FaultRun, end int64, y float64) float64 {
+// faults draws a lane for each set of affected nodes, and for each kind of fault on instances.
+func (c *Chart) faults(a axis, fs []history.FaultRun, instances trafficOf, end int64, y float64) float64 {
 	at := map[string]int{}
 	for _, f := range fs {
 		key := "faults " + strings.Join(f.Nodes, " ")
 		if f.Action {
 			key = "operator"
+		}
+		if len(f.Nodes) > 0 && instances[f.Nodes[0]] != nil { // most are too short for a label
+			key, _, _ = strings.Cut(f.Label(), "[")
 		}
 		k, ok := at[key]
 		if !ok && len(c.FaultLanes) < maxFaultLane {

@@ -37,8 +37,12 @@ type bounded interface {
 // Thresholds pairs each bound of this checker with its figure in a result. Of a figure that was
 // measured several times it takes the worst value.
 func (s Spec) Thresholds(r Result) (all []Threshold) {
-	if h := s.Headline(r); h.Acked > 0 {
-		all = append(all, Threshold{count("lost_writes", h.Lost), AtMost("lost_writes", 0)})
+	if h := s.Headline(r); h.Acked > 0 || h.Lost > 0 {
+		name := "lost_writes"
+		if s.Checker == (KVDurable{}).Name() { // it cannot see the loss of a value that was overwritten since
+			name = "missing_at_the_end"
+		}
+		all = append(all, Threshold{count(name, h.Lost), AtMost(name, 0)})
 	}
 	c, _ := s.checker() // nil for an unknown one, which Run reports
 	limited, ok := c.(bounded)

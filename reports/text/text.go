@@ -4,6 +4,7 @@ package text
 import (
 	"fmt"
 	"math"
+	"regexp"
 	"strconv"
 	"unicode/utf8"
 )
@@ -57,3 +58,8 @@ func Ellipsis(s string, n int) string {
 	}
 	return string([]rune(s)[:max(0, n-1)]) + "…"
 }
+
+var leadingDate = regexp.MustCompile(`^(time=|\[)?\d{4}[-/]\d\d[-/]\d\d[ T]\d\d:\d\d:[-+:.,\dZ]+\]? +`)
+
+// Undated is a log line without the date and time that it begins with.
+func Undated(line string) string { return leadingDate.ReplaceAllString(line, "") }

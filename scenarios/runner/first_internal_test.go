@@ -23,7 +23,7 @@ func TestRequiredFamiliesRunAndReportFirst(t *testing.T) {
 		d.show(engine.Progress{Scenario: s.Name, Done: string(status)})
 	}
 	var got []string
-	for line := range strings.Lines(out.String()) {
+	for line := range strings.Lines(strings.ReplaceAll(out.String(), "\n         ", " ")) {
 		got = append(got, strings.Join(strings.Fields(line)[1:], " "))
 	}
 	want := "cold FAIL|kill PASS|first verdict: 1 of 2 scenarios pass in cold-start, node-kill; cold FAIL." +
