@@ -42,6 +42,7 @@ import (
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/cluster/process"
@@ -101,12 +102,25 @@ func (o Options) resolve(ctx context.Context, build program.Options) (
 	server cluster.Build, config *cluster.ServerConfig, err error) {
 	config = &cluster.ServerConfig{Settings: cluster.Settings{}, Open: true}
 	if o.Config != "" {
-		if config, _, err = natsconf.Read(o.Config, "", ""); err != nil {
+		if config, err = o.readConfig(ctx); err != nil {
 			return server, nil, err
 		}
 	}
 	server, err = program.Server(ctx, cmp.Or(o.Server, program.LatestServer), build)
 	return server, config, err
+}
+
+// readConfig says what differs from the file, and refuses one that the server refuses.
+func (o Options) readConfig(ctx context.Context) (*cluster.ServerConfig, error) {
+	server := cmp.Or(o.Server, program.LatestServer)
+	config, notes, err := natsconf.Source{File: o.Config, Server: server}.Read()
+	if err != nil {
+		return nil, err
+	}
+	for _, note := range notes {
+		_, _ = fmt.Fprintf(os.Stderr, "natstest: %s: %s\n", o.Config, note)
+	}
+	return config, launch.AskServers(ctx, cluster.Spec{Config: config, Size: o.Nodes}, server, os.Stderr)
 }
 
 func start(t testing.TB, o Options, config *cluster.ServerConfig, set engine.Settings) *Cluster {
