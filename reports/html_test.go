@@ -252,7 +252,8 @@ func TestTable(t *testing.T) {
 	ev.NotRun = "needs the network capability\x1b[31m"
 	skipped := finish(t, seal(t, nil, ev))
 	text := reports.Table([]reports.Proof{good, skipped}, reports.Claims)
-	for _, want := range []string{"(at most 20 s)", "lost writes 0 (at most 0)", "node-kill", "stream-intact", "PASS", "FAIL, expected",
+	for _, want := range []string{"(at most 20 s)", "lost writes 0 (at most 0)",
+		"node-kill", "stream-intact", "PASS", "FAIL, expected",
 		"corruptions detected", "NOT RUN", "make chaos SCENARIO=node-kill SEED=7", "acked 3255",
 		"2 scenarios: 1 pass, 1 not run."} {
 		if !strings.Contains(text, want) {

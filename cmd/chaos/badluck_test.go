@@ -367,7 +367,7 @@ func TestNextRunSaysWhatItRemoved(t *testing.T) {
 		t.Errorf("after the start of the next run: %+v", left)
 	}
 	removed := regexp.MustCompile(`removed what a dead run had left: \d+ containers, \d+ networks, \d+ volumes`)
-	if !removed.MatchString(next.out.String()) {
+	if !removed.MatchString(strings.Join(strings.Fields(next.out.String()), " ")) {
 		t.Errorf("the next run says %q", next.out.String())
 	}
 }

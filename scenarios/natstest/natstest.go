@@ -50,7 +50,9 @@ import (
 )
 
 const (
-	convergeWithin = 2 * time.Minute
+	// A replica of a work queue or an interest stream that has missed acks removes their messages only
+	// in a periodic check, up to 150 s later.
+	convergeWithin = 4 * time.Minute
 	lastLines      = 10 // of a server's warnings and errors that a failed test shows
 )
 
