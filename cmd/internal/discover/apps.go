@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/compose-spec/compose-go/v2/types"
+
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -20,6 +22,7 @@ type app struct {
 	Run       string            `yaml:"run,omitempty"`
 	Env       map[string]string `yaml:"env,omitempty"`
 	Instances int               `yaml:"instances,omitempty"`
+	Restart   string            `yaml:"restart,omitempty"`
 
 	obstacle string // why it is only a comment in the experiment
 	slow     bool   // its start may build or pull an image
@@ -93,6 +96,8 @@ func (d *Draft) obstacle(s service, users, others []service) string {
 		}
 	}
 	switch {
+	case s.spec.Image == "" && s.spec.Build == nil:
+		return "it has no image"
 	case len(needs) > 0:
 		return "it needs " + some(needs) + " at an address of this machine"
 	case !d.isDirected(s):
@@ -112,8 +117,14 @@ func (d *Draft) addApp(s service, obstacle string) {
 	if s.spec.GetScale() > 1 {
 		a.Instances = s.spec.GetScale()
 	}
+	if s.spec.Restart == types.RestartPolicyAlways || s.spec.Restart == types.RestartPolicyUnlessStopped {
+		a.Restart = "always"
+	}
 	for _, words := range []*[]string{&s.command, (*[]string)(&s.spec.Command), (*[]string)(&s.spec.Entrypoint)} {
 		*words = d.secrets.hideArgs(r.words(*words))
+	}
+	if s.spec.Command == nil && strings.Contains(strings.Join(s.command, " "), "${NATS_") {
+		s.spec.Entrypoint = s.command // the image's own has the old address
 	}
 	how := d.chooseStart(&a, s)
 	a.Env = d.hideEnv(a.Env)
@@ -125,14 +136,19 @@ func (d *Draft) addApp(s service, obstacle string) {
 	if a.Env["NATS_URL"] == "${NATS_URL}" {
 		delete(a.Env, "NATS_URL")
 	}
-	if d.apps = append(d.apps, a); obstacle != "" {
-		d.note(LeftOut, "the application %s, which is a comment in the file: %s", s.name, obstacle)
+	d.apps = append(d.apps, a)
+	d.noteApp(a, how, r.unknown)
+}
+
+func (d *Draft) noteApp(a app, how string, unknownAddresses []string) {
+	if a.obstacle != "" {
+		d.note(LeftOut, "the application %s, which is a comment in the file: %s", a.Name, a.obstacle)
 		return
 	}
-	d.note(Found, "the application %s", s.name)
-	d.note(Guessed, "%s runs %s", s.name, how)
-	if len(r.unknown) > 0 {
-		d.note(Guessed, "%s means the cluster with %s", s.name, some(r.unknown))
+	d.note(Found, "the application %s", a.Name)
+	d.note(Guessed, "%s runs %s", a.Name, how)
+	if len(unknownAddresses) > 0 {
+		d.note(Guessed, "%s: addresses of this cluster", some(unknownAddresses))
 	}
 }
 

@@ -70,6 +70,9 @@ func (d *Draft) addCompose(ctx context.Context, doc document) error {
 	}
 	var servers []*server
 	for _, s := range services {
+		if strings.Contains(s.image, "nats-streaming") {
+			d.note(LeftOut, "%s: NATS Streaming is another server than nats-server", s.name)
+		}
 		for i := 0; s.isServer() && i < min(s.spec.GetScale(), maxReplicas); i++ {
 			servers = append(servers, d.serverIn(s.container, s.hosts...))
 		}

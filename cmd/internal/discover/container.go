@@ -124,14 +124,28 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	if s.cutFlag(placeFlags...); len(s.args) < given {
 		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
 	}
-	if _, ok := c.file(config); ok {
-		d.readMounted(s, c, c.abs(config))
-	} else if config != "" && !slices.Contains(imageConfigs, c.abs(config)) {
-		s.config = d.side.path(path.Base(config))
-		d.note(NotFound, "%s of %s: copy it to %s", config, c.name, s.config)
+	if config != "" {
+		d.findConfig(s, c, c.abs(config))
 	}
 	d.dropUnusedVariables(s)
 	return s
+}
+
+// findConfig names a missing file too, so that the experiment does not run without it.
+func (d *Draft) findConfig(s *server, c container, config string) {
+	at := slices.IndexFunc(c.mounts, func(m mount) bool { return m.target == config })
+	switch _, ok := c.file(config); {
+	case ok:
+		d.readMounted(s, c, config)
+	case at >= 0:
+		s.config = c.mounts[at].source
+	case !slices.Contains(imageConfigs, config):
+		s.config = d.side.path(path.Base(config))
+		d.note(NotFound, "%s of the container: copy it to %s", config, s.config)
+	}
+	if s.unread = s.config != "" && s.parsed.Settings == nil; s.unread {
+		d.note(Guessed, "one cluster for servers whose configuration cannot be read; run init again once it can")
+	}
 }
 
 // readMounted names the user's own file if that reads as it does in the container. Otherwise it

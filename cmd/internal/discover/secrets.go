@@ -45,7 +45,7 @@ func (s *secrets) hide(name, value string) string {
 	switch {
 	case value == "" || value == "true" || value == "false":
 		return value
-	case reference.MatchString(value): // it has an address of the test
+	case strings.Contains(value, "${NATS_"): // an address of the test
 	case secretWord.MatchString(name) || secretWord.MatchString(value) && strings.Contains(value, "="),
 		slices.ContainsFunc(s.offered, func(f envFile) bool { return f.values[name] == value }):
 		return s.refer(name, value)

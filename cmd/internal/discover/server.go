@@ -26,6 +26,7 @@ type server struct {
 	cluster, domain string
 	routes, remotes []string // hosts
 	gateway, leaf   bool
+	unread          bool // its configuration is missing or broken
 	parsed          natsconf.Parsed
 }
 

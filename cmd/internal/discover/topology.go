@@ -27,7 +27,10 @@ func (c *site) names() string {
 
 // routed reports whether two servers belong to one cluster.
 func routed(a, b *server) bool {
-	return a.cluster != "" && a.cluster == b.cluster || a.isAmong(b.routes...) || b.isAmong(a.routes...)
+	if a.cluster != "" && b.cluster != "" {
+		return a.cluster == b.cluster
+	}
+	return a.isAmong(b.routes...) || b.isAmong(a.routes...) || a.unread && b.unread
 }
 
 // group joins servers to sites, directly or through others.

@@ -1,0 +1,125 @@
+package discover_test
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+
+	"go.yaml.in/yaml/v3"
+	"golang.org/x/tools/txtar"
+
+	"github.com/unibus/unibus/cmd/internal/discover"
+)
+
+// secret is in every password of the test data.
+const secret = "s3cret"
+
+func must[T any](value T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return value
+}
+
+// expected is the head of an archive in testdata.
+type expected struct {
+	Says   []string       // parts of the report
+	Writes map[string]any // keys of the experiment
+	Copies []string       // the new files that have a secret
+	Todo   bool
+}
+
+// TestFolders reads each archive as it is, and as Windows saves it.
+func TestFolders(t *testing.T) {
+	for _, file := range must(filepath.Glob("testdata/*.txtar")) {
+		for _, system := range []string{"unix", "windows"} {
+			archive := must(txtar.ParseFile(file))
+			for i, f := range archive.Files {
+				if system == "windows" {
+					archive.Files[i].Data = []byte("\ufeff" + strings.ReplaceAll(string(f.Data), "\n", "\r\n"))
+				}
+			}
+			t.Run(filepath.Base(file)+"/"+system, func(t *testing.T) {
+				d := newDraft(t)
+				if err := os.CopyFS(".", must(txtar.FS(archive))); err != nil {
+					t.Fatal(err)
+				}
+				if err := d.AddPath(t.Context(), "."); err != nil {
+					t.Fatal(err)
+				}
+				compare(t, d, string(archive.Comment))
+			})
+		}
+	}
+}
+
+func newDraft(t *testing.T) *discover.Draft {
+	t.Chdir(t.TempDir())
+	d := must(discover.New("chaos.yaml"))
+	d.Server = "v2.14.3"
+	d.Releases = func() ([]string, error) { return []string{"v2.10.1", "v2.10.29", "v2.11.0"}, nil }
+	return d
+}
+
+func compare(t *testing.T, d *discover.Draft, expectation string) {
+	t.Helper()
+	report := must(d.Write())
+	var want expected
+	var got map[string]any
+	if err := errors.Join(yaml.Unmarshal([]byte(expectation), &want),
+		yaml.Unmarshal(must(os.ReadFile("chaos.yaml")), &got)); err != nil {
+		t.Fatal(err)
+	}
+	text := report.Text("")
+	if report.Ready == want.Todo || strings.Contains(text, secret) {
+		t.Errorf("wrong report:\n%s", text)
+	}
+	for _, part := range want.Says {
+		if !strings.Contains(strings.Join(strings.Fields(text), " "), part) {
+			t.Errorf("the report lacks %q:\n%s", part, text)
+		}
+	}
+	for key, value := range want.Writes {
+		if !reflect.DeepEqual(got[key], value) {
+			t.Errorf("%s is\n%v, want\n%v", key, got[key], value)
+		}
+	}
+	if copies := copiesOfSecrets(t, report.Wrote); !slices.Equal(copies, want.Copies) {
+		t.Errorf("secrets are in %q, want %q", copies, want.Copies)
+	}
+}
+
+func copiesOfSecrets(t *testing.T, roots []string) (files []string) {
+	ignored, _ := os.ReadFile("chaos.d/.gitignore")
+	for _, root := range roots {
+		_ = filepath.Walk(root, func(path string, info fs.FileInfo, _ error) error {
+			if info.Mode().IsRegular() && strings.Contains(string(must(os.ReadFile(path))), secret) {
+				files = append(files, path)
+				if info.Mode().Perm() != 0o600 || !strings.Contains(string(ignored), strings.TrimPrefix(path, root)) {
+					t.Errorf("%s is not hidden from git and other users", path)
+				}
+			}
+			return nil
+		})
+	}
+	return files
+}
+
+func TestSourceWithoutUseIsRefused(t *testing.T) {
+	for text, want := range map[string]string{
+		"":                                  "has no servers or streams",
+		"services: {db: {image: postgres}}": "a service with nats-server",
+		`{"name": "A", "subjects": ["a.>"], "replicas": 3}`: `did you mean "num_replicas"?`,
+		strings.Repeat(" ", 4<<20+1):                        "limit of 4 MiB",
+	} {
+		err := newDraft(t).AddText(t.Context(), strings.NewReader(text))
+		if err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.40q: got %v, want %s", text, err, want)
+		}
+	}
+}
