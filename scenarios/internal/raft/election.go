@@ -81,7 +81,8 @@ func (g *group) count(voter, candidate int, v vote) {
 	}
 	g.ballots[key] = b
 	settled := c.complete() && c.changedAt <= g.committed.Index && g.forgetful() == 0
-	if !g.m.calm || !settled || v.term <= g.newest || c.quorum(before) || !c.quorum(b.answered&^b.empty) {
+	late := v.term < g.replicas[candidate].term // a healed link delivers the requests of many terms at once
+	if !g.m.calm || !settled || late || v.term <= g.newest || c.quorum(before) || !c.quorum(b.answered&^b.empty) {
 		return
 	}
 	if g.failedElections++; g.failedElections > maxFailedElections(c.members.size()) {

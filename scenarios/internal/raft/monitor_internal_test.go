@@ -135,6 +135,16 @@ var traces = []struct {
 			t.vote(n2, n3, 2+term, denied)
 		}
 	}},
+	{"elections whose requests arrive together", "", func(t *trace) {
+		t.ExpectLeaders(true)
+		terms := uint64(2 * maxFailedElections(3))
+		for term := range terms {
+			t.campaign(n3, 2+term, pos(1, 1))
+		}
+		for term := range terms {
+			t.vote(n2, n3, 2+term, denied)
+		}
+	}},
 	{"elections without a quorum", "", func(t *trace) {
 		t.ExpectLeaders(true)
 		for term := range uint64(2 * maxFailedElections(3)) {
