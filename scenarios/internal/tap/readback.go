@@ -6,15 +6,18 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/sut/await"
 )
 
 const (
 	readBatch = 500
-	readWait  = 10 * time.Second // for one batch
+	readWait  = 10 * time.Second       // for one batch
+	routePoll = 100 * time.Millisecond // until the other nodes know of a new consumer
 )
 
 // ReadBack records the streams and consumers of an account, and looks in the streams for publishes
@@ -73,6 +76,7 @@ func (t *Tap) readMessages(ctx context.Context, s jetstream.Stream) (recognized 
 		return false, err
 	}
 	defer func() { _ = s.DeleteConsumer(ctx, c.CachedInfo().Name) }() // it also expires
+	created := time.Now()
 	for left := s.CachedInfo().State.Msgs; left > 0; {
 		batch, err := c.Fetch(int(min(left, readBatch)), jetstream.FetchMaxWait(readWait))
 		if err != nil {
@@ -82,6 +86,10 @@ func (t *Tap) readMessages(ctx context.Context, s jetstream.Stream) (recognized 
 		for m := range batch.Messages() {
 			left--
 			recognized = t.recordStored(m) || recognized
+		}
+		if left == before && errors.Is(batch.Error(), nats.ErrNoResponders) && time.Since(created) < readWait &&
+			await.Sleep(ctx, routePoll) {
+			continue
 		}
 		if left == before || ctx.Err() != nil {
 			return false, errors.Join(fmt.Errorf("%d messages did not arrive", left), batch.Error(), ctx.Err())
