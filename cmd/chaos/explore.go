@@ -49,6 +49,7 @@ OUT/exploration.json has the totals, and the functions that no run has reached.
 
 ` + titled("Workloads:", plain) + titled("  with membershipd:", all) + titled("  only when named:", optional) +
 			titled("Faults and actions:", verbs) + titled("  only when named:", named) +
+			titled("  with an app:", explore.AppVerbs()) +
 			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
 			titled("Features:", explore.Features()) + `
 It needs neither Docker nor privileges. Exit codes: 0 no finding or only known bugs, 1 findings,
@@ -56,7 +57,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
-  chaos explore -f chaos.yaml                   your configuration, streams and test clients
+  chaos explore -f chaos.yaml                   your configuration, streams and Go application
   chaos explore --faults kill,pause,partition   leave out what you know to fail
   chaos explore --faults kill,edit-stream,purge operator actions, too
   chaos explore --features purge,max_msgs       only these features of JetStream
@@ -74,7 +75,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
-		"`experiment` whose cluster, streams and test clients are used; it may not have an app")
+		"`experiment` whose cluster, streams, test clients and Go applications are used")
 	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes, 1 to 9, in place of --topologies; membershipd needs 3")
 	fl.StringSliceVar(&f.opts.Workloads, "workloads", nil, "`names` of workloads, comma separated; see above")
 	fl.StringSliceVar(&f.opts.Features, "features", nil,
@@ -165,6 +166,15 @@ func prepare(ctx context.Context, t explore.Target, out io.Writer) (explore.Setu
 	return s, err
 }
 
+// prepareFor builds the target of a finding, and says if its application has changed.
+func prepareFor(ctx context.Context, f explore.Finding, out io.Writer) (explore.Setup, error) {
+	s, err := prepare(ctx, f.Target, out)
+	if note := s.AppChange(f); err == nil && note != "" {
+		_, _ = fmt.Fprintln(out, "note:", note)
+	}
+	return s, err
+}
+
 func replayCmd() *cobra.Command {
 	var log, sut string
 	var out explore.Output
@@ -193,7 +203,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				}
 				f.Build, f.Mutant = sut, ""
 			}
-			setup, err := prepare(cmd.Context(), f.Target, cmd.OutOrStdout())
+			setup, err := prepareFor(cmd.Context(), f, cmd.OutOrStdout())
 			if err != nil {
 				return err
 			}
@@ -228,7 +238,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 	}
 	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")
 	cmd.Flags().StringVar(&sut, "sut", "", "another `build` than that of the finding")
-	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes")
+	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes and applications")
 	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all that nodes and clients send each other to --log")
 	cmd.Flags().IntVar(&runs, "runs", 0,
 		"`number` of runs with the same faults and other random events, instead of the same run")
@@ -287,7 +297,7 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 	if err != nil {
 		return err
 	}
-	setup, err := prepare(ctx, f.Target, out)
+	setup, err := prepareFor(ctx, f, out)
 	if err != nil {
 		return err
 	}
@@ -327,7 +337,7 @@ made the failure likely.`,
 				return errors.New("--moments and --branches must be at least 1")
 			}
 			out := cmd.OutOrStdout()
-			setup, err := prepare(cmd.Context(), f.Target, out)
+			setup, err := prepareFor(cmd.Context(), f, out)
 			if err != nil {
 				return err
 			}

@@ -9,14 +9,14 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
-func TestExploreRefusesAnApplication(t *testing.T) {
+func TestExploreRefusesACommandLine(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "chaos.yaml")
 	if err := os.WriteFile(file, []byte("app: {run: 'false'}\nfaults: [{fault: kill}]\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
 	var out strings.Builder
 	err := (&exploreFlags{target: explore.Target{Experiment: file}}).explore(t.Context(), &out)
-	if err == nil || !strings.Contains(err.Error(), "chaos run -f "+file) || out.Len() > 0 {
+	if err == nil || !strings.Contains(err.Error(), "chaos run --backend process") || out.Len() > 0 {
 		t.Errorf("got %v, after %q", err, &out)
 	}
 }

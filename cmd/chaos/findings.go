@@ -133,6 +133,9 @@ func printFailures(out io.Writer, s explore.Setup, res explore.Result) {
 		if f.Known != "" {
 			printIndented(out, "known:   "+f.Known)
 		}
+		if f.Fix != "" {
+			printIndented(out, "fix:     "+f.Fix)
+		}
 		printIndented(out, f.Errors...)
 	}
 }

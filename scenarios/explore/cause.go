@@ -20,6 +20,7 @@ type symptom struct {
 	detail  string // as it was seen
 	cause   string // without what differs between two runs that show the same bug
 	promise string // that is broken
+	fix     string // that usually mends an application
 	at      int64  // in the history; 0 for its end
 
 	// [Result.fail] adds these.

@@ -149,13 +149,13 @@ cluster: {config: nats.conf}
 load: [{do: publish, to: A, rate: 5}]
 faults: [{fault: kill}]
 random: {for: 5s}
-checks: {lost_messages: any, recovery: 5s, longest_write_gap: 1s, app_failures: 1}`} {
+checks: {lost_messages: any, recovery: 5s, longest_write_gap: 1s, longest_app_gap: 1s}`} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(content), 0o600); err != nil {
 			t.Fatal(err)
 		}
 	}
 	s := Setup{Target: Target{Experiment: filepath.Join(dir, "chaos.yaml")}}
-	if _, err := Explore(t.Context(), s, Options{}); err == nil || !strings.Contains(err.Error(), "chaos run -f") {
+	if _, err := Explore(t.Context(), s, Options{}); err == nil || !strings.Contains(err.Error(), "--backend process") {
 		t.Errorf("with an application: %v", err)
 	}
 	x, err := experiment.Read(s.Experiment)
@@ -163,8 +163,8 @@ checks: {lost_messages: any, recovery: 5s, longest_write_gap: 1s, app_failures: 
 		t.Fatal(err)
 	}
 	notes := strings.Join(notesOn(*x), "\n")
-	for want := range strings.FieldsSeq("leafnodes 'app' 'name' 'seed' 'rate' 'faults' 'random' 'checks.recovery' " +
-		"'checks.longest_write_gap' 'checks.app_failures'") {
+	for want := range strings.FieldsSeq("leafnodes 'name' 'seed' 'rate' 'faults' 'random' 'checks.recovery' " +
+		"'checks.longest_write_gap' 'checks.longest_app_gap'") {
 		if !strings.Contains(notes, want) {
 			t.Errorf("no note has %s:\n%s", want, notes)
 		}

@@ -14,6 +14,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -94,7 +95,8 @@ var errNoCorpus = errors.New("it is no corpus; name another file")
 
 // readCorpus returns an empty corpus if there is no file, and together with any error.
 func readCorpus(file string) (*corpus, error) {
-	b, err := os.ReadFile(file)
+	const maxBytes = 256 << 20
+	b, err := spelling.ReadFile(file, maxBytes)
 	if file == "" || errors.Is(err, os.ErrNotExist) {
 		return &corpus{}, nil
 	}

@@ -61,6 +61,9 @@ func (s Setup) space(start Start, opts Options) planner.Space {
 	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
 		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !hasSystem(p), Objects: p.Targets(s.job.Build.Kind)}
 	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !s.survives(start, verb) })
+	if s.hasApp() {
+		sp.Apps, sp.Threats = p.Instances(), [][]string{AppVerbs()}
+	}
 	sp.Retires, sp.Corrupts = s.Experiment == "" && !start.hasSingleCopies(), start.Corrupts
 	sp.Unlisted = start.generated() && !sp.Server.Server().HasControlAPI() // that keeps moves to itself
 	for _, d := range start.definitions() {
@@ -120,6 +123,9 @@ func retires(step engine.StepSpec) bool {
 // disturbs reports whether b gets in the way of a step of the harness. Its probes take the same fault on
 // another node for their own, and it does not know when the injector keeps a daemon down.
 func disturbs(a, b engine.StepSpec) bool {
+	if a.Target.App != "" {
+		return disturbsApp(a, b)
+	}
 	if (a.Verb == "add-node" || a.Verb == "peer-remove") && b.Verb == a.Verb {
 		return true // a cluster has one spare node, and two removals can destroy a majority
 	}

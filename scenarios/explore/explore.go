@@ -170,6 +170,11 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 		allKnown("workload", opts.Workloads, slices.Concat(usual, optional))); err != nil {
 		return opts, nil, err
 	}
+	if s.hasApp() {
+		if opts, notes, err = opts.forApps(); err != nil {
+			return opts, nil, err
+		}
+	}
 	if len(opts.Stages) == 0 {
 		// A first start is the same with all workloads, and a node lags only after minutes. So these two
 		// are drawn less often.
@@ -180,10 +185,10 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 			opts.Workloads = []string{load.JetStream}
 		}
 	}
-	notes, opts = opts.Notes(), opts.withVerbs()
+	notes, opts = append(notes, opts.Notes()...), opts.withVerbs()
 	verbs, named := opts.Verbs, len(opts.Verbs) > 0
 	if opts.namesVerbs = named; !named {
-		verbs, _ = Verbs()
+		verbs = s.usualVerbs()
 	}
 	opts.Verbs = slices.DeleteFunc(verbs, func(verb string) bool {
 		why := s.whyNever(verb, opts)

@@ -21,6 +21,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // FindingFormat names the layout of a finding.
@@ -41,6 +42,9 @@ type Finding struct {
 	// Errors are the last warnings and errors of each node before the failure: "n1: ...".
 	Errors []string `json:"errors,omitempty"`
 	Known  string   `json:"known,omitempty"` // see [Result.Known]
+	Fix    string   `json:"fix,omitempty"`   // that usually mends an application
+	// App is a digest of the applications, with their arguments and variables; "" for none.
+	App string `json:"app,omitempty"`
 	Run
 }
 
@@ -73,7 +77,8 @@ func (f Finding) encode() ([]byte, error) {
 func (s Setup) Finding(r Result, f Failure) Finding {
 	seen := r.symptoms[f]
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
-		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Run: r.Run}
+		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Fix: seen.fix, App: s.appDigest,
+		Run: r.Run}
 	if r.build != s.Build {
 		found.Server = r.build
 	}
@@ -85,6 +90,9 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 func (f Finding) Explanation() (lines []string) {
 	if f.Promise != "" {
 		lines = append(lines, "promise: "+f.Promise)
+	}
+	if f.Fix != "" {
+		lines = append(lines, "fix:     "+f.Fix)
 	}
 	lines = append(lines, "plan:    "+strings.Join(f.Circumstances(), ", "))
 	for _, step := range f.Lines() {
@@ -141,7 +149,7 @@ func IsFinding(file string) bool {
 	var head struct {
 		Format string `json:"format"`
 	}
-	b, err := os.ReadFile(file)
+	b, err := spelling.ReadFile(file, plan.MaxBytes)
 	return err == nil && json.Unmarshal(b, &head) == nil && strings.HasPrefix(head.Format, "unibus-finding/")
 }
 
@@ -164,6 +172,7 @@ func ReadFinding(file string) (Finding, error) {
 
 func (s stored) decode() (f Finding, err error) {
 	f = s.Finding
+	f.withoutApp = f.Experiment != "" && f.App == ""
 	if err := f.checkNodes(); err != nil {
 		return f, err
 	}
@@ -201,7 +210,7 @@ func writeJSON(file string, v any) error {
 }
 
 func readJSON(file string, v any) error {
-	b, err := os.ReadFile(file)
+	b, err := spelling.ReadFile(file, plan.MaxBytes)
 	if err != nil {
 		return err
 	}

@@ -42,7 +42,7 @@ func (f Finding) plan() (plan.Plan, error) {
 		if err != nil {
 			return plan.Plan{}, err
 		}
-		return withoutSteps(x.Plan()), nil
+		return t.planOf(x), nil
 	}
 	p := plan.Plan{Server: t.Build, Mutant: t.Mutant, Sync: t.Sync,
 		Topology: layoutOf(f.Variant, t.Nodes), Settings: settingsOf(f.Variant)}
@@ -69,6 +69,9 @@ func (f Finding) planOn(p plan.Plan) plan.Plan {
 	}
 	if p.Steps = append(p.Steps, joined(f.Steps)...); f.OneDown {
 		p.Steps = append(p.Steps, down(oneDown, p.Checks.LongestWriteGap+work.For))
+	}
+	if p.App != nil {
+		return p
 	}
 	p.Steps = append(p.Steps, engine.StepSpec{Verb: verb.Converge, Label: "after the faults"},
 		engine.StepSpec{Verb: verb.KillAll}, engine.StepSpec{Verb: verb.Start})

@@ -26,7 +26,9 @@ func (s Setup) renew(f Finding, recorded Result, others iter.Seq2[Result, error]
 		return f, nil
 	}
 	changed := "chaos or Go has changed since"
-	if f.Digest != s.job.Build.Digest {
+	if f.App != s.appDigest {
+		changed = "the application has changed since"
+	} else if f.Digest != s.job.Build.Digest {
 		changed = "the build under test, or the Go that compiles it, has changed since"
 	}
 	_, _ = fmt.Fprintf(log, "the recorded run does not fail in the same way (%s): trying its faults with other "+

@@ -36,6 +36,7 @@ type Result struct {
 	states      []string
 	symptoms    map[Failure]symptom
 	notExamined []string // as in the evidence
+	warnings    []string // what the traffic of an application suggests
 	notTaken    []string // the verb of each step that the harness could not take
 }
 
@@ -84,8 +85,10 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 	for _, s := range all {
 		s = s.withOptions(r.options)
 		f := Failure{claim, code, s.detail}
-		s.errors = r.logs.recent(s.at)
-		s.known = r.recognise(f, s)
+		if !isAppClaim(claim) {
+			s.errors = r.logs.recent(s.at)
+			s.known = r.recognise(f, s)
+		}
 		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
 			follows := s.stream != "" && o.Claim == claim && r.symptoms[o].stream == s.stream && r.Known(o) == ""
 			return o == f || follows || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
@@ -114,6 +117,9 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)
 		res, err := c.Spec.Run(h)
+		for _, w := range res.Warnings {
+			r.warnings = append(r.warnings, fmt.Sprintf("%s (%s): %s. %s", c.ID, w.Code, withoutCount(w.Reason), w.Fix))
+		}
 		switch {
 		case err != nil:
 			return fmt.Errorf("check %s: %w", c.ID, err)
@@ -133,6 +139,8 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 			for _, rule := range rules {
 				r.fail(c.ID, rule.Code, violations(rule)...)
 			}
+		case res.Verdict == check.Fail && isAppClaim(c.ID):
+			r.fail(c.ID, res.Code, appSymptom(c, res))
 		case res.Verdict == check.Fail:
 			r.fail(c.ID, res.Code, symptoms(res, logs)...)
 		case res.Verdict == check.Inconclusive:

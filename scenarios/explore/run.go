@@ -20,6 +20,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
+// Limits of a run that a person has edited.
+const (
+	maxSteps = 20_000
+	latest   = Offset(24 * time.Hour)
+)
+
 // A Run says exactly what happens in a run. Two runs of the same builds with equal values are equal
 // byte for byte.
 type Run struct {
@@ -113,6 +119,10 @@ func (r Run) check(t cluster.Topology) error {
 	if len(r.Reseeds) == 0 || r.Reseeds[0].At != 0 {
 		return errors.New("the run has no seed for its beginning")
 	}
+	late := func(at Reseed) bool { return at.At > latest }
+	if max(len(r.Steps), len(r.Reseeds)) > maxSteps || slices.ContainsFunc(r.Reseeds, late) {
+		return fmt.Errorf("a run has up to %d steps and as many reseeds, within %v", maxSteps, latest)
+	}
 	for i, step := range r.Steps {
 		if err := r.checkStep(step, t); err != nil {
 			return fmt.Errorf("step %d (%s): %w", i+1, step.Verb, err)
@@ -134,6 +144,8 @@ func (r Run) checkStep(step engine.StepSpec, t cluster.Topology) error {
 		return errors.New("it is no fault and no operator action")
 	case step.At == nil || *step.At < 0 || step.For < 0:
 		return errors.New("it needs a time that is not negative")
+	case max(begin(step), Offset(step.For), end(step)) > latest:
+		return fmt.Errorf("it must end within %v", latest)
 	case !isDirect(step) && begin(step) >= r.FaultsFor:
 		return fmt.Errorf("it begins after the faults have ended, at %v", r.FaultsFor)
 	case isDirect(step) && d.Has(faults.MovesClock):

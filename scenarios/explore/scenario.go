@@ -115,8 +115,8 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	return s
 }
 
-// Experiment is the same with a user's cluster, streams and test clients. The faults of the file are
-// not used.
+// Experiment is the same with a user's cluster, streams, test clients and applications. The faults of
+// the file are not used.
 func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
 	return OfPlan(f.Plan(), x)
 }
@@ -131,10 +131,13 @@ func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	}
 	s.Steps = func(run *engine.Plan) []engine.Step {
 		own.clients, own.loads = p.Work(run.Kind)
+		if p.App != nil {
+			return appSteps(p.App.Guest(), own, x)
+		}
 		return steps([]part{own}, x, nil)
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, p.DataClaims(r),
+		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, appClaims(p, r), p.DataClaims(r),
 			[]reports.Claim{engine.Converged(r)}, own.recovers(r))
 	}
 	return s
@@ -142,7 +145,10 @@ func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 
 // withoutSteps is what an exploration takes of a plan.
 func withoutSteps(p plan.Plan) plan.Plan {
-	p.Steps, p.Random, p.App, p.Doc, p.Checks.FailedPublishes = nil, nil, nil, "", nil
+	p.Steps, p.Random, p.Doc, p.Checks.FailedPublishes = nil, nil, "", nil
+	if p.App != nil {
+		p.App = explored(*p.App)
+	}
 	p.Topology = p.Layout()
 	return p
 }
@@ -196,7 +202,7 @@ func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine
 	type steps = []engine.Step
 	start := steps{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
 	formed, work := engine.Converge("first start"), engine.Hold("no fault", trafficFor)
-	hit := steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor), record}
+	hit := steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor, pauseIfLong), record}
 	switch x.Stage {
 	case FirstStart:
 		return slices.Concat(start, hit[1:], steps{formed}, startLoad, steps{work})
@@ -208,8 +214,10 @@ func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine
 			work, engine.PauseLoad(), engine.Hold("the logs are compacted", compactedAfter), engine.ResumeLoad(),
 			engine.Hold("the logs grow again", rand.N(time.Second)), startLast()}, hit)
 	}
-	return slices.Concat(start, steps{formed, engine.Hold("idle", rand.N(maxIdle))}, startLoad, hit)
+	return slices.Concat(start, steps{formed, idle()}, startLoad, hit)
 }
+
+func idle() engine.Step { return engine.Hold("idle", rand.N(maxIdle)) }
 
 // withOneDown demands writes from a majority, whatever the faults have left in its logs.
 func withOneDown(parts []part) []engine.Step {

@@ -4,12 +4,14 @@ package explore
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"path/filepath"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
@@ -24,6 +26,8 @@ type Target struct {
 	Sync       string `json:"sync,omitempty"`
 	Nodes      int    `json:"nodes,omitempty"`      // 0 means 3
 	Experiment string `json:"experiment,omitempty"` // a file that says all this instead; "" for none
+
+	withoutApp bool // it is that of a finding which was made without the file's applications
 }
 
 // A Setup is a target that is built and compiled. Its Sync and Nodes can still be changed.
@@ -35,6 +39,8 @@ type Setup struct {
 	job    simulated.Job
 	notes  []string
 	file   plan.Plan // of the experiment, without its steps
+
+	appDigest string // see [Finding.App]
 }
 
 // Prepare builds the harness and the target for the simulation. It writes to log what it builds, and
@@ -69,12 +75,16 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 	if s.runner, err = simulated.NewRunner(ctx, opts); err != nil {
 		return s, err
 	}
-	for _, other := range s.job.Builds {
-		if err := s.runner.Add(ctx, other); err != nil {
-			return s, err
-		}
+	return s, errors.Join(s.runner.AddOthers(ctx, s.job), s.runner.Add(ctx, b))
+}
+
+// planOf is what the target takes of its experiment.
+func (t Target) planOf(x *experiment.File) plan.Plan {
+	p := withoutSteps(x.Plan())
+	if p.Command = ""; t.withoutApp { // the command has a path of this machine
+		p.App = nil
 	}
-	return s, s.runner.Add(ctx, b)
+	return p
 }
 
 func (t Target) checkNodes() error {
@@ -93,18 +103,28 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	if err != nil {
 		return b, err
 	}
-	s.notes = notesOn(*x)
+	if err := x.AskServers(ctx, "", opts.Log); err != nil {
+		return b, err
+	}
+	s.notes, s.file = notesOn(*x), s.planOf(x)
+	if s.hasApp() {
+		s.notes = append(s.notes, app.OwnEnvironment)
+	} else if x.Plan().App != nil {
+		s.notes = append(s.notes, "'app' is not used: the finding was made without it")
+	}
 	if opts.Log != nil {
 		for _, note := range s.notes {
 			_, _ = fmt.Fprintln(opts.Log, "note:", note) // the summary has them too
 		}
 	}
-	x.App = nil // Explore refuses it, but older findings were made without it
-	if s.job.Experiment, s.job.Files, err = x.Simulated(); err != nil {
+	if err := s.buildApps(ctx, opts); err != nil {
+		return b, err
+	}
+	if s.job.Experiment, s.job.Files, err = s.file.Packed(); err != nil {
 		return b, err
 	}
 	s.job.PlainText = false // as the configuration says
-	s.file, s.job.Builds = withoutSteps(x.Plan()), map[string]cluster.Build{}
+	s.job.Builds = map[string]cluster.Build{}
 	for _, name := range s.file.Scenario().Builds {
 		other, err := program.Server(ctx, name, opts)
 		if err != nil {

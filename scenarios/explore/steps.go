@@ -28,12 +28,12 @@ const (
 func stepFile(n int) string { return fmt.Sprintf("/step-%d.json", n) }
 
 // takeSteps is the time of the faults. The harness takes the steps that the explorer hands to it
-// meanwhile, and waits until all have ended.
-func takeSteps(d time.Duration) engine.Step {
+// meanwhile, and finish waits until all have ended.
+func takeSteps(d time.Duration, finish func(ctx context.Context, r *engine.Run, wait func())) engine.Step {
 	step := engine.Hold(faultsPhase, d)
 	step.Do = func(ctx context.Context, r *engine.Run) error {
 		var running sync.WaitGroup
-		defer awaitSteps(ctx, r, &running)
+		defer finish(ctx, r, running.Wait)
 		for n, end := 1, time.Now().Add(d); ; {
 			b, err := os.ReadFile(stepFile(n))
 			if errors.Is(err, os.ErrNotExist) {
@@ -54,10 +54,10 @@ func takeSteps(d time.Duration) engine.Step {
 	return step
 }
 
-// awaitSteps pauses the clients if a step lasts long. Minutes of their traffic would be too much to read
+// pauseIfLong pauses the clients if a step lasts long. Minutes of their traffic would be too much to read
 // back.
-func awaitSteps(ctx context.Context, r *engine.Run, running *sync.WaitGroup) {
-	if done, inTime := await.AtMost(watchMove, running.Wait); !inTime {
+func pauseIfLong(ctx context.Context, r *engine.Run, wait func()) {
+	if done, inTime := await.AtMost(watchMove, wait); !inTime {
 		_ = engine.PauseLoad().Do(ctx, r) // neither step can fail
 		<-done
 		_ = engine.ResumeLoad().Do(ctx, r)

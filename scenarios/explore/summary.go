@@ -69,9 +69,7 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	s.Runs++
 	had := tried(s.countSteps(r), r.Run.Workloads)
 	s.NotTried = slices.DeleteFunc(slices.Clone(s.NotTried), func(x string) bool { return slices.Contains(had, x) })
-	for _, what := range r.notExamined {
-		s.addNotes([]string{"not examined: " + what})
-	}
+	s.addNotes(r.notes())
 	if len(r.Failed) == 0 && len(r.Open) > 0 {
 		s.Inconclusive++
 		for _, why := range r.Open {
@@ -89,6 +87,21 @@ func (s *Summary) Count(r Result) (found []Failure) {
 		}
 	}
 	return found
+}
+
+// notes are what a run adds to those of the totals.
+func (r Result) notes() (notes []string) {
+	unexamined := "not examined: "
+	if slices.ContainsFunc(r.Claims, isAppClaim) { // what traffic shows depends on the faults of the run
+		unexamined = "not examined in one run or more: "
+	}
+	for _, what := range r.notExamined {
+		notes = append(notes, unexamined+what)
+	}
+	for _, what := range r.warnings {
+		notes = append(notes, "warning of "+what)
+	}
+	return notes
 }
 
 // countSteps counts the steps that were not taken, and returns the verbs of the others.

@@ -215,6 +215,9 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 			r.FaultsFor = Offset(maxFaultsFor)
 		}
 	}
+	if s.hasApp() { // a client gives up only in a long outage
+		r.FaultsFor = Offset(pick(rng, []time.Duration{shortFaults, longFaults, longFaults, maxFaultsFor}))
+	}
 	for _, d := range r.definitions() {
 		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage))
 	}

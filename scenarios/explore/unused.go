@@ -19,22 +19,27 @@ func (t Target) Check() error {
 		return t.checkNodes()
 	}
 	x, err := experiment.Read(t.Experiment)
-	if err == nil && x.App != nil {
-		err = fmt.Errorf("%s:%d: exploration cannot run your application: test it with 'chaos run -f %[1]s', "+
-			"or explore a file without 'app'", t.Experiment, x.App.Line)
+	if err != nil || x.Plan().App == nil {
+		return err
 	}
-	return err
+	if err := x.Plan().App.CanSimulate(); err != nil {
+		return fmt.Errorf("%s: %w", t.Experiment, err)
+	}
+	return nil
 }
 
 // usedKeys are those of an experiment that an exploration follows. All others are named.
 var usedKeys = []string{"cluster", "streams", "consumers", "load", "checks", "checks.lost_messages",
-	"checks.copies_complete"}
+	"checks.copies_complete", "app", "apps", "follows", "checks.app_start", "checks.app_recovery", "checks.app_failures",
+	"checks.app_skip"}
 
 // instead says what takes the place of a key.
 var instead = map[string]string{
 	"name":                     "findings are named after their claims",
 	"seed":                     "use --seed",
-	"app":                      "the simulation cannot run it",
+	"aim":                      "exploration draws the faults on the application, see --faults",
+	"checks.longest_app_gap":   "the application must only work again after the faults",
+	"checks.longest_unhealthy": "the application must only be healthy again after the faults",
 	"faults":                   "exploration draws its own, see --faults",
 	"random":                   "exploration draws its own faults, see --faults and --faults-for",
 	"checks.longest_write_gap": "writes must only succeed again after the faults",

@@ -68,10 +68,18 @@ func mount(harness *simulation.Machine, i int, m *simulation.Machine) error {
 }
 
 // HarnessOf returns the harness's machine in a world of [Runner.World], or in a branch of one.
-func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[w.Find(inside.Harness)] }
+func HarnessOf(w *simulation.World) *simulation.Machine { return w.Machines[harnessIndex(w)] }
 
 // NodesOf returns those of the nodes, in the order of [Job.Nodes]. Each has the name of its node.
-func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:w.Find(inside.Harness)] }
+func NodesOf(w *simulation.World) []*simulation.Machine { return w.Machines[:harnessIndex(w)] }
+
+// harnessIndex is that of the last machine, unless another has the harness's name.
+func harnessIndex(w *simulation.World) int {
+	if i := w.Find(inside.Harness); i >= 0 {
+		return i
+	}
+	return len(w.Machines) - 1
+}
 
 // added returns the programs that have been added so far.
 func (r *Runner) added() map[string]*simulation.Program {

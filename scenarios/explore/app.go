@@ -1,0 +1,53 @@
+package explore
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/workload"
+)
+
+const (
+	// recoveredMark ends the time in which applications recover.
+	recoveredMark = "recovered"
+	// appRest follows the faults. The checkers hold nothing against an application before its patience ends.
+	appRest = app.Patience + 3*time.Second
+)
+
+// explored is what an exploration takes of the applications. It aims its own faults, and these may stop
+// all work for as long as they last.
+func explored(c app.Config) *app.Config {
+	c.Aim, c.Checks.LongestGap, c.Checks.LongestUnhealthy = false, 0, 0
+	return &c
+}
+
+// appSteps is [steps] for a user's applications. They run without a pause, from before the faults until
+// they have recovered.
+func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Step {
+	type steps = []engine.Step
+	clients, served, after := load.steps()
+	connected, watch, recovered := guest.Steps()
+	record := recordFaults()
+	return slices.Concat(
+		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),
+			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.Begin(), connected,
+		steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
+		watch, steps{engine.Hold("the application recovers", appRest), record}, recovered, served,
+		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(readWithin)}, after,
+		steps{engine.Converge("at the end")})
+}
+
+func justWait(_ context.Context, _ *engine.Run, wait func()) { wait() }
+
+func appClaims(p plan.Plan, r *engine.Run) []reports.Claim {
+	if p.App == nil {
+		return nil
+	}
+	return plan.Numbered(p.App.Claims(r, engine.Window(faultsMark, recoveredMark)))
+}

@@ -1,0 +1,94 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"context"
+	"crypto/sha256"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+func (s Setup) hasApp() bool { return s.file.App != nil }
+
+// buildApps builds the applications of the experiment, if it has any.
+func (s *Setup) buildApps(ctx context.Context, opts program.Options) (err error) {
+	if !s.hasApp() {
+		return nil
+	}
+	if s.file.App, s.job.Apps, err = s.file.App.Build(ctx, opts); err != nil {
+		return err
+	}
+	b, err := json.Marshal(s.file.App)
+	s.appDigest = fmt.Sprintf("%.4x", sha256.Sum256(b))
+	return err
+}
+
+// AppChange returns a note if the application is not the one with which a finding was made, or "".
+func (s Setup) AppChange(f Finding) string {
+	if f.App == s.appDigest {
+		return ""
+	}
+	return "the application has changed since this finding: its source, its keys in the file, a variable that it " +
+		"inherits, or the Go that compiles it"
+}
+
+// forApps fills in the options of an exploration with applications, and names what that leaves out.
+func (o Options) forApps() (_ Options, notes []string, _ error) {
+	if len(without(o.Stages, Running)) > 0 {
+		return o, nil, fmt.Errorf("faults begin when the application is up: its only stage is %s", Running)
+	}
+	if o.Stages = []string{Running}; len(o.Verbs)+len(o.Kinds) == 0 {
+		notes = []string{"with an application, faults of disks and clocks are drawn only if --faults names them"}
+	}
+	return o, notes, nil
+}
+
+// usualVerbs are drawn unless others are named. No application can make up for a server that loses
+// acknowledged messages, or forgets their ids because its clock jumps.
+func (s Setup) usualVerbs() []string {
+	usual, _ := Verbs()
+	if !s.hasApp() {
+		return usual
+	}
+	return append(without(usual, survivable...), AppVerbs()...)
+}
+
+// AppVerbs names the faults that exploration draws on the applications of an experiment.
+func AppVerbs() []string {
+	return slices.DeleteFunc(planner.Drawable(), func(verb string) bool {
+		d, _ := faults.Lookup(verb)
+		return d.On != faults.OnApp
+	})
+}
+
+// disturbsApp reports whether two faults on one instance would undo each other.
+func disturbsApp(a, b engine.StepSpec) bool {
+	return a.Target.App == b.Target.App && planner.Overlap(a, b) && (a.Verb == b.Verb || a.For > 0 && b.For > 0)
+}
+
+func isAppClaim(id string) bool { return strings.HasPrefix(id, "app-") }
+
+// appSymptom is how a claim about an application has failed. The nodes' logs are no part of its cause.
+func appSymptom(c reports.Claim, res check.Result) symptom {
+	s := symptom{detail: detail(res), promise: c.Text, cause: "not true: " + strings.TrimSuffix(c.Text, "."), fix: res.Fix}
+	if c.Spec.Checker == (check.Application{}).Name() {
+		s.promise, s.cause = res.Promise, withoutCount(res.Reason)
+	}
+	return s
+}
+
+// withoutCount is what a reason of [check.Application] says before its first number of cases.
+func withoutCount(reason string) string {
+	what, _, _ := strings.Cut(reason, ": ")
+	return general(what)
+}
