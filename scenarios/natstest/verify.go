@@ -43,11 +43,12 @@ func (c *Cluster) Verify(streams ...string) {
 	if err := g.Connect(ctx, c.env, "reader", 1); err != nil {
 		c.t.Fatal(err)
 	}
-	c.awaitQuiet(ctx)
 	deadline := time.Now().Add(cmp.Or(c.patience, defaultPatience))
 	v := c.examine(ctx, g.Members[0], streams)
 	for v.mayPass() && time.Now().Before(deadline) && await.Sleep(ctx, verifyEvery) {
-		v = c.examine(ctx, g.Members[0], streams)
+		if v = c.examine(ctx, g.Members[0], streams); !v.mayPass() {
+			v = c.examine(ctx, g.Members[0], streams) // the program may still work on what has just arrived
+		}
 	}
 	for _, p := range v.problems {
 		switch {
@@ -89,11 +90,12 @@ type verdict struct {
 
 func (c *Cluster) examine(ctx context.Context, reader *workload.Client, names []string) *verdict {
 	c.t.Helper()
+	c.awaitQuiet(ctx)
 	c.env.Recorder.Traffic(history.Traffic{Kind: history.AppEnd})
+	unread := c.program.tap.ReadBack(ctx, reader.JS)
 	all, err := c.readStreams(ctx, reader, names)
-	err = cmp.Or(err, c.program.tap.ReadBack(ctx, reader.JS))
 	v := &verdict{problems: c.recordHits()}
-	if err != nil {
+	if err := cmp.Or(err, unread); err != nil {
 		v.add(problem{text: "cannot verify: " + err.Error(), mayPass: true})
 		return v
 	}
