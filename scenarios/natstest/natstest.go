@@ -41,6 +41,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
@@ -228,10 +229,30 @@ func (c *Cluster) wait() {
 	defer g.Close()
 	err := g.Connect(ctx, c.env, "probe", len(c.cluster.Nodes()))
 	if err == nil && len(g.Members) > 1 {
+		awaitPools(ctx, c.cluster.Nodes())
 		err = errors.Join(awaitRoutes(ctx, g.Members), awaitPlacement(ctx, g.Members[0].JS, len(g.Members)))
 	}
 	if err != nil {
 		c.t.Fatalf("the cluster is healthy, but does not serve: %v", err)
+	}
+}
+
+// awaitPools waits a moment for the whole pool of routes between each two nodes, with that of the system
+// account. Without that one, an answer of the JetStream API may be lost.
+func awaitPools(ctx context.Context, nodes []cluster.Node) {
+	ctx, cancel := context.WithTimeout(ctx, connectWithin)
+	defer cancel()
+	for _, n := range nodes {
+		await.Until(ctx, receivePoll, func() bool {
+			var z struct {
+				Routes  int
+				Cluster struct {
+					PoolSize int `json:"pool_size"`
+				}
+			}
+			return observe.GetJSON(ctx, n.Endpoints().Monitor+"/varz", &z) == nil &&
+				z.Routes >= (len(nodes)-1)*(z.Cluster.PoolSize+1)
+		})
 	}
 }
 
