@@ -61,7 +61,7 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	}
 	_, _ = fmt.Fprintln(out, s)
 	for _, note := range s.Notes {
-		_, _ = fmt.Fprintln(out, "note:", note)
+		_, _ = fmt.Fprintln(printable(out), "note:", note)
 	}
 	if len(s.NotTried) > 0 {
 		_, _ = fmt.Fprintln(out, "in no run:", strings.Join(s.NotTried, ", "))

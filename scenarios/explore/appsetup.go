@@ -87,6 +87,17 @@ func appSymptom(c reports.Claim, res check.Result) symptom {
 	return s
 }
 
+// firstCase begins the part of a note that differs from run to run. The totals keep one.
+const firstCase = " First: "
+
+func warning(c reports.Claim, w check.Warning) string {
+	text := fmt.Sprintf("warning of %s (%s): %s. %s", c.ID, w.Code, withoutCount(w.Reason), w.Fix)
+	if len(w.Witnesses) > 0 {
+		text += firstCase + w.Witnesses[0].Text
+	}
+	return text
+}
+
 // withoutCount is what a reason of [check.Application] says before its first number of cases.
 func withoutCount(reason string) string {
 	what, _, _ := strings.Cut(reason, ": ")

@@ -118,7 +118,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		r.Claims = append(r.Claims, c.ID)
 		res, err := c.Spec.Run(h)
 		for _, w := range res.Warnings {
-			r.warnings = append(r.warnings, fmt.Sprintf("%s (%s): %s. %s", c.ID, w.Code, withoutCount(w.Reason), w.Fix))
+			r.warnings = append(r.warnings, warning(c, w))
 		}
 		switch {
 		case err != nil:

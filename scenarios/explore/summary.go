@@ -98,10 +98,7 @@ func (r Result) notes() (notes []string) {
 	for _, what := range r.notExamined {
 		notes = append(notes, unexamined+what)
 	}
-	for _, what := range r.warnings {
-		notes = append(notes, "warning of "+what)
-	}
-	return notes
+	return append(notes, r.warnings...)
 }
 
 // countSteps counts the steps that were not taken, and returns the verbs of the others.
@@ -139,7 +136,10 @@ func tried(verbs, workloads []string) (names []string) {
 func (s *Summary) addNotes(notes []string) {
 	for _, note := range notes {
 		// A run repeats the notes on the configuration, in sentences of its own.
-		if !slices.ContainsFunc(s.Notes, func(have string) bool { return strings.Contains(note, have) }) {
+		if !slices.ContainsFunc(s.Notes, func(have string) bool {
+			have, _, _ = strings.Cut(have, firstCase)
+			return strings.Contains(note, have)
+		}) {
 			s.Notes = append(s.Notes, note)
 		}
 	}
