@@ -200,8 +200,10 @@ func (o *output) take(text []byte, stderr bool) {
 	if text = bytes.TrimSpace(bytes.TrimPrefix(bytes.TrimSpace(text), []byte("\ufeff"))); len(text) == 0 {
 		return
 	}
-	o.lastWords[stderr] = shorten(string(text))
-	o.show(o.lastWords[stderr])
+	words := shorten(string(text))
+	if o.show(words); !goCrash.MatchString(o.lastWords[stderr]) {
+		o.lastWords[stderr] = words
+	}
 	if stderr && text[0] == '+' && findClaim(text) >= 0 { // sh -x shows commands, not their results
 		o.note("A line of the application mentions a claim, and was not judged: %s", shorten(string(text)))
 		return
@@ -342,6 +344,9 @@ func (o *output) failing() (reports bool, why string) {
 	}
 	return true, ""
 }
+
+// goCrash matches the line of a Go program that says more than the stack trace after it.
+var goCrash = regexp.MustCompile(`^(panic|fatal error): `)
 
 // takeLastWords returns the end of a life's output, which mostly tells why it failed.
 func (o *output) takeLastWords() string {
