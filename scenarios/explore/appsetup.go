@@ -48,7 +48,7 @@ func (o Options) forApps() (_ Options, notes []string, _ error) {
 		return o, nil, fmt.Errorf("faults begin when the application is up: its only stage is %s", Running)
 	}
 	if o.Stages = []string{Running}; len(o.Verbs)+len(o.Kinds) == 0 {
-		notes = []string{"with an application, faults of disks and clocks are drawn only if --faults names them"}
+		notes = []string{"with an application, faults of disks, clocks and memory are drawn only if --faults names them"}
 	}
 	return o, notes, nil
 }

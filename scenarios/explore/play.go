@@ -73,6 +73,9 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	}
 	for !begun && harness.Running() && ctx.Err() == nil && w.Now() < maxRun {
 		w.RunUntil(slice, func() bool { return begun || !harness.Running() })
+		if err := simulated.CheckLoad(w, p.job); err != nil {
+			return nil, err
+		}
 	}
 	if err := ctx.Err(); err != nil {
 		return nil, err
@@ -168,6 +171,9 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		for w.RunUntil(time.Duration(in.dueBy(until)-now()), interrupted) && harness.Running() {
 			obs.tactic.resolve(&run, in, now(), func(node int) bool { return w.Machines[node].Running() })
 		}
+		if err := simulated.CheckLoad(w, p.job); err != nil {
+			return p.cutShort(ctx, w, in, run, Failure{"app-goes-idle", "busy-loop", err.Error() + "."})
+		}
 		if failed := busyLoop(w); failed != nil {
 			return p.cutShort(ctx, w, in, run, failed[0])
 		}
@@ -202,8 +208,11 @@ func (p *player) cutShort(ctx context.Context, w *simulation.World, in *injector
 	}
 	res.build, res.logs = p.job.Build.String(), logsOf(w, h.Start)
 	res.failExits(check.Exits{Membershipd: p.job.Build.Kind.Server().Promises(cluster.DocumentsExits)}, h)
-	busy := symptom{detail: f.Detail, cause: "a node is in a busy loop"}
-	res.fail(f.Claim, f.Code, busy.with(res.logs.lastErrors(0, nil)))
+	busy := symptom{detail: f.Detail, cause: "a node is in a busy loop"}.with(res.logs.lastErrors(0, nil))
+	if isAppClaim(f.Claim) {
+		busy.cause = "the application is in a busy loop"
+	}
+	res.fail(f.Claim, f.Code, busy)
 	return res, nil
 }
 

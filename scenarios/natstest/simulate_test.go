@@ -13,7 +13,8 @@ import (
 )
 
 func TestSimulate(t *testing.T) {
-	natstest.Simulate(t, natstest.Options{Seeds: 2, Config: "testdata/nats.conf"}, func(t *testing.T, c *natstest.Cluster) {
+	opts := natstest.Options{Seeds: 2, Config: "testdata/nats.conf"}
+	natstest.Simulate(t, opts, func(t *testing.T, c *natstest.Cluster) {
 		if _, err := os.Stat("testdata/nats.conf"); err != nil || time.Now().Year() != 2030 {
 			t.Errorf("the body runs at %v, and finds its files: %v", time.Now(), err)
 		}
@@ -44,7 +45,8 @@ func TestSimulateRepeatsAFailure(t *testing.T) {
 		return string(out)
 	}
 	first := run("^" + t.Name() + "$")
-	failure := regexp.MustCompile(`seed \d+ fails .*\(run \w+\).*\s+go test \S+/natstest -run '(.*?)'`).FindStringSubmatch(first)
+	report := regexp.MustCompile(`seed \d+ fails .*\(run \w+\).*\s+go test \S+/natstest -run '(.*?)'`)
+	failure := report.FindStringSubmatch(first)
 	if failure == nil {
 		t.Fatalf("no seed and command in:\n%s", first)
 	}

@@ -182,6 +182,9 @@ func (r *Runner) run(ctx context.Context, s engine.Scenario, job Job, dir string
 	harness.OnLine = output.Line
 	for harness.Running() && ctx.Err() == nil && w.Now() < maxVirtual {
 		w.RunUntil(stepVirtual, func() bool { return !harness.Running() })
+		if err := CheckLoad(w, job); err != nil {
+			return reports.Proof{}, err
+		}
 	}
 	if ctx.Err() != nil {
 		return reports.Proof{}, ctx.Err()

@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"strconv"
+	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -111,4 +112,17 @@ func WorkIn(m *simulation.Machine, dir, module string) error {
 	}
 	m.Dir = path.Join(at, filepath.ToSlash(below))
 	return m.Share(at, os.DirFS(module))
+}
+
+// CheckLoad returns an error if an application computes so much that a run would hardly end.
+func CheckLoad(w *simulation.World, job Job) error {
+	const burst, oneIn = 250 * time.Millisecond, 50
+	for _, m := range w.Machines[len(w.Machines)-len(job.Apps):] {
+		if m.CPUTime > burst+w.Now()/oneIn {
+			return fmt.Errorf("%s is in a busy loop, or does too much for the simulation: it has computed for %v. "+
+				"Let it wait after an error, lower its rate, or use chaos run --backend process",
+				m.Name, m.CPUTime.Round(time.Millisecond))
+		}
+	}
+	return nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
@@ -99,4 +100,15 @@ func must(t *testing.T, err error) {
 func machineOf(w *simulation.World, id cluster.NodeID) *simulation.Machine {
 	nodes := simulated.NodesOf(w)
 	return nodes[slices.IndexFunc(nodes, func(m *simulation.Machine) bool { return m.Name == string(id) })]
+}
+
+func TestOnlyABusyApplicationEndsARun(t *testing.T) {
+	w, job := simulation.New(nil, 1, 2, simulation.LAN), simulated.Job{Apps: make([]app.Machine, 1)}
+	w.Machines[0].CPUTime, w.Machines[1].CPUTime = time.Hour, time.Second
+	if simulated.CheckLoad(w, job) == nil {
+		t.Error("a second of work at once is accepted")
+	}
+	if w.Run(time.Minute); simulated.CheckLoad(w, job) != nil {
+		t.Error("a second of work in a minute is refused")
+	}
 }
