@@ -78,7 +78,8 @@ func (b *builder) buildPackage(ctx context.Context, p Package) (Built, error) {
 func (b *builder) storePackage(ctx context.Context, p Package, name string) (string, error) {
 	v := variant{test: p.Test, flags: p.flags()}
 	if b.GOOS == Simulated && name != "" { // a simulated machine has no time zones
-		v.added = map[string]string{filepath.Join(p.Dir, "unibus_tzdata.go"): "package " + name + `; import _ "time/tzdata"`}
+		const zones = `; import (_ "time"; _ "time/tzdata")` // the second links only with the first
+		v.added = map[string]string{filepath.Join(p.Dir, "unibus_tzdata.go"): "package " + name + zones}
 	}
 	entry := "package-" + b.goos() + "-"
 	last := fmt.Sprintf("%slast-%.8x", entry, sha256.Sum256(fmt.Append(nil, p)))
