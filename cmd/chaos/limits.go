@@ -21,7 +21,7 @@ var (
 		"branches": 10_000, "moments": 10_000, "repeat": 10_000, "tries": 10_000, "rounds": 100_000,
 		"explore": 10_000_000, "runs": 10_000_000, "procs": 1024,
 	}
-	maxHours = map[string]time.Duration{"for": 30 * 24, "faults-for": 24, "window": 1}
+	maxHours = map[string]time.Duration{"for": 7 * 24, "faults-for": 24, "window": 1}
 )
 
 func checkFlagLimits(cmd *cobra.Command, _ []string) error {

@@ -56,7 +56,7 @@ func (d dialect) unknown(key string, value any, t reflect.Type) error {
 		return fmt.Errorf("there is no setting %q; did you mean %q?", key, d.spell(meant, t))
 	}
 	if !slices.Contains([]string{"<nil>", "false", "0", "", "map[]", "[]"}, fmt.Sprint(value)) {
-		d.file.note("the setting %q is unknown, and is left out", key)
+		d.file.note("the setting %.60q is unknown, and is left out", key)
 	}
 	return nil
 }

@@ -75,6 +75,8 @@ func TestMistakesInObjectFiles(t *testing.T) {
 		`{"name": "A", "sources": [{"filter": "a"}]}`:       `did you mean "filter_subject"?`,
 		`{"name": "A", "max_age": "a day"}`:                 `max_age cannot be "a day": it is a duration`,
 		`[{"name": "A"}, {"name": "A"}]`:                    "A is there twice",
+		`{"name": "A "}`:                                    "cannot name a stream",
+		`{"name": "A", "sources": [null]}`:                  "a source of A is empty",
 		`{"durable_name": "c"}`:                             "input lacks the stream",
 		resource("Stream", "name: A, num_replicas: 3"):      `did you mean "replicas"?`,
 		resource("ObjectStore", "bucket: b, history: 3"):    "has no history",
@@ -125,9 +127,7 @@ func TestLimits(t *testing.T) {
 		list("faults", "{fault: kill}", 2001): "the limit is 2000",
 		list("faults", "{fault: kill, repeat: 1000}", 6): "limit of 5000",
 		list("load", "{do: publish}", 201):               "the limit is 200",
-		"faults: [{fault: wait, for: 169h}]":             "limit of 168h",
-		"faults: [{fault: kill, at: 169h}]":              "limit of 168h",
-		"random: {for: 1000000h}":                        "limit of 168h",
+		"random: {for: 1000000h}":                        "limit of 24h",
 	} {
 		if _, err := experiment.Read(write(t, content)); err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40s: got %v, want %s", content, err, want)

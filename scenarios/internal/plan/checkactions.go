@@ -77,6 +77,9 @@ func (p Plan) checkRemoved(s engine.StepSpec, objects []planner.Object) error {
 // checkNotDeleted returns an error if a step aims at a stream that an earlier one has deleted.
 func (p Plan) checkNotDeleted(i int) error {
 	s, deleted := p.Steps[i], false
+	if !slices.ContainsFunc(p.Steps, func(x engine.StepSpec) bool { return x.Verb == deleteStream }) {
+		return nil
+	}
 	for _, x := range p.earlier(i) {
 		t := s.Target
 		if t.Consumer = ""; x.Target.Group() == t.Group() {

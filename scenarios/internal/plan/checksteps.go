@@ -25,9 +25,9 @@ const (
 )
 
 func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
-	before := len(*ms)
+	before, top := len(*ms), p.Layout()
 	for i := range p.Steps {
-		ms.add(InSteps, i, p.checkStep(i, objects))
+		ms.add(InSteps, i, p.checkStep(i, objects, top))
 	}
 	if len(*ms) == before { // it would repeat them
 		_, err := engine.Compile(p.Steps)
@@ -35,7 +35,7 @@ func (p Plan) checkSteps(ms *Mistakes, objects []planner.Object) {
 	}
 }
 
-func (p Plan) checkStep(i int, objects []planner.Object) error {
+func (p Plan) checkStep(i int, objects []planner.Object, top cluster.Topology) error {
 	s := p.Steps[i]
 	switch d, ok := faults.Lookup(s.Verb); {
 	case d.On == faults.OnApp && p.App == nil:
@@ -44,8 +44,8 @@ func (p Plan) checkStep(i int, objects []planner.Object) error {
 		_, err := p.App.Select(s.Target.App)
 		return err
 	case ok:
-		return cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, p.Layout()), p.checkRequired(s),
-			p.checkOrder(i), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects), p.checkNotDeleted(i))
+		return cmp.Or(p.checkNames(i, objects), d.Check(p.aimOf(i), s.Args, top), p.checkRequired(s),
+			p.checkOrder(i, top), checkReload(s), p.checkRoom(s), p.checkRemoved(s, objects), p.checkNotDeleted(i))
 	case s.Verb == verb.Mark && (s.Label == firstMark || s.Label == lastMark):
 		return fmt.Errorf("the run sets the mark %s itself: choose another label", s.Label)
 	case s.Verb == verb.WaitOps:
@@ -151,8 +151,12 @@ func (p Plan) checkRequired(s engine.StepSpec) error {
 }
 
 // checkOrder returns an error if a step needs one that does not come before it.
-func (p Plan) checkOrder(i int) error {
-	s, earlier := p.Steps[i], p.earlier(i)
+func (p Plan) checkOrder(i int, top cluster.Topology) error {
+	s := p.Steps[i]
+	if r := requires(s); !r.Backup && len(r.Nodes) == 0 && checkJoined(s.Target.Nodes, nil, top) == nil {
+		return nil
+	}
+	earlier := p.earlier(i)
 	if requires(s).Backup && !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool {
 		return x.Verb == backupStream && x.Target.Group() == s.Target.Group()
 	}) {
@@ -160,19 +164,16 @@ func (p Plan) checkOrder(i int) error {
 	}
 	joined := requires(s).Nodes
 	for _, id := range joined {
-		n, _ := p.Layout().Node(id)
+		n, _ := top.Node(id)
 		if !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return x.Verb == peerRemove }) && (!n.Spare ||
 			slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return slices.Contains(requires(x).Nodes, id) })) {
 			return fmt.Errorf("%s is a member already: give the new node another name", id)
 		}
 	}
-	if !slices.ContainsFunc(p.Layout().Nodes(), func(n cluster.NodeSpec) bool { return n.Spare }) {
-		return nil
-	}
 	for _, x := range earlier {
 		joined = slices.Concat(joined, requires(x).Nodes)
 	}
-	return checkJoined(s.Target.Nodes, joined, p.Layout())
+	return checkJoined(s.Target.Nodes, joined, top)
 }
 
 // checkReload refuses settings that belong to the test.

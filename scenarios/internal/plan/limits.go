@@ -1,20 +1,22 @@
 package plan
 
 import (
-	"cmp"
 	"fmt"
+	"regexp"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// Limits of a plan. Workloads and faults limit their own parameters.
+// Limits of a plan. Workloads, faults and steps limit their own parameters.
 const (
 	MaxBytes     = 16 << 20 // of a file with a plan
 	maxObjects   = 2000
 	maxWorkloads = 200
 	maxSteps     = 20_000
-	maxDuration  = 7 * 24 * time.Hour
+	maxDuration  = 24 * time.Hour
 )
 
 // checkLimits is quick for a plan of any size.
@@ -28,8 +30,8 @@ func (p Plan) checkLimits() error {
 	count(InObjects, "streams and consumers", len(p.Objects), maxObjects)
 	count(InWorkloads, "workloads", len(p.Workloads), maxWorkloads)
 	count(InSteps, "steps", len(p.Steps), maxSteps)
-	for i, s := range p.Steps {
-		ms.add(InSteps, i, checkDuration(max(s.For, *cmp.Or(s.At, &s.For))))
+	for i, o := range p.Objects {
+		ms.add(InObjects, i, checkWellFormed(o))
 	}
 	if p.Random != nil {
 		ms.add(InRandom, 0, checkDuration(p.Random.For))
@@ -41,6 +43,26 @@ func (p Plan) checkLimits() error {
 func checkDuration(d faults.Duration) error {
 	if time.Duration(d) > maxDuration {
 		return fmt.Errorf("%v is longer than the limit of %.0fh", d, maxDuration.Hours())
+	}
+	return nil
+}
+
+// objectName matches the names that nats-server takes for streams and consumers.
+var objectName = regexp.MustCompile(`^[^\s.*>/\\]{1,255}$`)
+
+// checkWellFormed refuses what all other checks take for granted.
+func checkWellFormed(o workload.Object) error {
+	names := []string{o.Stream}
+	if c := o.ConsumerConfig; c != nil && c.Durable != "" {
+		names = append(names, c.Durable)
+	}
+	for _, name := range names {
+		if !objectName.MatchString(name) {
+			return fmt.Errorf(`%.60q cannot name a stream or consumer: use up to 255 characters, and no space . * > / \`, name)
+		}
+	}
+	if o.StreamConfig != nil && slices.Contains(o.StreamConfig.Sources, nil) {
+		return fmt.Errorf("a source of %s is empty", o.Stream)
 	}
 	return nil
 }
