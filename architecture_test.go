@@ -58,6 +58,8 @@ var onlyImporters = []struct {
 	{"github.com/nats-io/nats-server/", []string{"sut/membershipd", "cmd/membershipd", "sut/cluster/natsconf"},
 		"the system under test is production code; the harness sees it as a black box, and shares the parser of its " +
 			"configuration only"},
+	{"github.com/compose-spec/", []string{"cmd/internal/discover"}, "only 'chaos init' reads Compose files"},
+	{"github.com/nats-io/jsm.go", []string{"sut/checkup"}, "one place reads the contexts of the nats command"},
 	{"github.com/testcontainers/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
 	{"github.com/moby/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
 	{"github.com/onsi/ginkgo/", []string{"scenarios/suite"}, "scenarios are values that any runner can run"},

@@ -116,11 +116,11 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 			config = cmp.Or(config, name)
 		}
 	}
+	s.cluster = s.cutFlag("cluster_name")
 	given := len(s.args)
 	if routes := s.cutFlag("routes"); routes != "" {
 		s.routes = hostsOf(strings.Split(routes, ","))
 	}
-	s.cluster = s.cutFlag("cluster_name")
 	if s.cutFlag(placeFlags...); len(s.args) < given {
 		d.note(LeftOut, "flags for addresses, routes, server names and the store: the test chooses them")
 	}

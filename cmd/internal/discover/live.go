@@ -1,6 +1,7 @@
 package discover
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -20,7 +21,10 @@ const runningCluster = "the running cluster"
 // AddRunning takes what a running cluster has told.
 func (d *Draft) AddRunning(r checkup.Deployment) {
 	if len(d.sites) > 0 {
-		d.note(LeftOut, "the servers of %s: an earlier source gives them", runningCluster)
+		d.note(LeftOut, "the %s of %s: an earlier source gives the shape", count(len(r.Nodes), "node"), runningCluster)
+		for _, s := range d.servers() {
+			s.release = cmp.Or(s.release, d.runningRelease(r.Nodes[0]))
+		}
 	} else {
 		d.addRunningServers(r)
 	}
@@ -44,12 +48,7 @@ func (d *Draft) addRunningServers(r checkup.Deployment) {
 	configs := map[string]string{} // paths by content
 	for _, n := range r.Nodes {
 		s := &server{name: n.Name, cluster: n.Cluster, domain: n.Domain, tags: n.Tags, leaf: n.Leaf, gateway: !n.Leaf}
-		if m := versionTag.FindStringSubmatch(n.Version); m != nil {
-			s.release = d.testable("v" + m[1] + m[2])
-		}
-		if s.release != "v"+n.Version {
-			d.note(Guessed, "a release in place of the version %s", n.Version)
-		}
+		s.release = d.runningRelease(n)
 		if content := runningConfig(n, r.Streams); content != "" {
 			if configs[content] == "" {
 				configs[content] = d.side.write(fmt.Sprintf("nats-%d.conf", len(configs)+1), content)
@@ -64,6 +63,19 @@ func (d *Draft) addRunningServers(r checkup.Deployment) {
 	} else {
 		d.note(LeftOut, "all settings but max_payload, sync_interval and the names of accounts: put your file into 'config'")
 	}
+}
+
+// runningRelease is "" for a version that looks like no release.
+func (d *Draft) runningRelease(n checkup.DeployedNode) string {
+	d.note(Found, "%s: nats-server %s", runningCluster, n.Version)
+	m := versionTag.FindStringSubmatch(n.Version)
+	if m == nil {
+		return ""
+	}
+	if m[0] != n.Version {
+		d.note(Guessed, "the release %s for %s", m[0], n.Version)
+	}
+	return d.testable("v" + m[1] + m[2])
 }
 
 // runningConfig returns the settings that a server has shown, or "".
@@ -89,9 +101,9 @@ func runningConfig(n checkup.DeployedNode, streams []checkup.DeployedStream) str
 
 // export is a stream or consumer as 'nats ... info --json' prints it, without its state.
 type export struct {
-	Stream  string                     `json:"stream_name,omitempty"`
-	Created string                     `json:"created"`
-	Config  map[string]json.RawMessage `json:"config"`
+	Stream  string         `json:"stream_name,omitempty"`
+	Created string         `json:"created"`
+	Config  map[string]any `json:"config"`
 }
 
 // addRunningStream writes one file for a stream and its durable consumers.
@@ -99,12 +111,14 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 	var exports []export
 	for i, info := range append([]json.RawMessage{s.Info}, s.Consumers...) {
 		var e export
-		if err := json.Unmarshal(info, &e); err != nil {
+		decoder := json.NewDecoder(bytes.NewReader(info))
+		decoder.UseNumber()
+		if err := decoder.Decode(&e); err != nil {
 			return nil, err
 		}
 		delete(e.Config, "metadata") // a test does not use it
 		switch {
-		case string(e.Config["sealed"]) == "true":
+		case e.Config["sealed"] == true:
 			return nil, errors.New("a sealed stream cannot be created")
 		case i > 0 && e.Config["durable_name"] == nil:
 			d.note(LeftOut, "the consumers of %s that are not durable", s.Name)
@@ -112,7 +126,7 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 			exports = append(exports, e)
 		}
 	}
-	text, _ := json.MarshalIndent(exports, "", "  ") // it was read from JSON
+	text := readable(exports)
 	name := path.Join("streams", url.PathEscape(s.Account), url.PathEscape(s.Name)+".json")
 	objects, err := experiment.ParseObjects(name, text)
 	f := objectFile{Account: s.Account, objects: objects}
@@ -124,7 +138,17 @@ func (d *Draft) addRunningStream(s checkup.DeployedStream) ([]workload.Object, e
 			f.Cluster = c.name
 		}
 	}
-	f.File = d.rel(d.side.write(name, string(text)+"\n"))
+	f.File = d.rel(d.side.write(name, string(text)))
 	d.objects = append(d.objects, f)
 	return objects, nil
+}
+
+// readable returns indented JSON with the wildcard > as it is. Servers escape it.
+func readable(exports []export) []byte {
+	var b bytes.Buffer
+	e := json.NewEncoder(&b)
+	e.SetIndent("", "  ")
+	e.SetEscapeHTML(false)
+	_ = e.Encode(exports) // it was read from JSON
+	return b.Bytes()
 }

@@ -60,7 +60,7 @@ func (d *Draft) noteMissing() {
 		}
 	}
 	if len(d.objects) == 0 {
-		d.note(NotFound, "streams, consumers or buckets: --from nats://HOST reads them from a running cluster")
+		d.note(NotFound, "streams, consumers or buckets: --from takes a file or a cluster's URL")
 	}
 	if len(d.apps) == 0 && d.App == "" {
 		d.note(NotFound, "an application: --app takes its command line")
