@@ -3,6 +3,7 @@ package experiment
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"maps"
 	"reflect"
@@ -24,6 +25,7 @@ func (d dialect) translate(settings object, t reflect.Type) (object, error) {
 		nestExternal(settings)
 	}
 	out, known := object{}, fields(t)
+	var mistakes []error
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		at := slices.IndexFunc(known, func(f field) bool { return strings.EqualFold(d.spell(f.name, t), key) })
 		var err error
@@ -34,10 +36,13 @@ func (d dialect) translate(settings object, t reflect.Type) (object, error) {
 			out[known[at].name], err = d.value(key, value, known[at].typ)
 		}
 		if err != nil {
-			return nil, err
+			mistakes = append(mistakes, err)
+		}
+		if len(mistakes) == maxWords {
+			break
 		}
 	}
-	return out, nil
+	return out, errors.Join(mistakes...)
 }
 
 func (d dialect) spell(key string, in reflect.Type) string {

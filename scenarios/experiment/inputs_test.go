@@ -23,7 +23,8 @@ func readBeside(t *testing.T, content, input string) (*experiment.File, error) {
 }
 
 func resource(kind, spec string) string {
-	return fmt.Sprintf("---\napiVersion: jetstream.nats.io/v1beta2\nkind: %s\nmetadata: {name: x}\nspec: {%s}\n", kind, spec)
+	return fmt.Sprintf("---\napiVersion: jetstream.nats.io/v1beta2\nkind: %s\nmetadata: {name: x}\nspec: {%s}\n",
+		kind, spec)
 }
 
 func TestObjectFilesMeanWhatSettingsMean(t *testing.T) {
@@ -70,7 +71,7 @@ func TestObjectFilesMeanWhatSettingsMean(t *testing.T) {
 
 func TestMistakesInObjectFiles(t *testing.T) {
 	for input, want := range map[string]string{
-		`{"name": "A", "replicas": 3}`:                      `did you mean "num_replicas"?`,
+		`{"name": "A", "maxAge": 1, "replicas": 3}`:         `did you mean "num_replicas"?`,
 		`{"config": {"name": "A", "maxAge": "1h"}}`:         `did you mean "max_age"?`,
 		`{"name": "A", "sources": [{"filter": "a"}]}`:       `did you mean "filter_subject"?`,
 		`{"name": "A", "max_age": "a day"}`:                 `max_age cannot be "a day": it is a duration`,

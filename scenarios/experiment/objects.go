@@ -84,7 +84,8 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 	overlay(settings, s.args, object{"name": s.Name, "subjects": s.Subjects, "num_replicas": s.Replicas,
 		"retention": s.Retention, "storage": s.Storage})
 	if settings["name"] == nil && s.File != "" {
-		return workload.Object{}, fmt.Errorf("%s: a stream has no name; export it with 'nats stream info NAME --json'", s.File)
+		return workload.Object{}, fmt.Errorf("%s: a stream has no name; export it with 'nats stream info NAME --json'",
+			s.File)
 	}
 	if settings["name"] == nil {
 		return workload.Object{}, errors.New(`streams needs the key "name" or "file"`)
@@ -186,7 +187,9 @@ func (f *File) objectFile(p *Problems, line int, name string, ofConsumers bool) 
 	}
 	file, err := parseObjectFile(name, content, ofConsumers)
 	if err != nil {
-		p.at(line, "%s: %v", name, err)
+		for mistake := range strings.SplitSeq(err.Error(), "\n") {
+			p.at(line, "%s: %s", name, mistake)
+		}
 		return &objectFile{}
 	}
 	for _, note := range file.notes {

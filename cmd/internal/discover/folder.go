@@ -92,7 +92,7 @@ func (d *Draft) addDocument(ctx context.Context, doc document) error {
 		if n.Outcome == Found {
 			return nil
 		}
-		err = errors.Join(err, errors.New(n.Text))
+		err = errors.Join(err, fmt.Errorf("%s: %s", n.Outcome, n.Text))
 	}
 	return err
 }
