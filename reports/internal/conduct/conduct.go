@@ -8,6 +8,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -165,6 +166,17 @@ func (r *Run) lifeOf(x *traffic) *life {
 // hadTime reports whether the patience passed in one piece, without a fault, between two times.
 func (r *Run) hadTime(from, to int64) bool {
 	return from <= to && r.faults.longestGap(span{from, to}) >= r.patience
+}
+
+// paused returns the times in which instances were frozen, and some time after them.
+func (r *Run) paused(after int64) spansBy {
+	times := spansBy{}
+	for _, f := range history.Faults(r.history) {
+		if strings.Contains(f.Name, "pause-app[") && len(f.Nodes) == 1 {
+			times.add(f.Nodes[0], span{f.Decided - slowAck, f.Until() + after})
+		}
+	}
+	return times.merged()
 }
 
 // groups is a map that remembers the order of its keys, so that equal records give equal reports.

@@ -73,7 +73,8 @@ func (r *Run) Connections(servers int) (rep Report) {
 		}
 	}
 	for _, x := range r.of(history.AppError) {
-		if x.By == history.ByServer && !isSlowConsumer(x) && x.Text != "Stale Connection" {
+		timedOut := x.Text == "Stale Connection" || x.Text == "Authentication Timeout" // faults cause those
+		if x.By == history.ByServer && !isSlowConsumer(x) && !timedOut {
 			refused.add(x.At, "%s to %s: %s", x.Node, x.Instance, x.Text)
 		}
 	}
@@ -98,13 +99,7 @@ func (r *Run) Pace() (rep Report) {
 	const fix = "Move slow work out of the message handler, add instances to a queue group, or use a pull consumer."
 	dropped := rep.proof("slow-consumer", "Times that messages were dropped, because the application was too slow", fix)
 	behind := rep.hint("falls-behind", "Signs that the application does not keep up", fix)
-	paused := spansBy{}
-	for _, f := range history.Faults(r.history) {
-		if _, instance, ok := strings.Cut(f.Name, "pause-app["); ok {
-			paused.add(strings.TrimSuffix(instance, "]"), span{f.Decided, f.Until() + aftermath})
-		}
-	}
-	paused.merged()
+	paused := r.paused(aftermath)
 	for _, x := range r.of(history.AppError, history.AppLog) {
 		switch {
 		case paused[x.Instance].have(x.At):

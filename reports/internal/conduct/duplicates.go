@@ -29,20 +29,15 @@ type repeat struct {
 // duplicates has what explains a repeat.
 type duplicates struct {
 	*Run
-	cutOff      spansBy // acks of these times may have been lost with their connection
-	redelivered []*work
+	cutOff, late spansBy // see [Run.unheard]
+	redelivered  []*work
 }
 
 // Duplicates finds messages that are stored twice. Equal content proves that only on subjects where
 // the application never repeats itself without a cause.
 func (r *Run) Duplicates() (rep Report) {
-	d := duplicates{Run: r, cutOff: spansBy{}}
-	for _, x := range r.of(history.AppDisconnect) {
-		if x.By != history.ByApplication {
-			d.cutOff.add(x.Instance, span{x.At - slowAck, x.At})
-		}
-	}
-	d.cutOff.merged()
+	d := duplicates{Run: r}
+	d.cutOff, d.late = r.unheard()
 	d.redelivered = slices.DeleteFunc(slices.Clone(r.work), func(w *work) bool { return w.prev == nil })
 	messages := slices.DeleteFunc(r.messages(), func(m *message) bool { return inBucket(m.traffic) })
 	d.byContent(&rep, messages)
@@ -55,6 +50,26 @@ func (r *Run) Duplicates() (rep Report) {
 	rep.Summary = fmt.Sprintf("None of %d messages is proven to be stored twice. %d were repeated with their id.",
 		len(messages), repeated)
 	return rep
+}
+
+// unheard returns the times in which an ack that passed the tap may not have counted. The connection
+// was cut off, or the ack was late: the instance was frozen, or its client sent attempts that had timed
+// out in its reconnect buffer.
+func (r *Run) unheard() (cutOff, late spansBy) {
+	cutOff, late = spansBy{}, r.paused(second)
+	reconnects := map[*life]bool{}
+	for _, x := range r.of(history.AppDisconnect, history.AppDial, history.AppConnect) {
+		switch life := r.lifeOf(x); {
+		case x.Kind == history.AppConnect && reconnects[life]:
+			late.add(x.Instance, span{x.At, x.At + slowAck})
+		case x.Kind == history.AppDial:
+			reconnects[life] = true
+		case x.Kind == history.AppDisconnect && (x.By != history.ByApplication || r.faults.have(x.At)):
+			reconnects[life] = true
+			cutOff.add(x.Instance, span{x.At - slowAck, x.At})
+		}
+	}
+	return cutOff.merged(), late.merged()
 }
 
 func (d duplicates) byContent(rep *Report, messages []*message) {
@@ -93,7 +108,7 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 
 // repeats lists those with a cause, and the families of subjects that have others too.
 func (d duplicates) repeats(messages []*message) (all []repeat, habitual map[string]bool) {
-	habitual = map[string]bool{}
+	habitual = monotonous(messages)
 	before := map[*twins]*message{}
 	for _, m := range messages {
 		p := repeat{first: before[m.twins], second: m}
@@ -110,11 +125,30 @@ func (d duplicates) repeats(messages []*message) (all []repeat, habitual map[str
 	return all, habitual
 }
 
+// monotonous returns the families in which at least every second acknowledged message is a repeat.
+func monotonous(messages []*message) map[string]bool {
+	surplus, seen, families := map[string]int{}, map[*twins]bool{}, map[string]bool{}
+	for _, m := range messages {
+		switch {
+		case !m.confirmed():
+		case seen[m.twins]:
+			surplus[m.Family()]++
+		default:
+			surplus[m.Family()]--
+			seen[m.twins] = true
+		}
+	}
+	for family, n := range surplus {
+		families[family] = n >= 0
+	}
+	return families
+}
+
 func (d duplicates) explain(first, second *traffic) (reason, *work) {
 	sameLife := d.lifeOf(first) == d.lifeOf(second)
-	waited := second.At-first.At >= slowAck
-	cutBetween := d.cutOff[first.Instance].have(first.Done) && second.Conn != first.Conn
-	unsure := !confirmed(first) || first.Done-first.At >= slowAck && waited || cutBetween
+	unsure := !confirmed(first) || min(first.Done, second.At)-first.At >= slowAck ||
+		d.late[first.Instance].overlap(span{first.At, first.Done}) ||
+		d.cutOff[first.Instance].have(first.Done) && second.Conn != first.Conn
 	if sameLife && first.Reply && unsure {
 		return retry, nil
 	}

@@ -38,8 +38,10 @@ type message struct {
 
 // twins are the messages with one content, in the order of time.
 type twins struct {
-	messages []*message
-	seqs     sequences
+	messages  []*message
+	seqs      sequences
+	confirmed uint64 // the highest sequence whose ack the application got
+	unrefused bool   // some attempt may have been stored
 }
 
 // sequences are those at which something is known to be stored.
@@ -141,7 +143,10 @@ func (r *Run) messages() (all []*message) {
 		}
 		m.attempts = append(m.attempts, x)
 		m.seqs.add(x.Seq)
-		m.twins.seqs.add(x.Seq)
+		if m.twins.seqs.add(x.Seq); confirmed(x) {
+			m.twins.confirmed = max(m.twins.confirmed, x.Seq)
+		}
+		m.twins.unrefused = m.twins.unrefused || x.Outcome != history.Failed
 	}
 	for _, x := range slices.Concat(r.of(history.AppDeliver), r.of(history.AppStored)) {
 		if m := byID[id{x.Stream, x.MsgID}]; m != nil {

@@ -58,15 +58,18 @@ func (m *message) habitual() bool { return len(m.twins.seqs) > 2 }
 
 // missing reports whether m is certainly not stored, and says what is known.
 func (r *Run) missing(m *message) (bool, string) {
-	seqs := m.twins.seqs
-	if m.MsgID != "" && m.habitual() {
-		seqs = m.seqs
+	seqs, refused := m.twins.seqs, !m.twins.unrefused
+	if m.habitual() { // other acks explain most of the sequences
+		unexplained, _ := slices.BinarySearch(seqs, m.twins.confirmed+1)
+		if seqs = seqs[unexplained:]; m.MsgID != "" {
+			seqs = m.seqs
+		}
+		refused = !slices.ContainsFunc(m.attempts, func(x *traffic) bool { return x.Outcome != history.Failed })
 	}
-	refused := !slices.ContainsFunc(m.attempts, func(x *traffic) bool { return x.Outcome != history.Failed })
 	switch stream := r.streams[m.stream]; {
 	case len(seqs) > 0:
 		return false, fmt.Sprintf("%s has it as #%d, which the application cannot know.", m.stream, seqs[len(seqs)-1])
-	case refused && (len(m.twins.messages) == 1 || m.MsgID != ""), stream != nil && stream.Whole && !r.full:
+	case refused, stream != nil && stream.Whole && !r.full:
 		return true, m.stream + " does not have it."
 	}
 	return false, "Whether " + m.stream + " stored it is unknown."

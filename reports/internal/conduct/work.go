@@ -100,13 +100,14 @@ func (r *Run) AckWait() (rep Report) {
 			}
 		}
 	}
+	unserved := r.unserved()
 	for name, c := range all.all {
 		always := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked)
 		for _, w := range c.slow {
 			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", w.Instance, w,
 				seconds(w.silence.to-w.silence.from), name, seconds(r.ackWait(name)))
 			switch {
-			case !always && r.disturbed.overlap(w.silence):
+			case !always && (r.disturbed.overlap(w.silence) || unserved[w.Instance].overlap(w.silence)):
 			case w.next != nil && w.next.At < w.answer.At:
 				redelivered.add(w.next.At, "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
 			default:
@@ -117,6 +118,19 @@ func (r *Run) AckWait() (rep Report) {
 	rep.Summary = fmt.Sprintf("Slow work made the server repeat none of %d acknowledged deliveries, except around faults.",
 		rep.Examined)
 	return rep
+}
+
+// unserved returns the times in which streams kept instances waiting. A cluster may do so long after a
+// fault.
+func (r *Run) unserved() spansBy {
+	times, streamOf := spansBy{}, r.streamFinder()
+	for _, x := range r.of(history.AppPublish) {
+		answered := confirmed(x) || x.Conditional && x.Stream != ""
+		if x.Reply && (!answered || x.Done-x.At > second) && streamOf(x) != "" {
+			times.add(x.Instance, span{x.At, max(x.At, x.Done)})
+		}
+	}
+	return times.merged()
 }
 
 func nearlyAll(some, all int) bool { return 10*some >= 9*all }
