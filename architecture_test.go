@@ -56,8 +56,8 @@ var onlyImporters = []struct {
 	why     string
 }{
 	{"github.com/nats-io/nats-server/", []string{"sut/membershipd", "cmd/membershipd", "sut/cluster/natsconf"},
-		"the system under test is production code; the harness sees it as a black box, and shares the parser of its " +
-			"configuration only"},
+		"the system under test is production code; the harness sees it as a black box, and shares only the code that " +
+			"reads and checks its configuration"},
 	{"github.com/compose-spec/", []string{"cmd/internal/discover"}, "only 'chaos init' reads Compose files"},
 	{"github.com/nats-io/jsm.go", []string{"sut/checkup"}, "one place reads the contexts of the nats command"},
 	{"github.com/testcontainers/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
@@ -201,6 +201,7 @@ var floors = []string{
 	"scenarios/internal/exits",
 	"scenarios/internal/subject",
 	"scenarios/internal/verb",
+	"scenarios/experiment/examples/shop",
 }
 
 func TestScenariosImportDownwards(t *testing.T) {

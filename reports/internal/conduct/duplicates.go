@@ -74,10 +74,10 @@ func (r *Run) unheard() (cutOff, late spansBy) {
 
 func (d duplicates) byContent(rep *Report, messages []*message) {
 	const fixID = "Give each message a Nats-Msg-Id, and send the same one with every retry."
+	again := rep.proof("repeated-effect", "Results stored twice, because a redelivery repeated the work", fixRedelivery)
 	noID := rep.proof("retry-without-id", "Messages stored twice, because they were repeated without an id", fixID)
 	newID := rep.proof("retry-with-new-id", "Messages stored twice, because each attempt had another id",
 		"Make the Nats-Msg-Id once for a message, outside of the loop that retries it.")
-	again := rep.proof("repeated-effect", "Results stored twice, because a redelivery repeated the work", fixRedelivery)
 	maybe := rep.hint("maybe-stored-twice", "Equal messages without an id that may be retries", fixID)
 
 	repeats, habitual := d.repeats(messages)
