@@ -103,6 +103,7 @@ mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness mus
 
 bench: bin/chaos ## speed, as ratios measured in one run
 	@$(CHAOS) bench
+	@$(CHAOS) bench --recording
 	@$(CHAOS) bench --simulation
 
 fuzz: ## every fuzz target, FUZZTIME each (default 10s)

@@ -23,6 +23,7 @@ type benchFlags struct {
 	list       bool
 	simulation bool
 	explore    bool
+	recording  bool
 	runs       int
 }
 
@@ -37,7 +38,9 @@ load, so compare the ratios.
 
 With --simulation it compares how long scenarios take on real clusters and on simulated machines. The
 simulation does fewer operations. It then prints how many runs 'chaos explore' does in a processor
-minute. --explore measures only that, also as JSON.`,
+minute. --explore measures only that, also as JSON.
+
+With --recording it compares the proxy that records applications with a direct connection.`,
 		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n  chaos bench --simulation",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
@@ -67,9 +70,13 @@ minute. --explore measures only that, also as JSON.`,
 	fl.DurationVar(&f.opts.Window, "window", time.Second, "length of one measurement")
 	fl.BoolVar(&f.simulation, "simulation", false, "compare the time of scenarios with the simulation, and no loads")
 	fl.BoolVar(&f.explore, "explore", false, "measure only the runs of 'chaos explore' in a processor minute")
+	fl.BoolVar(&f.recording, "recording", false, "measure what it costs to record an application's traffic")
 	fl.IntVar(&f.runs, "runs", 200, "explored runs of each server, for --simulation and --explore")
 	fl.StringVar(&f.run.Backend, "backend", "auto", "docker, process or auto")
 	fl.BoolVar(&f.run.JSON, "json", false, "print JSON")
+	for _, other := range []string{"only", "simulation", "explore"} {
+		cmd.MarkFlagsMutuallyExclusive("recording", other)
+	}
 	return cmd
 }
 
@@ -85,6 +92,9 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	defer done()
 	f.opts.Backend, f.opts.RunID, f.opts.Membershipd, f.opts.NATSServer = set.Backend, set.RunID, set.Build, set.NATSServer
 	f.opts.Note = f.run.Notes(out)
+	if f.recording {
+		return benchRecording(ctx, f, out)
+	}
 	rows, err := bench.Run(ctx, f.opts)
 	if err != nil {
 		return err
@@ -98,6 +108,24 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	for _, r := range rows {
 		_, _ = fmt.Fprintf(t, "%s\t%.0f/s\t%.0f/s\t%.2f\t%.2f to %.2f\n", r.Load, r.Membershipd.Median, r.NATSServer.Median,
 			r.Ratio.Estimate, r.Ratio.Low, r.Ratio.High)
+	}
+	return t.Flush()
+}
+
+func benchRecording(ctx context.Context, f *benchFlags, out io.Writer) error {
+	rows, err := bench.Recording(ctx, f.opts)
+	if err != nil {
+		return err
+	}
+	if f.run.JSON {
+		return json.NewEncoder(out).Encode(rows)
+	}
+	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	// Flush returns the first error
+	_, _ = fmt.Fprint(t, "\nLOAD\tRECORDED\tDIRECT\tRATIO\t95 % INTERVAL\tADDED TO EACH\n")
+	for _, r := range rows {
+		_, _ = fmt.Fprintf(t, "%s\t%.0f/s\t%.0f/s\t%.2f\t%.2f to %.2f\t%.3f ms\n", r.Load, r.Recorded.Median,
+			r.Direct.Median, r.Ratio.Estimate, r.Ratio.Low, r.Ratio.High, r.Added().Seconds()*1000)
 	}
 	return t.Flush()
 }

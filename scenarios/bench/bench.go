@@ -128,7 +128,7 @@ func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *s
 	if p := observe.WaitConverged(starting, c, want); !p.OK {
 		return fmt.Errorf("the cluster did not converge within %v: %s", startTimeout, p.Why)
 	}
-	s, err := connect(ctx, c, key)
+	s, err := connect(ctx, c, key, directly)
 	if err != nil {
 		return err
 	}

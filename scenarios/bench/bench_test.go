@@ -49,6 +49,18 @@ func TestRun(t *testing.T) {
 	}
 }
 
+func TestRecording(t *testing.T) {
+	rows, err := Recording(t.Context(), options(t))
+	if err != nil || len(rows) == 0 {
+		t.Fatalf("%d rows: %v", len(rows), err)
+	}
+	for _, r := range rows {
+		if r.Recorded.Median <= 0 || r.Direct.Median <= 0 {
+			t.Errorf("got %+v, want rates above zero", r)
+		}
+	}
+}
+
 // Servers report refused messages asynchronously. A load must not count them.
 func TestRefusedMessages(t *testing.T) {
 	o := options(t)

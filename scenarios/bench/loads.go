@@ -39,22 +39,34 @@ type load struct {
 var loads = []load{
 	{"core-publish", "core publish without subscribers", corePublish},
 	{"core-subscribe", fmt.Sprintf("core publish to %d subscribers", subscribers), coreSubscribe},
-	{"request-reply", fmt.Sprintf("request and reply over two nodes, %d at once", clients), requestReply},
+	{"request-reply", fmt.Sprintf("request and reply over two nodes, %d at once", clients), requestReply(clients)},
 	{"js-publish-sync", fmt.Sprintf("JetStream publish R3, one after the other, %d publishers", clients), streamSync},
 	{"js-publish-async", fmt.Sprintf("JetStream publish R3, up to %d unacknowledged, 3 publishers", unacked), streamAsync},
 }
 
 // session is a connection to each node, and the stream of the loads.
 type session struct {
+	cluster cluster.Cluster
+	key     nkeys.KeyPair
 	conns   []*nats.Conn
 	streams []jetstream.JetStream // by node
 }
 
-func connect(ctx context.Context, c cluster.Cluster, key nkeys.KeyPair) (*session, error) {
-	s := &session{}
+// route returns the URL by which clients reach a node.
+type route func(cluster.Node) (string, error)
+
+func directly(n cluster.Node) (string, error) { return n.Endpoints().Client, nil }
+
+func connect(ctx context.Context, c cluster.Cluster, key nkeys.KeyPair, via route) (*session, error) {
+	s := &session{cluster: c, key: key}
 	for _, n := range c.Nodes() {
+		url, err := via(n)
+		if err != nil {
+			s.close()
+			return nil, err
+		}
 		conn, err := unibus.Connect(ctx, unibus.Options{
-			Servers: []string{n.Endpoints().Client}, Key: key, Authorities: workload.Authorities(c), Name: "bench",
+			Servers: []string{url}, Key: key, Authorities: workload.Authorities(c), Name: "bench",
 		})
 		if err != nil {
 			s.close()
@@ -192,8 +204,14 @@ func coreSubscribe(ctx context.Context, s *session, d time.Duration) (float64, e
 	return batch * subscribers * rate, errors.Join(err, wait(ctx, min(sent, ahead)))
 }
 
-// requestReply counts answers. Requesters and responders are on different nodes.
-func requestReply(ctx context.Context, s *session, d time.Duration) (float64, error) {
+func requestReply(atOnce int) func(context.Context, *session, time.Duration) (float64, error) {
+	return func(ctx context.Context, s *session, d time.Duration) (float64, error) {
+		return s.requests(ctx, atOnce, d)
+	}
+}
+
+// requests counts answers. Requesters and responders are on different nodes.
+func (s *session) requests(ctx context.Context, atOnce int, d time.Duration) (float64, error) {
 	subject := func(node int) string { return fmt.Sprintf("bench.ask.%d", node%len(s.conns)) }
 	for i, c := range s.conns {
 		sub, err := c.Subscribe(subject(i), func(m *nats.Msg) { _ = m.Respond(m.Data) })
@@ -217,7 +235,7 @@ func requestReply(ctx context.Context, s *session, d time.Duration) (float64, er
 			return 0, fmt.Errorf("first request: %w", err)
 		}
 	}
-	return s.loop(ctx, clients, d, ask)
+	return s.loop(ctx, atOnce, d, ask)
 }
 
 // streamSync counts acknowledged publishes, one at a time.
