@@ -33,7 +33,8 @@ func (s *shopRun) add(x history.Traffic) *history.Traffic {
 func (s *shopRun) publish(subject string, order int, id string) *history.Traffic {
 	s.seqs[subject]++
 	x := s.add(history.Traffic{Kind: history.AppPublish, Subject: subject, Stream: strings.ToUpper(subject), MsgID: id,
-		Seq: s.seqs[subject], Reply: true, Outcome: history.OK, Keys: []history.Key{{By: "order", Value: strconv.Itoa(order)}}})
+		Seq: s.seqs[subject], Reply: true, Outcome: history.OK,
+		Keys: []history.Key{{By: "order", Value: strconv.Itoa(order)}}})
 	x.Done = x.At + 1
 	return x
 }
@@ -377,7 +378,8 @@ func TestApplicationKeepsUp(t *testing.T) {
 			s.at(59).deliver(first, 1)
 		}},
 		{"the harness froze it", "", func(s *shopRun) {
-			s.Events = append(s.Events, history.Event{At: 9e9, Kind: "fault", Name: "f pause-app[shop]", Nodes: []string{"shop"}})
+			s.Events = append(s.Events, history.Event{At: 9e9, Kind: "fault", Name: "f pause-app[shop]",
+				Nodes: []string{"shop"}})
 			dropped(s)
 		}},
 	})

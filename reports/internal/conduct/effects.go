@@ -94,6 +94,7 @@ func (c *chain) repeatedAt(effect *traffic) int64 {
 
 // doubt tells of a rule that does not fit the traffic.
 func (e *effects) doubt(done int) string {
+	finished := func(value string) bool { return e.finished(e.chains.at(value)) != nil }
 	switch rule := e.rule; {
 	case len(e.chains.keys) == 0 && e.keylessCauses == 0:
 		return fmt.Sprintf("The application received no message on %s.", rule.Each)
@@ -102,7 +103,7 @@ func (e *effects) doubt(done int) string {
 	case done == 0 && e.keylessEffects > 0:
 		return fmt.Sprintf("No message on %s has %s; 'as' says where an effect has the value.", rule.LeadsTo,
 			cmp.Or(rule.As, rule.By))
-	case done == 0 && !slices.ContainsFunc(e.chains.keys, func(k string) bool { return e.finished(e.chains.at(k)) != nil }):
+	case done == 0 && !slices.ContainsFunc(e.chains.keys, finished):
 		return fmt.Sprintf("The application acknowledged no message on %s, and none led to %s.", rule.Each, rule.LeadsTo)
 	}
 	return ""

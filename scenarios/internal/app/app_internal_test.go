@@ -55,7 +55,8 @@ func judge(t *testing.T, a *Guest, e *workload.Env, checks Checks) judged {
 	j := judged{results: map[string]check.Result{}}
 	e.Recorder.Last(func(h *history.History) {
 		r := &engine.Run{Rec: history.Recorded(h)}
-		for _, claim := range load.Numbered(Config{Specs: a.Specs, Checks: checks}.Claims(r, engine.Window("faults", "faults-end"))) {
+		claims := Config{Specs: a.Specs, Checks: checks}.Claims(r, engine.Window("faults", "faults-end"))
+		for _, claim := range load.Numbered(claims) {
 			var err error
 			if j.results[claim.ID], err = claim.Spec.Run(h); err != nil {
 				t.Error(err)

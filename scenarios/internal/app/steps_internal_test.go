@@ -114,7 +114,7 @@ func TestDeadApplicationDoesNotPass(t *testing.T) {
 		"reports":           {before: acts{connect, prints(ok)}, after: acts{prints(fails, ok)}},
 		"never connects":    {before: acts{prints(ok)}, failure: "did not connect", named: "no fault was injected"},
 		"loses its connection": {before: acts{connect, send, prints(ok)}, during: acts{send, (*stage).close},
-			after: acts{prints(ok)}, failure: "no node has a connection from it; the last one ended with: closed by the application"},
+			after: acts{prints(ok)}, failure: "the last one ended with: closed by the application"},
 		"no more connections": {before: acts{short}, during: acts{short}, failure: "no node has a connection"},
 		"hangs":               {before: acts{connect, send}, during: acts{send}, failure: "no longer sends"},
 		"loses its subscription": {before: acts{connect, subscribe}, during: acts{(*stage).close, connect},

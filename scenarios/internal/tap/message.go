@@ -18,7 +18,8 @@ import (
 const maxText = 300
 
 // passingHeaders begin the names of headers that may differ between two attempts of one message.
-var passingHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "b3", "x-b3-", "uber-trace", "x-datadog-"}
+var passingHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "b3", "x-b3-", "uber-trace",
+	"x-datadog-"}
 
 // describe fills in what the record keeps of a message.
 func (t *Tap) describe(x *history.Traffic, f *frame) {

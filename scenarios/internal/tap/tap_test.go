@@ -118,8 +118,8 @@ func TestMessagesPassAndSecretsAreNotRecorded(t *testing.T) {
 		t.Error("the payload has changed")
 	}
 	sent, got := s.nth(1, history.AppPublish), s.nth(1, history.AppDeliver)
-	if keys := fmt.Sprint(got.Keys); keys != "[{order.id 17} {header order 18} {token 2 x}]" || got.Digest != sent.Digest ||
-		sent.Outcome != history.OK || s.nth(1, history.AppRespond).Since != got.At {
+	if keys := fmt.Sprint(got.Keys); keys != "[{order.id 17} {header order 18} {token 2 x}]" ||
+		got.Digest != sent.Digest || sent.Outcome != history.OK || s.nth(1, history.AppRespond).Since != got.At {
 		t.Errorf("sent %+v\ngot %+v", sent, got)
 	}
 	s.ok(s.rec.Close())
