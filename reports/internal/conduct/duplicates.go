@@ -85,6 +85,9 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 	for _, p := range repeats {
 		first, second, stored := p.first, p.second, p.first.twins.seqs
 		text := fmt.Sprintf("%s %s sent it again at %s.", published(first.last()), second.Instance, seconds(second.At))
+		if x := first.last(); confirmed(x) && d.late[x.Instance].have(x.At) {
+			text += " The first attempt had waited in the client, for a reconnect or during a pause."
+		}
 		switch {
 		case len(stored) < 2 || reported[first.twins] || first.last().Outcome == history.Failed:
 			continue
