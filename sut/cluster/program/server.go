@@ -43,6 +43,14 @@ func Server(ctx context.Context, name string, o Options) (cluster.Build, error) 
 	return cluster.Build{}, fmt.Errorf("nats-server %q: %w", name, errNoServer)
 }
 
+// Named returns a build as an experiment names it: in the way of [Resolve], or of [Server].
+func Named(ctx context.Context, name string, o Options) (cluster.Build, error) {
+	if _, _, err := Parse(name); err == nil {
+		return Resolve(ctx, name, o)
+	}
+	return Server(ctx, name, o)
+}
+
 // fork builds a source tree of nats-server.
 func fork(ctx context.Context, tree string, o Options) (cluster.Build, error) {
 	b, err := newBuilder(o)

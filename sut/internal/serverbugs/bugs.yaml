@@ -1,0 +1,2392 @@
+# The known bugs of nats-server. The type Bug explains the fields, and scenarios/regress/README.md
+# the sources. Severities and features are model-labelled.
+
+# The last release of each line that the table was compared with, and numbers that were left out.
+newest: [v2.10.29, v2.11.17, v2.12.15, v2.14.11, v2.15.4]
+unreleased: [v2.10.13, v2.10.15, v2.11.13, v2.12.13]
+
+bugs:
+
+# The track record.
+
+- id: 6888
+  what: an R3 stream vanishes when all nodes are killed and started again
+  link: https://github.com/nats-io/nats-server/issues/6888
+  releases: [v2.10.17..v2.10.23]
+  estimated: true
+  severity: critical
+  needs: [replicas]
+  shown: [v2.10.22]
+  clean: [v2.10.23, v2.15.2]
+
+- id: 4320
+  what: compare-and-set on a replicated bucket is not serialized
+  link: https://github.com/nats-io/nats-server/issues/4320
+  releases: [v2.9.20..v2.9.25]
+  estimated: true
+  severity: critical
+  needs: [replicas, per-subject]
+  shown: [v2.9.20]
+  clean: [v2.9.25]
+
+- id: forgotten
+  what: an R3 stream is forgotten when single nodes are killed faster than they catch up
+  link: https://github.com/nats-io/nats-server/issues/5644
+  releases: [v2.10.17..v2.10.23]
+  estimated: true
+  severity: critical
+  needs: [replicas]
+  shown: [v2.10.17]
+  clean: [v2.10.23]
+
+- id: 5644
+  what: replicas of a bucket diverge when its leader is killed under compare-and-set
+  link: https://github.com/nats-io/nats-server/issues/5644
+  releases: [v2.10.17..v2.12.0]
+  estimated: true
+  severity: critical
+  needs: [replicas, per-subject]
+  shown: [v2.10.24]
+  clean: [v2.12.0]
+
+- id: 7549-flip
+  what: one flipped bit in a block hides acknowledged messages
+  link: https://github.com/nats-io/nats-server/issues/7549
+  shown: [v2.12.1, v2.15.2]
+  credit: Jepsen NATS 2.12.1
+
+- id: 7549-truncate
+  what: a truncated block hides acknowledged messages
+  link: https://github.com/nats-io/nats-server/issues/7549
+  shown: [v2.12.1, v2.15.2]
+  credit: Jepsen NATS 2.12.1
+
+- id: 7556
+  what: streams are deleted as orphans after one flipped bit in a snapshot of the meta group
+  link: https://github.com/nats-io/nats-server/issues/7556
+  releases: [v2.9.0..v2.14.0]
+  estimated: true
+  severity: note
+  needs: [jetstream, cluster]
+  shown: [v2.12.1]
+  clean: [v2.14.9, v2.15.2]
+  credit: Jepsen NATS 2.12.1
+
+- id: 7564
+  what: acknowledged messages since the last sync are lost when the power fails on all nodes
+  link: https://github.com/nats-io/nats-server/issues/7564
+  shown: [v2.15.2]
+  credit: Jepsen NATS 2.12.1
+
+- id: 7567
+  what: acknowledged messages are lost when the power fails on one node while another is down
+  link: https://github.com/nats-io/nats-server/issues/7567
+  shown: [v2.15.2]
+  credit: Jepsen NATS 2.12.1
+
+- id: 7594
+  what: a node that was paused under load drops messages while it catches up
+  link: https://github.com/nats-io/nats-server/pull/7594
+  releases: [v2.12.0..v2.12.3]
+  severity: critical
+  needs: [replicas, file]
+  shown: [v2.12.1]
+  clean: [v2.12.3, v2.15.2]
+  credit: Jepsen NATS 2.12.1
+
+- id: 5840
+  what: an unreplicated bucket accepts a compare-and-set of a key that does not exist
+  link: https://github.com/nats-io/nats-server/issues/5840
+  releases: [v2.10.19..v2.10.20]
+  severity: critical
+  needs: [per-subject]
+  shown: [v2.10.19]
+  clean: [v2.10.20]
+
+- id: edited
+  what: a new R3 stream that was edited is deleted when all nodes are killed and started again
+  link: https://github.com/nats-io/nats-server/pull/7540
+  releases: [v2.12.1..v2.12.3]
+  estimated: true
+  severity: critical
+  needs: [replicas]
+  shown: [v2.12.1]
+  clean: [v2.12.3]
+
+- id: 6753
+  what: a stream with a first sequence of its own is empty after a clean restart
+  link: https://github.com/nats-io/nats-server/pull/6753
+  releases: [v2.10.0..v2.10.28, v2.11.0..v2.11.2]
+  severity: critical
+  needs: [file, first-seq]
+  shown: [v2.11.1]
+  clean: [v2.11.2, v2.15.2]
+
+- id: 3272
+  what: a work queue accepts a job again that was done before the nodes were killed
+  link: https://github.com/nats-io/nats-server/issues/3272
+  shown: [v2.15.2]
+
+- id: 8036
+  what: messages whose ack was confirmed before the last sync are delivered again after a power failure
+  link: https://github.com/nats-io/nats-server/issues/8036
+  shown: [v2.15.2]
+
+- id: catch-up
+  what: a leader that was isolated while clients reached it stays behind for minutes after the heal
+  link: scenarios/regress/README.md#clean-on-membershipd
+  shown: [v2.15.2]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: clock-age
+  what: a node whose clock is ahead expires messages too early, from its own replicas only
+  link: scenarios/regress/README.md#clean-on-membershipd
+  shown: [v2.15.2]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: healthz-alone
+  what: /healthz of a leader stays 200 for 10 to 20 s without peers
+  link: scenarios/regress/README.md#clean-on-membershipd
+  shown: [v2.15.2, v2.15.3]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: stale-reads
+  what: a client does not read its own acknowledged write through the default KV read
+  link: https://docs.nats.io/nats-concepts/jetstream/key-value-store
+  shown: [v2.15.2]
+
+- id: mirror-reads
+  what: default reads of a mirrored bucket miss acknowledged writes for 40 s
+  link: scenarios/regress/README.md#clean-on-membershipd
+  shown: [v2.15.2]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: rollup
+  what: a client that may write one key deletes the whole bucket
+  link: scenarios/regress/README.md#clean-on-membershipd
+  shown: [v2.15.2]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: expected-id
+  what: one refused Nats-Expected-Last-Msg-Id stops a replicated stream, on all replicas
+  link: scenarios/regress/README.md#with-a-clean-release
+  releases: [v2.15.2..]
+  shown: [v2.15.2]
+  clean: [v2.12.1]
+  credit: found with this harness
+
+- id: placement
+  what: after connections between nodes broke, replicated streams are refused for up to ten seconds
+  link: scenarios/regress/README.md#clean-on-membershipd
+  shown: [v2.15.2]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: scaled
+  what: a stream that got more replicas under load has no leader any more after all nodes were killed
+  link: scenarios/regress/README.md#clean-on-membershipd
+  releases: [v2.15.3..]
+  shown: [v2.15.3]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: fsync-restart
+  what: a power failure loses messages that were acknowledged after a failed fsync
+  link: scenarios/regress/README.md#clean-on-membershipd
+  releases: [v2.15.3..]
+  shown: [v2.15.3]
+  clean: [membershipd]
+  credit: found with this harness
+
+- id: 6766
+  what: a JWT with a lower limit of connections leaves the account's streams without responders
+  link: https://github.com/nats-io/nats-server/issues/6766
+  releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [jetstream, operator]
+  shown: [v2.11.1]
+  clean: [v2.11.2]
+
+- id: 7760
+  what: an interest stream drops messages after a consumer got one more filter
+  link: https://github.com/nats-io/nats-server/issues/7760
+  releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: critical
+  needs: [replicas, interest, filters]
+  shown: [v2.12.3]
+  clean: [v2.12.4]
+
+- id: 8316
+  what: the answer of an imported service does not reach another leaf node
+  link: https://github.com/nats-io/nats-server/issues/8316
+  releases: [v2.9.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [leafnodes, cluster]
+  shown: [v2.12.3]
+  clean: [v2.14.3]
+
+- id: 8346
+  what: a stream misses the first messages of a source that was created again
+  link: https://github.com/nats-io/nats-server/issues/8346
+  releases: [v2.10.16..v2.15.0]
+  estimated: true
+  severity: warning
+  needs: [sources]
+  shown: [v2.14.3]
+  clean: [v2.15.3]
+
+- id: 8423
+  what: schedules in a work queue vanish when an earlier one fires
+  link: https://github.com/nats-io/nats-server/issues/8423
+  releases: [v2.14.0..v2.14.6]
+  severity: warning
+  needs: [workqueue, schedules]
+  shown: [v2.14.3]
+  clean: [v2.15.3]
+
+- id: 5865
+  what: a mirror with one replica stops at a message with Nats-Expected-Stream
+  link: https://github.com/nats-io/nats-server/issues/5865
+  releases: [v2.10.0..v2.11.5]
+  estimated: true
+  severity: warning
+  needs: [mirror]
+  shown: [v2.11.2]
+  clean: [v2.12.3]
+
+- id: 6894
+  what: the answer of a leaf node with permissions does not reach another cluster
+  link: https://github.com/nats-io/nats-server/issues/6894
+  releases: [v2.9.0..v2.11.5]
+  estimated: true
+  severity: warning
+  needs: [leafnodes, gateways]
+  shown: [v2.11.2]
+  clean: [v2.12.3]
+
+- id: 8003
+  what: a stream that gets replicas and a subject in one edit takes no publish to that subject
+  link: https://github.com/nats-io/nats-server/pull/8003
+  releases: [v2.9.0..v2.12.7]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+  shown: [v2.12.4]
+  clean: [v2.14.3]
+
+- id: 8431
+  what: a filtered source removes the other subjects of a work queue
+  link: https://github.com/nats-io/nats-server/pull/8431
+  releases: [v2.14.0..v2.14.6]
+  severity: critical
+  needs: [workqueue, sourced]
+  shown: [v2.14.3]
+  clean: [v2.15.3]
+
+- id: 6759
+  what: a mirror with one subject transform does not start if its account may copy only that subject
+  link: https://github.com/nats-io/nats-server/pull/6759
+  releases: [v2.10.0..v2.11.2]
+  estimated: true
+  severity: note
+  needs: [mirror]
+  shown: [v2.11.1]
+  clean: [v2.11.2]
+
+- id: 8630
+  what: a source in another account stops after 2 MB
+  link: https://github.com/nats-io/nats-server/issues/8630
+  shown: [v2.15.3]
+
+- id: 7481
+  what: a stream with two replicas takes no write while one is down, though other nodes have room
+  link: https://github.com/nats-io/nats-server/issues/7481
+  shown: [v2.12.3]
+
+- id: lame-duck
+  what: publishes fail while one node after the other enters lame duck mode
+  link: https://github.com/nats-io/nats.py/issues/751
+  shown: [v2.12.3]
+
+# Security advisories.
+
+- id: CVE-2020-26521
+  what: an account crashes the server with a crafted user JWT
+  link: https://advisories.nats.io/CVE/CVE-2020-26521.txt
+  releases: [v2.0.0..v2.1.9]
+  severity: warning
+  needs: [operator]
+
+- id: CVE-2020-26892
+  what: expired and revoked credentials are not refused as they should be
+  link: https://advisories.nats.io/CVE/CVE-2020-26892.txt
+  releases: [v2.0.0..v2.1.9]
+  severity: critical
+  needs: [operator]
+
+- id: CVE-2020-28466
+  what: a cycle of imports between accounts crashes the server
+  link: https://advisories.nats.io/CVE/CVE-2020-28466.txt
+  releases: [v2.0.0..v2.2.0]
+  severity: warning
+  needs: [operator]
+
+- id: CVE-2021-3127
+  what: an account imports private subjects with the token of another
+  link: https://advisories.nats.io/CVE/CVE-2021-3127.txt
+  releases: [v2.0.0..v2.2.0]
+  severity: critical
+  needs: [operator]
+
+- id: CVE-2021-32026
+  what: TLS that is set up by flags allows all ciphers of Go
+  link: https://advisories.nats.io/CVE/CVE-2021-32026.txt
+  releases: [v2.0.0..v2.2.3]
+  severity: note
+  needs: [tls]
+
+- id: CVE-2022-24450
+  what: any user can enter any account, also the system account
+  link: https://advisories.nats.io/CVE/CVE-2022-24450.txt
+  releases: [v2.0.0..v2.7.2]
+  severity: critical
+  needs: [auth]
+
+- id: CVE-2022-26652
+  what: the restore of a crafted backup writes any file of the server
+  link: https://advisories.nats.io/CVE/CVE-2022-26652.txt
+  releases: [v2.2.0..v2.7.4]
+  severity: critical
+  needs: [jetstream]
+
+- id: CVE-2022-28357
+  what: a user of the system account can write any file of the server
+  link: https://advisories.nats.io/CVE/CVE-2022-28357.txt
+  releases: [v2.2.0..v2.8.0]
+  severity: warning
+  needs: [operator]
+
+- id: CVE-2022-29946
+  what: a queue subscriber with a wildcard receives denied subjects
+  link: https://advisories.nats.io/CVE/CVE-2022-29946.txt
+  releases: [v2.0.0..v2.8.2]
+  severity: warning
+  needs: [permissions]
+
+- id: CVE-2022-42708
+  what: a user crashes the server with an invalid number of replicas
+  link: https://advisories.nats.io/CVE/CVE-2022-42708.txt
+  releases: [v2.2.0..v2.9.3]
+  severity: warning
+  needs: [jetstream]
+
+- id: CVE-2022-42709
+  what: an account crashes the server with a cycle of imports
+  link: https://advisories.nats.io/CVE/CVE-2022-42709.txt
+  releases: [v2.0.0..v2.9.3]
+  severity: warning
+  needs: [operator]
+
+- id: CVE-2023-47090
+  what: anybody gets in if the system account is the only account that is declared
+  link: https://advisories.nats.io/CVE/secnote-2023-01.txt
+  releases: [v2.2.0..v2.9.23, v2.10.0..v2.10.2]
+  severity: critical
+  needs: [authorization-block]
+
+- id: CVE-2023-46129
+  what: requests of an auth callout are encrypted with a key of zeros
+  link: https://advisories.nats.io/CVE/secnote-2023-02.txt
+  releases: [v2.10.0..v2.10.4]
+  severity: warning
+  needs: [auth-callout]
+
+- id: CVE-2025-30215
+  what: a user of any account can destroy the streams of another account
+  link: https://advisories.nats.io/CVE/secnote-2025-01.txt
+  releases: [v2.2.0..v2.10.27, v2.11.0..v2.11.1]
+  severity: critical
+  needs: [jetstream, auth]
+
+- id: CVE-2025-68121
+  what: built with Go before 1.24.13 or 1.25.7, a port may trust the CA of another
+  link: https://advisories.nats.io/CVE/secnote-2026-01.txt
+  releases: [v2.0.0..v2.11.14, v2.12.0..v2.12.5]
+  estimated: true
+  severity: note
+  needs: [client-certs]
+
+- id: CVE-2026-27571
+  what: a compressed websocket frame exhausts the server's memory before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-02.txt
+  releases: [v2.2.0..v2.11.12, v2.12.0..v2.12.3]
+  severity: critical
+  needs: [websocket]
+
+- id: CVE-2026-27889
+  what: a crafted websocket frame crashes the server before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-03.txt
+  releases: [v2.2.0..v2.11.14, v2.12.0..v2.12.5]
+  severity: critical
+  needs: [websocket]
+
+- id: CVE-2026-29785
+  what: compression on the port for leaf nodes lets anybody crash the server
+  link: https://advisories.nats.io/CVE/secnote-2026-04.txt
+  releases: [v2.0.0..v2.11.14, v2.12.0..v2.12.5]
+  estimated: true
+  severity: critical
+  needs: [leaf-port]
+
+- id: CVE-2026-33216
+  what: monitoring endpoints show the passwords of MQTT clients
+  link: https://advisories.nats.io/CVE/secnote-2026-05.txt
+  releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: CVE-2026-33215
+  what: an MQTT client takes over the session of another by its client ID
+  link: https://advisories.nats.io/CVE/secnote-2026-06.txt
+  releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: CVE-2026-33217
+  what: permissions do not apply to subjects below $MQTT
+  link: https://advisories.nats.io/CVE/secnote-2026-07.txt
+  releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: CVE-2026-33246
+  what: a leaf node can forge the identity in Nats-Request-Info
+  link: https://advisories.nats.io/CVE/secnote-2026-08.txt
+  releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [leaf-port]
+
+- id: CVE-2026-33223
+  what: a client can forge the identity in Nats-Request-Info
+  link: https://advisories.nats.io/CVE/secnote-2026-09.txt
+  releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [auth]
+
+- id: CVE-2026-33218
+  what: a malformed message on the port for leaf nodes crashes the server before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-10.txt
+  releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: critical
+  needs: [leaf-port]
+
+- id: CVE-2026-33219
+  what: a websocket client fills the server's memory with what it sends before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-11.txt
+  releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [websocket]
+
+- id: CVE-2026-33222
+  what: a user who may restore one stream can restore under any name
+  link: https://advisories.nats.io/CVE/secnote-2026-12.txt
+  releases: [v2.2.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [jetstream, permissions]
+
+- id: CVE-2026-33248
+  what: verify_and_map takes some unusual certificate names for another user
+  link: https://advisories.nats.io/CVE/secnote-2026-13.txt
+  releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [client-certs]
+
+- id: CVE-2026-33247
+  what: the monitoring port shows credentials of the command line
+  link: https://advisories.nats.io/CVE/secnote-2026-14.txt
+  releases: [v2.0.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [secret-flags]
+
+- id: CVE-2026-33249
+  what: a client has traces sent to subjects that it may not publish to
+  link: https://advisories.nats.io/CVE/secnote-2026-15.txt
+  releases: [v2.11.0..v2.11.15, v2.12.0..v2.12.6]
+  estimated: true
+  severity: note
+  needs: [permissions]
+
+- id: secnote-2026-16
+  what: anybody can connect as a route or leaf node without credentials
+  link: https://advisories.nats.io/CVE/secnote-2026-16.txt
+  releases: [v2.0.0..v2.11.16, v2.12.0..v2.12.7]
+  estimated: true
+  severity: critical
+  needs: [no-auth-user]
+
+- id: secnote-2026-17
+  what: a wildcard that overlaps a denied one receives denied subjects
+  link: https://advisories.nats.io/CVE/secnote-2026-17.txt
+  releases: [v2.0.0..v2.11.16, v2.12.0..v2.12.7]
+  estimated: true
+  severity: warning
+  needs: [permissions]
+
+- id: secnote-2026-18
+  what: a queue subscription gets around a denied subject
+  link: https://advisories.nats.io/CVE/secnote-2026-18.txt
+  releases: [v2.0.0..v2.11.16, v2.12.0..v2.12.7]
+  estimated: true
+  severity: warning
+  needs: [permissions]
+
+- id: secnote-2026-19
+  what: a second INFO on the port for leaf nodes crashes the server before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-19.txt
+  releases: [v2.0.0..v2.11.17, v2.12.0..v2.12.8]
+  estimated: true
+  severity: critical
+  needs: [leaf-port]
+
+- id: secnote-2026-20
+  what: a leaf node has traces sent to subjects that it may not publish to
+  link: https://advisories.nats.io/CVE/secnote-2026-20.txt
+  releases: [v2.11.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [leaf-port]
+
+- id: secnote-2026-21
+  what: an MQTT client can read the QoS 2 metadata of other sessions
+  link: https://advisories.nats.io/CVE/secnote-2026-21.txt
+  releases: [v2.2.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: note
+  needs: [mqtt]
+
+- id: secnote-2026-22
+  what: an MQTT subscription injects commands into connections to other servers
+  link: https://advisories.nats.io/CVE/secnote-2026-22.txt
+  releases: [v2.2.0..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: critical
+  needs: [mqtt]
+
+- id: secnote-2026-23
+  what: a JWT with a truncated issuer crashes the server before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-23.txt
+  releases: [v2.0.0..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: critical
+  needs: [operator]
+
+- id: secnote-2026-24
+  what: a client that sends no CONNECT escapes the restrictions of no_auth_user
+  link: https://advisories.nats.io/CVE/secnote-2026-24.txt
+  releases: [v2.0.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [no-auth-user]
+
+- id: secnote-2026-25
+  what: unfinished MQTT packets fill the server's memory before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-25.txt
+  releases: [v2.2.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: secnote-2026-26
+  what: retained and replayed MQTT messages ignore denied subjects
+  link: https://advisories.nats.io/CVE/secnote-2026-26.txt
+  releases: [v2.2.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: secnote-2026-27
+  what: a websocket request for MQTT crashes a server without MQTT before any login
+  link: https://advisories.nats.io/CVE/secnote-2026-27.txt
+  releases: [v2.2.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: critical
+  needs: [websocket, no-mqtt]
+
+- id: secnote-2026-28
+  what: a client crashes the server with a huge offset in a request for connections
+  link: https://advisories.nats.io/CVE/secnote-2026-28.txt
+  releases: [v2.0.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+
+# Fixes in the history, by pull request.
+
+- id: 4592
+  what: a source copies messages twice after its leader changed
+  link: https://github.com/nats-io/nats-server/pull/4592
+  releases: [v2.9.0..v2.10.2]
+  estimated: true
+  severity: warning
+  needs: [sources]
+
+- id: 4631
+  what: a stream with one message a subject keeps too many under load
+  link: https://github.com/nats-io/nats-server/pull/4631
+  releases: [v2.10.0..v2.10.2]
+  estimated: true
+  severity: warning
+  needs: [file, per-subject]
+
+- id: 4656
+  what: keys are not found after the history of a bucket was shortened
+  link: https://github.com/nats-io/nats-server/pull/4656
+  releases: [v2.9.0..v2.10.3]
+  estimated: true
+  severity: warning
+  needs: [file, per-subject]
+
+- id: 4773
+  what: a compaction during the periodic sync crashes the server
+  link: https://github.com/nats-io/nats-server/pull/4773
+  releases: [v2.10.3..v2.10.5]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 4851
+  what: subjects are garbled in memory after a start without a valid index.db
+  link: https://github.com/nats-io/nats-server/pull/4851
+  releases: [v2.10.6..v2.10.7]
+  severity: warning
+  needs: [file]
+
+- id: 4853
+  what: a lookup by time crashes the server if the last message was deleted
+  link: https://github.com/nats-io/nats-server/pull/4853
+  releases: [v2.9.0..v2.10.7]
+  estimated: true
+  severity: warning
+  needs: [memory]
+
+- id: 4950
+  what: the search for the start of a source can crash the server
+  link: https://github.com/nats-io/nats-server/pull/4950
+  releases: [v2.10.8..v2.10.9]
+  severity: warning
+  needs: [sources]
+
+- id: 5008
+  what: the ack floor stays behind after the ack of a redelivered message
+  link: https://github.com/nats-io/nats-server/pull/5008
+  releases: [v2.9.0..v2.10.10]
+  estimated: true
+  severity: note
+  needs: [consumers]
+
+- id: 5009
+  what: erasing a message in a compacted block crashes the server
+  link: https://github.com/nats-io/nats-server/pull/5009
+  releases: [v2.9.0..v2.10.10]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 5054
+  what: a replica that catches up past removed messages is reset, and keys are missing
+  link: https://github.com/nats-io/nats-server/pull/5054
+  releases: [v2.9.0..v2.10.11]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 5075
+  what: a purge by subject moves a consumer with a wider filter past other messages
+  link: https://github.com/nats-io/nats-server/pull/5075
+  releases: [v2.9.0..v2.10.11]
+  estimated: true
+  severity: warning
+  needs: [consumers]
+
+- id: 5177
+  what: lookups by wildcard miss subjects
+  link: https://github.com/nats-io/nats-server/pull/5177
+  releases: [v2.10.10..v2.10.12]
+  severity: warning
+  needs: [jetstream]
+
+- id: 5196
+  what: acknowledged messages stay on some replicas after a restart
+  link: https://github.com/nats-io/nats-server/pull/5196
+  releases: [v2.9.0..v2.10.12]
+  estimated: true
+  severity: warning
+  needs: [replicas, interest]
+
+- id: 5227
+  what: acknowledged jobs stay in a work queue
+  link: https://github.com/nats-io/nats-server/pull/5227
+  releases: [v2.9.0..v2.10.14]
+  estimated: true
+  severity: note
+  needs: [workqueue]
+
+- id: 5256
+  what: a source refuses messages that have Nats-Expected headers
+  link: https://github.com/nats-io/nats-server/pull/5256
+  releases: [v2.9.0..v2.10.14]
+  estimated: true
+  severity: warning
+  needs: [sources]
+
+- id: 5266
+  what: a filtered consumer skips messages
+  link: https://github.com/nats-io/nats-server/pull/5266
+  releases: [v2.9.0..v2.10.14]
+  estimated: true
+  severity: warning
+  needs: [file, filters]
+
+- id: 5305
+  what: a failed redelivery repeats a message, and its count of deliveries falls
+  link: https://github.com/nats-io/nats-server/pull/5305
+  releases: [v2.9.0..v2.10.14]
+  estimated: true
+  severity: note
+  needs: [consumers]
+
+- id: 5339
+  what: long subjects are not found after a similar one was removed
+  link: https://github.com/nats-io/nats-server/pull/5339
+  releases: [v2.10.10..v2.10.16]
+  severity: warning
+  needs: [jetstream]
+
+- id: 5362
+  what: a replica never catches up if its stream was created twice at once
+  link: https://github.com/nats-io/nats-server/pull/5362
+  releases: [v2.9.0..v2.10.16]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 5419
+  what: acknowledged messages are delivered again during a rolling restart
+  link: https://github.com/nats-io/nats-server/pull/5419
+  releases: [v2.9.0..v2.10.16]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 5426
+  what: a compaction drops tombstones, so deleted messages can come back
+  link: https://github.com/nats-io/nats-server/pull/5426
+  releases: [v2.10.0..v2.10.16]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 5482
+  what: a new leader confirms a repeated ack, and delivers the message again
+  link: https://github.com/nats-io/nats-server/pull/5482
+  releases: [v2.9.0..v2.10.17]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 5497
+  what: the last sequence of an empty stream falls back at a restart
+  link: https://github.com/nats-io/nats-server/pull/5497
+  releases: [v2.9.0..v2.10.17]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 5506
+  what: replicas in memory fail to catch up during a rolling restart
+  link: https://github.com/nats-io/nats-server/pull/5506
+  releases: [v2.9.0..v2.10.17]
+  estimated: true
+  severity: warning
+  needs: [replicas, memory]
+
+- id: 5543
+  what: a mirror stalls at a gap in its origin
+  link: https://github.com/nats-io/nats-server/pull/5543
+  releases: [v2.9.0..v2.10.17]
+  estimated: true
+  severity: warning
+  needs: [replicas, mirror]
+
+- id: 5630
+  what: a filtered consumer finds no next message although there is one
+  link: https://github.com/nats-io/nats-server/pull/5630
+  releases: [v2.10.17..v2.10.18]
+  severity: warning
+  needs: [file, filters]
+
+- id: 5639
+  what: a filtered consumer acknowledges other subjects when its leader changes
+  link: https://github.com/nats-io/nats-server/pull/5639
+  releases: [v2.9.0..v2.10.18]
+  estimated: true
+  severity: warning
+  needs: [acked, filters]
+
+- id: 5687
+  what: a Raft group that starts during a shutdown deletes its log
+  link: https://github.com/nats-io/nats-server/pull/5687
+  releases: [v2.9.0..v2.10.19]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 5697
+  what: a work queue drops jobs whose subject has no consumer yet
+  link: https://github.com/nats-io/nats-server/pull/5697
+  releases: [v2.10.14..v2.10.19]
+  estimated: true
+  severity: critical
+  needs: [workqueue]
+
+- id: 5767
+  what: a server with an outdated meta log deletes streams as orphans when it starts
+  link: https://github.com/nats-io/nats-server/pull/5767
+  releases: [v2.9.0..v2.10.19]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 5893
+  what: a stream is recovered wrongly from an outdated index.db
+  link: https://github.com/nats-io/nats-server/pull/5893
+  releases: [v2.10.0..v2.10.21]
+  estimated: true
+  severity: warning
+  needs: [file, per-subject]
+
+- id: 5912
+  what: removing the peer that leads deadlocks the server
+  link: https://github.com/nats-io/nats-server/pull/5912
+  releases: [v2.10.11..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 5939
+  what: a replica whose catch-up fails too often drops its Raft log, and diverges
+  link: https://github.com/nats-io/nats-server/pull/5939
+  releases: [v2.9.0..v2.10.22]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 5957
+  what: a killed leader keeps an entry that no quorum had
+  link: https://github.com/nats-io/nats-server/pull/5957
+  releases: [v2.9.0..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 5986
+  what: a replica that finds no leader to catch up from drops its Raft log, and diverges
+  link: https://github.com/nats-io/nats-server/pull/5986
+  releases: [v2.10.16..v2.10.22]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 5995
+  what: a pull consumer stalls on messages that have reached max_deliver
+  link: https://github.com/nats-io/nats-server/pull/5995
+  releases: [v2.9.0..v2.10.22]
+  estimated: true
+  severity: warning
+  needs: [max-deliver]
+
+- id: 6041
+  what: Raft logs ignore the sync interval, so a power failure loses entries
+  link: https://github.com/nats-io/nats-server/pull/6041
+  releases: [v2.10.0..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas, sync-always]
+
+- id: 6053
+  what: a replica that restarts while it catches up never gets the missing messages
+  link: https://github.com/nats-io/nats-server/pull/6053
+  releases: [v2.9.0..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6061
+  what: a server that is stopped while it starts deletes Raft logs
+  link: https://github.com/nats-io/nats-server/pull/6061
+  releases: [v2.9.0..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6088
+  what: a consumer whose creation failed exists on one server
+  link: https://github.com/nats-io/nats-server/pull/6088
+  releases: [v2.9.0..v2.10.23]
+  estimated: true
+  severity: note
+  needs: [cluster, consumers]
+
+- id: 6111
+  what: a replica that catches up deletes one message too many
+  link: https://github.com/nats-io/nats-server/pull/6111
+  releases: [v2.10.0..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6139
+  what: a consumer's leader records deliveries without a quorum, and replicas diverge
+  link: https://github.com/nats-io/nats-server/pull/6139
+  releases: [v2.9.0..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6140
+  what: each replica removes acknowledged messages by itself, so they diverge
+  link: https://github.com/nats-io/nats-server/pull/6140
+  releases: [v2.9.0..v2.11.0]
+  estimated: true
+  severity: warning
+  needs: [replicas, acked]
+
+- id: 6213
+  what: a catch-up deletes messages beyond the range that was asked for
+  link: https://github.com/nats-io/nats-server/pull/6213
+  releases: [v2.10.16..v2.10.23]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6226
+  what: the first and last message of a subject are wrong after some removals
+  link: https://github.com/nats-io/nats-server/pull/6226
+  releases: [v2.9.0..v2.10.24]
+  estimated: true
+  severity: warning
+  needs: [jetstream]
+
+- id: 6291
+  what: a queue subscriber on a leaf node gets nothing if the hub limits its subjects
+  link: https://github.com/nats-io/nats-server/pull/6291
+  releases: [v2.9.0..v2.10.25]
+  estimated: true
+  severity: warning
+  needs: [leafnodes]
+
+- id: 6362
+  what: a request to /healthz revives a stream or consumer that was just deleted
+  link: https://github.com/nats-io/nats-server/pull/6362
+  releases: [v2.9.0..v2.10.25]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 6377
+  what: a queue group gets nothing from other clusters after one leaf node left
+  link: https://github.com/nats-io/nats-server/pull/6377
+  releases: [v2.10.23..v2.10.25]
+  estimated: true
+  severity: warning
+  needs: [leafnodes, gateways]
+
+- id: 6387
+  what: a consumer stops redelivering after its leader changed
+  link: https://github.com/nats-io/nats-server/pull/6387
+  releases: [v2.9.0..v2.10.25]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6415
+  what: a publish that an election dropped counts as a duplicate when it is repeated
+  link: https://github.com/nats-io/nats-server/pull/6415
+  releases: [v2.9.0..v2.11.0]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6456
+  what: replicas skip the entries that come together with the removal of a peer
+  link: https://github.com/nats-io/nats-server/pull/6456
+  releases: [v2.9.0..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6459
+  what: a replica that is stopped while it catches up diverges
+  link: https://github.com/nats-io/nats-server/pull/6459
+  releases: [v2.10.5..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6460
+  what: a consumer deadlocks JetStream
+  link: https://github.com/nats-io/nats-server/pull/6460
+  releases: [v2.10.25..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 6469
+  what: a consumer stalls if its new leader does not know of a delivery
+  link: https://github.com/nats-io/nats-server/pull/6469
+  releases: [v2.10.23..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6485
+  what: a new leader answers before it has applied its log
+  link: https://github.com/nats-io/nats-server/pull/6485
+  releases: [v2.9.0..v2.11.0]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6498
+  what: streams take no messages after the imports or exports of a JWT changed
+  link: https://github.com/nats-io/nats-server/pull/6498
+  releases: [v2.9.0..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [jetstream, operator]
+
+- id: 6507
+  what: a consumer that was created again while a server was down is dead there
+  link: https://github.com/nats-io/nats-server/pull/6507
+  releases: [v2.9.0..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6526
+  what: consumers skip messages after others of the same subject were removed
+  link: https://github.com/nats-io/nats-server/pull/6526
+  releases: [v2.10.25..v2.10.26]
+  severity: critical
+  needs: [acked]
+
+- id: 6566
+  what: messages without an ack are not redelivered after the leader changed
+  link: https://github.com/nats-io/nats-server/pull/6566
+  releases: [v2.9.0..v2.11.0]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6575
+  what: a message that has reached max_deliver is removed without its ack
+  link: https://github.com/nats-io/nats-server/pull/6575
+  releases: [v2.9.0..v2.10.26]
+  estimated: true
+  severity: warning
+  needs: [interest, max-deliver]
+
+- id: 6587
+  what: an ack of all earlier messages does not remove them
+  link: https://github.com/nats-io/nats-server/pull/6587
+  releases: [v2.9.0..v2.10.28]
+  estimated: true
+  severity: note
+  needs: [replicas, interest, ack-all]
+
+- id: 6607
+  what: a queue group can lose its messages from other clusters after a reconnect
+  link: https://github.com/nats-io/nats-server/pull/6607
+  releases: [v2.9.0..v2.10.28]
+  estimated: true
+  severity: warning
+  needs: [gateways]
+
+- id: 6612
+  what: a subject transform with too few tokens crashes the server
+  link: https://github.com/nats-io/nats-server/pull/6612
+  releases: [v2.10.0..v2.10.28]
+  estimated: true
+  severity: warning
+  needs: [imports]
+
+- id: 6685
+  what: purged messages are back after a start without a valid index.db
+  link: https://github.com/nats-io/nats-server/pull/6685
+  releases: [v2.10.5..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 6717
+  what: a publish that was refused for its TTL makes the next with its ID a duplicate
+  link: https://github.com/nats-io/nats-server/pull/6717
+  releases: [v2.11.0..v2.11.2]
+  severity: warning
+  needs: [replicas, ttl]
+
+- id: 6720
+  what: a stream's Raft group goes back to its old peers after a server was removed
+  link: https://github.com/nats-io/nats-server/pull/6720
+  releases: [v2.10.23..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6727
+  what: a consumer's Raft group keeps a server that was removed
+  link: https://github.com/nats-io/nats-server/pull/6727
+  releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6732
+  what: a replica that is reset during a restart runs two Raft nodes
+  link: https://github.com/nats-io/nats-server/pull/6732
+  releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 6776
+  what: messages expire without their delete markers while a stream has no leader
+  link: https://github.com/nats-io/nats-server/pull/6776
+  releases: [v2.11.0..v2.11.2]
+  severity: warning
+  needs: [replicas, ttl]
+
+- id: 6778
+  what: a kill after the last message was removed resets the stream's sequences
+  link: https://github.com/nats-io/nats-server/pull/6778
+  releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [file, acked]
+
+- id: 6787
+  what: messages that expire by their TTL crash the server
+  link: https://github.com/nats-io/nats-server/pull/6787
+  releases: [v2.11.0..v2.11.2]
+  severity: warning
+  needs: [ttl]
+
+- id: 6792
+  what: messages are delivered before a quorum knows, and their acks can be lost
+  link: https://github.com/nats-io/nats-server/pull/6792
+  releases: [v2.9.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6796
+  what: a failed catch-up of a stream deletes the state of its consumers there
+  link: https://github.com/nats-io/nats-server/pull/6796
+  releases: [v2.9.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 6817
+  what: streams take no messages after their expired account was renewed
+  link: https://github.com/nats-io/nats-server/pull/6817
+  releases: [v2.9.0..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [jetstream, operator]
+
+- id: 6827
+  what: a consumer with several filters misses a subject that is the prefix of another
+  link: https://github.com/nats-io/nats-server/pull/6827
+  releases: [v2.10.26..v2.10.28, v2.11.0..v2.11.2]
+  estimated: true
+  severity: warning
+  needs: [multi-filter]
+
+- id: 6845
+  what: a consumer with several filters matches subjects wrongly
+  link: https://github.com/nats-io/nats-server/pull/6845
+  releases: [v2.10.28..v2.10.29, v2.11.2..v2.11.3]
+  estimated: true
+  severity: warning
+  needs: [multi-filter]
+
+- id: 6882
+  what: a work queue starts at sequence 0 after a crash left an empty block
+  link: https://github.com/nats-io/nats-server/pull/6882
+  releases: [v2.10.22..v2.11.4]
+  estimated: true
+  severity: warning
+  needs: [file, workqueue]
+
+- id: 6899
+  what: a direct get of many subjects deadlocks with a write
+  link: https://github.com/nats-io/nats-server/pull/6899
+  releases: [v2.11.2..v2.11.4]
+  estimated: true
+  severity: warning
+  needs: [direct]
+
+- id: 6943
+  what: a replica takes a partial catch-up from an old leader for complete, and diverges
+  link: https://github.com/nats-io/nats-server/pull/6943
+  releases: [v2.9.0..v2.11.5]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7005
+  what: a consumer of the last message of each subject misses messages and acks
+  link: https://github.com/nats-io/nats-server/pull/7005
+  releases: [v2.10.4..v2.11.5]
+  estimated: true
+  severity: warning
+  needs: [per-subject]
+
+- id: 7008
+  what: the first write after a restart is not encrypted, and corrupts its block
+  link: https://github.com/nats-io/nats-server/pull/7008
+  releases: [v2.9.0..v2.11.6]
+  estimated: true
+  severity: critical
+  needs: [file, encryption]
+
+- id: 7025
+  what: a replica that was removed while it caught up comes back
+  link: https://github.com/nats-io/nats-server/pull/7025
+  releases: [v2.10.8..v2.11.6]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7038
+  what: a server with an empty disk helps to elect a leader that lacks messages
+  link: https://github.com/nats-io/nats-server/pull/7038
+  releases: [v2.10.0..v2.12.0]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7040
+  what: a replica with an unfinished catch-up can lead, and messages are lost
+  link: https://github.com/nats-io/nats-server/pull/7040
+  releases: [v2.9.0..v2.11.7]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7095
+  what: a follower drops its whole Raft log where it should go back to its snapshot
+  link: https://github.com/nats-io/nats-server/pull/7095
+  releases: [v2.9.0..v2.11.7]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7099
+  what: compressed blocks fail to load after the cipher was changed
+  link: https://github.com/nats-io/nats-server/pull/7099
+  releases: [v2.9.0..v2.11.7]
+  estimated: true
+  severity: warning
+  needs: [compression, encryption]
+
+- id: 7100
+  what: a kill while messages are truncated or erased leaves the store inconsistent
+  link: https://github.com/nats-io/nats-server/pull/7100
+  releases: [v2.10.0..v2.11.7]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7123
+  what: a removed block still counts after a kill
+  link: https://github.com/nats-io/nats-server/pull/7123
+  releases: [v2.10.6..v2.11.7]
+  estimated: true
+  severity: note
+  needs: [file]
+
+- id: 7202
+  what: a consumer with more replicas than its stream crashes the meta leader
+  link: https://github.com/nats-io/nats-server/pull/7202
+  releases: [v2.9.0..v2.11.9]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 7209
+  what: late entries of an old leader reset the log of a follower that catches up
+  link: https://github.com/nats-io/nats-server/pull/7209
+  releases: [v2.11.5..v2.11.9]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7258
+  what: streams stop taking messages when their account is at its limit of connections
+  link: https://github.com/nats-io/nats-server/pull/7258
+  releases: [v2.9.0..v2.11.9]
+  estimated: true
+  severity: warning
+  needs: [jetstream, operator]
+
+- id: 7349
+  what: a consumer misses messages if one filter is literal where another has a wildcard
+  link: https://github.com/nats-io/nats-server/pull/7349
+  releases: [v2.10.26..v2.11.10, v2.12.0..v2.12.1]
+  estimated: true
+  severity: warning
+  needs: [multi-filter]
+
+- id: 7350
+  what: after a downgrade, a stream that the release cannot load loses its consumers
+  link: https://github.com/nats-io/nats-server/pull/7350
+  releases: [v2.11.9..v2.11.10, v2.12.0..v2.12.1]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 7384
+  what: tombstones are lost, so deleted messages come back or sequences fall back
+  link: https://github.com/nats-io/nats-server/pull/7384
+  releases: [v2.10.5..v2.11.11, v2.12.0..v2.12.1]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7400
+  what: replicas diverge when sequences are skipped out of order
+  link: https://github.com/nats-io/nats-server/pull/7400
+  releases: [v2.9.0..v2.11.11, v2.12.0..v2.12.1]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7424
+  what: a server that catches up drops what the others have committed
+  link: https://github.com/nats-io/nats-server/pull/7424
+  releases: [v2.11.9..v2.11.11, v2.12.0..v2.12.1]
+  severity: critical
+  needs: [replicas]
+
+- id: 7440
+  what: replicas diverge when a consumer is created or edited
+  link: https://github.com/nats-io/nats-server/pull/7440
+  releases: [v2.11.0..v2.11.11, v2.12.0..v2.12.2]
+  estimated: true
+  severity: warning
+  needs: [replicas, interest]
+
+- id: 7458
+  what: a batched direct get deadlocks with a write
+  link: https://github.com/nats-io/nats-server/pull/7458
+  releases: [v2.12.0..v2.12.2]
+  severity: warning
+  needs: [direct]
+
+- id: 7510
+  what: a stream that was created again runs in its old Raft group after a restart
+  link: https://github.com/nats-io/nats-server/pull/7510
+  releases: [v2.10.23..v2.11.11, v2.12.0..v2.12.2]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7607
+  what: replicas disagree on which message a full subject refuses
+  link: https://github.com/nats-io/nats-server/pull/7607
+  releases: [v2.10.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [replicas, discard-per-subject]
+
+- id: 7622
+  what: the body of a retained MQTT message is corrupted
+  link: https://github.com/nats-io/nats-server/pull/7622
+  releases: [v2.10.8..v2.11.12, v2.12.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [mqtt, cluster]
+
+- id: 7627
+  what: a kill during a partial purge loses messages that should stay
+  link: https://github.com/nats-io/nats-server/pull/7627
+  releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7632
+  what: a partition while a peer is added leaves two majorities
+  link: https://github.com/nats-io/nats-server/pull/7632
+  releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 7634
+  what: messages cannot be read after a start with an outdated index.db
+  link: https://github.com/nats-io/nats-server/pull/7634
+  releases: [v2.10.8..v2.11.12, v2.12.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7643
+  what: a subscription with QoS 2 gets nothing after it was resumed
+  link: https://github.com/nats-io/nats-server/pull/7643
+  releases: [v2.10.5..v2.11.12, v2.12.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: 7655
+  what: replicas diverge if a message is removed during a backup
+  link: https://github.com/nats-io/nats-server/pull/7655
+  releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.3]
+  estimated: true
+  severity: warning
+  needs: [replicas, file]
+
+- id: 7658
+  what: an unreplicated stream miscounts its last sequence after it met a limit
+  link: https://github.com/nats-io/nats-server/pull/7658
+  releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [jetstream]
+
+- id: 7668
+  what: a stream that is deleted during a stalled catch-up comes back
+  link: https://github.com/nats-io/nats-server/pull/7668
+  releases: [v2.11.10..v2.11.12, v2.12.1..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7676
+  what: a kill during a purge resets the stream to sequence 0
+  link: https://github.com/nats-io/nats-server/pull/7676
+  releases: [v2.9.0..v2.14.0]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7678
+  what: a kill and then a clean restart replace a stream's key, and it does not load
+  link: https://github.com/nats-io/nats-server/pull/7678
+  releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: critical
+  needs: [file, encryption]
+
+- id: 7697
+  what: a read during a compaction crashes the server
+  link: https://github.com/nats-io/nats-server/pull/7697
+  releases: [v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7699
+  what: a consumer is deleted if its server is elected while it shuts down
+  link: https://github.com/nats-io/nats-server/pull/7699
+  releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [replicas, consumers]
+
+- id: 7704
+  what: a stream takes no publish after its only block was truncated
+  link: https://github.com/nats-io/nats-server/pull/7704
+  releases: [v2.9.0..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 7708
+  what: two consumers that are created at once crash the server
+  link: https://github.com/nats-io/nats-server/pull/7708
+  releases: [v2.10.0..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [workqueue]
+
+- id: 7745
+  what: a filter with a wildcard hides the messages of another filter
+  link: https://github.com/nats-io/nats-server/pull/7745
+  releases: [v2.10.26..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+  needs: [multi-filter]
+
+- id: 7752
+  what: a header that the server sets can overwrite the body of the message
+  link: https://github.com/nats-io/nats-server/pull/7752
+  releases: [v2.11.11..v2.11.12, v2.12.0..v2.12.4]
+  estimated: true
+  severity: warning
+
+- id: 7816
+  what: a truncated compressed block gets a wrong checksum
+  link: https://github.com/nats-io/nats-server/pull/7816
+  releases: [v2.11.0..v2.12.5]
+  estimated: true
+  severity: warning
+  needs: [compression]
+
+- id: 7824
+  what: a server keeps streams and consumers that were deleted while it was down
+  link: https://github.com/nats-io/nats-server/pull/7824
+  releases: [v2.12.3..v2.12.5]
+  estimated: true
+  severity: note
+  needs: [jetstream, cluster]
+
+- id: 7845
+  what: a job that has reached max_deliver is removed without its ack
+  link: https://github.com/nats-io/nats-server/pull/7845
+  releases: [v2.9.0..v2.12.5]
+  estimated: true
+  severity: warning
+  needs: [workqueue, max-deliver]
+
+- id: 7850
+  what: a restarted server can take itself for the whole group, and be a second leader
+  link: https://github.com/nats-io/nats-server/pull/7850
+  releases: [v2.9.0..v2.12.5]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 7880
+  what: a restart miscounts the account's reserved storage, and does not load a stream
+  link: https://github.com/nats-io/nats-server/pull/7880
+  releases: [v2.10.8..v2.12.5]
+  estimated: true
+  severity: warning
+  needs: [jetstream]
+
+- id: 7905
+  what: a consumer vanishes at a restart, after "old update ignored" in the log
+  link: https://github.com/nats-io/nats-server/pull/7905
+  releases: [v2.9.0..v2.12.5]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 7929
+  what: a mirror stalls for good if it is set up twice in quick succession
+  link: https://github.com/nats-io/nats-server/pull/7929
+  releases: [v2.9.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [mirror]
+
+- id: 7939
+  what: in a cluster, a stream that was edited loses its consumers at a restart
+  link: https://github.com/nats-io/nats-server/pull/7939
+  releases: [v2.12.5..v2.12.6]
+  severity: critical
+
+- id: 7940
+  what: scaling down a stream that is still being created crashes the server
+  link: https://github.com/nats-io/nats-server/pull/7940
+  releases: [v2.12.5..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7955
+  what: a new leader commits entries of earlier terms too soon, and they can be lost
+  link: https://github.com/nats-io/nats-server/pull/7955
+  releases: [v2.9.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7956
+  what: a candidate that is killed keeps its old vote in the new term
+  link: https://github.com/nats-io/nats-server/pull/7956
+  releases: [v2.9.0..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 7971
+  what: two servers open only some of the routes between them
+  link: https://github.com/nats-io/nats-server/pull/7971
+  releases: [v2.11.9..v2.12.6]
+  estimated: true
+  severity: warning
+  needs: [cluster]
+
+- id: 7984
+  what: deleted messages keep filling max_ack_pending, and the consumer stalls
+  link: https://github.com/nats-io/nats-server/pull/7984
+  releases: [v2.10.19..v2.12.7]
+  estimated: true
+  severity: warning
+  needs: [consumers]
+
+- id: 8043
+  what: an unreplicated mirror with a duplicate window stalls at a repeated message ID
+  link: https://github.com/nats-io/nats-server/pull/8043
+  releases: [v2.9.0..v2.12.8]
+  estimated: true
+  severity: warning
+  needs: [mirror]
+
+- id: 8061
+  what: pausing a consumer can crash the server
+  link: https://github.com/nats-io/nats-server/pull/8061
+  releases: [v2.11.0..v2.12.8]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 8069
+  what: a source copies messages twice after a leaf node reconnected or a proposal failed
+  link: https://github.com/nats-io/nats-server/pull/8069
+  releases: [v2.11.9..v2.12.8]
+  estimated: true
+  severity: warning
+  needs: [sources]
+
+- id: 8080
+  what: a request for the state of a busy Raft group can deadlock the server
+  link: https://github.com/nats-io/nats-server/pull/8080
+  releases: [v2.9.0..v2.12.9]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8085
+  what: the subject of a schedule is garbled after a restart
+  link: https://github.com/nats-io/nats-server/pull/8085
+  releases: [v2.12.0..v2.12.9]
+  severity: warning
+  needs: [schedules]
+
+- id: 8152
+  what: a mirror that fails to skip a gap gets a wrong last sequence
+  link: https://github.com/nats-io/nats-server/pull/8152
+  releases: [v2.9.0..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: warning
+  needs: [mirror]
+
+- id: 8156
+  what: messages that have reached max_deliver are pending again under a new leader
+  link: https://github.com/nats-io/nats-server/pull/8156
+  releases: [v2.9.0..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: note
+  needs: [max-deliver]
+
+- id: 8166
+  what: a change of the cipher corrupts blocks
+  link: https://github.com/nats-io/nats-server/pull/8166
+  releases: [v2.12.0..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: warning
+  needs: [file, encryption]
+
+- id: 8187
+  what: the subject of a removed message is garbled before its consumers hear of it
+  link: https://github.com/nats-io/nats-server/pull/8187
+  releases: [v2.11.7..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 8198
+  what: a server deletes its replica of a valid consumer as inactive
+  link: https://github.com/nats-io/nats-server/pull/8198
+  releases: [v2.10.25..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 8199
+  what: a passing error of JetStream deletes the server's meta log
+  link: https://github.com/nats-io/nats-server/pull/8199
+  releases: [v2.9.0..v2.12.9, v2.14.0..v2.14.1]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 8235
+  what: a subscription that races with an unsubscribe gets nothing from other servers
+  link: https://github.com/nats-io/nats-server/pull/8235
+  releases: [v2.9.0..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: warning
+  needs: [cluster]
+
+- id: 8239
+  what: a purged block comes back if it was just being compressed
+  link: https://github.com/nats-io/nats-server/pull/8239
+  releases: [v2.10.0..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: warning
+  needs: [compression]
+
+- id: 8242
+  what: rewriting the subject of an ack corrupts the protocol between servers
+  link: https://github.com/nats-io/nats-server/pull/8242
+  releases: [v2.11.12..v2.12.0, v2.12.3..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: warning
+  needs: [cluster, consumers]
+
+- id: 8244
+  what: compressed connections share a buffer, which can garble their data
+  link: https://github.com/nats-io/nats-server/pull/8244
+  releases: [v2.10.2..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: warning
+  needs: [websocket]
+
+- id: 8253
+  what: scaling down while a server is offline keeps the wrong replicas
+  link: https://github.com/nats-io/nats-server/pull/8253
+  releases: [v2.9.0..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8258
+  what: a peer that was removed from a stream joins its group again
+  link: https://github.com/nats-io/nats-server/pull/8258
+  releases: [v2.9.0..v2.12.10, v2.14.0..v2.14.2]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8265
+  what: a replica at its storage limit skips a catch-up, and diverges
+  link: https://github.com/nats-io/nats-server/pull/8265
+  releases: [v2.12.9..v2.12.12, v2.14.1..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8285
+  what: keys that are rarely written are not found after a restart
+  link: https://github.com/nats-io/nats-server/pull/8285
+  releases: [v2.12.7..v2.12.11]
+  severity: critical
+  needs: [file, per-subject]
+
+- id: 8311
+  what: a staged increment corrupts the total of a counter
+  link: https://github.com/nats-io/nats-server/pull/8311
+  releases: [v2.12.0..v2.12.12, v2.14.0..v2.14.3]
+  severity: warning
+  needs: [counters]
+
+- id: 8312
+  what: a partial purge of a compressed stream makes messages unreadable
+  link: https://github.com/nats-io/nats-server/pull/8312
+  releases: [v2.10.0..v2.12.12, v2.14.0..v2.14.3]
+  severity: critical
+  needs: [compression]
+
+- id: 8314
+  what: a consumer with a back-off is deleted as inactive while it waits for acks
+  link: https://github.com/nats-io/nats-server/pull/8314
+  releases: [v2.9.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [consumers]
+
+- id: 8321
+  what: a follower applies the last entry of a snapshot again, and resets its Raft log
+  link: https://github.com/nats-io/nats-server/pull/8321
+  releases: [v2.11.7..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8324
+  what: deleted streams and consumers come back on a server that restarts
+  link: https://github.com/nats-io/nats-server/pull/8324
+  releases: [v2.9.0..v2.12.12, v2.14.0..v2.14.3]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+
+- id: 8358
+  what: messages of one burst get the same packet identifier
+  link: https://github.com/nats-io/nats-server/pull/8358
+  releases: [v2.10.0..v2.12.14, v2.14.0..v2.14.4]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+
+- id: 8366
+  what: the key of a block is not synced, so a power failure makes it unreadable
+  link: https://github.com/nats-io/nats-server/pull/8366
+  releases: [v2.10.0..v2.12.14, v2.14.0..v2.14.4]
+  estimated: true
+  severity: warning
+  needs: [file, encryption]
+
+- id: 8370
+  what: a leader that is elected again proposes entries of its earlier term
+  link: https://github.com/nats-io/nats-server/pull/8370
+  releases: [v2.10.16..v2.14.4]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8378
+  what: a removal that races with the limit of a subject fails the stream's writes
+  link: https://github.com/nats-io/nats-server/pull/8378
+  releases: [v2.14.0..v2.14.4]
+  severity: warning
+  needs: [file, per-subject]
+
+- id: 8400
+  what: a purge up to a sequence also removes a message that is stored meanwhile
+  link: https://github.com/nats-io/nats-server/pull/8400
+  releases: [v2.14.0..v2.14.4]
+  estimated: true
+  severity: warning
+  needs: [file]
+
+- id: 8404
+  what: a replica that catches up keeps deleted messages
+  link: https://github.com/nats-io/nats-server/pull/8404
+  releases: [v2.14.0..v2.14.4]
+  estimated: true
+  severity: warning
+  needs: [replicas, file]
+
+- id: 8413
+  what: a stream that was created again while a replica was down keeps old messages there
+  link: https://github.com/nats-io/nats-server/pull/8413
+  releases: [v2.10.26..v2.12.14, v2.14.0..v2.14.4]
+  estimated: true
+  severity: warning
+  needs: [replicas]
+
+- id: 8449
+  what: in a cluster, repeating the creation of a stream wipes its replica on a server that was down
+  link: https://github.com/nats-io/nats-server/pull/8449
+  releases: [v2.12.14..v2.12.15, v2.14.4..v2.14.5]
+  severity: critical
+
+- id: 8454
+  what: a route is not opened again after it broke
+  link: https://github.com/nats-io/nats-server/pull/8454
+  releases: [v2.10.4..v2.12.15, v2.14.0..v2.14.5]
+  estimated: true
+  severity: warning
+  needs: [cluster]
+
+- id: 8475
+  what: a compacted block is not synced, so a power failure loses acknowledged messages
+  link: https://github.com/nats-io/nats-server/pull/8475
+  releases: [v2.10.16..v2.14.6]
+  estimated: true
+  severity: warning
+  needs: [file, sync-always]
+
+- id: 8488
+  what: a push consumer stalls on flow control after its leader changed
+  link: https://github.com/nats-io/nats-server/pull/8488
+  releases: [v2.9.0..v2.14.6]
+  estimated: true
+  severity: warning
+  needs: [replicas, flow-control]
+
+- id: 8491
+  what: a refused request to create a consumer destroys the state of the one with that name
+  link: https://github.com/nats-io/nats-server/pull/8491
+  releases: [v2.9.0..v2.14.6]
+  estimated: true
+  severity: warning
+  needs: [consumers]
+
+# Fixes that are known from the tests that a release adds.
+
+- id: header-collision
+  what: a block whose first record looks like a header of compression is unreadable
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
+  releases: [v2.14.0..v2.14.7]
+  estimated: true
+  severity: warning
+  needs: [file]
+  test: TestFileStoreCompressionHeaderCollision
+
+- id: purge-skips
+  what: a purge or roll-up of one subject makes a consumer skip its other subjects
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
+  releases: [v2.14.0..v2.14.7]
+  estimated: true
+  severity: warning
+  needs: [multi-filter]
+  test: TestJetStreamConsumerFilteredPurgeMultiFilterDoesNotSkip
+
+- id: pull-inactive
+  what: a consumer is deleted as inactive just after its pull request expired
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
+  releases: [v2.14.0..v2.14.7]
+  estimated: true
+  severity: note
+  needs: [consumers]
+  test: TestJetStreamConsumerNotInactiveAfterPullRequestExpires
+
+- id: api-import-lost
+  what: concurrent updates of the system account cut accounts off from JetStream
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.0
+  releases: [v2.14.0..v2.14.8]
+  estimated: true
+  severity: warning
+  needs: [jetstream, operator]
+  test: TestJWTConcurrentSystemAccountUpdateKeepsJSAPIImportValid
+
+- id: callout-skipped
+  what: a user skips the auth callout by naming one of the auth_users as its nkey
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.10.0..v2.14.8, v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [auth-callout]
+  test: TestAuthCalloutAuthUserNkeyInjectionDoesNotSkipCallout
+
+- id: purge-unsynced
+  what: the block that a partial purge rewrites is not synced
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.14.0..v2.14.8, v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [file, sync-always]
+  test: TestFileStoreCompactSync
+
+- id: mqtt-reload
+  what: a reload of the configuration stops deliveries with QoS 1
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.14.0..v2.14.8, v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [mqtt]
+  test: TestMQTTConfigReloadKeepsQoS1DeliveryWithDefaultMaxAckPending
+
+- id: interest-replay
+  what: a replica that replays its log is compacted past messages that are still to come
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [replicas, interest]
+  test: TestJetStreamClusterInterestCheckDoesNotCompactPastReplay
+
+- id: limit-undone
+  what: a kill undoes a limit that was just raised, and the stream drops messages
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+  test: TestJetStreamClusterRaisedLimitSurvivesHardKill
+
+- id: restore-deletes
+  what: a failed restore deletes the stream that a second restore has made
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+  test: TestJetStreamClusterRestoreFailureDoesNotDeleteReplacement
+
+- id: scale-up-kill
+  what: new replicas lack messages if the only old one is killed while it is scaled
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.1
+  releases: [v2.15.0..v2.15.1]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+  test: TestJetStreamClusterScaleUpFromOneSnapshotsStoreAfterRestart
+
+- id: callout-types
+  what: the types of connection that an auth callout allows are not enforced
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.2
+  releases: [v2.10.0..v2.14.9, v2.15.0..v2.15.2]
+  estimated: true
+  severity: warning
+  needs: [auth-callout]
+  test: TestAuthCalloutAllowedConnectionTypes
+
+- id: scale-up-write
+  what: a write that races with scaling up from one replica misses the new ones
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
+  releases: [v2.15.0..v2.15.3]
+  estimated: true
+  severity: warning
+  needs: [jetstream, cluster]
+  test: TestJetStreamClusterWriteRacingScaleUpGoesThroughLog
+
+- id: interest-floor
+  what: a consumer that ends early deletes messages that others have not acknowledged
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
+  releases: [v2.11.12..v2.12.0, v2.12.4..v2.14.10, v2.15.0..v2.15.3]
+  severity: warning
+  needs: [interest]
+  test: TestJetStreamInterestCheckZeroCheckFloorDoesNotPurge
+
+- id: reply-subject
+  what: a user can delete streams without permission, by the reply subject of a request
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
+  releases: [v2.2.0..v2.14.10, v2.15.0..v2.15.3]
+  estimated: true
+  severity: warning
+  needs: [jetstream]
+  test: TestJetStreamAPIRequestOnUsersBehalfRejected
+
+- id: resume-stalls
+  what: a paused consumer that is resumed delivers nothing until the next publish
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
+  releases: [v2.14.0..v2.14.10, v2.15.0..v2.15.3]
+  estimated: true
+  severity: note
+  needs: [consumers]
+  test: TestJetStreamConsumerPauseResumeDelivers
+
+- id: rate-limit
+  what: a consumer with a rate limit stalls at a message of nearly the largest size
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
+  releases: [v2.14.0..v2.14.10, v2.15.0..v2.15.3]
+  estimated: true
+  severity: warning
+  needs: [rate-limit]
+  test: TestJetStreamConsumerRateLimitMsgLargerThanBurst
+
+- id: mirror-reset
+  what: a mirror with a durable consumer can skip a message after a reset
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.3
+  releases: [v2.14.0..v2.14.10, v2.15.0..v2.15.3]
+  estimated: true
+  severity: warning
+  needs: [mirror]
+  test: TestJetStreamDurableStreamSourcingStaleDeliveryAfterReset
+
+- id: compressed-append
+  what: after a crash, new messages are appended to a block that is already compressed
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
+  releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
+  estimated: true
+  severity: warning
+  needs: [compression]
+  test: TestFileStoreRecoverCompressedLastBlockNotWrittenTo
+
+- id: schedule-repeats
+  what: a crash makes a repeating schedule forget that it has fired
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
+  releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
+  estimated: true
+  severity: note
+  needs: [schedules]
+  test: TestFileStoreMessageScheduleRecoveredAfterFire
+
+- id: batch-account-limit
+  what: a part of an atomic batch is stored when the account reaches its limit
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
+  releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
+  estimated: true
+  severity: warning
+  needs: [atomic]
+  test: TestJetStreamAtomicBatchPublishAccountLimitsDuringCommit
+
+- id: wildcard-allowed
+  what: a user may subscribe to a wider wildcard than its permissions allow
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
+  releases: [v2.10.0..v2.14.11, v2.15.0..v2.15.4]
+  estimated: true
+  severity: warning
+  needs: [permissions]
+  test: TestClientSubscribeWildcardNotCoveredByAllow
+
+- id: ack-all-removed
+  what: with the ack policy all, the removal of a delivered message acknowledges all before it
+  link: https://github.com/nats-io/nats-server/releases/tag/v2.15.4
+  releases: [v2.14.0..v2.14.11, v2.15.0..v2.15.4]
+  estimated: true
+  severity: warning
+  needs: [ack-all]
+  test: TestJetStreamAckAllTermDeletedPendingDoesNotAckBelow
+
+# Findings of exploration, with the releases on which they were seen.
+
+- id: update-crash
+  what: a stream is unknown after a crash between the writes of meta.inf and meta.sum
+  link: scenarios/regress/testdata/update-crash.json
+  releases: [v2.15.3..]
+
+- id: create-crash
+  what: /healthz keeps failing after a crash before a new stream has its meta.sum
+  link: scenarios/regress/testdata/create-crash.json
+  releases: [v2.15.3..]
+
+- id: consumer-vanishes
+  what: a consumer that is created again after a crash before its meta.sum is gone at the next start
+  link: scenarios/regress/testdata/consumer-vanishes.json
+  releases: [v2.15.3..]
+
+- id: purged-return
+  what: messages that a limit or a purge removed are back after a crash while index.db is written
+  link: scenarios/regress/testdata/purged-return.json
+  releases: [v2.15.3..]
+
+- id: ack-disk-full
+  what: an unreplicated consumer confirms acks while the disk is full, and forgets them at the next start
+  link: scenarios/regress/testdata/ack-disk-full.json
+  releases: [v2.15.3..]
+
+- id: clock-redelivery
+  what: a message that was delivered while the clock was ahead is not redelivered in time
+  link: scenarios/regress/testdata/clock-redelivery.json
+  releases: [v2.15.3..]
+
+- id: job-stays
+  what: a job that was acknowledged just before all nodes crashed stays in its work queue
+  link: scenarios/regress/testdata/job-stays.json
+  releases: [v2.15.3..]
+
+- id: member-refused
+  what: the first meta leader crashes while it adds a node, and then refuses that node for five minutes
+  link: scenarios/regress/testdata/member-refused.json
+  releases: [v2.15.3..]
+
+- id: log-deleted
+  what: a node with a full disk skips an entry of a stream, and deletes the Raft log because of the gap
+  link: scenarios/regress/testdata/log-deleted.json
+  releases: [v2.15.3..]
+
+- id: filter-not-unique
+  what: "a refused consumer of a work queue keeps its assignment: it comes back, or its nodes stay unhealthy"
+  link: scenarios/regress/testdata/generated/filter-not-unique.json
+  releases: [v2.15.3..]
+
+- id: condition-disk-full
+  what: a leader whose last write has failed lets a client create a key that exists
+  link: scenarios/regress/testdata/generated/condition-disk-full.json
+  releases: [v2.15.3..]
+
+- id: kill-unsynced
+  what: a node that was killed before a sync acknowledges that Raft entry, and a power failure then takes it
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: chunks-reordered
+  what: nats.go repeats the refused chunks of an object in any order, so that no read of it succeeds
+  link: scenarios/regress/README.md#too-rare-for-a-test
+  releases: [v2.15.3..]
+
+- id: fsync-ignored
+  what: the server ignores a failed fsync, and a power failure then takes acknowledged messages
+  link: scenarios/regress/testdata/fsync-ignored.json
+  releases: [v2.12.15..v2.13.0]
+
+- id: ack-zero
+  what: a repeated publish is acknowledged at sequence 0 while the first one is not stored
+  link: scenarios/regress/testdata/ack-zero.json
+  releases: [v2.10.22..v2.10.23]
+
+- id: deleted-return
+  what: a stream that is created again while a replica is down has messages of the deleted one
+  link: scenarios/regress/testdata/deleted-return.json
+  releases: [v2.10.22..v2.10.23]
+
+- id: limit-change
+  what: a replica applies its Raft log with the limits of now, not with those at the time of each entry
+  link: scenarios/regress/testdata/limit-change.json
+  releases: [v2.15.3..]
+
+- id: transform-change
+  what: a replica applies its Raft log with the subject transform of now, and changes the subjects of messages
+  link: scenarios/regress/testdata/generated/transform-change.json
+  releases: [v2.15.3..]
+
+- id: delete-ahead
+  what: a refused deletion of a future sequence removes that message when a replica replays its Raft log
+  link: scenarios/regress/testdata/generated/delete-ahead.json
+  releases: [v2.15.3..]
+
+- id: expired-replayed
+  what: a replica stores expired messages again from its Raft log, and keeps them for another max_age
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: purge-keep
+  what: a replica that replays its Raft log skips a purge with keep, and keeps those messages
+  link: scenarios/regress/testdata/generated/purge-keep.json
+  releases: [v2.15.3..]
+
+- id: interest-race
+  what: each replica of an interest stream decides by its consumers of the moment whether it stores a message
+  link: scenarios/regress/testdata/generated/interest-race.json
+  releases: [v2.15.3..]
+
+- id: limit-forgotten
+  what: a limit writes no tombstones, so its messages are back after a crash if there is room for them
+  link: scenarios/regress/testdata/generated/limit-forgotten.json
+  releases: [v2.15.3..]
+
+- id: never-expires
+  what: a server that starts applies max_age to messages with the TTL never
+  link: scenarios/regress/testdata/generated/never-expires.json
+  releases: [v2.15.3..]
+
+- id: schedule-crash
+  what: a single replica fires a schedule again if it crashes before it has removed the schedule
+  link: scenarios/regress/testdata/generated/schedule-crash.json
+  releases: [v2.15.3..]
+
+- id: expected-wildcard
+  what: a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter
+  link: scenarios/regress/testdata/generated/expected-wildcard.json
+  releases: [v2.15.3..]
+
+- id: mirror-start
+  what: only the leader of an empty mirror moves its first sequence, and the next gap stops the followers
+  link: scenarios/regress/testdata/generated/mirror-start.json
+  releases: [v2.15.3..]
+
+- id: mirror-unlimited
+  what: a replicated mirror that discards new messages ignores its limits
+  link: scenarios/regress/testdata/generated/mirror-unlimited.json
+  releases: [v2.15.3..]
+
+- id: emptied-store
+  what: a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader
+  link: scenarios/regress/testdata/generated/emptied-store.json
+  releases: [v2.15.3..]
+
+- id: power-hole
+  what: a power failure leaves unwritten pages inside a block, and the replica does not refill them from its log
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: memory-leaderless
+  what: a stream in memory elects no leader if its leader restarts while a replica catches up
+  link: scenarios/regress/testdata/generated/memory-leaderless.json
+  releases: [v2.15.3..]
+
+- id: compressed-block
+  what: a block of a compressed stream becomes unreadable after a restart or a failed write
+  link: scenarios/regress/testdata/generated/compressed-block.json
+  releases: [v2.15.0..v2.15.4]
+  estimated: true
+  severity: critical
+  needs: [replicas, compression, sync-always]
+
+- id: sealed-invalid
+  what: "a sealed stream with schedules or delete markers does not start again: its configuration is invalid"
+  link: scenarios/regress/testdata/generated/sealed-invalid.json
+  releases: [v2.15.3..]
+
+- id: batch-at-limit
+  what: a single replica stores only a part of an atomic batch when the server's storage limit is reached
+  link: scenarios/regress/testdata/generated/batch-at-limit.json
+  releases: [v2.15.3..]
+
+- id: async-metadata
+  what: "persist_mode async syncs neither keys nor metadata: after a power failure the stream fails, or its server"
+  link: scenarios/regress/testdata/generated/async-metadata.json
+  releases: [v2.15.3..]
+
+- id: restore-stalled
+  what: a restore that a fault interrupts leaves a failed assignment, and its node stays unhealthy
+  link: scenarios/regress/testdata/generated/restore-stalled.json
+  releases: [v2.15.3..]
+
+- id: restored-peer
+  what: a node that joins a restored stream does not create its replica
+  link: scenarios/regress/testdata/generated/restored-peer.json
+  releases: [v2.15.3..]
+
+- id: filter-ignored
+  what: last_per_subject ignores a filter that covers the stream's subjects, although the stream holds others
+  link: scenarios/regress/testdata/generated/filter-ignored.json
+  releases: [v2.15.3..]
+
+- id: last-deleted
+  what: the deliver policy last begins at the first message if the last block of its filter has lost all matches
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: queue-refiltered
+  what: a cluster accepts an edit that makes the filters of two consumers of a work queue overlap
+  link: scenarios/regress/testdata/generated/queue-refiltered.json
+  releases: [v2.15.3..]
+
+- id: pending-replayed
+  what: num_pending counts delivered messages again when the stream's replica catches up with its consumer
+  link: scenarios/regress/testdata/generated/pending-replayed.json
+  releases: [v2.15.3..]
+
+- id: pending-refiltered
+  what: num_pending does not follow the stream after an edit has removed the consumer's filter
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: queue-bounce
+  what: a node whose queue subscriber has just left routes the message back, and plain subscribers get it twice
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: paced-skip
+  what: a consumer with the replay policy original skips the message that it holds back when its leader changes
+  link: scenarios/regress/testdata/generated/paced-skip.json
+  releases: [v2.15.3..]
+
+- id: recreated-consumer
+  what: a node that replays the deletion and a new creation of a consumer takes them for an edit, and stays unready
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: purge-floor
+  what: a filtered purge moves the ack floor of a consumer past messages of other subjects
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: redelivered-stays
+  what: with the ack policy all, a replica of a consumer goes on counting an acknowledged message as redelivered
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]
+
+- id: deleted-twice
+  what: after a crash, a stream's info lists and counts some deleted sequences twice
+  link: scenarios/regress/README.md#findings-of-the-generator
+  releases: [v2.15.3..]

@@ -1,0 +1,122 @@
+package serverbugs_test
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/sut/internal/serverbugs"
+)
+
+const (
+	root = "../../../"
+	page = root + "scenarios/regress/README.md"
+)
+
+var update = flag.Bool("update", false, "rewrite the generated part of the page of bugs")
+
+func TestTableIsWellFormed(t *testing.T) {
+	seen, releases := map[string]bool{}, serverbugs.Releases()
+	for _, b := range serverbugs.All() {
+		if seen[b.ID] || b.What == "" || b.Link == "" || len(b.Releases)+len(b.Shown) == 0 {
+			t.Errorf("%s is listed twice, or incomplete", b.ID)
+		}
+		seen[b.ID] = true
+		if file, _, _ := strings.Cut(b.Link, "#"); !strings.HasPrefix(file, "https://") {
+			if _, err := os.Stat(root + file); err != nil {
+				t.Errorf("%s: %v", b.ID, err)
+			}
+		}
+		for i, s := range b.Releases {
+			if i > 0 && semver.Compare(b.Releases[i-1].Until, s.From) >= 0 {
+				t.Errorf("%s: %v is out of order", b.ID, s)
+			}
+			old := s.Until != "" && semver.Compare(s.Until, releases[0]) < 0
+			if b.Severity != "" && !old && !slices.Contains(releases, s.Until) {
+				t.Errorf("%s: %v ends at no release", b.ID, s)
+			}
+		}
+		spared := func(v string) bool { return len(b.Releases) > 0 && !b.Affects(v) }
+		if slices.ContainsFunc(b.Shown, spared) || slices.ContainsFunc(b.Clean, b.Affects) {
+			t.Errorf("%s: the track record contradicts %v", b.ID, b.Releases)
+		}
+	}
+}
+
+func TestMalformedSpans(t *testing.T) {
+	for _, text := range []string{"v2.12.5", "..v2.12.5", "v2.12.5..2.12.6", "v2.12.5..v2.12.5"} {
+		if new(serverbugs.Span).UnmarshalText([]byte(text)) == nil {
+			t.Errorf("%q is accepted", text)
+		}
+	}
+}
+
+func TestFixOfAVersion(t *testing.T) {
+	b := serverbugs.Bug{Releases: []serverbugs.Span{
+		{From: "v2.11.12", Until: "v2.12.0"}, {From: "v2.12.4", Until: "v2.12.8"}, {From: "v2.14.0", Until: "v2.14.3"},
+	}}
+	for version, want := range map[string]string{
+		"2.11.11": "", "2.11.12": "v2.12.8", "2.12.0": "", "v2.12.7": "v2.12.8", "2.12.8": "",
+		"2.12.8-RC.1": "v2.12.8", "2.12.8-fips": "", "2.12.7+deb1": "v2.12.8", "2.14.0-preview.1": "v2.14.3",
+		"": "", "main": "", "2.12": "", "2.012.7-dev": "",
+	} {
+		if got := serverbugs.ParseVersion(version).Fix(b); got != want {
+			t.Errorf("%q is fixed in %q, want %q", version, got, want)
+		}
+	}
+}
+
+func TestPageFollowsTheTable(t *testing.T) {
+	content, err := os.ReadFile(page)
+	if err != nil {
+		t.Fatal(err)
+	}
+	text := string(content)
+	generated := regexp.MustCompile(`(?s)<!-- generated -->\n.*<!-- end -->\n`)
+	want := "<!-- generated -->\n" + criticalBugs() + "\n<!-- end -->\n"
+	if *update {
+		text = generated.ReplaceAllLiteralString(text, want)
+		if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
+			t.Fatal(err)
+		}
+	}
+	if generated.FindString(text) != want {
+		t.Error("the page is outdated: go test ./sut/internal/serverbugs -update")
+	}
+	written := strings.ReplaceAll(generated.ReplaceAllString(text, ""), "`", "")
+	for _, b := range serverbugs.All() {
+		ours := len(b.Shown) > 0 || b.Severity == ""
+		if ours && !regexp.MustCompile(b.ID+`\b.*`+regexp.QuoteMeta(b.What)).MatchString(written) {
+			t.Errorf("the page has no row for %s that says %q", b.ID, b.What)
+		}
+	}
+}
+
+func criticalBugs() string {
+	var rows strings.Builder
+	n := map[string]int{}
+	for _, b := range serverbugs.All() {
+		if n[b.Severity]++; b.Severity != "critical" {
+			continue
+		}
+		var spans []string
+		for _, s := range b.Releases {
+			spans = append(spans, s.From[1:]+" → "+b.FixedIn(s.From)[1:])
+		}
+		if b.Estimated {
+			spans[0] = "about " + spans[0]
+		}
+		fmt.Fprintf(&rows, "| %s | %s | %s | [%s](%s) |\n",
+			strings.Join(spans, ", "), b.What, strings.Join(b.Needs, ", "), b.ID,
+			strings.TrimPrefix(b.Link, "scenarios/regress/"))
+	}
+	return fmt.Sprintf("The table has %d notes, %d warnings, and these %d critical bugs:\n\n"+
+		"| from → fixed in | what happens | needs | bug |\n|---|---|---|---|\n%s",
+		n["note"], n["warning"], n["critical"], &rows)
+}
