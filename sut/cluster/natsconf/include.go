@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/unibus/unibus/sut/internal/include"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -21,14 +22,7 @@ const (
 var errTooLarge = fmt.Errorf("the configuration is too large: with its includes and variables it may have "+
 	"%d MiB, %d files, %d values and %d levels", maxBytes>>20, maxFiles, maxValues, maxDepth)
 
-// include matches an include, with the name of its file as the group. It also matches comments and
-// strings, in which the word means nothing.
-var include = regexp.MustCompile(`://|#.*|//.*|"(?:\\.|[^"\\\n])*"|'[^'\n]*'|` +
-	`(?:^|[\s{,;])(?i:include)[ \t]+("[^"\n]*"|'[^'\n]*'|[^\s;}']+)`)
-
-// copies are a configuration and its includes as clean text in a folder of their own. nats-server's
-// parser opens includes itself: it has no limits, takes no byte-order mark, and follows a cycle until
-// its stack overflows.
+// copies are a configuration and its includes as clean text in a folder of their own.
 type copies struct {
 	dir           string
 	originals     map[string]string // by the path of the copy
@@ -37,10 +31,8 @@ type copies struct {
 
 // add copies a file that the files in chain include, and returns the path of the copy.
 func (c *copies) add(path string, chain []string) (string, error) {
-	for i, earlier := range chain {
-		if sameFile(earlier, path) {
-			return "", fmt.Errorf("the includes form a cycle: %s", strings.Join(append(chain[i:], path), " -> "))
-		}
+	if err := include.CheckCycle(path, chain); err != nil {
+		return "", err
 	}
 	text, err := c.read(path)
 	if err != nil {
@@ -50,16 +42,12 @@ func (c *copies) add(path string, chain []string) (string, error) {
 	c.originals[name] = path
 	var out []byte
 	done := 0
-	for _, m := range include.FindAllStringSubmatchIndex(text, -1) {
-		from, to := m[2], m[3]
-		if from < 0 {
-			continue
-		}
-		included, err := c.add(filepath.Join(filepath.Dir(path), strings.Trim(text[from:to], `"'`)), append(chain, path))
+	for _, d := range include.Find(path, text) {
+		included, err := c.add(d.Path, append(chain, path))
 		if err != nil {
-			return "", fmt.Errorf("%s:%d: %w", path, 1+strings.Count(text[:from], "\n"), err)
+			return "", fmt.Errorf("%s:%d: %w", path, d.Line, err)
 		}
-		out, done = fmt.Appendf(out, "%s%q", text[done:from], filepath.Base(included)), to
+		out, done = fmt.Appendf(out, "%sinclude %q", text[done:d.From], filepath.Base(included)), d.To
 	}
 	return name, os.WriteFile(name, append(out, text[done:]...), 0o600)
 }
@@ -86,10 +74,4 @@ func (c *copies) restore(message string) string {
 	return copyName.ReplaceAllStringFunc(message, func(name string) string {
 		return c.originals[filepath.Join(c.dir, name)]
 	})
-}
-
-func sameFile(a, b string) bool {
-	x, errX := os.Stat(a)
-	y, errY := os.Stat(b)
-	return errX == nil && errY == nil && os.SameFile(x, y)
 }
