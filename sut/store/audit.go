@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -41,10 +42,16 @@ func (a Audited) OnlyEndDamaged() bool {
 // time. Damage is no error; the errors are ErrEncrypted, those of the file system and that of ctx.
 //
 // It cannot detect that a block lost its last records if index.db is not current, as after SIGKILL.
-// It does not read the metadata of Raft logs, which nats-server does not use.
-func (s Stream) Audit(ctx context.Context) (Audited, error) {
+// Of the metadata of a Raft log it reads only the key file: nats-server uses no more.
+func (s Stream) Audit(ctx context.Context) (Audited, error) { return s.AuditExcept(ctx, nil) }
+
+// AuditExcept is Audit without the blocks for which skip returns true. It asks only if index.db is
+// current, and never for the last block. If it skips any, the holes that it finds are not exact.
+func (s Stream) AuditExcept(ctx context.Context, skip func(Block) bool) (Audited, error) {
 	out := Audited{}
 	switch {
+	case errors.Is(s.Err, ErrMeta) && s.metaKey().damaged():
+		out.Damaged = []Damage{{Kind: Metadata, Why: s.Err.Error()}}
 	case errors.Is(s.Err, ErrMeta) && !s.isLog():
 		if _, err := os.Stat(filepath.Join(s.Dir, metaFile)); !errors.Is(err, os.ErrNotExist) { // else the server writes it
 			out.Damaged = []Damage{{Kind: Metadata, Why: s.Err.Error()}}
@@ -52,7 +59,8 @@ func (s Stream) Audit(ctx context.Context) (Audited, error) {
 	case s.Err != nil && !errors.Is(s.Err, ErrMeta):
 		return out, s.Err
 	}
-	if err := newRecovery(s, time.Now()).auditBlocks(ctx, &out); err != nil {
+	out.Damaged = append(out.Damaged, s.consumerDamage()...)
+	if err := newRecovery(s, time.Now()).auditBlocks(ctx, skip, &out); err != nil {
 		return out, fmt.Errorf("audit %s: %w", s.Target(), err)
 	}
 	if err := s.auditSnapshots(ctx, &out); err != nil {
@@ -64,7 +72,7 @@ func (s Stream) Audit(ctx context.Context) (Audited, error) {
 // isLog reports whether this is a Raft log.
 func (s Stream) isLog() bool { return filepath.Base(filepath.Dir(s.Dir)) == raftDir }
 
-func (r *recovery) auditBlocks(ctx context.Context, out *Audited) error {
+func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *Audited) error {
 	files, err := r.files()
 	if err != nil {
 		return err
@@ -77,7 +85,7 @@ func (r *recovery) auditBlocks(ctx context.Context, out *Audited) error {
 	for i, f := range files {
 		r.blocks = append(r.blocks, &block{blockFile: f})
 		if i == len(files)-1 {
-			r.blocks[i].tail = tailOf(f.path)
+			r.blocks[i].tail = r.tailOf(f)
 		}
 	}
 	var known map[uint32]indexBlock // from a current index.db; nil for none
@@ -90,6 +98,10 @@ func (r *recovery) auditBlocks(ctx context.Context, out *Audited) error {
 	for i, f := range files {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("read blocks: %w", err)
+		}
+		if x := known[f.index]; i < len(files)-1 && r.skipped(f, x, skip) {
+			out.First, found.last = cmp.Or(out.First, x.first), max(found.last, x.last)
+			continue
 		}
 		if err := r.readBlock(f); err != nil {
 			return err
@@ -139,8 +151,12 @@ func (r *recovery) auditBlocks(ctx context.Context, out *Audited) error {
 }
 
 // tailOf reads the checksum at the end of a block. It returns zeros if that fails.
-func tailOf(path string) (tail [sumLen]byte) {
-	f, err := os.Open(path)
+func (r *recovery) tailOf(b blockFile) (tail [sumLen]byte) {
+	if key, _ := r.stream.blockKey(b).read(); key != nil {
+		l, _ := r.load.load(r.stream, b)
+		return l.tail
+	}
+	f, err := r.stream.openBlock(b)
 	if err != nil {
 		return tail
 	}

@@ -48,7 +48,7 @@ func blockFiles(dir string) ([]blockFile, error) {
 	}
 	var out []blockFile
 	for _, e := range es {
-		n, ok := strings.CutSuffix(e.Name(), ".blk")
+		n, ok := strings.CutSuffix(e.Name(), blockSuffix)
 		if !ok || e.IsDir() {
 			continue
 		}
@@ -59,25 +59,45 @@ func blockFiles(dir string) ([]blockFile, error) {
 		out = append(out, blockFile{uint32(i), filepath.Join(dir, e.Name())})
 	}
 	slices.SortFunc(out, func(a, b blockFile) int { return cmp.Compare(a.index, b.index) })
+	if n := len(out); n > 0 && out[n-1].halfPurged() {
+		out = out[:n-1]
+	}
 	return out, nil
+}
+
+// halfPurged reports whether a purge has moved the key of its new block, and not yet the block. That has
+// no messages, and nats-server removes it when it starts.
+func (b blockFile) halfPurged() bool {
+	dir := filepath.Dir(b.path)
+	_, err := os.Lstat(filepath.Join(filepath.Dir(dir), newMsgsDir, fmt.Sprint(b.index, keySuffix)))
+	return err == nil && filepath.Base(dir) == msgsDir
+}
+
+func (s Stream) openBlock(b blockFile) (*os.File, error) {
+	if s.Open != nil {
+		return s.Open(b.path)
+	}
+	return os.Open(b.path)
 }
 
 // loader reads blocks into buffers that it uses again.
 type loader struct {
-	rawBuf []byte
-	decBuf []byte
+	rawBuf   []byte
+	plainBuf []byte
+	decBuf   []byte
 }
 
 // loaded is a block in memory, valid until the next load.
 type loaded struct {
 	fileSize int64
 	tail     [sumLen]byte // the last bytes of the file: the checksum of the last record
+	stored   []byte       // as in the file, unless that is compressed
 	buf      []byte       // decoded
 	why      string       // the block could not be decoded; "" if it was
 }
 
-func (l *loader) load(path string) (loaded, error) {
-	f, err := os.Open(path)
+func (l *loader) load(s Stream, file blockFile) (loaded, error) {
+	f, err := s.openBlock(file)
 	if err != nil {
 		return loaded{}, err
 	}
@@ -87,28 +107,72 @@ func (l *loader) load(path string) (loaded, error) {
 		return loaded{}, err
 	}
 	l.rawBuf = b
-	out := loaded{fileSize: int64(len(b)), buf: b}
+	key, err := s.keyOf(file, b)
+	if err != nil {
+		return loaded{}, err
+	}
+	if key != nil {
+		l.plainBuf = append(l.plainBuf[:0], b...)
+		b = l.plainBuf
+		key.crypt(b)
+	}
+	out := loaded{fileSize: int64(len(b)), stored: l.rawBuf, buf: b}
 	if len(b) >= sumLen {
 		copy(out.tail[:], b[len(b)-sumLen:])
 	}
 	if dec, why, ok := l.decompress(b); ok {
-		out.buf, out.why = dec, why
+		out.stored, out.buf, out.why = dec, dec, why
 	}
 	return out, nil
 }
 
-// decompress returns false for ok if the block is not compressed. An uncompressed one may begin
-// with the same four bytes by chance, but no header of an S2 stream follows them.
-func (l *loader) decompress(b []byte) (dec []byte, why string, ok bool) {
+// keyOf returns the key of a block with this content, or nil if it is plain. The key file alone does not
+// tell: nats-server writes it before it encrypts an old block, and it can get lost.
+func (s Stream) keyOf(f blockFile, content []byte) (*dataKey, error) {
+	file := s.blockKey(f)
+	key, err := file.read()
+	switch {
+	case err != nil || file.keys.Key == "" || s.beginsPlain(f, content):
+		return nil, err
+	case key == nil && len(content) > 0:
+		if meta, err := s.metaKey().read(); meta != nil || err != nil {
+			return nil, fmt.Errorf("key file %s: %w", filepath.Base(file.path), errKeyMissing)
+		}
+	}
+	return key, nil
+}
+
+// beginsPlain reports whether a block begins with a valid record, or as a compressed one does.
+func (s Stream) beginsPlain(f blockFile, content []byte) bool {
+	var e encoder
+	if err := e.block(s.Name, f.index); err != nil {
+		return false
+	}
+	_, why := parse(content, 0, e.hash)
+	return why == "" || s2Stream(content) != nil
+}
+
+// s2Stream returns nil if the block is not compressed. An uncompressed one may begin with the same four
+// bytes by chance, but no header of an S2 stream follows them.
+func s2Stream(b []byte) []byte {
 	if !bytes.HasPrefix(b, compressMagic) {
-		return nil, "", false
+		return nil
 	}
 	_, n := binary.Uvarint(b[len(compressMagic):])
 	if n <= 0 {
-		return nil, "", false
+		return nil
 	}
 	body := b[len(compressMagic)+n:]
 	if !bytes.HasPrefix(body, s2Magics[0]) && !bytes.HasPrefix(body, s2Magics[1]) {
+		return nil
+	}
+	return body
+}
+
+// decompress returns false for ok if the block is not compressed.
+func (l *loader) decompress(b []byte) (dec []byte, why string, ok bool) {
+	body := s2Stream(b)
+	if body == nil {
 		return nil, "", false
 	}
 	if len(body) < sumLen {

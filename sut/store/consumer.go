@@ -50,15 +50,27 @@ func (s Stream) Consumers() ([]Consumer, error) {
 		}
 		c := Consumer{Name: n}
 		if err == nil {
-			c, err = decodeConsumer(n, b)
+			c, err = s.openConsumer(n, b)
 		}
 		if err != nil {
 			c = Consumer{Name: n, Err: err}
 		}
-		c.Stays = stays(filepath.Join(dir, n, metaFile))
+		c.Stays = stays(s.consumerKey(n), filepath.Join(dir, n, metaFile))
 		all = append(all, c)
 	}
 	return all, nil
+}
+
+// openConsumer decodes a state. Without its key, nothing says that it is damaged.
+func (s Stream) openConsumer(name string, b []byte) (Consumer, error) {
+	key, err := s.consumerKey(name).read()
+	if err != nil {
+		return Consumer{}, err
+	}
+	if b, err = key.open(b); err != nil {
+		return Consumer{}, fmt.Errorf("%w: %w", ErrConsumer, err)
+	}
+	return decodeConsumer(name, b)
 }
 
 // ResetConsumer removes the state of a consumer from a stopped stream, and keeps its configuration.
@@ -66,14 +78,64 @@ func (s Stream) ResetConsumer(name string) error {
 	return os.Remove(filepath.Join(s.Dir, consumersDir, name, consumerFile))
 }
 
+// undecryptable lists the consumers of an encrypted stream whose key file is damaged or missing, or whose
+// state does not decrypt. The server cannot start them.
+func (s Stream) undecryptable() []string {
+	if s.metaKey().keys.Key == "" {
+		return nil
+	}
+	names, _ := subdirs(filepath.Join(s.Dir, consumersDir)) // there may be none
+	return slices.DeleteFunc(names, func(name string) bool {
+		state, _ := readFile(filepath.Join(s.Dir, consumersDir, name, consumerFile), maxConsumerFile)
+		config, _ := readFile(filepath.Join(s.Dir, consumersDir, name, metaFile), maxMetaFile)
+		key, err := s.consumerKey(name).read()
+		if err != nil || len(state) == 0 {
+			return !isKeyDamage(err)
+		}
+		if key == nil { // a plain consumer, if one of its files says so
+			_, err = decodeConsumer(name, state)
+			return err == nil || json.Valid(config)
+		}
+		_, err = key.open(state)
+		return err == nil
+	})
+}
+
+// consumerDamage has an entry for each consumer that does not decrypt.
+func (s Stream) consumerDamage() (all []Damage) {
+	for _, name := range s.undecryptable() {
+		all = append(all, Damage{Kind: Metadata, Why: "the consumer " + name +
+			" does not decrypt; unless it has replicas, it begins again by its deliver policy"})
+	}
+	return all
+}
+
+// DropUndecryptable moves the consumers that do not decrypt to aside. The server creates them again from
+// the meta group, with the state in their Raft log.
+func (s Stream) DropUndecryptable(aside string) error {
+	if err := s.locked(); err != nil {
+		return err
+	}
+	for _, name := range s.undecryptable() {
+		consumer := Stream{Name: consumersDir + "." + name, Dir: filepath.Join(s.Dir, consumersDir, name)}
+		if err := consumer.MoveInto(aside); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
 // stays reports whether a consumer is durable and has no time limit, according to its
 // configuration.
-func stays(file string) bool {
+func stays(key keyFile, file string) bool {
 	var cfg struct {
 		Durable string `json:"durable_name"`
 		Limit   int64  `json:"inactive_threshold"`
 	}
 	b, err := readFile(file, maxMetaFile)
+	if err == nil {
+		b, err = key.open(b)
+	}
 	return err == nil && json.Unmarshal(b, &cfg) == nil && cfg.Durable != "" && cfg.Limit == 0
 }
 

@@ -129,7 +129,7 @@ func (c Copy) messages(ctx context.Context, yield func(Message) bool) error {
 		if err := ctx.Err(); err != nil {
 			return fmt.Errorf("read messages: %w", err)
 		}
-		l, err := load.load(b.path)
+		l, err := load.load(c.state.stream, b.blockFile)
 		if err != nil {
 			return fmt.Errorf("%w: %w", ErrChanged, err)
 		}

@@ -1,10 +1,10 @@
 package store
 
 import (
+	"bytes"
 	"context"
 	"encoding/binary"
 	"fmt"
-	"os"
 	"strconv"
 	"time"
 
@@ -33,12 +33,13 @@ const excerptSize = 8 << 20
 // Excerpt reads the records between two sequences, without these. The server may be running.
 // Records that it changes at the same time count as damaged.
 func (s Stream) Excerpt(ctx context.Context, after, before uint64) (Excerpt, error) {
-	files, err := blockFiles(blockDir(s.Dir))
+	r := newRecovery(s, time.Time{})
+	files, err := r.files()
 	if err != nil {
 		return Excerpt{}, fmt.Errorf("read %s: %w", s.Target(), err)
 	}
 	for len(files) > 1 { // skip older blocks
-		if first := firstSeq(files[1].path); first == 0 || first > after+1 {
+		if first := s.firstSeq(files[1]); first == 0 || first > after+1 {
 			break
 		}
 		files = files[1:]
@@ -49,7 +50,6 @@ func (s Stream) Excerpt(ctx context.Context, after, before uint64) (Excerpt, err
 	}
 	x := Excerpt{End: after}
 	full := false
-	r := newRecovery(s, time.Time{})
 	r.visit = func(m raw) {
 		seq := m.seq &^ seqBits
 		if m.seq&tombstoneBit != 0 || seq <= x.End || seq >= before || full {
@@ -104,20 +104,31 @@ func (s Stream) Count(ctx context.Context, after, before uint64) (records uint64
 
 // firstSeq returns the sequence of a block's first message. It is 0 if the block is compressed or
 // begins with a tombstone.
-func firstSeq(path string) uint64 {
-	f, err := os.Open(path)
-	if err != nil {
-		return 0
-	}
-	defer func() { _ = f.Close() }() // opened for reading
-	var head [12]byte
-	if _, err := f.ReadAt(head[:], 0); err != nil || string(head[:len(compressMagic)]) == string(compressMagic) {
+func (s Stream) firstSeq(b blockFile) uint64 {
+	head, ok := s.head(b)
+	if !ok || bytes.HasPrefix(head[:], compressMagic) {
 		return 0
 	}
 	if seq := binary.LittleEndian.Uint64(head[4:]); seq&tombstoneBit == 0 {
 		return seq &^ seqBits
 	}
 	return 0
+}
+
+// head returns the first bytes of a block, decrypted.
+func (s Stream) head(b blockFile) (head [12]byte, ok bool) {
+	key, err := s.blockKey(b).read()
+	if err != nil {
+		return head, false
+	}
+	f, err := s.openBlock(b)
+	if err != nil {
+		return head, false
+	}
+	defer func() { _ = f.Close() }() // opened for reading
+	_, err = f.ReadAt(head[:], 0)
+	key.crypt(head[:])
+	return head, err == nil
 }
 
 // encoder writes records for one block.

@@ -41,11 +41,16 @@ type FolderReport struct {
 
 // ReadFolders reads all streams of the folders, and compares the copies of each.
 func ReadFolders(ctx context.Context, dirs []string) (*FolderReport, error) {
+	return Keys{}.ReadFolders(ctx, dirs)
+}
+
+// ReadFolders is [ReadFolders] for stores that may be encrypted.
+func (k Keys) ReadFolders(ctx context.Context, dirs []string) (*FolderReport, error) {
 	r := &FolderReport{At: time.Now().UTC(), Copies: []FolderCopy{}}
 	byTarget := map[string]map[string]Copy{}
 	failed := map[string]map[string]bool{}
 	for _, dir := range dirs {
-		streams, err := Streams(dir)
+		streams, err := k.Streams(dir)
 		if err != nil {
 			return nil, fmt.Errorf("read %s: %w", dir, err)
 		}

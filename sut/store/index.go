@@ -147,7 +147,16 @@ func (r *reader) bytes(n uint64) []byte {
 
 // readIndex reads index.db. The error wraps os.ErrNotExist if the file is missing, and errIndex if
 // it is damaged.
-func readIndex(dir, stream string) (*indexState, error) {
+func (s Stream) readIndex(dir string) (*indexState, error) {
+	b, err := s.indexContent(dir)
+	if err != nil {
+		return nil, err
+	}
+	return decodeIndex(b)
+}
+
+// indexContent returns index.db verified and decrypted.
+func (s Stream) indexContent(dir string) ([]byte, error) {
 	b, err := readFile(filepath.Join(dir, indexFile), maxIndexFile)
 	if err != nil {
 		return nil, err
@@ -155,16 +164,14 @@ func readIndex(dir, stream string) (*indexState, error) {
 	if len(b) < minIndexFile {
 		return nil, fmt.Errorf("%w: too short", errIndex)
 	}
-	h, err := newHash(stream)
-	if err != nil {
-		return nil, err
-	}
 	b, sum := b[:len(b)-sumLen], b[len(b)-sumLen:]
-	_, _ = h.Write(b) // a hash never fails to write
-	if !bytes.Equal(h.Sum(nil), sum) {
+	if !bytes.Equal(checksum(s.Name, b), sum) {
 		return nil, fmt.Errorf("%w: its checksum is wrong", errIndex)
 	}
-	return decodeIndex(b)
+	if b, err = s.metaKey().open(b); err != nil {
+		return nil, fmt.Errorf("%w: %w", errIndex, err)
+	}
+	return b, nil
 }
 
 func decodeIndex(b []byte) (*indexState, error) {

@@ -133,7 +133,7 @@ func (s Stream) entries(ctx context.Context, from Source, after uint64, visit fu
 
 // ownFiles are the files of a Raft group that a member keeps when it gets another member's log.
 // They have its votes.
-var ownFiles = []string{metaFile, metaSumFile, "peers.idx", "tav.idx"}
+var ownFiles = []string{metaFile, metaSumFile, metaKeyFile, "peers.idx", "tav.idx"}
 
 // stagedPrefix begins the name of a complete directory that will replace a log.
 const stagedPrefix = ".new."
@@ -159,7 +159,10 @@ func (s Stream) Adopt(ctx context.Context, snap Snapshot, from Source, aside str
 }
 
 func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir string) error {
-	if err := os.RemoveAll(dir); err != nil {
+	if err := s.locked(); err != nil {
+		return err
+	}
+	if err := errors.Join(os.RemoveAll(dir), s.dropDamagedLogKey()); err != nil {
 		return err
 	}
 	for _, sub := range []string{msgsDir, snapshotsDir} {
@@ -179,7 +182,7 @@ func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir strin
 		}
 		last = newest.Position
 	}
-	w := &writer{stream: s.Name, dir: filepath.Join(dir, msgsDir), index: 1, last: math.MaxUint32}
+	w := &writer{stream: s, dir: filepath.Join(dir, msgsDir), index: 1, last: math.MaxUint32}
 	defer w.close() //nolint:errcheck // closed already, or the error is another one
 	err := s.entries(ctx, from, last.Index, func(x raw) error {
 		if x.seq != last.Index+1 {
@@ -194,8 +197,8 @@ func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir strin
 	if err := errors.Join(err, w.close()); err != nil {
 		return err
 	}
-	for _, path := range w.done {
-		if err := os.Rename(path+newSuffix, path); err != nil {
+	for _, b := range w.done {
+		if err := s.installBlock(b); err != nil {
 			return err
 		}
 	}
@@ -208,7 +211,8 @@ func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir strin
 			return err
 		}
 	}
-	return errors.Join(syncDir(filepath.Join(dir, msgsDir)), syncDir(filepath.Join(dir, snapshotsDir)), syncDir(dir))
+	return errors.Join(syncDir(filepath.Join(dir, msgsDir)), syncDir(filepath.Join(dir, snapshotsDir)), syncDir(dir),
+		syncDir(filepath.Dir(dir)))
 }
 
 func writeSynced(path string, content []byte) error {
@@ -220,13 +224,13 @@ func writeSynced(path string, content []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// FinishRepairs completes the replacement of Raft logs after a crash.
+// FinishRepairs completes the replacement of Raft logs and of encrypted files after a crash.
 func FinishRepairs(root string) error {
 	dirs, err := filepath.Glob(filepath.Join(root, jetstreamDir, "*", raftDir))
 	for _, d := range dirs {
 		err = errors.Join(err, finishAdoption(d))
 	}
-	return err
+	return errors.Join(err, finishInstalls(filepath.Join(root, jetstreamDir)))
 }
 
 // finishAdoption renames staged logs whose predecessor was moved away. It removes the others, which

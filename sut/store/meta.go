@@ -68,12 +68,13 @@ func Superseded(ctx context.Context, root string, meta Stream) (old []Stream, er
 	if err != nil {
 		return nil, err
 	}
-	logs, err := RaftGroups(root)
+	keys := cmp.Or(meta.keys, &Keys{})
+	logs, err := keys.RaftGroups(root)
 	if err != nil {
 		return nil, err
 	}
 	for _, a := range assigned {
-		s, ok := Find(root, a.target(), false)
+		s, ok := keys.Find(root, a.target(), false)
 		if !ok || s.Err != nil || !a.replaces(s, logs) {
 			continue
 		}

@@ -83,10 +83,10 @@ func recoverStream(ctx context.Context, s Stream, asOf time.Time) (*recovery, er
 	return r, nil
 }
 
-// files lists the blocks. It returns ErrEncrypted if they are encrypted.
+// files lists the blocks. It returns ErrEncrypted without their key.
 func (r *recovery) files() ([]blockFile, error) {
-	if keys, _ := filepath.Glob(filepath.Join(r.dir, "*.key")); len(keys) > 0 { // the pattern is well-formed
-		return nil, ErrEncrypted
+	if err := r.stream.locked(); err != nil {
+		return nil, err
 	}
 	return blockFiles(r.dir)
 }
@@ -127,8 +127,8 @@ func (r *recovery) readBlock(f blockFile) error {
 	}
 	for _, g := range gaps {
 		d := Damage{Block: f.index, Kind: Checksum, Offset: int64(g.off), Length: int64(g.size), Seq: g.seq, Why: g.why}
-		d.zeros = bytes.HasPrefix(l.buf[g.off:], make([]byte, fixedLen))
-		if g.overrun && l.why == "" {
+		d.zeros = bytes.HasPrefix(l.stored[g.off:], make([]byte, fixedLen))
+		if g.overrun && l.why == "" && !d.zeros {
 			d.Kind = Torn
 		}
 		if g.tombstone {
@@ -140,7 +140,7 @@ func (r *recovery) readBlock(f blockFile) error {
 }
 
 func (r *recovery) loadBlock(b *block) (loaded, bool) {
-	l, err := r.load.load(b.path)
+	l, err := r.load.load(r.stream, b.blockFile)
 	if err != nil {
 		b.damage = append(b.damage, Damage{Block: b.index, Kind: Unreadable, Why: err.Error()})
 		return l, false
@@ -281,7 +281,7 @@ func (b *block) useIndex(x indexBlock) {
 
 // readIndex reads index.db. It returns nil if the file is missing or damaged.
 func (r *recovery) readIndex() (*indexState, error) {
-	x, err := readIndex(r.dir, r.stream.Config.Name)
+	x, err := r.stream.readIndex(r.dir)
 	switch {
 	case errors.Is(err, os.ErrNotExist):
 		return nil, nil

@@ -2,6 +2,7 @@ package store
 
 import (
 	"context"
+	"crypto/cipher"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -56,7 +57,7 @@ func (s Stream) Extend(ctx context.Context, last uint64, aside string) error {
 	if err != nil || found.Last >= last {
 		return err
 	}
-	w := &writer{stream: s.Name, dir: blockDir(s.Dir), index: 1}
+	w := &writer{stream: s, dir: blockDir(s.Dir), index: 1}
 	files, err := blockFiles(w.dir)
 	if err != nil {
 		return fmt.Errorf("extend %s: %w", s.Target(), err)
@@ -79,7 +80,16 @@ func (s Stream) DropCaches() error {
 	for _, path := range caches {
 		err = errors.Join(err, os.Remove(path))
 	}
-	return errors.Join(err, syncDir(dir))
+	return errors.Join(err, syncDir(dir), s.dropDamagedLogKey())
+}
+
+// dropDamagedLogKey removes a meta.key that keeps the server from opening a Raft log. It encrypts only
+// files that the server writes again.
+func (s Stream) dropDamagedLogKey() error {
+	if key := s.metaKey(); s.isLog() && key.damaged() && s.locked() == nil {
+		return errors.Join(os.Remove(key.path), syncDir(s.Dir))
+	}
+	return nil
 }
 
 // SyncEnd syncs the last block of a stopped stream or Raft log.
@@ -98,7 +108,14 @@ func (s Stream) SyncEnd() error {
 // DropMetadata moves damaged metadata to aside. The server writes them again from the stream's
 // configuration in the meta group.
 func (s Stream) DropMetadata(aside string) error {
-	for _, name := range []string{metaSumFile, metaFile} {
+	if err := s.locked(); err != nil {
+		return err
+	}
+	names := []string{metaSumFile, metaFile}
+	if s.metaKey().damaged() { // else index.db needs it
+		names = append(names, metaKeyFile)
+	}
+	for _, name := range names {
 		err := os.Rename(filepath.Join(s.Dir, name), filepath.Join(aside, name))
 		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -110,13 +127,16 @@ func (s Stream) DropMetadata(aside string) error {
 // rewrite replaces the blocks of a hole. The new ones have the valid records that keep selects, and
 // those of more.
 func (s Stream) rewrite(ctx context.Context, h Hole, keep func(raw) bool, more *fetched, aside string) error {
+	if err := s.locked(); err != nil {
+		return fmt.Errorf("repair %s: %w", s.Target(), err)
+	}
 	dir := blockDir(s.Dir)
 	files, err := blockFiles(dir)
 	if err := errors.Join(err, os.MkdirAll(dir, 0o700)); err != nil { // a crash during a purge may leave none
 		return fmt.Errorf("repair %s: %w", s.Target(), err)
 	}
 	files = slices.DeleteFunc(files, func(f blockFile) bool { return f.index < h.First || f.index > h.Last })
-	w := &writer{stream: s.Name, dir: dir, index: h.First, last: h.Last}
+	w := &writer{stream: s, dir: dir, index: h.First, last: h.Last}
 	err = s.records(ctx, files, func(x raw) error {
 		if !keep(x) {
 			return nil
@@ -207,37 +227,51 @@ func (c Config) expired(x raw, now time.Time) bool {
 }
 
 // replace installs the new blocks and keeps the old ones in aside.
-func (s Stream) replace(old []blockFile, written []string, aside string) error {
+func (s Stream) replace(old []blockFile, written []newBlock, aside string) error {
 	if err := os.MkdirAll(aside, 0o700); err != nil {
 		return err
 	}
 	for _, f := range old {
-		if err := os.Link(f.path, filepath.Join(aside, filepath.Base(f.path))); err != nil && !errors.Is(err, fs.ErrExist) {
-			return fmt.Errorf("keep a damaged block: %w", err)
+		for _, path := range s.filesOf(f) {
+			if err := os.Link(path, filepath.Join(aside, filepath.Base(path))); err != nil && !errors.Is(err, fs.ErrExist) {
+				return fmt.Errorf("keep a damaged block: %w", err)
+			}
 		}
 	}
 	if err := syncDir(aside); err != nil {
 		return err
 	}
-	for _, path := range written {
+	for _, b := range written {
+		path := b.path
 		if fi, err := os.Lstat(path); err == nil && fi.IsDir() { // the server makes no directories here
 			if err := os.Rename(path, filepath.Join(aside, filepath.Base(path))); err != nil {
 				return err
 			}
 		}
-		if err := os.Rename(path+newSuffix, path); err != nil {
+		if err := s.installBlock(b); err != nil {
 			return err
 		}
 	}
 	for _, f := range old {
-		if slices.Contains(written, f.path) {
+		if slices.ContainsFunc(written, func(b newBlock) bool { return b.blockFile == f }) {
 			continue
 		}
-		if err := os.Remove(f.path); err != nil {
-			return err
+		for _, path := range s.filesOf(f) {
+			if err := os.Remove(path); err != nil {
+				return err
+			}
 		}
 	}
-	return syncDir(blockDir(s.Dir))
+	return errors.Join(syncDir(blockDir(s.Dir)), syncDir(s.Dir)) // the first may be new
+}
+
+// filesOf returns the path of a block, and that of its key file if it has one.
+func (s Stream) filesOf(b blockFile) []string {
+	key := s.blockKey(b).path
+	if _, err := os.Lstat(key); err != nil {
+		return []string{b.path}
+	}
+	return []string{b.path, key}
 }
 
 func syncDir(path string) error {
@@ -286,7 +320,7 @@ func (f *fetched) upTo(ctx context.Context, seq uint64, w *writer) error {
 
 // writer writes blocks with the numbers from index to last.
 type writer struct {
-	stream string
+	stream Stream
 	dir    string
 	index  uint32
 	last   uint32
@@ -294,7 +328,23 @@ type writer struct {
 	size   int    // of the current block, without enc
 	file   *os.File
 	enc    encoder
-	done   []string // paths of the blocks, which still have newSuffix
+	cipher cipher.Stream // nil in a plain store
+	done   []newBlock
+}
+
+// A newBlock is a block whose file still has newSuffix. It has a new key: the damaged block is kept, and
+// two contents under one stream cipher reveal each other.
+type newBlock struct {
+	blockFile
+
+	key *dataKey
+}
+
+func (s Stream) installBlock(b newBlock) error {
+	if b.key == nil {
+		return os.Rename(b.path+newSuffix, b.path)
+	}
+	return s.blockKey(b.blockFile).install(b.key)
 }
 
 const flushSize = 1 << 20
@@ -315,13 +365,17 @@ func (w *writer) add(x raw) error {
 		w.index++
 	}
 	if w.file == nil {
-		path := filepath.Join(w.dir, strconv.FormatUint(uint64(w.index), 10)+".blk")
+		path := filepath.Join(w.dir, strconv.FormatUint(uint64(w.index), 10)+blockSuffix)
 		f, err := os.OpenFile(path+newSuffix, os.O_WRONLY|os.O_CREATE|os.O_TRUNC, 0o600) //nolint:gosec // below the store
 		if err != nil {
 			return err
 		}
-		w.file, w.size, w.done = f, 0, append(w.done, path)
-		if err := w.enc.block(w.stream, w.index); err != nil {
+		b := newBlock{blockFile: blockFile{w.index, path}}
+		if b.key = w.stream.blockKey(b.blockFile).fresh(); b.key != nil {
+			w.cipher = b.key.stream()
+		}
+		w.file, w.size, w.done = f, 0, append(w.done, b)
+		if err := w.enc.block(w.stream.Name, w.index); err != nil {
 			return err
 		}
 	}
@@ -333,6 +387,9 @@ func (w *writer) add(x raw) error {
 }
 
 func (w *writer) flush() error {
+	if w.cipher != nil {
+		w.cipher.XORKeyStream(w.enc.buf, w.enc.buf)
+	}
 	n, err := w.file.Write(w.enc.buf)
 	w.size, w.enc.buf = w.size+n, w.enc.buf[:0]
 	return err

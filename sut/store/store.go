@@ -1,6 +1,7 @@
 // Package store reads and repairs the JetStream file store of a stopped nats-server. It shows which
 // messages each replica has in its own files, without asking a leader. Fill, Merge, Cut, Adopt,
-// UseSentSnapshot and the Drop methods write to the store; everything else only reads.
+// UseSentSnapshot, Unlock, Convert and the Drop methods write; everything else only reads. An
+// encrypted store is opened through [Keys].
 //
 // It finds the messages as nats-server does when it starts: from index.db if that is current, else
 // from the blocks with their tombstones, and then it applies the stream's limits. There is one
@@ -18,12 +19,13 @@ package store
 
 import (
 	"bytes"
+	"cmp"
 	"crypto/sha256"
+	"encoding/binary"
 	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"path/filepath"
 	"sort"
@@ -43,6 +45,7 @@ const (
 	metaFile     = "meta.inf"
 	metaSumFile  = "meta.sum"
 	metaKeyFile  = "meta.key" // only where the store is encrypted
+	blockSuffix  = ".blk"
 	indexFile    = "index.db"
 )
 
@@ -97,6 +100,10 @@ type Stream struct {
 	// Err is the error of reading the metadata: ErrEncrypted, ErrMeta or one of the file system. Read
 	// returns it. After ErrMeta, Config has the readable part.
 	Err error
+	// Open opens a block for reading; nil means os.Open. The file's offset is not used.
+	Open func(path string) (*os.File, error) `json:"-"`
+
+	keys *Keys // a pointer, so that printing a stream does not show them
 }
 
 // Target returns the stream's name in histories and reports, "ACCOUNT/NAME".
@@ -113,14 +120,23 @@ func (s Stream) Owner() string {
 
 // Streams lists the streams of all accounts, in order of account and name. root is the server's
 // store_dir or the jetstream directory in it. Streams with unreadable metadata have Err set.
-func Streams(root string) ([]Stream, error) { return find(root, streamsDir) }
+func Streams(root string) ([]Stream, error) { return Keys{}.Streams(root) }
+
+// Streams is [Streams] for a store that may be encrypted.
+func (k Keys) Streams(root string) ([]Stream, error) { return k.find(root, streamsDir) }
 
 // RaftGroups lists the Raft logs, including that of the meta group. Their Account is the system
 // account.
-func RaftGroups(root string) ([]Stream, error) { return find(root, raftDir) }
+func RaftGroups(root string) ([]Stream, error) { return Keys{}.RaftGroups(root) }
+
+// RaftGroups is [RaftGroups] for a store that may be encrypted.
+func (k Keys) RaftGroups(root string) ([]Stream, error) { return k.find(root, raftDir) }
 
 // Find returns the stream "ACCOUNT/NAME", or the Raft log NAME. It returns false if there is none.
-func Find(root, target string, log bool) (Stream, bool) {
+func Find(root, target string, log bool) (Stream, bool) { return Keys{}.Find(root, target, log) }
+
+// Find is [Find] for a store that may be encrypted.
+func (k Keys) Find(root, target string, log bool) (Stream, bool) {
 	base, err := storeBase(root)
 	if err != nil {
 		return Stream{}, false
@@ -139,7 +155,7 @@ func Find(root, target string, log bool) (Stream, bool) {
 	if fi, err := os.Stat(dir); err != nil || !fi.IsDir() {
 		return Stream{}, false
 	}
-	return open(account, name, dir), true
+	return k.open(account, name, dir), true
 }
 
 // isName reports whether s names a directory directly, without a path.
@@ -147,7 +163,7 @@ func isName(s string) bool {
 	return s != "" && s != "." && s != ".." && !strings.ContainsAny(s, `/\`)
 }
 
-func find(root, kind string) ([]Stream, error) {
+func (k Keys) find(root, kind string) ([]Stream, error) {
 	base, err := storeBase(root)
 	if err != nil {
 		return nil, err
@@ -166,7 +182,10 @@ func find(root, kind string) ([]Stream, error) {
 			return nil, fmt.Errorf("list streams of account %s: %w", acc, err)
 		}
 		for _, n := range names {
-			out = append(out, open(acc, n, filepath.Join(base, acc, kind, n)))
+			if strings.HasPrefix(n, ".") {
+				continue // half deleted by the server, or staged by Adopt: its keys and checksums are of another name
+			}
+			out = append(out, k.open(acc, n, filepath.Join(base, acc, kind, n)))
 		}
 	}
 	return out, nil
@@ -211,23 +230,29 @@ func subdirs(dir string) ([]string, error) {
 }
 
 // open reads the metadata of one directory.
-func open(account, name, dir string) Stream {
-	s := Stream{Account: account, Name: name, Dir: dir}
-	s.Config, s.Err = readMeta(dir, name)
+func (k Keys) open(account, name, dir string) Stream {
+	s := Stream{Account: account, Name: name, Dir: dir, keys: &k}
+	s.Config, s.Err = s.readMeta()
 	s.Config.Name = name
 	return s
 }
 
-func readMeta(dir, name string) (Config, error) {
-	if _, err := os.Stat(filepath.Join(dir, metaKeyFile)); err == nil {
-		return Config{}, ErrEncrypted
+func (s Stream) readMeta() (Config, error) {
+	dir, name := s.Dir, s.Name
+	key, err := s.metaKey().read()
+	if err != nil {
+		return Config{}, cmp.Or(s.locked(), fmt.Errorf("%w: %w", ErrMeta, err))
 	}
 	b, err := readFile(filepath.Join(dir, metaFile), maxMetaFile)
 	if err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrMeta, err)
 	}
+	plain, err := key.open(b)
+	if err != nil {
+		return Config{}, fmt.Errorf("%w: %w", ErrMeta, err)
+	}
 	var c Config
-	if err := json.Unmarshal(b, &c); err != nil {
+	if err := json.Unmarshal(plain, &c); err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrMeta, err)
 	}
 	if c.Name != name {
@@ -237,12 +262,7 @@ func readMeta(dir, name string) (Config, error) {
 	if err != nil {
 		return c, fmt.Errorf("%w: %w", ErrMeta, err)
 	}
-	h, err := newHash(name)
-	if err != nil {
-		return c, err
-	}
-	_, _ = h.Write(b) // a hash never fails to write
-	if hex.EncodeToString(h.Sum(nil)) != string(bytes.TrimSpace(sum)) {
+	if hex.EncodeToString(checksum(name, b)) != string(bytes.TrimSpace(sum)) {
 		return c, fmt.Errorf("%w: checksum of %s is wrong", ErrMeta, metaFile)
 	}
 	return c, nil
@@ -256,6 +276,12 @@ func newHash(name string) (*highwayhash.Digest64, error) {
 		return nil, fmt.Errorf("make checksum: %w", err)
 	}
 	return h, nil
+}
+
+// checksum is newHash for a whole file.
+func checksum(name string, content []byte) []byte {
+	key := sha256.Sum256([]byte(name))
+	return binary.LittleEndian.AppendUint64(nil, highwayhash.Sum64(content, key[:]))
 }
 
 // readFile reads a whole file of at most limit bytes.
@@ -283,7 +309,7 @@ func readAll(f *os.File, limit int64, buf []byte) ([]byte, error) {
 		buf = make([]byte, fi.Size())
 	}
 	buf = buf[:fi.Size()]
-	if _, err := io.ReadFull(f, buf); err != nil {
+	if _, err := f.ReadAt(buf, 0); err != nil {
 		return nil, fmt.Errorf("read %s: %w", f.Name(), err)
 	}
 	return buf, nil

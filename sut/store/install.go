@@ -1,0 +1,78 @@
+package store
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"strings"
+)
+
+// install replaces a key file together with the files that it encrypts. These are synced already, under
+// names with newSuffix. Once the key is there under such a name too, FinishRepairs completes the rest.
+func (f keyFile) install(d *dataKey) error {
+	if err := syncDir(filepath.Dir(f.path)); err != nil {
+		return err
+	}
+	if err := replaceFile(f.path+newSuffix, f.keys.wrap(d, f.label)); err != nil {
+		return err
+	}
+	return finishInstall(f.path)
+}
+
+// encryptedBy lists the files that change together with a key file.
+func encryptedBy(key string) []string {
+	dir, name := filepath.Split(key)
+	if name == metaKeyFile {
+		return []string{dir + metaFile, dir + metaSumFile, dir + consumerFile}
+	}
+	return []string{strings.TrimSuffix(key, keySuffix) + blockSuffix}
+}
+
+func finishInstall(key string) error {
+	for _, path := range encryptedBy(key) {
+		if err := os.Rename(path+newSuffix, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+	}
+	if err := syncDir(filepath.Dir(key)); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(key+newSuffix, key), syncDir(filepath.Dir(key)))
+}
+
+// finishInstalls completes those that a crash has interrupted. The audit reports directories that cannot
+// be listed.
+func finishInstalls(dir string) error {
+	return filepath.WalkDir(dir+string(filepath.Separator), func(path string, _ fs.DirEntry, _ error) error {
+		switch {
+		case strings.HasSuffix(path, keySuffix+newSuffix):
+			return finishInstall(strings.TrimSuffix(path, newSuffix))
+		case strings.HasSuffix(path, keySuffix) && filepath.Base(filepath.Dir(path)) == newMsgsDir:
+			return undoHalfPurge(path)
+		}
+		return nil
+	})
+}
+
+// undoHalfPurge removes a block that is [blockFile.halfPurged], and its key. Else the server would remove
+// the block that a repair writes under this number.
+func undoHalfPurge(key string) error {
+	block := encryptedBy(key)[0]
+	if _, err := os.Lstat(block); !errors.Is(err, fs.ErrNotExist) || filepath.Base(key) == metaKeyFile {
+		return nil //nolint:nilerr // the server completes this purge
+	}
+	msgs := filepath.Join(filepath.Dir(filepath.Dir(key)), msgsDir)
+	if err := errors.Join(os.RemoveAll(filepath.Join(msgs, filepath.Base(block))), syncDir(msgs)); err != nil {
+		return err
+	}
+	return errors.Join(os.Remove(key), syncDir(filepath.Dir(key)))
+}
+
+// replaceFile leaves the old content or the new one after a crash.
+func replaceFile(path string, content []byte) error {
+	if err := writeSynced(path+".tmp", content); err != nil {
+		return err
+	}
+	return errors.Join(os.Rename(path+".tmp", path), syncDir(filepath.Dir(path)))
+}

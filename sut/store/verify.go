@@ -1,0 +1,75 @@
+package store
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"time"
+)
+
+// A Block is one file of a stream or Raft log.
+type Block struct {
+	Number  uint32
+	Path    string
+	Last    bool   // the server may be appending to it
+	Written uint64 // the bytes of messages that it must have at least; 0 if unknown
+}
+
+// Block returns the block with a number, whether its file exists or not.
+func (s Stream) Block(number uint32) Block {
+	return Block{Number: number, Path: filepath.Join(s.Dir, msgsDir, strconv.FormatUint(uint64(number), 10)+blockSuffix)}
+}
+
+// BlockNumbers lists the blocks that have a file, in order.
+func (s Stream) BlockNumbers() (all []uint32, err error) {
+	files, err := blockFiles(filepath.Join(s.Dir, msgsDir))
+	for _, f := range files {
+		all = append(all, f.index)
+	}
+	return all, err
+}
+
+// Verify returns the first damage in one block, or nil. The server may be running. A record that it
+// changes at the same time counts as damaged, but one that it appends does not. An error says nothing
+// about the block.
+func (s Stream) Verify(b Block) (*Damage, error) {
+	r := newRecovery(s, time.Time{})
+	if err := r.readBlock(blockFile{b.Number, b.Path}); err != nil {
+		return nil, err
+	}
+	found := r.blocks[0].damage
+	if _, err := os.Stat(b.Path); os.IsNotExist(err) {
+		found = nil // damage only if it should have messages
+	}
+	for _, d := range found {
+		if strings.Contains(d.Why, syscall.EMFILE.Error()) {
+			return nil, fmt.Errorf("verify %s: %s", s.Target(), d.Why)
+		}
+		if d.Kind != Torn || !b.Last {
+			return &d, nil
+		}
+	}
+	var bytes uint64
+	for _, m := range r.blocks[0].recs {
+		bytes += uint64(m.size)
+	}
+	if bytes < b.Written {
+		return &Damage{Block: b.Number, Kind: Miscount, Why: "the file is missing or too short"}, nil
+	}
+	return nil, nil
+}
+
+// skipped offers a block of a current index to skip. If skip takes it, the index stands in for the file.
+func (r *recovery) skipped(f blockFile, x indexBlock, skip func(Block) bool) bool {
+	if skip == nil || x.msgs() == 0 {
+		return false
+	}
+	_, err := r.stream.blockKey(f).read()
+	return err == nil && skip(Block{Number: f.index, Path: f.path, Written: x.bytes})
+}
+
+// MustConvert reports whether [Keys.Convert] would rewrite the store.
+func (k Keys) MustConvert(root string) bool { return k.Key != "" && !k.converted(root) }
