@@ -56,7 +56,7 @@ func (p *pod) startContainer(ctx context.Context, id, role string) error {
 const loopback = "127.0.0.1"
 
 // publishedPorts are the ports that the harness uses.
-var publishedPorts = []int{portClient, portHTTP, portMonitor}
+var publishedPorts = []int{portClient, portHTTP, portMonitor, launch.PortWebsocket}
 
 // portBindings lets the engine choose free ports on the loopback interface. A node that can move
 // gets reserved ones: the engine would choose again.
@@ -127,6 +127,9 @@ func (p *pod) locate(ctx context.Context) error {
 		return net.JoinHostPort(p.addr, strconv.Itoa(port))
 	}
 	p.endpoints = launch.Endpoints(p.c.spec, at(portClient), at(portHTTP), at(portMonitor))
+	if p.c.spec.Websocket {
+		p.endpoints.Websocket = at(launch.PortWebsocket)
+	}
 	if !p.publish {
 		p.endpoints.Routes = at(portRoutes)
 	}
@@ -215,6 +218,7 @@ func (p *pod) createDaemon(ctx context.Context, filled chan<- struct{}) (err err
 func (p *pod) listen() launch.Addresses {
 	a := launch.Wire(p.c.spec.Layout(), p.id, launch.Hosts(func(id cluster.NodeID) string { return string(id) }))
 	a.HTTP, a.Monitor = "0.0.0.0:"+strconv.Itoa(portHTTP), "0.0.0.0:"+strconv.Itoa(portMonitor)
+	a.Websocket = "0.0.0.0:" + strconv.Itoa(launch.PortWebsocket)
 	a.ClientAdvertise = p.endpoints.Client[len("nats://"):]
 	return a
 }

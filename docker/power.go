@@ -66,7 +66,7 @@ func (p *pod) startPowerFS(ctx context.Context) error {
 		return err
 	}
 	p.Disk, err = host.Start(ctx, host.Options{Binary: p.c.b.opts.PowerFS, Dir: dir, UID: userID,
-		GID: userID, Shared: true})
+		GID: userID, Shared: true, FileSystem: p.c.spec.FileSystem})
 	if err != nil {
 		return errors.Join(err, os.Remove(dir))
 	}

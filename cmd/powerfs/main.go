@@ -19,6 +19,7 @@ import (
 	"os/signal"
 	"syscall"
 
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs"
 	"github.com/unibus/unibus/sut/cluster/powerfs/fusemount"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
@@ -43,6 +44,7 @@ type settings struct {
 	uid, gid uint
 	shared   bool
 	serve    bool
+	kind     cluster.FileSystem
 }
 
 func parse(args []string, stderr io.Writer) (s settings, err error) {
@@ -51,6 +53,7 @@ func parse(args []string, stderr io.Writer) (s settings, err error) {
 	fs.StringVar(&s.dir, "dir", "", "empty `directory` to mount at")
 	fs.UintVar(&s.uid, "uid", 0, "`owner` of the root directory")
 	fs.UintVar(&s.gid, "gid", 0, "`group` of the root directory")
+	fs.Var(&s.kind, "file-system", "journaled (default) or posix")
 	fs.BoolVar(&s.shared, "shared", false, "other users may use it")
 	fs.BoolVar(&s.serve, "serve", false, "serve in this process, without a watching one")
 	if err := fs.Parse(args); err != nil {
@@ -89,6 +92,7 @@ const maxRequest = 1 << 16
 
 func serve(s settings, stdin io.Reader, stdout, stderr io.Writer) (err error) {
 	fs := powerfs.New(powerfs.Owner{UID: uint32(s.uid), GID: uint32(s.gid)}, rootPerm)
+	fs.SetFileSystem(s.kind)
 	m, err := fusemount.New(fs, s.dir, fusemount.Options{Shared: s.shared, Log: stderr})
 	if err != nil {
 		return err

@@ -39,8 +39,15 @@ func (s storage) handlers() []handler {
 			})),
 		handle(agent.WipeData, processOrder, changes(s,
 			func(root *os.Root, _ agent.None) (cluster.Usage, error) { return datadir.Wipe(root) })),
-		handle(agent.EditFile, processOrder, changes(s, datadir.Apply)),
+		handle(agent.EditFile, processOrder, s.edit),
 	}
+}
+
+func (s storage) edit(ctx context.Context, e cluster.Edit) (cluster.Edited, error) {
+	if e.Running {
+		return reads(s, datadir.Apply)(ctx, e)
+	}
+	return changes(s, datadir.Apply)(ctx, e)
 }
 
 // reads makes a method of a function that works on the data directory.

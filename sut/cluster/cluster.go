@@ -133,6 +133,12 @@ type Spec struct {
 	AccountKeys map[string]string
 	// Settings are merged into the configuration of plain nats-server, see [Reconfigurable].
 	Settings Settings
+	// Websocket gives membershipd a port for websockets, see [Endpoints].
+	Websocket bool `json:",omitempty"`
+	// Flags are added to the command line of membershipd, each as a name and a value.
+	Flags []string `json:",omitempty"`
+	// FileSystem is what PowerFS behaves like.
+	FileSystem FileSystem `json:",omitempty"`
 }
 
 // ServerConfig is a user's own configuration of nats-server. Backends add addresses, routes, names,
@@ -211,6 +217,8 @@ type Endpoints struct {
 	Status  string // JSON for administrators; "" for plain nats-server
 	Monitor string // base URL of nats-server's monitoring, without a trailing slash
 	Routes  string // host:port for the other nodes; "" if the harness cannot reach it
+
+	Websocket string `json:",omitempty"` // host:port; "" without Spec.Websocket
 }
 
 // These signals of [Node.Signal] have the numbers of Linux on every host. macOS has other numbers for them,
@@ -292,6 +300,8 @@ type Edit struct {
 	Kind   EditKind `json:"kind"`
 	Offset int64    `json:"offset"`
 	Data   []byte   `json:"data,omitempty"`
+	// Running allows the edit while the daemon runs.
+	Running bool `json:"running,omitempty"`
 }
 
 // Edited is the effect of an edit, as read from the file.

@@ -1,10 +1,42 @@
 package cluster
 
-import "context"
+import (
+	"context"
+	"fmt"
+)
 
 // CapPowerFail means that a power failure can drop a node's unsynced data. The cluster's Spec must
 // enable PowerFS.
 const CapPowerFail Capability = "power-failure"
+
+// FileSystem says when a created, renamed or removed name is safe from a power failure. "" means
+// Journaled. A pointer to it is the value of a flag.
+type FileSystem string
+
+// The file systems that PowerFS can be.
+const (
+	Journaled FileSystem = "journaled" // after any fsync, as on ext4 and XFS
+	POSIX     FileSystem = "posix"     // only after an fsync of its directory
+)
+
+// Check refuses unknown names.
+func (f FileSystem) Check() error {
+	if f != "" && f != Journaled && f != POSIX {
+		return fmt.Errorf("the file system is %s or %s, not %q", Journaled, POSIX, string(f))
+	}
+	return nil
+}
+
+// Set implements flag.Value.
+func (f *FileSystem) Set(name string) error {
+	*f = FileSystem(name)
+	return f.Check()
+}
+
+func (f FileSystem) String() string { return string(f) }
+
+// Type implements pflag.Value.
+func (FileSystem) Type() string { return "name" }
 
 // PowerLoss says how much unsynced data survives a power failure.
 type PowerLoss struct {

@@ -76,7 +76,11 @@ func (l *Local) ReadFile(_ context.Context, path string, offset int64, n int) ([
 
 // Edit implements cluster.Editable.
 func (l *Local) Edit(ctx context.Context, e cluster.Edit) (cluster.Edited, error) {
-	return change(ctx, l, "edit a file", func(r *os.Root) (cluster.Edited, error) { return Apply(r, e) })
+	apply := func(r *os.Root) (cluster.Edited, error) { return Apply(r, e) }
+	if e.Running {
+		return use(l, "edit a file", apply)
+	}
+	return change(ctx, l, "edit a file", apply)
 }
 
 // ProbeDisk implements a part of cluster.DiskFaulty. A slow disk can take longer than ctx allows.

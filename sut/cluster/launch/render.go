@@ -17,6 +17,7 @@ type Addresses struct {
 	Client, Cluster, HTTP, Monitor    string   // host:port to listen on; HTTP only for membershipd
 	ClientAdvertise, ClusterAdvertise string   // host:port; "" for none
 	Routes                            []string // host:port of the route ports of all nodes, including this one
+	Websocket                         string   // host:port to listen on, for Spec.Websocket
 
 	// These are empty where the topology has no such link.
 	Leafnodes                 string   // host:port to listen on for leaves
@@ -173,6 +174,11 @@ func (n Node) membershipd() Command {
 			"--cluster-tls-cert", n.conf(cluster.FileRouteCert), "--cluster-tls-key", n.conf(cluster.FileRouteKey),
 			"--cluster-tls-ca", n.conf(cluster.FileRouteCA))
 	}
+	if n.Spec.Websocket {
+		file := File{n.conf("nats.conf"), fmt.Appendf(nil, "websocket {listen: %q, no_tls: %t}\n", n.Addr.Websocket,
+			n.TLS == nil)}
+		args, files = append(args, "--config", file.Path), append(files, file)
+	}
 	if n.Addr.Leafnodes != "" {
 		args = append(args, "--leafnode-listen", n.Addr.Leafnodes)
 	}
@@ -184,7 +190,7 @@ func (n Node) membershipd() Command {
 			args = append(args, "--leafnode-ca", n.conf(cluster.FileClientCA))
 		}
 	}
-	return Command{Args: args, Files: append(files, n.TLS.files(n.ConfDir)...)}
+	return Command{Args: append(args, n.Spec.Flags...), Files: append(files, n.TLS.files(n.ConfDir)...)}
 }
 
 // clusterName differs between the sites: leaf nodes do not connect to a cluster of the same name.

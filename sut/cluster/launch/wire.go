@@ -16,6 +16,9 @@ type Network interface {
 	Advertise(id cluster.NodeID, l cluster.Link) string
 }
 
+// PortWebsocket is that of a node with a host of its own.
+const PortWebsocket = 8443
+
 // Hosts is the network of nodes that have a host each, and so the usual ports. It returns the name
 // or address of a node's host.
 type Hosts func(cluster.NodeID) string
@@ -33,7 +36,7 @@ func hostPort(host string, l cluster.Link) string {
 	return net.JoinHostPort(host, strconv.Itoa(l.Port()))
 }
 
-// Wire returns the addresses of a node in a topology. The caller adds HTTP and Monitor.
+// Wire returns the addresses of a node in a topology. The caller adds HTTP, Monitor and Websocket.
 func Wire(t cluster.Topology, id cluster.NodeID, n Network) Addresses {
 	site, _ := t.SiteOf(id)
 	dial := func(nodes []cluster.NodeID, l cluster.Link) (addresses []string) {

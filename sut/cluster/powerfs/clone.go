@@ -20,7 +20,7 @@ func (fs *FS) Clone(now func() time.Time) *FS {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
 	c := &cloner{to: &FS{
-		last: fs.last, cuts: fs.cuts, synced: fs.synced, written: fs.written, clock: now,
+		last: fs.last, cuts: fs.cuts, synced: fs.synced, written: fs.written, clock: now, kind: fs.kind,
 		nodes: make(map[uint64]*inode, len(fs.nodes)),
 	}, nodes: make(map[*inode]*inode, len(fs.nodes))}
 	c.to.root = c.inode(fs.root)

@@ -1,6 +1,9 @@
 package powerfs
 
-import "syscall"
+import (
+	"slices"
+	"syscall"
+)
 
 // edit sets a directory entry, or removes it if to is nil.
 type edit struct {
@@ -14,10 +17,12 @@ type edit struct {
 type entryOp struct {
 	verb, path, target string // when the operation was made, for the record
 	edits              []edit
+	queues             []uint64 // see movesQueue
 }
 
 // do makes an operation visible and adds it to the journal.
 func (fs *FS) do(op *entryOp) {
+	op.findQueues()
 	for _, e := range op.edits {
 		if old := e.dir.now[e.name]; old != nil {
 			old.links--
@@ -45,11 +50,10 @@ func (op *entryOp) hold(by int) {
 	}
 }
 
-// endJournal makes the first n operations durable, and drops the others.
-func (fs *FS) endJournal(n int) {
-	ops := fs.journal
-	fs.journal = nil
-	for _, op := range ops[:n] {
+// settle ends operations that have left the journal.
+func (fs *FS) settle(durable, dropped []*entryOp) {
+	ops := slices.Concat(durable, dropped)
+	for _, op := range durable {
 		op.commit()
 	}
 	for _, op := range ops {

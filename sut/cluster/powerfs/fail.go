@@ -16,7 +16,7 @@ const golden = 0x9e3779b97f4a7c15
 // probability loss.KeepPercent/100. The remaining state is durable, and all open handles fail.
 //
 // The result is always one that a real disk could leave: directory operations survive in their
-// order, and synced data survives.
+// order, and synced data survives if its name does.
 func (fs *FS) PowerFail(loss cluster.PowerLoss) cluster.Dropped {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -73,21 +73,15 @@ func inOrder(m map[*inode]string) []*inode {
 	return out
 }
 
-// loseEntries decides which operations survive. The metadata log is written in order, so the first
-// ones do.
+// loseEntries drops the directory operations that do not survive.
 func (f *failure) loseEntries() {
-	ops := f.fs.journal
-	n := 0
-	if f.chance >= 1 {
-		n = len(ops)
-	} else if f.chance > 0 {
-		n = f.rng.IntN(len(ops) + 1)
-	}
-	f.rec.PendingEntries, f.rec.KeptEntries, f.rec.DroppedEntries = len(ops), n, len(ops)-n
-	for _, op := range ops[n:] {
+	kept, dropped := f.fs.surviving(f.rng, f.chance)
+	f.rec.PendingEntries, f.rec.KeptEntries, f.rec.DroppedEntries = len(f.fs.journal), len(kept), len(dropped)
+	for _, op := range dropped {
 		f.rec.Entries = append(f.rec.Entries, cluster.DroppedEntry{Op: op.verb, Path: op.path, To: op.target})
 	}
-	f.fs.endJournal(n)
+	f.fs.journal = nil
+	f.fs.settle(kept, dropped)
 }
 
 // losePaths records files that cannot be reached any more, because their entry was not synced.

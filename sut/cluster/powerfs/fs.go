@@ -7,7 +7,7 @@
 //	unlink, mkdir
 //
 // Reads see everything. As on ext4 and XFS, directory entries are in one metadata log, which every
-// fsync flushes.
+// fsync flushes. With cluster.POSIX, only an fsync of their own directory does.
 //
 // Package fusemount serves the file system to the kernel.
 package powerfs
@@ -46,6 +46,7 @@ type FS struct {
 	last    uint64
 	root    *inode
 	journal []*entryOp // pending, oldest first
+	kind    cluster.FileSystem
 	cuts    int
 	synced  uint64 // successful syncs, of files and directories
 	written uint64 // bytes
@@ -361,7 +362,7 @@ func (fs *FS) Write(h *Handle, p []byte, off int64) (int, error) {
 	return len(p), nil
 }
 
-// Fsync makes a file's data and size durable, and all earlier directory operations.
+// Fsync makes a file's data and size durable, and by default all earlier directory operations.
 func (fs *FS) Fsync(h *Handle) error {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -382,7 +383,7 @@ func (fs *FS) syncFile(n *inode) error {
 	return err
 }
 
-// Fsyncdir makes all earlier directory operations durable.
+// Fsyncdir makes the earlier operations in a directory durable, and by default those in all others.
 func (fs *FS) Fsyncdir(ino uint64) error {
 	fs.mu.Lock()
 	defer fs.mu.Unlock()
@@ -405,7 +406,9 @@ func (fs *FS) sync(n *inode) (works bool, err error) {
 		return false, nil
 	}
 	fs.synced++
-	fs.endJournal(len(fs.journal))
+	flushed, rest := fs.flushedBy(n)
+	fs.journal = rest
+	fs.settle(flushed, nil)
 	return true, nil
 }
 

@@ -94,7 +94,7 @@ func (n *node) prepare() error {
 		return err
 	}
 	addr := launch.Wire(n.cluster.spec.Layout(), n.id, n.cluster.links)
-	addr.HTTP, addr.Monitor = n.ports.http.Addr, n.ports.monitor.Addr
+	addr.HTTP, addr.Monitor, addr.Websocket = n.ports.http.Addr, n.ports.monitor.Addr, n.ports.websocket.Addr
 	n.config = launch.Node{ID: n.id, Spec: n.cluster.spec, DataDir: n.dataDir(), ConfDir: conf,
 		Password: n.cluster.Password, TLS: certs, Addr: addr}
 	l, err := launch.Render(n.config)
@@ -117,6 +117,9 @@ func (n *node) ID() cluster.NodeID { return n.id }
 func (n *node) Endpoints() cluster.Endpoints {
 	e := launch.Endpoints(n.cluster.spec, n.ports.client.Addr, n.ports.http.Addr, n.ports.monitor.Addr)
 	e.Routes = n.ports.cluster.Addr
+	if n.cluster.spec.Websocket {
+		e.Websocket = n.ports.websocket.Addr
+	}
 	return e
 }
 

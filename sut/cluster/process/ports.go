@@ -13,7 +13,7 @@ import (
 var ErrPortTaken = errors.New("another process listens there")
 
 // ports are the ports of one node, the same after each restart. Nothing ever listens at unused.
-type ports struct{ client, cluster, http, monitor, leafnodes, gateway, unused loopback.Port }
+type ports struct{ client, cluster, http, monitor, leafnodes, gateway, websocket, unused loopback.Port }
 
 // reserve picks free ports.
 func reserve() (p ports, err error) {
@@ -26,7 +26,7 @@ func reserve() (p ports, err error) {
 }
 
 func (p *ports) all() []*loopback.Port {
-	return []*loopback.Port{&p.client, &p.cluster, &p.http, &p.monitor, &p.leafnodes, &p.gateway, &p.unused}
+	return []*loopback.Port{&p.client, &p.cluster, &p.http, &p.monitor, &p.leafnodes, &p.gateway, &p.websocket, &p.unused}
 }
 
 // of returns the address for a kind of link.

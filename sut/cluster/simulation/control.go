@@ -22,6 +22,7 @@ var controls = func() map[string]handler {
 	table := map[string]handler{}
 	for _, h := range []handler{
 		handle(control.Reset, (*Machine).reset),
+		handle(control.Format, (*Machine).format),
 		handle(control.Find, (*Machine).findMachine),
 		handle(control.Start, (*Machine).startProgram),
 		handle(control.State, (*Machine).state),
@@ -145,6 +146,11 @@ func (m *Machine) reset(_ agent.None) (none agent.None, _ error) {
 		return none, nil
 	}
 	return none, m.Root.Write(m.LogFile, nil)
+}
+
+func (m *Machine) format(kind cluster.FileSystem) (none agent.None, _ error) {
+	m.Disk.fs.SetFileSystem(kind)
+	return none, kind.Check()
 }
 
 func (m *Machine) startProgram(p control.StartParams) (none agent.None, _ error) {

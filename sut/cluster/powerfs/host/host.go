@@ -76,6 +76,8 @@ type Options struct {
 	UID    int    // owner of its root directory
 	GID    int
 	Shared bool // other users may use it: see Unshared
+
+	FileSystem cluster.FileSystem
 }
 
 // Disk is a mounted file system.
@@ -126,6 +128,9 @@ func start(o Options) (*Disk, error) {
 		return nil, errNoBinary
 	}
 	args := []string{"--dir", o.Dir, "--uid", strconv.Itoa(o.UID), "--gid", strconv.Itoa(o.GID)}
+	if o.FileSystem != "" {
+		args = append(args, "--file-system", string(o.FileSystem))
+	}
 	if o.Shared {
 		args = append(args, "--shared")
 	}

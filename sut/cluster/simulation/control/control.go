@@ -15,7 +15,8 @@ import (
 
 // Methods. Each is about one machine.
 const (
-	Reset      agent.Method[agent.None, agent.None]               = "reset" // an empty data disk and an empty log
+	Reset      agent.Method[agent.None, agent.None]               = "reset"  // an empty data disk and an empty log
+	Format     agent.Method[cluster.FileSystem, agent.None]       = "format" // the data disk, after Reset
 	Start      agent.Method[StartParams, agent.None]              = "start"
 	State      agent.Method[agent.None, cluster.State]            = "state" // without Started
 	Exits      agent.Method[agent.None, []cluster.Exit]           = "exits"

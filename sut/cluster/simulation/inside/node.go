@@ -125,11 +125,17 @@ func (n *node) prepare(ctx context.Context, addr launch.Addresses) error {
 	if _, err := control.Reset.Call(ctx, n, agent.None{}); err != nil {
 		return err
 	}
+	if kind := n.cluster.spec.FileSystem; kind != "" {
+		if _, err := control.Format.Call(ctx, n, kind); err != nil {
+			return err
+		}
+	}
 	certs, err := n.cluster.Issue(n.id, n.Hosts())
 	if err != nil {
 		return err
 	}
 	addr.HTTP, addr.Monitor = hostPort(anyAddress, portHTTP), hostPort(anyAddress, portMonitor)
+	addr.Websocket = hostPort(anyAddress, launch.PortWebsocket)
 	n.config = launch.Node{
 		ID: n.id, Spec: n.cluster.spec, Addr: addr, DataDir: dataDir, ConfDir: confDir, Password: n.cluster.Password,
 		TLS: certs,
@@ -138,6 +144,9 @@ func (n *node) prepare(ctx context.Context, addr launch.Addresses) error {
 	own.Build = own.BuildOf(n.id)
 	n.endpoints = launch.Endpoints(own, addr.ClientAdvertise, hostPort(n.host, portHTTP), hostPort(n.host, portMonitor))
 	n.endpoints.Routes = addr.ClusterAdvertise
+	if own.Websocket {
+		n.endpoints.Websocket = hostPort(n.host, launch.PortWebsocket)
+	}
 	l, err := launch.Render(n.config)
 	if err != nil {
 		return err

@@ -10,6 +10,7 @@
 //   - receives signals: os/signal works;
 //   - uses the network: TCP connections and queries for names go to the host;
 //   - waits for a slow disk: one goroutine waits, not the whole program;
+//   - opens files: the program can hold that back, as with a lease on Linux;
 //   - words its errors: as on Linux;
 //   - takes locks: the host can hold a goroutine up there;
 //   - spends processor time: see speedups.
@@ -97,6 +98,9 @@ var patches = []patch{
 	{"slow pread", "syscall/fs_wasip1.go", "\terrno := fd_pread(", "\tsimDisk(fd, simRead)\n\terrno := fd_pread("},
 	{"slow write", "syscall/fs_wasip1.go", "\terrno := fd_write(", "\tsimDisk(fd, simWrite)\n\terrno := fd_write("},
 	{"slow pwrite", "syscall/fs_wasip1.go", "\terrno := fd_pwrite(", "\tsimDisk(fd, simWrite)\n\terrno := fd_pwrite("},
+	after("hold back an open", "syscall/fs_wasip1.go",
+		"func Open(path string, openmode int, perm uint32) (int, error) {\n",
+		"\tif simBeforeOpen != nil {\n\t\tsimBeforeOpen(path)\n\t}\n"),
 	// nats-server recognizes a full disk by the text of the error.
 	{"errors in lower case", "syscall/syscall_wasip1.go", "\t\t\treturn s\n\t\t}\n\t}\n\treturn \"errno \"",
 		"\t\t\treturn string(s[0]|('a'-'A')) + s[1:]\n\t\t}\n\t}\n\treturn \"errno \""},
