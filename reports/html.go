@@ -3,6 +3,7 @@ package reports
 import (
 	"bytes"
 	"crypto/sha256"
+	_ "embed"
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
@@ -30,11 +31,13 @@ type page struct {
 	Policy string // Content-Security-Policy: no request to anywhere, no script but this one
 }
 
+//go:embed assets/style.css
+var stylesheet string
+
+// Stylesheet returns the style that all pages of chaos share.
+func Stylesheet() template.CSS { return template.CSS(stylesheet) } // #nosec: an embedded file
+
 func newPage(title, script string) (page, error) {
-	css, err := sources.ReadFile("assets/style.css")
-	if err != nil {
-		return page{}, err
-	}
 	js, err := sources.ReadFile("assets/" + script)
 	if err != nil {
 		return page{}, err
@@ -42,8 +45,8 @@ func newPage(title, script string) (page, error) {
 	sum := sha256.Sum256(js)
 	return page{
 		Tag: rendererTag(), Title: title,
-		Style:  template.CSS(css), // #nosec: embedded files
-		Script: template.JS(js),
+		Style:  Stylesheet(),
+		Script: template.JS(js), // #nosec: an embedded file
 		Policy: "default-src 'none'; style-src 'unsafe-inline'; script-src 'sha256-" +
 			base64.StdEncoding.EncodeToString(sum[:]) + "'; base-uri 'none'; form-action 'none'",
 	}, nil

@@ -47,6 +47,8 @@ type Build struct {
 	Digest  string `json:"digest"` // sha256:<hex> of the binary
 	// Sync is JetStream's sync policy in this run: "always", an interval, or why it has neither.
 	Sync string `json:"sync,omitempty"`
+	// FileSystem is the model of the nodes' disks, if the run chose one.
+	FileSystem string `json:"file_system,omitempty"`
 	// OwnConfig means that the user's configuration was tested. The bundle does not contain it.
 	OwnConfig bool `json:"own_config,omitempty"`
 }

@@ -24,6 +24,9 @@ type Consumers struct {
 	Clients []string `json:"clients,omitempty"`
 	// fewer receiving clients of any kind are Inconclusive; 0 means any number
 	MinClients int `json:"min_clients,omitempty"`
+	// Rewinds are marks at which a pull consumer was set back. If the record has one, acks before it
+	// do not bind deliveries after it.
+	Rewinds []string `json:"rewinds,omitempty"`
 }
 
 // Kinds of consumers, as in Delivery.Kind.
@@ -81,7 +84,7 @@ func (c Consumers) judge(h *history.History) (judgement, error) {
 	if len(kinds) == 0 {
 		return judgement{}, inconclusive(CodeTooFewArrived, "The record has no delivery from %s.", c.Target)
 	}
-	again, _, _ := redelivered(h, c.Target, promiseConsumer)
+	again, _, _ := redelivered(h, c.Target, promiseConsumer, c.Rewinds...)
 	if !slices.Contains(kinds, kindPull) {
 		again.count = 0
 	}
@@ -210,14 +213,15 @@ func (a *arrivals) notReceived(it history.Item, last uint64) *violation {
 type consumerMessage struct {
 	consumer string
 	seq      uint64
+	rewinds  int // of the consumer, before the delivery
 }
 
-func messageOf(d *history.Delivery) consumerMessage { return consumerMessage{d.Consumer, d.Seq} }
+func messageOf(d *history.Delivery) consumerMessage { return consumerMessage{d.Consumer, d.Seq, 0} }
 
 // redelivered finds messages that a durable consumer delivered again after their ack had been
 // confirmed. It also returns the first confirmed ack of each message, and how many deliveries were
 // sent before that ack and arrived after it.
-func redelivered(h *history.History, target, promise string) (again *violation,
+func redelivered(h *history.History, target, promise string, rewinds ...string) (again *violation,
 	acks map[consumerMessage]*history.Delivery, late int) {
 	again = newViolation(CodeRedelivered, promise,
 		"messages of %s were delivered again after their ack had been confirmed", target)
@@ -229,14 +233,26 @@ func redelivered(h *history.History, target, promise string) (again *violation,
 			}
 		}
 	}
+	var marks []int64
+	for _, name := range rewinds {
+		if at, ok := h.Mark(name); ok {
+			marks = append(marks, at)
+		}
+	}
+	slices.Sort(marks)
+	key := func(d *history.Delivery) consumerMessage {
+		m := messageOf(d)
+		m.rewinds, _ = slices.BinarySearch(marks, d.At)
+		return m
+	}
 	for d := range pulled {
-		to := messageOf(d)
+		to := key(d)
 		if was := acks[to]; d.Ack == history.OK && d.Acked > 0 && d.Said != saidNak && (was == nil || d.Acked < was.Acked) {
 			acks[to] = d
 		}
 	}
 	for d := range pulled {
-		ack := acks[messageOf(d)]
+		ack := acks[key(d)]
 		switch {
 		case ack == nil || d.At <= ack.Acked:
 		case d.Asked > ack.Acked: // an answer to a later pull was sent later, however long it took

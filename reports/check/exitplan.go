@@ -55,6 +55,7 @@ var (
 type exitPlan struct {
 	faults    []faultSpan
 	mayExit   []history.Exit // that have not happened yet
+	lateExits map[string]int // so far, by node; see foundLate
 	converged []int64
 	nodes     int
 }
@@ -75,7 +76,8 @@ func (f faultSpan) holds() bool {
 var kindInName = regexp.MustCompile(`(?:^| )([a-z-]+)(?:\(.*\))?\[`)
 
 func readExitPlan(h *history.History) *exitPlan {
-	p := &exitPlan{mayExit: nodeExits(h, history.NodeMayExit), nodes: len(nodesWith(h, history.NodeWatched))}
+	p := &exitPlan{mayExit: nodeExits(h, history.NodeMayExit), nodes: len(nodesWith(h, history.NodeWatched)),
+		lateExits: map[string]int{}}
 	healed := map[string][]int64{} // a name may be used again
 	for i := range h.Events {
 		switch e := &h.Events[i]; {
@@ -171,7 +173,23 @@ func (p *exitPlan) caused(x history.Exit, membershipd bool) bool {
 	if wrongClock.says.MatchString(x.Said) { // a majority of wrong clocks outvotes a right one
 		return membershipd && (p.hit(x, wrongClock) || len(p.victims(wrongClock, x)) > p.nodes/2 || p.tied(x))
 	}
-	return p.hit(x, badDisk, slowDisk, noDescriptors, wrongDisk, damagedFile)
+	return p.hit(x, badDisk, slowDisk, noDescriptors, wrongDisk, damagedFile) || membershipd && p.foundLate(x)
+}
+
+// foundLate reports whether membershipd stopped to repair earlier damage. After a fast start it may find
+// that long after the cluster has converged. Each damage excuses one such exit of a node.
+func (p *exitPlan) foundLate(x history.Exit) bool {
+	if !strings.Contains(x.Said, "the next start repairs it") {
+		return false
+	}
+	damages := 0
+	for _, f := range p.faults {
+		if slices.Contains(damagedFile.kinds, f.kind) && slices.Contains(f.nodes, x.Node) && f.From <= x.At {
+			damages++
+		}
+	}
+	p.lateExits[x.Node]++
+	return p.lateExits[x.Node] <= damages
 }
 
 // tied reports whether the server restarted because it could not tell whose clock was wrong: another

@@ -45,6 +45,7 @@ func TestExits(t *testing.T) {
 		hung        = exitOfN1(exit{Code: 137, Killed: true, Stops: 1, StopAt: 70 * sec})
 		fullDisk    = injected("a disk-full[n1]", 90, 110, "n1")
 		flip        = injected("a bit-flip(block 1 of BUS/ORDERS)[n1]", 10, 11, "n1")
+		scrubbed    = gaveUp("scrub: the store is damaged, and the next start repairs it")
 		threads     = injected("a out-of-threads[n1]", 90, 110, "n1")
 		mayExit     = []history.Event{history.MayExitEvent("n1", 1, "no space")}
 		noop        = injected("noop disk-full[n1]", 90, 110, "n1")
@@ -96,6 +97,10 @@ func TestExits(t *testing.T) {
 		{"a wrong clock on a full disk", daemon, watchedRun(clock, fullDisk), exited},
 
 		{"damage", plain, watchedRun(gaveUp("corrupt"), flip), pass},
+		{"damage that is found late", daemon, watchedRun(scrubbed, flip, []history.Event{converged("x", 50*sec)}), pass},
+		{"a repair that does not help", daemon,
+			watchedRun(scrubbed, scrubbed, flip, []history.Event{converged("x", 50*sec)}), exited},
+		{"a false alarm of the scrub", daemon, watchedRun(scrubbed, injected("damage[n2]", 10, 11, "n2")), exited},
 		{"damage that was repaired", plain, watchedRun(gaveUp("corrupt"), flip, []history.Event{converged("x", 50*sec)}),
 			exited},
 		{"no threads", plain, watchedRun(crash("fatal error: newosproc"), threads), pass},

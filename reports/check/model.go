@@ -210,3 +210,8 @@ func (s *streamModel) restoredAfter(t int64) (history.Change, bool) {
 
 // exists reports whether the stream was there at the end.
 func (s *streamModel) exists() bool { return s.last.Status != history.StreamAbsent }
+
+// vanished reports whether the stream was gone at the end, and no operator action explains that.
+func (s *streamModel) vanished() bool {
+	return !s.exists() && s.configs.always(since(s.last.event.At), anyConfig)
+}

@@ -242,6 +242,10 @@ func TestStreamKeepsWhatItsConfigurationPromises(t *testing.T) {
 		{"a TTL of never", c, newStory(maxAge5s + `"allow_msg_ttl":true,`).ttl(-1).holds().end(), lost},
 		{"purged", c, newStory("").change(5, purgedTo(5)).holds(6, 7, 8, 9, 10).end(), pass},
 		{"purged too far", c, newStory("").change(5, purgedTo(5)).holds(7, 8, 9, 10).end(), lost},
+		{"deleted", c, newStory("").change(10, history.Change{Kind: history.ChangeDeleted}).end(absent), pass},
+		{"gone without a deletion", c, newStory("").end(absent), lost},
+		{"gone after it was created again", c, newStory("").recreated().end(absent), lost},
+		{"gone after it was restored", c, restored().end(absent), lost},
 		{"created again", c, newStory("").recreated().holdsFrom1("S", "", 6, 7, 8, 9, 10).end(), pass},
 		{"created again, one lost", c, newStory("").recreated().holdsFrom1("S", "", 6, 7, 8, 9).end(), lost},
 		{"restored", c, restored().holds(1, 2, 3).end(), pass},
@@ -487,7 +491,6 @@ func TestMetadataAfterOperatorActions(t *testing.T) {
 	t.Parallel()
 	c := check.StreamMetadata{Target: "S"}
 	limited, deleted := object(maxMsgs3), history.Change{Kind: history.ChangeDeleted}
-	absent := func(m *history.Metadata) { m.Status = history.StreamAbsent }
 	renewed := func(m *history.Metadata) { m.Created, m.Last = "later", 5 }
 	runTable(t, []tableCase{
 		{"edited", c, newStory("").change(5, edited("", limited)).

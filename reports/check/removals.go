@@ -183,7 +183,7 @@ func (l *epochLog) superseded(e *entry, n int) int64 {
 
 // mustHold reports whether an entry must have been read back.
 func (s *streamModel) mustHold(e *entry) bool {
-	return e.sure && e.kept > s.rb.drain.At && s.exists() && !s.mayBeConsumed(e)
+	return e.sure && e.kept > s.rb.drain.At && (s.exists() || s.vanished()) && !s.mayBeConsumed(e)
 }
 
 // keepsAll reports whether the stream may have removed nothing.

@@ -153,7 +153,7 @@ func (c *consumer) judgeFloor(i consumerInfo) {
 		if (e.seq <= i.Floor.Seq || done && e.stored.To < c.audit) && e.stored.To != forever && i.To < e.removed.From &&
 			c.owes(e, i.To) && !c.demand(consumerSkipped, c.released(e, i.To) <= i.To, ops(e.by, i.call),
 			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
-			len(c.bySeq[e.seq]), hint) {
+			len(c.bySeq[e.seq]), hint+c.stream.overdue(e, i.To)) {
 			return
 		}
 	}

@@ -93,6 +93,8 @@ func (s *stream) judgeState(r *read) bool {
 	}
 	return s.demand(sequenceReused, next == nil || !next.stored.before(r.during), evidence,
 		"%v went back to the last sequence %d.", s, t.Last) &&
+		s.demand(wrongState, len(slices.Compact(slices.Clone(t.Deleted))) == len(t.Deleted), evidence,
+			"%v lists a deleted sequence twice.", s) &&
 		s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,
 			"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, t.Msgs, t.NumDeleted, t.First, t.Last) &&
 		s.demand(wrongState, model.msgs.has(t.Msgs), evidence, "%v counts %d messages, and holds from %d to %d.", s,

@@ -142,6 +142,15 @@ func (c *streamConfig) life(ttl int64) amount {
 	return amount{min(age, ttl), min(age, max(ttl, c.MarkerTTL))}
 }
 
+// overdue returns a hint if a message is older than its stream allows. It may have expired and come back.
+func (s *stream) overdue(e *entry, at int64) string {
+	ttl, _ := parseTTL(e.Get(headerTTL))
+	if later(e.stored.To, s.configs.at(forever).life(ttl).most) < at {
+		return " It has outlived its expiry."
+	}
+	return ""
+}
+
 func (s *stream) expire() {
 	for _, e := range s.entries {
 		ttl, _ := parseTTL(e.Get(headerTTL))

@@ -1,0 +1,41 @@
+package model
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+// Exploration tells known bugs from new ones by these words.
+func TestViolationsSayWhatSetsThemApart(t *testing.T) {
+	t.Parallel()
+	for words, tell := range map[string]func(s story, marked bool){
+		"lists a deleted sequence twice": func(s story, marked bool) {
+			s.configure(apiCreate, "")
+			s.fill("a", "b", "c", "d")
+			s.api(apiInfo+".S", "", `{"config":`+configOfS("")+`,"state":{"messages":3,"first_seq":1,"last_seq":4,`+
+				`"num_deleted":2,"deleted":`+either(marked, "[2,3]", "[2,2]")+`}}`)
+		},
+		"has outlived its expiry": func(s story, marked bool) {
+			s.configure(apiCreate, `"max_age":`+either(marked, "60000000000,", "1000000000,"))
+			s.makes("C", "")
+			s.fill("a")
+			s.pulls(1, 1, 1)
+			s.wait(2 * time.Second)
+			s.reports("", 1, 1, 0, 0)
+			s.wait(2 * time.Second)
+			s.finds(1, "a")
+		},
+	} {
+		for _, marked := range []bool{false, true} {
+			var s script
+			tell(story{&s}, marked)
+			all := Check(&s.History, Options{}).Violations
+			said := slices.ContainsFunc(all, func(v Violation) bool { return strings.Contains(v.Text, words) })
+			if len(all) == 0 || said != marked {
+				t.Errorf("want %q: %t; got %+v", words, marked, all)
+			}
+		}
+	}
+}
