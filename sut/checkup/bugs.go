@@ -1,125 +1,202 @@
 package checkup
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
 	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
-// bug is a published bug of nats-server that loses data, and that a release has fixed. Bugs without
-// a fix are not here: nobody could act on them.
-type bug struct {
-	loses    string
-	link     string
-	releases []span
-	severity Severity
-	only     func(*stream) bool // it concerns only such streams; nil for all
+var releaseChecks = []check{
+	{
+		id: "known-bugs", about: "known bugs", needs: greetingAccess, judge: knownBugs,
+	},
 }
 
-// span is a range of releases: from the first that has a bug to the first of the same line without.
-type span struct{ from, fixed string }
-
-// newestKnown is the newest release that the list was compared with.
-const newestKnown = "v2.15.3"
-
-const upstream = "https://github.com/nats-io/nats-server/"
-
-// bugs were taken from the track record of this project (package regress) and from the fixes that
-// nats-server's release notes name. Their ranges come from its history.
-var bugs = []bug{
-	{loses: "a replicated stream vanishes when servers are killed and restarted", link: "issues/6888",
-		releases: []span{{"v2.10.17", "v2.10.23"}}, severity: Critical},
-	{loses: "replicas of a key-value bucket diverge after a kill", link: "issues/5644",
-		releases: []span{{"v2.10.17", "v2.12.0"}}, severity: Critical}, // rarer in 2.10.29 and 2.11.17
-	{loses: "two clients update the same revision of a key, and one update is lost", link: "issues/4320",
-		releases: []span{{"v2.9.20", "v2.9.25"}}, severity: Critical},
-	{loses: "a new stream that was edited is deleted when all servers are killed", link: "pull/7540",
-		releases: []span{{"v2.12.1", "v2.12.3"}}, severity: Critical},
-	{loses: "a server that was paused drops messages", link: "pull/7594",
-		releases: []span{{"v2.12.0", "v2.12.3"}}, severity: Critical},
-	{loses: "a server that catches up drops what the others have committed", link: "pull/7424",
-		releases: []span{{"v2.11.9", "v2.11.11"}, {"v2.12.0", "v2.12.1"}}, severity: Critical},
-	{loses: "a stream with a first sequence of its own is empty after a restart", link: "pull/6753",
-		releases: []span{{"v2.10.0", "v2.10.28"}, {"v2.11.0", "v2.11.2"}}, severity: Critical,
-		only: func(st *stream) bool { return st.Config.FirstSeq > 1 }},
-	{loses: "a partial purge of a compressed stream makes messages unreadable", link: "pull/8312",
-		releases: []span{{"v2.10.0", "v2.12.12"}, {"v2.14.0", "v2.14.3"}}, severity: Critical,
-		only: func(st *stream) bool { return st.Config.Compression != "" && st.Config.Compression != "none" }},
-	{loses: "a consumer that ends early deletes messages that others have not acknowledged",
-		link: "releases/tag/v2.15.3", severity: Warning,
-		releases: []span{{"v2.11.12", "v2.12.0"}, {"v2.12.4", "v2.14.10"}, {"v2.15.0", "v2.15.3"}},
-		only:     func(st *stream) bool { return st.Config.Retention == "interest" }},
-	{loses: "a user can delete streams without permission, by the reply subject of a request",
-		link: "releases/tag/v2.15.3", releases: []span{{"v2.2.0", "v2.14.10"}, {"v2.15.0", "v2.15.3"}}, severity: Warning},
-	{loses: "a kill during a partial purge loses messages that should stay", link: "pull/7627",
-		releases: []span{{"v2.9.0", "v2.11.12"}, {"v2.12.0", "v2.12.3"}}, severity: Warning},
-	{loses: "a server deletes its streams if a snapshot of the meta group is damaged", link: "issues/7556",
-		releases: []span{{"v2.9.0", "v2.14.0"}}, severity: Note},
-}
-
-// fixedIn returns the release that fixes the bug for those who run version, or "" if it has not the
-// bug.
-func (b bug) fixedIn(version string) string {
-	for _, s := range b.releases {
-		if semver.Compare(version, s.from) >= 0 && semver.Compare(version, s.fixed) < 0 {
-			return s.fixed
-		}
-	}
-	return ""
-}
-
-// KnownBugs returns links to the bugs that lose data in a release, such as "v2.10.22".
+// KnownBugs returns links to the bugs of a release, such as "v2.10.22", that a later one has fixed.
 func KnownBugs(version string) []string {
 	var links []string
-	for _, b := range bugs {
-		if b.fixedIn(version) != "" {
-			links = append(links, upstream+b.link)
+	for _, b := range bugsOf(serverbugs.ParseVersion(version)) {
+		if !slices.Contains(links, b.Link) {
+			links = append(links, b.Link)
 		}
 	}
 	return links
 }
 
-// knownBugs has one finding for each release that runs.
+// bugsOf leaves out bugs without a fix: no upgrade would help.
+func bugsOf(v serverbugs.Version) []serverbugs.Bug {
+	return slices.DeleteFunc(slices.Clone(serverbugs.All()), func(b serverbugs.Bug) bool {
+		return b.Severity == "" || v.Fix(b) == ""
+	})
+}
+
+// threat is a bug that a fleet may meet.
+type threat struct {
+	serverbugs.Bug
+	exposure
+}
+
+func (t threat) critical() bool { return Severity(t.Severity) == Critical }
+
+// rank puts what is certain before what is not. Critical bugs come first in either case.
+func (t threat) rank() int {
+	rank := 2 * slices.Index(severities, Severity(t.Severity))
+	switch {
+	case t.certain():
+		return rank
+	case t.critical():
+		return rank + 1
+	}
+	return rank + 2*len(severities)
+}
+
+// threats lists what the fleet would meet on a version, the worst first.
+func (f *fleet) threats(v serverbugs.Version) []threat {
+	var all []threat
+	for _, b := range bugsOf(v) {
+		if e := f.uses(b.Needs); e.possible {
+			all = append(all, threat{b, e})
+		}
+	}
+	slices.SortStableFunc(all, func(a, b threat) int { return cmp.Compare(a.rank(), b.rank()) })
+	return all
+}
+
+// knownBugs has one finding for each version that runs. A bug whose features cannot be seen is
+// named, but neither makes a finding nor raises its severity.
 func knownBugs(s *snapshot) []Finding {
 	var out []Finding
-	for _, v := range s.versions() {
-		var found []bug
-		f := Finding{Severity: Note}
-		for _, b := range bugs {
-			fixed := b.fixedIn("v" + v)
-			if fixed == "" || b.only != nil && !s.hasStream(b.only) {
-				continue
-			}
-			if b.severity.AtLeast(f.Severity) {
-				f.Severity = b.severity
-			}
-			found = append(found, b)
-			f.Evidence = append(f.Evidence, fmt.Sprintf("%s; fixed in %s: %s", b.loses, fixed[1:], upstream+b.link))
-		}
-		if len(found) > 0 {
-			known := count(len(found), "known bug that loses data", "known bugs that lose data")
-			f.Problem = "nats-server " + v + " has " + known
-			f.Fix = "upgrade to " + freeOf(found, "v"+v)[1:] + " or later"
-			out = append(out, f)
+	for _, name := range s.versions() {
+		v, f := serverbugs.ParseVersion(name), s.fleet(name)
+		s.skipUnknown(name, v)
+		threats := f.threats(v)
+		if slices.ContainsFunc(threats, threat.certain) {
+			finding := s.bugFinding(name, v, threats)
+			finding.Fix = f.upgrade(v, threats)
+			out = append(out, finding)
+		} else if len(threats) > 0 {
+			s.skip(unseenBugs(name, threats), "a look at the configuration, or an "+f.upgrade(v, threats))
 		}
 	}
 	return out
 }
 
-// freeOf returns the first release from version on that has none of the bugs.
-func freeOf(found []bug, version string) string {
-	for {
-		before := version
-		for _, b := range found {
-			if fixed := b.fixedIn(version); fixed != "" {
-				version = fixed
+func unseenBugs(name string, threats []threat) string {
+	var unseen []string
+	for _, t := range threats {
+		unseen = append(unseen, t.unseen...)
+	}
+	return fmt.Sprintf("%s of %s concerning %s", count(len(threats), "known bug", "known bugs"), name,
+		list(sortedOnce(unseen)))
+}
+
+// skipUnknown says so if the table was not compared with a version.
+func (s *snapshot) skipUnknown(name string, v serverbugs.Version) {
+	known := serverbugs.Releases()
+	switch {
+	case v.Release == "" || v.Early:
+		s.skip(fmt.Sprintf("all known bugs of %q", name), "a released version of nats-server")
+	case semver.Compare(v.Release, known[0]) < 0:
+		s.skip("all known bugs of "+name, "nats-server "+known[0][1:]+" or later")
+	case !slices.Contains(known, v.Release):
+		s.skip("known bugs of "+name, "a newer chaos")
+	}
+}
+
+func (s *snapshot) bugFinding(name string, v serverbugs.Version, threats []threat) Finding {
+	var f Finding
+	var certain, critical int
+	named := map[*stream]bool{}
+	for _, t := range threats {
+		f.Evidence = append(f.Evidence, s.bugLine(v, t))
+		if !t.certain() {
+			continue
+		}
+		if certain++; t.critical() {
+			critical++
+		}
+		if f.Severity = cmp.Or(f.Severity, Severity(t.Severity)); f.Severity == Severity(t.Severity) {
+			f.Proof = cmp.Or(f.Proof, t.proof(v)) // that of a lesser bug would not prove the finding
+		}
+		for _, st := range t.streams {
+			if !named[st] {
+				f.Assets, named[st] = append(f.Assets, st.asset()), true
 			}
 		}
-		if version == before {
-			return version
+	}
+	f.Problem = fmt.Sprintf("nats-server %s has %s here", name,
+		count(certain, "known bug that applies", "known bugs that apply"))
+	if critical > 0 {
+		f.Problem += fmt.Sprintf(" (%d critical)", critical)
+	}
+	if more := len(threats) - certain; more > 0 {
+		f.Problem += fmt.Sprintf(", and %d that may", more)
+	}
+	return f
+}
+
+func (s *snapshot) bugLine(v serverbugs.Version, t threat) string {
+	const maxStreams = 3 // the finding's assets have all
+	line := t.Severity
+	if !t.certain() {
+		line += " if you use " + list(t.unseen) + " (not visible)"
+	}
+	line += ": " + t.What
+	var streams []string
+	for _, st := range t.streams[:min(len(t.streams), maxStreams)] {
+		streams = append(streams, s.label(st))
+	}
+	if more := len(t.streams) - len(streams); more > 0 {
+		streams = append(streams, fmt.Sprintf("%d more", more))
+	}
+	if len(streams) > 0 {
+		line += " (" + list(streams) + ")"
+	}
+	return line + "; fixed in " + v.Fix(t.Bug)[1:] + ": " + t.Link
+}
+
+// proof returns the command that reproduces the bug, on the same release if possible, or "".
+func (t threat) proof(v serverbugs.Version) string {
+	switch {
+	case len(t.Shown) == 0:
+		return ""
+	case slices.Contains(t.Shown, v.Release):
+		return "chaos track-record --bug " + t.ID + " --version " + v.Release
+	}
+	return "chaos track-record --bug " + t.ID
+}
+
+// upgrade names the nearest release without the threats. If that is of another line, it also names
+// a smaller step that ends the critical ones.
+func (f *fleet) upgrade(v serverbugs.Version, threats []threat) string {
+	all := f.nearest(v, threats, threat.critical)
+	advice := "upgrade to " + all[1:]
+	urgent := func(t threat) bool { return t.critical() && t.certain() }
+	if !slices.ContainsFunc(threats, urgent) {
+		return advice
+	}
+	step := f.nearest(v, nil, func(t threat) bool { return urgent(t) || t.critical() && v.Fix(t.Bug) == "" })
+	if semver.MajorMinor(step) != semver.MajorMinor(all) {
+		advice += "; " + step[1:] + " already ends the critical bugs that apply, and brings no others"
+	}
+	return advice
+}
+
+// nearest returns the first release after v that has the fixes of all threats, and no bad bug. The
+// newest release has every fix.
+func (f *fleet) nearest(v serverbugs.Version, threats []threat, bad func(threat) bool) (release string) {
+	for _, release = range serverbugs.Releases() {
+		unfixed := func(t threat) bool { return t.Affects(release) || semver.Compare(release, v.Fix(t.Bug)) < 0 }
+		if semver.Compare(release, v.String()) > 0 && !slices.ContainsFunc(threats, unfixed) &&
+			!slices.ContainsFunc(f.threats(serverbugs.Version{Release: release}), bad) {
+			break
 		}
 	}
+	return release
 }
 
 func (s *snapshot) hasStream(f func(*stream) bool) bool {

@@ -14,70 +14,8 @@ import (
 	"strings"
 	"time"
 
-	"golang.org/x/mod/semver"
-
 	"github.com/unibus/unibus/sut/await"
 )
-
-// Severity orders findings.
-type Severity string
-
-// Severities, the worst first.
-const (
-	Critical Severity = "critical" // data or service is lost now, or at the next restart
-	Warning  Severity = "warning"  // one more failure loses data or service
-	Note     Severity = "note"     // worth knowing
-)
-
-var severities = []Severity{Critical, Warning, Note}
-
-// AtLeast reports whether s is as bad as limit, or worse.
-func (s Severity) AtLeast(limit Severity) bool {
-	return slices.Index(severities, s) <= slices.Index(severities, limit)
-}
-
-// ParseSeverity reads the name of a severity.
-func ParseSeverity(name string) (Severity, error) {
-	if !slices.Contains(severities, Severity(name)) {
-		return "", fmt.Errorf("%q is no severity: use critical, warning or note", name)
-	}
-	return Severity(name), nil
-}
-
-// Finding is one thing that will hurt.
-type Finding struct {
-	ID       string   `json:"id"` // of the check; it never changes
-	Severity Severity `json:"severity"`
-	Problem  string   `json:"problem"`            // one sentence
-	Evidence []string `json:"evidence,omitempty"` // names and figures from the cluster
-	Fix      string   `json:"fix"`                // a command, in backquotes, or a setting
-}
-
-// Skipped is a group of checks that the given access does not allow.
-type Skipped struct {
-	Checks []string `json:"checks"`
-	Needs  string   `json:"needs"`
-}
-
-// Report is the result of a checkup.
-type Report struct {
-	Cluster  string    `json:"cluster"`
-	Servers  []Server  `json:"servers"`
-	Streams  int       `json:"streams"`
-	Findings []Finding `json:"findings"` // the worst first
-	Skipped  []Skipped `json:"skipped,omitempty"`
-}
-
-// Server names a server that answered.
-type Server struct {
-	Name    string `json:"name"`
-	Version string `json:"version"`
-}
-
-// Worst reports whether the report has a finding that is as bad as limit, or worse.
-func (r *Report) Worst(limit Severity) bool {
-	return slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Severity.AtLeast(limit) })
-}
 
 // ErrNoAnswer means that no server could be asked.
 var ErrNoAnswer = errors.New("no server answered")
@@ -89,32 +27,52 @@ const secondLook = 2 * time.Second
 // Run asks the sources and judges what they say. It looks twice if the first look shows something
 // that may pass. Checks whose ID is in ignore are left out.
 func Run(ctx context.Context, sources []Source, ignore []string) (*Report, error) {
-	for _, id := range ignore {
-		if !slices.ContainsFunc(checks, func(c check) bool { return c.id == id }) {
-			return nil, fmt.Errorf("no check is called %q; known checks: %s", id, strings.Join(IDs(), ", "))
-		}
-	}
-	s, err := look(ctx, sources)
-	if err != nil {
+	if err := knownChecks(ignore); err != nil {
 		return nil, err
 	}
-	findings, passing := judge(s, ignore)
-	if passing {
-		if !await.Sleep(ctx, secondLook) {
-			return nil, context.Cause(ctx)
-		}
-		before := s
-		if s, err = look(ctx, sources); err != nil {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var before *snapshot
+	for looks := 1; ; looks++ {
+		s, err := look(ctx, sources)
+		if err != nil {
 			return nil, err
 		}
 		s.before = before
-		findings, _ = judge(s, ignore)
+		if s.probe(ctx, ignore); ctx.Err() != nil {
+			return nil, context.Cause(ctx)
+		}
+		findings, passing := judge(s, ignore)
+		// What only the second look has reached is not confirmed yet.
+		again := looks == 1 && (passing || s.again) || looks == 2 && s.reach() > before.reach()
+		if !again {
+			return s.report(findings, ignore), nil
+		}
+		progress(ctx, "waiting for another look")
+		if !await.Sleep(ctx, secondLook) {
+			return nil, context.Cause(ctx)
+		}
+		before, s.before = s, nil
 	}
+}
+
+func knownChecks(ids []string) error {
+	for _, id := range ids {
+		if !slices.ContainsFunc(checks, func(c check) bool { return c.id == id }) {
+			return fmt.Errorf("no check is called %q; known checks: %s", id, strings.Join(IDs(), ", "))
+		}
+	}
+	return nil
+}
+
+func (s *snapshot) report(findings []Finding, ignore []string) *Report {
+	coverage := s.cover()
 	r := &Report{Cluster: s.name(), Streams: len(s.Streams), Findings: findings, Skipped: s.skipped(ignore)}
+	r.Coverage, r.Missing = coverage, sortedOnce(s.misses)
 	for _, n := range s.Nodes {
 		r.Servers = append(r.Servers, Server{n.Name, n.Version})
 	}
-	return r, nil
+	return r
 }
 
 // IDs lists the identifiers of all checks.
@@ -126,6 +84,15 @@ func IDs() []string {
 	return ids
 }
 
+// probe lets the checks ask their own questions.
+func (s *snapshot) probe(ctx context.Context, ignore []string) {
+	for _, c := range checks {
+		if c.probe != nil && c.needs <= s.Access && !slices.Contains(ignore, c.id) {
+			c.probe(ctx, s)
+		}
+	}
+}
+
 // judge applies the checks that the access allows. passing means that something may pass.
 func judge(s *snapshot, ignore []string) (findings []Finding, passing bool) {
 	findings = []Finding{} // not null in JSON
@@ -134,9 +101,9 @@ func judge(s *snapshot, ignore []string) (findings []Finding, passing bool) {
 			continue
 		}
 		for _, f := range c.judge(s) {
-			f.ID, f.Evidence = c.id, several(f.Evidence)
-			f.Severity = cmp.Or(f.Severity, c.severity)
+			f.ID, f.Severity = c.id, cmp.Or(f.Severity, c.severity)
 			f.Problem, f.Fix = cmp.Or(f.Problem, c.problem), cmp.Or(f.Fix, c.fix)
+			f.Proof = cmp.Or(f.Proof, s.proof(f))
 			findings, passing = append(findings, f), passing || c.passes
 		}
 	}
@@ -160,13 +127,5 @@ func (s *snapshot) skipped(ignore []string) []Skipped {
 			out = append(out, g)
 		}
 	}
-	if len(s.Silent) > 0 && s.Access == serversAccess && !s.askedAll {
-		out = append(out, Skipped{Checks: []string{"the state of " + list(s.Silent)}, Needs: "--monitor for each server"})
-	}
-	for _, v := range s.versions() {
-		if semver.Compare("v"+v, newestKnown) > 0 {
-			out = append(out, Skipped{Checks: []string{"known bugs of " + v}, Needs: "a newer chaos"})
-		}
-	}
-	return out
+	return s.addSkips(out)
 }

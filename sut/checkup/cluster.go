@@ -8,7 +8,42 @@ import (
 	"time"
 )
 
-// metaGroups groups the members of each JetStream domain.
+var clusterChecks = []check{
+	{
+		id: "no-meta-leader", about: "the meta leader", needs: serversAccess, passes: true, judge: noMetaLeader,
+		severity: Critical, problem: "JetStream has no meta leader: streams and consumers cannot be created or changed",
+		fix: "start the servers that are missing",
+	},
+	{
+		id: "server-down", about: "stopped servers", needs: serversAccess, passes: true, judge: serverDown,
+	},
+	{
+		id: "not-a-member", about: "members of the meta group", needs: serversAccess, passes: true, judge: notAMember,
+		severity: Critical, problem: "The meta group is smaller than the cluster: some servers get no streams",
+		fix: "give all servers the same cluster name, routes and system account, and restart those that are missing",
+	},
+	{
+		id: "missing-routes", about: "routes", needs: serversAccess, passes: true, judge: missingRoutes,
+		severity: Warning, problem: "Routes are missing: some accounts do not reach the other server",
+		fix: "check that both servers reach each other's cluster port, then restart one of them",
+	},
+	{
+		id: "unhealthy", about: "health checks", needs: serversAccess, passes: true, judge: unhealthy,
+		severity: Warning, problem: "Servers report that they are not healthy",
+		fix: "read /healthz?details=true on the monitoring port, and the server's log",
+	},
+	{
+		id: "clocks-apart", about: "clocks", needs: serversAccess, judge: clocksApart,
+		severity: Warning, problem: "The clocks differ: messages with a maximum age expire too early on some servers",
+		fix: "run an NTP client, such as chrony, on every server",
+	},
+	{
+		id: "mixed-versions", about: "mixed versions", needs: serversAccess, judge: mixedVersions,
+		severity: Warning, problem: "The servers run different releases", fix: "finish the upgrade",
+	},
+}
+
+// metaGroups groups the members of each realm.
 func (s *snapshot) metaGroups() [][]node {
 	var members []node
 	for _, n := range s.Nodes {
@@ -16,11 +51,10 @@ func (s *snapshot) metaGroups() [][]node {
 			members = append(members, n)
 		}
 	}
-	domain := func(n node) string { return n.JS.Config.Domain }
-	slices.SortStableFunc(members, func(a, b node) int { return cmp.Compare(domain(a), domain(b)) })
+	slices.SortStableFunc(members, func(a, b node) int { return cmp.Compare(a.Realm, b.Realm) })
 	var groups [][]node
 	for i, n := range members {
-		if i == 0 || domain(n) != domain(members[i-1]) {
+		if i == 0 || n.Realm != members[i-1].Realm {
 			groups = append(groups, nil)
 		}
 		groups[len(groups)-1] = append(groups[len(groups)-1], n)
@@ -40,8 +74,12 @@ func leaderOf(members []node) (node, bool) {
 // reaches reports whether a server answered. One that was not asked counts if another has a route
 // to it.
 func (s *snapshot) reaches(name string) bool {
-	answered := slices.ContainsFunc(s.Nodes, func(n node) bool { return n.Name == name })
-	return answered || !s.askedAll && slices.Contains(s.Silent, name)
+	for i := range s.Nodes {
+		if s.Nodes[i].Name == name {
+			return true
+		}
+	}
+	return !s.askedAll && slices.Contains(s.Silent, name)
 }
 
 // lost reports whether a group has no leader, or one that does not answer. If not every server was
@@ -76,7 +114,7 @@ func (s *snapshot) gone(p peer) bool {
 func serverDown(s *snapshot) (out []Finding) {
 	for _, members := range s.metaGroups() {
 		if leader, ok := leaderOf(members); ok {
-			out = append(out, s.missingMembers(leader.JS.Meta)...)
+			out = append(out, s.missingMembers(leader.JS.Meta, answered(members))...)
 		}
 	}
 	silent := s.Dead
@@ -92,11 +130,12 @@ func serverDown(s *snapshot) (out []Finding) {
 
 // missingMembers finds members of the meta group that are gone. A member without a name is one that
 // nobody has met since the last start: most often a server that was replaced.
-func (s *snapshot) missingMembers(meta *metaGroup) (out []Finding) {
+func (s *snapshot) missingMembers(meta *metaGroup, present map[string]bool) (out []Finding) {
 	var heard, down, unknown []string
 	for _, p := range meta.Peers {
+		hangs := !present[p.Name] && p.Active > 5*secondLook // although it still has routes
 		switch {
-		case !s.gone(p):
+		case !s.gone(p) && !hangs:
 		case strings.Contains(p.Name, "unknown"):
 			unknown = append(unknown, p.Peer)
 		default:
@@ -139,6 +178,10 @@ func notAMember(s *snapshot) []Finding {
 				lines = append(lines, "the meta leader "+leader.Name+" does not know "+n.Name)
 			}
 		}
+		if meta := leader.JS.Meta; meta.Size < min(len(members), len(meta.Peers)+1) {
+			lines = append(lines, fmt.Sprintf("the meta leader %s has %d followers, and takes its quorum from %d members",
+				leader.Name, len(meta.Peers), meta.Size))
+		}
 	}
 	return found(lines)
 }
@@ -150,7 +193,7 @@ func missingRoutes(s *snapshot) []Finding {
 	var lines []string
 	for i, a := range s.Nodes {
 		for _, b := range s.Nodes[i+1:] {
-			if a.Cluster.Name != b.Cluster.Name || a.Cluster.Name == "" {
+			if !a.routesTo(&b) || a.Untold["routez"] != nil {
 				continue
 			}
 			have := 0
@@ -175,14 +218,11 @@ func missingRoutes(s *snapshot) []Finding {
 	return []Finding{{Severity: severity, Evidence: lines}}
 }
 
-func unhealthy(s *snapshot) []Finding {
-	var lines []string
-	for _, n := range s.Nodes {
-		if n.Health != "" {
-			lines = append(lines, n.Name+": "+n.Health)
-		}
-	}
-	return found(lines)
+// routesTo reports whether two servers are of one cluster. The name does not suffice: leaf nodes
+// share one without being connected.
+func (n *node) routesTo(other *node) bool {
+	return n.Cluster.Name != "" && n.Cluster.Name == other.Cluster.Name &&
+		(n.JS == nil || other.JS == nil || n.Realm == other.Realm) && (n.Cluster.Port != 0 || len(n.Leaf.Remotes) == 0)
 }
 
 // apart is a difference of two clocks that NTP does not leave.

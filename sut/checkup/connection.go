@@ -3,9 +3,7 @@ package checkup
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
-	"fmt"
 	"net/url"
 	"strings"
 	"time"
@@ -13,187 +11,98 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
-// quiet is how long a silence ends a list of answers whose number is not known.
-const quiet = 250 * time.Millisecond
-
 // Connection asks through a client connection: every server if the user belongs to the system
 // account, else the streams of the user's own account.
 type Connection struct {
 	Conn    *nats.Conn
-	Timeout time.Duration
+	Timeout time.Duration // how long a server may be silent, beyond what a question is known to take
 
-	api string // the prefix of the JetStream API; "" for the usual one
+	api  string // the prefix of the JetStream API; "" for the usual one
+	link *link  // nil unless [Connect] made the connection
 }
 
 func (c Connection) look(ctx context.Context, s *snapshot) error {
-	all := map[string]map[string]answer{} // by server, then by endpoint
-	for i, q := range questions {
-		answers, err := c.askAll(ctx, q, len(all))
-		if err != nil {
-			return err
-		}
-		for id, a := range answers {
-			if i == 0 {
-				all[id] = map[string]answer{}
-			}
-			if all[id] != nil {
-				all[id][q.endpoint] = a
-			}
-		}
-		if len(all) == 0 {
-			return c.lookAtAccount(ctx, s)
-		}
+	nodes, err := c.meetAll(ctx)
+	if c.Conn.IsClosed() {
+		err = cmp.Or(c.Conn.LastError(), nats.ErrConnectionClosed)
+		s.miss("a connection has ended", err.Error())
+		return err
 	}
-	for _, answers := range all {
-		if n, err := readNode(answers); err == nil { // else it stopped in between
-			s.add(n)
-			s.Access, s.askedAll = serversAccess, true
-		}
+	s.conns = append(s.conns, c)
+	for _, n := range nodes {
+		s.add(n)
+		s.Access, s.askedAll = serversAccess, true
+	}
+	if len(nodes) > 0 {
+		return nil
+	}
+	v := newAccountAPI(c).view(ctx)
+	s.views = append(s.views, v)
+	if err != nil && outOfReach(v.err) && !outOfReach(err) { // it may well be the system account
+		s.miss("the servers", err.Error())
 	}
 	return nil
 }
 
-// askAll sends one question to all servers. It waits for want answers or, if want is 0, until every
-// server that has a route to one that answered has answered too.
-func (c Connection) askAll(ctx context.Context, q question, want int) (map[string]answer, error) {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	inbox := c.Conn.NewRespInbox()
-	sub, err := c.Conn.SubscribeSync(inbox)
-	if err != nil {
-		return nil, fmt.Errorf("ask the servers: %w", err)
-	}
-	defer func() { _ = sub.Unsubscribe() }() // the connection may be gone
-	sent := time.Now()
-	subject := "$SYS.REQ.SERVER.PING." + strings.ToUpper(q.endpoint)
-	if err := c.Conn.PublishRequest(subject, inbox, []byte(q.body)); err != nil {
-		return nil, fmt.Errorf("ask the servers: %w", err)
-	}
-	answers, known := map[string]answer{}, map[string]bool{}
-	for len(answers) < want || want == 0 {
-		msg, err := nextWithin(ctx, sub, quiet)
-		switch {
-		case errors.Is(err, nats.ErrNoResponders), errors.Is(c.Conn.LastError(), nats.ErrPermissionViolation):
-			return nil, nil // nobody listens, or the user may not ask
-		case err != nil && ctx.Err() != nil, err != nil && want == 0 && len(known) > 0 && len(answers) >= len(known):
-			return answers, nil
-		case errors.Is(err, context.DeadlineExceeded):
-			continue
-		case err != nil:
-			return nil, fmt.Errorf("ask the servers: %w", err)
-		}
-		var envelope struct {
-			Server DeployedNode    `json:"server"`
-			Data   json.RawMessage `json:"data"`
-		}
-		if json.Unmarshal(msg.Data, &envelope) != nil {
-			continue
-		}
-		answers[envelope.Server.ID] = answer{envelope.Data, sent, time.Now(), envelope.Server}
-		known[envelope.Server.ID] = true
-		var r struct {
-			Routes []route `json:"routes"`
-		}
-		if want == 0 && json.Unmarshal(envelope.Data, &r) == nil {
-			for _, r := range r.Routes {
-				known[r.RemoteID] = true
-			}
-		}
-	}
-	return answers, nil
+// outOfReach reports whether err says that the user has no such access, and not that it has failed.
+func outOfReach(err error) bool {
+	return errors.Is(err, errDenied) || errors.Is(err, nats.ErrNoResponders) ||
+		refusedWith(err, codeNotEnabled) || refusedWith(err, codeNotEnabledForAccount)
 }
 
-func nextWithin(ctx context.Context, sub *nats.Subscription, d time.Duration) (*nats.Msg, error) {
-	ctx, cancel := context.WithTimeout(ctx, d)
-	defer cancel()
-	return sub.NextMsgWithContext(ctx)
-}
-
-// lookAtAccount reads what a server tells every client, and the streams of the user's account.
-func (c Connection) lookAtAccount(ctx context.Context, s *snapshot) error {
-	var n node
+// greeting is what a server tells every client.
+func (c Connection) greeting() (n node) {
 	n.ID, n.Name, n.Version = c.Conn.ConnectedServerId(), c.Conn.ConnectedServerName(), c.Conn.ConnectedServerVersion()
 	n.Cluster.Name, n.Auth, n.TLS = c.Conn.ConnectedClusterName(), c.Conn.AuthRequired(), c.Conn.TLSRequired()
 	if u, err := url.Parse(c.Conn.ConnectedUrl()); err == nil {
 		n.Host = u.Hostname()
 	}
-	s.add(n)
-	streams, err := c.streams(ctx)
+	return n
+}
+
+func (c Connection) await(ctx context.Context, subject string, patience time.Duration) (context.Context, func()) {
+	if c.link == nil {
+		c.link = newLink()
+	}
+	return c.link.await(ctx, subject, c.Timeout+patience)
+}
+
+// request waits for one answer, for which the server may take longer by patience.
+func (c Connection) request(ctx context.Context, m *nats.Msg, patience time.Duration) (*nats.Msg, error) {
+	ctx, done := c.await(ctx, m.Subject, patience)
+	defer done()
+	answer, err := c.Conn.RequestMsgWithContext(ctx, m)
 	if err != nil {
-		s.noStreams = err.Error()
-		return nil //nolint:nilerr // the greeting is worth a report
+		return nil, cmp.Or(context.Cause(ctx), err)
 	}
-	if s.Access < accountAccess {
-		s.Access, s.Streams = accountAccess, streams
-	}
-	return nil
+	return answer, nil
 }
 
-// streams lists the streams of the account with their consumers, through read-only calls.
-func (c Connection) streams(ctx context.Context) ([]stream, error) {
-	var out []stream
-	for {
-		var page struct {
-			Total   int          `json:"total"`
-			Streams []streamInfo `json:"streams"`
-			Missing []string     `json:"missing"` // their leaders did not answer
-		}
-		if err := c.call(ctx, "STREAM.LIST", len(out), &page); err != nil {
-			return nil, err
-		}
-		for _, info := range page.Streams {
-			var err error
-			if info.Consumers, err = c.consumers(ctx, info.Config.Name); err != nil {
-				return nil, err
-			}
-			out = append(out, stream{streamInfo: info})
-		}
-		if len(out) >= page.Total || len(page.Streams) == 0 {
-			for _, name := range page.Missing {
-				st := stream{}
-				st.Config.Name, st.Group = name, &group{}
-				out = append(out, st)
-			}
-			return out, nil
-		}
+// anonymous connects to the same server in the same way, but without a login. A client's
+// certificate is one too.
+func (c Connection) anonymous() (*nats.Conn, error) {
+	from, o := c.Conn.Opts, nats.GetDefaultOptions()
+	o.Url, o.Name, o.Timeout, o.AllowReconnect = redact(c.Conn.ConnectedUrl()), from.Name, c.Timeout, false
+	o.Secure, o.TLSConfig, o.TLSHandshakeFirst = from.Secure, from.TLSConfig.Clone(), from.TLSHandshakeFirst
+	o.RootCAsCB, o.ProxyPath = from.RootCAsCB, from.ProxyPath
+	o.CustomDialer, o.SkipHostLookup, o.InProcessServer = from.CustomDialer, from.SkipHostLookup, from.InProcessServer
+	if o.TLSConfig != nil {
+		o.TLSConfig.Certificates, o.TLSConfig.GetClientCertificate = nil, nil
 	}
+	return o.Connect()
 }
 
-func (c Connection) consumers(ctx context.Context, stream string) ([]consumerInfo, error) {
-	var out []consumerInfo
-	for {
-		var page struct {
-			Total     int            `json:"total"`
-			Consumers []consumerInfo `json:"consumers"`
-		}
-		if err := c.call(ctx, "CONSUMER.LIST."+stream, len(out), &page); err != nil {
-			return nil, err
-		}
-		if out = append(out, page.Consumers...); len(out) >= page.Total || len(page.Consumers) == 0 {
-			return out, nil
-		}
-	}
-}
+// Close closes the connection.
+func (c Connection) Close() { c.Conn.Close() }
 
-// call asks the JetStream API for one page of a list.
-func (c Connection) call(ctx context.Context, subject string, offset int, page any) error {
-	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
-	defer cancel()
-	subject = cmp.Or(c.api, "$JS.API") + "." + subject
-	msg, err := c.Conn.RequestWithContext(ctx, subject, fmt.Appendf(nil, `{"offset":%d}`, offset))
-	if err != nil {
-		return fmt.Errorf("call %s: %w", subject, err)
+// redact removes what stands before the @ of each URL.
+func redact(urls string) string {
+	all := strings.Split(urls, ",")
+	for i, u := range all {
+		if at := strings.LastIndex(u, "@"); at >= 0 {
+			scheme, _, _ := strings.Cut(u, "://")
+			all[i] = scheme + "://" + u[at+1:]
+		}
 	}
-	var failed struct {
-		Error *struct {
-			Description string `json:"description"`
-		} `json:"error"`
-	}
-	if err := errors.Join(json.Unmarshal(msg.Data, &failed), json.Unmarshal(msg.Data, page)); err != nil {
-		return fmt.Errorf("call %s: %w", subject, err)
-	}
-	if failed.Error != nil {
-		return fmt.Errorf("call %s: %s", subject, failed.Error.Description)
-	}
-	return nil
+	return strings.Join(all, ",")
 }

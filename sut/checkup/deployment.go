@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"maps"
 	"slices"
+	"time"
 )
 
 // Deployment is what a cluster tells about how it is set up.
@@ -43,22 +44,32 @@ var rollCall = question{endpoint: "connz", body: `{"limit":1}`}
 
 // Deployment reads the servers, streams and consumers that the user may see. It changes nothing.
 func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
-	s, err := look(ctx, []Source{c})
-	if err != nil {
+	s := &snapshot{verbatim: true}
+	if err := s.take(ctx, []Source{c}); err != nil {
 		return d, err
 	}
-	answers, err := c.askAll(ctx, rollCall, 0)
-	if err := cmp.Or(err, ctx.Err()); err != nil {
+	answers := c.callRoll(ctx)
+	if err := ctx.Err(); err != nil {
 		return d, err
+	}
+	for _, n := range s.Nodes {
+		if err := n.Untold["jsz"]; err != nil {
+			d.Unknown = append(d.Unknown, "the streams of "+n.Name+": "+err.Error())
+		}
 	}
 	if s.noStreams != "" {
 		d.Unknown = append(d.Unknown, s.needs(accountAccess))
+	} else {
+		d.Unknown = append(d.Unknown, s.misses...)
+		for _, g := range s.addSkips(nil) {
+			d.Unknown = append(d.Unknown, list(g.Checks)+": needs "+g.Needs)
+		}
 	}
 	if len(answers) == 0 && c.Conn.ConnectedClusterName() != "" {
 		d.Unknown = append(d.Unknown, "servers without a replica: the user may not ask for them")
 	}
 	own := DeployedNode{Name: c.Conn.ConnectedServerName(), Version: c.Conn.ConnectedServerVersion(),
-		Cluster: c.Conn.ConnectedClusterName(), Domain: answers[c.Conn.ConnectedServerId()].from.Domain}
+		Cluster: c.Conn.ConnectedClusterName(), Domain: answers[c.Conn.ConnectedServerId()].Domain}
 	d.Nodes = s.deployedNodes(own, answers)
 	for _, st := range s.Streams {
 		d.addStream(st)
@@ -66,15 +77,30 @@ func (c Connection) Deployment(ctx context.Context) (d Deployment, err error) {
 	return d, nil
 }
 
+// callRoll returns the servers that answer, by their IDs: none if the user may not ask.
+func (c Connection) callRoll(ctx context.Context) map[string]DeployedNode {
+	const pause = 250 * time.Millisecond
+	call, err := c.broadcast(ctx, rollCall.message("PING"))
+	if err != nil {
+		return nil
+	}
+	defer call.close()
+	servers, _ := call.round(ctx, pause) // the caller says that none has answered
+	answers := map[string]DeployedNode{}
+	for _, n := range servers {
+		answers[n.ID] = n
+	}
+	return answers
+}
+
 // deployedNodes lists the servers that have answered, and those that others name. The latter are
 // taken to be like the one that the client is connected to.
-func (s *snapshot) deployedNodes(own DeployedNode, answers map[string]answer) []DeployedNode {
+func (s *snapshot) deployedNodes(own DeployedNode, answers map[string]DeployedNode) []DeployedNode {
 	nodes := map[string]DeployedNode{}
 	for _, name := range append(s.peers(own.Cluster), own.Name) {
 		nodes[name] = DeployedNode{Name: name, Version: own.Version, Cluster: own.Cluster, Domain: own.Domain}
 	}
-	for _, a := range answers {
-		n := a.from
+	for _, n := range answers {
 		n.Leaf = n.Name != own.Name && (n.Domain != own.Domain || n.Cluster == "" || n.Cluster == n.Name)
 		if at := slices.IndexFunc(s.Nodes, func(x node) bool { return x.ID == n.ID }); at >= 0 && s.askedAll {
 			n.takeSettings(s.Nodes[at])
@@ -114,25 +140,32 @@ func (d *Deployment) addStream(st stream) {
 		return
 	}
 	out := DeployedStream{Name: st.Config.Name, Node: cmp.Or(st.Group, &group{}).Leader, Info: st.raw}
-	if st.Account != "$G" {
+	if st.Account != "$G" && st.api == nil {
 		out.Account = st.Account
 	}
 	for _, c := range st.Consumers {
+		if c.raw == nil {
+			d.Unknown = append(d.Unknown, "the consumer "+c.Name+" of "+out.Name+": its leader does not answer")
+			continue
+		}
 		out.Consumers = append(out.Consumers, c.raw)
 	}
 	d.Streams = append(d.Streams, out)
 }
 
-// UnmarshalJSON also keeps the server's own words.
-func (s *streamInfo) UnmarshalJSON(b []byte) error {
-	type fields streamInfo
-	s.raw = slices.Clone(b)
-	return json.Unmarshal(b, (*fields)(s))
-}
+// verbatimStream is a stream in jsz that also keeps the server's own words.
+type verbatimStream streamInfo
 
-// UnmarshalJSON also keeps the server's own words.
-func (c *consumerInfo) UnmarshalJSON(b []byte) error {
-	type fields consumerInfo
-	c.raw = slices.Clone(b)
-	return json.Unmarshal(b, (*fields)(c))
+func (s *verbatimStream) UnmarshalJSON(b []byte) error {
+	var words struct {
+		Consumers []json.RawMessage `json:"consumer_detail"`
+	}
+	if err := cmp.Or(json.Unmarshal(b, (*streamInfo)(s)), json.Unmarshal(b, &words)); err != nil {
+		return err
+	}
+	s.raw = slices.Clone(b)
+	for i, raw := range words.Consumers {
+		s.Consumers[i].raw = raw
+	}
+	return nil
 }

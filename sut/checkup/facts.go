@@ -2,9 +2,9 @@ package checkup
 
 import (
 	"cmp"
-	"encoding/json"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 )
 
@@ -28,103 +28,154 @@ func (s *snapshot) needs(a access) string {
 
 // snapshot is what a cluster said at one moment.
 type snapshot struct {
-	Access  access
-	Nodes   []node
-	Streams []stream
-	Silent  []string // servers that others are connected to, and that did not answer
-	Dead    []string // monitoring URLs that did not answer, each with the reason
+	At       time.Time // when the look began
+	Access   access
+	Accounts []account
+	Nodes    []node
+	Streams  []stream
+	Silent   []string // servers that others are connected to, and that did not answer
+	Dead     []string // monitoring URLs that did not answer, each with the reason
+
+	Offline     []offlineAsset
+	Unavailable []string // refusals of the JetStream API for want of a meta leader
 
 	askedAll  bool      // every server of the cluster was asked, not only those that are named
 	noStreams string    // why the streams of the account could not be listed
 	before    *snapshot // an earlier look; nil at the first
-}
-
-// node is one server, in its own words.
-type node struct {
-	varz
-	JS     *jsz // nil without JetStream
-	Routes []route
-	Health string // what /healthz complains about; "" for nothing
-
-	// The node's clock minus that of this machine lies between these two.
-	clockMin, clockMax time.Duration
+	recorded  bool      // the answers come from a file, so there is no second look
+	again     bool      // a check wants a second look, although it has found nothing yet
+	conns     []Connection
+	index     streamIndex
+	verbatim  bool                                       // streams and consumers keep the words of the servers
+	views     []*view                                    // until they are added
+	unread    struct{ accounts, streams, consumers int } // known only by their number
+	idle      map[streamKey]bool                         // see [findIdle]
+	noneIdle  bool                                       // so the next look need not ask
+	gaps
 }
 
 // stream is a stream in the words of its leader, and the state of each node's own copy.
 type stream struct {
-	Account string
+	Realm     string // the meta group or single server that it belongs to; its name is unique only there
+	Domain    string
+	Account   string // the name, which need not be unique
+	AccountID string
 	streamInfo
-	Copies []replica // empty without access to the servers
+	api    *accountAPI // nil without a user of its account
+	Copies []replica   // empty unless a server that holds one was asked
+
+	unlisted bool     // a complete list of its account lacks it
+	unheard  []string // its subjects that the leader has no subscription for
 }
 
 // replica is one node's own replica of a stream.
 type replica struct {
-	Node  string
-	State state
+	Node      string
+	State     state
+	Group     *group         // as this node sees it
+	Consumers []consumerInfo // this node's own replicas, by name
+	Created   instant
+	Config    *streamConfig
 }
 
-// label is the stream's name, with its account if others have streams too.
-func (s *snapshot) label(st *stream) string {
-	if slices.ContainsFunc(s.Streams, func(o stream) bool { return o.Account != st.Account }) {
-		return st.Account + "/" + st.Config.Name
+// account is what an account uses of JetStream in one realm.
+type account struct {
+	Realm, Domain, Name, ID string
+	Tiers                   map[string]tier // "R1", "R3" and so on, or "" alone
+
+	knownTo *node // nil without access to the servers
+	listed  bool  // one of its users has listed all its streams
+}
+
+type accountKey struct{ realm, id string }
+
+func (a *account) key() accountKey { return accountKey{a.Realm, a.ID} }
+
+func (a *account) title() string { return strings.TrimSpace("the account " + a.Name) }
+
+func (a *account) asset(stream, consumer string) Asset {
+	return Asset{a.Domain, a.Name, stream, consumer}
+}
+
+func (a *account) stream(info streamInfo) stream {
+	return stream{Realm: a.Realm, Domain: a.Domain, Account: a.Name, AccountID: a.ID, streamInfo: info}
+}
+
+// tier has the form of the answer to $JS.API.INFO. A limit of 0 or less is none, or is not known.
+type tier struct {
+	Memory    uint64 `json:"memory"`
+	Storage   uint64 `json:"storage"`
+	Streams   int    `json:"streams"`
+	Consumers int    `json:"consumers"`
+	Limits    struct {
+		Memory    int64 `json:"max_memory"`
+		Storage   int64 `json:"max_storage"`
+		Streams   int   `json:"max_streams"`
+		Consumers int   `json:"max_consumers"`
+	} `json:"limits"`
+}
+
+// streamKey tells a stream from all others.
+type streamKey struct{ realm, account, name string }
+
+func (st *stream) key() streamKey {
+	return streamKey{st.Realm, cmp.Or(st.AccountID, st.Account), st.Config.Name}
+}
+
+// streamIndex is derived from the streams of a snapshot.
+type streamIndex struct {
+	mu                       sync.Mutex
+	size                     int
+	at                       map[streamKey]int
+	manyRealms, manyAccounts bool
+}
+
+func (s *snapshot) indexed() *streamIndex {
+	x := &s.index
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	if x.size != len(s.Streams) {
+		x.size, x.at = len(s.Streams), make(map[streamKey]int, len(s.Streams))
+		for i := range s.Streams {
+			k, first := s.Streams[i].key(), s.Streams[0].key()
+			x.at[k] = i
+			x.manyRealms, x.manyAccounts = x.manyRealms || k.realm != first.realm, x.manyAccounts || k.account != first.account
+		}
 	}
-	return st.Config.Name
+	return x
+}
+
+// find returns a stream, or nil. s may be nil, as the look before the first is.
+func (s *snapshot) find(k streamKey) *stream {
+	if s != nil {
+		if i, ok := s.indexed().at[k]; ok {
+			return &s.Streams[i]
+		}
+	}
+	return nil
+}
+
+// label is the stream's name, with its account and its realm if others have streams too.
+func (s *snapshot) label(st *stream) string {
+	x, label := s.indexed(), st.Config.Name
+	if x.manyAccounts && st.Account != "" {
+		label = st.Account + "/" + label
+	}
+	if x.manyRealms && st.Realm != "" {
+		label += "@" + st.Realm
+	}
+	return label
 }
 
 func (s *snapshot) name() string {
 	var names []string
 	for _, n := range s.Nodes {
-		if n.Cluster.Name != "" && !slices.Contains(names, n.Cluster.Name) {
+		alone := n.Cluster.Name == n.Name && n.Cluster.Port == 0 // a leaf node names a cluster after itself
+		if n.Cluster.Name != "" && !alone && !slices.Contains(names, n.Cluster.Name) {
 			names = append(names, n.Cluster.Name)
 		}
 	}
 	return strings.Join(names, ", ")
-}
-
-// The types below are parts of nats-server's own answers, which are the same over HTTP, over the
-// system account and, for streams and consumers, in the JetStream API.
-
-type varz struct {
-	ID          string    `json:"server_id"`
-	Name        string    `json:"server_name"`
-	Version     string    `json:"version"`
-	Host        string    `json:"host"`
-	Auth        bool      `json:"auth_required"`
-	TLS         bool      `json:"tls_required"`
-	Connections int       `json:"connections"`
-	MaxConn     int       `json:"max_connections"`
-	MaxPayload  int64     `json:"max_payload"`
-	Now         time.Time `json:"now"`
-	CertUntil   time.Time `json:"tls_cert_not_after"` // since 2.12.4
-	Cluster     struct {
-		Name string `json:"name"`
-		Host string `json:"addr"`
-		TLS  bool   `json:"tls_required"`
-		Pool int    `json:"pool_size"`
-
-		CertUntil time.Time `json:"tls_cert_not_after"`
-	} `json:"cluster"`
-	Leaf struct {
-		Remotes []struct{} `json:"remotes"`
-	} `json:"leaf"`
-}
-
-type jsz struct {
-	Disabled bool   `json:"disabled"`
-	Memory   uint64 `json:"memory"`
-	Storage  uint64 `json:"storage"`
-	Config   struct {
-		MaxMemory  int64         `json:"max_memory"`
-		MaxStorage int64         `json:"max_storage"`
-		Sync       time.Duration `json:"sync_interval"`
-		SyncAlways bool          `json:"sync_always"`
-		Domain     string        `json:"domain"`
-	} `json:"config"`
-	Meta     *metaGroup `json:"meta_cluster"`
-	Accounts []struct {
-		Name    string       `json:"name"`
-		Streams []streamInfo `json:"stream_detail"`
-	} `json:"account_details"`
 }
 
 type metaGroup struct {
@@ -136,114 +187,14 @@ type metaGroup struct {
 type peer struct {
 	Name    string        `json:"name"`
 	Peer    string        `json:"peer"` // its ID
+	Current bool          `json:"current"`
+	Lag     uint64        `json:"lag"`
 	Offline bool          `json:"offline"`
 	Active  time.Duration `json:"active"` // since it was last heard of
 }
 
-type route struct {
-	RemoteID string `json:"remote_id"`
-	Remote   string `json:"remote_name"`
-	Account  string `json:"account"` // of a route that serves one account only
+func (st *stream) asset() Asset {
+	return Asset{Domain: st.Domain, Account: st.Account, Stream: st.Config.Name}
 }
 
-type group struct {
-	Name   string `json:"name"` // of the cluster
-	Leader string `json:"leader"`
-	Peers  []peer `json:"replicas"`
-}
-
-type streamInfo struct {
-	Name   string `json:"name"` // in jsz
-	Config struct {
-		Name        string `json:"name"`
-		Replicas    int    `json:"num_replicas"`
-		Storage     string `json:"storage"`
-		Compression string `json:"compression"`
-		Retention   string `json:"retention"`
-		FirstSeq    uint64 `json:"first_seq"`
-		MaxBytes    int64  `json:"max_bytes"`
-		MaxMsgs     int64  `json:"max_msgs"`
-		MaxAge      int64  `json:"max_age"`
-	} `json:"config"`
-	State     state          `json:"state"`
-	Group     *group         `json:"cluster"` // nil on a server without a cluster
-	Consumers []consumerInfo `json:"consumer_detail"`
-	Mirror    *origin        `json:"mirror"`
-	Sources   []origin       `json:"sources"`
-
-	raw json.RawMessage
-}
-
-type state struct {
-	Msgs  uint64 `json:"messages"`
-	Bytes uint64 `json:"bytes"`
-	First uint64 `json:"first_seq"`
-	Last  uint64 `json:"last_seq"`
-}
-
-type consumerInfo struct {
-	Name   string `json:"name"`
-	Config struct {
-		Durable  string `json:"durable_name"`
-		Replicas int    `json:"num_replicas"` // 0 for as many as the stream has
-	} `json:"config"`
-	Group *group `json:"cluster"`
-
-	raw json.RawMessage
-}
-
-// origin is a stream that another one copies.
-type origin struct {
-	Name   string        `json:"name"`
-	Lag    uint64        `json:"lag"`
-	Active time.Duration `json:"active"` // since it was last heard of; negative for never
-	Error  *struct {
-		Description string `json:"description"`
-	} `json:"error"`
-}
-
-// gatherStreams groups what each node says of its own replicas.
-func gatherStreams(nodes []node) []stream {
-	type key struct{ account, name string }
-	found := map[key]*stream{}
-	consumers := map[key]map[string]consumerInfo{}
-	for _, n := range nodes {
-		if n.JS == nil {
-			continue
-		}
-		for _, a := range n.JS.Accounts {
-			for _, info := range a.Streams {
-				k := key{a.Name, info.Config.Name}
-				st := found[k]
-				if st == nil {
-					st = &stream{Account: a.Name, streamInfo: info}
-					found[k], consumers[k] = st, map[string]consumerInfo{}
-				}
-				st.Copies = append(st.Copies, replica{n.Name, info.State})
-				for _, c := range info.Consumers {
-					if _, ok := consumers[k][c.Name]; !ok || leads(c.Group, n.Name) {
-						consumers[k][c.Name] = c
-					}
-				}
-				if leads(info.Group, n.Name) {
-					st.streamInfo = info
-				}
-			}
-		}
-	}
-	var out []stream
-	for k, st := range found {
-		st.Consumers = nil
-		for _, c := range consumers[k] {
-			st.Consumers = append(st.Consumers, c)
-		}
-		slices.SortFunc(st.Consumers, func(a, b consumerInfo) int { return cmp.Compare(a.Name, b.Name) })
-		out = append(out, *st)
-	}
-	slices.SortFunc(out, func(a, b stream) int {
-		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Config.Name, b.Config.Name))
-	})
-	return out
-}
-
-func leads(g *group, node string) bool { return g != nil && g.Leader == node }
+func (st *stream) owner() accountKey { return accountKey{st.Realm, st.AccountID} }

@@ -1,3 +1,5 @@
+//go:build !wasip1
+
 package checkup
 
 import (
@@ -6,6 +8,7 @@ import (
 	"crypto/x509"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"strings"
 	"time"
@@ -27,13 +30,19 @@ type Login struct {
 	Key      string `json:"key"`
 	TLSFirst bool   `json:"tls_first"`
 
+	InboxPrefix string `json:"inbox_prefix,omitempty"`
+	JSDomain    string `json:"jetstream_domain,omitempty"`
+	JSAPIPrefix string `json:"jetstream_api_prefix,omitempty"` // of an imported API; JSDomain overrides it
+	SocksProxy  string `json:"socks_proxy,omitempty"`
+
 	jwt, seed string // of a user, from a context
-	path
 }
 
-// path is how the requests of a context reach its servers.
-type path struct {
-	socksProxy, inboxPrefix, api string
+func (l Login) api() string {
+	if l.JSDomain != "" {
+		return "$JS." + l.JSDomain + ".API"
+	}
+	return strings.TrimSuffix(l.JSAPIPrefix, ".")
 }
 
 // ReadContext reads a context that was saved by the nats command, or the selected one if name is
@@ -49,10 +58,8 @@ func ReadContext(name string) (l Login, err error) {
 	l = Login{
 		URL: c.ServerURL(), User: c.User(), Password: c.Password(), Token: c.Token(), Creds: c.Creds(), Nkey: c.NKey(),
 		CA: c.CA(), Cert: c.Certificate(), Key: c.Key(), TLSFirst: c.TLSHandshakeFirst(),
-		jwt: c.UserJWT(), seed: c.UserSeed(), path: path{c.SocksProxy(), c.InboxPrefix(), c.JSAPIPrefix()},
-	}
-	if c.JSDomain() != "" {
-		l.api = "$JS." + c.JSDomain() + ".API"
+		jwt: c.UserJWT(), seed: c.UserSeed(),
+		InboxPrefix: c.InboxPrefix(), JSDomain: c.JSDomain(), JSAPIPrefix: c.JSAPIPrefix(), SocksProxy: c.SocksProxy(),
 	}
 	return l, nil
 }
@@ -64,7 +71,10 @@ func (l Login) Or(other Login) Login {
 		l.User, l.Password, l.Token, l.Creds, l.Nkey = other.User, other.Password, other.Token, other.Creds, other.Nkey
 		l.jwt, l.seed = cmp.Or(l.jwt, other.jwt), cmp.Or(l.seed, other.seed)
 	}
-	l.path = cmp.Or(l.path, other.path)
+	l.InboxPrefix, l.SocksProxy = cmp.Or(l.InboxPrefix, other.InboxPrefix), cmp.Or(l.SocksProxy, other.SocksProxy)
+	if l.api() == "" {
+		l.JSDomain, l.JSAPIPrefix = other.JSDomain, other.JSAPIPrefix
+	}
 	if l.Cert == "" {
 		l.Cert, l.Key = other.Cert, other.Key
 	}
@@ -96,10 +106,10 @@ func (l Login) TLS() (*tls.Config, error) {
 
 // Connect connects once, and never again if the connection breaks.
 func Connect(l Login, timeout time.Duration) (Connection, error) {
-	options := []nats.Option{
-		nats.Name("chaos check"), nats.Timeout(timeout), nats.NoReconnect(),
-		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}), // askAll reads the last error
+	if strings.ContainsAny(l.api(), "*> \t\r\n") || strings.Contains(l.JSDomain, ".") {
+		return Connection{}, fmt.Errorf("%q is no JetStream domain or API prefix", cmp.Or(l.JSDomain, l.JSAPIPrefix))
 	}
+	options := []nats.Option{nats.Name("chaos check"), nats.Timeout(timeout), nats.NoReconnect()}
 	if l.CA != "" || l.Cert != "" {
 		c, err := l.TLS()
 		if err != nil {
@@ -114,28 +124,33 @@ func Connect(l Login, timeout time.Duration) (Connection, error) {
 	if err != nil {
 		return Connection{}, fmt.Errorf("read the login: %w", err)
 	}
-	nc, err := nats.Connect(l.URL, append(options, login...)...)
+	link := newLink()
+	nc, err := nats.Connect(l.URL, append(append(options, login...), link.attach)...)
 	if err != nil {
 		advice := ""
 		switch {
 		case errors.Is(err, nats.ErrAuthorization):
 			advice = "; log in with --creds, --nkey or --user"
+		case errors.Is(err, io.EOF) && !l.TLSFirst:
+			advice = "; a server with handshake_first needs --tlsfirst"
 		case errors.Is(err, nats.ErrNoServers):
 			advice = "; is it the client port of a running server?"
 		}
 		return Connection{}, fmt.Errorf("connect to %s: %w%s", redact(l.URL), err, advice)
 	}
-	return Connection{nc, timeout, l.api}, nil
+	return Connection{nc, timeout, l.api(), link}, nil
 }
 
 // options log in as the nats command does, which also takes references to secrets.
 func (l Login) options() ([]nats.Option, error) {
-	with := []natscontext.Option{natscontext.WithSocksProxy(l.socksProxy), natscontext.WithInboxPrefix(l.inboxPrefix)}
+	with := []natscontext.Option{natscontext.WithSocksProxy(l.SocksProxy), natscontext.WithInboxPrefix(l.InboxPrefix)}
 	switch {
 	case l.Creds != "":
 		with = append(with, natscontext.WithCreds(l.Creds))
 	case l.Nkey != "":
 		with = append(with, natscontext.WithNKey(l.Nkey))
+	case l.User != "" && l.Password == "": // the nats command takes it for a token; the server picks what it needs
+		with = append(with, natscontext.WithUser(l.User), natscontext.WithToken(cmp.Or(l.Token, l.User)))
 	case l.User != "":
 		with = append(with, natscontext.WithUser(l.User), natscontext.WithPassword(l.Password))
 	default:
@@ -146,19 +161,4 @@ func (l Login) options() ([]nats.Option, error) {
 		return nil, err
 	}
 	return c.NATSOptions()
-}
-
-// Close closes the connection.
-func (c Connection) Close() { c.Conn.Close() }
-
-// redact removes what stands before the @ of each URL.
-func redact(urls string) string {
-	all := strings.Split(urls, ",")
-	for i, u := range all {
-		if at := strings.LastIndex(u, "@"); at >= 0 {
-			scheme, _, _ := strings.Cut(u, "://")
-			all[i] = scheme + "://" + u[at+1:]
-		}
-	}
-	return strings.Join(all, ",")
 }

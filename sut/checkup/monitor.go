@@ -1,13 +1,16 @@
 package checkup
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
+	"net"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -20,68 +23,69 @@ type Monitor struct {
 	Timeout time.Duration
 }
 
-func (m Monitor) look(ctx context.Context, s *snapshot) error {
-	ctx, cancel := context.WithTimeout(ctx, m.Timeout)
-	defer cancel()
-	transport := &http.Transport{TLSClientConfig: m.TLS}
-	defer transport.CloseIdleConnections()
-	client := &http.Client{Transport: transport}
-	nodes, errs := make([]node, len(m.URLs)), make([]error, len(m.URLs))
-	var wg sync.WaitGroup
-	for i, base := range m.URLs {
+func (m Monitor) look(ctx context.Context, s *snapshot) (failed error) {
+	var mu sync.Mutex
+	each(ctx, m.URLs, func(address *string) {
+		base := strings.TrimSuffix(*address, "/")
 		if !strings.Contains(base, "://") {
 			base = "http://" + base
 		}
-		wg.Go(func() { nodes[i], errs[i] = askNode(ctx, client, strings.TrimSuffix(base, "/")) })
-	}
-	wg.Wait()
-	var failed error
-	for i, err := range errs {
+		n, err := meet(ctx, m.asker(ctx, base))
+		mu.Lock()
+		defer mu.Unlock()
 		if err != nil {
-			s.Dead, failed = append(s.Dead, err.Error()), err
-			continue
+			failed = fmt.Errorf("%s: %w", redact(base), err)
+			s.Dead = append(s.Dead, failed.Error())
+			return
 		}
-		s.add(nodes[i])
+		n.reachAt(base, m.TLS, m.Timeout)
+		s.add(n)
 		s.Access = serversAccess
-	}
+	})
+	slices.Sort(s.Dead)
 	return failed
 }
 
-func askNode(ctx context.Context, client *http.Client, base string) (node, error) {
-	answers := map[string]answer{}
-	for _, q := range questions {
-		a, err := get(ctx, client, base+"/"+q.endpoint+"?"+q.query)
-		if failed := (*url.Error)(nil); errors.As(err, &failed) {
+// asker asks one monitoring port. It keeps its connections until ctx ends.
+func (m Monitor) asker(ctx context.Context, base string) asker {
+	l := newLink()
+	client := &http.Client{Transport: &http.Transport{
+		TLSClientConfig: m.TLS,
+		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
+			return l.watch((&net.Dialer{Timeout: m.Timeout}).DialContext(ctx, network, address))
+		},
+	}}
+	context.AfterFunc(ctx, client.CloseIdleConnections)
+	return func(ctx context.Context, q question, c cost, read func(*json.Decoder) error) error {
+		ctx, done := l.await(ctx, q.endpoint, m.Timeout+c.patience())
+		defer done()
+		err := get(ctx, client, base, q, read)
+		if err == nil {
+			return nil
+		}
+		if failed, ok := errors.AsType[*url.Error](err); ok {
 			err = failed.Err // the rest is the URL
-			if strings.Contains(err.Error(), "malformed HTTP") {
-				err = errors.New("this is not a monitoring port")
-			}
 		}
-		if err != nil {
-			return node{}, fmt.Errorf("%s: %w", base, err)
+		if _, ok := errors.AsType[*json.SyntaxError](err); ok || strings.Contains(err.Error(), "malformed HTTP") {
+			err = errors.New("this is not a monitoring port")
 		}
-		answers[q.endpoint] = a
+		return cmp.Or(context.Cause(ctx), err)
 	}
-	n, err := readNode(answers)
-	if err != nil {
-		return n, fmt.Errorf("%s is no monitoring port of nats-server: %w", base, err)
-	}
-	return n, nil
 }
 
-// get returns the body whatever the status is: healthz explains itself with 503.
-func get(ctx context.Context, client *http.Client, address string) (a answer, err error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, address, nil)
+func get(ctx context.Context, client *http.Client, base string, q question, read func(*json.Decoder) error) error {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, base+"/"+q.endpoint+"?"+q.query, nil)
 	if err != nil {
-		return a, err
+		return err
 	}
-	a.sent = time.Now()
 	resp, err := client.Do(req)
 	if err != nil {
-		return a, err
+		return err
 	}
-	a.received = time.Now()
 	defer func() { _ = resp.Body.Close() }() // read-only
-	a.data, err = io.ReadAll(resp.Body)
-	return a, err
+	explains := q.endpoint == "healthz" && resp.StatusCode >= http.StatusInternalServerError
+	if resp.StatusCode != http.StatusOK && !explains {
+		return fmt.Errorf("/%s answers %s", q.endpoint, resp.Status)
+	}
+	return read(json.NewDecoder(resp.Body))
 }

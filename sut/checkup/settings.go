@@ -1,70 +1,74 @@
 package checkup
 
 import (
-	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"golang.org/x/mod/semver"
 )
 
-// Shares of a limit at which findings begin.
-const (
-	nearlyFull = 0.80
-	full       = 0.95
-)
-
-func storageFull(s *snapshot) []Finding {
-	severity := Warning
-	var lines []string
-	check := func(n node, what string, used uint64, limit int64) {
-		share := float64(used) / float64(limit)
-		if limit <= 0 || share < nearlyFull {
-			return
-		}
-		if share >= full {
-			severity = Critical
-		}
-		lines = append(lines, fmt.Sprintf("%s uses %.0f%% of its %s limit (%s of %s)",
-			n.Name, 100*share, what, size(used), size(uint64(limit))))
-	}
-	for _, n := range s.Nodes {
-		if n.JS != nil {
-			check(n, "disk", n.JS.Storage, n.JS.Config.MaxStorage)
-			check(n, "memory", n.JS.Memory, n.JS.Config.MaxMemory)
-		}
-	}
-	if len(lines) == 0 {
-		return nil
-	}
-	if st := s.largestWithoutLimit(); st != nil {
-		lines = append(lines, fmt.Sprintf("%s has %s, and no limit", s.label(st), size(st.State.Bytes)))
-	}
-	return []Finding{{Severity: severity, Evidence: lines}}
-}
-
-func (s *snapshot) largestWithoutLimit() *stream {
-	var largest *stream
-	for i := range s.Streams {
-		st := &s.Streams[i]
-		limited := st.Config.MaxBytes > 0 || st.Config.MaxMsgs > 0 || st.Config.MaxAge > 0
-		if !limited && (largest == nil || st.State.Bytes > largest.State.Bytes) {
-			largest = st
-		}
-	}
-	return largest
-}
-
-func connectionsFull(s *snapshot) []Finding {
-	var lines []string
-	for _, n := range s.Nodes {
-		if n.MaxConn > 0 && float64(n.Connections) >= nearlyFull*float64(n.MaxConn) {
-			lines = append(lines, fmt.Sprintf("%s has %d of %d connections", n.Name, n.Connections, n.MaxConn))
-		}
-	}
-	return found(lines)
+var settingChecks = []check{
+	{
+		id: "storage-full", about: "disk and memory limits", needs: serversAccess, judge: storageFull,
+		severity: Warning, problem: "JetStream has little room left: when it is full, publishing fails",
+		fix: "raise max_file_store or max_memory_store in the jetstream block, or limit a stream: " +
+			"`nats stream edit STREAM --max-bytes 1GB`",
+	},
+	{
+		id: "account-full", about: "limits of accounts", needs: accountAccess, judge: accountFull,
+		problem: "Accounts are at or near their JetStream limits: beyond them, publishing and creating fail",
+		fix:     "raise the limit in the account's jetstream block or JWT, or delete unused data: `nats stream report`",
+	},
+	{
+		id: "one-replica", about: "numbers of replicas", needs: accountAccess, judge: oneReplica,
+		severity: Warning,
+	},
+	{
+		id: "even-replicas", about: "even numbers of replicas", needs: accountAccess, judge: evenReplicas,
+	},
+	{
+		id: "one-zone", about: "zones", needs: serversAccess, judge: oneZone,
+		severity: Warning, problem: "Streams stop if one zone fails",
+	},
+	{
+		id: "async-persist", about: "persist modes", needs: accountAccess, judge: asyncPersist,
+		severity: Warning, problem: "Streams acknowledge messages before they write them: a crash of the server loses them",
+		fix: "persist_mode cannot be edited: copy the messages into a new stream without it",
+	},
+	{
+		id: "sync-interval", about: "sync interval", needs: serversAccess, judge: syncInterval,
+		severity: Warning,
+		fix: "set sync_interval: always in the jetstream block, and restart the servers one by one; " +
+			"writes become slower",
+	},
+	{
+		id: "certificate-ends", about: "certificates", needs: serversAccess, judge: certificateEnds,
+		problem: "Certificates end soon: after that, new connections fail",
+		fix:     "replace them, then: `nats-server --signal reload`",
+	},
+	{
+		id: "connections-full", about: "connection limits", needs: serversAccess, judge: connectionsFull,
+		severity: Warning, problem: "Servers will soon refuse clients",
+		fix: "raise max_connections, and the limit of open files (LimitNOFILE) above it",
+	},
+	{
+		id: "no-authentication", about: "authentication", needs: greetingAccess, judge: noAuthentication,
+		probe:    tryAnonymous,
+		severity: Warning, problem: "Everybody who reaches these ports gets in without a login",
+		fix: "remove no_auth_user, and add users outside the system account: " +
+			"https://docs.nats.io/running-a-nats-service/configuration/securing_nats/auth_intro",
+	},
+	{
+		id: "no-tls", about: "TLS", needs: greetingAccess, judge: noTLS,
+		severity: Warning, problem: "Passwords and messages cross the network in plain text",
+		fix: "add a tls block: https://docs.nats.io/running-a-nats-service/configuration/securing_nats/tls",
+	},
+	{
+		id: "large-payload", about: "payload limit", needs: serversAccess, judge: largePayload,
+		severity: Note, problem: "Clients may send messages so large that they delay all others",
+		fix: "set max_payload to 8MB or less",
+	},
 }
 
 // maxPayload is the limit above which nats-server itself warns.
@@ -78,59 +82,6 @@ func largePayload(s *snapshot) []Finding {
 		}
 	}
 	return found(lines)
-}
-
-func noAuthentication(s *snapshot) []Finding {
-	var lines []string
-	for _, n := range s.Nodes {
-		if !n.Auth && !loopback(n.Host) {
-			lines = append(lines, n.Name+" asks for no login")
-		}
-	}
-	return found(lines)
-}
-
-func noTLS(s *snapshot) []Finding {
-	var lines []string
-	for _, n := range s.Nodes {
-		if !n.TLS && !loopback(n.Host) {
-			lines = append(lines, n.Name+" does not encrypt client connections")
-		}
-		if !n.Cluster.TLS && len(n.Routes) > 0 && !loopback(n.Cluster.Host) {
-			lines = append(lines, n.Name+" does not encrypt routes")
-		}
-	}
-	return found(lines)
-}
-
-// renewBefore is how long before its end a certificate should be replaced.
-const renewBefore = 14 * 24 * time.Hour
-
-func certificateEnds(s *snapshot) []Finding {
-	severity := Warning
-	var lines []string
-	check := func(n node, what string, until time.Time) {
-		left := until.Sub(n.Now)
-		if until.IsZero() || left > renewBefore {
-			return
-		}
-		if left <= 0 {
-			severity = Critical
-		}
-		lines = append(lines, "the certificate for "+what+" of "+n.Name+" ends at "+until.Format(time.DateTime))
-	}
-	for _, n := range s.Nodes {
-		check(n, "clients", n.CertUntil)
-		check(n, "routes", n.Cluster.CertUntil)
-	}
-	if len(lines) == 0 {
-		return nil
-	}
-	return []Finding{{Severity: severity, Evidence: lines}}
-}
-
-func loopback(host string) bool {
-	return host == "localhost" || host == "::1" || strings.HasPrefix(host, "127.")
 }
 
 // syncInterval finds servers that acknowledge messages before they are on disk.
@@ -159,4 +110,25 @@ func syncInterval(s *snapshot) []Finding {
 	}
 	f.Problem = "A power failure can lose acknowledged messages of the last " + short(intervals[len(intervals)-1])
 	return []Finding{f}
+}
+
+// asyncPersist finds streams for which sync_interval: always has no effect.
+func asyncPersist(s *snapshot) []Finding {
+	var f Finding
+	for i := range s.Streams {
+		if st := &s.Streams[i]; st.Config.PersistMode == "async" {
+			f.list(s.label(st)+" has persist_mode: async", st.asset())
+		}
+	}
+	return proven(f)
+}
+
+// list adds a line of evidence, and what it is about.
+func (f *Finding) list(evidence string, about ...Asset) {
+	f.Evidence, f.Assets = append(f.Evidence, evidence), append(f.Assets, about...)
+}
+
+// proven returns the findings that have evidence.
+func proven(findings ...Finding) []Finding {
+	return slices.DeleteFunc(findings, func(f Finding) bool { return len(f.Evidence) == 0 })
 }

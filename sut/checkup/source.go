@@ -1,112 +1,89 @@
 package checkup
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 )
 
-// Source is a way to ask servers. See [Monitor] and [Connection].
+// Source is a way to ask servers. See [Monitor] and [Connection]. Sources combine: what two of them
+// see counts once.
 type Source interface {
-	// look adds what the source can learn. It returns an error if no server answered.
+	// look adds the servers or the account that the source reaches. It returns an error if no
+	// server answered.
 	look(ctx context.Context, s *snapshot) error
 }
 
 // look asks all sources.
 func look(ctx context.Context, sources []Source) (*snapshot, error) {
 	s := &snapshot{}
-	var errs []error
+	return s, s.take(ctx, sources)
+}
+
+// take fills an empty snapshot.
+func (s *snapshot) take(ctx context.Context, sources []Source) error {
+	s.At = time.Now()
+	progress(ctx, "finding the servers")
+	errs := []error{ErrNoAnswer}
 	for _, src := range sources {
 		errs = append(errs, src.look(ctx, s))
 	}
-	if len(s.Nodes) == 0 {
-		return nil, errors.Join(append([]error{ErrNoAnswer}, errs...)...)
+	if len(s.Nodes) == 0 && len(s.views) == 0 {
+		return cmp.Or(context.Cause(ctx), errors.Join(errs...))
 	}
+	s.settle(ctx)
+	return context.Cause(ctx)
+}
+
+// settle reads the streams of the servers and accounts that the sources have found.
+func (s *snapshot) settle(ctx context.Context) {
 	if s.Access == serversAccess {
-		s.Streams = gatherStreams(s.Nodes)
-	}
-	s.findSilent()
-	return s, nil
-}
-
-// question is one of nats-server's monitoring endpoints, with its options for HTTP and for
-// requests.
-type question struct{ endpoint, query, body string }
-
-var questions = []question{
-	{"routez", "", ""},
-	{"varz", "", ""},
-	{"jsz", "accounts=true&streams=true&consumers=true&config=true",
-		`{"accounts":true,"streams":true,"consumer":true,"config":true}`},
-	// a full check can restart streams, until v2.10; the state of replicas is in jsz
-	{"healthz", "js-server-only=true", `{"js-server-only":true}`},
-}
-
-// answer is what one server said, and when.
-type answer struct {
-	data           json.RawMessage
-	sent, received time.Time
-	from           DeployedNode // not over HTTP
-}
-
-// readNode reads a server's answers, by endpoint.
-func readNode(answers map[string]answer) (node, error) {
-	var n node
-	v := answers["varz"]
-	if err := json.Unmarshal(v.data, &n.varz); err != nil {
-		return n, fmt.Errorf("read varz: %w", err)
-	}
-	if n.Name == "" {
-		n.Name = n.ID
-	}
-	n.clockMin, n.clockMax = n.Now.Sub(v.received), n.Now.Sub(v.sent)
-	var js jsz
-	if json.Unmarshal(answers["jsz"].data, &js) == nil && !js.Disabled {
-		for _, a := range js.Accounts {
-			for i := range a.Streams { // older releases omit the configuration's copy of the name
-				a.Streams[i].Config.Name = cmp.Or(a.Streams[i].Config.Name, a.Streams[i].Name)
-			}
+		if !s.recorded {
+			s.At = time.Now()
 		}
-		n.JS = &js
+		s.readServers(ctx)
+		s.readLimits(ctx)
 	}
-	var routes struct {
-		Routes []route `json:"routes"`
+	for _, v := range s.views {
+		s.addView(ctx, v)
 	}
-	var health struct {
-		Status string `json:"status"`
-		Error  string `json:"error"`
-	}
-	if json.Unmarshal(answers["routez"].data, &routes) == nil {
-		n.Routes = routes.Routes
-	}
-	if json.Unmarshal(answers["healthz"].data, &health) == nil && health.Status != "ok" && health.Status != "" {
-		n.Health = cmp.Or(health.Error, health.Status)
-	}
-	return n, nil
+	slices.SortFunc(s.Streams, func(a, b stream) int {
+		return cmp.Or(cmp.Compare(a.Realm, b.Realm), cmp.Compare(a.Account, b.Account),
+			cmp.Compare(a.AccountID, b.AccountID), cmp.Compare(a.Config.Name, b.Config.Name))
+	})
+	s.views, s.index, s.Silent = nil, streamIndex{}, silentNeighbours(s.Nodes, s.askedAll)
 }
 
 // add adds a server that no other source has asked.
 func (s *snapshot) add(n node) {
-	if !slices.ContainsFunc(s.Nodes, func(o node) bool { return o.ID == n.ID }) {
-		s.Nodes = append(s.Nodes, n)
-		slices.SortFunc(s.Nodes, func(a, b node) int { return strings.Compare(a.Name, b.Name) })
+	at, known := slices.BinarySearchFunc(s.Nodes, n, func(a, b node) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.ID, b.ID))
+	})
+	if !known {
+		s.Nodes = slices.Insert(s.Nodes, at, n)
 	}
 }
 
-// findSilent lists the servers that others have routes to, and that said nothing themselves.
-func (s *snapshot) findSilent() {
-	for _, n := range s.Nodes {
-		for _, r := range n.Routes {
-			asked := slices.ContainsFunc(s.Nodes, func(o node) bool { return o.ID == r.RemoteID })
-			if name := cmp.Or(r.Remote, r.RemoteID); !asked && !slices.Contains(s.Silent, name) {
-				s.Silent = append(s.Silent, name)
-			}
+// addRecorded adds a server from what it once answered, by endpoint.
+//
+//nolint:contextcheck // the answers are in memory
+func (s *snapshot) addRecorded(endpoints map[string]json.RawMessage) error {
+	replay := func(_ context.Context, q question, _ cost, read func(*json.Decoder) error) error {
+		if len(endpoints[q.endpoint]) == 0 {
+			return errors.New("not recorded")
 		}
+		return read(json.NewDecoder(bytes.NewReader(endpoints[q.endpoint])))
 	}
-	slices.Sort(s.Silent)
+	n, err := meet(context.Background(), replay)
+	if err != nil {
+		return err
+	}
+	n.clockMin, n.clockMax = 0, 0
+	s.add(n)
+	s.At, s.Access, s.recorded = n.Now, serversAccess, true
+	return nil
 }

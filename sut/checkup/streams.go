@@ -2,17 +2,47 @@ package checkup
 
 import (
 	"cmp"
+	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
 )
+
+var streamChecks = slices.Concat(groupChecks, replicaChecks, consumerChecks, retentionChecks, subjectChecks,
+	originChecks, messageChecks)
+
+var groupChecks = []check{
+	{
+		id: "no-leader", about: "leaders", needs: accountAccess, passes: true, judge: noLeader,
+		severity: Critical, problem: "Streams or consumers have no leader: clients cannot use them",
+		fix: "an election takes up to ten seconds; after that, start the servers that hold their replicas",
+	},
+	{
+		id: "group-split", about: "agreement on leaders and members", needs: serversAccess, passes: true,
+		judge:    ofGroups(twoLeaders, orphanedReplica, absentReplica, membersDiffer),
+		severity: Critical, problem: "Servers disagree on who holds or leads a stream or consumer",
+	},
+	{
+		id: "group-size", about: "the number of replicas", needs: accountAccess, passes: true, judge: ofGroups(wrongSize),
+		severity: Warning, problem: "Streams or consumers do not have the configured number of replicas",
+	},
+	{
+		id: "config-differs", about: "the configuration of replicas", needs: serversAccess, passes: true,
+		judge:    ofGroups(configsDiffer),
+		severity: Critical, problem: "Replicas have different configurations: the next leader behaves differently",
+	},
+}
 
 // leaderless reports whether a group has no leader that can act. A leader that lost its majority
 // still calls itself one for a while.
 func (s *snapshot) leaderless(g *group) bool {
 	if g == nil || g.Leader == "" || s.Access < serversAccess {
 		return g != nil && g.Leader == ""
+	}
+	if g.peer(g.Leader) != nil {
+		return s.lost(g.Leader) // a follower does not hear of the other followers
 	}
 	members := len(g.Peers) + 1
 	alive := members
@@ -24,157 +54,235 @@ func (s *snapshot) leaderless(g *group) bool {
 	return s.lost(g.Leader) || alive < members/2+1
 }
 
+// noLeader needs both looks: a group also has no leader while it is created or deleted.
 func noLeader(s *snapshot) []Finding {
-	var lines []string
+	var f Finding
+	before := cmp.Or(s.before, s)
 	for i := range s.Streams {
 		st := &s.Streams[i]
-		if s.leaderless(st.Group) {
-			lines = append(lines, "stream "+s.label(st))
+		was := before.find(st.key())
+		if was == nil {
 			continue
+		}
+		if s.leaderless(st.Group) && before.leaderless(was.Group) {
+			f.list("stream "+s.label(st), st.asset())
+			continue
+		}
+		earlier := map[string]bool{}
+		for _, c := range was.Consumers {
+			earlier[c.Name] = before.leaderless(c.Group)
 		}
 		for _, c := range st.Consumers {
-			if s.leaderless(c.Group) {
-				lines = append(lines, "consumer "+c.Name+" of "+s.label(st))
+			if asset := st.asset(); earlier[c.Name] && s.leaderless(c.Group) {
+				asset.Consumer = c.Name
+				f.list("consumer "+c.Name+" of "+s.label(st), asset)
 			}
 		}
 	}
-	return found(lines)
+	return proven(f)
 }
 
-// replicasDiffer finds streams that nobody writes to, and whose replicas still differ. At a first
-// look, any difference counts.
-func replicasDiffer(s *snapshot) []Finding {
-	var lines []string
-	for i := range s.Streams {
-		st := &s.Streams[i]
-		if st.Config.Replicas < 2 || s.before != nil && !st.quietSince(s.before) {
-			continue
-		}
-		if slices.ContainsFunc(st.Copies, func(c replica) bool { return !c.State.holds(st.Copies[0].State) }) {
-			var copies []string
-			for _, c := range st.Copies {
-				copies = append(copies, fmt.Sprintf("%s has %d (%d to %d)", c.Node, c.State.Msgs, c.State.First, c.State.Last))
+// membership is what the servers say about the Raft group of a stream or consumer at one look.
+type membership struct {
+	consumer string
+	group    *group // in the leader's words
+	replicas int    // as configured; 0 if the server chooses
+	holders  []holder
+	told     []string // the servers that would have listed a replica
+}
+
+// holder is a server with a replica.
+type holder struct {
+	node   string
+	group  *group
+	config any // a pointer to the stream's or the consumer's
+}
+
+// ofGroups makes a check of invariants of memberships. A violation counts if it is the same at both
+// looks.
+func ofGroups(invariants ...func(membership) []violation) func(*snapshot) []Finding {
+	at := func(s *snapshot, st *stream) (out []violation) {
+		for _, m := range s.memberships(st) {
+			if m.group == nil || m.group.Desired.young(st.Now) || !s.led(m.group) {
+				continue
 			}
-			lines = append(lines, s.label(st)+": "+strings.Join(copies, ", "))
+			for _, bad := range firstViolated(m, invariants) {
+				bad.consumer = m.consumer
+				out = append(out, bad)
+			}
 		}
+		return out
 	}
-	return found(lines)
-}
-
-// holds compares what counts: the number of messages, and their range.
-func (a state) holds(b state) bool { return a.Msgs == b.Msgs && a.First == b.First && a.Last == b.Last }
-
-// in returns the same stream in another snapshot, or nil.
-func (st *stream) in(s *snapshot) *stream {
-	i := slices.IndexFunc(s.Streams, func(o stream) bool {
-		return o.Account == st.Account && o.Config.Name == st.Config.Name
+	return ofStreams(func(v streamView) []violation {
+		now := at(v.s, v.stream)
+		if len(now) == 0 {
+			return nil
+		}
+		return lasting(at(cmp.Or(v.s.before, v.s), v.was), now)
 	})
-	if i < 0 {
+}
+
+// young reports whether the members may still be setting up their replicas. m may be nil.
+func (m *migration) young(now instant) bool {
+	return m != nil && (m.Began == 0 || now.since(m.Began) < time.Minute)
+}
+
+// lasting keeps the violations of the later look that the earlier one had too.
+func lasting(earlier, later []violation) []violation {
+	seen := map[violation]bool{}
+	for _, bad := range earlier {
+		seen[bad] = true
+	}
+	return slices.DeleteFunc(later, func(bad violation) bool { return !seen[bad] })
+}
+
+func (s *snapshot) memberships(st *stream) []membership {
+	own := membership{group: st.Group, replicas: st.Config.Replicas}
+	for i := range s.Nodes {
+		if n := &s.Nodes[i]; n.JS != nil && n.Untold["jsz"] == nil && n.Realm == st.Realm && len(st.Copies) > 0 {
+			own.told = append(own.told, n.Name)
+		}
+	}
+	var nodes []string
+	for _, r := range st.Copies {
+		own.holders, nodes = append(own.holders, holder{r.Node, r.Group, r.Config}), append(nodes, r.Node)
+	}
+	all := []membership{own}
+	for i := range st.Consumers {
+		c := &st.Consumers[i]
+		m := membership{consumer: c.Name, group: c.Group, replicas: c.Config.Replicas, told: nodes}
+		if m.replicas == 0 && c.Config.Durable != "" {
+			m.replicas = len(st.Group.members())
+		}
+		for _, r := range st.Copies {
+			if held := r.consumer(c.Name); held != nil {
+				m.holders = append(m.holders, holder{r.Node, held.Group, &held.Config})
+			}
+		}
+		if len(m.holders) == 0 {
+			m.told = nil // only the account has listed it
+		}
+		all = append(all, m)
+	}
+	return all
+}
+
+// members lists the leader, its peers and more, in order.
+func (g *group) members(more ...string) []string {
+	if g == nil || g.Leader == "" {
 		return nil
 	}
-	return &s.Streams[i]
+	for _, p := range g.Peers {
+		more = append(more, p.Name)
+	}
+	return sortedOnce(append(more, g.Leader))
 }
 
-func (st *stream) quietSince(before *snapshot) bool {
-	old := st.in(before)
-	return old != nil && slices.Equal(old.Copies, st.Copies)
+const fixRestart = "copy the store of SERVER, then restart that server while all others are healthy: " +
+	"it reads again what it should hold"
+
+func twoLeaders(m membership) []violation {
+	for _, h := range m.holders {
+		// a replica that has no Raft node calls itself the leader too
+		if h.node != m.group.Leader && leads(h.group, h.node) {
+			odd := h.node
+			if len(h.group.Peers) > len(m.group.Peers) {
+				odd = m.group.Leader
+			}
+			return onServer(odd, violated(fixRestart, "both %s and %s say that they lead it", h.node, m.group.Leader))
+		}
+	}
+	return nil
 }
 
-// maxSilent is longer than a healthy member of a group, or the origin of a mirror, is ever silent.
-const maxSilent = 30 * time.Second
-
-// replicaBehind finds replicas that have not yet what the leader had at the earlier look. Without
-// access to the servers, it takes the leader's word.
-func replicaBehind(s *snapshot) []Finding {
-	var lines []string
-	for i := range s.Streams {
-		st := &s.Streams[i]
-		if s.Access < serversAccess && st.Group != nil {
-			for _, p := range st.Group.Peers {
-				if p.Offline || p.Active > maxSilent {
-					lines = append(lines, s.label(st)+" on "+p.Name+": its leader heard of it "+ago(p.Active))
-				}
-			}
+func orphanedReplica(m membership) []violation {
+	for _, h := range m.holders {
+		if h.node != m.group.Leader && m.group.peer(h.node) == nil {
+			return doubtful(true, onServer(h.node, violated(fixRestart, "%s has a replica, but the members are %s",
+				h.node, list(m.group.members()))))
 		}
-		if s.before == nil || st.Config.Replicas < 2 || st.quietSince(s.before) {
-			continue // replicasDiffer sees any difference at the first look, and asks for a second
-		}
-		old := st.in(s.before)
-		for _, c := range st.Copies {
-			if old != nil && c.State.Last < old.State.Last {
-				lag := st.State.Last - c.State.Last
-				lines = append(lines, fmt.Sprintf("%s on %s: %d messages behind", s.label(st), c.Node, lag))
-			}
+		if h.group != nil && h.group.Raft != m.group.Raft && h.group.Raft != "" && m.group.Raft != "" {
+			return onServer(h.node, violated(fixRestart, "%s is in the Raft group %s, and the leader in %s",
+				h.node, h.group.Raft, m.group.Raft))
 		}
 	}
-	return found(lines)
+	return nil
 }
 
-// oneReplica finds what is lost with one disk. Streams in memory and mirrors are left out: their
-// messages exist elsewhere, or are meant to be lost.
-func oneReplica(s *snapshot) (out []Finding) {
-	var streams, consumers []string
-	fix, consumerFix := "", ""
-	for i := range s.Streams {
-		st := &s.Streams[i]
-		if st.Config.Replicas == 1 && st.Config.Storage == "file" && st.Mirror == nil {
-			where := ""
-			if st.Group != nil {
-				where = " on " + shortName(st.Group.Leader)
-			}
-			messages := count(int(st.State.Msgs), "message", "messages")
-			streams = append(streams, s.label(st)+where+": "+messages+", "+size(st.State.Bytes))
-			fix = cmp.Or(fix, "`nats stream edit "+st.Config.Name+" --replicas 3`")
-		}
-		for _, c := range st.Consumers {
-			if c.Config.Durable != "" && c.Config.Replicas == 1 && st.Config.Replicas > 1 {
-				consumers = append(consumers, c.Name+" of "+s.label(st))
-				edit := fmt.Sprintf("`nats consumer edit %s %s --replicas %d`", st.Config.Name, c.Name, st.Config.Replicas)
-				consumerFix = cmp.Or(consumerFix, edit)
-			}
+func absentReplica(m membership) []violation {
+	for _, p := range m.group.Peers {
+		held := slices.ContainsFunc(m.holders, func(h holder) bool { return h.node == p.Name })
+		if !held && slices.Contains(m.told, p.Name) {
+			return onServer(p.Name, violated("unless it is still starting, "+fixRestart,
+				"%s is a member, but has no replica", p.Name))
 		}
 	}
-	if s.name() == "" {
-		fix = "run three servers as a cluster, then: " + fix
+	return nil
+}
+
+// membersDiffer counts, because a server may not know the names of members that are down.
+func membersDiffer(m membership) []violation {
+	for _, h := range m.holders {
+		if h.group != nil && h.group.Leader == m.group.Leader && len(h.group.Peers) != len(m.group.Peers) {
+			return doubtful(true, onServer(h.node, violated(fixRestart, "the members are %s for %s, and %s for the leader",
+				list(h.group.members(h.node)), h.node, list(m.group.members()))))
+		}
 	}
-	if len(streams) > 0 {
-		have := count(len(streams), "stream has", "streams have")
-		out = append(out, Finding{Evidence: streams, Fix: fix,
-			Problem: have + " one replica: if its disk fails, the messages are gone"})
+	return nil
+}
+
+func wrongSize(m membership) []violation {
+	if d := m.group.Desired; d != nil {
+		return violated("see that the new replicas make progress: `nats stream info STREAM`",
+			"it is being scaled or moved since %v", d.Began)
 	}
-	if len(consumers) > 0 {
-		out = append(out, Finding{Evidence: consumers, Fix: consumerFix,
-			Problem: count(len(consumers), "consumer has", "consumers have") + " one replica: if its server fails, it stops"})
+	if m.replicas == 0 || len(m.group.Peers)+1 == m.replicas {
+		return nil
+	}
+	return violated("unless it is being moved, see that enough servers fit its placement: `nats stream info STREAM`",
+		"configured for %s, and runs on %s", count(m.replicas, "replica", "replicas"), list(m.group.members()))
+}
+
+func configsDiffer(m membership) []violation {
+	at := slices.IndexFunc(m.holders, func(h holder) bool { return h.node == m.group.Leader })
+	for _, h := range m.holders {
+		if at < 0 || reflect.DeepEqual(h.config, m.holders[at].config) {
+			continue
+		}
+		if settings := differentSettings(h, m.holders[at]); len(settings) > 0 {
+			fix := "apply the intended configuration again: `nats stream edit STREAM`"
+			if m.consumer != "" {
+				fix = "apply the intended configuration again: `nats consumer edit STREAM CONSUMER`"
+			}
+			return violated(fix, "%s", strings.Join(settings, "; "))
+		}
+	}
+	return nil
+}
+
+func differentSettings(a, b holder) (out []string) {
+	x, y := reflect.ValueOf(a.config).Elem(), reflect.ValueOf(b.config).Elem()
+	for i := range x.NumField() {
+		if one, other := settingText(x.Field(i)), settingText(y.Field(i)); one != other {
+			name := x.Type().Field(i).Tag.Get("json")
+			out = append(out, fmt.Sprintf("%s is %s on %s and %s on %s", name, one, a.node, other, b.node))
+		}
 	}
 	return out
 }
 
-const maxLag = 1000 // messages
-
-func sourceBehind(s *snapshot) []Finding {
-	var lines []string
-	for i := range s.Streams {
-		st := &s.Streams[i]
-		origins := st.Sources
-		if st.Mirror != nil {
-			origins = []origin{*st.Mirror}
-		}
-		for _, o := range origins {
-			var why string
-			switch {
-			case o.Error != nil:
-				why = o.Error.Description
-			case o.Active < 0:
-				why = "no contact yet"
-			case o.Active > maxSilent:
-				why = "last contact " + ago(o.Active)
-			case o.Lag > maxLag:
-				why = fmt.Sprintf("%d messages behind", o.Lag)
-			default:
-				continue
-			}
-			lines = append(lines, s.label(st)+" from "+o.Name+": "+why)
-		}
+// settingText has one word for the ways in which releases say that a setting is off.
+func settingText(v reflect.Value) string {
+	var b strings.Builder
+	enc := json.NewEncoder(&b)
+	enc.SetEscapeHTML(false)
+	_ = enc.Encode(v.Interface()) // it was read from JSON
+	text := strings.TrimSpace(b.String())
+	if v.IsZero() || slices.Contains([]string{"-1", "[]", `"none"`, `"default"`}, text) {
+		return "unset"
 	}
-	return found(lines)
+	if s, ok := v.Interface().(fmt.Stringer); ok {
+		return s.String()
+	}
+	return text
 }

@@ -1,45 +1,107 @@
 package checkup
 
 import (
-	"bufio"
 	"fmt"
 	"io"
 	"regexp"
 	"strings"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
 )
 
-// Write prints the report for people. A healthy cluster gets two lines.
+// Write prints the report for people. It cuts long lists short.
 func (r *Report) Write(w io.Writer, colour bool) error {
-	b := bufio.NewWriter(w)
-	paint := func(code, s string) string {
-		if colour {
-			return "\x1b[" + code + "m" + s + "\x1b[0m"
-		}
-		return s
-	}
-	_, _ = fmt.Fprintln(b, r.headline()) // a bufio.Writer keeps its error for Flush
-	for _, f := range r.Findings {
-		code := map[Severity]string{Critical: "1;31", Warning: "1;33", Note: "1;36"}[f.Severity]
-		severity, id := strings.ToUpper(string(f.Severity)), "["+f.ID+"]"
-		title := strings.TrimSuffix(wrap(severity+": "+f.Problem+" "+id, "  "), id)
-		_, _ = fmt.Fprintf(b, "\n%s%s%s\n", paint(code, severity), title[len(severity):], paint("2", id))
-		for _, e := range f.Evidence {
-			_, _ = fmt.Fprintln(b, "  - "+wrap(e, "    "))
-		}
-		_, _ = fmt.Fprintln(b, "  "+paint("32", "fix:")+" "+wrap(f.Fix, "       "))
-	}
-	if len(r.Findings) > 0 {
-		_, _ = fmt.Fprintln(b)
-	}
-	_, _ = fmt.Fprintln(b, r.conclusion())
-	for _, s := range r.Skipped {
-		_, _ = fmt.Fprintln(b, wrap("Not checked: "+list(s.Checks)+". This needs "+s.Needs+".", "  "))
-	}
-	return b.Flush()
+	return (&printer{colour: colour}).write(w, r)
 }
 
-// headline says what was looked at.
-func (r *Report) headline() string {
+// WriteAll is [Report.Write] with every line of evidence.
+func (r *Report) WriteAll(w io.Writer, colour bool) error {
+	return (&printer{colour: colour, all: true}).write(w, r)
+}
+
+type printer struct {
+	strings.Builder
+	colour, all bool
+}
+
+var colours = map[Severity]string{Critical: "1;31", Warning: "1;33", Note: "1;36"}
+
+func (p *printer) write(w io.Writer, r *Report) error {
+	p.line(r.Coverage.String())
+	if len(r.Servers) > 0 {
+		p.line(wrap(r.releases(), "  "))
+	}
+	if !r.Gathered.IsZero() {
+		p.line("The archive was gathered at " + r.Gathered.Format("2006-01-02 15:04 MST") + ".")
+	}
+	for _, f := range r.Findings {
+		p.finding(f)
+	}
+	if len(r.Missing) > 0 {
+		p.line("\n" + p.paint(colours[Warning], "INCOMPLETE") + ": these could not be examined")
+		p.items(r.Missing)
+	}
+	if len(r.Findings)+len(r.Missing) > 0 {
+		p.line("")
+	}
+	p.line(r.Conclusion())
+	for _, s := range r.Skipped {
+		p.line(wrap("Not checked: "+s.String(), "  "))
+	}
+	_, err := io.WriteString(w, p.String())
+	return err
+}
+
+func (p *printer) finding(f Finding) {
+	severity, id := strings.ToUpper(string(f.Severity)), "["+f.ID+"]"
+	title := strings.TrimSuffix(wrap(severity+": "+f.Problem+" "+id, "  "), id)
+	p.line("\n" + p.paint(colours[f.Severity], severity) + title[len(severity):] + p.paint("2", id))
+	p.items(f.Evidence)
+	p.line("  " + p.paint("32", "fix:") + " " + strings.ReplaceAll(wrap(f.Fix, "       "), "`", ""))
+	if f.Proof != "" {
+		const label = "  proof:"
+		p.WriteString(p.paint("32", label) + text.WrapCommand(label+" ", reports.OneLine(f.Proof), width)[len(label):])
+	}
+}
+
+func (p *printer) items(lines []string) {
+	for i, line := range lines {
+		if !p.all && i == maxLines-1 && len(lines) > maxLines {
+			p.line(fmt.Sprintf("  - and %d more; --all lists them", len(lines)-i))
+			return
+		}
+		p.line("  - " + wrap(line, "    "))
+	}
+}
+
+func (p *printer) line(s string) { p.WriteString(s + "\n") }
+
+func (p *printer) paint(code, s string) string {
+	if p.colour {
+		return "\x1b[" + code + "m" + s + "\x1b[0m"
+	}
+	return s
+}
+
+// String says in one sentence how much was examined.
+func (c Coverage) String() string {
+	parts := []string{c.Servers.of("server"), c.Accounts.of("account"), c.Streams.of("stream"), c.Consumers.of("consumer")}
+	return "Examined " + list(parts) + "."
+}
+
+func (c Count) of(thing string) string {
+	if c.Examined < c.Expected {
+		return fmt.Sprint(c.Examined, " of ", count(c.Expected, thing, thing+"s"))
+	}
+	return count(c.Examined, thing, thing+"s")
+}
+
+// String names the checks, and what they need.
+func (s Skipped) String() string { return list(s.Checks) + ". This needs " + s.Needs + "." }
+
+// releases says which servers run which release.
+func (r *Report) releases() string {
 	byVersion := map[string][]string{}
 	var versions []string
 	for _, s := range r.Servers {
@@ -52,44 +114,43 @@ func (r *Report) headline() string {
 	for _, v := range versions {
 		parts = append(parts, list(byVersion[v])+" with nats-server "+v)
 	}
-	name := ""
-	if r.Cluster != "" {
-		name = "Cluster " + r.Cluster + ": "
+	if r.Cluster == "" {
+		return strings.Join(parts, "; ")
 	}
-	return name + strings.Join(parts, "; ") + "; " + count(r.Streams, "stream", "streams")
+	return "Cluster " + r.Cluster + ": " + strings.Join(parts, "; ")
 }
 
-func (r *Report) conclusion() string {
-	if len(r.Findings) == 0 {
-		return "Nothing found."
-	}
-	n := map[Severity]int{}
-	for _, f := range r.Findings {
-		n[f.Severity]++
-	}
+// Conclusion sums up the findings. Only that of a complete report can be "Nothing found."
+func (r *Report) Conclusion() string {
 	var parts []string
-	for _, p := range []string{count(n[Critical], "critical", "critical"), count(n[Warning], "warning", "warnings"),
-		count(n[Note], "note", "notes")} {
-		if !strings.HasPrefix(p, "0 ") {
-			parts = append(parts, p)
+	for i, many := range []string{"critical", "warnings", "notes"} {
+		if n := r.Count(severities[i]); n > 0 {
+			parts = append(parts, count(n, string(severities[i]), many))
 		}
 	}
-	return "Found: " + strings.Join(parts, ", ") + "."
+	switch sum := "Found: " + strings.Join(parts, ", ") + "."; {
+	case len(parts) > 0 && len(r.Missing) > 0:
+		return sum + " The check is incomplete."
+	case len(parts) > 0:
+		return sum
+	case len(r.Missing) > 0:
+		return "The check is incomplete: it cannot tell whether the cluster is healthy."
+	}
+	return "Nothing found."
 }
 
 // width is that of all text. Only an address can be longer.
 const width = 100
 
 // word is what wrap keeps together. A command in backquotes can be copied from one line.
-var word = regexp.MustCompile("(?:`[^`]*`|[^\\s`])+")
+var word = regexp.MustCompile("(?:`[^`]*`|\\S)+")
 
-// wrap breaks a text between words, and removes the backquotes. The lines after the first begin
+// wrap breaks a text between words, and removes control characters. The lines after the first begin
 // with indent, and the first has room for it too.
-func wrap(text, indent string) string {
+func wrap(s, indent string) string {
 	var b strings.Builder
 	at := len(indent)
-	for i, w := range word.FindAllString(text, -1) {
-		w = strings.ReplaceAll(w, "`", "")
+	for i, w := range word.FindAllString(reports.OneLine(s), -1) {
 		switch {
 		case i > 0 && at+1+len(w) > width:
 			b.WriteString("\n" + indent)

@@ -2,8 +2,10 @@ package checkup
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 	"time"
+	"unicode"
 )
 
 // maxLines is how much evidence a finding lists.
@@ -67,4 +69,26 @@ func short(d time.Duration) string {
 		s = strings.TrimSuffix(s, "0s")
 	}
 	return s
+}
+
+var plainWord = regexp.MustCompile(`^[\w./@+-]+$`)
+
+// quoted returns a name as one word for a shell. It escapes what a terminal would not show, and
+// backquotes, which enclose the commands in a fix.
+func quoted(name string) string {
+	if plainWord.MatchString(name) {
+		return name
+	}
+	if !strings.ContainsFunc(name, func(r rune) bool { return r == '`' || !unicode.IsPrint(r) }) {
+		return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
+	}
+	escaped := []byte("$'")
+	for _, c := range []byte(name) {
+		if plainWord.Match([]byte{c}) {
+			escaped = append(escaped, c)
+		} else {
+			escaped = fmt.Appendf(escaped, `\%03o`, c)
+		}
+	}
+	return string(escaped) + "'"
 }

@@ -1,0 +1,89 @@
+package checkup
+
+import (
+	"strings"
+	"testing"
+	"time"
+)
+
+func settingCases() []checkCase {
+	return []checkCase{
+		{name: "a full disk", change: func(s *snapshot) { s.node("n2").JS.Storage = 990 << 20 },
+			finds: []string{"storage-full"}, says: "n2 uses 97% of its disk limit (990 MB of 1 GB)"},
+		{name: "an old certificate", change: func(s *snapshot) {
+			s.node("n1").Cluster.CertUntil = s.node("n1").Now.Add(-time.Hour)
+		}, finds: []string{"certificate-ends"}, says: "the certificate for routes of n1"},
+		{name: "many connections", change: func(s *snapshot) { s.node("n3").Connections = 60000 },
+			finds: []string{"connections-full"}},
+		{name: "open to the network", change: func(s *snapshot) {
+			s.node("n1").Host, s.node("n1").Auth, s.node("n1").Cluster.Host = "0.0.0.0", false, "0.0.0.0"
+		}, finds: []string{"no-authentication", "no-tls"}, says: "n1 does not encrypt its port for routes"},
+		{name: "certificates of other ports", change: func(s *snapshot) {
+			n := s.node("n1")
+			end := n.Now.Add(time.Hour)
+			n.Leaf.CertUntil, n.Gateway.CertUntil, n.Websocket.CertUntil = end, end, end
+		}, finds: []string{"certificate-ends"}, says: "the certificate for websockets of n1"},
+		{name: "an open websocket", change: func(s *snapshot) {
+			ws := &s.node("n1").Websocket
+			ws.listener, ws.NoTLS = listener{Host: "0.0.0.0", Port: 8080, NoAuthUser: "guest"}, true
+		}, finds: []string{"no-authentication", "no-tls"}, says: "n1 has the no_auth_user guest for websockets"},
+		{name: "a client's certificate is a login", change: func(s *snapshot) {
+			s.node("n1").listener, s.node("n1").Auth = listener{Host: "0.0.0.0", TLS: true, Verify: true}, false
+		}},
+		{name: "async", change: func(s *snapshot) { s.stream("ORDERS").Config.PersistMode = "async" },
+			finds: []string{"async-persist"}, says: "ORDERS"},
+		{name: "two replicas", change: func(s *snapshot) {
+			s.Streams = []stream{{streamInfo: streamInfo{Config: streamConfig{Name: "PAIR", Replicas: 2}}}}
+		}, finds: []string{"even-replicas"}, says: "nats stream edit PAIR --replicas 3"},
+		{name: "three zones", change: tagged("az:a", "az:b", "az:c")},
+		{name: "tags that are no zones", change: tagged("disk:ssd", "disk:ssd", "disk:ssd")},
+		{name: "racks of the same name in three zones", change: tagged("rack:1 az:a", "rack:1 az:b", "rack:1 az:c")},
+		{name: "one zone", change: tagged("az:a", "az:a", "az:a"),
+			finds: []string{"one-zone"}, says: "ORDERS has 3 of 3 replicas in az:a"},
+		{name: "a majority in one zone", change: tagged("zone=a", "zone=b", "zone=b"),
+			finds: []string{"one-zone"}, says: "ORDERS has 2 of 3 replicas in zone=b"},
+		{name: "a full account", change: using("", 1000), finds: []string{"account-full"}, says: "uses 100% of its disk"},
+		{name: "a tier counts one replica", change: using("R3", 1000)},
+		{name: "a full tier", change: using("R3", 2700), finds: []string{"account-full"}, says: "its largest stream is"},
+		{name: "large messages", change: func(s *snapshot) { s.node("n1").MaxPayload = 64 << 20 },
+			finds: []string{"large-payload"}},
+	}
+}
+
+// tagged gives each server its tags.
+func tagged(tags ...string) func(*snapshot) {
+	return func(s *snapshot) {
+		for i := range s.Nodes {
+			s.Nodes[i].Tags = strings.Fields(tags[i])
+		}
+	}
+}
+
+// using gives the account of ORDERS a tier with a limit of 1,000 bytes.
+func using(name string, bytes uint64) func(*snapshot) {
+	return func(s *snapshot) {
+		k, used := s.stream("ORDERS").key(), tier{Storage: bytes}
+		used.Limits.Storage = 1000
+		s.Accounts = []account{{Realm: k.realm, Name: k.account, Tiers: map[string]tier{name: used}}}
+	}
+}
+
+func TestAnonymousLogin(t *testing.T) {
+	t.Parallel()
+	for config, open := range map[string]bool{
+		testAccounts:                       false,
+		testAccounts + "no_auth_user: app": true,
+		"accounts { $SYS { users: [{user: sys, password: sys}] } }": true,
+	} {
+		c := testCluster{startNode(t, "n1", "", config)}
+		for _, source := range []Source{c.connect(t, "sys"), c.monitor()} {
+			s, err := look(t.Context(), []Source{source})
+			noError(t, err)
+			s.node("n1").Host = "0.0.0.0" // loopback is no finding
+			tryAnonymous(t.Context(), s)
+			if f := noAuthentication(s); (len(f) > 0) != open || !s.node("n1").anonymous.tried {
+				t.Errorf("%T finds %v, and skips %v, with %s", source, f, s.skips, config)
+			}
+		}
+	}
+}

@@ -1,0 +1,158 @@
+package checkup
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// topologyChecks are about what holds clusters, superclusters and leaf nodes together.
+var topologyChecks = []check{
+	{
+		id: "jetstream-unavailable", about: "the JetStream API", passes: true,
+		judge:    func(s *snapshot) []Finding { return found(s.Unavailable) },
+		severity: Critical, problem: "JetStream refuses requests: it has no meta leader",
+		fix: "start the servers that are missing",
+	},
+	{
+		id: "meta-split", about: "split meta groups", needs: serversAccess, passes: true, judge: atBothLooks(metaSplit),
+		severity: Critical, problem: "JetStream has several meta leaders: their streams and consumers drift apart",
+		fix: "back up the streams of each side before you join them: the side that loses drops what the other lacks",
+	},
+	{
+		id: "meta-behind", about: "followers of the meta leader", needs: serversAccess, passes: true,
+		judge: atBothLooks(metaBehind), severity: Warning,
+		problem: "Servers do not follow the meta leader: they miss new streams and consumers",
+		fix:     "read the log of these servers, and restart them one by one",
+	},
+	{
+		id: "missing-gateways", about: "gateways", needs: serversAccess, passes: true,
+		judge:    atBothLooks(missingGateways),
+		severity: Critical, problem: "Gateways are missing: messages do not reach the other cluster",
+		fix: "check that the other cluster runs, and that its gateway port can be reached",
+	},
+	{
+		id: "leaf-down", about: "remotes of leaf nodes", needs: serversAccess, passes: true, judge: atBothLooks(leafDown),
+		severity: Warning, problem: "Leaf nodes are not connected: their accounts are cut off from the hub",
+		fix: "read the log of these servers; check the URLs and credentials of their remotes",
+	},
+}
+
+// atBothLooks makes a judge that keeps the evidence that both looks have.
+func atBothLooks(evidence func(*snapshot) []string) func(*snapshot) []Finding {
+	return func(s *snapshot) []Finding {
+		lines := evidence(s)
+		if s.before != nil {
+			earlier := evidence(s.before)
+			lines = slices.DeleteFunc(lines, func(l string) bool { return !slices.Contains(earlier, l) })
+		}
+		return found(lines)
+	}
+}
+
+func metaSplit(s *snapshot) (lines []string) {
+	for _, members := range s.metaGroups() {
+		leaders := slices.DeleteFunc(members, func(n node) bool { return n.JS.Meta.Leader != n.Name })
+		if len(leaders) > 1 {
+			lines = append(lines, names(leaders)+" each lead a meta group")
+		}
+	}
+	return lines
+}
+
+// metaBehind finds servers that answer, and still take no part in a meta group that has a leader.
+func metaBehind(s *snapshot) (lines []string) {
+	const inFlight = 100 // entries that a healthy follower of a busy leader may lack
+	for _, members := range s.metaGroups() {
+		leader, ok := leaderOf(members)
+		if !ok {
+			continue
+		}
+		for _, p := range leader.JS.Meta.Peers {
+			switch at := slices.IndexFunc(members, func(n node) bool { return n.Name == p.Name }); {
+			case at < 0:
+			case members[at].JS.Meta.Leader == "":
+				lines = append(lines, p.Name+" knows no meta leader, although "+leader.Name+" leads")
+			case p.Active > maxSilent:
+				lines = append(lines, "the meta leader "+leader.Name+" does not hear of "+p.Name)
+			case !p.Current && p.Lag > inFlight:
+				lines = append(lines, fmt.Sprintf("%s is more than %d entries behind %s", p.Name, inFlight, leader.Name))
+			}
+		}
+	}
+	return lines
+}
+
+// missingGateways relies on each server of a supercluster dialling each other cluster.
+func missingGateways(s *snapshot) (lines []string) {
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		for _, cluster := range n.otherClusters() {
+			if _, ok := n.Gateways.Out[cluster]; !ok && n.Untold["gatewayz"] == nil {
+				lines = append(lines, shortName(n.Name)+" has no gateway to "+cluster)
+			}
+		}
+	}
+	return lines
+}
+
+// leafDown compares the remotes of each account with its connections.
+func leafDown(s *snapshot) (lines []string) {
+	for i := range s.Nodes {
+		n := &s.Nodes[i]
+		have, want, urls := map[string]int{}, map[string]int{}, map[string][]string{}
+		for _, l := range n.Leaves {
+			if l.Spoke || !releasedSince(n.Version, "2.10") { // older releases do not tell
+				have[l.Account]++
+			}
+		}
+		for _, r := range n.Leaf.Remotes {
+			account := cmp.Or(r.Account, "$G")
+			want[account]++
+			urls[account] = append(urls[account], r.URLs...)
+		}
+		for _, account := range slices.Sorted(maps.Keys(want)) {
+			if have[account] < want[account] && n.Untold["leafz"] == nil {
+				lines = append(lines, fmt.Sprintf("%s has %d of %d remotes of the account %s (%s)", shortName(n.Name),
+					have[account], want[account], account, redact(strings.Join(sortedOnce(urls[account]), ","))))
+			}
+		}
+	}
+	return lines
+}
+
+// unhealthy finds what servers complain of at both looks. It is critical if a server cannot write or
+// start a replica, or if it lacks a stream that no other has.
+func unhealthy(s *snapshot) []Finding {
+	earlier := map[[2]string]bool{}
+	for _, n := range cmp.Or(s.before, s).Nodes {
+		for _, c := range n.Health {
+			earlier[[2]string{n.Name, c.Error}] = true
+		}
+	}
+	var f Finding
+	named := map[Asset]bool{}
+	for _, n := range s.Nodes {
+		for _, c := range n.Health {
+			if c.Stream != "" && !earlier[[2]string{n.Name, c.Error}] {
+				continue
+			}
+			f.Evidence = append(f.Evidence, shortName(n.Name)+": "+c.Error)
+			asset, st := Asset{n.domain(), c.Account, c.Stream, c.Consumer}, s.find(streamKey{n.Realm, c.Account, c.Stream})
+			if st != nil {
+				asset.Account = st.Account
+			}
+			if c.Stream != "" && !named[asset] {
+				f.Assets, named[asset] = append(f.Assets, asset), true
+			}
+			broken := strings.Contains(c.Error, "write error") || strings.Contains(c.Error, "could not be recovered") ||
+				strings.Contains(c.Error, "assignment error")
+			if broken || c.Stream != "" && st == nil && n.Untold["jsz"] == nil {
+				f.Severity = Critical
+			}
+		}
+	}
+	return proven(f)
+}

@@ -1,0 +1,72 @@
+package checkup
+
+import "time"
+
+// varz is a part of a server's answer, which is the same over HTTP and over the system account.
+type varz struct {
+	ID          string    `json:"server_id"`
+	Name        string    `json:"server_name"`
+	Version     string    `json:"version"`
+	Auth        bool      `json:"auth_required"`
+	Connections int       `json:"connections"`
+	MaxConn     int       `json:"max_connections"`
+	MaxPayload  int64     `json:"max_payload"`
+	MaxPending  int64     `json:"max_pending"`
+	Start       time.Time `json:"start"`
+	Now         time.Time `json:"now"`
+	Tags        []string  `json:"tags"`
+	Operators   []string  `json:"trusted_operators_jwt"`
+	System      string    `json:"system_account"`
+	Leafs       int       `json:"leafnodes"`
+
+	listener // for clients
+	Cluster  struct {
+		Name string   `json:"name"`
+		Host string   `json:"addr"`
+		Port int      `json:"cluster_port"`
+		TLS  bool     `json:"tls_required"`
+		Pool int      `json:"pool_size"`
+		URLs []string `json:"urls"`
+
+		CertUntil time.Time `json:"tls_cert_not_after"`
+	} `json:"cluster"`
+	Gateway struct {
+		listener
+		Name    string `json:"name"`
+		Remotes []struct {
+			Name string `json:"name"`
+		} `json:"gateways"`
+	} `json:"gateway"`
+	Leaf struct {
+		listener
+		Remotes []struct {
+			Account string   `json:"local_account"`
+			URLs    []string `json:"urls"`
+		} `json:"remotes"`
+	} `json:"leaf"`
+	Websocket struct {
+		listener
+		NoTLS bool `json:"no_tls"`
+	} `json:"websocket"`
+	MQTT struct {
+		listener
+		TLSTimeout float64 `json:"tls_timeout"` // 0 without a tls block
+	} `json:"mqtt"`
+	JetStream struct {
+		Config struct {
+			UniqueTag string `json:"unique_tag"`
+		} `json:"config"`
+	} `json:"jetstream"`
+
+	anonymous anonymousLogin
+}
+
+// listener is a port of a server. Port is 0 if the server has no such listener.
+type listener struct {
+	Host       string    `json:"host"`
+	Port       int       `json:"port"`
+	TLS        bool      `json:"tls_required"`       // not told of websockets and MQTT
+	Verify     bool      `json:"tls_verify"`         // likewise
+	NoAuthUser string    `json:"no_auth_user"`       // told only of websockets and MQTT
+	CertUntil  time.Time `json:"tls_cert_not_after"` // since 2.12.4
+}
