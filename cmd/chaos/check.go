@@ -1,24 +1,27 @@
 package main
 
 import (
+	"cmp"
+	"context"
+	"errors"
 	"fmt"
-	"os"
+	"runtime/debug"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
-	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/sut/checkup"
 )
 
 // checkFlags is what 'chaos check' takes.
 type checkFlags struct {
 	loginFlags
-	monitors []string
-	ignore   []string
-	failOn   string
-	json     bool
+	output                        checkOutput
+	monitors, ignore              []string
+	accountCreds, accountContexts []string
+	archive                       string
+	loginGiven                    bool // by a flag
 }
 
 func checkCmd() *cobra.Command {
@@ -26,11 +29,12 @@ func checkCmd() *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "check [URL]", Short: "Look at a running NATS cluster, and list what will hurt", Args: cobra.MaximumNArgs(1),
 		Long: `check looks at a running cluster of nats-server and lists what will hurt, the worst first. Each
-finding has its evidence and the command or setting that mends it. It takes seconds and only
-reads: it asks monitoring endpoints, and lists streams and consumers.
+finding has its evidence and the command or setting that mends it. Some have a proof: a command
+that shows the problem on a copy. check only reads, and changes nothing.
 
-With a user of the system account, or with --monitor for each server, it sees everything. Any
-other user sees the streams of one account; check then says what it could not look at.
+With a user of the system account, or with --monitor for each server, it sees every server and
+stream. Any other user sees the streams of one account, and samples of their messages. For both,
+add --account-creds or --account-context. check says what it could not look at.
 
 URL is that of any server. Without one, $NATS_URL counts, then the selected context of the nats
 command, then nats://127.0.0.1:4222. Flags and variables are those of the nats command. The
@@ -39,67 +43,102 @@ password comes from $NATS_PASSWORD.
 Checks, for --ignore:
 ` + checkNames() + `
 
-Exit codes: 0 nothing found, 1 findings as bad as --fail-on or worse, 2 no server could be asked.`,
+Exit codes: 0 nothing found, 1 findings as bad as --fail-on or worse, 2 bad input or no server
+could be asked, 3 a part of the cluster could not be examined. --format nagios exits with 0 ok,
+1 warning, 2 critical or 3 unknown. --format prometheus exits with 0 if the metrics are written.`,
 		Example: `  chaos check nats://192.0.2.1:4222 --creds sys.creds
+  chaos check --context sys --account-context shop
   chaos check --monitor http://192.0.2.1:8222,http://192.0.2.2:8222
-  chaos check --fail-on critical --ignore no-tls --json`,
-		RunE: func(cmd *cobra.Command, args []string) error { return runCheck(cmd, f, args) },
+  chaos check --archive audit.zip --format html --outfile check.html
+  chaos check --fail-on critical --ignore no-tls --json
+  chaos check --format prometheus --outfile /var/lib/node_exporter/nats.prom`,
+		RunE: func(cmd *cobra.Command, args []string) error { return f.run(cmd, cmp.Or(args...)) },
 	}
 	fl := cmd.Flags()
 	fl.StringSliceVar(&f.monitors, "monitor", nil, "`URL`s of monitoring ports, one for each server")
+	fl.StringVar(&f.archive, "archive", "", "read this `file` of 'nats audit gather', and connect to nothing")
 	f.addTo(fl)
-	fl.StringVar(&f.failOn, "fail-on", string(checkup.Warning),
-		"exit with 1 from this `severity` on: critical, warning or note")
+	fl.StringArrayVar(&f.accountCreds, "account-creds", nil,
+		"`file` with the credentials of an account's user, to sample its messages; can be repeated")
+	fl.StringArrayVar(&f.accountContexts, "account-context", nil, "like --account-creds, with the context of this `name`")
 	fl.StringSliceVar(&f.ignore, "ignore", nil, "checks to leave out")
-	fl.BoolVar(&f.json, "json", false, "print JSON")
+	f.output.addTo(fl)
 	return cmd
 }
 
-func runCheck(cmd *cobra.Command, f *checkFlags, args []string) error {
-	limit, err := checkup.ParseSeverity(f.failOn)
-	if err != nil {
-		return fmt.Errorf("--fail-on: %w", err)
+func (f *checkFlags) run(cmd *cobra.Command, url string) error {
+	if f.archive == "" && strings.HasSuffix(url, ".zip") && !strings.Contains(url, "://") {
+		f.archive, url = url, ""
 	}
-	sources, done, err := f.sources(strings.Join(args, ""))
-	if err != nil {
+	f.loginGiven = slices.ContainsFunc([]string{"context", "creds", "nkey", "user"}, cmd.Flags().Changed)
+	if f.archive != "" && (url != "" || f.loginGiven || len(f.monitors)+len(f.accountCreds)+len(f.accountContexts) > 0) {
+		return errors.New("an archive is read alone: leave out the URL, --monitor and logins")
+	}
+	if err := f.output.parse(cmd.Flags()); err != nil {
 		return err
 	}
-	defer done()
-	report, err := checkup.Run(cmd.Context(), sources, f.ignore)
-	if err != nil {
-		return err
+	defer debug.SetGCPercent(debug.SetGCPercent(30)) // two looks at a large cluster stay in memory
+	ctx, erase := showProgress(cmd.Context(), cmd.ErrOrStderr())
+	report, err := f.examine(ctx, url)
+	erase()
+	switch {
+	case ctx.Err() != nil:
+		return context.Cause(ctx) // the last report stays in --outfile
+	case err != nil:
+		return f.output.failed(cmd, err)
 	}
-	out := cmd.OutOrStdout()
-	if f.json {
-		err = printJSON(out, report)
-	} else {
-		file, ok := out.(*os.File)
-		err = report.Write(out, ok && term.IsTerminal(int(file.Fd())) && os.Getenv("NO_COLOR") == "")
-	}
-	if err == nil && report.Worst(limit) {
-		err = reports.StatusFail.Errorf("") // the report has said it
-	}
-	return err
+	return cmp.Or(f.output.write(cmd.OutOrStdout(), report), f.output.verdict(report))
 }
 
-// sources returns the endpoints to ask. The returned function closes the connection.
-func (f *checkFlags) sources(url string) (all []checkup.Source, done func(), err error) {
-	done = func() {}
+func (f *checkFlags) examine(ctx context.Context, url string) (*checkup.Report, error) {
+	if f.archive != "" {
+		return checkup.RunArchive(ctx, f.archive, f.ignore)
+	}
+	var sources []checkup.Source
 	if len(f.monitors) > 0 {
 		secure, err := f.login.TLS()
 		if err != nil {
-			return nil, done, err
+			return nil, err
 		}
-		all = append(all, checkup.Monitor{URLs: f.monitors, TLS: secure, Timeout: f.timeout})
-		if url == "" {
-			return all, done, nil
-		}
+		sources = append(sources, checkup.Monitor{URLs: f.monitors, TLS: secure, Timeout: f.timeout})
 	}
-	conn, err := f.connect(url)
+	logins, err := f.logins(url)
 	if err != nil {
-		return nil, done, err
+		return nil, err
 	}
-	return append(all, conn), conn.Close, nil
+	for _, login := range logins {
+		conn, err := checkup.Connect(login, f.timeout)
+		if err != nil {
+			return nil, err
+		}
+		defer conn.Close()
+		sources = append(sources, conn)
+	}
+	return checkup.Run(ctx, sources, f.ignore)
+}
+
+// logins returns the main login, if it is needed, and then those of accounts.
+func (f *checkFlags) logins(url string) (all []checkup.Login, err error) {
+	if len(f.monitors) == 0 || url != "" || f.loginGiven || len(f.accountCreds) > 0 {
+		first, err := f.complete(url)
+		if err != nil {
+			return nil, err
+		}
+		if len(f.monitors) == 0 || f.loginGiven || len(f.accountCreds) == 0 { // else it only names the server
+			all = append(all, first)
+		}
+		for _, file := range f.accountCreds {
+			all = append(all, checkup.Login{Creds: file}.Or(first))
+		}
+	}
+	for _, name := range f.accountContexts {
+		login, err := checkup.ReadContext(name)
+		if err != nil {
+			return nil, fmt.Errorf("--account-context: %w", err)
+		}
+		all = append(all, login)
+	}
+	return all, nil
 }
 
 // checkNames lists the checks for the help, in lines of the usual length.

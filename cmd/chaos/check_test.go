@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
+	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
@@ -50,6 +52,16 @@ func TestCheck(t *testing.T) {
 		{all, exitFail},
 		{all + " --fail-on critical --ignore known-bugs", exitOK},
 		{all + " --ignore known-bugs,one-replica,sync-interval", exitOK},
+		{all + " --format nagios", 2},
+		{all + " --format nagios --ignore known-bugs", 1},
+		{all + " --format prometheus", exitOK},
+		{all + " --format html", exitFail},
+		{all + " --format xml", exitUsage},
+		{all + " --format html --json", exitUsage},
+		{all + " --format prometheus --namespace a-b", exitUsage},
+		{all + " --format prometheus --outfile .", exitUsage},
+		{all + " --archive audit.zip", exitUsage},
+		{"--archive check.go", exitUsage},
 		{all + " --fail-on severe", exitUsage},
 		{all + " --ignore everything", exitUsage},
 		{"--monitor http://127.0.0.1:1", exitUsage},
@@ -57,6 +69,50 @@ func TestCheck(t *testing.T) {
 	} {
 		if said := inProcess(t, append([]string{"check"}, strings.Fields(c.args)...)...); said.code != c.code {
 			t.Errorf("check %s ends with %d, want %d: %s%s", c.args, said.code, c.code, said.out, said.err)
+		}
+	}
+}
+
+func TestIncompleteCheckIsNoPass(t *testing.T) {
+	r := &checkup.Report{Missing: []string{"ORDERS"}, Findings: []checkup.Finding{{Severity: checkup.Warning}}}
+	for failOn, want := range map[checkup.Severity]int{checkup.Critical: exitInconclusive, checkup.Warning: exitFail} {
+		if got := exitCode((&checkOutput{format: "text", failOn: failOn}).verdict(r)); got != want {
+			t.Errorf("--fail-on %s ends with %d, want %d", failOn, got, want)
+		}
+	}
+}
+
+func TestFailedCheckReplacesTheLastReport(t *testing.T) {
+	stopped := httptest.NewServer(nil)
+	stopped.Close()
+	file := filepath.Join(t.TempDir(), "report")
+	for _, format := range checkFormats {
+		if err := os.WriteFile(file, []byte("Nothing found."), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		said := inProcess(t, "check", "nats://sys:hunter2@"+stopped.Listener.Addr().String(),
+			"--format", format, "--outfile", file)
+		b, err := os.ReadFile(file)
+		if err != nil || !strings.Contains(string(b), "check-failed") || strings.Contains(string(b), "hunter2") {
+			t.Errorf("%s: the file has %s, %v", format, b, err)
+		}
+		if (said.code == exitOK) != (format == "prometheus") {
+			t.Errorf("%s ends with %d", format, said.code)
+		}
+	}
+}
+
+// A test of sut/checkup keeps proofs.sh equal to what check prints.
+func TestRunAcceptsTheProofsOfCheck(t *testing.T) {
+	b, err := os.ReadFile("../../sut/checkup/testdata/proofs.sh")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for proof := range strings.Lines(string(b)) {
+		t.Chdir(t.TempDir())
+		args, err := exec.Command("sh", "-c", `chaos() { echo "$@" --dry-run; }; `+proof).Output()
+		if said := inProcess(t, strings.Fields(string(args))...); err != nil || said.code != exitOK {
+			t.Errorf("%s%v: %s%s", proof, err, said.out, said.err)
 		}
 	}
 }

@@ -14,11 +14,19 @@ const (
 	exitInconclusive = 3 // nothing was shown: not run, missing, or not judged
 )
 
+// exitWith ends chaos without a message, and with a code that another program defines.
+type exitWith int
+
+func (exitWith) Error() string { return "" }
+
 func exitCode(err error) int {
 	var result *reports.StatusError
+	var code exitWith
 	switch {
 	case err == nil:
 		return exitOK
+	case errors.As(err, &code):
+		return int(code)
 	case !errors.As(err, &result):
 		return exitUsage
 	case result.Status == reports.StatusFail:

@@ -21,13 +21,16 @@ type loginFlags struct {
 func (f *loginFlags) addTo(fl *pflag.FlagSet) {
 	fl.StringVar(&f.login.Creds, "creds", os.Getenv("NATS_CREDS"), "`file` with the user's credentials")
 	fl.StringVar(&f.login.Nkey, "nkey", os.Getenv("NATS_NKEY"), "`file` with the user's nkey seed")
-	fl.StringVar(&f.login.User, "user", os.Getenv("NATS_USER"), "user `name`")
+	fl.StringVar(&f.login.User, "user", os.Getenv("NATS_USER"), "user `name`; without a password, a token")
 	fl.StringVar(&f.login.CA, "tlsca", os.Getenv("NATS_CA"), "`file` with the authorities of the servers' certificates")
 	fl.StringVar(&f.login.Cert, "tlscert", os.Getenv("NATS_CERT"), "`file` with the client's certificate")
 	fl.StringVar(&f.login.Key, "tlskey", os.Getenv("NATS_KEY"), "`file` with the key of --tlscert")
 	fl.BoolVar(&f.login.TLSFirst, "tlsfirst", false, "begin TLS before the server's greeting")
 	fl.StringVar(&f.context, "context", os.Getenv("NATS_CONTEXT"), "saved context of the nats command, by `name`")
-	fl.DurationVar(&f.timeout, "timeout", 3*time.Second, "how long to wait for each answer")
+	fl.StringVar(&f.login.JSDomain, "js-domain", "", "JetStream `domain` of the account's streams")
+	fl.StringVar(&f.login.JSAPIPrefix, "js-api-prefix", "", "`subject` at which the JetStream API is imported")
+	fl.StringVar(&f.login.InboxPrefix, "inbox-prefix", "", "`subject` below which the user may receive answers")
+	fl.DurationVar(&f.timeout, "timeout", 3*time.Second, "how long a server may be silent")
 	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.Replace(name, "tls-", "tls", 1)) // both spellings are common
 	})
@@ -47,6 +50,7 @@ func (f *loginFlags) complete(url string) (checkup.Login, error) {
 	l := f.login
 	l.URL = cmp.Or(url, os.Getenv("NATS_URL"))
 	l.Password, l.Token = os.Getenv("NATS_PASSWORD"), os.Getenv("NATS_TOKEN")
+	l.SocksProxy = os.Getenv("NATS_SOCKS_PROXY")
 	if f.context != "" || l.URL == "" {
 		saved, err := checkup.ReadContext(f.context)
 		if err != nil {

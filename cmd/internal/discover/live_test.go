@@ -80,10 +80,11 @@ func TestRunningClusterIsOnlyRead(t *testing.T) {
 	}
 	var asked []string
 	for subject := range log.subjects.Range {
-		asked = append(asked, strings.TrimPrefix(subject.(string), "$SYS.REQ.SERVER.PING."))
+		asked = append(asked, strings.NewReplacer("$SYS.REQ.SERVER.", "", s.ID()+".", "").Replace(subject.(string)))
 	}
 	slices.Sort(asked)
-	const questions = "$JS.API.CONSUMER.LIST.ORDERS $JS.API.STREAM.LIST CONNZ HEALTHZ JSZ ROUTEZ VARZ"
+	const questions = "$JS.API.CONSUMER.LIST.ORDERS $JS.API.INFO $JS.API.STREAM.LIST $SYS.REQ.USER.INFO " +
+		"HEALTHZ JSZ PING.CONNZ PING.VARZ VARZ"
 	if got := strings.Join(asked, " "); got != questions {
 		t.Errorf("the server got %s, want only %s", got, questions)
 	}

@@ -1,0 +1,143 @@
+package main
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/prometheus/common/model"
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/unibus/unibus/cmd/internal/checkformat"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/sut/pki"
+)
+
+var checkFormats = []string{"text", "json", "nagios", "prometheus", "html"}
+
+// checkOutput says how 'chaos check' reports.
+type checkOutput struct {
+	format, file, namespace string
+	failOn                  checkup.Severity
+	json, all               bool
+}
+
+func (o *checkOutput) addTo(fl *pflag.FlagSet) {
+	fl.StringVar((*string)(&o.failOn), "fail-on", string(checkup.Warning),
+		"fail from this `severity` on: critical, warning or note")
+	fl.StringVar(&o.format, "format", "text", "one of "+strings.Join(checkFormats, ", "))
+	fl.BoolVar(&o.json, "json", false, "print JSON, as --format json does")
+	fl.BoolVar(&o.all, "all", false, "do not cut long lists in the text short")
+	fl.StringVar(&o.file, "outfile", "", "write to this `file`, which is replaced atomically")
+	fl.StringVar(&o.namespace, "namespace", "chaos", "`prefix` of the metrics for Prometheus")
+}
+
+func (o *checkOutput) parse(fl *pflag.FlagSet) error {
+	switch _, err := checkup.ParseSeverity(string(o.failOn)); {
+	case err != nil:
+		return fmt.Errorf("--fail-on: %w", err)
+	case !slices.Contains(checkFormats, o.format):
+		return fmt.Errorf("--format %q is not one of %s", o.format, strings.Join(checkFormats, ", "))
+	case !model.LegacyValidation.IsValidMetricName(o.namespace):
+		return fmt.Errorf("--namespace %q cannot begin the name of a metric: use letters, digits and _", o.namespace)
+	case o.json && o.format != "json" && fl.Changed("format"):
+		return errors.New("--json and --format " + o.format + " contradict each other")
+	case o.json:
+		o.format = "json"
+	}
+	return nil
+}
+
+// failed reports a check that could not be made. Monitoring must hear of it, and no earlier report
+// may stay in the file.
+func (o *checkOutput) failed(cmd *cobra.Command, cause error) error {
+	monitored := o.format == "nagios" || o.format == "prometheus"
+	if !monitored && o.file == "" && o.format != "html" {
+		return cause
+	}
+	report := &checkup.Report{Servers: []checkup.Server{}, Findings: []checkup.Finding{{
+		ID: "check-failed", Severity: checkup.Critical, Problem: "The cluster could not be checked",
+		Evidence: []string{oneLine(cause.Error())}, Fix: "start the servers, or correct the command line",
+	}}}
+	if err := o.write(cmd.OutOrStdout(), report); err != nil || !monitored {
+		return errors.Join(cause, err)
+	}
+	if o.format == "prometheus" { // metrics have no place for the cause
+		printErrors(cmd.ErrOrStderr(), "chaos: ", oneLine(cause.Error()))
+	}
+	return o.verdict(report)
+}
+
+// verdict returns the exit code as an error without a message: the report has said it.
+func (o *checkOutput) verdict(r *checkup.Report) error {
+	switch status := checkformat.StatusOf(r, o.failOn); {
+	case status == checkformat.OK, o.format == "prometheus":
+		return nil
+	case o.format == "nagios":
+		return exitWith(status)
+	case status == checkformat.Unknown:
+		return reports.StatusInconclusive.Errorf("")
+	}
+	return reports.StatusFail.Errorf("")
+}
+
+func (o *checkOutput) write(stdout io.Writer, r *checkup.Report) error {
+	if o.file == "" {
+		return o.render(stdout, r)
+	}
+	var b bytes.Buffer
+	if err := o.render(&b, r); err != nil {
+		return err
+	}
+	mode := os.FileMode(0o644) // a collector of metrics runs as another user
+	if old, err := os.Stat(o.file); err == nil {
+		if mode = old.Mode(); !mode.IsRegular() {
+			return fmt.Errorf("--outfile %s is not a regular file", o.file)
+		}
+	}
+	target, _ := filepath.EvalSymlinks(o.file) // "" for a new file
+	if err := pki.WriteFile(cmp.Or(target, o.file), b.Bytes()); err != nil {
+		return fmt.Errorf("--outfile: %w", err)
+	}
+	return os.Chmod(o.file, mode)
+}
+
+func (o *checkOutput) render(w io.Writer, r *checkup.Report) error {
+	switch o.format {
+	case "json":
+		return printJSON(w, r)
+	case "nagios":
+		return checkformat.Nagios(w, r, o.failOn)
+	case "prometheus":
+		return checkformat.Prometheus(w, r, o.failOn, o.namespace)
+	case "html":
+		return checkformat.HTML(w, r, time.Now())
+	}
+	_, terminal := text.Columns(w)
+	colour := terminal && os.Getenv("NO_COLOR") == ""
+	if o.all {
+		return r.WriteAll(w, colour)
+	}
+	return r.Write(w, colour)
+}
+
+// showProgress keeps one line of a terminal up to date, until erase is called.
+func showProgress(ctx context.Context, w io.Writer) (_ context.Context, erase func()) {
+	columns, terminal := text.Columns(w)
+	if !terminal || os.Getenv("TERM") == "dumb" {
+		return ctx, func() {}
+	}
+	show := func(doing string) { _, _ = fmt.Fprint(w, "\r\x1b[K", text.Ellipsis(reports.OneLine(doing), columns-4)) }
+	return checkup.WithProgress(ctx, show), func() { show("") }
+}
