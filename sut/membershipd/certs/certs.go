@@ -40,6 +40,8 @@ var ErrUnusable = errors.New("TLS")
 const (
 	Clients = "clients"
 	Routes  = "routes"
+	// Websockets exists only where they have another certificate than Clients.
+	Websockets = "websockets"
 )
 
 // Files holds the settings of both listeners, as the flags give them.
@@ -51,6 +53,9 @@ type Files struct {
 	ClusterTLSCert string // PEM, shown to other nodes; "" means plain text
 	ClusterTLSKey  string
 	ClusterTLSCA   string // bundle of the authorities that sign route certificates
+
+	WebsocketTLSCert string // PEM, shown to websocket clients; "" means TLSCert
+	WebsocketTLSKey  string
 }
 
 // ListenerNames lists all listeners, with and without certificates.
@@ -119,8 +124,13 @@ type material struct {
 // an invalid file is only reported.
 func New(c Files, routes []string, log *slog.Logger) (*Set, error) {
 	cs := &Set{log: log, now: time.Now}
-	if c.TLSCert != "" {
-		k := &Listener{listener: Clients, cert: c.TLSCert, key: c.TLSKey, ca: c.TLSCA}
+	for _, k := range []*Listener{
+		{listener: Clients, cert: c.TLSCert, key: c.TLSKey, ca: c.TLSCA},
+		{listener: Websockets, cert: c.WebsocketTLSCert, key: c.WebsocketTLSKey, ca: c.TLSCA},
+	} {
+		if k.cert == "" {
+			continue
+		}
 		if c.TLSClientAuth == ClientAuthVerify {
 			k.clientAuth = tls.RequireAndVerifyClientCert
 		}
@@ -175,7 +185,7 @@ func (cs *Set) Of(listener string) *Listener {
 func (cs *Set) checkAuthorities(k *Listener, m *material) error {
 	for _, other := range cs.listeners {
 		om := other.current.Load()
-		if other == k || om == nil {
+		if (other.listener == Routes) == (k.listener == Routes) || om == nil {
 			continue
 		}
 		for _, a := range m.authorities {
@@ -230,7 +240,7 @@ func (k *Listener) check(m *material, now time.Time) error {
 		return fmt.Errorf("the certificate %s is not valid before %s, which is in the future by this node's clock",
 			k.cert, m.leaf.NotBefore.UTC().Format(time.RFC3339))
 	}
-	if k.listener == Clients {
+	if k.listener != Routes {
 		return allows(m.leaf, x509.ExtKeyUsageServerAuth)
 	}
 	for _, u := range []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth} {

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 const (
@@ -45,8 +46,7 @@ func (k *Listener) fingerprint() fingerprint {
 
 // Watch reloads changed files until ctx ends, and all files on a kick.
 func (cs *Set) Watch(ctx context.Context, kicks <-chan struct{}) {
-	t := time.NewTicker(pollInterval)
-	defer t.Stop()
+	ticks := tick.Every(ctx, pollInterval)
 	seen := map[*Listener]fingerprint{}
 	for {
 		select {
@@ -59,7 +59,7 @@ func (cs *Set) Watch(ctx context.Context, kicks <-chan struct{}) {
 			if len(cs.listeners) == 0 {
 				cs.log.Info("no certificates to reload")
 			}
-		case <-t.C:
+		case <-ticks:
 			cs.poll(seen)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -35,7 +35,7 @@ func (c *Monitor) correctUntil() time.Time { return c.horizon.atMost(c.now().Add
 // ahead, every later leader waits a day before it delivers the message again. A nak with a delay
 // also leaves a time in the future. So nothing is corrected unless a clock was ahead.
 func (c *Monitor) CorrectDeliveries(ctx context.Context, srv *server.Server) error {
-	for await.Sleep(ctx, compareInterval) {
+	for tick.Wait(ctx, compareInterval) {
 		if err := c.correctOnce(srv); err != nil {
 			return fmt.Errorf("correct times of delivery: %w", err)
 		}

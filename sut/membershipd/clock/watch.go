@@ -17,11 +17,12 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 const (
 	compareInterval = 5 * time.Second        // between two questions of a running node
-	jumpInterval    = 100 * time.Millisecond // between two checks whether the clock jumped
+	jumpInterval    = 125 * time.Millisecond // between two checks whether the clock jumped
 	confirmAfter    = time.Second            // after which an outvoted node asks again before it stops
 	keepFor         = 4 * compareInterval    // age at which an answer is no longer reported
 	answersWithin   = 800 * time.Millisecond // of a question, unless all have come before
@@ -105,17 +106,10 @@ func (c *Monitor) noteInTime(why string) {
 // metronome signals due every compareInterval, and at once when the clock jumps against monotonic
 // time. It records a jump ahead: the clock may be right again before the others answer.
 func (c *Monitor) metronome(ctx context.Context, due chan<- struct{}) {
-	t := time.NewTicker(jumpInterval)
-	defer t.Stop()
 	began := time.Now()
 	ahead := func() time.Duration { return c.now().Round(0).Sub(began.Round(0)) - time.Since(began) }
 	was, asked := ahead(), began
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-		}
+	for tick.Wait(ctx, jumpInterval) {
 		is := ahead()
 		if (is-was).Abs() <= Tolerance && time.Since(asked) < compareInterval {
 			continue
