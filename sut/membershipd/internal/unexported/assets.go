@@ -190,6 +190,14 @@ func (j *JetStream) Used() (store, memory int64) {
 // restarts.
 func (j *JetStream) NodeName(id string) string { return cmp.Or(serverNameForNode(j.srv, id), id) }
 
+// Withdraw asks the meta leader to delete a consumer, but not a later one of the same name. No answer comes.
+func (j *JetStream) Withdraw(a Asset) {
+	deleteAssignment(j.srv, a.Account, a.Stream, a.ConsumerName, a.Created)
+}
+
+//go:linkname deleteAssignment github.com/nats-io/nats-server/v2/server.(*Server).sendConsumerAssignmentDelete
+func deleteAssignment(srv *server.Server, account, stream, consumer string, created time.Time)
+
 //go:linkname jetStreamOf github.com/nats-io/nats-server/v2/server.(*Server).getJetStream
 func jetStreamOf(srv *server.Server) unsafe.Pointer
 
