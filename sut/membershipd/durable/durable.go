@@ -19,7 +19,7 @@ const (
 // Create writes a file that does not exist yet, and the directories above it. It never replaces
 // one.
 func Create(path string, content []byte) error {
-	if err := os.MkdirAll(filepath.Dir(path), DirMode); err != nil {
+	if err := MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
 	tmp, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+".*") // mode 0600
@@ -35,7 +35,7 @@ func Create(path string, content []byte) error {
 	if err := os.Link(tmp.Name(), path); err != nil { // unlike a rename, this never replaces
 		return err
 	}
-	return SyncDir(filepath.Dir(path))
+	return errors.Join(os.Remove(tmp.Name()), SyncDir(filepath.Dir(path))) // no second name of a secret comes back
 }
 
 // Replace writes a file in the place of the one that may be there.
@@ -53,6 +53,26 @@ func Replace(path string, content []byte) error {
 		return err
 	}
 	return SyncDir(filepath.Dir(path))
+}
+
+// MkdirAll creates a directory and those above it, and syncs the entry of each. It does so for a last one
+// that exists, too: the process that created it may have died before the sync.
+func MkdirAll(path string) error {
+	path = filepath.Clean(path)
+	parent := filepath.Dir(path)
+	_, missing := os.Stat(path)
+	if missing != nil && parent != path {
+		if err := MkdirAll(parent); err != nil {
+			return err
+		}
+	}
+	if err := os.MkdirAll(path, DirMode); err != nil {
+		return err
+	}
+	if err := SyncDir(parent); missing != nil { // else the parent may be read-only, or closed to this user
+		return err
+	}
+	return nil
 }
 
 // SyncDir makes what was created, renamed or removed in a directory survive a crash.
