@@ -10,7 +10,8 @@
 //	                 Permit(Rules), called by the authenticator at login
 //
 // To refuse a message, the firewall rewrites its control line so that nats-server refuses it and
-// tells the client: "Permissions Violation for Publish with Reply of ...".
+// tells the client: "Permissions Violation for Publish with Reply of ...". A control line that it
+// cannot read ends the connection, after an -ERR.
 package firewall
 
 import (
@@ -18,6 +19,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"sync/atomic"
 
@@ -27,33 +29,24 @@ import (
 const (
 	minBuffer    = 1 << 10  // of an idle connection
 	maxBuffer    = 16 << 10 // of a busy connection: a TLS record. One message may need more for a moment
-	maxLine      = 4096     // nats-server's limit for the arguments of a control line
 	shortReads   = 8        // after so many small reads the buffer shrinks
 	maxInspected = 1 << 20  // bytes of a message whose headers or payload are inspected
 )
-
-// ServerPayload is the max_payload of the server behind the firewall. nats-server restores no larger
-// message, and a stream can hold larger ones than clients publish: a source adds a header to its
-// copy. The accounts limit clients to 1 MiB, and the firewall greets them with that limit.
-const ServerPayload = 8 << 20
-
-var (
-	serverLimit = fmt.Appendf(nil, `"max_payload":%d`, ServerPayload)
-	clientLimit = fmt.Appendf(nil, `"max_payload":%d`, server.MAX_PAYLOAD_SIZE)
-)
-
-// ErrProtocol ends a connection whose control lines no client library writes. nats-server might
-// read them differently from the firewall.
-var ErrProtocol = errors.New("firewall: malformed control line")
 
 var errHandshake = errors.New("firewall: the client did not complete the TLS handshake")
 
 // Conn is a client's connection, as nats-server sees it. Read must not be called concurrently.
 type Conn struct {
 	net.Conn            // what nats-server writes to: TLS, if there is any
-	raw        net.Conn // the network connection below
+	raw        net.Conn // below that
+	socket     net.Conn // the network connection: raw, or what is below a websocket
 	greeted    bool     // INFO is out; it precedes the TLS handshake
 	handshaken atomic.Bool
+
+	limits  Limits
+	log     *slog.Logger                                // nil without a listener: then Read only returns a refusal
+	client  atomic.Pointer[server.ClientAuthentication] // from the login on
+	refused atomic.Bool
 
 	// buf[r:ok] is checked and goes to the server next. Then follows insert, which replaces a
 	// message, and then whatever the check of buf[next:w] lets through.
@@ -79,7 +72,7 @@ type Conn struct {
 
 // Wrap returns the server's side of an accepted connection. config is nil for no TLS.
 func Wrap(raw net.Conn, config *tls.Config) *Conn {
-	c := &Conn{Conn: raw, raw: raw, buf: make([]byte, minBuffer)}
+	c := &Conn{Conn: raw, raw: raw, socket: raw, limits: Limits{}.orDefaults(), buf: make([]byte, minBuffer)}
 	if config != nil {
 		c.Conn = tls.Server(raw, config)
 	}
@@ -114,6 +107,9 @@ func (c *Conn) RemoteAddr() net.Addr { return clientAddr{c.raw.RemoteAddr(), c} 
 // did not come through the firewall.
 func Of(client server.ClientAuthentication) (*Conn, bool) {
 	a, ok := client.RemoteAddress().(clientAddr)
+	if ok {
+		a.conn.client.Store(&client)
+	}
 	return a.conn, ok
 }
 
@@ -126,7 +122,7 @@ func (c *Conn) Write(p []byte) (int, error) {
 	switch {
 	case !c.greeted && c.raw == c.Conn && bytes.HasPrefix(p, []byte("INFO {")):
 		c.greeted = true
-		_, err := c.raw.Write(bytes.Replace(p, serverLimit, clientLimit, 1))
+		_, err := c.raw.Write(c.greeting(p))
 		return len(p), err
 	case c.handshaken.Load() || c.raw == c.Conn:
 		t := c.translator.Load()
@@ -141,22 +137,33 @@ func (c *Conn) Write(p []byte) (int, error) {
 		return 0, errHandshake
 	}
 	c.greeted = true
-	info := bytes.Replace(p, serverLimit, clientLimit, 1)
+	info := c.greeting(p)
 	_, err := c.raw.Write(bytes.Replace(info, []byte("INFO {"), []byte(`INFO {"tls_required":true,`), 1))
 	return len(p), err
 }
 
-// Close implements net.Conn. Closing TLS may take seconds, and nats-server waits for it.
+// greeting returns the first INFO with the clients' limit in the place of the server's.
+func (c *Conn) greeting(info []byte) []byte {
+	field := func(limit int) []byte { return fmt.Appendf(nil, `"max_payload":%d`, limit) }
+	return bytes.Replace(info, field(c.limits.serverPayload()), field(c.limits.Payload), 1)
+}
+
+// Close implements net.Conn. Closing TLS or a websocket may take seconds, and nats-server waits for
+// it.
 func (c *Conn) Close() error {
-	if c.raw == c.Conn {
-		return c.raw.Close()
+	switch {
+	case c.refused.Load():
+		go c.linger()
+	case c.socket == c.Conn:
+		return c.socket.Close()
+	default:
+		go c.Conn.Close() //nolint:errcheck // nothing depends on how it ends
 	}
-	go c.Conn.Close() //nolint:errcheck // nothing depends on how it ends
 	return nil
 }
 
 // Drop closes the connection at once. Nothing more is written to it.
-func (c *Conn) Drop() { _ = c.raw.Close() } // the client notices in any case
+func (c *Conn) Drop() { _ = c.socket.Close() } // the client notices in any case
 
 // Read implements net.Conn. nats-server calls it again only after it has processed what it got.
 func (c *Conn) Read(p []byte) (n int, err error) {
@@ -186,7 +193,7 @@ func (c *Conn) Read(p []byte) (n int, err error) {
 		case n > 0:
 			return n, nil
 		case err != nil:
-			return 0, err
+			return 0, c.refuse(err)
 		case c.next == c.w && c.skip >= maxBuffer: // a long payload needs no second copy
 			n, err := c.Conn.Read(p[:min(len(p), c.skip)])
 			c.skip -= n
@@ -220,6 +227,9 @@ func (c *Conn) fill() error {
 	c.r, c.ok, c.next, c.w = 0, 0, 0, copy(c.buf, rest)
 	n, err := c.Conn.Read(c.buf[c.w:])
 	if c.w += n; n == 0 && err != nil {
+		if plain, ok := errors.AsType[tls.RecordHeaderError](err); ok && plain.Conn != nil {
+			return c.refuse(errPlainText)
+		}
 		return err
 	}
 	if c.short++; n > len(c.buf)/4 || len(c.buf) == minBuffer {

@@ -33,15 +33,12 @@ func (r *Rules) own(subject []byte) (translated []byte, changed bool) {
 	return append([]byte(r.PlainInbox), subject[len(plainInbox):]...), true
 }
 
-// subscribe translates "subject [queue] sid". The arguments begin at b[from].
-func (c *Conn) subscribe(b []byte, from int) (verdict, error) {
+// subscribe translates "subject [queue] sid" in a line of size bytes.
+func (c *Conn) subscribe(args []byte, size int) (verdict, error) {
 	var field [4][]byte
-	n, size := split(b, from, &field)
-	if size == 0 {
-		return verdict{}, incomplete(b)
-	}
-	if n == 0 {
-		return verdict{}, ErrProtocol
+	n := split(args, &field)
+	if n != 2 && n != 3 {
+		return verdict{}, errArguments
 	}
 	v := verdict{size: size}
 	if subject, changed := c.permitted().own(field[0]); changed {
@@ -88,9 +85,11 @@ func (r *Rules) ownDelivery(m message) []byte {
 
 // translator translates what nats-server writes to a client. A message may come in several pieces.
 type translator struct {
-	own  []byte // the beginning of the subjects to translate
+	own  []byte // the beginning of the subjects to translate; nil for none
 	skip int    // payload bytes that are still to come
 	line []byte // the beginning of a control line whose end is still to come
+
+	info func(line []byte) []byte // translates INFO; nil does not
 }
 
 // translate returns p as the client is to see it. It does not change p.
@@ -115,7 +114,11 @@ func (t *translator) translate(p []byte) []byte {
 		}
 		prefix, skip := t.message(line)
 		t.skip = skip
-		if prefix > 0 || len(t.line) > 0 {
+		info := t.info != nil && bytes.HasPrefix(line, []byte("INFO "))
+		if info {
+			line = t.info(line)
+		}
+		if prefix > 0 || info || len(t.line) > 0 {
 			out = append(out, p[done:i]...)
 			if prefix > 0 {
 				out = append(append(out, line[:prefix]...), plainInbox...)
@@ -146,7 +149,7 @@ func (t *translator) message(line []byte) (subject, payload int) {
 	for i, unit := len(line)-len("\r\n")-1, 1; i > 0 && line[i] != ' '; i, unit = i-1, 10*unit {
 		payload += unit * int(line[i]-'0')
 	}
-	if !bytes.HasPrefix(line[subject:], t.own) {
+	if t.own == nil || !bytes.HasPrefix(line[subject:], t.own) {
 		subject = 0
 	}
 	return subject, payload + len("\r\n")

@@ -1,10 +1,15 @@
 package firewall
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
+	"errors"
+	"fmt"
+	"log/slog"
 	"net"
 	"reflect"
+	"strconv"
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -12,18 +17,19 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
+// Install is [Options.Install] for the client port alone, with the default limits.
+func Install(srv *server.Server, address string, config *tls.Config, perSource int, fail func(error)) error {
+	return Options{Address: address, TLS: config, PerSource: perSource, Fail: fail}.Install(srv)
+}
+
 // Install makes a server accept its clients through the firewall. The server must not have been
-// started, and its own options must not ask for TLS: the firewall does that, unless config is nil.
-// fail is called if the address cannot be opened.
-//
-// An address can have perSource open connections, whether they have logged in or not; 0 means any
-// number. So one host cannot take all connections of a node.
+// started. Its own options must ask for neither TLS nor websockets: the firewall does both.
 //
 // nats-server has a field for a listener that exists already (getServerListener in server.go), and
 // no function that sets it. So Install writes to two unexported fields. It returns
 // unexported.ErrServer if one of them is missing. If a later version ignores them, Of returns false
 // for every client, and the authenticator refuses them all.
-func Install(srv *server.Server, address string, config *tls.Config, perSource int, fail func(error)) error {
+func (o Options) Install(srv *server.Server) error {
 	fields := reflect.ValueOf(srv).Elem()
 	place, err := unexported.Field[net.Listener](fields, "listener")
 	if err != nil {
@@ -33,112 +39,112 @@ func Install(srv *server.Server, address string, config *tls.Config, perSource i
 	if err != nil {
 		return err
 	}
-	*place = &listener{
-		address: address, config: config, fail: fail, done: *done, closed: make(chan struct{}),
-		sources: sources{max: perSource, open: map[string]int{}},
+	o.Log, o.Limits = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), o.Limits.orDefaults()
+	l := &listener{Options: o, done: *done, arrivals: make(chan arrival), closed: make(chan struct{}),
+		sources: sources{max: o.PerSource, open: map[string]int{}}}
+	if o.Websocket != nil {
+		if l.websockets, err = unexported.AdvertiseWebsocket(srv, o.Websocket); err != nil {
+			return fmt.Errorf("advertise the websocket: %w", err)
+		}
 	}
+	*place = l
 	return nil
 }
 
-// sources counts the open connections by address.
-type sources struct {
-	max  int // 0 means no limit
-	mu   sync.Mutex
-	open map[string]int
-}
-
-// admit returns the connection, or nil if its address has too many.
-func (s *sources) admit(raw net.Conn) net.Conn {
-	host, _, err := net.SplitHostPort(raw.RemoteAddr().String())
-	if err != nil || s.max == 0 {
-		return raw
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.open[host] >= s.max {
-		return nil
-	}
-	s.open[host]++
-	return &sourced{Conn: raw, closed: func() {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		if s.open[host]--; s.open[host] == 0 {
-			delete(s.open, host)
-		}
-	}}
-}
-
-// sourced is a connection that counts until it is closed.
-type sourced struct {
-	net.Conn
-	once   sync.Once
-	closed func()
-}
-
-// Close implements net.Conn.
-func (c *sourced) Close() error {
-	c.once.Do(c.closed)
-	return c.Conn.Close()
-}
-
-// listener opens its address when the server is ready to accept, and not before: until then,
+// listener opens its addresses when the server is ready to accept, and not before: until then,
 // clients do better to try another node.
 type listener struct {
-	address string
-	config  *tls.Config
-	fail    func(error)
-	done    chan bool // the server counts the ends of its accept loops here
+	Options
+	done       chan bool       // the server counts the ends of its accept loops here
+	websockets func() []string // the addresses of all nodes
 
 	sources sources
 
-	once   sync.Once
-	in     net.Listener
-	err    error
-	closed chan struct{}
+	once     sync.Once
+	ports    []net.Listener // the client port is first
+	arrivals chan arrival   // from all of them
+	closed   chan struct{}
+}
+
+type arrival struct {
+	conn net.Conn
+	err  error
 }
 
 // Addr implements net.Listener. The server's accept loop calls it first.
 func (l *listener) Addr() net.Addr {
 	l.once.Do(func() {
-		listen := net.ListenConfig{KeepAlive: -1} // nats-server has pings of its own
-		if l.in, l.err = listen.Listen(context.Background(), "tcp", l.address); l.err != nil {
-			l.fail(l.err)
+		l.open(l.Address, l.serveClients, func(c net.Conn) { tell(c, errCrowded) })
+		if w := l.Websocket; w != nil {
+			l.open(net.JoinHostPort(w.Host, strconv.Itoa(w.Port)), l.serveWebsocket, func(c net.Conn) {
+				_, _ = fmt.Fprintf(c, "HTTP/1.1 429 %s\r\n\r\n", errCrowded) // with TLS, the handshake fails
+			})
 		}
 	})
-	if l.err != nil {
+	if len(l.ports) == 0 {
 		return &net.TCPAddr{}
 	}
-	return l.in.Addr()
+	return l.ports[0].Addr()
+}
+
+func (l *listener) open(address string, serve func(net.Listener), refuse func(net.Conn)) {
+	listen := net.ListenConfig{KeepAlive: -1} // nats-server has pings of its own
+	in, err := listen.Listen(context.Background(), "tcp", address)
+	if err != nil {
+		l.Fail(err)
+		return
+	}
+	l.ports = append(l.ports, in)
+	go serve(port{in.(*net.TCPListener), &l.sources, refuse})
+}
+
+// serveClients accepts clients until in is closed. The server pauses after an error.
+func (l *listener) serveClients(in net.Listener) {
+	for {
+		c, err := in.Accept()
+		if errors.Is(err, net.ErrClosed) {
+			return
+		} else if err == nil {
+			c = l.wrap(c, l.TLS)
+		}
+		l.offer(c, err)
+	}
+}
+
+func (l *listener) wrap(raw net.Conn, config *tls.Config) *Conn {
+	c := Wrap(raw, config)
+	c.limits, c.log = l.Limits, l.Log
+	return c
+}
+
+// offer gives Accept its next result.
+func (l *listener) offer(c net.Conn, err error) {
+	select {
+	case l.arrivals <- arrival{c, err}:
+	case <-l.closed:
+		if c != nil {
+			_ = c.Close() // the client tries another node
+		}
+	}
 }
 
 // Accept implements net.Listener.
 func (l *listener) Accept() (net.Conn, error) {
-	if l.err != nil {
-		<-l.closed // the server would ask again at once
-		return nil, l.err
-	}
-	for {
-		raw, err := l.in.Accept()
-		if err != nil {
-			return nil, err
-		}
-		if c := l.sources.admit(raw); c != nil {
-			return Wrap(c, l.config), nil
-		}
-		_ = raw.Close() // the client learns all there is to learn
+	select {
+	case a := <-l.arrivals:
+		return a.conn, a.err
+	case <-l.closed:
+		return nil, net.ErrClosed
 	}
 }
 
 // Close implements net.Listener. The server then waits for its accept loop to end. If the server is
 // shut down during its start, that loop never ran.
-func (l *listener) Close() error {
+func (l *listener) Close() (err error) {
 	close(l.closed)
-	l.once.Do(func() {
-		l.err = net.ErrClosed
-		go func() { l.done <- true }()
-	})
-	if l.in == nil {
-		return l.err
+	l.once.Do(func() { go func() { l.done <- true }() })
+	for _, p := range l.ports {
+		err = errors.Join(err, p.Close())
 	}
-	return l.in.Close()
+	return err
 }

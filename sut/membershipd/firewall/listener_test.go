@@ -1,6 +1,7 @@
 package firewall_test
 
 import (
+	"bufio"
 	"crypto/tls"
 	"errors"
 	"io"
@@ -168,8 +169,12 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 		}
 		t.Cleanup(func() { _ = c.Close() }) // some are closed already
 		_ = c.SetReadDeadline(time.Now().Add(wait))
-		n, _ := c.Read(make([]byte, 4)) // the server's INFO, or the end
-		return c, n > 0
+		line, _ := bufio.NewReader(c).ReadString('\n')
+		accepted := strings.HasPrefix(line, "INFO ")
+		if !accepted && !strings.HasPrefix(line, "-ERR 'maximum connections exceeded") {
+			t.Errorf("a refused client is told %q", line)
+		}
+		return c, accepted
 	}
 	var first net.Conn
 	for i := range 5 {

@@ -8,6 +8,7 @@ import (
 
 const (
 	maxDigits = 9   // of a size
+	maxVerb   = 64  // bytes of a control line beside its arguments: the verb, blanks, and the end
 	maxReason = 256 // bytes of what a client is told
 
 	// nats-server refuses replies that begin with this, which are its own, and tells the client. What
@@ -27,14 +28,14 @@ func (c *Conn) check(held bool) (err error) {
 		}
 		b := c.buf[i:c.w]
 		if !loggedIn && b[0] != 'C' && b[0] != 'c' {
-			err = ErrProtocol
+			err = errNoLogin
 			break
 		}
 		if n := len(c.last); n > 0 && n <= len(b) && string(b[:n]) == string(c.last) {
 			i, c.skip = i+n, c.payload
 			continue
 		}
-		if line, payload := plainPublish(b); line > 0 {
+		if line, payload := plainPublish(b); line > 0 && line <= c.limits.Line {
 			c.last, c.payload = append(c.last[:0], b[:line]...), payload
 			i, c.skip = i+line, payload
 			continue
@@ -74,7 +75,7 @@ func plainPublish(b []byte) (line, payload int) {
 	for ; i < len(b) && b[i] >= '0' && b[i] <= '9'; i++ {
 		payload = 10*payload + int(b[i]-'0')
 	}
-	if n := i - start; n == 0 || n > maxDigits || i > maxLine || len(b)-i < 2 || b[i] != '\r' || b[i+1] != '\n' {
+	if n := i - start; n == 0 || n > maxDigits || len(b)-i < 2 || b[i] != '\r' || b[i+1] != '\n' {
 		return 0, 0
 	}
 	return i + 2, payload + 2
@@ -111,47 +112,61 @@ type verdict struct {
 	insert []byte // what nats-server gets instead of the first size bytes; nil for the bytes themselves
 }
 
-// command decides about the command at the beginning of b. It accepts only the forms that client
-// libraries write, so that nats-server cannot read a line in another way.
+// command decides about the command at the beginning of b. Like nats-server it takes verbs in any
+// case, tabs for spaces, and a line that ends without a carriage return. It refuses a carriage return
+// among the arguments: how nats-server reads that depends on where the packets end.
 func (c *Conn) command(b []byte) (verdict, error) {
-	switch {
-	case hasVerb(b, "PUB ", "pub "):
-		return c.publish(b, len("PUB "), 1)
-	case hasVerb(b, "HPUB ", "hpub "):
-		return c.publish(b, len("HPUB "), 2)
-	case hasVerb(b, "SUB ", "sub "):
-		return c.subscribe(b, len("SUB "))
+	limit := c.limits.Line
+	if c.rules.Load() == nil {
+		limit += c.limits.Token
 	}
-	size := bytes.IndexByte(b, '\n') + 1
+	size := bytes.IndexByte(b[:min(len(b), limit+maxVerb)], '\n') + 1
 	if size == 0 {
-		return verdict{}, incomplete(b)
+		return verdict{}, c.incomplete(b, limit+maxVerb)
 	}
-	line, ok := bytes.CutSuffix(b[:size], []byte("\r\n"))
-	if !ok || bytes.IndexByte(line, '\r') >= 0 {
-		return verdict{}, ErrProtocol
+	verb, args := cutVerb(b[:size-1])
+	if len(args) > limit {
+		return verdict{}, c.tooLong()
 	}
-	verb, _, _ := bytes.Cut(line, []byte(" "))
-	switch string(verb) {
-	case "CONNECT", "connect":
-		if c.rules.Load() != nil { // a second user would have the subscriptions of the first
-			return verdict{}, ErrProtocol
+	switch verb {
+	case "PUB ":
+		return c.publish(b, args, size, 1)
+	case "HPUB ":
+		return c.publish(b, args, size, 2)
+	case "SUB ":
+		return c.subscribe(args, size)
+	}
+	return verdict{size: size}, c.other(verb, args)
+}
+
+// other checks a command that passes unchanged.
+func (c *Conn) other(verb string, args []byte) error {
+	switch verb {
+	case "":
+		return errOperation
+	case "UNSUB ":
+		if n := split(args, new([4][]byte)); n != 1 && n != 2 {
+			return errArguments
 		}
-		c.login = true
-		return verdict{size: size}, nil
-	case "UNSUB", "PING", "PONG", "unsub", "ping", "pong":
-		return verdict{size: size}, nil
+	case "CONNECT", "INFO":
+		if len(args) == 0 || bytes.IndexByte(args, '\r') >= 0 { // without any, nats-server takes the next line
+			return errArguments
+		}
+		if verb == "CONNECT" && c.rules.Load() != nil { // a second user would have the subscriptions of the first
+			return errSecondLogin
+		}
+		c.login = verb == "CONNECT"
 	}
-	return verdict{}, ErrProtocol
+	return nil
 }
 
-func hasVerb(b []byte, upper, lower string) bool {
-	return len(b) >= len(upper) && (string(b[:len(upper)]) == upper || string(b[:len(lower)]) == lower)
-}
-
-// incomplete is nil as long as the end of the line may still come.
-func incomplete(b []byte) error {
-	if len(b) > maxLine+len("CONNECT \r\n") {
-		return ErrProtocol
+// incomplete is nil as long as the end of a line may still come within the limit.
+func (c *Conn) incomplete(b []byte, limit int) error {
+	if len(b) >= limit {
+		return c.tooLong()
+	}
+	if len(b) > maxBuffer/2 {
+		c.need = limit
 	}
 	return nil
 }
@@ -164,22 +179,19 @@ type message struct {
 }
 
 // publish checks "subject [reply] size", or "subject [reply] header-size size" if sizes is 2. The
-// arguments begin at b[from].
-func (c *Conn) publish(b []byte, from, sizes int) (verdict, error) {
+// control line is b[:line].
+func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	var field [4][]byte
-	n, line := split(b, from, &field)
-	switch {
-	case line == 0:
-		return verdict{}, incomplete(b)
-	case n != 1+sizes && n != 2+sizes:
-		return verdict{}, ErrProtocol
+	n := split(args, &field)
+	if n != 1+sizes && n != 2+sizes {
+		return verdict{}, errArguments
 	}
 	headers, total := 0, number(field[n-1])
 	if sizes == 2 {
 		headers = number(field[n-2])
 	}
 	if headers < 0 || total < headers {
-		return verdict{}, ErrProtocol
+		return verdict{}, errSize
 	}
 	rules, m, translated := c.permitted(), message{subject: field[0], empty: total == headers}, false
 	if n > 1+sizes {
@@ -237,70 +249,4 @@ func (c *Conn) rewrite(rules *Rules, m *message) (changed bool, why string) {
 		m.payload, changed = payload, true
 	}
 	return changed, rules.refusal(*m)
-}
-
-// controlLine is that of a message with a reply, which may be empty.
-func controlLine(subject, reply []byte, sizes ...[]byte) []byte {
-	if len(sizes) == 2 {
-		return join("HPUB", subject, reply, sizes[0], sizes[1])
-	}
-	return join("PUB", subject, reply, sizes[0])
-}
-
-// join writes a control line of arguments, of which some may be empty.
-func join(verb string, args ...[]byte) []byte {
-	line := make([]byte, 0, 128)
-	line = append(line, verb...)
-	for _, a := range args {
-		if len(a) > 0 {
-			line = append(append(line, ' '), a...)
-		}
-	}
-	return append(line, "\r\n"...)
-}
-
-// split cuts the arguments that begin at b[i] at spaces and tabs, as nats-server does. It returns
-// how many there are, and where the line ends: 0 if the end is not there yet. n is 0 for a
-// malformed line.
-func split(b []byte, i int, field *[4][]byte) (n, end int) {
-	for i < len(b) {
-		switch b[i] {
-		case ' ', '\t':
-			i++
-			continue
-		case '\r':
-			if i+1 == len(b) {
-				return n, 0
-			}
-			if b[i+1] != '\n' {
-				return 0, i
-			}
-			return n, i + 2
-		case '\n':
-			return 0, i
-		}
-		start := i
-		for i < len(b) && (b[i] > ' ' || b[i] != ' ' && b[i] != '\t' && b[i] != '\r' && b[i] != '\n') {
-			i++
-		}
-		if n == len(field) {
-			return 0, i
-		}
-		field[n], n = b[start:i], n+1
-	}
-	return n, 0
-}
-
-// number reads a size as nats-server does; -1 is for what is none.
-func number(digits []byte) (n int) {
-	if len(digits) == 0 || len(digits) > maxDigits {
-		return -1
-	}
-	for _, d := range digits {
-		if d < '0' || d > '9' {
-			return -1
-		}
-		n = 10*n + int(d-'0')
-	}
-	return n
 }

@@ -104,7 +104,10 @@ func understand(text string) (all []published) {
 				return all
 			}
 			continue
-		case word("SUB"), word("UNSUB"), word("CONNECT"), word("INFO"):
+		case word("CONNECT"), word("INFO"):
+			text = " " + text // they need no blank
+			fallthrough
+		case word("SUB"), word("UNSUB"):
 			if _, ok := argument(); !ok {
 				return all
 			}

@@ -77,12 +77,26 @@ func (l logins) Check(c server.ClientAuthentication) bool {
 // start runs one server with JetStream. config is nil for no TLS.
 func start(t testing.TB, guarded bool, config *tls.Config) *server.Server {
 	t.Helper()
-	srv, address := prepare(t, guarded)
 	if guarded {
-		if err := firewall.Install(srv, address, config, 0, func(err error) { t.Error(err) }); err != nil {
-			t.Fatal(err)
-		}
+		return startWith(t, firewall.Options{TLS: config})
 	}
+	srv, _ := prepare(t, false)
+	return run(t, srv)
+}
+
+// startWith runs a server behind a firewall with these options.
+func startWith(t testing.TB, o firewall.Options) (srv *server.Server) {
+	t.Helper()
+	srv, o.Address = prepare(t, true, o.Limits.Apply)
+	o.Fail = func(err error) { t.Error(err) }
+	if err := o.Install(srv); err != nil {
+		t.Fatal(err)
+	}
+	return run(t, srv)
+}
+
+func run(t testing.TB, srv *server.Server) *server.Server {
+	t.Helper()
 	srv.Start()
 	if !srv.ReadyForConnections(wait) {
 		t.Fatal("the server does not start")
@@ -90,7 +104,7 @@ func start(t testing.TB, guarded bool, config *tls.Config) *server.Server {
 	return srv
 }
 
-func prepare(t testing.TB, guarded bool) (*server.Server, string) {
+func freeAddress(t testing.TB) *net.TCPAddr {
 	t.Helper()
 	port, err := loopback.Reserve()
 	if err != nil {
@@ -101,13 +115,23 @@ func prepare(t testing.TB, guarded bool) (*server.Server, string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	srv, err := server.NewServer(&server.Options{
+	return addr
+}
+
+func prepare(t testing.TB, guarded bool, changes ...func(*server.Options)) (*server.Server, string) {
+	t.Helper()
+	addr := freeAddress(t)
+	o := &server.Options{
 		Host: addr.IP.String(), Port: addr.Port, NoSigs: true, NoLog: true, JetStream: true, StoreDir: t.TempDir(),
 		DisableJetStreamBanner:     true,
 		CustomClientAuthentication: logins{guarded}, LameDuckDuration: 300 * time.Millisecond,
 		LameDuckGracePeriod: 50 * time.Millisecond,
 		AuthTimeout:         1,
-	})
+	}
+	for _, change := range changes {
+		change(o)
+	}
+	srv, err := server.NewServer(o)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -115,7 +139,7 @@ func prepare(t testing.TB, guarded bool) (*server.Server, string) {
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	})
-	return srv, port.Addr
+	return srv, addr.String()
 }
 
 func dial(t testing.TB, srv *server.Server, name string, more ...nats.Option) *nats.Conn {
