@@ -72,6 +72,8 @@ type Person struct {
 	Subject string    // the claim "sub": unlike Name, the issuer never gives it to another person
 	Groups  []string  // at the issuer
 	Expires time.Time // when the token does
+
+	GroupsOmitted bool // by the issuer, because they are too many
 }
 
 // Issuer verifies tokens. It keeps the issuer's keys, so that people can log in while the issuer does
@@ -81,6 +83,7 @@ type Issuer struct {
 	log                          *slog.Logger
 	client                       *http.Client
 	retryAfter                   time.Duration
+	clients                      *[]string // see AllowClients; a pointer keeps the type comparable
 
 	verifier atomic.Pointer[oidc.IDTokenVerifier] // nil until the issuer has answered
 
@@ -135,30 +138,6 @@ func (i *Issuer) verify(ctx context.Context, token string) (*oidc.IDToken, error
 		return nil, ErrUnavailable
 	}
 	return v.Verify(ctx, token)
-}
-
-// person reads who it is, and the groups. Anybody can enter an email address that is not verified.
-func (i *Issuer) person(t *oidc.IDToken) (Person, error) {
-	claims := map[string]any{}
-	if err := t.Claims(&claims); err != nil {
-		return Person{}, err
-	}
-	name, _ := claims[i.claim].(string)
-	if name == "" {
-		return Person{}, fmt.Errorf("%w: it has no claim %q", ErrNoName, i.claim)
-	}
-	verified, told := claims["email_verified"]
-	if i.claim == emailClaim && told && verified != true && verified != "true" {
-		return Person{}, fmt.Errorf("%w: the issuer has not verified the address %s", ErrNoName, name)
-	}
-	p := Person{Name: name}
-	groups, _ := claims[i.groups].([]any)
-	for _, g := range groups {
-		if g, ok := g.(string); ok {
-			p.Groups = append(p.Groups, g)
-		}
-	}
-	return p, nil
 }
 
 // refresh asks the issuer for its keys, unless it was just asked. It reports whether the keys are
