@@ -91,6 +91,7 @@ type Login struct {
 	Site        bool   // has the built-in role for other sites, not a stored one of that name
 	Control     string // access to the control API
 	Limits      Limits
+	RoleLimits  Limits // without the defaults, for Limits.Within
 }
 
 // Index answers who may do what. Apply feeds it records in the order of their revisions. It is safe
@@ -118,6 +119,10 @@ type Index struct {
 	revisions  Revisions
 	names      []string // sorted user names; nil when outdated
 	changed    chan struct{}
+
+	roleNames, roomNames []string             // like names
+	deletedKeys          [NumBuckets][]string // the same
+	memberCount          int                  // of all entries in rights
 
 	unreadRoles map[string]bool // quarantined in the snapshot, and not read since
 }
@@ -161,6 +166,7 @@ func (x *Index) clear(b Bucket) {
 	}
 	x.quarantine[b], x.deleted[b] = map[string]Quarantine{}, map[string]uint64{}
 	x.revisions[b] = 0
+	x.outdate(b)
 	switch b {
 	case Users:
 		x.users, x.keys, x.skeletons, x.names = map[string]*user{}, map[string]*user{}, map[string]string{}, nil
@@ -174,6 +180,7 @@ func (x *Index) clear(b Bucket) {
 	case Rooms:
 		x.rooms, x.owned = map[string]*room{}, map[string]map[string]bool{}
 	case Members:
+		x.memberCount = 0
 		x.rights, x.members = map[string]map[string]granted{}, map[string]map[string]bool{}
 	}
 }
@@ -220,6 +227,7 @@ func (x *Index) wake() {
 func (x *Index) apply(r Record) []Effect {
 	delete(x.quarantine[r.Bucket], r.Key)
 	delete(x.deleted[r.Bucket], r.Key)
+	x.outdate(r.Bucket)
 	if len(r.Value) == 0 {
 		x.deleted[r.Bucket][r.Key] = r.Revision
 	}
@@ -388,7 +396,9 @@ func (x *Index) setLevel(m Member) {
 	if m.Level == "" {
 		g = granted{}
 	}
+	x.memberCount -= len(x.rights[m.User])
 	setOrDelete(x.rights, m.User, m.Room, g)
+	x.memberCount += len(x.rights[m.User])
 	setOrDelete(x.members, m.Room, m.User, m.Level != "")
 }
 
@@ -436,7 +446,8 @@ func (x *Index) Login(key string) (Login, error) {
 	}
 	p := userPermissions(u.User, r.permissions, x.memberships(u.Name))
 	return Login{Name: u.Name, Role: u.Role, Permissions: p, Fingerprint: p.Fingerprint(), Admin: u.Role == RoleAdmin,
-		Control: r.Control, Limits: r.Limits.OrDefaults(), Site: u.Role == RoleSite && r.revision == 0}, nil
+		Control: r.Control, Limits: r.Limits.OrDefaults(), RoleLimits: r.Limits,
+		Site: u.Role == RoleSite && r.revision == 0}, nil
 }
 
 // Caller returns the name and the control level of a key's owner. It is cheaper than [Index.Login].
@@ -528,10 +539,7 @@ type Stats struct {
 func (x *Index) Stats() Stats {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	s := Stats{Users: len(x.users), Roles: len(x.roles), Rooms: len(x.rooms)}
-	for _, rooms := range x.rights {
-		s.Members += len(rooms)
-	}
+	s := Stats{Users: len(x.users), Roles: len(x.roles), Rooms: len(x.rooms), Members: x.memberCount}
 	for _, q := range x.quarantine {
 		s.Quarantined += len(q)
 	}
@@ -579,6 +587,17 @@ func (x *Index) User(name string) (StoredUser, bool) {
 	return StoredUser{User: u.User, Revision: u.revision, Rooms: x.levels(name), SSO: x.bindingOf(u)}, true
 }
 
+// UserRecord is [Index.User] without the rooms, in constant time.
+func (x *Index) UserRecord(name string) (StoredUser, bool) {
+	x.mu.RLock()
+	defer x.mu.RUnlock()
+	u, ok := x.users[name]
+	if !ok {
+		return StoredUser{}, false
+	}
+	return StoredUser{User: u.User, Revision: u.revision, SSO: x.bindingOf(u)}, true
+}
+
 // QuarantinedUser returns why a user's record is quarantined, if it is.
 func (x *Index) QuarantinedUser(name string) (Quarantine, bool) {
 	x.mu.RLock()
@@ -595,11 +614,7 @@ func (x *Index) Deleted(b Bucket, key string) uint64 {
 }
 
 // DeletedKeys lists the records that were deleted, in order.
-func (x *Index) DeletedKeys(b Bucket) []string {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	return slices.Sorted(maps.Keys(x.deleted[b]))
-}
+func (x *Index) DeletedKeys(b Bucket) []string { return slices.Collect(x.DeletedAfter(b, "")) }
 
 // Holder returns the name of the user who logs in with that key.
 func (x *Index) Holder(key string) (string, bool) {
@@ -684,15 +699,7 @@ func (x *Index) storedRole(r *role) StoredRole {
 }
 
 // RoleList lists all roles by name.
-func (x *Index) RoleList() []StoredRole {
-	x.mu.RLock()
-	defer x.mu.RUnlock()
-	var all []StoredRole
-	for _, n := range slices.Sorted(maps.Keys(x.roles)) {
-		all = append(all, x.storedRole(x.roles[n]))
-	}
-	return all
-}
+func (x *Index) RoleList() []StoredRole { return slices.Collect(x.RolesAfter("")) }
 
 // StoredRoom is a room with the revision of its record.
 type StoredRoom struct {
@@ -718,14 +725,17 @@ func (x *Index) Room(name string) (StoredRoom, bool) {
 }
 
 // RoomList lists all rooms by name, without members.
-func (x *Index) RoomList() []StoredRoom {
+func (x *Index) RoomList() []StoredRoom { return slices.Collect(x.RoomsAfter("")) }
+
+// RoomRecord is [Index.Room] without the members, in constant time.
+func (x *Index) RoomRecord(name string) (StoredRoom, bool) {
 	x.mu.RLock()
 	defer x.mu.RUnlock()
-	var all []StoredRoom
-	for _, n := range slices.Sorted(maps.Keys(x.rooms)) {
-		all = append(all, StoredRoom{Room: x.rooms[n].Room, Revision: x.rooms[n].revision})
+	r, ok := x.rooms[name]
+	if !ok {
+		return StoredRoom{}, false
 	}
-	return all
+	return StoredRoom{Room: r.Room, Revision: r.revision}, true
 }
 
 // Level returns the user's level in a room, "" for none.

@@ -19,7 +19,7 @@ var defaultLimits = Limits{Connections: 1000, Subscriptions: 10_000, Pending: 8 
 var adminLimits = Limits{Connections: 5000, Subscriptions: 100_000, Pending: 64 << 20}
 
 // maxLimits are the largest values that a role can have.
-var maxLimits = Limits{Connections: 100_000, Subscriptions: 10_000_000, Pending: 1 << 30, Payload: 1 << 20}
+var maxLimits = Limits{Connections: 100_000, Subscriptions: 10_000_000, Pending: 1 << 30, Payload: 64 << 20}
 
 // OrDefaults replaces zeros.
 func (l Limits) OrDefaults() Limits {
@@ -29,6 +29,23 @@ func (l Limits) OrDefaults() Limits {
 		cmp.Or(l.Payload, d.Payload),
 	}
 }
+
+// Within returns what holds on a node with limits of its own. Those replace the defaults, and no role
+// exceeds them. Every node limits the payload.
+func (l Limits) Within(node Limits) Limits {
+	payload := cmp.Or(node.Payload, defaultLimits.Payload)
+	l.Payload = lower(l.Payload, payload)
+	l.Connections = lower(l.Connections, node.Connections)
+	l.Subscriptions = lower(l.Subscriptions, node.Subscriptions)
+	l.Pending = cmp.Or(lower(l.Pending, node.Pending), max(defaultLimits.Pending, pendingMessages*int64(payload)))
+	return l.OrDefaults()
+}
+
+// pendingMessages is how many of the largest messages can wait for a connection by default.
+const pendingMessages = 4
+
+// lower returns the lower one of two limits, of which 0 is none.
+func lower[T int | int64](a, b T) T { return min(cmp.Or(a, b), cmp.Or(b, a)) }
 
 func (l Limits) check() error {
 	for _, v := range []struct {

@@ -9,13 +9,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/durable"
 )
 
 const (
 	snapshotFile  = "snapshot"
 	journalPrefix = "journal."
 	confirmedFile = "confirmed"
-	storeDirMode  = 0o700
 	storeFileMode = 0o600
 
 	// Save replaces a journal with more records than this, and than a quarter of the users.
@@ -138,7 +139,7 @@ func (s *Store) WantsSave(x *Index) bool {
 
 // Save writes a new snapshot and starts an empty journal.
 func (s *Store) Save(x *Index, lineage Lineage) error {
-	if err := os.MkdirAll(s.dir, storeDirMode); err != nil {
+	if err := durable.MkdirAll(s.dir); err != nil {
 		return fmt.Errorf("save the index: %w", err)
 	}
 	next := s.nextGeneration()

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"errors"
 	"time"
 )
 
@@ -142,8 +143,15 @@ func (c *Client) Revoke(ctx context.Context, room, user string) (Change, error) 
 // Room shows one room with its members.
 func (c *Client) Room(ctx context.Context, name string) (Room, error) {
 	var r Room
-	err := c.call(ctx, SubjectRoomsShow, RoomRequest{Name: name}, &r)
-	return r, err
+	for after := ""; ; after, r.Next = r.Next, "" { // each answer adds to r.Members
+		err := c.call(ctx, SubjectRoomsShow, RoomShowRequest{Name: name, After: &after}, &r)
+		if e, ok := errors.AsType[*Error](err); ok && e.Code == Invalid { // an earlier release has no pages
+			err = c.call(ctx, SubjectRoomsShow, RoomShowRequest{Name: name}, &r)
+		}
+		if err != nil || r.Next == "" {
+			return r, err
+		}
+	}
 }
 
 // Rooms lists all rooms, without members.

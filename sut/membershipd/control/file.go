@@ -2,7 +2,6 @@ package control
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -11,7 +10,6 @@ import (
 	"maps"
 	"reflect"
 	"slices"
-	"strings"
 	"time"
 
 	"go.yaml.in/yaml/v3"
@@ -50,8 +48,9 @@ type FileUser struct {
 	SSO access.Binding `json:"sso,omitzero"`
 }
 
-func (u FileUser) administers() bool {
-	return access.User{Role: u.Role, Disabled: u.Disabled, Expires: u.Expires}.Administers()
+func (u FileUser) user(name string) access.User {
+	return access.User{Schema: access.Schema, Name: name, Key: u.Key, Role: u.Role, Disabled: u.Disabled,
+		Expires: u.Expires}
 }
 
 // FileRoom is an [access.Room] with its members' levels, without that of the owner.
@@ -60,6 +59,11 @@ type FileRoom struct {
 	Subjects    []string          `json:"subjects"`
 	Description string            `json:"description,omitempty"`
 	Members     map[string]string `json:"members,omitempty"`
+}
+
+func (r FileRoom) room(name string) access.Room {
+	return access.Room{Schema: access.Schema, Name: name, Owner: r.Owner, Subjects: r.Subjects,
+		Description: r.Description}
 }
 
 // ParseFile reads and checks a file. Its YAML documents count together. Only one of them may define
@@ -109,7 +113,32 @@ func merge[T any](what string, into *map[string]T, more map[string]T) error {
 
 // YAML encodes the file. Equal files have equal text.
 func (f File) YAML() ([]byte, error) {
-	asJSON, err := json.Marshal(f)
+	var out bytes.Buffer
+	err := errors.Join(writeSection(&out, "roles", f.Roles), writeSection(&out, "users", f.Users),
+		writeSection(&out, "rooms", f.Rooms))
+	if out.Len() == 0 {
+		out.WriteString("{}\n")
+	}
+	return out.Bytes(), err
+}
+
+// writeSection encodes each record by itself: the library needs a hundred times the size of a document.
+func writeSection[T any](out *bytes.Buffer, section string, records map[string]T) error {
+	for i, name := range slices.Sorted(maps.Keys(records)) {
+		text, err := encodeYAML(map[string]map[string]T{section: {name: records[name]}})
+		if err != nil {
+			return err
+		}
+		if i > 0 {
+			text = bytes.TrimPrefix(text, []byte(section+":\n"))
+		}
+		out.Write(text)
+	}
+	return nil
+}
+
+func encodeYAML(v any) ([]byte, error) {
+	asJSON, err := json.Marshal(v)
 	if err != nil {
 		return nil, err
 	}
@@ -137,8 +166,8 @@ func spread(n *yaml.Node) {
 
 // HasAdmin reports whether the file has a user who may change all this.
 func (f File) HasAdmin() bool {
-	for _, u := range f.Users {
-		if u.administers() {
+	for name, u := range f.Users {
+		if u.user(name).Administers() {
 			return true
 		}
 	}
@@ -152,7 +181,7 @@ func (f File) check() error {
 		}
 	}
 	for name, u := range f.Users {
-		if err := (access.User{Schema: access.Schema, Name: name, Key: u.Key, Role: u.Role}).Check(); err != nil {
+		if err := u.user(name).Check(); err != nil {
 			return fmt.Errorf("user %s: %w", name, err)
 		}
 		if err := u.SSO.Check(); err != nil && !u.SSO.IsZero() {
@@ -160,9 +189,7 @@ func (f File) check() error {
 		}
 	}
 	for name, r := range f.Rooms {
-		room := access.Room{Schema: access.Schema, Name: name, Owner: r.Owner, Subjects: r.Subjects,
-			Description: r.Description}
-		if err := room.Check(); err != nil {
+		if err := r.room(name).Check(); err != nil {
 			return fmt.Errorf("room %s: %w", name, err)
 		}
 		for user, level := range r.Members {
@@ -230,254 +257,4 @@ func (c *Client) Export(ctx context.Context) (File, error) {
 		f.Rooms[r.Name] = FileRoom{Owner: r.Owner, Subjects: r.Subjects, Description: r.Description, Members: r.Members}
 	}
 	return f, nil
-}
-
-// Step is a part of the way from what a cluster has to what a file wants.
-type Step struct {
-	Text string          // such as "~ user alice: role member -> trader"
-	add  *UserAddRequest // for a new user; many are added at once
-	do   func(ctx context.Context, c *Client) error
-}
-
-// Diff returns what must be done until a cluster that has one file has what the other one says.
-// With prune it also deletes what the file does not name. The members of a room that the file names
-// are always those in the file.
-func Diff(have, want File, prune bool) []Step {
-	var all []Step
-	for _, name := range slices.Sorted(maps.Keys(want.Roles)) {
-		old, ok := have.Roles[name]
-		all = append(all, step("role "+name, old, want.Roles[name], ok, func(ctx context.Context, c *Client) error {
-			_, err := c.PutRole(ctx, RolePutRequest{Role: want.Roles[name].role(name)})
-			return err
-		})...)
-	}
-	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
-		old, ok := have.Users[name]
-		next := want.Users[name]
-		next.SSO = cmp.Or(next.SSO, old.SSO)
-		steps := step("user "+name, old, next, ok, func(ctx context.Context, c *Client) error {
-			return c.changeUser(ctx, name, old, next)
-		})
-		if !ok {
-			steps[0].add = &UserAddRequest{Name: name, Key: next.Key, Role: next.Role, Disabled: next.Disabled,
-				Expires: next.Expires, SSO: next.SSO}
-		}
-		all = append(all, steps...)
-	}
-	for _, name := range slices.Sorted(maps.Keys(want.Rooms)) {
-		all = append(all, roomSteps(name, have.Rooms, want.Rooms[name])...)
-	}
-	if prune {
-		all = append(all, deletions("room", have.Rooms, want.Rooms, (*Client).DeleteRoom)...)
-		all = append(all, deletions("user", have.Users, want.Users, (*Client).DeleteUser)...)
-		all = append(all, deletions("role", have.Roles, want.Roles, (*Client).DeleteRole)...)
-	}
-	return all
-}
-
-// changeUser takes access away first, and gives it last.
-func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser) error {
-	var err error
-	if next.Disabled && !old.Disabled {
-		_, err = c.DisableUser(ctx, name)
-	}
-	if err == nil && next.SSO != old.SSO {
-		_, err = c.BindUser(ctx, UserBindRequest{Name: name, SSO: next.SSO, Replace: true})
-	}
-	if err == nil && next.Key != old.Key {
-		_, err = c.RotateUser(ctx, name, next.Key)
-	}
-	if err == nil && !next.Expires.Equal(old.Expires) {
-		_, err = c.SetUserExpiry(ctx, name, next.Expires)
-	}
-	if err == nil && next.Role != old.Role {
-		_, err = c.SetUserRole(ctx, name, next.Role)
-	}
-	if err == nil && !next.Disabled && old.Disabled {
-		_, err = c.EnableUser(ctx, name)
-	}
-	return err
-}
-
-func roomSteps(name string, rooms map[string]FileRoom, want FileRoom) []Step {
-	old, ok := rooms[name]
-	was, next := old, want
-	was.Members, next.Members = nil, nil
-	all := step("room "+name, was, next, ok, func(ctx context.Context, c *Client) error {
-		var err error
-		if ok {
-			_, err = c.UpdateRoom(ctx, RoomUpdateRequest{Name: name, Owner: want.Owner, Subjects: want.Subjects,
-				Description: &want.Description})
-		} else {
-			_, err = c.CreateRoom(ctx, RoomCreateRequest{Name: name, Owner: want.Owner, Subjects: want.Subjects,
-				Description: want.Description})
-		}
-		return err
-	})
-	members := maps.Clone(old.Members)
-	if members == nil {
-		members = map[string]string{}
-	}
-	maps.Copy(members, want.Members)
-	for _, user := range slices.Sorted(maps.Keys(members)) {
-		before, now := old.Members[user], want.Members[user]
-		if user == want.Owner || before == now {
-			continue
-		}
-		all = append(all, Step{Text: fmt.Sprintf("~ room %s: member %s %s -> %s", name, user, cmp.Or(before, none),
-			cmp.Or(now, none)), do: func(ctx context.Context, c *Client) error {
-			var err error
-			if now == "" {
-				_, err = c.Revoke(ctx, name, user)
-			} else {
-				_, err = c.Grant(ctx, name, user, now)
-			}
-			return err
-		}})
-	}
-	return all
-}
-
-func deletions[T any](what string, have, want map[string]T,
-	do func(*Client, context.Context, string) (Change, error)) []Step {
-	var all []Step
-	for _, name := range slices.Sorted(maps.Keys(have)) {
-		if _, ok := want[name]; !ok {
-			all = append(all, Step{Text: "- " + what + " " + name, do: func(ctx context.Context, c *Client) error {
-				_, err := do(c, ctx, name)
-				return err
-			}})
-		}
-	}
-	return all
-}
-
-// none stands for what a record does not have.
-const none = "none"
-
-// step compares two records field by field. It returns nothing if they are equal.
-func step[T any](what string, old, next T, exists bool, do func(context.Context, *Client) error) []Step {
-	before, after := fields(old), fields(next)
-	sign, texts := "~ ", []string{}
-	if !exists {
-		sign, before = "+ ", nil
-	}
-	names := maps.Clone(after)
-	maps.Copy(names, before)
-	for _, f := range slices.Sorted(maps.Keys(names)) {
-		switch was, now := cmp.Or(before[f], none), cmp.Or(after[f], none); {
-		case !exists:
-			texts = append(texts, f+" "+now)
-		case was != now:
-			texts = append(texts, f+" "+was+" -> "+now)
-		}
-	}
-	if len(texts) == 0 {
-		return nil
-	}
-	return []Step{{Text: sign + what + ": " + strings.Join(texts, ", "), do: do}}
-}
-
-// fields returns the fields of a record as people write them.
-func fields(record any) map[string]string {
-	var raw map[string]json.RawMessage
-	var text bytes.Buffer
-	e := json.NewEncoder(&text)
-	e.SetEscapeHTML(false)
-	err := e.Encode(record)
-	if err == nil {
-		err = json.Unmarshal(text.Bytes(), &raw)
-	}
-	if err != nil {
-		panic(err) // the types above are all valid JSON objects
-	}
-	out := map[string]string{}
-	for name, value := range raw {
-		out[name] = strings.ReplaceAll(string(value), `"`, "")
-	}
-	return out
-}
-
-// among returns the records that one of the other files names, too.
-func (f File) among(files ...File) File {
-	out := File{Roles: map[string]FileRole{}, Users: map[string]FileUser{}, Rooms: map[string]FileRoom{}}
-	for _, other := range files {
-		intersect(out.Roles, f.Roles, other.Roles)
-		intersect(out.Users, f.Users, other.Users)
-		intersect(out.Rooms, f.Rooms, other.Rooms)
-	}
-	return out
-}
-
-func intersect[T any](out, records, names map[string]T) {
-	for name := range names {
-		if r, ok := records[name]; ok {
-			out[name] = r
-		}
-	}
-}
-
-// applyRounds is how often ApplyFile compares. A second round finds what changed meanwhile.
-const applyRounds = 3
-
-// ApplyOptions change what ApplyFile does.
-type ApplyOptions struct {
-	DryRun bool // only call done
-	Prune  bool // delete what the file does not name
-	// Among limits the changes to what the file or this one names.
-	Among *File
-}
-
-// ApplyFile changes the cluster until it has what the file says. It calls done after each step.
-func (c *Client) ApplyFile(ctx context.Context, want File, o ApplyOptions, done func(Step)) error {
-	for round := 0; ; round++ {
-		have, err := c.Export(ctx)
-		if err != nil {
-			return err
-		}
-		if o.Among != nil {
-			have = have.among(want, *o.Among)
-		}
-		steps := Diff(have, want, o.Prune)
-		if o.DryRun {
-			for _, s := range steps {
-				done(s)
-			}
-		}
-		if o.DryRun || len(steps) == 0 {
-			return nil
-		}
-		if round == applyRounds {
-			return fmt.Errorf("another client changes the same records: %s", steps[0].Text)
-		}
-		if err := c.apply(ctx, steps, done); err != nil {
-			return err
-		}
-	}
-}
-
-// apply takes the steps in order, and calls done after each. It stops at the first error.
-func (c *Client) apply(ctx context.Context, steps []Step, done func(Step)) error {
-	for len(steps) > 0 {
-		n := 1
-		var err error
-		if steps[0].add != nil {
-			var users []UserAddRequest
-			for n = 0; n < len(steps) && steps[n].add != nil; n++ {
-				users = append(users, *steps[n].add)
-			}
-			var all Import
-			all, err = c.ImportAll(ctx, users, ImportOptions{})
-			n = all.Decided
-		} else if err = steps[0].do(ctx, c); err != nil {
-			n = 0
-		}
-		for _, s := range steps[:n] {
-			done(s)
-		}
-		if steps = steps[n:]; err != nil {
-			return fmt.Errorf("%s: %w", steps[0].Text, err)
-		}
-	}
-	return nil
 }

@@ -2,6 +2,7 @@ package control
 
 import (
 	"context"
+	"encoding/json"
 	"errors"
 	"math/rand/v2"
 	"time"
@@ -47,7 +48,7 @@ func (c *Client) ImportAll(ctx context.Context, users []UserAddRequest, o Import
 	var all Import
 	moved := time.Now()
 	for all.Decided < len(users) {
-		resp, err := c.importPart(ctx, users[all.Decided:min(all.Decided+MaxImport, len(users))])
+		resp, err := c.importPart(ctx, c.fitting(users[all.Decided:]))
 		all.take(resp)
 		if resp.Done > 0 {
 			moved = time.Now()
@@ -67,6 +68,16 @@ func (c *Client) ImportAll(ctx context.Context, users []UserAddRequest, o Import
 		}
 	}
 	return all, nil
+}
+
+// fitting returns the first users, no more than a request and the cluster's max_payload hold.
+func (c *Client) fitting(users []UserAddRequest) []UserAddRequest {
+	for users = users[:min(MaxImport, len(users))]; len(users) > 1; users = users[:len(users)/2] {
+		if body, _ := json.Marshal(UserImportRequest{Users: users}); int64(len(body)) <= c.nc.MaxPayload() {
+			break
+		}
+	}
+	return users
 }
 
 // importPart makes one request. It also returns the error that ended a request half-way.

@@ -44,6 +44,7 @@ var types = map[string]func() any{
 	"RoomListResponse":     func() any { return new(control.RoomListResponse) },
 	"RoomRequest":          func() any { return new(control.RoomRequest) },
 	"RoomRevokeRequest":    func() any { return new(control.RoomRevokeRequest) },
+	"RoomShowRequest":      func() any { return new(control.RoomShowRequest) },
 	"RoomUpdateRequest":    func() any { return new(control.RoomUpdateRequest) },
 	"ScaleRequest":         func() any { return new(control.ScaleRequest) },
 	"Setting":              func() any { return new(control.Setting) },

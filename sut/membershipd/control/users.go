@@ -153,6 +153,10 @@ type UserListResponse struct {
 	Total int    `json:"total"` // number of all users
 	// Deleted has names, if the request asks for them.
 	Deleted []string `json:"deleted,omitempty"`
+	// The first page also has the keys and names that no new user can get, although none in the list
+	// has them: the node's own and static keys, and the names of quarantined records.
+	ReservedKeys []string `json:"reserved_keys,omitempty"`
+	Quarantined  []string `json:"quarantined,omitempty"`
 }
 
 // Role is a role with its present revision.
@@ -187,6 +191,7 @@ type Room struct {
 	access.Room
 	Revision uint64            `json:"revision"`
 	Members  map[string]string `json:"members,omitempty"`
+	Next     string            `json:"next,omitempty"` // the After of the next page of members
 }
 
 // RoomCreateRequest creates a room. The same request again succeeds and changes nothing. The same
@@ -212,6 +217,13 @@ type RoomUpdateRequest struct {
 // RoomRequest names a room.
 type RoomRequest struct {
 	Name string `json:"name"`
+}
+
+// RoomShowRequest asks for a room. With After, which is "" at first, it asks for a page of the
+// members: those of a very large room do not fit into one answer.
+type RoomShowRequest struct {
+	Name  string  `json:"name"`
+	After *string `json:"after,omitempty"`
 }
 
 // RoomGrantRequest gives a user a level in a room: access.LevelMember, LevelObserver or LevelOwner.

@@ -1,0 +1,188 @@
+package control
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+)
+
+// Step is a part of the way from what a cluster has to what a file wants.
+type Step struct {
+	Text string          // such as "~ user alice: role member -> trader"
+	add  *UserAddRequest // for a new user; many are added at once
+	do   func(ctx context.Context, c *Client) error
+
+	rehearse func(*rehearsal) error
+}
+
+// Diff returns what must be done until a cluster that has one file has what the other one says.
+// With prune it also deletes what the file does not name. The members of a room that the file names
+// are always those in the file.
+func Diff(have, want File, prune bool) []Step {
+	var all []Step
+	for _, name := range slices.Sorted(maps.Keys(want.Roles)) {
+		old, ok := have.Roles[name]
+		all = append(all, step("role "+name, old, want.Roles[name], ok, func(ctx context.Context, c *Client) error {
+			_, err := c.PutRole(ctx, RolePutRequest{Role: want.Roles[name].role(name)})
+			return err
+		}, func(r *rehearsal) error { return r.putRole(want.Roles[name].role(name), !ok) })...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(want.Users)) {
+		old, ok := have.Users[name]
+		next := want.Users[name]
+		next.SSO, next.Expires, old.Expires = cmp.Or(next.SSO, old.SSO), next.Expires.UTC(), old.Expires.UTC()
+		steps := step("user "+name, old, next, ok, func(ctx context.Context, c *Client) error {
+			return c.changeUser(ctx, name, old, next)
+		}, func(r *rehearsal) error { return r.putUser(next.user(name)) })
+		if !ok {
+			steps[0].add = &UserAddRequest{Name: name, Key: next.Key, Role: next.Role, Disabled: next.Disabled,
+				Expires: next.Expires, SSO: next.SSO}
+		}
+		all = append(all, steps...)
+	}
+	for _, name := range slices.Sorted(maps.Keys(want.Rooms)) {
+		all = append(all, roomSteps(name, have.Rooms, want.Rooms[name])...)
+	}
+	if prune {
+		all = append(all, deletions("room", access.Rooms, have.Rooms, want.Rooms, (*Client).DeleteRoom)...)
+		all = append(all, deletions("user", access.Users, have.Users, want.Users, (*Client).DeleteUser)...)
+		all = append(all, deletions("role", access.Roles, have.Roles, want.Roles, (*Client).DeleteRole)...)
+	}
+	return all
+}
+
+// changeUser takes access away first, and gives it last.
+func (c *Client) changeUser(ctx context.Context, name string, old, next FileUser) error {
+	var err error
+	if next.Disabled && !old.Disabled {
+		_, err = c.DisableUser(ctx, name)
+	}
+	if err == nil && next.SSO != old.SSO {
+		_, err = c.BindUser(ctx, UserBindRequest{Name: name, SSO: next.SSO, Replace: true})
+	}
+	if err == nil && next.Key != old.Key {
+		_, err = c.RotateUser(ctx, name, next.Key)
+	}
+	if err == nil && !next.Expires.Equal(old.Expires) {
+		_, err = c.SetUserExpiry(ctx, name, next.Expires)
+	}
+	if err == nil && next.Role != old.Role {
+		_, err = c.SetUserRole(ctx, name, next.Role)
+	}
+	if err == nil && !next.Disabled && old.Disabled {
+		_, err = c.EnableUser(ctx, name)
+	}
+	return err
+}
+
+func roomSteps(name string, rooms map[string]FileRoom, want FileRoom) []Step {
+	old, ok := rooms[name]
+	was, next := old, want
+	was.Members, next.Members = nil, nil
+	all := step("room "+name, was, next, ok, func(ctx context.Context, c *Client) error {
+		var err error
+		if ok {
+			_, err = c.UpdateRoom(ctx, RoomUpdateRequest{Name: name, Owner: want.Owner, Subjects: want.Subjects,
+				Description: &want.Description})
+		} else {
+			_, err = c.CreateRoom(ctx, RoomCreateRequest{Name: name, Owner: want.Owner, Subjects: want.Subjects,
+				Description: want.Description})
+		}
+		return err
+	}, func(r *rehearsal) error { return r.putRoom(want.room(name), !ok) })
+	members := maps.Clone(old.Members)
+	if members == nil {
+		members = map[string]string{}
+	}
+	maps.Copy(members, want.Members)
+	for _, user := range slices.Sorted(maps.Keys(members)) {
+		before, now := old.Members[user], want.Members[user]
+		if user == want.Owner || before == now {
+			continue
+		}
+		all = append(all, Step{Text: fmt.Sprintf("~ room %s: member %s %s -> %s", name, user, cmp.Or(before, none),
+			cmp.Or(now, none)), do: func(ctx context.Context, c *Client) error {
+			var err error
+			if now == "" {
+				_, err = c.Revoke(ctx, name, user)
+			} else {
+				_, err = c.Grant(ctx, name, user, now)
+			}
+			return err
+		}, rehearse: func(r *rehearsal) error { return r.putMember(name, user, now, before == "") }})
+	}
+	return all
+}
+
+func deletions[T any](what string, b access.Bucket, have, want map[string]T,
+	do func(*Client, context.Context, string) (Change, error)) []Step {
+	var all []Step
+	for _, name := range slices.Sorted(maps.Keys(have)) {
+		if _, ok := want[name]; !ok {
+			all = append(all, Step{Text: "- " + what + " " + name, do: func(ctx context.Context, c *Client) error {
+				_, err := do(c, ctx, name)
+				return err
+			}, rehearse: func(r *rehearsal) error { return r.delete(b, name) }})
+		}
+	}
+	return all
+}
+
+// none stands for what a record does not have.
+const none = "none"
+
+// step compares two records field by field. It returns nothing if they are equal.
+func step[T any](what string, old, next T, exists bool, do func(context.Context, *Client) error,
+	rehearse func(*rehearsal) error) []Step {
+	if exists && reflect.DeepEqual(old, next) {
+		return nil
+	}
+	before, after := fields(old), fields(next)
+	sign, texts := "~ ", []string{}
+	if !exists {
+		sign, before = "+ ", nil
+	}
+	names := maps.Clone(after)
+	maps.Copy(names, before)
+	for _, f := range slices.Sorted(maps.Keys(names)) {
+		switch was, now := cmp.Or(before[f], none), cmp.Or(after[f], none); {
+		case !exists:
+			texts = append(texts, f+" "+now)
+		case was != now:
+			texts = append(texts, f+" "+was+" -> "+now)
+		}
+	}
+	if len(texts) == 0 && exists {
+		return nil
+	}
+	text := cmp.Or(strings.Join(texts, ", "), "no rights") // only a role can be empty
+	return []Step{{Text: sign + what + ": " + text, do: do, rehearse: rehearse}}
+}
+
+// fields returns the fields of a record as people write them.
+func fields(record any) map[string]string {
+	var raw map[string]json.RawMessage
+	var text bytes.Buffer
+	e := json.NewEncoder(&text)
+	e.SetEscapeHTML(false)
+	err := e.Encode(record)
+	if err == nil {
+		err = json.Unmarshal(text.Bytes(), &raw)
+	}
+	if err != nil {
+		panic(err) // the types above are all valid JSON objects
+	}
+	out := map[string]string{}
+	for name, value := range raw {
+		out[name] = strings.ReplaceAll(string(value), `"`, "")
+	}
+	return out
+}
