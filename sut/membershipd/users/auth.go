@@ -125,11 +125,10 @@ func (a *Authenticator) checkToken(c server.ClientAuthentication, token string) 
 	key, expires, err := a.tokens(context.Background(), token)
 	if err == nil {
 		conn := connection{client: client{server: c, through: through, until: expires}, id: c.GetID()}
+		// A new binding meanwhile either fails the second check or finds the connection.
 		if !a.admitted(a.people, key, conn) {
-			return a.result(false, through)
-		}
-		// A new binding meanwhile either fails this second check or finds the connection.
-		if _, _, err = a.tokens(context.Background(), token); err == nil {
+			err = errors.New("the user with the key " + key + " has too many connections, or has lost its rights")
+		} else if _, _, err = a.tokens(context.Background(), token); err == nil {
 			return a.result(true, through)
 		}
 	}
@@ -289,7 +288,7 @@ func (d userDirectory) admit(g grant, conn connection) bool {
 	}
 	d.plane.sessions.put(conn.id, session{g.rights, conn.client})
 	now, err := d.plane.login(g.key)
-	if err != nil || rightsOf(g.key, now) != g.rights {
+	if err != nil || d.plane.rightsOf(g.key, now) != g.rights {
 		d.plane.sessions.remove(conn.id)
 		return false
 	}

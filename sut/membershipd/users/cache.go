@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -49,6 +50,7 @@ type Cache struct {
 	key      string // public key of this node's own identity
 	enforce  bool
 	maxStale time.Duration
+	limits   access.Limits
 	index    *access.Index
 	buckets  [access.NumBuckets]*bucketWatcher // nil until Watch
 	sessions *sessions
@@ -92,12 +94,13 @@ type Config struct {
 	Dir          string        // of the copy on disk
 	Enforce      bool          // limit every user to the permissions of its role and rooms
 	MaxStaleness time.Duration // refuse users when the index is older; 0 means never
+	Limits       access.Limits // of this node, see access.Limits.Within
 }
 
 // New returns an empty Cache. Call Load, then Watch.
 func New(c Config, log *slog.Logger) *Cache {
 	return &Cache{
-		log: log, node: c.Node, enforce: c.Enforce, maxStale: c.MaxStaleness, index: access.NewIndex(),
+		log: log, node: c.Node, enforce: c.Enforce, maxStale: c.MaxStaleness, limits: c.Limits, index: access.NewIndex(),
 		sessions: newSessions(),
 		store:    access.NewStore(c.Dir), unwritten: make(chan struct{}, 1), applied: newAppliedRevisions(),
 		revoked: newRevocations(),
@@ -226,15 +229,14 @@ func (p *Cache) signal() {
 
 // Persist writes changes to disk and announces them, until ctx ends.
 func (p *Cache) Persist(ctx context.Context, nc *nats.Conn) {
-	confirm := time.NewTicker(confirmInterval)
-	defer confirm.Stop()
+	confirm := tick.Every(ctx, confirmInterval)
 	defer p.store.Close()
 	for {
 		select {
 		case <-ctx.Done():
 			p.saveConfirmation()
 			return
-		case <-confirm.C:
+		case <-confirm:
 			p.saveConfirmation()
 		case <-p.unwritten:
 			p.write()
@@ -390,7 +392,7 @@ func (p *Cache) enact(effects []access.Effect) {
 func (p *Cache) update(concerned map[uint64]session) {
 	for cid, s := range concerned {
 		login, err := p.index.Login(s.key)
-		now := rightsOf(s.key, login)
+		now := p.rightsOf(s.key, login)
 		switch {
 		case p.displaced(s):
 		case err == nil && now == s.rights || mutant.Planted == mutant.RightsAtLoginOnly:
@@ -453,8 +455,9 @@ var ErrNotLoaded = errors.New("this node has not read all users yet")
 
 var errStale = errors.New("this node's users are older than --auth-max-staleness")
 
-func rightsOf(key string, l access.Login) rights {
-	return rights{key: key, name: l.Name, role: l.Role, fingerprint: l.Fingerprint, limits: l.Limits, site: l.Site}
+func (p *Cache) rightsOf(key string, l access.Login) rights {
+	return rights{key: key, name: l.Name, role: l.Role, fingerprint: l.Fingerprint, site: l.Site,
+		limits: l.RoleLimits.Within(p.limits)}
 }
 
 // grantOf returns what a user's connection may do.
@@ -468,7 +471,7 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 			g.rules.Wait = func() { p.revoked.await(login.Name, login.Role) }
 		}
 	}
-	g.rights = rightsOf(key, login)
+	g.rights = p.rightsOf(key, login)
 	return g
 }
 
@@ -508,18 +511,21 @@ func (p *Cache) Refresh(ctx context.Context, nc *nats.Conn) error {
 		return fmt.Errorf("listen for applied revisions: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	announce, sweep := time.NewTicker(announceInterval), time.NewTicker(sweepInterval)
-	defer announce.Stop()
-	defer sweep.Stop()
+	asked, err := p.revoked.deletions.listen(nc, p.node)
+	if err != nil {
+		return fmt.Errorf("listen for questions about deleted consumers: %w", err)
+	}
+	defer asked.Unsubscribe() //nolint:errcheck // the connection is about to close
+	announce, sweep := tick.Every(ctx, announceInterval), tick.Every(ctx, sweepInterval)
 	p.Announce(nc, access.Revisions{})
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-announce.C:
+		case <-announce:
 			p.expire()
 			p.Announce(nc, access.Revisions{})
-		case <-sweep.C:
+		case <-sweep:
 			p.dropClosed(p.sessions.list())
 		}
 	}

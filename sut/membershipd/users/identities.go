@@ -2,6 +2,8 @@ package users
 
 import (
 	"log/slog"
+	"maps"
+	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -63,4 +65,12 @@ func (d Identities) Identify(publicKey string) (Identity, error) {
 func (d Identities) Reserved(publicKey string) bool {
 	_, static := d.static.key(publicKey)
 	return static || publicKey == d.own
+}
+
+// ReservedKeys lists those keys.
+func (d Identities) ReservedKeys() []string {
+	if d.static == nil {
+		return []string{d.own}
+	}
+	return append(slices.Sorted(maps.Keys(*d.static.current.Load())), d.own)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -37,6 +38,8 @@ type revocations struct {
 	// doubted are streams whose readers' rights have changed. A consumer may deliver where its owner
 	// may not publish any more. Nobody waits for these: they are looked at within sweepRetry.
 	doubted map[string]bool
+
+	deletions deletions
 }
 
 type revocation struct {
@@ -145,9 +148,8 @@ func (r *revocations) finish(failed map[string]bool) {
 // js is in the users' account. peers returns the other nodes, and whether each is up.
 func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers func() map[string]bool) {
 	p.catalog.use(js)
-	all, retry := time.NewTicker(sweepAll), time.NewTicker(sweepRetry)
+	all, retry := time.NewTicker(sweepAll), tick.Every(ctx, sweepRetry)
 	defer all.Stop()
-	defer retry.Stop()
 	todo := map[string]bool{}
 	for {
 		select {
@@ -155,17 +157,21 @@ func (p *Cache) RemoveConsumers(ctx context.Context, js streams.Client, peers fu
 			return
 		case <-all.C:
 			todo[access.AnyStream] = true
-		case <-retry.C:
+		case <-retry:
 			if p.Loaded() {
 				p.revoked.takeDoubted(todo)
 			}
 		case <-p.revoked.kick:
 		}
-		if p.revoked.take(todo) {
+		usersWait := p.revoked.take(todo)
+		if usersWait {
 			p.awaitPeers(ctx, peers)
 		}
 		if len(todo) > 0 {
 			p.sweepConsumers(ctx, js, todo)
+			if usersWait {
+				p.revoked.deletions.await(ctx, peers())
+			}
 			p.revoked.finish(todo)
 		}
 	}
@@ -261,7 +267,8 @@ func (p *Cache) checkConsumer(ctx context.Context, js streams.Client, c jetstrea
 	}
 	p.log.Info("delete a consumer that its user may not have", "stream", c.Stream, "consumer", c.Name,
 		"delivers_to", c.Config.DeliverSubject)
-	if err := js.DeleteConsumer(ctx, c.Stream, c.Name); !streams.NotFound(err) {
+	err = p.revoked.deletions.do(func() error { return js.DeleteConsumer(ctx, c.Stream, c.Name) })
+	if !streams.NotFound(err) {
 		return err
 	}
 	return errDeleting

@@ -13,7 +13,7 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -63,7 +63,7 @@ func (k *StaticKeys) key(public string) (StaticKey, bool) {
 // is gone or has other rights. If the file is invalid, the previous keys stay in force.
 func (k *StaticKeys) Watch(ctx context.Context, log *slog.Logger, disconnect func(public string)) {
 	failed := ""
-	for k.path != "" && await.Sleep(ctx, staticInterval) {
+	for k.path != "" && tick.Wait(ctx, staticInterval) {
 		lost, err := k.reload()
 		if err != nil && err.Error() != failed {
 			log.Error("cannot use the new static keys: keep the old ones", "error", err)

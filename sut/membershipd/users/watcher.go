@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -205,9 +206,9 @@ func (f *bucketWatcher) applyUpdates(ctx context.Context, c *consumer) error {
 	if limit := f.cache.maxStale; limit > 0 { // an older index lets nobody in
 		every = min(every, max(limit/followPerLimit, followAsk))
 	}
-	reconcile, look := time.NewTicker(every), time.NewTicker(followLook)
-	defer reconcile.Stop()
-	defer look.Stop()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	reconcile, look := tick.Every(ctx, every), tick.Every(ctx, followLook)
 	soon := time.NewTimer(followHint)
 	defer soon.Stop()
 	for {
@@ -229,12 +230,12 @@ func (f *bucketWatcher) applyUpdates(ctx context.Context, c *consumer) error {
 			if f.hinted.Load() > f.revision() && c.pending == 0 {
 				f.fetch(ctx)
 			}
-		case <-reconcile.C:
+		case <-reconcile:
 			if time.Since(c.heard) > followSilence {
 				return errors.New("the consumer is silent")
 			}
 			f.confirm(ctx, c)
-		case <-look.C:
+		case <-look:
 			if f.replaced(ctx) {
 				return errors.New("the stream was replaced")
 			}

@@ -1,0 +1,41 @@
+package users
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+func TestANodeWaitsForTheDeletionOfAnother(t *testing.T) {
+	t.Parallel()
+	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(nc.Close)
+	var n1, n2 deletions
+	_, err1 := n1.listen(nc, "n1")
+	_, err2 := n2.listen(nc, "n2")
+	if err := errors.Join(err1, err2); err != nil {
+		t.Fatal(err)
+	}
+	_ = n2.do(func() error {
+		began := time.Now()
+		if n1.await(t.Context(), map[string]bool{"n2": true, "older": true}); time.Since(began) < peersWait {
+			t.Error("n1 goes on while n2 deletes a consumer")
+		}
+		return nil
+	})
+	if _, err := nc.Request(subjectDeleted+"n2", nil, time.Minute); err != nil {
+		t.Errorf("n2 after its deletion: %v", err)
+	}
+}
