@@ -588,7 +588,7 @@ func (a *Server) list(ctx context.Context, _ caller, data []byte) (any, error) {
 			return nil, unreadable(err)
 		}
 		settings = append(settings, read...)
-		shown, next := paginate(settings, func(s control.Setting) string { return s.Name }, req)
+		shown, next := paginate(slices.Values(settings), func(s control.Setting) string { return s.Name }, req)
 		if next != "" {
 			return control.ListResponse{Settings: shown, Next: next}, nil
 		}

@@ -6,17 +6,14 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
-
-	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// auditPage is how many records of the trail a request looks at, at most.
+// auditPage is how many records of the trail are read or written at once.
 const auditPage = 500
 
 // auditList reads the trail from its stream's leader.
@@ -60,28 +57,17 @@ func (a *Server) readTrail(ctx context.Context, req control.AuditRequest) (contr
 	if first > last {
 		return resp, nil
 	}
-	resp.Next = min(last, first+uint64(cmp.Or(req.Limit, auditPage))-1) //nolint:gosec // it is not negative
-	resp.More = resp.Next < last
-	resp.Records = make([]control.AuditRecord, resp.Next-first+1)
-	g, ctx := errgroup.WithContext(ctx)
-	g.SetLimit(listReaders)
-	for i := range resp.Records {
-		g.Go(func() error {
-			m, err := a.js.Next(ctx, streams.AuditStream, first+uint64(i), ">")
-			if err != nil || m.Seq != first+uint64(i) { // a new record may have pushed it out
-				return err
-			}
-			if err := json.Unmarshal(m.Data, &resp.Records[i]); err != nil {
-				return fmt.Errorf("decode record %d: %w", m.Seq, err)
-			}
-			resp.Records[i].Seq = m.Seq
-			return nil
-		})
+	page, err := readPage(ctx, a.js, streams.AuditStream, ">", first-1, cmp.Or(req.Limit, auditPage))
+	for _, m := range page {
+		r := control.AuditRecord{Seq: m.Seq}
+		if err := json.Unmarshal(m.Data, &r); err != nil {
+			return resp, fmt.Errorf("decode record %d: %w", m.Seq, err)
+		}
+		if req.User == "" || concerns(r, req.User) {
+			resp.Records = append(resp.Records, r)
+		}
+		resp.Next, resp.More = m.Seq, m.Seq < last
 	}
-	err = g.Wait()
-	resp.Records = slices.DeleteFunc(resp.Records, func(r control.AuditRecord) bool {
-		return r.Seq == 0 || req.User != "" && !concerns(r, req.User)
-	})
 	return resp, err
 }
 

@@ -35,7 +35,7 @@ func (a *Server) userUnbind(ctx context.Context, who caller, data []byte) (any, 
 func (a *Server) bind(ctx context.Context, who caller, what string, req control.UserBindRequest) (control.Change,
 	error) {
 	return a.commit(ctx, who, what, access.Users, func(caller) (plan, error) {
-		u, err := a.userNamed(req.Name)
+		u, err := a.rules().User(req.Name)
 		switch {
 		case err != nil:
 			return plan{}, err

@@ -3,7 +3,6 @@ package api
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"math/rand/v2"
 	"slices"
@@ -16,6 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/rules"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
@@ -76,6 +76,11 @@ func (a *Server) commit(ctx context.Context, who caller, what string, b access.B
 	applied, pending := a.waitFollowers(ctx, want)
 	return control.Change{Revision: seq, Changed: !p.unchanged, Differs: p.differs, Applied: applied, Pending: pending},
 		nil
+}
+
+func (a *Server) rules() rules.Rules {
+	return rules.Rules{Index: a.users.Index(), Reserved: a.identities.Reserved,
+		Refusal: func(code, message string) error { return &control.Error{Code: control.Code(code), Message: message} }}
 }
 
 // announce tells all nodes of a change, and waits a while until this one has applied it.
@@ -144,7 +149,7 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b 
 		if mutant.Planted == mutant.SuccessBeforeConfirmed {
 			return p, revisions[b] + 1, a.js.NC.PublishMsg(m)
 		}
-		seq, err := a.publishAudited(ctx, b, p.key, revisions[b], m)
+		seq, err := a.publishAudited(ctx, b, p.room, revisions[b], m)
 		if err == nil {
 			return p, seq, nil
 		}
@@ -214,20 +219,26 @@ func (w attempt) matches(m streams.Stored) bool {
 	return m.Seq == w.revision+1 && m.Header.Get(headerID) == w.m.Header.Get(headerID)
 }
 
-// publishAudited writes a message that expects the bucket to end at that revision. Before that it
-// waits until the write pushes no revision out of the key's history that the audit trail misses.
-func (a *Server) publishAudited(ctx context.Context, b access.Bucket, key string, revision uint64,
+// publishAudited writes a message that expects the bucket to end at that revision.
+func (a *Server) publishAudited(ctx context.Context, b access.Bucket, r room, revision uint64,
 	m *nats.Msg) (uint64, error) {
-	bucket := users.BucketNames[b]
-	if a.trail.audited(bucket) < revision {
-		if err := a.trail.waitForRecords(ctx, bucket, key, streams.History(bucket)); err != nil {
-			if _, typed := errors.AsType[*control.Error](err); typed || streams.NotSent(err) {
-				return 0, err
-			}
-			return 0, unreadableBucket(b, err)
-		}
+	if err := a.keepRecords(ctx, b, r, revision, m); err != nil {
+		return 0, err
 	}
 	return a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil)
+}
+
+// keepRecords prepares a write to a key that has not changed after that revision; see [Trail.carry].
+func (a *Server) keepRecords(ctx context.Context, b access.Bucket, r room, revision uint64, m *nats.Msg) error {
+	bucket := users.BucketNames[b]
+	if a.trail.audited(bucket) >= revision {
+		return nil
+	}
+	err := a.trail.carry(ctx, bucket, m, r)
+	if _, typed := errors.AsType[*control.Error](err); err == nil || typed || streams.NotSent(err) {
+		return err
+	}
+	return unreadableBucket(b, err)
 }
 
 // upToDate reports whether the index has everything that the bucket's leader has. If not, it waits
@@ -268,12 +279,8 @@ func (a *Server) message(who caller, what string, b access.Bucket, p plan, expec
 	}
 	if p.record != nil {
 		var err error
-		if body, err = json.Marshal(p.record); err != nil {
-			return nil, control.Errorf(control.Invalid, "encode the record: %v", err)
-		}
-		if len(body) > access.MaxRecord {
-			return nil, control.Errorf(control.Invalid, "the record would have %d bytes, and %d is the limit",
-				len(body), access.MaxRecord)
+		if body, err = a.rules().Encode(p.record); err != nil {
+			return nil, err
 		}
 	}
 	return streams.NewMsg(streams.KeySubject(users.BucketNames[b], p.key), h, body, expect), nil

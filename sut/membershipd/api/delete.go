@@ -41,14 +41,8 @@ func (a *Server) userDelete(ctx context.Context, who caller, data []byte) (any, 
 		if err := expected("user", req.Name, stored.Revision, req.Expect); ok && err != nil {
 			return plan{}, err
 		}
-		if rooms := x.Owned(req.Name); ok && len(rooms) > 0 {
-			return plan{}, control.Errorf(control.Conflict, "%q owns rooms: give them to another user first: %s", req.Name,
-				strings.Join(rooms, ", "))
-		}
-		if ok {
-			if err := a.keepsAdmin(stored.User, access.User{}); err != nil {
-				return plan{}, err
-			}
+		if err := a.rules().DeleteUser(req.Name); ok && err != nil {
+			return plan{}, err
 		}
 		return a.deletion(access.Users, req.Name, ok)
 	})

@@ -3,7 +3,6 @@ package api
 import (
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/rules"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
@@ -22,9 +22,9 @@ import (
 type room uint64
 
 const (
-	roomToAdd    room = 90  // for new records
-	roomToEdit   room = 95  // for changes of records
-	roomToRevoke room = 100 // for changes that only take rights away
+	roomToAdd    room = rules.FullAt // for new records
+	roomToEdit   room = 95           // for changes of records
+	roomToRevoke room = 100          // for changes that only take rights away
 )
 
 // fullHint says, by bucket, what to do instead of adding a record.
@@ -39,7 +39,8 @@ var fullHint = map[string]string{
 // fills remembers what this node has added to buckets lately.
 type fills struct {
 	mu    sync.Mutex
-	added map[string][]addition
+	added map[string][]addition // oldest first
+	sum   map[string]uint64     // of their bytes
 }
 
 type addition struct {
@@ -60,15 +61,16 @@ func (f *fills) reserve(now time.Time, bucket string, look time.Time, bytes, lim
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if f.added == nil {
-		f.added = map[string][]addition{}
+		f.added, f.sum = map[string][]addition{}, map[string]uint64{}
 	}
-	recent := slices.DeleteFunc(f.added[bucket], func(a addition) bool { return look.Sub(a.at) > fillMemory })
-	for _, a := range recent {
-		bytes += a.bytes
+	recent := f.added[bucket]
+	for ; len(recent) > 0 && look.Sub(recent[0].at) > fillMemory; recent = recent[1:] {
+		f.sum[bucket] -= recent[0].bytes
 	}
-	fits := bytes+uint64(size) <= limit
+	fits := bytes+f.sum[bucket]+uint64(size) <= limit
 	if fits {
 		recent = append(recent, addition{now, uint64(size)})
+		f.sum[bucket] += uint64(size)
 	}
 	f.added[bucket] = recent
 	return fits

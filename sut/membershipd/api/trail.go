@@ -9,6 +9,7 @@ import (
 	"strconv"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -30,19 +31,19 @@ const (
 	auditPatience = 10 * time.Second
 	// auditRoomWait is between two looks of a change that waits for the trail.
 	auditRoomWait = 20 * time.Millisecond
-	// headerAudited is part of every record. It tells how far the trail of every bucket was then,
-	// as BUCKET=REVISION, separated by spaces.
+	// headerAudited is part of the last record of every write. It tells how far the trail of every
+	// bucket was then, as BUCKET=REVISION, separated by spaces.
 	headerAudited = "Unibus-Audited"
 )
 
 // Trail copies who, what and when of every change from the buckets to the audit stream. The facts
 // are stored with the change itself, so a node that dies right after a change leaves no gap. The
 // next node continues after the last record. A compare-and-set makes each record once. A change
-// waits if it would push a revision out of the bucket's history that the trail misses (see
-// waitForRecords).
+// must not push a revision out of the bucket's history that the trail misses. That of a setting
+// waits (see waitForRecords), and others take the record along (see carry).
 //
 // The trail has a size limit, so new records of one bucket can push out the last record of another.
-// So each record also tells how far the trail of every bucket is.
+// So each write also tells how far the trail of every bucket is.
 type Trail struct {
 	js      streams.Client
 	log     *slog.Logger
@@ -51,6 +52,8 @@ type Trail struct {
 	kicks   chan struct{}
 	failing map[string]*streak
 	slack   time.Duration // by which the clocks of two streams' leaders may differ
+
+	waitedInVain atomic.Pointer[time.Time] // when a change last gave up waiting for the trail
 
 	mu   sync.Mutex
 	done map[string]uint64 // by bucket: a revision up to which the trail is complete, as far as this node knows
@@ -170,7 +173,7 @@ func (a *Trail) waitForRecords(ctx context.Context, bucket, key string, limit in
 		switch {
 		case asked && ctx.Err() != nil: // ctx ended during the read
 			return behind
-		case err != nil || missing < limit:
+		case err != nil || len(missing) < limit:
 			return err
 		}
 		if _, err := a.last(ctx, bucket); err == nil && a.audited(bucket) > known {
@@ -186,53 +189,49 @@ func (a *Trail) waitForRecords(ctx context.Context, bucket, key string, limit in
 	}
 }
 
-// missing counts the revisions of a key after a revision, up to limit.
-func (a *Trail) missing(ctx context.Context, bucket, key string, after uint64, limit int) (int, error) {
-	for n := 0; n < limit; n++ {
+// missing returns the revisions of a key after a revision, up to limit.
+func (a *Trail) missing(ctx context.Context, bucket, key string, after uint64, limit int) ([]streams.Stored, error) {
+	var all []streams.Stored
+	for len(all) < limit {
 		m, err := a.js.Next(ctx, streams.BucketStream(bucket), after+1, streams.KeySubject(bucket, key))
 		if err != nil || m.Seq == 0 {
-			return n, err
+			return all, err
 		}
-		after = m.Seq
+		all, after = append(all, m), m.Seq
 	}
-	return limit, nil
+	return all, nil
 }
 
-// catchUp copies the changes that follow the last record, until auditTimeout.
+// catchUp copies changes that follow the last record. After a page the other buckets get their turn.
 func (a *Trail) catchUp(ctx context.Context, bucket string) error {
-	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	look, cancel := context.WithTimeout(ctx, auditTimeout)
 	defer cancel()
 	// Most looks find nothing new. Then this is the only question.
-	m, err := a.js.Next(ctx, streams.BucketStream(bucket), a.audited(bucket)+1, streams.KeySubject(bucket, ">"))
+	m, err := a.js.Next(look, streams.BucketStream(bucket), a.audited(bucket)+1, streams.KeySubject(bucket, ">"))
 	if err != nil || m.Seq == 0 {
 		return err
 	}
-	last, err := a.last(ctx, bucket)
+	last, err := a.last(look, bucket)
 	if err != nil {
 		return err
 	}
-	revision := last.revision
-	expect := last.seq
-	for carried := false; ; {
-		m, err := a.js.Next(ctx, streams.BucketStream(bucket), revision+1, streams.KeySubject(bucket, ">"))
-		if err != nil || m.Seq == 0 {
-			return err
-		}
-		r := recordOf(bucket, m)
-		if r.Name != access.FenceKey {
-			if !carried {
-				if err := a.learnAll(ctx); err != nil {
-					return err
-				}
-				carried = true
-			}
-			if expect, err = a.append(ctx, r, expect); err != nil {
-				return fmt.Errorf("append a record: %w", err)
-			}
-		}
-		revision = r.Revision
-		a.setAudited(bucket, revision)
+	if err := a.learnAll(look); err != nil {
+		return err
 	}
+	records, err := a.backlog(ctx, bucket, last.revision)
+	if err != nil {
+		return err
+	}
+	for page := range slices.Chunk(records, auditPage) {
+		if last.seq, err = a.append(ctx, page, last.seq); err != nil {
+			return fmt.Errorf("append records: %w", err)
+		}
+		a.setAudited(bucket, page[len(page)-1].Revision)
+	}
+	if len(records) >= auditPage {
+		a.Kick()
+	}
+	return nil
 }
 
 // recorded is the end of a bucket's trail.
@@ -344,13 +343,35 @@ func recordOf(bucket string, m streams.Stored) control.AuditRecord {
 	}
 }
 
-func (a *Trail) append(ctx context.Context, r control.AuditRecord, expect uint64) (uint64, error) {
-	body, err := json.Marshal(r)
-	if err != nil {
-		return 0, err
+// append adds all records or none, if the trail of their bucket ends at last. It returns the new end.
+func (a *Trail) append(ctx context.Context, records []control.AuditRecord, last uint64) (uint64, error) {
+	var msgs []*nats.Msg
+	expect := &streams.Expect{Seq: last}
+	for _, r := range records {
+		body, err := json.Marshal(r)
+		if err != nil {
+			return 0, err
+		}
+		if r.Name != access.FenceKey {
+			msgs, expect = append(msgs, streams.NewMsg(streams.AuditSubject(r.Bucket), nil, body, expect)), nil
+		}
 	}
-	return a.js.Publish(ctx, streams.AuditSubject(r.Bucket), nats.Header{headerAudited: {a.marks()}}, body,
-		&streams.Expect{Seq: expect})
+	if len(msgs) == 0 {
+		return last, nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, auditTimeout)
+	defer cancel()
+	m := msgs[len(msgs)-1]
+	if m.Header.Set(headerAudited, a.marks()); len(msgs) == 1 {
+		return a.js.Publish(ctx, m.Subject, m.Header, m.Data, nil)
+	}
+	seq, err := a.js.PublishBatch(ctx, msgs)
+	if streams.HasCode(err, streams.CodeNoBatches) { // an older release has created the stream
+		if err = a.js.AllowBatches(ctx, streams.AuditStream); err == nil {
+			return a.js.PublishBatch(ctx, msgs)
+		}
+	}
+	return seq, err
 }
 
 // marks returns the value of headerAudited.

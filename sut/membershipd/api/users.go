@@ -5,6 +5,8 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"iter"
+	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -12,6 +14,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nuid"
+	"golang.org/x/sync/errgroup"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
@@ -20,7 +23,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-const importBatch = 250 // users that are written at once
+const (
+	importBatch = 250    // users that are written at once
+	memberPage  = 10_000 // fit into an answer, with the longest names
+)
 
 func (a *Server) userEndpoints() []endpoint {
 	return []endpoint{
@@ -113,16 +119,9 @@ func (a *Server) planAdd(req control.UserAddRequest, before *batch) (plan, error
 		return plan{}, control.Errorf(control.Conflict, "the user %q was deleted; an administrator can add it again",
 			req.Name)
 	}
-	if q, ok := x.QuarantinedUser(req.Name); ok {
-		return plan{}, control.Errorf(control.Conflict, "the record of the user %q is quarantined: %s", req.Name, q.Why)
-	}
-	if other, ok := x.Lookalike(req.Name); ok {
-		return plan{}, control.Errorf(control.Conflict, "the name %q looks like that of the user %q", req.Name, other)
-	}
-	if err := a.keyIsFree(req.Key, req.Name); err != nil {
-		return plan{}, err
-	}
-	if err := a.roleExists(req.Role); err != nil {
+	u := access.User{Schema: access.Schema, Name: req.Name, Key: req.Key, Role: req.Role, Created: time.Now().UTC(),
+		Disabled: req.Disabled, Expires: req.Expires.UTC(), Generation: x.Deleted(access.Users, req.Name)}
+	if err := a.rules().AddUser(u); err != nil {
 		return plan{}, err
 	}
 	if before != nil {
@@ -130,8 +129,6 @@ func (a *Server) planAdd(req control.UserAddRequest, before *batch) (plan, error
 			return plan{}, control.Errorf(control.Conflict, "the request repeats the name or the key of %q", other)
 		}
 	}
-	u := access.User{Schema: access.Schema, Name: req.Name, Key: req.Key, Role: req.Role, Created: time.Now().UTC(),
-		Disabled: req.Disabled, Expires: req.Expires.UTC(), Generation: x.Deleted(access.Users, req.Name)}
 	return plan{key: u.Name, record: u, room: roomToAdd}, nil
 }
 
@@ -148,16 +145,6 @@ func differences(u access.User, req control.UserAddRequest) string {
 		return "another expiry"
 	}
 	return ""
-}
-
-func (a *Server) keyIsFree(key, name string) error {
-	if holder, ok := a.users.Index().Holder(key); ok && holder != name {
-		return control.Errorf(control.Conflict, "the key belongs to the user %q", holder)
-	}
-	if a.identities.Reserved(key) {
-		return control.Errorf(control.Conflict, "the key belongs to a node or is a static key")
-	}
-	return nil
 }
 
 // catchUpRoles must come before a user gets a role: this node may have missed its creation or deletion.
@@ -180,13 +167,6 @@ func (a *Server) revisionOfRoles(names ...string) (revision uint64) {
 	return revision
 }
 
-func (a *Server) roleExists(name string) error {
-	if _, ok := a.users.Index().Role(name); !ok {
-		return control.Errorf(control.NotFound, "there is no role %q", name)
-	}
-	return nil
-}
-
 // userImport writes many users in a chain. Each write expects the bucket to end with the previous
 // one.
 func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, error) {
@@ -204,10 +184,7 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 	if err := a.catchUpRoles(ctx, roles...); err != nil {
 		return nil, err
 	}
-	release, err := a.lockBucket(ctx, access.Users)
-	if err != nil {
-		return nil, err
-	}
+	var err error
 	var resp control.UserImportResponse
 	for resp.Done < len(req.Users) && err == nil {
 		part := req.Users[resp.Done:min(resp.Done+importBatch, len(req.Users))]
@@ -215,7 +192,6 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 		n, err = a.importPart(ctx, who, part, &resp)
 		resp.Done += n
 	}
-	release()
 	if err != nil {
 		var e *control.Error
 		if !errors.As(err, &e) {
@@ -235,6 +211,11 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 // [Server.commit] does. It returns how many exist now.
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
+	release, err := a.lockBucket(ctx, access.Users) // for a part only: a revocation may be waiting
+	if err != nil {
+		return 0, err
+	}
+	defer release()
 	who.change = nuid.Next()
 	var before attempt
 	var tried []*nats.Msg // in that attempt
@@ -271,7 +252,7 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 			resp.Revision = max(resp.Revision, revision)
 			return done, refused
 		}
-		last, err := a.js.PublishBatch(ctx, msgs)
+		last, err := a.publishImport(ctx, msgs)
 		if err == nil {
 			added(msgs, last)
 			return done, refused
@@ -283,9 +264,27 @@ func (a *Server) importPart(ctx context.Context, who caller, users []control.Use
 	}
 }
 
+// publishImport writes new users and their bindings. Only names that were deleted have a history.
+func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, error) {
+	var g errgroup.Group
+	g.SetLimit(listReaders)
+	for _, m := range msgs {
+		name, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, streams.KeySubject(streams.BucketUsers, "")), ".")
+		if deleted := a.users.Index().Deleted(access.Users, name); deleted > 0 {
+			g.Go(func() error { return a.keepRecords(ctx, access.Users, roomToAdd, deleted, m) })
+		}
+	}
+	if err := g.Wait(); err != nil {
+		return 0, err
+	}
+	return a.js.PublishBatch(ctx, msgs)
+}
+
 // afterRefusedBatch returns nil if the import can be planned again.
 func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) error {
-	switch {
+	switch _, typed := errors.AsType[*control.Error](why); {
+	case typed:
+		return why
 	case streams.NotSent(why) && await.Sleep(ctx, raceWait):
 		return nil
 	case streams.HasCode(why, streams.CodeNoBatches): // an older release has created the bucket
@@ -345,26 +344,24 @@ func (a *Server) planImport(who caller, users []control.UserAddRequest, revision
 
 // changeUser rewrites a user's record with what change does to a copy.
 func (a *Server) changeUser(ctx context.Context, who caller, what, name string, expect *uint64,
-	change func(*access.User) error) (any, error) {
+	change func(*access.User)) (any, error) {
 	if err := firstInvalid(access.CheckName("user", name)); err != nil {
 		return nil, err
 	}
 	return a.commit(ctx, who, what, access.Users, func(caller) (plan, error) {
-		stored, ok := a.users.Index().User(name)
-		if !ok {
-			return plan{}, control.Errorf(control.NotFound, "there is no user %q", name)
+		stored, err := a.rules().User(name)
+		if err != nil {
+			return plan{}, err
 		}
 		if err := expected("user", name, stored.Revision, expect); err != nil {
 			return plan{}, err
 		}
 		next := stored.User
-		if err := change(&next); err != nil {
-			return plan{}, err
-		}
+		change(&next)
 		if next == stored.User {
 			return plan{unchanged: true, revision: stored.Revision}, nil
 		}
-		if err := a.keepsAdmin(stored.User, next); err != nil {
+		if err := a.rules().ChangeUser(stored.User, next); err != nil {
 			return plan{}, err
 		}
 		p := plan{key: name, record: next}
@@ -383,14 +380,6 @@ func expected(what, name string, have uint64, want *uint64) error {
 	return nil
 }
 
-// keepsAdmin refuses a change that would leave the cluster without an administrator.
-func (a *Server) keepsAdmin(old, next access.User) error {
-	if old.Administers() && !next.Administers() && a.users.Index().EnabledAdmins() <= 1 {
-		return control.Errorf(control.Conflict, "%q is the last user who may administer the cluster", old.Name)
-	}
-	return nil
-}
-
 func (a *Server) userDisable(ctx context.Context, who caller, data []byte) (any, error) {
 	return a.setDisabled(ctx, who, "users.disable", data, true)
 }
@@ -404,9 +393,8 @@ func (a *Server) setDisabled(ctx context.Context, who caller, what string, data 
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
-	return a.changeUser(ctx, who, what, req.Name, req.Expect, func(u *access.User) error {
+	return a.changeUser(ctx, who, what, req.Name, req.Expect, func(u *access.User) {
 		u.Disabled = disabled
-		return nil
 	})
 }
 
@@ -418,9 +406,8 @@ func (a *Server) userRotate(ctx context.Context, who caller, data []byte) (any, 
 	if err := firstInvalid(access.CheckKey(req.Key)); err != nil {
 		return nil, err
 	}
-	return a.changeUser(ctx, who, "users.rotate", req.Name, req.Expect, func(u *access.User) error {
+	return a.changeUser(ctx, who, "users.rotate", req.Name, req.Expect, func(u *access.User) {
 		u.Key = req.Key
-		return a.keyIsFree(req.Key, req.Name)
 	})
 }
 
@@ -435,9 +422,8 @@ func (a *Server) userSetRole(ctx context.Context, who caller, data []byte) (any,
 	if err := a.catchUpRoles(ctx, req.Role); err != nil {
 		return nil, err
 	}
-	return a.changeUser(ctx, who, "users.setrole", req.Name, req.Expect, func(u *access.User) error {
+	return a.changeUser(ctx, who, "users.setrole", req.Name, req.Expect, func(u *access.User) {
 		u.Role = req.Role
-		return a.roleExists(req.Role)
 	})
 }
 
@@ -446,11 +432,10 @@ func (a *Server) userSetExpiry(ctx context.Context, who caller, data []byte) (an
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
-	return a.changeUser(ctx, who, "users.setexpiry", req.Name, req.Expect, func(u *access.User) error {
+	return a.changeUser(ctx, who, "users.setexpiry", req.Name, req.Expect, func(u *access.User) {
 		if !u.Expires.Equal(req.Expires) {
 			u.Expires = req.Expires.UTC()
 		}
-		return nil
 	})
 }
 
@@ -493,10 +478,10 @@ func checkLimit(limit, most int) error {
 }
 
 // paginate returns a page of a list that is sorted by name.
-func paginate[T any](all []T, name func(T) string, req control.PageRequest) (part []T, next string) {
+func paginate[T any](all iter.Seq[T], name func(T) string, req control.PageRequest) (part []T, next string) {
 	part = []T{}
 	size := 0
-	for _, v := range all {
+	for v := range all {
 		if n := name(v); n <= req.After || !strings.HasPrefix(n, req.Prefix) {
 			continue
 		}
@@ -518,7 +503,8 @@ func (a *Server) userList(ctx context.Context, _ caller, data []byte) (any, erro
 		return nil, err
 	}
 	if req.Deleted {
-		names, next := paginate(a.users.Index().DeletedKeys(access.Users), func(n string) string { return n }, req)
+		names, next := paginate(a.users.Index().DeletedAfter(access.Users, req.After),
+			func(n string) string { return n }, req)
 		return control.UserListResponse{Users: []control.User{}, Deleted: names, Next: next}, nil
 	}
 	if err := a.bindingsRead(); err != nil {
@@ -529,7 +515,21 @@ func (a *Server) userList(ctx context.Context, _ caller, data []byte) (any, erro
 	for _, u := range stored {
 		resp.Users = append(resp.Users, control.User{User: u.User, Revision: u.Revision, SSO: u.SSO.Binding})
 	}
+	if req.After == "" {
+		resp.ReservedKeys, resp.Quarantined = a.identities.ReservedKeys(), a.quarantinedUsers()
+	}
 	return resp, nil
+}
+
+// quarantinedUsers returns up to a page of the names whose record this node cannot read.
+func (a *Server) quarantinedUsers() (names []string) {
+	for _, q := range a.users.Index().Quarantined() {
+		if _, read := a.users.Index().UserRecord(q.Key); q.Bucket == access.Users && !read &&
+			!access.IsBinding(q.Bucket, q.Key) {
+			names = append(names, q.Key)
+		}
+	}
+	return names[:min(len(names), control.MaxListPage)]
 }
 
 // userShow lets every user see its own record.
@@ -580,9 +580,8 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 		if err := expected("role", r.Name, old.Revision, req.Expect); err != nil {
 			return plan{}, err
 		}
-		if old.Builtin && old.Users > 0 { // they would get its rights, and their leaf nodes would be refused
-			return plan{}, control.Errorf(control.Conflict, "%d users have the built-in role %q: choose another name",
-				old.Users, r.Name)
+		if err := a.rules().PutRole(r.Name); err != nil {
+			return plan{}, err
 		}
 		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
 			return plan{unchanged: true, revision: old.Revision}, nil
@@ -610,12 +609,12 @@ func (a *Server) roleList(ctx context.Context, _ caller, data []byte) (any, erro
 	if err := a.catchUp(ctx, access.Roles); err != nil {
 		return nil, err
 	}
-	var all []control.Role
-	for _, r := range a.users.Index().RoleList() {
-		all = append(all, roleOf(r))
+	part, next := paginate(a.users.Index().RolesAfter(req.After), func(r access.StoredRole) string { return r.Name }, req)
+	resp := control.RoleListResponse{Roles: []control.Role{}, Next: next}
+	for _, r := range part {
+		resp.Roles = append(resp.Roles, roleOf(r))
 	}
-	part, next := paginate(all, func(r control.Role) string { return r.Name }, req)
-	return control.RoleListResponse{Roles: part, Next: next}, nil
+	return resp, nil
 }
 
 func (a *Server) roleShow(ctx context.Context, _ caller, data []byte) (any, error) {
@@ -645,13 +644,10 @@ func (a *Server) roleDelete(ctx context.Context, who caller, data []byte) (any, 
 	}
 	return a.commit(ctx, who, "roles.delete", access.Roles, func(caller) (plan, error) {
 		r, ok := a.users.Index().Role(req.Name)
-		switch {
-		case r.Builtin && a.users.Index().Deleted(access.Roles, req.Name) > 0:
+		if r.Builtin && a.users.Index().Deleted(access.Roles, req.Name) > 0 {
 			ok = false // the stored role of that name is gone already
-		case r.Builtin:
-			return plan{}, control.Errorf(control.Invalid, "the role %q is built in", req.Name)
-		case r.Users > 0:
-			return plan{}, control.Errorf(control.Conflict, "%d users have the role %q", r.Users, req.Name)
+		} else if err := a.rules().DeleteRole(req.Name); err != nil {
+			return plan{}, err
 		}
 		return a.deletion(access.Roles, req.Name, ok)
 	})
@@ -678,7 +674,7 @@ func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, 
 			return plan{}, control.Errorf(control.Conflict, "the room %q exists with another owner or other subjects",
 				r.Name)
 		}
-		owner, err := a.userNamed(r.Owner)
+		owner, err := a.rules().User(r.Owner)
 		r.Generation, r.OwnerGeneration = a.users.Index().Deleted(access.Rooms, r.Name), owner.Generation
 		return plan{key: r.Name, record: r, room: roomToAdd}, err
 	})
@@ -706,7 +702,7 @@ func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, 
 		}
 		next := old.Room
 		if req.Owner != "" {
-			owner, err := a.userNamed(req.Owner)
+			owner, err := a.rules().User(req.Owner)
 			if err != nil {
 				return plan{}, err
 			}
@@ -728,14 +724,6 @@ func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, 
 	})
 }
 
-func (a *Server) userNamed(name string) (access.StoredUser, error) {
-	u, ok := a.users.Index().User(name)
-	if !ok {
-		return u, control.Errorf(control.NotFound, "there is no user %q", name)
-	}
-	return u, nil
-}
-
 func (a *Server) roomList(ctx context.Context, _ caller, data []byte) (any, error) {
 	req, err := page(data)
 	if err != nil {
@@ -744,17 +732,17 @@ func (a *Server) roomList(ctx context.Context, _ caller, data []byte) (any, erro
 	if err := a.catchUp(ctx, access.Rooms); err != nil {
 		return nil, err
 	}
-	var all []control.Room
-	for _, r := range a.users.Index().RoomList() {
-		all = append(all, control.Room{Room: r.Room, Revision: r.Revision})
+	part, next := paginate(a.users.Index().RoomsAfter(req.After), func(r access.StoredRoom) string { return r.Name }, req)
+	resp := control.RoomListResponse{Rooms: []control.Room{}, Next: next}
+	for _, r := range part {
+		resp.Rooms = append(resp.Rooms, control.Room{Room: r.Room, Revision: r.Revision})
 	}
-	part, next := paginate(all, func(r control.Room) string { return r.Name }, req)
-	return control.RoomListResponse{Rooms: part, Next: next}, nil
+	return resp, nil
 }
 
 // roomShow is for administrators, monitors and the room's members.
 func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, error) {
-	var req control.RoomRequest
+	var req control.RoomShowRequest
 	if err := decode(data, &req); err != nil {
 		return nil, err
 	}
@@ -768,7 +756,15 @@ func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, er
 	if !ok {
 		return nil, control.Errorf(control.NotFound, "there is no room %q", req.Name)
 	}
-	return control.Room{Room: r.Room, Revision: r.Revision, Members: r.Members}, nil
+	out := control.Room{Room: r.Room, Revision: r.Revision, Members: r.Members}
+	if req.After != nil {
+		maps.DeleteFunc(out.Members, func(user, _ string) bool { return user <= *req.After })
+		if len(out.Members) > memberPage {
+			out.Next = slices.Sorted(maps.Keys(out.Members))[memberPage-1]
+			maps.DeleteFunc(out.Members, func(user, _ string) bool { return user > out.Next })
+		}
+	}
+	return out, nil
 }
 
 // mayGrant allows administrators and the room's owners.
@@ -809,29 +805,20 @@ func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, lev
 		if err := a.mayGrant(who, room); err != nil {
 			return plan{}, err
 		}
-		r, ok := a.users.Index().Room(room)
-		if !ok {
-			return plan{}, control.Errorf(control.NotFound, "there is no room %q", room)
-		}
-		u, err := a.userNamed(user)
+		m, err := a.rules().Member(room, user, level)
 		if err != nil {
 			return plan{}, err
 		}
-		if r.Owner == user && level != access.LevelOwner {
-			return plan{}, control.Errorf(control.Conflict, "%q owns the room %q: give the room to another user first",
-				user, room)
-		}
-		if r.Members[user] == level {
+		had := a.users.Index().Level(room, user)
+		if had == level {
 			revisions, _ := a.users.Index().Revisions()
 			return plan{unchanged: true, revision: revisions[access.Members]}, nil
 		}
-		m := access.Member{Schema: access.Schema, Room: room, User: user, Level: level,
-			RoomGeneration: r.Generation, UserGeneration: u.Generation}
 		p := plan{key: access.MemberKey(room, user), record: m}
 		switch {
 		case level == "":
 			p.room = roomToRevoke
-		case r.Members[user] == "":
+		case had == "":
 			p.room = roomToAdd
 		}
 		return p, nil

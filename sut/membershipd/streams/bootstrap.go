@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -115,7 +116,7 @@ func (b *Bootstrap) Kick() {
 func (b *Bootstrap) Run(ctx context.Context) {
 	failures := 0
 	for ctx.Err() == nil {
-		wait := bootstrapSteady
+		var wait time.Duration
 		todo, err := b.step(ctx)
 		if mutant.Planted == mutant.BootstrapGivesUp && (todo || err != nil) {
 			return
@@ -128,7 +129,7 @@ func (b *Bootstrap) Run(ctx context.Context) {
 		case todo:
 			failures, wait = 0, bootstrapMin
 		default:
-			failures = 0
+			failures, wait = 0, tick.Next(bootstrapSteady)
 		}
 		b.pause(ctx, wait)
 	}
@@ -263,14 +264,13 @@ func (b *Bootstrap) FollowSetting(ctx context.Context, nc *nats.Conn) error {
 		return err
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	t := time.NewTicker(wantInterval)
-	defer t.Stop()
+	ticks := tick.Every(ctx, wantInterval)
 	for {
 		b.readSetting(ctx)
 		select {
 		case <-ctx.Done():
 			return nil
-		case <-t.C:
+		case <-ticks:
 		}
 	}
 }

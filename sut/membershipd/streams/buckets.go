@@ -147,5 +147,7 @@ func AuditConfig(replicas int) jetstream.StreamConfig {
 		DenyDelete:   true,
 		DenyPurge:    true,
 		AllowDirect:  false,
+
+		AllowAtomicPublish: true, // for the records of an import
 	}
 }

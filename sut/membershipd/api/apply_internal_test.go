@@ -1,0 +1,127 @@
+package api
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/micro"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/users"
+)
+
+// signedRequest names its caller, as the import between the accounts does.
+type signedRequest struct {
+	micro.Request
+	m   *nats.Msg
+	key string
+}
+
+func (r signedRequest) Data() []byte  { return r.m.Data }
+func (r signedRequest) Reply() string { return r.m.Reply }
+func (r signedRequest) Headers() micro.Headers {
+	return micro.Headers{requestInfo: {fmt.Sprintf(`{"acc":"BUS","kind":"Client","user":%q}`, r.key)}}
+}
+
+func (c *cluster) client(a *Server, key string) *control.Client {
+	c.t.Helper()
+	for _, e := range a.endpoints() {
+		if _, err := c.js.NC.Subscribe(e.subject, func(m *nats.Msg) {
+			a.dispatch(c.t.Context(), signedRequest{m: m, key: key}, e.subject, e)
+		}); err != nil {
+			c.t.Fatal(err)
+		}
+	}
+	c.js.NC.Opts.Nkey = key
+	return control.New(c.js.NC)
+}
+
+// TestApplyRefusesBeforeItWrites gives files to a dry run and to a real one. They must agree.
+func TestApplyRefusesBeforeItWrites(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 0)
+	if _, err := c.js.Publish(t.Context(), streams.KeySubject(streams.BucketUsers, "odd"), nil, []byte("?"),
+		nil); err != nil {
+		t.Fatal(err)
+	}
+	a, own := c.node("n1"), userKey(t)
+	a.identities = users.NewIdentities(own, nil, a.users)
+	a.status = func() health.Status {
+		return health.Status{Buckets: []health.Bucket{{Name: streams.BucketRoles, MaxBytes: 500}}}
+	}
+	rosa := c.add(a, "rosa", "admin")
+	client := c.client(a, rosa)
+	keys := strings.NewReplacer("ROSA", rosa, "OWN", own, "K1", userKey(t), "K2", userKey(t))
+	const admin, ann = "rosa: {nkey: ROSA, role: admin}", "ann: {nkey: K1, role: guest}"
+	for _, tc := range []struct {
+		file, refusal string
+		prune         bool
+	}{
+		{file: "roles: {guest: {}}\nusers: {" + ann + "}\nrooms: {desk: {owner: ann, subjects: [d]}}"},
+		{file: "users: {ann: {nkey: K1, role: guest, expires: 2999-01-01T10:00:00+02:00}}"},
+		{file: "roles: {r: {}}\nusers: {bob: {nkey: K2, role: membr}}", refusal: "no role"},
+		{file: "users: {bob: {nkey: K2, role: guest}, cy: {nkey: K2, role: guest}}", refusal: `to the user "bob"`},
+		{file: "users: {ann: {nkey: ROSA, role: guest}}", refusal: `to the user "rosa"`},
+		{file: "users: {bob: {nkey: OWN, role: guest}}", refusal: "belongs to a node"},
+		{file: "users: {r0sa: {nkey: K2, role: guest}}", refusal: "looks like"},
+		{file: "users: {odd: {nkey: K2, role: guest}}", refusal: "quarantined"},
+		{file: "users: {rosa: {nkey: ROSA, role: guest}}", refusal: "last user"},
+		{file: "users: {bob: {nkey: K2, role: admin}}", prune: true, refusal: "lock out"},
+		{file: "rooms: {hall: {owner: bob, subjects: [h]}}", refusal: "no user"},
+		{file: "rooms: {hall: {owner: ann, subjects: [h], members: {bob: member}}}", refusal: "no user"},
+		{file: "users: {" + admin + "}\nrooms: {desk: {owner: ann, subjects: [d]}}", prune: true, refusal: "owns rooms"},
+		{file: "users: {" + admin + "}\nrooms: {desk: {owner: rosa, subjects: [d], members: {ann: member}}}",
+			prune: true, refusal: "member of the room"},
+		{file: "users: {" + admin + ", " + ann + "}", prune: true, refusal: "have the role"},
+		{file: "roles: {a: {}, b: {}}", refusal: "would be full"},
+		{file: "users: {ann: {nkey: K2, role: guest}, bob: {nkey: K1, role: guest}}"},
+		{file: "users: {" + admin + "}", prune: true},
+	} {
+		f, err := control.ParseFile([]byte(keys.Replace(tc.file)))
+		if err != nil {
+			t.Fatal(err)
+		}
+		for _, dry := range []bool{true, false} {
+			before, _ := a.users.Index().Revisions()
+			err := client.ApplyFile(t.Context(), f, control.ApplyOptions{DryRun: dry, Prune: tc.prune}, func(control.Step) {})
+			if (err == nil) != (tc.refusal == "") || err != nil && !strings.Contains(err.Error(), tc.refusal) {
+				t.Errorf("%s, dry run %t: got %v, want %q", tc.file, dry, err, tc.refusal)
+			}
+			if after, _ := a.users.Index().Revisions(); (after == before) != (dry || tc.refusal != "") {
+				t.Errorf("%s, dry run %t: revisions %v, then %v", tc.file, dry, before, after)
+			}
+		}
+	}
+}
+
+// TestExportInPages exports more rooms than a page has, and more members than a message holds.
+func TestExportInPages(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 0)
+	a, key, revision := c.node("n1"), userKey(t), uint64(0)
+	a.users = users.New(users.Config{}, a.log) // without watchers, which would drop what no bucket has
+	client, x := c.client(a, a.node), a.users.Index()
+	put := func(b access.Bucket, name, fields string, args ...any) {
+		revision++
+		x.Apply(access.Record{Bucket: b, Key: name, Revision: revision,
+			Value: fmt.Appendf(nil, `{"schema":1,`+fields+`}`, args...)})
+	}
+	const rooms, members = control.MaxListPage + 1, 15_000
+	for i := range rooms {
+		put(access.Rooms, fmt.Sprint("r", i), `"name":"r%d","owner":"rosa","subjects":["s"]`, i)
+	}
+	for i := range members {
+		name := fmt.Sprintf("u%0*d", access.MaxName-1, i)
+		put(access.Users, name, `"name":%q,"nkey":%q,"role":"member"`, name, key)
+		put(access.Members, "r0."+name, `"room":"r0","user":%q,"level":"observer"`, name)
+	}
+	f, err := client.Export(t.Context())
+	if err != nil || len(f.Rooms) != rooms || len(f.Rooms["r0"].Members) != members {
+		t.Errorf("%d rooms, %d members, %v", len(f.Rooms), len(f.Rooms["r0"].Members), err)
+	}
+}
