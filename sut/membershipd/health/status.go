@@ -108,12 +108,12 @@ type Posture struct {
 	Replicas int    `json:"replicas"` // in effect: the larger of the flag and the cluster-wide setting
 }
 
-// Store describes what the audit found before the embedded server started.
+// Store describes what the audit found before the embedded server started, and the scrub since.
 type Store struct {
 	Policy       string   `json:"policy"`        // repair, salvage, halt or ignore
 	AuditedBytes int64    `json:"audited_bytes"` // read; 0 for a new store
 	AuditSeconds float64  `json:"audit_seconds"`
-	Damaged      []string `json:"damaged"`  // what keeps the node out, in words
+	Damaged      []string `json:"damaged"`  // what is not repaired yet, in words
 	Repaired     []string `json:"repaired"` // what was made whole before this start
 	// messages that no repair could bring back, until a person removes what is kept of them
 	Lost []string `json:"lost"`
@@ -121,4 +121,5 @@ type Store struct {
 	Kept    string   `json:"kept"`
 	Rebuilt []string `json:"rebuilt"` // the former name of Repaired
 	Partial bool     `json:"partial"` // the audit ran out of time; only nodes of release 5da7d72 do that
+	Scrub   Scrub    `json:"scrub,omitzero"`
 }

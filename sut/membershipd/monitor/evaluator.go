@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 const evaluateInterval = 250 * time.Millisecond
@@ -44,14 +45,13 @@ func (e *Evaluator) Kick() {
 
 // Run judges until ctx ends.
 func (e *Evaluator) Run(ctx context.Context) {
-	t := time.NewTicker(evaluateInterval)
-	defer t.Stop()
+	ticks := tick.Every(ctx, evaluateInterval)
 	for {
 		e.evaluate()
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-ticks:
 		case <-e.kicks:
 		}
 	}

@@ -3,23 +3,31 @@ package monitor
 import (
 	"context"
 	"fmt"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
 	subjectHeartbeat  = "unibus.internal.heartbeat" // in account CONTROL, which users cannot reach
-	heartbeatInterval = 250 * time.Millisecond
+	heartbeatInterval = time.Second                 // as in Raft
+	heartbeatHurry    = 250 * time.Millisecond      // while a node is missing
 )
 
 // Heartbeats tells the other nodes that this one is up, and hears theirs. In Raft only the leader
 // hears from all members. With heartbeats every node can count the others.
+//
+// A node that misses another one beats faster and asks for answers, so that both soon hear each other.
 type Heartbeats struct {
-	name string
+	name     string
+	complete atomic.Bool // see expect
 
 	mu   sync.Mutex
 	seen map[string]time.Time
@@ -37,21 +45,29 @@ func (h *Heartbeats) Run(ctx context.Context, nc *nats.Conn) error {
 		return fmt.Errorf("listen for heartbeats: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	t := time.NewTicker(heartbeatInterval)
-	defer t.Stop()
 	for {
+		interval, answerTo := heartbeatHurry, subjectHeartbeat
+		if h.complete.Load() {
+			interval, answerTo = heartbeatInterval, ""
+		}
 		// while this node is disconnected, the others shall miss its heartbeats
-		_ = nc.Publish(subjectHeartbeat, []byte(h.name))
-		select {
-		case <-ctx.Done():
+		_ = nc.PublishRequest(subjectHeartbeat, answerTo, []byte(h.name))
+		if !tick.Wait(ctx, interval) {
 			return nil
-		case <-t.C:
 		}
 	}
 }
 
+// expect tells which nodes there are.
+func (h *Heartbeats) expect(peers []health.PeerFacts) {
+	h.complete.Store(len(peers) > 0 && !slices.ContainsFunc(peers, func(p health.PeerFacts) bool {
+		return !p.Running() || p.Age > heartbeatInterval+heartbeatHurry
+	}))
+}
+
 func (h *Heartbeats) hear(m *nats.Msg) {
 	if name := string(m.Data); name != h.name && streams.ValidName(name) {
+		_ = m.Respond([]byte(h.name)) // fails if no answer is wanted
 		h.mu.Lock()
 		defer h.mu.Unlock()
 		h.seen[name] = time.Now()

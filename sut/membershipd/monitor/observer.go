@@ -42,6 +42,7 @@ func (o *Observer) Observe(f *health.Facts) {
 	f.JetStream = o.srv.JetStreamEnabled()
 	f.Meta = o.meta()
 	f.Peers = o.peers(f.Meta)
+	o.beats.expect(f.Peers)
 	f.Buckets = o.buckets()
 }
 

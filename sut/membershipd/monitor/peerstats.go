@@ -11,16 +11,17 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
 	subjectStatistics = "$SYS.SERVER.*.STATSZ"      // each server publishes its statistics every ten seconds
 	askStatistics     = "$SYS.REQ.SERVER.%s.STATSZ" // by server id; without a reply subject, the server answers to all
-	peerStatsInterval = 500 * time.Millisecond      // between two looks at the routes
+	peerStatsInterval = 250 * time.Millisecond      // between two looks at the routes
 	peerStatsPatience = 2 * time.Second             // for the embedded server, which runs in this process
 	// questions for one route; together they last until the server publishes by itself
-	peerStatsAsked   = 20
+	peerStatsAsked   = 40
 	statisticsBuffer = 64 // messages between two looks; a server publishes lost ones again
 )
 
@@ -32,7 +33,7 @@ const (
 // placement, peer offline", although all nodes are healthy. (In nats-server 2.15.2 addRoute
 // replaces the peer's nodeInfo, and selectPeerGroup skips peers without statistics.)
 //
-//	new route to n2 -> ask n2 up to twice a second -> n2 publishes -> every node can place on n2
+//	new route to n2 -> ask n2 four times a second -> n2 publishes -> every node can place on n2
 type PeerStats struct {
 	sys *nats.Conn // in account SYS
 
@@ -61,15 +62,14 @@ func (r *PeerStats) Run(ctx context.Context, routes func() []*server.RouteInfo) 
 		return fmt.Errorf("listen for statistics: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	t := time.NewTicker(peerStatsInterval)
-	defer t.Stop()
+	ticks := tick.Every(ctx, peerStatsInterval)
 	for {
 		select {
 		case <-ctx.Done():
 			return nil
 		case m := <-told:
 			r.hear(m.Data)
-		case <-t.C:
+		case <-ticks:
 			if r.look(routes()) {
 				r.discardOld(ctx, told)
 			}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -81,7 +82,7 @@ func (p *Prober) Run(ctx context.Context) {
 		switch {
 		case ok:
 			p.timeout = probeTimeoutMax // the probe works: allow more time before it counts as failed
-			p.pause(ctx, probeInterval)
+			p.pause(ctx, tick.Next(probeInterval))
 		case kicked:
 			p.timeout = probeTimeoutMin
 		default:

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
-	remoteInterval = 300 * time.Millisecond  // between two questions to the leader of a stream without a local replica
+	remoteInterval = 250 * time.Millisecond  // between two questions to the leader of a stream without a local replica
 	remoteTimeout  = 1500 * time.Millisecond // questions overlap: one that arrives during an election gets no answer
 )
 
@@ -56,8 +57,6 @@ func (r *Remote) fill(f *health.BucketFacts, stream string) {
 
 // Run asks until ctx ends.
 func (r *Remote) Run(ctx context.Context) {
-	t := time.NewTicker(remoteInterval)
-	defer t.Stop()
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
@@ -67,10 +66,8 @@ func (r *Remote) Run(ctx context.Context) {
 		for _, s := range streams {
 			wg.Go(func() { r.ask(ctx, s) })
 		}
-		select {
-		case <-ctx.Done():
+		if !tick.Wait(ctx, remoteInterval) {
 			return
-		case <-t.C:
 		}
 	}
 }

@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -55,7 +55,7 @@ func (s *Space) Run(ctx context.Context) error {
 			}
 			states[l.Name] = l.State
 		}
-		if !await.Sleep(ctx, spaceInterval) {
+		if !tick.Wait(ctx, spaceInterval) {
 			return nil
 		}
 	}
