@@ -61,47 +61,48 @@ func (d *damage) target() string {
 	return d.Target()
 }
 
-// audit reads the whole store, Raft logs first: they heal streams. It returns what is damaged.
+// audit reads the store, Raft logs first: they heal streams. It returns what is damaged. After a clean
+// stop it postpones what it can, unless it finds damage.
 func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
+	stopped, err := g.takeCleanStop()
+	if err != nil {
+		return nil, err
+	}
 	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, jetstreamDir)); errors.Is(err, fs.ErrNotExist) {
+		g.endPass()
 		return nil, nil // the store is new
 	}
-	logs, err := store.RaftGroups(g.cfg.DataDir)
+	logs, err := g.logs()
 	if err != nil {
 		return nil, fmt.Errorf("list the Raft logs: %w", err)
 	}
-	found, err := store.Streams(g.cfg.DataDir)
+	found, err := g.streams()
 	if err != nil {
 		return nil, fmt.Errorf("list the streams: %w", err)
 	}
+	for _, s := range slices.Concat(logs, found) {
+		if errors.Is(s.Err, store.ErrEncrypted) { // a wrong key is no damage
+			return nil, fmt.Errorf("%s: %w", s.Target(), s.Err)
+		}
+	}
 	g.SetReason("the store is being audited")
 	defer g.SetReason("")
+	if g.cfg.Keys.MustConvert(g.cfg.DataDir) { // that opens every block
+		stopped = time.Time{}
+	}
 	began := time.Now()
-	var tasks sync.WaitGroup
-	var all []*damage
-	next := make(chan *damage)
-	for range runtime.GOMAXPROCS(0) {
-		tasks.Go(func() {
-			for d := range next {
-				g.auditOne(ctx, d)
-			}
-		})
+	all := g.auditAll(ctx, logs, found, stopped)
+	if g.held.Bytes() > 0 && slices.ContainsFunc(all, func(d *damage) bool { return len(d.found.Damaged) > 0 }) {
+		g.held.ReleaseAll()
+		all = g.auditAll(ctx, logs, found, time.Time{})
 	}
-	for i, s := range slices.Concat(logs, found) {
-		d := &damage{Stream: s, log: i < len(logs)}
-		all = append(all, d)
-		next <- d
-	}
-	close(next)
-	tasks.Wait()
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
 	}
-	logOf := map[string][]store.Stream{}
-	for _, l := range logs {
-		owner := l.Owner()
-		logOf[owner] = append(logOf[owner], l)
+	if g.held.Bytes() == 0 {
+		g.endPass()
 	}
+	logOf := byOwner(logs)
 	size, took := int64(0), time.Since(began)
 	for _, d := range all {
 		size += d.found.Bytes
@@ -116,18 +117,46 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	all = slices.DeleteFunc(all, func(d *damage) bool { return len(d.found.Damaged) == 0 })
 	g.updateStatus(func(s *health.Store) { s.AuditedBytes, s.AuditSeconds = size, took.Seconds() })
 	g.log.Info("the store was audited", "streams", len(found), "raft_logs", len(logs), "bytes", size, "took",
-		took.Round(time.Millisecond),
+		took.Round(time.Millisecond), "postponed_bytes", g.held.Bytes(),
 		"mib_per_second", int(float64(size)/(1<<20)/max(took.Seconds(), 1e-3)), "damaged", len(all))
 	return all, nil
 }
 
-func (g *Guard) auditOne(ctx context.Context, d *damage) {
-	found, err := d.Audit(ctx)
-	switch d.found = found; {
-	case ctx.Err() != nil:
-	case errors.Is(err, store.ErrEncrypted):
-		g.log.Warn("an encrypted stream cannot be audited", "stream", d.Target())
-	case err != nil:
+// byOwner returns the Raft logs of each stream. It can have two while it is scaled.
+func byOwner(logs []store.Stream) map[string][]store.Stream {
+	of := map[string][]store.Stream{}
+	for _, l := range logs {
+		owner := l.Owner()
+		of[owner] = append(of[owner], l)
+	}
+	return of
+}
+
+func (g *Guard) auditAll(ctx context.Context, logs, found []store.Stream, stopped time.Time) []*damage {
+	defer g.showProgress(sizeOfAll(logs) + sizeOfAll(found))()
+	var tasks sync.WaitGroup
+	var all []*damage
+	next := make(chan *damage)
+	for range runtime.GOMAXPROCS(0) {
+		tasks.Go(func() {
+			for d := range next {
+				g.auditOne(ctx, d, stopped)
+			}
+		})
+	}
+	for i, s := range slices.Concat(logs, found) {
+		d := &damage{Stream: s, log: i < len(logs)}
+		all = append(all, d)
+		next <- d
+	}
+	close(next)
+	tasks.Wait()
+	return all
+}
+
+func (g *Guard) auditOne(ctx context.Context, d *damage, stopped time.Time) {
+	var err error
+	if d.found, err = d.AuditExcept(ctx, g.postpone(d, stopped)); err != nil && ctx.Err() == nil {
 		d.found.Damaged = append(d.found.Damaged, store.Damage{Kind: store.Unreadable, Why: err.Error()})
 	}
 }

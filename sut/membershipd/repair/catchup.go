@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -48,15 +49,9 @@ func NewCatchup(srv *server.Server, log *slog.Logger, helped prometheus.Counter)
 
 // Run watches until ctx ends.
 func (c *Catchup) Run(ctx context.Context) {
-	t := time.NewTicker(catchupInterval)
-	defer t.Stop()
-	for {
-		select {
-		case <-ctx.Done():
-			return
-		case <-t.C:
-			c.help()
-		}
+	// On the tick the probes are in flight, and a replica of their bucket would lag at every look.
+	for tick.WaitBetween(ctx, catchupInterval) {
+		c.help()
 	}
 }
 

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -37,6 +38,8 @@ type question struct {
 	Created time.Time `json:"created,omitzero"`
 	// AllLogs asks where each Raft log ends, instead of all this.
 	AllLogs bool `json:"all_logs,omitempty"`
+	// Turn asks whether the node may restart, instead of all this.
+	Turn bool `json:"turn,omitempty"`
 }
 
 func (q question) wholeLog() bool { return q.Log && q.Before == 0 }
@@ -46,7 +49,9 @@ type answer struct {
 	testimony
 	raftLogs
 
-	End store.Position `json:"end"`
+	End   store.Position `json:"end"`
+	Stays bool           `json:"stays,omitempty"` // the node is ready, and not about to restart
+	Size  int            `json:"size,omitempty"`  // of the cluster; 0 unless the node is ready
 }
 
 // shipment describes what came before it.
@@ -76,11 +81,18 @@ func (g *Guard) Answer(m *nats.Msg) {
 
 func (g *Guard) testify(q question) answer {
 	a := answer{testimony: testimony{Node: g.cfg.Name}}
+	if g.cfg.Ready != nil && g.cfg.Ready() {
+		a.Size = g.cfg.ClusterSize()
+	}
+	if q.Turn {
+		a.Stays = g.stays()
+		return a
+	}
 	if q.AllLogs {
 		a.raftLogs = g.raftLogs(context.Background())
 		return a
 	}
-	s, ok := store.Find(g.cfg.DataDir, q.Target, q.Log)
+	s, ok := g.find(q.Target, q.Log)
 	if !ok || !q.Created.IsZero() && !q.Created.Equal(s.Config.Created) {
 		return a
 	}
@@ -98,13 +110,13 @@ func (g *Guard) testify(q question) answer {
 		return a
 	}
 	// A log lacks no entry. A stream may: its messages can be deleted.
-	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q)
+	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q) && g.vouches(s, q)
 	return a
 }
 
 func (g *Guard) send(m *nats.Msg, q question) {
 	ship, body := shipment{}, []byte(nil)
-	s, ok := store.Find(g.cfg.DataDir, q.Target, q.Log)
+	s, ok := g.find(q.Target, q.Log)
 	var err error
 	switch {
 	case !ok:
@@ -137,7 +149,7 @@ type others struct {
 	connect streams.Connector
 	answer  func(*nats.Msg)
 	self    string
-	size    int // of the cluster
+	size    int // of the cluster; a ready node corrects it, because members may have come or gone meanwhile
 
 	nc   *nats.Conn
 	stop func()
@@ -176,9 +188,13 @@ func (o *others) ask(ctx context.Context, q question, enough func(answer) bool) 
 	if err != nil {
 		return nil, err
 	}
+	first := o.nc == nil
 	nc, err := o.conn()
 	if err != nil {
 		return nil, err
+	}
+	if first && !q.AllLogs { // WaitUntilReplicated asks again by itself
+		o.awaitRoutes(ctx)
 	}
 	streams.Ask(ctx, nc, Subject, body, askWithin, func(m *nats.Msg) bool {
 		var a answer
@@ -186,10 +202,23 @@ func (o *others) ask(ctx context.Context, q question, enough func(answer) bool) 
 			slices.ContainsFunc(said, func(b answer) bool { return b.Node == a.Node }) {
 			return false
 		}
-		said = append(said, a)
-		return enough(a) || len(said) == o.size-1
+		said, o.size = append(said, a), cmp.Or(a.Size, o.size)
+		return enough(a) || len(said) >= o.size-1
 	})
 	return said, nil
+}
+
+// awaitRoutes repeats a cheap question until all answer. One that leaves before the routes are there is
+// lost, and costs askWithin.
+func (o *others) awaitRoutes(ctx context.Context) {
+	for range askAgain / firstPatience {
+		round, cancel := context.WithTimeout(ctx, firstPatience)
+		said, _ := o.ask(round, question{Turn: true}, func(answer) bool { return false })
+		cancel()
+		if len(said) >= o.size-1 {
+			return
+		}
+	}
 }
 
 // fetch has one node send its records.

@@ -1,6 +1,7 @@
 package repair
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -11,20 +12,25 @@ import (
 // syncEnds makes the last writes of a killed server durable. It may have died between a write and its
 // sync. The next one reads that record from the page cache, and acknowledges it without a sync.
 func (g *Guard) syncEnds() error {
-	logs, err := store.RaftGroups(g.cfg.DataDir)
-	if errors.Is(err, store.ErrNoStore) {
-		return nil
-	}
-	streams, errStreams := store.Streams(g.cfg.DataDir)
+	logs, streams, err := g.listStore()
 	for _, s := range slices.Concat(logs, streams) {
 		if err := s.SyncEnd(); err != nil { // the audit and the server report a failing disk
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
 	}
-	if err := errors.Join(err, errStreams); err != nil {
-		return fmt.Errorf("list the store: %w", err)
+	return err
+}
+
+// listStore returns what it could list, also with an error. A new store is empty.
+func (g *Guard) listStore() (logs, streams []store.Stream, err error) {
+	if logs, err = g.logs(); errors.Is(err, store.ErrNoStore) {
+		return nil, nil, nil
 	}
-	return nil
+	streams, errStreams := g.streams()
+	if err = errors.Join(err, errStreams); err != nil {
+		err = fmt.Errorf("list the store: %w", err)
+	}
+	return logs, streams, err
 }
 
 // resetTornConsumers removes the states that a power failure has torn in a stream with persist_mode
@@ -42,4 +48,37 @@ func (g *Guard) resetTornConsumers(s store.Stream) error {
 		}
 	}
 	return err
+}
+
+// ProtectCompressed keeps the server from destroying compressed blocks when it recovers. Call it after all
+// other changes to the store.
+func (g *Guard) ProtectCompressed(ctx context.Context) error {
+	logs, streams, err := g.listStore()
+	if err != nil {
+		return err
+	}
+	logsOf := byOwner(logs)
+	for _, s := range streams {
+		err := s.PrepareAppend(ctx)
+		for _, l := range logsOf[s.Target()] {
+			if seq := replaysAfter(ctx, l); seq > 0 {
+				err = errors.Join(err, s.PrepareTruncate(ctx, seq))
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("decompress the end of %s: %w", s.Target(), err)
+		}
+	}
+	return nil
+}
+
+// replaysAfter returns the last sequence of a Raft log's snapshot if entries follow it, and else 0.
+func replaysAfter(ctx context.Context, log store.Stream) uint64 {
+	snap, err := log.Snapshot()
+	state, errState := streamState(snap)
+	end, errEnd := log.End(ctx)
+	if errors.Join(err, errState, errEnd) != nil || end.Index == snap.Index { // the server reports errors
+		return 0
+	}
+	return state.LastSeq
 }

@@ -11,7 +11,10 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/lease"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -34,7 +37,7 @@ const (
 	shown    = 5           // of a list for people
 )
 
-// Guard holds back the embedded server until the store is whole.
+// Guard holds back the embedded server until the store is whole, and watches the store from then on.
 type Guard struct {
 	cfg    Config
 	log    *slog.Logger
@@ -42,34 +45,56 @@ type Guard struct {
 	reason atomic.Pointer[string]
 	status atomic.Pointer[health.Store]
 
+	progress atomic.Pointer[progress]      // nil unless an audit or a repair runs
+	held     lease.Set                     // blocks that the server must not open before they verify
+	server   atomic.Pointer[server.Server] // see Use
+	noLease  sync.Once
+	scrubbed atomic.Pointer[position] // the last block of the pass so far
+	leaving  atomic.Bool              // see WaitForTurn
+	halted   atomic.Bool              // see halt
+	halts    chan struct{}            // closed at the first halt
+
 	superseded map[string]bool // directories that were moved out of the store, and need no repair
 
 	mu    sync.Mutex
 	notes map[string]kept  // by directory
 	holes map[string][]gap // that are not repaired yet, by target
+
+	droppedAtStart map[string][]uint64 // by target
 }
 
 // Config is what a guard needs to know of its node.
 type Config struct {
 	Name        string
 	DataDir     string
+	Keys        store.Keys
 	Policy      string
 	ClusterSize func() int
 	Fatal       <-chan error // ends the wait for other nodes
+	Fail        func(error)  // stops the running node
+	Ready       func() bool  // the node runs, and all of its replicas are current
+
+	ScrubRate     int64         // bytes a second; 0 for no scrub
+	ScrubInterval time.Duration // between two passes
 }
 
 // New returns a guard that has not looked at anything yet.
 func New(cfg Config, log *slog.Logger) *Guard {
 	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}, holes: map[string][]gap{},
-		superseded: map[string]bool{}}
-	g.status.Store(&health.Store{Policy: cfg.Policy})
+		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, halts: make(chan struct{})}
+	status := health.Store{Policy: cfg.Policy}
+	if cfg.Policy != PolicyIgnore && cfg.ScrubRate > 0 {
+		status.Scrub = health.Scrub{Rate: cfg.ScrubRate, IntervalSeconds: cfg.ScrubInterval.Seconds()}
+	}
+	g.status.Store(&status)
+	g.scrubbed.Store(&position{})
 	return g
 }
 
 // Reason says why the server does not start yet. It is "" once nothing holds it back.
 func (g *Guard) Reason() string {
-	if r := g.reason.Load(); r != nil {
-		return *r
+	if r := g.reason.Load(); r != nil && *r != "" {
+		return *r + g.progress.Load().suffix()
 	}
 	return ""
 }
@@ -78,10 +103,16 @@ func (g *Guard) Reason() string {
 func (g *Guard) SetReason(why string) { g.reason.Store(&why) }
 
 // Status is what is known of the store.
-func (g *Guard) Status() health.Store { return *g.status.Load() }
+func (g *Guard) Status() health.Store {
+	s := *g.status.Load()
+	s.Scrub.UnverifiedBytes = g.held.Bytes()
+	return s
+}
 
 func (g *Guard) updateStatus(change func(*health.Store)) {
-	s := g.Status()
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	s := *g.status.Load()
 	change(&s)
 	g.status.Store(&s)
 }
@@ -143,6 +174,7 @@ func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damag
 	peers := g.others(connect)
 	defer peers.close()
 	defer g.SetReason("")
+	defer g.showProgress(0)()
 	t := time.NewTicker(askAgain)
 	defer t.Stop()
 	for why := strings.Join(list(damaged), "; "); ; {
@@ -176,7 +208,7 @@ func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damag
 
 // useSentSnapshots prevents that nats-server removes messages that it cannot get back.
 func (g *Guard) useSentSnapshots(ctx context.Context) error {
-	logs, err := store.RaftGroups(g.cfg.DataDir)
+	logs, err := g.logs()
 	if errors.Is(err, store.ErrNoStore) {
 		return nil
 	}

@@ -404,6 +404,41 @@ func TestPowerFailureDuringSync(t *testing.T) {
 	}
 }
 
+// The damaged node remembers a cluster of three.
+func TestMembersChangedMeanwhile(t *testing.T) {
+	t.Parallel()
+	for size, waits := range map[int]string{2: "", 4: "1 of 3 other nodes answer"} {
+		n := newNodes(t, jetstream.StreamConfig{})
+		n.makeLogs()
+		n.flip(0, messages)
+		ready := repair.New(repair.Config{Name: "n2", DataDir: n.dirs[1], Ready: func() bool { return true },
+			ClusterSize: func() int { return size }}, slog.New(slog.DiscardHandler))
+		_, err := dial(t, n.hub).Subscribe(repair.Subject, ready.Answer)
+		must(t, err)
+		if g, done := n.start(0, repair.PolicyRepair); waits != "" {
+			n.waits(g, done, waits)
+		} else {
+			n.await(done)
+		}
+	}
+}
+
+// Two nodes have committed entries that the third lacks, and only the third has a whole log.
+func TestShortLogIsNotAdopted(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.makeLogs()
+	n.flip(0, messages-2)
+	n.flip(1, messages-2)
+	n.endBefore(2, messages-5, nil)
+	_, behind := n.start(2, repair.PolicyRepair)
+	n.await(behind)
+	g, done := n.start(0, repair.PolicyRepair)
+	other, otherDone := n.start(1, repair.PolicyRepair)
+	n.waits(g, done, "the Raft log of n2 goes further than any whole one")
+	n.waits(other, otherDone, "the Raft log of n1 goes further than any whole one")
+}
+
 // TestTornEntryAfterCompaction: each log has only the tombstone of a compaction, and then a torn entry.
 func TestTornEntryAfterCompaction(t *testing.T) {
 	t.Parallel()

@@ -33,7 +33,7 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 	if err != nil {
 		return err
 	}
-	d.Stream, _ = store.Find(g.cfg.DataDir, d.target(), d.log) // with new metadata
+	d.Stream, _ = g.find(d.target(), d.log) // with new metadata
 	left, err := d.Audit(ctx)
 	if err != nil {
 		return err
@@ -75,6 +75,9 @@ func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
 func (g *Guard) aside(d *damage) string { return filepath.Join(g.cfg.DataDir, d.kept.dir) }
 
 func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error {
+	if err := d.DropUndecryptable(g.aside(d)); err != nil {
+		return err
+	}
 	replicas := d.Config.Replicas
 	if d.removed { // it may be a new replica, with the configuration from before the scaling
 		replicas = 0
@@ -108,7 +111,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 				h.Before++
 			}
 		}
-		e := evidence{logged: logged != nil && h.After >= *logged, replicas: replicas, nodes: g.expected()}
+		e := evidence{logged: logged != nil && h.After >= *logged, replicas: replicas}
 		if err := g.healHole(ctx, peers, d, h, e); err != nil {
 			return err
 		}
@@ -126,7 +129,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 // ownLog returns the last message of a stream that its Raft log on this node does not bring back;
 // nil if there is no such log.
 func (g *Guard) ownLog(ctx context.Context, s store.Stream) (*uint64, error) {
-	logs, err := store.RaftGroups(g.cfg.DataDir)
+	logs, err := g.logs()
 	if err != nil {
 		return nil, err
 	}
@@ -177,6 +180,7 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 			return err
 		}
 	}
+	e.nodes = g.expected(peers)
 	do, with := decide(e)
 	g.log.Info("a hole in a stream", "stream", d.Target(), "after", h.After, "before", h.Before, "action",
 		do, "with", with)
@@ -230,11 +234,11 @@ func (o *others) testimonies(ctx context.Context, d *damage, h store.Hole, repli
 }
 
 // expected is how many nodes must have answered before messages count as lost.
-func (g *Guard) expected() int {
+func (g *Guard) expected(peers *others) int {
 	if g.cfg.Policy == PolicySalvage {
 		return 1
 	}
-	return g.cfg.ClusterSize()
+	return peers.size
 }
 
 // missing says whom the node waits for.
@@ -275,7 +279,7 @@ var errKeepOwn = errors.New("no other node has a better Raft log")
 
 // adoptLog replaces a Raft log by one that goes at least as far, as Raft does for a member that
 // lags. If all nodes have answered, the longest will do: what this node has beyond it was not
-// committed.
+// committed. A damaged log counts for that, too: entries that it shares with this one had a quorum.
 //
 // Where the end is damaged, nothing tells how far the log went. This node may have acknowledged an
 // entry there that only one other node has. With a log without that entry it would vote for a leader
@@ -295,7 +299,7 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 	if err != nil {
 		return "", err
 	}
-	e := evidence{nodes: g.expected()}
+	e := evidence{nodes: g.expected(peers)}
 	var best, longest answer // of the whole logs, and of all
 	for _, a := range said {
 		if a.Whole && a.End.Covers(best.End) {
@@ -319,6 +323,9 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 		return "", errKeepOwn
 	case !best.Whole:
 		return "", errors.New("no other node has a whole Raft log")
+	case !best.End.Covers(longest.End) && g.cfg.Policy != PolicySalvage:
+		return "", fmt.Errorf("the Raft log of %s goes further than any whole one; this node waits for its repair, "+
+			"unless it runs with --on-corruption=%s", longest.Node, PolicySalvage)
 	}
 	ship, data, err := peers.fetch(ctx, question{From: best.Node, Target: log.Name, Log: true})
 	if err != nil {

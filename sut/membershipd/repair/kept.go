@@ -32,6 +32,8 @@ type kept struct {
 	Alone  int    `json:"alone,omitempty"` // messages that are here, and that the other nodes do not have
 	Last   uint64 `json:"last"`            // the highest sequence in it
 	Cut    bool   `json:"cut,omitempty"`   // the server has yet to replay the end of it
+	// Dropped counts the messages of Lost that the running server gave up. Other nodes may have them.
+	Dropped int `json:"dropped,omitempty"`
 
 	dir  string
 	root string // the part of dir that stands for the data directory; "" if an earlier start made it
@@ -53,6 +55,9 @@ func (l gap) String() string {
 // loss is "" where nothing needs a person.
 func (k kept) loss() string {
 	switch {
+	case k.Dropped > 0:
+		return fmt.Sprintf("%s: this node has dropped %d messages with a missing part of a file, see %s; "+
+			"if other nodes have replicas, start this one on an empty disk", k.What, k.Dropped, k.dir)
 	case len(k.Lost) > 1:
 		return fmt.Sprintf("%s: %s, and %d more gaps; what is left of them is in %s", k.What, k.Lost[0], len(k.Lost)-1, k.dir)
 	case len(k.Lost) > 0:
@@ -72,7 +77,7 @@ func (g *Guard) keep(d *damage) (*kept, error) {
 	root := filepath.Join(damagedDir, g.now().UTC().Format("20060102T150405.000Z"))
 	k := &kept{What: d.name(), Target: d.target(), Why: d.String(), Last: d.found.Last,
 		dir: filepath.Join(root, rel), root: root}
-	if err := os.MkdirAll(filepath.Join(g.cfg.DataDir, k.dir), durable.DirMode); err != nil {
+	if err := durable.MkdirAll(filepath.Join(g.cfg.DataDir, k.dir)); err != nil {
 		return nil, err
 	}
 	return k, g.note(k)

@@ -42,7 +42,7 @@ func (g *Guard) WaitUntilReplicated(ctx context.Context, connect streams.Connect
 		round, cancel := context.WithTimeout(ctx, patience)
 		said, err := peers.ask(round, question{AllLogs: true}, g.isNewTo)
 		why := fmt.Sprintf("%d of %d other nodes answer", len(said), peers.size-1)
-		if len(said) == peers.size-1 {
+		if len(said) >= peers.size-1 {
 			if goal == nil {
 				goal = longest(said)
 			}
@@ -99,7 +99,7 @@ func behind(said []answer, goal map[string]store.Position) string {
 func (g *Guard) raftLogs(ctx context.Context) raftLogs {
 	all := raftLogs{Ends: map[string]store.Position{}}
 	all.Members, _, _ = store.Peers(g.cfg.DataDir)
-	logs, _ := store.RaftGroups(g.cfg.DataDir)
+	logs, _ := g.logs()
 	for _, l := range logs {
 		if end, err := l.End(ctx); err == nil && end.Index > 0 {
 			all.Ends[l.Name] = end

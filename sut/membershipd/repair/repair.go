@@ -1,10 +1,11 @@
 // Package repair makes a node's store whole before the embedded server starts. While the server
-// runs, it helps replicas that do not catch up.
+// runs, it scrubs the store, and helps replicas that do not catch up.
 //
 // nats-server drops the rest of a block at the first record that does not verify. It says nothing
-// and may then lead with what is left. So a node reads its whole store before every start, and
-// starts only when every stream and every Raft log in it is whole. It decides for each hole in each
-// of them, whatever else is damaged and whichever nodes run:
+// and may then lead with what is left. So a node verifies every block before the server first reads
+// it: at the start, or after a clean stop when the server opens it. README.md has the reasoning. The
+// node decides for each hole in each stream and Raft log, whatever else is damaged and whichever
+// nodes run:
 //
 //	own Raft log    another copy   all copies
 //	has the rest    has it all     have answered    the node

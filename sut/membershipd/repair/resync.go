@@ -42,7 +42,7 @@ func (g *Guard) Resync(ctx context.Context, connect streams.Connector) (bool, er
 
 // agedStreams are this node's copies of replicated streams that drop messages by time.
 func (g *Guard) agedStreams(ctx context.Context) (aged []*damage, err error) {
-	all, err := store.Streams(g.cfg.DataDir)
+	all, err := g.streams()
 	if errors.Is(err, store.ErrNoStore) {
 		return nil, nil
 	}
@@ -71,7 +71,7 @@ func (g *Guard) resync(ctx context.Context, peers *others, d *damage) (err error
 			return err
 		}
 	}
-	logs, err := store.RaftGroups(g.cfg.DataDir)
+	logs, err := g.logs()
 	if err != nil {
 		return err
 	}
