@@ -23,6 +23,9 @@ const (
 	consumerEntry = "consumers/"
 )
 
+// storeOverhead is about what a stream counts for a message beside its subject and content.
+const storeOverhead = 30
+
 // entry is one entry of a snapshot.
 type entry struct {
 	archive.Header
@@ -52,35 +55,52 @@ func (e entry) ttl() time.Duration {
 }
 
 // expired reports whether the message has outlived its TTL or the stream's maximum age.
-func (e entry) expired(maxAge time.Duration) bool {
-	age, ttl := time.Since(time.Unix(0, e.Timestamp)), e.ttl()
+func (e entry) expired(now time.Time, maxAge time.Duration) bool {
+	age, ttl := time.Duration(now.UnixNano()-e.Timestamp), e.ttl()
 	return ttl > 0 && age > ttl || ttl >= 0 && maxAge > 0 && age > maxAge
+}
+
+// entryReader reads a snapshot.
+type entryReader struct {
+	in      *archive.Reader
+	content bytes.Buffer
+	last    uint64
+}
+
+func newEntryReader(r io.Reader) *entryReader {
+	return &entryReader{in: archive.NewReader(s2.NewReader(r))}
+}
+
+// next returns an entry whose content is valid until the next call.
+func (r *entryReader) next() (entry, error) {
+	h, err := r.in.Next()
+	if err == nil {
+		r.content.Reset()
+		_, err = r.content.ReadFrom(r.in)
+	}
+	if err != nil {
+		return entry{}, fmt.Errorf("cut short or damaged after message %d: %w", r.last, err)
+	}
+	r.last = h.Sequence
+	return entry{*h, r.content.Bytes()}, nil
 }
 
 // readEntries calls each with all entries up to the end. The content is valid only during the call.
 func readEntries(r io.Reader, each func(entry) error) error {
-	in := archive.NewReader(s2.NewReader(r))
-	var content bytes.Buffer
-	for last := uint64(0); ; {
-		h, err := in.Next()
-		if err == nil {
-			content.Reset()
-			_, err = io.CopyN(&content, in, h.HeaderSize+h.PayloadSize)
-		}
+	for in := newEntryReader(r); ; {
+		e, err := in.next()
 		if err != nil {
-			return fmt.Errorf("cut short or damaged after message %d: %w", last, err)
+			return err
 		}
-		e := entry{*h, content.Bytes()}
 		if err := each(e); err != nil || e.isEnd() {
 			return err
 		}
-		last = h.Sequence
 	}
 }
 
 // writeEntries writes a snapshot with the entries that fill adds.
-func writeEntries(w io.Writer, fill func(add func(entry) error) error) error {
-	packed := s2.NewWriter(w, s2.WriterConcurrency(1))
+func writeEntries(w io.Writer, fill func(add func(entry) error) error, options ...s2.WriterOption) error {
+	packed := s2.NewWriter(w, append(options, s2.WriterConcurrency(1))...)
 	out := archive.NewWriter(packed)
 	err := fill(func(e entry) error {
 		e.PayloadSize = int64(len(e.content)) - e.HeaderSize
@@ -133,14 +153,17 @@ type savedConsumer struct {
 	State  json.RawMessage `json:"state"`
 }
 
-// check reads all messages of the copy, and describes them in s.
-func (s *Stream) check(ctx context.Context, r io.Reader) error {
+// check reads all messages of the copy, and describes them in s. Its progress is in bytes of the
+// store.
+func (s *Stream) check(ctx context.Context, r io.Reader, progress Progress) error {
 	err := errors.Join(json.Unmarshal(s.meta.State, &s.state), json.Unmarshal(s.meta.Config, &s.config))
 	if err != nil {
 		return fmt.Errorf("read its state and settings: %w", err)
 	}
 	s.First, s.Last = s.state.First, s.state.Last
 	var last uint64
+	var stored, told int64
+	now := time.Now()
 	return readEntries(r, func(e entry) error {
 		switch {
 		case e.isConsumer():
@@ -160,9 +183,14 @@ func (s *Stream) check(ctx context.Context, r io.Reader) error {
 				return fmt.Errorf("message %d after %d: damaged", e.Sequence, last)
 			}
 			last, s.largest = e.Sequence, max(s.largest, int64(len(e.content)))
-			if s.Messages++; e.expired(s.config.MaxAge) {
+			if s.Messages++; e.expired(now, s.config.MaxAge) {
 				s.Expired++
 			}
+			stored += int64(len(e.Name)+len(e.content)) + storeOverhead
+		}
+		if stored-told >= chunkSize || e.isEnd() {
+			told = stored
+			progress.tell(s.Name, stored)
 		}
 		return ctx.Err()
 	})

@@ -51,9 +51,6 @@ type manifest struct {
 	Missing  []Missing         `json:"missing,omitempty"`
 }
 
-// Progress is called with the number of bytes of a stream that were copied so far.
-type Progress func(stream string, copied int64)
-
 // Request says what to save. Users, roles, rooms, members and settings are always saved.
 type Request struct {
 	Streams    []string // by name; it is an error if one does not exist
@@ -74,7 +71,7 @@ func Create(ctx context.Context, c *control.Client, path string, streams []strin
 }
 
 // Save writes a backup of all that can be saved. The rest is in [File.Missing], and is no error. It
-// reads the whole file again before it gives the file its name.
+// reads everything back before it gives the file its name. An error of the disk ends it at once.
 //
 // A complete backup replaces an older file at that path. An incomplete one does not: it gets
 // ".incomplete" into its name, as it always does at a path from [NewPath]. See [File.Path].
@@ -93,21 +90,25 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 	}
 	w := &writer{f: tmp, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
 		SHA256: map[string]string{}, Messages: map[string]uint64{}}}
-	err = saving{w, c, r, progress}.run(ctx)
+	saved := checked{streams: map[string]Stream{}, digests: map[string]string{}}
+	err = saving{w, c, r, progress, saved}.run(ctx)
 	if missing := w.manifest.Missing; err == nil && len(missing) > 0 {
 		if path = incompletePath(path); r.whole {
 			err = errors.New(join(missing))
 		}
 	}
-	if err := errors.Join(err, tmp.Sync()); err != nil {
+	if err == nil {
+		err = tmp.Sync()
+	}
+	if err != nil {
 		return nil, errors.Join(err, tmp.Close())
 	}
-	f, err := read(ctx, tmp, nil)
+	f, err := read(ctx, tmp, nil, saved)
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("read the backup again: %w", err), tmp.Close())
 	}
 	if len(recipients) > 0 {
-		err = f.encrypt(path, recipients)
+		err = f.encrypt(ctx, path, recipients)
 	} else {
 		err = os.Rename(tmp.Name(), path)
 	}
@@ -177,7 +178,7 @@ func Open(ctx context.Context, path string, identities ...age.Identity) (*File, 
 	if err != nil {
 		return nil, err
 	}
-	b, err := read(ctx, f, identities)
+	b, err := read(ctx, f, identities, checked{})
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s cannot be restored: %w", path, err), f.Close())
 	}
@@ -185,7 +186,13 @@ func Open(ctx context.Context, path string, identities ...age.Identity) (*File, 
 	return b, nil
 }
 
-func read(ctx context.Context, f *os.File, identities []age.Identity) (*File, error) {
+// checked are the streams that were read back while they were saved, by the name of their part.
+type checked struct {
+	streams map[string]Stream
+	digests map[string]string
+}
+
+func read(ctx context.Context, f *os.File, identities []age.Identity, known checked) (*File, error) {
 	content, err := decrypt(f, identities)
 	if err != nil {
 		return nil, err
@@ -194,16 +201,17 @@ func read(ctx context.Context, f *os.File, identities []age.Identity) (*File, er
 	if len(identities) > 0 {
 		b.recipients = recipientOf(identities[0])
 	}
-	return b, b.read(ctx)
+	return b, b.read(ctx, known)
 }
 
 // Close closes the file.
 func (b *File) Close() error { return b.f.Close() }
 
-func (b *File) read(ctx context.Context) error {
+func (b *File) read(ctx context.Context, known checked) error {
 	var m manifest
 	metas := map[string]meta{}
-	found, err := readParts(b.content, func(name string, size int64, r io.Reader) error {
+	content := beginPass(ctx, "reading", b.content.Size(), nil).reader("", b.content)
+	found, err := readParts(content, known.digests, func(name string, size int64, r io.Reader) error {
 		stream, isStream := strings.CutPrefix(name, streamsDir)
 		switch {
 		case name == manifestPart:
@@ -222,13 +230,15 @@ func (b *File) read(ctx context.Context) error {
 			metas[strings.TrimSuffix(stream, metaPart)] = of
 			return err
 		case isStream && strings.HasSuffix(name, dataPart):
-			at, err := b.content.Seek(0, io.SeekCurrent)
+			at, err := content.Seek(0, io.SeekCurrent)
 			if err != nil {
 				return err
 			}
-			s := Stream{Name: strings.TrimSuffix(stream, dataPart), data: io.NewSectionReader(b.content, at, size)}
-			s.meta = metas[s.Name]
-			err = s.check(ctx, r)
+			s, ok := known.streams[name]
+			s.Name, s.data = strings.TrimSuffix(stream, dataPart), io.NewSectionReader(b.content, at, size)
+			if s.meta = metas[s.Name]; !ok {
+				err = s.check(ctx, r, nil)
+			}
 			b.Streams = append(b.Streams, s)
 			return err
 		}

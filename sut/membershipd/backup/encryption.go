@@ -1,6 +1,8 @@
 package backup
 
 import (
+	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io"
@@ -13,7 +15,7 @@ import (
 const ageHeader = "age-encryption.org/"
 
 // encrypt writes the backup to path, so that only the recipients can read it.
-func (b *File) encrypt(path string, recipients []age.Recipient) error {
+func (b *File) encrypt(ctx context.Context, path string, recipients []age.Recipient) error {
 	tmp, err := createTemp(path)
 	if err != nil {
 		return err
@@ -21,11 +23,12 @@ func (b *File) encrypt(path string, recipients []age.Recipient) error {
 	defer os.Remove(tmp.Name()) //nolint:errcheck // gone after the rename
 	w, err := age.Encrypt(tmp, recipients...)
 	if err == nil {
-		_, err = io.Copy(w, io.NewSectionReader(b.content, 0, b.content.Size()))
+		defer context.AfterFunc(ctx, func() { _ = tmp.Close() })() // ends the copy
+		_, err = io.Copy(w, beginPass(ctx, "encrypting", b.content.Size(), nil).reader("", b.content))
 		err = errors.Join(err, w.Close())
 	}
 	if err := errors.Join(err, tmp.Sync(), tmp.Close()); err != nil {
-		return fmt.Errorf("encrypt: %w", err)
+		return fmt.Errorf("encrypt: %w", cmp.Or(ctx.Err(), err))
 	}
 	return os.Rename(tmp.Name(), path)
 }

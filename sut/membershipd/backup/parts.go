@@ -2,7 +2,6 @@ package backup
 
 import (
 	"archive/tar"
-	"bufio"
 	"bytes"
 	"crypto/sha256"
 	"encoding/hex"
@@ -10,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 )
 
@@ -23,11 +21,10 @@ type writer struct {
 }
 
 func (w *writer) add(name string, content []byte) error {
-	_, err := w.addFrom(name, func(out io.Writer) error {
+	return w.addFrom(name, func(out io.Writer) error {
 		_, err := out.Write(content)
 		return err
 	})
-	return err
 }
 
 func (w *writer) addJSON(name string, v any) error {
@@ -39,48 +36,47 @@ func (w *writer) addJSON(name string, v any) error {
 }
 
 // addFrom writes the header twice, because it precedes the content and has its size. Headers of the
-// GNU format have the same length for every size. It returns a reader of the content.
-func (w *writer) addFrom(name string, content func(io.Writer) error) (io.Reader, error) {
+// GNU format have the same length for every size.
+func (w *writer) addFrom(name string, content func(io.Writer) error) error {
 	header := tar.Header{Name: name, Mode: 0o600, ModTime: w.manifest.Created, Format: tar.FormatGNU}
 	start, err := w.f.Seek(0, io.SeekCurrent)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if err := tar.NewWriter(w.f).WriteHeader(&header); err != nil {
-		return nil, err
+		return err
 	}
 	begin, err := w.f.Seek(0, io.SeekCurrent)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	sum := sha256.New()
-	buffer := bufio.NewWriterSize(io.MultiWriter(w.f, sum), chunkSize)
-	if err := errors.Join(content(buffer), buffer.Flush()); err != nil {
-		return nil, err
+	if err := content(io.MultiWriter(w.f, sum)); err != nil {
+		return err
 	}
 	end, err := w.f.Seek(0, io.SeekCurrent)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	w.manifest.SHA256[name] = hex.EncodeToString(sum.Sum(nil))
 	header.Size = end - begin
 	var final bytes.Buffer
 	if err := tar.NewWriter(&final).WriteHeader(&header); err != nil {
-		return nil, err
+		return err
 	}
 	if _, err := w.f.WriteAt(final.Bytes(), start); err != nil {
-		return nil, err
+		return err
 	}
 	_, err = w.f.Write(make([]byte, (tarBlock-header.Size%tarBlock)%tarBlock))
-	return io.NewSectionReader(w.f, begin, header.Size), err
+	return err
 }
 
-// mark returns a function that removes all parts that are added from now on.
-func (w *writer) mark() (again func() error, err error) {
+// mark returns a function that removes the stream that is added next.
+func (w *writer) mark(stream string) (undo func() error, err error) {
 	at, err := w.f.Seek(0, io.SeekCurrent)
-	parts := maps.Clone(w.manifest.SHA256)
 	return func() error {
-		w.manifest.SHA256 = maps.Clone(parts)
+		delete(w.manifest.SHA256, streamsDir+stream+metaPart)
+		delete(w.manifest.SHA256, streamsDir+stream+dataPart)
 		_, err := w.f.Seek(at, io.SeekStart)
 		return errors.Join(err, w.f.Truncate(at))
 	}, err
@@ -89,8 +85,10 @@ func (w *writer) mark() (again func() error, err error) {
 // close ends the archive.
 func (w *writer) close() error { return tar.NewWriter(w.f).Close() }
 
-// readParts calls part for each part of an archive, and returns their digests.
-func readParts(f io.Reader, part func(name string, size int64, r io.Reader) error) (map[string]string, error) {
+// readParts calls part for each part of an archive, and returns their digests. It does not read
+// those whose digest is known.
+func readParts(f io.Reader, known map[string]string,
+	part func(name string, size int64, r io.Reader) error) (map[string]string, error) {
 	found := map[string]string{}
 	for t := tar.NewReader(f); ; {
 		h, err := t.Next()
@@ -106,6 +104,9 @@ func readParts(f io.Reader, part func(name string, size int64, r io.Reader) erro
 		r := io.TeeReader(t, sum)
 		if err := part(h.Name, h.Size, r); err != nil {
 			return nil, fmt.Errorf("%s: %w", h.Name, err)
+		}
+		if found[h.Name] = known[h.Name]; found[h.Name] != "" {
+			continue
 		}
 		if _, err := io.Copy(io.Discard, r); err != nil { // what the part did not read
 			return nil, fmt.Errorf("%s: %w", h.Name, err)

@@ -57,7 +57,8 @@ func (r *restoration) preflight(ctx context.Context) error {
 			r.unchecked("whether the %d nodes that are up can place the %d replicas of stream %s", up, n, s.Name)
 		}
 		if s.largest > r.c.Conn().MaxPayload() {
-			r.unchecked("whether the nodes are new enough for a message of %d bytes in stream %s", s.largest, s.Name)
+			r.unchecked("whether the nodes take a message of %d bytes in stream %s, which is above their max_payload",
+				s.largest, s.Name)
 		}
 		if err := cmp.Or(r.checkPlacement(s.config), r.checkSubjects(ctx, s.config), r.checkOrigins(ctx, r.streams, i),
 			r.checkConsumers(ctx, s.Name)); err != nil {
@@ -119,8 +120,8 @@ func (r *restoration) checkPlacement(s config) error {
 	if here := r.c.Conn().ConnectedClusterName(); p.Cluster != "" && p.Cluster != here {
 		return fmt.Errorf("it is placed in the cluster %q, and this one is %q", p.Cluster, here)
 	}
-	if i := slices.IndexFunc(p.Tags, func(tag string) bool { return !strings.HasPrefix(tag, "!") }); i >= 0 {
-		return fmt.Errorf("it is placed on nodes with the tag %q, and nodes of membershipd have no tags", p.Tags[i])
+	if len(p.Tags) > 0 {
+		r.unchecked("whether enough nodes match the tags %q of stream %s", p.Tags, s.Name)
 	}
 	return nil
 }

@@ -28,8 +28,8 @@ type restoration struct {
 	begun       []string          // streams that may have changed
 	access, had control.File      // wanted, and what the cluster had
 	settings    []control.Setting // to write
-	hadSettings []control.Setting
-	deleted     []string // users of the backup who were deleted since
+	hadSettings []control.Setting // those that are overwritten
+	deleted     []string          // users of the backup who were deleted since
 }
 
 // plan finds out what must change, and whether it can.
@@ -38,7 +38,7 @@ func (r *restoration) plan(ctx context.Context) error {
 		return err
 	}
 	if len(r.streams) > 0 && (r.choice.DryRun || len(r.existing) > 0) {
-		if err := try(ctx, r.streams, func(string, int64) {}); err != nil {
+		if err := try(ctx, r.streams, nil); err != nil {
 			return fmt.Errorf("the trial in %s failed: %w", os.TempDir(), err)
 		}
 	}
@@ -52,16 +52,9 @@ func (r *restoration) plan(ctx context.Context) error {
 	if !r.choice.Access {
 		return nil
 	}
-	var err error
-	if r.hadSettings, err = r.c.List(ctx); err != nil {
+	err := r.planSettings(ctx)
+	if err != nil {
 		return err
-	}
-	for _, s := range r.b.Settings {
-		same := func(h control.Setting) bool { return h.Name == s.Name && h.Value == s.Value }
-		if !slices.ContainsFunc(r.hadSettings, same) {
-			r.settings = append(r.settings, s)
-			r.changes = append(r.changes, fmt.Sprintf("~ setting %s: %s", s.Name, s.Value))
-		}
 	}
 	if r.had, err = r.c.Export(ctx); err != nil {
 		return err
@@ -79,8 +72,30 @@ func (r *restoration) plan(ctx context.Context) error {
 		}
 	}
 	r.access = mergeAccess(r.b.Access, r.had, deleted)
-	for _, s := range control.Diff(r.had, r.access, false) {
+	return r.c.ApplyFile(ctx, r.access, control.ApplyOptions{DryRun: true}, func(s control.Step) {
 		r.changes = append(r.changes, s.Text)
+	})
+}
+
+func (r *restoration) planSettings(ctx context.Context) error {
+	all, err := r.c.List(ctx)
+	if err != nil {
+		return err
+	}
+	have := map[string]control.Setting{}
+	for _, s := range all {
+		have[s.Name] = s
+	}
+	for _, s := range r.b.Settings {
+		old, exists := have[s.Name]
+		if exists && old.Value == s.Value {
+			continue
+		}
+		if exists {
+			r.hadSettings = append(r.hadSettings, old)
+		}
+		r.settings = append(r.settings, s)
+		r.changes = append(r.changes, fmt.Sprintf("~ setting %s: %s", s.Name, s.Value))
 	}
 	return nil
 }
@@ -131,7 +146,7 @@ func (r *restoration) secure(ctx context.Context) (*File, error) {
 	if err != nil {
 		return nil, fmt.Errorf("the present streams cannot be saved: %w", err)
 	}
-	err = try(ctx, saved.Streams, func(string, int64) {})
+	err = try(ctx, saved.Streams, nil)
 	for _, s := range saved.Streams {
 		if err == nil {
 			if err = r.probe(ctx, s, 0); err != nil {
@@ -148,7 +163,7 @@ func (r *restoration) secure(ctx context.Context) (*File, error) {
 
 // probe asks the cluster whether it takes the stream, unless it has taken one that demands as much.
 func (r *restoration) probe(ctx context.Context, s Stream, storage int64) error {
-	kind := fmt.Sprint(s.config.Storage, s.config.Replicas, s.config.Placement, s.largest > r.c.Conn().MaxPayload())
+	kind := fmt.Sprint(s.config.Storage, s.config.Replicas, s.config.Placement, max(s.largest, r.c.Conn().MaxPayload()))
 	if taken, ok := r.probed[kind]; ok && storage <= taken {
 		return nil
 	}
@@ -180,12 +195,13 @@ func (r *restoration) run(ctx context.Context) error {
 }
 
 func (r *restoration) change(ctx context.Context) error {
+	pass := beginPass(ctx, "restoring", sizeOf(r.streams), r.progress)
 	for i, s := range r.streams {
 		if err := r.clear(ctx, s, r.streams[i+1:]); err != nil {
 			return err
 		}
 		_, exists := r.existing[s.Name]
-		err := s.bringBack(ctx, r.c, exists, r.progress)
+		err := s.bringBack(ctx, r.c, exists, pass)
 		if exists || !inUse(err) && !denied(err) { // otherwise another client has just created it, or nobody
 			r.begun = append(r.begun, s.Name)
 		}
@@ -206,7 +222,7 @@ func (r *restoration) change(ctx context.Context) error {
 func (r *restoration) clear(ctx context.Context, s Stream, later []Stream) error {
 	for _, next := range later {
 		old, exists := r.existing[next.Name]
-		if !exists || slices.Contains(r.begun, next.Name) || !s.config.hinderedBy(old.Config) {
+		if !exists || !s.config.hinderedBy(old.Config) || slices.Contains(r.begun, next.Name) {
 			continue
 		}
 		r.begun = append(r.begun, next.Name)
@@ -227,20 +243,19 @@ func (r *restoration) takeBack(ctx context.Context, saved *File) error {
 		}
 	}
 	if saved != nil {
-		for _, s := range inOrder(saved.Streams) {
-			if !slices.Contains(r.begun, s.Name) {
-				continue
-			}
-			if err := s.bringBack(ctx, r.c, true, r.progress); err != nil {
+		changed := slices.DeleteFunc(inOrder(saved.Streams), func(s Stream) bool {
+			_, begun := slices.BinarySearch(r.begun, s.Name)
+			return !begun
+		})
+		pass := beginPass(ctx, "restoring", sizeOf(changed), r.progress)
+		for _, s := range changed {
+			if err := s.bringBack(ctx, r.c, true, pass); err != nil {
 				all = append(all, fmt.Errorf("stream %s: %w", s.Name, err))
 			}
 		}
 	}
 	if r.choice.Access {
-		before := slices.DeleteFunc(r.hadSettings, func(h control.Setting) bool {
-			return !slices.ContainsFunc(r.settings, func(s control.Setting) bool { return s.Name == h.Name })
-		})
-		all = append(all, r.put(ctx, before),
+		all = append(all, r.put(ctx, r.hadSettings),
 			r.apply(ctx, r.had, control.ApplyOptions{Prune: true, Among: &r.access}))
 	}
 	return errors.Join(all...)

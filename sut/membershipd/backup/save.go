@@ -11,6 +11,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -34,6 +35,7 @@ type saving struct {
 	c        *control.Client
 	request  Request
 	progress Progress
+	saved    checked
 }
 
 // run saves what it can, and lists the rest in the manifest.
@@ -80,36 +82,37 @@ func (s saving) streams(ctx context.Context, names []string) error {
 
 // round tries each stream once, and returns those that deserve another attempt.
 func (s saving) round(ctx context.Context, names []string, last bool) (failed []Missing, _ error) {
-	for batch := range slices.Chunk(names, together) {
-		for i, err := range askAll(ctx, batch, s.look) {
-			name := batch[i]
-			if err == nil {
-				undo, e := s.mark()
-				if e != nil {
-					return nil, e
-				}
-				if err = s.stream(ctx, name, last); err != nil {
-					if e := undo(); e != nil {
-						return nil, errors.Join(err, e)
-					}
-				}
+	var total atomic.Int64
+	looks := askAll(ctx, names, func(ctx context.Context, name string) error {
+		size, err := s.look(ctx, name)
+		total.Add(size)
+		return err
+	})
+	pass := beginPass(ctx, "saving", total.Load(), nil)
+	for i, err := range looks {
+		name := names[i]
+		if err == nil {
+			undo, e := s.mark(name)
+			if e != nil {
+				return nil, e
 			}
-			_, local := errors.AsType[*fs.PathError](err)
-			switch {
-			case ctx.Err() != nil:
-				return nil, ctx.Err()
-			case err == nil:
-			case notFound(err) && s.gone(ctx, name):
-				if !s.request.AllStreams { // otherwise it was deleted since it was listed
-					return nil, fmt.Errorf("stream %s: %w", name, err)
-				}
-			case denied(err):
+			if err = s.stream(ctx, name, last, pass); err != nil {
+				err = errors.Join(err, undo())
+			}
+		}
+		_, ofDisk := errors.AsType[*fs.PathError](err)
+		switch {
+		case ctx.Err() != nil:
+			return nil, ctx.Err()
+		case err == nil:
+		case ofDisk || denied(err):
+			return nil, fmt.Errorf("stream %s: %w", name, err)
+		case notFound(err) && s.gone(ctx, name):
+			if !s.request.AllStreams { // otherwise it was deleted since it was listed
 				return nil, fmt.Errorf("stream %s: %w", name, err)
-			case local:
-				s.manifest.Missing = append(s.manifest.Missing, Missing{Stream: name, Reason: reason(err)})
-			default:
-				failed = append(failed, Missing{Stream: name, Reason: reason(err)})
 			}
+		default:
+			failed = append(failed, Missing{Stream: name, Reason: reason(err)})
 		}
 	}
 	return failed, nil
@@ -137,13 +140,16 @@ func askAll(ctx context.Context, names []string, ask func(ctx context.Context, n
 
 var errNoLeader = errors.New("no leader answers for it")
 
-// look fails unless the stream has a leader. Without one, a request for a snapshot gets no answer.
-func (s saving) look(ctx context.Context, name string) error {
+// look returns the size of a stream that has a leader. Without one, a request for a snapshot gets no
+// answer.
+func (s saving) look(ctx context.Context, name string) (int64, error) {
+	ctx, cancel := context.WithTimeout(ctx, glance)
+	defer cancel()
 	info, err := streamInfo(ctx, s.c, name)
-	if err == nil && !led(info.Cluster) {
-		return errNoLeader
+	if errors.Is(err, context.DeadlineExceeded) || err == nil && !led(info.Cluster) {
+		return 0, errNoLeader
 	}
-	return err
+	return int64(info.State.Bytes), err
 }
 
 // gone reports whether the cluster has no such stream. A node without its copy also says so.
@@ -154,9 +160,8 @@ func (s saving) gone(ctx context.Context, name string) bool {
 
 // stream saves one stream, and reads it again. nats-server gives up a snapshot at the first consumer
 // that does not answer. With ownConsumers, the consumers are therefore asked from here.
-func (s saving) stream(ctx context.Context, name string, ownConsumers bool) error {
-	err := askAll(ctx, []string{name}, s.look)[0] // the streams before it may have taken long
-	if err != nil {
+func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass Progress) error {
+	if _, err := s.look(ctx, name); err != nil { // the streams before it may have taken long
 		return err
 	}
 	var consumers []entry
@@ -169,21 +174,19 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool) erro
 		return err
 	}
 	defer snap.close()
-	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress(name, n) }) }
+	content := func(out io.Writer) error { return snap.copy(ctx, out, func(n int64) { s.progress.tell(name, n) }) }
 	if ownConsumers {
 		content = withConsumers(content, consumers)
 	}
 	if err := s.addJSON(streamsDir+name+metaPart, snap.meta); err != nil {
 		return err
 	}
-	data, err := s.addFrom(streamsDir+name+dataPart, content)
-	if err != nil {
+	part, copied := streamsDir+name+dataPart, Stream{Name: name, meta: snap.meta}
+	check := func(r io.Reader) error { return copied.check(ctx, r, pass) }
+	if err := s.addFrom(part, readBack(s.f, content, check)); err != nil {
 		return err
 	}
-	copied := Stream{meta: snap.meta}
-	if err := copied.check(ctx, data); err != nil {
-		return err
-	}
+	s.saved.streams[part], s.saved.digests[part] = copied, s.manifest.SHA256[part]
 	s.manifest.Messages[name] = copied.Messages
 	s.manifest.Missing = append(s.manifest.Missing, missing...)
 	return nil

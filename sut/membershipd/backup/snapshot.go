@@ -86,12 +86,6 @@ func (s *snapshot) next(ctx context.Context) (*nats.Msg, error) {
 	return s.sub.NextMsgWithContext(ctx)
 }
 
-// write writes the copy as nats-server sent it.
-func (s Stream) write(w io.Writer) error {
-	_, err := io.Copy(w, s.reader())
-	return err
-}
-
 func (s Stream) reader() io.Reader { return io.NewSectionReader(s.data, 0, s.data.Size()) }
 
 // lower gives a restored stream the limits back that were lifted for it.
@@ -146,7 +140,7 @@ func end(ctx context.Context, c *control.Client, subject string) {
 }
 
 func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
-	buf := make([]byte, chunkSize)
+	buf := make([]byte, min(chunkSize, c.Conn().MaxPayload()))
 	start := time.Now()
 	for copied := int64(0); ; {
 		n, err := io.ReadAtLeast(data, buf, 1)

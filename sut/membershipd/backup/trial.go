@@ -2,11 +2,13 @@ package backup
 
 import (
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
+	"path/filepath"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -17,14 +19,14 @@ import (
 
 const (
 	trialStart = 10 * time.Second // for a server without data
-	// nodePayload is the largest message that a node restores: firewall.ServerPayload.
-	nodePayload = 8 << 20
+	// nodePayload is the largest message that a node restores, with the highest max_payload.
+	nodePayload = 65 << 20
 	// trialTime is more than any trial takes.
 	trialTime = 30 * 24 * time.Hour
 )
 
-// Try restores every stream into a server that exists only for this. It needs as much free space in
-// the folder for temporary files as the largest stream has.
+// Try restores every stream into a server that exists only for this. It does so in slices, so that
+// its memory does not grow with the size of a stream.
 func (b *File) Try(ctx context.Context, progress Progress) error {
 	var short error
 	for _, s := range b.Streams {
@@ -45,7 +47,8 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	srv, err := server.NewServer(&server.Options{ServerName: "verify", DontListen: true, JetStream: true, StoreDir: dir,
 		JetStreamMaxStore: 1 << 60, JetStreamLimits: server.JSLimitOpts{DefaultMaxConsumers: -1},
-		MaxPayload: nodePayload, NoLog: true, NoSigs: true})
+		JetStreamKey: rand.Text(), JetStreamCipher: server.AES, // the backup may be secret
+		MaxPayload: nodePayload, MaxPending: 2 * nodePayload, NoLog: true, NoSigs: true})
 	if err != nil {
 		return err
 	}
@@ -63,8 +66,9 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 	}
 	defer nc.Close()
 	c := control.New(nc)
+	progress = beginPass(ctx, "trying", sizeOf(streams), progress)
 	for _, s := range streams {
-		if e := s.try(ctx, c, progress); e != nil {
+		if e := s.try(ctx, c, dir, progress); e != nil {
 			err = errors.Join(err, fmt.Errorf("stream %s: %w", s.Name, e))
 		}
 		if ctx.Err() != nil {
@@ -74,17 +78,44 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 	return err
 }
 
-// try restores one stream, counts what is there, and deletes it. No message may come or go by itself
-// meanwhile, so that the count is exact.
-func (s Stream) try(ctx context.Context, c *control.Client, progress Progress) (err error) {
+// try restores one stream slice by slice. No message may come or go by itself meanwhile, so that the
+// counts are exact. The server cannot see the two limits that span slices, so try checks them.
+func (s Stream) try(ctx context.Context, c *control.Client, dir string, progress Progress) (err error) {
+	if limit := s.config.MaxMsgs; limit > 0 && s.Messages > uint64(limit) {
+		return fmt.Errorf("a restore would drop some of its %d messages: max_msgs is %d", s.Messages, limit)
+	}
 	s.meta.Config, err = fields{"num_replicas": 1, "placement": nil, "storage": "file",
 		"max_age": 0, "max_bytes": -1, "retention": "limits", "allow_msg_schedules": false}.set(s.meta.Config)
 	if err != nil {
 		return fmt.Errorf("read its settings: %w", err)
 	}
-	err = piped(edited(s.write, forTrial), func(data io.Reader) error {
-		return s.restore(ctx, c, data, func(n int64) { progress(s.Name, n) })
-	})
+	subjects, err := newTally(dir, s)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, subjects.close()) }()
+	rest := &slicer{in: newEntryReader(progress.reader(s.Name, s.data)), subjects: subjects}
+	for consumers := len(s.Consumers); !rest.ended; consumers = 0 {
+		if err := errors.Join(s.trySlice(ctx, c, rest, consumers), removeLeftovers(dir)); err != nil {
+			return err
+		}
+	}
+	return subjects.check()
+}
+
+// removeLeftovers completes a deletion. nats-server renames the stream's folder, and removes it in the
+// background. If that lasts until the next deletion, the rename fails unnoticed, and the messages come back.
+func removeLeftovers(dir string) error {
+	return os.RemoveAll(filepath.Join(dir, server.JetStreamStoreDir, server.DEFAULT_GLOBAL_ACCOUNT, "streams"))
+}
+
+// trySlice restores the next slice, counts what is there, and deletes it.
+func (s Stream) trySlice(ctx context.Context, c *control.Client, rest *slicer, consumers int) (err error) {
+	var messages uint64
+	err = piped(func(w io.Writer) (err error) {
+		messages, err = rest.writeNext(w)
+		return err
+	}, func(data io.Reader) error { return s.restore(ctx, c, data, func(int64) {}) })
 	if err != nil {
 		return err
 	}
@@ -96,9 +127,9 @@ func (s Stream) try(ctx context.Context, c *control.Client, progress Progress) (
 	if err != nil {
 		return err
 	}
-	if got := info.State; got.Msgs != s.Messages || got.LastSeq != s.Last || got.Consumers < len(s.Consumers) {
-		return fmt.Errorf("restored %d messages up to %d and %d consumers, instead of %s", got.Msgs, got.LastSeq,
-			got.Consumers, s)
+	if got := info.State; got.Msgs != messages || got.LastSeq != s.Last || got.Consumers < consumers {
+		return fmt.Errorf("restored %d messages up to %d and %d consumers, instead of %d up to %d and %d", got.Msgs,
+			got.LastSeq, got.Consumers, messages, s.Last, consumers)
 	}
 	return nil
 }

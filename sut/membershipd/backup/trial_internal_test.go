@@ -47,7 +47,7 @@ func forge(t *testing.T, settings fields, counts map[string]uint64, entries []en
 	}
 	w := writer{f, manifest{Format: manifestFormat, SHA256: map[string]string{}, Messages: counts}}
 	err = w.addJSON(streamsDir+"S"+metaPart, meta{config, held})
-	_, err2 = w.addFrom(streamsDir+"S"+dataPart, func(out io.Writer) error {
+	err2 = w.addFrom(streamsDir+"S"+dataPart, func(out io.Writer) error {
 		return writeEntries(out, func(add func(entry) error) error {
 			err := add(entry{archive.Header{Name: stateEntry}, held})
 			for _, e := range append(entries, entry{}) {
@@ -65,6 +65,8 @@ func forge(t *testing.T, settings fields, counts map[string]uint64, entries []en
 func TestVerify(t *testing.T) {
 	t.Parallel()
 	one, two, three := message(1, "", 1), message(2, "", 1), message(3, "", 1)
+	// With these, the third message is the first of another slice.
+	sliced := []entry{consumer("a", 0), one, message(2, "", sliceBytes)}
 	for name, c := range map[string]struct {
 		settings fields
 		counts   map[string]uint64
@@ -86,6 +88,12 @@ func TestVerify(t *testing.T) {
 		"lacks a message":         {entries: []entry{one, three}, refusal: "has 2 of its 3 messages"},
 		"lacks a counted message": {settings: fields{"allow_msg_ttl": true}, counts: map[string]uint64{"S": 3},
 			entries: []entry{message(1, "5s", 1), three}, refusal: "but 3 were saved"},
+		"slices": {settings: fields{"max_msgs": 3, "max_msgs_per_subject": 3}, entries: append(sliced, three)},
+		"slices above max_msgs": {settings: fields{"max_msgs": 2}, entries: append(sliced, three),
+			refusal: "max_msgs is 2"},
+		"slices above max_msgs_per_subject": {settings: fields{"max_msgs_per_subject": 2},
+			entries: append(sliced, three), refusal: "max_msgs_per_subject is 2"},
+		"bad later slice":      {entries: append(sliced, message(3, "soon", 1)), refusal: "message TTL"},
 		"too large for a node": {entries: []entry{one, two, message(3, "", nodePayload+1)}, refusal: "exceeds maximum"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -108,6 +116,23 @@ func TestVerify(t *testing.T) {
 				t.Errorf("got %s, want %d expired messages", s, c.expired)
 			}
 		})
+	}
+}
+
+// TestVerifyOnASlowDisk has the folder of an earlier deletion in the way of the next one.
+func TestVerifyOnASlowDisk(t *testing.T) {
+	f := sure(Open(t.Context(), forge(t, nil, nil,
+		[]entry{message(1, "", 1), message(2, "", sliceBytes), message(3, "", 1)})))
+	defer f.Close() //nolint:errcheck // only read
+	t.Setenv("TMPDIR", t.TempDir())
+	inTheWay := false
+	err := f.Try(t.Context(), func(string, int64) {
+		for _, dir := range sure(filepath.Glob(filepath.Join(os.TempDir(), "*", "jetstream"))) {
+			inTheWay = inTheWay || os.MkdirAll(filepath.Join(dir, "$G", "streams", ".S", "msgs"), 0o700) == nil
+		}
+	})
+	if err != nil || !inTheWay {
+		t.Errorf("a folder was in the way: %t; %v", inTheWay, err)
 	}
 }
 

@@ -1,0 +1,177 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+)
+
+var errUnfenced = errors.New("its fence was changed: stop clients that update the stream, and other moves")
+
+func (r *moving) stamp(s stage) stamp { return stamp{s, r.id, r.fenced} }
+
+// fence ends publishing at the source. An interrupt does not cut the update short, because it might
+// then take effect after the move was taken back.
+func (r *moving) fence(ctx context.Context, t *transfer) error {
+	s, err := visit(ctx, r.From, t.name())
+	if err == nil && s.stamp != t.source.stamp {
+		err = errUnfenced
+	}
+	if err == nil {
+		err = s.update(context.WithoutCancel(ctx), r.From, s.stamped(r.stamp(leaving)))
+	}
+	if err != nil {
+		return fmt.Errorf("fence it: %w", err)
+	}
+	t.source = s
+	r.step(t.name(), "fenced")
+	return nil
+}
+
+// pause ends deliveries at the source.
+func (r *moving) pause(ctx context.Context, t *transfer) error {
+	if !r.from.runs(sincePause) {
+		return nil
+	}
+	return pauseReaders(ctx, r.From, t.name())
+}
+
+// awaitAcks gives the clients a moment to acknowledge what they have.
+func (r *moving) awaitAcks(until time.Time) transferStep {
+	return func(ctx context.Context, t *transfer) error {
+		for time.Now().Before(until) && await.Sleep(ctx, movePoll) {
+			all, err := readersOf(ctx, r.From, t.name())
+			if err != nil || !slices.ContainsFunc(all, func(c *reader) bool { return c.Unacknowledged > 0 }) {
+				return err
+			}
+		}
+		return ctx.Err()
+	}
+}
+
+// checkFence makes sure that the source has nothing that the copy lacks. A message that was on its
+// way at the time of the fence may have been stored late.
+func (r *moving) checkFence(ctx context.Context, t *transfer) error {
+	s, err := visit(ctx, r.From, t.name())
+	if err != nil {
+		return err
+	}
+	if s.stamp.id != r.id || s.exposed {
+		return errUnfenced
+	}
+	now, err := readersOf(ctx, r.From, t.name())
+	if err != nil {
+		return err
+	}
+	for _, c := range now {
+		switch copied := readerNamed(t.consumers, c.Name); {
+		case copied == nil && c.config.Durable != "" && c.moves():
+			return fmt.Errorf("consumer %s was created during the copy", c.Name)
+		case copied != nil && c.Unacknowledged < copied.Unacknowledged:
+			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again: %d acks came "+
+				"after --ack-wait", t.name(), c.Name, copied.Unacknowledged-c.Unacknowledged))
+		}
+	}
+	if r.copiesInterest(t) && (s.State.Last > t.copy.state.Last || s.lags()) {
+		return errors.New("it is still copying its origin")
+	}
+	if len(s.config.Subjects) == 0 {
+		return nil
+	}
+	return fetch(ctx, r.From, t.name(), t.copy.state.Last+1, s.State.Last, func(e entry) error {
+		if !e.derived() {
+			return fmt.Errorf("message %d arrived during the copy", e.Sequence)
+		}
+		return nil
+	})
+}
+
+// copiesInterest reports whether the stream cannot catch up at the target: its origin drops there
+// what it has kept for this stream alone.
+func (r *moving) copiesInterest(t *transfer) bool {
+	return slices.ContainsFunc(r.fresh, func(o *transfer) bool {
+		return o.source.config.Retention == "interest" && t.source.config.copies(o.source.config)
+	})
+}
+
+// derived reports whether the server has made the message from another one. The target does the same.
+func (e entry) derived() bool {
+	return slices.ContainsFunc([]string{server.JSStreamSource, server.JSMarkerReason, server.JSScheduler},
+		func(name string) bool { return bytes.Contains(e.content[:e.HeaderSize], []byte("\r\n"+name+":")) })
+}
+
+// owns reports whether a stream has the stamp of this run, or the one that the plan found.
+func (r *moving) owns(now, planned *site) bool {
+	return !now.is(serving) && (now.stamp.id == r.id || planned != nil && now.stamp == planned.stamp)
+}
+
+func (r *moving) commit(ctx context.Context, t *transfer) error {
+	s, err := visit(ctx, r.From, t.name())
+	if err != nil {
+		return err
+	}
+	if !r.owns(s, t.source) || s.exposed {
+		return errUnfenced
+	}
+	s.stamp.stage = left
+	if err := s.update(ctx, r.From, s.stamped(s.stamp)); err != nil {
+		return err
+	}
+	r.step(t.name(), "committed")
+	return nil
+}
+
+// open lets the copy serve. The stamp goes last, so that another run finds what is unfinished.
+func (r *moving) open(ctx context.Context, t *transfer) error {
+	s, err := visit(ctx, r.To, t.name())
+	if err != nil {
+		return err
+	}
+	if err := resumeReaders(ctx, r.To, t.name()); err != nil {
+		return err
+	}
+	changes := s.stamped(stamp{})
+	changes["sealed"] = t.source.more.Sealed
+	if err := s.update(ctx, r.To, changes); err != nil {
+		return err
+	}
+	r.step(t.name(), "open at the target")
+	return nil
+}
+
+func (r *moving) unfence(ctx context.Context, t *transfer) error {
+	s, err := visit(ctx, r.From, t.name())
+	switch {
+	case notFound(err):
+		return nil
+	case err != nil:
+		return err
+	case !s.is(serving) && !r.owns(s, t.source): // another run has taken over
+		return errUnfenced
+	}
+	if err := resumeReaders(ctx, r.From, t.name()); err != nil || s.is(serving) {
+		return err
+	}
+	return s.update(ctx, r.From, s.stamped(stamp{}))
+}
+
+// discard deletes the copy at the target, but never a stream that serves.
+func (r *moving) discard(ctx context.Context, t *transfer) error {
+	s, err := visit(ctx, r.To, t.name())
+	switch {
+	case notFound(err):
+		return nil
+	case err != nil:
+		return err
+	case r.owns(s, t.target) && (s.is(arriving) || s.is(left) && r.Replace):
+		return remove(ctx, r.To, t.name())
+	}
+	return nil
+}

@@ -1,0 +1,317 @@
+package backup
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// plainServer is one nats-server in this process.
+type plainServer struct {
+	jetstream.JetStream
+	t *testing.T
+	c *control.Client
+}
+
+func sure[T any](v T, err error) T {
+	if err != nil {
+		panic(err)
+	}
+	return v
+}
+
+func startPlain(t *testing.T, config string, streams ...jetstream.StreamConfig) plainServer {
+	o := &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
+	srv := sure(server.NewServer(sure(o, o.ProcessConfigString("debug: false\n"+config))))
+	srv.Start()
+	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
+	nc := sure(nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.UserInfo("u", "p")))
+	t.Cleanup(nc.Close)
+	s := plainServer{sure(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))), t, control.Adopt(nc)}
+	for _, c := range streams {
+		sure(s.CreateStream(t.Context(), c))
+	}
+	return s
+}
+
+// work publishes six messages, and leaves the second of three deliveries unacknowledged.
+func (s plainServer) work(stream string) {
+	ctx := s.t.Context()
+	c := sure(s.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "c", AckWait: time.Hour}))
+	for i := range 6 {
+		sure(s.Publish(ctx, stream, make([]byte, 1000*i), jetstream.WithMsgID(fmt.Sprint(i+1))))
+	}
+	for i := range 3 {
+		if m := sure(c.Next()); i != 1 {
+			sure(0, m.DoubleAck(ctx))
+		}
+	}
+}
+
+func (s plainServer) messages(stream string) (all []entry) {
+	sure(0, fetch(s.t.Context(), s.c, stream, 1, 100, func(e entry) error { all = append(all, e); return nil }))
+	return all
+}
+
+func (s plainServer) serves(stream string) bool {
+	_, err := s.Publish(s.t.Context(), stream, nil, jetstream.WithRetryAttempts(0))
+	return err == nil && !slices.ContainsFunc(sure(readersOf(s.t.Context(), s.c, stream)), (*reader).paused)
+}
+
+func (s plainServer) names() []string { return sure(StreamNames(s.t.Context(), s.c)) }
+
+func TestMoveThereAndBack(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]jetstream.StreamConfig{
+		"limits": {Description: "mine"}, "memory": {Storage: jetstream.MemoryStorage},
+		"queue": {Retention: jetstream.WorkQueuePolicy}, "interest": {Retention: jetstream.InterestPolicy},
+		"files of 2.14": {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c.Name = "S"
+			ctx, a, b := t.Context(), startPlain(t, "", c), startPlain(t, "")
+			a.work("S")
+			stream := sure(a.Stream(ctx, "S"))
+			sure(0, stream.DeleteMsg(ctx, 6))
+			r := Move{From: a.c, To: b.c}.begin()
+			if r.dir = t.TempDir(); name == "files of 2.14" {
+				r.to.version = "2.14.0"
+			}
+			sure(0, r.plan(ctx))
+			sure(0, r.run(ctx))
+			if a.serves("S") || !reflect.DeepEqual(a.messages("S"), b.messages("S")) {
+				t.Error("the source serves, or the messages differ")
+			}
+			if _, err := (Move{From: a.c, To: b.c}).Undo(ctx); err == nil {
+				t.Error("both streams are open")
+			}
+			if _, err := (Move{From: b.c, To: a.c}).Run(ctx); err == nil {
+				t.Error("the old copy was replaced unasked")
+			}
+			sure(b.Publish(ctx, "S", nil))
+			sure(Move{From: b.c, To: a.c, Replace: true}.Run(ctx))
+			if now := sure(a.Stream(ctx, "S")).CachedInfo().Config; !reflect.DeepEqual(now, stream.CachedInfo().Config) {
+				t.Errorf("the settings are %+v", now)
+			}
+			if ack := sure(a.Publish(ctx, "S", nil, jetstream.WithMsgID("5"))); !ack.Duplicate {
+				t.Error("a duplicate was stored")
+			}
+			var delivered []uint64
+			for range 4 {
+				delivered = append(delivered, sure(sure(sure(a.Consumer(ctx, "S", "c")).Next()).Metadata()).Sequence.Stream)
+			}
+			if slices.Sort(delivered); !slices.Equal(delivered, []uint64{2, 4, 5, 7}) {
+				t.Errorf("the consumer gets %v", delivered)
+			}
+		})
+	}
+}
+
+func TestMoveFollowers(t *testing.T) {
+	t.Parallel()
+	origin := &jetstream.StreamSource{Name: "S"}
+	ctx, b, a := t.Context(), startPlain(t, ""), startPlain(t, "", jetstream.StreamConfig{Name: "S"},
+		jetstream.StreamConfig{Name: "A", Mirror: origin},
+		jetstream.StreamConfig{Name: "B", Sources: []*jetstream.StreamSource{origin}})
+	for i, s := range []plainServer{a, b} {
+		sure(s.Publish(ctx, "S", []byte{byte(i)}))
+		for _, name := range []string{"A", "B"} {
+			c := sure(s.OrderedConsumer(ctx, name, jetstream.OrderedConsumerConfig{
+				DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: uint64(i + 1)}))
+			if data := sure(c.Next()).Data(); data[0] != byte(i) {
+				t.Errorf("%s has copied message %d again", name, data[0]+1)
+			}
+		}
+		sure(Move{From: a.c, To: b.c}.Run(ctx))
+	}
+}
+
+func TestSourceHeaders(t *testing.T) {
+	message := func(header string) entry {
+		return entryOf(store.Message{Header: []byte("NATS/1.0\r\nNats-Stream-Source: " + header + "\r\nA: b\r\n\r\n"),
+			Payload: []byte("x")})
+	}
+	sources := []origin{{Name: "S"}, {Name: "SF", Filter: "a.*"}}
+	for name, c := range map[string]struct{ has, want, origin string }{
+		"2.9":            {"S 7", "S 7 > >", "S"},
+		"2.9, filtered":  {"SF 7", "SF 7 a.* >", "SF"},
+		"2.9, external":  {"S:hash 7", "S:hash 7 > >", "S"},
+		"former origin":  {"T 7", "T 7", ""},
+		"2.10":           {"S 7 > > a", "S 7 > > a", "S"},
+		"identity":       {"S 7 > > a hash", "S 7 > > a", "S"},
+		"two transforms": {"S 7 a\fb c\fd a hash", "S 7 a\fb c\fd a", "S"},
+	} {
+		if got, from := message(c.has).resumable(sources); !bytes.Equal(got.content, message(c.want).content) ||
+			got.HeaderSize != message(c.want).HeaderSize || from != c.origin {
+			t.Errorf("%s: got %q from %q", name, got.content, from)
+		}
+	}
+}
+
+func TestMoveNamesAForgottenOrigin(t *testing.T) {
+	t.Parallel()
+	ctx, b, a := t.Context(), startPlain(t, ""), startPlain(t, "", jetstream.StreamConfig{Name: "S"},
+		jetstream.StreamConfig{Name: "B", Sources: []*jetstream.StreamSource{{Name: "S"}}})
+	copied := sure(a.OrderedConsumer(ctx, "B", jetstream.OrderedConsumerConfig{}))
+	for range 2 {
+		sure(a.Publish(ctx, "S", nil))
+		sure(copied.Next())
+	}
+	for i, forgotten := range []bool{false, true} {
+		sure(0, sure(a.Stream(ctx, "B")).DeleteMsg(ctx, uint64(i+1)))
+		notes := sure(Move{From: a.c, To: b.c, DryRun: true}.Run(ctx)).Notes
+		if strings.Contains(fmt.Sprint(notes), "B: copies S from its beginning") != forgotten {
+			t.Errorf("without %d of 2 messages the notes are %q", i+1, notes)
+		}
+	}
+}
+
+func TestMoveRefusals(t *testing.T) {
+	t.Parallel()
+	type streams = []jetstream.StreamConfig
+	for want, c := range map[string]struct {
+		config string
+		has    streams
+		move   Move
+	}{
+		"has a stream of this name": {has: streams{{Name: "S"}}, move: Move{Replace: true}},
+		"overlaps with stream T":    {has: streams{{Name: "T", Subjects: []string{"S"}}}},
+		"reserves":                  {move: Move{Reserved: []string{"*"}}},
+		"no stream \"T\"":           {move: Move{Skip: []string{"T"}}},
+		"--replicas":                {move: Move{Replicas: 3}},
+		"max_payload":               {config: "max_payload: 4000"},
+		"has 5000 free":             {config: "accounts {A {jetstream {max_file: 5000}, users [{user: u, password: p}]}}"},
+		"consumer c":                {config: "jetstream {limits {max_ack_pending: 5}}"},
+		"may not publish": {
+			config: `authorization {users [{user: u, password: p, permissions {publish {deny: "$JS.API.*.RESTORE.*"}}}]}`},
+	} {
+		t.Run(want, func(t *testing.T) {
+			t.Parallel()
+			a, b := startPlain(t, "", streams{{Name: "S"}}...), startPlain(t, c.config, c.has...)
+			a.work("S")
+			c.move.From, c.move.To = a.c, b.c
+			for _, c.move.DryRun = range []bool{true, false} {
+				if _, err := c.move.Run(t.Context()); err == nil || !strings.Contains(err.Error(), want) {
+					t.Errorf("dry run %t: %v", c.move.DryRun, err)
+				}
+			}
+			if !a.serves("S") || len(b.names()) != len(c.has) {
+				t.Errorf("the source is fenced, or the target has %v", b.names())
+			}
+		})
+	}
+}
+
+// TestMoveAfterKill stops a run behind each step, which only the first of two streams has taken.
+func TestMoveAfterKill(t *testing.T) {
+	t.Parallel()
+	for last, name := range []string{"fence", "pause", "read", "write", "commit", "open"} {
+		for _, undo := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " undo ", undo), func(t *testing.T) {
+				t.Parallel()
+				ctx, b := t.Context(), startPlain(t, "")
+				a := startPlain(t, "", jetstream.StreamConfig{Name: "S"}, jetstream.StreamConfig{Name: "T"})
+				a.work("S")
+				m := Move{From: a.c, To: b.c}
+				r := m.begin()
+				r.dir = t.TempDir()
+				sure(0, r.plan(ctx))
+				steps := []transferStep{r.fence, r.pause, r.read, r.write, r.commit, r.open}
+				sure(0, eachTransfer(ctx, r.fresh, steps[:last]...))
+				sure(0, steps[last](ctx, r.fresh[0]))
+				if undo && name != "open" {
+					sure(m.Undo(ctx))
+					a, b = b, a
+				} else {
+					sure(m.Run(ctx))
+				}
+				if len(b.messages("S")) != 6 || !b.serves("S") || !b.serves("T") || a.serves("S") || a.serves("T") {
+					t.Error("the streams are not whole, or do not serve at the right place alone")
+				}
+			})
+		}
+	}
+}
+
+func TestMoveIsDisturbed(t *testing.T) {
+	t.Parallel()
+	plain := jetstream.StreamConfig{Name: "S"}
+	for name, arrive := range map[string]int{"interrupt": 0, "fence lifted": 0, "late message": 7, "message lost": 6,
+		"consumer lost": 6} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			a, b := startPlain(t, "", plain), startPlain(t, "")
+			a.work("S")
+			ctx, cancel := context.WithCancel(t.Context())
+			defer cancel()
+			disturb := sync.OnceFunc(map[string]func(){
+				"interrupt":     cancel,
+				"fence lifted":  func() { sure(a.UpdateStream(ctx, plain)) },
+				"late message":  func() { sure(a.Publish(ctx, fencePrefix+"S", nil)) },
+				"message lost":  func() { sure(0, sure(b.Stream(ctx, "S")).DeleteMsg(ctx, 4)) },
+				"consumer lost": func() { sure(0, b.DeleteConsumer(ctx, "S", "c")) },
+			}[name])
+			_, err := Move{From: a.c, To: b.c, Step: func(_, what string) {
+				if what == "copied" {
+					disturb()
+				}
+			}}.Run(ctx)
+			if arrive == 0 && (err == nil || !a.serves("S") || len(b.names()) > 0) {
+				t.Errorf("not taken back: %v", err)
+			}
+			if arrive > 0 && (err != nil || len(b.messages("S")) != arrive || len(sure(readersOf(ctx, b.c, "S"))) != 1) {
+				t.Errorf("not copied again: %v", err)
+			}
+		})
+	}
+}
+
+// TestUnknownPending: a cluster of 2.15 says only how many messages are pending.
+func TestUnknownPending(t *testing.T) {
+	for unacknowledged, delivered := range map[int]uint64{3: 5, 2: 2} {
+		c := reader{Unacknowledged: unacknowledged}
+		c.AckFloor.Stream, c.Delivered.Stream = 2, 5
+		for seq := range uint64(9) {
+			c.consider(entryOf(store.Message{Seq: seq}), store.Consumer{})
+		}
+		if c.settle(state{First: 1, Last: 8}); c.Delivered.Stream != delivered || c.AckFloor.Stream != 2 {
+			t.Errorf("with %d pending: %+v", unacknowledged, c.consumerPosition)
+		}
+	}
+}
+
+// TestSnapshotOfFiles reads the format before 2.15. TestMoveThereAndBack has nats-server read it.
+func TestSnapshotOfFiles(t *testing.T) {
+	s, text := spool{path: t.TempDir() + "/s", saved: map[string]store.Consumer{}}, ""
+	var snapshot bytes.Buffer
+	packed := s2.NewWriter(&snapshot)
+	p := sure(store.NewPacker(packed, "S", []byte(`{"name": "S"}`)))
+	sure(0, p.AddConsumer(store.Consumer{Name: "c", Delivered: 3, AckFloor: 1, Pending: []uint64{2}}, 3, []byte("{}")))
+	for _, seq := range []uint64{1, 2, 3, 5} {
+		sure(0, p.Add(store.Message{Seq: seq, Time: time.Now().UnixNano(), Subject: "S", Payload: fmt.Append(nil, "m", seq)}))
+	}
+	sure(0, errors.Join(p.Finish(6), packed.Close()))
+	sure(0, s.unpack(t.Context(), &snapshot, "S", func(e entry) error {
+		text += fmt.Sprintf("%d=%s ", e.Sequence, e.content[e.HeaderSize:])
+		return nil
+	}))
+	if c := s.saved["c"]; text != "1=m1 2=m2 3=m3 5=m5 " || c.Delivered != 3 || !slices.Equal(c.Pending, []uint64{2}) {
+		t.Errorf("%s, %+v", text, c)
+	}
+}

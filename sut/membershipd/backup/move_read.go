@@ -1,0 +1,228 @@
+package backup
+
+import (
+	"bufio"
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"maps"
+	"os"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/archive"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// spool is the messages of a stream in a local file, whatever release they came from.
+type spool struct {
+	path    string
+	state   state
+	largest int64
+	saved   map[string]store.Consumer // as far as the snapshot has them
+	origins map[string]bool           // of its sourced messages
+}
+
+// each calls do with every message. The content is valid only during the call.
+func (s *spool) each(ctx context.Context, do func(entry) error) error {
+	f, err := os.Open(s.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	return readEntries(f, func(e entry) error {
+		if e.isEnd() || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return do(e)
+	})
+}
+
+// drop frees the disk early.
+func (s *spool) drop() { _ = os.Remove(s.path) } // its folder is removed at the end
+
+// read copies the stream from the source. The consumers come first, so that none is ahead of the
+// messages.
+func (r *moving) read(ctx context.Context, t *transfer) error {
+	all, err := readersOf(ctx, r.From, t.name())
+	if err != nil {
+		return err
+	}
+	t.notes, t.consumers = nil, slices.DeleteFunc(all, func(c *reader) bool { return !c.moves() })
+	if t.copy, err = r.download(ctx, r.from, t); err != nil {
+		return fmt.Errorf("read it at the source: %w", err)
+	}
+	t.noteForgottenOrigins()
+	if slices.ContainsFunc(t.consumers, func(c *reader) bool { return c.Unacknowledged > 0 }) {
+		err = t.copy.each(ctx, func(e entry) error {
+			for _, c := range t.consumers {
+				c.consider(e, t.copy.saved[c.Name])
+			}
+			return nil
+		})
+	}
+	for _, c := range t.consumers {
+		if c.settle(t.copy.state); c.surplus > 0 {
+			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again, from %d on: "+
+				"the source does not say which %d are pending", t.name(), c.Name, c.Delivered.Stream+1, c.Unacknowledged))
+		}
+	}
+	return err
+}
+
+// download reads a stream up to its present end, and checks the count with its leader.
+func (r *moving) download(ctx context.Context, c peer, t *transfer) (*spool, error) {
+	name, tell, stored := t.name(), r.meter(t), int64(0)
+	before, err := visit(ctx, c.Client, name)
+	if err != nil {
+		return nil, err
+	}
+	f, err := os.CreateTemp(r.dir, "")
+	if err != nil {
+		return nil, err
+	}
+	s := &spool{path: f.Name(), state: before.State, saved: map[string]store.Consumer{}, origins: map[string]bool{}}
+	s.state.Messages = 0
+	err = writeEntries(f, func(add func(entry) error) error {
+		keep := func(e entry) error {
+			if e.Sequence < s.state.First || e.Sequence > s.state.Last {
+				return nil
+			}
+			s.state.Messages, s.largest = s.state.Messages+1, max(s.largest, int64(len(e.content)))
+			stored += int64(len(e.Name)+len(e.content)) + storeOverhead
+			tell(stored)
+			e, from := e.resumable(t.source.config.Sources)
+			s.origins[from] = true
+			return add(e)
+		}
+		if before.config.inMemory() && !c.runs(sinceArchive) || before.State.Messages == 0 {
+			return cmp.Or(fetch(ctx, c.Client, name, s.state.First, s.state.Last, keep), add(entry{}))
+		}
+		return cmp.Or(s.fromSnapshot(ctx, c.Client, name, keep), add(entry{}))
+	})
+	if err := errors.Join(err, f.Close()); err != nil {
+		return nil, err
+	}
+	after, err := visit(ctx, c.Client, name)
+	if err != nil {
+		return nil, err
+	}
+	if n := s.state.Messages; n > before.State.Messages || n+after.State.Last < after.State.Messages+s.state.Last {
+		return nil, fmt.Errorf("its snapshot has %d messages, but its leader counts %d", n, before.State.Messages)
+	}
+	return s, nil
+}
+
+func (s *spool) fromSnapshot(ctx context.Context, c *control.Client, name string, add func(entry) error) error {
+	sub, err := c.Conn().SubscribeSync(c.Conn().NewInbox())
+	if err != nil {
+		return err
+	}
+	snap := &snapshot{sub: sub}
+	defer snap.close()
+	if err := callWithin(ctx, grace, c, "STREAM.SNAPSHOT."+name, // 2.12 refuses a request with a window
+		fields{"deliver_subject": sub.Subject, "chunk_size": chunkSize}, nil); err != nil {
+		return err
+	}
+	return piped(func(w io.Writer) error { return snap.copy(ctx, w, func(int64) {}) },
+		func(in io.Reader) error { return s.unpack(ctx, in, name, add) })
+}
+
+// unpack reads either format. The leader may run another release than the connected server.
+func (s *spool) unpack(ctx context.Context, in io.Reader, name string, add func(entry) error) error {
+	var head bytes.Buffer
+	magic, err := bufio.NewReader(s2.NewReader(io.TeeReader(in, &head))).Peek(len(archive.MagicBytes))
+	if err != nil {
+		return err
+	}
+	if in = io.MultiReader(&head, in); string(magic) == archive.MagicBytes {
+		return s.fromArchive(in, add)
+	}
+	return s.fromFiles(ctx, in, name, add)
+}
+
+func (s *spool) fromArchive(in io.Reader, add func(entry) error) error {
+	return readEntries(in, func(e entry) error {
+		if e.Sequence > 0 {
+			return add(e)
+		}
+		var c struct {
+			State server.ConsumerState `json:"state"`
+		}
+		if e.isConsumer() && json.Unmarshal(e.content, &c) == nil {
+			s.saved[strings.TrimPrefix(e.Name, consumerEntry)] = store.Consumer{Delivered: c.State.Delivered.Stream,
+				Pending: slices.Sorted(maps.Keys(c.State.Pending))}
+		}
+		return nil
+	})
+}
+
+func (s *spool) fromFiles(ctx context.Context, in io.Reader, name string, add func(entry) error) error {
+	dir := s.path + ".files"
+	defer os.RemoveAll(dir) //nolint:errcheck // its parent is removed at the end
+	stream, err := store.Unpack(s2.NewReader(in), name, dir)
+	if err != nil {
+		return err
+	}
+	consumers, err := stream.Consumers()
+	if err != nil {
+		return err
+	}
+	for _, c := range consumers {
+		s.saved[c.Name] = c
+	}
+	files, err := stream.ReadAt(ctx, time.Unix(0, 0)) // nothing expires by the clock of this host
+	if err != nil {
+		return err
+	}
+	var failed error
+	err = files.Messages(func(m store.Message) bool { //nolint:contextcheck // the next line looks at ctx
+		failed = cmp.Or(add(entryOf(m)), ctx.Err())
+		return failed == nil
+	})
+	return cmp.Or(err, failed)
+}
+
+func entryOf(m store.Message) entry {
+	return entry{archive.Header{Name: m.Subject, Sequence: m.Seq, Timestamp: m.Time, HeaderSize: int64(len(m.Header))},
+		slices.Concat(m.Header, m.Payload)}
+}
+
+// fetch asks for each message of a range. Unlike a consumer, that takes nothing from a work queue.
+func fetch(ctx context.Context, c *control.Client, stream string, first, last uint64, add func(entry) error) error {
+	for next := max(first, 1); next <= last; {
+		var batch []*server.StoredMsg
+		for i := range min(last-next+1, together) {
+			batch = append(batch, &server.StoredMsg{Sequence: next + i})
+		}
+		if err := abreast(batch, func(m *server.StoredMsg) error {
+			err := request(ctx, c, "STREAM.MSG.GET."+stream, fields{"seq": m.Sequence, "next_by_subj": ">"},
+				&server.JSApiMsgGetResponse{Message: m})
+			if hasCode(err, server.JSNoMessageFoundErr) {
+				m.Sequence, err = last+1, nil
+			}
+			return err
+		}); err != nil {
+			return err
+		}
+		for _, m := range batch {
+			if m.Sequence >= next && m.Sequence <= last {
+				if err := add(entryOf(store.Message{Seq: m.Sequence, Time: m.Time.UnixNano(), Subject: m.Subject,
+					Header: m.Header, Payload: m.Data})); err != nil {
+					return err
+				}
+			}
+			next = max(next, m.Sequence+1)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,172 @@
+package backup
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+// Releases of nats-server that have changed what a move relies on.
+const (
+	sinceFreeFilters = "v2.10" // a consumer's filter need not match the subjects of its stream
+	sincePause       = "v2.11"
+	sinceArchive     = "v2.15" // a snapshot holds messages instead of files, also of a stream in memory
+)
+
+// peer is one of the two clusters.
+type peer struct {
+	*control.Client
+	version string // of the server that was connected first
+}
+
+func peerOf(c *control.Client) peer {
+	if c == nil {
+		return peer{}
+	}
+	return peer{c, c.Conn().ConnectedServerVersion()}
+}
+
+func (c peer) runs(release string) bool {
+	return semver.Compare(semver.MajorMinor("v"+c.version), release) >= 0
+}
+
+// stage is how far a stream has come in a [Move].
+type stage string
+
+const (
+	serving  stage = ""
+	leaving  stage = "leaving"
+	left     stage = "left"
+	arriving stage = "arriving"
+)
+
+// fencePrefix precedes the subjects of a stream that is not serving, so that no publisher reaches it.
+const fencePrefix = "_MOVE."
+
+// stamp ends the description of such a stream. Releases before 2.10 have no metadata.
+type stamp struct {
+	stage stage
+	id    string    // of the run
+	since time.Time // the first fence
+}
+
+var stampForm = regexp.MustCompile(`(?s)^(.*)\[(leaving|left|arriving): membershipd move (\w+) at (\S+)\]$`)
+
+func (s stamp) String() string {
+	if s.stage == serving {
+		return ""
+	}
+	return fmt.Sprintf("[%s: membershipd move %s at %s]", s.stage, s.id, s.since.UTC().Format("2006-01-02T15:04:05.000Z"))
+}
+
+// site is a stream in one of the two clusters.
+type site struct {
+	Raw     json.RawMessage              `json:"config"`
+	State   state                        `json:"state"`
+	Cluster *jetstream.ClusterInfo       `json:"cluster"`
+	Mirror  jetstream.StreamSourceInfo   `json:"mirror"`
+	Sources []jetstream.StreamSourceInfo `json:"sources"`
+
+	config config // without the fence
+	more   struct {
+		Description string `json:"description"` // without the stamp
+		Sealed      bool   `json:"sealed"`
+		NoAck       bool   `json:"no_ack"`
+	}
+	stamp   stamp
+	exposed bool // a subject is not fenced
+}
+
+func (s *site) is(st stage) bool { return s != nil && s.stamp.stage == st }
+
+func (s *site) lags() bool {
+	return s.Mirror.Lag > 0 || slices.ContainsFunc(s.Sources, func(o jetstream.StreamSourceInfo) bool { return o.Lag > 0 })
+}
+
+// request repeats an idempotent request while nodes fail.
+func request(ctx context.Context, c *control.Client, what string, req, resp any) error {
+	return insistFor(ctx, silence, func() error { return callWithin(ctx, glance, c, what, req, resp) })
+}
+
+// visit asks the leader of a stream.
+func visit(ctx context.Context, c *control.Client, name string) (*site, error) {
+	var s *site
+	if err := insistFor(ctx, silence, func() error {
+		s = &site{}
+		err := callWithin(ctx, glance, c, "STREAM.INFO."+name, nil, s)
+		if err == nil && !led(s.Cluster) {
+			return errNoLeader
+		}
+		return err
+	}); err != nil {
+		return nil, err
+	}
+	if err := errors.Join(json.Unmarshal(s.Raw, &s.config), json.Unmarshal(s.Raw, &s.more)); err != nil {
+		return nil, fmt.Errorf("read its settings: %w", err)
+	}
+	if m := stampForm.FindStringSubmatch(s.more.Description); m != nil {
+		since, _ := time.Parse(time.RFC3339, m[4]) // it only measures the pause
+		s.more.Description, s.stamp = m[1], stamp{stage(m[2]), m[3], since}
+		for i, subject := range s.config.Subjects {
+			s.config.Subjects[i] = strings.TrimPrefix(subject, fencePrefix)
+			s.exposed = s.exposed || s.config.Subjects[i] == subject
+		}
+	}
+	return s, nil
+}
+
+// stamped returns the settings that put the stream into a stage.
+func (s *site) stamped(st stamp) fields {
+	var subjects []string
+	for _, subject := range s.config.Subjects {
+		if st.stage != serving {
+			subject = fencePrefix + subject
+		}
+		subjects = append(subjects, subject)
+	}
+	return fields{"subjects": subjects, "description": s.more.Description + st.String()}
+}
+
+func (s *site) update(ctx context.Context, c *control.Client, changes fields) error {
+	config, err := changes.set(s.Raw)
+	if err != nil {
+		return err
+	}
+	return request(ctx, c, "STREAM.UPDATE."+s.config.Name, config, nil)
+}
+
+// portable returns settings for another server: without the metadata that describes this one.
+func portable(config json.RawMessage) (json.RawMessage, error) {
+	var c struct {
+		Metadata map[string]string `json:"metadata"`
+	}
+	if err := json.Unmarshal(config, &c); err != nil {
+		return nil, err
+	}
+	delete(c.Metadata, "_nats.ver")
+	delete(c.Metadata, "_nats.level")
+	return fields{"metadata": c.Metadata}.set(config)
+}
+
+// StreamSubjects returns the subjects of each stream that answers, as they are without a fence.
+func StreamSubjects(ctx context.Context, c *control.Client) (map[string][]string, error) {
+	all := map[string][]string{}
+	return all, listStreams(ctx, c, func(streams []live, _ []string) {
+		for _, s := range streams {
+			for i, subject := range s.Config.Subjects {
+				s.Config.Subjects[i] = strings.TrimPrefix(subject, fencePrefix)
+			}
+			all[s.Config.Name] = s.Config.Subjects
+		}
+	})
+}

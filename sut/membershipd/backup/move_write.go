@@ -1,0 +1,141 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"time"
+
+	"github.com/klauspost/compress/s2"
+	"github.com/nats-io/nats-server/v2/server/archive"
+
+	"github.com/unibus/unibus/sut/store"
+)
+
+// summary describes the copy.
+func (t *transfer) summary() Stream {
+	held := t.copy.state
+	s := Stream{Name: t.name(), Messages: held.Messages, First: held.First, Last: held.Last, config: t.source.config,
+		state: held, largest: t.copy.largest, allConsumers: len(t.consumers)}
+	for _, c := range t.consumers {
+		s.Consumers = append(s.Consumers, c.Name)
+	}
+	return s
+}
+
+// streamConfig returns the settings with which a stream arrives.
+func (r *moving) streamConfig(t *transfer) (json.RawMessage, error) {
+	f := t.source.stamped(r.stamp(arriving))
+	f["sealed"], f["num_replicas"] = false, r.replicas(t)
+	if r.NoPlacement {
+		f["placement"] = nil
+	}
+	config, err := f.set(t.source.Raw)
+	if err != nil {
+		return nil, err
+	}
+	return portable(config)
+}
+
+func (r *moving) replicas(t *transfer) int { return cmp.Or(r.Replicas, t.source.config.Replicas, 1) }
+
+// consumerConfig returns the settings with which a consumer arrives.
+func (r *moving) consumerConfig(c *reader) (json.RawMessage, error) {
+	f := fields{"name": c.Name}
+	if r.Replicas > 0 {
+		f["num_replicas"] = 0
+	}
+	if !c.paused() || c.fenced() {
+		if f["pause_until"] = nil; r.to.runs(sincePause) {
+			f["pause_until"] = movePause
+		}
+	}
+	config, err := f.set(c.Raw)
+	if err != nil {
+		return nil, err
+	}
+	return portable(config)
+}
+
+// write restores the copy at the target, fenced.
+func (r *moving) write(ctx context.Context, t *transfer) error {
+	s := t.summary()
+	var err1, err2 error
+	s.meta.Config, err1 = r.streamConfig(t)
+	s.meta.State, err2 = json.Marshal(struct {
+		state
+		Consumers int `json:"consumer_count"`
+	}{s.state, len(t.consumers)})
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	f, err := os.CreateTemp(r.dir, "")
+	if err != nil {
+		return err
+	}
+	defer func() { _, _ = f.Close(), os.Remove(f.Name()) }() // its folder is removed at the end
+	pack := r.packFiles
+	if r.to.runs(sinceArchive) {
+		pack = r.packArchive
+	}
+	err1 = pack(ctx, f, t, s.meta)
+	size, err2 := f.Seek(0, io.SeekCurrent)
+	if err := errors.Join(err1, err2); err != nil {
+		return err
+	}
+	s.data = io.NewSectionReader(f, 0, size)
+	began := time.Now()
+	tell, unpacked := r.meter(t), float64(s.state.Bytes)/float64(size)
+	if err := s.bringBack(ctx, r.To, false, func(_ string, n int64) { tell(int64(unpacked * float64(n))) }); err != nil {
+		return fmt.Errorf("restore it at the target: %w", err)
+	}
+	t.spreading = time.Now().Add(min(spreadSoon+time.Since(began), spreadLate))
+	r.step(t.name(), "copied")
+	return nil
+}
+
+func (r *moving) packArchive(ctx context.Context, w io.Writer, t *transfer, m meta) error {
+	return writeEntries(w, func(add func(entry) error) error {
+		if err := add(entry{archive.Header{Name: stateEntry}, m.State}); err != nil {
+			return err
+		}
+		for _, c := range t.consumers {
+			config, err1 := r.consumerConfig(c)
+			e, err2 := c.entry(config)
+			if err := cmp.Or(err1, err2, add(e)); err != nil {
+				return err
+			}
+		}
+		return cmp.Or(t.copy.each(ctx, add), add(entry{}))
+	})
+}
+
+// packFiles writes the snapshot of a release before 2.15.
+func (r *moving) packFiles(ctx context.Context, w io.Writer, t *transfer, m meta) error {
+	packed, now := s2.NewWriter(w, s2.WriterConcurrency(1)), time.Now().UTC()
+	config, err1 := fields{"Created": now}.set(m.Config)
+	p, err2 := store.NewPacker(packed, t.name(), config)
+	if err := cmp.Or(err1, err2); err != nil {
+		return err
+	}
+	for _, c := range t.consumers {
+		config, err1 := r.consumerConfig(c)
+		config, err2 := fields{"Created": now, "Name": c.Name}.set(config)
+		if err := cmp.Or(err1, err2, p.AddConsumer(store.Consumer{Name: c.Name, Delivered: c.Delivered.Stream,
+			AckFloor: c.AckFloor.Stream, Pending: c.pending}, c.Delivered.Consumer, config)); err != nil {
+			return err
+		}
+	}
+	err := t.copy.each(ctx, func(e entry) error {
+		m := store.Message{Seq: e.Sequence, Time: e.Timestamp, Subject: e.Name, Payload: e.content[e.HeaderSize:]}
+		if e.HeaderSize > 0 {
+			m.Header = e.content[:e.HeaderSize]
+		}
+		return p.Add(m)
+	})
+	return cmp.Or(err, p.Finish(t.copy.state.Last), packed.Close())
+}
