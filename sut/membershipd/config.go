@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -66,6 +67,7 @@ type Config struct {
 	OIDCClaim        string   // the claim that names the user
 	OIDCRoles        []string // GROUP:ROLE, see groupRoles; empty for users that administrators add
 	OIDCGroups       string   // the claim with the groups
+	OIDCClients      []string // see sso.Issuer.AllowClients
 	certs.Files
 	Sites
 	LameDuck     time.Duration
@@ -75,9 +77,15 @@ type Config struct {
 	OnDamage     string // the former name of OnCorruption, with values of its own; "" to go by that
 	OnClock      string // what to do about a wrong clock: clock.StayOut or clock.Ignore
 	Version      string
+	Encryption   Encryption // see ReadSettings
+
+	ScrubRate     int64         // bytes a second that the scrub reads; 0 for no scrub
+	ScrubInterval time.Duration // between two of its passes
 
 	// Log receives the lines of the daemon and its embedded server. nil discards them.
 	Log *slog.Logger
+
+	file *settings.File // see ReadSettings; nil for none
 }
 
 // DefaultConfig returns every setting that does not depend on the host.
@@ -98,6 +106,8 @@ func DefaultConfig() Config {
 		MaxMemory:     defaultMaxMemory,
 		MaxStore:      defaultMaxStore,
 		OnCorruption:  repair.PolicyRepair,
+		ScrubRate:     defaultScrubRate,
+		ScrubInterval: defaultScrubInterval,
 		OnClock:       clock.StayOut,
 		Version:       "devel",
 	}
@@ -109,7 +119,7 @@ var ErrConfig = errors.New("configuration")
 // Check returns the first error in the settings. It does not use the disk.
 func (c Config) Check() error {
 	for _, check := range []func() error{c.checkNames, c.checkAddresses, c.checkCluster, c.Files.Check, c.checkSites,
-		c.checkTokens, c.checkStore} {
+		c.checkTokens, c.checkSettings, c.checkStore} {
 		if err := check(); err != nil {
 			return fmt.Errorf("%w: %w", ErrConfig, err)
 		}
@@ -185,7 +195,7 @@ func (c Config) checkCluster() error {
 // checkTokens refuses tokens in plain text: whoever reads one can use it.
 func (c Config) checkTokens() error {
 	switch {
-	case c.OIDCIssuer == "" && c.OIDCAudience == "" && len(c.OIDCRoles) == 0:
+	case c.OIDCIssuer == "" && c.OIDCAudience == "" && len(c.OIDCRoles)+len(c.OIDCClients) == 0:
 		return nil
 	case c.OIDCIssuer == "" || c.OIDCAudience == "" || c.OIDCClaim == "":
 		return errors.New("--oidc-issuer, --oidc-audience and --oidc-claim: give all three or none")
@@ -201,6 +211,10 @@ func (c Config) checkStore() error {
 	switch {
 	case c.Store != StoreKV:
 		return fmt.Errorf("--store %q: the only store is %q", c.Store, StoreKV)
+	case c.ScrubRate != 0 && c.ScrubRate < minScrubRate:
+		return fmt.Errorf("--scrub-rate %d: want at least %dK, or 0 for no scrub", c.ScrubRate, minScrubRate>>10)
+	case c.ScrubRate != 0 && c.ScrubInterval < time.Second:
+		return fmt.Errorf("--scrub-interval %s: want at least 1s; --scrub-rate 0 turns the scrub off", c.ScrubInterval)
 	case c.MaxMemory < 1<<20:
 		return fmt.Errorf("--max-memory %d: want at least 1M", c.MaxMemory)
 	case c.MaxStore < minMaxStore:

@@ -11,6 +11,7 @@
 //	    -> run the control plane                         (packages monitor, streams, users, api)
 //	    -> ctx ends:          stop the API, move clients away (lame duck), return nil
 //	    -> disk or JetStream lost, clock wrong: return an error; a supervisor starts the daemon again
+//	    -> damage found:      return repair.ErrDamaged; the command starts the daemon again
 //
 // A node without a quorum stays up, reports why it is not ready, and keeps trying. Only the very
 // first start needs all nodes.
@@ -21,7 +22,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"net"
+	"math"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -35,9 +36,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/clock"
-	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
 	"github.com/unibus/unibus/sut/membershipd/repair"
@@ -48,7 +50,7 @@ import (
 
 const (
 	internalReconnect = 50 * time.Millisecond
-	watchInterval     = 200 * time.Millisecond // between two checks of JetStream and the disk
+	watchInterval     = 250 * time.Millisecond // between two checks of JetStream and the disk
 	stopGrace         = 3 * time.Second        // for the embedded server to stop without a lame duck
 	// beyond --lame-duck: nats-server first stops JetStream, which is slow on a slow disk
 	duckGrace  = 10 * time.Second
@@ -129,13 +131,16 @@ func New(cfg Config) (*Daemon, error) {
 		Now: func() time.Time { return d.now() }, Fatal: d.fatal,
 	}, d.log)
 	d.users = users.New(users.Config{Node: cfg.Name, Dir: cfg.accessDir(), Enforce: cfg.Enforce,
-		MaxStaleness: cfg.AuthMaxStaleness}, d.log)
+		MaxStaleness: cfg.AuthMaxStaleness, Limits: cfg.roleLimits()}, d.log)
 	if cfg.OIDCIssuer != "" {
 		d.sso = sso.New(cfg.OIDCIssuer, cfg.OIDCAudience, cfg.OIDCClaim, cfg.OIDCGroups, d.log)
+		d.sso.AllowClients(cfg.OIDCClients)
 	}
 	d.disk = newDiskProber(cfg.DataDir, d.log)
 	d.guard = repair.New(repair.Config{Name: cfg.Name, DataDir: cfg.DataDir, Policy: cfg.OnCorruption,
-		ClusterSize: d.clusterSize, Fatal: d.fatal}, d.log)
+		Keys: cfg.Encryption.keys(), ClusterSize: d.clusterSize, Fatal: d.fatal,
+		Fail: d.fail, Ready: func() bool { return !d.stopping.Load() && d.eval.View().Ready },
+		ScrubRate: cfg.ScrubRate, ScrubInterval: cfg.ScrubInterval}, d.log)
 	d.metrics = newMetrics(d)
 	d.eval = monitor.NewEvaluator(d.log, d.collect, d.changed)
 	return d, nil
@@ -154,6 +159,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 func (d *Daemon) run(ctx context.Context) error {
 	d.started = time.Now()
 	d.warnOfOnDamage()
+	d.logSettings()
 	if mutant.Planted != mutant.None {
 		d.log.Error("this build contains a deliberate bug; never deploy it", "bug", mutant.Planted)
 	}
@@ -162,6 +168,9 @@ func (d *Daemon) run(ctx context.Context) error {
 		return err
 	}
 	defer func() { d.release(release) }()
+	if err := d.cfg.Encryption.keys().Unlock(d.cfg.DataDir); err != nil {
+		return adviseOnKeys(err)
+	}
 	if err := d.findSize(); err != nil {
 		return err
 	}
@@ -203,6 +212,9 @@ func (d *Daemon) run(ctx context.Context) error {
 	if !d.disk.wait(ctx) {
 		return nil
 	}
+	if err := durable.SyncDir(d.cfg.DataDir); err != nil { // the probe's file tells when this node was last up
+		d.log.Warn("cannot sync the data directory", "error", err)
+	}
 	if err := d.rewriteAfterFailure(); err != nil {
 		return err
 	}
@@ -212,13 +224,20 @@ func (d *Daemon) run(ctx context.Context) error {
 	if right, err := d.clocks.WaitUntilRight(ctx, last, d.connector(secrets), d.guard.SetReason); !right {
 		return err
 	}
+	defer d.guard.Close()
 	if whole, err := d.guard.Repair(ctx, d.connector(secrets)); !whole {
 		return err
 	}
 	if there, err := d.resyncStreams(ctx, secrets); !there {
 		return err
 	}
-	if err = d.runServer(ctx, life, secrets); err != nil {
+	if err := convertStore(ctx, d.cfg, d.guard, d.log); err != nil {
+		return err
+	}
+	if err := d.guard.ProtectCompressed(context.WithoutCancel(ctx)); err != nil {
+		return err
+	}
+	if err = d.runServer(ctx, life, secrets); err != nil && !errors.Is(err, repair.ErrDamaged) {
 		d.noteFailure()
 	}
 	return err
@@ -318,6 +337,9 @@ func (d *Daemon) loadSecrets() (s secrets, err error) {
 // Reload makes the daemon read its certificates, keys and authorities again, like SIGHUP. It
 // returns at once. Invalid files are reported and not used.
 func (d *Daemon) Reload() {
+	if d.cfg.settings().Changed() {
+		d.log.Warn("the file of --config has changed: the node keeps its settings until it starts again")
+	}
 	select {
 	case d.reloads <- struct{}{}:
 	default:
@@ -350,10 +372,7 @@ func (d *Daemon) newServer(s secrets) (*server.Server, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", errServer, err)
 	}
-	address := net.JoinHostPort(opts.Host, strconv.Itoa(opts.Port))
-	cannotListen := func(err error) { d.fail(fmt.Errorf("%w: listen for clients: %w", errServer, err)) }
-	perSource := max(1, opts.MaxConn/sourceShare)
-	if err := firewall.Install(srv, address, d.tls.Of(certs.Clients).TLSConfig(), perSource, cannotListen); err != nil {
+	if err := d.firewall(opts).Install(srv); err != nil {
 		return nil, err
 	}
 	if d.clusterSize() == 1 {
@@ -362,9 +381,10 @@ func (d *Daemon) newServer(s secrets) (*server.Server, error) {
 		}
 	}
 	auth.Use(srv)
+	d.guard.Use(srv)
 	d.users.Use(connections{srv})
-	srv.SetLoggerV2(&serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused},
-		false, false, false)
+	srv.SetLoggerV2(&serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused,
+		mayRebuild: d.guard.MayRebuild, recovered: d.guard.Recovered}, opts.Debug, false, false)
 	return srv, nil
 }
 
@@ -387,7 +407,9 @@ func (d *Daemon) runServer(ctx, life context.Context, s secrets) error {
 		d.clusterSize())
 	up := make(chan struct{})
 	go func() {
+		stop := d.showRecovery(ctx)
 		srv.Start()
+		stop()
 		close(up)
 	}()
 	select {
@@ -461,12 +483,12 @@ func (d *Daemon) runControlPlane(ctx, life context.Context, srv *server.Server, 
 	if errors.Is(err, clock.ErrWrong) {
 		unexported.StopRaft(srv) // snapshots would lack the messages that this node has deleted too early
 	}
-	if err != nil {
+	if err != nil && !errors.Is(err, errTurn) {
 		d.shutdownWithin(srv)
 		return err
 	}
 	d.lameDuck(srv)
-	return nil
+	return err
 }
 
 // peersUp returns the other nodes, and whether each is up.
@@ -499,9 +521,13 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	remote := monitor.NewRemote(js)
 	told := monitor.NewPeerStats(sys)
 	n := &node{srv: srv, nc: nc, bus: bus, obs: monitor.NewObserver(d.cfg.Name, srv, remote, d.beats, told.Reported)}
-	n.data = monitor.NewCensus(srv, d.peersUp, d.eval.Kick)
+	n.data = monitor.NewCensus(srv, d.log, d.peersUp, d.eval.Kick)
 	n.space = monitor.NewSpace(srv, d.cfg.DataDir, d.log)
-	n.probe = monitor.NewProber(js, d.log, d.record(s), d.eval.Kick)
+	n.probe = monitor.NewProber(js, d.log, d.record(s), func() {
+		if !d.eval.View().Ready {
+			d.eval.Kick()
+		}
+	})
 	n.boot = streams.NewBootstrap(js, d.log, d.eval.Facts, d.clusterSize(), d.target, d.eval.Kick,
 		func(peer string) error { return unexported.AddPeer(srv, streams.MetaGroup, peer) })
 	n.audit = api.NewTrail(js, d.log, func() bool { f, ok := d.eval.Facts(); return ok && streams.LeadsMeta(f) })
@@ -516,6 +542,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(told.Run(ctx, func() []*server.RouteInfo { return streams.Routes(srv) })) })
 	tasks.Go(func() { d.failOn(n.boot.FollowSetting(ctx, nc)) })
 	tasks.Go(func() { remote.Run(ctx) })
+	tasks.Go(func() { d.failOn(coalesceHeartbeats(ctx, srv)) })
 	tasks.Go(func() { d.failOn(n.data.Run(ctx)) })
 	tasks.Go(func() { d.failOn(n.space.Run(ctx)) })
 	tasks.Go(func() { d.followBackups(ctx, js) })
@@ -526,6 +553,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 		tasks.Go(func() { d.sso.Run(ctx) })
 	}
 	tasks.Go(func() { repair.NewCatchup(srv, d.log, d.metrics.snapshots).Run(ctx) })
+	tasks.Go(func() { d.scrub(ctx, n) })
 	d.users.Watch(ctx, tasks, js)
 	tasks.Go(func() { d.users.Persist(ctx, nc) })
 	tasks.Go(func() { d.failOn(d.users.Refresh(ctx, nc)) })
@@ -594,8 +622,7 @@ func (d *Daemon) record(s secrets) monitor.NodeRecord {
 // waitForEnd returns nil when ctx ends or the node was removed from the cluster, and an error when
 // the node cannot continue.
 func (d *Daemon) waitForEnd(ctx context.Context, srv *server.Server, removed <-chan struct{}) error {
-	t := time.NewTicker(watchInterval)
-	defer t.Stop()
+	ticks := tick.Every(ctx, watchInterval)
 	for {
 		select {
 		case <-ctx.Done():
@@ -606,7 +633,7 @@ func (d *Daemon) waitForEnd(ctx context.Context, srv *server.Server, removed <-c
 			return nil
 		case err := <-d.fatal:
 			return err
-		case <-t.C:
+		case <-ticks:
 			if !srv.JetStreamEnabled() {
 				return ErrJetStreamLost
 			}
@@ -625,24 +652,33 @@ func (d *Daemon) lameDuck(srv *server.Server) {
 			_ = bus.AddMapping(">", "unibus.draining.>")
 		}
 	}
-	_, inTime := await.AtMost(d.cfg.LameDuck+duckGrace, func() {
-		if d.cfg.LameDuck > 0 {
-			srv.LameDuckShutdown()
-		}
-		srv.Shutdown()
-		srv.WaitForShutdown()
+	var inTime bool
+	ended := d.guard.Await(func() {
+		_, inTime = await.AtMost(d.cfg.LameDuck+duckGrace, func() {
+			if d.cfg.LameDuck > 0 {
+				srv.LameDuckShutdown()
+			}
+			srv.Shutdown()
+			srv.WaitForShutdown()
+		})
 	})
-	if !inTime {
+	switch {
+	case !ended:
+		d.log.Warn("the lame duck ends early: the embedded server waits for a damaged block")
+		_, _ = await.AtMost(stopGrace, func() { closeClients(srv) })
+	case !inTime:
 		d.log.Warn("the lame duck took too long")
 		_, _ = await.AtMost(stopGrace, func() { closeClients(srv) })
 		d.shutdownWithin(srv)
+	default:
+		d.noteCleanStop()
 	}
 }
 
 // closeClients disconnects clients while the routes are still open. A server that shuts down closes
 // both at once, and loses messages that it had accepted but not forwarded.
 func closeClients(srv *server.Server) {
-	all, err := srv.Connz(&server.ConnzOptions{Limit: server.DEFAULT_MAX_CONNECTIONS})
+	all, err := srv.Connz(&server.ConnzOptions{Limit: math.MaxInt32})
 	if err != nil {
 		return // the server is already past that
 	}
@@ -654,7 +690,7 @@ func closeClients(srv *server.Server) {
 
 // disconnectKey closes all connections of a key.
 func disconnectKey(srv *server.Server, key string) {
-	all, err := srv.Connz(&server.ConnzOptions{Username: true, User: key, Limit: server.DEFAULT_MAX_CONNECTIONS})
+	all, err := srv.Connz(&server.ConnzOptions{Username: true, User: key, Limit: math.MaxInt32})
 	if err != nil {
 		return // the server is stopping
 	}

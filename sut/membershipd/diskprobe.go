@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
 const (
@@ -45,8 +46,7 @@ func newDiskProber(dir string, log *slog.Logger) *diskProber {
 
 // run probes until ctx ends. It does not wait for a hanging attempt then.
 func (p *diskProber) run(ctx context.Context) {
-	t := time.NewTicker(p.interval)
-	defer t.Stop()
+	ticks := tick.Every(ctx, p.interval)
 	for {
 		done := make(chan struct{})
 		go func() {
@@ -59,7 +59,7 @@ func (p *diskProber) run(ctx context.Context) {
 		select {
 		case <-ctx.Done():
 			return
-		case <-t.C:
+		case <-ticks:
 		}
 	}
 }

@@ -54,7 +54,7 @@ func claimDataDir(c Config) (release func() error, err error) {
 	if err := checkForeignStore(c); err != nil {
 		return nil, err
 	}
-	if err := os.MkdirAll(c.DataDir, durable.DirMode); err != nil {
+	if err := durable.MkdirAll(c.DataDir); err != nil {
 		return nil, fmt.Errorf("create the data directory: %w", err)
 	}
 	if release, err = lockDataDir(c.DataDir); err != nil {
@@ -63,6 +63,10 @@ func claimDataDir(c Config) (release func() error, err error) {
 	if err := checkOwner(c); err != nil {
 		_ = release()
 		return nil, err
+	}
+	if name, journaled := durable.FileSystem(c.DataDir); !journaled {
+		c.logger().Warn("the data directory is not on ext4 or XFS: nats-server does not sync the directories of new "+
+			"streams and blocks, so a power failure may take acknowledged messages", "file_system", name)
 	}
 	kept, err := finishExchange(c.DataDir)
 	if err != nil {

@@ -1,7 +1,9 @@
 package membershipd
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,10 +20,16 @@ import (
 //	  -> the user alice-example-com, with the role of traders
 type groupRoles []string
 
+// splitGroupRole cuts at the last colon, because a group may have some, as in org:team.
+func splitGroupRole(pair string) (group, role string) {
+	at := strings.LastIndex(pair, ":")
+	return pair[:max(at, 0)], pair[at+1:]
+}
+
 func (g groupRoles) check() error {
 	for _, pair := range g {
-		group, role, ok := strings.Cut(pair, ":")
-		if !ok || group == "" {
+		group, role := splitGroupRole(pair)
+		if group == "" {
 			return fmt.Errorf("--oidc-roles: %q does not have the form GROUP:ROLE", pair)
 		}
 		if err := access.CheckName("role", role); err != nil {
@@ -31,10 +39,12 @@ func (g groupRoles) check() error {
 	return nil
 }
 
-// of returns the role of a person; "" for none.
+// of returns the role of a person; "" for none. Keycloak sends the path of a group, so staff also
+// stands for /staff, but not for /guests/staff.
 func (g groupRoles) of(p sso.Person) string {
 	for _, pair := range g {
-		if group, role, _ := strings.Cut(pair, ":"); slices.Contains(p.Groups, group) {
+		group, role := splitGroupRole(pair)
+		if slices.Contains(p.Groups, group) || slices.Contains(p.Groups, "/"+group) {
 			return role
 		}
 	}
@@ -49,9 +59,23 @@ func (d *Daemon) groupRole(p sso.Person) (string, error) {
 	}
 	role := groupRoles(d.cfg.OIDCRoles).of(p)
 	if role == "" {
-		return "", fmt.Errorf("%s is in no group of --oidc-roles", p.Name)
+		return "", fmt.Errorf("%s is in no group of --oidc-roles: %s", p.Name, describeGroups(p, d.cfg.OIDCGroups))
 	}
 	return role, nil
+}
+
+// describeGroups tells the operator what a token has in its claim for groups.
+func describeGroups(p sso.Person, claim string) string {
+	const shown = 20
+	switch n := len(p.Groups); {
+	case p.GroupsOmitted:
+		return "the issuer left the groups out as too many (overage); let it send only those assigned to this client"
+	case n == 0:
+		return fmt.Sprintf("the token has no groups in the claim %q; see --oidc-groups", claim)
+	case n > shown:
+		return fmt.Sprintf("the token has the groups %q and %d more", p.Groups[:shown], n-shown)
+	}
+	return fmt.Sprintf("the token has the groups %q", p.Groups)
 }
 
 // addUser gives a person a user, unless it has one. A deleted user does not come back.
@@ -65,7 +89,8 @@ func (d *Daemon) addUser(ctx context.Context, p sso.Person, role string) error {
 		_, err = c.AddUser(ctx, control.UserAddRequest{Name: name, Key: p.Key, Role: role, UnlessDeleted: true})
 	}
 	if err != nil {
-		return fmt.Errorf("add %s with the role %s: %w", name, role, err)
+		return fmt.Errorf("add %s as %s with the role %s: %w; to choose another name, see \"membershipd key sso --help\"",
+			p.Name, name, role, err)
 	}
 	return nil
 }
@@ -94,12 +119,21 @@ func (d *Daemon) followGroups(ctx context.Context, p sso.Person) error {
 }
 
 // userName is the name of a user that an email address or another name at the issuer becomes:
-// alice-example-com.
+// alice-example-com. If that is no valid name, as for a long address, it ends with a hash.
 func userName(at string) string {
-	return strings.Trim(strings.Map(func(r rune) rune {
+	name := strings.Trim(strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' {
 			return r
 		}
 		return '-'
 	}, strings.ToLower(at)), "-_")
+	if access.CheckName("user", name) == nil {
+		return name
+	}
+	sum := sha256.Sum256([]byte(strings.ToLower(at)))
+	suffix := fmt.Sprintf("-%x", sum[:6])
+	words := strings.FieldsFunc(name[:min(len(name), access.MaxName-len(suffix))], func(r rune) bool {
+		return r == '-' || r == '_'
+	})
+	return cmp.Or(strings.Join(words, "-"), "user") + suffix
 }

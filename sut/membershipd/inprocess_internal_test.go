@@ -33,14 +33,15 @@ const (
 // inProcess is a cluster of three daemons in the test's process. Tests cannot kill them, but can
 // inspect them.
 type inProcess struct {
-	t     testing.TB
-	dir   string
-	confs []Config
-	nodes [3]*Daemon
-	stops [3]func()
-	admin nkeys.KeyPair
-	clock [3]atomic.Int64 // how far each node's clock is ahead, for package clock only
-	left  [3]atomic.Bool  // whether the node stopped because of its clock
+	t      testing.TB
+	dir    string
+	confs  []Config
+	nodes  [3]*Daemon
+	stops  [3]func()
+	admin  nkeys.KeyPair
+	clock  [3]atomic.Int64 // how far each node's clock is ahead, for package clock only
+	left   [3]atomic.Bool  // whether the node stopped because of its clock, or of damage
+	rotten atomic.Bool     // a node may also leave because its scrub has found damage
 
 	prepare func(*Daemon) // changes a node before it runs; may be nil
 }
@@ -142,8 +143,8 @@ func (c *inProcess) start(i int) {
 	go func() {
 		defer close(done)
 		err := d.Run(ctx)
-		c.left[i].Store(errors.Is(err, clock.ErrWrong))
-		if err != nil && !errors.Is(err, ErrConfig) && !errors.Is(err, clock.ErrWrong) {
+		c.left[i].Store(errors.Is(err, clock.ErrWrong) || c.rotten.Load() && errors.Is(err, errTurn))
+		if err != nil && !errors.Is(err, ErrConfig) && !c.left[i].Load() {
 			c.t.Errorf("%s ended: %v", c.confs[i].Name, err)
 		}
 	}()

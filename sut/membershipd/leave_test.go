@@ -38,6 +38,12 @@ func (c *testCluster) testMembers(t *testing.T) {
 		m.ClusterPassFile = write(t, m.ClusterPassFile+".new", "new\n"+old+"\n", 0o600)
 		c.configs = append(c.configs, m)
 		c.start(t, 3)
+		for i := range c.configs { // as "node add" does: the others learn of n4 later than n4 itself
+			c.untilHTTP(t, i, "healthz", 200, "ok")
+			if _, ok := until(waitLong, func() bool { return c.status(t, i).Quorum.Have == 4 }); !ok {
+				t.Fatalf("n4 has not joined: %+v", c.status(t, i))
+			}
+		}
 		c.converge(t, 3, 0, 1, 2, 3)
 
 		js := c.jetstream(t, 0)

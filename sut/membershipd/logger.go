@@ -26,10 +26,22 @@ type serverLog struct {
 	// leaderless is called with a stream, as ACCOUNT/NAME, whose replica here lacks messages, while no
 	// other replica leads. nil for none.
 	leaderless func(stream string)
+	// mayRebuild is asked before the server rebuilds a block that it cannot parse. nil for always.
+	mayRebuild func(path string) bool
+	// recovered is called for each stream that the starting server has read. nil for none.
+	recovered func(account, stream string)
 }
 
 // Noticef implements the embedded server's Logger.
-func (l *serverLog) Noticef(format string, v ...any) { l.log.Info(fmt.Sprintf(format, v...)) }
+func (l *serverLog) Noticef(format string, v ...any) {
+	l.log.Info(fmt.Sprintf(format, v...))
+	if l.recovered != nil && strings.Contains(format, streamRecovered) {
+		l.recovered(fmt.Sprint(v[1]), fmt.Sprint(v[2]))
+	}
+}
+
+// streamRecovered is part of the line that nats-server logs before a stream's Raft group starts.
+const streamRecovered = "Restored %s messages for stream '%s > %s'"
 
 // Warnf implements the embedded server's Logger.
 func (l *serverLog) Warnf(format string, v ...any) {
@@ -37,12 +49,20 @@ func (l *serverLog) Warnf(format string, v ...any) {
 		return // the warning is wrong: see certs.UnverifiedRoutes
 	}
 	l.log.Warn(fmt.Sprintf(format, v...))
+	if l.mayRebuild != nil && strings.Contains(format, badRecord) && len(v) > 0 && !l.mayRebuild(fmt.Sprint(v[0])) {
+		select {} // the process ends before this goroutine can cut the block off
+	}
 }
+
+// badRecord is part of the line that nats-server logs before it rebuilds a block; the path follows.
+const badRecord = "indexCacheBuf corrupt record state in %s"
 
 // Errorf implements the embedded server's Logger.
 func (l *serverLog) Errorf(format string, v ...any) {
 	msg := fmt.Sprintf(format, v...)
-	if strings.Contains(msg, groupEnded) {
+	// Lines about a client have its name, and that may be any text.
+	ofStore := strings.HasPrefix(format, "RAFT [") || strings.HasPrefix(format, "Filestore [")
+	if ofStore && strings.Contains(msg, groupEnded) {
 		l.end(msg)
 		return
 	}
@@ -84,8 +104,10 @@ const (
 	diskFull   = "no space left" // nats-server looks for the same words
 )
 
-// Debugf implements the embedded server's Logger.
-func (l *serverLog) Debugf(format string, v ...any) { l.log.Debug(fmt.Sprintf(format, v...)) }
+// Debugf implements the embedded server's Logger. The server calls it only with the setting "debug".
+func (l *serverLog) Debugf(format string, v ...any) {
+	l.log.Info(fmt.Sprintf(format, v...), "debug", true)
+}
 
 // Tracef implements the embedded server's Logger.
 func (l *serverLog) Tracef(format string, v ...any) { l.log.Debug(fmt.Sprintf(format, v...)) }

@@ -43,7 +43,7 @@ func newMetrics(d *Daemon) *metrics {
 	m.registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		m.requests, m.latency, m.logins, m.snapshots, &nodeCollector{d: d}, tlsCollector{d: d},
-		mirrorCollector{d: d})
+		mirrorCollector{d: d}, scrubCollector{d.guard.Status})
 	return m
 }
 
@@ -108,7 +108,7 @@ var (
 		"Buckets that were read again because they went backwards.", nil, nil)
 	descAuditBytes = gauge("store_audit_bytes", "Bytes of the store that the audit before this start verified.")
 	descAuditTook  = gauge("store_audit_seconds", "Duration of that audit.")
-	descDamaged    = gauge("store_damaged", "1 while damage in the store keeps the node from starting.")
+	descDamaged    = gauge("store_damaged", "1 while the store has damage that is not repaired yet.")
 	descRepaired   = gauge("store_repaired",
 		"Streams and Raft logs that were damaged and that this node repaired before it started.")
 	descLost   = gauge("store_lost", "Streams that lost acknowledged messages, until a person removes the reports.")

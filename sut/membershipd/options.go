@@ -1,13 +1,16 @@
 package membershipd
 
 import (
+	"cmp"
 	"fmt"
 	"net"
 	"net/url"
+	"strconv"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
@@ -58,7 +61,7 @@ accounts {
   }
   BUS: {
     jetstream: {max_file: %d}
-    limits: {max_payload: 1MB}
+    limits: {max_payload: %d, max_subscriptions: %d}
     %s
     imports: [
       {service: {account: CONTROL, subject: "unibus.v1.>"}, share: true}
@@ -72,17 +75,19 @@ system_account: SYS
 // serverOptions translates the settings. nats-server neither logs nor shows routePass.
 func serverOptions(c Config, nodes int, routePass string, tls *certs.Set) (*server.Options, error) {
 	o := &server.Options{}
+	file := &c.settings().Options
+	payload := cmp.Or(int(file.MaxPayload), server.MAX_PAYLOAD_SIZE)
 	sites, exports := c.siteAccounts(c.ClusterName)
-	if err := o.ProcessConfigString(fmt.Sprintf(accountsConfig, sites, usersStore(c, nodes), exports)); err != nil {
+	accounts := fmt.Sprintf(accountsConfig, sites, usersStore(c, nodes), payload, cmp.Or(file.MaxSubs, -1), exports)
+	if err := o.ProcessConfigString(accounts); err != nil {
 		return nil, fmt.Errorf("define the accounts: %w", err)
 	}
 	o.ServerName = c.Name
 	o.NoSigs = true
 	o.DisableJetStreamBanner = true
 	o.AlwaysEnableNonce = true
-	o.AuthTimeout = authTimeout
-	o.MaxPayload = firewall.ServerPayload
-	o.MaxConn = maxConnections()
+	o.AuthTimeout = cmp.Or(file.AuthTimeout, authTimeout) + file.TLSTimeout // the firewall's handshake counts too
+	o.MaxConn = c.maxConnections()
 	o.WriteDeadline = writeDeadline
 	o.PingInterval = clientPingInterval
 	o.MaxPingsOut = clientMaxPingsOut
@@ -94,7 +99,46 @@ func serverOptions(c Config, nodes int, routePass string, tls *certs.Set) (*serv
 	}
 	setRoutes(o, c, routePass)
 	tls.Apply(o)
+	o.Cluster.TLSTimeout = cmp.Or(file.Cluster.TLSTimeout, o.Cluster.TLSTimeout)
+	if err := c.settings().Apply(o); err != nil {
+		return nil, err
+	}
+	c.clientLimits().Apply(o)
 	return o, setJetStream(o, c)
+}
+
+// maxToken is in bytes. A token of single sign-on lists the user's groups.
+const maxToken = 32 << 10
+
+func (c Config) clientLimits() firewall.Limits {
+	file := &c.settings().Options
+	l := firewall.Limits{Payload: int(file.MaxPayload), Line: int(file.MaxControlLine)}
+	if c.OIDCIssuer != "" {
+		l.Token = maxToken
+	}
+	return l
+}
+
+// roleLimits are what no role exceeds on this node.
+func (c Config) roleLimits() access.Limits {
+	file := &c.settings().Options
+	return access.Limits{Subscriptions: max(file.MaxSubs, 0), Pending: file.MaxPending, Payload: int(file.MaxPayload)}
+}
+
+// firewall has all ports for clients of a server with these options.
+func (d *Daemon) firewall(o *server.Options) firewall.Options {
+	f := firewall.Options{
+		Address: net.JoinHostPort(o.Host, strconv.Itoa(o.Port)), TLS: d.tls.Of(certs.Clients).TLSConfig(),
+		PerSource: max(1, o.MaxConn/sourceShare), Limits: d.cfg.clientLimits(), Log: d.log,
+		Fail: func(err error) { d.fail(fmt.Errorf("%w: listen for clients: %w", errServer, err)) },
+	}
+	if w := d.cfg.settings().Options.Websocket; w.Port != 0 {
+		if w.Host = anyHost(w.Host); !w.NoTLS {
+			w.TLSConfig = cmp.Or(d.tls.Of(certs.Websockets).TLSConfig(), f.TLS)
+		}
+		f.Websocket = &w
+	}
+	return f
 }
 
 // storeMargin reserves one part in so many. nats-server counts writes only about every second, so
@@ -115,8 +159,8 @@ const connectionShare = 2
 const sourceShare = 2
 
 // maxConnections limits the clients of this node, including those that have not logged in.
-func maxConnections() int {
-	return min(server.DEFAULT_MAX_CONNECTIONS, proc.FileLimit()/connectionShare)
+func (c Config) maxConnections() int {
+	return min(cmp.Or(c.settings().Options.MaxConn, server.DEFAULT_MAX_CONNECTIONS), proc.FileLimit()/connectionShare)
 }
 
 func setLameDuck(o *server.Options, d time.Duration) {
@@ -171,6 +215,7 @@ func setJetStream(o *server.Options, c Config) error {
 	o.JetStream = true
 	o.StoreDir = c.DataDir // nats-server creates the directory "jetstream" in it
 	o.JetStreamMaxMemory, o.JetStreamMaxStore = c.MaxMemory, c.MaxStore
+	o.JetStreamKey, o.JetStreamOldKey, o.JetStreamCipher = c.Encryption.Key, c.Encryption.PrevKey, c.Encryption.Cipher
 	o.SyncAlways, o.SyncInterval = interval == 0, interval
 	if mutant.Planted == mutant.SyncNotAlways {
 		o.SyncAlways, o.SyncInterval = false, 10*time.Second

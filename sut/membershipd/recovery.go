@@ -95,6 +95,9 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 	if _, err := finishExchange(dir); err != nil {
 		return nil, err
 	}
+	if err := cfg.Encryption.keys().Check(dir); err != nil {
+		return nil, adviseOnKeys(err)
+	}
 	members, _, err := store.Peers(dir)
 	switch {
 	case err != nil:
@@ -106,6 +109,7 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 	solo := DefaultConfig()
 	solo.Name, solo.ClusterName, solo.DataDir, solo.MaxStore, solo.Log = own.Name, own.Cluster, r.staged, recoveryMax,
 		cfg.Log
+	solo.Encryption = cfg.Encryption
 	for {
 		if err := r.stage(ctx); err != nil {
 			return nil, fmt.Errorf("copy the store: %w", err)
@@ -174,10 +178,13 @@ func (r *Recovery) run(ctx context.Context, solo Config, members []string) error
 	}
 	log := solo.logger()
 	guard := repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
-		ClusterSize: func() int { return 1 }}, log)
+		Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }}, log)
 	alone := func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") }
 	if whole, err := guard.Repair(ctx, alone); !whole {
 		return errors.Join(ctx.Err(), err)
+	}
+	if err := convertStore(ctx, solo, guard, log); err != nil {
+		return err
 	}
 	incomplete := &incompleteStreams{}
 	srv, err := startAlone(solo, len(members), s.publicKey, &serverLog{log: log, fatal: make(chan error, 1),

@@ -113,9 +113,12 @@ func (r *Recovery) beginExchange() error {
 	return move(storeDir(r.dir), filepath.Join(previous, storeFolder))
 }
 
-// handOver gives a tree to the owner of the data directory, and syncs its directories.
+// handOver gives a tree to the owner of the data directory, and syncs its directories and its name.
 func (r *Recovery) handOver(tree string) error {
 	if err := ownLike(tree, r.dir); err != nil {
+		return err
+	}
+	if err := durable.SyncDir(filepath.Dir(tree)); err != nil {
 		return err
 	}
 	return filepath.WalkDir(tree, func(path string, entry fs.DirEntry, err error) error {

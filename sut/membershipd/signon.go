@@ -69,9 +69,9 @@ func (d *Daemon) bind(ctx context.Context, p sso.Person, account access.Binding)
 			return fmt.Errorf("%s has no user", p.Name)
 		case u.SSO.Unknown:
 			return fmt.Errorf("the binding of the user %s is quarantined, or %w", name, users.ErrNotLoaded)
-		case !bound.IsZero():
 		case !u.MayLogIn():
 			return fmt.Errorf("the user %s is disabled or has expired", name)
+		case !bound.IsZero():
 		case q.Have < q.Need:
 			bound = d.users.Hold(u, account)
 		case ctx.Err() != nil:

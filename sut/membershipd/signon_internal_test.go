@@ -125,6 +125,7 @@ func (c *signOnCluster) wantSub(t *testing.T, name, sub string) control.User {
 
 func (c *signOnCluster) testFirstLogin(t *testing.T) {
 	ctx, done := t.Context(), c.changes(t)
+	c.refuses(t, 0, "cook", "1", `the token has the groups [\"/kitchen\"]`, "/kitchen")
 	c.addPerson(t, "ann")
 	c.refuses(t, 0, "ann", "", "the sub is missing")
 	done(c.client.DisableUser(ctx, "ann"))

@@ -58,9 +58,12 @@ func (d *Daemon) status() health.Status {
 	}
 	out.Store.Rebuilt = out.Store.Repaired
 	out.TLS = d.tls.Status(time.Now())
-	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled
+	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled && !d.cfg.plainWebsocket()
 	if l, ok := out.TLS.Expired(time.Now()); ok {
 		degrade(&out.Posture, "the certificate of "+l+" has expired: broken connections cannot be replaced")
+	}
+	if len(out.Store.Damaged) > 0 {
+		degrade(&out.Posture, "the store of "+d.cfg.Name+" is damaged")
 	}
 	if len(d.foreign) > 0 {
 		degrade(&out.Posture, "not served and not replicated: "+nameForeign(d.foreign)+" of a plain nats-server")

@@ -32,7 +32,11 @@ func (c tlsCollector) Describe(ch chan<- *prometheus.Desc) {
 
 // Collect implements prometheus.Collector.
 func (c tlsCollector) Collect(ch chan<- prometheus.Metric) {
-	for _, name := range certs.ListenerNames {
+	names := certs.ListenerNames
+	if c.d.tls.Of(certs.Websockets) != nil {
+		names = append([]string{certs.Websockets}, names...)
+	}
+	for _, name := range names {
 		s := c.d.tls.Of(name).Status(time.Now())
 		ch <- prometheus.MustNewConstMetric(descTLS, prometheus.GaugeValue, one(s.Enabled), name)
 		if !s.Enabled {

@@ -3,6 +3,7 @@ package monitor
 import (
 	"context"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,12 +14,16 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
 	censusInterval = 500 * time.Millisecond
+	// A node that has just started looks more often until it is whole, so that it is ready sooner.
+	censusHurry = 50 * time.Millisecond
+	hurryFor    = 5 * time.Second
 	// freshWait is less than the time for which "membershipd status" waits for a node.
 	freshWait = time.Second
 	freshPoll = 5 * time.Millisecond
@@ -32,6 +37,7 @@ const (
 // the Evaluator, so that this never waits for the locks of thousands of streams.
 type Census struct {
 	srv     *server.Server
+	log     *slog.Logger
 	self    string // id of this node
 	up      func() map[string]bool
 	changed func()
@@ -41,6 +47,7 @@ type Census struct {
 
 	meta     track
 	replicas map[replicaKey]*track
+	refused  map[replicaKey]bool // see withdrawRefused
 }
 
 type look struct {
@@ -51,10 +58,14 @@ type look struct {
 // replicaKey tells a stream from an earlier one of the same name.
 type replicaKey struct{ account, stream, consumer, group string }
 
+func keyOf(a unexported.Asset) replicaKey {
+	return replicaKey{a.Account, a.Stream, a.ConsumerName, a.Group}
+}
+
 // NewCensus returns the Census of srv. up tells which other nodes are up, by name. It calls changed
 // when its verdict on this node changes.
-func NewCensus(srv *server.Server, up func() map[string]bool, changed func()) *Census {
-	return &Census{srv: srv, self: srv.NodeName(), up: up, changed: changed, started: time.Now(),
+func NewCensus(srv *server.Server, log *slog.Logger, up func() map[string]bool, changed func()) *Census {
+	return &Census{srv: srv, log: log, self: srv.NodeName(), up: up, changed: changed, started: time.Now(),
 		asked: make(chan struct{}, 1)}
 }
 
@@ -102,24 +113,29 @@ func (c *Census) Run(ctx context.Context) error {
 			wasWhole = whole
 			c.changed()
 		}
+		interval := censusInterval
+		if !wasWhole && time.Since(c.started) < hurryFor {
+			interval = censusHurry
+		}
 		// However often callers ask, the looks take at most half of the time.
-		rest := min(time.Since(l.began), censusInterval)
-		await.Sleep(ctx, rest)
+		rested := time.Now().Add(min(time.Since(l.began), censusInterval))
 		select {
 		case <-ctx.Done():
 			return nil
 		case <-c.asked:
-		case <-time.After(censusInterval - rest):
+		case <-time.After(tick.Next(interval)):
 		}
+		await.Sleep(ctx, time.Until(rested))
 	}
 }
 
-// source is what a Census reads of a server.
+// source is what a Census needs of a server.
 type source interface {
 	Meta() unexported.Replica
 	Assets() []unexported.Asset
 	Replica(unexported.Asset) unexported.Replica
 	NodeName(id string) string
+	Withdraw(unexported.Asset)
 }
 
 func (c *Census) take(js source, now time.Time) health.Data {
@@ -129,7 +145,9 @@ func (c *Census) take(js source, now time.Time) health.Data {
 	known := c.replicas
 	c.replicas = make(map[replicaKey]*track, len(known))
 	var onlyHere health.List
-	for _, a := range js.Assets() {
+	assets := js.Assets()
+	c.withdrawRefused(js, assets, now)
+	for _, a := range assets {
 		if !count(&d, a) {
 			continue
 		}
@@ -139,7 +157,7 @@ func (c *Census) take(js source, now time.Time) health.Data {
 		}
 		voters := len(a.Peers)
 		if slices.Contains(a.Peers, c.self) {
-			key := replicaKey{a.Account, a.Stream, a.ConsumerName, a.Group}
+			key := keyOf(a)
 			t := known[key]
 			if t == nil {
 				t = &track{}
@@ -169,7 +187,7 @@ func (c *Census) examine(d *health.Data, t *track, a unexported.Asset, r unexpor
 	v := t.judge(r, len(a.Peers) > 1, now)
 	young := a.Created.After(c.started) && now.Sub(a.Created).Abs() < startGrace
 	switch {
-	case v == whole:
+	case v == whole, young && !r.Exists && wasRefused(a):
 	case young && v != failed && v != copying && !r.Catching:
 	case wasWhole && len(a.Peers) == 2 && p.noQuorum() && (v == leaderless || v == behind):
 		t.verdict = whole // the other replica is down, and has committed nothing without this one

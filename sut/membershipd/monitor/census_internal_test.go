@@ -3,6 +3,7 @@ package monitor
 import (
 	"errors"
 	"fmt"
+	"log/slog"
 	"slices"
 	"strings"
 	"testing"
@@ -48,11 +49,13 @@ type world struct {
 	meta, replica unexported.Replica
 	assets        []unexported.Asset
 	up            map[string]bool
+	withdrawals   int
 }
 
 func (w *world) Meta() unexported.Replica                    { return w.meta }
 func (w *world) Assets() []unexported.Asset                  { return w.assets }
 func (w *world) Replica(unexported.Asset) unexported.Replica { return w.replica }
+func (w *world) Withdraw(unexported.Asset)                   { w.withdrawals++ }
 func (*world) NodeName(id string) string                     { return id }
 
 func stream(name string, peers ...string) unexported.Asset {
@@ -61,7 +64,8 @@ func stream(name string, peers ...string) unexported.Asset {
 
 func newWorld(assets ...unexported.Asset) (w *world, look func(second int) health.Data) {
 	w = &world{meta: at(9, 9), replica: at(9, 9), assets: assets, up: map[string]bool{"n2": true, "n3": true}}
-	c := &Census{self: "n1", started: start, up: func() map[string]bool { return w.up }}
+	c := &Census{self: "n1", started: start, log: slog.New(slog.DiscardHandler),
+		up: func() map[string]bool { return w.up }}
 	return w, func(second int) health.Data { return c.take(w, start.Add(time.Duration(second)*time.Second)) }
 }
 

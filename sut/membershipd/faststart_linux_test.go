@@ -1,0 +1,71 @@
+package membershipd
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+const oldStream, oldMessages, oldSize = "OLD", 12, 10_000
+
+// TestFastStartOpensNoOldBlock fails if a new nats-server finds another reason to open them all.
+func TestFastStartOpensNoOldBlock(t *testing.T) {
+	t.Parallel()
+	for name, key := range map[string]string{"plain": "", "encrypted": "a key"} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := withOldBlocks(t, func(c *Config) { c.ScrubRate, c.Encryption.Key = 0, key })
+			c.stop(1)
+			c.start(1)
+			c.ready(1)
+			srv := c.nodes[1].running.Load().srv
+			_ = srv.JetStreamSnapshotStream(streams.AccountControl, oldStream) // it syncs in any case
+			if s := c.nodes[1].status().Store; s.Scrub.UnverifiedBytes < oldMessages*oldSize/2 {
+				t.Errorf("the status says %+v", s)
+			}
+		})
+	}
+}
+
+func TestScrubHealsAnEncryptedStore(t *testing.T) {
+	t.Parallel()
+	c := withOldBlocks(t, func(c *Config) { c.ScrubInterval, c.Encryption.Key = time.Second, "a key" })
+	c.stop(1) // syncs all blocks; a server that waits to sync a damaged one ends only with its process
+	c.start(1)
+	c.ready(1)
+	filled := time.Now()
+	untilTrue(t, "a pass finds nothing", func() bool { return c.nodes[1].status().Store.Scrub.LastPass.After(filled) })
+	c.rotten.Store(true)
+	flipInFirstBlock(t, c.confs[1].DataDir, streams.AccountControl, oldStream)
+	untilTrue(t, "n2 stops", c.left[1].Load)
+	c.stop(1)
+	c.start(1)
+	c.ready(0, 1, 2)
+	if s := c.nodes[1].status().Store; len(s.Repaired) != 1 || len(s.Lost) > 0 || c.holds(1, oldStream) != oldMessages {
+		t.Errorf("n2 has %d messages, and its status says %+v", c.holds(1, oldStream), s)
+	}
+}
+
+// withOldBlocks starts a cluster whose n2 has several blocks that are older than the duplicate window.
+func withOldBlocks(t *testing.T, configure func(*Config)) *inProcess {
+	t.Helper()
+	const window = 100 * time.Millisecond
+	c := newInProcess(t, configure)
+	c.startAll()
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: oldStream, Replicas: 3, Duplicates: window,
+		MaxBytes: 127_000}) // blocks of three messages
+	for i := 0; i < oldMessages && err == nil; i++ {
+		_, err = js.Publish(t.Context(), oldStream, make([]byte, oldSize))
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	untilTrue(t, "n2 has all messages", func() bool { return c.holds(1, oldStream) == oldMessages })
+	stored := time.Now()
+	untilTrue(t, "they are too old to have duplicates", func() bool { return time.Since(stored) > window })
+	return c
+}

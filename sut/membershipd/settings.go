@@ -1,0 +1,268 @@
+package membershipd
+
+import (
+	"cmp"
+	"fmt"
+	"net"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/settings"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// Encryption is that of JetStream's store at rest.
+type Encryption struct {
+	Key     string // "" for a store in plain text
+	PrevKey string // while Key replaces it
+	Cipher  server.StoreCipher
+}
+
+// ReadSettings takes the settings of a file in nats-server's syntax; see SETTINGS.md. Call it after
+// all other fields are set. given reports whether the user has set a flag of "serve", which the file
+// must not contradict; nil is for none. The error names every setting that is refused.
+func (c *Config) ReadSettings(path string, given func(flag string) bool) error {
+	f, err := settings.Read(path)
+	if err == nil {
+		c.file = f
+		m := merger{File: f, c: c, given: given}
+		m.node()
+		m.certificates()
+		m.store()
+		m.limits()
+		m.websocket()
+		err = f.Err()
+	}
+	if err != nil {
+		return fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return nil
+}
+
+// Settings names what ReadSettings has taken, without the values.
+func (c Config) Settings() (names, warnings []string) {
+	return c.settings().Names(), c.settings().Warnings
+}
+
+func (c Config) settings() *settings.File { return cmp.Or(c.file, &settings.File{}) }
+
+func (d *Daemon) logSettings() {
+	names, warnings := d.cfg.Settings()
+	if len(names) > 0 {
+		d.log.Info("take settings from the file", "settings", strings.Join(names, " "))
+	}
+	for _, w := range warnings {
+		d.log.Warn(w)
+	}
+}
+
+// merger puts the settings that have a flag into a Config, and refuses those that do not fit together.
+type merger struct {
+	*settings.File
+	c     *Config
+	given func(flag string) bool
+}
+
+// merge sets a field if the file has one of the named settings.
+func merge[T comparable](m merger, field *T, value T, flag string, names ...string) {
+	switch i := slices.IndexFunc(names, m.Has); {
+	case i < 0:
+	case m.given != nil && m.given(flag) && *field != value:
+		m.Refuse(names[i], "the file says %v, but --%s or its variable says %v: keep one", value, flag, *field)
+	default:
+		*field = value
+	}
+}
+
+// address merges one that the file gives as a whole, or in parts.
+func (m merger) address(field *string, host string, port int, flag, whole string, parts ...string) {
+	if i := slices.IndexFunc(parts, m.Has); i >= 0 && m.Has(whole) {
+		m.Refuse(parts[i], "%s sets the same: keep one", whole)
+	}
+	oldHost, oldPort, _ := splitAddress(*field) // Check tells of a wrong one
+	address := net.JoinHostPort(anyHost(cmp.Or(host, oldHost)), strconv.Itoa(cmp.Or(port, oldPort)))
+	if address == anyHost("")+*field {
+		return // the flag says the same without a host
+	}
+	names := append([]string{whole}, parts...)
+	if _, _, err := splitAddress(address); err == nil {
+		merge(m, field, address, flag, names...)
+	} else if i := slices.IndexFunc(names, m.Has); i >= 0 {
+		m.Refuse(names[i], "%v", err)
+	}
+}
+
+func (m merger) node() {
+	c, o := m.c, &m.Options
+	merge(m, &c.Name, o.ServerName, "name", "server_name")
+	merge(m, &c.ClusterName, o.Cluster.Name, "cluster-name", "cluster.name")
+	for setting, name := range map[string]string{"server_name": o.ServerName, "cluster.name": o.Cluster.Name} {
+		if m.Has(setting) && !streams.ValidName(name) {
+			m.Refuse(setting, "want letters, digits, '-' and '_', at most 63")
+		}
+	}
+	m.address(&c.ClientListen, o.Host, o.Port, "client-listen", "listen", "port", "host")
+	m.address(&c.ClusterListen, o.Cluster.Host, o.Cluster.Port, "cluster-listen", "cluster.listen", "cluster.port",
+		"cluster.host")
+	monitor := o.HTTPHost
+	if c.MonitorListen == "" { // as in nats-server: the port has no login, and must not be open to more
+		clients, _, _ := splitAddress(c.ClientListen)
+		monitor = cmp.Or(monitor, clients)
+	}
+	m.address(&c.MonitorListen, monitor, o.HTTPPort, "monitor-listen", "http", "http_port")
+	merge(m, &c.ClientAdvertise, withPort(o.ClientAdvertise, c.ClientListen), "client-advertise", "client_advertise")
+	merge(m, &c.ClusterAdvertise, withPort(o.Cluster.Advertise, c.ClusterListen), "cluster-advertise",
+		"cluster.advertise")
+	merge(m, &c.LameDuck, o.LameDuckDuration, "lame-duck", "lame_duck_duration")
+	if m.Has("cluster.routes") {
+		routes := routeList(c.Routes)
+		merge(m, &routes, routeList(m.Texts("cluster.routes")), "routes", "cluster.routes")
+		c.Routes = ParseRoutes(routes)
+	}
+}
+
+// withPort gives a host alone the port of an address.
+func withPort(host, address string) string {
+	if _, _, err := net.SplitHostPort(host); err == nil || host == "" {
+		return host
+	}
+	_, port, _ := net.SplitHostPort(address) // Check tells of a wrong one
+	return net.JoinHostPort(host, port)
+}
+
+// routeList returns the same text for the same nodes.
+func routeList(urls []string) string {
+	var hosts []string
+	for _, u := range urls {
+		if _, host, ok := strings.Cut(u, "://"); ok {
+			u = host
+		}
+		hosts = append(hosts, strings.Trim(u, " /"))
+	}
+	slices.Sort(hosts)
+	return strings.Join(hosts, ",")
+}
+
+func (m merger) certificates() {
+	c := m.c
+	file := func(field *string, flag, name string) {
+		merge(m, field, settings.Value[string](m.File, name), flag, name)
+	}
+	file(&c.TLSCert, "tls-cert", "tls.cert_file")
+	file(&c.TLSKey, "tls-key", "tls.key_file")
+	file(&c.TLSCA, "tls-ca", "tls.ca_file")
+	file(&c.ClusterTLSCert, "cluster-tls-cert", "cluster.tls.cert_file")
+	file(&c.ClusterTLSKey, "cluster-tls-key", "cluster.tls.key_file")
+	file(&c.ClusterTLSCA, "cluster-tls-ca", "cluster.tls.ca_file")
+	file(&c.WebsocketTLSCert, "", "websocket.tls.cert_file")
+	file(&c.WebsocketTLSKey, "", "websocket.tls.key_file")
+	auth := certs.ClientAuthNone
+	if settings.Value[bool](m.File, "tls.verify") {
+		auth = certs.ClientAuthVerify
+	}
+	merge(m, &c.TLSClientAuth, auth, "tls-client-auth", "tls.verify")
+}
+
+func (m merger) store() {
+	c, o := m.c, &m.Options
+	merge(m, &c.DataDir, o.StoreDir, "data-dir", "jetstream.store_dir", "store_dir")
+	merge(m, &c.MaxMemory, o.JetStreamMaxMemory, "max-memory", "jetstream.max_memory_store")
+	merge(m, &c.MaxStore, o.JetStreamMaxStore, "max-store", "jetstream.max_file_store")
+	sync := o.SyncInterval.String()
+	if o.SyncAlways {
+		sync = SyncAlways
+	} else if d, err := time.ParseDuration(c.Sync); err == nil && d == o.SyncInterval {
+		sync = c.Sync
+	}
+	merge(m, &c.Sync, sync, "sync", "jetstream.sync_interval")
+	if m.Mentions("jetstream.key") {
+		c.Encryption = Encryption{Key: o.JetStreamKey, PrevKey: o.JetStreamOldKey, Cipher: o.JetStreamCipher}
+	} else {
+		m.Refuse("jetstream.cipher", "without jetstream.key the store is not encrypted")
+		m.Refuse("jetstream.prev_key", "needs jetstream.key: an encrypted store stays encrypted")
+	}
+}
+
+// limits refuses values with which the node could not do its own work.
+func (m merger) limits() {
+	c, o := m.c, &m.Options
+	tagged := slices.ContainsFunc(o.Tags, func(tag string) bool { return strings.HasPrefix(tag, o.JetStreamUniqueTag) })
+	for _, s := range []struct {
+		name  string
+		wrong bool
+		why   string
+	}{
+		{"jetstream.max_memory_store", c.MaxMemory < 1<<20, "want at least 1MB"},
+		{"jetstream.max_file_store", c.MaxStore < minMaxStore, "want at least 512MB, for the control plane"},
+		{"jetstream.sync_interval", o.SyncInterval <= 0, "want always, or a duration such as \"2m\""},
+		{"jetstream.unique_tag", !tagged, "none of server_tags begins like this: the node would get no replica"},
+		{"server_tags", o.Tags.Contains("!jetstream"), "with !jetstream the node would get no replica of the control plane"},
+		{"max_pending", o.MaxPending < int64(o.MaxPayload), "want at least max_payload"},
+		{"lame_duck_duration", c.LameDuck > maxLameDuck, "want at most " + maxLameDuck.String()},
+		{"lame_duck_grace_period", o.LameDuckGracePeriod >= max(c.LameDuck-leaderTransfer, minClientMove),
+			"must end more than a second before lame_duck_duration, which is " + c.LameDuck.String()},
+	} {
+		if s.wrong && m.Has(s.name) {
+			m.Refuse(s.name, "%s", s.why)
+		}
+	}
+	if o.MaxPayload > server.MAX_PAYLOAD_MAX_SIZE {
+		m.Warn("max_payload", "a route counts as lost if a large message blocks it for %s",
+			routeMaxPingsOut*routePingInterval)
+	}
+	if most := c.maxConnections(); o.MaxConn > most {
+		m.Warn("max_connections", "the node takes %d, half of its limit of open files", most)
+	}
+	if o.JetStreamLimits.MaxAckPending > 0 && c.LeafnodeListen != "" {
+		m.Warn("jetstream.limits.max_ack_pending", "also holds for the consumers that feed mirrors at other sites")
+	}
+}
+
+func (m merger) websocket() {
+	w := m.Options.Websocket
+	m.address(new(string), w.Host, w.Port, "", "websocket.listen", "websocket.port", "websocket.host")
+	if !slices.ContainsFunc([]string{"websocket.listen", "websocket.port", "websocket.host"}, m.Mentions) {
+		m.Refuse("websocket", "needs a port")
+	}
+	if m.c.plainWebsocket() {
+		m.Warn("websocket.no_tls", "messages cross the network in plain text")
+	}
+	if w.NoTLS {
+		m.Refuse("websocket.tls", "contradicts no_tls: keep one")
+	} else if (m.c.WebsocketTLSCert == "") != (m.c.WebsocketTLSKey == "") {
+		m.Refuse("websocket.tls", "needs both cert_file and key_file")
+	}
+}
+
+// plainWebsocket reports whether other hosts can reach a websocket port without TLS.
+func (c Config) plainWebsocket() bool {
+	w := &c.settings().Options.Websocket
+	return w.NoTLS && w.Host != "localhost" && !net.ParseIP(w.Host).IsLoopback()
+}
+
+// checkSettings refuses settings of the file that lack a flag, or that would get round one.
+func (c Config) checkSettings() error {
+	f := *c.settings() // the refusals stay here
+	for name, needs := range map[string]string{"tls": c.TLSCert, "cluster.tls": c.ClusterTLSCert} {
+		if needs == "" {
+			f.Refuse(name, "needs cert_file and key_file")
+		}
+	}
+	if c.MonitorListen == "" {
+		f.Refuse("http_base_path", "needs http_port")
+	}
+	switch w := f.Options.Websocket; {
+	case !w.NoTLS && c.TLSCert == "" && c.WebsocketTLSCert == "":
+		f.Refuse("websocket", "needs a block tls, or --tls-cert, or no_tls: true")
+	case w.NoTLS && c.TLSClientAuth == certs.ClientAuthVerify:
+		f.Refuse("websocket.no_tls", "clients would get in without the certificate that the client port asks for")
+	case c.plainWebsocket() && c.OIDCIssuer != "":
+		f.Refuse("websocket.no_tls", "clients would send their tokens in plain text: listen on loopback, behind a proxy")
+	}
+	return f.Err()
+}
