@@ -33,7 +33,7 @@ func TestSourceIsComplete(t *testing.T) {
 	names := output(t, ".", []string{"GOOS=linux", "CGO_ENABLED=0"}, "go", "list", "-deps", "-f", format,
 		"./cmd/membershipd", "./cmd/faultd", "./cmd/powerfs", "./docker/pause") + " " +
 		output(t, ".", []string{"GOOS=wasip1", "GOARCH=wasm"}, "go", "list", "-deps", "-f", format,
-			"./cmd/membershipd", "./scenarios/simulated/harness")
+			"./cmd/membershipd", "./scenarios/simulated/harness", "./scenarios/explore/checker")
 	if n := len(strings.Fields(names)); n < 300 {
 		t.Fatalf("the programs have only %d files", n)
 	}

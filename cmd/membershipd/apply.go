@@ -27,7 +27,7 @@ func newExport(getenv func(string) string) *cobra.Command {
 no secret. Built-in roles are left out.`,
 		Example: "  membershipd export --nkey-file admin.nk > access.yaml",
 		RunE: func(c *cobra.Command, _ []string) error {
-			return t.callFor(c, getenv, listTimeout, func(ctx context.Context, client *control.Client) error {
+			return t.callFor(c, getenv, importTimeout, func(ctx context.Context, client *control.Client) error {
 				f, err := client.Export(ctx)
 				if err != nil {
 					return err
@@ -59,7 +59,10 @@ separated by "---", count as one file. It may be UTF-8 or UTF-16, and have 128 M
 
 Every role, user and room in the file gets exactly what the file says, members included.
 Others stay as they are, unless --prune deletes them. A user without "sso" in the file
-keeps the account of single sign-on that it is bound to.`,
+keeps the account of single sign-on that it is bound to.
+
+All changes are checked before the first is made: if the cluster would refuse one, none is
+made. --dry-run makes the same checks, and needs only the right to read.`,
 		Example: "  membershipd apply -f access.yaml --dry-run --nkey-file admin.nk   # only prints the difference\n" +
 			"  membershipd apply -f access.yaml --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -87,7 +90,7 @@ keeps the account of single sign-on that it is bound to.`,
 	}
 	t.flags(c)
 	c.Flags().StringVarP(&path, "file", "f", "", "`file` in YAML or JSON; - for standard input")
-	c.Flags().BoolVar(&dryRun, "dry-run", false, "only print the difference")
+	c.Flags().BoolVar(&dryRun, "dry-run", false, "only check and print the difference")
 	c.Flags().BoolVar(&prune, "prune", false, "delete roles, users and rooms that the file does not name")
 	return c
 }

@@ -34,7 +34,8 @@ recipient. Keep the key on another host: without it the backup is lost.
 
 A stream or consumer that cannot be copied for 30 seconds does not stop the backup. The rest is
 saved, the file lists what it lacks, and the exit code is 1. Such a file does not replace an older
-one: it is written beside it, as NAME.incomplete.tar. The metrics do not count it.
+one: it is written beside it, as NAME.incomplete.tar. The metrics do not count it. A full disk
+ends the backup at once, and leaves no file.
 
 With --keep, FILE is a directory. The new file in it is named after the time, and the oldest ones
 are deleted, but never the newest complete one.
@@ -60,7 +61,7 @@ membershipd-backup.timer of the deploy kit does this every night.`,
 				if keep > 0 {
 					path = backup.NewPath(path, time.Now(), len(recipients) > 0)
 				}
-				f, err := backup.Save(ctx, client, path, request, progress(c))
+				f, err := backup.Save(withProgress(ctx, c), client, path, request, nil)
 				if err != nil {
 					return fmt.Errorf("no backup was written: %w", err)
 				}
@@ -132,15 +133,17 @@ func newBackupVerify(t *target) *cobra.Command {
 	c := &cobra.Command{
 		Use: "verify FILE", Short: "Check that a backup can be restored", Args: exactly(1),
 		Long: `Check that a backup can be restored: compare all digests, and restore every stream into a server
-that exists only for this. This needs no cluster, but free space in TMPDIR for the largest stream.
+that exists only for this. This needs no cluster. The server gets 16 MB of a stream at a time, in
+TMPDIR, so a large backup needs no more memory than a small one.
 
 Messages that have expired since the backup are counted, and are no error. An incomplete backup is
 an error, although its content can be restored.`,
 		Example: "  membershipd backup verify monday.tar",
 		RunE: func(c *cobra.Command, args []string) error {
-			f, err := openBackup(c.Context(), args[0], identity)
+			ctx := withProgress(c.Context(), c)
+			f, err := openBackup(ctx, args[0], identity)
 			if err == nil {
-				err = f.Try(c.Context(), progress(c))
+				err = f.Try(ctx, nil)
 			}
 			if err != nil {
 				return failed(err)
@@ -188,7 +191,7 @@ func (t *target) restore(ctx context.Context, c *cobra.Command, client *control.
 	result := restoreResult{applyResult: applyResult{Changes: []string{}, DryRun: choice.DryRun}, Missing: f.Missing}
 	choice.Unchecked = func(what string) { result.Unchecked = append(result.Unchecked, what) }
 	choice.Warn = func(effect string) { result.Warnings = append(result.Warnings, effect) }
-	deleted, err := f.Restore(ctx, client, choice, progress(c), func(change string) {
+	deleted, err := f.Restore(withProgress(ctx, c), client, choice, nil, func(change string) {
 		result.Changes = append(result.Changes, change)
 	})
 	if err != nil {
@@ -234,9 +237,9 @@ and returns too late.
 
 If a stream exists, nothing is changed, unless --replace names the stream. It is then saved beside the
 backup, as replaced-TIME.tar, and deleted. Stop its publishers first: what they store meanwhile is
-lost. Before anything is deleted, both copies are restored in a trial, which needs free space in
-TMPDIR for the largest stream. The cluster must also take an empty stream of the same kind, which
-exists for a moment. --dry-run makes the trial of the backup, and names what it cannot check.
+lost. Before anything is deleted, both copies are restored in a trial, as by "backup verify". The
+cluster must also take an empty stream of the same kind, which exists for a moment. --dry-run makes
+the trial of the backup, and names what it cannot check.
 
 An incomplete backup restores what it has, and names the rest. What it lacks stays as it is.
 
@@ -245,7 +248,7 @@ Users who exist stay as they are.`,
 		Example: "  membershipd restore monday.tar --dry-run --nkey-file admin.nk   # only prints the difference\n" +
 			"  membershipd restore monday.tar --stream ORDERS --replace ORDERS --nkey-file admin.nk",
 		RunE: func(c *cobra.Command, args []string) error {
-			f, err := openBackup(c.Context(), args[0], identity)
+			f, err := openBackup(withProgress(c.Context(), c), args[0], identity)
 			if err != nil {
 				return failed(err)
 			}
@@ -273,13 +276,15 @@ Users who exist stay as they are.`,
 	return c
 }
 
-// progress reports long copies on standard error.
-func progress(c *cobra.Command) backup.Progress {
+// withProgress reports long passes over the data on standard error.
+func withProgress(ctx context.Context, c *cobra.Command) context.Context {
 	told := time.Now()
-	return func(stream string, copied int64) {
-		if time.Since(told) >= importEvery {
-			told = time.Now()
-			_, _ = fmt.Fprintf(c.ErrOrStderr(), "%s: %d MB copied\n", stream, copied>>20) // only the result counts
+	return backup.WithStatus(ctx, func(s backup.Status) {
+		if time.Since(told) < importEvery || s.Elapsed < time.Second || s.Done == 0 {
+			return
 		}
-	}
+		told = time.Now()
+		c.PrintErrf("%s: %d of %d MB (%d %%), about %s left\n", strings.TrimSpace(s.Pass+" "+s.Stream), s.Done>>20,
+			s.Total>>20, 100*s.Done/s.Total, max(s.Left().Round(time.Second), time.Second))
+	})
 }

@@ -37,7 +37,7 @@ func variableOf(flag string) string {
 func knownVariables() []string {
 	var known []string
 	newServe(environment{}.get).Flags().VisitAll(func(f *pflag.Flag) { known = append(known, variableOf(f.Name)) })
-	return known
+	return slices.DeleteFunc(known, func(name string) bool { return name == variableOf("check") }) // no setting
 }
 
 // serviceLink matches what Kubernetes sets in every pod beside a service named "unibus".

@@ -13,8 +13,12 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-// explain returns an error in one line, with what to do about it.
+// explain returns an error in one line, with what to do about it. A list keeps its lines.
 func explain(err error) string {
+	var list interface{ Lines() []string }
+	if errors.As(err, &list) {
+		return strings.Join(list.Lines(), "\n  ")
+	}
 	line := strings.Join(strings.Fields(err.Error()), " ")
 	if hint := hintFor(err); hint != "" {
 		line += ": " + hint

@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/sso"
 )
 
@@ -97,6 +98,7 @@ func writeSeed(path string, kp nkeys.KeyPair) error {
 	if err = errors.Join(err, f.Chmod(seedMode), f.Sync(), f.Close()); err != nil {
 		return errors.Join(fmt.Errorf("write the seed: %w", err), os.Remove(path))
 	}
+	_ = durable.SyncDir(filepath.Dir(path)) // not every system that a client runs on can
 	return nil
 }
 

@@ -89,7 +89,8 @@ func tell(c *cobra.Command) func(waits string) {
 	}
 }
 
-// awaitNode waits until a node is a member of the cluster, and ready.
+// awaitNode waits until a node is ready, and a member for all nodes that serve. They learn of it a
+// moment later than it does, and until then refuse to remove another.
 func awaitNode(ctx context.Context, client *control.Client, name string, tell func(string)) (health.Status, error) {
 	for {
 		attempt, cancel := context.WithTimeout(ctx, requestTimeout)
@@ -97,7 +98,11 @@ func awaitNode(ctx context.Context, client *control.Client, name string, tell fu
 		cancel()
 		switch {
 		case err == nil && s.Ready:
-			return s, nil
+			late := unaware(askPeers(ctx, client, s), name)
+			if len(late) == 0 {
+				return s, ctx.Err()
+			}
+			tell(name + " is ready, but not yet a member for " + strings.Join(late, ", "))
 		case err == nil:
 			tell(name + " is not ready: " + strings.Join(s.Reasons, "; "))
 		default:
@@ -107,6 +112,15 @@ func awaitNode(ctx context.Context, client *control.Client, name string, tell fu
 			return s, ctx.Err()
 		}
 	}
+}
+
+// unaware returns the nodes that serve, and do not count that node towards their quorum. One that
+// does not serve may be the broken node that is to be replaced.
+func unaware(nodes map[string]health.Status, name string) []string {
+	return slices.DeleteFunc(slices.Sorted(maps.Keys(nodes)), func(node string) bool {
+		s := nodes[node]
+		return !s.Serves || slices.ContainsFunc(s.Peers, func(p health.Peer) bool { return p.Name == name && p.Current })
+	})
 }
 
 func newNodeList(t *target, getenv func(string) string) *cobra.Command {

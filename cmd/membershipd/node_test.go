@@ -29,3 +29,16 @@ func TestRemovalNeedsHealthyOthers(t *testing.T) {
 		}
 	}
 }
+
+func TestANodeHasJoinedWhenTheOthersCountIt(t *testing.T) {
+	t.Parallel()
+	nodes := map[string]health.Status{
+		"counts":    {Serves: true, Peers: []health.Peer{{Name: "n4", Connected: true, Current: true}}},
+		"connected": {Serves: true, Peers: []health.Peer{{Name: "n4", Connected: true}}},
+		"unheard":   {Serves: true, Peers: []health.Peer{{Name: "n3", Current: true}}},
+		"broken":    {},
+	}
+	if got := strings.Join(unaware(nodes, "n4"), " "); got != "connected unheard" {
+		t.Errorf("waits for %q", got)
+	}
+}

@@ -16,8 +16,8 @@ import (
 )
 
 func newRecover(getenv func(string) string) *cobra.Command {
-	var cfg membershipd.Config
-	var routes string
+	cfg := membershipd.DefaultConfig()
+	var routes, config string
 	var yes, asJSON bool
 	c := &cobra.Command{
 		Use: "recover", Short: "Go on with one node after the others are lost for good", Args: cobra.NoArgs,
@@ -38,6 +38,11 @@ Use a backup instead if it has more than the surviving node.`,
 				return err
 			}
 			cfg.Routes = membershipd.ParseRoutes(routes)
+			if config != "" {
+				if err := cfg.ReadSettings(config, c.Flags().Changed); err != nil {
+					return err
+				}
+			}
 			if cfg.DataDir == "" || len(cfg.Routes) == 0 {
 				return fmt.Errorf("--data-dir and --routes are required: those of the node's \"serve\"")
 			}
@@ -65,6 +70,7 @@ Use a backup instead if it has more than the surviving node.`,
 	}
 	c.Flags().StringVar(&cfg.DataDir, "data-dir", "", "`directory` of the node's data")
 	c.Flags().StringVar(&routes, "routes", "", "`host:port,...` of the routes of all nodes")
+	c.Flags().StringVarP(&config, "config", "c", "", "`file` with the node's settings; an encrypted store needs it")
 	c.Flags().BoolVar(&yes, "yes", false, "do it")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
 	return c

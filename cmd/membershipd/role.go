@@ -80,7 +80,8 @@ func addRoleFlags(c *cobra.Command, f *roleFlags) {
 		"`number` of subscriptions of one connection (default 10000)")
 	fl.StringVar(&f.pending, "max-pending", "",
 		"`size` of what waits for a client that does not read, with K or M; then it is disconnected (default 8M)")
-	fl.StringVar(&f.payload, "max-payload", "", "`size` of a message that the user publishes, with K or M (default 1M)")
+	fl.StringVar(&f.payload, "max-payload", "",
+		"`size` of a message that the user publishes, with K or M (default and at most: the node's max_payload, 1M)")
 	fl.Int64Var(&f.expect, "expect", 0, "write only if the role has this `revision`; 0 if it must not exist")
 }
 
@@ -228,7 +229,7 @@ func roleRows(r control.Role) []string {
 	}
 	l := r.Limits.OrDefaults()
 	return append(rows, fmt.Sprintf("limits\t%d connections to a node, %d subscriptions each, %d KiB pending, %d KiB "+
-		"payload",
+		"payload, unless a node's --config changes them",
 		l.Connections, l.Subscriptions, l.Pending>>10, l.Payload>>10))
 }
 

@@ -6,6 +6,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -18,13 +19,18 @@ const serveExample = `  membershipd serve --name n1 --data-dir /var/lib/unibus -
     --cluster-pass-file /etc/unibus/cluster.pass --static-keys-file /etc/unibus/keys --http-listen 0.0.0.0:8080
 
   UNIBUS_NAME=n1 UNIBUS_DATA_DIR=/var/lib/unibus UNIBUS_ROUTES=n1:6222,n2:6222,n3:6222 \
-    UNIBUS_CLUSTER_PASS_FILE=/etc/unibus/cluster.pass membershipd serve`
+    UNIBUS_CLUSTER_PASS_FILE=/etc/unibus/cluster.pass membershipd serve
+
+  membershipd serve --check --config /etc/unibus/nats.conf`
 
 // serveFlags holds flags that need parsing.
 type serveFlags struct {
+	config              string
 	routes, remotes     string
 	maxMemory, maxStore string
+	scrubRate           string
 	logLevel, logFormat string
+	check               bool
 }
 
 func newServe(getenv func(string) string) *cobra.Command {
@@ -36,7 +42,11 @@ func newServe(getenv func(string) string) *cobra.Command {
 second signal ends it at once. SIGHUP reads certificates, keys and authorities again, which also
 happens by itself when the files change. Every flag can also be given in the environment:
 --data-dir as UNIBUS_DATA_DIR. The flag wins. An unknown UNIBUS_ variable is an error. Secrets
-are given as files only.`,
+are given as files only.
+
+--config adds a file in nats-server's syntax, of at most 4 MiB: websockets, max_payload, encryption
+at rest, tags, JetStream's limits and more. The node refuses by name each setting that would undo
+one of its guarantees or that contradicts a flag. It reads the file only when it starts.`,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := fillServeFromEnv(c.Flags(), getenv); err != nil {
 				return err
@@ -44,17 +54,47 @@ are given as files only.`,
 			if err := f.apply(&cfg, c.ErrOrStderr()); err != nil {
 				return err
 			}
+			if f.config != "" {
+				if err := cfg.ReadSettings(f.config, c.Flags().Changed); err != nil {
+					return err
+				}
+			}
+			if f.check {
+				return checkSettings(c.OutOrStdout(), cfg, f.config != "")
+			}
 			warnOfClientVariables(cfg.Log, getenv)
 			d, err := membershipd.New(cfg)
 			if err != nil {
 				return err
 			}
 			defer onHangup(d.Reload)()
-			return failed(d.Run(c.Context()))
+			return failed(restartToRepair(c.Context(), cfg.Log, d.Run(c.Context())))
 		},
 	}
 	addServeFlags(c, &cfg, &f)
 	return c
+}
+
+// checkSettings prints what the node would take from its file. With the one required flag that no file
+// replaces, it checks all that a start checks before it touches the disk.
+func checkSettings(out io.Writer, cfg membershipd.Config, hasFile bool) error {
+	names, warnings := cfg.Settings()
+	verdict := "The file is valid. Give the node's flags or variables to check it together with them."
+	if cfg.ClusterPassFile != "" || !hasFile {
+		if err := cfg.Check(); err != nil {
+			return err
+		}
+		verdict = "The settings are valid. Not checked: ports, the store, and files with certificates and keys."
+	}
+	var report strings.Builder
+	for _, name := range names {
+		fmt.Fprintln(&report, "taken:", name)
+	}
+	for _, w := range warnings {
+		fmt.Fprintln(&report, "warning:", w)
+	}
+	_, err := fmt.Fprintln(out, report.String()+verdict)
+	return err
 }
 
 // onHangup calls f at every SIGHUP until stop is called.
@@ -80,6 +120,8 @@ func onHangup(f func()) (stop func()) {
 
 func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl := c.Flags()
+	fl.StringVarP(&f.config, "config", "c", "", "`file` with settings in nats-server's syntax; empty for none")
+	fl.BoolVarP(&f.check, "check", "t", false, "check the settings, start nothing; --config alone checks that file")
 	fl.StringVar(&cfg.Name, "name", "", "name of this node; must never change")
 	fl.StringVar(&cfg.ClusterName, "cluster-name", cfg.ClusterName, "name of the cluster")
 	fl.StringVar(&cfg.DataDir, "data-dir", "", "directory for all persistent data")
@@ -117,6 +159,8 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.OIDCIssuer, "oidc-issuer", "",
 		"`URL` of the OpenID Connect issuer whose tokens let users in; empty for none")
 	fl.StringVar(&cfg.OIDCAudience, "oidc-audience", "", "`name` by which the issuer knows this cluster: the client ID")
+	fl.StringSliceVar(&cfg.OIDCClients, "oidc-clients", nil,
+		"client `IDs` beside the audience that may ask for tokens: the claim azp")
 	fl.StringVar(&cfg.OIDCClaim, "oidc-claim", cfg.OIDCClaim,
 		"`claim` that names the user; people must not be able to change it")
 	fl.StringSliceVar(&cfg.OIDCRoles, "oidc-roles", nil,
@@ -139,6 +183,9 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
 		"when the store is damaged: repair it from other nodes, salvage without waiting for them, halt, or ignore, which "+
 			"does not verify it")
+	fl.StringVar(&f.scrubRate, "scrub-rate", "16M",
+		"`bytes` a second that the scrub verifies in the background, with K, M or G; 0 for no scrub")
+	fl.DurationVar(&cfg.ScrubInterval, "scrub-interval", cfg.ScrubInterval, "pause between two passes of the scrub")
 	fl.StringVar(&cfg.OnClock, "on-clock", cfg.OnClock,
 		"when this node's clock differs from the others: stay-out stops the node until the clock is right, ignore only "+
 			"reports it")
@@ -158,6 +205,9 @@ func (f *serveFlags) apply(cfg *membershipd.Config, logs io.Writer) (err error) 
 	}
 	if cfg.MaxStore, err = membershipd.ParseBytes(f.maxStore); err != nil {
 		return fmt.Errorf("--max-store: %w", err)
+	}
+	if cfg.ScrubRate, err = membershipd.ParseBytes(f.scrubRate); err != nil {
+		return fmt.Errorf("--scrub-rate: %w", err)
 	}
 	cfg.Log, err = f.logger(logs)
 	return err

@@ -15,11 +15,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd"
 )
 
-// notFlags lists the fields of the configuration without a flag.
-var notFlags = []string{"Version", "Log"}
+// notFlags lists the fields of the configuration without a flag. --config sets the last four.
+var notFlags = []string{"Version", "Log", "Encryption", "WebsocketTLSCert", "WebsocketTLSKey", "file"}
 
 // onlyFlags lists flags of the command that set no field.
-var onlyFlags = []string{"help", "log-level", "log-format"}
+var onlyFlags = []string{"help", "log-level", "log-format", "config", "check"}
 
 var wordStart = regexp.MustCompile(`([a-z])([A-Z])|([A-Z])([A-Z][a-z])`)
 
@@ -128,8 +128,9 @@ func other(t *testing.T, v reflect.Value) string {
 func differences(a, b membershipd.Config) []string {
 	var names []string
 	for _, field := range reflect.VisibleFields(reflect.TypeFor[membershipd.Config]()) {
-		if !field.Anonymous && !reflect.DeepEqual(reflect.ValueOf(a).FieldByIndex(field.Index).Interface(),
-			reflect.ValueOf(b).FieldByIndex(field.Index).Interface()) {
+		if !field.Anonymous && field.IsExported() &&
+			!reflect.DeepEqual(reflect.ValueOf(a).FieldByIndex(field.Index).Interface(),
+				reflect.ValueOf(b).FieldByIndex(field.Index).Interface()) {
 			names = append(names, field.Name)
 		}
 	}

@@ -92,8 +92,8 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	nodes[s.Node] = s
 	names := slices.Sorted(maps.Keys(nodes))
 	var ready int
-	var serves bool
-	var rows, waiting, healed, lost []string
+	var serves, scrubs bool
+	var rows, waiting, healed, lost, scrub []string
 	for _, name := range names {
 		n := nodes[name]
 		serves = serves || n.Ready || n.Serves
@@ -105,6 +105,8 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 		default:
 			waiting = append(waiting, name+" is not ready: "+firstReasons(n.Reasons))
 		}
+		scrubs = scrubs || n.Store.Scrub != health.Scrub{}
+		scrub = append(scrub, name+": "+scrubWords(n.Store))
 		healed = append(healed, prefixed(name, n.Store.Repaired)...)
 		lost = append(lost, prefixed(name, n.Store.Lost)...)
 		waiting = append(waiting, prefixed(name+" has a damaged store", n.Store.Damaged)...)
@@ -124,6 +126,9 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	verdict, details := safe.dataRow(s)
 	answer("data", verdict, details...)
 	answer("space", safe.spaceWord(s), safe.Space...)
+	if scrubs { // earlier releases do not
+		answer("scrub", scrub[0], scrub[1:]...)
+	}
 	answer("healed", yesNo(len(healed) > 0, "damaged data was repaired at the last start", "nothing at the last start"),
 		healed...)
 	if len(lost) > 0 {

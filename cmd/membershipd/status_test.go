@@ -47,6 +47,7 @@ func TestStatus(t *testing.T) {
 	n2 := node("n2", 0)
 	n2.Ready, n2.Store.Repaired, n2.Store.Lost = false, []string{"stream BUS/A"}, []string{"stream BUS/B: 3 messages"}
 	n2.Serves = false
+	n2.Store.Scrub = health.Scrub{Rate: 1 << 20, Running: true, DoneBytes: 30 << 20, TotalBytes: 120 << 20, LastPass: end}
 	n2.TLS.Routes.ReloadError = "expired"
 	shown := strings.Join(statusRows(bad, map[string]health.Status{"n2": n2}), "\n")
 	for _, want := range []string{
@@ -55,6 +56,7 @@ func TestStatus(t *testing.T) {
 		"\tthe clock of n2 is 3600 s behind\n", "\tn3 does not answer; last seen: 40 s ago\n",
 		"data\tAT RISK: 1 of 3 nodes missing; n1 does not serve; n2 does not serve; not examined: the replicas on n3\n",
 		"\tUNIBUS_users is 90 % full\n", "\tn2: stream BUS/A\n",
+		"scrub\tn1: not examined\n\tn2: 25% of 120 MiB, about 1m31s left\n",
 		"LOST\tn2: stream BUS/B: 3 messages\n", "\tn1 has no encryption for clients\n",
 		"\tn2 for routes: the new files are not in use: expired\n", "access\tNOT ENFORCED",
 	} {

@@ -1,0 +1,191 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"math"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/sut/membershipd/backup"
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+const moveHelp = `
+
+Streams, buckets and object stores keep their sequences and times, and consumers their positions.
+The command fences the streams at the source, copies them, reads them back, and opens them at the
+target. Publishes fail meanwhile, for a time that grows with the data. Then point the clients to
+the target. The source keeps its data, fenced. TMPDIR needs three times the size of the streams.
+
+An error or Ctrl-C lifts the fence again. After a kill, run the same command again, or add --undo.
+A stream that serves at the target is never overwritten.
+
+--dry-run reads every stream, and lets the target judge empty ones of the same kind, which exist
+for a moment. It changes nothing else.`
+
+// mover is "move in" or "move out".
+type mover struct {
+	target
+	inward      bool
+	getenv      func(string) string
+	plain       natsLogin
+	move        backup.Move
+	users       userMove
+	undo, force bool
+}
+
+func newMove(getenv func(string) string) *cobra.Command {
+	c := &cobra.Command{
+		Use: "move", Short: "Move streams and users in from nats-server, or out again", Args: cobra.NoArgs,
+		Example: "  membershipd move in --nats-context prod --dry-run --nkey-file admin.nk",
+		RunE:    func(*cobra.Command, []string) error { return errors.New(`a command is missing: "in" or "out"`) },
+	}
+	c.AddCommand((&mover{inward: true, getenv: getenv}).command(&cobra.Command{
+		Use: "in", Short: "Take streams, consumers and users from a running nats-server",
+		Example: "  membershipd move in --nats-context prod --config nats.conf --users access.yaml --users-only\n" +
+			"  membershipd move in --nats-context prod --dry-run --nkey-file admin.nk\n" +
+			"  membershipd move in --nats-server 192.0.2.9 --nats-creds app.creds --stream ORDERS --nkey-file admin.nk",
+	}), (&mover{getenv: getenv}).command(&cobra.Command{
+		Use: "out", Short: "Give streams, consumers and users to a running nats-server",
+		Example: "  membershipd move out --users users.conf --users-only --nkey-file admin.nk\n" +
+			"  membershipd move out --nats-context prod --replace --nkey-file admin.nk",
+	}))
+	return c
+}
+
+func (m *mover) command(c *cobra.Command) *cobra.Command {
+	c.Long, c.Args = c.Short+"."+moveHelp, cobra.NoArgs
+	c.RunE = func(c *cobra.Command, _ []string) error { return m.run(c) }
+	fl := c.Flags()
+	m.flags(c)
+	m.plain.flags(fl)
+	m.users.flags(fl, m.inward)
+	fl.StringSliceVar(&m.move.Streams, "stream", nil, "move only this `stream`, such as KV_settings; can be repeated")
+	fl.StringSliceVar(&m.move.Skip, "skip", nil, "leave this `stream` out; can be repeated")
+	fl.BoolVar(&m.move.DryRun, "dry-run", false, "only check, and print what would move")
+	fl.BoolVar(&m.move.Replace, "replace", false, "delete the fenced copies that an earlier move left at the target")
+	fl.IntVar(&m.move.Replicas, "replicas", 0, "give every stream this `number` of replicas, 1 to 5")
+	fl.BoolVar(&m.move.NoPlacement, "no-placement", false, "drop the cluster and tags that streams are placed by")
+	fl.DurationVar(&m.move.AckWait, "ack-wait", time.Second, "how long to wait for pending acks after the fence")
+	fl.BoolVar(&m.undo, "undo", false, "lift the fence of an unfinished move, and delete its copies")
+	fl.BoolVar(&m.force, "force", false, "with --undo: lift every fence, without a look at the target")
+	return c
+}
+
+func (m *mover) check() error {
+	switch {
+	case m.move.Replicas < 0 || m.move.Replicas > 5:
+		return fmt.Errorf("--replicas is %d: want 1 to 5", m.move.Replicas)
+	case m.move.AckWait < 0:
+		return errors.New("--ack-wait is negative")
+	case m.move.Streams != nil && len(m.move.Streams) == 0:
+		return errors.New("--stream is empty")
+	case m.force && !m.undo:
+		return errors.New("--force needs --undo")
+	case m.undo && (m.move.DryRun || m.users.file != ""):
+		return errors.New("--undo excludes --dry-run and --users")
+	}
+	return m.users.check(m.inward)
+}
+
+// run connects to the source, and to the target if it is needed.
+func (m *mover) run(c *cobra.Command) error {
+	if err := m.check(); err != nil {
+		return err
+	}
+	plain, daemon := &m.move.To, &m.move.From
+	if m.inward {
+		plain, daemon, m.move.Reserved = daemon, plain, []string{"unibus.>"}
+	}
+	sourceOnly := m.force || m.users.only
+	if m.inward || !sourceOnly {
+		conn, err := m.plain.dial(c.Context(), m.getenv)
+		if *plain = conn; err == nil {
+			defer conn.Close()
+		} else if !m.users.only || !errors.Is(err, errNoNATS) {
+			return m.reported(c, err)
+		}
+	}
+	if m.inward && sourceOnly {
+		return m.reported(c, failed(m.do(c.Context(), c)))
+	}
+	return m.callFor(c, m.getenv, math.MaxInt64, func(ctx context.Context, conn *control.Client) error {
+		*daemon = conn
+		return m.do(ctx, c)
+	})
+}
+
+// reported prints an error for --json, as callFor does.
+func (m *mover) reported(c *cobra.Command, err error) error {
+	if err != nil && m.json {
+		return errors.Join(err, printJSON(c.OutOrStdout(), errorDocument(err)))
+	}
+	return err
+}
+
+// moveResult is what a move prints with --json.
+type moveResult struct {
+	*backup.Moved
+	Users *movedUsers `json:"users,omitempty"`
+}
+
+func (m *mover) do(ctx context.Context, c *cobra.Command) (err error) {
+	if m.undo {
+		names, err := m.move.Undo(ctx)
+		if err != nil {
+			return reasons(err)
+		}
+		return m.print(c, map[string][]string{"unfenced": append([]string{}, names...)},
+			fmt.Sprintf("%d streams serve at the source again", len(names)))
+	}
+	var result moveResult
+	var lines []string
+	if m.users.file != "" {
+		if result.Users, err = m.users.write(ctx, m.move.From, m.move.DryRun); err != nil {
+			return err
+		}
+		lines = result.Users.lines()
+	}
+	if !m.users.only {
+		began := time.Now()
+		m.move.Step = func(stream, what string) {
+			c.PrintErrf("%6.1f s  %s\n", time.Since(began).Seconds(), strings.TrimSpace(stream+" "+what))
+		}
+		moved, err := m.move.Run(withProgress(ctx, c))
+		if err != nil {
+			return reasons(err)
+		}
+		result.Moved, lines = &moved, append(lines, movedLines(moved)...)
+	}
+	return m.print(c, result, strings.Join(lines, "\n"))
+}
+
+// reasons keeps several errors apart in one line. It hides their types, whose hints assume that
+// membershipd has failed.
+func reasons(err error) error {
+	return errors.New(strings.NewReplacer(":\n", ": ", "\n", " | ").Replace(err.Error()))
+}
+
+func movedLines(m backup.Moved) (lines []string) {
+	for _, s := range m.Streams {
+		lines = append(lines, fmt.Sprintf("+ stream %s: %s", s.Name, s))
+	}
+	for _, name := range m.Earlier {
+		lines = append(lines, "= stream "+name+": copied by an earlier run")
+	}
+	for _, note := range m.Notes {
+		lines = append(lines, "note: "+note)
+	}
+	switch {
+	case m.DryRun:
+		return append(lines, fmt.Sprintf("%d streams can move; nothing was changed", len(m.Streams)))
+	case m.Pause == 0:
+		return append(lines, "nothing to do: the account of this login has no stream left to move")
+	}
+	return append(lines, fmt.Sprintf("moved and verified; the pause was %.1f s; point the clients to the target now",
+		m.Pause))
+}

@@ -1,0 +1,131 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nkeys"
+	"github.com/spf13/pflag"
+
+	"github.com/unibus/unibus/cmd/membershipd/internal/natsusers"
+	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/sut/membershipd/backup"
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/durable"
+)
+
+// userMove writes the users of the source into a file for the target. A person reads and applies it.
+type userMove struct {
+	file, keys        string
+	only, sharedInbox bool
+	from              natsusers.Import
+}
+
+func (u *userMove) flags(fl *pflag.FlagSet, inward bool) {
+	fl.BoolVar(&u.only, "users-only", false, "write --users, and move no stream")
+	if !inward {
+		fl.StringVar(&u.file, "users", "", "write the users into this new `file`, which nats-server can include")
+		fl.BoolVar(&u.sharedInbox, "shared-inbox", false, "let all users subscribe to _INBOX.>, and so read all replies")
+		return
+	}
+	fl.StringVar(&u.file, "users", "", "write the users of --config into this new `file`, for \"membershipd apply\"")
+	fl.StringVar(&u.from.Config, "config", "", "`file` with the configuration of nats-server")
+	fl.StringVar(&u.from.Account, "account", "", "`name` of the account in --config, if it has several")
+	fl.StringVar(&u.keys, "keys", "", "`directory` for new nkeys of the users who have a password")
+}
+
+func (u *userMove) check(inward bool) error {
+	switch {
+	case u.file == "" && (u.only || u.sharedInbox || u.keys+u.from.Config+u.from.Account != ""):
+		return errors.New("--users is required: the file to write the users into")
+	case u.file != "" && inward && u.from.Config == "":
+		return errors.New("--users needs --config: the configuration of nats-server")
+	}
+	return nil
+}
+
+type movedUsers struct {
+	File    string   `json:"file"`
+	Written bool     `json:"written"`
+	Notes   []string `json:"not_carried_over,omitempty"`
+}
+
+func (m movedUsers) lines() (lines []string) {
+	for _, note := range m.Notes {
+		lines = append(lines, "note: "+note)
+	}
+	if !m.Written {
+		return append(lines, "the users would be written to "+m.File)
+	}
+	return append(lines, "the users are in "+m.File+": read it, and give it to the target")
+}
+
+// write never replaces a file, which a person may have edited. The source may be nil on the way in.
+func (u *userMove) write(ctx context.Context, source *control.Client, dryRun bool) (*movedUsers, error) {
+	text, notes, err := u.translate(ctx, source, dryRun)
+	if err != nil {
+		return nil, err
+	}
+	old, err := os.ReadFile(u.file)
+	switch missing := errors.Is(err, fs.ErrNotExist); {
+	case missing && dryRun:
+		_, err = os.Stat(filepath.Dir(u.file))
+	case missing:
+		err = durable.Create(u.file, text)
+	case err == nil && !bytes.Equal(old, text):
+		err = fmt.Errorf("%s exists with other content: choose another file for --users", u.file)
+	}
+	return &movedUsers{u.file, !dryRun, notes}, err
+}
+
+func (u *userMove) translate(ctx context.Context, source *control.Client,
+	dryRun bool) (_ []byte, _ []string, err error) {
+	if u.from.Config == "" {
+		f, err := source.Export(ctx)
+		if err != nil {
+			return nil, nil, err
+		}
+		return natsusers.Export(f, u.sharedInbox)
+	}
+	if source != nil {
+		if u.from.Streams, err = backup.StreamSubjects(ctx, source); err != nil {
+			return nil, nil, err
+		}
+	}
+	if u.keys != "" {
+		u.from.Key = func(name string) (string, error) { return keyAt(filepath.Join(u.keys, name+".nk"), dryRun) }
+	}
+	f, notes, err := u.from.File()
+	if err != nil {
+		return nil, nil, err
+	}
+	if source == nil {
+		notes = append(notes, "only the streams that the configuration names are known: "+errNoNATS.Error())
+	}
+	text, err := f.YAML()
+	return text, notes, err
+}
+
+// keyAt returns the public key of a seed file, which it creates if there is none.
+func keyAt(path string, dryRun bool) (string, error) {
+	if _, err := os.Lstat(path); !errors.Is(err, fs.ErrNotExist) {
+		key, err := client.LoadSeed(path)
+		if err != nil {
+			return "", err
+		}
+		return key.PublicKey()
+	}
+	key, err := nkeys.CreateUser()
+	if err == nil && !dryRun {
+		err = errors.Join(durable.MkdirAll(filepath.Dir(path)), writeSeed(path, key))
+	}
+	if err != nil {
+		return "", err
+	}
+	return key.PublicKey()
+}

@@ -1,0 +1,28 @@
+package main
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/health"
+)
+
+// scrubWords says how far a node has verified its store.
+func scrubWords(store health.Store) string {
+	s := store.Scrub
+	last := "the whole store was last read " + s.LastPass.UTC().Format("2006-01-02 15:04 UTC")
+	switch {
+	case s.Waits != "":
+		return "found DAMAGE, and waits to restart: " + s.Waits
+	case len(store.Damaged) > 0:
+		return "found DAMAGE"
+	case s.LastPass.IsZero():
+		return "not examined"
+	case s.Rate == 0:
+		return "off; " + last
+	case s.Running:
+		left := time.Duration((s.TotalBytes-s.DoneBytes)/s.Rate+1) * time.Second
+		return fmt.Sprintf("%d%% of %d MiB, about %s left", int(100*s.Progress()), s.TotalBytes>>20, left)
+	}
+	return last
+}
