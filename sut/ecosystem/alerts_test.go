@@ -209,6 +209,10 @@ var breakages = map[string]func(recorded){
 	"UnibusWritesUnstable": func(r recorded) { r.with("unibus_probe_failures_total")[:1].grow(0.02) },
 	"UnibusMessagesLost":   func(r recorded) { r.with("unibus_store_lost")[:1].set(1) },
 	"UnibusStoreRepaired":  func(r recorded) { r.with("unibus_store_repaired")[:1].set(2) },
+	"UnibusStoreDamaged":   func(r recorded) { r.with("unibus_store_damaged")[:1].set(1) },
+	"UnibusScrubOverdue": func(r recorded) {
+		r.with("unibus_scrub_last_pass_timestamp_seconds")[:1].set(float64(now.Unix() - 9*86400))
+	},
 	"UnibusBackupOld": func(r recorded) {
 		r.with("unibus_last_backup_timestamp_seconds").set(float64(now.Unix() - 3*86400))
 	},

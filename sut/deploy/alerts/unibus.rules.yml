@@ -191,6 +191,28 @@ groups:
           runbook: >-
             "membershipd status" names them in the lines LOST. Follow "Messages are lost".
 
+      - alert: UnibusStoreDamaged
+        expr: unibus_store_damaged == 1
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has found damage in its store, and has not repaired it.'
+          runbook: >-
+            "membershipd status" says what the node waits for. Follow "A store is damaged".
+
+      - alert: UnibusScrubOverdue
+        expr: >-
+          time() - (unibus_scrub_last_pass_timestamp_seconds > 0)
+          > (unibus_scrub_interval_seconds > 0) + 7 * 86400
+        labels:
+          severity: warning
+        annotations:
+          summary: The scrub of {{ $labels.instance }} is more than a week late.
+          runbook: >-
+            Damage may go unnoticed. "membershipd status" shows the progress. Raise --scrub-rate, or
+            look for warnings of the scrub in the node's log.
+
       - alert: UnibusStoreRepaired
         # The number stays until the next start. Older repairs are no news.
         expr: unibus_store_repaired > 0 and on (job, instance) time() - process_start_time_seconds < 86400

@@ -160,6 +160,9 @@ check_proof() {
 
 # Files for a host.
 
+# has_server_config NODE: whether the node has settings in nats-server's syntax.
+has_server_config() { [[ -e $secrets/nats.conf || -e $secrets/$1/nats.conf ]]; }
+
 settings_of() {
 	local node=$1 n routes='' bind=0.0.0.0
 	for n in "${NODE_NAMES[@]}"; do routes+=,${NODE_ROUTE[$n]}:${SETTING[ROUTE_PORT]}; done
@@ -194,6 +197,9 @@ EOF
 	if [[ -n ${SETTING[MONITOR_PORT]:-} ]]; then
 		say "UNIBUS_MONITOR_LISTEN=$(http_host "$node"):${SETTING[MONITOR_PORT]}"
 	fi
+	for n in SCRUB_RATE SCRUB_INTERVAL; do
+		if [[ -n ${SETTING[$n]:-} ]]; then say "UNIBUS_$n=${SETTING[$n]}"; fi
+	done
 	if [[ -n ${SETTING[LEAFNODE_PORT]:-} ]]; then say "UNIBUS_LEAFNODE_LISTEN=0.0.0.0:${SETTING[LEAFNODE_PORT]}"; fi
 	if [[ -n ${SETTING[OIDC_ISSUER]:-} ]]; then
 		say "UNIBUS_OIDC_ISSUER=${SETTING[OIDC_ISSUER]}"
@@ -201,6 +207,7 @@ EOF
 		say "UNIBUS_OIDC_CLAIM=${SETTING[OIDC_CLAIM]:-email}"
 		say "UNIBUS_OIDC_ROLES=${SETTING[OIDC_ROLES]:-}"
 		say "UNIBUS_OIDC_GROUPS=${SETTING[OIDC_GROUPS]:-groups}"
+		if [[ -n ${SETTING[OIDC_CLIENTS]:-} ]]; then say "UNIBUS_OIDC_CLIENTS=${SETTING[OIDC_CLIENTS]}"; fi
 	fi
 	if [[ -n ${SETTING[FIRST_SITE]:-} ]]; then
 		say "UNIBUS_LEAFNODE_REMOTES=${SETTING[FIRST_SITE]}"
@@ -209,6 +216,7 @@ EOF
 	fi
 	if [[ -e $secrets/first-admins.json ]]; then say "UNIBUS_SEED_FILE=$config/secrets/first-admins.json"; fi
 	if [[ -e $secrets/static.keys ]]; then say "UNIBUS_STATIC_KEYS_FILE=$config/secrets/static.keys"; fi
+	if has_server_config "$node"; then say "UNIBUS_CONFIG=$config/secrets/nats/nats.conf"; fi
 }
 
 # backup_settings prints the settings of the node that makes backups.
@@ -265,6 +273,12 @@ stage() {
 			for f in $optional; do
 				if [[ -e $secrets/$f ]]; then cp "$secrets/$f" "$dir/"; fi
 			done
+			if has_server_config "$node"; then
+				mkdir "$dir/nats"
+				for f in "$secrets"/*.conf "$secrets/$node"/*.conf; do # the node's own files win
+					if [[ -e $f ]]; then cp -f "$f" "$dir/nats/"; fi
+				done
+			fi
 			;;
 		esac
 	done
@@ -334,6 +348,10 @@ for f in cluster.pass $optional; do
 		rm -f $config/secrets/\$f
 	fi
 done
+if test -d $prefix/incoming/nats; then # the former files stay: they may hold the key of the store
+	install -d -o unibus -g unibus -m 0700 $config/secrets/nats
+	install -C -b -o unibus -g unibus -m 0400 $prefix/incoming/nats/* $config/secrets/nats/
+fi
 install -m 0644 $prefix/incoming/$service $prefix/incoming/membershipd-backup.* /etc/systemd/system/
 systemctl daemon-reload
 systemctl enable --quiet $service
@@ -365,6 +383,19 @@ EOF
 clean_up() { say "rm -rf $prefix/incoming"; }
 
 # Actions on one node.
+
+# check_server_config NODE: exits unless the node's next binary takes the settings that push has
+# copied.
+check_server_config() {
+	has_server_config "$1" || return 0
+	local program=membershipd
+	if [[ -n $digest ]]; then program=$prefix/incoming/membershipd; fi
+	change "$1" "check nats.conf" <<EOF || die "stopped here: $1 would not start with nats.conf, and was not changed"
+mapfile -t settings < <(grep ^UNIBUS_ $prefix/incoming/membershipd.env)
+cd $prefix/incoming/nats
+PATH=/usr/local/bin:\$PATH env "\${settings[@]}" $program serve --check --config nats.conf || { $(clean_up); exit 1; }
+EOF
+}
 
 refuse_running() {
 	cat <<EOF
@@ -439,7 +470,10 @@ roll() {
 	shift 2
 	if (($#)); then left_down_first; fi
 	for node in "${CHOSEN[@]}"; do
-		if (($#)); then push "$node" "$@"; fi
+		if (($#)); then
+			push "$node" "$@"
+			check_server_config "$node"
+		fi
 		if ! take_down restart "$what" "$prepare" "$node"; then
 			[[ -z $TAKEN_DOWN ]] || die "cannot $what $node"
 			if (($#)); then clean_up | change "$node" "remove the copied files" || true; fi
@@ -465,6 +499,7 @@ do_install() {
 	local node
 	for node in "${CHOSEN[@]}"; do
 		push "$node" binary config certs
+		check_server_config "$node"
 		{
 			refuse_running "$node"
 			use_new_unit

@@ -71,11 +71,12 @@ read_nodes() {
 		[[ $line =~ $setting_form ]] || die "$file:$n: want NAME=value or a NODE line"
 		key=${BASH_REMATCH[2]} value=${BASH_REMATCH[3]}
 		if [[ $value == \"*\" || $value == \'*\' ]]; then value=${value:1:${#value}-2}; fi
-		[[ $value =~ ^[A-Za-z0-9._:,/-]*$ ]] ||
+		[[ $value =~ ^[A-Za-z0-9._:,/-]*$ || $key == OIDC_ROLES && $value =~ ^[A-Za-z0-9._:,/@\ -]*$ ]] ||
 			die "$file:$n: want NAME=value; $key takes only letters, digits and ._:,/- in straight quotes or none"
 		case $key in
 		CLUSTER_NAME | ROUTE_NETWORK | CLIENT_PORT | ROUTE_PORT | HTTP_PORT | HTTP_BIND | MONITOR_PORT) ;;
-		LEAFNODE_PORT | FIRST_SITE | OIDC_ISSUER | OIDC_AUDIENCE | OIDC_CLAIM | OIDC_ROLES | OIDC_GROUPS) ;;
+		SCRUB_RATE | SCRUB_INTERVAL) ;;
+		LEAFNODE_PORT | FIRST_SITE | OIDC_ISSUER | OIDC_AUDIENCE | OIDC_CLAIM | OIDC_ROLES | OIDC_GROUPS | OIDC_CLIENTS) ;;
 		CLIENT_NAMES | REPLICAS | SYNC | MAX_STORE | BACKUP_NODE | BACKUP_KEEP | BACKUP_RECIPIENT) ;;
 		*) die "$file:$n: unknown setting $key" ;;
 		esac
@@ -305,8 +306,8 @@ EOF
 #
 # Progress is a reason that the node has not given before, such as more bytes copied, or a smaller
 # lag than ever. Ages and totals do not count: they grow while a node is stuck. A figure in GiB
-# moves in large steps, and gets ten times as long. The check of the store at a start shows no
-# figures, and counts as progress.
+# moves in large steps, and gets ten times as long. Earlier releases show no figures while they
+# audit the store, so that counts as progress.
 WAIT_SECONDS=
 await_healthy() {
 	http_functions "$1"
