@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/features"
+	"github.com/unibus/unibus/scenarios/internal/move"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
 	"github.com/unibus/unibus/scenarios/secondsite"
@@ -27,14 +28,15 @@ func All() []engine.Scenario {
 	return slices.Concat(
 		loneNodes(), []engine.Scenario{
 			quorumLoss(), recovery(), replacement(), secondsite.Scenario(), nodeKill(), starts(), failover(), r1SPOF(),
-			r1ToR3(),
+			r1ToR3(), move.Scenario(),
 		},
 		dataplaneFailovers(),
 		[]engine.Scenario{coldStart(), wipedMajority(), rebuildInTurn(), noopFaults(), everyFault(), faultVariants()},
 		clocks(), limits(), []engine.Scenario{
 			randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), gracefulStop(),
 			foreignData(), seedImport(), rollingUpgrade(false), rollingUpgrade(true), certRotation(), secrets.Scenario(),
-			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), acl.ControlAPI(), authColdStart(),
+			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), acl.OverWebsockets(),
+			acl.ControlAPI(), authColdStart(),
 			rehearsal.Scenario(), features.EveryWorkload(),
 		},
 		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),

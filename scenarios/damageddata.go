@@ -17,7 +17,7 @@ func damagedData() []engine.Scenario {
 	return []engine.Scenario{
 		damagedNode("damaged-flip", "one bit is flipped in", faults.BitFlip(1.0/3)),
 		damagedNode("damaged-truncate", "the second half is cut off", faults.Truncate(0.5)),
-		damagedPair(),
+		damagedPair(), silentDamage(), runningDamage(),
 	}
 }
 

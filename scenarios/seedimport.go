@@ -45,8 +45,8 @@ func seedImport() engine.Scenario {
 					return known.update(ctx, r)
 				}),
 				engine.Inject("kill", faults.Kill(), faults.Random(1)), engine.Hold("one node down", 3*time.Second),
-				engine.Heal("kill"),
-				engine.Converge("after the kill"), engine.Hold("time for a second import", importTime),
+				engine.MoreOps(traffic.OpsBetween), // an election can hold up all clients for those seconds
+				engine.Heal("kill"), engine.Converge("after the kill"), engine.Hold("time for a second import", importTime),
 				known.compare("after-a-kill"), engine.StopAll(syscall.SIGTERM), engine.StartAll(),
 				engine.Converge("after a stop of all nodes"), engine.Hold("time for a second import", importTime),
 				known.compare("after-a-stop"), engine.MoreOps(traffic.OpsBetween), engine.StopLoad(), engine.Converge("at the end"),

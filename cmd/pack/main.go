@@ -12,6 +12,7 @@ import (
 	"os/signal"
 	"path/filepath"
 
+	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -53,9 +54,11 @@ func pack(ctx context.Context, arch string) (err error) {
 			return err
 		}
 	}
-	harness, err := program.Module(ctx, simulated.HarnessPackage, o)
-	if err := errors.Join(err, add(w, harness, program.Simulated, "")); err != nil {
-		return err
+	for _, pkg := range []string{simulated.HarnessPackage, explore.CheckerPackage} {
+		path, err := program.Module(ctx, pkg, o)
+		if err := errors.Join(err, add(w, path, program.Simulated, "")); err != nil {
+			return err
+		}
 	}
 	for _, o.GOOS = range []string{"linux", program.Simulated} {
 		for _, sut := range []string{string(cluster.Membershipd), string(cluster.NATSServer) + "@" + program.LatestServer} {

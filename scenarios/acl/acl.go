@@ -5,6 +5,7 @@ package acl
 import (
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -51,6 +52,29 @@ func Scenario() engine.Scenario {
 		},
 		Claims: aclClaims,
 	}
+}
+
+// OverWebsockets is [Scenario] with every user on a websocket.
+func OverWebsockets() engine.Scenario {
+	s := Scenario()
+	s.Name, s.Websocket, s.Nightly = "acl-websocket", true, true
+	s.Doc = "the same as acl, with every user on a websocket"
+	steps := s.Steps
+	s.Steps = func(p *engine.Plan) []engine.Step {
+		const afterStart = 1
+		return slices.Insert(steps(p), afterStart, engine.Do("check that every node has a websocket port", needWebsockets))
+	}
+	return s
+}
+
+// needWebsockets fails on a backend where the users would take the client port.
+func needWebsockets(_ context.Context, r *engine.Run) error {
+	for _, n := range r.Env.Cluster.Nodes() {
+		if n.Endpoints().Websocket == "" {
+			return fmt.Errorf("this backend gives %s no websocket port", n.ID())
+		}
+	}
+	return nil
 }
 
 func aclClaims(r *engine.Run) []reports.Claim {

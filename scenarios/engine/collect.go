@@ -44,6 +44,10 @@ func (r *Run) tearDown(ctx context.Context, steps []Step) {
 	if len(steps) == 0 || r.eachNode(func(n cluster.Node) error { return n.Signal(ctx, cluster.SIGCONT) }) != nil {
 		return // the claim about exits judges a daemon that has ended
 	}
+	r.takeSteps(ctx, steps)
+}
+
+func (r *Run) takeSteps(ctx context.Context, steps []Step) {
 	for _, s := range steps {
 		if !r.step(ctx, s) {
 			return
@@ -69,6 +73,7 @@ func (r *Run) collect(ctx context.Context) {
 		r.stop(r.sampler)
 		r.sampler.Close()
 	}
+	r.takeSteps(ctx, r.Scenario.Finally)
 	r.setPhase("collecting the evidence")
 	r.snapshotMonitoring(ctx)
 	r.freeze(ctx)
@@ -76,13 +81,18 @@ func (r *Run) collect(ctx context.Context) {
 	r.readAssertions(ctx)
 }
 
+// Cleanup has remove called when the cluster is removed, however the run ends. Only steps may call it.
+func (r *Run) Cleanup(remove func(context.Context) error) { r.cleanups = append(r.cleanups, remove) }
+
 // removeCluster removes the cluster, also after ctx was cancelled.
 func (r *Run) removeCluster(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), removeTimeout)
 	defer cancel()
 	r.setPhase("removing the cluster")
-	if err := r.Cluster.Close(ctx); err != nil {
-		r.fail("remove the cluster", err)
+	for _, remove := range append(r.cleanups, r.Cluster.Close) {
+		if err := remove(ctx); err != nil {
+			r.fail("remove the cluster", err)
+		}
 	}
 }
 

@@ -19,6 +19,8 @@ type Preparation struct {
 	TLS              bool
 	Replicas         int
 	Sync             string
+
+	FileSystem cluster.FileSystem
 }
 
 // Preparation returns how the scenario's cluster is made. ok is false if the scenario is about the
@@ -32,9 +34,18 @@ func (s Scenario) Preparation(set Settings) (p Preparation, ok bool) {
 	ok = len(steps) > 2 && steps[0].Spec.Verb == verb.Start && len(steps[0].Spec.Target.Nodes) == 0 &&
 		(steps[1].Kind == KindConverge || steps[2].Kind == KindConverge)
 	replicas, sync := cmp.Or(s.Replicas, defaultReplicas), cmp.Or(s.Sync, set.Sync, "always")
-	return Preparation{s.Control, s.Upgrade, s.TLS, replicas, sync},
+	return Preparation{s.Control, s.Upgrade, s.TLS, replicas, sync, s.fileSystem(set)},
 		ok && len(s.FirstAdmins) == 0 && !s.Hosts && s.Size == 0 && s.Spare == 0 && !s.SecondSite && s.Config == nil &&
-			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0 && s.ServerSettings == nil
+			len(s.Topology.Clusters) == 0 && len(s.Builds) == 0 && len(s.accounts(steps)) == 0 && s.ServerSettings == nil &&
+			len(s.Flags) == 0
+}
+
+// fileSystem is "" if the default applies, or the scenario has no disk that can fail.
+func (s Scenario) fileSystem(set Settings) cluster.FileSystem {
+	if !s.PowerFS {
+		return ""
+	}
+	return cmp.Or(s.FileSystem, set.FileSystem)
 }
 
 // Prepared is a cluster that has converged, before the scenario is known that uses it.
@@ -51,7 +62,7 @@ func Prepare(ctx context.Context, p Preparation, set Settings) (*Prepared, error
 	}
 	r := newRun(Scenario{
 		Name: "prepared", Control: p.Control, Upgrade: p.Upgrade, TLS: p.TLS, Replicas: p.Replicas, Sync: p.Sync,
-		PowerFS: true,
+		PowerFS: true, FileSystem: p.FileSystem,
 	}, set, rec)
 	first, missing := r.firstBuild()
 	if missing != "" {

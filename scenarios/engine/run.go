@@ -66,6 +66,7 @@ type Run struct {
 	gaveUp    time.Time // when one last ended without it
 	replicas  int       // of membershipd's buckets, once they were scaled
 	errs      []failure
+	cleanups  []func(context.Context) error
 	watched   []cluster.Node // all that were ever members
 	unwatched bool           // the backend does not record exits
 
@@ -244,6 +245,7 @@ func (r *Run) evidence() reports.Evidence {
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
 			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config,
 				Settings: s.ServerSettings}),
+			FileSystem: string(s.fileSystem(set)),
 			OwnConfig: s.Config != nil && len(s.Config.Settings) > 0 ||
 				slices.ContainsFunc(s.Topology.Nodes(), func(n cluster.NodeSpec) bool { return n.Config != nil })},
 	}
@@ -322,9 +324,10 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 	r.setPhase("creating the cluster")
 	s, set := r.Scenario, r.Settings
 	spec := cluster.Spec{
+		Flags: s.Flags,
 		RunID: set.RunID, Name: s.Name, Build: first, Replicas: s.Replicas, Sync: cmp.Or(s.Sync, set.Sync),
 		AdminKey: id.Public(), PlainText: set.PlainText && !s.TLS || s.Config != nil && !s.Config.TLS(), SeedFile: seed,
-		FullHealth: set.FullHealth, Settings: s.ServerSettings,
+		FullHealth: set.FullHealth, Settings: s.ServerSettings, Websocket: s.Websocket,
 		Size: s.Size, Spare: s.Spare, Names: s.Names, Config: s.Config, Topology: s.Topology, Builds: r.builds(),
 		Partition: slices.Contains(s.Needs, cluster.CapPartition),
 	}
@@ -335,7 +338,7 @@ func (r *Run) createCluster(ctx context.Context, first cluster.Build) error {
 		}
 	}
 	if set.Backend.Capabilities().Missing(cluster.CapPowerFail) == "" {
-		spec.PowerFS = s.PowerFS
+		spec.PowerFS, spec.FileSystem = s.PowerFS, s.fileSystem(set)
 	}
 	users, err := addUsers(&spec, s.accounts(r.Steps))
 	if err != nil {

@@ -36,6 +36,8 @@ type Scenario struct {
 
 	// Steps plans the run. It is called once, before the cluster is created.
 	Steps func(p *Plan) []Step
+	// Finally follows once faults are healed and clients have left, also if the steps ended early.
+	Finally []Step
 	// Teardown follows if all steps were done, once the stores have been read. It may destroy data.
 	Teardown []Step
 	// Claims is called once, after the last step.
@@ -60,11 +62,13 @@ type Scenario struct {
 	Replicas    int                   // of membershipd's buckets at the start; 0 means 3
 	Sync        string                // overrides Settings.Sync; "" does not
 	TLS         bool                  // the scenario is about TLS: it overrides Settings.PlainText
+	Websocket   bool                  // membershipd has a port for websockets, and package wire connects to it
 	PowerFS     bool                  // puts the nodes' data on a file system that can lose unsynced data
 	HealthHz    float64               // polls per second of each health endpoint; 0 means 12
 	Unsampled   bool                  // no claim needs polls of the health endpoints, or logins
 	DiskFaults  bool                  // disks fail on purpose, though no step says so
 	MinDensity  float64               // the least Settings.Density, for a scenario that needs much traffic
+	Flags       []string              // more flags of membershipd, see [cluster.Spec]
 	FirstAdmins []string              // names of the administrators in the seed file that every node is given
 
 	// Topology is the shape of the deployment. Size, Spare, SecondSite and Names are short ways to
@@ -94,6 +98,8 @@ type Scenario struct {
 
 	// Command is what a reader types to run the same plan again; nil for [Settings.Command].
 	Command func(set Settings) string
+
+	FileSystem cluster.FileSystem // overrides Settings.FileSystem; "" does not
 }
 
 // Layout returns Topology, or the one that Size, Spare, SecondSite and Names are short for.

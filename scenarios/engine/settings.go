@@ -46,13 +46,15 @@ type Settings struct {
 	Env      reports.Environment
 	Log      *slog.Logger
 	Progress func(Progress) // nil for none; called from one goroutine at a time
+
+	FileSystem cluster.FileSystem // of scenarios with PowerFS
 }
 
 // Command is what a reader types to run a scenario with the same plan. Only a clone has make.
 func (set Settings) Command(scenario string) string {
 	c := fmt.Sprintf("make chaos SCENARIO=%s SEED=%d", scenario, set.Seed)
 	sut, full, simulated := " SUT=", " FULL=1", " BACKEND=simulation"
-	if set.Source == "" || set.Build.Race {
+	if set.Source == "" || set.Build.Race || set.FileSystem != "" {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
 		sut, full, simulated = " --sut ", " --full", " --backend simulation"
 	}
@@ -61,6 +63,9 @@ func (set Settings) Command(scenario string) string {
 	}
 	if set.Build.Race {
 		c += " --race"
+	}
+	if set.FileSystem != "" {
+		c += " --file-system " + string(set.FileSystem)
 	}
 	if set.Full {
 		c += full

@@ -23,7 +23,7 @@ import (
 // TestExamples also covers the file that is equal to a built-in scenario.
 func TestExamples(t *testing.T) {
 	files, err := filepath.Glob("examples/*.yaml")
-	if err != nil || len(files) != 3 {
+	if err != nil || len(files) != 4 {
 		t.Fatalf("%d examples (%v)", len(files), err)
 	}
 	var all []engine.Scenario

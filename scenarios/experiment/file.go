@@ -75,6 +75,8 @@ type Cluster struct {
 	Credentials       string            `yaml:"credentials" doc:"of the test clients, if accounts are in JWTs"`
 	SystemCredentials string            `yaml:"system_credentials" doc:"the same for the system account"`
 	Accounts          map[string]string `yaml:"accounts" doc:"the same for further accounts, by names that you choose"`
+
+	FileSystem string `yaml:"file_system" words:"disk" doc:"what a power failure takes; default: journaled"`
 }
 
 // node is what can differ between nodes. Empty values are those of its cluster.

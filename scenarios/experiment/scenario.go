@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Plan returns the experiment as the value that this module's runner, simulation and exploration
@@ -27,7 +28,7 @@ func (f *File) Plan() plan.Plan {
 func (f *File) plan(p *Problems) (plan.Plan, []int) {
 	made := plan.Plan{
 		Format: plan.Format, Name: f.Name, Command: plan.RunCommand(f.Source),
-		Server: f.Server(), Kind: kindOf(f.Server()),
+		Server: f.Server(), Kind: kindOf(f.Server()), FileSystem: cluster.FileSystem(f.Cluster.FileSystem),
 		Topology: f.topology(p), Config: f.Settings, Objects: f.Objects, LeftOut: f.LeftOut,
 		Checks: plan.Checks{
 			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),

@@ -46,6 +46,7 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"retention": {words: []string{"limits", "interest", "workqueue"}},
 		"bucket":    {words: []string{keyValue, objectStore}},
 		"storage":   {words: []string{"file", "memory"}},
+		"disk":      {words: []string{string(cluster.Journaled), string(cluster.POSIX)}},
 		"restart":   {words: []string{"always", "on-failure", "never"}},
 		"then":      {words: []string{converged}, pattern: durationPattern},
 		"wait":      {words: []string{app.Unchecked}, pattern: durationPattern},

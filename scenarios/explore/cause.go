@@ -139,8 +139,8 @@ func diverged(res check.Result) (all []symptom) {
 }
 
 var (
-	// streamName matches "BUS/S1", "stream S1", "'BUS > S1" and `"stream":"S1`.
-	streamName = regexp.MustCompile(`(\w/|[Ss]tream[ ":]+|'\w+ > )(\w+)`)
+	// streamName matches "BUS/S1", "stream S1", "stream BUS/S1", "'BUS > S1" and `"stream":"S1`.
+	streamName = regexp.MustCompile(`(\w/|[Ss]tream[ ":]+(?:\w+/)?|'\w+ > )(\w+)`)
 	drawnName  = regexp.MustCompile(`\b([A-Z][A-Z_]*)\d+\b`)
 )
 
@@ -154,7 +154,7 @@ func (s symptom) withOptions(options map[string]string) symptom {
 		case !ok:
 			continue
 		case strings.HasPrefix(after, " ["):
-		case strings.HasSuffix(before, "/"+name):
+		case strings.HasSuffix(before, "/"+name) && !strings.HasPrefix(after, "/"):
 			s.detail = before + " [" + drawn + "]" + after
 		default: // the server's own words stay as they are
 			s.detail = fmt.Sprintf("%s. The stream is %s [%s].", strings.TrimSuffix(s.detail, "."), name, drawn)

@@ -52,3 +52,21 @@ func flipBit(d *simulation.Disk, part string, n int) error {
 	b[bit/8] ^= 1 << (bit % 8)
 	return d.Write(file, b)
 }
+
+// rot is flipBit without a trace in the times of the files: it writes membershipd's note of its clean
+// stop again.
+func rot(d *simulation.Disk, part string, n int) error {
+	if err := flipBit(d, part, n); err != nil {
+		return err
+	}
+	files := d.Files("/")
+	i := slices.IndexFunc(files, func(file string) bool { return path.Base(file) == "clean-stop.json" })
+	if i < 0 {
+		return nil
+	}
+	note, err := d.Read(files[i])
+	if err != nil {
+		return err
+	}
+	return d.Write(files[i], note)
+}

@@ -44,6 +44,9 @@ func (f Finding) configuration() []string {
 	if !hasGroup(f.Variant, periodicSync) {
 		lines = append(lines, "sync_interval: "+cmp.Or(f.Sync, "always"))
 	}
+	if f.FileSystem == cluster.POSIX {
+		lines = append(lines, "a file system on which a name lasts only after an fsync of its directory")
+	}
 	if settings, err := json.Marshal(settingsOf(f.Variant)); err == nil && len(f.Settings) > 0 {
 		lines = append(lines, "settings: "+string(settings))
 	}

@@ -209,7 +209,9 @@ func (in *injector) inject(w *simulation.World, f *fault) error {
 			return tearLogs(m.Disk)
 		}
 	case "damage":
-		if m.Kill(); sound {
+		if f.args.Graceful { // the bit flips when the fault ends
+			m.Signal(syscall.SIGTERM)
+		} else if m.Kill(); sound {
 			return flipBit(m.Disk, f.args.File, *f.args.Pick)
 		}
 	case "crash":
@@ -240,13 +242,7 @@ func milliseconds[D ~int64](d D) float64 { return float64(d) / float64(time.Mill
 func (in *injector) heal(w *simulation.World, f *fault) error {
 	m := w.Machines[f.nodes[0]]
 	if in.keepsDown(f) {
-		if f.Verb == "stop" {
-			m.Kill()
-		}
-		if in.holds(f, in.keepsDown) || m.Running() {
-			return nil
-		}
-		return m.Start()
+		return in.bringUp(m, f)
 	}
 	switch last := !in.holds(f, func(o *fault) bool { return o.Verb == f.Verb }); f.Verb {
 	case "crash":
@@ -272,6 +268,22 @@ func (in *injector) heal(w *simulation.World, f *fault) error {
 		in.setLinks(w)
 	}
 	return nil
+}
+
+// bringUp ends a fault that has kept the daemon down.
+func (in *injector) bringUp(m *simulation.Machine, f *fault) error {
+	if f.Verb == "stop" || f.args.Graceful {
+		m.Kill()
+	}
+	if f.args.Graceful && len(m.Disk.Faults()) == 0 {
+		if err := rot(m.Disk, f.args.File, *f.args.Pick); err != nil {
+			return err
+		}
+	}
+	if in.holds(f, in.keepsDown) || m.Running() {
+		return nil
+	}
+	return m.Start()
 }
 
 // keepsDown reports whether the daemon does not run while a fault is active.

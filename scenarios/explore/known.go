@@ -29,7 +29,7 @@ func (r Result) Known(f Failure) string {
 func DescribeBug(name string) string {
 	for _, b := range bugs.Known() {
 		if b.ID == name {
-			return fmt.Sprintf("%s: %s (%s)", b.ID, b.What, b.Link)
+			return fmt.Sprintf("%s: %s (%s)", b.ID, b.Facts().What, b.Facts().Link)
 		}
 	}
 	return name // only another release of chaos knows it
@@ -67,6 +67,9 @@ func (f Finding) Circumstances() []string {
 	all := []string{fmt.Sprintf("%d nodes", len(layoutOf(f.Variant, f.Nodes).Members()))}
 	if f.Topology != "" {
 		all = append(all, "topology "+f.Topology)
+	}
+	if f.FileSystem != "" {
+		all = append(all, "file system "+string(f.FileSystem))
 	}
 	if f.OneDown {
 		all = append(all, oneDown)

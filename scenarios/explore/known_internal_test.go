@@ -146,3 +146,14 @@ func TestABrokenStreamIsOneFinding(t *testing.T) {
 		t.Errorf("got %q", r.Failed)
 	}
 }
+
+func TestOnlyAnUnsyncedStreamMayReportALoss(t *testing.T) {
+	r := Result{options: map[string]string{"S1": "R1, file, persist_mode", "S2": "R1, file"}}
+	for name := range r.options {
+		r.fail("assertions-hold", check.CodeAssertion, symptom{cause: name,
+			detail: `A damaged copy could not be repaired in full on n2: {"what":"stream BUS/` + name + `: message 7"}`})
+	}
+	if len(r.Failed) != 1 || !strings.Contains(r.Failed[0].Detail, "BUS/S2 [R1, file]") {
+		t.Errorf("got %q", r.Failed)
+	}
+}

@@ -44,7 +44,7 @@ func (f Finding) plan() (plan.Plan, error) {
 		}
 		return t.planOf(x), nil
 	}
-	p := plan.Plan{Server: t.Build, Mutant: t.Mutant, Sync: t.Sync,
+	p := plan.Plan{Server: t.Build, Mutant: t.Mutant, Sync: t.Sync, FileSystem: t.FileSystem,
 		Topology: layoutOf(f.Variant, t.Nodes), Settings: settingsOf(f.Variant)}
 	p.Kind, _, _ = program.Parse(t.Build) // a finding can be read where its source folder is missing
 	return p, nil

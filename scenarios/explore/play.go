@@ -53,8 +53,9 @@ type player struct {
 func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, error) {
 	p := &player{Setup: s, out: out}
 	p.job.Seed, p.job.Sync, p.job.Topology = start.Seed, s.Sync, s.layout(start)
+	p.job.FileSystem = s.FileSystem
 	p.job.Explore = &simulated.Exploration{Workloads: start.Workloads, FaultsFor: time.Duration(start.FaultsFor),
-		Stage: start.Stage, Nodes: s.Nodes, Variant: start.Variant}
+		Stage: start.Stage, Nodes: s.Nodes, Checkup: s.checker != nil, Variant: start.Variant}
 	w, harness, err := s.runner.World(p.job)
 	if err != nil {
 		return nil, err
@@ -127,8 +128,10 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	obs observer) (Result, error) {
 	defer func() { w.Close() }()
 	var harness *simulation.Machine
+	var end lastState
 	inspect := sync.OnceFunc(func() { inspectRaft(w, in.raft) })
 	output := &simulated.Output{Progress: func(at engine.Progress) {
+		end.see(at)
 		if at.Phase == leak.Teardown { // it deletes the logs
 			inspect()
 		}
@@ -144,7 +147,10 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		in.raft.OnMoment = func(m raft.Moment) { obs.tactic.see(m, now()) }
 	}
 	known := -1 // entries of the journal that the harness was told
-	interrupted := func() bool { return !harness.Running() || obs.tactic.due() }
+	interrupted := func() bool {
+		end.keep(w)
+		return !harness.Running() || obs.tactic.due()
+	}
 	for harness.Running() && now() < Offset(maxRun) {
 		if err := ctx.Err(); err != nil {
 			return Result{}, err
@@ -194,6 +200,10 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	err := res.judge(w)
 	if res.judgeRaft(in.raft); run.Corrupts {
 		res.keepPanicsAndHangs()
+	}
+	if err == nil && end.snapshot != nil {
+		res.judgeCheckup(p.runChecker(ctx, end.snapshot))
+		err = ctx.Err()
 	}
 	return res, err
 }

@@ -36,7 +36,9 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 		r.NotExamined("The files of replicas, because the cluster has not converged.")
 		return nil
 	}
-	if c.Configured || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) || hasGroup(x.Variant, encryption) {
+	expires := slices.ContainsFunc(parts, func(p part) bool { return p.name == "expiry" })
+	if c.Configured || expires || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) ||
+		hasGroup(x.Variant, encryption) {
 		all := len(c.Targets)
 		r.Rec.Last(func(h *history.History) {
 			c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool { return !filesAreCurrent(h, target) })
@@ -67,6 +69,7 @@ func convergedLast(r *engine.Run) (ok bool) {
 
 // filesAreCurrent reports whether the files of each replica have as many messages as its node reports.
 // A running node may not have flushed yet. It writes no tombstone for what a limit or a catch-up removes.
+// A replay of its Raft log cuts off the tombstones of expired messages.
 // Its index.db may name blocks that it has removed since.
 func filesAreCurrent(h *history.History, target string) bool {
 	type size struct{ messages, last uint64 }

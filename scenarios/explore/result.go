@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/sut/checkup"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
 
@@ -29,8 +30,11 @@ type Result struct {
 	Claims  []string      // all that were judged
 	Failed  []Failure     // claims that do not hold; none for a good run
 	Open    []string      // claims that the run shows nothing about
+	// Checkup is what 'chaos check' says at the end; nil without [Target.Checkup].
+	Checkup *checkup.Report
 
-	build       string // as "nats-server@v2.15.3", also for a source folder
+	checkups    Checkups // of this run
+	build       string   // as "nats-server@v2.15.3", also for a source folder
 	logs        nodeLogs
 	options     map[string]string // see [check.Modelled]
 	states      []string
@@ -83,7 +87,9 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		r.symptoms = map[Failure]symptom{}
 	}
 	for _, s := range all {
-		s = s.withOptions(r.options)
+		if s = s.withOptions(r.options); code == check.CodeAssertion && r.lostUnsynced(s) {
+			continue
+		}
 		f := Failure{claim, code, s.detail}
 		if !isAppClaim(claim) {
 			s.errors = r.logs.recent(s.at)
@@ -96,6 +102,13 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 			r.Failed, r.symptoms[f] = append(r.Failed, f), s
 		}
 	}
+}
+
+// lostUnsynced reports whether membershipd has told of a loss in a stream with persist_mode async. A power
+// failure may take such messages, and the model judges whether there was one.
+func (r *Result) lostUnsynced(s symptom) bool {
+	return strings.Contains(s.detail, "could not be repaired in full") &&
+		strings.Contains(r.options[s.stream], "persist_mode")
 }
 
 // HarnessClaim fails when the harness itself has an error. Such a run can be replayed like any other.

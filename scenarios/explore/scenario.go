@@ -80,10 +80,11 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	health, leaks := &reactions{}, &leak.Check{}
 	s := engine.Scenario{
 		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
-		Doc:   "random faults under light traffic, injected by 'chaos explore'",
-		Needs: []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
+		Doc:     "random faults under light traffic, injected by 'chaos explore'",
+		PowerFS: true,
+		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
 		Accounts: []string{workload.SystemAccount}, ServerSettings: settingsOf(x.Variant),
-		Teardown: []engine.Step{leaks.Teardown()},
+		Finally: leaveLogins(x, true), Teardown: []engine.Step{leaks.Teardown()},
 	}
 	top := layoutOf(x.Variant, x.Nodes)
 	if x.Topology != "" {
@@ -125,7 +126,9 @@ func Experiment(f *experiment.File, x simulated.Exploration) engine.Scenario {
 func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
 	p = withoutSteps(p)
 	s, own := p.Scenario(), part{name: "load"}
+	s.PowerFS = true // for the faults that are drawn
 	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
+	s.Finally = leaveLogins(x, hasSystem(p))
 	if hasSystem(p) {
 		s.Accounts = append(s.Accounts, workload.SystemAccount)
 	}

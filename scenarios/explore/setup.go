@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/cluster/simulation"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
@@ -26,6 +27,10 @@ type Target struct {
 	Sync       string `json:"sync,omitempty"`
 	Nodes      int    `json:"nodes,omitempty"`      // 0 means 3
 	Experiment string `json:"experiment,omitempty"` // a file that says all this instead; "" for none
+	// Checkup runs the checks of 'chaos check' at the end of each run. They must agree with the claims.
+	Checkup bool `json:"checkup,omitempty"`
+	// FileSystem decides what a power failure takes.
+	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
 
 	withoutApp bool // it is that of a finding which was made without the file's applications
 }
@@ -35,10 +40,11 @@ type Setup struct {
 	Target
 	Harness reports.Build // what reports say about this program
 
-	runner *simulated.Runner
-	job    simulated.Job
-	notes  []string
-	file   plan.Plan // of the experiment, without its steps
+	runner  *simulated.Runner
+	checker *simulation.Program // nil without Checkup
+	job     simulated.Job
+	notes   []string
+	file    plan.Plan // of the experiment, without its steps
 
 	appDigest string // see [Finding.App]
 }
@@ -75,7 +81,10 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 	if s.runner, err = simulated.NewRunner(ctx, opts); err != nil {
 		return s, err
 	}
-	return s, errors.Join(s.runner.AddOthers(ctx, s.job), s.runner.Add(ctx, b))
+	if t.Checkup {
+		s.checker, err = loadChecker(ctx, opts)
+	}
+	return s, errors.Join(err, s.runner.AddOthers(ctx, s.job), s.runner.Add(ctx, b))
 }
 
 // planOf is what the target takes of its experiment.
@@ -126,14 +135,14 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	s.job.PlainText = false // as the configuration says
 	s.job.Builds = map[string]cluster.Build{}
 	for _, name := range s.file.Scenario().Builds {
-		other, err := program.Server(ctx, name, opts)
+		other, err := program.Named(ctx, name, opts)
 		if err != nil {
 			return b, err
 		}
 		other.Source = ""
 		s.job.Builds[name] = other
 	}
-	return program.Server(ctx, x.Server(), opts)
+	return program.Named(ctx, x.Server(), opts)
 }
 
 // plan returns the cluster and the clients of a start.
@@ -153,7 +162,12 @@ func (s Setup) layout(start Start) cluster.Topology {
 }
 
 // Close frees the compiled programs.
-func (s Setup) Close(ctx context.Context) error { return s.runner.Close(ctx) }
+func (s Setup) Close(ctx context.Context) (err error) {
+	if s.checker != nil {
+		err = s.checker.Close(ctx)
+	}
+	return errors.Join(err, s.runner.Close(ctx))
+}
 
 // workloads names those that the target can have. An experiment has its own clients.
 func (s Setup) workloads() (usual, optional []string) {

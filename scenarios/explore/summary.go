@@ -44,6 +44,8 @@ type Summary struct {
 	NotTaken map[string]int `json:"not_taken,omitempty"`
 	// Notes name what was left out of an experiment, and what no claim examines.
 	Notes []string `json:"notes,omitempty"`
+	// Checkups compares 'chaos check' with the claims.
+	Checkups Checkups `json:"checkups,omitzero"`
 
 	Functions int      `json:"functions"` // of the server
 	Unreached []string `json:"unreached"` // functions that no run has called
@@ -67,6 +69,7 @@ func (s *Summary) Count(r Result) (found []Failure) {
 		s.Failed, s.NotJudged = map[string]int{}, map[string]int{}
 	}
 	s.Runs++
+	s.Checkups = s.Checkups.plus(r.checkups)
 	had := tried(s.countSteps(r), r.Run.Workloads)
 	s.NotTried = slices.DeleteFunc(slices.Clone(s.NotTried), func(x string) bool { return slices.Contains(had, x) })
 	s.addNotes(r.notes())
@@ -287,6 +290,7 @@ func readShards(dirs []string) ([]Summary, error) {
 func (s *Summary) add(shard Summary) {
 	s.Runs, s.Virtual, s.Elapsed = s.Runs+shard.Runs, s.Virtual+shard.Virtual, max(s.Elapsed, shard.Elapsed)
 	s.Clusters += shard.Clusters
+	s.Checkups = s.Checkups.plus(shard.Checkups)
 	for name, n := range shard.Failed {
 		s.Failed[name] += n
 	}

@@ -25,8 +25,8 @@ const (
 func staleReads() PublishedBug {
 	leader := readScenario("stale-reads-control", history.Get, workload.Mix{Put: 1, Get: 2})
 	return PublishedBug{
-		ID: "stale-reads", Title: "a client does not read its own acknowledged write through the default KV read",
-		Source: "NATS documentation, direct get", Affected: []string{"v2.15.2"}, Note: "documented",
+		ID:         "stale-reads",
+		Note:       "documented",
 		Signatures: Signatures{{"read-own-writes", []string{check.CodeStaleRead}}},
 		Scenario:   readScenario("stale-reads", history.Direct, workload.Mix{Put: 1, Direct: 2}),
 		Control:    &leader, ControlNote: "the leader answers reads",
@@ -58,9 +58,8 @@ func readScenario(name string, read history.Kind, mix workload.Mix) engine.Scena
 func rollup() PublishedBug {
 	forbidden := rollupScenario("rollup-control", false)
 	return PublishedBug{
-		ID: "rollup", Title: "a client that may write one key deletes the whole bucket",
-		Source:   foundHere + "; the header is documented",
-		Affected: []string{"v2.15.2"}, Fixed: []string{thisDaemon}, Note: "documented: permissions do not apply to headers",
+		ID:         "rollup",
+		Note:       "documented: permissions do not apply to headers",
 		Signatures: Signatures{{"kv-durable", []string{check.CodeAckedMissing}}},
 		Scenario:   rollupScenario("rollup", true), Control: &forbidden, ControlNote: "a bucket that does not allow roll-ups",
 	}
@@ -111,8 +110,7 @@ func createBucket(replicas int, rollup bool) engine.Step {
 // deleted.
 func casOnAbsentKey() PublishedBug {
 	return PublishedBug{
-		ID: "5840", Title: "an unreplicated bucket accepts a compare-and-set of a key that does not exist",
-		Source: "nats-io/nats-server#5840", Affected: []string{"v2.10.19"}, Fixed: []string{"v2.10.20"},
+		ID:         "5840",
 		Signatures: Signatures{{"kv-linearizable", []string{check.CodeNotLinear}}},
 		Scenario: engine.Scenario{
 			Name: prefix + "5840", Family: family, Only: cluster.NATSServer, Seconds: 25, Needs: lifecycleOnly, MinDensity: 1,
@@ -140,8 +138,7 @@ func casOnAbsentKey() PublishedBug {
 func expectedID() PublishedBug {
 	bySequence := appendScenario("expected-id-control", 0)
 	return PublishedBug{
-		ID: "expected-id", Title: "one refused Nats-Expected-Last-Msg-Id stops a replicated stream, on all replicas",
-		Source: foundHere, Affected: []string{"v2.15.2"}, Fixed: []string{"v2.12.1"},
+		ID:         "expected-id",
 		Signatures: Signatures{{"appends-go-on", []string{check.CodeUnavailable}}},
 		Scenario:   appendScenario("expected-id", 1), Control: &bySequence,
 		ControlNote: "Nats-Expected-Last-Sequence instead",

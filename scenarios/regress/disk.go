@@ -27,11 +27,11 @@ var needsStorage = []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage
 // damagedBlock: a server that finds a wrong checksum in a block ignores the rest of the block,
 // reports nothing, and may lead. If the damaged node does not lead, the replicas may still be seen
 // to differ. Otherwise the run shows nothing, and is not clean.
-func damagedBlock(id, title string, damage faults.Damage) PublishedBug {
+func damagedBlock(id string, damage faults.Damage) PublishedBug {
 	undamaged := blockScenario(id+"-control", nil)
 	return PublishedBug{
-		ID: id, Title: title, Source: "nats-io/nats-server#7549, Jepsen NATS 2.12.1",
-		Affected: []string{"v2.12.1", "v2.15.2"}, Signatures: Signatures{
+		ID: id,
+		Signatures: Signatures{
 			{"stream-intact", []string{check.CodeAckedMissing}},
 			{"replicas-report-same", []string{check.CodeReplicasDiffer, check.CodeReplicaDamaged}},
 		},
@@ -79,9 +79,8 @@ func blockScenario(name string, damage *faults.Damage) engine.Scenario {
 func damagedSnapshot() PublishedBug {
 	undamaged := snapshotScenario("7556-control", false)
 	return PublishedBug{
-		ID: "7556", Title: "streams are deleted as orphans after one flipped bit in a snapshot of the meta group",
-		Source:   "nats-io/nats-server#7556, Jepsen NATS 2.12.1",
-		Affected: []string{"v2.12.1"}, Fixed: []string{"v2.14.9", "v2.15.2"}, Seeds: 3,
+		ID:    "7556",
+		Seeds: 3,
 		Signatures: Signatures{
 			{"stream-kept", streamLost},
 			{"replicas-agree", []string{check.CodeReplicaMissing, check.CodeReplicasDiffer}},

@@ -19,62 +19,51 @@ import (
 //go:embed experiments
 var experiments embed.FS
 
-const issues = "https://github.com/nats-io/nats-server/issues/"
-
 // asExperiments are the bugs that experiments/ID.yaml reproduces. One with a ControlNote also has
 // ID-control.yaml. Each file names the release that has the bug.
 func asExperiments() []PublishedBug {
 	return []PublishedBug{{
-		ID: "6766", Title: "a JWT with a lower limit of connections leaves the account's streams without responders",
-		Source: issues + "6766", Fixed: []string{"v2.11.2"}, Seeds: 3,
+		ID:         "6766",
+		Seeds:      3,
 		Signatures: Signatures{{"write-gap", []string{check.CodeUnavailable, check.CodeGapTooLong}}},
 	}, {
-		ID: "7760", Title: "an interest stream drops messages after a consumer got one more filter",
-		Source: issues + "7760", Fixed: []string{"v2.12.4"},
+		ID:         "7760",
 		Signatures: Signatures{{"consumer-trips-dispatch", []string{check.CodeNotDelivered}}},
 	}, {
-		ID: "8316", Title: "the answer of an imported service does not reach another leaf node",
-		Source: issues + "8316", Fixed: []string{"v2.14.3"},
+		ID:         "8316",
 		Signatures: Signatures{{"requests-answered", []string{check.CodeNoAnswer}}},
 	}, {
-		ID: "8346", Title: "a stream misses the first messages of a source that was created again",
-		Source: issues + "8346", Fixed: []string{"v2.15.3"},
+		ID:         "8346",
 		Signatures: Signatures{{"copy-company", []string{check.CodeSkipped}}},
 	}, {
-		ID: "8423", Title: "schedules in a work queue vanish when an earlier one fires",
-		Source: issues + "8423", Fixed: []string{"v2.15.3"},
+		ID:         "8423",
 		Signatures: Signatures{{"schedules-fire", []string{check.CodeNeverFired}}},
 	}, {
-		ID: "5865", Title: "a mirror with one replica stops at a message with Nats-Expected-Stream",
-		Source: issues + "5865", Fixed: []string{"v2.12.3"},
+		ID:         "5865",
 		Signatures: Signatures{{"copy-backup", []string{check.CodeBehind}}},
 	}, {
-		ID: "6894", Title: "the answer of a leaf node with permissions does not reach another cluster",
-		Source: issues + "6894", Fixed: []string{"v2.12.3"},
+		ID:         "6894",
 		Signatures: Signatures{{"requests-answered", []string{check.CodeNoAnswer}}},
 	}, {
-		ID: "8003", Title: "a stream that gets replicas and a subject in one edit takes no publish to that subject",
-		Source: issues + "8003", Fixed: []string{"v2.14.3"},
+		ID:         "8003",
 		Signatures: Signatures{{"subjects-orders", []string{check.CodeDeafSubject}}},
 	}, {
-		ID: "8431", Title: "a filtered source removes the other subjects of a work queue",
-		Source: issues + "8431", Fixed: []string{"v2.15.3"},
+		ID:         "8431",
 		Signatures: Signatures{{"stream-intact", []string{check.CodeAckedMissing}}},
 	}, {
-		ID: "6759", Title: "a mirror with one subject transform does not start if its account may copy only that subject",
-		Source: issues + "6759", Fixed: []string{"v2.11.2"},
+		ID:         "6759",
 		Signatures: Signatures{{"copy-copy", []string{check.CodeBehind}}},
 	}, {
-		ID: "8630", Title: "a source in another account stops after 2 MB", Source: issues + "8630",
+		ID:          "8630",
 		ControlNote: "with $JS.FC.> exported", Note: "a mistake in the configuration, which the server does not report",
 		Signatures: Signatures{{"copy-history", []string{check.CodeBehind}}},
 	}, {
-		ID: "7481", Title: "a stream with two replicas takes no write while one is down, though other nodes have room",
-		Source: issues + "7481", ControlNote: "with three replicas", Note: "documented: an operator must remove the peer",
+		ID:          "7481",
+		ControlNote: "with three replicas", Note: "documented: an operator must remove the peer",
 		Signatures: Signatures{{"write-gap", []string{check.CodeGapTooLong}}},
 	}, {
-		ID: "lame-duck", Title: "publishes fail while one node after the other enters lame duck mode",
-		Source: "https://github.com/nats-io/nats.py/issues/751", Seeds: 3,
+		ID:          "lame-duck",
+		Seeds:       3,
 		ControlNote: "without restarts", Note: "documented: a client must repeat a publish",
 		Signatures: Signatures{{"failed-publishes", []string{check.CodeOpsFailed}}},
 	}}
@@ -117,11 +106,11 @@ func unpack(dir string) error {
 
 // read completes a bug from its files.
 func (b *PublishedBug) read(dir string) (err error) {
+	b.describe()
 	b.plans = map[string]plan.Plan{}
 	if b.Scenario, err = b.scenario(dir, b.ID); err != nil {
 		return err
 	}
-	b.Affected = []string{b.plans[b.Scenario.Name].Server}
 	if b.ControlNote != "" {
 		b.Control = new(engine.Scenario)
 		*b.Control, err = b.scenario(dir, b.ID+"-control")

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"io/fs"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -25,6 +26,9 @@ func TestExperiments(t *testing.T) {
 			}
 			for _, s := range scenarios {
 				read++
+				if server := b.plans[s.Name].Server; !slices.Contains(b.Affected, server) {
+					t.Errorf("%s names %s, and the table of bugs %v", s.Name, server, b.Affected)
+				}
 				checkSignatures(t, s, b.Signatures)
 				p, ok := b.PlanOf(s, "v2.15.2")
 				if !ok || p.Server != "v2.15.2" || !strings.Contains(p.Command, "--bug "+b.ID) {

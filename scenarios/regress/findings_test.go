@@ -128,20 +128,11 @@ func mustFail(t *testing.T, s explore.Setup, f explore.Finding, file string) {
 // links to the file.
 func shown(res explore.Result, f explore.Finding, file string) *explore.Failure {
 	known := bugs.Known()
-	bug := slices.IndexFunc(known, func(b bugs.Bug) bool { return strings.HasSuffix(b.Link, file) })
+	bug := slices.IndexFunc(known, func(b bugs.Bug) bool { return strings.HasSuffix(b.Facts().Link, file) })
 	for i, failure := range res.Failed {
 		if failure.Name() == f.Name() && (bug < 0 || res.Known(failure) == known[bug].ID) {
 			return &res.Failed[i]
 		}
 	}
 	return nil
-}
-
-func TestThePageListsEveryKnownBug(t *testing.T) {
-	page, err := os.ReadFile("README.md")
-	for _, bug := range bugs.Known() {
-		if !strings.Contains(string(page), "`"+bug.ID+"`") && !strings.Contains(string(page), "["+bug.ID+"]") {
-			t.Errorf("README.md lacks %s (%v)", bug.ID, err)
-		}
-	}
 }

@@ -39,9 +39,8 @@ var (
 // streamVanishes: the snapshot and the log of the meta group disagree after all nodes died at once.
 func streamVanishes() PublishedBug {
 	return PublishedBug{
-		ID: "6888", Title: "an R3 stream vanishes when all nodes are killed and started again",
-		Source:   "nats-io/nats-server#6888",
-		Affected: []string{"v2.10.22"}, Fixed: []string{"v2.10.23", "v2.15.2"}, Seeds: 3,
+		ID:         "6888",
+		Seeds:      3,
 		Signatures: Signatures{{"stream-kept", []string{check.CodeStreamGone}}},
 		Scenario: engine.Scenario{
 			Name: prefix + "6888", Family: family, Only: cluster.NATSServer, Seconds: 30, Needs: lifecycleOnly,
@@ -74,8 +73,7 @@ func streamVanishes() PublishedBug {
 // what it has proposed.
 func casNotSerialized() PublishedBug {
 	return PublishedBug{
-		ID: "4320", Title: "compare-and-set on a replicated bucket is not serialized", Source: "nats-io/nats-server#4320",
-		Affected: []string{"v2.9.20"}, Fixed: []string{"v2.9.25"},
+		ID:         "4320",
 		Signatures: Signatures{{"cas-serialized", []string{check.CodeCASViolation}}},
 		Scenario: engine.Scenario{
 			Name: prefix + "4320", Family: family, Only: cluster.NATSServer, Seconds: 40, Needs: lifecycleOnly,
@@ -110,9 +108,8 @@ func casSerialized(minAcked int) reports.Claim {
 // others before it has applied its log.
 func streamForgotten() PublishedBug {
 	return PublishedBug{
-		ID: "forgotten", Title: "an R3 stream is forgotten when single nodes are killed faster than they catch up",
-		Source:   "nats-io/nats-server#5644 and the meta fixes of 2.10.18 to 2.10.23",
-		Affected: []string{"v2.10.17"}, Fixed: []string{"v2.10.23"}, Seeds: 3,
+		ID:         "forgotten",
+		Seeds:      3,
 		Signatures: Signatures{{"stream-kept", streamLost}},
 		Scenario:   forgottenScenario(),
 	}
@@ -156,9 +153,8 @@ func forgottenScenario() engine.Scenario {
 // refuses updates, before they reach the log.
 func replicasDiverge() PublishedBug {
 	return PublishedBug{
-		ID: "5644", Title: "replicas of a bucket diverge when its leader is killed under compare-and-set",
-		Source:   "nats-io/nats-server#5644 and related issues",
-		Affected: []string{"v2.10.24"}, Fixed: []string{"v2.12.0"}, Seeds: 3,
+		ID:    "5644",
+		Seeds: 3,
 		Signatures: Signatures{
 			{"replicas-agree", []string{check.CodeReplicasDiffer, check.CodeReplicaMissing}},
 			{"cas-serialized", []string{check.CodeCASViolation}},
@@ -203,9 +199,8 @@ func divergeRound(round int) []engine.Step {
 func editedStream() PublishedBug {
 	unedited := editScenario("edited-control", 0)
 	return PublishedBug{
-		ID: "edited", Title: "a new R3 stream that was edited is deleted when all nodes are killed and started again",
-		Source:   "nats-server, release notes of 2.12.3: stream missing after add and update",
-		Affected: []string{"v2.12.1"}, Fixed: []string{"v2.12.3"}, Seeds: 3,
+		ID:         "edited",
+		Seeds:      3,
 		Signatures: Signatures{{"stream-kept", streamLost}, {"replicas-agree", []string{check.CodeReplicaMissing}}},
 		Scenario:   editScenario("edited", 3),
 		Control:    &unedited, ControlNote: "the stream is not edited",
@@ -244,8 +239,8 @@ func editScenario(name string, edits int) engine.Scenario {
 func scaledUnderLoad() PublishedBug {
 	quiet := scaleScenario("scaled-control", false)
 	return PublishedBug{
-		ID: "scaled", Title: "a stream that got more replicas under load has no leader any more after all nodes were killed",
-		Source: foundHere, Affected: []string{"v2.15.3"}, Fixed: []string{thisDaemon}, Seeds: 3,
+		ID:         "scaled",
+		Seeds:      3,
 		Signatures: Signatures{{"converged", []string{check.CodeNotConverged}}, ackedLost},
 		Scenario:   scaleScenario("scaled", true),
 		Control:    &quiet, ControlNote: "no client publishes while the replicas change",

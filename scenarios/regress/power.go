@@ -36,8 +36,8 @@ var (
 func powerLossEverywhere() PublishedBug {
 	always := powerLossScenario("7564-control", "")
 	return PublishedBug{
-		ID: "7564", Title: "acknowledged messages since the last sync are lost when the power fails on all nodes",
-		Source: "nats-io/nats-server#7564, Jepsen NATS 2.12.1", Affected: []string{"v2.15.2"}, Note: intervalNote,
+		ID:         "7564",
+		Note:       intervalNote,
 		Signatures: Signatures{ackedLost, {"stream-kept", streamLost}},
 		Scenario:   powerLossScenario("7564", syncInterval), Control: &always, ControlNote: "sync_interval: always",
 	}
@@ -71,8 +71,8 @@ func powerLossScenario(name, sync string) engine.Scenario {
 func powerLossOfOne() PublishedBug {
 	always := powerLossOfOneScenario("7567-control", "")
 	return PublishedBug{
-		ID: "7567", Title: "acknowledged messages are lost when the power fails on one node while another is down",
-		Source: "nats-io/nats-server#7567, Jepsen NATS 2.12.1", Affected: []string{"v2.15.2"}, Note: intervalNote,
+		ID:         "7567",
+		Note:       intervalNote,
 		Signatures: Signatures{ackedLost, {"replicas-agree", []string{check.CodeReplicasDiffer}}},
 		Scenario:   powerLossOfOneScenario("7567", syncInterval), Control: &always, ControlNote: "sync_interval: always",
 	}
@@ -109,9 +109,7 @@ func powerLossOfOneScenario(name, sync string) engine.Scenario {
 func catchUpDropped() PublishedBug {
 	unpaused := catchUpScenario("7594-control", false)
 	return PublishedBug{
-		ID: "7594", Title: "a node that was paused under load drops messages while it catches up",
-		Source:   "nats-io/nats-server#7594, Jepsen NATS 2.12.1",
-		Affected: []string{"v2.12.1"}, Fixed: []string{"v2.12.3", "v2.15.2"},
+		ID:         "7594",
 		Note:       "sync_interval of " + quickInterval + " instead of the default of two minutes",
 		Signatures: Signatures{ackedLost, {"replicas-agree", []string{check.CodeReplicasDiffer, check.CodeReplicaDamaged}}},
 		Scenario:   catchUpScenario("7594", true), Control: &unpaused, ControlNote: "no node is paused",
@@ -160,8 +158,8 @@ func catchUpScenario(name string, paused bool) engine.Scenario {
 func acksForgotten() PublishedBug {
 	always := acksScenario("8036-control", "")
 	return PublishedBug{
-		ID: "8036", Title: "messages whose ack was confirmed before the last sync are delivered again after a power failure",
-		Source: "nats-io/nats-server#8036", Affected: []string{"v2.15.2"}, Note: intervalNote,
+		ID:         "8036",
+		Note:       intervalNote,
 		Signatures: Signatures{{"acks-kept", []string{check.CodeRedelivered}}},
 		Scenario:   acksScenario("8036", syncInterval), Control: &always, ControlNote: "sync_interval: always",
 	}
@@ -201,8 +199,7 @@ func acksScenario(name, sync string) engine.Scenario {
 // server that starts again reads them there, and appends behind them.
 func cachedPagesTrusted() PublishedBug {
 	return PublishedBug{
-		ID: "fsync-restart", Title: "a power failure loses messages that were acknowledged after a failed fsync",
-		Source: foundHere, Affected: []string{"v2.15.3"}, Fixed: []string{thisDaemon},
+		ID:         "fsync-restart",
 		Signatures: Signatures{ackedLost}, Scenario: failedSyncScenario(),
 	}
 }

@@ -13,15 +13,12 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/traffic"
-	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 const (
 	family = "track-record" // of all these scenarios; they are not in the catalogue
 	prefix = "track-"       // of their names; the bug's ID follows
-
-	// thisDaemon stands for membershipd in lists of releases.
-	thisDaemon = string(cluster.Membershipd)
 
 	settleTimeout = 20 * time.Second // for replicas to become identical: up to 15 s were seen
 )
@@ -52,6 +49,16 @@ type PublishedBug struct {
 	plans map[string]plan.Plan // by the names of its scenarios, if they are experiments
 }
 
+// describe adds what the table of known bugs says.
+func (b *PublishedBug) describe() {
+	known := program.KnownBug(b.ID)
+	b.Title, b.Source = known.What, known.Link
+	b.Affected, b.Fixed = slices.Clone(known.Shown), slices.Clone(known.Clean)
+	if known.Credit != "" {
+		b.Source += ", " + known.Credit
+	}
+}
+
 // PlanOf returns the plan of the bug's scenario or control on a release. ok is false for a scenario
 // that is written in Go.
 func (b PublishedBug) PlanOf(s engine.Scenario, release string) (p plan.Plan, ok bool) {
@@ -75,14 +82,15 @@ func (b PublishedBug) Judge(p reports.Proof) Finding {
 func PublishedBugs() []PublishedBug {
 	bugs := []PublishedBug{
 		streamVanishes(), casNotSerialized(), streamForgotten(), replicasDiverge(),
-		damagedBlock("7549-flip", "one flipped bit in a block hides acknowledged messages", faults.BitFlip(damageAt)),
-		damagedBlock("7549-truncate", "a truncated block hides acknowledged messages", faults.Truncate(damageAt)),
+		damagedBlock("7549-flip", faults.BitFlip(damageAt)),
+		damagedBlock("7549-truncate", faults.Truncate(damageAt)),
 		damagedSnapshot(), powerLossEverywhere(), powerLossOfOne(), catchUpDropped(), casOnAbsentKey(), editedStream(),
 		firstSequence(), idsForgotten(),
 		acksForgotten(), slowCatchUp(), expiredTooEarly(), healthzAlone(), staleReads(), mirrorReads(), rollup(),
 		expectedID(), placement(), scaledUnderLoad(), cachedPagesTrusted(),
 	}
 	for i, b := range bugs {
+		bugs[i].describe()
 		command := func(set engine.Settings) string {
 			return fmt.Sprintf("chaos track-record --bug %s --version %s --seed %d", b.ID, set.Build.Version, set.Seed)
 		}
@@ -140,9 +148,8 @@ func reuse(s engine.Scenario, id string) engine.Scenario {
 // expiredTooEarly: a server expires messages by its own clock, from its own replicas only.
 func expiredTooEarly() PublishedBug {
 	return PublishedBug{
-		ID: "clock-age", Title: "a node whose clock is ahead expires messages too early, from its own replicas only",
-		Source:   foundHere,
-		Affected: []string{"v2.15.2"}, Fixed: []string{thisDaemon}, Scenario: reuse(scenarios.ClockRunning(), "clock-age"),
+		ID:       "clock-age",
+		Scenario: reuse(scenarios.ClockRunning(), "clock-age"),
 		Signatures: Signatures{{"nothing-expired", []string{check.CodeOutOfBounds}},
 			{"replicas-agree", []string{check.CodeReplicasDiffer}}},
 	}
@@ -152,9 +159,8 @@ func expiredTooEarly() PublishedBug {
 // there until they are reported again.
 func placement() PublishedBug {
 	return PublishedBug{
-		ID: "placement", Title: "after connections between nodes broke, replicated streams are refused for up to ten seconds",
-		Source:   foundHere,
-		Affected: []string{"v2.15.2"}, Fixed: []string{thisDaemon}, Seeds: 3,
+		ID:       "placement",
+		Seeds:    3,
 		Scenario: reuse(scenarios.Placement(), "placement"), Signatures: placementSignatures(),
 	}
 }
@@ -173,22 +179,18 @@ func placementSignatures() (ss Signatures) {
 // has no leader at that moment, the request is lost, and the mirror waits 30 s for the answer.
 func mirrorReads() PublishedBug {
 	return PublishedBug{
-		ID: "mirror-reads", Title: "default reads of a mirrored bucket miss acknowledged writes for 40 s",
-		Source:   foundHere,
-		Affected: []string{"v2.15.2"}, Fixed: []string{thisDaemon}, Scenario: reuse(scenarios.Copies(), "mirror-reads"),
+		ID:         "mirror-reads",
+		Scenario:   reuse(scenarios.Copies(), "mirror-reads"),
 		Signatures: Signatures{{"reads-are-fresh", []string{check.CodeStaleRead}}},
 	}
 }
 
 func healthzAlone() PublishedBug {
 	return PublishedBug{
-		ID: "healthz-alone", Title: "/healthz of a leader stays 200 for 10 to 20 s without peers", Source: foundHere,
-		Affected: []string{"v2.15.2", "v2.15.3"}, Fixed: []string{thisDaemon},
+		ID:         "healthz-alone",
 		Scenario:   reuse(scenarios.LoneLeader(), "healthz-alone"),
 		Signatures: Signatures{{"never-ready-alone", []string{check.CodeReadyNoQuorum}}},
 	}
 }
-
-const foundHere = "found with this harness"
 
 var ordersRead = []string{traffic.OrdersStream}

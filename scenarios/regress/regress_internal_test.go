@@ -13,7 +13,6 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/engine/enginetest"
-	"github.com/unibus/unibus/sut/checkup"
 )
 
 // Every published bug can be recognized by a claim of its scenario, and has a release or a control
@@ -126,7 +125,7 @@ func TestJudge(t *testing.T) {
 	notLed := result("read-from-node", check.Inconclusive, check.CodeTooFewTries)
 	unanswered := result("stream-kept", check.Inconclusive, check.CodeUnanswered)
 	notReady := result("all-ready", check.Fail, check.CodeNeverReady)
-	damaged := damagedBlock("7549-flip", "", faults.BitFlip(damageAt))
+	damaged := damagedBlock("7549-flip", faults.BitFlip(damageAt))
 	for name, c := range map[string]struct {
 		bug    PublishedBug
 		status reports.Status
@@ -191,34 +190,5 @@ func TestSelectByName(t *testing.T) {
 	if got, err := SelectSeeded(seeded, "cas-ignored, healthz-cached"); err != nil || len(got) != 2 ||
 		got[1].Name != "healthz-cached" {
 		t.Errorf("two: %v, %v", got, err)
-	}
-}
-
-// TestCheckupKnowsTheseBugs compares the track record with what 'chaos check' says of a release.
-func TestCheckupKnowsTheseBugs(t *testing.T) {
-	compared := 0
-	for _, b := range PublishedBugs() {
-		has := func(version string) bool {
-			return slices.ContainsFunc(checkup.KnownBugs(version), func(link string) bool {
-				return strings.HasSuffix(link, "/"+b.ID)
-			})
-		}
-		if !slices.ContainsFunc(b.Affected, has) {
-			continue // it loses no data, no release fixes it, or it has a name instead of a number
-		}
-		compared++
-		for _, v := range b.Affected {
-			if !has(v) {
-				t.Errorf("chaos check does not know that %s has %s", v, b.ID)
-			}
-		}
-		for _, v := range b.Fixed {
-			if v != thisDaemon && has(v) {
-				t.Errorf("chaos check says that %s has %s", v, b.ID)
-			}
-		}
-	}
-	if compared < 6 {
-		t.Errorf("chaos check knows only %d bugs of the track record", compared)
 	}
 }

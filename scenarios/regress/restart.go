@@ -23,8 +23,7 @@ const (
 // firstSequence: a restarted node takes the first sequence of a stream for an order to purge.
 func firstSequence() PublishedBug {
 	return PublishedBug{
-		ID: "6753", Title: "a stream with a first sequence of its own is empty after a clean restart",
-		Source: "nats-io/nats-server#6753", Affected: []string{"v2.11.1"}, Fixed: []string{"v2.11.2", "v2.15.2"},
+		ID:         "6753",
 		Signatures: Signatures{ackedLost, {"stream-kept", []string{check.CodeStreamReset}}},
 		Scenario: engine.Scenario{
 			Name: prefix + "6753", Family: family, Only: cluster.NATSServer, Seconds: 30, Needs: lifecycleOnly,
@@ -57,8 +56,8 @@ func firstSequence() PublishedBug {
 func idsForgotten() PublishedBug {
 	always := idsScenario("3272-control", "")
 	return PublishedBug{
-		ID: "3272", Title: "a work queue accepts a job again that was done before the nodes were killed",
-		Source: "nats-io/nats-server#3272", Affected: []string{"v2.15.2"}, Note: intervalNote,
+		ID:         "3272",
+		Note:       intervalNote,
 		Signatures: Signatures{{"work-queue", []string{check.CodeAcceptedAgain}}},
 		Scenario:   idsScenario("3272", syncInterval), Control: &always, ControlNote: "sync_interval: always",
 	}
@@ -92,8 +91,7 @@ func idsScenario(name, sync string) engine.Scenario {
 // before it accepts others.
 func slowCatchUp() PublishedBug {
 	return PublishedBug{
-		ID: "catch-up", Title: "a leader that was isolated while clients reached it stays behind for minutes after the heal",
-		Source: foundHere, Affected: []string{"v2.15.2"}, Fixed: []string{thisDaemon},
+		ID:         "catch-up",
 		Signatures: Signatures{{"replicas-agree", []string{check.CodeReplicasDiffer}}},
 		Scenario: engine.Scenario{
 			Name: prefix + "catch-up", Family: family, Seconds: 80, MinDensity: 1,

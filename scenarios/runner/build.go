@@ -30,10 +30,7 @@ func server(ctx context.Context, name string, opts program.Options) (cluster.Bui
 	if opts.GOOS == program.Simulated && program.IsFile(name) && !program.IsModule(name) {
 		return cluster.Build{}, errNotSimulated
 	}
-	if _, _, err := program.Parse(name); err == nil {
-		return program.Resolve(ctx, name, opts)
-	}
-	return program.Server(ctx, name, opts)
+	return program.Named(ctx, name, opts)
 }
 
 // buildNamed makes the builds that nodes and steps of the scenarios name.

@@ -102,6 +102,9 @@ func (r *Round) read(stdout []byte, stderr string) {
 func (o Options) args() []string {
 	a := []string{"run", o.Scenarios, "--json", "--procs", fmt.Sprint(o.Procs), "--sut", o.SUT, "--backend", o.Backend,
 		"--seed", fmt.Sprint(o.Seed), "--out", o.Out}
+	if o.FileSystem != "" {
+		a = append(a, "--file-system", string(o.FileSystem))
+	}
 	if o.Sync != "" {
 		a = append(a, "--sync", o.Sync)
 	}

@@ -6,7 +6,10 @@
 // Only one run at a time writes to an output folder: see [Lock].
 package runner
 
-import "github.com/unibus/unibus/scenarios/engine"
+import (
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/cluster"
+)
 
 // DefaultProcs is how many clusters may run at once. Scenarios mostly wait, so there may be more of
 // them than cores. Package admission queues them on a slow machine.
@@ -33,4 +36,6 @@ type Options struct {
 	Claims  bool   // print every claim
 	DryRun  bool   // print the plans, and run nothing
 	Version string // of this program, for the proofs
+
+	FileSystem cluster.FileSystem // of scenarios with power failures or disk faults
 }

@@ -66,7 +66,7 @@ func (s *session) command() string {
 	if len(s.list) == 1 && s.list[0].Command != nil {
 		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed, Env: s.cfg.Env, Build: s.cfg.Build.Build})
 	}
-	if s.cfg.Source == "" || s.opts.Race {
+	if s.cfg.Source == "" || s.opts.Race || s.opts.FileSystem != "" {
 		return s.commandWithoutMake(s.opts.Scenarios)
 	}
 	c := fmt.Sprintf("make chaos SEED=%d", s.cfg.Seed)
@@ -97,6 +97,9 @@ func (s *session) commandWithoutMake(names string) string {
 	c += fmt.Sprintf(" --seed %d", s.cfg.Seed)
 	if s.opts.Full {
 		c += " --full"
+	}
+	if s.opts.FileSystem != "" {
+		c += " --file-system " + string(s.opts.FileSystem)
 	}
 	if s.opts.Race {
 		c += " --race"

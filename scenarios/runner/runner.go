@@ -3,11 +3,13 @@ package runner
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
@@ -135,6 +137,9 @@ func (s *session) check() error {
 		}
 		return fmt.Errorf("none of the chosen scenarios applies to %s: use --sut %s", o.SUT, other)
 	}
+	if err := s.checkFileSystem(); err != nil {
+		return err
+	}
 	if err := s.applyShard(); err != nil {
 		return err
 	}
@@ -143,6 +148,14 @@ func (s *session) check() error {
 		o.Seed, o.Seeded = newSeed(), true
 	}
 	return s.checkRandomFaults()
+}
+
+// checkFileSystem refuses a choice that would have no effect.
+func (s *session) checkFileSystem() error {
+	if s.opts.FileSystem != "" && !slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return sc.PowerFS }) {
+		return errors.New("--file-system is for scenarios with power failures or disk faults, such as power-failure")
+	}
+	return s.opts.FileSystem.Check()
 }
 
 // newSeed draws a seed that is short enough to type.
@@ -156,7 +169,8 @@ func (s *session) prepare(ctx context.Context) error {
 	if err != nil {
 		return fmt.Errorf("--out: %w", err)
 	}
-	s.cfg = suite.Config{RunID: newRunID(), Seed: o.Seed, Full: o.Full, Random: o.Random, OutDir: out, Sync: o.Sync}
+	s.cfg = suite.Config{RunID: newRunID(), Seed: o.Seed, Full: o.Full, Random: o.Random, OutDir: out, Sync: o.Sync,
+		FileSystem: o.FileSystem}
 	if err := s.findSource(); err != nil {
 		return err
 	}

@@ -93,6 +93,9 @@ func (o Options) randomCommand() string {
 	if o.SUT != string(engine.DefaultKind) {
 		c += " --sut " + plan.Quoted(o.SUT)
 	}
+	if o.FileSystem != "" {
+		c += " --file-system " + string(o.FileSystem)
+	}
 	if o.Sync != "" {
 		c += " --sync " + o.Sync
 	}

@@ -40,7 +40,8 @@ func (s *session) simulate(ctx context.Context) error {
 func (s *session) job(sc engine.Scenario) simulated.Job {
 	job := simulated.Job{
 		Scenario: sc.Name, RunID: s.cfg.RunID, Seed: s.cfg.Seed, Full: s.cfg.Full, Random: s.cfg.Random, Sync: s.cfg.Sync,
-		Density: max(simulated.Density, sc.MinDensity), PlainText: true,
+		FileSystem: s.cfg.FileSystem,
+		Density:    max(simulated.Density, sc.MinDensity), PlainText: true,
 		Build: s.cfg.Build.Resolve(), NATSServer: s.cfg.NATSServer.Resolve(), NoPrevious: s.cfg.NoPrevious,
 		Harness: s.cfg.Harness, Plan: s.cfg.Plan, Env: s.cfg.Env,
 	}

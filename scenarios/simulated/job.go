@@ -66,6 +66,8 @@ type Job struct {
 	Topology cluster.Topology `json:"topology,omitzero"`
 	// Apps are the machines of the experiment's applications. They come last.
 	Apps []app.Machine `json:"-"`
+
+	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
 }
 
 // ReadJob reads the job on the machine of the harness.
@@ -88,7 +90,8 @@ type Exploration struct {
 	Workloads []string      `json:"workloads"`
 	Stage     string        `json:"stage"`
 	FaultsFor time.Duration `json:"faults_for"`
-	Nodes     int           `json:"nodes"` // 0 means 3
+	Nodes     int           `json:"nodes"`             // 0 means 3
+	Checkup   bool          `json:"checkup,omitempty"` // see explore.Target
 	Variant
 }
 

@@ -205,7 +205,7 @@ func (r *Runner) run(ctx context.Context, s engine.Scenario, job Job, dir string
 func (r *Runner) start(ctx context.Context, s engine.Scenario, job Job) (*simulation.World, *simulation.Machine,
 	error) {
 	p, ok := s.Preparation(engine.Settings{Build: job.Build, Seed: job.Seed, Full: job.Full, Random: job.Random,
-		Sync: job.Sync})
+		Sync: job.Sync, FileSystem: job.FileSystem})
 	if ok {
 		if snapshot := r.snapshot(ctx, p, job); snapshot != nil {
 			w, err := snapshot.Branch(job.Seed)

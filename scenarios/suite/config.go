@@ -46,6 +46,8 @@ type Config struct {
 	Harness reports.Build       `json:"harness"`
 	Plan    reports.Plan        `json:"plan"`
 	Env     reports.Environment `json:"environment"`
+
+	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
 }
 
 // Binary is a cluster.Build with its path, which proofs leave out.

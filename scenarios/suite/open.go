@@ -34,7 +34,8 @@ func (c Config) Open(ctx context.Context, log *slog.Logger) (engine.Settings, er
 		Build: c.Build.Resolve(), NATSServer: c.NATSServer.Resolve(), Previous: map[cluster.Kind]cluster.Build{},
 		NoPrevious: c.NoPrevious, Source: c.Source,
 		RunID: c.RunID, OutDir: c.OutDir, Seed: c.Seed, Full: c.Full, Random: c.Random, Sync: c.Sync,
-		Harness: c.Harness, Plan: c.Plan, Env: c.Env, Log: log,
+		FileSystem: c.FileSystem,
+		Harness:    c.Harness, Plan: c.Plan, Env: c.Env, Log: log,
 	}
 	for _, p := range c.Previous {
 		set.Previous[p.Kind] = p.Resolve()

@@ -120,11 +120,16 @@ func (e *Env) config() *cluster.ServerConfig {
 
 // login returns how clients log in to their account.
 func (e *Env) login() (Identity, []nats.Option, error) {
+	id, keyless, err := e.user()
+	return id, keyless.options(), err
+}
+
+func (e *Env) user() (Identity, *Keyless, error) {
 	account, usual := e.Account(), cluster.Spec{Config: e.config()}.Account()
 	config := cmp.Or(e.config(), &cluster.ServerConfig{})
 	if e.scope.Account == "" || account == usual {
 		if config.Open || config.Token != "" || config.Credentials != "" {
-			return e.Identity, withoutKey(config.Token, config.Credentials), nil
+			return e.Identity, &Keyless{config.Token, config.Credentials}, nil
 		}
 		return e.Identity, nil, nil
 	}
@@ -134,7 +139,7 @@ func (e *Env) login() (Identity, []nats.Option, error) {
 	}
 	for _, name := range names {
 		if file := config.Logins[name]; file != "" {
-			return e.Identity, withoutKey("", file), nil
+			return e.Identity, &Keyless{Credentials: file}, nil
 		}
 		if id, ok := e.Users[name]; ok && config.Credentials == "" {
 			return id, nil, nil

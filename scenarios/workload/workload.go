@@ -108,6 +108,7 @@ func (e *Env) note(name, detail string, data map[string]any) {
 // Identity is an nkey user. It holds no seed that could be printed or encoded.
 type Identity struct {
 	public string
+	seed   []byte
 	sign   func(nonce []byte) ([]byte, error)
 }
 
@@ -118,7 +119,8 @@ func NewIdentity() (Identity, error) {
 		return Identity{}, fmt.Errorf("create nkey: %w", err)
 	}
 	public, err := pair.PublicKey()
-	return Identity{public, pair.Sign}, err
+	seed, errSeed := pair.Seed()
+	return Identity{public, seed, pair.Sign}, errors.Join(err, errSeed)
 }
 
 // Public is the public key, for cluster.Spec.AdminKey.

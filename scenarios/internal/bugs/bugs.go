@@ -1,4 +1,4 @@
-// Package bugs lists the known bugs of nats-server, and recognises them in the failure of a run.
+// Package bugs recognises known bugs of nats-server in the failure of a run.
 package bugs
 
 import (
@@ -7,22 +7,19 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/mod/semver"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // A Bug is a defect that somebody has traced to the server.
 type Bug struct {
-	ID          string
-	What        string // one sentence
-	Link        string // to an issue, or to a finding in this repository
-	Releases    []Span
+	ID          string      // in the table of known bugs
 	Membershipd bool        // the daemon does not avoid it
 	Damages     bool        // the stream that a failure names may be wrong in any other way too
 	Signatures  []Signature // one for each way in which it shows
 }
 
-// A Span is the releases from one, up to and without another. Until is "" if no fix is known.
-type Span struct{ From, Until string }
+// Facts returns what the bug does, and which releases have it.
+func (b Bug) Facts() program.ServerBug { return program.KnownBug(b.ID) }
 
 // A Signature tells one bug from others with the same symptom. All its parts are regular
 // expressions, and each must match a line of the same part of a [Failure].
@@ -89,9 +86,7 @@ func (b Bug) In(build string) bool {
 	if !ok {
 		return b.Membershipd && build != ""
 	}
-	return slices.ContainsFunc(b.Releases, func(s Span) bool {
-		return semver.Compare(version, s.From) >= 0 && (s.Until == "" || semver.Compare(version, s.Until) < 0)
-	})
+	return b.Facts().Affects(version)
 }
 
 // Recognise returns the ID of the known bug of a build that a failure shows, or "".

@@ -1,8 +1,6 @@
 package bugs_test
 
 import (
-	"os"
-	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/internal/bugs"
@@ -11,15 +9,10 @@ import (
 func TestKnownBugsAreWellFormed(t *testing.T) {
 	seen := map[string]bool{}
 	for _, b := range bugs.Known() {
-		if seen[b.ID] || b.What == "" || len(b.Releases) == 0 || len(b.Signatures) == 0 {
+		if seen[b.ID] || len(b.Facts().Releases) == 0 || len(b.Signatures) == 0 {
 			t.Errorf("%s is listed twice, or incomplete", b.ID)
 		}
 		seen[b.ID] = true
-		if file, _, _ := strings.Cut(b.Link, "#"); !strings.HasPrefix(file, "https://") {
-			if _, err := os.Stat("../../../" + file); err != nil {
-				t.Errorf("%s: %v", b.ID, err)
-			}
-		}
 		for _, s := range b.Signatures {
 			if err := s.Check(); err != nil || len(s.Text)+len(s.Errors)+len(s.Steps)+len(s.Logs) == 0 {
 				t.Errorf("%s: the signature %+v is malformed, or has only a name (%v)", b.ID, s, err)
@@ -50,10 +43,10 @@ func TestEveryPartOfASignatureCounts(t *testing.T) {
 }
 
 func TestBugsKeepToTheirReleases(t *testing.T) {
-	b := bugs.Bug{Releases: []bugs.Span{{From: "v2.11.0", Until: "v2.11.2"}, {From: "v2.15.3"}}}
+	b := bugs.Bug{ID: "6753"}
 	for build, want := range map[string]bool{
 		"nats-server@v2.10.29": false, "nats-server@v2.11.0": true, "nats-server@v2.11.2-dev": true,
-		"nats-server@v2.11.2": false, "nats-server@v2.16.0-dev": true, "nats-server@": false, "membershipd": false,
+		"nats-server@v2.11.2": false, "nats-server@v2.16.0-dev": false, "nats-server@": false, "membershipd": false,
 	} {
 		if b.In(build) != want {
 			t.Errorf("%s: want %t", build, want)

@@ -17,8 +17,7 @@ func ofReplay() []Bug {
 		`sealed|allow_rollup_hdrs)`
 	const edited, transformed = replicated + `edit of ` + limit + `\b`, replicated + `edit of subject_transform`
 	return []Bug{{
-		ID: "limit-change", Link: kept + "limit-change.json", Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a replica applies its Raft log with the limits of now, not with those at the time of each entry",
+		ID: "limit-change", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
 			{Name: differ, Text: []string{edited, removedElsewhere}},
@@ -27,9 +26,7 @@ func ofReplay() []Bug {
 			{Name: `model-allows-consumer-skipped`, Text: []string{edited + then + `restart`, `never delivered`}},
 		},
 	}, {
-		ID: "transform-change", Link: drawn + "transform-change.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a replica applies its Raft log with the subject transform of now, and changes the subjects of messages",
+		ID: "transform-change", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{transformed, `has other messages`}},
 			{Name: differ,
@@ -40,39 +37,33 @@ func ofReplay() []Bug {
 				Text: []string{transformed, `different messages|of the subject`}},
 		},
 	}, {
-		ID: "delete-ahead", Link: drawn + "delete-ahead.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a refused deletion of a future sequence removes that message when a replica replays its Raft log",
+		ID: "delete-ahead", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: differ + `|model-allows-acked-missing`,
 				Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere + `|nothing removed`}},
 		},
 	}, {
-		ID: "expired-replayed", Link: unkept, Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a replica stores expired messages again from its Raft log, and keeps them for another max_age",
+		ID: "expired-replayed", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-not-removed`, Text: []string{replicated + `max_age` + then + `restart`, `expiry|` + cameBack}},
+			{Name: `model-allows-consumer-skipped`,
+				Text: []string{replicated + `max_age` + then + `restart`, `has outlived its expiry`}},
 		},
 	}, {
-		ID: "scaled", Link: page + "#clean-on-membershipd", Releases: unfixed, Damages: true,
-		What: "a stream that got more replicas elects no leader after a restart: each replica waits for a catch-up",
+		ID: "scaled", Damages: true,
 		Signatures: []Signature{
 			{Name: stall + `|.*-stalled`,
 				Logs: []string{`remapping for '\w+ > STREAM' from "S-R1`, `> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
-		ID: "purge-keep", Link: drawn + "purge-keep.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a replica that replays its Raft log skips a purge with keep, and keeps those messages",
+		ID: "purge-keep", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `purge with keep` + then + `restart`, removedElsewhere}},
 			{Name: `model-allows-not-removed`,
 				Text: []string{replicated + `purge with keep` + then + `restart`, `after a purge with keep|` + cameBack}},
 		},
 	}, {
-		ID: "interest-race", Link: drawn + "interest-race.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "each replica of an interest stream decides by its consumers of the moment whether it stores a message",
+		ID: "interest-race", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
 			{Name: differ, Text: []string{replicated + `edit of retention`, removedElsewhere}},
@@ -86,47 +77,40 @@ func ofStreams() []Bug {
 	powerLoss := []string{`power|torn-write`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
-		ID: "limit-forgotten", Link: drawn + "limit-forgotten.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a limit writes no tombstones, so its messages are back after a crash if there is room for them",
+		ID: "limit-forgotten", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file.*has room for it again`}},
 			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere}},
 		},
 	}, {
-		ID: "never-expires", Link: drawn + "never-expires.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a server that starts applies max_age to messages with the TTL never",
+		ID: "deleted-twice", Membershipd: true,
+		Signatures: []Signature{
+			{Name: `model-allows-wrong-state`, Text: []string{`, file` + then + `restart.*lists a deleted sequence twice`}},
+		},
+	}, {
+		ID: "never-expires", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{immortal, `lacks old messages`}},
 			{Name: `model-allows-acked-missing`, Text: []string{immortal, `with the TTL never`}},
 		},
 	}, {
-		ID: "schedule-crash", Link: drawn + "schedule-crash.json",
-		Releases: unfixed, Membershipd: true,
-		What: "a single replica fires a schedule again if it crashes before it has removed the schedule",
+		ID: "schedule-crash", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-schedule-fired-twice`, Text: []string{`\[R1, file.* 2 times. A node crashed right after`}},
 		},
 	}, {
-		ID: "expected-id", Link: page + "#with-a-clean-release", Releases: []Span{{From: "v2.15.2"}},
-		Damages: true,
-		What:    "one publish with a wrong Nats-Expected-Last-Msg-Id stops a replicated stream",
+		ID: "expected-id", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled, Logs: []string{`> STREAM': last msgid mismatch`}},
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last msgid mismatch`}},
 		},
 	}, {
-		ID: "expected-wildcard", Link: drawn + "expected-wildcard.json",
-		Releases: unfixed, Membershipd: true,
-		What: "a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter",
+		ID: "expected-wildcard", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-condition-ignored`, Text: []string{replicated + `.* its wildcard filter was at`}},
 		},
 	}, {
-		ID: "mirror-start", Link: drawn + "mirror-start.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "only the leader of an empty mirror moves its first sequence, and the next gap stops the followers",
+		ID: "mirror-start", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|` + differ,
 				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
@@ -134,80 +118,61 @@ func ofStreams() []Bug {
 			{Name: `assertions-hold-assertion-failed`, Text: []string{`last sequence mismatch.*` + mirror}},
 		},
 	}, {
-		ID: "mirror-unlimited", Link: drawn + "mirror-unlimited.json",
-		Releases: unfixed, Membershipd: true,
-		What: "a replicated mirror that discards new messages ignores its limits",
+		ID: "mirror-unlimited", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
 		},
 	}, {
-		ID: "emptied-store", Link: drawn + "emptied-store.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader",
+		ID: "emptied-store", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|raft-rules-election-stalled`, Steps: powerLoss,
 				Logs: []string{`(?s)Restored 0 messages for stream '\w+ > STREAM'.*> STREAM' resetting first sequence.*` +
 					`> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
-		ID: "power-hole", Link: unkept, Releases: unfixed, Damages: true,
-		What: "a power failure leaves unwritten pages inside a block, and the replica does not refill them from its log",
+		ID: "power-hole", Damages: true,
 		Signatures: []Signature{
 			{Name: stall + `|replicas-agree-.*|model-allows-.*`, Text: []string{replicated}, Steps: powerLoss,
 				Logs: []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}},
 		},
 	}, {
-		ID: "memory-leaderless", Link: drawn + "memory-leaderless.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a stream in memory elects no leader if its leader restarts while a replica catches up",
+		ID: "memory-leaderless", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stalled, Text: []string{replicated + `memory` + then + `restart`},
 				Logs: []string{`(?s)(> STREAM': catchup aborted, no leader.*){5}`}},
 		},
 	}, {
-		ID: "compressed-block", Link: drawn + "compressed-block.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a block of a compressed stream becomes unreadable after a restart or a failed write",
+		ID: "compressed-block", Damages: true,
 		Signatures: []Signature{
 			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited|model-allows-.*`,
 				Logs: []string{`STREAM['\]].*error reading compression reader`}},
 		},
 	}, {
-		ID: "sealed-invalid", Link: drawn + "sealed-invalid.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a sealed stream with schedules or delete markers does not start again: its configuration is invalid",
+		ID: "sealed-invalid", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`edit of sealed|, sealed`},
 				Logs: []string{`> STREAM'.*(scheduling cannot use discard new|can not cancel deny purge)`}},
 		},
 	}, {
-		ID: "batch-at-limit", Link: drawn + "batch-at-limit.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a single replica stores only a part of an atomic batch when the server's storage limit is reached",
+		ID: "batch-at-limit", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(batch-.*|sequence-reused|acked-missing)`, Text: []string{`\[R1, ` + then + `allow_atomic`},
 				Logs: []string{`resource limits exceeded for server`}},
 		},
 	}, {
-		ID: "async-metadata", Link: drawn + "async-metadata.json",
-		Releases: unfixed, Damages: true,
-		What: "persist_mode async syncs neither keys nor metadata: after a power failure the stream fails, or its server",
+		ID: "async-metadata", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|no-unplanned-exit-panicked`, Logs: []string{`\(\*fileStore\)\.recoverAEK`},
 				Steps: powerLoss, Features: []string{`^persist_async$`}},
 			{Name: stalled, Text: []string{`persist_mode`, `error creating store|could not be recovered`}, Steps: powerLoss},
 		},
 	}, {
-		ID: "restore-stalled", Link: drawn + "restore-stalled.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a restore that a fault interrupts leaves a failed assignment, and its node stays unhealthy",
+		ID: "restore-stalled", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stalled, Logs: []string{`restore for stream '\w+ > STREAM' is stalled`}},
 		},
 	}, {
-		ID: "restored-peer", Link: drawn + "restored-peer.json",
-		Releases: unfixed, Membershipd: true, Damages: true,
-		What: "a node that joins a restored stream does not create its replica",
+		ID: "restored-peer", Membershipd: true, Damages: true,
 		Signatures: []Signature{
 			{Name: stall, Text: []string{replicated + `restore.*a replica is missing`}},
 		},

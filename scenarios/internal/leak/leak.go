@@ -71,6 +71,9 @@ func (c *Check) Teardown() engine.Step {
 				return holds == ""
 			})
 		}
+		if !allRun(ctx, r.Cluster) { // the others keep dialling that node, and another claim judges its exit
+			return ctx.Err()
+		}
 		if c.measured = true; len(left) == 0 {
 			why = ""
 		}
@@ -79,10 +82,18 @@ func (c *Check) Teardown() engine.Step {
 	})
 }
 
+func allRun(ctx context.Context, c cluster.Cluster) bool {
+	return !slices.ContainsFunc(c.Nodes(), func(n cluster.Node) bool {
+		s, err := n.State(ctx)
+		return err == nil && !s.Running
+	})
+}
+
 // Claims has none if the run gave no chance to compare, and then notes that.
 func (c *Check) Claims(r *engine.Run) []reports.Claim {
 	if !c.measured {
-		r.NotExamined("Leaks, in a run that ends early, changes members or does not get back to its first streams.")
+		r.NotExamined("Leaks, in a run that ends early, changes or loses members, or does not get back to its " +
+			"first streams.")
 		return nil
 	}
 	return []reports.Claim{engine.Claim(Claim, "Goroutines and memory return to their level from before the clients.",

@@ -3,6 +3,7 @@ package leak
 import (
 	"log/slog"
 	"strings"
+	"syscall"
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/engine"
@@ -33,5 +34,9 @@ func TestAServerIsAboveItsLevelUntilItsStreamsAreDeleted(t *testing.T) {
 	must(r.Play(ctx, c.Teardown()))
 	if got := c.excess(ctx, r.Node("n1")); got != "" || len(c.Claims(r)) != 1 {
 		t.Errorf("after the teardown the excess is %q, and the claims are %v", got, c.Claims(r))
+	}
+	must(r.Play(ctx, engine.StopAll(syscall.SIGKILL)))
+	if allRun(ctx, r.Cluster) {
+		t.Error("a killed node counts as running")
 	}
 }

@@ -101,6 +101,7 @@ func (p Plan) Check() error {
 	if !validName.MatchString(p.Name) {
 		ms.add(InName, 0, fmt.Errorf("%q cannot name the folder of a report", p.Name))
 	}
+	ms.add(InTopology, 0, p.FileSystem.Check())
 	if err := p.checkTopology(); err != nil {
 		return append(ms, Mistake{InTopology, 0, err}) // all else depends on it
 	}

@@ -38,6 +38,8 @@ type Plan struct {
 	Config   *cluster.ServerConfig `json:"config,omitempty"` // a user's own; it may contain secrets
 	// Settings are merged into the configuration of plain nats-server. Printed plans show them.
 	Settings cluster.Settings `json:"settings,omitempty"`
+	// FileSystem decides what a power failure takes.
+	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
 
 	Objects   []workload.Object `json:"objects,omitempty"` // streams and consumers to create
 	Workloads []load.Spec       `json:"workloads"`

@@ -24,6 +24,7 @@ type Args struct {
 
 	File         string           `json:"file,omitempty"`
 	Pick         *int             `json:"pick,omitempty"`
+	Graceful     bool             `json:"graceful,omitempty"`
 	Write        int              `json:"write,omitempty"`
 	Within       *faults.Duration `json:"within,omitempty"`
 	PowerFailure bool             `json:"power_failure,omitempty"`
@@ -74,8 +75,10 @@ func Usual(verb string) Args {
 var pairs = []string{"meta.inf", "meta.sum", "index.db", ".blk", "snap", "tav.idx", "peers.idx", "o.dat",
 	"/S-R*.blk", "/C-R*.blk", "/_meta_/*.blk", "/streams/*.blk", "/streams/", "msgs__", ""}
 
+const usersBlocks = "/BUS/streams/*.blk"
+
 // checked are parts of the names of files that have checksums. Messages are damaged most often.
-var checked = []string{".blk", "/streams/*.blk", "/BUS/streams/*.blk", "/_meta_/msgs/", "/snapshots/", "/meta.",
+var checked = []string{".blk", "/streams/*.blk", usersBlocks, "/_meta_/msgs/", "/snapshots/", "/meta.",
 	"/index.db", "/access/"}
 
 // drawArgs draws the parameters of a fault. With power false no crash is a power failure.
@@ -95,7 +98,10 @@ func drawArgs(rng *rand.Rand, verb string, power bool) Args {
 	case "clock-forward", "clock-back":
 		a.Offset = faults.Duration(10*time.Second + upTo(rng, 2*time.Hour).Truncate(time.Second))
 	case "damage":
-		a.File, a.Pick = pick(rng, checked), new(rng.IntN(1<<30))
+		a.File, a.Pick, a.Graceful = pick(rng, checked), new(rng.IntN(1<<30)), rng.IntN(2) == 0
+		if a.Graceful && rng.IntN(2) == 0 { // a fast start postpones the check of these
+			a.File = usersBlocks
+		}
 	case "isolate":
 		if rng.IntN(4) > 0 { // otherwise it is much like partition
 			a.Link = AllLinks

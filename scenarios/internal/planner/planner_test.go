@@ -138,12 +138,24 @@ func TestSurvives(t *testing.T) {
 		return engine.StepSpec{Verb: verb, Target: on(node), At: &at, Args: Args{Offset: faults.Duration(time.Hour)}.JSON()}
 	}
 	first, second := at("damage", "n1", 0), at("damage", "n2", 0)
+	onTwo := func(verb string) engine.StepSpec {
+		step := at(verb, "n1", 0)
+		step.Target = on("n1", "n2")
+		return step
+	}
+	slow := second
+	slow.Args, slow.For = Args{Graceful: true}.JSON(), comeBack
 	for name, c := range map[string]struct {
 		change func(*Space)
 		steps  steps
 		want   bool
 	}{
 		"two damaged nodes":             {nil, steps{first, second}, true},
+		"one step damages two":          {nil, steps{onTwo("damage")}, true},
+		"and another the third":         {nil, steps{onTwo("damage"), at("damage", "n3", 0)}, false},
+		"one step wipes two":            {nil, steps{onTwo("wipe")}, false},
+		"one step moves two clocks":     {nil, steps{onTwo("clock-back")}, false},
+		"a kill while the second stops": {nil, steps{first, slow, at("kill", "n3", inFlight)}, false},
 		"damage and a wipe":             {nil, steps{first, at("wipe", "n2", 0)}, false},
 		"the third was paused":          {nil, steps{first, at("pause", "n3", 0), second}, false},
 		"the third is killed at once":   {nil, steps{first, second, at("kill", "n3", 0)}, false},

@@ -20,6 +20,32 @@ const (
 
 // Survives reports whether the server promises to survive one more step of a timeline.
 func (s Space) Survives(before []engine.StepSpec, next engine.StepSpec) bool {
+	before = byVictim(before...)
+	for _, step := range byVictim(next) {
+		if !s.survivesOne(before, step) {
+			return false
+		}
+		before = append(before, step)
+	}
+	return true
+}
+
+// byVictim splits the steps that take data or move clocks, so that each has one node and they can be counted.
+func byVictim(steps ...engine.StepSpec) (all []engine.StepSpec) {
+	for _, step := range steps {
+		if len(step.Target.Nodes) < 2 || !has(step, faults.LosesData) && !has(step, faults.MovesClock) {
+			all = append(all, step)
+			continue
+		}
+		for _, id := range step.Target.Nodes {
+			step.Target = on(id)
+			all = append(all, step)
+		}
+	}
+	return all
+}
+
+func (s Space) survivesOne(before []engine.StepSpec, next engine.StepSpec) bool {
 	keepsData := s.Corrupts || s.restores(next) && s.keepsACopy(append(slices.Clone(before), next))
 	return keepsData && s.keepsTime(before, next) &&
 		!slices.ContainsFunc(before, func(o engine.StepSpec) bool { return mixUpDisks(o, next) || mixUpDisks(next, o) })
@@ -49,9 +75,18 @@ func (s Space) keepsACopy(all []engine.StepSpec) bool {
 	if len(lost) < 2 {
 		return true
 	}
+	stopped := max(stoppedBy(lost[0]), stoppedBy(lost[1]))
 	return len(lost) == 2 && !s.Forming && !slices.ContainsFunc(all, func(x engine.StepSpec) bool {
-		return x.Verb != "damage" && (x.Verb != "kill" || *x.At < max(*lost[0].At, *lost[1].At)+inFlight)
+		return x.Verb != "damage" && (x.Verb != "kill" || *x.At < stopped+inFlight)
 	})
+}
+
+// stoppedBy returns when the victim of a step has certainly stopped storing messages.
+func stoppedBy(step engine.StepSpec) faults.Duration {
+	if ArgsOf(step).Graceful {
+		return *step.At + step.For
+	}
+	return *step.At
 }
 
 // keepsTime reports whether the right clocks outvote the wrong ones.

@@ -131,6 +131,7 @@ func settings(job simulated.Job) engine.Settings {
 		Backend: inside.Backend{Nodes: len(job.Nodes())},
 		Build:   placed(job.Build), NATSServer: placed(job.NATSServer), Builds: map[string]cluster.Build{},
 		RunID: job.RunID, Seed: job.Seed, Full: job.Full, Random: job.Random, Sync: job.Sync, PlainText: job.PlainText,
+		FileSystem: job.FileSystem,
 		FullHealth: job.FullHealth,
 		Density:    job.Density,
 		Previous:   map[cluster.Kind]cluster.Build{}, NoPrevious: job.NoPrevious, OutDir: simulated.OutDir,

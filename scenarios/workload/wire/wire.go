@@ -88,6 +88,11 @@ func Dial(ctx context.Context, n cluster.Node, receiveBuffer int) (*Conn, error)
 	if err != nil {
 		return nil, err
 	}
+	return greeted(ctx, n, conn)
+}
+
+// greeted reads the node's INFO.
+func greeted(ctx context.Context, n cluster.Node, conn net.Conn) (*Conn, error) {
 	c := &Conn{Conn: conn, r: bufio.NewReaderSize(conn, readBuffer)}
 	if until, ok := ctx.Deadline(); ok {
 		_ = conn.SetDeadline(until) // fails only on a closed connection, which the next read reports
@@ -114,19 +119,17 @@ func DialRoutes(ctx context.Context, n cluster.Node) (*Conn, error) {
 	return &Conn{Conn: conn, r: bufio.NewReaderSize(conn, readBuffer)}, nil
 }
 
-// Connect dials, encrypts the connection and logs in with a key.
+// Connect dials, encrypts the connection and logs in with a key. It takes the node's websocket port
+// if there is one, and then leaves the buffer alone.
 func Connect(ctx context.Context, e *workload.Env, n cluster.Node, key client.Signer, name string,
 	receiveBuffer int) (*Conn, error) {
-	c, err := Dial(ctx, n, receiveBuffer)
+	c, err := open(ctx, e, n, receiveBuffer)
 	if err != nil {
 		return nil, err
 	}
 	login, err := c.Sign(key)
 	if err == nil {
 		login.Name = name
-		err = c.Encrypt(ctx, e)
-	}
-	if err == nil {
 		err = c.Login(login)
 	}
 	if err != nil {

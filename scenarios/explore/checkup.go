@@ -1,0 +1,144 @@
+//go:build !wasip1
+
+package explore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/cluster/simulation"
+)
+
+// CheckerPackage is the command that runs the checks of 'chaos check' in the simulation.
+const CheckerPackage = "./scenarios/explore/checker"
+
+const (
+	// checkClaim fails if 'chaos check' and the other claims disagree about the end of a run.
+	checkClaim  = "check-agrees"
+	reportFile  = "/checkup.json"
+	checkWithin = 5 * time.Minute
+)
+
+// Checkups counts the runs of [Target.Checkup]. It leaves out those that failed in another way, were
+// inconclusive, or have no report.
+type Checkups struct {
+	Well   int `json:"ended_well"`
+	Alarms int `json:"alarms"`       // of these, with a critical finding
+	Broken int `json:"ended_broken"` // diverged or stuck
+	Missed int `json:"missed"`       // of these, without a critical finding
+}
+
+func (c Checkups) plus(o Checkups) Checkups {
+	return Checkups{c.Well + o.Well, c.Alarms + o.Alarms, c.Broken + o.Broken, c.Missed + o.Missed}
+}
+
+func (c Checkups) String() string {
+	return fmt.Sprintf("chaos check was critical in %d of %d runs that ended well, and in %d of %d that ended "+
+		"diverged or stuck", c.Alarms, c.Well, c.Broken-c.Missed, c.Broken)
+}
+
+func loadChecker(ctx context.Context, opts program.Options) (*simulation.Program, error) {
+	file, err := program.Module(ctx, CheckerPackage, opts)
+	if err != nil {
+		return nil, err
+	}
+	return simulation.LoadFile(ctx, file)
+}
+
+// lastState keeps the world as it is when the harness reaches checkPhase.
+type lastState struct {
+	reached  bool
+	snapshot *simulation.Snapshot
+}
+
+func (l *lastState) see(at engine.Progress) { l.reached = l.reached || at.Phase == checkPhase }
+
+// keep is called between two events. The harness reports its progress during one.
+func (l *lastState) keep(w *simulation.World) {
+	if l.reached && l.snapshot == nil {
+		l.snapshot = w.Snapshot()
+	}
+}
+
+// runChecker puts the checker in the place of the harness, in a copy of the world.
+func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*checkup.Report, error) {
+	w, err := end.Branch(p.job.Seed)
+	if err != nil {
+		return nil, err
+	}
+	defer w.Close()
+	if w.OnSend, w.OnSegment = nil, nil; p.out.Traffic {
+		w.OnSegment = p.out.logSegment
+	}
+	m, output := simulated.HarnessOf(w), &simulated.Output{}
+	m.Kill()
+	m.Name, m.Program, m.Args, m.OnLine = "checker", p.checker, []string{"checker", loginsFile, reportFile}, output.Line
+	if err := m.Start(); err != nil {
+		return nil, err
+	}
+	for limit := w.Now() + checkWithin; m.Running() && w.Now() < limit && ctx.Err() == nil; {
+		w.RunUntil(slice, func() bool { return !m.Running() })
+	}
+	if m.Running() {
+		return nil, fmt.Errorf("it has not ended after %v", checkWithin)
+	}
+	b, err := m.Root.Read(reportFile)
+	if err != nil {
+		return nil, fmt.Errorf("it failed: %s", strings.TrimSpace(output.Text()))
+	}
+	report := &checkup.Report{}
+	return report, json.Unmarshal(b, report)
+}
+
+// divergedOrStuck reports whether a failure is about the state in which a run has ended. Most others
+// are about its past, which only the clients know.
+func (f Failure) divergedOrStuck() bool {
+	return f.Claim == "converged" || f.Claim == "replicas-agree" || strings.HasSuffix(f.Claim, "-recovers") ||
+		f.Claim != raftClaim && (strings.HasSuffix(f.Code, "-stalled") || strings.HasSuffix(f.Code, "-diverged"))
+}
+
+// judgeCheckup compares a report with the claims, which must have been judged.
+func (r *Result) judgeCheckup(report *checkup.Report, err error) {
+	r.Checkup, r.Claims = report, append(r.Claims, checkClaim)
+	broken := slices.IndexFunc(r.Failed, Failure.divergedOrStuck)
+	well := len(r.Failed) == 0 && len(r.Open) == 0 && !r.Run.Corrupts
+	switch {
+	case err != nil && well:
+		r.disagree("no-report", general(err.Error()), "chaos check has no report, because "+err.Error()+".")
+	case err != nil:
+		r.notExamined = append(r.notExamined, "What chaos check says of a run, because "+general(err.Error())+".")
+	case well:
+		r.checkups = Checkups{Well: 1}
+		for _, f := range report.Findings {
+			if f.Severity == checkup.Critical {
+				r.checkups.Alarms = 1
+				r.disagree("alarm", f.ID, fmt.Sprintf("All other claims hold, but chaos check finds %s: %s %s",
+					f.ID, f.Problem, strings.Join(f.Evidence, "; ")))
+			}
+		}
+	case broken >= 0:
+		r.checkups = Checkups{Broken: 1}
+		if f := r.Failed[broken]; !report.Worst(checkup.Critical) {
+			r.checkups.Missed = 1
+			r.disagree("missed", r.Cause(f), fmt.Sprintf("chaos check finds nothing critical, but %s fails: %s",
+				f.Claim, f.Detail))
+		}
+	}
+}
+
+// disagree adds a failure that no known bug of the server explains.
+func (r *Result) disagree(code, cause, detail string) {
+	if r.symptoms == nil {
+		r.symptoms = map[Failure]symptom{}
+	}
+	f := Failure{checkClaim, code, detail}
+	r.Failed, r.symptoms[f] = append(r.Failed, f), symptom{detail: detail, cause: cause}
+}
