@@ -101,10 +101,14 @@ mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness mus
 	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
 		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
-bench: bin/chaos ## speed, as ratios measured in one run
+bench: bin/chaos ## speed, as ratios measured in one run (SCALE=1,10 needs 34 GB of disk; ROWS=start,idle)
+	@if [ "$$(uname)" != Linux ]; then echo "not measured: the rows at size need Linux"; else \
+		$(CHAOS) bench --at-size $(if $(SCALE),--scale $(SCALE)) $(if $(ROWS),--rows $(ROWS)); fi
+ifeq ($(ROWS),)
 	@$(CHAOS) bench
 	@$(CHAOS) bench --recording
 	@$(CHAOS) bench --simulation
+endif
 
 fuzz: ## every fuzz target, FUZZTIME each (default 10s)
 	@set -e; for file in $$(grep -rlE '^func Fuzz' --include='*_test.go' . | sort); do \

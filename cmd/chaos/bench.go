@@ -25,6 +25,8 @@ type benchFlags struct {
 	explore    bool
 	recording  bool
 	runs       int
+	atSize     bool
+	sizes      bench.Sizes
 }
 
 func benchCmd() *cobra.Command {
@@ -36,14 +38,23 @@ func benchCmd() *cobra.Command {
 with TLS 1.3 and sync always. Each ratio has its 95 % interval. Rates depend on the machine and its
 load, so compare the ratios.
 
+With --at-size it measures a start, the scrub, a backup and its verify, an access file, the audit
+trail and idle nodes. Scale 1 is a store of 2 GB, 10,000 users and 30 streams. Scale 10 needs 34 GB in
+TMPDIR. Each row names its baseline, because nats-server lacks some of these. A start is the median
+of --rounds, and the rest is measured once. A missed aim does not change the exit code. Linux only.
+
 With --simulation it compares how long scenarios take on real clusters and on simulated machines. The
 simulation does fewer operations. It then prints how many runs 'chaos explore' does in a processor
 minute. --explore measures only that, also as JSON.
 
 With --recording it compares the proxy that records applications with a direct connection.`,
-		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n  chaos bench --simulation",
+		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n" +
+			"  chaos bench --at-size --rows start,idle --scale 0.1,1\n  chaos bench --simulation",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
+			if err := f.checkSizes(cmd); err != nil {
+				return err
+			}
 			if f.list {
 				t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
 				for _, n := range bench.Names() {
@@ -77,6 +88,7 @@ With --recording it compares the proxy that records applications with a direct c
 	for _, other := range []string{"only", "simulation", "explore"} {
 		cmd.MarkFlagsMutuallyExclusive("recording", other)
 	}
+	f.addSizeFlags(cmd)
 	return cmd
 }
 
@@ -92,6 +104,9 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	defer done()
 	f.opts.Backend, f.opts.RunID, f.opts.Membershipd, f.opts.NATSServer = set.Backend, set.RunID, set.Build, set.NATSServer
 	f.opts.Note = f.run.Notes(out)
+	if f.atSize {
+		return benchAtSize(ctx, f, out)
+	}
 	if f.recording {
 		return benchRecording(ctx, f, out)
 	}

@@ -2,7 +2,8 @@
 // version and with the same settings.
 //
 // Absolute rates depend on the machine. So both are measured in turn, each on a new cluster, and
-// the result is the ratio with its confidence interval.
+// the result is the ratio with its confidence interval. [AtSize] compares starts, backups and other
+// operations on large clusters.
 package bench
 
 import (
@@ -117,16 +118,13 @@ func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *s
 		return err
 	}
 	defer func() { err = errors.Join(err, c.Close(context.WithoutCancel(ctx))) }()
-	want := observe.Want{Buckets: spec.Build.Kind.Server().Buckets(), Replicas: 3}
 	for _, n := range c.Nodes() {
 		if err := n.Start(ctx); err != nil {
 			return err
 		}
 	}
-	starting, cancel := context.WithTimeout(ctx, startTimeout)
-	defer cancel()
-	if p := observe.WaitConverged(starting, c, want); !p.OK {
-		return fmt.Errorf("the cluster did not converge within %v: %s", startTimeout, p.Why)
+	if err := converge(ctx, c); err != nil {
+		return err
 	}
 	s, err := connect(ctx, c, key, directly)
 	if err != nil {
@@ -134,4 +132,14 @@ func (o Options) withCluster(ctx context.Context, spec cluster.Spec, f func(s *s
 	}
 	defer s.close()
 	return f(s)
+}
+
+func converge(ctx context.Context, c cluster.Cluster) error {
+	ctx, cancel := context.WithTimeout(ctx, startTimeout)
+	defer cancel()
+	want := observe.Want{Buckets: c.Spec().Build.Kind.Server().Buckets(), Replicas: 3}
+	if p := observe.WaitConverged(ctx, c, want); !p.OK {
+		return fmt.Errorf("the cluster did not converge within %v: %s", startTimeout, p.Why)
+	}
+	return nil
 }

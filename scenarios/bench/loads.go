@@ -81,6 +81,8 @@ func connect(ctx context.Context, c cluster.Cluster, key nkeys.KeyPair, via rout
 		s.streams = append(s.streams, js)
 	}
 	err := pace.Until(ctx, settleIn, settleEvery, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, settleIn/4) // a request may be lost
+		defer cancel()
 		_, err := s.streams[0].CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "BENCH",
 			Subjects: []string{"bench.stream.*"}, Replicas: 3, Storage: jetstream.FileStorage, MaxMsgs: 20_000})
 		if err == nil {
@@ -93,6 +95,21 @@ func connect(ctx context.Context, c cluster.Cluster, key nkeys.KeyPair, via rout
 		return nil, fmt.Errorf("create the stream: %w", err)
 	}
 	return s, nil
+}
+
+func (s *session) kind() cluster.Kind { return s.cluster.Spec().Build.Kind }
+
+func (s *session) create(ctx context.Context, config jetstream.StreamConfig) error {
+	err := pace.Until(ctx, startTimeout, settleEvery, func(ctx context.Context) error {
+		ctx, cancel := context.WithTimeout(ctx, answerIn)
+		defer cancel()
+		_, err := s.streams[0].CreateStream(ctx, config)
+		return err
+	})
+	if err != nil {
+		return fmt.Errorf("create the stream %s: %w", config.Name, err)
+	}
+	return nil
 }
 
 func (s *session) close() {
@@ -251,23 +268,28 @@ func streamSync(ctx context.Context, s *session, d time.Duration) (float64, erro
 func streamAsync(ctx context.Context, s *session, d time.Duration) (float64, error) {
 	body := make([]byte, payloadBytes)
 	rate, err := s.loop(ctx, len(s.streams), d, func(ctx context.Context, w int) error {
-		acks := make([]jetstream.PubAckFuture, unacked)
-		for i := range acks {
-			var err error
-			if acks[i], err = s.streams[w].PublishAsync(fmt.Sprintf("bench.stream.%d", w), body); err != nil {
-				return err
-			}
-		}
-		for _, a := range acks {
-			select {
-			case <-a.Ok():
-			case err := <-a.Err():
-				return err
-			case <-ctx.Done():
-				return ctx.Err()
-			}
-		}
-		return nil
+		subject := fmt.Sprintf("bench.stream.%d", w)
+		return publishAll(ctx, s.streams[w], unacked, func(int) (string, []byte) { return subject, body })
 	})
 	return unacked * rate, err
+}
+
+// publishAll sends n messages, and then waits for their acks.
+func publishAll(ctx context.Context, js jetstream.JetStream, n int, message func(i int) (string, []byte)) (err error) {
+	acks := make([]jetstream.PubAckFuture, n)
+	for i := range acks {
+		if acks[i], err = js.PublishAsync(message(i)); err != nil {
+			return err
+		}
+	}
+	for _, a := range acks {
+		select {
+		case <-a.Ok():
+		case err := <-a.Err():
+			return err
+		case <-ctx.Done():
+			return ctx.Err()
+		}
+	}
+	return nil
 }

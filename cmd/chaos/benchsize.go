@@ -1,0 +1,73 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"strings"
+	"text/tabwriter"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/scenarios/bench"
+	"github.com/unibus/unibus/sut/cluster/process"
+)
+
+func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
+	fl := cmd.Flags()
+	fl.BoolVar(&f.atSize, "at-size", false, "measure operations with much data, many users and many streams")
+	fl.StringSliceVar(&f.sizes.Rows, "rows", nil, "of --at-size: "+strings.Join(bench.SizeRows(), ", ")+" (default all)")
+	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
+	fl.Lookup("scale").DefValue = "1,10"
+	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "of the large stream of --at-size: 1 or 3")
+	fl.DurationVar(&f.sizes.IdleFor, "idle-for", 20*time.Second, "how long --at-size measures idle nodes")
+	for _, other := range []string{"only", "list", "window", "backend", "simulation", "explore", "recording"} {
+		cmd.MarkFlagsMutuallyExclusive("at-size", other)
+	}
+}
+
+// checkSizes refuses bad flags and a small disk before anything is built.
+func (f *benchFlags) checkSizes(cmd *cobra.Command) error {
+	if !f.atSize {
+		for _, name := range []string{"rows", "scale", "replicas", "idle-for"} {
+			if cmd.Flags().Changed(name) {
+				return fmt.Errorf("--%s needs --at-size", name)
+			}
+		}
+		return nil
+	}
+	f.run.Backend = process.Name // costs are read from /proc
+	return f.sizes.Check()
+}
+
+// benchAtSize prints what was measured, also after an error or Ctrl-C.
+func benchAtSize(ctx context.Context, f *benchFlags, out io.Writer) error {
+	figures, err := bench.AtSize(ctx, f.opts, f.sizes)
+	if len(figures) == 0 {
+		return err
+	}
+	if f.run.JSON {
+		return errors.Join(err, json.NewEncoder(out).Encode(figures))
+	}
+	t := tabwriter.NewWriter(out, 0, 0, 2, ' ', 0)
+	// Flush returns the first error
+	_, _ = fmt.Fprint(t, "\nROW\tSIZE\tUNIT\tMEMBERSHIPD\tBASELINE\tRATIO\tAIM\tTHE BASELINE IS\n")
+	for _, r := range figures {
+		_, _ = fmt.Fprintf(t, "%s\t%s\t%s\t%.2f\t%.2f\t%.2f\t%s\t%s\n", r.Name, r.Size, r.Unit, r.Membershipd, r.Baseline,
+			r.Ratio, aimOf(r), r.Against)
+	}
+	return errors.Join(err, t.Flush())
+}
+
+func aimOf(f bench.Figure) string {
+	switch {
+	case f.Aim == 0:
+		return "-"
+	case f.Ratio > f.Aim:
+		return fmt.Sprint(f.Aim, " MISSED")
+	}
+	return fmt.Sprint(f.Aim, " met")
+}

@@ -1,0 +1,59 @@
+package bench
+
+import (
+	"math"
+	"os"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func TestAtSize(t *testing.T) {
+	o, tmp := options(t), t.TempDir()
+	t.Setenv("TMPDIR", tmp)
+	figures, err := AtSize(t.Context(), o, Sizes{Scales: []float64{minScale}, Replicas: 1, IdleFor: time.Second})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var got []string
+	for _, f := range figures {
+		if got = append(got, f.Name+" "+f.Size); f.Ratio != f.Membershipd/f.Baseline || f.Against == "" {
+			t.Errorf("got %+v, want the ratio to a named baseline", f)
+		}
+	}
+	want := []string{"start 2.0 MB", "start-reads 2.0 MB", "backup 2.0 MB", "verify-memory 2.0 MB", "scrub 200 kB",
+		"access 10 users", "audit 10 users", "idle 1 stream"}
+	if !slices.Equal(got, want) {
+		t.Errorf("got %q, want %q", got, want)
+	}
+	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
+		t.Errorf("left %v behind: %v", left, err)
+	}
+}
+
+func TestSizesCheck(t *testing.T) {
+	const free = 30e9
+	for _, c := range []struct {
+		rows     string
+		scale    float64
+		replicas int
+		refusal  string
+	}{
+		{"", 1, 3, ""},
+		{"start", 10, 1, ""},
+		{"idle audit", 100, 3, ""},
+		{"", 10, 1, "needs 34 GB"},
+		{"start", 10, 3, "needs 64 GB"},
+		{"scrub", 100, 1, "needs 101 GB"},
+		{"launch", 1, 1, "--rows"},
+		{"", 0, 1, "--scale"},
+		{"", math.NaN(), 1, "--scale"},
+		{"", 1, 2, "--replicas"},
+	} {
+		err := Sizes{strings.Fields(c.rows), []float64{c.scale}, c.replicas, time.Second}.check(free)
+		if (err == nil) != (c.refusal == "") || err != nil && !strings.Contains(err.Error(), c.refusal) {
+			t.Errorf("%+v: got %v", c, err)
+		}
+	}
+}

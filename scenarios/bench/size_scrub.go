@@ -1,0 +1,89 @@
+package bench
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+
+	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
+	"github.com/unibus/unibus/sut/membershipd/health"
+)
+
+const (
+	scrubRate  = 64_000_000 // bytes a second
+	scrubPause = time.Second
+	scrubPoll  = 200 * time.Millisecond
+)
+
+// scrub flips a bit on a running node, and measures the time until the node is healthy with a new copy.
+// That needs three replicas, so the stream has a tenth of the size.
+func (t *trial) scrub(ctx context.Context) error {
+	if !t.wants("scrub") {
+		return nil
+	}
+	tenth := *t
+	tenth.scale, tenth.Replicas = t.scale/10, 3
+	spec := t.spec(t.Membershipd)
+	spec.Sync = fillSync
+	spec.Flags = append(spec.Flags, "--scrub-rate", strconv.Itoa(scrubRate), "--scrub-interval", scrubPause.String())
+	return t.withCluster(ctx, spec, func(s *session) error {
+		n, err := tenth.fill(ctx, s)
+		if err != nil {
+			return err
+		}
+		if err := flipBit(ctx, n.(cluster.Editable)); err != nil {
+			return fmt.Errorf("damage the store: %w", err)
+		}
+		t.Note("flipped a bit on %s, waiting until it has healed", n.ID())
+		began := time.Now()
+		err = pace.Until(ctx, patience, scrubPoll, func(ctx context.Context) error { return repaired(ctx, n) })
+		if err == nil {
+			err = tenth.whole(ctx, s)
+		}
+		if err != nil {
+			return err
+		}
+		t.record(Figure{Name: "scrub", Size: tenth.storeSize(), Unit: "s",
+			Baseline: float64(tenth.scaled(usualBytes))/scrubRate + scrubPause.Seconds(),
+			Against:  "one pass at " + humanize.Bytes(scrubRate) + "/s: nats-server has no scrub",
+		}, cluster.Membershipd, time.Since(began).Seconds())
+		return nil
+	})
+}
+
+// flipBit damages the first message of the large stream.
+func flipBit(ctx context.Context, n cluster.Editable) error {
+	files, err := n.Files(ctx)
+	if err != nil {
+		return err
+	}
+	i := slices.IndexFunc(files, func(f cluster.FileInfo) bool {
+		return strings.HasSuffix(f.Path, "/"+largeStream+"/msgs/1.blk")
+	})
+	if i < 0 {
+		return errors.New("the large stream has no first block")
+	}
+	// The second half of a message is zeros.
+	_, err = n.Edit(ctx, cluster.Edit{Path: files[i].Path, Kind: cluster.EditWrite, Offset: largeMessage * 3 / 4,
+		Data: []byte{1}, Running: true})
+	return err
+}
+
+func repaired(ctx context.Context, n cluster.Node) error {
+	var status health.Status
+	if err := observe.GetJSON(ctx, n.Endpoints().Status, &status); err != nil {
+		return err
+	}
+	if len(status.Store.Repaired) == 0 || len(status.Store.Damaged) > 0 {
+		return fmt.Errorf("%s has not repaired the damage; it knows of %q", n.ID(), status.Store.Damaged)
+	}
+	return nil
+}
