@@ -33,6 +33,8 @@ type exploreFlags struct {
 	json   bool
 }
 
+const checkUsage = "run 'chaos check' at the end of each run, and compare it with the claims"
+
 func exploreCmd() *cobra.Command {
 	f := &exploreFlags{}
 	plain, optional := explore.Workloads(cluster.NATSServer)
@@ -74,6 +76,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
+	fl.Var(&f.target.FileSystem, "file-system", fileSystemUsage)
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
 		"`experiment` whose cluster, streams, test clients and Go applications are used")
 	fl.IntVar(&f.target.Nodes, "nodes", 0, "`number` of nodes, 1 to 9, in place of --topologies; membershipd needs 3")
@@ -83,7 +86,8 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.StringSliceVar(&f.opts.Topologies, "topologies", nil, "`names` of those that clusters draw; see above")
 	fl.StringSliceVar(&f.opts.Settings, "settings", nil,
 		"`names` of settings of nats-server, or "+explore.NoSettings+" (default: each cluster draws some)")
-	for _, inFile := range []string{"sut", "sync", "nodes", "workloads", "features", "topologies", "settings"} {
+	for _, inFile := range []string{"sut", "sync", "file-system", "nodes", "workloads", "features", "topologies",
+		"settings"} {
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
 	}
 	cmd.MarkFlagsMutuallyExclusive("nodes", "topologies")
@@ -93,6 +97,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
 	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
 	fl.BoolVar(&f.opts.AllNew, "all-new", false, "do not recognise known bugs: they are findings like any other")
+	fl.BoolVar(&f.target.Checkup, "check", false, checkUsage)
 	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
 	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
 	fl.DurationVar(&f.opts.For, "for", 10*time.Minute, "`duration` of the search; 0 for no limit")
@@ -178,7 +183,7 @@ func prepareFor(ctx context.Context, f explore.Finding, out io.Writer) (explore.
 func replayCmd() *cobra.Command {
 	var log, sut string
 	var out explore.Output
-	runs := 0
+	runs, check := 0, false
 	cmd := &cobra.Command{
 		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
 		Long: `replay repeats the run of a finding of 'chaos explore'. Another chaos, build or Go release
@@ -203,6 +208,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				}
 				f.Build, f.Mutant = sut, ""
 			}
+			f.Checkup = f.Checkup || check
 			setup, err := prepareFor(cmd.Context(), f, cmd.OutOrStdout())
 			if err != nil {
 				return err
@@ -240,6 +246,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 	cmd.Flags().StringVar(&sut, "sut", "", "another `build` than that of the finding")
 	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes and applications")
 	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all that nodes and clients send each other to --log")
+	cmd.Flags().BoolVar(&check, "check", false, checkUsage)
 	cmd.Flags().IntVar(&runs, "runs", 0,
 		"`number` of runs with the same faults and other random events, instead of the same run")
 	return cmd
@@ -247,7 +254,7 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 
 func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
 	printFinding(out, f)
-	var sum explore.Summary
+	sum := explore.Summary{Target: s.Target}
 	same := false
 	for res, err := range explore.Variations(ctx, s, f.Run, runs) {
 		if err != nil {

@@ -100,6 +100,9 @@ func printCounts(out io.Writer, s explore.Summary) {
 		}
 	}
 	printKnown(out, s.Known)
+	if s.Checkup {
+		_, _ = fmt.Fprintln(out, s.Checkups)
+	}
 }
 
 // printKnown lists the known bugs that runs have shown, each with its findings.
@@ -137,5 +140,14 @@ func printFailures(out io.Writer, s explore.Setup, res explore.Result) {
 			printIndented(out, "fix:     "+f.Fix)
 		}
 		printIndented(out, f.Errors...)
+	}
+	if res.Checkup != nil {
+		for _, f := range res.Checkup.Findings {
+			_, _ = fmt.Fprintf(out, "check   %s (%s): %s\n", f.ID, f.Severity, f.Problem)
+			printIndented(out, f.Evidence...)
+		}
+		for _, what := range res.Checkup.Missing {
+			_, _ = fmt.Fprintln(out, "check   not examined:", what)
+		}
 	}
 }

@@ -16,6 +16,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+const fileSystemUsage = "of disks that can fail: journaled (default), or posix, where a name lasts only after an " +
+	"fsync of its directory"
+
 func runCmd() *cobra.Command {
 	f, file, server := newOptions(), "", ""
 	cmd := &cobra.Command{
@@ -77,7 +80,7 @@ replaces its server.`,
 		"build the servers with Go's race detector, and fail on its reports; needs child processes and a C compiler")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
-	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "for",
+	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "file-system", "for",
 		"allow-quorum-loss", "only-faults"} {
 		cmd.MarkFlagsMutuallyExclusive("file", other)
 	}
@@ -109,6 +112,7 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl.StringVar(&f.Backend, "backend", "auto",
 		"docker, simulation, process, or auto: docker where an engine answers, else simulation")
 	fl.StringVar(&f.Sync, "sync", "", "sync policy of JetStream: always (default) or an interval such as 2m")
+	fl.Var(&f.FileSystem, "file-system", fileSystemUsage)
 	fl.BoolVar(&f.Claims, "claims", false,
 		"print every claim, also where many scenarios were run")
 	fl.BoolVar(&f.JSON, "json", false, "progress and result as JSON lines on standard output")

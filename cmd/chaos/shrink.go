@@ -12,7 +12,7 @@ import (
 )
 
 // onlyForSeeds are the flags of shrink that do not apply to an experiment or a plan.
-var onlyForSeeds = []string{"previous", "full", "sync", "for", "allow-quorum-loss", "only-faults"}
+var onlyForSeeds = []string{"previous", "full", "sync", "file-system", "for", "allow-quorum-loss", "only-faults"}
 
 func shrinkCmd() *cobra.Command {
 	f := newOptions()

@@ -1,8 +1,10 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"io"
+	"os"
 	"sort"
 	"strings"
 	"text/tabwriter"
@@ -22,6 +24,7 @@ const (
 
 func storeCmd() *cobra.Command {
 	var asJSON bool
+	var keyFile, prevKeyFile string
 	cmd := &cobra.Command{
 		Use:   "store DIR...",
 		Short: "Read stopped nodes' JetStream files, and compare them",
@@ -35,13 +38,21 @@ Ages are measured at the same moment for all directories.
 Stop the nodes with SIGTERM. The files of a killed node can still have messages that were removed:
 its Raft log removes them when it starts.
 
-Exit codes: 0 no damage and no difference, 1 damage or differences, 2 a directory has no store,
-3 a stream could not be read.`,
+An encrypted store needs --key-file, a file with the value of jetstream.key. The cipher is
+recognised. All directories must have that key or the one in --prev-key-file.
+
+Exit codes: 0 no damage and no difference, 1 damage or differences, 2 a directory has no store
+or needs another key, 3 a stream could not be read.`,
 		Example: `  chaos store /var/lib/unibus
-  chaos store --json n1/data n2/data n3/data`,
+  chaos store --json n1/data n2/data n3/data
+  chaos store --key-file <(printenv JS_KEY) /var/lib/nats`,
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(cmd *cobra.Command, dirs []string) error {
-			r, err := store.ReadFolders(cmd.Context(), dirs)
+			keys, err := storeKeys(keyFile, prevKeyFile, dirs)
+			if err != nil {
+				return err
+			}
+			r, err := keys.ReadFolders(cmd.Context(), dirs)
 			if err != nil {
 				return err
 			}
@@ -52,24 +63,63 @@ Exit codes: 0 no damage and no difference, 1 damage or differences, 2 a director
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print everything as JSON")
+	cmd.Flags().StringVar(&keyFile, "key-file", "", "`file` with the key of encrypted stores")
+	cmd.Flags().StringVar(&prevKeyFile, "prev-key-file", "", "`file` with a second key, such as jetstream.prev_key")
 	return cmd
+}
+
+// storeKeys reads the keys. It refuses incomplete ones, with which whole files would seem damaged.
+func storeKeys(keyFile, prevKeyFile string, dirs []string) (k store.Keys, err error) {
+	if keyFile == "" {
+		if prevKeyFile != "" {
+			err = errors.New("--prev-key-file needs --key-file")
+		}
+		return k, err
+	}
+	if k.Key, err = readStoreKey(keyFile); err == nil && prevKeyFile != "" {
+		k.Previous, err = readStoreKey(prevKeyFile)
+	}
+	for _, dir := range dirs {
+		if err == nil {
+			err = k.Check(dir)
+		}
+	}
+	return k, err
+}
+
+func readStoreKey(path string) (string, error) {
+	const maxKey = 1 << 16
+	f, err := os.Open(path)
+	if err != nil {
+		return "", fmt.Errorf("read the key: %w", err)
+	}
+	defer func() { _ = f.Close() }() // opened for reading
+	b, err := io.ReadAll(io.LimitReader(f, maxKey+1))
+	key := strings.TrimRight(string(b), "\r\n")
+	if err == nil && (key == "" || len(b) > maxKey) {
+		err = fmt.Errorf("%s must have a key of 1 to %d bytes", path, maxKey)
+	}
+	return key, err
 }
 
 // storeVerdict is nil if nothing is wrong. A difference weighs more than a stream that could not be
 // read.
 func storeVerdict(r *store.FolderReport) error {
-	corrupt, unread := 0, 0
+	corrupt, unread, hint := 0, 0, ""
 	for _, c := range r.Copies {
 		corrupt += c.Corrupt
 		if c.Err != "" {
 			unread++
+		}
+		if strings.HasSuffix(c.Err, store.ErrEncrypted.Error()) {
+			hint = "; an encrypted store needs --key-file"
 		}
 	}
 	switch {
 	case corrupt > 0 || len(r.Differences) > 0:
 		return reports.StatusFail.Errorf("%d damaged places, %d streams differ", corrupt, len(r.Differences))
 	case unread > 0:
-		return reports.StatusInconclusive.Errorf("%d copies could not be read", unread)
+		return reports.StatusInconclusive.Errorf("%d copies could not be read%s", unread, hint)
 	case len(r.Copies) == 0:
 		return reports.StatusInconclusive.Errorf("there are no streams")
 	}
