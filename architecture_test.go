@@ -59,7 +59,8 @@ var onlyImporters = []struct {
 		"the system under test is production code; the harness sees it as a black box, and shares only the code that " +
 			"reads and checks its configuration"},
 	{"github.com/compose-spec/", []string{"cmd/internal/discover"}, "only 'chaos init' reads Compose files"},
-	{"github.com/nats-io/jsm.go", []string{"sut/checkup"}, "one place reads the contexts of the nats command"},
+	{"github.com/nats-io/jsm.go", []string{"sut/checkup", "cmd/membershipd"},
+		"one place in each program reads the contexts of the nats command"},
 	{"github.com/testcontainers/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
 	{"github.com/moby/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
 	{"github.com/onsi/ginkgo/", []string{"scenarios/suite"}, "scenarios are values that any runner can run"},
@@ -71,7 +72,7 @@ var onlyImporters = []struct {
 			"scenarios/natstest", "sut/checkup"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
-			"clusters that no scenario started"},
+			"clusters that no scenario started, or a copy of one"},
 	{"github.com/prometheus/prometheus/", []string{},
 		"its query engine tests the alert rules; nothing that ships evaluates metrics"},
 	{"github.com/google/nftables", []string{"faults/faultd/network"}, "only the agent touches the kernel's tables"},
@@ -171,6 +172,7 @@ var floors = []string{
 	"scenarios/secrets",
 	"scenarios/certs",
 	"scenarios/secondsite",
+	"scenarios/internal/move",
 	"scenarios/acl",
 	"scenarios/operator",
 	"scenarios/features",
@@ -231,6 +233,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"api", "access", "records of users, roles and rooms"},
 	{"api", "control", "requests and answers"},
 	{"api", "health", "whether a bucket can be written, and how full it is"},
+	{"api", "internal/rules", "which changes it refuses"},
 	{"api", "streams", "conditional writes"},
 	{"api", "users", "every change is decided on the index, with the caller's present rights"},
 	{"backup", "control", "access is read and written through the control API"},
@@ -238,6 +241,8 @@ var daemonImports = []struct{ from, to, why string }{
 	{"clock", "streams", "questions to the other nodes"},
 	{"control", "access", "records are part of the answers"},
 	{"control", "health", "the status is an answer"},
+	{"control", "internal/rules", "an access file is checked as the nodes would"},
+	{"internal/rules", "access", "the index that a change must fit"},
 	{"mirror", "access", "the subjects that another site receives"},
 	{"monitor", "health", "the facts that it collects, and their judgement"},
 	{"monitor", "streams", "which streams there must be, and the probe's writes"},
@@ -253,7 +258,7 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/mutant", "internal/unexported"}
+var daemonLeaves = []string{"durable", "internal/lease", "internal/mutant", "internal/tick", "internal/unexported"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"
