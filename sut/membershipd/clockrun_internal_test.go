@@ -219,6 +219,8 @@ func TestOutvotedNodeKeepsItsMessages(t *testing.T) {
 	c.start(0)
 	c.start(1)
 	c.ready(0, 1)
+	// A node restarts if its clock is set back before another one has confirmed it.
+	untilTrue(t, "the two have compared their clocks", func() bool { return c.ahead(0, 1, 0) && c.ahead(1, 0, 0) })
 	c.clock[0].Store(0)
 	c.clock[1].Store(0)
 	c.start(2)

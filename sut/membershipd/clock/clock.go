@@ -128,9 +128,10 @@ func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect st
 	}
 }
 
-// askOthers asks all nodes once.
+// askOthers asks all nodes once. It ends early if this node's clock is set meanwhile: the others' may
+// have been set with it, and later answers would show a difference that never was.
 func (c *Monitor) askOthers(ctx context.Context, nc *nats.Conn) (offsets []offset) {
-	asked := c.now()
+	asked, began := c.now().Round(0), time.Now()
 	streams.Ask(ctx, nc, Subject, nil, answersWithin, func(m *nats.Msg) bool {
 		var a answer
 		if json.Unmarshal(m.Data, &a) != nil || a.Node == c.name || !streams.ValidName(a.Node) ||
@@ -139,8 +140,11 @@ func (c *Monitor) askOthers(ctx context.Context, nc *nats.Conn) (offsets []offse
 		}
 		c.sawTime(a.Time)
 		c.sawTime(a.Horizon)
+		if step := c.now().Sub(asked) - time.Since(began); step.Abs() > Tolerance {
+			return true
+		}
 		// The answers took at most answersWithin, which is far below Tolerance.
-		offsets = append(offsets, offset{a.Node, a.Ready, asked.Round(0).Sub(a.Time)})
+		offsets = append(offsets, offset{a.Node, a.Ready, asked.Sub(a.Time)})
 		return len(offsets) == c.size()-1
 	})
 	return offsets

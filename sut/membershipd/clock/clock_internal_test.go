@@ -9,6 +9,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 )
 
 func TestJudgeClock(t *testing.T) {
@@ -252,4 +255,33 @@ func TestClockSlowAnswer(t *testing.T) {
 			t.Errorf("an old measurement is reported: %v", *by)
 		}
 	})
+}
+
+// TestClockIsSetDuringAQuestion: two nodes whose clocks are set together must not both conclude that
+// theirs differs from the other's.
+func TestClockIsSetDuringAQuestion(t *testing.T) {
+	for _, step := range []time.Duration{-time.Hour, time.Hour} {
+		t.Run(step.String(), func(t *testing.T) {
+			t.Parallel()
+			srv := must(server.NewServer(&server.Options{DontListen: true, NoSigs: true}))
+			srv.Start()
+			t.Cleanup(srv.Shutdown)
+			nc := must(nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute)))
+			t.Cleanup(nc.Close)
+			var ahead atomic.Int64
+			node := func(name string) *Monitor {
+				return New(Config{Name: name, DataDir: t.TempDir(), ClusterSize: func() int { return 2 },
+					Now: func() time.Time { return time.Now().Add(time.Duration(ahead.Load())) }},
+					slog.New(slog.DiscardHandler))
+			}
+			n1, n2 := node("n1"), node("n2")
+			must(nc.Subscribe(Subject, func(m *nats.Msg) {
+				ahead.Store(int64(step))
+				n2.Answer(func() bool { return true }, m)
+			}))
+			if _, why := judge(n1.askOthers(t.Context(), nc)); why != "" {
+				t.Errorf("the clocks never differed, and it says: %s", why)
+			}
+		})
+	}
 }
