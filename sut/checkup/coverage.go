@@ -117,7 +117,7 @@ var topics = map[string]string{
 
 func (s *snapshot) coverServers() Count {
 	known := answered(s.Nodes)
-	c := Count{len(s.Nodes), len(s.Nodes) + s.coverAbsent()}
+	c := Count{len(s.Nodes), len(s.Nodes) + s.coverAbsent() + s.coverHolders()}
 	for i := range s.Nodes {
 		n := &s.Nodes[i]
 		if n.Untold["jsz"] != nil {
@@ -137,6 +137,25 @@ func (s *snapshot) coverServers() Count {
 		}
 	}
 	return c
+}
+
+// coverHolders names and counts the servers that the user of an account knows only from the replicas of
+// its streams.
+func (s *snapshot) coverHolders() (n int) {
+	if s.Access == serversAccess {
+		return 0
+	}
+	known := answered(s.Nodes)
+	for i := range s.Streams {
+		for _, name := range s.Streams[i].Group.members() {
+			if !known[name] {
+				known[name] = true
+				n++
+				s.skip("the server "+shortName(name), s.needs(serversAccess))
+			}
+		}
+	}
+	return n
 }
 
 // coverAbsent names the servers that should have answered, and returns how many there are at least:

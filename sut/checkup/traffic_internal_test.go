@@ -143,6 +143,17 @@ func TestOnlyReads(t *testing.T) {
 	}
 }
 
+func TestUserOfAnAccountCountsTheOtherServers(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, testAccounts)
+	addFilled(t, c.jetStream(t, "app"), jetstream.StreamConfig{Name: "ORDERS", Replicas: 3})
+	r := lookOnce(t, c[:1].connect(t, "app"))
+	named := slices.ContainsFunc(r.Skipped, func(s Skipped) bool { return mentions(s.Checks, "the server n3") })
+	if r.Coverage.Servers != (Count{1, 3}) || !named || len(r.Missing) > 0 {
+		t.Errorf("%+v", r)
+	}
+}
+
 func TestStreamOnStoppedServer(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, testAccounts)
