@@ -20,9 +20,13 @@ import (
 func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []reports.Claim {
 	c := check.ReplicaAgreement{Source: history.SourceBlocks, AllowDeleted: true,
 		Nodes: min(len(r.Plan.Nodes()), cluster.DefaultSize)}
+	var expiring []string
 	for _, p := range parts {
 		for _, l := range p.loads {
 			c.Targets = append(c.Targets, l.Replicas...)
+			if p.name == "expiry" {
+				expiring = append(expiring, l.Replicas...)
+			}
 		}
 		if p.name == load.JetStream {
 			c.Configured = true
@@ -36,17 +40,16 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 		r.NotExamined("The files of replicas, because the cluster has not converged.")
 		return nil
 	}
-	expires := slices.ContainsFunc(parts, func(p part) bool { return p.name == "expiry" })
-	if c.Configured || expires || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) ||
-		hasGroup(x.Variant, encryption) {
-		all := len(c.Targets)
-		r.Rec.Last(func(h *history.History) {
-			c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool { return !filesAreCurrent(h, target) })
+	anyMayLag := c.Configured || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) || hasGroup(x.Variant, encryption)
+	all := len(c.Targets)
+	r.Rec.Last(func(h *history.History) {
+		c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool {
+			return (anyMayLag || slices.Contains(expiring, target)) && !filesAreCurrent(h, target)
 		})
-		if len(c.Targets) < all {
-			r.NotExamined("The files of streams that are encrypted, or behind the memory of their node. What the nodes " +
-				"report about them is compared.")
-		}
+	})
+	if len(c.Targets) < all {
+		r.NotExamined("The files of streams that are encrypted, or behind the memory of their node. What the nodes " +
+			"report about them is compared.")
 	}
 	if len(c.Targets) == 0 {
 		return nil
