@@ -15,7 +15,7 @@ import (
 type moveParams struct {
 	Cluster string   `json:"cluster" doc:"move to this cluster"`
 	Tags    []string `json:"tags" doc:"move to nodes with all these tags"`
-	From    string   `json:"from" doc:"move one replica off this node: a name, leader or follower"`
+	From    string   `json:"from" doc:"move one replica off this node: a name, leader or follower; not on membershipd"`
 }
 
 func defineMoveStream() Definition {
@@ -29,7 +29,9 @@ func defineMoveStream() Definition {
 		case p.Cluster != "" && p.From != "":
 			return nil, errors.New("give cluster or from, not both: the replicas of a stream stay in one cluster")
 		}
-		c.requires.System = p.From != ""
+		if p.From != "" { // membershipd lets no user of the system account move streams
+			c.requires.System, c.requires.Only = true, cluster.NATSServer
+		}
 		return &move{console: c, moveParams: p}, nil
 	})
 }

@@ -54,6 +54,17 @@ func TestActionThatCannotWorkIsRefused(t *testing.T) {
 	}
 }
 
+func TestOnlyNATSServerMovesAReplicaOffANode(t *testing.T) {
+	const move = "\nstreams: [{name: A, replicas: 1}]\nfaults: [{fault: move-stream, target: A, from: leader}]"
+	if _, err := read(t, "cluster: {server: v2.15.3}"+move); err != nil {
+		t.Error(err)
+	}
+	_, err := read(t, "cluster: {server: membershipd}"+move)
+	if err == nil || !strings.Contains(err.Error(), "move-stream needs nats-server") {
+		t.Errorf("on membershipd: %v", err)
+	}
+}
+
 func TestEditIsWrittenLikeAStream(t *testing.T) {
 	p := planOf(t, `
 cluster: {leafs: [{name: edge, domain: far}]}
