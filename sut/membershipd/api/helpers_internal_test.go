@@ -54,7 +54,13 @@ func create(t *testing.T, js streams.Client, c jetstream.StreamConfig) {
 
 func emptyServer(t *testing.T) streams.Client {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true,
+	// A stream may stage an atomic batch after its server has shut down, which fails the removal of t.TempDir.
+	dir, err := os.MkdirTemp("", "api-test-")
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(dir) })
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: dir, NoSigs: true,
 		NoLog: true})
 	if err != nil {
 		t.Fatal(err)
