@@ -152,6 +152,9 @@ func upload(ctx context.Context, c *control.Client, subject string, data io.Read
 			await.Sleep(ctx, settlePoll) { // the connected node does not know the subject yet, so no node has the chunk
 			err = send(ctx, c, subject, buf[:n], nil)
 		}
+		if copied > 0 && errors.Is(err, nats.ErrNoResponders) {
+			return fmt.Errorf("the node has stopped, or has given up after %v without progress: %w", stall, err)
+		}
 		if err != nil || n == 0 { // an empty chunk is the end
 			return err
 		}

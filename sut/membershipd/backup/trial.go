@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"bytes"
 	"context"
 	"crypto/rand"
 	"encoding/json"
@@ -38,6 +39,30 @@ func (b *File) Try(ctx context.Context, progress Progress) error {
 	return errors.Join(short, try(ctx, b.Streams, progress))
 }
 
+// trial is the server that streams are tried in.
+type trial struct {
+	account *server.Account
+	client  *control.Client
+	dir     string
+}
+
+// load creates a stream with lifted limits from a snapshot. It calls the server directly: a restore by
+// the API ends after a pause of five seconds, so a busy machine would fail a good backup.
+func (t trial) load(s Stream, data io.Reader) error {
+	var config server.StreamConfig
+	lifted, err := s.lifted().set(s.meta.Config)
+	if err == nil {
+		strict := json.NewDecoder(bytes.NewReader(lifted))
+		strict.DisallowUnknownFields() // as the API does
+		err = strict.Decode(&config)
+	}
+	if err != nil {
+		return fmt.Errorf("read its settings: %w", err)
+	}
+	_, err = t.account.RestoreStreamV2(&config, data)
+	return err
+}
+
 // try names every stream that does not load.
 func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 	dir, err := os.MkdirTemp("", "membershipd-verify-")
@@ -65,10 +90,10 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 		return err
 	}
 	defer nc.Close()
-	c := control.New(nc)
+	t := trial{account: srv.GlobalAccount(), client: control.New(nc), dir: dir}
 	progress = beginPass(ctx, "trying", sizeOf(streams), progress)
 	for _, s := range streams {
-		if e := s.try(ctx, c, dir, progress); e != nil {
+		if e := s.try(ctx, t, progress); e != nil {
 			err = errors.Join(err, fmt.Errorf("stream %s: %w", s.Name, e))
 		}
 		if ctx.Err() != nil {
@@ -80,7 +105,7 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 
 // try restores one stream slice by slice. No message may come or go by itself meanwhile, so that the
 // counts are exact. The server cannot see the two limits that span slices, so try checks them.
-func (s Stream) try(ctx context.Context, c *control.Client, dir string, progress Progress) (err error) {
+func (s Stream) try(ctx context.Context, t trial, progress Progress) (err error) {
 	if limit := s.config.MaxMsgs; limit > 0 && s.Messages > uint64(limit) {
 		return fmt.Errorf("a restore would drop some of its %d messages: max_msgs is %d", s.Messages, limit)
 	}
@@ -89,14 +114,14 @@ func (s Stream) try(ctx context.Context, c *control.Client, dir string, progress
 	if err != nil {
 		return fmt.Errorf("read its settings: %w", err)
 	}
-	subjects, err := newTally(dir, s)
+	subjects, err := newTally(t.dir, s)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, subjects.close()) }()
 	rest := &slicer{in: newEntryReader(progress.reader(s.Name, s.data)), subjects: subjects}
 	for consumers := len(s.Consumers); !rest.ended; consumers = 0 {
-		if err := errors.Join(s.trySlice(ctx, c, rest, consumers), removeLeftovers(dir)); err != nil {
+		if err := errors.Join(s.trySlice(ctx, t, rest, consumers), removeLeftovers(t.dir)); err != nil {
 			return err
 		}
 	}
@@ -110,20 +135,24 @@ func removeLeftovers(dir string) error {
 }
 
 // trySlice restores the next slice, counts what is there, and deletes it.
-func (s Stream) trySlice(ctx context.Context, c *control.Client, rest *slicer, consumers int) (err error) {
+func (s Stream) trySlice(ctx context.Context, t trial, rest *slicer, consumers int) (err error) {
 	var messages uint64
 	err = piped(func(w io.Writer) (err error) {
 		messages, err = rest.writeNext(w)
 		return err
-	}, func(data io.Reader) error { return s.restore(ctx, c, data, func(int64) {}) })
+	}, func(data io.Reader) error { return t.load(s, data) })
+	defer func() { // also a load that fails may leave a stream
+		if e := deleteStream(ctx, t.client, s.Name); err == nil {
+			err = e
+		}
+	}()
 	if err != nil {
 		return err
 	}
-	defer func() { err = errors.Join(err, deleteStream(ctx, c, s.Name)) }()
-	if err := s.lower(ctx, c); err != nil {
+	if err := s.lower(ctx, t.client); err != nil {
 		return err
 	}
-	info, err := streamInfo(ctx, c, s.Name)
+	info, err := streamInfo(ctx, t.client, s.Name)
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server/archive"
+
+	"github.com/unibus/unibus/sut/await"
 )
 
 // message returns a message that was stored an hour ago.
@@ -93,6 +95,8 @@ func TestVerify(t *testing.T) {
 			refusal: "max_msgs is 2"},
 		"slices above max_msgs_per_subject": {settings: fields{"max_msgs_per_subject": 2},
 			entries: append(sliced, three), refusal: "max_msgs_per_subject is 2"},
+		"unknown setting": {settings: fields{"from_the_future": true}, entries: []entry{one, two, three},
+			refusal: "from_the_future"},
 		"bad later slice":      {entries: append(sliced, message(3, "soon", 1)), refusal: "message TTL"},
 		"too large for a node": {entries: []entry{one, two, message(3, "", nodePayload+1)}, refusal: "exceeds maximum"},
 	} {
@@ -133,6 +137,21 @@ func TestVerifyOnASlowDisk(t *testing.T) {
 	})
 	if err != nil || !inTheWay {
 		t.Errorf("a folder was in the way: %t; %v", inTheWay, err)
+	}
+}
+
+func TestVerifyOutlastsAPause(t *testing.T) {
+	t.Parallel()
+	f := sure(Open(t.Context(), forge(t, nil, nil, []entry{message(1, "", 1), message(2, "", 1), message(3, "", 1)})))
+	defer f.Close() //nolint:errcheck // only read
+	paused := false
+	err := f.Try(t.Context(), func(_ string, read int64) {
+		if read > 0 && !paused {
+			paused = await.Sleep(t.Context(), stall+time.Second)
+		}
+	})
+	if err != nil || !paused {
+		t.Errorf("paused: %t; %v", paused, err)
 	}
 }
 
