@@ -48,7 +48,7 @@ func played(t *testing.T, steps ...engine.Step) (names []string, chosen map[stri
 		})
 		return nil
 	})
-	got := execute(t, &enginetest.Backend{T: t}, append(steps, read, engine.Hold("health polls", enginetest.Soon))...)
+	got := execute(t, &enginetest.Backend{T: t}, append(steps, read, polled())...)
 	if got.Status != reports.StatusPass {
 		t.Fatalf("the status is %s: %s", got.Status, got.Why)
 	}

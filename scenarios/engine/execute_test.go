@@ -3,6 +3,7 @@ package engine_test
 import (
 	"context"
 	"errors"
+	"net/http"
 	"os"
 	"path/filepath"
 	"slices"
@@ -29,6 +30,20 @@ func burn() engine.Step {
 	return engine.Do("burn", func(context.Context, *engine.Run) error { return enginetest.ErrBroken })
 }
 
+// polled waits until the history has what the claim of enginetest.Scenario needs: a new sign of life from n1.
+func polled() engine.Step {
+	return engine.Do("wait for a health poll", func(ctx context.Context, r *engine.Run) error {
+		since := r.Rec.Now()
+		alive := func(x history.Health) bool {
+			return x.Node == "n1" && x.Probe == "live" && x.Code == http.StatusOK && x.At > since
+		}
+		return r.Until(ctx, time.Minute, "a health poll", func(context.Context) (ok bool) {
+			r.Rec.Last(func(h *history.History) { ok = slices.ContainsFunc(h.Health, alive) })
+			return ok
+		})
+	})
+}
+
 // execute runs these steps after the start of all nodes.
 func execute(t *testing.T, b *enginetest.Backend, steps ...engine.Step) enginetest.Result {
 	t.Helper()
@@ -40,7 +55,7 @@ func execute(t *testing.T, b *enginetest.Backend, steps ...engine.Step) enginete
 func TestExecute(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	got := execute(t, &enginetest.Backend{T: t}, engine.WaitReady(time.Minute, "n1", "n2", "n3"),
-		engine.Hold("health polls", enginetest.Soon))
+		polled())
 	if got.Status != reports.StatusPass || len(got.Evidence.Errors) > 0 {
 		t.Errorf("the status is %s: %s %q", got.Status, got.Why, got.Evidence.Errors)
 	}
@@ -55,7 +70,7 @@ func TestPreparedCluster(t *testing.T) {
 	s := enginetest.Scenario()
 	s.Steps = func(*engine.Plan) []engine.Step {
 		return []engine.Step{engine.StartAll(), engine.Mark("begin"), engine.Converge("first start"),
-			engine.Hold("health polls", enginetest.Soon)}
+			polled()}
 	}
 	set := enginetest.Settings(t, b)
 	p, ok := s.Preparation(set)
@@ -111,7 +126,7 @@ func TestHarnessFailures(t *testing.T) {
 			"kill the daemons: send SIGKILL to n1: " + onFire},
 	} {
 		t.Run(name, func(t *testing.T) {
-			execute(t, &enginetest.Backend{T: t, Prepare: c.prepare}, engine.Hold("health polls", enginetest.Soon),
+			execute(t, &enginetest.Backend{T: t, Prepare: c.prepare}, polled(),
 				c.step).WantInconclusive(t, c.want)
 		})
 	}

@@ -61,7 +61,7 @@ func TestPlannedExitsPass(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	got := execute(t, &enginetest.Backend{T: t}, engine.Inject("kill", faults.Kill(), faults.Nodes("n3")),
 		engine.Heal("kill"), engine.ExpectExit("n2", 1, "refused"), exitN2(1, "[FTL] refused\n"),
-		engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.Hold("health polls", 3*enginetest.Soon))
+		engine.StopAll(syscall.SIGTERM), engine.StartAll(), polled())
 	c := got.Claims[len(got.Claims)-1]
 	if exits, _ := c.Result.Figure("exits"); c.Claim.ID != engine.ExitsClaim || !c.Satisfied || exits != 7 {
 		t.Errorf("the last claim is %+v", c)
