@@ -420,8 +420,15 @@ func TestSweep(t *testing.T) {
 	if _, err := io.ReadFull(out, make([]byte, 2)); err != nil { // it is mounted
 		t.Fatal(err)
 	}
-	if n, err := host.Sweep(parent); err != nil || n != 0 {
-		t.Errorf("swept %d living mounts, %v", n, err)
+	file := filepath.Join(dir, "file")
+	if err := os.WriteFile(file, nil, 0o600); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := host.Sweep(parent); err != nil { // its count includes the dead mounts of other tests
+		t.Error(err)
+	}
+	if _, err := os.Stat(file); err != nil {
+		t.Errorf("a living mount was swept: %v", err)
 	}
 	if err := cmd.Process.Kill(); err != nil {
 		t.Fatal(err)
