@@ -85,7 +85,7 @@ func try(ctx context.Context, streams []Stream, progress Progress) (err error) {
 	if !srv.ReadyForConnections(trialStart) || !srv.JetStreamEnabled() {
 		return errors.New("the server for the trial does not start")
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(silence))
 	if err != nil {
 		return err
 	}
