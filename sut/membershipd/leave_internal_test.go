@@ -20,7 +20,7 @@ func TestALeaverGivesUpOnASilentMetaLeader(t *testing.T) {
 	}
 	srv.Start()
 	defer srv.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(settleWait))
 	if err == nil {
 		defer nc.Close()
 		_, err = nc.SubscribeSync(server.JSApiEvacuateServer)

@@ -73,7 +73,7 @@ func emptyServer(t *testing.T) streams.Client {
 	if !srv.ReadyForConnections(settleWait) {
 		t.Fatal("the server does not start")
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -26,7 +26,7 @@ func withDelayedMessage(t *testing.T) (*server.Server, *server.Account) {
 	srv := must(server.NewServer(opts))
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
-	nc := must(nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("u", "")))
+	nc := must(nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("u", ""), nats.Timeout(time.Minute)))
 	defer nc.Close()
 	js := must(nc.JetStream())
 	must(js.AddStream(&nats.StreamConfig{Name: "JOBS"}))

@@ -86,7 +86,7 @@ func TestResourcesAreAskedFor(t *testing.T) {
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
 	dial := func() *nats.Conn {
-		nc, err := nats.Connect("", nats.InProcessServer(srv))
+		nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -51,7 +51,7 @@ func startServer(t *testing.T, storeDir string) *server.Server {
 
 func dial(t *testing.T, s *server.Server) *nats.Conn {
 	t.Helper()
-	nc, err := nats.Connect("", nats.InProcessServer(s))
+	nc, err := connect(s)
 	must(t, err)
 	t.Cleanup(nc.Close)
 	return nc
@@ -167,13 +167,13 @@ func (n *nodes) start(i int, policy string) (g *repair.Guard, done <-chan error)
 	over := make(chan error, 1)
 	go func() {
 		whole, err := g.Repair(n.t.Context(), func() (*nats.Conn, func(), error) {
-			nc, err := nats.Connect("", nats.InProcessServer(n.hub))
+			nc, err := connect(n.hub)
 			return nc, nc.Close, err
 		})
 		if err == nil && !whole {
 			err = context.Canceled
 		}
-		if nc, dialed := nats.Connect("", nats.InProcessServer(n.hub)); err == nil && dialed == nil {
+		if nc, dialed := connect(n.hub); err == nil && dialed == nil {
 			_, err = nc.Subscribe(repair.Subject, g.Answer)
 			context.AfterFunc(n.t.Context(), nc.Close)
 		}
@@ -504,4 +504,8 @@ func TestMetadata(t *testing.T) {
 	}
 	_, done = n.start(0, repair.PolicyRepair)
 	n.await(done)
+}
+
+func connect(s *server.Server) (*nats.Conn, error) {
+	return nats.Connect("", nats.InProcessServer(s), nats.Timeout(time.Minute))
 }

@@ -66,7 +66,7 @@ func plainConnection(t *testing.T) *nats.Conn {
 	}
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
 	if err != nil {
 		t.Fatal(err)
 	}

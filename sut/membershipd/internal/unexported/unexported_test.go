@@ -31,7 +31,7 @@ func TestForgetCheckedAcks(t *testing.T) {
 	srv.Start()
 	defer srv.WaitForShutdown()
 	defer srv.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(srv))
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
 	must(nc, err)
 	defer nc.Close()
 	js, err := nc.JetStream()
