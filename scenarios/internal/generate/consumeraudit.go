@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"math"
+	"slices"
 	"time"
 
 	"github.com/nats-io/nats.go"
@@ -89,13 +90,26 @@ func (a *actor) takeMore(ctx context.Context, c *consumer) bool {
 		a.listen(ctx, c)
 		await.Sleep(ctx, auditPull/10)
 	}
-	for _, subject := range c.take(math.MaxInt) {
+	for _, subject := range lastDeliveries(c.take(math.MaxInt)) {
 		if !a.confirm(ctx, &nats.Msg{Subject: subject}) {
 			break
 		}
 	}
 	c.change(func() { after = c.deliveries })
 	return after > before
+}
+
+// lastDeliveries keeps the last ack subject of each message. A push consumer with a short ack wait
+// leaves more redeliveries than the audit has time to confirm.
+func lastDeliveries(subjects []string) (last []string) {
+	seen := map[string]bool{}
+	for _, subject := range slices.Backward(subjects) {
+		if seq, _, ok := sequences(subject); !ok || !seen[seq] {
+			seen[seq], last = true, append(last, subject)
+		}
+	}
+	slices.Reverse(last)
+	return last
 }
 
 // readAfresh compares the server's indexes with the stream: new consumers count what their filters

@@ -134,12 +134,20 @@ func (a *actor) listen(ctx context.Context, c *consumer) {
 // position names the last delivery in an answer to flow control.
 func (c *consumer) position() (h nats.Header) {
 	c.change(func() {
-		// An ack subject ends with the two sequences, a timestamp and the number pending.
-		if t := strings.Split(c.latest, "."); len(t) > 4 {
-			h = nats.Header{"Nats-Last-Stream": {t[len(t)-4]}, "Nats-Last-Consumer": {t[len(t)-3]}}
+		if inStream, inConsumer, ok := sequences(c.latest); ok {
+			h = nats.Header{"Nats-Last-Stream": {inStream}, "Nats-Last-Consumer": {inConsumer}}
 		}
 	})
 	return h
+}
+
+// sequences reads an ack subject, which ends with the two sequences, a timestamp and the number pending.
+func sequences(subject string) (inStream, inConsumer string, ok bool) {
+	t := strings.Split(subject, ".")
+	if len(t) <= 4 {
+		return "", "", false
+	}
+	return t[len(t)-4], t[len(t)-3], true
 }
 
 func (c *consumer) unsubscribe(ctx context.Context) {
