@@ -22,7 +22,8 @@ var (
 	// links matches the jobs that connections need. Servers open some only when they first use them.
 	links = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
 	// passing matches the jobs that come and go as long as a server uses streams of its own.
-	passing = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)`)
+	// membershipd's watchers have tickers only while they have a consumer.
+	passing = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)|^tick\.`)
 )
 
 // jobs counts the goroutines in a dump, without those of [links].
