@@ -36,6 +36,7 @@ func ofConsumers() []Bug {
 		ID: "queue-bounce", Membershipd: true,
 		Signatures: []Signature{
 			{Name: `model-allows-core-duplicated`, Text: []string{`\[plain`}, Features: []string{`^queue_groups$`}},
+			{Name: `model-allows-core-reordered`, Text: []string{`\[queue group`}, Features: []string{`^queue_groups$`}},
 		},
 	}, {
 		ID: "ack-all-removed", Membershipd: true,

@@ -2362,7 +2362,7 @@ bugs:
   releases: [v2.15.3..]
 
 - id: queue-bounce
-  what: a node whose queue subscriber has just left routes the message back, and plain subscribers get it twice
+  what: a node whose queue subscriber has just left routes the message back, so it comes late or twice
   link: scenarios/regress/README.md#findings-of-the-generator
   releases: [v2.15.3..]
 
