@@ -180,6 +180,8 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.SeedFile, "seed-file", "",
 		"`file` with the first administrators, from \"user add --store seed\"; imported once, when the cluster forms")
 	fl.DurationVar(&cfg.LameDuck, "lame-duck", cfg.LameDuck, "time to move clients to other nodes after SIGTERM")
+	fl.BoolVar(&cfg.FastFailover, "fast-failover", cfg.FastFailover,
+		"elect new leaders as soon as a quorum has lost the old ones; with =false, after nats-server's 4 to 9 s")
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
 		"when the store is damaged: repair it from other nodes, salvage without waiting for them, halt, or ignore, which "+
 			"does not verify it")

@@ -82,6 +82,8 @@ type Config struct {
 	ScrubRate     int64         // bytes a second that the scrub reads; 0 for no scrub
 	ScrubInterval time.Duration // between two of its passes
 
+	FastFailover bool // elect new leaders as soon as a quorum has lost the old ones
+
 	// Log receives the lines of the daemon and its embedded server. nil discards them.
 	Log *slog.Logger
 
@@ -109,6 +111,7 @@ func DefaultConfig() Config {
 		ScrubRate:     defaultScrubRate,
 		ScrubInterval: defaultScrubInterval,
 		OnClock:       clock.StayOut,
+		FastFailover:  true,
 		Version:       "devel",
 	}
 }

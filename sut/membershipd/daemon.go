@@ -38,6 +38,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
@@ -86,6 +87,8 @@ type Daemon struct {
 	reloads chan struct{} // see Reload
 	foreign []string      // streams in the data directory that the node does not serve
 
+	routesChanged failover.Signal
+
 	users *users.Cache
 	sso   *sso.Issuer // nil for none
 	seed  atomic.Pointer[api.Seeder]
@@ -124,7 +127,7 @@ func New(cfg Config) (*Daemon, error) {
 	_ = cfg.translateOnDamage() // Check has tried it
 	d := &Daemon{cfg: cfg, now: time.Now, log: cfg.logger().With("node", cfg.Name),
 		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: make(chan struct{}, 1),
-		beats: monitor.NewHeartbeats(cfg.Name)}
+		beats: monitor.NewHeartbeats(cfg.Name), routesChanged: failover.NewSignal()}
 	d.foreign, _ = foreignStreams(cfg.DataDir)
 	d.clocks = clock.New(clock.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, OnClock: cfg.OnClock, ClusterSize: d.clusterSize,
@@ -384,7 +387,8 @@ func (d *Daemon) newServer(s secrets) (*server.Server, error) {
 	d.guard.Use(srv)
 	d.users.Use(connections{srv})
 	srv.SetLoggerV2(&serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused,
-		mayRebuild: d.guard.MayRebuild, recovered: d.guard.Recovered}, opts.Debug, false, false)
+		mayRebuild: d.guard.MayRebuild, recovered: d.guard.Recovered, routesChanged: d.routesChanged.Send},
+		opts.Debug, false, false)
 	return srv, nil
 }
 
@@ -539,6 +543,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 		return nil, err
 	}
 	tasks.Go(func() { d.failOn(d.beats.Run(ctx, nc)) })
+	tasks.Go(func() { d.failOn(d.failOver(ctx, n, sys)) })
 	tasks.Go(func() { d.failOn(told.Run(ctx, func() []*server.RouteInfo { return streams.Routes(srv) })) })
 	tasks.Go(func() { d.failOn(n.boot.FollowSetting(ctx, nc)) })
 	tasks.Go(func() { remote.Run(ctx) })

@@ -30,6 +30,8 @@ type serverLog struct {
 	mayRebuild func(path string) bool
 	// recovered is called for each stream that the starting server has read. nil for none.
 	recovered func(account, stream string)
+	// routesChanged is called when a route is about to open or close. nil for none.
+	routesChanged func()
 }
 
 // Noticef implements the embedded server's Logger.
@@ -38,7 +40,16 @@ func (l *serverLog) Noticef(format string, v ...any) {
 	if l.recovered != nil && strings.Contains(format, streamRecovered) {
 		l.recovered(fmt.Sprint(v[1]), fmt.Sprint(v[2]))
 	}
+	if l.routesChanged != nil && (strings.Contains(format, routeOpens) || strings.Contains(format, routeCloses)) {
+		l.routesChanged()
+	}
 }
+
+// Parts of the lines that nats-server logs about routes, for which it has no other hook.
+const (
+	routeOpens  = "Route connection created"
+	routeCloses = "%s connection closed: %s"
+)
 
 // streamRecovered is part of the line that nats-server logs before a stream's Raft group starts.
 const streamRecovered = "Restored %s messages for stream '%s > %s'"

@@ -18,6 +18,8 @@ type metrics struct {
 	logins   *prometheus.CounterVec
 	// snapshots counts stream snapshots for replicas that did not catch up.
 	snapshots prometheus.Counter
+
+	campaigns, stepDowns prometheus.Counter // of fast failover
 }
 
 func newMetrics(d *Daemon) *metrics {
@@ -36,13 +38,19 @@ func newMetrics(d *Daemon) *metrics {
 		snapshots: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "unibus_catchup_snapshots_total",
 			Help: "Stream snapshots that this leader took for a replica that did not catch up."}),
+		campaigns: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "unibus_failover_campaigns_total",
+			Help: "Elections that this node began early, because a quorum of a Raft group had no leader."}),
+		stepDowns: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "unibus_failover_stepdowns_total",
+			Help: "Raft groups that this node stopped leading, because it had lost a quorum of their members."}),
 	}
 	// includes the live heap, which shows what users and streams take
 	runtimeMetrics := collectors.WithGoCollectorRuntimeMetrics(
 		collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)})
 	m.registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
-		m.requests, m.latency, m.logins, m.snapshots, &nodeCollector{d: d}, tlsCollector{d: d},
+		m.requests, m.latency, m.logins, m.snapshots, m.campaigns, m.stepDowns, &nodeCollector{d: d}, tlsCollector{d: d},
 		mirrorCollector{d: d}, scrubCollector{d.guard.Status})
 	return m
 }

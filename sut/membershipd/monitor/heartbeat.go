@@ -46,16 +46,25 @@ func (h *Heartbeats) Run(ctx context.Context, nc *nats.Conn) error {
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
 	for {
-		interval, answerTo := heartbeatHurry, subjectHeartbeat
+		interval, ask := heartbeatHurry, true
 		if h.complete.Load() {
-			interval, answerTo = heartbeatInterval, ""
+			interval, ask = heartbeatInterval, false
 		}
-		// while this node is disconnected, the others shall miss its heartbeats
-		_ = nc.PublishRequest(subjectHeartbeat, answerTo, []byte(h.name))
+		h.Send(nc, ask)
 		if !tick.Wait(ctx, interval) {
 			return nil
 		}
 	}
+}
+
+// Send sends one heartbeat now. With ask, the other nodes answer with theirs.
+func (h *Heartbeats) Send(nc *nats.Conn, ask bool) {
+	answerTo := ""
+	if ask {
+		answerTo = subjectHeartbeat
+	}
+	// while this node is disconnected, the others shall miss its heartbeats
+	_ = nc.PublishRequest(subjectHeartbeat, answerTo, []byte(h.name))
 }
 
 // expect tells which nodes there are.

@@ -44,6 +44,7 @@ const (
 	RightsAtLoginOnly      Bug = "rights-at-login-only"
 	RoomRevokeOpen         Bug = "room-revoke-open"
 	SeedTwice              Bug = "seed-twice"
+	SlowFailover           Bug = "slow-failover"
 	SuccessBeforeConfirmed Bug = "success-before-confirmed"
 	SyncNotAlways          Bug = "sync-not-always"
 	WatcherSkips           Bug = "watcher-skips"

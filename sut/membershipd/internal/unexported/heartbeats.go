@@ -2,7 +2,6 @@ package unexported
 
 import (
 	"errors"
-	"maps"
 	"reflect"
 	"slices"
 	"strings"
@@ -80,18 +79,10 @@ func (c *Coalescer) markIfIdle(n server.RaftNode, now time.Time) (idle bool, err
 
 // raftLeaders returns the groups that the server leads, by name.
 func raftLeaders(srv *server.Server) ([]server.RaftNode, error) {
-	fields := reflect.ValueOf(srv).Elem()
-	lock, noLock := Field[sync.RWMutex](fields, "rnMu")
-	byName, noMap := Field[map[string]server.RaftNode](fields, "raftNodes")
-	if err := errors.Join(noLock, noMap); err != nil {
-		return nil, err
-	}
-	lock.RLock()
-	nodes := slices.Collect(maps.Values(*byName))
-	lock.RUnlock()
+	nodes, err := raftNodes(srv)
 	nodes = slices.DeleteFunc(nodes, func(n server.RaftNode) bool { return !n.Leader() })
 	slices.SortFunc(nodes, func(a, b server.RaftNode) int { return strings.Compare(a.Group(), b.Group()) })
-	return nodes, nil
+	return nodes, err
 }
 
 // sendHeartbeat does nothing unless the node leads. nats-server also calls it from other goroutines.

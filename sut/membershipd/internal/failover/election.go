@@ -1,0 +1,73 @@
+package failover
+
+import (
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const (
+	minTurn       = 300 * time.Millisecond // for two synced writes on a busy disk
+	promptTurns   = 4                      // nats-server campaigns within 0.8 s of a vote that it refused
+	quickAttempts = 3                      // each later one waits twice as long
+	// maxPostponed ends the protection of a leader behind a cut link. Routes forward nothing, so this
+	// node's clients cannot reach that leader. nats-server's own elections then find one that they can.
+	maxPostponed = time.Minute
+)
+
+// election follows a group from the moment at which this node misses its leader.
+type election struct {
+	node   server.RaftNode
+	status unexported.RaftStatus
+	began  time.Time
+
+	terms    [2]uint64 // this member's, and the highest
+	waiting  time.Time // since when the pre-vote succeeds in these terms
+	pending  bool      // this member has campaigned, and its term does not show it yet
+	attempts int
+	last     time.Time // of an attempt
+}
+
+type action int
+
+const (
+	wait action = iota
+	postpone
+	campaign
+)
+
+// next returns what to do after a pre-vote. A turn is the time that one election may take.
+func (e *election) next(now time.Time, self string, p prevote, turn time.Duration) action {
+	outcome, turns := p.decide(self)
+	if outcome == refused || outcome == abstain {
+		e.waiting = time.Time{}
+		// A short timer, as after a transfer of the leadership, expires within the first tick.
+		if age := now.Sub(e.began); outcome == refused && age >= tickInterval && age < maxPostponed {
+			return postpone
+		}
+		return wait
+	}
+	if terms := [2]uint64{p.ballots[self].Term, p.term()}; terms != e.terms {
+		e.terms, e.waiting, e.pending = terms, now, false
+	}
+	if e.waiting.IsZero() {
+		e.waiting = now
+	}
+	if outcome == prompt && e.attempts > 0 {
+		turns += promptTurns
+	}
+	if e.pending || e.attempts >= quickAttempts {
+		turns++
+	}
+	if now.Sub(e.waiting) < time.Duration(turns)*turn<<max(e.attempts-quickAttempts+1, 0) {
+		return wait
+	}
+	return campaign
+}
+
+func (e *election) campaigned(now time.Time) {
+	e.waiting, e.last, e.pending = now, now, true
+	e.attempts++
+}

@@ -1,0 +1,175 @@
+package failover
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+const (
+	minPause     = 2 * time.Millisecond // between two rounds
+	maxCampaigns = 64                   // at a time: each syncs several writes on every member
+	newGroupFor  = time.Second          // nats-server itself lets one member of a new group campaign
+)
+
+// elector goes through the node's groups in rounds.
+type elector struct {
+	Config
+	self     string // node id
+	raft     *unexported.Raft
+	detector *detector
+
+	elections map[server.RaftNode]*election
+	event     time.Time // the latest reason to hurry
+}
+
+// run makes a round at each tick. After an event it makes more of them, at growing intervals.
+func (e *elector) run(ctx context.Context, ticks Signal) error {
+	for v := e.detector.look(); ; {
+		if err := e.round(ctx, v); err != nil {
+			return err
+		}
+		var soon <-chan time.Time
+		if pause := minPause + time.Since(e.event)/3; pause < tickInterval {
+			soon = time.After(pause)
+		}
+		select {
+		case <-ctx.Done():
+			return nil
+		case <-ticks:
+			v = e.detector.latest()
+		case <-soon:
+			v = e.detector.look()
+		case <-e.Wake:
+			v, e.event = e.detector.look(), time.Now()
+		}
+	}
+}
+
+func (e *elector) round(ctx context.Context, v view) error {
+	began := time.Now()
+	open, err := e.survey(v)
+	if len(open) == 0 {
+		return err
+	}
+	answers := e.poll(ctx, v, open)
+	now := time.Now()
+	turn := minTurn + roundTrips*now.Sub(began) // the poll has measured both the network and the load
+	room, started := maxCampaigns-e.campaigns(now.Add(-turn)), 0
+	for _, el := range open {
+		p, complete := e.tally(el, v, answers)
+		switch el.next(now, e.self, p, turn) {
+		case campaign:
+			if started < room && e.raft.Campaign(el.node, el.status) {
+				el.campaigned(now)
+				e.Campaigned()
+				started++
+			}
+		case postpone:
+			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
+				e.raft.Postpone(el.node, el.status, now.Sub(el.began))
+			}
+		case wait:
+		}
+	}
+	if started > 0 {
+		e.event = now
+		e.Log.Info("failover: a quorum has no leader, so this node campaigns", "groups", started, "leaderless", len(open))
+	}
+	return nil
+}
+
+// campaigns counts the undecided campaigns that began after a time.
+func (e *elector) campaigns(after time.Time) (n int) {
+	for _, el := range e.elections {
+		if el.last.After(after) {
+			n++
+		}
+	}
+	return n
+}
+
+// survey returns the groups whose leader this node misses, the most urgent first. It also checks the
+// groups that this node leads.
+func (e *elector) survey(v view) (open []*election, err error) {
+	nodes, err := e.raft.Groups()
+	elections, resigned := map[server.RaftNode]*election{}, 0
+	for _, node := range nodes {
+		el := e.elections[node]
+		switch s, ok := e.raft.Status(node); {
+		case !ok:
+			if el != nil {
+				elections[node] = el
+			}
+		case s.State == server.Leader:
+			if e.checkQuorum(node, s, v) {
+				resigned++
+			}
+		case s.State == server.Closed || v.follows(s):
+		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupFor:
+		default:
+			if el == nil {
+				el = &election{node: node, began: time.Now()}
+				e.event = el.began
+			}
+			el.status, elections[node], open = s, el, append(open, el)
+		}
+	}
+	e.elections = elections
+	if resigned > 0 {
+		e.Log.Warn("failover: this node has lost a quorum, so it steps down", "groups", resigned)
+	}
+	slices.SortFunc(open, func(a, b *election) int {
+		return cmp.Or(cmp.Compare(urgency[b.status.Account], urgency[a.status.Account]),
+			cmp.Compare(b.node.Group(), a.node.Group()))
+	})
+	return open, err
+}
+
+// urgency puts the meta group first, then the control plane.
+var urgency = map[string]int{streams.AccountSystem: 2, streams.AccountControl: 1}
+
+// checkQuorum makes a leader step down if the members that it has lost can elect another one. It
+// would otherwise answer reads beside its successor for 10 to 20 s.
+func (e *elector) checkQuorum(node server.RaftNode, s unexported.RaftStatus, v view) (resigned bool) {
+	lost := v.lost(e.self, s.Members)
+	if node.Group() == streams.MetaGroup { // it places new consumers on nodes that are not behind
+		for _, id := range lost {
+			e.raft.ForgetProgress(node, s, id)
+		}
+	}
+	if !outvoted(s, len(lost)) || !e.raft.StepDown(node, s) {
+		return false
+	}
+	e.SteppedDown()
+	return true
+}
+
+// outvoted is false in a group of two, and while a rescue has lowered the quorum.
+func outvoted(s unexported.RaftStatus, lost int) bool {
+	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
+}
+
+// tally collects a group's ballots. They are complete if every member has answered that is not lost.
+func (e *elector) tally(el *election, v view, answers map[string]ballots) (p prevote, complete bool) {
+	p = prevote{group: el.node.Group(), size: el.status.Size, quorum: el.status.Quorum,
+		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}
+	complete = true
+	for id, answer := range answers {
+		if !isMember(id, el.status) {
+			continue
+		}
+		b, runs := answer[p.group]
+		if !runs {
+			b = ballot{Busy: true}
+		}
+		p.ballots[id], complete = b, complete && answer != nil
+	}
+	return p, complete
+}

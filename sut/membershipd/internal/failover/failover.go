@@ -1,0 +1,85 @@
+// Package failover elects new leaders as soon as a quorum has lost the old ones. nats-server waits
+// for a timer of 4 to 9 s in each Raft group. This package only decides when that timer expires, and
+// when a leader steps down. Raft is safe whenever these happen.
+//
+//	routes close, or fall silent ──> the node is lost                        detector.go
+//	  ├─ this node follows it ──> ask the other members: the pre-vote        poll.go, passive.go
+//	  │    ├─ a quorum has no leader ──> the best log campaigns at once      prevote.go, election.go
+//	  │    └─ otherwise ──> postpone the timer, so that the term stays
+//	  └─ this node leads, and the lost nodes are a quorum ──> step down      elector.go
+//
+// A group without any leader takes the same way, as after a cold start. Wherever a pre-vote cannot
+// decide, nats-server's timer runs on.
+package failover
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// Config is what [Run] needs.
+type Config struct {
+	Server *server.Server // started
+	System *nats.Conn     // in its system account
+	Log    *slog.Logger
+	// Beat sends a message to all other nodes. With ask, they answer it.
+	Beat func(ask bool)
+	// Wake shall be signalled when a route opens or closes. Otherwise the next tick notices it.
+	Wake Signal
+	// Campaigned and SteppedDown are called once for each group.
+	Campaigned, SteppedDown func()
+}
+
+// Signal wakes a goroutine.
+type Signal chan struct{}
+
+// NewSignal returns a Signal that keeps one wake-up for a goroutine that is busy.
+func NewSignal() Signal { return make(Signal, 1) }
+
+// Send never blocks.
+func (s Signal) Send() {
+	select {
+	case s <- struct{}{}:
+	default:
+	}
+}
+
+// Run watches the other nodes and all Raft groups of the server, until ctx ends.
+func Run(ctx context.Context, cfg Config) error {
+	raft, err := unexported.OpenRaft(cfg.Server)
+	if raft == nil || err != nil {
+		return err
+	}
+	d := &detector{routes: func() []*server.RouteInfo { return streams.Routes(cfg.Server) }, now: time.Now,
+		changed: cfg.Wake.Send, log: cfg.Log, links: map[string]*link{}}
+	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d}
+	sub, err := cfg.System.Subscribe(subjectPrevote+e.self, e.answer)
+	if err != nil {
+		return fmt.Errorf("listen for pre-votes: %w", err)
+	}
+	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
+
+	ctx, cancel := context.WithCancel(ctx)
+	var ticker sync.WaitGroup
+	defer ticker.Wait()
+	defer cancel()
+	ticks := NewSignal()
+	ticker.Go(func() { // on its own, because a pre-vote waits for answers
+		for tick.Wait(ctx, tickInterval) {
+			silent := d.tick()
+			ticks.Send()
+			cfg.Beat(silent) // a passive node beats only once a second, unless it is asked
+		}
+	})
+	return e.run(ctx, ticks)
+}

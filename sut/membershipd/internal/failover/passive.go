@@ -1,0 +1,54 @@
+package failover
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// passiveTimeout is longer than an idle leader's silence. It skips one heartbeat after a write.
+const passiveTimeout = 2*unexported.RaftHeartbeat + tickInterval
+
+// monitoring is an answer of nats-server's monitoring API.
+type monitoring[T server.Routez | server.RaftzStatus] struct {
+	Data *T `json:"data"`
+}
+
+// askPassive reads the ballots of a node that takes no part in pre-votes: it runs an older release,
+// or has fast failover switched off. It returns nil if the node does not answer.
+func askPassive(ctx context.Context, sys *nats.Conn, serverID string, accounts []string) ballots {
+	prefix := "$SYS.REQ.SERVER." + serverID
+	routez, err := request[monitoring[server.Routez]](ctx, sys, prefix+".ROUTEZ", server.RoutezOptions{})
+	if err != nil || routez.Data == nil {
+		return nil
+	}
+	all := ballots{}
+	for _, account := range accounts {
+		filter := server.RaftzOptions{AccountFilter: account}
+		raftz, err := request[monitoring[server.RaftzStatus]](ctx, sys, prefix+".RAFTZ", filter)
+		if err != nil || raftz.Data == nil {
+			return nil
+		}
+		for name, g := range (*raftz.Data)[account] {
+			all[name] = passiveBallot(g, routez.Data.Routes)
+		}
+	}
+	return all
+}
+
+func passiveBallot(g server.RaftzGroup, routes []*server.RouteInfo) ballot {
+	b := ballot{Term: g.Term, Vote: g.Vote, Candidate: g.State == server.Candidate.String(), LastTerm: g.PTerm,
+		LastIndex: g.PIndex, passive: true}
+	leader := g.Peers[g.Leader]
+	silence, _ := time.ParseDuration(leader.LastSeen) // if it is unknown, the routes decide
+	routed := slices.ContainsFunc(routes, func(r *server.RouteInfo) bool { return r.RemoteName == leader.Name })
+	if g.Leader == g.ID || routed && silence < passiveTimeout {
+		b.Leader = g.Leader
+	}
+	return b
+}

@@ -1,0 +1,7 @@
+//go:build mutant && mutant_slow_failover
+
+package mutant
+
+// Planted: fast failover does not run. Groups that lose their leader wait 4 to 9 s for nats-server's
+// election timer.
+const Planted = SlowFailover

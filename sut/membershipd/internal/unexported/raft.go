@@ -1,0 +1,206 @@
+package unexported
+
+import (
+	"errors"
+	"maps"
+	"reflect"
+	"slices"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Raft reaches the elections of a server's Raft groups.
+type Raft struct {
+	srv *server.Server
+	at  raftLayout
+}
+
+type raftLayout struct {
+	lock                      offset[sync.RWMutex]
+	account, leader, vote     offset[string]
+	term, lastTerm, lastIndex offset[uint64]
+	commit, processed         offset[uint64]
+	size, quorum              offset[int]
+	observer, scaleUp, paused offset[bool]
+	quorumLost                offset[time.Time]
+	catchup                   offset[unsafe.Pointer]
+	peers                     container
+	peerHeard                 offset[time.Time]
+	peerIndex                 offset[uint64]
+}
+
+// OpenRaft returns nil if the meta group does not run.
+func OpenRaft(srv *server.Server) (*Raft, error) {
+	meta := lookupRaftNode(srv, metaGroup)
+	if meta == nil {
+		return nil, nil //nolint:nilnil // no error: the server starts or stops
+	}
+	var errs []error
+	n := structure{reflect.TypeOf(meta).Elem(), &errs}
+	peer := n.follow("peers")
+	at := raftLayout{
+		lock:    find[sync.RWMutex](n, "RWMutex"),
+		account: find[string](n, "accName"), leader: find[string](n, "leader"), vote: find[string](n, "vote"),
+		term: find[uint64](n, "term"), lastTerm: find[uint64](n, "pterm"), lastIndex: find[uint64](n, "pindex"),
+		commit: find[uint64](n, "commit"), processed: find[uint64](n, "processed"),
+		size: find[int](n, "csz"), quorum: find[int](n, "qn"),
+		observer: find[bool](n, "observer"), scaleUp: find[bool](n, "scaleUp"), paused: find[bool](n, "paused"),
+		quorumLost: find[time.Time](n, "llqrt"), catchup: n.pointer("catchup"), peers: n.container("peers", reflect.Map),
+		peerHeard: find[time.Time](peer, "ts"), peerIndex: find[uint64](peer, "li"),
+	}
+	return &Raft{srv, at}, errors.Join(errs...)
+}
+
+// Groups returns the server's members of all groups, in no order.
+func (r *Raft) Groups() ([]server.RaftNode, error) { return raftNodes(r.srv) }
+
+// Group returns the server's member of a group, or nil.
+func (r *Raft) Group(name string) server.RaftNode { return lookupRaftNode(r.srv, name) }
+
+func raftNodes(srv *server.Server) ([]server.RaftNode, error) {
+	fields := reflect.ValueOf(srv).Elem()
+	lock, noLock := Field[sync.RWMutex](fields, "rnMu")
+	byName, noMap := Field[map[string]server.RaftNode](fields, "raftNodes")
+	if err := errors.Join(noLock, noMap); err != nil {
+		return nil, err
+	}
+	lock.RLock()
+	defer lock.RUnlock()
+	return slices.Collect(maps.Values(*byName)), nil
+}
+
+// RaftStatus is the state of one member of a group. Nodes appear by their [NodeID].
+type RaftStatus struct {
+	Account             string
+	State               server.RaftState
+	Term                uint64
+	Vote                string
+	LastTerm, LastIndex uint64    // of its log
+	Leader              string    // "" for none
+	Heard               time.Time // from Leader
+	Members             []string  // fewer than Size before the first election of the meta group
+	Size, Quorum        int
+	Eligible            bool // it has applied its log, and is no observer
+}
+
+// Status returns false if the member is locked, as it is while it waits for the disk.
+func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
+	n, at := reflect.ValueOf(node).UnsafePointer(), &r.at
+	if !at.lock.of(n).TryRLock() {
+		return RaftStatus{}, false
+	}
+	defer at.lock.of(n).RUnlock()
+	s := RaftStatus{
+		Account: *at.account.of(n), State: node.State(), Term: *at.term.of(n), Vote: *at.vote.of(n),
+		LastTerm: *at.lastTerm.of(n), LastIndex: *at.lastIndex.of(n), Leader: *at.leader.of(n), Heard: r.heard(n),
+		Size: *at.size.of(n), Quorum: *at.quorum.of(n),
+		Eligible: !*at.observer.of(n) && !*at.scaleUp.of(n) && !*at.paused.of(n) && *at.processed.of(n) >= *at.commit.of(n),
+	}
+	for id := range at.peers.in(n).Seq() {
+		s.Members = append(s.Members, id.String())
+	}
+	return s, true
+}
+
+func (r *Raft) peer(n unsafe.Pointer, id string) unsafe.Pointer {
+	if p := r.at.peers.in(n).MapIndex(reflect.ValueOf(id)); p.IsValid() {
+		return p.UnsafePointer()
+	}
+	return nil
+}
+
+func (r *Raft) heard(n unsafe.Pointer) time.Time {
+	if leader := r.peer(n, *r.at.leader.of(n)); leader != nil {
+		return *r.at.peerHeard.of(leader)
+	}
+	return time.Time{}
+}
+
+// ifStill calls do under the member's lock. It returns false instead if the member is locked, has
+// taken part in an election since it had that status, or has heard its leader.
+func (r *Raft) ifStill(node server.RaftNode, was RaftStatus, do func(n unsafe.Pointer)) bool {
+	n := reflect.ValueOf(node).UnsafePointer()
+	if !r.at.lock.of(n).TryLock() {
+		return false
+	}
+	defer r.at.lock.of(n).Unlock()
+	if node.State() != was.State || *r.at.term.of(n) != was.Term || *r.at.vote.of(n) != was.Vote ||
+		!r.heard(n).Equal(was.Heard) {
+		return false
+	}
+	do(n)
+	return true
+}
+
+// Campaign lets the member's election timer expire now. It returns false if the status is outdated.
+// RaftNode.Campaign waits up to 0.8 s, and CampaignImmediately counts the votes of empty logs.
+func (r *Raft) Campaign(node server.RaftNode, was RaftStatus) bool {
+	return r.ifStill(node, was, func(n unsafe.Pointer) {
+		if *r.at.catchup.of(n) != nil { // from the lost leader; the timer would only cancel it
+			cancelCatchup(n)
+		}
+		resetElect(n, 0)
+	})
+}
+
+// Times of nats-server.
+const (
+	leaderForgotten  = 4 * time.Second  // the shortest election timeout
+	quorumLostSignal = 20 * time.Second // between two advisories
+)
+
+// Postpone starts a follower's election timer again. Like the candidate that it would have become,
+// the follower forgets a silent leader, and publishes the advisory QUORUM_LOST.
+func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, leaderless time.Duration) {
+	r.ifStill(node, was, func(n unsafe.Pointer) {
+		resetElectionTimeout(n)
+		if was.Leader != "" && time.Since(was.Heard) > leaderForgotten {
+			updateLeader(n, "")
+		}
+		if leaderless > 2*leaderForgotten && time.Since(*r.at.quorumLost.of(n)) > quorumLostSignal {
+			*r.at.quorumLost.of(n) = time.Now()
+			updateLeadChange(n, false)
+		}
+	})
+}
+
+// StepDown makes a leader a follower. It returns false if the status is outdated. RaftNode.StepDown
+// would also append an entry that names a successor.
+func (r *Raft) StepDown(node server.RaftNode, was RaftStatus) bool {
+	return r.ifStill(node, was, func(n unsafe.Pointer) { stepdownLocked(n, "") })
+}
+
+// ForgetProgress makes a leader treat a follower as a new leader would: as behind, until it answers.
+func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower string) {
+	r.ifStill(node, was, func(n unsafe.Pointer) {
+		if p := r.peer(n, follower); p != nil {
+			*r.at.peerIndex.of(p) = 0
+		}
+	})
+}
+
+// NodeID returns the id by which Raft groups know the server with that name.
+//
+//go:linkname NodeID github.com/nats-io/nats-server/v2/server.getHash
+func NodeID(name string) string
+
+//go:linkname resetElect github.com/nats-io/nats-server/v2/server.(*raft).resetElect
+func resetElect(raft unsafe.Pointer, after time.Duration)
+
+//go:linkname resetElectionTimeout github.com/nats-io/nats-server/v2/server.(*raft).resetElectionTimeout
+func resetElectionTimeout(raft unsafe.Pointer)
+
+//go:linkname cancelCatchup github.com/nats-io/nats-server/v2/server.(*raft).cancelCatchup
+func cancelCatchup(raft unsafe.Pointer)
+
+//go:linkname updateLeader github.com/nats-io/nats-server/v2/server.(*raft).updateLeader
+func updateLeader(raft unsafe.Pointer, leader string)
+
+//go:linkname updateLeadChange github.com/nats-io/nats-server/v2/server.(*raft).updateLeadChange
+func updateLeadChange(raft unsafe.Pointer, leads bool)
+
+//go:linkname stepdownLocked github.com/nats-io/nats-server/v2/server.(*raft).stepdownLocked
+func stepdownLocked(raft unsafe.Pointer, leader string)
