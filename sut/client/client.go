@@ -2,7 +2,7 @@
 //
 // It is nats.go with the settings that a user of a highly available cluster needs: every node is
 // known from the start, a node that dies is noticed by its closed socket and one that is silent
-// after three seconds, reconnecting never ends, nothing is sent later than the program asked for,
+// after two seconds, reconnecting never ends, nothing is sent later than the program asked for,
 // and TLS is 1.3 or newer. Whatever else nats.go can do is reached through [Options.NATS] and the
 // embedded connection.
 package client
@@ -12,6 +12,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"strings"
 	"time"
 
@@ -27,11 +28,13 @@ import (
 const (
 	// DialTimeout bounds one attempt to reach one node, the TLS handshake included.
 	DialTimeout = time.Second
-	// PingInterval and MaxPings: a node that accepts but does not answer is given up after
-	// PingInterval*(MaxPings+1).
+	// PingInterval and MaxPings: a node has PingInterval*MaxPings to answer a ping. The client pings
+	// four times in each interval, unless [Options.NATS] sets one of the two.
 	PingInterval = time.Second
-	// MaxPings is how many pings may be unanswered.
+	// MaxPings is how many intervals a ping may stay unanswered.
 	MaxPings = 2
+	// pingsPerInterval shortens the time between a freeze and the first unanswered ping.
+	pingsPerInterval = 4
 	// ReconnectWait is the pause after a pass over all nodes; ReconnectJitter is added at random.
 	ReconnectWait = 100 * time.Millisecond
 	// ReconnectJitter spreads the clients of a node that died.
@@ -163,14 +166,12 @@ func (o Options) options() ([]nats.Option, error) {
 		all = append(all, nats.RetryOnFailedConnect(true))
 	}
 	all = append(all, o.handlers()...)
-	return append(all, o.NATS...), nil
+	return append(all, withPings(o.NATS)...), nil
 }
 
 func failover() []nats.Option {
 	return []nats.Option{
 		nats.Timeout(DialTimeout),
-		nats.PingInterval(PingInterval),
-		nats.MaxPingsOutstanding(MaxPings),
 		nats.MaxReconnects(-1),
 		nats.ReconnectWait(ReconnectWait),
 		nats.ReconnectJitter(ReconnectJitter, ReconnectJitter),
@@ -178,8 +179,27 @@ func failover() []nats.Option {
 		nats.IgnoreAuthErrorAbort(),    // a node that does not know its users yet must not end the client for good
 		nats.IgnoreDiscoveredServers(), // nodes may advertise addresses that cannot be reached from here; all nodes are given
 		nats.FlusherTimeout(FlushTimeout),
+		nats.ReconnectOnFlusherError(), // behind a full socket every ping would wait for FlushTimeout
 		nats.DrainTimeout(drainTimeout),
 	}
+}
+
+// withPings adds the ping settings that the program's options leave open. The two only make sense
+// together: a count that a program chose for PingInterval must not meet a shorter interval.
+func withPings(program []nats.Option) []nats.Option {
+	const unset = math.MinInt32
+	before := []nats.Option{nats.PingInterval(unset), nats.MaxPingsOutstanding(unset)}
+	return append(append(before, program...), func(n *nats.Options) error {
+		switch {
+		case n.PingInterval == unset && n.MaxPingsOut == unset:
+			n.PingInterval, n.MaxPingsOut = PingInterval/pingsPerInterval, MaxPings*pingsPerInterval
+		case n.PingInterval == unset:
+			n.PingInterval = PingInterval
+		case n.MaxPingsOut == unset:
+			n.MaxPingsOut = MaxPings
+		}
+		return nil
+	})
 }
 
 func (o Options) handlers() []nats.Option {
