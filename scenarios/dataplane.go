@@ -54,6 +54,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor) engine.Scena
 		Doc: fmt.Sprintf("the node of clients of eight kinds %s, at first a follower and then the leader of their stream: "+
 			"another node serves every client, and consumers skip nothing", what),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
+		// With fewer operations, the pauses between them are longer than a failover.
+		MinDensity: 1,
 		Steps: func(*engine.Plan) []engine.Step {
 			return traffic.UnderLoad(dataplaneClients(), slices.Concat(
 				follower.stepsFromInjection(engine.Hold("clients fail over", dataplaneDown)),
@@ -82,8 +84,10 @@ func dataplaneFailover(name, what string, fault faults.Constructor) engine.Scena
 }
 
 func dataplaneClients() []workload.Workload {
+	kv := traffic.KV()
+	kv.Timeout = 600 * time.Millisecond // see sut/client/README.md
 	return []workload.Workload{
-		traffic.Orders(), traffic.KV(), traffic.PullConsumer(),
+		traffic.Orders(), kv, traffic.PullConsumer(),
 		&workload.OrderedConsumer{Target: traffic.OrdersStream, Clients: eachKind},
 		&workload.Watcher{Target: traffic.OrdersBucket, Clients: eachKind},
 		&workload.Subscribers{Clients: eachKind}, &workload.Senders{Clients: eachKind, Rate: coreRate},

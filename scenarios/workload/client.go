@@ -204,15 +204,23 @@ func (c *Client) onDisconnect(state string, err error) {
 // the connection is lost. It does not end with ctx: operations in flight are recorded when a run
 // ends.
 func (c *Client) opContext(ctx context.Context, timeout time.Duration) (context.Context, context.CancelFunc) {
+	ctx, release := c.whileConnected(context.WithoutCancel(ctx))
+	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
+	return ctx, func() {
+		cancel()
+		release()
+	}
+}
+
+// whileConnected returns a context that also ends, with errDisconnected, when the connection is lost.
+func (c *Client) whileConnected(ctx context.Context) (context.Context, context.CancelFunc) {
 	c.mu.Lock()
 	connected := c.connected
 	c.mu.Unlock()
-	ctx, abort := context.WithCancelCause(context.WithoutCancel(ctx))
-	ctx, cancel := context.WithTimeoutCause(ctx, timeout, errTimeout)
+	ctx, abort := context.WithCancelCause(ctx)
 	detach := context.AfterFunc(connected, func() { abort(errDisconnected) })
 	return ctx, func() {
 		detach()
-		cancel()
 		abort(nil)
 	}
 }

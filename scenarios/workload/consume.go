@@ -26,7 +26,7 @@ const (
 
 	pullBatch     = 64
 	pullWait      = 2 * time.Second
-	pullHeartbeat = 500 * time.Millisecond // after two missed ones the client pulls again
+	pullHeartbeat = 400 * time.Millisecond // after two missed ones the client pulls again
 	ackWait       = 5 * time.Second        // until the server delivers an unacknowledged message again
 	acksInFlight  = 64                     // double acks of one client
 )
@@ -222,14 +222,29 @@ func (w *PullConsumer) work(ctx context.Context, c *Client, i int) {
 			})
 		}); err != nil {
 			c.env.Logger().Debug("pull", "client", c.Name, "err", err)
-			await.Sleep(ctx, consumerRetry)
+			c.pauseAfter(ctx, err)
 		}
+	}
+}
+
+// pauseAfter waits before a consumer's next attempt. An attempt that met silence has waited already.
+func (c *Client) pauseAfter(ctx context.Context, err error) {
+	switch {
+	case errors.Is(err, jetstream.ErrNoHeartbeat), errors.Is(err, context.DeadlineExceeded):
+	case !c.nc.IsConnected():
+		for waiting := true; waiting; {
+			waiting = await.Sleep(ctx, reconnectEvery) && !c.nc.IsConnected()
+		}
+	default:
+		await.Sleep(ctx, consumerRetry)
 	}
 }
 
 // pull makes one request, and passes on its messages with the time just before the request.
 func (w *PullConsumer) pull(ctx context.Context, c *Client, cons *jetstream.Consumer, s *share,
 	handle func(m jetstream.Msg, asked int64)) (err error) {
+	ctx, release := c.whileConnected(ctx)
+	defer release()
 	if *cons == nil {
 		ctx, cancel := context.WithTimeout(ctx, APITimeout)
 		defer cancel()

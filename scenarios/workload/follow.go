@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"sync/atomic"
@@ -12,14 +13,15 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/sut/await"
 )
 
 const (
-	heartbeat     = time.Second // after two missed ones the consumer is created again
+	followBatch   = 500
 	idleThreshold = 30 * time.Second
-	// for one attempt to create a consumer: a request to a leader that has died is never answered
-	createConsumer = time.Second
+	// For one attempt to create a consumer: a request to a leader that has died is never answered.
+	// After a timeout the client allows for a slow cluster.
+	createConsumer      = 600 * time.Millisecond
+	createConsumerAgain = time.Second
 )
 
 // follower is clients that each follow a stream with an ordered consumer: ephemeral, R1 in memory,
@@ -46,47 +48,52 @@ func (w *follower) setup(ctx context.Context, e *Env, stream string, clients int
 
 // follow reads until ctx ends.
 func (w *follower) follow(ctx context.Context, c *Client, i int) {
-	for ctx.Err() == nil {
-		if err := w.readOn(ctx, c, i); err != nil {
-			c.env.Logger().Debug("ordered consumer", "client", c.Name, "err", err)
-			await.Sleep(ctx, consumerRetry)
+	for patience := createConsumer; ctx.Err() == nil; {
+		err := w.readOn(ctx, c, i, patience)
+		c.env.Logger().Debug("ordered consumer", "client", c.Name, "err", err)
+		patience = createConsumer
+		if errors.Is(err, context.DeadlineExceeded) {
+			patience = createConsumerAgain
 		}
+		c.pauseAfter(ctx, err)
 	}
 }
 
-// readOn follows the stream until its consumer fails.
-func (w *follower) readOn(ctx context.Context, c *Client, i int) error {
-	cons, err := w.create(ctx, c, w.received[i].Load())
+// readOn follows the stream until its consumer or its connection fails. It uses Fetch, because Messages
+// takes a second or more to miss heartbeats.
+func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.Duration) error {
+	ctx, release := c.whileConnected(ctx)
+	defer release()
+	asked := time.Now()
+	cons, err := w.create(ctx, c, w.received[i].Load(), patience)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
+	heartbeat := max(pullHeartbeat, time.Since(asked)) // a distant or busy cluster gets more time
 	if w.received[i].Load() == 0 {
 		w.began[i] = c.env.Recorder.Now()
 	}
-	it, err := cons.Messages(jetstream.PullHeartbeat(heartbeat), jetstream.PullExpiry(4*heartbeat))
-	if err != nil {
-		return fmt.Errorf("pull: %w", err)
-	}
-	defer it.Stop()
-	for n := uint64(1); ; n++ {
-		// The wait must not be shorter than the heartbeat. Every call of Next counts heartbeats from the
-		// start, so short waits never notice a dead consumer.
-		m, err := it.Next(jetstream.NextContext(ctx))
-		if ctx.Err() != nil {
-			return nil
-		}
+	for n := uint64(0); ; {
+		batch, err := cons.Fetch(followBatch, jetstream.FetchContext(ctx), jetstream.FetchHeartbeat(heartbeat))
 		if err != nil {
-			return fmt.Errorf("next: %w", err)
+			return fmt.Errorf("pull: %w", err)
 		}
-		if err := w.record(c, i, n, m); err != nil {
-			return err
+		for m := range batch.Messages() {
+			n++
+			if err := w.record(c, i, n, m); err != nil {
+				return err
+			}
+		}
+		if err := batch.Error(); err != nil {
+			return fmt.Errorf("next: %w", err)
 		}
 	}
 }
 
 // create creates a consumer that begins after last.
-func (w *follower) create(ctx context.Context, c *Client, last uint64) (jetstream.Consumer, error) {
-	ctx, cancel := context.WithTimeout(ctx, createConsumer)
+func (w *follower) create(ctx context.Context, c *Client, last uint64,
+	patience time.Duration) (jetstream.Consumer, error) {
+	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	cfg := w.first
 	cfg.AckPolicy, cfg.InactiveThreshold, cfg.Replicas, cfg.MemoryStorage = jetstream.AckNonePolicy, idleThreshold, 1, true

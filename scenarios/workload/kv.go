@@ -54,6 +54,8 @@ type KV struct {
 	Keys    int     // 0 means 8; all clients share them
 	Rate    float64 // operations a second and client, while none is overdue; 0 means 20
 	Mix     Mix     // the zero value means DefaultMix
+	// Timeout is for one operation; 0 means 2 s. A request to a lost leader stops its client for so long.
+	Timeout time.Duration
 
 	Group
 }
@@ -88,7 +90,7 @@ func (c *Client) ensureBucket(ctx context.Context, cfg jetstream.KeyValueConfig)
 // Run implements Workload.
 func (w *KV) Run(ctx context.Context, e *Env) error {
 	r := &register{target: w.Target, prefix: "k", keys: cmp.Or(w.Keys, 8), mix: cmp.Or(w.Mix, DefaultMix),
-		timeout: opTimeout}
+		timeout: cmp.Or(w.Timeout, opTimeout)}
 	return r.run(ctx, e, &w.Group, cmp.Or(w.Rate, 20), func(ctx context.Context, c *Client, op *history.Op) error {
 		return c.kvOp(ctx, w.Target, op)
 	})
