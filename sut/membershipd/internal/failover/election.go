@@ -22,6 +22,7 @@ type election struct {
 	node   server.RaftNode
 	status unexported.RaftStatus
 	began  time.Time
+	quorum time.Time // when a quorum last answered
 
 	terms    [2]uint64 // this member's, and the highest
 	waiting  time.Time // since when the pre-vote succeeds in these terms
@@ -40,6 +41,9 @@ const (
 
 // next returns what to do after a pre-vote. A turn is the time that one election may take.
 func (e *election) next(now time.Time, self string, p prevote, turn time.Duration) action {
+	if len(p.ballots) >= p.quorum {
+		e.quorum = now
+	}
 	outcome, turns := p.decide(self)
 	if outcome == refused || outcome == abstain {
 		e.waiting = time.Time{}

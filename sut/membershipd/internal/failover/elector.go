@@ -73,7 +73,7 @@ func (e *elector) round(ctx context.Context, v view) error {
 			}
 		case postpone:
 			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
-				e.raft.Postpone(el.node, el.status, now.Sub(el.began))
+				e.raft.Postpone(el.node, el.status, now.Sub(el.quorum))
 			}
 		case wait:
 		}
@@ -115,8 +115,8 @@ func (e *elector) survey(v view) (open []*election, err error) {
 		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupFor:
 		default:
 			if el == nil {
-				el = &election{node: node, began: time.Now()}
-				e.event = el.began
+				e.event = time.Now()
+				el = &election{node: node, began: e.event, quorum: e.event}
 			}
 			el.status, elections[node], open = s, el, append(open, el)
 		}

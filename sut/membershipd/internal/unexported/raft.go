@@ -148,19 +148,21 @@ func (r *Raft) Campaign(node server.RaftNode, was RaftStatus) bool {
 
 // Times of nats-server.
 const (
-	leaderForgotten  = 4 * time.Second  // the shortest election timeout
+	leaderForgotten  = 4 * time.Second // the shortest election timeout
+	quorumLostAfter  = 10 * time.Second
 	quorumLostSignal = 20 * time.Second // between two advisories
 )
 
 // Postpone starts a follower's election timer again. Like the candidate that it would have become,
-// the follower forgets a silent leader, and publishes the advisory QUORUM_LOST.
-func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, leaderless time.Duration) {
+// the follower forgets a silent leader, and publishes the advisory QUORUM_LOST after some time in a
+// minority.
+func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, inMinority time.Duration) {
 	r.ifStill(node, was, func(n unsafe.Pointer) {
 		resetElectionTimeout(n)
 		if was.Leader != "" && time.Since(was.Heard) > leaderForgotten {
 			updateLeader(n, "")
 		}
-		if leaderless > 2*leaderForgotten && time.Since(*r.at.quorumLost.of(n)) > quorumLostSignal {
+		if inMinority > quorumLostAfter && time.Since(*r.at.quorumLost.of(n)) > quorumLostSignal {
 			*r.at.quorumLost.of(n) = time.Now()
 			updateLeadChange(n, false)
 		}
