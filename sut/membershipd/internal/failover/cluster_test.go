@@ -1,0 +1,184 @@
+package failover_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net"
+	"net/netip"
+	"net/url"
+	"os"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+	_ "unsafe" // for go:linkname
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/membershipd/internal/failover"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+//go:linkname minElectionTimeout github.com/nats-io/nats-server/v2/server.minElectionTimeout
+var minElectionTimeout time.Duration
+
+//go:linkname maxElectionTimeout github.com/nats-io/nats-server/v2/server.maxElectionTimeout
+var maxElectionTimeout time.Duration
+
+//go:linkname lostQuorumCheck github.com/nats-io/nats-server/v2/server.lostQuorumCheck
+var lostQuorumCheck time.Duration
+
+// TestMain stops nats-server's own timers. So no test needs to measure who has elected a leader.
+func TestMain(m *testing.M) {
+	minElectionTimeout, maxElectionTimeout, lostQuorumCheck = time.Hour, 2*time.Hour, time.Hour
+	os.Exit(m.Run())
+}
+
+// cluster is nats-servers in this process, with a proxy in each route.
+type cluster struct {
+	t       *testing.T
+	servers []*server.Server
+	stop    []context.CancelFunc // make a node passive
+	links   sync.Map             // [2]int -> linkState
+}
+
+type linkState int
+
+const (
+	open linkState = iota
+	closed
+	stalled
+)
+
+const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
+system_account: SYS`
+
+func newCluster(t *testing.T, size int) *cluster {
+	t.Parallel()
+	c := &cluster{t: t}
+	ports, err := loopback.ReserveAll(size + 1)
+	c.check(err)
+	t.Cleanup(func() { c.check(loopback.ReleaseAll(ports)) })
+	for i := range size {
+		o := &server.Options{}
+		c.check(o.ProcessConfigString(accounts))
+		o.ServerName, o.Host, o.Port, o.NoSigs = fmt.Sprint("n", i), "127.0.0.1", server.RANDOM_PORT, true
+		o.JetStream, o.StoreDir, o.AuthTimeout = true, t.TempDir(), 60
+		// The advertised port has no listener, so gossip finds no way around the proxies.
+		o.Cluster = server.ClusterOpts{Name: "c", Host: o.Host, Port: int(netip.MustParseAddrPort(ports[i].Addr).Port()),
+			Advertise: ports[size].Addr, PoolSize: 1}
+		for j := range size {
+			o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: c.proxy(i, j, ports[j].Addr)})
+		}
+		c.start(o)
+	}
+	return c
+}
+
+func (c *cluster) start(o *server.Options) {
+	srv, err := server.NewServer(o)
+	c.check(err)
+	srv.Start()
+	c.t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
+	c.servers = append(c.servers, srv)
+	sys := c.connect(len(c.servers)-1, "SYS")
+	_, err = sys.Subscribe("beat", func(m *nats.Msg) { _ = m.Respond(nil) })
+	c.check(err)
+	ctx, stop := context.WithCancel(c.t.Context())
+	var running sync.WaitGroup
+	running.Go(func() {
+		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: failover.NewSignal(),
+			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", o.ServerName),
+			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }, Campaigned: func() {}, SteppedDown: func() {}})
+		if err != nil {
+			c.t.Error(err)
+		}
+	})
+	c.stop = append(c.stop, func() { stop(); running.Wait() })
+	c.t.Cleanup(running.Wait)
+}
+
+func (c *cluster) connect(node int, account string) *nats.Conn {
+	nc, err := nats.Connect("", nats.InProcessServer(c.servers[node]), nats.UserInfo(account, ""),
+		nats.Timeout(time.Minute))
+	c.check(err)
+	c.t.Cleanup(nc.Close)
+	return nc
+}
+
+func (c *cluster) proxy(from, to int, target string) (address string) {
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	c.check(err)
+	c.t.Cleanup(func() { _ = l.Close() })
+	is := func(s linkState) bool { now, _ := c.links.Load([2]int{from, to}); return now == s }
+	forward := func(dst, src net.Conn) {
+		defer dst.Close() //nolint:errcheck // ends the other direction
+		for buf := make([]byte, 32<<10); ; {
+			n, err := src.Read(buf)
+			if err != nil || !await.Until(c.t.Context(), 20*time.Millisecond, func() bool { return !is(stalled) }) {
+				return
+			}
+			if is(closed) {
+				return
+			}
+			_, _ = dst.Write(buf[:n]) // the other direction notices an error
+		}
+	}
+	go func() {
+		for in, err := l.Accept(); err == nil; in, err = l.Accept() {
+			out, err := net.Dial("tcp", target)
+			if err != nil {
+				_ = in.Close()
+				continue
+			}
+			go forward(out, in)
+			go forward(in, out)
+		}
+	}()
+	return l.Addr().String()
+}
+
+// set changes the links between a node and some others.
+func (c *cluster) set(s linkState, node int, others ...int) {
+	for _, other := range others {
+		c.links.Store([2]int{node, other}, s)
+		c.links.Store([2]int{other, node}, s)
+	}
+}
+
+func (c *cluster) except(nodes ...int) (others []int) {
+	for i := range c.servers {
+		if !slices.Contains(nodes, i) {
+			others = append(others, i)
+		}
+	}
+	return others
+}
+
+func (c *cluster) groups(node int) []server.RaftNode {
+	raft, err := unexported.OpenRaft(c.servers[node])
+	c.check(err)
+	groups, err := raft.Groups()
+	c.check(err)
+	return groups
+}
+
+func (c *cluster) until(what string, done func() bool) {
+	c.t.Helper()
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
+	defer cancel()
+	if !await.Until(ctx, 20*time.Millisecond, done) {
+		c.t.Fatalf("waited in vain until %s", what)
+	}
+}
+
+func (c *cluster) check(err error) {
+	c.t.Helper()
+	if err != nil {
+		c.t.Fatal(err)
+	}
+}
