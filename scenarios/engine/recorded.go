@@ -19,12 +19,15 @@ type claimInputs struct {
 	Density float64                     `json:"density,omitempty"` // share of the usual operations
 	Exits   bool                        `json:"exits,omitempty"`   // the exits of the servers were recorded
 	Race    bool                        `json:"race,omitempty"`    // the build has the race detector
+
+	FastFailover bool `json:"fast_failover,omitempty"` // see [Run.FastFailover]
 }
 
 // Claims returns the claims of a run that has ended, with the inputs that lead to them.
 func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
-		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race}
+		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race,
+		FastFailover: r.fastFailover}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -69,7 +72,7 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 	if err != nil {
 		return nil, err
 	}
-	r.Rec, r.unwatched = history.Recorded(h), !in.Exits
+	r.Rec, r.unwatched, r.fastFailover = history.Recorded(h), !in.Exits, in.FastFailover
 	if in.Chosen != nil {
 		r.Chosen = in.Chosen
 	}

@@ -70,6 +70,8 @@ type Run struct {
 	watched   []cluster.Node // all that were ever members
 	unwatched bool           // the backend does not record exits
 
+	fastFailover bool
+
 	supervisors     sync.WaitGroup
 	stopSupervisors context.CancelFunc // nil while none runs
 

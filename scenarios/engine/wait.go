@@ -172,6 +172,9 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	switch {
 	case err != nil:
 		return err
+	case p.OK && r.converged.IsZero():
+		r.converged = time.Now()
+		return r.detectFailover(ctx)
 	case p.OK:
 		r.converged = time.Now()
 	case r.Scenario.Recovery == 0 || r.converged.IsZero():
