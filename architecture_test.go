@@ -188,6 +188,7 @@ var floors = []string{
 	"scenarios/internal/generate",
 	"scenarios/internal/app",
 	"scenarios/internal/tap",
+	"scenarios/internal/hold",
 	"scenarios/traffic",
 	"scenarios/engine",
 	"scenarios/workload/access",

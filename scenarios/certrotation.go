@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/certs"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -22,7 +23,7 @@ const (
 // that no connection is left that was made with an old certificate.
 func certRotation() engine.Scenario {
 	return engine.Scenario{
-		Name: "cert-rotation", Family: "cert-rotation", Seconds: 75,
+		Name: "cert-rotation", Family: "cert-rotation", Seconds: 45,
 		Doc: "every certificate is replaced under load, by SIGHUP and by a change of the files, then both authorities: no " +
 			"connection is lost, and invalid certificates are refused",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, TLS: true,
@@ -52,15 +53,15 @@ func certRotation() engine.Scenario {
 					steps = append(steps, engine.Do("install "+f.Name, c.InstallInvalid(f)))
 				}
 			}
-			steps = append(steps, engine.Mark("rotated"))
+			steps = append(steps, hold.Evidence("rotated"), engine.Mark("rotated"))
 			for _, id := range p.Nodes() {
 				steps = append(steps, engine.Do("restart "+string(id), func(ctx context.Context, r *engine.Run) error {
 					return r.RestartNode(ctx, id)
 				}), engine.Converge(fmt.Sprintf("after the restart of %s", id)))
 			}
-			return traffic.UnderLoad(traffic.Writers(p),
+			return underLoad(traffic.Writers(p),
 				append(steps, engine.Do("read the certificates of every node", c.CheckAfterRestart),
-					engine.MoreOps(traffic.OpsBetween), engine.Mark("restarted"))...)
+					hold.Evidence("restarted"), engine.Mark("restarted"))...)
 		},
 		Claims: rotationClaims,
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -73,7 +74,8 @@ func ClockRunning() engine.Scenario {
 				engine.Inject("cut", faults.Isolate(), faults.Follower(minutesReplicas)),
 				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), engine.Chosen("leader")), engine.Mark("wrong"),
 				engine.Hold("a follower is isolated", time.Second), engine.Heal("cut"),
-				engine.Hold("clock an hour ahead", clockWrongFor), countAged(w, "wrong"), engine.Mark("wrong-end"),
+				engine.Hold("clock an hour ahead", clockWrongFor), countAged(w, "wrong"),
+				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
 				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 			})
@@ -99,7 +101,8 @@ func clockAge() engine.Scenario {
 				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), faults.Leader(minutesReplicas)), engine.Mark("wrong"),
 				engine.Hold("clock an hour ahead", clockWrongFor/2), countAged(w, "wrong"),
 				engine.Inject("restart", faults.Restart(), engine.Chosen("wrong")), engine.Heal("restart"),
-				engine.Hold("restarted with a wrong clock", clockWrongFor/2), countAged(w, "restarted"), engine.Mark("wrong-end"),
+				engine.Hold("restarted with a wrong clock", clockWrongFor/2), countAged(w, "restarted"),
+				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
 				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 			})

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -48,7 +49,7 @@ var (
 func coldStart() engine.Scenario {
 	var empty, later []startCase
 	return engine.Scenario{
-		Name: "cold-start", Family: "cold-start", Seconds: 130,
+		Name: "cold-start", Family: "cold-start", Seconds: 55,
 		Doc: "the cluster starts in different orders, with different pauses, after different kinds of stop: it converges " +
 			"by itself, with all data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -67,7 +68,7 @@ func coldStart() engine.Scenario {
 				steps = append(steps, c.start(len(empty)+i+1)...)
 				steps = append(steps, engine.MoreOps(traffic.OpsBetween))
 			}
-			return append(steps, engine.StopLoad(), engine.Converge("at the end"))
+			return append(steps, hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var marks []string
@@ -95,7 +96,8 @@ func wipedMajority() engine.Scenario {
 					return errors.Join(wipeNode(ctx, r, ids[0]), wipeNode(ctx, r, ids[1]))
 				}),
 				engine.Start(startPauses[2], ids...), engine.Converge("with one full disk"))...)
-			return append(steps, engine.MoreOps(2*traffic.OpsBetween), engine.StopLoad(), engine.Converge("at the end"))
+			return append(steps, engine.MoreOps(2*traffic.OpsBetween), hold.Traffic(), engine.StopLoad(),
+				engine.Converge("at the end"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return traffic.WriterClaims(r, 100, 100, check.Preconditions{MinOps: 200})

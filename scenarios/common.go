@@ -3,13 +3,16 @@ package scenarios
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
 )
 
 // Bounds that many claims share, in seconds.
@@ -20,6 +23,31 @@ const (
 	strandedSeconds = 10   // a client without a success in the last seconds of a window is stranded
 	minPollHz       = 10.0 // polls of a health endpoint
 )
+
+// Bounds of builds with fast failover, in seconds. An election that waits for nats-server's own
+// timeout takes 4 to 9 s.
+const (
+	fastKillGap    = 3.0  // without a success, after a node was killed or stopped
+	fastSilenceGap = 3.8  // the same after it froze or was cut off
+	fastReturn     = 10.0 // as writesReturn; most of it is for the start of a daemon on a busy machine
+)
+
+// bound is fast for a build with fast failover, and usual for any other.
+func bound(r *engine.Run, fast, usual float64) float64 {
+	if r.FastFailover() {
+		return fast
+	}
+	return usual
+}
+
+// underLoad is [traffic.UnderLoad] with as much traffic as the claims need.
+func underLoad(clients []workload.Workload, steps ...engine.Step) []engine.Step {
+	return traffic.UnderLoad(clients, append(slices.Clip(steps), hold.Traffic())...)
+}
+
+// lastAnswers lets the answers arrive that a node sent before a fault hit it. They are no evidence
+// of a failover.
+func lastAnswers() engine.Step { return engine.Hold("answers in flight arrive", time.Second) }
 
 // noQuorum is what a node must say when it is not ready because it has no quorum.
 var noQuorum = []string{"no quorum"}
@@ -36,8 +64,8 @@ type faultPhase struct {
 
 func (p faultPhase) window() check.Window { return engine.Window(p.name, p.name+"-end") }
 
-// steps injects the fault, does something while it is in force, heals it and waits for a steady
-// state.
+// steps injects the fault, does something while it is in force, heals it once the claims about
+// the phase have their evidence, and waits for a steady state.
 func (p faultPhase) steps(during ...engine.Step) []engine.Step {
 	return slices.Concat([]engine.Step{engine.Inject(p.name, p.fault, p.on), engine.Mark(p.name)}, during, p.end())
 }
@@ -50,8 +78,8 @@ func (p faultPhase) stepsFromInjection(during ...engine.Step) []engine.Step {
 
 func (p faultPhase) end() []engine.Step {
 	return []engine.Step{
-		engine.Mark(p.name + "-end"), engine.Heal(p.name), engine.Converge("after " + p.name),
-		engine.MoreOps(traffic.OpsBetween),
+		hold.Evidence(p.name + "-end"), engine.Mark(p.name + "-end"), engine.Heal(p.name),
+		engine.Converge("after " + p.name), engine.MoreOps(traffic.OpsBetween),
 	}
 }
 

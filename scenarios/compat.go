@@ -2,9 +2,13 @@ package scenarios
 
 import (
 	"context"
+	"slices"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -60,4 +64,14 @@ func Execute(ctx context.Context, s Scenario, set Settings) (reports.Proof, stri
 // Deprecated: use [engine.NewPlan].
 func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, n Nemesis) *Plan {
 	return engine.NewPlan(s, kind, seed, full, n)
+}
+
+// UnderFaults is a plan in which these steps inject faults while clients use the cluster. The marks
+// "faults" and "faults-end" enclose the faults and the time after them, in which every client must
+// be served again.
+func UnderFaults(clients []workload.Workload, faults ...engine.Step) []engine.Step {
+	return traffic.UnderLoad(clients, slices.Concat([]engine.Step{engine.Mark("faults")}, faults, []engine.Step{
+		engine.Converge("after the last fault"), engine.MoreOps(traffic.OpsBetween),
+		engine.Hold("every client recovers", (sequenceGap+1)*time.Second), engine.Mark("faults-end"),
+	})...)
 }

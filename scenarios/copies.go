@@ -60,7 +60,7 @@ func Copies() engine.Scenario {
 				&workload.Copy{Target: salesStream, Sources: []string{traffic.OrdersStream, refundsStream}},
 				&workload.Copy{Target: bucketMirror, Mirror: traffic.BucketStream},
 			}
-			return traffic.UnderLoad(clients,
+			return underLoad(clients,
 				engine.Choose("origins", faults.Follower(faults.MetaGroup)), // no leader can be moved without a meta leader
 				traffic.MakeLeaderOf("origins", traffic.OrdersStream, refundsStream, traffic.BucketStream),
 				engine.Choose("copies", ordersFollower()),

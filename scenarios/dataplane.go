@@ -18,8 +18,6 @@ import (
 )
 
 const (
-	dataplaneDown = 18 * time.Second // longer than an election and the 3 s in which clients notice a silent connection
-
 	// Longest times without a success, in seconds.
 	coreGap       = 6.0  // core NATS clients need another node only
 	nodeLostGap   = 15.0 // consumers of the lost node need an election too
@@ -42,28 +40,29 @@ var clientKinds = map[string][]string{
 // dataplaneFailovers take a node away from clients of every kind. Clients stay on the node that
 // they fail over to, so killing and freezing are two scenarios: the victim always has clients.
 func dataplaneFailovers() []engine.Scenario {
-	return []engine.Scenario{dataplaneFailover("kill", "is killed", faults.Kill()),
-		dataplaneFailover("pause", "freezes", faults.Pause())}
+	return []engine.Scenario{dataplaneFailover("kill", "is killed", faults.Kill(), fastKillGap),
+		dataplaneFailover("pause", "freezes", faults.Pause(), fastSilenceGap)}
 }
 
-func dataplaneFailover(name, what string, fault faults.Constructor) engine.Scenario {
+func dataplaneFailover(name, what string, fault faults.Constructor, fastGap float64) engine.Scenario {
 	follower, leader := faultPhase{name + "-follower", fault, ordersFollower()},
 		faultPhase{name + "-leader", fault, ordersLeader()}
 	return engine.Scenario{
-		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 70,
+		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20,
 		Doc: fmt.Sprintf("the node of clients of eight kinds %s, at first a follower and then the leader of their stream: "+
 			"another node serves every client, and consumers skip nothing", what),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// With fewer operations, the pauses between them are longer than a failover.
 		MinDensity: 1,
 		Steps: func(*engine.Plan) []engine.Step {
-			return traffic.UnderLoad(dataplaneClients(), slices.Concat(
-				follower.stepsFromInjection(engine.Hold("clients fail over", dataplaneDown)),
-				leader.stepsFromInjection(engine.Hold("clients fail over", dataplaneDown)),
+			return underLoad(dataplaneClients(), slices.Concat(
+				follower.stepsFromInjection(lastAnswers()),
+				leader.stepsFromInjection(lastAnswers()),
 				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)})...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
-			cs := slices.Concat(failoverClaims(r, follower, nodeLostGap), failoverClaims(r, leader, leaderLostGap))
+			cs := slices.Concat(failoverClaims(r, follower, fastGap, nodeLostGap),
+				failoverClaims(r, leader, fastGap, leaderLostGap))
 			return append(cs, traffic.StreamIntact(300), traffic.KVLinearizable(r, 200), traffic.KVDurable(),
 				engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again after its ack was "+
 					"confirmed.",
@@ -97,7 +96,8 @@ func dataplaneClients() []workload.Workload {
 }
 
 // failoverClaims are about all clients, and about those that were connected to the lost node.
-func failoverClaims(r *engine.Run, p faultPhase, maxGap float64) []reports.Claim {
+func failoverClaims(r *engine.Run, p faultPhase, fastGap, usualGap float64) []reports.Claim {
+	maxGap, maxCore, maxMoved := bound(r, fastGap, usualGap), bound(r, fastGap, coreGap), bound(r, fastGap, leaderLostGap)
 	core, jetstream := clientsOn(r, p.name)
 	gaps := func(id, text string, maxGap float64, clients []string) reports.Claim {
 		c := check.ClientGaps{Window: p.window(), Clients: clients, MaxGapSeconds: maxGap, EndSeconds: dataplaneStranded}
@@ -116,9 +116,9 @@ func failoverClaims(r *engine.Run, p faultPhase, maxGap float64) []reports.Claim
 	return []reports.Claim{
 		engine.Claim(p.name+"-served", fmt.Sprintf("Every client is served again within %g s.", maxGap), all),
 		gaps("-core-moved", fmt.Sprintf("Core NATS clients of the lost node (%s) are served by another one within %g s.",
-			strings.Join(core, ", "), coreGap), coreGap, core),
+			strings.Join(core, ", "), maxCore), maxCore, core),
 		gaps("-jetstream-moved", fmt.Sprintf("JetStream clients of the lost node (%s) are served by another one within %g s.",
-			strings.Join(jetstream, ", "), leaderLostGap), leaderLostGap, jetstream),
+			strings.Join(jetstream, ", "), maxMoved), maxMoved, jetstream),
 	}
 }
 

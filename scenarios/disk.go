@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	diskFor = 30 * time.Second
+	diskFor = 15 * time.Second // diskReadyGrace, and some restarts of a daemon that gives up
 	// diskReadyGrace is how long a node whose disk fails may still report that it is ready, in
 	// seconds.
 	diskReadyGrace = 8
@@ -66,10 +66,10 @@ func slowDisk() engine.Scenario {
 
 func onDisk(phase faultPhase, doc string) engine.Scenario {
 	return engine.Scenario{
-		Name: phase.name, Family: "disk-fault", Nightly: true, Seconds: 80, PowerFS: true, Doc: doc,
+		Name: phase.name, Family: "disk-fault", Nightly: true, Seconds: 30, PowerFS: true, Doc: doc,
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapDiskFaults},
 		Steps: func(p *engine.Plan) []engine.Step {
-			return traffic.UnderLoad(traffic.Writers(p), append([]engine.Step{engine.Supervise()},
+			return underLoad(traffic.Writers(p), append([]engine.Step{engine.Supervise()},
 				phase.steps(engine.Hold("the disk fails", diskFor))...)...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

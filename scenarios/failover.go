@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
@@ -44,7 +45,7 @@ func starts() engine.Scenario {
 					}), engine.Converge("after the restart of "+string(id)))
 				}
 			}
-			return append(steps, engine.MoreOps(traffic.OpsBetween), engine.StopLoad())
+			return append(steps, engine.MoreOps(traffic.OpsBetween), hold.Traffic(), engine.StopLoad())
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{traffic.StreamIntact(100), engine.Converged(r),
@@ -80,7 +81,7 @@ func failover() engine.Scenario {
 					engine.Hold("one node down", failoverDown), engine.Heal(name), engine.Converge("after "+name),
 					engine.MoreOps(traffic.OpsBetween))
 			}
-			return append(steps, engine.Mark("kills-end"), engine.StopLoad())
+			return append(steps, hold.Evidence("kills-end"), engine.Mark("kills-end"), hold.Traffic(), engine.StopLoad())
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			w := engine.Window("kills", "kills-end")

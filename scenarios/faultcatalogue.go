@@ -37,7 +37,7 @@ func everyFault() engine.Scenario {
 					steps = append(steps, ifPossible(d, s))
 				}
 			}
-			return traffic.UnderLoad(traffic.Writers(p), append(steps, engine.MoreOps(traffic.OpsBetween))...)
+			return underLoad(traffic.Writers(p), append(steps, engine.MoreOps(traffic.OpsBetween))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim

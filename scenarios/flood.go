@@ -46,7 +46,7 @@ func connectionFlood() engine.Scenario {
 			f := &floodRun{idle: &flood.Idle{}, wanted: min(idleConnections, flood.MaxConnections())}
 			clients := append(traffic.Writers(p), &workload.Responders{Clients: 3},
 				&workload.Requesters{Clients: 3, Rate: coreRate, Timeout: 2 * time.Second})
-			return traffic.UnderLoad(clients,
+			return underLoad(clients,
 				engine.Do("measure memory", f.measureServers("servers-before")),
 				engine.Mark("baseline"), engine.Hold("no flood", baselineFor), engine.Mark("baseline-end"),
 				engine.Do(fmt.Sprintf("open %d connections", f.wanted), f.open),

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -26,16 +27,16 @@ const (
 func foreignData() engine.Scenario {
 	var node, owner cluster.NodeID
 	return engine.Scenario{
-		Name: "foreign-data", Family: "foreign-data", Only: cluster.Membershipd, Seconds: 35,
+		Name: "foreign-data", Family: "foreign-data", Only: cluster.Membershipd, Seconds: 20,
 		Doc:   "a node is started on the data directory of another node: it refuses to run, and the others serve",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			ids := p.ShuffledNodes()
 			node, owner = ids[0], ids[1]
-			return traffic.UnderLoad(traffic.Writers(p),
+			return underLoad(traffic.Writers(p),
 				changeOwner(node, node, owner), engine.ExpectExit(node, wrongSettings, "belongs to node"),
 				engine.Mark("foreign"), engine.Start(0, node),
-				engine.Hold("on another node's data directory", foreignFor), engine.Mark("own"),
+				engine.Hold("on another node's data directory", foreignFor), hold.Evidence("own"), engine.Mark("own"),
 				changeOwner(node, owner, node), engine.Start(0, node), engine.Converge("on its own data directory"),
 				engine.MoreOps(traffic.OpsBetween))
 		},

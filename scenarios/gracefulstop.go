@@ -2,7 +2,6 @@ package scenarios
 
 import (
 	"fmt"
-	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
@@ -17,7 +16,6 @@ const (
 	eventClients = 6  // senders, and as many subscribers: two of each start at each node
 	eventRate    = 40 // per second and sender
 	eventPairs   = 300
-	stoppedFor   = 12 * time.Second // longer than stopGap
 	stopGap      = 10
 )
 
@@ -25,7 +23,7 @@ const (
 func gracefulStop() engine.Scenario {
 	var phases []faultPhase
 	return engine.Scenario{
-		Name: "graceful-stop", Family: "graceful-stop", Seconds: 80,
+		Name: "graceful-stop", Family: "graceful-stop", Seconds: 25,
 		Doc: "each node is stopped with SIGTERM under load: no message that a server accepted is lost, not even a core " +
 			"NATS message",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -35,9 +33,9 @@ func gracefulStop() engine.Scenario {
 			for _, id := range p.ShuffledNodes() {
 				ph := faultPhase{"stop-" + string(id), faults.Stop(), faults.Nodes(id)}
 				phases = append(phases, ph)
-				steps = append(steps, ph.stepsFromInjection(engine.Hold("one node is down", stoppedFor))...)
+				steps = append(steps, ph.stepsFromInjection(lastAnswers())...)
 			}
-			return traffic.UnderLoad([]workload.Workload{
+			return underLoad([]workload.Workload{
 				traffic.Orders(), &workload.Subscribers{Clients: eventClients},
 				&workload.Senders{Clients: eventClients, Rate: eventRate},
 			}, steps...)
@@ -50,7 +48,7 @@ func gracefulStop() engine.Scenario {
 					Drained: []string{traffic.OrdersStream}}),
 			}
 			for _, ph := range phases {
-				cs = append(cs, writesGoOn(ph.name+"-write-gap", ph.window(), stopGap, 20),
+				cs = append(cs, writesGoOn(ph.name+"-write-gap", ph.window(), bound(r, fastKillGap, stopGap), 20),
 					engine.Claim(ph.name+"-core-delivered", fmt.Sprintf("During %s every core NATS message that a server accepted "+
 						"reaches every subscriber that stays connected.", ph.name),
 						check.CoreDelivered{Window: ph.window(), Target: workload.EventSubject, MinPairs: eventPairs,

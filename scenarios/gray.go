@@ -66,7 +66,7 @@ func gray(name, what string, needs cluster.Capability, phases ...faultPhase) eng
 			for _, ph := range phases {
 				steps = append(steps, ph.steps(watchLeader(ph, grayFor))...)
 			}
-			return traffic.UnderLoad(traffic.Writers(p), steps...)
+			return underLoad(traffic.Writers(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/flood"
 	"github.com/unibus/unibus/sut/await"
@@ -41,7 +42,7 @@ func greedyClients() engine.Scenario {
 			strangers := &floodRun{idle: &flood.Idle{Routes: true}, wanted: silentRoutes}
 			member := &flood.Member{Connections: greedyConnections, Subject: floodSubject,
 				Subscriptions: greedySubscribes, Allowed: greedyAccepted}
-			return traffic.UnderLoad(traffic.Writers(p),
+			return underLoad(traffic.Writers(p),
 				engine.Do("measure memory", f.measureServers("servers-before")),
 				engine.Mark("flood"),
 				engine.Do(fmt.Sprintf("open %d connections that never log in", f.wanted), f.open),
@@ -51,7 +52,7 @@ func greedyClients() engine.Scenario {
 				engine.Do("one member takes what it gets", func(ctx context.Context, r *engine.Run) error {
 					return f.greedy(ctx, r, member)
 				}),
-				engine.Mark("flood-end"), engine.MoreOps(traffic.OpsBetween))
+				hold.Evidence("flood-end"), engine.Mark("flood-end"), engine.MoreOps(traffic.OpsBetween))
 		},
 		Claims: greedyClaims,
 	}

@@ -39,7 +39,7 @@ func limit(name, what string, fault faults.Constructor, needs cluster.Capability
 			for _, ph := range phases {
 				steps = append(steps, ph.stepsFromInjection(engine.Hold("at the limit", limitFor))...)
 			}
-			return traffic.UnderLoad(traffic.Standard(p), steps...)
+			return underLoad(traffic.Standard(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim

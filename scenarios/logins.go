@@ -23,7 +23,7 @@ const (
 func authColdStart() engine.Scenario {
 	var alone []cluster.NodeID // in the order of the rounds
 	return engine.Scenario{
-		Name: "auth-cold-start", Family: "auth-cold-start", Only: cluster.Membershipd, Seconds: 75,
+		Name: "auth-cold-start", Family: "auth-cold-start", Only: cluster.Membershipd, Seconds: 40,
 		Doc: "after a cold start users log in, even at a node without a quorum: known users succeed; disabled users, " +
 			"replaced keys and strangers never do",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

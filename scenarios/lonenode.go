@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"context"
 	"fmt"
 	"syscall"
 	"time"
@@ -8,18 +9,21 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 const (
-	loneFor     = 20 * time.Second // nats-server up to 2.15.2 reports 200 again after 6.5 to 17.6 s
-	twoEmptyFor = 10 * time.Second
-	pollsWithin = time.Second // for the next poll of every endpoint, also in the simulation
+	loneFor    = 20 * time.Second // nats-server up to 2.15.2 reports 200 again after 6.5 to 17.6 s
+	startedFor = 10 * time.Second // longer than an election timeout; a node that starts alone has led nothing
+	startLimit = 30 * time.Second // until a daemon answers for the first time
 
-	livenessTime = 10.0 // seconds until a daemon answers for the first time: 4 s were seen on two cores with four clusters
+	livenessTime = 10.0 // seconds of grace in a window without the mark of [untilLive]
 )
 
 // loneNodes leave one node without its peers.
@@ -34,7 +38,7 @@ func loneNodes() []engine.Scenario {
 func loneNode(id cluster.NodeID) engine.Scenario {
 	var peers []cluster.NodeID // in the order in which they start
 	return engine.Scenario{
-		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 125,
+		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 65,
 		Doc: fmt.Sprintf("%s is alone on an empty store, then after the cluster had run, then after its peers were killed: "+
 			"it is never ready and acknowledges no write", id),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -44,26 +48,43 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 			second, third := peers[0], peers[1]
 			settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
 			return []engine.Step{
-				engine.Mark("empty-alone"), engine.Start(0, id), engine.StartLoad(settings),
-				engine.Hold("alone on an empty store", loneFor),
-				engine.Mark("empty-second"), engine.Start(0, second), engine.Hold("two of three on empty stores", twoEmptyFor),
+				engine.Mark("empty-alone"), engine.Start(0, id), untilLive(id, "empty-alone"), engine.StartLoad(settings),
+				engine.Hold("alone on an empty store", startedFor), hold.Evidence("empty-second"),
+				engine.Mark("empty-second"), engine.Start(0, second), untilLive(second, "empty-second"),
+				engine.Hold("two of three on empty stores", startedFor), hold.Evidence("empty-third"),
 				engine.Mark("empty-third"), engine.Start(0, third), engine.Converge("third node on empty stores"),
 				engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1),
 
 				engine.StopAll(syscall.SIGTERM),
-				engine.Mark("ran-alone"), engine.Start(0, id), engine.Hold("alone after the cluster had run", loneFor),
-				engine.Mark("ran-second"), engine.Start(0, second), engine.WaitReady(time.Minute, id, second),
-				engine.MoreOps(60), engine.MoreWrites(traffic.OrdersStream, 20), engine.Hold("both are polled", pollsWithin),
+				engine.Mark("ran-alone"), engine.Start(0, id), untilLive(id, "ran-alone"),
+				engine.Hold("alone after the cluster had run", startedFor), hold.Evidence("ran-second"),
+				engine.Mark("ran-second"), engine.Start(0, second), hold.Evidence("ran-third"),
 				engine.Mark("ran-third"), engine.Start(0, third), engine.Converge("third node after the cluster had run"),
 
 				engine.Inject("peers-killed", faults.Kill(), faults.Nodes(peers...)),
 				engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end"),
 				engine.Heal("peers-killed"), engine.Converge("the peers are back"),
-				engine.MoreOps(60), engine.StopLoad(), engine.Converge("at the end"),
+				engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim { return loneNodeClaims(r, string(id), string(peers[0])) },
 	}
+}
+
+func liveMark(started string) string { return started + "-live" }
+
+// untilLive marks when a node first answers that was started at another mark. The steps go on
+// without the mark if it does not answer, and the claims about its health fail.
+func untilLive(id cluster.NodeID, started string) engine.Step {
+	return engine.Do("wait until "+string(id)+" answers", func(ctx context.Context, r *engine.Run) error {
+		if r.Until(ctx, startLimit, "answer", func(ctx context.Context) bool {
+			_, _, err := observe.Get(ctx, r.Node(id).Endpoints().Live)
+			return err == nil
+		}) == nil {
+			r.Rec.Mark(liveMark(started))
+		}
+		return ctx.Err()
+	})
 }
 
 func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
@@ -71,8 +92,14 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 	ran := engine.Window("ran-alone", "ran-second")
 	left := engine.Window("left", "left-end")
 	alive := func(id string, w check.Window) reports.Claim {
+		grace := livenessTime
+		r.Rec.Last(func(h *history.History) {
+			if _, ok := h.Mark(liveMark(w.From)); ok {
+				w.From, grace = liveMark(w.From), 0
+			}
+		})
 		return engine.Claim(id, "The node's /livez is always 200.", check.HealthCheck{Probe: "live", Nodes: []string{node},
-			Window: w, GraceSeconds: livenessTime, Want: check.WantAlways200, MinHz: minPollHz})
+			Window: w, GraceSeconds: grace, Want: check.WantAlways200, MinHz: minPollHz})
 	}
 	cs := []reports.Claim{
 		neverReady("never-ready-empty", "Alone on an empty store the node is never ready, and names the missing quorum.",
@@ -89,7 +116,7 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 		refusesWrites("no-ack-after-run", "Alone after the cluster had run the node acknowledges no write.", ran),
 		engine.Claim("writes-return", "With the second node, writes to the orders succeed again.",
 			check.Availability{Window: engine.Window("ran-second", "ran-third"), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: writesReturn, MinOK: 10}),
+				WithinSeconds: bound(r, fastReturn, writesReturn), MinOK: 10}),
 		engine.Claim("two-ready", "With the second node, both are ready.",
 			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: engine.Window("ran-second", "ran-third"),
 				Want: check.WantEnds200, MinHz: minPollHz}),
@@ -119,7 +146,7 @@ func refusesWrites(id, text string, w check.Window) reports.Claim {
 // LoneLeader kills the two nodes that do not lead the meta group.
 func LoneLeader() engine.Scenario {
 	return engine.Scenario{
-		Name: "lone-node-leader", Family: "lone-node", Seconds: 60,
+		Name: "lone-node-leader", Family: "lone-node", Seconds: 30,
 		Doc:   "both peers of the meta leader are killed: it is not ready until one of them is back",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
@@ -130,7 +157,7 @@ func LoneLeader() engine.Scenario {
 				engine.Inject("peers-killed", faults.Kill(), engine.NotChosen("survivor")),
 				engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end"),
 				engine.Heal("peers-killed"), engine.Converge("the peers are back"),
-				engine.MoreOps(60), engine.StopLoad(), engine.Converge("at the end"),
+				engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
@@ -177,7 +204,7 @@ func loneNodeControl() engine.Scenario {
 // shows that the quorum is lost.
 func frozenPeers() engine.Scenario {
 	return engine.Scenario{
-		Name: "lone-node-frozen", Family: "lone-node", Only: cluster.Membershipd, Seconds: 50, Nightly: true,
+		Name: "lone-node-frozen", Family: "lone-node", Only: cluster.Membershipd, Seconds: 30, Nightly: true,
 		Doc:   "both peers of the meta leader freeze: it is not ready until they run again",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
@@ -187,7 +214,7 @@ func frozenPeers() engine.Scenario {
 				engine.Inject("peers-frozen", faults.Pause(), engine.NotChosen("survivor")),
 				engine.Mark("left"), engine.Hold("both peers are frozen", noQuorumFor), engine.Mark("left-end"),
 				engine.Heal("peers-frozen"), engine.Converge("the peers run again"),
-				engine.MoreOps(60), engine.StopLoad(), engine.Converge("at the end"),
+				engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"context"
 	"fmt"
 	"time"
 
@@ -8,15 +9,18 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 const (
 	nodeDownFor  = 3 * time.Second
-	patientKills = 3               // kills that wait until the cluster has converged
-	hastyKills   = 3               // kills that do not: they hit catch-up and elections, where published bugs were found
-	hastyPause   = 4 * time.Second // from a start to the next kill; many elections take longer
+	patientKills = 3 // kills that wait until the cluster has converged
+	hastyKills   = 3 // kills that do not: they hit catch-up, where published bugs were found
+	rejoinLimit  = time.Minute
 	// killGap is in seconds. A split vote repeats an election of up to 9 s.
 	killGap = 25
 )
@@ -24,7 +28,7 @@ const (
 // nodeKill kills leaders and followers in turn.
 func nodeKill() engine.Scenario {
 	return engine.Scenario{
-		Name: "node-kill", Family: "node-kill", Seconds: 90, MinDensity: 0.5,
+		Name: "node-kill", Family: "node-kill", Seconds: 35, MinDensity: 0.5,
 		Doc: "the stream leader, the meta leader and a follower are killed in turn, at first waiting for convergence and " +
 			"then not: no acknowledged write is lost, and writes go on",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -34,28 +38,38 @@ func nodeKill() engine.Scenario {
 			steps := []engine.Step{engine.Mark("kills")}
 			for i := range patientKills {
 				kill := faultPhase{killName(i), faults.Kill(), victims[i%len(victims)]}
-				steps = append(steps, kill.steps(engine.Hold("one node down", nodeDownFor))...)
+				steps = append(steps, kill.steps(lastAnswers(), hold.Evidence("kills-end"))...)
 			}
 			for i := range hastyKills {
 				name := killName(patientKills + i)
 				steps = append(steps, engine.Inject(name, faults.Kill(), victims[i%len(victims)]),
-					engine.Hold("one node down", nodeDownFor), engine.Heal(name),
-					engine.Hold("not waiting for convergence", hastyPause))
+					engine.Hold("one node down", nodeDownFor), engine.Heal(name), untilRejoined(name))
 			}
-			steps = append(steps, engine.Converge("after the last kill"),
-				engine.Hold("requests from the last election time out", 2*time.Second),
-				engine.MoreOps(traffic.OpsBetween), engine.Mark("kills-end"))
-			return traffic.UnderLoad(traffic.Standard(p), steps...)
+			steps = append(steps, engine.Converge("after the last kill"), hold.Evidence("kills-end"), engine.Mark("kills-end"))
+			return underLoad(traffic.Standard(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			kills := engine.Window("kills", "kills-end")
 			cs := traffic.StandardClaims(r, 300, 200,
 				check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20})
-			cs = append(cs, engine.ConsumersAgree(traffic.JobsConsumer), writesGoOn("write-gap", kills, killGap, 100),
-				writersRecover(kills), traffic.NoFalseReady())
+			cs = append(cs, engine.ConsumersAgree(traffic.JobsConsumer),
+				writesGoOn("write-gap", kills, bound(r, fastKillGap, killGap), 100), writersRecover(kills), traffic.NoFalseReady())
 			return append(cs, survivorsInRotation(r)...)
 		},
 	}
+}
+
+// untilRejoined waits until the victim of a kill has heard from the leaders of the meta group and of
+// the orders. Its catch-up has then only begun. An earlier kill of another node would end the quorum.
+func untilRejoined(kill string) engine.Step {
+	return engine.Do("wait until the node of "+kill+" has rejoined", func(ctx context.Context, r *engine.Run) error {
+		id := r.Chosen[kill][0]
+		return r.Until(ctx, rejoinLimit, "leader that "+string(id)+" follows", func(ctx context.Context) bool {
+			v := observe.Node(ctx, r.Node(id))
+			orders := v.Stream(traffic.OrdersReplicas)
+			return v.MetaLeader != "" && orders != nil && orders.Leader != ""
+		})
+	}).As(engine.StepSpec{Verb: verb.WaitEvidence})
 }
 
 func killName(i int) string { return fmt.Sprintf("kill-%d", i+1) }

@@ -12,12 +12,11 @@ import (
 )
 
 const (
-	partitionedFor = 20 * time.Second // nats-server notices a lost quorum after 10 s
-	partitionGap   = 15               // seconds; an election takes up to 10 s
-	partitionGrace = 5                // seconds for operations that were in flight
-	// ringExtra is more traffic after a partition in which no write succeeds, so that there is enough
-	// to judge.
-	ringExtra = 8 * time.Second
+	// A leader of nats-server notices a lost quorum after 10 to 20 s. A follower campaigns within 9 s.
+	leaderCutFor   = 20 * time.Second
+	followerCutFor = 10 * time.Second
+	partitionGap   = 15 // seconds; an election takes up to 10 s
+	partitionGrace = 5  // seconds for operations that were in flight
 )
 
 // minority is the nodes that a partition leaves without a quorum.
@@ -47,10 +46,16 @@ func (m minority) nodes(p *engine.Plan, selected []cluster.NodeID) []cluster.Nod
 type partitionPhase struct {
 	faultPhase
 	minority minority
+	length   time.Duration
 }
 
 func cut(name string, fault faults.Constructor, on faults.Selector, m minority) partitionPhase {
-	return partitionPhase{faultPhase{name, fault, on}, m}
+	return partitionPhase{faultPhase{name, fault, on}, m, leaderCutFor}
+}
+
+// cutFollower is a partition in which the leader of the orders keeps its quorum.
+func cutFollower(name string, fault faults.Constructor, on faults.Selector, m minority) partitionPhase {
+	return partitionPhase{faultPhase{name, fault, on}, m, followerCutFor}
 }
 
 // partitions are the shapes that a partition can have. Each is a scenario of its own, because they
@@ -59,10 +64,10 @@ func partitions() []engine.Scenario {
 	leader, follower, both := ordersLeader(), ordersFollower(), faults.LeaderAndFollower(traffic.OrdersReplicas)
 	daily := []engine.Scenario{
 		partition("partition", "the leader, then a follower, loses both peers while clients still reach it",
-			cut("leader-isolated", faults.Isolate(), leader, victims), cut("follower-isolated", faults.Isolate(), follower,
-				victims)),
+			cut("leader-isolated", faults.Isolate(), leader, victims),
+			cutFollower("follower-isolated", faults.Isolate(), follower, victims)),
 		partition("partition-bridge", "the leader and a follower lose each other while the third node reaches both",
-			cut("bridge", faults.CutLinks(), both, none)),
+			cutFollower("bridge", faults.CutLinks(), both, none)),
 		partition("partition-one-way", "the leader's packets are lost, then the packets to the leader",
 			cut("outbound", faults.DropOutbound(), leader, victims), cut("inbound", faults.DropInbound(), leader, victims)),
 	}
@@ -76,8 +81,8 @@ func partitions() []engine.Scenario {
 		partition("partition-clients", "clients lose the leader while its peers still reach it",
 			cut("clients", faults.CutClients(), leader, none)),
 		partition("partition-routes", "the route port of the leader, then of a follower, is blocked; other ports work",
-			cut("leader-routes", faults.CutRoutes(), leader, victims), cut("follower-routes", faults.CutRoutes(), follower,
-				victims)),
+			cut("leader-routes", faults.CutRoutes(), leader, victims),
+			cutFollower("follower-routes", faults.CutRoutes(), follower, victims)),
 	}
 	for i := range nightly {
 		nightly[i].Nightly = true
@@ -87,18 +92,15 @@ func partitions() []engine.Scenario {
 
 func partition(name, what string, phases ...partitionPhase) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "partition", Seconds: 25 + 33*len(phases),
+		Name: name, Family: "partition", Seconds: 5 + 22*len(phases),
 		Doc:   what + ": the majority serves, the minority refuses, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(p *engine.Plan) []engine.Step {
 			var steps []engine.Step
 			for _, ph := range phases {
-				steps = append(steps, ph.steps(engine.Hold("partitioned", partitionedFor))...)
-				if ph.minority == all {
-					steps = append(steps, engine.Hold("more traffic", ringExtra))
-				}
+				steps = append(steps, ph.steps(engine.Hold("partitioned", ph.length))...)
 			}
-			return traffic.UnderLoad(traffic.Standard(p), steps...)
+			return underLoad(traffic.Standard(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
@@ -114,8 +116,12 @@ func partition(name, what string, phases ...partitionPhase) engine.Scenario {
 // claims are about the time of the partition.
 func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
 	var cs []reports.Claim
+	gap := float64(partitionGap)
+	if p.minority != none { // a quorum agrees that the node is gone
+		gap = bound(r, fastSilenceGap, gap)
+	}
 	if p.minority != all {
-		cs = append(cs, writesGoOn(p.name+"-majority-serves", p.window(), partitionGap, 20))
+		cs = append(cs, writesGoOn(p.name+"-majority-serves", p.window(), gap, 20))
 	}
 	if p.minority == none {
 		return cs

@@ -81,5 +81,5 @@ func waitSince(last *time.Time, d time.Duration) engine.Step {
 func createStreams(prefix string) engine.Step {
 	return engine.Do(fmt.Sprintf("create streams for %v", createFor), func(ctx context.Context, r *engine.Run) error {
 		return r.Env.CreateStreams(ctx, prefix, createEvery, createFor)
-	})
+	}).As(engine.StepSpec{For: faults.Duration(createFor)})
 }

@@ -42,7 +42,7 @@ func powerFailures() []engine.Scenario {
 func powerFailure() engine.Scenario {
 	const kvOps = 100 // that the claims need
 	return engine.Scenario{
-		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 75, PowerFS: true,
+		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 25, PowerFS: true,
 		Sync: "always", MinDensity: 1,
 		Doc:   "the power of all nodes fails at the same moment, and unsynced data is lost: no acknowledged write is",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
@@ -54,7 +54,7 @@ func powerFailure() engine.Scenario {
 					engine.MoreWrites(traffic.OrdersBucket, kvOps/2), // on slow disks most of them conflict
 				}
 			}
-			return traffic.UnderLoad(traffic.Standard(p), slices.Concat(cut("all-lost", allLost), cut("half-lost", halfLost))...)
+			return underLoad(traffic.Standard(p), slices.Concat(cut("all-lost", allLost), cut("half-lost", halfLost))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return append(traffic.StandardClaims(r, 200, kvOps,

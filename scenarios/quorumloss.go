@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -18,7 +19,7 @@ const noQuorumFor = 12 * time.Second
 func quorumLoss() engine.Scenario {
 	var pairs [][2]cluster.NodeID // in the order in which they are killed
 	return engine.Scenario{
-		Name: "quorum-loss", Family: "quorum-loss", Seconds: 110,
+		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55,
 		Doc: "each pair of nodes is killed and returns node by node: no write is acknowledged without a quorum, writes " +
 			"return with one node, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -29,7 +30,7 @@ func quorumLoss() engine.Scenario {
 			for i, pair := range pairs {
 				steps = append(steps, losePair(i+1, pair)...)
 			}
-			return traffic.UnderLoad(traffic.Standard(p), steps...)
+			return underLoad(traffic.Standard(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
@@ -53,8 +54,7 @@ func losePair(n int, pair [2]cluster.NodeID) []engine.Step {
 		engine.Inject(first, faults.Kill(), faults.Nodes(pair[0])),
 		engine.Inject(second, faults.Kill(), faults.Nodes(pair[1])),
 		engine.Mark(lostMark(n)), engine.Hold("no quorum", noQuorumFor),
-		engine.Mark(firstMark(n)), engine.Heal(first),
-		engine.MoreOps(traffic.OpsBetween), engine.MoreWrites(traffic.OrdersStream, 20),
+		engine.Mark(firstMark(n)), engine.Heal(first), hold.Evidence(secondMark(n)),
 		engine.Mark(secondMark(n)), engine.Heal(second),
 		engine.Converge(fmt.Sprintf("after the loss of %s and %s", pair[0], pair[1])), engine.MoreOps(traffic.OpsBetween),
 	}
@@ -75,6 +75,6 @@ func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Clai
 		engine.Claim(fmt.Sprintf("writes-return-%d", n), fmt.Sprintf("With %s back, writes to the orders succeed again.",
 			pair[0]),
 			check.Availability{Window: engine.Window(firstMark(n), secondMark(n)), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: writesReturn, MinOK: 10}),
+				WithinSeconds: bound(r, fastReturn, writesReturn), MinOK: 10}),
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -32,7 +33,7 @@ func settingsHolder() faults.Selector { return faults.ReplicaOf(traffic.Settings
 // must fail.
 func r1SPOF() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 60,
+		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 30,
 		Doc: "negative control: with the buckets at R1, the loss of one node stops the control plane, and the loss of its " +
 			"disk loses the data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -45,7 +46,7 @@ func r1SPOF() engine.Scenario {
 				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")),
 				engine.Hold("its last answers arrive", r1LastAnswers),
 				engine.Mark("down"), engine.Hold("the node with the settings is down", r1DownFor), engine.Mark("returns"),
-				engine.Heal("kill"), engine.MoreOps(r1Ops), engine.Mark("returned"),
+				engine.Heal("kill"), engine.MoreOps(r1Ops), hold.Evidence("returned"), engine.Mark("returned"),
 				engine.Inject("wipe", faults.KillAndWipe(), settingsHolder()), engine.Hold("its disk is lost", r1WipedFor),
 				engine.Heal("wipe"), engine.Hold("the node is back with an empty disk", r1WipedFor), engine.StopLoad(),
 			}
@@ -78,7 +79,7 @@ func r1SPOF() engine.Scenario {
 // r1ToR3 scales the buckets up in place. The same kill is then survived.
 func r1ToR3() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 60,
+		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 30,
 		Doc: "the six buckets are scaled from R1 to R3 under load, and all nodes are killed: nothing is lost, and the kill " +
 			"that stops the control plane at R1 no longer does",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -86,14 +87,14 @@ func r1ToR3() engine.Scenario {
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start at R1"), engine.StartLoad(traffic.Control()), engine.MoreOps(r1Ops),
 				engine.Choose("holder", settingsHolder()),
-				engine.Mark("scale"), scale(3), engine.Converge("scaled to R3"), engine.MoreWrites(traffic.Settings, 1),
+				engine.Mark("scale"), scale(3), engine.Converge("scaled to R3"), hold.Evidence("scaled"),
 				engine.Mark("scaled"),
 				engine.Inject("kill-all", faults.Kill(), faults.All()), engine.Heal("kill-all"), engine.Converge("after kill-all"),
 				engine.MoreOps(r1Ops),
 				engine.Inject("kill", faults.Kill(), engine.Chosen("holder")),
 				engine.Mark("down"), engine.MoreOps(r1Ops / 2), engine.MoreWrites(traffic.Settings, 3), engine.Mark("returns"),
 				engine.Heal("kill"), engine.Converge("all nodes are back"),
-				engine.MoreOps(r1Ops), engine.StopLoad(), engine.Converge("at the end"),
+				engine.MoreOps(r1Ops), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

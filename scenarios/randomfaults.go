@@ -39,7 +39,7 @@ func randomFaults() engine.Scenario {
 			if err != nil {
 				return []engine.Step{engine.Do("draw the faults", func(context.Context, *engine.Run) error { return err })}
 			}
-			return traffic.UnderLoad(traffic.Standard(p), append(steps, engine.Converge("after the last fault"),
+			return underLoad(traffic.Standard(p), append(steps, engine.Converge("after the last fault"),
 				engine.MoreOps(traffic.OpsBefore))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

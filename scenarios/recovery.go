@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -35,7 +36,7 @@ func recovery() engine.Scenario {
 			"acknowledged writes, and two new nodes join it",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapCommands},
 		Steps: func(*engine.Plan) []engine.Step {
-			return traffic.UnderLoad([]workload.Workload{traffic.Orders(), traffic.KV()},
+			return underLoad([]workload.Workload{traffic.Orders(), traffic.KV()},
 				engine.Choose(survivor, ordersLeader()), traffic.MakeLeaderOf(survivor, traffic.BucketStream),
 				onNode(survivor, recoverRefused, "answers", "recover", "--yes"),
 				engine.Inject("disks-lost", faults.KillAndWipe(), engine.NotChosen(survivor)),
@@ -56,7 +57,7 @@ func recovery() engine.Scenario {
 				engine.Do("start the survivor", func(ctx context.Context, r *engine.Run) error {
 					return r.StartNode(ctx, r.Chosen[survivor][0])
 				}),
-				engine.MoreOpsWithin(traffic.OpsBetween, recoveryLimit), engine.Mark(grows),
+				engine.MoreOpsWithin(traffic.OpsBetween, recoveryLimit), hold.Evidence(grows), engine.Mark(grows),
 				engine.Heal("disks-lost"), engine.Converge("with two new nodes"), engine.MoreOps(traffic.OpsBetween))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

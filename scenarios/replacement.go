@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -44,7 +45,7 @@ func replacement() engine.Scenario {
 			victim := victims[p.Rand.IntN(len(victims))]
 			members := append(slices.Clone(order[1:]), newNode)
 			c := &operator.Command{}
-			return traffic.UnderLoad(traffic.Standard(p), engine.Mark("replaces"),
+			return underLoad(traffic.Standard(p), engine.Mark("replaces"),
 				engine.ExpectExit(old, 0, ""), // once it is removed
 				engine.Do("start "+string(newNode), func(ctx context.Context, r *engine.Run) error {
 					if err := r.SetMembers(append(slices.Clone(members), old)...); err != nil {
@@ -66,7 +67,7 @@ func replacement() engine.Scenario {
 					r.Measure(nodeReplaced, c.Output(), map[string]any{"exit": exit})
 					return errors.Join(err, r.SetMembers(members...))
 				}),
-				engine.Converge("with the new node"), knowMembers(old), engine.MoreOps(traffic.OpsBetween), engine.Mark("replaced"))
+				engine.Converge("with the new node"), knowMembers(old), hold.Evidence("replaced"), engine.Mark("replaced"))
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			replaces := engine.Window("replaces", "replaced")

@@ -6,6 +6,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/upgrade"
 	"github.com/unibus/unibus/sut/cluster"
@@ -17,7 +18,7 @@ const restartedOnly = "restarted-only"
 // plain nats-server the newer version takes over the stores of the older one.
 func rollingUpgrade(plain bool) engine.Scenario {
 	s := engine.Scenario{
-		Name: "rolling-upgrade", Family: "rolling-upgrade", Upgrade: true, Seconds: 100,
+		Name: "rolling-upgrade", Family: "rolling-upgrade", Upgrade: true, Seconds: 35,
 		Doc: "every node is upgraded from the previous build under load, the meta leader last: no acknowledged write is " +
 			"lost, and writes go on",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -34,7 +35,7 @@ func rollingUpgrade(plain bool) engine.Scenario {
 			steps = append(steps, engine.Hold("both builds in the cluster", upgrade.MixedFor),
 				engine.MoreOps(traffic.OpsBetween))
 		}
-		return traffic.UnderLoad(traffic.Writers(p), append(steps, engine.Mark("upgraded"))...)
+		return underLoad(traffic.Writers(p), append(steps, hold.Evidence("upgraded"), engine.Mark("upgraded"))...)
 	}
 	s.Claims = upgradeClaims
 	return s

@@ -26,7 +26,7 @@ var seedAdmins = []string{"first-admin", "second-admin"}
 // seedImport gives every node the same seed file at every start.
 func seedImport() engine.Scenario {
 	return engine.Scenario{
-		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 45, FirstAdmins: seedAdmins,
+		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35, FirstAdmins: seedAdmins,
 		Doc: "every start uses the same seed file of first administrators, one of whom is disabled: the file is imported " +
 			"once",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

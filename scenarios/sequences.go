@@ -1,15 +1,15 @@
 package scenarios
 
 import (
-	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
-	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -33,9 +33,6 @@ const (
 
 	// sequenceGap is in seconds. A split vote repeats an election of up to 9 s.
 	sequenceGap = 25
-	// sequenceRest is traffic after the last fault. It is longer than sequenceGap, so that a stream
-	// that stays down is noticed.
-	sequenceRest = 26 * time.Second
 )
 
 // faultSequence is a scenario of faults that follow one another.
@@ -43,6 +40,7 @@ type faultSequence struct {
 	name, what string
 	seconds    int
 	nightly    bool
+	rejoin     bool               // a fault waits until the last victim has rejoined
 	needs      cluster.Capability // beside CapLifecycle
 	faults     func(p *engine.Plan) engine.FaultSequence
 }
@@ -52,7 +50,7 @@ func faultSequences() []engine.Scenario {
 	leader, follower := ordersLeader(), ordersFollower()
 	return []engine.Scenario{
 		faultSequence{
-			name: "rolling-restart", what: "each node is restarted when the cluster has converged", seconds: 80, nightly: true,
+			name: "rolling-restart", what: "each node is restarted when the cluster has converged", seconds: 25, nightly: true,
 			faults: func(p *engine.Plan) engine.FaultSequence {
 				var s engine.FaultSequence
 				for _, id := range p.ShuffledNodes() {
@@ -62,21 +60,21 @@ func faultSequences() []engine.Scenario {
 			},
 		}.scenario(),
 		faultSequence{
-			name: "crash-loop", what: "a node is killed again and again, as soon as it is up", seconds: 50, nightly: true,
+			name: "crash-loop", what: "a node is killed again and again, as soon as it is up", seconds: 20, nightly: true,
 			faults: func(p *engine.Plan) engine.FaultSequence {
 				node := faults.Nodes(p.ShuffledNodes()[0])
 				return engine.Repeat(loopRounds, engine.Single("kill", faults.Kill(), node, loopDown, loopUp))
 			},
 		}.scenario(),
 		faultSequence{
-			name: "leader-hunt", what: "the leader of the orders is killed, again and again", seconds: 45,
+			name: "leader-hunt", what: "the leader of the orders is killed, again and again", seconds: 15, rejoin: true,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				return engine.Repeat(huntRounds, engine.Single("kill", faults.Kill(), leader, huntDown, 0))
 			},
 		}.scenario(),
 		faultSequence{
 			name: "pause-storm", what: "leaders and random nodes freeze in turn, for less and for more than an election",
-			seconds: 60, nightly: true,
+			seconds: 35, nightly: true,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				return engine.Repeat(stormRounds,
 					engine.Single("pause", faults.Pause(), faults.Random(1), stormHold, stormGap),
@@ -85,7 +83,7 @@ func faultSequences() []engine.Scenario {
 			},
 		}.scenario(),
 		faultSequence{
-			name: "flapping-link", what: "the link between two nodes fails and returns, faster than an election", seconds: 40,
+			name: "flapping-link", what: "the link between two nodes fails and returns, faster than an election", seconds: 20,
 			needs: cluster.CapPartition,
 			faults: func(p *engine.Plan) engine.FaultSequence {
 				link := faults.Nodes(p.ShuffledNodes()[:2]...)
@@ -94,7 +92,7 @@ func faultSequences() []engine.Scenario {
 		}.scenario(),
 		faultSequence{
 			name: "two-faults", what: "the leader is killed, paused and restarted while a follower has a bad connection",
-			seconds: 70, nightly: true, needs: cluster.CapNetwork,
+			seconds: 40, nightly: true, needs: cluster.CapNetwork,
 			faults: func(*engine.Plan) engine.FaultSequence {
 				pair := func(slow string, bad faults.Constructor, name string, fault faults.Constructor) engine.FaultPhase {
 					return engine.ThenConverge(engine.During(
@@ -110,14 +108,16 @@ func faultSequences() []engine.Scenario {
 	}
 }
 
-// UnderFaults is a plan in which these steps inject faults while clients use the cluster. The marks
-// "faults" and "faults-end" enclose the faults and the time after them, in which every client must
-// be served again.
-func UnderFaults(clients []workload.Workload, faults ...engine.Step) []engine.Step {
-	return traffic.UnderLoad(clients, slices.Concat([]engine.Step{engine.Mark("faults")}, faults, []engine.Step{
-		engine.Converge("after the last fault"), engine.MoreOps(traffic.OpsBetween),
-		engine.Hold("every client recovers", sequenceRest), engine.Mark("faults-end"),
-	})...)
+func (f faultSequence) steps(p *engine.Plan) []engine.Step {
+	steps := []engine.Step{engine.Mark("faults")}
+	for _, s := range f.faults(p).Steps("fault") {
+		steps = append(steps, s)
+		if f.rejoin && s.Spec.Verb == verb.Heal {
+			steps = append(steps, untilRejoined(s.Spec.Of))
+		}
+	}
+	return underLoad(traffic.Standard(p), append(steps, engine.Converge("after the last fault"),
+		hold.Evidence("faults-end"), engine.Mark("faults-end"))...)
 }
 
 func (f faultSequence) scenario() engine.Scenario {
@@ -127,10 +127,8 @@ func (f faultSequence) scenario() engine.Scenario {
 	}
 	return engine.Scenario{
 		Name: f.name, Family: "sequence", Seconds: f.seconds, Nightly: f.nightly, Needs: needs,
-		Doc: f.what + ": no acknowledged write is lost, and writes go on",
-		Steps: func(p *engine.Plan) []engine.Step {
-			return UnderFaults(traffic.Standard(p), f.faults(p).Steps("fault")...)
-		},
+		Doc:   f.what + ": no acknowledged write is lost, and writes go on",
+		Steps: f.steps,
 		Claims: func(r *engine.Run) []reports.Claim {
 			w := engine.Window("faults", "faults-end")
 			return append(traffic.StandardClaims(r, 200, 100,

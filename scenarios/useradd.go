@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
@@ -43,9 +44,9 @@ func userAdds() []engine.Scenario {
 	}
 }
 
-func userAdd(name, what string, needs []cluster.Capability, hold time.Duration, phases ...faultPhase) engine.Scenario {
+func userAdd(name, what string, needs []cluster.Capability, d time.Duration, phases ...faultPhase) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "user-add", Only: cluster.Membershipd, Seconds: 75,
+		Name: name, Family: "user-add", Only: cluster.Membershipd, Seconds: 45,
 		Doc: "clients add the same users at all nodes while " + what +
 			" and the quorum is lost: each confirmed user exists once, with one key, and logs in everywhere",
 		Needs: append([]cluster.Capability{cluster.CapLifecycle}, needs...),
@@ -54,13 +55,14 @@ func userAdd(name, what string, needs []cluster.Capability, hold time.Duration, 
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"), engine.StartLoad(adders),
 				engine.MoreOps(60)}
 			for _, p := range phases {
-				steps = append(steps, engine.Inject(p.name, p.fault, p.on), engine.Hold("users are added", hold),
+				steps = append(steps, engine.Inject(p.name, p.fault, p.on), engine.Hold("users are added", d),
 					engine.Heal(p.name), engine.Converge("after "+p.name), engine.MoreOps(30))
 			}
 			return append(steps,
 				engine.Inject("quorum-lost", faults.Kill(), faults.Majority()), engine.Hold("requests in flight end", addInFlight),
 				engine.Mark("lost"), engine.Hold("users are added without a quorum", addNoQuorumFor), engine.Mark("back"),
-				engine.Heal("quorum-lost"), engine.Converge("with a quorum again"), engine.MoreOps(30), engine.PauseLoad(),
+				engine.Heal("quorum-lost"), engine.Converge("with a quorum again"), engine.MoreOps(30),
+				hold.Evidence("logins"), hold.Traffic(), engine.PauseLoad(),
 				engine.Do("read the list of users", func(ctx context.Context, r *engine.Run) error {
 					ctx, cancel := context.WithTimeout(ctx, addReadTime)
 					defer cancel()

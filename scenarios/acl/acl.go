@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload/access"
 	"github.com/unibus/unibus/sut/cluster"
@@ -31,7 +32,7 @@ const (
 // written independently of the daemon, says what must be allowed.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
-		Name: "acl", Family: "acl", Only: cluster.Membershipd, Seconds: 70,
+		Name: "acl", Family: "acl", Only: cluster.Membershipd, Seconds: 35,
 		Doc: "users try every operation while permissions change and nodes are killed: the cluster allows what the rules " +
 			"allow, and nothing else",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -44,7 +45,7 @@ func Scenario() engine.Scenario {
 				steps = append(steps, engine.Inject(name, faults.Kill(), on), engine.Hold("one node down", aclDownFor),
 					engine.Heal(name), engine.Converge("after "+name), engine.MoreOps(300))
 			}
-			return append(steps, engine.PauseLoad(), WaitConfirmed(users), engine.Mark("confirmed"),
+			return append(steps, hold.Traffic(), engine.PauseLoad(), WaitConfirmed(users), engine.Mark("confirmed"),
 				engine.Do("every user tries everything at every node", func(ctx context.Context, r *engine.Run) error {
 					users.TryAll(ctx)
 					return canaries.Drain(ctx, r.Env)

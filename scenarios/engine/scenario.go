@@ -40,7 +40,7 @@ type Scenario struct {
 	Finally []Step
 	// Teardown follows if all steps were done, once the stores have been read. It may destroy data.
 	Teardown []Step
-	// Claims is called once, after the last step.
+	// Claims is called after the last step, and by steps of the catalogue that wait for evidence.
 	Claims func(r *Run) []reports.Claim
 
 	Seconds int                  // expected duration: the longest scenarios start first

@@ -89,6 +89,10 @@ func (s *script) own(st step) bool {
 		if st.At == nil { // on a time line the next step waits
 			s.sleep(time.Duration(st.For), st.Label)
 		}
+	case verb.WaitEvidence:
+		if i := slices.IndexFunc(s.steps, func(next step) bool { return next.event > st.event }); i >= 0 {
+			s.sleep(s.idleBefore(s.steps[i].event), "as long as the run waited")
+		}
 	case verb.WaitOps:
 		s.add("c.more(%d)", argsOf[verb.Count](st).Count)
 	case verb.Start:

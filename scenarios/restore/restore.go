@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/operator"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -91,7 +92,7 @@ func Scenario() engine.Scenario {
 				engine.Do("add users and a room", u.add),
 				engine.Mark("backup"), command(backupExit, "backup", func() []string {
 					return []string{"backup", a.file("first.tar"), "--all-streams"}
-				}), engine.MoreOps(traffic.OpsBetween), engine.Mark("backup-end"),
+				}), hold.Evidence("backup-end"), engine.Mark("backup-end"),
 			}, append(a.faults(u), engine.ReadBack(), engine.StopLoad(), engine.Converge("at the end"))...)
 		},
 		Claims: claims,

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -78,12 +79,14 @@ func (o RoundTrip) steps(*engine.Plan) []engine.Step {
 		steps = append(steps, up.Restart(fmt.Sprintf("%s%d", Upgraded, i+1), true)...)
 		steps = append(steps, engine.MoreOps(opsBetween))
 	}
-	steps = append(steps, engine.Mark("upgraded"), engine.StopLoad(), engine.Converge("after the upgrade"),
+	steps = append(steps, hold.Evidence("upgraded"), engine.Mark("upgraded"), engine.StopLoad(),
+		engine.Converge("after the upgrade"),
 		engine.StartLoad(o.clients(downgradeStream, downgradeBucket)...), engine.MoreOps(opsBefore), engine.Mark("downgrade"))
 	for i := range o.Size {
 		steps = append(steps, engine.Do(fmt.Sprintf("downgrade the next node: %d", i+1), down.next))
 	}
-	return append(steps, engine.Hold("every node downgraded", MixedFor), engine.Mark("downgraded"), engine.StopLoad(),
+	return append(steps, engine.Hold("every node downgraded", MixedFor), hold.Evidence("downgraded"),
+		engine.Mark("downgraded"), engine.StopLoad(),
 		engine.StopAll(syscall.SIGTERM), engine.Do("compare the nodes' files with earlier ones", down.compare))
 }
 

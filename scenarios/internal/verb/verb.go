@@ -25,6 +25,7 @@ const (
 const (
 	Form         = "form"          // start the nodes until they form a cluster
 	WaitReady    = "wait-ready"    // Target.Nodes
+	WaitEvidence = "wait-evidence" // for the claims whose window ends at the mark Label
 	StartClients = "start-clients" // Args are [Clients]
 	ReadBack     = "read-back"     // also stops the clients
 	Inspect      = "inspect"       // records something, and changes nothing
