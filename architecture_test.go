@@ -173,6 +173,7 @@ var floors = []string{
 	"scenarios/certs",
 	"scenarios/secondsite",
 	"scenarios/internal/move",
+	"scenarios/internal/elections",
 	"scenarios/acl",
 	"scenarios/operator",
 	"scenarios/features",

@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/features"
+	"github.com/unibus/unibus/scenarios/internal/elections"
 	"github.com/unibus/unibus/scenarios/internal/move"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
@@ -37,7 +38,7 @@ func All() []engine.Scenario {
 			foreignData(), seedImport(), rollingUpgrade(false), rollingUpgrade(true), certRotation(), secrets.Scenario(),
 			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), acl.OverWebsockets(),
 			acl.ControlAPI(), authColdStart(),
-			rehearsal.Scenario(), features.EveryWorkload(),
+			rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario(),
 		},
 		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),
 		operations(), topologies(),
