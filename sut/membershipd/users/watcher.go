@@ -23,8 +23,8 @@ import (
 
 // Settings of a bucketWatcher.
 const (
-	followHeartbeat = 500 * time.Millisecond  // of an idle consumer
-	followSilence   = 3 * followHeartbeat     // after which the consumer's node counts as dead
+	followHeartbeat = time.Second             // of an idle consumer
+	followSilence   = 2 * followHeartbeat     // after which the consumer's node counts as dead
 	followAsk       = 700 * time.Millisecond  // of one question; during an election it gets no answer
 	followReconcile = 3 * time.Second         // between two questions to the stream's leader for more
 	followPerLimit  = 3                       // such questions within the greatest age of the index
