@@ -135,6 +135,8 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 		"`host:port` for nats-server's own monitoring, which has no authentication; empty for none")
 	fl.StringVar(&f.routes, "routes", "",
 		"`host:port,...` of the routes of all nodes, including this one; a new cluster needs 3 to 7")
+	fl.BoolVar(&cfg.NewCluster, "new-cluster", false,
+		"no node has ever held data: let a majority start the cluster; give it for the first start only")
 	fl.StringVar(&cfg.Store, "store", cfg.Store, "store of the control plane: kv")
 	fl.IntVar(&cfg.Replicas, "replicas", cfg.Replicas, "replicas of the control plane's buckets; never reduced")
 	fl.StringVar(&cfg.Sync, "sync", cfg.Sync, "when writes are synced to disk: always, or every `duration`")

@@ -70,14 +70,14 @@ func runNode(settings string) int {
 	return 0
 }
 
-// testCluster is a cluster of three processes on loopback.
+// testCluster is a cluster of processes on loopback.
 type testCluster struct {
 	t          *testing.T // whose end is the end of the nodes, also of those that a subtest starts
 	configs    []membershipd.Config
 	admin      nkeys.KeyPair
 	user       nkeys.KeyPair
 	nodes      map[int]*testNode
-	identities [testShape]string
+	identities []string
 }
 
 type testNode struct {
@@ -131,6 +131,11 @@ func newKey(t *testing.T) (nkeys.KeyPair, string) {
 
 func newTestCluster(t *testing.T) *testCluster {
 	t.Helper()
+	return newTestClusterOf(t, testShape)
+}
+
+func newTestClusterOf(t *testing.T, size int) *testCluster {
+	t.Helper()
 	dir := t.TempDir()
 	c := &testCluster{t: t, nodes: map[int]*testNode{}}
 	var adminKey, userKey string
@@ -139,16 +144,16 @@ func newTestCluster(t *testing.T) *testCluster {
 	keys := write(t, filepath.Join(dir, "keys"), fmt.Sprintf("# test\n%s admin\n%s # no admin\n", adminKey, userKey),
 		0o644)
 	pass := write(t, filepath.Join(dir, "pass"), "p@ss:w/rd\n", 0o600)
-	addrs := freeAddresses(t, 4*testShape)
-	routes := addrs[:testShape]
-	for i := range testShape {
+	addrs := freeAddresses(t, 4*size)
+	routes := addrs[:size]
+	for i := range size {
 		m := membershipd.DefaultConfig()
 		m.Name, m.DataDir = fmt.Sprintf("n%d", i+1), filepath.Join(dir, fmt.Sprintf("n%d", i+1))
 		m.Routes, m.ClusterListen = routes, routes[i]
-		m.ClientListen, m.HTTPListen, m.MonitorListen = addrs[testShape+i], addrs[2*testShape+i], addrs[3*testShape+i]
+		m.ClientListen, m.HTTPListen, m.MonitorListen = addrs[size+i], addrs[2*size+i], addrs[3*size+i]
 		m.ClusterPassFile, m.StaticKeysFile = pass, keys
 		m.Version = "test"
-		c.identities[i] = filepath.Join(m.DataDir, "internal.nk")
+		c.identities = append(c.identities, filepath.Join(m.DataDir, "internal.nk"))
 		c.configs = append(c.configs, m)
 		if err := os.MkdirAll(m.DataDir, 0o700); err != nil {
 			t.Fatal(err)

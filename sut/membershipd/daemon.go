@@ -14,7 +14,7 @@
 //	    -> damage found:      return repair.ErrDamaged; the command starts the daemon again
 //
 // A node without a quorum stays up, reports why it is not ready, and keeps trying. Only the very
-// first start needs all nodes.
+// first start needs all nodes, unless [Config.NewCluster] is set.
 package membershipd
 
 import (
@@ -101,6 +101,9 @@ type Daemon struct {
 	routeRefused atomic.Pointer[time.Time]  // when another node last refused the password for routes
 	meeting      atomic.Pointer[rendezvous] // set while the node waits for all others before its first start
 	running      atomic.Pointer[node]
+
+	founding  atomic.Value // a string, see foundingState
+	vacancies vacancies    // only the evaluator uses it
 
 	unfinished []<-chan struct{} // tasks that did not end in time; only Run uses it
 }
@@ -280,7 +283,7 @@ func (d *Daemon) waitForPeers(ctx context.Context, s secrets) (bool, error) {
 	r := newRendezvous(d.cfg, d.tls.Of(certs.Routes).TLSConfig(), d.eval.Kick)
 	d.meeting.Store(r)
 	d.eval.Kick()
-	d.log.Info("the store is new: wait for all nodes", "cluster_size", d.clusterSize())
+	d.log.Info("the store is new: wait for the other nodes", "cluster_size", d.clusterSize(), "need", r.need())
 	met, err := r.wait(ctx)
 	d.meeting.Store(nil)
 	if !met || len(r.present()) > 0 { // several empty nodes: the cluster is forming
@@ -551,6 +554,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(n.data.Run(ctx)) })
 	tasks.Go(func() { d.failOn(n.space.Run(ctx)) })
 	tasks.Go(func() { d.followBackups(ctx, js) })
+	tasks.Go(func() { d.failOn(d.foundCluster(ctx, srv, sys)) })
 	tasks.Go(func() { n.boot.Run(ctx) })
 	tasks.Go(func() { n.probe.Run(ctx) })
 	tasks.Go(func() { d.failOn(n.audit.Run(ctx)) })
@@ -709,7 +713,7 @@ func (d *Daemon) collect() health.Facts {
 	f := health.Facts{
 		Node: d.cfg.Name, ClusterSize: d.clusterSize(), ShuttingDown: d.stopping.Load(),
 		WantReplicas: d.target.For(d.clusterSize()), Sync: d.cfg.Sync, ProbeAge: d.probeAge(), UsersLoaded: d.users.Loaded(),
-		SeedPending: d.seeding.Load(), Enforce: d.cfg.Enforce,
+		SeedPending: d.seeding.Load(), Enforce: d.cfg.Enforce, NewCluster: d.foundingState(),
 	}
 	if at := d.routeRefused.Load(); at != nil {
 		f.RouteRefused = time.Since(*at) < routeRefusedFor
@@ -734,6 +738,9 @@ func (d *Daemon) collect() health.Facts {
 		d.size.Store(int64(f.Meta.Size))
 		f.ClusterSize, f.WantReplicas = f.Meta.Size, d.target.For(f.Meta.Size)
 	}
+	if members, incomplete := joined(f.Meta); incomplete { // replicas need nodes that the cluster knows
+		f.WantReplicas = min(f.WantReplicas, members)
+	}
 	return f
 }
 
@@ -750,6 +757,7 @@ func (d *Daemon) changed(before, after *health.Snapshot) {
 	if n == nil || before == nil {
 		return
 	}
+	d.keepSize(n.srv, after)
 	if nodesLeader(before.Facts) != nodesLeader(after.Facts) || before.Quorum.Have < after.Quorum.Have {
 		n.probe.Kick()
 	}

@@ -28,7 +28,7 @@ const (
 )
 
 // rendezvous delays the first start of a node's embedded server until all nodes of the cluster are
-// up.
+// up. With --new-cluster a majority is enough, and [Daemon.foundCluster] decides the rest.
 //
 // The first election needs the votes of all nodes. nats-server asks for them within a second of its
 // start, and again only after 4 to 9 s. So nodes with a new store meet on their route addresses and
@@ -198,9 +198,17 @@ func (r *rendezvous) hear(line, prefix string) {
 	if !known {
 		r.changed()
 	}
-	if len(r.present()) >= len(r.cfg.Routes)-1 {
+	if len(r.present())+1 >= r.need() {
 		r.finish()
 	}
+}
+
+// need returns how many nodes must meet, including this one.
+func (r *rendezvous) need() int {
+	if r.cfg.NewCluster {
+		return len(r.cfg.Routes)/2 + 1
+	}
+	return len(r.cfg.Routes)
 }
 
 func (r *rendezvous) finish() { r.once.Do(func() { close(r.done) }) }

@@ -53,6 +53,7 @@ type Facts struct {
 	SeedPending  bool // this node has a seed file, and the cluster has not decided about it yet
 	Enforce      bool
 	Data         *DataFacts // nil to judge the control plane alone
+	NewCluster   string     // what --new-cluster waits for, or why it is ignored; "" without the flag
 }
 
 // Group is a Raft group as this node's member sees it.
@@ -294,6 +295,9 @@ func (j *Judgement) judgePosture(f Facts) {
 	var why []string
 	if missing := f.ClusterSize - j.Quorum.Have; missing > 0 {
 		why = append(why, fmt.Sprintf("%d of %d nodes missing", missing, f.ClusterSize))
+		if j.Quorum.Have == j.Quorum.Need {
+			why = append(why, "no other node may fail")
+		}
 	}
 	if f.Started && f.JetStream {
 		for _, p := range j.Peers {
@@ -429,8 +433,11 @@ func (f Facts) firstStart(have int) string {
 	if !f.Gathering && !f.Meta.Fresh || have >= f.ClusterSize {
 		return ""
 	}
-	return fmt.Sprintf("; this node's store is new, and the first start of a cluster needs all %d nodes (%d here)",
-		f.ClusterSize, have)
+	if f.NewCluster != "" {
+		return "; this node's store is new, and " + f.NewCluster
+	}
+	return fmt.Sprintf("; this node's store is new, and the first start of a cluster needs all %d nodes (%d here); "+
+		"if no node has ever held data, see --new-cluster", f.ClusterSize, have)
 }
 
 func fresh(age, limit time.Duration) bool { return age >= 0 && age <= limit }

@@ -1,0 +1,212 @@
+package membershipd
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+const (
+	foundInterval = time.Second     // between two surveys; a campaign begins within 0.8 s
+	foundPatience = 2 * time.Second // for a connection or an answer; allows for one lost packet
+	// vacancyMemory limits how long a node insists on the size that it saw last. After that it accepts a
+	// smaller one: an administrator may have removed nodes while this one was away.
+	vacancyMemory = 10 * time.Second
+)
+
+// foundCluster implements --new-cluster. Each node decides only whether its own vote counts:
+//
+//	this or another node has data --------------------------> ignore the flag from now on
+//	a route address is open, but its node does not answer --> wait: it may have data
+//	a majority answers, and all are empty ------------------> let the vote count, and campaign
+func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats.Conn) error {
+	meta := unexported.RaftNode(srv, streams.MetaGroup)
+	if !d.cfg.NewCluster || meta == nil {
+		return nil
+	}
+	var founders []string
+	for {
+		s := d.survey(ctx, srv, meta, sys)
+		if s.withData != "" {
+			if founders == nil {
+				d.log.Warn("--new-cluster is ignored: the cluster exists; remove the flag", "has_data", s.withData)
+			}
+			d.founding.Store("--new-cluster is ignored, because " + s.withData + " has data")
+			return unexported.SetFounders(meta, nil)
+		}
+		now, obstacle := s.founders(len(d.cfg.Routes))
+		if founders == nil && now != nil {
+			d.log.Warn("voting for a new cluster; remove --new-cluster before the next start", "empty_nodes", s.empty)
+		}
+		founders = now
+		d.founding.Store(obstacle)
+		if err := unexported.SetFounders(meta, founders); err != nil {
+			return err
+		}
+		if founders != nil && meta.Leaderless() {
+			_ = meta.Campaign() // fails only if this node has just won
+		}
+		if !await.Sleep(ctx, foundInterval) {
+			return nil
+		}
+	}
+}
+
+// foundingState returns [health.Facts.NewCluster].
+func (d *Daemon) foundingState() string {
+	if state, _ := d.founding.Load().(string); state != "" || !d.cfg.NewCluster {
+		return state
+	}
+	return fmt.Sprintf("the first start needs %d nodes with --new-cluster", d.clusterSize()/2+1)
+}
+
+// storeSurvey is what a node finds out about all stores, including its own.
+type storeSurvey struct {
+	open     []string // route addresses that accept connections
+	empty    []string // nodes without streams and without entries in the meta group's log
+	withData string   // a node that has either; "" for none
+}
+
+// founders returns the Raft IDs of the nodes that may form a cluster of that size, or nil. The obstacle
+// is "" if only nodes are missing.
+func (s storeSurvey) founders(size int) (ids []string, obstacle string) {
+	if len(s.open) != len(s.empty) {
+		return nil, fmt.Sprintf("--new-cluster waits until each open route address (%s) has a node that is known to "+
+			"be empty (%s)", strings.Join(s.open, ", "), strings.Join(s.empty, ", "))
+	}
+	if len(s.empty) <= size/2 {
+		return nil, ""
+	}
+	for _, name := range s.empty {
+		ids = append(ids, store.PeerID(name))
+	}
+	return ids, ""
+}
+
+// survey uses nats-server's own monitoring requests, so that nodes of older releases answer too.
+func (d *Daemon) survey(ctx context.Context, srv *server.Server, meta server.RaftNode, sys *nats.Conn) storeSurvey {
+	if last, _, _ := meta.Progress(); last > 0 {
+		return storeSurvey{withData: d.cfg.Name}
+	}
+	s := storeSurvey{open: d.cfg.openRoutes(ctx)}
+	ids := map[string]string{d.cfg.Name: srv.ID()}
+	for name, route := range streams.NewestRoutes(streams.Routes(srv)) {
+		ids[name] = route.RemoteID
+	}
+	for _, name := range slices.Sorted(maps.Keys(ids)) {
+		switch has, err := hasData(ctx, sys, ids[name]); {
+		case has:
+			s.withData = name
+		case err != nil:
+			d.log.Debug("cannot tell whether a node has data", "peer", name, "error", err)
+		default:
+			s.empty = append(s.empty, name)
+		}
+	}
+	return s
+}
+
+func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error) {
+	groups, err := askServer[server.RaftzStatus](ctx, sys, serverID, "RAFTZ")
+	if err != nil {
+		return false, err
+	}
+	meta, runs := (*groups)[streams.AccountSystem][streams.MetaGroup]
+	if !runs {
+		return false, errors.New("its meta group does not run")
+	}
+	js, err := askServer[server.JSInfo](ctx, sys, serverID, "JSZ")
+	return meta.PIndex > 0 || err == nil && js.Streams > 0, err
+}
+
+func askServer[T any](ctx context.Context, sys *nats.Conn, serverID, page string) (*T, error) {
+	ctx, cancel := context.WithTimeout(ctx, foundPatience)
+	defer cancel()
+	m, err := sys.RequestWithContext(ctx, "$SYS.REQ.SERVER."+serverID+"."+page, nil)
+	if err != nil {
+		return nil, fmt.Errorf("ask for %s: %w", page, err)
+	}
+	var answer struct {
+		Data *T `json:"data"`
+	}
+	if json.Unmarshal(m.Data, &answer) != nil || answer.Data == nil {
+		return nil, fmt.Errorf("ask for %s: got %q", page, m.Data)
+	}
+	return answer.Data, nil
+}
+
+// openRoutes also finds nodes that are frozen, or that refuse this node's password or certificate.
+func (c Config) openRoutes(ctx context.Context) []string {
+	open := slices.Clone(c.Routes)
+	var dials sync.WaitGroup
+	for i, route := range c.Routes {
+		if route == c.ClusterAdvertise { // behind NAT, a node may not reach itself
+			continue
+		}
+		dials.Go(func() {
+			conn, err := (&net.Dialer{Timeout: foundPatience}).DialContext(ctx, "tcp", route)
+			if err != nil {
+				open[i] = ""
+				return
+			}
+			_ = conn.Close() // nothing was written
+		})
+	}
+	dials.Wait()
+	return slices.DeleteFunc(open, func(route string) bool { return route == "" })
+}
+
+// joined returns the members of a meta group, and whether they are a majority that still waits for
+// nodes that have never joined.
+func joined(meta health.Group) (members int, incomplete bool) {
+	members = len(meta.MemberAge) + 1
+	return members, !meta.Fresh && members > meta.Size/2 && members < meta.Size
+}
+
+// vacancies remembers a cluster that some nodes have never joined. Whenever one joins, nats-server sets
+// the size to the number of members: four of five would become four of four.
+type vacancies struct {
+	size, members int
+	seen          time.Time
+}
+
+// lostSize returns the size that the meta group has just lost in that way, or 0.
+func (v *vacancies) lostSize(meta health.Group, now time.Time) int {
+	members, incomplete := joined(meta)
+	switch {
+	case incomplete:
+		*v = vacancies{size: meta.Size, members: members, seen: now}
+	case members >= v.size || now.Sub(v.seen) > vacancyMemory:
+		*v = vacancies{}
+	case members > v.members:
+		return v.size
+	}
+	return 0
+}
+
+// keepSize restores the size of an incomplete cluster. Every node takes part, with or without the flag.
+func (d *Daemon) keepSize(srv *server.Server, s *health.Snapshot) {
+	size := d.vacancies.lostSize(s.Facts.Meta, s.At)
+	if size == 0 {
+		return
+	}
+	if meta := unexported.RaftNode(srv, streams.MetaGroup); meta != nil && !meta.MembershipChangeInProgress() {
+		_ = meta.AdjustClusterSize(size) // fails on all nodes but the leader
+	}
+}
