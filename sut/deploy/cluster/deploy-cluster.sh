@@ -38,6 +38,7 @@ Options:
   --ssh-config FILE       configuration for ssh
   --wait SECONDS          how long to wait for an unhealthy node that makes no progress (default 120)
   --force                 stop or restart nodes that the cluster cannot spare; it may stop serving
+  --new-cluster           for the very first start only: a majority of the nodes is enough
   --yes                   do it
   --help
 
@@ -47,7 +48,7 @@ EOF
 
 tree=$(cd "$here/../../.." && pwd)
 readonly tree
-action='' nodes_file='' secrets=$here/secrets binary='' policy='' chaos='' reason='' statement=''
+action='' nodes_file='' secrets=$here/secrets binary='' policy='' chaos='' reason='' statement='' new_cluster=''
 WAIT_SECONDS=120
 declare -a proofs=() keys=() only=()
 while (($#)); do
@@ -72,6 +73,7 @@ while (($#)); do
 		;;
 	--yes) YES=1 ;;
 	--force) FORCE=1 ;;
+	--new-cluster) new_cluster=1 ;;
 	--help)
 		usage
 		exit 0
@@ -87,6 +89,7 @@ install | start | status | certs) [[ -z $FORCE ]] || usage_error "$action stops 
 '') usage_error "an action is missing" ;;
 *) usage_error "unknown action $action" ;;
 esac
+[[ -z $new_cluster || $action == start ]] || usage_error "--new-cluster is only for start"
 [[ -n $nodes_file ]] || usage_error "--nodes is required"
 [[ $WAIT_SECONDS =~ ^[1-9][0-9]{0,4}$ ]] || usage_error "--wait is a number of seconds"
 need ssh tar sha256sum sed grep openssl
@@ -405,9 +408,44 @@ EOF
 
 check_stopped() { refuse_running "$1" | change "$1" "check that the daemon does not run"; }
 
+# check_unused NODE: fails if the node has streams, or runs and so would not get the option.
+check_unused() {
+	change "$1" "check that the node has no data and does not run" <<EOF
+if compgen -G '$state/data/jetstream/*/streams/*' >/dev/null; then echo "$1 has data" >&2; exit 1; fi
+if systemctl is-active --quiet \$unit; then echo "$1 runs already: use stop --force first" >&2; exit 1; fi
+EOF
+}
+
+# check_new_cluster also asks the hosts that are not chosen.
+check_new_cluster() {
+	local node majority=$((${#NODE_NAMES[@]} / 2 + 1))
+	((${#CHOSEN[@]} >= majority)) || die "--new-cluster needs at least $majority of the ${#NODE_NAMES[@]} nodes"
+	on_each answers "${NODE_NAMES[@]}" || true
+	for node in "${FAILED[@]}"; do
+		[[ " ${CHOSEN[*]} " != *" $node "* ]] || die "$node does not answer: name the nodes to start"
+		say "not examined: whether $node has data; it does not answer"
+	done
+	# shellcheck disable=SC2046 # one word for each node
+	on_each check_unused $(without "${FAILED[*]}" "${NODE_NAMES[@]}") ||
+		die "nothing was started because of ${FAILED[*]}: --new-cluster is only for the very first start"
+}
+
+# as_new_cluster prints shell code that gives the unit the option until that shell ends. The file is
+# below /run, so it does not outlast a crash of the host either.
+as_new_cluster() {
+	cat <<'EOF'
+once=/run/systemd/system/$unit.d/new-cluster.conf
+trap 'rm -f "$once"; systemctl daemon-reload' EXIT
+mkdir -p "${once%/*}"
+printf '[Service]\nEnvironment=UNIBUS_NEW_CLUSTER=true\n' >"$once"
+systemctl daemon-reload
+EOF
+}
+
 start_node() {
 	{
 		drop_other_unit
+		if [[ -n $new_cluster ]]; then as_new_cluster; fi
 		say "systemctl enable --quiet --now \$unit"
 	} | change "$1" "start the daemon"
 }
@@ -516,6 +554,7 @@ do_install() {
 }
 
 do_start() {
+	if [[ -n $new_cluster ]]; then check_new_cluster; fi
 	on_each start_node "${CHOSEN[@]}" || die "cannot start ${FAILED[*]}"
 	on_each wait_for "${CHOSEN[@]}" || die "${FAILED[*]} did not become healthy: run the action status"
 }
