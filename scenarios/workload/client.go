@@ -212,7 +212,8 @@ func (c *Client) opContext(ctx context.Context, timeout time.Duration) (context.
 	}
 }
 
-// whileConnected returns a context that also ends, with errDisconnected, when the connection is lost.
+// whileConnected returns a context that also ends, with errDisconnected, when the connection is
+// lost.
 func (c *Client) whileConnected(ctx context.Context) (context.Context, context.CancelFunc) {
 	c.mu.Lock()
 	connected := c.connected

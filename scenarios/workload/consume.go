@@ -227,7 +227,8 @@ func (w *PullConsumer) work(ctx context.Context, c *Client, i int) {
 	}
 }
 
-// pauseAfter waits before a consumer's next attempt. An attempt that met silence has waited already.
+// pauseAfter waits before a consumer's next attempt. An attempt that met silence has waited
+// already.
 func (c *Client) pauseAfter(ctx context.Context, err error) {
 	switch {
 	case errors.Is(err, jetstream.ErrNoHeartbeat), errors.Is(err, context.DeadlineExceeded):

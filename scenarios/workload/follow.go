@@ -59,8 +59,8 @@ func (w *follower) follow(ctx context.Context, c *Client, i int) {
 	}
 }
 
-// readOn follows the stream until its consumer or its connection fails. It uses Fetch, because Messages
-// takes a second or more to miss heartbeats.
+// readOn follows the stream until its consumer or its connection fails. It uses Fetch, because
+// Messages takes a second or more to miss heartbeats.
 func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.Duration) error {
 	ctx, release := c.whileConnected(ctx)
 	defer release()

@@ -54,7 +54,8 @@ type KV struct {
 	Keys    int     // 0 means 8; all clients share them
 	Rate    float64 // operations a second and client, while none is overdue; 0 means 20
 	Mix     Mix     // the zero value means DefaultMix
-	// Timeout is for one operation; 0 means 2 s. A request to a lost leader stops its client for so long.
+	// Timeout is for one operation; 0 means 2 s. A request to a lost leader stops its client for so
+	// long.
 	Timeout time.Duration
 
 	Group

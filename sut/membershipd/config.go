@@ -55,8 +55,8 @@ type Config struct {
 	ClusterPassFile  string
 	InternalIDFile   string // "" means internal.nk in DataDir
 	StaticKeysFile   string // "" means none
-	// NewCluster says that no node has ever held data. A majority of empty nodes with this setting then
-	// suffices for the first start.
+	// NewCluster says that no node has ever held data. A majority of empty nodes with this setting
+	// then suffices for the first start.
 	NewCluster bool
 	// Enforce limits every user to the permissions of its role and rooms. Without it, users may do
 	// everything in account BUS.

@@ -25,8 +25,8 @@ import (
 const (
 	foundInterval = time.Second     // between two surveys; a campaign begins within 0.8 s
 	foundPatience = 2 * time.Second // for a connection or an answer; allows for one lost packet
-	// vacancyMemory limits how long a node insists on the size that it saw last. After that it accepts a
-	// smaller one: an administrator may have removed nodes while this one was away.
+	// vacancyMemory limits how long a node insists on the size that it saw last. After that it accepts
+	// a smaller one: an administrator may have removed nodes while this one was away.
 	vacancyMemory = 10 * time.Second
 )
 
@@ -83,8 +83,8 @@ type storeSurvey struct {
 	withData string   // a node that has either; "" for none
 }
 
-// founders returns the Raft IDs of the nodes that may form a cluster of that size, or nil. The obstacle
-// is "" if only nodes are missing.
+// founders returns the Raft IDs of the nodes that may form a cluster of that size, or nil. The
+// obstacle is "" if only nodes are missing.
 func (s storeSurvey) founders(size int) (ids []string, obstacle string) {
 	if len(s.open) != len(s.empty) {
 		return nil, fmt.Sprintf("--new-cluster waits until each open route address (%s) has a node that is known to "+
@@ -179,8 +179,8 @@ func joined(meta health.Group) (members int, incomplete bool) {
 	return members, !meta.Fresh && members > meta.Size/2 && members < meta.Size
 }
 
-// vacancies remembers a cluster that some nodes have never joined. Whenever one joins, nats-server sets
-// the size to the number of members: four of five would become four of four.
+// vacancies remembers a cluster that some nodes have never joined. Whenever one joins, nats-server
+// sets the size to the number of members: four of five would become four of four.
 type vacancies struct {
 	size, members int
 	seen          time.Time
@@ -200,7 +200,8 @@ func (v *vacancies) lostSize(meta health.Group, now time.Time) int {
 	return 0
 }
 
-// keepSize restores the size of an incomplete cluster. Every node takes part, with or without the flag.
+// keepSize restores the size of an incomplete cluster. Every node takes part, with or without the
+// flag.
 func (d *Daemon) keepSize(srv *server.Server, s *health.Snapshot) {
 	size := d.vacancies.lostSize(s.Facts.Meta, s.At)
 	if size == 0 {

@@ -13,11 +13,11 @@ import (
 // RaftNode returns the server's member of a group, or nil.
 func RaftNode(srv *server.Server, group string) server.RaftNode { return lookupRaftNode(srv, group) }
 
-// SetFounders lets the vote of a node with an empty log count, as nats-server does in the group of a new
-// stream. An empty list takes that back. It has no effect once the log has entries.
+// SetFounders lets the vote of a node with an empty log count, as nats-server does in the group of
+// a new stream. An empty list takes that back. It has no effect once the log has entries.
 //
-// The founders, given by Raft ID, become members at once. If the first leader added them one by one, it
-// would shrink the group to their number.
+// The founders, given by Raft ID, become members at once. If the first leader added them one by
+// one, it would shrink the group to their number.
 func SetFounders(node server.RaftNode, founders []string) error {
 	fields := reflect.ValueOf(node).Elem()
 	lock, noLock := Field[sync.RWMutex](fields, "RWMutex")
