@@ -8,7 +8,7 @@ SCENARIO ?=
 SEED ?=
 SUT ?= membershipd
 OUT ?= proofs
-PROCS ?= 6
+PROCS ?=
 FULL ?=
 BACKEND ?= auto
 SHARD ?=
@@ -29,7 +29,8 @@ $(if $(KEEP),$(warning KEEP is now called ONLY_FAULTS))
 CHAOS = bin/chaos
 # What is switched on by any word but these.
 on = $(filter-out 0 no false,$(1))
-RUN_FLAGS = --sut $(SUT) --out $(OUT) --procs $(PROCS) --backend $(BACKEND) \
+PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
+RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID))
@@ -79,22 +80,22 @@ race: ## the tests with the race detector, in about half as much time again
 	GORACE=atexit_sleep_ms=0 $(GO_TEST) -race $(SLOWEST) ./...
 
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
-	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) --procs $(PROCS) --backend $(BACKEND) \
+	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 		$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full)
 
 soak: bin/chaos ## N rounds of random faults (or of SCENARIO), each on a new cluster
-	@$(CHAOS) soak --rounds $(N) --procs $(PROCS) --sut $(SUT) --out $(OUT) --backend $(BACKEND) $(SCENARIO) \
+	@$(CHAOS) soak --rounds $(N) $(PROCS_FLAG) --sut $(SUT) --out $(OUT) --backend $(BACKEND) $(SCENARIO) \
 		$(if $(SEED),--seed $(SEED)) $(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss)
 
 faults: bin/chaos ## every fault of the catalogue on a real cluster, with what was measured
-	@$(CHAOS) faults --sut $(SUT) --out $(OUT) --procs $(PROCS) --backend $(BACKEND) $(if $(SEED),--seed $(SEED))
+	@$(CHAOS) faults --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) $(if $(SEED),--seed $(SEED))
 
 track-record: bin/chaos ## catch published bugs of nats-server again, rewrite the table (BUG=6888 BACKEND=simulation REPEAT=10)
 	@$(CHAOS) track-record --out $(OUT)/track-record --backend $(BACKEND) $(if $(REPEAT),--repeat $(REPEAT)) \
-		$(if $(filter command,$(firstword $(origin PROCS))),--procs $(PROCS)) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
+		$(PROCS_FLAG) $(if $(BUG),--bug $(BUG)) $(if $(SEED),--seed $(SEED))
 
 benchmark: bin/chaos ## how many real bugs of nats-server plain exploration finds (RUNS=1000 on each release, HELD_OUT=1)
-	@$(CHAOS) track-record --explore $(RUNS) --out $(OUT) --procs $(PROCS) $(if $(call on,$(HELD_OUT)),--held-out) \
+	@$(CHAOS) track-record --explore $(RUNS) --out $(OUT) --procs $(or $(PROCS),6) $(if $(call on,$(HELD_OUT)),--held-out) \
 		$(if $(SEED),--seed $(SEED))
 
 mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness must find all of them (MUTANT=cas-ignored)

@@ -138,6 +138,7 @@ type reportPage struct {
 	Verified           int
 	Marks              []history.Event
 	Images             []string
+	Stalls             string
 	Timing             bool // timing figures are comparable with other runs
 	Highlights         highlights
 	Record             string   // for the script, see moments
@@ -181,6 +182,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	}
 	slices.Sort(r.Images)
 	r.Timing = p.Evidence.Env.Clusters <= 1
+	r.Stalls = stallsText(h)
 	r.Highlights = highlightsOf(p)
 	for _, name := range slices.Sorted(maps.Keys(s.manifest)) {
 		if strings.HasPrefix(name, logDir+"/") {

@@ -45,6 +45,8 @@ type IndexEntry struct {
 	// Timings are seconds, such as those of the "longest write gap".
 	Timings map[string]float64 `json:"timings,omitempty"`
 	Proof   *Proof             `json:"-"`
+	// ReplacedBy is the folder of the repeat that counts in the place of this stalled run.
+	ReplacedBy string `json:"replaced_by,omitempty"`
 }
 
 // Index is index.json.
@@ -73,6 +75,14 @@ func writeIndex(out string, info RunInfo) error {
 	for _, d := range dirs {
 		x.Bundles = append(x.Bundles, indexEntry(d))
 	}
+	for i := range x.Bundles {
+		e := &x.Bundles[i]
+		for _, repeat := range x.Bundles {
+			if repeat.proof().Replaces(e.proof()) {
+				e.Name, e.ReplacedBy, e.Timings = e.Name+" (stalled, then repeated)", repeat.Dir, nil
+			}
+		}
+	}
 	x.Summary = Summary(x.proofs())
 	page, err := newIndexPage(x)
 	if err != nil {
@@ -87,12 +97,14 @@ func writeIndex(out string, info RunInfo) error {
 		writeFile(filepath.Join(out, IndexMarkdown), indexMarkdown(page)))
 }
 
-// proofs has one for each bundle. A scenario that the run planned and that left no bundle, as after
-// Ctrl-C, is inconclusive.
+// proofs has one for each bundle that counts. A scenario that the run planned and that left no bundle,
+// as after Ctrl-C, is inconclusive.
 func (x Index) proofs() (all []Proof) {
 	var planned []string
 	for _, e := range x.Bundles {
-		all = append(all, e.proof())
+		if e.ReplacedBy == "" {
+			all = append(all, e.proof())
+		}
 		if e.Proof != nil && x.Info.Shard == "" && e.Proof.Evidence.Plan.Run == x.Info.ID {
 			planned = e.Proof.Evidence.Plan.Scenarios
 		}

@@ -22,11 +22,11 @@ type JoinedRun struct {
 }
 
 // Join verifies every bundle of every shard. A shard is a folder with an index. All bundles must be
-// of one run, see [Consistent], and every planned scenario must have exactly one.
+// of one run, see [Consistent], and every planned scenario must have exactly one that counts.
 func Join(shards []string, setsSync func(scenario string) bool) (JoinedRun, error) {
 	var run JoinedRun
 	var errs []error
-	found := map[string]string{} // scenario -> folder
+	found := map[string]string{} // folders, by their name
 	one := Consistent{SetsSync: setsSync}
 	for i, dir := range shards {
 		x, err := readIndexFile(dir)
@@ -56,6 +56,7 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 		return err
 	}
 	var errs []error
+	proofs := map[string]Proof{} // by folder
 	for _, dir := range dirs {
 		v, err := Verify(dir)
 		if err != nil {
@@ -63,6 +64,10 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 			continue
 		}
 		name := v.Proof.Evidence.Scenario
+		proofs[dir] = *v.Proof
+		if proofs[filepath.Join(shard, name)].Replaces(*v.Proof) { // the repeat is sorted first
+			name += StalledSuffix
+		}
 		switch first := found[name]; {
 		case filepath.Base(dir) != name:
 			errs = append(errs, fmt.Errorf("%w: %s holds the proof of %s", ErrShards, dir, name))
@@ -74,6 +79,11 @@ func joinShard(shard string, found map[string]string, one *Consistent) error {
 		found[name] = dir
 		if why := one.Add(dir, v.Proof.Evidence); why != "" {
 			errs = append(errs, fmt.Errorf("%w: %s", ErrShards, why))
+		}
+	}
+	for _, dir := range dirs {
+		if p := proofs[dir]; p.Evidence.Repeats != "" && !p.Replaces(proofs[dir+StalledSuffix]) {
+			errs = append(errs, fmt.Errorf("%w: the stalled run that %s repeats is missing", ErrShards, dir))
 		}
 	}
 	return errors.Join(errs...)

@@ -189,6 +189,10 @@ func count(p Proof) tally {
 				t.expected++
 				continue
 			}
+			if r.stalled() {
+				t.open = append(t.open, r)
+				continue
+			}
 			t.blind = append(t.blind, fmt.Sprintf("the negative control %s should fail with %q and was %s",
 				c.ID, c.ExpectCode, verdictWithCode(r.Result.Verdict, r.Result.Code)))
 		default:

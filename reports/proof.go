@@ -101,6 +101,8 @@ type Evidence struct {
 	// NotExamined has a sentence for each thing that a reader may expect the verdict to cover, and
 	// that no claim does. Reports show them beside the verdict. They do not change it.
 	NotExamined []string `json:"not_examined,omitempty"`
+	// Repeats is the evidence digest of the stalled run that this one repeats, see [Proof.Replaces].
+	Repeats string `json:"repeats,omitempty"`
 }
 
 // Name is the scenario with its variant, for people.

@@ -44,7 +44,7 @@ func (p Proof) endedEarly() bool {
 
 // cutOff reports whether a claim has no verdict only because the run ended early.
 func (p Proof) cutOff(r ClaimResult) bool {
-	if r.Result.Verdict != check.Inconclusive {
+	if r.Result.Verdict != check.Inconclusive || r.stalled() {
 		return false
 	}
 	switch r.Result.Code {

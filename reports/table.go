@@ -140,6 +140,9 @@ func scenarioRow(p Proof) row {
 	t := count(p)
 	r.extras = []string{fmt.Sprintf("%d of %d verified", t.verified+t.expected, t.claims+t.controls),
 		fmt.Sprintf("seed %d", p.Evidence.Seed), text.Thousands(p.Ops) + " ops"}
+	if p.Evidence.Repeats != "" {
+		r.extras = slices.Insert(r.extras, 1, "repeated")
+	}
 	if hasOwnReason(p) {
 		r.extras = []string{text.Ellipsis(p.reason(), maxQuoted)}
 	}
@@ -234,7 +237,7 @@ func verdictWord(r ClaimResult, notRun bool) (word, tone string) {
 		return "NOT RUN", toneMuted
 	case r.Claim.NegativeControl() && r.Satisfied:
 		return "FAIL, expected", toneGood
-	case r.Claim.NegativeControl():
+	case r.Claim.NegativeControl() && !r.stalled():
 		return "DID NOT FAIL", toneBad
 	case r.Satisfied:
 		return "PASS", toneGood

@@ -83,6 +83,9 @@ func verify(dir string, v *Verification) error {
 	if j == nil {
 		return err
 	}
+	if first := j.proof.Evidence.Repeats; first != "" {
+		v.Notes = append(v.Notes, "it repeats the stalled run with the evidence "+first)
+	}
 	if j.legacy {
 		v.Notes, v.NotConfirmed = j.notes, j.recorded
 		return err

@@ -24,7 +24,7 @@ func mergeCmd() *cobra.Command {
 		Short: "Join the shards of a run, or of an exploration, into one folder",
 		Long: `Verifies every bundle of every shard, copies them into DIR (new or empty), and writes one index.
 All bundles must be of one run: the same run id, plan, seed, harness, build and sync policy.
-Every planned scenario must have exactly one.
+Every planned scenario must have exactly one, or a stalled one and its repeat.
 
 For the shards of 'chaos explore' it adds up the totals, joins the corpora, and keeps the smallest
 finding of each cause.

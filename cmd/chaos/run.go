@@ -105,8 +105,8 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of targets, schedules and payloads (default a new one, which is printed)")
 	fl.StringVar(&f.Out, "out", "proofs",
 		"folder for the bundles, of one run at a time; bundles of the same scenarios in it are replaced")
-	fl.IntVar(&f.Procs, "procs", runner.DefaultProcs,
-		"most clusters at once; they queue for CPU. Timing figures are comparable only with 1")
+	fl.IntVar(&f.Procs, "procs", runner.MachineProcs(),
+		"most clusters at once, by default two a core; they queue for CPU. Timing figures are comparable only with 1")
 	fl.BoolVar(&f.Full, "full", false,
 		"the whole product of cases where the default is a sample, and the nightly scenarios where none is named")
 	fl.StringVar(&f.Backend, "backend", "auto",

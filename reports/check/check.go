@@ -42,7 +42,10 @@ func checkers() []Checker {
 }
 
 // Judge lets a checker judge a history.
-func Judge(c Checker, h *history.History) Result {
+func Judge(c Checker, h *history.History) Result { return examine(c, h).excuseStalls(c, h).result() }
+
+// examine judges as if the machine had never stalled.
+func examine(c Checker, h *history.History) judgement {
 	err := contradiction(h)
 	var j judgement
 	if err == nil {
@@ -51,7 +54,7 @@ func Judge(c Checker, h *history.History) Result {
 	if err != nil {
 		j = judgement{doubt: err}
 	}
-	return j.result()
+	return j
 }
 
 // Verdict of a check or a run. The zero value never passes.

@@ -58,6 +58,7 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		}
 		var wrong *violation
 		var why string
+		at, wait := atTime(e.At), Span{e.At - nanos(v.Seconds), e.At}
 		switch {
 		case c.underReplicated(v):
 			wrong, why = under, fmt.Sprintf("the smallest R was %d", v.Replicas)
@@ -67,14 +68,17 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 			if c.Buckets >= 0 {
 				why += fmt.Sprintf("; buckets: %d", v.Buckets)
 			}
+			if diverged := v.Current && !v.Identical && !agreedAtEnd(h); !v.OK && !diverged {
+				at = at.after(gaveUp(wait))
+			}
 		case !v.Identical:
 			wrong, why = differ, "the replicas differ"
 		case c.MaxSeconds > 0 && v.Seconds > c.MaxSeconds:
-			wrong, why = slow, "too slow"
+			wrong, why, at = slow, "too slow", at.after(overran(wait, c.MaxSeconds))
 		default:
 			continue
 		}
-		wrong.add(atTime(e.At), "%s, %.3f s after the last start: %s", e.Name, v.Seconds, why)
+		wrong.add(at, "%s, %.3f s after the last start: %s", e.Name, v.Seconds, why)
 	}
 	first, again := 0., 0. // later ones mostly follow a restart
 	if len(took) > 0 {

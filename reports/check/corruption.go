@@ -65,7 +65,7 @@ func RunSelfTests(s Spec, h *history.History, seed uint64) []SelfTest {
 		if t.Note == "" {
 			t.Note = "this history lacks " + k.Needs
 		} else {
-			t.Applied, t.Result = true, Judge(c, &corrupted)
+			t.Applied, t.Result = true, examine(c, &corrupted).result()
 			t.Detected = t.Result.Verdict == k.Verdict && t.Result.Code == k.Code
 		}
 		out = append(out, t)

@@ -58,13 +58,15 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 		case a.lastConn.State == "closed":
 			stranded.add(atTime(a.lastConn.At), "the connection of %s ended closed: %s", a.Client, orDash(a.lastConn.Err))
 		case n == 0:
-			stranded.add(atTime(a.from), "%s had no success at all", a.Client)
+			stranded.add(atTime(a.from).after(gaveUp(a.Gap)), "%s had no success at all", a.Client)
 		case a.successes[n-1] < w.To-end:
-			stranded.add(atTime(a.successes[n-1]), "%s had its last success %.3f s before the end of the window", a.Client,
-				seconds(w.To-a.successes[n-1]))
+			since := Span{a.successes[n-1], w.To}
+			stranded.add(atTime(since.From).after(waited(since, seconds(end), true)),
+				"%s had its last success %.3f s before the end of the window", a.Client, seconds(since.length()))
 		}
 		if c.MaxGapSeconds > 0 && a.Gap.length() > nanos(c.MaxGapSeconds) {
-			long.add(atTime(a.Gap.From), "%s had no success for %.3f s", a.Client, seconds(a.Gap.length()))
+			long.add(atTime(a.Gap.From).after(longGaps(a.successes, Span{a.from, w.To}, c.MaxGapSeconds)...),
+				"%s had no success for %.3f s", a.Client, seconds(a.Gap.length()))
 		}
 	}
 	return judgement{

@@ -85,7 +85,7 @@ func (c HealthCheck) judge(h *history.History) (judgement, error) {
 			count(node+" 503", codes[http.StatusServiceUnavailable]), count(node+" no answer", codes[0]))
 		wrong.of += len(samples)
 		if need := cmp.Or(c.MinHz, 1) * enoughHz; hz < need || len(samples) == 0 {
-			j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewSamples,
+			j.doubt = cmp.Or(j.doubt, delayed([]delay{fellShort(graced, 1-hz/need)}, CodeTooFewSamples,
 				"%s was polled %d times in %.1f s (%.2f Hz), at least %.2f Hz are needed.", node, len(samples),
 				seconds(graced.length()), hz, need))
 		}
@@ -144,13 +144,21 @@ func (c HealthCheck) judgeAnswers(samples []history.Health, wrong *violation) {
 		}
 	}
 	maySkip := float64(silent) <= c.SilentShare*float64(len(samples)) // so few that a busy machine explains it
+	first := samples[0].At
 	if c.Want == WantEnds200 || c.Want == WantEndsNot200 {
 		samples = samples[len(samples)-1:]
 	}
 	want200 := c.Want == WantAlways200 || c.Want == WantEnds200
 	for _, x := range samples {
 		if is200(x) != want200 && (c.Want != WantAlways200 || x.Code != 0 || !maySkip) {
-			wrong.add(atTime(x.At), "%s answered %d on its %s endpoint: %s", x.Node, x.Code, c.Probe, orDash(x.Reason))
+			at := atTime(x.At)
+			switch {
+			case x.Code == 0:
+				at = at.after(gaveUp(Span{x.At, x.At + x.Took}))
+			case c.Want == WantEnds200:
+				at = at.after(gaveUp(Span{first, x.At}))
+			}
+			wrong.add(at, "%s answered %d on its %s endpoint: %s", x.Node, x.Code, c.Probe, orDash(x.Reason))
 		}
 	}
 }

@@ -38,7 +38,7 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 		broken := &violation{code: rule.Code, promise: rule.Promise}
 		for _, v := range report.Violations {
 			if v.Rule == rule {
-				broken.add(moment{v.At, v.Ops}, "%s", v.Text)
+				broken.add(moment{time: v.At, ops: v.Ops}, "%s", v.Text)
 			}
 		}
 		if broken.count > 0 {

@@ -67,13 +67,17 @@ func (j judgement) result() Result {
 }
 
 // insufficient is the error of a history that allows no judgement.
-type insufficient struct{ code, reason string }
+type insufficient struct {
+	code, reason string
+	short        float64 // the share of the needed evidence that is missing, if it was counted
+	delays       []delay // that kept the evidence away
+}
 
 func (e *insufficient) Error() string { return e.reason }
 
 // inconclusive makes the error of a history that allows no judgement. The reason is a sentence.
 func inconclusive(code, reason string, args ...any) error {
-	return &insufficient{code, fmt.Sprintf(reason, args...)}
+	return delayed(nil, code, reason, args...)
 }
 
 // tooFew is the error of a history with less evidence than the claim needs, or nil. It says what
@@ -82,7 +86,8 @@ func tooFew(code string, have, need int, what string, args ...any) error {
 	if have >= need {
 		return nil
 	}
-	return inconclusive(code, "%d %s, at least %d are needed.", have, fmt.Sprintf(what, args...), need)
+	return &insufficient{code: code, short: 1 - float64(have)/float64(need),
+		reason: fmt.Sprintf("%d %s, at least %d are needed.", have, fmt.Sprintf(what, args...), need)}
 }
 
 // violation is one way to break a promise, with the number of times that it occurred.
@@ -94,6 +99,8 @@ type violation struct {
 	reason        string // replaces the sentence made of these
 	fix           string
 	seen          []Witness
+	delayed       int // occurrences that have delays
+	delays        []delay
 }
 
 func newViolation(code, promise, what string, args ...any) *violation {
@@ -114,6 +121,9 @@ func (v *violation) sentence() string {
 // as many as operations.
 func (v *violation) add(at moment, witness string, args ...any) {
 	v.count++
+	if len(at.delays) > 0 {
+		v.delayed, v.delays = v.delayed+1, append(v.delays, at.delays...)
+	}
 	if len(v.seen) < MaxWitnesses {
 		v.seen = append(v.seen, Witness{Text: fmt.Sprintf(witness, args...), At: at.time, Ops: at.ops})
 	}
@@ -121,8 +131,9 @@ func (v *violation) add(at moment, witness string, args ...any) {
 
 // moment is a place in the record: a time, and the operations in question.
 type moment struct {
-	time int64
-	ops  []int64
+	time   int64
+	ops    []int64
+	delays []delay
 }
 
 func atTime(t int64) moment { return moment{time: t} }

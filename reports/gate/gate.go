@@ -117,15 +117,20 @@ func (g Gate) Decide(dirs []string) Decision {
 	g.Policy = g.renamedPolicy()
 	run := reports.Consistent{SetsSync: g.SetsSync}
 	proofs := map[string]*reports.Proof{} // by scenario
+	var all []judged
 	for _, dir := range dirs {
 		p, manifest, err := g.verify(dir)
 		if err != nil {
 			d.add(dir, BadProof, "%v", err)
 			continue
 		}
+		all = append(all, judged{Bundle{dir, manifest}, p})
+	}
+	for _, b := range all {
+		dir, p, replaced := b.Dir, b.proof, b.replaced(all)
 		name := p.Evidence.Scenario
 		why := run.Add(dir, p.Evidence)
-		if proofs[name] != nil {
+		if proofs[name] != nil && !replaced {
 			why = fmt.Sprintf("there is another bundle of %s", name)
 		}
 		if why != "" {
@@ -136,8 +141,15 @@ func (g Gate) Decide(dirs []string) Decision {
 			d.add(dir, Inconclusive, "%s", why)
 			continue
 		}
-		proofs[name] = p
-		d.Bundles, d.Counted = append(d.Bundles, Bundle{dir, manifest}), append(d.Counted, dir)
+		if b.lacksFirst(all) {
+			d.add(dir, Inconclusive, "It repeats a stalled run, and no bundle shows that run.")
+		}
+		if replaced {
+			d.add(dir, Passed, "The machine stalled; the repeat of %s counts instead.", name)
+		} else {
+			proofs[name] = p
+		}
+		d.Bundles, d.Counted = append(d.Bundles, b.Bundle), append(d.Counted, dir)
 	}
 	d.Run, d.Build = run.Plan.Run, run.Build
 	d.Subject, d.SubjectKind = d.Build.Digest, d.Build.Kind

@@ -8,10 +8,12 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"runtime"
 	"strconv"
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/stall"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/flock"
 	"github.com/unibus/unibus/sut/proc"
@@ -21,22 +23,27 @@ import (
 // limits.
 type Queue struct {
 	Dir string // of the locks; it is created
-	// Pressure is the share of the last ten seconds, in percent, in which a runnable task waited for a
-	// processor. If it returns an error no cluster waits.
+	// Pressure is the share of the time, in percent, in which a runnable task waits for a processor.
+	// If it returns an error no cluster waits.
 	Pressure func() (float64, error)
 	Limit    float64 // a cluster starts below this pressure
 	// between two starts at the limit, until the pressure shows the first one; proportionally less
 	// below it
 	Spacing time.Duration
 	Poll    time.Duration
+	Alone   bool // the cluster waits until no other runs, and none starts beside it
+
+	rampUp time.Duration // between two starts at any pressure: a new cluster has no load yet
 }
 
-// On two cores one cluster under load causes a pressure of about 50 %. The cores are busy all
-// the time from about 92 % on.
+// The machine's pressure is the share of the time in which it stalls. The kernel's figure tells only
+// that some task waits, be it one or forty.
 const (
-	limit   = 92
-	spacing = 6 * time.Second
-	poll    = 500 * time.Millisecond
+	limit     = 10
+	sample    = 4 * time.Second // on one core; more cores take new clusters faster
+	minSample = 500 * time.Millisecond
+	spacing   = 12 * time.Second // likewise
+	poll      = 500 * time.Millisecond
 )
 
 // Machine is the queue of this machine and user.
@@ -45,8 +52,10 @@ func Machine() (Queue, error) {
 	if err != nil {
 		return Queue{}, fmt.Errorf("open the queue: %w", err)
 	}
-	return Queue{Dir: filepath.Join(cache, "unibus", "queue"), Pressure: CPUPressure, Limit: limit, Spacing: spacing,
-		Poll: poll}, nil
+	cores := time.Duration(runtime.NumCPU())
+	pressure := func() (float64, error) { return stall.Waiting(max(sample/cores, minSample)), nil }
+	return Queue{Dir: filepath.Join(cache, "unibus", "queue"), Pressure: pressure, Limit: limit,
+		rampUp: spacing / cores, Poll: poll}, nil
 }
 
 const (
@@ -67,7 +76,11 @@ func (q Queue) Enter(ctx context.Context, queued func(why string)) (leave func()
 	if err != nil {
 		return nil, err
 	}
-	defer func() { err = errors.Join(err, front.Close()) }()
+	defer func() {
+		if err != nil || !q.Alone {
+			err = errors.Join(err, front.Close())
+		}
+	}()
 	for {
 		why, err := q.full(front)
 		if err != nil {
@@ -86,6 +99,9 @@ func (q Queue) Enter(ctx context.Context, queued func(why string)) (leave func()
 	now := time.Now()
 	if err := os.Chtimes(front.Name(), now, now); err != nil {
 		return nil, fmt.Errorf("open the queue: %w", err)
+	}
+	if q.Alone { // it keeps the front of the queue
+		return func() { _ = front.Close() }, nil
 	}
 	return q.take()
 }
@@ -141,6 +157,9 @@ func (q Queue) full(front *os.File) (string, error) {
 	if err != nil || n == 0 {
 		return "", err
 	}
+	if q.Alone {
+		return fmt.Sprintf("it must run alone; running clusters: %d", n), nil
+	}
 	p, err := q.Pressure()
 	if err != nil {
 		return "", nil //nolint:nilerr // without a figure no cluster waits
@@ -150,10 +169,10 @@ func (q Queue) full(front *os.File) (string, error) {
 		return "", fmt.Errorf("open the queue: %w", err)
 	}
 	if p >= q.Limit {
-		return fmt.Sprintf("the machine is busy: CPU pressure %.0f %%, limit %.0f %%, running clusters: %d", p, q.Limit, n),
+		return fmt.Sprintf("the machine is busy: stalled %.0f %%, limit %.0f %%, running clusters: %d", p, q.Limit, n),
 			nil
 	}
-	if time.Since(st.ModTime()) < time.Duration(p/q.Limit*float64(q.Spacing)) {
+	if time.Since(st.ModTime()) < max(q.rampUp, time.Duration(p/q.Limit*float64(q.Spacing))) {
 		return "another cluster is starting", nil
 	}
 	return "", nil

@@ -167,3 +167,16 @@ func TestParsePressure(t *testing.T) {
 		}
 	}
 }
+
+func TestAlone(t *testing.T) {
+	q := testQueue(t, new(atomic.Int64))
+	alone := q
+	alone.Alone = true
+	leave := enter(t, q)
+	full(t, alone, "it must run alone")
+	leave()
+	leave = enter(t, alone)
+	full(t, q, "other clusters")
+	leave()
+	enter(t, q)()
+}

@@ -117,7 +117,9 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 	first, noBuild := r.firstBuild()
 	ev.NotRun = cmp.Or(missing, s.Applies(set.Build.Kind, set.Backend.Capabilities()), noBuild)
 	if ev.NotRun == "" {
+		recordStalls := r.watchStalls(ctx)
 		r.run(ctx, first)
+		recordStalls()
 		if ev.Claims, ev.Inputs, err = r.Claims(); err != nil {
 			r.fail("make the claims", err)
 		}
@@ -242,7 +244,7 @@ func (r *Run) evidence() reports.Evidence {
 		plan = reports.Plan{Run: set.RunID, Scenarios: []string{s.Name}}
 	}
 	return reports.Evidence{
-		Plan: plan, Scenario: s.Name, Family: s.Family, Doc: s.Doc, Variant: s.Variant(),
+		Plan: plan, Scenario: s.Name, Family: s.Family, Doc: s.Doc, Variant: s.Variant(), Repeats: set.Repeats,
 		Seed: set.Seed, Command: command, Started: r.started.UTC(), Harness: set.Harness, Env: set.Env,
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
 			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config,
@@ -285,7 +287,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 // whatever the step returned: a wait that was cut short looks like a cluster that does not answer.
 func (r *Run) step(ctx context.Context, s Step) bool {
 	r.begin(s)
-	err := ctx.Err()
+	began, err := r.Rec.Now(), ctx.Err()
 	if err == nil {
 		err = doStep(ctx, r, s)
 	}
@@ -294,7 +296,7 @@ func (r *Run) step(ctx context.Context, s Step) bool {
 	}
 	switch {
 	case errors.Is(err, ErrClusterFailed):
-		r.Note("scenario stopped early", err.Error())
+		r.noteEarlyEnd(began, err)
 	case err != nil:
 		r.fail(s.Name, err)
 	}

@@ -48,6 +48,7 @@ type Settings struct {
 	Progress func(Progress) // nil for none; called from one goroutine at a time
 
 	FileSystem cluster.FileSystem // of scenarios with PowerFS
+	Repeats    string             // see [reports.Evidence]
 }
 
 // Command is what a reader types to run a scenario with the same plan. Only a clone has make.

@@ -56,7 +56,7 @@ func (r *Run) Until(ctx context.Context, limit time.Duration, what string, cond 
 	case ctx.Err() != nil:
 		return context.Cause(ctx)
 	}
-	return fmt.Errorf("%w: no %s within %v", ErrClusterFailed, what, limit)
+	return fmt.Errorf("%w: no %s within %v", errTimedOut, what, limit)
 }
 
 // MoreOps waits until n more operations have succeeded. A number of operations is a steadier
@@ -178,7 +178,7 @@ func (r *Run) Converge(ctx context.Context, when string) error {
 	case p.OK:
 		r.converged = time.Now()
 	case r.Scenario.Recovery == 0 || r.converged.IsZero():
-		return fmt.Errorf("%w: not converged after %v: %s", ErrClusterFailed, limit, p.Why)
+		return fmt.Errorf("%w: not converged after %v: %s", errTimedOut, limit, p.Why)
 	default:
 		r.gaveUp = time.Now()
 	}

@@ -36,6 +36,7 @@ type display struct {
 
 	mu       sync.Mutex
 	expected map[string]time.Duration // of the scenarios that have not finished
+	doubtful map[string]time.Duration // the same of inconclusive ones, which may run again
 	total    int
 	verdict  *firstVerdict
 	first    time.Time // when the first scenario began
@@ -54,7 +55,7 @@ type runningScenario struct {
 // newDisplay makes the display of one run. Its caller closes it.
 func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenario) *display {
 	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list),
-		verdict: newFirstVerdict(list)}
+		doubtful: map[string]time.Duration{}, verdict: newFirstVerdict(list)}
 	for _, s := range list {
 		d.expected[s.Name] = time.Duration(s.Seconds) * time.Second
 	}
@@ -74,10 +75,20 @@ func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenari
 func (d *display) show(p engine.Progress) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
+	if took, again := d.doubtful[p.Scenario]; again && p.Done == "" {
+		delete(d.doubtful, p.Scenario)
+		d.expected[p.Scenario] = took
+		if !d.asJSON {
+			d.print("%-19s runs once more, alone: the machine stalled", p.Scenario)
+		}
+	}
 	changed := true
 	if p.Done == "" {
 		changed = d.update(p)
 	} else {
+		if reports.Status(p.Done) == reports.StatusInconclusive {
+			d.doubtful[p.Scenario] = d.expected[p.Scenario]
+		}
 		d.finish(p.Scenario)
 	}
 	if d.asJSON {

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -155,21 +156,38 @@ func (s *session) execute(ctx context.Context) error {
 	display := newDisplay(s.out, s.opts.JSON, s.began, s.list)
 	defer display.close()
 	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	return Parallel(ctx, s.opts.Procs, s.list, func(sc engine.Scenario) error {
+	open := func(sc *engine.Scenario) (engine.Settings, error) {
+		if sc.Command == nil {
+			sc.Command = func(engine.Settings) string { return s.commandWithoutMake(sc.Name) }
+		}
+		set, err := s.cfg.Open(ctx, log)
+		set.Progress = display.show
+		return set, err
+	}
+	runErr := Parallel(ctx, s.opts.Procs, s.list, func(sc engine.Scenario) error {
 		leave, err := suite.Enter(ctx, sc.Name, display.show)
 		if err != nil {
 			return err
 		}
 		defer leave()
-		set, err := s.cfg.Open(ctx, log)
+		set, err := open(&sc)
 		if err != nil {
 			return err
-		}
-		set.Progress = display.show
-		if sc.Command == nil {
-			sc.Command = func(engine.Settings) string { return s.commandWithoutMake(sc.Name) }
 		}
 		_, _, err = engine.Execute(ctx, sc, set)
 		return errors.Join(err, set.Backend.Close())
 	})
+	list, err := s.cfg.Select() // without an experiment: the user's programs and commands run only once
+	list = slices.DeleteFunc(list, func(sc engine.Scenario) bool {
+		p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name))
+		return err != nil || !p.Stalled()
+	})
+	return errors.Join(runErr, err, Parallel(ctx, 1, list, func(sc engine.Scenario) error {
+		set, err := open(&sc)
+		if err != nil {
+			return err
+		}
+		_, err = suite.Repeat(ctx, sc, set)
+		return errors.Join(err, set.Backend.Close())
+	}))
 }

@@ -7,13 +7,21 @@
 package runner
 
 import (
+	"runtime"
+
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// DefaultProcs is how many clusters may run at once. Scenarios mostly wait, so there may be more of
-// them than cores. Package admission queues them on a slow machine.
+// DefaultProcs is how many simulated clusters may run at once. For real ones see [MachineProcs].
 const DefaultProcs = 6
+
+// MachineProcs is how many clusters may run at once on this machine. One under load takes about half
+// a core. Package admission queues them while the machine is busy.
+func MachineProcs() int {
+	const most = 16 // each has a network, and Docker's default address pools have about 30
+	return min(2*runtime.GOMAXPROCS(0), most)
+}
 
 // Options of a run.
 type Options struct {

@@ -61,12 +61,21 @@ func (s *session) checkOut() error {
 		return fmt.Errorf("%s holds an %s that this program did not write; name another folder with --out", s.cfg.OutDir,
 			reports.IndexHTML)
 	}
-	for _, sc := range s.list {
-		if err := refuseForeign(filepath.Join(s.cfg.OutDir, sc.Name)); err != nil {
+	for _, dir := range s.bundleDirs() {
+		if err := refuseForeign(dir); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// bundleDirs lists the folders that the run may write bundles to.
+func (s *session) bundleDirs() (dirs []string) {
+	for _, sc := range s.list {
+		dir := filepath.Join(s.cfg.OutDir, sc.Name)
+		dirs = append(dirs, dir, dir+reports.StalledSuffix)
+	}
+	return dirs
 }
 
 // refuseForeign refuses a folder that is neither empty nor a bundle.
@@ -96,8 +105,7 @@ func exists(path string) bool {
 
 // clearOut removes earlier bundles of the same scenarios, and nothing that is not a bundle.
 func (s *session) clearOut() error {
-	for _, sc := range s.list {
-		dir := filepath.Join(s.cfg.OutDir, sc.Name)
+	for _, dir := range s.bundleDirs() {
 		if err := refuseForeign(dir); err != nil {
 			return err
 		}

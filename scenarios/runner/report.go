@@ -29,7 +29,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 	idxErr := reports.WriteIndex(s.cfg.OutDir, info)
 	if s.opts.JSON {
 		if err := json.NewEncoder(s.out).Encode(map[string]any{"run": info, "proofs": summary(proofs),
-			"missing": missing}); err != nil {
+			"missing": missing, "stalled": summary(s.stalledProofs())}); err != nil {
 			return proofs, fmt.Errorf("print result: %w", err)
 		}
 	} else {
@@ -44,6 +44,11 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 			page = filepath.Join(proofs[0].Evidence.Scenario, reports.ReportFile)
 		}
 		_, _ = fmt.Fprintln(s.out)
+		for _, p := range s.stalledProofs() {
+			say(s.out, "", fmt.Sprintf("%s ran twice. Its first run is inconclusive, and kept in %s: %s", p.Evidence.Scenario,
+				filepath.Join(s.opts.Out, p.Evidence.Scenario+reports.StalledSuffix), reports.OneLine(p.Why)))
+			_, _ = fmt.Fprintln(s.out)
+		}
 		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
 		say(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
@@ -120,6 +125,16 @@ func (s *session) readProofs() (proofs []reports.Proof, missing []string) {
 		proofs = append(proofs, p)
 	}
 	return proofs, missing
+}
+
+// stalledProofs returns the first runs of the scenarios that were repeated.
+func (s *session) stalledProofs() (proofs []reports.Proof) {
+	for _, sc := range s.list {
+		if p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name+reports.StalledSuffix)); err == nil {
+			proofs = append(proofs, p)
+		}
+	}
+	return proofs
 }
 
 // withMissing adds an inconclusive proof for each scenario that left none.

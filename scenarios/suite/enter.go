@@ -16,6 +16,10 @@ const Queued = "queued: "
 // Enter waits until the machine has enough CPU for one more cluster. Without a folder for the queue
 // it does not wait. Its only error is that ctx ended.
 func Enter(ctx context.Context, scenario string, progress func(engine.Progress)) (leave func(), err error) {
+	return enter(ctx, scenario, progress, false)
+}
+
+func enter(ctx context.Context, scenario string, progress func(engine.Progress), alone bool) (leave func(), err error) {
 	report := func(phase string) {
 		if progress != nil {
 			progress(engine.Progress{Scenario: scenario, Phase: phase})
@@ -23,6 +27,7 @@ func Enter(ctx context.Context, scenario string, progress func(engine.Progress))
 	}
 	queue, err := admission.Machine()
 	if err == nil {
+		queue.Alone = alone
 		var last time.Time
 		leave, err = queue.Enter(ctx, func(why string) {
 			if time.Since(last) >= queuedEvery {

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"os"
+	"runtime"
 	"sync"
 	"testing"
 	"time"
@@ -85,6 +86,9 @@ func specs(list []engine.Scenario, set engine.Settings, cfg suite.Config, gone <
 					Fail("the harness failed: " + err.Error())
 				}
 				AddReportEntry("proof", dir)
+				if p.Stalled() {
+					Skip("STALLED, so the last spec repeats it: " + p.Why)
+				}
 				switch p.Status {
 				case reports.StatusPass:
 				case reports.StatusNotRun:
@@ -94,7 +98,35 @@ func specs(list []engine.Scenario, set engine.Settings, cfg suite.Config, gone <
 				}
 			})
 		}
+		It("scenarios in which the machine stalled run once more, alone", Serial, GracePeriod(gracePeriod),
+			func(ctx SpecContext) {
+				run, stop := until(ctx, gone)
+				defer stop()
+				if err := repeatStalled(run, set, cfg, timeout); err != nil {
+					Fail(err.Error())
+				}
+			})
 	})
+}
+
+// repeatStalled returns an error for each repeat that does not pass.
+func repeatStalled(ctx context.Context, set engine.Settings, cfg suite.Config, timeout time.Duration) error {
+	runtime.SetDefaultGOMAXPROCS() // the other processes have ended
+	list, err := cfg.Select()
+	errs := []error{err}
+	for _, s := range list {
+		limited, cancel := context.WithTimeout(ctx, timeout)
+		p, err := suite.Repeat(limited, s, set)
+		cancel()
+		if err == nil && p != nil {
+			AddReportEntry(s.Name, string(p.Status)+": "+p.Why)
+			if p.Status != reports.StatusPass {
+				err = fmt.Errorf("%s: %s: %s", s.Name, p.Status, p.Why)
+			}
+		}
+		errs = append(errs, err)
+	}
+	return errors.Join(errs...)
 }
 
 // errGone ends scenarios whose command was killed, and can no longer interrupt them.

@@ -143,6 +143,9 @@ func (m *mutantRun) run(ctx context.Context, job regress.SeededBug, row *mutantR
 	if err != nil || ctx.Err() != nil {
 		return p, errors.Join(ctx.Err(), err, errors.New(r.Why))
 	}
+	if p.Stalled() { // in its repeat too
+		return p, errors.New(p.Why)
+	}
 	return p, nil
 }
 

@@ -1,0 +1,38 @@
+package stall
+
+import (
+	"context"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+func TestCPUStalls(t *testing.T) {
+	for name, c := range map[string]struct {
+		loadavg      string
+		frozen, want time.Duration
+	}{
+		"busy":          {loadavg: "39.00 9.10 2.00 8/512 77"},
+		"overloaded":    {loadavg: "1.00 1.00 1.00 32/512 77", want: 1500 * time.Millisecond},
+		"without /proc": {frozen: 3 * time.Second, want: 3 * time.Second},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second+time.Millisecond)
+			defer cancel()
+			began := time.Now()
+			now := func() int64 {
+				d := time.Since(began)
+				if d > time.Second {
+					d += c.frozen
+				}
+				return int64(d)
+			}
+			s := history.Stalls{CPU: cpuStalls(ctx, now, func() float64 { return overloadOf(c.loadavg, 2) })}
+			if got := time.Duration(s.Within(0, now())); got != c.want {
+				t.Errorf("%s: stalled for %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}

@@ -1,0 +1,32 @@
+package suite
+
+import (
+	"context"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
+)
+
+// Repeat runs a scenario once more, alone, if its bundle says that the machine stalled. It keeps that
+// bundle, see [reports.StalledSuffix]. The proof is nil if there was nothing to repeat.
+func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*reports.Proof, error) {
+	dir := filepath.Join(set.OutDir, s.Name)
+	first, err := reports.ReadProof(dir)
+	if err != nil || !first.Stalled() || first.Evidence.Repeats != "" || ctx.Err() != nil {
+		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
+	}
+	leave, err := enter(ctx, s.Name, set.Progress, true)
+	if err != nil {
+		return nil, err
+	}
+	defer leave()
+	if err := os.Rename(dir, dir+reports.StalledSuffix); err != nil {
+		return nil, fmt.Errorf("keep the stalled bundle: %w", err)
+	}
+	set.Repeats, set.Env.Clusters = first.EvidenceDigest, 1
+	p, _, err := engine.Execute(ctx, s, set)
+	return &p, err
+}
