@@ -98,9 +98,9 @@ func TestTableShowsTheWorstValueBesideItsBound(t *testing.T) {
 			Data: map[string]any{"retries": v, "peers": v}})
 	}
 	p := reports.JudgeEvidence(sampleEvidence("x", positive("c", "", check.Measured{Names: []string{"step"},
-		Bounds: []check.Bound{check.AtMost("retries", 5), check.AtLeast("peers", 1)}})), h)
+		Bounds: []check.Bound{check.AtMost("retries", 5), check.AtLeast("peers", 2)}})), h)
 	wantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
-		"retries 9 (at most 5)", "peers 1 (at least 1)", `"retries" is 9, and must be at most 5`)
+		"retries 9 (at most 5)", "peers 1 (at least 2)", `"retries" is 9, and must be at most 5`)
 }
 
 func TestTerminalFitsItsWidth(t *testing.T) {

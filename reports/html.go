@@ -303,6 +303,7 @@ type indexRow struct {
 type indexPage struct {
 	page
 	Index
+	Families    []familyLine
 	Rows        []indexRow      // about the build under test
 	Controls    []indexRow      // scenarios that run on another program, as negative controls
 	Overall     string          // the class of the worst bundle
@@ -323,6 +324,7 @@ func newIndexPage(x Index) (indexPage, error) {
 	proofs := x.proofs()
 	ip := indexPage{page: base, Index: x, Overall: overall(proofs), Highlights: highlightsOfAll(proofs),
 		NotExamined: notExamined(proofs), Warnings: converted(warningsOf(proofs), viewWarning)}
+	ip.Families = familyLines(proofs)
 	if x.Info.Shard != "" {
 		ip.NotExamined = append(ip.NotExamined, "The scenarios of the other shards; this is shard "+x.Info.Shard+".")
 	}

@@ -280,14 +280,14 @@ func TestBriefTable(t *testing.T) {
 	bad.Claims[0].Satisfied, bad.Claims[0].Result.Verdict, bad.Claims[0].Result.Code = false, check.Fail,
 		"acked-missing"
 	lines := strings.Split(strings.TrimSpace(reports.Table([]reports.Proof{good, bad}, reports.Brief)), "\n")
-	if len(lines) != 7 { // one, two, its claim and bound, its command, nothing, summary
+	if len(lines) != 6 { // one, two, its claim, its command, nothing, summary
 		t.Fatalf("%d lines:\n%s", len(lines), strings.Join(lines, "\n"))
 	}
 	for i, want := range map[int][]string{
 		0: {"node-kill", " verified", "PASS", " ops"},
 		1: {"partition", "verified", "FAIL"},
-		2: {bad.Claims[0].Claim.ID, "FAIL", "acked-missing"},
-		4: {"make chaos SCENARIO=node-kill"},
+		2: {bad.Claims[0].Claim.ID, "FAIL", "acked missing"},
+		3: {"make chaos SCENARIO=node-kill"},
 	} {
 		for _, w := range want {
 			if !strings.Contains(lines[i], w) {

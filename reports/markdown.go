@@ -15,6 +15,9 @@ func indexMarkdown(p indexPage) []byte {
 		title = p.Build.Kind + " " + p.Build.Version
 	}
 	_, _ = fmt.Fprintf(&b, "## %s: %s\n\n", markdownText(title), markdownText(p.Summary)) // a Builder never fails
+	for _, f := range p.Families {
+		_, _ = fmt.Fprintf(&b, "- %s **%s**: %s\n\n", markdownText(f.Word), f.Title, markdownText(f.Figure))
+	}
 	for _, s := range []string{p.Lead, p.Highlights.String()} {
 		if s != "" {
 			_, _ = fmt.Fprintf(&b, "**%s**\n\n", markdownText(s))

@@ -138,8 +138,11 @@ func Summary(proofs []Proof) string {
 func scenarioRow(p Proof) row {
 	r := row{word: p.Status.Word(), tone: statusClass(p.Status), name: p.Evidence.Name()}
 	t := count(p)
-	r.extras = []string{fmt.Sprintf("%d of %d verified", t.verified+t.expected, t.claims+t.controls),
+	r.extras = []string{fmt.Sprintf("%d of %d verified", t.verified, t.claims),
 		fmt.Sprintf("seed %d", p.Evidence.Seed), text.Thousands(p.Ops) + " ops"}
+	if t.expected > 0 {
+		r.extras = slices.Insert(r.extras, 1, plural(t.expected, "expected failure"))
+	}
 	if p.Evidence.Repeats != "" {
 		r.extras = slices.Insert(r.extras, 1, "repeated")
 	}
@@ -200,7 +203,7 @@ func claimRow(c ClaimResult) row {
 		r.lines = append(r.lines, figureText(t.Figure)+" ("+t.Limit()+")")
 	}
 	if isMeasured(c) {
-		if len(limits) == 0 {
+		if len(limits) == 0 || c.Result.Verdict == check.Fail {
 			r.extras = []string{c.Claim.Text}
 		}
 		return r
@@ -210,24 +213,30 @@ func claimRow(c ClaimResult) row {
 			r.extras = append(r.extras, figureText(f))
 		}
 	}
-	if c.Result.Verdict == check.Fail && len(limits) > 0 && !slices.ContainsFunc(limits, exceeded) {
-		r.lines = slices.Insert(r.lines, 0, c.Result.Code) // or the row would show only what is well
-	}
 	return r
 }
-
-func exceeded(t check.Threshold) bool { return !t.Holds() }
 
 // isMeasured reports whether the claim's figures are those of steps, whose names tell a reader little.
 func isMeasured(c ClaimResult) bool { return c.Claim.Spec.Checker == check.Measured{}.Name() }
 
-// thresholds are the bounds of a claim with a verdict, where their figures were measured.
+// thresholds are the bounds of a claim with a verdict, where their figures were measured. Of a
+// failed claim they are those that broke.
 func thresholds(c ClaimResult) []check.Threshold {
 	if c.Result.Verdict == check.Inconclusive || c.Claim.Information {
 		return nil
 	}
 	c.Result.Figures = measured(c.Result)
-	return c.Claim.Spec.Thresholds(c.Result)
+	all := c.Claim.Spec.Thresholds(c.Result)
+	if c.Result.Verdict != check.Fail {
+		return all
+	}
+	all = slices.DeleteFunc(all, check.Threshold.Holds)
+	// A rule without a parameter broke. Every checker counts how often, under the name of the code.
+	name := strings.ReplaceAll(c.Result.Code, "-", "_")
+	if n, _ := c.Result.Figure(name); len(all) == 0 && n > 0 {
+		all = append(all, check.Threshold{Figure: check.Figure{Name: name, Value: n}, Bound: check.AtMost(name, 0)})
+	}
+	return all
 }
 
 // verdictWord is the word for a claim's result in tables and reports.

@@ -51,16 +51,18 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 		c.MaxGapSeconds)
 	clients := c.Activity(h, w)
 	stranded.of, long.of = len(clients), len(clients)
-	var longest int64
+	var longest, strandedFor int64
 	for _, a := range clients {
 		longest = max(longest, a.Gap.length())
 		switch n := len(a.successes); {
 		case a.lastConn.State == "closed":
 			stranded.add(atTime(a.lastConn.At), "the connection of %s ended closed: %s", a.Client, orDash(a.lastConn.Err))
 		case n == 0:
+			strandedFor = max(strandedFor, a.Gap.length())
 			stranded.add(atTime(a.from).after(gaveUp(a.Gap)), "%s had no success at all", a.Client)
 		case a.successes[n-1] < w.To-end:
 			since := Span{a.successes[n-1], w.To}
+			strandedFor = max(strandedFor, since.length())
 			stranded.add(atTime(since.From).after(waited(since, seconds(end), true)),
 				"%s had its last success %.3f s before the end of the window", a.Client, seconds(since.length()))
 		}
@@ -69,11 +71,14 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 				"%s had no success for %.3f s", a.Client, seconds(a.Gap.length()))
 		}
 	}
+	figures := []Figure{secs("longest_gap_s", longest), count("clients", len(clients)), secs("window_s", w.length())}
+	if strandedFor > 0 {
+		figures = append(figures, secs("stranded_for_s", strandedFor))
+	}
 	return judgement{
-		figures: append([]Figure{secs("longest_gap_s", longest), count("clients", len(clients)),
-			secs("window_s", w.length())}, c.classFigures(clients)...),
-		broken: []*violation{stranded, long},
-		doubt:  tooFew(CodeTooFewClients, len(clients), max(c.MinClients, 1), "clients were active in the window"),
+		figures: append(figures, c.classFigures(clients)...),
+		broken:  []*violation{stranded, long},
+		doubt:   tooFew(CodeTooFewClients, len(clients), max(c.MinClients, 1), "clients were active in the window"),
 		pass: fmt.Sprintf("All %d clients were served to the end; the longest time without success was %.3f s.",
 			len(clients), seconds(longest)),
 	}, nil

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"cmp"
 	"math"
 	"strings"
 )
@@ -72,13 +73,16 @@ func upTo(figure string, limit float64) []Bound {
 	return []Bound{AtMost(figure, limit)}
 }
 
-func (c ClientGaps) bounds() []Bound       { return upTo("longest_gap_s", c.MaxGapSeconds) }
 func (c Converged) bounds() []Bound        { return upTo("max_s", c.MaxSeconds) }
 func (c Effect) bounds() []Bound           { return upTo("after_confirmed_p99_s", c.MaxP99) }
 func (c Latency) bounds() []Bound          { return upTo("worst_ratio", c.MaxRatio) }
 func (c NoAck) bounds() []Bound            { return upTo("answer_max_s", c.MaxSilenceSeconds) }
 func (c Recreation) bounds() []Bound       { return upTo("slowest_creation_s", c.MaxSeconds) }
 func (c StreamAccounting) bounds() []Bound { return upTo("lost_s", c.MaxLostSeconds) }
+
+func (c ClientGaps) bounds() []Bound {
+	return append(upTo("longest_gap_s", c.MaxGapSeconds), AtMost("stranded_for_s", cmp.Or(c.EndSeconds, defaultEnd)))
+}
 
 func (c Availability) bounds() []Bound {
 	return append(upTo("longest_gap_s", c.MaxGapSeconds), upTo("first_ok_s", c.WithinSeconds)...)

@@ -52,6 +52,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
 		say(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
+		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
 	}
 	return proofs, verdict(ctx, s, proofs, missing, errors.Join(runErr, idxErr))
 }
@@ -143,7 +144,7 @@ func (s *session) withMissing(proofs []reports.Proof) []reports.Proof {
 	for _, sc := range s.list {
 		if !slices.ContainsFunc(proofs, func(p reports.Proof) bool { return p.Evidence.Scenario == sc.Name }) {
 			all = append(all, reports.Proof{Status: reports.StatusInconclusive, Why: "No proof was written.",
-				Evidence: reports.Evidence{Scenario: sc.Name}})
+				Evidence: reports.Evidence{Scenario: sc.Name, Family: sc.Family}})
 		}
 	}
 	return all

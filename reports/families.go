@@ -1,0 +1,150 @@
+package reports
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/text"
+)
+
+// leadingFamilies are those that sum up a run, each with the figures of its scenarios if all passed.
+var leadingFamilies = []struct {
+	name, title string
+	figures     func(family) []string
+}{
+	{"lone-node", "lone node", family.withoutQuorum},
+	{"quorum-loss", "quorum loss", family.withoutQuorum},
+	{"node-kill", "node kill", func(f family) []string {
+		return []string{f.lost(), f.longest("longest gap %s s", check.Availability{}, "longest_gap_s")}
+	}},
+	{"r1-spof", "R1", family.singleReplica},
+	{"dataplane-failover", "client failover", func(f family) []string {
+		return []string{f.longest("every client served again within %s s", check.ClientGaps{}, "longest_gap_s")}
+	}},
+	{"cold-start", "cold start", func(f family) []string {
+		return []string{f.total("converged %s times", check.Converged{}, "converged"),
+			f.longest("within %s s", check.Converged{}, "max_s")}
+	}},
+}
+
+// familyLine is the verdict of a family, with its figure.
+type familyLine struct{ Word, Class, Title, Figure string }
+
+// familyLines has a line for each leading family that the run had.
+func familyLines(proofs []Proof) (lines []familyLine) {
+	// A scenario that left no proof may be of any family.
+	missing := slices.ContainsFunc(proofs, func(p Proof) bool { return p.Format == "" && p.Evidence.Family == "" })
+	for _, lead := range leadingFamilies {
+		own := slices.DeleteFunc(slices.Clone(proofs), func(p Proof) bool { return p.Evidence.Family != lead.name })
+		if len(own) == 0 {
+			continue
+		}
+		worst := slices.MinFunc(own, worseProof)
+		status, figure := worst.Status, joinSome(", ", lead.figures(own)...)
+		switch {
+		case status != StatusPass:
+			figure = joinSome(": ", worst.Evidence.Name(), worst.gravestFigure())
+		case missing:
+			status, figure = StatusInconclusive, "the run is incomplete; so far "+figure
+		}
+		lines = append(lines, familyLine{status.Word(), statusClass(status), lead.title, figure})
+	}
+	return lines
+}
+
+// PrintFamilies writes a line each for lone node, quorum loss, node kill, R1, client failover and cold
+// start. It leaves out a family without a proof.
+func PrintFamilies(w io.Writer, proofs []Proof) error {
+	rows := converted(familyLines(proofs), func(l familyLine) row {
+		return row{word: l.Word, tone: l.Class, name: l.Title, lines: []string{l.Figure}}
+	})
+	if len(rows) == 0 {
+		return nil
+	}
+	if _, err := io.WriteString(w, "\n"+strings.Join(screenOf(w).align("", rows), "")); err != nil {
+		return fmt.Errorf("print families: %w", err)
+	}
+	return nil
+}
+
+// gravestFigure says in a few words why a proof did not pass.
+func (p Proof) gravestFigure() string {
+	const brief = 80
+	if p.Stalled() {
+		return "the machine stalled"
+	}
+	if failed := p.Failed(); len(failed) > 0 {
+		if broken := thresholds(failed[0]); len(broken) > 0 {
+			return figureText(broken[0].Figure) + " (" + broken[0].Limit() + ")"
+		}
+	}
+	return text.Ellipsis(p.reason(), brief)
+}
+
+// family is the proofs of one family of scenarios.
+type family []Proof
+
+// values returns a figure of all claims with this checker that the build satisfied with this verdict.
+func (f family) values(v check.Verdict, c check.Checker, figure string) (all []float64) {
+	for _, p := range f {
+		for _, r := range p.Claims {
+			x, ok := r.Result.Figure(figure)
+			if ok && p.Evidence.Variant == "" && r.Satisfied && r.Result.Verdict == v && r.Claim.Spec.Checker == c.Name() {
+				all = append(all, x)
+			}
+		}
+	}
+	return all
+}
+
+// longest and total put a figure into format. They return "" if it was not measured.
+func (f family) longest(format string, c check.Checker, figure string) string {
+	all := f.values(check.Pass, c, figure)
+	if len(all) == 0 {
+		return ""
+	}
+	return fmt.Sprintf(format, text.Number(slices.Max(all)))
+}
+
+func (f family) total(format string, c check.Checker, figure string) string {
+	return sumText(format, f.values(check.Pass, c, figure))
+}
+
+func sumText(format string, values []float64) string {
+	if len(values) == 0 {
+		return ""
+	}
+	sum := 0
+	for _, x := range values {
+		sum += int(x)
+	}
+	return fmt.Sprintf(format, text.Thousands(sum))
+}
+
+func (f family) lost() string {
+	h := highlightsOfAll(f)
+	if h.Acked == 0 {
+		return ""
+	}
+	return text.Thousands(h.Lost) + " of " + text.Thousands(h.Acked) + " writes lost"
+}
+
+func (f family) withoutQuorum() []string {
+	return []string{
+		f.total("%s of ", check.NoAck{}, "acked_without_quorum") + f.total("%s writes acked alone", check.NoAck{}, "attempts"),
+		f.longest("back in %s s", check.Availability{}, "first_ok_s"),
+	}
+}
+
+// singleReplica contrasts the negative control at R1 with the scenarios that have none.
+func (f family) singleReplica() []string {
+	down := sumText("R1 fails all %s writes", f.values(check.Fail, check.Availability{}, "attempts"))
+	scaled := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return count(p).controls > 0 })
+	if lost := scaled.lost(); lost != "" {
+		return []string{down, "at R3 " + lost}
+	}
+	return []string{down}
+}

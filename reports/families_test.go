@@ -1,0 +1,40 @@
+package reports_test
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+)
+
+func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
+	h := &history.History{
+		Ops:    []history.Op{{ID: 1, Client: "c", Kind: history.Publish, Invoke: 1, Complete: second, Outcome: history.OK}},
+		Events: []history.Event{{At: 19 * second, Kind: "mark", Name: "end"}},
+	}
+	proof := func(family string, c check.Checker) reports.Proof {
+		return reports.JudgeEvidence(sampleEvidence(family, positive("claim", "It holds.", c),
+			negative("control", "It fails.", check.CodeAckedNoQuorum, check.NoAck{})), h)
+	}
+	proofs := []reports.Proof{
+		proof("dataplane-failover", check.Answers{}), proof("dataplane-failover", check.ClientGaps{MaxGapSeconds: 30}),
+		proof("node-kill", check.Availability{}), proof("lone-node", check.NoAck{MaxSilenceSeconds: 5}),
+		proof("another", check.Answers{}),
+	}
+	var b strings.Builder
+	must(t, reports.PrintFamilies(&b, proofs))
+	const want = `
+FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
+PASS  node kill        longest gap 18 s
+FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
+`
+	if b.String() != want {
+		t.Errorf("got %s\nwant %s", &b, want)
+	}
+	table := reports.Table(proofs, reports.Claims)
+	if strings.Contains(table, "at most 30 s") || !strings.Contains(table, "1 of 1 verified, 1 expected failure") {
+		t.Errorf("a bound that held stands beside a failure, or a control counts as a claim:\n%s", table)
+	}
+}
