@@ -164,7 +164,7 @@ func (d *detector) readRoutes() {
 func (d *detector) lose(name, why string) {
 	if l := d.links[name]; !l.lost {
 		l.lost = true
-		d.log.Warn("failover: a node is lost", "peer", name, "why", why)
+		d.log.Info("failover: a node is lost", "peer", name, "why", why)
 		d.changed()
 	}
 }

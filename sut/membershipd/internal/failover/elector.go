@@ -123,7 +123,7 @@ func (e *elector) survey(v view) (open []*election, err error) {
 	}
 	e.elections = elections
 	if resigned > 0 {
-		e.Log.Warn("failover: this node has lost a quorum, so it steps down", "groups", resigned)
+		e.Log.Info("failover: this node has lost a quorum, so it steps down", "groups", resigned)
 	}
 	slices.SortFunc(open, func(a, b *election) int {
 		return cmp.Or(cmp.Compare(urgency[b.status.Account], urgency[a.status.Account]),
