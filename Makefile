@@ -102,12 +102,21 @@ mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness mus
 	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
 		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
-bench: bin/chaos ## speed, as ratios measured in one run (SCALE=1,10 needs 34 GB of disk; ROWS=start,idle)
+comma := ,
+bench_rows = $(subst $(comma), ,$(ROWS))
+size_rows = $(filter-out failover,$(bench_rows))
+rounds = $(if $(ROUNDS),--rounds $(ROUNDS))
+bench: bin/chaos ## speed, as ratios measured in one run (SCALE=1,10 needs 34 GB of disk; ROWS=failover,start,idle; ROUNDS=9)
+ifneq ($(if $(ROWS),$(size_rows),all),)
 	@if [ "$$(uname)" != Linux ]; then echo "not measured: the rows at size need Linux"; else \
-		$(CHAOS) bench --at-size $(if $(SCALE),--scale $(SCALE)) $(if $(ROWS),--rows $(ROWS)); fi
+		$(CHAOS) bench --at-size $(if $(SCALE),--scale $(SCALE)) $(addprefix --rows=,$(size_rows)) $(rounds); fi
+endif
+ifneq ($(if $(ROWS),$(filter failover,$(bench_rows)),all),)
+	@$(CHAOS) bench --failover $(rounds)
+endif
 ifeq ($(ROWS),)
-	@$(CHAOS) bench
-	@$(CHAOS) bench --recording
+	@$(CHAOS) bench $(rounds)
+	@$(CHAOS) bench --recording $(rounds)
 	@$(CHAOS) bench --simulation
 endif
 

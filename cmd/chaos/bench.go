@@ -27,6 +27,8 @@ type benchFlags struct {
 	runs       int
 	atSize     bool
 	sizes      bench.Sizes
+	failover   bool
+	failovers  bench.Failovers
 }
 
 func benchCmd() *cobra.Command {
@@ -47,12 +49,15 @@ With --simulation it compares how long scenarios take on real clusters and on si
 simulation does fewer operations. It then prints how many runs 'chaos explore' does in a processor
 minute. --explore measures only that, also as JSON.
 
-With --recording it compares the proxy that records applications with a direct connection.`,
+With --recording it compares the proxy that records applications with a direct connection.
+
+` + failoverHelp,
 		Example: "  chaos bench\n  chaos bench --only request-reply,js-publish-sync --rounds 16\n" +
-			"  chaos bench --at-size --rows start,idle --scale 0.1,1\n  chaos bench --simulation",
+			"  chaos bench --at-size --rows start,idle --scale 0.1,1\n  chaos bench --simulation\n" +
+			"  chaos bench --failover --rows killed,frozen --rounds 100",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			out := cmd.OutOrStdout()
-			if err := f.checkSizes(cmd); err != nil {
+			if err := f.check(cmd); err != nil {
 				return err
 			}
 			if f.list {
@@ -89,6 +94,7 @@ With --recording it compares the proxy that records applications with a direct c
 		cmd.MarkFlagsMutuallyExclusive("recording", other)
 	}
 	f.addSizeFlags(cmd)
+	f.addFailoverFlags(cmd)
 	return cmd
 }
 
@@ -104,6 +110,9 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	defer done()
 	f.opts.Backend, f.opts.RunID, f.opts.Membershipd, f.opts.NATSServer = set.Backend, set.RunID, set.Build, set.NATSServer
 	f.opts.Note = f.run.Notes(out)
+	if f.failover {
+		return benchFailover(ctx, f, out)
+	}
 	if f.atSize {
 		return benchAtSize(ctx, f, out)
 	}

@@ -19,7 +19,8 @@ import (
 func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.BoolVar(&f.atSize, "at-size", false, "measure operations with much data, many users and many streams")
-	fl.StringSliceVar(&f.sizes.Rows, "rows", nil, "of --at-size: "+strings.Join(bench.SizeRows(), ", ")+" (default all)")
+	fl.StringSliceVar(&f.sizes.Rows, "rows", nil,
+		"of --failover, or of --at-size: "+strings.Join(bench.SizeRows(), ", ")+" (default all)")
 	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
 	fl.Lookup("scale").DefValue = "1,10"
 	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "of the large stream of --at-size: 1 or 3")
@@ -32,7 +33,7 @@ func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 // checkSizes refuses bad flags and a small disk before anything is built.
 func (f *benchFlags) checkSizes(cmd *cobra.Command) error {
 	if !f.atSize {
-		for _, name := range []string{"rows", "scale", "replicas", "idle-for"} {
+		for _, name := range []string{"scale", "replicas", "idle-for"} {
 			if cmd.Flags().Changed(name) {
 				return fmt.Errorf("--%s needs --at-size", name)
 			}

@@ -3,7 +3,7 @@
 //
 // Absolute rates depend on the machine. So both are measured in turn, each on a new cluster, and
 // the result is the ratio with its confidence interval. [AtSize] compares starts, backups and other
-// operations on large clusters.
+// operations on large clusters, and [Failover] the outage after the loss of a leader.
 package bench
 
 import (

@@ -1,0 +1,167 @@
+package bench
+
+import (
+	"bytes"
+	"context"
+	"encoding/base64"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"strings"
+	"syscall"
+
+	"golang.org/x/sys/unix"
+
+	"github.com/unibus/unibus/scenarios/workload/pace"
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/loopback"
+)
+
+// etcdSystem is the etcd in PATH, with its default settings and without TLS.
+func etcdSystem(ctx context.Context) system {
+	version, err := exec.CommandContext(ctx, "etcd", "--version").Output()
+	if err != nil {
+		return system{name: "etcd", missing: fmt.Sprintf("%v; Debian's package is etcd-server", err)}
+	}
+	return system{name: "etcd@v" + string(regexp.MustCompile(`\d\S*`).Find(version)), with: withEtcd}
+}
+
+// etcd is a cluster of child processes. Clients use its JSON gateway.
+type etcd struct {
+	dir            string
+	clients, peers []loopback.Port
+	running        [members]*exec.Cmd
+	http           http.Client
+}
+
+func withEtcd(ctx context.Context, f func(replicated) error) (err error) {
+	runtime.LockOSThread() // the kernel kills a child when the thread that started it ends
+	defer runtime.UnlockOSThread()
+	ports, err := loopback.ReserveAll(2 * members)
+	if err != nil {
+		return err
+	}
+	defer func() { err = errors.Join(err, loopback.ReleaseAll(ports)) }()
+	e := &etcd{clients: ports[:members], peers: ports[members:], http: http.Client{Transport: &http.Transport{}}}
+	if e.dir, err = os.MkdirTemp("", "bench-etcd-"); err != nil {
+		return fmt.Errorf("create a folder for etcd: %w", err)
+	}
+	defer func() { err = errors.Join(err, e.close(ctx)) }()
+	for node := range members {
+		if err := e.start(ctx, node); err != nil {
+			return err
+		}
+	}
+	return f(e)
+}
+
+func (e *etcd) close(ctx context.Context) (err error) {
+	for node, cmd := range e.running {
+		if cmd != nil {
+			err = errors.Join(err, e.signal(ctx, node, syscall.SIGKILL))
+		}
+	}
+	return errors.Join(err, os.RemoveAll(e.dir))
+}
+
+func (e *etcd) logFile(node int) string { return filepath.Join(e.dir, fmt.Sprint(node, ".log")) }
+
+func (e *etcd) start(_ context.Context, node int) error {
+	var all []string
+	for i, p := range e.peers {
+		all = append(all, fmt.Sprintf("%d=http://%s", i, p.Addr))
+	}
+	log, err := os.Create(e.logFile(node))
+	if err != nil {
+		return fmt.Errorf("start etcd: %w", err)
+	}
+	defer log.Close() //nolint:errcheck // only the child writes
+	client, peer := "http://"+e.clients[node].Addr, "http://"+e.peers[node].Addr
+	cmd := exec.Command("etcd", "--name", fmt.Sprint(node), "--initial-cluster", strings.Join(all, ","),
+		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer,
+		"--listen-client-urls", client, "--advertise-client-urls", client)
+	cmd.Dir, cmd.Stderr = e.dir, log
+	cmd.Env = []string{} // the user's ETCD_DATA_DIR may name real data
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
+	if err := cmd.Start(); err != nil {
+		return fmt.Errorf("start etcd: %w", err)
+	}
+	e.running[node] = cmd
+	return nil
+}
+
+func (e *etcd) signal(_ context.Context, node int, sig syscall.Signal) error {
+	cmd := e.running[node]
+	if err := cmd.Process.Signal(sig); err != nil {
+		return fmt.Errorf("signal etcd: %w", err)
+	}
+	switch sig {
+	case syscall.SIGKILL:
+		e.running[node] = nil
+		_ = cmd.Wait() // it reports the kill
+	case syscall.SIGSTOP:
+		return unix.Waitid(unix.P_PID, cmd.Process.Pid, nil, unix.WSTOPPED|unix.WEXITED|unix.WNOWAIT, nil)
+	}
+	return nil
+}
+
+// waitHealthy writes through each node. A node answers when it has applied the write itself.
+func (e *etcd) waitHealthy(ctx context.Context) error {
+	return await.Each(members, func(node int) error {
+		err := pace.Until(ctx, startTimeout, healthEvery, func(ctx context.Context) error { return e.write(ctx, node) })
+		if err != nil {
+			log, _ := os.ReadFile(e.logFile(node)) // it only adds to the error
+			log = bytes.TrimSpace(log)
+			return fmt.Errorf("%w; its log ends with: %s", err, log[bytes.LastIndexByte(log, '\n')+1:])
+		}
+		return nil
+	})
+}
+
+func (e *etcd) leader(ctx context.Context) (int, error) {
+	for node := range members {
+		status, err := e.call(ctx, node, "maintenance/status", "{}")
+		if err != nil || status.Leader == status.Header.Member {
+			return node, err
+		}
+	}
+	return 0, errNoLeader
+}
+
+func (e *etcd) write(ctx context.Context, node int) error {
+	encode := base64.StdEncoding.EncodeToString
+	_, err := e.call(ctx, node, "kv/put",
+		fmt.Sprintf(`{"key":%q,"value":%q}`, encode([]byte("bench")), encode(make([]byte, payloadBytes))))
+	return err
+}
+
+type etcdAnswer struct {
+	Header struct {
+		Member string `json:"member_id"`
+	} `json:"header"`
+	Leader string `json:"leader"`
+}
+
+func (e *etcd) call(ctx context.Context, node int, method, body string) (answer etcdAnswer, err error) {
+	url := "http://" + e.clients[node].Addr + "/v3/" + method
+	req, err := http.NewRequestWithContext(ctx, http.MethodPost, url, strings.NewReader(body))
+	if err != nil {
+		return answer, err
+	}
+	resp, err := e.http.Do(req)
+	if err != nil {
+		return answer, err
+	}
+	defer resp.Body.Close() //nolint:errcheck // only read
+	if resp.StatusCode != http.StatusOK {
+		return answer, fmt.Errorf("post %s: %s", url, resp.Status)
+	}
+	err = json.NewDecoder(resp.Body).Decode(&answer)
+	return answer, err
+}
