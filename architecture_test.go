@@ -317,7 +317,7 @@ func TestEveryPackageHasOneDocComment(t *testing.T) {
 }
 
 // writtenByRelease matches test data that a release wrote. It may be binary.
-var writtenByRelease = regexp.MustCompile(`(^|/)testdata/[0-9a-f]{7}/`)
+var writtenByRelease = regexp.MustCompile(`(^|/)testdata/[0-9a-f]{7,8}/`)
 
 // TestNothingBuiltIsCommitted looks at what git tracks: a binary there is downloaded by everybody
 // for ever.

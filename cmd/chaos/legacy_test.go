@@ -29,21 +29,30 @@ func noError(t *testing.T, err error) {
 	}
 }
 
-// storedRun unpacks what an earlier version wrote: a signed bundle, its index, and key.pub. The real
-// runs were finished again by their version, without logs and snapshots. To look at one:
+// storedRun unpacks what an earlier version wrote: signed bundles, their index, and key.pub. Runs on
+// real clusters were finished again by their version, without logs and snapshots. To look at one:
 //
 //	base64 -d run.tar.zst.base64 | tar --zstd -x
 func storedRun(t *testing.T, version string) string {
 	t.Helper()
-	packed := fileText(t, "testdata", version, "run.tar.zst.base64")
+	dir := t.TempDir()
+	archives, err := filepath.Glob(filepath.Join("testdata", version, "*.tar.zst.base64"))
+	noError(t, err)
+	for _, file := range archives {
+		unpackStored(t, fileText(t, file), dir)
+	}
+	return dir
+}
+
+func unpackStored(t *testing.T, packed, dir string) {
+	t.Helper()
 	z, err := zstd.NewReader(base64.NewDecoder(base64.StdEncoding, strings.NewReader(packed)))
 	noError(t, err)
 	defer z.Close()
-	dir := t.TempDir()
 	for archive := tar.NewReader(z); ; {
 		head, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			return dir
+			return
 		}
 		noError(t, err)
 		b, err := io.ReadAll(archive)
@@ -119,6 +128,20 @@ func TestStoredRunsOpen(t *testing.T) {
 	}
 }
 
+// TestStoredFailoversPassTheGate has whole bundles of a build whose elections took up to 9 s. Tighter
+// bounds for newer builds must not apply to them.
+func TestStoredFailoversPassTheGate(t *testing.T) {
+	run := storedRun(t, "6e58a22c")
+	key := filepath.Join(run, "key.pub")
+	proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.")
+	proofCommand(t, exitOK, []string{"gate", "--key", key, "--policy", "testdata/6e58a22c/policy.yaml", run},
+		"gate pass", "dataplane-kill: 21 of 21", "lone-node-n1: 25 of 25", "quorum-loss: 33 of 33")
+	drawn := strings.TrimSpace(proofCommand(t, exitOK, []string{"report", filepath.Join(run, "dataplane-kill")}))
+	if !strings.Contains(fileText(t, drawn), "PASS") {
+		t.Errorf("%s does not say PASS", drawn)
+	}
+}
+
 // rewrite replaces words in all files of a bundle but its reports, and brings its digests up to date.
 func rewrite(t *testing.T, bundle string, oldNew ...string) {
 	t.Helper()
@@ -188,7 +211,7 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 }
 
 func TestStoredPoliciesOpen(t *testing.T) {
-	for _, release := range []string{"5da7d72", "a09a63c"} {
+	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c"} {
 		p, err := gate.Parse([]byte(fileText(t, "testdata", release, "built-in-policy.yaml")))
 		if err != nil || !slices.Contains(p.Require, "noop-faults") || p.MinSelfTests == 0 || p.BuildKind == "" {
 			t.Errorf("%s: %v: %+v", release, err, p)

@@ -101,6 +101,12 @@ func offeredNames() (lines []string) {
 	add("explore-workload", slices.Concat(usual, optional)...)
 	add("explore-fault", explore.Kinds()...)
 	add("explore-stage", explore.Stages()...)
+	verbs, named := explore.Verbs()
+	add("explore-verb", slices.Concat(verbs, named, explore.AppVerbs())...)
+	add("explore-topology", explore.Topologies()...)
+	add("explore-setting", explore.Settings()...)
+	add("explore-feature", explore.Features()...)
+	add("bench-row", bench.SizeRows()...)
 	return lines
 }
 

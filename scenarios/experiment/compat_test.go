@@ -10,7 +10,13 @@ import (
 
 // TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.
 func TestStoredExperimentOpens(t *testing.T) {
-	f, err := experiment.Read("testdata/a09a63c/chaos.yaml")
+	for _, release := range []string{"a09a63c", "6e58a22c"} {
+		t.Run(release, func(t *testing.T) { checkStored(t, "testdata/"+release+"/chaos.yaml") })
+	}
+}
+
+func checkStored(t *testing.T, file string) {
+	f, err := experiment.Read(file)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -5,14 +5,25 @@ import (
 	"os"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
-func TestAccessFileOfTheSecondRelease(t *testing.T) {
-	text, err := os.ReadFile("testdata/a09a63c/access.yaml")
+func TestStoredFilesOpen(t *testing.T) {
+	for _, release := range []string{"a09a63c", "6e58a22c"} {
+		t.Run(release, func(t *testing.T) {
+			checkAccessFile(t, "testdata/"+release+"/access.yaml")
+			checkBackup(t, "testdata/"+release+"/backup.tar", "")
+		})
+	}
+	t.Run("format 2", func(t *testing.T) { checkBackup(t, "testdata/6e58a22c/backup.incomplete.tar", "stream SCRATCH") })
+}
+
+func checkAccessFile(t *testing.T, file string) {
+	text, err := os.ReadFile(file)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -42,12 +53,15 @@ func checkAccess(t *testing.T, f control.File) {
 	}
 }
 
-func TestBackupOfTheSecondRelease(t *testing.T) {
-	b, err := backup.Open(t.Context(), "testdata/a09a63c/backup.tar")
+func checkBackup(t *testing.T, file, lacks string) {
+	b, err := backup.Open(t.Context(), file)
 	if err != nil {
 		t.Fatal(err)
 	}
 	defer b.Close() //nolint:errcheck // only read
+	if err := b.Incomplete(); (err == nil) != (lacks == "") || err != nil && !strings.Contains(err.Error(), lacks) {
+		t.Errorf("it lacks %q, and says: %v", lacks, err)
+	}
 	checkAccess(t, b.Access)
 	if len(b.Settings) != 1 || b.Settings[0].Name != "motd" || b.Settings[0].Value != "hello" {
 		t.Errorf("settings: %+v", b.Settings)
