@@ -39,7 +39,7 @@ type Queue struct {
 // The machine's pressure is the share of the time in which it stalls. The kernel's figure tells only
 // that some task waits, be it one or forty.
 const (
-	limit     = 10
+	limit     = 5
 	sample    = 4 * time.Second // on one core; more cores take new clusters faster
 	minSample = 500 * time.Millisecond
 	spacing   = 12 * time.Second // likewise

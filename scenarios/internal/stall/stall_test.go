@@ -14,8 +14,8 @@ func TestCPUStalls(t *testing.T) {
 		loadavg      string
 		frozen, want time.Duration
 	}{
-		"busy":          {loadavg: "39.00 9.10 2.00 8/512 77"},
-		"overloaded":    {loadavg: "1.00 1.00 1.00 32/512 77", want: 1500 * time.Millisecond},
+		"busy":          {loadavg: "39.00 9.10 2.00 16/512 77"},
+		"overloaded":    {loadavg: "1.00 1.00 1.00 64/512 77", want: 1500 * time.Millisecond},
 		"without /proc": {frozen: 3 * time.Second, want: 3 * time.Second},
 	} {
 		synctest.Test(t, func(t *testing.T) {
