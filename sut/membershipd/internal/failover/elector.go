@@ -107,6 +107,11 @@ func (e *elector) survey(v view) (open []*election, err error) {
 			if el != nil {
 				elections[node] = el
 			}
+		case s.State == server.Leader && !node.Leader() && el != nil && time.Since(el.last) < unexported.RaftHeartbeat:
+			// It has won, and serves once its first entry is committed. A follower that had to catch up
+			// confirms that entry only in its answer to a heartbeat, and the first one is a second away.
+			e.raft.Heartbeat(node)
+			elections[node] = el
 		case s.State == server.Leader:
 			if e.checkQuorum(node, s, v) {
 				resigned++

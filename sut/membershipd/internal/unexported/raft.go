@@ -175,6 +175,11 @@ func (r *Raft) StepDown(node server.RaftNode, was RaftStatus) bool {
 	return r.ifStill(node, was, func(n unsafe.Pointer) { stepdownLocked(n, "") })
 }
 
+// Heartbeat makes a leader send one, without waiting for its lock.
+func (r *Raft) Heartbeat(node server.RaftNode) {
+	go sendHeartbeat(reflect.ValueOf(node).UnsafePointer())
+}
+
 // ForgetProgress makes a leader treat a follower as a new leader would: as behind, until it answers.
 func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower string) {
 	r.ifStill(node, was, func(n unsafe.Pointer) {
