@@ -2,7 +2,6 @@ package membershipd
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -123,32 +123,18 @@ func (d *Daemon) survey(ctx context.Context, srv *server.Server, meta server.Raf
 }
 
 func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error) {
-	groups, err := askServer[server.RaftzStatus](ctx, sys, serverID, "RAFTZ")
+	ctx, cancel := context.WithTimeout(ctx, foundPatience)
+	defer cancel()
+	groups, err := sysreq.Raftz(ctx, sys, serverID, streams.AccountSystem)
 	if err != nil {
 		return false, err
 	}
-	meta, runs := (*groups)[streams.AccountSystem][streams.MetaGroup]
+	meta, runs := groups[streams.MetaGroup]
 	if !runs {
 		return false, errors.New("its meta group does not run")
 	}
-	js, err := askServer[server.JSInfo](ctx, sys, serverID, "JSZ")
+	js, err := sysreq.Jsz(ctx, sys, serverID)
 	return meta.PIndex > 0 || err == nil && js.Streams > 0, err
-}
-
-func askServer[T any](ctx context.Context, sys *nats.Conn, serverID, page string) (*T, error) {
-	ctx, cancel := context.WithTimeout(ctx, foundPatience)
-	defer cancel()
-	m, err := sys.RequestWithContext(ctx, "$SYS.REQ.SERVER."+serverID+"."+page, nil)
-	if err != nil {
-		return nil, fmt.Errorf("ask for %s: %w", page, err)
-	}
-	var answer struct {
-		Data *T `json:"data"`
-	}
-	if json.Unmarshal(m.Data, &answer) != nil || answer.Data == nil {
-		return nil, fmt.Errorf("ask for %s: got %q", page, m.Data)
-	}
-	return answer.Data, nil
 }
 
 // openRoutes also finds nodes that are frozen, or that refuse this node's password or certificate.

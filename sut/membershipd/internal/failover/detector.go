@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
 )
 
 const (
@@ -147,7 +148,7 @@ func (d *detector) readRoutes() {
 	for name, t := range byNode {
 		l := d.links[name]
 		if l == nil {
-			l = &link{id: unexported.NodeID(name), heard: true, lost: true}
+			l = &link{id: store.PeerID(name), heard: true, lost: true}
 			l.peer = peer{server: t.remote, rtt: t.slowest, timeout: minTimeout}
 			d.links[name] = l
 		}

@@ -8,9 +8,10 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
 )
 
-var n2 = unexported.NodeID("n2")
+var n2 = store.PeerID("n2")
 
 // script drives a detector that has two routes to n2.
 type script struct {

@@ -8,34 +8,28 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // passiveTimeout is longer than an idle leader's silence. It skips one heartbeat after a write.
 const passiveTimeout = 2*unexported.RaftHeartbeat + tickInterval
 
-// monitoring is an answer of nats-server's monitoring API.
-type monitoring[T server.Routez | server.RaftzStatus] struct {
-	Data *T `json:"data"`
-}
-
 // askPassive reads the ballots of a node that takes no part in pre-votes: it runs an older release,
 // or has fast failover switched off. It returns nil if the node does not answer.
 func askPassive(ctx context.Context, sys *nats.Conn, serverID string, accounts []string) ballots {
-	prefix := "$SYS.REQ.SERVER." + serverID
-	routez, err := request[monitoring[server.Routez]](ctx, sys, prefix+".ROUTEZ", server.RoutezOptions{})
-	if err != nil || routez.Data == nil {
+	routez, err := sysreq.Routez(ctx, sys, serverID)
+	if err != nil {
 		return nil
 	}
 	all := ballots{}
 	for _, account := range accounts {
-		filter := server.RaftzOptions{AccountFilter: account}
-		raftz, err := request[monitoring[server.RaftzStatus]](ctx, sys, prefix+".RAFTZ", filter)
-		if err != nil || raftz.Data == nil {
+		groups, err := sysreq.Raftz(ctx, sys, serverID, account)
+		if err != nil {
 			return nil
 		}
-		for name, g := range (*raftz.Data)[account] {
-			all[name] = passiveBallot(g, routez.Data.Routes)
+		for name, g := range groups {
+			all[name] = passiveBallot(g, routez.Routes)
 		}
 	}
 	return all

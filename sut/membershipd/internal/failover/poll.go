@@ -10,6 +10,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -39,7 +42,7 @@ func (e *elector) answer(m *nats.Msg) {
 	}
 	v, resp := e.detector.look(), prevoteResponse{ballots{}}
 	for _, name := range req.Groups {
-		node := e.raft.Group(name)
+		node := unexported.RaftNode(e.Server, name)
 		if node == nil || node.State() == server.Closed {
 			continue
 		}
@@ -91,7 +94,7 @@ func (e *elector) ask(ctx context.Context, id string, p peer, accounts map[strin
 	defer cancel()
 	all := ballots{}
 	for groups := range slices.Chunk(slices.Sorted(maps.Keys(accounts)), groupsPerAsk) {
-		resp, err := request[prevoteResponse](ctx, e.System, subjectPrevote+id, prevoteRequest{groups})
+		resp, err := sysreq.JSON[prevoteResponse](ctx, e.System, subjectPrevote+id, prevoteRequest{groups})
 		if errors.Is(err, nats.ErrNoResponders) {
 			return askPassive(ctx, e.System, p.server, slices.Compact(slices.Sorted(maps.Values(accounts))))
 		}
@@ -101,18 +104,4 @@ func (e *elector) ask(ctx context.Context, id string, p peer, accounts map[strin
 		maps.Copy(all, resp.Ballots)
 	}
 	return all
-}
-
-func request[Response, Request any](ctx context.Context, nc *nats.Conn, subject string, req Request) (Response, error) {
-	var resp Response
-	body, err := json.Marshal(req)
-	if err != nil {
-		return resp, err
-	}
-	m, err := nc.RequestWithContext(ctx, subject, body)
-	if err != nil {
-		return resp, err
-	}
-	err = json.Unmarshal(m.Data, &resp)
-	return resp, err
 }

@@ -57,9 +57,6 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 // Groups returns the server's members of all groups, in no order.
 func (r *Raft) Groups() ([]server.RaftNode, error) { return raftNodes(r.srv) }
 
-// Group returns the server's member of a group, or nil.
-func (r *Raft) Group(name string) server.RaftNode { return lookupRaftNode(r.srv, name) }
-
 func raftNodes(srv *server.Server) ([]server.RaftNode, error) {
 	fields := reflect.ValueOf(srv).Elem()
 	lock, noLock := Field[sync.RWMutex](fields, "rnMu")
@@ -72,7 +69,7 @@ func raftNodes(srv *server.Server) ([]server.RaftNode, error) {
 	return slices.Collect(maps.Values(*byName)), nil
 }
 
-// RaftStatus is the state of one member of a group. Nodes appear by their [NodeID].
+// RaftStatus is the state of one member of a group. Nodes appear by their peer id.
 type RaftStatus struct {
 	Account             string
 	State               server.RaftState
@@ -188,11 +185,6 @@ func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower str
 		}
 	})
 }
-
-// NodeID returns the id by which Raft groups know the server with that name.
-//
-//go:linkname NodeID github.com/nats-io/nats-server/v2/server.getHash
-func NodeID(name string) string
 
 //go:linkname resetElect github.com/nats-io/nats-server/v2/server.(*raft).resetElect
 func resetElect(raft unsafe.Pointer, after time.Duration)
