@@ -244,6 +244,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"control", "access", "records are part of the answers"},
 	{"control", "health", "the status is an answer"},
 	{"control", "internal/rules", "an access file is checked as the nodes would"},
+	{"internal/failover", "streams", "routes, and the accounts whose groups go first"},
 	{"internal/rules", "access", "the index that a change must fit"},
 	{"mirror", "access", "the subjects that another site receives"},
 	{"monitor", "health", "the facts that it collects, and their judgement"},
@@ -260,7 +261,8 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/lease", "internal/mutant", "internal/tick", "internal/unexported"}
+var daemonLeaves = []string{"durable", "internal/lease", "internal/mutant", "internal/sysreq", "internal/tick",
+	"internal/unexported"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"
