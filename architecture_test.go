@@ -200,6 +200,7 @@ var floors = []string{
 	"scenarios/workload/pace",
 	"scenarios/room",
 	"scenarios/admission",
+	"scenarios/internal/stall",
 	"scenarios/internal/backend",
 	"scenarios/internal/bugs",
 	"scenarios/internal/exits",

@@ -38,7 +38,7 @@ var clusterAdvice = map[gravity]string{
 		"begin with that one.",
 	gravityOutage: "Check that a majority of the nodes, and of each stream's replicas, outlives the fault. The " +
 		"nodes' logs in the report show what they waited for.",
-	gravitySlow: "Compare the bound with the fault. An election takes 4 to 9 s, and a stream without a majority " +
-		"waits until its nodes return.",
+	gravitySlow: "Compare the bound with the fault. An election of plain nats-server takes 4 to 9 s, and a " +
+		"stream without a majority waits until its nodes return.",
 	gravityFault: "The fault did not act as planned. Read its probes in the report, and run it again.",
 }

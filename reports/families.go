@@ -55,8 +55,8 @@ func familyLines(proofs []Proof) (lines []familyLine) {
 	return lines
 }
 
-// PrintFamilies writes a line each for lone node, quorum loss, node kill, R1, client failover and cold
-// start. It leaves out a family without a proof.
+// PrintFamilies writes a line each for lone node, quorum loss, node kill, R1, client failover and
+// cold start. It leaves out a family without a proof.
 func PrintFamilies(w io.Writer, proofs []Proof) error {
 	rows := converted(familyLines(proofs), func(l familyLine) row {
 		return row{word: l.Word, tone: l.Class, name: l.Title, lines: []string{l.Figure}}
@@ -134,7 +134,8 @@ func (f family) lost() string {
 
 func (f family) withoutQuorum() []string {
 	return []string{
-		f.total("%s of ", check.NoAck{}, "acked_without_quorum") + f.total("%s writes acked alone", check.NoAck{}, "attempts"),
+		f.total("%s of ", check.NoAck{}, "acked_without_quorum") +
+			f.total("%s writes acked alone", check.NoAck{}, "attempts"),
 		f.longest("back in %s s", check.Availability{}, "first_ok_s"),
 	}
 }

@@ -97,8 +97,8 @@ func writeIndex(out string, info RunInfo) error {
 		writeFile(filepath.Join(out, IndexMarkdown), indexMarkdown(page)))
 }
 
-// proofs has one for each bundle that counts. A scenario that the run planned and that left no bundle,
-// as after Ctrl-C, is inconclusive.
+// proofs has one for each bundle that counts. A scenario that the run planned and that left no
+// bundle, as after Ctrl-C, is inconclusive.
 func (x Index) proofs() (all []Proof) {
 	var planned []string
 	for _, e := range x.Bundles {

@@ -12,7 +12,8 @@ import (
 // CodeStalled is Inconclusive: a claim about time was missed, and stalls of the machine explain that.
 const CodeStalled = "machine-stalled"
 
-// aboutTime lists the only codes that a stall can explain. No loss, divergence or wrong answer belongs here.
+// aboutTime lists the only codes that a stall can explain. No loss, divergence or wrong answer
+// belongs here.
 var aboutTime = []string{
 	// failures
 	CodeGapTooLong, CodeLate, CodeTooSlow, CodeSilent, CodeStranded, CodeUnavailable, CodeNotConverged,

@@ -27,7 +27,8 @@ func TestStallsExplainOnlyDelays(t *testing.T) {
 		e.At = 30 * s
 		return history.History{Events: []history.Event{e}}
 	}
-	failover, twice, forEver := writes([2]int64{5, 10}), writes([2]int64{5, 10}, [2]int64{20, 24}), writes([2]int64{24, 99})
+	failover, twice := writes([2]int64{5, 10}), writes([2]int64{5, 10}, [2]int64{20, 24})
+	forEver := writes([2]int64{24, 99})
 	slowAck := history.History{Ops: []history.Op{{ID: 1, Kind: history.Publish, Invoke: s, Complete: 9 * s,
 		Outcome: history.OK}}}
 	polls := func(code int) history.History {
@@ -53,7 +54,7 @@ func TestStallsExplainOnlyDelays(t *testing.T) {
 		{"shorter than the overrun", gap, failover, spans{{6 * s, 8 * s}}, check.CodeGapTooLong},
 		{"at another time", gap, failover, spans{{10 * s, 30 * s}}, check.CodeGapTooLong},
 		{"in one of two gaps", gap, twice, spans{{5 * s, 10 * s}}, check.CodeGapTooLong},
-		{"a gap without an end", check.Availability{MaxGapSeconds: 5}, forEver, spans{{25 * s, 27 * s}}, check.CodeGapTooLong},
+		{"an endless gap", check.Availability{MaxGapSeconds: 5}, forEver, spans{{25 * s, 27 * s}}, check.CodeGapTooLong},
 		{"a client's gap", check.ClientGaps{MaxGapSeconds: 2}, failover, always, check.CodeStalled},
 		{"stranded, briefly stalled", check.ClientGaps{}, forEver, spans{{25 * s, 27 * s}}, check.CodeStranded},
 		{"stranded", check.ClientGaps{}, forEver, always, check.CodeStalled},

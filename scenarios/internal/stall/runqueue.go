@@ -8,7 +8,7 @@ import (
 )
 
 // harmless is how many runnable threads a core takes before their waiting counts as a stall.
-// Clusters wake their threads in bursts: on two cores they kept their bounds at a load of 20, not of 60.
+// On two cores, clusters kept their bounds at a load of 20, not of 60.
 const harmless = 8
 
 // overload returns the share of the time that runnable threads now lose to one another. Late wake-ups
