@@ -22,7 +22,7 @@ const (
 	// suspended.
 	StaleLimit = 2 * time.Second
 	// ElectionLimit is for the last successful write when a node decides whether to take clients.
-	// An election takes 4 to 9 s, and clients survive it.
+	// Without fast failover an election takes 4 to 9 s, and clients survive it.
 	ElectionLimit = 15 * time.Second
 )
 
