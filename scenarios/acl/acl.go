@@ -33,6 +33,7 @@ const (
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "acl", Family: "acl", Only: cluster.Membershipd, Seconds: 35,
+		MinDensity: 0.5, // slower canaries would pause for much of effectAlone
 		Doc: "users try every operation while permissions change and nodes are killed: the cluster allows what the rules " +
 			"allow, and nothing else",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
