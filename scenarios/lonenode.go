@@ -38,7 +38,7 @@ func loneNodes() []engine.Scenario {
 func loneNode(id cluster.NodeID) engine.Scenario {
 	var peers []cluster.NodeID // in the order in which they start
 	return engine.Scenario{
-		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 65,
+		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75,
 		Doc: fmt.Sprintf("%s is alone on an empty store, then after the cluster had run, then after its peers were killed: "+
 			"it is never ready and acknowledges no write", id),
 		Needs: []cluster.Capability{cluster.CapLifecycle},

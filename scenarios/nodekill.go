@@ -28,7 +28,7 @@ const (
 // nodeKill kills leaders and followers in turn.
 func nodeKill() engine.Scenario {
 	return engine.Scenario{
-		Name: "node-kill", Family: "node-kill", Seconds: 35, MinDensity: 0.5,
+		Name: "node-kill", Family: "node-kill", Seconds: 40, MinDensity: 0.5,
 		Doc: "the stream leader, the meta leader and a follower are killed in turn, at first waiting for convergence and " +
 			"then not: no acknowledged write is lost, and writes go on",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
