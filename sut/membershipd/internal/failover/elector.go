@@ -26,6 +26,7 @@ type elector struct {
 	detector *detector
 
 	elections map[server.RaftNode]*election
+	catchups  catchups
 	event     time.Time // the latest reason to hurry
 }
 
@@ -107,7 +108,7 @@ func (e *elector) survey(v view) (open []*election, err error) {
 			if el != nil {
 				elections[node] = el
 			}
-		case s.State == server.Leader && !node.Leader() && el != nil && time.Since(el.last) < unexported.RaftHeartbeat:
+		case s.State == server.Leader && !node.Leader() && el != nil && time.Since(el.last) < maxTimeout:
 			// It has won, and serves once its first entry is committed. A follower that had to catch up
 			// confirms that entry only in its answer to a heartbeat, and the first one is a second away.
 			e.raft.Heartbeat(node)
@@ -116,7 +117,11 @@ func (e *elector) survey(v view) (open []*election, err error) {
 			if e.checkQuorum(node, s, v) {
 				resigned++
 			}
-		case s.State == server.Closed || v.follows(s):
+		case s.State == server.Closed:
+		case v.follows(s):
+			if e.catchups.due(node.Group(), e.self, s, v) && e.raft.ExpireCatchup(node, s) {
+				e.catchups[node.Group()] = s.LastIndex
+			}
 		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupFor:
 		default:
 			if el == nil {

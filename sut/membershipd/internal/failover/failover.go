@@ -62,7 +62,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	d := &detector{routes: func() []*server.RouteInfo { return streams.Routes(cfg.Server) }, now: time.Now,
 		changed: cfg.Wake.Send, log: cfg.Log, links: map[string]*link{}}
-	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d}
+	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{}}
 	sub, err := cfg.System.Subscribe(subjectPrevote+e.self, e.answer)
 	if err != nil {
 		return fmt.Errorf("listen for pre-votes: %w", err)

@@ -27,6 +27,8 @@ type raftLayout struct {
 	observer, scaleUp, paused offset[bool]
 	quorumLost                offset[time.Time]
 	catchup                   offset[unsafe.Pointer]
+	catchupIndex              offset[uint64]
+	catchupActive             offset[time.Time]
 	peers                     container
 	peerHeard                 offset[time.Time]
 	peerIndex                 offset[uint64]
@@ -40,7 +42,7 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 	}
 	var errs []error
 	n := structure{reflect.TypeOf(meta).Elem(), &errs}
-	peer := n.follow("peers")
+	peer, catchup := n.follow("peers"), n.follow("catchup")
 	at := raftLayout{
 		lock:    find[sync.RWMutex](n, "RWMutex"),
 		account: find[string](n, "accName"), leader: find[string](n, "leader"), vote: find[string](n, "vote"),
@@ -49,6 +51,7 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 		size: find[int](n, "csz"), quorum: find[int](n, "qn"),
 		observer: find[bool](n, "observer"), scaleUp: find[bool](n, "scaleUp"), paused: find[bool](n, "paused"),
 		quorumLost: find[time.Time](n, "llqrt"), catchup: n.pointer("catchup"), peers: n.container("peers", reflect.Map),
+		catchupIndex: find[uint64](catchup, "pindex"), catchupActive: find[time.Time](catchup, "active"),
 		peerHeard: find[time.Time](peer, "ts"), peerIndex: find[uint64](peer, "li"),
 	}
 	return &Raft{srv, at}, errors.Join(errs...)
@@ -80,7 +83,8 @@ type RaftStatus struct {
 	Heard               time.Time // from Leader
 	Members             []string  // fewer than Size before the first election of the meta group
 	Size, Quorum        int
-	Eligible            bool // it has applied its log, and is no observer
+	Eligible            bool          // it has applied its log, and is no observer
+	CatchupStalled      time.Duration // for how long its catch-up has brought no entry; 0 without one
 }
 
 // Status returns false if the member is locked, as it is while it waits for the disk.
@@ -95,6 +99,9 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 		LastTerm: *at.lastTerm.of(n), LastIndex: *at.lastIndex.of(n), Leader: *at.leader.of(n), Heard: r.heard(n),
 		Size: *at.size.of(n), Quorum: *at.quorum.of(n),
 		Eligible: !*at.observer.of(n) && !*at.scaleUp.of(n) && !*at.paused.of(n) && *at.processed.of(n) >= *at.commit.of(n),
+	}
+	if c := *at.catchup.of(n); c != nil && *at.catchupIndex.of(c) == s.LastIndex {
+		s.CatchupStalled = time.Since(*at.catchupActive.of(c))
 	}
 	for id := range at.peers.in(n).Seq() {
 		s.Members = append(s.Members, id.String())
@@ -170,6 +177,16 @@ func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, inMinority time.Du
 // would also append an entry that names a successor.
 func (r *Raft) StepDown(node server.RaftNode, was RaftStatus) bool {
 	return r.ifStill(node, was, func(n unsafe.Pointer) { stepdownLocked(n, "") })
+}
+
+// ExpireCatchup makes a follower ask again at the leader's next message, unless an entry of the
+// catch-up comes first. It returns false if the status is outdated.
+func (r *Raft) ExpireCatchup(node server.RaftNode, was RaftStatus) bool {
+	return r.ifStill(node, was, func(n unsafe.Pointer) {
+		if c := *r.at.catchup.of(n); c != nil {
+			*r.at.catchupActive.of(c) = time.Time{}
+		}
+	})
 }
 
 // Heartbeat makes a leader send one, without waiting for its lock.
