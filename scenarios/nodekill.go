@@ -23,6 +23,9 @@ const (
 	rejoinLimit  = time.Minute
 	// killGap is in seconds. A split vote repeats an election of up to 9 s.
 	killGap = 25
+	// fastHastyGap is the same with fast failover. After a hasty kill the quorum needs a node that must
+	// first sync every entry that it has missed.
+	fastHastyGap = 10
 )
 
 // nodeKill kills leaders and followers in turn.
@@ -53,7 +56,11 @@ func nodeKill() engine.Scenario {
 			cs := traffic.StandardClaims(r, 300, 200,
 				check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20})
 			cs = append(cs, engine.ConsumersAgree(traffic.JobsConsumer),
-				writesGoOn("write-gap", kills, bound(r, fastKillGap, killGap), 100), writersRecover(kills), traffic.NoFalseReady())
+				writesGoOn("write-gap", kills, bound(r, fastHastyGap, killGap), 100), writersRecover(kills), traffic.NoFalseReady())
+			if r.FastFailover() {
+				patient := engine.Window("kills", killName(patientKills-1)+"-end")
+				cs = append(cs, writesGoOn("failover-gap", patient, fastKillGap, 20))
+			}
 			return append(cs, survivorsInRotation(r)...)
 		},
 	}
