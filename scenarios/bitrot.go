@@ -48,9 +48,10 @@ func mayExit(id cluster.NodeID) engine.Step { return engine.ExpectExit(id, 1, "t
 // bitRot expects damage to hit the first two of the nodes.
 func bitRot(name, what string, flags []string, damage func([]cluster.NodeID) []engine.Step) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 80, MinDensity: 1, Flags: flags,
-		Doc:   what + ": both repair themselves, and no acknowledged message is lost",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
+		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1, Flags: flags,
+		HealthHz: chartHz,
+		Doc:      what + ": both repair themselves, and no acknowledged message is lost",
+		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
 			nodes := p.ShuffledNodes()
 			return slices.Concat([]engine.Step{

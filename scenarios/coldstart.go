@@ -49,7 +49,8 @@ var (
 func coldStart() engine.Scenario {
 	var empty, later []startCase
 	return engine.Scenario{
-		Name: "cold-start", Family: "cold-start", Seconds: 55,
+		Name: "cold-start", Family: "cold-start", Seconds: 75,
+		HealthHz: chartHz,
 		Doc: "the cluster starts in different orders, with different pauses, after different kinds of stop: it converges " +
 			"by itself, with all data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},

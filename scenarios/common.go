@@ -24,6 +24,9 @@ const (
 	minPollHz       = 10.0 // polls of a health endpoint
 )
 
+// chartHz is for scenarios in which only the report reads the polls of the health endpoints.
+const chartHz = 3
+
 // Bounds of builds with fast failover, in seconds. An election that waits for nats-server's own
 // timeout takes 4 to 9 s.
 const (

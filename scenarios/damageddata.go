@@ -26,7 +26,8 @@ func damagedData() []engine.Scenario {
 // seeded bug audit-skipped.
 func damagedNode(name, what string, damage faults.Damage) engine.Scenario {
 	return engine.Scenario{
-		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 80, MinDensity: 1,
+		Name: name, Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1,
+		HealthHz: chartHz,
 		Doc: what + " the first block of a stopped node, which then starts and leads: it gets its data back from the " +
 			"others, and no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -66,7 +67,8 @@ func damagedPair() engine.Scenario {
 		}
 	}
 	return engine.Scenario{
-		Name: "damaged-two", Family: "damaged-data", Only: cluster.Membershipd, Seconds: 90, MinDensity: 1,
+		Name: "damaged-two", Family: "damaged-data", Only: cluster.Membershipd, Seconds: 30, MinDensity: 1,
+		HealthHz: chartHz,
 		Doc: "all nodes are killed, and one bit is flipped on each of two nodes, in the first block of one stream and in " +
 			"the last one of another: all three replicas of both have every acknowledged message again",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},

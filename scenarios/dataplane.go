@@ -49,6 +49,7 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fastGap floa
 		faultPhase{name + "-leader", fault, ordersLeader()}
 	return engine.Scenario{
 		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20,
+		HealthHz: chartHz,
 		Doc: fmt.Sprintf("the node of clients of eight kinds %s, at first a follower and then the leader of their stream: "+
 			"another node serves every client, and consumers skip nothing", what),
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -77,9 +77,10 @@ func oneFault(d faults.Definition, on faults.Selector) []engine.Step {
 // noopFaults takes every fault through its stages without injecting it.
 func noopFaults() engine.Scenario {
 	return engine.Scenario{
-		Name: "noop-faults", Family: "noop-faults", Seconds: 60, PowerFS: true,
-		Doc:   "negative control: each fault of the catalogue is not injected, and must be measured as not in force",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
+		Name: "noop-faults", Family: "noop-faults", Seconds: 100, PowerFS: true,
+		HealthHz: chartHz,
+		Doc:      "negative control: each fault of the catalogue is not injected, and must be measured as not in force",
+		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
 		Steps: func(*engine.Plan) []engine.Step {
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start")}
 			for _, d := range faults.Catalogue() {

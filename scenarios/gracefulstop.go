@@ -24,6 +24,7 @@ func gracefulStop() engine.Scenario {
 	var phases []faultPhase
 	return engine.Scenario{
 		Name: "graceful-stop", Family: "graceful-stop", Seconds: 25,
+		HealthHz: chartHz,
 		Doc: "each node is stopped with SIGTERM under load: no message that a server accepted is lost, not even a core " +
 			"NATS message",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -42,8 +42,9 @@ func powerFailures() []engine.Scenario {
 func powerFailure() engine.Scenario {
 	const kvOps = 100 // that the claims need
 	return engine.Scenario{
-		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 25, PowerFS: true,
-		Sync: "always", MinDensity: 1,
+		Name: "power-failure", Family: "power-failure", Only: cluster.Membershipd, Seconds: 45, PowerFS: true,
+		HealthHz: chartHz,
+		Sync:     "always", MinDensity: 1,
 		Doc:   "the power of all nodes fails at the same moment, and unsynced data is lost: no acknowledged write is",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(p *engine.Plan) []engine.Step {
@@ -69,9 +70,10 @@ func powerFailure() engine.Scenario {
 func powerFailureControl() engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-control", Family: "power-failure", Control: true, Seconds: 65, PowerFS: true,
-		Sync:  longInterval,
-		Doc:   "negative control: plain nats-server, which syncs at an interval, must lose acknowledged messages",
-		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
+		HealthHz: chartHz,
+		Sync:     longInterval,
+		Doc:      "negative control: plain nats-server, which syncs at an interval, must lose acknowledged messages",
+		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(*engine.Plan) []engine.Step {
 			return []engine.Step{
 				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()),

@@ -30,6 +30,7 @@ const (
 func rebuildInTurn() engine.Scenario {
 	return engine.Scenario{
 		Name: "rebuild-in-turn", Family: "rebuild", Only: cluster.Membershipd, Seconds: 90, MinDensity: 1, PowerFS: true,
+		HealthHz: chartHz,
 		Doc: "each node is rebuilt from an empty disk as soon as every /healthz is 200, and a stream takes long to copy: " +
 			"no acknowledged message is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapDiskFaults},

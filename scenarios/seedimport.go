@@ -27,6 +27,7 @@ var seedAdmins = []string{"first-admin", "second-admin"}
 func seedImport() engine.Scenario {
 	return engine.Scenario{
 		Name: "seed-import", Family: "seed-import", Only: cluster.Membershipd, Seconds: 35, FirstAdmins: seedAdmins,
+		HealthHz: chartHz,
 		Doc: "every start uses the same seed file of first administrators, one of whom is disabled: the file is imported " +
 			"once",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -47,6 +47,7 @@ func userAdds() []engine.Scenario {
 func userAdd(name, what string, needs []cluster.Capability, d time.Duration, phases ...faultPhase) engine.Scenario {
 	return engine.Scenario{
 		Name: name, Family: "user-add", Only: cluster.Membershipd, Seconds: 45,
+		HealthHz: chartHz,
 		Doc: "clients add the same users at all nodes while " + what +
 			" and the quorum is lost: each confirmed user exists once, with one key, and logs in everywhere",
 		Needs: append([]cluster.Capability{cluster.CapLifecycle}, needs...),
