@@ -535,7 +535,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 			d.eval.Kick()
 		}
 	})
-	n.boot = streams.NewBootstrap(js, d.log, d.eval.Facts, d.clusterSize(), d.target, d.eval.Kick,
+	n.boot = streams.NewBootstrap(js, d.log, d.eval.Facts, d.expectedMembers(srv), d.target, d.eval.Kick,
 		func(peer string) error { return unexported.AddPeer(srv, streams.MetaGroup, peer) })
 	n.audit = api.NewTrail(js, d.log, func() bool { f, ok := d.eval.Facts(); return ok && streams.LeadsMeta(f) })
 	n.leave = &leaver{node: d.cfg.Name, dir: d.cfg.DataDir, srv: srv, sys: streams.Client{NC: sys},

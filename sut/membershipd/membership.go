@@ -27,6 +27,15 @@ func (d *Daemon) findSize() error {
 // clusterSize returns the number of members. It changes while the cluster runs.
 func (d *Daemon) clusterSize() int { return int(d.size.Load()) }
 
+// expectedMembers returns how many members the creation of buckets waits for. After a crash during the
+// first start, the store counts only those that had joined by then.
+func (d *Daemon) expectedMembers(srv *server.Server) int {
+	if js, err := srv.Jsz(nil); err == nil && js.Streams == 0 {
+		return max(d.clusterSize(), len(d.cfg.Routes))
+	}
+	return d.clusterSize()
+}
+
 // followSize lets users' streams have what the nodes that came or went have.
 func (d *Daemon) followSize(srv *server.Server) {
 	bus, err := srv.LookupAccount(streams.AccountBus)
