@@ -55,14 +55,21 @@ func nodeKill() engine.Scenario {
 			kills := engine.Window("kills", "kills-end")
 			cs := traffic.StandardClaims(r, 300, 200,
 				check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20})
-			cs = append(cs, engine.ConsumersAgree(traffic.JobsConsumer),
-				writesGoOn("write-gap", kills, bound(r, fastHastyGap, killGap), 100), writersRecover(kills), traffic.NoFalseReady())
-			if r.FastFailover() {
-				patient := engine.Window("kills", killName(patientKills-1)+"-end")
-				cs = append(cs, writesGoOn("failover-gap", patient, fastKillGap, 20))
-			}
+			cs = append(append(cs, engine.ConsumersAgree(traffic.JobsConsumer)), killGaps(r, kills)...)
+			cs = append(cs, writersRecover(kills), traffic.NoFalseReady())
 			return append(cs, survivorsInRotation(r)...)
 		},
+	}
+}
+
+// killGaps bounds a fast failover apart from the catch-up that follows a hasty kill.
+func killGaps(r *engine.Run, kills check.Window) []reports.Claim {
+	if !r.FastFailover() {
+		return []reports.Claim{writesGoOn("write-gap", kills, killGap, 100)}
+	}
+	patient := engine.Window(kills.From, killName(patientKills-1)+"-end")
+	return []reports.Claim{
+		writesGoOn("write-gap", patient, fastKillGap, 20), writesGoOn("write-gap-with-catch-up", kills, fastHastyGap, 100),
 	}
 }
 

@@ -65,7 +65,7 @@ func SeededBugs() []SeededBug {
 		{"seed-twice", "the seed file is imported at every start, over existing users", "seed-import",
 			fails("imported-once", check.CodeNotSame)},
 		{"slow-failover", "no node campaigns before nats-server's own election timeout", "node-kill",
-			fails("failover-gap", check.CodeGapTooLong)},
+			fails("write-gap", check.CodeGapTooLong)},
 		{"success-before-confirmed", "the users API answers before the write is confirmed", "user-add",
 			slices.Concat(fails("users-intact", check.CodeAckedMissing, check.CodeTwoOwners, check.CodeHalfWritten,
 				check.CodeNotIdempotent, check.CodeWronglyRefused), fails("no-ack-without-quorum", check.CodeAckedNoQuorum))},
