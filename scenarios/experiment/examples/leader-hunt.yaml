@@ -1,4 +1,4 @@
-# The built-in scenario leader-hunt: the leader of ORDERS is killed, again and again.
+# The faults of the built-in scenario leader-hunt: the leader of ORDERS is killed, again and again.
 name: leader-hunt
 cluster:
   config: accounts.conf
