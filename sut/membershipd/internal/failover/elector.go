@@ -54,7 +54,7 @@ func (e *elector) run(ctx context.Context, ticks Signal) error {
 }
 
 func (e *elector) round(ctx context.Context, v view) error {
-	began := time.Now()
+	began, before := time.Now(), len(e.elections)
 	open, err := e.survey(v)
 	if len(open) == 0 {
 		return err
@@ -63,7 +63,11 @@ func (e *elector) round(ctx context.Context, v view) error {
 	now := time.Now()
 	turn := minTurn + roundTrips*now.Sub(began) // the poll has measured both the network and the load
 	room, started := maxCampaigns-e.campaigns(now.Add(-turn)), 0
+	queueMoves := before > maxCampaigns && len(e.elections) < before
 	for _, el := range open {
+		if queueMoves { // the member whose turn it is may not have come to this group yet
+			el.waiting = now
+		}
 		p, complete := e.tally(el, v, answers)
 		switch el.next(now, e.self, p, turn) {
 		case campaign:
