@@ -11,6 +11,7 @@ import (
 	"runtime"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/unibus/unibus/scenarios/internal/stall"
@@ -33,7 +34,8 @@ type Queue struct {
 	Poll    time.Duration
 	Alone   bool // the cluster waits until no other runs, and none starts beside it
 
-	rampUp time.Duration // between two starts at any pressure: a new cluster has no load yet
+	rampUp     time.Duration // between two starts at any pressure: a new cluster has no load yet
+	watchEvery time.Duration // between two samples of a running cluster; 0 for none
 }
 
 // The machine's pressure is the share of the time in which it stalls. The kernel's figure tells only
@@ -55,7 +57,7 @@ func Machine() (Queue, error) {
 	cores := time.Duration(runtime.NumCPU())
 	pressure := func() (float64, error) { return stall.Waiting(max(sample/cores, minSample)), nil }
 	return Queue{Dir: filepath.Join(cache, "unibus", "queue"), Pressure: pressure, Limit: limit,
-		rampUp: spacing / cores, Poll: poll}, nil
+		rampUp: spacing / cores, watchEvery: watchEvery, Poll: poll}, nil
 }
 
 const (
@@ -103,7 +105,18 @@ func (q Queue) Enter(ctx context.Context, queued func(why string)) (leave func()
 	if q.Alone { // it keeps the front of the queue
 		return func() { _ = front.Close() }, nil
 	}
-	return q.take()
+	release, err := q.take()
+	if err != nil || q.watchEvery == 0 {
+		return release, err
+	}
+	ctx, stop := context.WithCancel(ctx)
+	var watching sync.WaitGroup
+	watching.Go(func() { q.watch(ctx) })
+	return func() {
+		stop()
+		watching.Wait()
+		release()
+	}, nil
 }
 
 // claimDir creates the folder, and refuses one of another user.
@@ -155,10 +168,14 @@ func (q Queue) lock(ctx context.Context, queued func(why string)) (*os.File, err
 func (q Queue) full(front *os.File) (string, error) {
 	n, err := q.clusters()
 	if err != nil || n == 0 {
+		_ = os.Remove(filepath.Join(q.Dir, capacityFile)) // the next run measures for itself
 		return "", err
 	}
 	if q.Alone {
 		return fmt.Sprintf("it must run alone; running clusters: %d", n), nil
+	}
+	if most, ok := q.capacity(time.Now()); ok && n >= most {
+		return fmt.Sprintf("clusters have starved on this machine: at most %d run at a time", most), nil
 	}
 	p, err := q.Pressure()
 	if err != nil {

@@ -1,0 +1,46 @@
+package admission
+
+import (
+	"context"
+	"errors"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+)
+
+func TestStarvedClustersLowerTheCapacity(t *testing.T) {
+	var pressure atomic.Int64
+	q := Queue{Dir: t.TempDir(), Limit: limit, Poll: time.Millisecond,
+		Pressure: func() (float64, error) { return float64(pressure.Load()), nil }}
+	var leave func()
+	for i := range 4 {
+		var err error
+		own := q
+		if i == 3 {
+			own.watchEvery = time.Millisecond
+		}
+		if leave, err = own.Enter(t.Context(), nil); err != nil {
+			t.Fatal(err)
+		}
+		defer leave()
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	pressure.Store(50)
+	if !await.Until(ctx, time.Millisecond, func() bool { n, _ := q.capacity(time.Now()); return n == 3 }) {
+		t.Fatal("four starved clusters did not lower the capacity to three")
+	}
+	pressure.Store(0)
+	leave()
+	var reason string
+	_, err := q.Enter(ctx, func(why string) { reason = why; cancel() })
+	if !errors.Is(err, context.Canceled) || !strings.Contains(reason, "starved") {
+		t.Errorf("a fourth cluster in a calm moment: %v, %q", err, reason)
+	}
+	if n, _ := q.capacity(time.Now().Add(regainAfter + time.Second)); n != 4 {
+		t.Errorf("the capacity is %d after a calm time, want 4", n)
+	}
+}
