@@ -14,6 +14,12 @@ const StalledSuffix = ".stalled"
 
 func (r ClaimResult) stalled() bool { return r.Result.Code == check.CodeStalled }
 
+// unread reports whether the claim lacks the data in which a loss would have shown.
+func (r ClaimResult) unread() bool {
+	return slices.Contains([]string{check.CodeNoDrain, check.CodeDrainPartial, check.CodeOpsAfterDrain,
+		check.CodeNoReplicas}, r.Result.Code)
+}
+
 // Stalled reports whether the proof is inconclusive for no other reason than stalls of the machine.
 func (p Proof) Stalled() bool {
 	blind := func(t SelfTest) bool { return !t.Detected && !t.Skipped }
@@ -28,7 +34,7 @@ func (p Proof) Stalled() bool {
 		case r.Satisfied || r.Claim.Information:
 		case r.stalled():
 			stalled = true
-		case unexplainedEnd || !p.cutOff(r):
+		case unexplainedEnd || r.unread() || !p.cutOff(r):
 			return false
 		}
 	}

@@ -72,3 +72,17 @@ func TestRepeat(t *testing.T) {
 		}
 	}
 }
+
+func TestUnreadRunIsNotRepeated(t *testing.T) {
+	lacking := func(code string) reports.ClaimResult {
+		return reports.ClaimResult{Result: check.Result{Verdict: check.Inconclusive, Code: code}}
+	}
+	for code, want := range map[string]bool{check.CodeNoMark: true, check.CodeNoDrain: false,
+		check.CodeDrainPartial: false, check.CodeOpsAfterDrain: false, check.CodeNoReplicas: false} {
+		p := reports.Proof{Status: reports.StatusInconclusive, Stopped: "A step timed out.",
+			Claims: []reports.ClaimResult{lacking(check.CodeStalled), lacking(code)}}
+		if p.Stalled() != want {
+			t.Errorf("beside %s, stalled is %t", code, !want)
+		}
+	}
+}

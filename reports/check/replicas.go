@@ -54,6 +54,9 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 	if !slices.Contains([]string{"", history.SourceJsz, history.SourceBlocks, history.SourceConsumers}, c.Source) {
 		return judgement{}, inconclusive(CodeBadParams, "There is no source %q.", c.Source)
 	}
+	if len(h.Ops) == 0 && len(timedOutSteps(h)) > 0 && !everConverged(h) {
+		return judgement{}, inconclusive(CodeNoOps, "The run ended before the cluster had formed.")
+	}
 	a := &agreement{
 		damaged: newViolation(CodeReplicaDamaged, promiseReplicas, "replicas are damaged or lack sequences"),
 		differ:  newViolation(CodeReplicasDiffer, promiseReplicas, "replicas differ from the others"),

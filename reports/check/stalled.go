@@ -85,6 +85,13 @@ func timedOutSteps(h *history.History) (delays []delay) {
 	return delays
 }
 
+func everConverged(h *history.History) bool {
+	return slices.ContainsFunc(h.Events, func(e history.Event) bool {
+		c, ok := e.Convergence()
+		return ok && c.OK
+	})
+}
+
 // agreedAtEnd reports whether the nodes reported the same of each stream once the clients were gone.
 // Replicas that differed under load were then only behind.
 func agreedAtEnd(h *history.History) bool {

@@ -124,7 +124,7 @@ func ReadBackWithin(limit time.Duration) Step {
 // it, and the claims that need it are inconclusive.
 func (r *Run) drain(ctx context.Context, ws []*activeWorkload, limit time.Duration) {
 	for _, w := range ws {
-		ctx, cancel := context.WithTimeout(ctx, limit)
+		ctx, cancel := r.stalls.WithTimeout(ctx, limit)
 		err := w.Drain(ctx, r.Env)
 		cancel()
 		w.Close()

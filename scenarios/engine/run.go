@@ -11,12 +11,14 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/stall"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/sampler"
 	"github.com/unibus/unibus/sut/cluster"
@@ -71,6 +73,8 @@ type Run struct {
 	unwatched bool           // the backend does not record exits
 
 	fastFailover bool
+	timedOut     atomic.Bool    // a step gave up waiting
+	stalls       *stall.Watcher // nil in a simulation
 
 	supervisors     sync.WaitGroup
 	stopSupervisors context.CancelFunc // nil while none runs
@@ -277,6 +281,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 		r.Rec.Mark(stepsDone)
 		teardown = r.Scenario.Teardown
 	}
+	r.readBackAfterTimeout(ctx)
 	r.finish(ctx, teardown...)
 	if ctx.Err() == nil {
 		r.blameExits()

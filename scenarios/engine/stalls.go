@@ -7,19 +7,23 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/stall"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 // errTimedOut is the [ErrClusterFailed] of a step that gave up waiting.
 var errTimedOut = fmt.Errorf("%w", ErrClusterFailed)
 
+func (r *Run) canStall() bool { return !r.Settings.Env.Simulated() && r.Settings.Env.Backend != "" }
+
 // watchStalls measures the stalls of a real machine. The returned function records them.
 func (r *Run) watchStalls(ctx context.Context) (record func()) {
-	if r.Settings.Env.Simulated() || r.Settings.Env.Backend == "" {
+	if !r.canStall() {
 		return func() {}
 	}
-	stop := stall.Watch(ctx, r.Settings.OutDir, r.Rec.Now)
+	r.stalls = stall.Watch(ctx, r.Settings.OutDir, r.Rec.Now)
 	return func() {
-		stalls, err := stop()
+		stalls, err := r.stalls.Stop()
 		if err != nil {
 			r.Note("stalls of the disk were not measured", err.Error())
 		}
@@ -35,6 +39,29 @@ func (r *Run) noteEarlyEnd(began int64, err error) {
 	e := history.Event{Kind: "note", Name: "scenario stopped early", Detail: err.Error()}
 	if errors.Is(err, errTimedOut) || errors.Is(err, context.DeadlineExceeded) {
 		e.Data = map[string]any{history.DataTimedOut: float64(began)}
+		r.timedOut.Store(true)
 	}
 	r.Rec.Event(e)
+}
+
+// readBackAfterTimeout brings the cluster back and reads the clients' data. A run that stalled is
+// repeated only if it shows that nothing was lost.
+func (r *Run) readBackAfterTimeout(ctx context.Context) {
+	if !r.canStall() || !r.timedOut.Load() || ctx.Err() != nil || len(r.running)+len(r.paused) == 0 {
+		return
+	}
+	r.setPhase("reading back after the early end")
+	r.healAll(ctx)
+	r.paused = append(r.paused, r.running...)
+	r.stopRunning()
+	for _, id := range cluster.IDs(r.Cluster) {
+		if err := r.StartNode(ctx, id); err != nil && !errors.Is(err, cluster.ErrRunning) {
+			r.Note("the node does not start for the read-back", err.Error(), id)
+		}
+	}
+	limited, cancel := r.stalls.WithTimeout(ctx, healthyTimeout)
+	defer cancel()
+	observe.WaitConverged(limited, r.Cluster, observe.Want{}) // what does not serve stays unread
+	r.drain(ctx, r.paused, readBackTimeout)
+	r.paused = nil
 }

@@ -48,7 +48,7 @@ func Mark(name string) Step {
 // Until polls a condition. If it does not become true in time the error is [ErrClusterFailed]; what
 // names the missing thing.
 func (r *Run) Until(ctx context.Context, limit time.Duration, what string, cond func(context.Context) bool) error {
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
 	switch ok := await.Until(limited, untilEvery, func() bool { return cond(limited) }); {
 	case ok:
@@ -207,7 +207,7 @@ func (r *Run) WaitConverged(ctx context.Context, when string, limit time.Duratio
 func (r *Run) waitConverged(
 	ctx context.Context, when string, want observe.Want, began time.Time, limit time.Duration,
 ) (observe.Progress, error) {
-	limited, cancel := context.WithTimeout(ctx, limit)
+	limited, cancel := r.stalls.WithTimeout(ctx, limit)
 	defer cancel()
 	if d := r.Settings.Density; d > 0 && !r.Scenario.Exact {
 		want.Every = time.Duration(float64(convergePoll) / d)

@@ -29,9 +29,28 @@ func TestCPUStalls(t *testing.T) {
 				}
 				return int64(d)
 			}
-			s := history.Stalls{CPU: cpuStalls(ctx, now, func() float64 { return overloadOf(c.loadavg, 2) })}
-			if got := time.Duration(s.Within(0, now())); got != c.want {
+			w := &Watcher{now: now}
+			w.watchCPU(ctx, func() float64 { return overloadOf(c.loadavg, 2) })
+			if got := time.Duration(w.stalls.Within(0, now())); got != c.want {
 				t.Errorf("%s: stalled for %v, want %v", name, got, c.want)
+			}
+		})
+	}
+}
+
+func TestTimeoutSkipsStalls(t *testing.T) {
+	for stalled, want := range map[time.Duration]time.Duration{
+		0: time.Minute, 25 * time.Second: 85 * time.Second, time.Hour: 4 * time.Minute,
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			began := time.Now()
+			w := &Watcher{now: func() int64 { return int64(time.Since(began)) },
+				stalls: history.Stalls{CPU: [][2]int64{{0, int64(stalled)}}}}
+			ctx, cancel := w.WithTimeout(t.Context(), time.Minute)
+			defer cancel()
+			<-ctx.Done()
+			if got := time.Since(began); got != want {
+				t.Errorf("with a stall of %v the wait took %v, want %v", stalled, got, want)
 			}
 		})
 	}
