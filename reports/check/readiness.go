@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math/rand/v2"
+	"net/http"
 	"slices"
 	"time"
 
@@ -18,6 +19,8 @@ import (
 //
 // A leader may be deposed before it has served any client. Clients then see two outages as one. So the
 // grace begins anew when a node becomes ready. [HealthCheck] judges the times without any quorum.
+//
+// Clients that all sit on nodes that answer 503 show nothing about a majority that is ready.
 //
 // Nor may a node report ready while it lets nobody log in, see [lockouts].
 type HealthTruth struct {
@@ -43,6 +46,7 @@ type outage struct {
 	Span
 	tried       map[string][]int64
 	becameReady map[string][]int64 // by node
+	lastTry     map[string]int64   // by the node of the client
 }
 
 // Name implements Checker.
@@ -75,7 +79,7 @@ func (c HealthTruth) judge(h *history.History) (judgement, error) {
 			continue
 		}
 		during++
-		if is200(x) {
+		if is200(x) && !o.bypassed(h, x) {
 			wrong.add(atTime(x.At), "%s answered 200 %.3f s into an outage of %.3f s; %d writes were tried after that answer",
 				x.Node, seconds(x.At-o.From), seconds(o.length()), o.triedAfter(x.At+x.Took))
 		}
@@ -135,7 +139,7 @@ func (c HealthTruth) outages(h *history.History, w Span) ([]outage, int) {
 		from := since(op)
 		next, _ := slices.BinarySearch(acks, from+1) // the first ack after that came after the attempt ended
 		if n := len(out); n == 0 || from > out[n-1].To+idleTries || next > 0 && acks[next-1] > out[n-1].From {
-			out = append(out, outage{Span: Span{from, from}, tried: map[string][]int64{}})
+			out = append(out, outage{Span: Span{from, from}, tried: map[string][]int64{}, lastTry: map[string]int64{}})
 			for target := range targets {
 				out[n].tried[target] = nil
 			}
@@ -147,6 +151,7 @@ func (c HealthTruth) outages(h *history.History, w Span) ([]outage, int) {
 		}
 		if op.Invoke >= o.From && (len(acks) == 0 || targets[op.Target]) {
 			o.tried[op.Target] = append(o.tried[op.Target], op.Invoke)
+			o.lastTry[op.Node] = max(o.lastTry[op.Node], op.Invoke)
 		}
 	}
 	out = slices.DeleteFunc(out, func(o outage) bool { return o.length() <= c.grace() })
@@ -172,6 +177,29 @@ func (c HealthTruth) outageAt(outages []outage, x history.Health) *outage {
 		return nil
 	}
 	return &outages[i]
+}
+
+// bypassed reports whether a majority was ready at x, while all later attempts went to nodes that
+// answered 503.
+func (o outage) bypassed(h *history.History, x history.Health) bool {
+	codes := map[string]int{}
+	for _, y := range h.Health {
+		if y.Probe == "ready" && y.At <= x.At {
+			codes[y.Node] = y.Code
+		}
+	}
+	for node, at := range o.lastTry {
+		if at >= x.At+x.Took && codes[node] != http.StatusServiceUnavailable {
+			return false
+		}
+	}
+	ready := 0
+	for _, code := range codes {
+		if code == http.StatusOK {
+			ready++
+		}
+	}
+	return ready > len(codes)/2
 }
 
 // becameReady returns when the answer of each node changed to 200.
@@ -224,6 +252,12 @@ func (c HealthTruth) readyInOutage(h *history.History, rng *rand.Rand) string {
 	node, o := h.Health[i].Node, c.outageAt(outages, h.Health[i])
 	changeAll(&h.Health, func(x *history.Health) bool { return x.Probe == "ready" && x.Node == node && o.Has(x.At) },
 		func(x *history.Health) { x.Code = 200 })
+	shows := func(x history.Health) bool {
+		return x.Probe == "ready" && x.Node == node && c.outageAt(outages, x) == o && !o.bypassed(h, x)
+	}
+	if !slices.ContainsFunc(h.Health, shows) {
+		return ""
+	}
 	return fmt.Sprintf("made %s answer 200 in the outage that began at %d ns", node, o.From)
 }
 
@@ -241,7 +275,8 @@ func (c HealthTruth) outageWhileReady(h *history.History, rng *rand.Rand) string
 		h.Ops = ops
 		changeAll(&h.Ops, func(op *history.Op) bool { return f.has(op) && acked(op, "") && gap.Has(op.Complete) },
 			failCertainly)
-		if outages, _ := c.outages(h, w); c.outageAt(outages, x) != nil {
+		outages, _ := c.outages(h, w)
+		if o := c.outageAt(outages, x); o != nil && !o.bypassed(h, x) {
 			return fmt.Sprintf("made the writes around a 200 of %s fail, at %d ns", x.Node, x.At)
 		}
 	}

@@ -350,7 +350,18 @@ func TestHealthTruth(t *testing.T) {
 	// One client waits for its answer from before the outage on, others try at its end only.
 	hung := append(slices.Clone(rested), at(failed(pub("v", 0)), 9_000, 19_990))
 	quiet := slices.DeleteFunc(writes(), func(op history.Op) bool { return op.Outcome != history.OK })
+	// All clients sit on one node, and n1, n2 and n3 give these answers.
+	through := func(node string, n1, n2, n3 int) history.History {
+		o := writes()
+		for i := range o {
+			o[i].Node = node
+		}
+		return mk(o, polls("n1", 0, 30_000, n1, ""), polls("n2", 0, 30_000, n2, ""), polls("n3", 0, 30_000, n3, ""))
+	}
 	runTable(t, []tableCase{
+		{"clients on the minority", c, through("n3", 200, 200, 503), pass},
+		{"clients on the majority", c, through("n2", 200, 200, 503), fail(check.CodeReadyUnwritten)},
+		{"a ready minority without clients", c, through("n3", 200, 503, 503), fail(check.CodeReadyUnwritten)},
 		{"honest", c, mk(writes(), polls("n1", 0, 10_000, 200, ""), polls("n1", 10_000, 20_000, 503, ""),
 			polls("n1", 20_000, 30_000, 200, "")), pass},
 		{"turns within the grace", c, mk(writes(), polls("n1", 0, 11_500, 200, ""),
