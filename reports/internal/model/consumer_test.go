@@ -186,6 +186,14 @@ func deliveryExamples() []example {
 			s.answers(s.pulls(1, 1, 1), either(broken, "-NAK", "+ACK"))
 			s.pulls(2, 1, 2)
 		}),
+		consumed("all only later", ackedRedelivered, "", "", func(s story, broken bool) {
+			first, second := s.pulls(1, 1, 1), s.pulls(1, 2, 2)
+			s.answers(either(broken, second, first), "")
+			s.wait(2 * time.Second)
+			s.pulls(2, 1, 3)
+			s.api(apiConsumerDelete+".S.C", "", `{}`)
+			s.makes("C", `,"ack_policy":"all"`)
+		}),
 		consumed("all", ackedRedelivered, "", `,"ack_policy":"all"`, func(s story, broken bool) {
 			s.pulls(1, 1, 1)
 			s.answers(s.pulls(1, 2, 2), "")

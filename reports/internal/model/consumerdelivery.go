@@ -128,9 +128,11 @@ func (c *consumer) findAcks() {
 // still know at its end.
 func (c *consumer) confirmed(seq uint64, at Span) *call {
 	acks := c.acks[seq]
-	if c.ever(func(x *consumerConfig) bool { return x.AckPolicy == ackAll }) {
+	cumulative := func(x *consumerConfig) bool { return x.AckPolicy == ackAll }
+	if c.configs.ever(at, cumulative) {
+		certain := c.configs.always(at, cumulative) // another creation may have another policy
 		// An ack below the floor is confirmed at once, even if the floor is not yet committed.
-		acks = slices.DeleteFunc(slices.Clone(c.rising), func(a ack) bool { return a.seq < seq })
+		acks = slices.DeleteFunc(slices.Clone(c.rising), func(a ack) bool { return a.seq < seq || a.seq > seq && !certain })
 	}
 	for _, a := range acks {
 		if a.settles() && a.before(at) && a.to != nil && c.counts(Span{a.to.sent.From, at.To}) {

@@ -201,12 +201,22 @@ func (l *link) trace(e *entry, seq uint64) position {
 			return position{origin, seq}
 		}
 	}
-	l.copy.demand(copyForeign, len(unknown) > 0, seenBy(e),
+	l.copy.demand(copyForeign, len(unknown) > 0 || l.hadBriefly(e, seq), seenBy(e),
 		"%v has %q as sequence %d of %s, which has another message there.", l.copy, e.Data, seq, l.Name)
 	if len(unknown) == 1 && len(l.lives) == 1 {
 		return position{unknown[0], seq}
 	}
 	return position{}
+}
+
+// hadBriefly reports whether the origin acknowledged an entry at a sequence, in a life that the model does not
+// know. Deletions that overlap hide such a life.
+func (l *link) hadBriefly(e *entry, seq uint64) bool {
+	return slices.ContainsFunc(l.lives, func(origin *stream) bool {
+		return slices.ContainsFunc(origin.strays, func(c *call) bool {
+			return c.api == apiPublish && c.ack.Seq == seq && c.Wire.Data == e.Data
+		})
+	})
 }
 
 // seenBy returns the first operation that showed an entry.

@@ -117,6 +117,24 @@ func copyExamples() []example {
 			s.copyOfThree("", `"sources":[{"name":"O","filter_subject":"O.a"}]`)
 			s.sourced("O.a", either(broken, []int{1, 3}, []int{1, 2, 3})...)
 		}},
+		{"a life within a slow deletion", copyForeign, func(s *script, broken bool) {
+			const remove, deleted = "$JS.API.STREAM.DELETE.O", `{"success":true}`
+			life := func(data string) {
+				s.createWith("O", `"subjects":["O.>"]`)
+				s.acked("O.a", 1, history.Message{Data: data})
+			}
+			s.createWith("C", source)
+			life("first")
+			slow := s.request(remove, history.Message{}, answerf(deleted))
+			slow.Complete += int64(time.Second)
+			slow.Wire.Answers[0].At = slow.Complete
+			s.request(remove, history.Message{}, answerf(deleted))
+			life("brief")
+			s.now += int64(time.Minute)
+			life("last")
+			s.beginAudit()
+			s.found("C", 1, "O.a", either(broken, "brief", "other"), "Nats-Stream-Source: O 1 > >")
+		}},
 		{"another sequence in a mirror", copyForeign, func(s *script, broken bool) {
 			s.copyOfThree("", mirror)
 			s.found("C", either(broken, 3, 1), "O.a", "c")

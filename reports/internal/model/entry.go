@@ -178,7 +178,10 @@ func (s *stream) makeEntries() {
 		if seq < first || seq == endless {
 			return
 		}
-		near := seq-first < mostEntries || s.generates() || seq < s.skipped()
+		near := s.generates() || seq < s.skipped()
+		for _, v := range s.configs { // an uncertain creation may have another first_seq
+			near = near || seq-max(v.value.FirstSeq, 1) < mostEntries
+		}
 		if s.demand(sequenceGap, near, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)
 		}

@@ -170,6 +170,10 @@ func publishExamples() []example {
 			s.send("a", either(broken, "", refused(errTooLarge, "")))
 			s.send("b", acked(2))
 		}),
+		told("first_seq", sequenceGap, `"first_seq":4000000000,`, func(s story, broken bool) {
+			s.send("a", acked(either(broken, 4000000000, 8000000000)))
+			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS("")})
+		}),
 		told("payload", contentChanged, "", func(s story, broken bool) {
 			s.fill("a")
 			s.finds(1, either(broken, "a", "x"))
