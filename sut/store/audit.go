@@ -82,12 +82,7 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 		return err
 	}
 	r.damage = nil // a damaged index.db loses no message: the server makes a new one
-	for i, f := range files {
-		r.blocks = append(r.blocks, &block{blockFile: f})
-		if i == len(files)-1 {
-			r.blocks[i].tail = r.tailOf(f)
-		}
-	}
+	r.addStubs(files)
 	var known map[uint32]indexBlock // from a current index.db; nil for none
 	if x != nil && r.current(x) {
 		known = x.byNumber()
@@ -148,6 +143,16 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 	}
 	out.Holes, out.Last = found.all, found.last
 	return nil
+}
+
+// addStubs adds blocks without their records, which is enough to judge an index.
+func (r *recovery) addStubs(files []blockFile) {
+	for i, f := range files {
+		r.blocks = append(r.blocks, &block{blockFile: f})
+		if i == len(files)-1 {
+			r.blocks[i].tail = r.tailOf(f)
+		}
+	}
 }
 
 // tailOf reads the checksum at the end of a block. It returns zeros if that fails.

@@ -32,6 +32,8 @@ type Consumer struct {
 	Pending   []uint64 // stream sequences that were delivered and not acknowledged, in order
 	Stays     bool     // the server keeps it while no client uses it
 	Err       error    // of reading the state; if set, only Name and Stays are valid
+
+	Redelivered []uint64 // stream sequences that have a redelivery count, in order
 }
 
 // Consumers returns the consumers with a state in the stream's files, in order of name. Consumers
@@ -174,6 +176,12 @@ func decodeConsumer(name string, b []byte) (Consumer, error) {
 	if short {
 		return Consumer{}, fmt.Errorf("%w: it is cut short", ErrConsumer)
 	}
+	for n := next(); n > 0 && !short; n-- {
+		if seq, _ := c.AckFloor+next(), next(); !short {
+			c.Redelivered = append(c.Redelivered, seq)
+		}
+	}
 	slices.Sort(c.Pending)
+	slices.Sort(c.Redelivered)
 	return c, nil
 }

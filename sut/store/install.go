@@ -45,7 +45,9 @@ func finishInstall(key string) error {
 // be listed.
 func finishInstalls(dir string) error {
 	return filepath.WalkDir(dir+string(filepath.Separator), func(path string, _ fs.DirEntry, _ error) error {
-		switch {
+		switch name := filepath.Base(path); {
+		case name == metaFile+ownSuffix, name == metaSumFile+ownSuffix:
+			return Stream{Dir: filepath.Dir(path)}.RestoreLimits()
 		case strings.HasSuffix(path, keySuffix+newSuffix):
 			return finishInstall(strings.TrimSuffix(path, newSuffix))
 		case strings.HasSuffix(path, keySuffix) && filepath.Base(filepath.Dir(path)) == newMsgsDir:

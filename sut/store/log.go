@@ -55,6 +55,7 @@ func (e logEntry) follows(last Position) bool { return e.before == last && e.Ind
 
 // Types of parts.
 const (
+	partCommand       = 0
 	partMembers       = 2 // all of them
 	partMemberAdded   = 3
 	partMemberRemoved = 4

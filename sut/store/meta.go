@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -108,6 +109,29 @@ func (s Stream) mentions(ctx context.Context, named []Stream) (found bool, err e
 		return nil
 	})
 	return found, err
+}
+
+// ConfirmMetadata writes the checksum of a stopped stream's metadata again, if the log of the meta group
+// has the same configuration. It reports whether it did. The server writes the two files in turn.
+func (s Stream) ConfirmMetadata(ctx context.Context, meta Stream) (bool, error) {
+	stored, plain, err := s.metaContent()
+	snap, errSnap := meta.Snapshot()
+	fields, known := bytes.CutPrefix(plain, []byte(`{"Created":`))
+	if errors.Join(err, errSnap) != nil || !known || s.Config.Created.IsZero() {
+		return false, nil //nolint:nilerr // damage confirms nothing
+	}
+	created, config, _ := bytes.Cut(fields, []byte(","))
+	has := func(b []byte) bool { return bytes.Contains(b, created) && bytes.Contains(b, config) }
+	assigned, _ := s2.Decode(nil, snap.State()) // nil without a snapshot
+	found := has(assigned)
+	_ = meta.entries(ctx, meta.Excerpt, snap.Index, func(x raw) error { // as far as they verify
+		found = found || has(x.payload)
+		return nil
+	})
+	if !found {
+		return false, ctx.Err()
+	}
+	return true, replaceFile(filepath.Join(s.Dir, metaSumFile), hex.AppendEncode(nil, checksum(s.Name, stored)))
 }
 
 // MoveInto moves a stream or Raft log of a stopped server out of the store.

@@ -76,8 +76,12 @@ func (p *Packer) AddConsumer(c Consumer, deliveries uint64, config []byte) error
 	for i, seq := range c.Pending {
 		numbers = append(numbers, seq-c.AckFloor, uint64(i)+1, 0)
 	}
+	numbers = append(numbers, uint64(len(c.Redelivered)))
+	for _, seq := range c.Redelivered {
+		numbers = append(numbers, seq-c.AckFloor, 1)
+	}
 	state := []byte{consumerMagic, consumerVersion}
-	for _, n := range append(numbers, 0) { // no message was redelivered
+	for _, n := range numbers {
 		state = binary.AppendUvarint(state, n)
 	}
 	dir := path.Join(consumersDir, c.Name)

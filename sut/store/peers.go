@@ -27,12 +27,12 @@ func Peers(root string) (all []string, size int, err error) {
 	if err != nil {
 		return nil, 0, fmt.Errorf("read the members of the cluster: %w", err)
 	}
-	const header = 8 // the number of members, and the number in this file
-	if len(b) < header || len(b) < header+peerLen*int(binary.LittleEndian.Uint32(b[4:])) {
+	ids, _, ok := splitMembers(b)
+	if !ok {
 		return nil, 0, errors.New("read the members of the cluster: " + peersFile + " is too short")
 	}
-	for i := range int(binary.LittleEndian.Uint32(b[4:])) {
-		all = append(all, string(b[header+peerLen*i:header+peerLen*(i+1)]))
+	for _, id := range ids {
+		all = append(all, string(id))
 	}
 	return all, int(binary.LittleEndian.Uint32(b)), nil
 }

@@ -11,6 +11,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/unibus/unibus/sut/internal/mark"
 )
 
 // rec is the position of one message in a block.
@@ -77,6 +79,7 @@ func recoverStream(ctx context.Context, s Stream, asOf time.Time) (*recovery, er
 	}
 	r.dropOverlaps()
 	r.setFirst()
+	r.applyMark(mark.Read(s.Dir))
 	r.enforceLimits()
 	r.setFirst()
 	r.collectDamage()
@@ -555,6 +558,23 @@ func (r *recovery) enforcePerSubject(limit uint64) {
 				r.drop(b, p)
 			}
 		}
+	}
+}
+
+// applyMark opens a store of membershipd as that does: replaced messages count against no other limit.
+func (r *recovery) applyMark(m mark.Mark) {
+	if m == (mark.Mark{}) {
+		return
+	}
+	r.live(func(b *block, p *rec) bool {
+		gone := p.seq < m.First && m.First <= r.last+1
+		if gone {
+			r.drop(b, p)
+		}
+		return gone
+	})
+	if limit := r.stream.Config.MaxMsgsPer; limit > 0 {
+		r.enforcePerSubject(uint64(limit))
 	}
 }
 

@@ -157,7 +157,7 @@ func (s Stream) DropSnapshots(aside string) error {
 // that. So no node has these messages any more, and the stream waits for them for ever.
 func (s Stream) UseSentSnapshot(ctx context.Context) (bool, error) {
 	newest, err := s.snapshot()
-	if err != nil || newest.path == "" { // without one, the server uses the one that was sent
+	if err != nil || newest.path == "" { // the leader of a restore has one, and the server spares that of a scale-up
 		return false, err
 	}
 	var found Audited
@@ -176,22 +176,29 @@ func (s Stream) UseSentSnapshot(ctx context.Context) (bool, error) {
 	if err != nil || sent.state == nil {
 		return false, err
 	}
-	b := binary.LittleEndian.AppendUint64(nil, sent.Term)
-	b = binary.LittleEndian.AppendUint64(b, sent.Index)
-	b = binary.LittleEndian.AppendUint32(b, uint32(len(members)))
-	b = append(append(b, members...), sent.state...)
+	err = s.InstallSnapshot(Entry{Position: sent.Position, members: members}, sent.state)
+	return err == nil, err
+}
+
+// InstallSnapshot makes a stopped Raft group start from a state, in the place of its entries up to a
+// committed one that [Stream.Entries] has given.
+func (s Stream) InstallSnapshot(last Entry, state []byte) error {
+	b := binary.LittleEndian.AppendUint64(nil, last.Term)
+	b = binary.LittleEndian.AppendUint64(b, last.Index)
+	b = binary.LittleEndian.AppendUint32(b, uint32(len(last.members)))
+	b = append(append(b, last.members...), state...)
 	h, err := newHash(s.Name)
 	if err != nil {
-		return false, err
+		return err
 	}
 	_, _ = h.Write(b) // a hash never fails to write
 	staged := filepath.Join(s.Dir, "snapshot"+newSuffix)
 	if err := writeSynced(staged, h.Sum(b)); err != nil {
-		return false, err
+		return err
 	}
-	dir := filepath.Dir(newest.path)
-	err = os.Rename(staged, filepath.Join(dir, fmt.Sprintf("snap.%d.%d", sent.Term, sent.Index)))
-	return err == nil, errors.Join(err, syncDir(dir))
+	dir := filepath.Join(s.Dir, snapshotsDir)
+	err = os.Rename(staged, filepath.Join(dir, fmt.Sprintf("snap.%d.%d", last.Term, last.Index)))
+	return errors.Join(err, syncDir(dir))
 }
 
 // isAlone reports whether a group has one member.

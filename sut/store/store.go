@@ -1,7 +1,7 @@
 // Package store reads and repairs the JetStream file store of a stopped nats-server. It shows which
 // messages each replica has in its own files, without asking a leader. Fill, Merge, Cut, Adopt,
-// UseSentSnapshot, Unlock, Convert and the Drop methods write; everything else only reads. An
-// encrypted store is opened through [Keys].
+// UseSentSnapshot, Unlock, Convert, ConfirmMetadata, and the Drop and Limits methods write; everything
+// else only reads. An encrypted store is opened through [Keys].
 //
 // It finds the messages as nats-server does when it starts: from index.db if that is current, else
 // from the blocks with their tombstones, and then it applies the stream's limits. There is one

@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -36,6 +37,9 @@ func (s Stream) BlockNumbers() (all []uint32, err error) {
 // changes at the same time counts as damaged, but one that it appends does not. An error says nothing
 // about the block.
 func (s Stream) Verify(b Block) (*Damage, error) {
+	if s.whole(b) {
+		return nil, nil
+	}
 	r := newRecovery(s, time.Time{})
 	if err := r.readBlock(blockFile{b.Number, b.Path}); err != nil {
 		return nil, err
@@ -60,6 +64,26 @@ func (s Stream) Verify(b Block) (*Damage, error) {
 		return &Damage{Block: b.Number, Kind: Miscount, Why: "the file is missing or too short"}, nil
 	}
 	return nil, nil
+}
+
+var loaders = sync.Pool{New: func() any { return new(loader) }}
+
+// whole is the fast path of Verify, for which a server may be waiting. It keeps nothing of the records.
+func (s Stream) whole(b Block) bool {
+	load, _ := loaders.Get().(*loader)
+	defer loaders.Put(load)
+	var e encoder
+	l, err := load.load(s, blockFile{b.Number, b.Path})
+	if err != nil || l.why != "" || e.block(s.Name, b.Number) != nil {
+		return false
+	}
+	var bytes uint64
+	gaps := scan(l.buf, e.hash, 0, func(x raw) {
+		if x.seq&seqBits == 0 {
+			bytes += uint64(x.size)
+		}
+	})
+	return len(gaps) == 0 && bytes >= b.Written
 }
 
 // skipped offers a block of a current index to skip. If skip takes it, the index stands in for the file.
