@@ -19,7 +19,7 @@ import (
 // sweepInterval is how long a removed file may keep its space. Removing does not break a lease.
 const sweepInterval = 5 * time.Second
 
-var errTooMany = errors.New("half of the limit of open files is in use for leases")
+var errTooMany = errors.New("half of the limit of open files is in use for blocks")
 
 // A Set holds files. The zero value is empty, and an empty set runs no goroutine.
 type Set struct {
@@ -45,8 +45,8 @@ func (s *Set) Hold(path string, check func() bool) error {
 	if s.files[path] != nil {
 		return nil
 	}
-	if len(s.files) >= openLimit()/2 {
-		return errTooMany
+	if err := roomBeside(len(s.files)); err != nil {
+		return err
 	}
 	f, err := os.Open(path)
 	if err != nil {
@@ -64,6 +64,20 @@ func (s *Set) Hold(path string, check func() bool) error {
 	}
 	s.files[path] = &held{file: f, size: info.Size(), check: check}
 	s.bytes.Add(info.Size())
+	return nil
+}
+
+// Room fails if the held files and so many others take half of the file descriptors.
+func (s *Set) Room(others int) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return roomBeside(len(s.files) + others)
+}
+
+func roomBeside(open int) error {
+	if open >= openLimit()/2 {
+		return errTooMany
+	}
 	return nil
 }
 

@@ -1,10 +1,12 @@
 package unexported
 
 import (
+	"cmp"
 	"errors"
 	"os"
 	"reflect"
 	"slices"
+	"sort"
 	"sync"
 	"sync/atomic"
 	"unsafe"
@@ -14,71 +16,110 @@ import (
 
 // Blocks tells which blocks a running server has of a stream.
 type Blocks struct {
-	store           unsafe.Pointer
-	lock, blockLock offset[sync.RWMutex]
-	first, last     offset[uint64]
-	lost            offset[*server.LostStreamData]
-	state           offset[server.StreamState]
-	byNumber        container
-	bytes, fileSize offset[uint64]
-	path            offset[string]
+	*blockLayout
+
+	store unsafe.Pointer
 }
+
+type blockLayout struct {
+	// Of a store.
+	lock                offset[sync.RWMutex]
+	list                offset[[]unsafe.Pointer]
+	lost                offset[*server.LostStreamData]
+	state               offset[server.StreamState]
+	config              offset[server.FileStoreConfig]
+	closed, syncOnFlush offset[atomic.Bool]
+	flushInPlace        offset[bool]
+	disk                offset[unsafe.Pointer]
+	diskType            reflect.Type
+
+	// Of a block.
+	blockLock                    offset[sync.RWMutex]
+	number                       offset[uint32]
+	first, last, bytes, fileSize offset[uint64]
+	lastTime                     offset[int64]
+	path                         offset[string]
+	file                         offset[*os.File]
+	cache                        offset[unsafe.Pointer]
+	flusher, blockClosed         offset[bool]
+	quitFlusher                  offset[chan struct{}]
+	writeErr                     offset[error]
+}
+
+var knownBlockLayout atomic.Pointer[blockLayout]
 
 // OpenBlocks returns nil if the server is nil, or has no such stream in files.
 func OpenBlocks(srv *server.Server, account, stream string) (*Blocks, error) {
-	store := fileStoreOf(srv, account, stream)
-	if store == nil {
-		return nil, nil //nolint:nilnil // no error: the stream was deleted
+	if srv != nil {
+		if m, ok := MachineOf(srv, account, stream); ok {
+			return m.Blocks()
+		}
 	}
-	var errs []error
-	files := structure{reflect.TypeOf(store).Elem(), &errs}
-	block := files.follow("bim")
-	sequence := func(name string) offset[uint64] {
-		return offset[uint64](block.container(name, reflect.Struct).field.Offset) + find[uint64](block.follow(name), "seq")
-	}
-	b := &Blocks{
-		first: sequence("first"), last: sequence("last"),
-		lost: find[*server.LostStreamData](files, "ld"), state: find[server.StreamState](files, "state"),
-		store: reflect.ValueOf(store).UnsafePointer(), lock: find[sync.RWMutex](files, "mu"),
-		byNumber:  files.container("bim", reflect.Map),
-		blockLock: find[sync.RWMutex](block, "mu"), bytes: find[uint64](block, "bytes"),
-		fileSize: find[uint64](block, "rbytes"), path: find[string](block, "mfn"),
-	}
-	if err := errors.Join(errs...); err != nil {
-		return nil, err
-	}
-	return b, nil
+	return nil, nil //nolint:nilnil // no error: the stream was deleted
 }
 
-func fileStoreOf(srv *server.Server, account, stream string) server.StreamStore {
-	if srv == nil {
-		return nil
+// Blocks returns nil for a stream in memory.
+func (m Machine) Blocks() (*Blocks, error) {
+	if store := m.Store(); store != nil && store.Type() == server.FileStorage {
+		return blocksOf(store)
 	}
-	a, err := srv.LookupAccount(account)
-	if err != nil {
-		return nil
+	return nil, nil //nolint:nilnil // no error
+}
+
+func blocksOf(store server.StreamStore) (*Blocks, error) {
+	if knownBlockLayout.Load() == nil {
+		at, err := findBlockLayout(reflect.TypeOf(store).Elem())
+		if err != nil {
+			return nil, err
+		}
+		knownBlockLayout.CompareAndSwap(nil, at)
 	}
-	s, err := lookupStream(a, stream)
-	if err != nil {
-		return nil
+	return &Blocks{knownBlockLayout.Load(), reflect.ValueOf(store).UnsafePointer()}, nil
+}
+
+func findBlockLayout(store reflect.Type) (*blockLayout, error) {
+	var errs []error
+	files := structure{store, &errs}
+	block := files.follow("lmb")
+	start := func(name string) uintptr { return block.container(name, reflect.Struct).field.Offset }
+	sequence := func(name string) offset[uint64] {
+		return offset[uint64](start(name)) + find[uint64](block.follow(name), "seq")
 	}
-	if store := storeOf(s); store != nil && store.Type() == server.FileStorage {
-		return store
+	return &blockLayout{
+		lock: find[sync.RWMutex](files, "mu"), config: find[server.FileStoreConfig](files, "fcfg"),
+		list: offset[[]unsafe.Pointer](files.container("blks", reflect.Slice).field.Offset),
+		lost: find[*server.LostStreamData](files, "ld"), state: find[server.StreamState](files, "state"),
+		closed: find[atomic.Bool](files, "closed"), syncOnFlush: find[atomic.Bool](files, "syncOnFlush"),
+		flushInPlace: find[bool](files, "fip"), disk: files.pointer("dios"), diskType: files.follow("dios").t,
+
+		blockLock: find[sync.RWMutex](block, "mu"), number: find[uint32](block, "index"),
+		first: sequence("first"), last: sequence("last"), bytes: find[uint64](block, "bytes"),
+		lastTime: offset[int64](start("last")) + find[int64](block.follow("last"), "ts"),
+		fileSize: find[uint64](block, "rbytes"), path: find[string](block, "mfn"), file: find[*os.File](block, "mfd"),
+		cache: block.pointer("cache"), flusher: find[bool](block, "flusher"), blockClosed: find[bool](block, "closed"),
+		writeErr: find[error](block, "werr"), quitFlusher: find[chan struct{}](block, "qch"),
+	}, errors.Join(errs...)
+}
+
+// numbered returns nil if the locked store has no such block.
+func (b *Blocks) numbered(number uint32) (block unsafe.Pointer, last bool) {
+	all := *b.list.of(b.store)
+	i, ok := sort.Find(len(all), func(i int) int { return cmp.Compare(number, *b.number.of(all[i])) })
+	if !ok {
+		return nil, false
 	}
-	return nil
+	return all[i], i == len(all)-1
 }
 
 // Between lists the blocks with sequences between two others, in order.
 func (b *Blocks) Between(after, before uint64) (numbers []uint32) {
 	b.lock.of(b.store).RLock()
 	defer b.lock.of(b.store).RUnlock()
-	for number, found := range b.byNumber.in(b.store).Seq2() {
-		block := found.UnsafePointer()
+	for _, block := range *b.list.of(b.store) {
 		if atomic.LoadUint64(b.last.of(block)) > after && atomic.LoadUint64(b.first.of(block)) < before {
-			numbers = append(numbers, uint32(number.Uint()))
+			numbers = append(numbers, *b.number.of(block))
 		}
 	}
-	slices.Sort(numbers)
 	return numbers
 }
 
@@ -99,11 +140,10 @@ func (b *Blocks) Dropped() []uint64 {
 func (b *Blocks) Written(number uint32) uint64 {
 	b.lock.of(b.store).RLock()
 	defer b.lock.of(b.store).RUnlock()
-	found := b.byNumber.in(b.store).MapIndex(reflect.ValueOf(number))
-	if !found.IsValid() {
+	block, _ := b.numbered(number)
+	if block == nil {
 		return 0
 	}
-	block := found.UnsafePointer()
 	b.blockLock.of(block).RLock()
 	defer b.blockLock.of(block).RUnlock()
 	bytes := *b.bytes.of(block)
@@ -114,13 +154,50 @@ func (b *Blocks) Written(number uint32) uint64 {
 func (b *Blocks) TellSizes() {
 	b.lock.of(b.store).RLock()
 	defer b.lock.of(b.store).RUnlock()
-	for _, found := range b.byNumber.in(b.store).Seq2() {
-		block := found.UnsafePointer()
+	for _, block := range *b.list.of(b.store) {
 		b.blockLock.of(block).Lock()
 		if info, err := os.Stat(*b.path.of(block)); err == nil && *b.fileSize.of(block) == 0 {
 			*b.fileSize.of(block) = uint64(info.Size())
 		}
 		b.blockLock.of(block).Unlock()
+	}
+}
+
+// dateErasedEnds gives a block that ends with an erased record the time of its last message. Without an index
+// the server takes that of the record, which is zero.
+func (b *Blocks) dateErasedEnds(store server.StreamStore) (changed bool) {
+	b.lock.of(b.store).RLock()
+	all := slices.Clone(*b.list.of(b.store))
+	b.lock.of(b.store).RUnlock()
+	for _, block := range all {
+		first := max(atomic.LoadUint64(b.first.of(block)), 1)
+		for seq := atomic.LoadUint64(b.last.of(block)); seq >= first && b.raiseTime(block, 0) == 0; seq-- {
+			if m, err := Read(store.LoadMsg(seq, nil)); err == nil {
+				changed = b.raiseTime(block, m.Time) != 0
+			}
+		}
+	}
+	return changed
+}
+
+// raiseTime returns the time of a block's end, which it makes at least t.
+func (b *Blocks) raiseTime(block unsafe.Pointer, t int64) int64 {
+	b.blockLock.of(block).Lock()
+	defer b.blockLock.of(block).Unlock()
+	*b.lastTime.of(block) = max(*b.lastTime.of(block), t)
+	return *b.lastTime.of(block)
+}
+
+// OrderTimes gives a block without messages the time of the one before it. A compaction sets that to zero.
+// The server's binary search for a start time would then skip the blocks before it.
+func (b *Blocks) OrderTimes() {
+	b.lock.of(b.store).RLock()
+	defer b.lock.of(b.store).RUnlock()
+	all := *b.list.of(b.store)
+	for i, block := range all {
+		if i > 0 && atomic.LoadUint64(b.first.of(block)) > atomic.LoadUint64(b.last.of(block)) {
+			b.raiseTime(block, b.raiseTime(all[i-1], 0))
+		}
 	}
 }
 

@@ -1,0 +1,213 @@
+package unexported
+
+import (
+	"encoding/binary"
+	"errors"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/gsl"
+)
+
+// opAck is the first byte of an ack in the Raft log of a consumer.
+const opAck = 8
+
+// Ledgers reaches what the consumers of one stream have delivered.
+type Ledgers struct {
+	stream unsafe.Pointer
+	at     *ledgerLayout
+}
+
+type ledgerLayout struct {
+	lock, listLock offset[sync.RWMutex]
+	byFilter       offset[unsafe.Pointer]
+	list           offset[[]unsafe.Pointer]
+	name           offset[string]
+	config         offset[server.ConsumerConfig]
+	store          offset[server.ConsumerStore]
+	node           offset[server.RaftNode]
+	local          *offset[bool] // nil with nats-server 2.15.0
+	leader         offset[atomic.Bool]
+	closed         offset[bool]
+	floor, checked offset[uint64]
+	term           offset[uint64]
+	pending        offset[map[uint64]*server.Pending]
+	redelivered    offset[map[uint64]uint64]
+	timer          offset[*time.Timer]
+	due            offset[time.Time]
+}
+
+var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
+	var errs []error
+	s := structure{reflect.TypeFor[server.Account](), &errs}.follow("js").follow("streams")
+	c := s.follow("consumers")
+	return &ledgerLayout{
+		lock: find[sync.RWMutex](c, "mu"), listLock: find[sync.RWMutex](s, "clsMu"), byFilter: s.pointer("csl"),
+		list: offset[[]unsafe.Pointer](s.container("cList", reflect.Slice).field.Offset),
+		name: find[string](c, "name"), config: find[server.ConsumerConfig](c, "cfg"),
+		store: find[server.ConsumerStore](c, "store"), node: find[server.RaftNode](c, "node"),
+		local: optional[bool](c, "local"), leader: find[atomic.Bool](c, "leader"), closed: find[bool](c, "closed"),
+		floor: find[uint64](c, "asflr"), term: find[uint64](c, "term"), checked: find[uint64](c, "chkflr"),
+		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
+		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"),
+	}, errors.Join(errs...)
+})
+
+// Ledgers returns those of the stream's consumers, also of later ones.
+func (m Machine) Ledgers() (Ledgers, error) {
+	at, err := findLedgerLayout()
+	return Ledgers{m.stream, at}, err
+}
+
+// Each calls f under the lock of each consumer that selects a subject. Without a literal subject it
+// takes all consumers.
+func (l Ledgers) Each(subject string, f func(Ledger)) {
+	visit := func(consumer unsafe.Pointer) { Ledger{consumer, l.at}.Locked(f) }
+	if subject == "" || !server.IsValidLiteralSubject(subject) {
+		for _, consumer := range consumersOf(l.stream) {
+			visit(consumer)
+		}
+		return
+	}
+	l.at.listLock.of(l.stream).RLock()
+	defer l.at.listLock.of(l.stream).RUnlock()
+	if list := *l.at.byFilter.of(l.stream); list != nil {
+		(*gsl.GenericSublist[unsafe.Pointer])(list).Match(subject, visit)
+	}
+}
+
+// Ledger is what one consumer has delivered. A leader has that in memory, ahead of its store. All methods
+// but Locked need the consumer's lock.
+type Ledger struct {
+	c  unsafe.Pointer
+	at *ledgerLayout
+}
+
+// Locked calls f under the lock, if the consumer runs and expects acks.
+func (l Ledger) Locked(f func(Ledger)) {
+	l.at.lock.of(l.c).Lock()
+	defer l.at.lock.of(l.c).Unlock()
+	if !*l.at.closed.of(l.c) && l.Store() != nil && l.Config().AckPolicy != server.AckNone {
+		f(l)
+	}
+}
+
+// Config must not be changed.
+func (l Ledger) Config() *server.ConsumerConfig { return l.at.config.of(l.c) }
+
+// Store has the replicated state.
+func (l Ledger) Store() server.ConsumerStore { return *l.at.store.of(l.c) }
+
+// Term returns 0 unless this replica leads.
+func (l Ledger) Term() uint64 {
+	if !l.at.leader.of(l.c).Load() {
+		return 0
+	}
+	return *l.at.term.of(l.c)
+}
+
+// Pending returns the leader's unacknowledged messages.
+func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l.c) }
+
+// Floor points to the leader's ack floor.
+func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
+
+// Forget takes a pending message out of the leader's memory, and leaves the stores alone. It returns
+// the consumer's part of the advisory.
+func (l Ledger) Forget(seq uint64) server.JSConsumerDeliveryTerminatedAdvisory {
+	redelivered := *l.at.redelivered.of(l.c)
+	a := server.JSConsumerDeliveryTerminatedAdvisory{Consumer: *l.at.name.of(l.c), StreamSeq: seq,
+		ConsumerSeq: l.Pending()[seq].Sequence, Deliveries: redelivered[seq] + 1}
+	delete(l.Pending(), seq)
+	delete(redelivered, seq)
+	removeFromRedeliverQueue(l.c, seq)
+	moveAckFloor(l.c, a.ConsumerSeq, seq)
+	signalNewMessages(l.c)
+	return a
+}
+
+// Announce publishes an advisory.
+func (l Ledger) Announce(a server.JSConsumerDeliveryTerminatedAdvisory) {
+	sendConsumerAdvisory(l.c, server.JSAdvisoryConsumerMsgTerminatedPre+"."+a.Stream+"."+a.Consumer, a)
+}
+
+// cumulativeStore is the store of a server before 2.15.4, which has only one kind of ack.
+type cumulativeStore interface {
+	UpdateAcks(delivery, seq uint64) error
+}
+
+// AcksRemovals reports whether the server takes the removal of a pending message for a client's ack.
+func AcksRemovals() bool {
+	return reflect.TypeFor[server.ConsumerStore]().Implements(reflect.TypeFor[cumulativeStore]())
+}
+
+// Ack writes an ack to the stores of all replicas. It needs AcksRemovals.
+func (l Ledger) Ack(delivery, seq uint64) {
+	if *l.at.node.of(l.c) != nil && (l.at.local == nil || !*l.at.local.of(l.c)) {
+		proposeToConsumer(l.c, binary.AppendUvarint(binary.AppendUvarint([]byte{opAck}, delivery), seq))
+	} else if store, ok := any(l.Store()).(cumulativeStore); ok {
+		_ = store.UpdateAcks(delivery, seq) // it is no longer pending
+	}
+}
+
+// Postpone tells the stores of all replicas when the ack wait of a pending message begins.
+func (l Ledger) Postpone(delivery, seq uint64, until int64) {
+	updateDelivered(l.c, delivery, seq, 1, until)
+}
+
+// BeforeAckWait has the leader call f before it looks for overdue acks, until its term ends.
+func (l Ledger) BeforeAckWait(f func(Ledger)) {
+	timer, due, term := l.at.timer.of(l.c), l.at.due.of(l.c), l.Term()
+	if *timer == nil {
+		*due = time.Now().Add(time.Hour) // the next delivery brings it forward
+	} else {
+		(*timer).Stop()
+	}
+	*timer = time.AfterFunc(time.Until(*due), func() {
+		l.Locked(f)
+		checkPending(l.c) // it drops the timer if nothing is pending
+		l.Locked(func(l Ledger) {
+			if l.Term() == term {
+				l.BeforeAckWait(f)
+			}
+		})
+	})
+}
+
+// BeforeRemovals has a store call f when it has removed messages, before the consumers hear of it. seq is
+// 0 after a purge of any number but one. The store is not locked then, but its stream may be.
+func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) error {
+	return wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
+		return func(msgs, bytes int64, seq uint64, subject string) {
+			if msgs < 0 || msgs == 0 && bytes == 0 {
+				f(seq, subject)
+			}
+			own(msgs, bytes, seq, subject)
+		}
+	})
+}
+
+//go:linkname removeFromRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).removeFromRedeliverQueue
+func removeFromRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
+
+//go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
+func moveAckFloor(consumer unsafe.Pointer, delivery, seq uint64)
+
+//go:linkname signalNewMessages github.com/nats-io/nats-server/v2/server.(*consumer).signalNewMessages
+func signalNewMessages(consumer unsafe.Pointer)
+
+//go:linkname sendConsumerAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).sendAdvisory
+func sendConsumerAdvisory(consumer unsafe.Pointer, subject string, advisory any)
+
+//go:linkname proposeToConsumer github.com/nats-io/nats-server/v2/server.(*consumer).propose
+func proposeToConsumer(consumer unsafe.Pointer, entry []byte)
+
+//go:linkname updateDelivered github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
+func updateDelivered(consumer unsafe.Pointer, delivery, seq, count uint64, at int64)
+
+//go:linkname checkPending github.com/nats-io/nats-server/v2/server.(*consumer).checkPending
+func checkPending(consumer unsafe.Pointer)
