@@ -1,0 +1,75 @@
+// Package opening makes the embedded server open each stream with the messages that it had.
+//
+// nats-server applies limits by other rules when it opens a store than while it runs. So it opens the
+// streams at risk without these limits, and gets them back before any consumer or client sees the stream.
+package opening
+
+import (
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// Streams are those of one start, by ACCOUNT/NAME.
+type Streams map[string]stream
+
+type stream struct {
+	store.Stream
+
+	lifted bool
+}
+
+// Prepare must be the last to use the store before the server starts.
+func Prepare(keys store.Keys, dataDir string) (Streams, error) {
+	found, err := keys.Streams(dataDir)
+	if err != nil && !errors.Is(err, store.ErrNoStore) {
+		return nil, fmt.Errorf("list the streams: %w", err)
+	}
+	all := Streams{}
+	for _, s := range found {
+		lifted, err := s.LiftLimits()
+		if err != nil {
+			return nil, fmt.Errorf("lift the limits of %s for the start: %w", s.Target(), err)
+		}
+		all[s.Target()] = stream{s, lifted}
+	}
+	return all, nil
+}
+
+// Begin must be called when the server has read the metadata of a stream.
+func (all Streams) Begin(account, name string) error {
+	if s := all[account+"/"+name]; s.lifted {
+		return s.RestoreLimits()
+	}
+	return nil
+}
+
+// Finish must be called when the server has read the messages of a stream. It also completes a roll-up that
+// a crash has interrupted, where no Raft log does.
+func (all Streams) Finish(srv *server.Server, account, name string) error {
+	s, known := all[account+"/"+name]
+	if !known {
+		return nil
+	}
+	opened, err := unexported.FindOpened(srv, account, name)
+	if err == nil {
+		err = opened.DateBlocks()
+	}
+	if meta, errMeta := os.Stat(filepath.Join(s.Dir, server.JetStreamMetaFile)); errors.Join(err, errMeta) == nil &&
+		s.Config.Replicas == 1 {
+		err = opened.FinishRollup(meta.ModTime())
+	}
+	if err == nil && s.lifted {
+		err = opened.SetLimits(s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge)
+	}
+	if err != nil {
+		return fmt.Errorf("open the stream %s: %w", s.Target(), err)
+	}
+	return nil
+}

@@ -1,0 +1,228 @@
+package opening_test
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"reflect"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/logger"
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/opening"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// node is a server with the stream S. It is also that server's log.
+type node struct {
+	server.Logger
+
+	t       *testing.T
+	dir     string
+	keys    store.Keys
+	streams opening.Streams // nil for a plain nats-server
+	srv     *server.Server
+	nc      *nats.Conn
+	js      nats.JetStreamContext
+}
+
+func (n *node) must(_ any, err error) {
+	n.t.Helper()
+	if err != nil {
+		n.t.Fatal(err)
+	}
+}
+
+func (n *node) Noticef(format string, _ ...any) {
+	var err error
+	switch {
+	case strings.Contains(format, "Starting restore"):
+		err = n.streams.Begin("$G", "S")
+	case strings.Contains(format, "Restored"):
+		err = n.streams.Finish(n.srv, "$G", "S")
+	}
+	if err != nil {
+		n.t.Error(err)
+	}
+}
+
+func (n *node) start() {
+	var err error
+	n.srv, err = server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: n.dir, NoSigs: true,
+		JetStreamKey: n.keys.Key})
+	n.must(nil, err)
+	n.Logger = logger.NewTestLogger("", false)
+	n.srv.SetLogger(n, false, false)
+	n.srv.Start()
+	n.t.Cleanup(n.srv.Shutdown)
+	n.nc, err = nats.Connect("", nats.InProcessServer(n.srv), nats.Timeout(time.Minute), nats.NoReconnect())
+	n.must(nil, err)
+	n.js, err = n.nc.JetStream(nats.MaxWait(time.Minute))
+	n.must(nil, err)
+}
+
+func (n *node) put(subject string, header ...string) {
+	m := nats.NewMsg(subject)
+	for i := 0; i < len(header); i += 2 {
+		m.Header.Set(header[i], header[i+1])
+	}
+	n.must(n.js.PublishMsg(m))
+}
+
+func (n *node) info() *nats.StreamInfo {
+	info, err := n.js.StreamInfo("S", &nats.StreamInfoRequest{SubjectsFilter: ">"})
+	n.must(nil, err)
+	return info
+}
+
+func (n *node) untilLeft(msgs uint64) {
+	await.Until(n.t.Context(), 10*time.Millisecond, func() bool { return n.info().State.Msgs == msgs })
+}
+
+// crash returns a node with the files of this one, without indexes and without the last bytes.
+func (n *node) crash(unwritten int64) *node {
+	next := &node{t: n.t, dir: n.t.TempDir(), keys: n.keys}
+	n.must(nil, os.CopyFS(next.dir, os.DirFS(n.dir)))
+	s, _ := n.keys.Find(next.dir, "$G/S", false)
+	n.must(nil, s.DropCaches())
+	n.must(nil, os.Chtimes(filepath.Join(s.Dir, "meta.inf"), time.Time{}, s.Config.Created))
+	info, err := os.Stat(s.Block(1).Path)
+	n.must(nil, err)
+	n.must(nil, os.Truncate(s.Block(1).Path, info.Size()-unwritten))
+	return next
+}
+
+func hotKey(n *node) {
+	n.put("cold")
+	for range 20 {
+		n.put("hot")
+	}
+}
+
+const tombstone = 30
+
+var starts = map[string]struct {
+	config    string
+	fill      func(*node)
+	unwritten int64
+}{
+	"max_bytes": {`"max_msgs_per_subject":1,"max_bytes":300`, hotKey, 0},
+	"max_msgs": {`"max_msgs_per_subject":1,"max_msgs":2`, func(n *node) {
+		n.put("evicted")
+		hotKey(n)
+	}, 0},
+	"never": {`"max_age":100000000,"allow_msg_ttl":true`, func(n *node) {
+		n.put("stays", "Nats-TTL", "never")
+		n.put("expires")
+		n.untilLeft(1)
+	}, 0},
+	"roll-up": {`"allow_rollup_hdrs":true`, func(n *node) {
+		n.put("other")
+		n.put("key")
+		n.put("key", "Nats-Rollup", "sub")
+	}, tombstone},
+	"schedule": {`"allow_msg_schedules":true`, func(n *node) {
+		n.put("plan", "Nats-Schedule", "@at 2100-01-01T00:00:00Z", "Nats-Schedule-Target", "job")
+		n.put("job", "Nats-Scheduler", "plan", "Nats-Schedule-Next", "purge")
+	}, tombstone},
+}
+
+func TestAStartKeepsTheMessages(t *testing.T) {
+	t.Parallel()
+	for name, tc := range starts {
+		for _, key := range []string{"", "encrypted"} {
+			t.Run(name+" "+key, func(t *testing.T) {
+				t.Parallel()
+				n := &node{t: t, dir: t.TempDir(), keys: store.Keys{Key: key}}
+				n.start()
+				n.create(tc.config)
+				tc.fill(n)
+				want, reserved := n.info(), n.reserved()
+				n.srv.Shutdown()
+				plain, next := n.crash(tc.unwritten), n.crash(tc.unwritten)
+				if plain.start(); reflect.DeepEqual(plain.info().State.Subjects, want.State.Subjects) {
+					t.Errorf("nats-server %s needs no help with this", server.VERSION)
+				}
+				for range 2 { // the first start ends in a crash
+					var err error
+					n.must(nil, store.FinishRepairs(next.dir))
+					next.streams, err = opening.Prepare(next.keys, next.dir)
+					n.must(nil, err)
+				}
+				next.start()
+				got := next.info()
+				if !reflect.DeepEqual(got.State.Subjects, want.State.Subjects) || !reflect.DeepEqual(got.Config, want.Config) {
+					t.Errorf("got  %+v\nwant %+v", got, want)
+				}
+				if next.reserved() != reserved || next.meta() != n.meta() {
+					t.Errorf("it reserves %d bytes, want %d; or its stored metadata have changed", next.reserved(), reserved)
+				}
+			})
+		}
+	}
+}
+
+// TestErasedEndOfABlock has a block with an expired message, a live one and an erased one. A second block follows.
+func TestErasedEndOfABlock(t *testing.T) {
+	t.Parallel()
+	for name, fields := range map[string]string{"max_age": `,"max_age":3600000000000`, "no limit": ""} {
+		t.Run(name, func(t *testing.T) {
+			n := &node{t: t, dir: t.TempDir()}
+			n.start()
+			n.create(`"max_bytes":127000,"duplicate_window":3600000000000` + fields)
+			m, _ := unexported.MachineOf(n.srv, "$G", "S")
+			config := m.Config()
+			config.MaxAge = 0 // until the crash
+			stored, _ := n.keys.Find(n.dir, "$G/S", false)
+			meta := t.TempDir()
+			n.must(nil, os.CopyFS(meta, os.DirFS(stored.Dir)))
+			n.must(nil, m.Store().UpdateConfig(&config))
+			for i, age := range []time.Duration{2 * time.Hour, 0, 0, 0} {
+				header := fmt.Appendf(nil, "NATS/1.0\r\nNats-Msg-Id: %d\r\n\r\n", i+1)
+				at := time.Now().Add(-age).UnixNano()
+				n.must(nil, m.Store().StoreRawMsg("a", header, make([]byte, 10_000), uint64(i+1), at, 0, false))
+			}
+			n.must(m.Store().EraseMsg(3))
+			n.srv.Shutdown()
+			for _, file := range []string{"meta.inf", "meta.sum"} {
+				n.must(nil, os.Rename(filepath.Join(meta, file), filepath.Join(stored.Dir, file)))
+			}
+			plain, next := n.crash(0), n.crash(0)
+			var err error
+			next.streams, err = opening.Prepare(next.keys, next.dir)
+			n.must(nil, err)
+			for _, started := range []*node{plain, next} {
+				started.start()
+				_, missing := started.js.GetMsg("S", 2)
+				ack, err := started.js.Publish("a", nil, nats.MsgId("2"))
+				n.must(nil, err)
+				t.Logf("with help: %t, message 2: %v, its id is known: %t", started == next, missing, ack.Duplicate)
+				if whole := missing == nil && ack.Duplicate; whole != (started == next) {
+					t.Fail()
+				}
+			}
+		})
+	}
+}
+
+func (n *node) create(fields string) {
+	n.must(n.nc.Request("$JS.API.STREAM.CREATE.S", fmt.Appendf(nil, `{"name":"S","subjects":["*"],%s}`, fields),
+		time.Minute))
+}
+
+func (n *node) reserved() uint64 {
+	info, err := n.srv.Jsz(nil)
+	n.must(nil, err)
+	return info.ReservedStore
+}
+
+func (n *node) meta() string {
+	s, _ := n.keys.Find(n.dir, "$G/S", false)
+	return fmt.Sprint(s.Config, s.Err)
+}

@@ -1,0 +1,66 @@
+package replay_test
+
+import (
+	"log/slog"
+	"runtime"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/replay"
+)
+
+func TestPurgeUpToADeletedMessage(t *testing.T) {
+	t.Parallel()
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv.Start()
+	defer srv.Shutdown()
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
+	if err != nil {
+		t.Fatal(err)
+	}
+	ask := func(subject string, bodies ...string) (answer string) {
+		for _, body := range bodies {
+			m, err := nc.Request(subject, []byte(body), time.Minute)
+			if err != nil {
+				t.Fatal(err)
+			}
+			answer = string(m.Data)
+		}
+		return answer
+	}
+	ask("$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
+	if err := replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"); err != nil {
+		t.Fatal(err)
+	}
+	ask("S", "1", "2", "3")
+	ask("$JS.API.STREAM.MSG.DELETE.S", `{"seq":2}`, `{"seq":3}`)
+	ask("$JS.API.STREAM.PURGE.S", `{"seq":3}`)
+	ask("S", "4")
+	runtime.GC() // empties the server's cache
+	last := ask("$JS.API.STREAM.MSG.GET.S", `{"last_by_subj":"S"}`)
+	info := ask("$JS.API.STREAM.INFO.S", "")
+	if !strings.Contains(last, `"seq":4`) || !strings.Contains(info, `"messages":1,`) {
+		t.Errorf("got %s\nand %s", last, info)
+	}
+
+	// The same after evictions, where only the block keeps its old first sequence.
+	ask("$JS.API.STREAM.CREATE.K", `{"name":"K","subjects":["a","b"],"max_msgs_per_subject":1}`)
+	if err := replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "K"); err != nil {
+		t.Fatal(err)
+	}
+	ask("a", "1")
+	ask("b", "2")
+	ask("$JS.API.STREAM.MSG.DELETE.K", `{"seq":2,"no_erase":true}`)
+	ask("$JS.API.STREAM.PURGE.K", `{"seq":2}`)
+	ask("a", "3", "4")
+	if info := ask("$JS.API.STREAM.INFO.K", ""); !strings.Contains(info, `"first_seq":4,`) {
+		t.Errorf("got %s", info)
+	}
+}

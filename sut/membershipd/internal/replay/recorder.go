@@ -1,0 +1,195 @@
+package replay
+
+import (
+	"errors"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/internal/mark"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// eagerUpTo is the number of messages up to which a stream records each eviction at once. A larger one would
+// spend much of its disk on that, so it leaves its oldest messages to the mark.
+const eagerUpTo = 10_000
+
+// A recorder adds to a store's files what nats-server leaves out: tombstones for the messages that limits
+// remove, and the mark. A nil recorder does nothing.
+type recorder struct {
+	store server.StreamStore
+	end   *unexported.Appender
+
+	mu        sync.Mutex
+	mark      mark.Mark
+	appended  bool              // since the start: the server will not cut the store back any more
+	stored    uint64            // the last message of which the store has told
+	seen      unexported.Extent // after the last change
+	unmarked  bool              // first messages were removed without tombstones
+	evicted   bool              // first messages, since the mark was synced
+	unflushed bool
+	caughtUp  bool // see catchUp
+	active    bool // since the last sweep
+}
+
+func newRecorder(store server.StreamStore) (*recorder, error) {
+	end, err := unexported.OpenAppender(store)
+	if err != nil {
+		return nil, err
+	}
+	now := end.Extent()
+	return &recorder{store: store, end: end, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
+		unmarked: true, caughtUp: now.Msgs == 0}, end.KeepSubjectsCurrent(store)
+}
+
+// changed takes the store's report that it has so many more messages. seq is 0 for several.
+func (r *recorder) changed(msgs int64, seq uint64) (err error) {
+	if r == nil || msgs == 0 {
+		return nil
+	}
+	if seq == 0 {
+		if err := r.finishEmptying(); err != nil {
+			return err
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	before, room := r.seen, false
+	if msgs > 0 {
+		r.stored, r.appended = seq, true
+	} else {
+		room, err = r.removed(seq)
+	}
+	r.seen, r.active = r.end.Extent(), true
+	stale := r.seen.Last != before.Last || r.seen.Blocks != before.Blocks || room && r.unmarked ||
+		r.vouches() && r.seen.Last != r.mark.Block
+	// The server removes or rewrites an old block at once. That can outlast the unsynced messages before it,
+	// whose replay would then find room, and evict less.
+	ahead := room && r.evicted && r.vouches() && (seq == 0 || seq > r.seen.FirstSeq)
+	if err != nil || !stale && !ahead {
+		return err
+	}
+	return r.moveMark(ahead)
+}
+
+// removed reports whether a deletion or purge has made room, into which evicted messages could return.
+func (r *recorder) removed(seq uint64) (room bool, err error) {
+	now := r.end.Extent()
+	evicted := now.LastSeq > r.stored // the store reports a new message after those that it replaces
+	r.evicted = r.evicted || evicted && seq < now.FirstSeq
+	switch {
+	case seq == 0 || !evicted && (now.Last != r.seen.Last || now.Size != r.seen.Size): // the server has recorded it
+		return true, r.catchUp()
+	case seq > now.FirstSeq || evicted && now.Msgs <= eagerUpTo:
+		r.unflushed = true
+		return false, r.end.Tombstone(seq)
+	}
+	r.unmarked = true
+	return false, nil
+}
+
+// catchUp records the evictions from before this recorder, once. The server derives them from the limits at
+// each start, which holds only until the stream gets room.
+func (r *recorder) catchUp() error {
+	if r.caughtUp {
+		return nil
+	}
+	r.caughtUp = true
+	var state server.StreamState
+	if r.store.FastState(&state); state.NumDeleted == 0 || state.NumDeleted > eagerUpTo {
+		return nil
+	}
+	for _, seq := range r.store.State().Deleted {
+		if err := r.end.Tombstone(seq); err != nil {
+			return err
+		}
+	}
+	return r.end.Flush()
+}
+
+// vouches reports whether the mark follows the last block.
+func (r *recorder) vouches() bool { return r.appended && r.end.ReliesOnLog() }
+
+// moveMark first syncs the blocks that the store has left behind.
+func (r *recorder) moveMark(sync bool) error {
+	if r.seen.Blocks == 0 {
+		return nil
+	}
+	next := mark.Mark{Block: r.mark.Block, First: r.seen.FirstSeq}
+	if r.vouches() {
+		next.Block = r.seen.Last
+	}
+	if next.Block < r.mark.Block || next.Block > r.mark.Block && r.seen.Previous >= max(r.mark.Block, 1) {
+		if err := r.store.FlushAllPending(); err != nil {
+			return err
+		}
+	}
+	r.unmarked, r.evicted = false, r.evicted && !sync
+	return r.setMark(next, sync)
+}
+
+func (r *recorder) setMark(next mark.Mark, sync bool) error {
+	if next == r.mark && !sync {
+		return nil
+	}
+	if err := next.Write(r.end.Dir(), sync || next.Block < r.mark.Block || next.First < r.mark.First); err != nil {
+		return err
+	}
+	r.mark = next
+	return nil
+}
+
+// dropReturned removes the first messages that the server has found again in its blocks.
+func (r *recorder) dropReturned() error {
+	r.mu.Lock()
+	first, now := r.mark.First, r.seen
+	r.mu.Unlock()
+	switch {
+	case first > now.LastSeq+1: // the store has lost its end, and may use these sequences again
+		return r.forget()
+	case first > now.FirstSeq && now.Msgs > 0:
+		_, err := r.store.Compact(first)
+		return err
+	}
+	return nil
+}
+
+// gapless reports whether no write is missing before the store's last one. With periodic syncs the log is no
+// more reliable than the store, and the server goes by the store too.
+func (r *recorder) gapless() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return !r.end.ReliesOnLog() || r.end.Extent().Last <= r.mark.Block
+}
+
+// forget must precede a truncation, after which the numbers of blocks are used again.
+func (r *recorder) forget() error {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.setMark(mark.Mark{}, false)
+}
+
+func (r *recorder) flush() error {
+	if r == nil {
+		return nil
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if err := errors.Join(r.catchUp(), r.end.Flush()); err != nil {
+		return err
+	}
+	r.seen, r.unflushed = r.end.Extent(), false
+	return r.moveMark(true)
+}
+
+// flushIfIdle writes the tombstones that no message has followed. They keep a block's cache in memory.
+func (r *recorder) flushIfIdle() {
+	if r == nil || !r.mu.TryLock() {
+		return
+	}
+	defer r.mu.Unlock()
+	if r.unflushed && !r.active {
+		r.unflushed = r.end.Flush() != nil // the store keeps the error, and reports it
+	}
+	r.active = false
+}

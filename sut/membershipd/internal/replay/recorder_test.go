@@ -1,0 +1,111 @@
+package replay_test
+
+import (
+	"flag"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"reflect"
+	"runtime"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/internal/mark"
+	"github.com/unibus/unibus/sut/membershipd/internal/replay"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+var seeds = flag.Uint64("seeds", 4, "of TestRecordingKeepsTheStoreWhole")
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+// recorded returns a store that relies on a Raft log, as that of a replicated stream does.
+func recorded(t *testing.T, settings string) server.StreamStore {
+	t.Helper()
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
+	must(t, err)
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
+	must(t, err)
+	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), time.Minute)
+	must(t, err)
+	m, _ := unexported.MachineOf(srv, "$G", "S")
+	replicated, err := unexported.Field[atomic.Bool](reflect.ValueOf(m.Store()).Elem(), "syncOnFlush")
+	must(t, err)
+	replicated.Store(true)
+	must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	return m.Store()
+}
+
+// TestRoomMovesTheMark has an eviction whose tombstone a power failure could take, while the deletion lasts.
+func TestRoomMovesTheMark(t *testing.T) {
+	t.Parallel()
+	store := recorded(t, `"max_msgs":3`)
+	for range 4 {
+		_, _, err := store.StoreMsg("S", nil, nil, 0)
+		must(t, err)
+	}
+	_, err := store.EraseMsg(3)
+	must(t, err)
+	files, err := unexported.OpenAppender(store)
+	must(t, err)
+	if got := mark.Read(files.Dir()).First; got != 2 {
+		t.Errorf("the mark begins at %d, want 2", got)
+	}
+}
+
+// TestRecordingKeepsTheStoreWhole evicts, deletes and compacts in small blocks, and reads all after each step.
+// Without the recorder, the first seed sends nats-server into an endless loop.
+func TestRecordingKeepsTheStoreWhole(t *testing.T) {
+	t.Parallel()
+	for seed := range *seeds {
+		t.Run(fmt.Sprint("S", seed), func(t *testing.T) {
+			store := recorded(t, fmt.Sprintf(`"max_msgs_per_subject":2,"max_bytes":127000,"compression":%q`,
+				[]string{"none", "s2"}[seed%2]))
+			churn(t, store, rand.New(rand.NewPCG(seed, 0)))
+		})
+	}
+}
+
+func churn(t *testing.T, store server.StreamStore, rng *rand.Rand) {
+	var live [4][]uint64 // by subject
+	for step := range 300 {
+		subject := rng.IntN(len(live))
+		var err error
+		switch x, seqs := rng.IntN(40), live[subject]; {
+		case x == 0:
+			runtime.GC() // empties the server's cache
+		case x < 4:
+			err = store.FlushAllPending()
+		case x < 14 && len(seqs) > 0:
+			i := rng.IntN(len(seqs))
+			_, err = store.RemoveMsg(seqs[i])
+			live[subject] = slices.Delete(seqs, i, i+1)
+		default:
+			var seq uint64
+			seq, _, err = store.StoreMsg(fmt.Sprint(subject), nil, make([]byte, []int{9, 3000, 6000, 11000}[x%4]), 0)
+			live[subject] = append(seqs[max(len(seqs)-1, 0):], seq)
+		}
+		must(t, err)
+		all := slices.Concat(live[:]...)
+		for _, seq := range all {
+			if _, err := store.LoadMsg(seq, nil); err != nil {
+				t.Fatalf("step %d: message %d: %v", step, seq, err)
+			}
+		}
+		if state := store.State(); state.Msgs != uint64(len(all)) || len(all) > 0 && state.FirstSeq != slices.Min(all) {
+			t.Fatalf("step %d: the store has %+v, want %d", step, state, all)
+		}
+	}
+}

@@ -1,0 +1,205 @@
+// Package replay keeps a restart from changing the messages of a stream.
+//
+// After a crash nats-server applies a stream's Raft log again, with the settings and the clock of now.
+// This package makes the store's files a complete record of what was applied, and moves the Raft
+// snapshot to their end before the group starts. ../../repair/README.md has the reasoning.
+package replay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// sweepEvery is how soon a stream is found that came without a request, as in a catch-up.
+const sweepEvery = time.Second
+
+// Keeper looks after all streams of a server.
+type Keeper struct {
+	srv  *server.Server
+	log  *slog.Logger
+	logs map[string][]store.Stream // at the start, by stream
+
+	mu       sync.Mutex
+	followed map[unexported.Machine]*recorder // nil for a stream in memory
+}
+
+// New takes a server that has not started, and its Raft logs.
+func New(srv *server.Server, logs []store.Stream, log *slog.Logger) *Keeper {
+	k := &Keeper{srv: srv, log: log, logs: map[string][]store.Stream{}, followed: map[unexported.Machine]*recorder{}}
+	for _, l := range logs {
+		k.logs[l.Owner()] = append(k.logs[l.Owner()], l)
+	}
+	return k
+}
+
+// Recovered must be called when the starting server has opened a stream, and before its Raft group runs.
+func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
+	m, ok := unexported.MachineOf(k.srv, account, stream)
+	if !ok {
+		return nil
+	}
+	late := new(expirer)
+	files, err := k.follow(m, late)
+	if files == nil {
+		return err
+	}
+	log, logs := k.log.With("account", account, "stream", stream), k.logs[account+"/"+stream]
+	gapless := files.gapless()
+	if err := files.dropReturned(); err != nil || len(logs) == 0 {
+		return err
+	}
+	if len(logs) > 1 { // it is being scaled
+		return files.forget()
+	}
+	t, err := readTail(ctx, logs[0], m.Config().FirstSeq)
+	skipped := 0
+	if err == nil {
+		skipped, err = t.skipApplied(m, files.end, gapless)
+	}
+	failed := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
+	reached := files.end.Extent().LastSeq
+	if err != nil {
+		log.Info("the Raft log is replayed from its last snapshot", "why", err)
+		if files.end.ReliesOnLog() {
+			reached = min(reached, t.snapshot.LastSeq)
+		}
+		err = files.forget()
+	}
+	if skipped > 0 {
+		log.Info("the store has applied entries of the Raft log, which are skipped", "entries", skipped)
+		if err := files.flush(); err != nil { // what the limits removed at this start: a missed edit may raise them
+			failed(err)
+		}
+		exists := func() bool { now, _ := unexported.MachineOf(k.srv, account, stream); return now == m }
+		go func() {
+			if err := rememberIDs(ctx, m, t.steps[:skipped], exists); err != nil {
+				failed(err)
+			}
+		}()
+	}
+	replayed := t.steps[skipped:]
+	return errors.Join(err, late.resume(m, files.end, replayed, reached), t.purgeInReplay(m, replayed, reached, failed))
+}
+
+// Run follows new streams in the accounts, until ctx ends.
+func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
+	err := unexported.Intercept(k.srv, server.JSApiStreamCreate, func(c *unexported.Call) {
+		go k.expect(ctx, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
+		c.Proceed()
+	})
+	for err == nil && tick.Wait(ctx, sweepEvery) {
+		err = k.sweep(accounts)
+	}
+	return err
+}
+
+// expect follows a stream as soon as this server has created it, if it does.
+func (k *Keeper) expect(ctx context.Context, account, stream string) {
+	for pause := time.Millisecond; pause < sweepEvery/4 && await.Sleep(ctx, pause); pause += pause / 4 {
+		if m, ok := unexported.MachineOf(k.srv, account, stream); ok {
+			_, _ = k.follow(m, new(expirer)) // the sweep reports it
+			return
+		}
+	}
+}
+
+func (k *Keeper) sweep(accounts []string) error {
+	k.mu.Lock()
+	gone := maps.Clone(k.followed)
+	k.mu.Unlock()
+	for _, name := range accounts {
+		account, err := k.srv.LookupAccount(name)
+		if err != nil {
+			return nil //nolint:nilerr // the server is stopping
+		}
+		for _, m := range unexported.Machines(account) {
+			delete(gone, m)
+			files, err := k.follow(m, new(expirer))
+			if err != nil {
+				return err
+			}
+			files.flushIfIdle()
+		}
+	}
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	for m := range gone {
+		delete(k.followed, m)
+	}
+	return nil
+}
+
+// follow hooks into the store of a stream, once.
+func (k *Keeper) follow(m unexported.Machine, late *expirer) (files *recorder, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	files, ok := k.followed[m]
+	if ok {
+		return files, nil
+	}
+	messages, log := m.Store(), k.log.With("stream", m.Config().Name)
+	if messages.Type() == server.FileStorage {
+		if files, err = newRecorder(messages); err != nil {
+			return nil, err
+		}
+	}
+	err = unexported.AfterUpdates(messages, func(msgs int64, seq uint64) {
+		err := files.changed(msgs, seq)
+		if err == nil && msgs > 0 {
+			err = late.stored(m, messages, seq)
+		}
+		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
+			log.Warn("cannot record a change of a stream", "error", err)
+		}
+	})
+	if err != nil {
+		return nil, err
+	}
+	k.followed[m] = files
+	return files, nil
+}
+
+// Checkpoint makes all that a replica has applied durable in its store, so that no restart applies it again.
+// It also takes a Raft snapshot if the replica is at rest: one that is behind then copies messages from this
+// one, and not entries.
+func (k *Keeper) Checkpoint(m unexported.Machine) error {
+	files, err := k.follow(m, new(expirer))
+	if err != nil {
+		return err
+	}
+	if err := files.flush(); err != nil {
+		return err
+	}
+	node := m.Node()
+	if node == nil {
+		return m.Store().FlushAllPending()
+	}
+	_, _, applied := node.Progress()
+	snapshot, err := node.CreateSnapshotCheckpoint(false)
+	if err != nil { // there is no new entry, or a snapshot or catch-up runs
+		return m.Store().FlushAllPending()
+	}
+	state := m.State()
+	_, committed, _ := node.Progress()
+	if err := m.Store().FlushAllPending(); err != nil || committed != applied || state == nil {
+		snapshot.Abort()
+		return err
+	}
+	if _, err := snapshot.InstallSnapshot(state); err != nil {
+		return fmt.Errorf("take a snapshot: %w", err)
+	}
+	return nil
+}

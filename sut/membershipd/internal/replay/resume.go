@@ -1,0 +1,145 @@
+package replay
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
+)
+
+const startPoll = 10 * time.Millisecond
+
+var (
+	errUnmarked = errors.New("the last blocks are not known to be complete")
+	errUnproven = errors.New("the store's last messages are in no entry that is known to be committed")
+)
+
+// skipApplied moves the snapshot behind the entries that the store has applied, and returns their number.
+// After an error the log is as it was.
+func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gapless bool) (int, error) {
+	last := files.Extent().LastSeq
+	if len(t.steps) == 0 || last <= t.snapshot.LastSeq {
+		return 0, nil
+	}
+	if !gapless {
+		return 0, errUnmarked
+	}
+	applied, err := t.applied(m, last)
+	if err != nil {
+		return 0, err
+	}
+	if err := (store.Stream{Dir: files.Dir()}).SyncEnd(); err != nil {
+		return 0, err
+	}
+	removals := []removal{{snapshot: &t.snapshot}} // a crash may have interrupted them, or a power failure undone
+	for _, s := range applied {
+		removals = append(removals, s.removals...)
+	}
+	if err := repeatAll(m.Store(), m.Config(), last, removals); err != nil {
+		return 0, err
+	}
+	end := applied[len(applied)-1]
+	state, err := m.Store().EncodedStreamState(end.failed, false)
+	if err := errors.Join(err, m.Store().FlushAllPending()); err != nil {
+		return 0, err
+	}
+	if err := t.log.InstallSnapshot(end.entry, state); err != nil {
+		return 0, err
+	}
+	return len(applied), nil
+}
+
+// applied returns the steps up to the last one whose messages the store has got; at least one. The store may
+// have a part of the next step: the server skips messages that it has.
+func (t *tail) applied(m unexported.Machine, last uint64) (applied []step, err error) {
+	if t.last < last {
+		return nil, errUnproven
+	}
+	mayLack, before := t.removes(m.Config()), t.snapshot.LastSeq
+	for i, s := range t.steps {
+		if s.last > last {
+			break
+		}
+		var msg *unexported.Message
+		if s.time != 0 {
+			if msg, err = load(m.Store(), s.last); err != nil {
+				return nil, err
+			}
+			if msg == nil && !mayLack || msg != nil && msg.Time != s.time {
+				return nil, fmt.Errorf("the store lacks message %d of entry %d", s.last, s.entry.Index)
+			}
+		}
+		// Removals after the last message are left to the server, which also tells the consumers.
+		if before < last && !s.inBatch && (msg != nil || s.entry.Index <= t.committed) {
+			applied = t.steps[:i+1]
+		}
+		before = s.last
+	}
+	if len(applied) == 0 {
+		return nil, errUnproven
+	}
+	return applied, nil
+}
+
+// removes reports whether anything can have removed a message of the tail.
+func (t *tail) removes(cfg server.StreamConfig) bool {
+	return evicts(cfg) || cfg.MaxAge > 0 || cfg.AllowMsgTTL || cfg.AllowRollup || cfg.Retention != server.LimitsPolicy ||
+		slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
+}
+
+// purgeInReplay makes the purges with keep, which the server leaves out of a replay. Each is due when the
+// store has the message before it; the store has those up to reached.
+func (t *tail) purgeInReplay(m unexported.Machine, replayed []step, reached uint64, failed func(error)) error {
+	var due []removal
+	for _, s := range replayed {
+		if s.entry.Index <= t.committed { // the server applies the others as new ones
+			due = append(due, s.removals...)
+		}
+	}
+	if !slices.ContainsFunc(due, removal.keeps) {
+		return nil
+	}
+	// What a purge keeps depends on the removals before it.
+	due = slices.Insert(due, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
+	messages := m.Store()
+	stored := func(msgs int64, seq uint64) {
+		if msgs <= 0 || len(due) == 0 || due[0].upTo > seq {
+			return
+		}
+		n := sort.Search(len(due), func(i int) bool { return due[i].upTo > seq })
+		if err := repeatAll(messages, m.Config(), seq, due[:n]); err != nil {
+			failed(err)
+		}
+		due = due[n:]
+	}
+	stored(1, reached)
+	return unexported.AfterUpdates(messages, stored)
+}
+
+// rememberIDs keeps the skipped messages in the window for duplicates. The server fills that window when the
+// Raft group starts, and only with messages that the store still has.
+func rememberIDs(ctx context.Context, m unexported.Machine, skipped []step, exists func() bool) error {
+	var ids []unexported.MsgID
+	for _, s := range skipped {
+		ids = append(ids, s.ids...)
+	}
+	if len(ids) == 0 || !await.Until(ctx, startPoll, func() bool { return !exists() || appliedIndex(m) > 0 }) {
+		return nil
+	}
+	return m.Remember(ids)
+}
+
+func appliedIndex(m unexported.Machine) (index uint64) {
+	if node := m.Node(); node != nil {
+		_, _, index = node.Progress()
+	}
+	return index
+}
