@@ -30,6 +30,13 @@ func (d *Daemon) scrub(ctx context.Context, n *node) {
 	}
 }
 
+// takesClients gives up sooner than /readyz: the locks of a frozen stream can stall the whole server.
+func (d *Daemon) takesClients() bool {
+	const stalled = 5 * time.Second
+	ok, _ := d.eval.Traffic()
+	return ok && !d.stopping.Load() && d.probeAge() < stalled && time.Since(d.eval.View().At) < stalled
+}
+
 // noteCleanStop does not wait for a disk that hangs.
 func (d *Daemon) noteCleanStop() {
 	await.AtMost(stopGrace, func() {

@@ -52,6 +52,8 @@ type answer struct {
 	End   store.Position `json:"end"`
 	Stays bool           `json:"stays,omitempty"` // the node is ready, and not about to restart
 	Size  int            `json:"size,omitempty"`  // of the cluster; 0 unless the node is ready
+	// Serves is Stays for a node that may have replicas that are not current.
+	Serves bool `json:"serves,omitempty"`
 }
 
 // shipment describes what came before it.
@@ -85,7 +87,7 @@ func (g *Guard) testify(q question) answer {
 		a.Size = g.cfg.ClusterSize()
 	}
 	if q.Turn {
-		a.Stays = g.stays()
+		a.Stays, a.Serves = g.stays()
 		return a
 	}
 	if q.AllLogs {

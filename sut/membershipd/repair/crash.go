@@ -4,21 +4,69 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"slices"
+	"time"
 
+	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/store"
 )
 
-// syncEnds makes the last writes of a killed server durable. It may have died between a write and its
+const (
+	syncFailsWithin = time.Minute // after its write
+	expiriesFile    = "msgs/thw.db"
+)
+
+// afterCrash makes the last writes of a killed server durable. It may have died between a write and its
 // sync. The next one reads that record from the page cache, and acknowledges it without a sync.
-func (g *Guard) syncEnds() error {
+func (g *Guard) afterCrash() error {
 	logs, streams, err := g.listStore()
-	for _, s := range slices.Concat(logs, streams) {
+	all := slices.Concat(logs, streams)
+	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil {
+		g.rewriteEnds(all)
+		g.dropExpiries(streams)
+	}
+	for _, s := range all {
 		if err := s.SyncEnd(); err != nil { // the audit and the server report a failing disk
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
 	}
 	return err
+}
+
+// rewriteEnds writes again the last blocks that the server was appending to. It may have died before it could
+// report a failed sync, and no later sync writes those pages.
+func (g *Guard) rewriteEnds(all []store.Stream) {
+	var ends []string
+	var latest time.Time
+	for _, s := range all {
+		numbers, _ := s.BlockNumbers() // the audit reports it
+		if len(numbers) == 0 {
+			continue
+		}
+		end := s.Block(slices.Max(numbers)).Path
+		if info, err := os.Stat(end); err == nil && info.ModTime().After(latest) {
+			latest = info.ModTime()
+		}
+		ends = append(ends, end)
+	}
+	for _, end := range ends {
+		if err := durable.Rewrite(end, latest.Add(-syncFailsWithin)); err != nil {
+			g.log.Warn("cannot write the last block again", "path", end, "error", err)
+		}
+	}
+}
+
+// dropExpiries makes the server read the TTLs from the messages again. Its list of them may have outlasted the
+// removal of an expired message, which would then stay for ever.
+func (g *Guard) dropExpiries(streams []store.Stream) {
+	for _, s := range streams {
+		if err := os.Remove(filepath.Join(s.Dir, expiriesFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+			g.log.Warn("cannot drop the list of TTLs", "stream", s.Target(), "error", err)
+		}
+	}
 }
 
 // listStore returns what it could list, also with an error. A new store is empty.

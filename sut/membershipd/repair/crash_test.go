@@ -1,11 +1,17 @@
 package repair_test
 
 import (
+	"context"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
 func TestTornStateOfAnUnsyncedConsumer(t *testing.T) {
@@ -21,4 +27,64 @@ func TestTornStateOfAnUnsyncedConsumer(t *testing.T) {
 	if left, err := n.copyOf(0).Consumers(); err != nil || len(left) != 1 || left[0].AckFloor != 7 {
 		t.Errorf("the states are %+v, want only the whole one: %v", left, err)
 	}
+}
+
+// TestCrashRewritesTheLastBlock tells a write by the time of the file.
+func TestCrashRewritesTheLastBlock(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	end, then := n.lastBlock(0), time.Now().Add(-time.Hour).Truncate(time.Second)
+	for _, crashed := range []bool{true, false} {
+		must(t, os.Chtimes(end, then, then))
+		g, done := n.start(0, repair.PolicyRepair)
+		n.await(done)
+		info, err := os.Stat(end)
+		must(t, err)
+		if written := !info.ModTime().Equal(then); written != crashed {
+			t.Errorf("crashed: %t, written again: %t", crashed, written)
+		}
+		g.Close()
+		must(t, g.NoteCleanStop())
+	}
+}
+
+// TestReturnedMessageExpiresAgain takes back the removal of a message, but not the server's list of TTLs.
+func TestReturnedMessageExpiresAgain(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{AllowMsgTTL: true})
+	n.setReplicas(0, 1)
+	ctx, cancel := context.WithTimeout(t.Context(), patience)
+	defer cancel()
+	expire := func(first func(jetstream.JetStream)) {
+		srv := startServer(t, n.dirs[0])
+		js, err := jetstream.New(dial(t, srv))
+		must(t, err)
+		first(js)
+		if !await.Until(ctx, 50*time.Millisecond, func() bool {
+			s, err := js.Stream(ctx, stream)
+			return err == nil && s.CachedInfo().State.Msgs == messages
+		}) {
+			t.Fatal("the message does not expire")
+		}
+		srv.Shutdown()
+		srv.WaitForShutdown()
+	}
+	end := n.lastBlock(0)
+	var before []byte
+	expire(func(js jetstream.JetStream) {
+		_, err := js.Publish(ctx, stream, nil, jetstream.WithMsgTTL(time.Second))
+		must(t, err)
+		before, err = os.ReadFile(end)
+		must(t, err)
+	})
+	must(t, os.WriteFile(end, before, 0o600))
+	must(t, os.Remove(filepath.Join(filepath.Dir(end), "index.db")))
+	n.repairAll()
+	expire(func(jetstream.JetStream) {})
+}
+
+func (n *nodes) lastBlock(i int) string {
+	numbers, err := n.copyOf(i).BlockNumbers()
+	must(n.t, err)
+	return n.copyOf(i).Block(slices.Max(numbers)).Path
 }

@@ -7,6 +7,7 @@ import (
 	"encoding/hex"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/minio/highwayhash"
@@ -132,5 +133,23 @@ func TestSameBlockMissingTwice(t *testing.T) {
 		if n.await(done[i]); n.digest(i) != want {
 			t.Errorf("n%d does not have everything", i+1)
 		}
+	}
+}
+
+// A power failure tears a tombstone between the last message of the Raft snapshot and the next one.
+func TestDamageRightAfterTheSnapshot(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	n.setReplicas(0, 1)
+	srv := startServer(t, n.dirs[0])
+	_, err := dial(t, srv).Request(stream, nil, patience)
+	must(t, err)
+	srv.Shutdown()
+	n.setReplicas(0, 3)
+	n.addLog(0, "S-R3F-test")
+	n.edit(0, messages+1, func(b []byte, off int) []byte { return slices.Insert(b, off, make([]byte, 30)...) })
+	_, done := n.start(0, repair.PolicyRepair)
+	if n.await(done); n.digest(0) != n.digest(1) {
+		t.Error("n1 does not end at its snapshot")
 	}
 }

@@ -2,3 +2,11 @@ package repair
 
 // ReleaseBlocks does what the end of the process does.
 func (g *Guard) ReleaseBlocks() { g.held.ReleaseAll() }
+
+// Gates returns the number of blocks that the server cannot read without a check.
+func (g *Guard) Gates() int {
+	if w := g.watch.Load(); w != nil {
+		return w.gates.Len()
+	}
+	return 0
+}

@@ -44,7 +44,7 @@ func (g *Guard) NoteCleanStop() error {
 
 // Close releases the held blocks, unless the server is waiting for a damaged one.
 func (g *Guard) Close() {
-	if !g.halted.Load() {
+	if !g.halted.Load() && !g.frozen.Load() {
 		g.held.ReleaseAll()
 	}
 }
@@ -72,27 +72,46 @@ func (g *Guard) postpone(d *damage, stopped time.Time) func(store.Block) bool {
 	if stopped.IsZero() || d.log {
 		return nil
 	}
-	return func(b store.Block) bool { return unchangedSince(b.Path, stopped) && g.hold(d.Stream, b) }
+	return func(b store.Block) bool {
+		if !unchangedSince(b.Path, stopped) {
+			return false
+		}
+		err := g.hold(d.Stream, b)
+		if err != nil {
+			g.noLease.Do(func() { g.log.Warn("cannot take a lease on a block: starts may be slow", "error", err) })
+		}
+		return err == nil
+	}
 }
 
 // hold keeps everybody from opening a block until it verifies.
-func (g *Guard) hold(s store.Stream, b store.Block) bool {
-	err := g.held.Hold(b.Path, func() bool {
-		found, err := s.Verify(b)
-		for err != nil { // the opener must wait, also while the node stops
-			<-time.After(askAgain)
-			found, err = s.Verify(b)
-		}
+func (g *Guard) hold(s store.Stream, b store.Block) error {
+	return g.held.Hold(b.Path, func() bool {
+		found := verifyPatiently(s, b)
 		if _, err := os.Stat(b.Path); found == nil || errors.Is(err, fs.ErrNotExist) || !g.held.Holds(b.Path) {
 			return true // the server may have purged it, or changed it after the scrub had released it
 		}
-		g.halt(describe(s, false, *found))
+		g.stopFor(s, b, *found)
 		return false
 	})
-	if err != nil {
-		g.noLease.Do(func() { g.log.Warn("cannot take a lease on a block: starts may be slow", "error", err) })
+}
+
+// verifyPatiently tries until it can read the block: the server must wait, also while the node stops.
+func verifyPatiently(s store.Stream, b store.Block) *store.Damage {
+	found, err := s.Verify(b)
+	for err != nil {
+		<-time.After(askAgain)
+		found, err = s.Verify(b)
 	}
-	return err == nil
+	return found
+}
+
+// locate sets the number of a block by its path, and returns its stream.
+func (g *Guard) locate(b *store.Block) (store.Stream, bool) {
+	dir := filepath.Dir(filepath.Dir(b.Path))
+	s, ok := g.find(filepath.Base(filepath.Dir(filepath.Dir(dir)))+"/"+filepath.Base(dir), false)
+	_, err := fmt.Sscanf(filepath.Base(b.Path), "%d.blk", &b.Number)
+	return s, ok && err == nil
 }
 
 // MayRebuild reports whether the server may rebuild a block of a stream that it could not parse. It
@@ -101,25 +120,23 @@ func (g *Guard) MayRebuild(path string) bool {
 	if g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
 		return true
 	}
-	dir := filepath.Dir(filepath.Dir(path))
-	s, ok := g.find(filepath.Base(filepath.Dir(filepath.Dir(dir)))+"/"+filepath.Base(dir), false)
 	b := store.Block{Path: path}
-	if _, err := fmt.Sscanf(filepath.Base(path), "%d.blk", &b.Number); err != nil || !ok {
+	s, ok := g.locate(&b)
+	if !ok {
 		return true
 	}
 	numbers, _ := s.BlockNumbers()
 	b.Last = !slices.ContainsFunc(numbers, func(n uint32) bool { return n > b.Number })
 	found, _ := s.Verify(b) // the server has locked the block
 	if found != nil {
-		g.halt(describe(s, false, *found))
+		g.stopFor(s, b, *found)
 	}
 	return found == nil
 }
 
-// halt stops the node without waiting for its turn, because the server wants to read the damage.
+// halt stops the node at once, without a lame duck.
 func (g *Guard) halt(what string) {
-	first := !g.halted.Swap(true)
-	if g.report(what); first {
+	if !g.halted.Swap(true) {
 		close(g.halts)
 	}
 	if g.cfg.Fail != nil {

@@ -50,7 +50,9 @@ type Guard struct {
 	server   atomic.Pointer[server.Server] // see Use
 	noLease  sync.Once
 	scrubbed atomic.Pointer[position] // the last block of the pass so far
-	leaving  atomic.Bool              // see WaitForTurn
+	watch    atomic.Pointer[watch]    // nil while the node starts or stops
+	leaving  atomic.Int32             // see WaitForTurn
+	frozen   atomic.Bool              // see stopFor
 	halted   atomic.Bool              // see halt
 	halts    chan struct{}            // closed at the first halt
 
@@ -122,7 +124,7 @@ func (g *Guard) Repair(ctx context.Context, connect streams.Connector) (bool, er
 	if err := store.FinishRepairs(g.cfg.DataDir); err != nil {
 		return false, fmt.Errorf("finish the last repair: %w", err)
 	}
-	if err := g.syncEnds(); err != nil {
+	if err := g.afterCrash(); err != nil {
 		return false, err
 	}
 	if err := g.useSentSnapshots(ctx); err != nil {

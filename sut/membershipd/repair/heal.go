@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -47,7 +48,13 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 			return err
 		}
 	}
-	return g.settle(d)
+	if len(d.kept.Lost) == 0 {
+		return g.settle(d)
+	}
+	g.setHoles(d.target(), nil) // a loss does not count as a repair
+	g.reportLoss(*d.kept)
+	g.updateStatus(func(s *health.Store) { s.Kept = d.kept.root })
+	return g.note(d.kept)
 }
 
 // dropSuperseded moves the copies of streams out of the store that were deleted and created again while
@@ -84,7 +91,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 	}
 	if d.Err != nil { // the metadata do not verify
 		replicas = 0
-		if err := d.DropMetadata(g.aside(d)); err != nil {
+		if err := g.healMetadata(ctx, d); err != nil {
 			return err
 		}
 	}
@@ -97,7 +104,8 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 	}
 	for len(d.found.Holes) > 0 {
 		h := d.found.Holes[0]
-		if logged != nil && (h.Before == 0 || h.Before > *logged+1) { // the server replays what is behind the snapshot
+		// The server replays what is behind the snapshot.
+		if logged != nil && (h.Before == 0 || h.Before > *logged+1 || h.After >= *logged) {
 			if err := d.Cut(ctx, h, g.aside(d)); err != nil {
 				return err
 			}
@@ -124,6 +132,16 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 		d.found.Holes = d.found.Holes[1:]
 	}
 	return d.DropCaches()
+}
+
+// healMetadata keeps them if it can. Without them the server opens the stream late, and with all its limits.
+func (g *Guard) healMetadata(ctx context.Context, d *damage) error {
+	if meta, ok := g.find(streams.MetaGroup, true); ok {
+		if confirmed, err := d.ConfirmMetadata(ctx, meta); confirmed || err != nil {
+			return err
+		}
+	}
+	return d.DropMetadata(g.aside(d))
 }
 
 // ownLog returns the last message of a stream that its Raft log on this node does not bring back;

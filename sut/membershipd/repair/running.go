@@ -69,6 +69,9 @@ func (g *Guard) reportDropped(s store.Stream, used *unexported.Blocks) error {
 // vouches reports whether the files have all that the server has stored between two sequences. Without
 // a server, the audit has told.
 func (g *Guard) vouches(s store.Stream, q question) bool {
+	if g.frozen.Load() { // the stream may be locked
+		return false
+	}
 	used, err := g.inUse(s)
 	if used == nil {
 		return err == nil

@@ -157,7 +157,7 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 		}
 		if same++; same == looks {
 			if !v.of.log && !v.last { // the server keeps the last one open
-				g.hold(v.of.Stream, b)
+				_ = g.hold(v.of.Stream, b) // fails if the block has a gate
 			}
 			g.report(describe(v.of.Stream, v.of.log, *found))
 			return ErrDamaged

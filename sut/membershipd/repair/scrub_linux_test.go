@@ -84,9 +84,9 @@ func removed(n *nodes) { must(n.t, os.Remove(n.block(2))) }
 func TestWhatAStartReads(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		stopped       time.Duration
-		then          func(*nodes)
-		fast, repairs bool
+		stopped     time.Duration
+		then        func(*nodes)
+		fast, loses bool
 	}{
 		"clean stop":               {time.Hour, func(*nodes) {}, true, false},
 		"crash after a fast start": {time.Hour, func(n *nodes) { g, _ := n.alone(0); g.Close() }, false, false},
@@ -102,7 +102,7 @@ func TestWhatAStartReads(t *testing.T) {
 			tc.then(n)
 			g, _ = n.alone(0)
 			s := g.Status()
-			if (s.Scrub.UnverifiedBytes > s.AuditedBytes) != tc.fast || (len(s.Repaired) > 0) != tc.repairs {
+			if (s.Scrub.UnverifiedBytes > s.AuditedBytes) != tc.fast || (len(s.Lost) > 0) != tc.loses {
 				t.Errorf("got %+v", s)
 			}
 		})
@@ -128,7 +128,7 @@ func TestServerNeverReadsSilentDamage(t *testing.T) {
 			}
 			must(t, g.NoteCleanStop())
 			g.ReleaseBlocks()
-			if g, _ = n.alone(0); len(g.Status().Repaired) != 1 {
+			if g, _ = n.alone(0); len(g.Status().Lost) != 1 || len(g.Status().Repaired) > 0 {
 				t.Errorf("the next start: %+v", g.Status())
 			}
 		})
@@ -149,7 +149,7 @@ func TestScrubFindsDamage(t *testing.T) {
 			}
 			srv.Shutdown()
 			g.Close()
-			if g, _ = n.alone(0); len(g.Status().Repaired) != 1 {
+			if g, _ = n.alone(0); len(g.Status().Lost) != 1 || len(g.Status().Repaired) > 0 {
 				t.Errorf("the next start: %+v", g.Status())
 			}
 		})
@@ -178,6 +178,7 @@ func TestScrubBesideAServerThatRewrites(t *testing.T) {
 	s, err := js.Stream(t.Context(), stream)
 	must(t, err)
 	stop := inBackground(t, g.Scrub)
+	go func() { _ = g.Watch(t.Context(), nil, nil, "$G") }()
 	for i := range 300 {
 		ack, err := js.Publish(t.Context(), stream, fmt.Appendf(nil, "%02000d", i))
 		must(t, err)

@@ -18,14 +18,18 @@ import (
 // A node says that it leaves before it asks. So of two that ask at once, at least one hears of the
 // other and steps back.
 func (g *Guard) WaitForTurn(ctx context.Context, nc *nats.Conn) bool {
+	return g.waitForTurn(ctx, nc, func(a answer) bool { return !a.Stays })
+}
+
+func (g *Guard) waitForTurn(ctx context.Context, nc *nats.Conn, refuses func(answer) bool) bool {
 	for {
-		g.leaving.Store(true)
-		why := g.neededFor(ctx, nc)
+		g.leaving.Add(1)
+		why := g.neededFor(ctx, nc, refuses)
 		g.updateStatus(func(s *health.Store) { s.Scrub.Waits = why })
 		if why == "" {
 			return true
 		}
-		g.leaving.Store(false)
+		g.leaving.Add(-1)
 		if !await.Sleep(ctx, askAgain/2+rand.N(askAgain)) { //nolint:gosec // only breaks a tie
 			return false
 		}
@@ -33,12 +37,11 @@ func (g *Guard) WaitForTurn(ctx context.Context, nc *nats.Conn) bool {
 }
 
 // neededFor says why this node must not stop now, or returns "".
-func (g *Guard) neededFor(ctx context.Context, nc *nats.Conn) string {
+func (g *Guard) neededFor(ctx context.Context, nc *nats.Conn, refuses func(answer) bool) string {
 	peers := &others{nc: nc, self: g.cfg.Name, size: g.cfg.ClusterSize()}
 	if peers.size == 1 {
 		return ""
 	}
-	refuses := func(a answer) bool { return !a.Stays }
 	said, err := peers.ask(ctx, question{Turn: true}, refuses)
 	switch i := slices.IndexFunc(said, refuses); {
 	case err != nil:
@@ -51,6 +54,10 @@ func (g *Guard) neededFor(ctx context.Context, nc *nats.Conn) string {
 	return ""
 }
 
-func (g *Guard) stays() bool {
-	return !g.leaving.Load() && !g.halted.Load() && g.cfg.Ready != nil && g.cfg.Ready()
+func (g *Guard) stays() (ready, serves bool) {
+	if g.leaving.Load() > 0 || g.halted.Load() {
+		return false, false
+	}
+	w := g.watch.Load()
+	return !g.frozen.Load() && g.cfg.Ready != nil && g.cfg.Ready(), w != nil && w.serves()
 }
