@@ -23,7 +23,8 @@ type Status struct {
 	Access      Access   `json:"access"`
 	TLS         TLS      `json:"tls"`
 	Store       Store    `json:"store"`
-	Data        Data     `json:"data,omitzero"`    // all streams and consumers; omitted while none are known
+	Data        Data     `json:"data,omitzero"` // all streams and consumers; omitted while none are known
+	Replicas    Replicas `json:"replicas,omitzero"`
 	Limits      []Limit  `json:"limits,omitempty"` // those that were examined
 	Serves      bool     `json:"serves,omitempty"` // ready, or it lacks only copies of streams
 	// since the start of the last successful write through a quorum; -1 for never

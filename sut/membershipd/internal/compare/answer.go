@@ -1,0 +1,165 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const (
+	applyLimit = 3 * time.Second // for a replica to get as far as another one
+	applyPoll  = 10 * time.Millisecond
+)
+
+var errNotCurrent = errors.New("the replica is not current")
+
+// answer tells about one of this node's replicas.
+func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) {
+	r := c.find(q.Group)
+	if r != nil && q.Verb == fetch {
+		return c.fetch(r, q)
+	}
+	if r == nil || !c.current(r) || !c.reach(ctx, r, q.After) {
+		return a, errNotCurrent
+	}
+	switch q.Verb {
+	case survey:
+		a, err = r.survey()
+	case read:
+		a, err = c.read(r, q)
+	case suspect:
+		c.update(func() {
+			r.suspected, r.due = union(r.suspected, q.Spans).sample(), true
+			if r.finding == nil {
+				r.notBefore = time.Time{}
+			}
+		})
+		c.wakeUp()
+	case snapshot:
+		if !r.Node.Leader() || r.Node.IsObserver() {
+			return a, errors.New("the replica does not lead")
+		}
+		a.Snapshot, err = c.raft.TakeSnapshot(r.Member)
+		c.js.Log(r.Member).SpreadCommit()
+	default:
+		err = fmt.Errorf("unknown request %q", q.Verb)
+	}
+	a.At = moment{Commits: map[string]uint64{}, Time: time.Now().UnixNano()}
+	for _, l := range c.logs(r) {
+		a.At.Commits[l.Node.Group()] = l.Commit
+	}
+	if !c.current(r) {
+		return a, errNotCurrent
+	}
+	return a, err
+}
+
+// current reports whether the replica's state should be the result of its log.
+func (c *Comparer) current(r *replica) bool {
+	now := c.js.Replica(r.asset)
+	return now.Node == r.Node && now.Err == nil && now.Running && !now.Copying && follows(now) && !r.healing.Load() &&
+		!r.Migrating() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
+}
+
+func follows(l unexported.Replica) bool {
+	return !l.Catching && !l.Node.Leaderless() && (l.Processed >= l.Goal || l.Node.Leader())
+}
+
+// logs lists the Raft logs whose entries change a replica.
+func (c *Comparer) logs(r *replica) []unexported.Replica {
+	logs := []unexported.Replica{c.js.Meta(), c.js.Log(r.Member)}
+	if r.stream != nil {
+		logs = append(logs, c.js.Log(r.stream.Member))
+	}
+	for _, consumer := range r.removers() {
+		logs = append(logs, c.js.Log(consumer))
+	}
+	return slices.DeleteFunc(logs, func(l unexported.Replica) bool { return l.Node == nil })
+}
+
+// removers are the consumers whose acks remove a stream's messages.
+func (r *replica) removers() []unexported.Member {
+	if r.stream != nil || r.StreamConfig().Retention == server.LimitsPolicy {
+		return nil
+	}
+	return r.Consumers()
+}
+
+// reach waits until the replica has applied all entries up to a moment.
+func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
+	if len(m.Commits) == 0 {
+		return true
+	}
+	for _, l := range c.logs(r) {
+		l.SpreadCommit()
+	}
+	return soon(ctx, func() bool {
+		return !slices.ContainsFunc(c.logs(r), func(l unexported.Replica) bool {
+			return l.Processed < m.Commits[l.Node.Group()]
+		})
+	})
+}
+
+func soon(ctx context.Context, done func() bool) bool {
+	ctx, cancel := context.WithTimeout(ctx, applyLimit)
+	defer cancel()
+	return await.Until(ctx, applyPoll, done)
+}
+
+func (r *replica) state() (s server.StreamState) {
+	r.Store().FastState(&s)
+	return s
+}
+
+// survey reads no messages.
+func (r *replica) survey() (a answer, err error) {
+	if r.stream == nil {
+		a.End = r.state().LastSeq
+		a.State, err = r.Store().EncodedStreamState(0, false)
+		return a, err
+	}
+	s, err := deliveriesOf(r.Member)
+	if err != nil {
+		return a, err
+	}
+	owed := spans{{s.Delivered.Stream + 1, endless}}
+	for seq := range s.Pending {
+		if s.owes(seq) {
+			owed = append(owed, span{seq, seq})
+		}
+	}
+	return answer{End: s.Delivered.Consumer, Owed: union(owed)}, nil
+}
+
+// sequences decodes the answer to a survey.
+func (a answer) sequences() (spans, error) {
+	if a.State == nil {
+		return a.Owed, nil
+	}
+	s, err := server.DecodeStreamState(a.State)
+	if err != nil {
+		return nil, err
+	}
+	return sequencesOf(s), nil
+}
+
+func sequencesOf(s *server.StreamReplicatedState) spans {
+	var deleted spans
+	for _, block := range s.Deleted {
+		var part spans
+		if first, last, n := block.State(); n == last-first+1 {
+			part.add(first, last)
+		} else {
+			block.Range(func(seq uint64) bool { part.add(seq, seq); return true })
+		}
+		deleted = append(deleted, part...)
+	}
+	return spans{{max(s.FirstSeq, 1), s.LastSeq}}.without(union(deleted))
+}

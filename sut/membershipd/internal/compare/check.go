@@ -1,0 +1,146 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+)
+
+const (
+	// confirmAfter outlasts the little that a leader does ahead of its log.
+	confirmAfter = time.Second
+	smallStream  = 256 << 10 // bytes; its contents are part of the first check
+)
+
+// finding is a confirmed difference of this node's replica.
+type finding struct {
+	what      string
+	waits     string // why it is not healed yet
+	fenced    bool   // another replica is better
+	decided   bool
+	tolerated bool // by /healthz, because only the rest of an upgrade can decide it
+}
+
+// check compares which sequences the replicas have, and acts if this node's replica is outvoted.
+func (c *Comparer) check(ctx context.Context, r *replica) {
+	o, err := c.judge(ctx, r)
+	if err != nil {
+		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
+	}
+	defer c.wakeUp()
+	c.update(func() {
+		r.busy, r.checked = false, r.checked || err == nil && o.decided() || errors.Is(err, errAlone)
+		c.checks--
+		r.periodic = time.Now().Add(checkInterval)
+		if err == nil && o.voters == o.size && r.finding == nil {
+			r.retry, r.notBefore = 0, time.Now().Add(confirmAfter)
+			return
+		}
+		limit := maxRetry
+		if err == nil && r.finding == nil { // the replica that is away checks itself when it returns
+			limit = checkInterval
+		}
+		r.retry = min(max(2*r.retry, hurry), limit)
+		r.due, r.notBefore = true, time.Now().Add(r.retry)
+		if !r.checked || r.finding != nil {
+			time.AfterFunc(r.retry, c.wakeUp)
+		}
+	})
+}
+
+func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
+	var suspected spans
+	var known *finding
+	var first bool
+	c.update(func() { suspected, known, first = r.suspected, r.finding, !r.checked })
+	whole := first && c.Rate > 0 && r.stream == nil && r.state().Bytes <= smallStream
+	o, err := c.compare(ctx, r, suspected, whole)
+	if err != nil {
+		return nil, err
+	}
+	at, _ := o.outvoted(o.own)
+	if len(at) > 0 && known == nil {
+		await.Sleep(ctx, confirmAfter)
+		if o, err = c.compare(ctx, r, at.sample(), false); err != nil {
+			return nil, err
+		}
+		again, _ := o.outvoted(o.own)
+		at = at.without(at.without(again))
+	}
+	if len(at) == 0 {
+		o.tell(ctx)
+		c.clear(r, o, suspected)
+		return o, nil
+	}
+	c.update(func() { r.suspected = at.sample() })
+	if known == nil || !known.decided || !o.decided() { // else keep the verdict on all messages
+		c.note(r, o)
+	}
+	c.tryHeal(ctx, r, o)
+	return o, nil
+}
+
+// compare examines these sequences and a sample of the uneven ones, or else the whole stream.
+func (c *Comparer) compare(ctx context.Context, r *replica, at spans, whole bool) (*round, error) {
+	o, err := c.begin(ctx, r)
+	if err != nil {
+		return nil, err
+	}
+	all, uneven, err := o.sequences()
+	if err != nil {
+		return nil, err
+	}
+	if whole {
+		at = all
+	}
+	return o, o.examine(ctx, union(at, uneven))
+}
+
+// note records that a round has outvoted this node's replica.
+func (c *Comparer) note(r *replica, o *round) {
+	at, _ := o.outvoted(o.own)
+	f := &finding{what: "in its last sequence", waits: "it is being healed", fenced: !slices.Contains(o.best(), o.own),
+		decided: o.decided(), tolerated: o.upgrading && !o.decided()}
+	if at = at.without(spans{{}}); len(at) > 0 {
+		f.what = fmt.Sprintf("in messages from %d to %d", at[0].First, at[len(at)-1].Last)
+	}
+	c.update(func() {
+		if r.finding == nil {
+			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.what)
+		}
+		r.finding = f
+	})
+	c.fenceAll()
+	c.Changed()
+}
+
+// clear acts on a round that has found nothing wrong with this node's replica.
+func (c *Comparer) clear(r *replica, o *round, examined spans) {
+	if !o.decided() && len(o.disputes) == 0 {
+		return
+	}
+	if c.Heal && r.stream == nil {
+		for seq := range o.leftovers.all {
+			_, _ = r.Store().RemoveMsg(seq) // it may be gone by now
+		}
+	} else if c.Heal && !r.Node.Leader() {
+		_ = r.DropRemoved(slices.Collect(o.leftovers.all)) // the next check tries again
+	}
+	var was *finding
+	c.update(func() {
+		was, r.finding, r.suspected = r.finding, nil, r.suspected.without(examined)
+		if r.replaced {
+			c.healed.Add(func() string { return r.name + ": differed " + was.what })
+		}
+		r.replaced = false
+	})
+	if was != nil {
+		c.Log.Warn("this node's replica agrees with the others again", "what", r.name)
+		c.fenceAll()
+		c.Changed()
+	}
+}

@@ -1,0 +1,94 @@
+package compare
+
+import (
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const (
+	leaderSilence = 3 * unexported.RaftHeartbeat
+	// lastResort is longer than an election. Only the fenced replica's log may be long enough to win one.
+	lastResort = 10 * time.Second
+)
+
+// fence keeps a replica from leading and from answering reads. It still votes, and stores its log.
+type fence struct {
+	hopeful time.Time // when the group last had a leader, or no quorum to elect one
+	waived  bool
+	pauses  unexported.Pauses
+}
+
+// fenceAll fences the replicas that differ and their consumers, and frees the others.
+func (c *Comparer) fenceAll() {
+	c.fencer.Lock()
+	defer c.fencer.Unlock()
+	wanted := map[*replica]bool{} // whether the verdict is decided
+	c.update(func() {
+		for _, r := range c.replicas {
+			for _, cause := range []*replica{r, r.stream} {
+				if cause != nil && cause.finding != nil && cause.finding.fenced {
+					wanted[r] = cause.finding.decided
+				}
+			}
+		}
+	})
+	for r, f := range c.fences {
+		if _, stays := wanted[r]; !stays {
+			delete(c.fences, r)
+			c.free(r, f)
+		}
+	}
+	for r, decided := range wanted {
+		if c.fences[r] == nil {
+			c.fences[r] = &fence{hopeful: time.Now(), pauses: unexported.Pauses{}}
+		}
+		if r.stream == nil {
+			r.StopDirectGets()
+			c.fences[r].pauses.Set(r.Member, decided)
+		}
+		c.keepFromLeading(r, c.fences[r])
+	}
+}
+
+func (c *Comparer) keepFromLeading(r *replica, f *fence) {
+	if s, known := c.raft.Status(r.Node); known {
+		up, nodes := c.Up(), 1
+		for _, id := range s.Members {
+			if up[c.js.NodeName(id)] {
+				nodes++
+			}
+		}
+		relieved := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
+			return p.ID != c.self && p.Current
+		})
+		if relieved || nodes < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < leaderSilence {
+			f.hopeful = time.Now()
+		}
+		waived := time.Since(f.hopeful) > lastResort
+		if waived && !f.waived {
+			c.Log.Warn("no other replica is elected: one that differs may lead until another has its log", "what", r.name)
+		}
+		f.waived = waived
+	}
+	r.Node.SetObserver(!f.waived)
+	if !f.waived {
+		_ = r.Node.StepDown() // fails unless it leads
+	}
+}
+
+func (c *Comparer) free(r *replica, f *fence) {
+	if c.js.Replica(r.asset).Err == nil { // else the server has made it an observer too
+		r.Node.SetObserver(false)
+	}
+	if r.stream != nil {
+		return
+	}
+	f.pauses.Set(r.Member, false)
+	if err := r.ResumeDirectGets(); err != nil && !r.closed() {
+		c.Log.Warn("this node's replica does not answer direct gets", "what", r.name, "error", err)
+	}
+}

@@ -1,0 +1,140 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const (
+	// The pause after a replica was replaced grows, so that a cause which persists makes no loop.
+	firstHealPause = 5 * time.Second
+	healPauseGrows = 3
+	maxHealPause   = time.Hour
+	copyPoll       = 100 * time.Millisecond
+)
+
+// tryHeal heals one replica at a time, or notes why it does not.
+func (c *Comparer) tryHeal(ctx context.Context, r *replica, o *round) {
+	waits := func(why string) { c.update(func() { r.finding.waits = why }) }
+	switch {
+	case !c.Heal:
+		waits("it is not healed, because of --on-corruption=halt")
+	case !o.decided():
+		waits(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", o.voters, o.size))
+	case time.Now().Before(r.nextHeal):
+		if r.replaced {
+			waits("it differs again after a repair; the next one begins at " + r.nextHeal.UTC().Format(time.RFC3339))
+		}
+	case c.healer.TryLock():
+		defer c.healer.Unlock()
+		if err := c.heal(ctx, r); err != nil && ctx.Err() == nil {
+			c.Log.Warn("a replica that differs is not healed yet", "what", r.name, "why", err)
+			waits(err.Error())
+		}
+	}
+}
+
+// heal compares all messages first. That finds those which only this replica has, and proves that the
+// leader's copy is the best one and can be read.
+func (c *Comparer) heal(ctx context.Context, r *replica) error {
+	began := time.Now()
+	var suspected spans
+	c.update(func() { suspected = r.suspected })
+	soon(ctx, func() bool { return c.current(r) }) // it may have just stepped down
+	o, err := c.compare(ctx, r, suspected, r.stream == nil)
+	r.nextHeal = time.Now().Add(max(time.Second, healPauseGrows*time.Since(began)))
+	if err != nil {
+		return err
+	}
+	if _, n := o.outvoted(o.own); n == 0 || !o.decided() {
+		return nil // the next check tells
+	}
+	c.note(r, o)
+	leader := slices.Index(o.nodes, r.Node.GroupLeader())
+	if best := o.best(); slices.Contains(best, o.own) || !slices.Contains(best, leader) {
+		o.tell(ctx)
+		return errors.New("it waits for other replicas that differ")
+	}
+	kept, err := c.keep(r, o.only(o.own, leader))
+	if err != nil {
+		return fmt.Errorf("keep aside what only this replica has: %w", err)
+	}
+	defer c.listKept()
+	r.healing.Store(true)
+	defer r.healing.Store(false)
+	s, err := c.adoptSnapshot(ctx, r, o.nodes[leader])
+	if err != nil {
+		return errors.Join(err, os.RemoveAll(kept))
+	}
+	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", kept)
+	err = c.replace(ctx, r, s)
+	if time.Since(r.lastHeal) > 2*maxHealPause {
+		r.healPause = 0
+	}
+	r.healPause = min(max(healPauseGrows*r.healPause, firstHealPause), maxHealPause)
+	r.lastHeal, r.nextHeal = time.Now(), time.Now().Add(r.healPause)
+	c.update(func() { r.replaced, r.retry = true, 0 })
+	return err
+}
+
+// adoptSnapshot leaves the replica paused, unless it fails. A paused replica cannot lead, so two never
+// copy from each other.
+func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string) (s unexported.RaftSnapshot, _ error) {
+	if err := r.Node.PauseApply(); err != nil {
+		return s, err
+	}
+	group := r.asset.Group
+	a, err := c.ask(ctx, leader, request{Verb: snapshot, Group: group,
+		After: moment{Commits: map[string]uint64{group: c.js.Log(r.Member).Commit}}})
+	if err == nil && !soon(ctx, func() (done bool) {
+		done, err = c.raft.InstallSnapshot(r.Member, a.Snapshot)
+		return done || err != nil
+	}) {
+		err = errNotCurrent
+	}
+	if err != nil {
+		r.Node.ResumeApply()
+		return s, fmt.Errorf("get the leader's snapshot: %w", err)
+	}
+	return a.Snapshot, nil
+}
+
+// replace makes the replica one that is behind its snapshot. The server then fills it from the leader,
+// also after a crash.
+func (c *Comparer) replace(ctx context.Context, r *replica, s unexported.RaftSnapshot) error {
+	err := c.dropIndex(r)
+	if err == nil {
+		err = r.Discard(s)
+	}
+	if !r.Node.DrainAndReplaySnapshot() {
+		return errors.New("the replica cannot read its snapshot; restart this node")
+	}
+	if r.stream != nil {
+		r.Node.ResumeApply() // a stream does that itself
+	}
+	await.Until(ctx, copyPoll, func() bool { return r.closed() || c.raft.Resumed(r.Member) })
+	return err
+}
+
+// dropIndex removes what would describe the old blocks. The new ones get the same numbers.
+func (c *Comparer) dropIndex(r *replica) error {
+	blocks, err := unexported.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
+	files, found := c.Keys.Find(c.DataDir, r.asset.Account+"/"+r.asset.Stream, false)
+	if r.stream != nil || blocks == nil || !found {
+		return err
+	}
+	blocks.ForgetDropped()
+	if err := os.Remove(filepath.Join(files.Dir, "msgs", "index.db")); !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	return nil
+}

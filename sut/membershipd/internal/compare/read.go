@@ -1,0 +1,159 @@
+package compare
+
+import (
+	"encoding/binary"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/minio/highwayhash"
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const (
+	pageCost    = 4 << 20         // ends the answer to a read
+	messageCost = 1 << 10         // at least, so that the rate limits the number of small messages too
+	expirySlack = 2 * time.Second // the server expires messages by a coarse clock
+)
+
+// What a replica has at a sequence. Higher values are checksums.
+const (
+	absent uint64 = iota
+	moot          // the message expires, or is not for this consumer
+	acked         // the stream may remove the message at any time
+	present
+)
+
+// A summer returns what a replica has at a sequence, and how many bytes it has read for that.
+type summer func(seq uint64) (sum uint64, size int, err error)
+
+func (c *Comparer) read(r *replica, q request) (a answer, err error) {
+	var sumOf summer
+	if r.stream == nil {
+		sumOf, a.End, err = r.streamSummer(time.Unix(0, q.After.Time).Add(expirySlack))
+	} else {
+		sumOf, a.End, err = r.consumerSummer()
+	}
+	if err != nil {
+		return a, err
+	}
+	verified := span{0, endless}
+	if q.Gently {
+		c.update(func() { verified = r.verified })
+		defer c.update(func() { r.verified = verified })
+	}
+	for seq := range q.Spans.all {
+		if seq < verified.First || seq > verified.Last {
+			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
+			if err != nil {
+				return a, err
+			}
+			verified.Last = last
+		}
+		verified.First = seq + 1
+		sum, size, err := sumOf(seq)
+		if err != nil {
+			return a, fmt.Errorf("read message %d: %w", seq, err)
+		}
+		c.readBytes.Add(int64(size))
+		a.Sums = binary.LittleEndian.AppendUint64(a.Sums, sum)
+		if a.Cost += max(int64(size), messageCost); a.Cost >= pageCost {
+			break
+		}
+	}
+	return a, nil
+}
+
+func (r *replica) streamSummer(now time.Time) (_ summer, end uint64, err error) {
+	cfg, load := r.StreamConfig(), r.Loader()
+	var consumers []deliveries
+	for _, m := range r.removers() {
+		d, err := deliveriesOf(m)
+		if err != nil {
+			return nil, 0, err
+		}
+		consumers = append(consumers, d)
+	}
+	hash, err := highwayhash.New64(make([]byte, highwayhash.Size))
+	var head []byte
+	return func(seq uint64) (uint64, int, error) {
+		m, err := load(seq)
+		if m == nil {
+			return absent, 0, err
+		}
+		size := len(m.Subject) + len(m.Header) + len(m.Body)
+		if m.Expired(&cfg, now) {
+			return moot, size, nil
+		}
+		if isAcked(cfg.Retention, consumers, m) {
+			return acked, size, nil
+		}
+		head = head[:0]
+		for _, n := range []int64{m.Time, int64(len(m.Subject)), int64(len(m.Header))} {
+			head = binary.AppendVarint(head, n)
+		}
+		head = append(append(head, m.Subject...), m.Header...)
+		hash.Reset()
+		hash.Write(head)
+		hash.Write(m.Body)
+		return max(hash.Sum64(), present), size, nil
+	}, r.state().LastSeq, err
+}
+
+// isAcked follows the server: a work queue keeps jobs without a consumer, and both kinds of stream keep
+// messages that have used up max_deliver.
+func isAcked(retention server.RetentionPolicy, consumers []deliveries, m *unexported.Message) bool {
+	done := retention == server.InterestPolicy
+	for _, d := range consumers {
+		if !d.matches(m.Subject) {
+			continue
+		}
+		if d.owes(m.Seq) || d.Redelivered[m.Seq] > 0 {
+			return false
+		}
+		done = true
+	}
+	return done
+}
+
+// consumerSummer says which messages a consumer still owes. Its bare numbers would not do: only its
+// leader moves them past messages that are purged.
+func (r *replica) consumerSummer() (_ summer, end uint64, err error) {
+	d, err := deliveriesOf(r.Member)
+	if err != nil {
+		return nil, 0, err
+	}
+	load := r.Loader()
+	return func(seq uint64) (uint64, int, error) {
+		if !d.owes(seq) {
+			return absent, 0, nil
+		}
+		m, err := load(seq)
+		if m == nil || !d.matches(m.Subject) {
+			return moot, 0, err
+		}
+		return present, len(m.Body), nil
+	}, d.Delivered.Consumer, nil
+}
+
+// deliveries is the state of a consumer's replica.
+type deliveries struct {
+	*server.ConsumerState
+	filters []string
+}
+
+func deliveriesOf(m unexported.Member) (d deliveries, err error) {
+	d.ConsumerState, d.filters, err = m.ConsumerState()
+	return d, err
+}
+
+func (d deliveries) owes(seq uint64) bool {
+	return seq > d.Delivered.Stream || seq > d.AckFloor.Stream && d.Pending[seq] != nil
+}
+
+func (d deliveries) matches(subject string) bool {
+	return len(d.filters) == 0 ||
+		slices.ContainsFunc(d.filters, func(f string) bool { return server.SubjectMatchesFilter(subject, f) })
+}

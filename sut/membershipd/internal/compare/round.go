@@ -1,0 +1,195 @@
+package compare
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+)
+
+// round is one comparison of a group's replicas. It pauses none of them.
+//
+// A message is stored once, and removed once. So if one replica lacks it, another that has applied at
+// least as much must lack it too. Each request therefore waits for the moment of all earlier answers.
+type round struct {
+	tally
+	c *Comparer
+	r *replica
+
+	nodes     []string // that answer, by number
+	own       int
+	upgrading bool // a node runs a release that does not compare
+	gently    bool
+	after     moment
+	surveys   []answer
+	end       uint64       // that all must reach; 0 once that is known
+	leftovers spans        // messages of this replica that await a removal which will not come
+	keepers   map[int]bool // other replicas with such messages, which this one lacks
+}
+
+// begin surveys the replicas. It fails unless this one and another answer.
+func (c *Comparer) begin(ctx context.Context, r *replica) (*round, error) {
+	if !c.current(r) {
+		return nil, errNotCurrent
+	}
+	nodes, up := slices.Sorted(slices.Values(r.Node.VotingPeerNames())), c.Up()
+	if i := slices.Index(nodes, r.Node.GroupLeader()); i > 0 {
+		nodes[0], nodes[i] = nodes[i], nodes[0]
+	}
+	o := &round{tally: tally{size: len(nodes)}, c: c, r: r, after: moment{Commits: map[string]uint64{}},
+		keepers: map[int]bool{}}
+	o.nodes = slices.DeleteFunc(nodes, func(id string) bool {
+		return id != c.self && !up[c.js.NodeName(id)] && time.Since(c.since) > answerLimit // unknown at first
+	})
+	answers, errs := o.askAll(ctx, request{Verb: survey})
+	nodes, o.nodes = o.nodes, nil
+	for i, id := range nodes {
+		o.upgrading = o.upgrading || errors.Is(errs[i], nats.ErrNoResponders) && up[c.js.NodeName(id)]
+		if errs[i] == nil {
+			o.nodes, o.surveys = append(o.nodes, id), append(o.surveys, answers[i])
+		}
+	}
+	o.voters, o.own = len(o.nodes), slices.Index(o.nodes, c.self)
+	switch {
+	case o.own >= 0 && o.voters > 1:
+	case slices.ContainsFunc(errs, func(err error) bool { return err != nil && !errors.Is(err, nats.ErrNoResponders) }):
+		return nil, errors.Join(errs...)
+	default:
+		return nil, errAlone
+	}
+	mirror := r.stream == nil && r.StreamConfig().Mirror != nil // its leader alone skips to the origin's start
+	for _, a := range o.surveys {
+		if a.End != o.surveys[0].End && !mirror {
+			o.end = max(o.end, a.End, o.surveys[0].End)
+		}
+	}
+	return o, nil
+}
+
+var errAlone = errors.New("no other replica answers")
+
+func (o *round) askAll(ctx context.Context, q request) ([]answer, []error) {
+	q.Group, q.After, q.Gently = o.r.asset.Group, o.after, o.gently
+	answers, errs := make([]answer, len(o.nodes)), make([]error, len(o.nodes))
+	_ = await.Each(len(o.nodes), func(i int) error {
+		answers[i], errs[i] = o.c.ask(ctx, o.nodes[i], q)
+		return nil
+	})
+	for _, a := range answers {
+		o.after.advance(a.At)
+	}
+	return answers, errs
+}
+
+// sequences returns those that any replica has, and a sample of those that each one lacks.
+func (o *round) sequences() (all, uneven spans, err error) {
+	var sets []spans
+	for i, a := range o.surveys {
+		if i > 0 && a.State != nil && bytes.Equal(a.State, o.surveys[0].State) {
+			continue
+		}
+		set, err := a.sequences()
+		if err != nil {
+			return nil, nil, err
+		}
+		sets = append(sets, set)
+	}
+	all = union(sets...)
+	for _, set := range sets {
+		uneven = union(uneven, all.without(set).sample())
+	}
+	return all, uneven, nil
+}
+
+// examine compares the replicas at all these sequences.
+func (o *round) examine(ctx context.Context, at spans) (err error) {
+	for at = at.without(spans{{}}); err == nil && (len(at) > 0 || o.end > 0); {
+		_, err = o.page(ctx, &at)
+	}
+	return err
+}
+
+// page compares the first sequences, and removes them from the set.
+func (o *round) page(ctx context.Context, at *spans) (cost int64, err error) {
+	var again spans
+	first := map[uint64][]uint64{}
+	cost, err = o.read(ctx, at, func(seq uint64, sums []uint64) {
+		if slices.Min(sums) != slices.Max(sums) {
+			again.add(seq, seq)
+			first[seq] = slices.Clone(sums)
+		}
+	})
+	for err == nil && len(again) > 0 {
+		_, err = o.read(ctx, &again, func(seq uint64, sums []uint64) {
+			if slices.Equal(sums, first[seq]) {
+				o.count(seq, sums)
+			}
+		})
+	}
+	return cost, err
+}
+
+// count takes a difference that two reads have shown.
+func (o *round) count(seq uint64, sums []uint64) {
+	switch {
+	case !slices.Contains(sums, moot) && !slices.Contains(sums, acked):
+		o.vote(seq, sums)
+	case !o.mayGo(sums):
+	case o.awaitsRemoval(sums[o.own]):
+		o.leftovers.add(seq, seq)
+	case sums[o.own] == absent && o.c.Heal: // or two nodes that do not heal would keep telling each other
+		for i, sum := range sums {
+			o.keepers[i] = o.keepers[i] || sum == acked
+		}
+	}
+}
+
+// awaitsRemoval reports whether a message stays until the leader proposes to remove it.
+func (o *round) awaitsRemoval(sum uint64) bool {
+	leadersJob := o.r.stream != nil || o.r.StreamConfig().SubjectDeleteMarkerTTL > 0
+	return sum == acked || sum == moot && leadersJob && !o.r.Node.Leader()
+}
+
+// mayGo reports whether a majority lacks a message, or any replica does and the leader has no use for it.
+func (o *round) mayGo(sums []uint64) bool {
+	leaderDone := o.nodes[0] == o.r.Node.GroupLeader() && (sums[0] == absent || sums[0] == acked)
+	return leaderDone && slices.Contains(sums, absent) ||
+		o.voters > o.size/2 && slices.Sorted(slices.Values(sums))[o.size/2] == absent
+}
+
+func (o *round) read(ctx context.Context, at *spans, each func(seq uint64, sums []uint64)) (cost int64, err error) {
+	answers, errs := o.askAll(ctx, request{Verb: read, Spans: (*at)[:min(len(*at), maxSpans)]})
+	if err := errors.Join(errs...); err != nil {
+		return 0, err
+	}
+	n, sums := pageCost, make([]uint64, o.voters)
+	for i, a := range answers {
+		n, cost = min(n, len(a.Sums)/sumSize), max(cost, a.Cost)
+		if a.End >= o.end {
+			sums[i] = present
+		}
+	}
+	o.vote(0, sums)
+	o.end = 0
+	for k := 0; k < n && len(*at) > 0; k++ {
+		for i, a := range answers {
+			sums[i] = a.sum(k)
+		}
+		each(at.pop(), sums)
+	}
+	return cost, ctx.Err()
+}
+
+// tell makes the replicas that were outvoted, or have leftovers, look for themselves. A node heals only its own.
+func (o *round) tell(ctx context.Context) {
+	for i, node := range o.nodes {
+		if at, n := o.outvoted(i); n > 0 || o.keepers[i] {
+			_, _ = o.c.ask(ctx, node, request{Verb: suspect, Group: o.r.asset.Group, Spans: at.sample()}) // or next time
+		}
+	}
+}

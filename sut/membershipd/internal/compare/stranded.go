@@ -1,0 +1,116 @@
+package compare
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+const fetchBytes = 1 << 20 // of one answer, plus a message
+
+// copied is a message as in a catch-up.
+type copied struct {
+	Seq     uint64 `json:"seq"`
+	Command []byte `json:"command"`
+}
+
+// CatchUp fills a replica that is behind its snapshot from other followers. The server asks only a leader,
+// and none can be elected while such a replica has the longest log. The goroutine that applies the log must
+// call it, and then apply the snapshot again. stream is ACCOUNT/NAME.
+func (c *Comparer) CatchUp(ctx context.Context, stream string) {
+	for _, r := range c.all() {
+		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream || r.Node.PauseApply() != nil {
+			continue
+		}
+		if err := c.catchUp(ctx, r); err != nil {
+			c.Log.Warn("a replica cannot catch up without a leader", "what", r.name, "why", err)
+		}
+	}
+}
+
+func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
+	index, encoded, err := r.Node.LoadLastSnapshot()
+	if err != nil {
+		return err
+	}
+	goal, err := server.DecodeStreamState(encoded)
+	if err != nil {
+		return err
+	}
+	wanted := sequencesOf(goal)
+	missing := func() spans { return wanted.without(spans{{0, r.state().LastSeq}}) }
+	var doubts error
+	for _, node := range slices.Sorted(slices.Values(r.Node.PeerNames())) {
+		if node != c.self {
+			doubts = errors.Join(doubts, c.copyFrom(ctx, node, r, index, missing))
+		}
+	}
+	if rest := missing(); len(rest) > 0 {
+		if doubts != nil || r.Store().Type() == server.FileStorage { // a disk may come back
+			return errors.Join(fmt.Errorf("no replica has sent the messages from %d on", rest[0].First), doubts)
+		}
+		c.Log.Error("messages of a stream in memory are LOST: each node that had them has restarted", "what", r.name,
+			"from", rest[0].First, "to", goal.LastSeq)
+	}
+	c.Log.Info("a replica has caught up without a leader", "what", r.name)
+	return r.SkipTo(goal.LastSeq)
+}
+
+// copyFrom returns nil when the node has no more to give for the snapshot at index.
+func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64, missing func() spans) error {
+	group := r.asset.Group
+	for rest := missing(); len(rest) > 0; rest = missing() {
+		if name := c.js.NodeName(node); !c.Up()[name] {
+			return fmt.Errorf("%s is down", name)
+		}
+		a, err := c.ask(ctx, node, request{Verb: fetch, Group: group, Spans: rest[:min(len(rest), maxSpans)],
+			After: moment{Commits: map[string]uint64{group: index}}})
+		if err != nil || a.End == 0 {
+			return err
+		}
+		for _, m := range a.Messages {
+			if err := r.Append(m.Seq, m.Command); err != nil {
+				return err
+			}
+		}
+		if err := r.SkipTo(a.End); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// fetch returns the first messages of a request. Those up to End that it leaves out were removed.
+func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
+	var differs bool
+	c.update(func() { differs = r.finding != nil })
+	if now := c.js.Replica(r.asset); differs || now.Node != r.Node || now.Err != nil || !now.Running {
+		return a, errNotCurrent
+	}
+	logged, committed, _ := r.Node.Progress()
+	load := r.Loader()
+	for seq := range q.Spans.without(spans{{r.state().LastSeq + 1, endless}}).all {
+		m, err := load(seq)
+		if err != nil {
+			return a, err
+		}
+		if m != nil {
+			command := m.Command()
+			a.Messages, a.Cost = append(a.Messages, copied{seq, command}), a.Cost+int64(len(command))
+		}
+		a.End = seq
+		if a.Cost >= fetchBytes {
+			break
+		}
+	}
+	switch {
+	case r.state().LastSeq < a.End: // it was cut back meanwhile
+		return a, errNotCurrent
+	case a.End == 0 && committed < min(logged, q.After.Commits[q.Group]):
+		return a, errors.New("its log has entries that it cannot apply without a leader")
+	}
+	return a, nil
+}
