@@ -1,0 +1,162 @@
+package calls
+
+import (
+	"cmp"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// admission has the checks that the meta leader lacks. It leaves malformed requests to the server.
+type admission struct {
+	*Guard
+
+	js   *unexported.Assigner
+	turn sync.Mutex // a check sees the proposals of all calls before it
+}
+
+// check returns why a call for a stream is refused, or nil.
+type check func(c *unexported.Call, stream string) *server.ApiError
+
+func (a *admission) intercept() error {
+	return errors.Join(
+		a.before(server.JSApiStreamCreate, a.stream), a.before(server.JSApiStreamUpdate, a.stream),
+		a.before(server.JSApiConsumerCreate, a.consumer), a.before(server.JSApiConsumerCreateEx, a.consumer),
+		a.before(server.JSApiDurableCreate, a.consumer),
+		unexported.Intercept(a.srv, server.JSApiStreamRestore, func(c *unexported.Call) {
+			a.hurry.Store(2 * idleTicks)
+			if name := (streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]}); a.watch(name) == nil {
+				a.restoring.Store(name, true)
+			}
+			c.Proceed()
+		}))
+}
+
+func (a *admission) before(subject string, refusal check) error {
+	nameAt := strings.Index(subject, "*")
+	return unexported.Intercept(a.srv, subject, func(c *unexported.Call) {
+		stream, _, _ := strings.Cut(c.Subject[nameAt:], ".")
+		if s := a.watch(streamName{c.Account.Name, stream}); s != nil && subject == server.JSApiStreamUpdate {
+			s.replica.AllowGroup()
+		} else if s != nil && startsByTime(c) {
+			s.orderTimes()
+		}
+		if a.srv.JetStreamIsLeader() {
+			a.turn.Lock()
+			defer a.turn.Unlock()
+			if why := refusal(c, stream); why != nil {
+				c.Refuse(why)
+				return
+			}
+		}
+		c.Proceed()
+	})
+}
+
+func startsByTime(c *unexported.Call) bool {
+	var request server.CreateConsumerRequest
+	return json.Unmarshal(c.Body, &request) == nil && request.Config.OptStartTime != nil
+}
+
+// stream refuses settings with which this stream, or a copy of it, would not start again.
+func (a *admission) stream(c *unexported.Call, name string) *server.ApiError {
+	var config server.StreamConfig
+	var fields map[string]json.RawMessage
+	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
+		return nil //nolint:nilerr // the server answers it
+	}
+	if err := cmp.Or(checkSeal(&config), checkSources(&config), a.checkCopies(c.Account.Name, &config)); err != nil {
+		return server.NewJSStreamInvalidConfigError(err)
+	}
+	if sealsMarkers(&config) {
+		a.log.Info("a seal ends subject_delete_marker_ttl, as it ends max_age", "account", c.Account.Name, "stream", name)
+		delete(fields, "subject_delete_marker_ttl")
+		fields["allow_msg_ttl"] = json.RawMessage("true") // the markers implied it
+		c.Body, _ = json.Marshal(fields)                  // cannot fail
+	}
+	return nil
+}
+
+// sealsMarkers reports settings that contradict each other: markers need the purges that a seal denies.
+func sealsMarkers(c *server.StreamConfig) bool { return c.Sealed && c.SubjectDeleteMarkerTTL > 0 }
+
+// checkSeal knows the settings that exclude "discard: new". A seal sets that after the leader's checks.
+func checkSeal(c *server.StreamConfig) error {
+	if c.Sealed && (c.AllowMsgSchedules || c.AllowMsgCounter) {
+		return errors.New("a stream with schedules or counters cannot be sealed, it would not start again; " +
+			"copy it into a stream that has it as its source, and seal that one")
+	}
+	return nil
+}
+
+func checkSources(c *server.StreamConfig) error {
+	for _, s := range c.Sources {
+		if s != nil && s.FilterSubject != "" && !server.IsValidSubject(s.FilterSubject) {
+			return fmt.Errorf("the filter %q of the source %s is not a valid subject", s.FilterSubject, s.Name)
+		}
+	}
+	return nil
+}
+
+func (a *admission) checkCopies(account string, origin *server.StreamConfig) error {
+	if origin.MaxMsgSize <= 0 {
+		return nil
+	}
+	copies := func(s *server.StreamSource) bool { return s != nil && s.External == nil && s.Name == origin.Name }
+	for _, c := range a.js.Streams(account) {
+		if c.Name != origin.Name && c.MaxMsgSize > 0 && c.MaxMsgSize < origin.MaxMsgSize &&
+			(copies(c.Mirror) || slices.ContainsFunc(c.Sources, copies)) {
+			return fmt.Errorf("the stream %s copies this one and would not start again; first raise its max_msg_size "+
+				"from %d to %d", c.Name, c.MaxMsgSize, origin.MaxMsgSize)
+		}
+	}
+	return nil
+}
+
+// consumer refuses a filter that shares jobs with another consumer of a work queue, as a single server does.
+func (a *admission) consumer(c *unexported.Call, stream string) *server.ApiError {
+	var queue bool
+	a.js.With(c.Account.Name, stream, func(s unexported.Assignment) {
+		queue = s.Config.Retention == server.WorkQueuePolicy
+	})
+	var request server.CreateConsumerRequest
+	if !queue || json.Unmarshal(c.Body, &request) != nil {
+		return nil //nolint:nilerr // the server answers it
+	}
+	name, wanted := cmp.Or(request.Config.Name, request.Config.Durable), jobsOf(request.Config)
+	others := a.js.Consumers(c.Account.Name, stream)
+	present, exists := others[name]
+	unfiltered := request.Config.FilterSubject == "" && len(request.Config.FilterSubjects) == 0
+	switch {
+	case exists && (request.Action == server.ActionCreate || slices.Equal(jobsOf(present), wanted)),
+		!exists && (request.Action == server.ActionUpdate || unfiltered):
+		return nil // the server's own answer is right
+	}
+	delete(others, name)
+	for _, other := range others {
+		for _, taken := range jobsOf(other) {
+			if slices.ContainsFunc(wanted, func(f string) bool { return server.SubjectsCollide(f, taken) }) {
+				return server.NewJSConsumerWQConsumerNotUniqueError()
+			}
+		}
+	}
+	return nil
+}
+
+// jobsOf returns the subjects that a consumer of a work queue must have to itself.
+func jobsOf(c server.ConsumerConfig) []string {
+	switch {
+	case c.Direct || c.Sourcing:
+		return nil
+	case len(c.FilterSubjects) > 0:
+		return c.FilterSubjects
+	}
+	return []string{cmp.Or(c.FilterSubject, ">")}
+}

@@ -1,0 +1,177 @@
+// Package calls keeps ordinary calls of JetStream from harming the embedded server. CALLS.md has the
+// cases.
+//
+//	admission.go     the meta leader assigns nothing that replicas cannot run
+//	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
+//	restore.go       a node keeps no part of a backup that it has not received in full
+//	mirror.go        all replicas of a mirror begin at the same sequence
+//	consumer.go      only a client's ack moves an ack floor past a message
+//	interest.go      an interest stream keeps the messages that have used up max_deliver
+package calls
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const (
+	interval = time.Second
+	// A healthy node looks at the assignments only at every fifth tick.
+	idleTicks = 5
+)
+
+// Guard serves one server.
+type Guard struct {
+	srv    *server.Server
+	log    *slog.Logger
+	failOn func(error)
+
+	mu      sync.Mutex
+	streams map[streamName]*stream
+
+	assigner   atomic.Pointer[unexported.Assigner]
+	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
+	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
+	marks      sync.Map     // streamName -> file that marks its restore as unfinished
+	hurry      atomic.Int64 // ticks for which it looks at the assignments in any case
+}
+
+type streamName struct{ Account, Stream string }
+
+// New takes a server that has not started. failOn gets nil, or an error about unknown internals.
+func New(srv *server.Server, log *slog.Logger, failOn func(error)) *Guard {
+	return &Guard{srv: srv, log: log, failOn: failOn, streams: map[streamName]*stream{}}
+}
+
+// Overhear returns the logger for the server, which has no other hook before a stream starts or leads.
+func (g *Guard) Overhear(next server.Logger) server.Logger { return notices{next, g} }
+
+type notices struct {
+	server.Logger
+
+	guard *Guard
+}
+
+// Noticef implements server.Logger.
+func (n notices) Noticef(format string, v ...any) {
+	n.Logger.Noticef(format, v...)
+	switch {
+	case strings.Contains(format, "Restored %s messages for stream '%s > %s'"):
+		if s := n.guard.watch(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])}); s != nil {
+			s.orderTimes() // before a replay, the server finds the window for duplicates by time
+		}
+	case format == "Starting restore for stream '%s > %s'":
+		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
+	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next
+		n.guard.completeRestore(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])})
+	case format == "JetStream cluster new stream leader for '%s > %s'":
+		n.guard.endRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
+		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil {
+			n.guard.failOn(s.elected())
+		}
+	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
+		if m, ok := unexported.MachineOf(n.guard.srv, fmt.Sprint(v[0]), fmt.Sprint(v[1])); ok {
+			n.guard.failOn(m.SelectStart(fmt.Sprint(v[2])))
+		}
+	}
+}
+
+// Warnf implements server.Logger. The server notes a failed restore in its first assignment, which a
+// client may have replaced by creating or editing the stream.
+func (n notices) Warnf(format string, v ...any) {
+	n.Logger.Warnf(format, v...)
+	if format == "Stream create failed for '%s > %s': %v" {
+		n.guard.keepLog(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
+	}
+	if js := n.guard.assigner.Load(); js != nil && format == "Stream restore failed for '%s > %s': %v" {
+		go js.With(fmt.Sprint(v[0]), fmt.Sprint(v[1]), func(a unexported.Assignment) {
+			if a.LogDeleted() {
+				n.guard.unrestored.Store(a.Group, true)
+			}
+		})
+	}
+}
+
+// keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
+// may have acknowledged messages that the store lacks.
+func (g *Guard) keepLog(name streamName) {
+	if js, err := unexported.OpenAssigner(g.srv); js != nil && err == nil && g.hasFiles(name) { // Start may come later
+		if node := js.Detach(unexported.Asset{Account: name.Account, Stream: name.Stream}); node != nil {
+			node.Stop()
+			node.WaitForStop()
+		}
+	}
+}
+
+func (g *Guard) hasFiles(name streamName) bool {
+	_, err := os.Stat(filepath.Join(g.srv.StoreDir(), name.Account, "streams", name.Stream))
+	return !errors.Is(err, os.ErrNotExist)
+}
+
+// watch returns nil if the server has no replica.
+func (g *Guard) watch(name streamName) *stream {
+	replica, ok := unexported.MachineOf(g.srv, name.Account, name.Stream)
+	if !ok {
+		return nil
+	}
+	g.mu.Lock()
+	s := g.streams[name]
+	if s == nil || s.replica != replica {
+		s = &stream{name: name.Stream, replica: replica}
+		g.streams[name] = s
+	}
+	g.mu.Unlock()
+	s.once.Do(func() { g.failOn(s.open()) })
+	return s
+}
+
+// Start guards a server that runs, until ctx ends. Its checks must come last, so call it before any other
+// use of unexported.Intercept. sys is in the system account. whole reports whether the node is healthy.
+func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, whole func() bool) error {
+	assigner, err := unexported.OpenAssigner(g.srv)
+	if assigner == nil || err != nil {
+		return err // without an error the server stops
+	}
+	g.assigner.Store(assigner)
+	m := &mender{Guard: g, js: assigner, sys: sys, self: g.srv.NodeName()}
+	tasks.Go(func() {
+		for n := 0; tick.Wait(ctx, interval); n++ {
+			if g.hurry.Add(-1) >= 0 || n%idleTicks == 0 || !whole() {
+				m.look(ctx)
+			}
+		}
+	})
+	tasks.Go(func() {
+		for tick.Wait(ctx, interval) {
+			for name := range g.marks.Range {
+				if s := g.watch(name.(streamName)); s != nil && !s.replica.Unassigned("") {
+					g.endRestore(name.(streamName))
+				}
+			}
+			g.mu.Lock()
+			all := slices.Collect(maps.Values(g.streams))
+			g.mu.Unlock()
+			for _, s := range all {
+				s.tend()
+				g.failOn(s.keepFailedJobs())
+			}
+		}
+	})
+	return errors.Join(m.listen(), (&admission{Guard: g, js: assigner}).intercept())
+}

@@ -1,0 +1,295 @@
+package calls_test
+
+import (
+	"context"
+	"encoding/json"
+	"flag"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"net/url"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+var (
+	plain    = flag.Bool("plain", false, "leave the Guard out, to see which of the bugs nats-server still has")
+	patience = flag.Duration("patience", 90*time.Second, "of each wait")
+)
+
+const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
+system_account: SYS`
+
+// cluster is three nats-servers in this process.
+type cluster struct {
+	*testing.T
+
+	routes, dirs   []string
+	servers        []*server.Server
+	stops          []func()
+	overhear       []func() // the two steps that give each server its Guard
+	guard          []func()
+	syncAlways     bool
+	firstSnapshots *sync.Map // by Raft group: the last sequence in the snapshot of its first leader
+	js             jetstream.JetStream
+}
+
+func newCluster(t *testing.T, guarded bool) *cluster {
+	t.Parallel()
+	c := &cluster{T: t, firstSnapshots: new(sync.Map)}
+	ports, err := loopback.ReserveAll(3)
+	c.check(err)
+	for _, p := range ports {
+		c.routes, c.dirs = append(c.routes, p.Addr), append(c.dirs, t.TempDir())
+	}
+	t.Cleanup(func() {
+		c.stop()
+		c.check(loopback.ReleaseAll(ports))
+	})
+	c.start(guarded)
+	c.until("all nodes take replicas", func() bool {
+		return c.api("STREAM.CREATE.FIRST", `{"name":"FIRST","num_replicas":3}`) == nil
+	})
+	return c
+}
+
+// all runs cases at the same time. They mostly wait. Each gets its name for its stream.
+func (c *cluster) all(cases map[string]func(c *cluster, name string)) {
+	var running sync.WaitGroup
+	for name, run := range cases {
+		running.Go(func() {
+			c.Run(name, func(t *testing.T) {
+				own := *c
+				own.T = t
+				run(&own, name)
+			})
+		})
+	}
+	running.Wait()
+}
+
+type logger struct {
+	*slog.Logger
+
+	elected func(stream string)
+}
+
+func (l logger) Noticef(f string, v ...any) {
+	if f == "JetStream cluster new stream leader for '%s > %s'" {
+		l.elected(fmt.Sprint(v[1]))
+	}
+}
+
+func (l logger) Warnf(f string, v ...any)  { l.Warn(fmt.Sprintf(f, v...)) }
+func (l logger) Errorf(f string, v ...any) { l.Warnf(f, v...) }
+func (l logger) Fatalf(f string, v ...any) { l.Warnf(f, v...) }
+func (logger) Debugf(string, ...any)       {}
+func (logger) Tracef(string, ...any)       {}
+
+func (c *cluster) start(guarded bool) {
+	guarded = guarded && !*plain
+	for i, dir := range c.dirs {
+		o := &server.Options{}
+		c.check(o.ProcessConfigString(accounts))
+		o.ServerName, o.Host, o.Port, o.NoSigs = fmt.Sprint("n", i), "127.0.0.1", server.RANDOM_PORT, true
+		o.JetStream, o.StoreDir, o.AuthTimeout, o.SyncAlways = true, dir, 60, c.syncAlways
+		o.Cluster = server.ClusterOpts{Name: "c", Host: o.Host, Port: int(netip.MustParseAddrPort(c.routes[i]).Port())}
+		for _, route := range c.routes {
+			o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: route})
+		}
+		srv, err := server.NewServer(o)
+		c.check(err)
+		log := slog.New(slog.NewTextHandler(c.Output(), nil)).With("node", o.ServerName)
+		guard := calls.New(srv, log, func(err error) {
+			if err != nil {
+				c.Error(err)
+			}
+		})
+		elected := func(stream string) { c.noteSnapshot(srv, stream) }
+		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(logger{log, elected}), false, false) })
+		if guarded {
+			c.check(calls.DropUnfinished(dir, "BUS", log))
+			c.overhear[i]()
+		}
+		srv.Start()
+		var tasks sync.WaitGroup
+		ctx, cancel := context.WithCancel(c.Context())
+		c.servers, c.stops = append(c.servers, srv), append(c.stops, func() {
+			cancel()
+			tasks.Wait()
+			srv.Shutdown()
+			srv.WaitForShutdown()
+			srv.SetLogger(nil, false, false)
+		})
+		c.guard = append(c.guard, func() {
+			c.check(guard.Start(ctx, &tasks, c.connect(srv, "SYS"), func() bool { return false }))
+		})
+		if guarded {
+			c.guard[i]()
+		}
+	}
+	var err error
+	c.js, err = jetstream.New(c.connect(c.servers[0], "BUS"), jetstream.WithDefaultTimeout(*patience))
+	c.check(err)
+	c.until("there is a meta leader", func() bool {
+		return slices.ContainsFunc(c.servers, (*server.Server).JetStreamIsLeader)
+	})
+}
+
+func (c *cluster) noteSnapshot(srv *server.Server, stream string) {
+	m, ok := unexported.MachineOf(srv, "BUS", stream)
+	if !ok {
+		return
+	}
+	if node := m.Node(); node != nil {
+		var last uint64
+		_, encoded, _ := node.LoadLastSnapshot()
+		if state, err := server.DecodeStreamState(encoded); err == nil {
+			last = state.LastSeq
+		}
+		c.firstSnapshots.LoadOrStore(node.Group(), last)
+	}
+}
+
+func (c *cluster) stop() {
+	for _, stop := range c.stops {
+		stop()
+	}
+	c.servers, c.stops, c.overhear, c.guard = nil, nil, nil, nil
+}
+
+func (c *cluster) connect(srv *server.Server, account string) *nats.Conn {
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.UserInfo(account, ""), nats.Timeout(*patience),
+		nats.NoReconnect())
+	c.check(err)
+	c.Cleanup(nc.Close)
+	return nc
+}
+
+func (c *cluster) api(subject, body string) error {
+	msg, err := c.js.Conn().Request("$JS.API."+subject, []byte(body), *patience/3)
+	if err != nil {
+		return err
+	}
+	var answer server.ApiResponse
+	c.check(json.Unmarshal(msg.Data, &answer))
+	return answer.ToError()
+}
+
+// settings takes fields of JSON, each after a comma.
+func settings(name, more string) string {
+	return fmt.Sprintf(`{"name":%q,"subjects":["%[1]s.*"],"storage":"file","num_replicas":3%s}`, name, more)
+}
+
+func (c *cluster) create(name, more string) {
+	c.Helper()
+	c.check(c.api("STREAM.CREATE."+name, settings(name, more)))
+	c.everywhere(name, "exists", func(unexported.Machine) bool { return true })
+}
+
+func (c *cluster) edit(name, more string) error {
+	return c.api("STREAM.UPDATE."+name, settings(name, more))
+}
+
+func (c *cluster) consumer(stream, name, more string) error {
+	return c.api("CONSUMER.CREATE."+stream+"."+name,
+		fmt.Sprintf(`{"stream_name":%q,"config":{"durable_name":%q,"ack_policy":"explicit"%s}}`, stream, name, more))
+}
+
+// publish sends one message for each letter, which ends its subject.
+func (c *cluster) publish(stream, letters string) {
+	c.Helper()
+	for _, letter := range letters {
+		id := jetstream.WithMsgID(nats.NewInbox())
+		c.until(stream+" takes a message", func() bool { // an election may drop it
+			ctx, cancel := context.WithTimeout(c.Context(), *patience/6)
+			defer cancel()
+			_, err := c.js.Publish(ctx, stream+"."+string(letter), nil, id)
+			return err == nil
+		})
+	}
+}
+
+// next pulls one message from the consumer "c".
+func (c *cluster) next(stream string) (msg *nats.Msg, seq uint64) {
+	c.Helper()
+	c.until("a message comes", func() bool {
+		inbox, err := c.js.Conn().SubscribeSync(nats.NewInbox())
+		c.check(err)
+		defer inbox.Unsubscribe() //nolint:errcheck // or a request that was given up would take the message
+		c.everyNodeKnows(inbox.Subject)
+		c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+".c", inbox.Subject, nil))
+		if msg, err = inbox.NextMsg(*patience / 3); err != nil {
+			return false
+		}
+		if meta, err := msg.Metadata(); err == nil {
+			seq = meta.Sequence.Stream
+		}
+		return seq > 0
+	})
+	return msg, seq
+}
+
+func (c *cluster) everyNodeKnows(subject string) {
+	for _, srv := range c.servers {
+		bus, err := srv.LookupAccount("BUS")
+		c.check(err)
+		c.until("a subscription arrives", func() bool { return bus.SubscriptionInterest(subject) })
+	}
+}
+
+// everywhere waits until a stream has as many good replicas as it should have.
+func (c *cluster) everywhere(stream, what string, good func(unexported.Machine) bool) {
+	c.Helper()
+	c.until("each replica of "+stream+" "+what, func() bool {
+		have, want := 0, 1
+		for _, srv := range c.servers {
+			if m, ok := unexported.MachineOf(srv, "BUS", stream); ok && !m.Unassigned("") && good(m) {
+				have, want = have+1, m.Config().Replicas
+			}
+		}
+		return have == want
+	})
+}
+
+func (c *cluster) holds(stream string, msgs, last uint64) {
+	c.Helper()
+	c.everywhere(stream, fmt.Sprintf("has %d messages up to %d", msgs, last), func(m unexported.Machine) bool {
+		state := m.Store().State()
+		return state.Msgs == msgs && state.LastSeq == last
+	})
+}
+
+func (c *cluster) healthy() {
+	c.Helper()
+	for _, srv := range c.servers {
+		c.until(srv.Name()+" is healthy", func() bool { return srv.Healthz(nil).Error == "" })
+	}
+}
+
+func (c *cluster) until(what string, done func() bool) {
+	c.Helper()
+	ctx, cancel := context.WithTimeout(c.Context(), *patience)
+	defer cancel()
+	if !await.Until(ctx, 50*time.Millisecond, done) {
+		c.Fatalf("waited in vain until %s", what)
+	}
+}
+
+func (c *cluster) check(err error) {
+	c.Helper()
+	if err != nil {
+		c.Fatal(err)
+	}
+}

@@ -1,0 +1,204 @@
+package calls
+
+import (
+	"maps"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nuid"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// parkFor postpones a redelivery for good.
+const parkFor = 10 * 365 * 24 * time.Hour
+
+// leader is one term of a consumer on this node. The consumer's lock guards it.
+//
+// The server takes the removal of a pending message for its ack. With the ack policy all, that covers
+// the messages before it. So such a message is parked until those are acknowledged. The leader's memory
+// lacks it, so that the server does not see the removal. The stores keep it, so that a client's ack of it
+// counts. Its ack wait never ends, because a failed redelivery is taken for an ack too.
+type leader struct {
+	unexported.Ledger
+
+	stored  server.SequencePair // as delivered, when keepHeld looked last
+	term    uint64
+	parked  map[uint64]*server.Pending
+	scanned bool // for removals before this term
+	due     bool // a call of release is on its way
+}
+
+// leaderOf returns nil for a follower.
+func (s *stream) leaderOf(c unexported.Ledger) *leader {
+	if c.Term() == 0 {
+		return nil
+	}
+	if l, ok := s.leaders.Load(c); ok && l.(*leader).term == c.Term() {
+		return l.(*leader)
+	}
+	l := &leader{Ledger: c, term: c.Term(), parked: map[uint64]*server.Pending{}}
+	s.leaders.Store(c, l)
+	return l
+}
+
+// removed handles the removal of a message in place of the server; of any messages for 0.
+func (s *stream) removed(c unexported.Ledger, only uint64) {
+	if paced(c) {
+		if l := s.leaderOf(c); l != nil {
+			l.keepHeld(s)
+			go s.afterPurge(c, func() { l.keepHeld(s) })
+		}
+	}
+	if !s.acksRemovals {
+		return
+	}
+	cumulative := c.Config().AckPolicy != server.AckExplicit
+	if cumulative {
+		s.postpone(c.Store(), only)
+	}
+	holes := s.holes(c.Pending(), only)
+	if len(holes) == 0 {
+		return
+	}
+	l := s.leaderOf(c)
+	if l == nil {
+		return
+	}
+	for _, seq := range holes {
+		a := c.Forget(seq)
+		if cumulative {
+			l.parked[seq] = &server.Pending{Sequence: a.ConsumerSeq, Timestamp: time.Now().Add(parkFor).UnixNano()}
+			c.Postpone(a.ConsumerSeq, seq, l.parked[seq].Timestamp)
+		} else {
+			c.Ack(a.ConsumerSeq, seq)
+		}
+		if only != 0 {
+			a.Type, a.ID, a.Time = server.JSConsumerDeliveryTerminatedAdvisoryType, nuid.Next(), time.Now().UTC()
+			a.Stream, a.Reason = s.name, "Unacknowledged message was deleted"
+			c.Announce(a)
+		}
+	}
+	if cumulative && !l.due {
+		l.due = true
+		go s.afterPurge(c, l.release)
+	}
+}
+
+func (s *stream) afterPurge(c unexported.Ledger, f func()) {
+	s.replica.Node() // waits for the stream's lock
+	c.Locked(func(unexported.Ledger) { f() })
+}
+
+// postpone prepares a replica for its election: the leader may fail before it has parked a message.
+func (s *stream) postpone(store server.ConsumerStore, only uint64) {
+	if state, err := store.BorrowState(); err == nil && state != nil {
+		for _, seq := range s.holes(state.Pending, only) {
+			_ = store.UpdateDelivered(state.Pending[seq].Sequence, seq, 1, time.Now().Add(parkFor).UnixNano()) // cannot fail
+		}
+	}
+}
+
+// holes returns the pending messages that are gone from behind the stream's first one, in order.
+func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64 {
+	if len(pending) == 0 || only != 0 && pending[only] == nil {
+		return nil
+	}
+	state, candidates := s.state(), []uint64{only}
+	if only == 0 && state.NumDeleted > 0 {
+		candidates = slices.Sorted(maps.Keys(pending))
+	}
+	return slices.DeleteFunc(candidates, func(seq uint64) bool {
+		if seq <= state.FirstSeq || seq > state.LastSeq {
+			return true
+		}
+		_, err := s.store.LoadMsg(seq, nil)
+		return !unexported.IsAbsent(err)
+	})
+}
+
+func (l *leader) tend(s *stream) {
+	if !l.scanned && len(l.Pending()) > 0 {
+		l.scanned = true
+		s.removed(l.Ledger, 0)
+	}
+	l.release()
+	if paced(l.Ledger) {
+		l.keepHeld(s)
+		lowerFloor(l.Ledger)
+		l.BeforeAckWait(lowerFloor)
+	}
+}
+
+// release acknowledges the parked messages that have no pending one before them.
+func (l *leader) release() {
+	l.due = false
+	if len(l.parked) == 0 || l.Term() != l.term {
+		return
+	}
+	l.storeParked()
+	first := firstPending(l.Ledger)
+	for _, seq := range slices.Sorted(maps.Keys(l.parked)) {
+		if seq < first {
+			l.Ack(l.parked[seq].Sequence, seq)
+			delete(l.parked, seq)
+		}
+	}
+}
+
+// storeParked makes the leader's store equal to the others again. A purge overwrites it from memory.
+func (l *leader) storeParked() {
+	state, err := l.Store().State()
+	if err != nil || len(state.Pending) == 0 {
+		return
+	}
+	before := len(state.Pending)
+	for seq, p := range l.parked {
+		if seq > state.AckFloor.Stream && seq <= state.Delivered.Stream {
+			state.Pending[seq] = p
+		}
+	}
+	if len(state.Pending) > before {
+		_ = l.Store().Update(state) // the next tick tries again
+	}
+}
+
+func paced(c unexported.Ledger) bool {
+	return c.Config().ReplayPolicy == server.ReplayOriginal || c.Config().RateLimit > 0
+}
+
+// keepHeld corrects the store of a paced leader, in which a purge notes the message held back as delivered.
+// It shows as a step in the stream without a delivery.
+func (l *leader) keepHeld(s *stream) {
+	state, err := l.Store().State()
+	if err != nil || l.Term() != l.term {
+		return
+	}
+	if at := &state.Delivered; at.Consumer > 0 && at.Consumer == l.stored.Consumer && at.Stream > l.stored.Stream {
+		held, err := unexported.Read(s.store.LoadMsg(at.Stream, nil))
+		selects := func(filter string) bool { return server.SubjectsCollide(filter, held.Subject) }
+		if err == nil && slices.ContainsFunc(jobsOf(*l.Config()), selects) {
+			at.Stream--
+			state.AckFloor.Stream = min(state.AckFloor.Stream, at.Stream)
+			_ = l.Store().ForceUpdate(state) // it refuses if the message is pending
+		}
+	}
+	l.stored = state.Delivered
+}
+
+// lowerFloor puts the ack floor before all pending messages. While a paced consumer holds a message back,
+// the last ack moves the floor past that one too. The server would never deliver it a second time.
+func lowerFloor(c unexported.Ledger) {
+	floor := c.Floor()
+	*floor = min(*floor, firstPending(c)-1)
+}
+
+func firstPending(c unexported.Ledger) uint64 {
+	first := uint64(math.MaxUint64)
+	for seq := range c.Pending() {
+		first = min(first, seq)
+	}
+	return first
+}

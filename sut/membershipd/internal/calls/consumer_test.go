@@ -1,0 +1,222 @@
+package calls_test
+
+import (
+	"fmt"
+	"maps"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// removals take the second of the messages a, b, a.
+var removals = map[string]func(c *cluster, name string){
+	"purge": func(c *cluster, name string) {
+		for range 2 {
+			c.check(c.api("STREAM.PURGE."+name, `{"filter":"`+name+`.b"}`))
+		}
+	},
+	"delete": func(c *cluster, name string) { c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":2}`)) },
+	"rollup": func(c *cluster, name string) {
+		_, err := c.js.PublishMsg(c.Context(), &nats.Msg{Subject: name + ".b", Header: nats.Header{"Nats-Rollup": {"sub"}}})
+		c.check(err)
+	},
+}
+
+func TestOnlyAcksMoveTheFloor(t *testing.T) {
+	cases := map[string]func(*cluster, string){"paced": paced, "new-leader": newLeader, "bulk": bulk, "failed": failedJob,
+		"held": held, "start-time": startTime}
+	for shape, more := range map[string]string{"R3": "", "R1": `,"num_replicas":1`,
+		"memory": `,"storage":"memory","retention":"interest"`} {
+		for how, remove := range removals {
+			cases["all-"+how+"-"+shape] = func(c *cluster, name string) {
+				msgs := c.deliver(name, more, `,"ack_policy":"all"`, "aba")
+				advisories, err := c.js.Conn().SubscribeSync(server.JSAdvisoryConsumerMsgTerminatedPre + "." + name + ".c")
+				c.check(err)
+				c.everyNodeKnows(advisories.Subject)
+				remove(c, name)
+				_, err = advisories.NextMsg(*patience)
+				c.check(err)
+				c.comesAgain(name, msgs[0], 1)
+				c.check(msgs[0].Respond(server.AckAck))
+				c.pending(name, 3)
+			}
+		}
+		cases["filters-"+shape] = func(c *cluster, name string) {
+			c.create(name, more+`,"retention":"limits"`)
+			c.publish(name, "a")
+			start := time.Now().Format(time.RFC3339Nano)
+			c.publish(name, "abb")
+			c.holds(name, 4, 4)
+			c.check(c.consumer(name, "c", fmt.Sprintf(
+				`,"deliver_policy":"by_start_time","opt_start_time":%q,"filter_subjects":["%s.a","%[2]s.b"]`, start, name)))
+			if _, seq := c.next(name); seq != 2 {
+				c.Errorf("the consumer begins at %d, want 2", seq)
+			}
+		}
+		cases["explicit-"+shape] = func(c *cluster, name string) {
+			msgs := c.deliver(name, more, "", "abba")
+			removals["purge"](c, name)
+			c.pending(name, 1, 4)
+			c.check(msgs[3].AckSync(nats.AckWait(*patience)))
+			c.comesAgain(name, msgs[0], 1)
+			c.check(msgs[0].Respond(server.AckAck))
+			c.pending(name)
+		}
+	}
+	newCluster(t, true).all(cases)
+}
+
+// bulk also acknowledges a removed message.
+func bulk(c *cluster, name string) {
+	msgs := c.deliver(name, "", `,"ack_policy":"all"`, "abba")
+	removals["purge"](c, name)
+	c.holds(name, 2, 4)
+	c.comesAgain(name, msgs[0], 1)
+	if unexported.AcksRemovals() {
+		c.pending(name, 1, 2, 3, 4)
+		c.check(msgs[2].Ack())
+		c.pending(name, 4)
+	}
+}
+
+func newLeader(c *cluster, name string) {
+	c.deliver(name, "", `,"ack_policy":"all"`, "ab")
+	removals["delete"](c, name)
+	c.holds(name, 1, 2)
+	c.check(c.consumer(name, "c", `,"ack_policy":"all","ack_wait":100000000`))
+	c.check(c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", ""))
+	c.next(name)
+	c.next(name)
+	msg, _ := c.next(name)
+	c.check(msg.Ack())
+	c.pending(name)
+}
+
+// paced acknowledges the first message while the consumer holds the second one back.
+func paced(c *cluster, name string) {
+	c.create(name, "")
+	c.publish(name, "a")
+	await.Sleep(c.Context(), 2*time.Second) // the pace
+	c.publish(name, "a")
+	c.holds(name, 2, 2)
+	c.check(c.consumer(name, "c", `,"replay_policy":"original","ack_wait":1000000000,"deliver_subject":"paced"`))
+	c.leads(name, "has the timer of the Guard", func(consumer reflect.Value) bool {
+		return *plain || !consumer.FieldByName("ptmr").IsNil()
+	})
+	sub, err := c.js.Conn().SubscribeSync("paced")
+	c.check(err)
+	for {
+		msg, err := sub.NextMsg(*patience)
+		c.check(err)
+		meta, err := msg.Metadata()
+		c.check(err)
+		if meta.Sequence.Stream == 1 {
+			c.check(msg.Ack())
+		} else if meta.NumDelivered > 1 {
+			return
+		}
+	}
+}
+
+// held purges a later message while the rate limit holds the second one back, for hours.
+func held(c *cluster, name string) {
+	c.create(name, `,"num_replicas":1,"max_msg_size":10000`)
+	for range 2 {
+		_, err := c.js.Publish(c.Context(), name+".a", make([]byte, 9000), jetstream.WithRetryAttempts(999))
+		c.check(err)
+	}
+	c.publish(name, "b")
+	sub, err := c.js.Conn().SubscribeSync(name)
+	c.check(err)
+	c.check(c.consumer(name, "c", `,"rate_limit_bps":8,"deliver_subject":"held"`))
+	msg, err := sub.NextMsg(*patience)
+	c.check(err)
+	c.everyNodeKnows(msg.Reply)
+	c.check(msg.AckSync(nats.AckWait(*patience)))
+	c.leads(name, "holds a message back", func(l reflect.Value) bool { return l.FieldByName("sseq").Uint() == 3 })
+	removals["purge"](c, name)
+	c.stores(name, "owes the second message", func(state *server.ConsumerState) bool {
+		return state.Delivered.Stream == 1 && state.AckFloor.Stream == 1
+	})
+}
+
+// leads waits for the memory of the leader of a stream's only consumer.
+func (c *cluster) leads(name, what string, good func(consumer reflect.Value) bool) {
+	js, _ := reflect.TypeFor[server.Account]().FieldByName("js")
+	streams, _ := js.Type.Elem().FieldByName("streams")
+	consumers, _ := streams.Type.Elem().Elem().FieldByName("consumers")
+	c.until("the leader "+what, func() (ok bool) {
+		for _, srv := range c.servers {
+			if m, exists := unexported.MachineOf(srv, "BUS", name); exists {
+				ledgers, err := m.Ledgers()
+				c.check(err)
+				ledgers.Each("", func(l unexported.Ledger) {
+					consumer := reflect.NewAt(consumers.Type.Elem().Elem(), reflect.ValueOf(l).Field(0).UnsafePointer())
+					ok = ok || l.Term() != 0 && good(consumer.Elem())
+				})
+			}
+		}
+		return ok
+	})
+}
+
+func (c *cluster) deliver(name, stream, consumer, letters string) (msgs []*nats.Msg) {
+	c.create(name, `,"allow_rollup_hdrs":true`+stream)
+	c.check(c.consumer(name, "c", `,"ack_wait":3600000000000`+consumer))
+	c.pending(name)
+	c.publish(name, letters)
+	for range letters {
+		msg, _ := c.next(name)
+		msgs = append(msgs, msg)
+	}
+	return msgs
+}
+
+func (c *cluster) comesAgain(name string, msg *nats.Msg, want uint64) {
+	c.Helper()
+	// A purge empties the queue of redeliveries, until the ack wait ends. So it must come before the nak.
+	var committed uint64
+	for range 2 {
+		c.everywhere(name, "has applied the removal", func(m unexported.Machine) bool {
+			if m.Node() == nil {
+				return true
+			}
+			_, commit, applied := m.Node().Progress()
+			committed = max(committed, commit)
+			return applied >= committed
+		})
+	}
+	c.check(msg.Nak(nats.AckWait(*patience)))
+	if _, seq := c.next(name); seq != want {
+		c.Fatalf("after a nak of %d comes %d", want, seq)
+	}
+}
+
+func (c *cluster) pending(name string, want ...uint64) {
+	c.Helper()
+	c.stores(name, fmt.Sprint("waits for the acks ", want), func(state *server.ConsumerState) bool {
+		return slices.Equal(slices.Sorted(maps.Keys(state.Pending)), want)
+	})
+}
+
+// stores waits for the stores of a stream's only consumer.
+func (c *cluster) stores(name, what string, good func(*server.ConsumerState) bool) {
+	c.Helper()
+	c.everywhere(name, what, func(m unexported.Machine) (ok bool) {
+		ledgers, err := m.Ledgers()
+		c.check(err)
+		ledgers.Each("", func(l unexported.Ledger) {
+			state, err := l.Store().State()
+			ok = err == nil && good(state)
+		})
+		return ok
+	})
+}

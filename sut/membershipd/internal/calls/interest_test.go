@@ -1,0 +1,82 @@
+package calls_test
+
+import (
+	"fmt"
+	"reflect"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+func failedJob(c *cluster, name string) {
+	c.failFirstJob(name)
+	c.keepsFirstJob(name)
+}
+
+// failFirstJob lets the first of three messages use up its deliveries.
+func (c *cluster) failFirstJob(name string) {
+	msgs := c.deliver(name, "", `,"max_deliver":1`, "ab")
+	c.check(msgs[0].Nak())
+	c.check(msgs[1].AckSync(nats.AckWait(*patience)))
+	c.publish(name, "c")
+	later, _ := c.next(name)
+	c.pending(name, 3)
+	c.check(later.Ack())
+	c.pending(name)
+	c.check(c.edit(name, `,"retention":"interest"`))
+	c.everywhere(name, "has the new retention", func(m unexported.Machine) bool {
+		return m.Config().Retention == server.InterestPolicy
+	})
+}
+
+// keepsFirstJob has the server check its interest, as it does after each election.
+func (c *cluster) keepsFirstJob(name string) {
+	js, _ := reflect.TypeFor[server.Account]().FieldByName("js")
+	streams, _ := js.Type.Elem().FieldByName("streams")
+	c.everywhere(name, "has only the failed message", func(m unexported.Machine) bool {
+		stream := reflect.ValueOf(m).Field(0).UnsafePointer()
+		ended, err := unexported.Field[atomic.Bool](reflect.NewAt(streams.Type.Elem().Elem(), stream).Elem(), "cisrun")
+		if err != nil || !ended.Load() && !*plain {
+			return false
+		}
+		checkInterestState(stream)
+		state := m.Store().State()
+		return state.FirstSeq == 1 && state.Msgs == 1
+	})
+}
+
+// restoredLaggard restores an interest stream whose messages only its last consumer needs.
+func restoredLaggard(c *cluster, name string) {
+	const interest, ahead = `,"retention":"interest"`, 8
+	c.create(name, "")
+	c.publish(name, "ab")
+	for i := range ahead {
+		c.check(c.consumer(name, fmt.Sprint("a", i), ""))
+	}
+	c.check(c.consumer(name, "c", ""))
+	consumers := func(m unexported.Machine) (names []string) {
+		all, err := m.Ledgers()
+		c.check(err)
+		all.Each("", func(l unexported.Ledger) { names = append(names, l.Config().Durable) })
+		return names
+	}
+	c.everywhere(name, "has the consumers", func(m unexported.Machine) bool { return len(consumers(m)) > ahead })
+	for i := range ahead {
+		c.until("a consumer is past the messages", func() bool {
+			return c.api(fmt.Sprint("CONSUMER.RESET.", name, ".a", i), `{"seq":3}`) == nil
+		})
+	}
+	c.restore(name, interest, c.saveAndDelete(name))
+	c.everywhere(name, "got the laggard first", func(m unexported.Machine) bool {
+		got := consumers(m)
+		return len(got) > ahead && got[0] == "c"
+	})
+	c.holds(name, 2, 2)
+}
+
+//go:linkname checkInterestState github.com/nats-io/nats-server/v2/server.(*stream).checkInterestState
+func checkInterestState(stream unsafe.Pointer)

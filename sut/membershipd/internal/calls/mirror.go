@@ -1,0 +1,49 @@
+package calls
+
+import (
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// mirror is a replicated mirror that this node has led.
+//
+// The leader of an empty mirror moves its own store up to the origin's first message, and tells no
+// follower. Its next gap or message would not fit their stores. So a skip to that sequence goes first.
+type mirror struct {
+	node   server.RaftNode
+	shared atomic.Uint64 // the latest skip of this term
+}
+
+// elected runs before this node leads the stream.
+func (s *stream) elected() error {
+	node := s.replica.Group()
+	if node == nil || s.replica.Config().Mirror == nil {
+		return nil
+	}
+	if m := s.mirror.Load(); m != nil && m.node == node {
+		m.shared.Store(0)
+		return nil
+	}
+	m := &mirror{node: node}
+	s.mirror.Store(m)
+	return unexported.SkipBefore(node, func() uint64 {
+		if state := s.state(); state.Msgs == 0 && m.shared.Swap(state.LastSeq) != state.LastSeq {
+			return state.LastSeq
+		}
+		return 0
+	})
+}
+
+// shareStart makes the replicas equal even if nothing follows.
+func (s *stream) shareStart() {
+	m := s.mirror.Load()
+	if m == nil || !m.node.Leader() || s.replica.Config().Mirror == nil {
+		return
+	}
+	if state := s.state(); state.Msgs == 0 && state.LastSeq > m.shared.Load() {
+		_ = unexported.ProposeSkip(m.node, state.LastSeq) // the next tick tries again
+	}
+}

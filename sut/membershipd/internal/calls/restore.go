@@ -1,0 +1,81 @@
+package calls
+
+import (
+	"errors"
+	"io/fs"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// marksDir, in the folder of an account, has a file for each stream that this node is receiving. Every release
+// of the server deletes it at its start, so no mark outlives a rollback.
+const marksDir = "__snapshots__/unfinished"
+
+// beginRestore marks a stream before the server writes the first part of a backup into it.
+func (g *Guard) beginRestore(name streamName) {
+	g.restoring.Store(name, true)
+	if g.hasFiles(name) {
+		return // they are not of this restore
+	}
+	mark := filepath.Join(g.srv.StoreDir(), name.Account, marksDir, name.Stream)
+	if err := durable.Create(mark, nil); err != nil && !errors.Is(err, fs.ErrExist) {
+		g.log.Warn("cannot mark a restore as unfinished", "account", name.Account, "stream", name.Stream, "error", err)
+	}
+	g.marks.Store(name, mark)
+}
+
+// completeRestore secures a backup that so far only this node has.
+func (g *Guard) completeRestore(name streamName) {
+	g.endRestore(name)
+	s, js := g.watch(name), g.assigner.Load()
+	if s == nil || !s.opened.Load() || js == nil {
+		return
+	}
+	// Followers get the consumers one by one, and an interest stream keeps only what those so far need.
+	s.ledgers.SortByAckFloor()
+	var node server.RaftNode
+	js.With(name.Account, name.Stream, func(a unexported.Assignment) { node = a.Node() })
+	if node == nil || s.blocks == nil {
+		return
+	}
+	// After a crash the server cuts the store back to its Raft snapshot, and the log lacks these messages.
+	if err := node.InstallSnapshot(s.replica.State(), true); err != nil {
+		g.log.Warn("a crash would empty a restored stream until its followers have it", "account", name.Account,
+			"stream", name.Stream, "error", err)
+	}
+}
+
+// endRestore removes the mark of a stream that is complete, or that a client has created in its place.
+func (g *Guard) endRestore(name streamName) {
+	mark, marked := g.marks.Load(name)
+	if s := g.watch(name); marked && s != nil && s.opened.Load() && s.store.FlushAllPending() == nil {
+		if err := os.Remove(mark.(string)); !errors.Is(err, fs.ErrNotExist) {
+			g.failOn(errors.Join(err, durable.SyncDir(filepath.Dir(mark.(string)))))
+		}
+		g.marks.Delete(name)
+	}
+}
+
+// DropUnfinished deletes what interrupted restores have written. Call it before anything reads the store.
+func DropUnfinished(dataDir, account string, log *slog.Logger) error {
+	dir := filepath.Join(dataDir, server.JetStreamStoreDir, account)
+	marks, _ := os.ReadDir(filepath.Join(dir, marksDir)) // it seldom exists
+	for _, mark := range marks {
+		log.Warn("a restore did not finish, and its messages are dropped", "account", account, "stream", mark.Name())
+		streams := filepath.Join(dir, "streams")
+		if err := errors.Join(os.RemoveAll(filepath.Join(streams, mark.Name())), durable.MkdirAll(streams),
+			durable.SyncDir(streams)); err != nil {
+			return err
+		}
+	}
+	if len(marks) == 0 {
+		return nil
+	}
+	return errors.Join(os.RemoveAll(filepath.Join(dir, filepath.Dir(marksDir))), durable.SyncDir(dir))
+}

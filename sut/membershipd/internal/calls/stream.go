@@ -1,0 +1,82 @@
+package calls
+
+import (
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// stream follows the removals from this node's replica of a stream.
+type stream struct {
+	name    string
+	replica unexported.Machine
+	mirror  atomic.Pointer[mirror]
+
+	once         sync.Once
+	opened       atomic.Bool
+	store        server.StreamStore
+	blocks       *unexported.Blocks // nil in memory
+	ledgers      unexported.Ledgers
+	acksRemovals bool
+	leaders      sync.Map // unexported.Ledger -> *leader
+
+	// After open, only keepFailedJobs uses these.
+	checksInterest  bool
+	interestChecked time.Time
+}
+
+func (s *stream) open() (err error) {
+	s.store, s.acksRemovals = s.replica.Store(), unexported.AcksRemovals()
+	if s.ledgers, err = s.replica.Ledgers(); err != nil || s.store == nil {
+		return err
+	}
+	if s.blocks, err = s.replica.Blocks(); err != nil {
+		return err
+	}
+	if s.replica.Config().Retention == server.InterestPolicy { // until keepFailedJobs has seen its consumers
+		if s.checksInterest, err = s.replica.EndInterestChecks(); err != nil {
+			return err
+		}
+	}
+	s.opened.Store(true)
+	return unexported.BeforeRemovals(s.store, func(seq uint64, subject string) {
+		s.ledgers.Each(subject, func(c unexported.Ledger) { s.removed(c, seq) })
+	})
+}
+
+func (s *stream) state() (state server.StreamState) {
+	s.store.FastState(&state)
+	return state
+}
+
+// orderTimes lets a start time find its message.
+func (s *stream) orderTimes() {
+	if s.blocks != nil {
+		s.blocks.OrderTimes()
+	}
+}
+
+// tend looks after the mirror and the consumers that this node leads.
+func (s *stream) tend() {
+	if !s.opened.Load() {
+		return
+	}
+	s.shareStart()
+	s.orderTimes()
+	s.ledgers.Each("", func(c unexported.Ledger) {
+		if l := s.leaderOf(c); l != nil {
+			l.tend(s)
+		}
+	})
+	for key, l := range s.leaders.Range {
+		var leads bool
+		key.(unexported.Ledger).Locked(func(c unexported.Ledger) { leads = c.Term() != 0 })
+		if !leads {
+			s.leaders.CompareAndDelete(key, l)
+		}
+	}
+}
