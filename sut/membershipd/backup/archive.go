@@ -12,7 +12,6 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats-server/v2/server/archive"
 )
 
@@ -36,9 +35,13 @@ func (e entry) isConsumer() bool { return e.Sequence == 0 && strings.HasPrefix(e
 func (e entry) isState() bool    { return e.Sequence == 0 && e.Name == stateEntry }
 func (e entry) isEnd() bool      { return e.Sequence == 0 && e.Name == "" }
 
+func (e entry) hasHeader(name string) bool {
+	return bytes.Contains(e.content[:e.HeaderSize], []byte("\r\n"+name+":"))
+}
+
 // ttl returns the message's own time to live: 0 if it has none, negative if it never expires.
 func (e entry) ttl() time.Duration {
-	_, rest, found := bytes.Cut(e.content[:e.HeaderSize], []byte("\r\n"+server.JSMessageTTL+":"))
+	_, rest, found := bytes.Cut(e.content[:e.HeaderSize], []byte(ttlHeader))
 	if !found {
 		return 0
 	}
@@ -55,9 +58,9 @@ func (e entry) ttl() time.Duration {
 }
 
 // expired reports whether the message has outlived its TTL or the stream's maximum age.
-func (e entry) expired(now time.Time, maxAge time.Duration) bool {
+func (e entry) expired(now time.Time, c config) bool {
 	age, ttl := time.Duration(now.UnixNano()-e.Timestamp), e.ttl()
-	return ttl > 0 && age > ttl || ttl >= 0 && maxAge > 0 && age > maxAge
+	return c.AllowTTL && ttl > 0 && age > ttl || ttl >= 0 && c.MaxAge > 0 && age > c.MaxAge
 }
 
 // entryReader reads a snapshot.
@@ -96,6 +99,16 @@ func readEntries(r io.Reader, each func(entry) error) error {
 			return err
 		}
 	}
+}
+
+// readMessages is like [readEntries], but leaves out all that is no message.
+func readMessages(ctx context.Context, r io.Reader, each func(entry) error) error {
+	return readEntries(r, func(e entry) error {
+		if e.Sequence == 0 || ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return each(e)
+	})
 }
 
 // writeEntries writes a snapshot with the entries that fill adds.
@@ -183,8 +196,10 @@ func (s *Stream) check(ctx context.Context, r io.Reader, progress Progress) erro
 				return fmt.Errorf("message %d after %d: damaged", e.Sequence, last)
 			}
 			last, s.largest = e.Sequence, max(s.largest, int64(len(e.content)))
-			if s.Messages++; e.expired(now, s.config.MaxAge) {
+			if s.Messages++; e.expired(now, s.config) {
 				s.Expired++
+			} else if s.config.ignoresTTL(e) {
+				s.ignoredTTLs++
 			}
 			stored += int64(len(e.Name)+len(e.content)) + storeOverhead
 		}

@@ -149,14 +149,18 @@ type Stream struct {
 	// does not bring them back.
 	Expired uint64 `json:"expired,omitempty"`
 
-	meta meta
-	data *io.SectionReader
+	meta  meta
+	facts facts
+	data  *io.SectionReader
+	edit  func(e entry, add func(entry) error) error // changes data on its way to the server; may be nil
 
 	config       config
-	state        state // when the copy began
-	largest      int64 // bytes of a message with its headers
-	allConsumers int   // with the ephemeral ones
-	counted      bool  // the manifest confirms Messages
+	state        state  // when the copy began
+	largest      int64  // bytes of a message with its headers
+	allConsumers int    // with the ephemeral ones
+	counted      bool   // the manifest confirms Messages
+	ignoredTTLs  uint64 // messages with a TTL that does not count in this stream
+	ageless      bool   // it must be restored without max_age
 }
 
 // String describes the content of the stream.
@@ -209,7 +213,7 @@ func (b *File) Close() error { return b.f.Close() }
 
 func (b *File) read(ctx context.Context, known checked) error {
 	var m manifest
-	metas := map[string]meta{}
+	metas := map[string]savedMeta{}
 	content := beginPass(ctx, "reading", b.content.Size(), nil).reader("", b.content)
 	found, err := readParts(content, known.digests, func(name string, size int64, r io.Reader) error {
 		stream, isStream := strings.CutPrefix(name, streamsDir)
@@ -225,7 +229,7 @@ func (b *File) read(ctx context.Context, known checked) error {
 			}
 			return err
 		case isStream && strings.HasSuffix(name, metaPart):
-			var of meta
+			var of savedMeta
 			err := json.NewDecoder(r).Decode(&of)
 			metas[strings.TrimSuffix(stream, metaPart)] = of
 			return err
@@ -236,7 +240,8 @@ func (b *File) read(ctx context.Context, known checked) error {
 			}
 			s, ok := known.streams[name]
 			s.Name, s.data = strings.TrimSuffix(stream, dataPart), io.NewSectionReader(b.content, at, size)
-			if s.meta = metas[s.Name]; !ok {
+			s.meta, s.facts = metas[s.Name].meta, metas[s.Name].Facts
+			if !ok {
 				err = s.check(ctx, r, nil)
 			}
 			b.Streams = append(b.Streams, s)

@@ -25,6 +25,9 @@ type config struct {
 	MaxConsumers int                  `json:"max_consumers"`
 	AllowTTL     bool                 `json:"allow_msg_ttl"`
 	AllowRollup  bool                 `json:"allow_rollup_hdrs"`
+	Discard      string               `json:"discard"`
+	DiscardPer   bool                 `json:"discard_new_per_subject"`
+	Sealed       bool                 `json:"sealed"`
 	Mirror       *origin              `json:"mirror"`
 	Sources      []origin             `json:"sources"`
 }
@@ -34,6 +37,10 @@ type origin struct {
 	Name     string    `json:"name"`
 	Filter   string    `json:"filter_subject"`
 	External *struct{} `json:"external"`
+	Consumer *struct{} `json:"consumer"`
+	Start    uint64    `json:"opt_start_seq"`
+
+	Transforms []server.SubjectTransformConfig `json:"subject_transforms"`
 }
 
 // state is what a stream holds.
@@ -42,6 +49,9 @@ type state struct {
 	Bytes    int64  `json:"bytes"`
 	First    uint64 `json:"first_seq"`
 	Last     uint64 `json:"last_seq"`
+
+	FirstTime time.Time `json:"first_ts,omitzero"`
+	LastTime  time.Time `json:"last_ts,omitzero"`
 }
 
 // origins returns the streams of this cluster that the stream copies.
@@ -101,6 +111,11 @@ func (c config) removesMessages() bool {
 		c.AllowTTL || c.AllowRollup
 }
 
+// evicts reports whether a new message can remove others.
+func (c config) evicts() bool {
+	return c.Discard != "new" && (c.MaxBytes > 0 || c.MaxMsgs > 0) || c.MaxMsgsPer > 0 && !c.DiscardPer || c.AllowRollup
+}
+
 func (c config) inMemory() bool { return c.Storage == "memory" }
 
 // lifted returns the limits that the copy exceeds, with values that admit it. A stream keeps its
@@ -112,6 +127,9 @@ func (s Stream) lifted() fields {
 	}
 	if limit := s.config.MaxConsumers; limit > 0 && s.allConsumers > limit {
 		f["max_consumers"] = s.allConsumers
+	}
+	if s.ageless {
+		f["max_age"] = 0
 	}
 	return f
 }

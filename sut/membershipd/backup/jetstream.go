@@ -83,7 +83,8 @@ func final(err error) bool {
 		return e.Code < http.StatusInternalServerError && !doubtful(err) || hasCode(err, server.JSStreamInvalidConfigF)
 	}
 	e, ok := errors.AsType[*control.Error](err)
-	return ok && e.Code != control.Unavailable && e.Code != control.Unknown
+	return ok && e.Code != control.Unavailable && e.Code != control.Unknown || errors.Is(err, errPosition) ||
+		errors.Is(err, errDiffers)
 }
 
 // doubtful reports whether a refusal may have a passing cause, but needs a person if it lasts. For

@@ -18,7 +18,7 @@ import (
 
 const (
 	moveWidth    = 8 // streams, or consumers of one stream, that are worked on at once
-	moveAttempts = 3 // to copy and verify
+	copyAttempts = 3 // to copy and verify
 	movePoll     = 20 * time.Millisecond
 )
 
@@ -61,7 +61,8 @@ type moving struct {
 	Move
 	from, to peer
 	id       string
-	dir      string    // for the copies
+	dir      string // for the copies
+	began    time.Time
 	fenced   time.Time // when the pause began
 
 	fresh     []*transfer // to copy, origins first
@@ -75,10 +76,10 @@ type moving struct {
 
 // transfer is one stream on its way.
 type transfer struct {
+	cargo
 	source, target *site // as the plan found them; target may be nil
 	copy           *spool
-	consumers      []*reader
-	notes          []string  // about this copy
+	killed         string    // the run that has left it fenced
 	spreading      time.Time // by when the other replicas have begun to copy it
 	done           int64     // bytes of the present pass
 }
@@ -86,7 +87,7 @@ type transfer struct {
 func (t *transfer) name() string { return t.source.config.Name }
 
 func (m Move) begin() *moving {
-	return &moving{Move: m, from: peerOf(m.From), to: peerOf(m.To), id: rand.Text()[:8],
+	return &moving{Move: m, from: peerOf(m.From), to: peerOf(m.To), id: rand.Text()[:8], began: time.Now(),
 		result: Moved{DryRun: m.DryRun, Streams: []Stream{}}}
 }
 
@@ -145,7 +146,7 @@ func (r *moving) prepare(ctx context.Context) (err error) {
 	if err := eachTransfer(ctx, r.fresh, r.awaitAcks(time.Now().Add(r.AckWait))); err != nil {
 		return err
 	}
-	for range moveAttempts {
+	for range copyAttempts {
 		if err = r.copyAll(ctx); err == nil || ctx.Err() != nil || denied(err) || errors.Is(err, errUnfenced) {
 			break
 		}

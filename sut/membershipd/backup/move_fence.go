@@ -1,7 +1,6 @@
 package backup
 
 import (
-	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,9 @@ import (
 )
 
 var errUnfenced = errors.New("its fence was changed: stop clients that update the stream, and other moves")
+
+var errExposed = errors.New("a client has lifted the fence of its copy at the target, which may have messages of " +
+	"its own: save them and delete it there, or leave it out with --skip")
 
 func (r *moving) stamp(s stage) stamp { return stamp{s, r.id, r.fenced} }
 
@@ -82,11 +84,11 @@ func (r *moving) checkFence(ctx context.Context, t *transfer) error {
 	if r.copiesInterest(t) && (s.State.Last > t.copy.state.Last || s.lags()) {
 		return errors.New("it is still copying its origin")
 	}
-	if len(s.config.Subjects) == 0 {
+	if s.config.Mirror != nil {
 		return nil
 	}
 	return fetch(ctx, r.From, t.name(), t.copy.state.Last+1, s.State.Last, func(e entry) error {
-		if !e.derived() {
+		if !e.derived() || t.alreadyCopied(e) {
 			return fmt.Errorf("message %d arrived during the copy", e.Sequence)
 		}
 		return nil
@@ -103,8 +105,7 @@ func (r *moving) copiesInterest(t *transfer) bool {
 
 // derived reports whether the server has made the message from another one. The target does the same.
 func (e entry) derived() bool {
-	return slices.ContainsFunc([]string{server.JSStreamSource, server.JSMarkerReason, server.JSScheduler},
-		func(name string) bool { return bytes.Contains(e.content[:e.HeaderSize], []byte("\r\n"+name+":")) })
+	return slices.ContainsFunc([]string{server.JSStreamSource, server.JSMarkerReason, server.JSScheduler}, e.hasHeader)
 }
 
 // owns reports whether a stream has the stamp of this run, or the one that the plan found.
@@ -138,7 +139,7 @@ func (r *moving) open(ctx context.Context, t *transfer) error {
 		return err
 	}
 	changes := s.stamped(stamp{})
-	changes["sealed"] = t.source.more.Sealed
+	changes["sealed"] = t.source.config.Sealed // an earlier release copied it without the seal
 	if err := s.update(ctx, r.To, changes); err != nil {
 		return err
 	}
@@ -164,14 +165,37 @@ func (r *moving) unfence(ctx context.Context, t *transfer) error {
 
 // discard deletes the copy at the target, but never a stream that serves.
 func (r *moving) discard(ctx context.Context, t *transfer) error {
+	abandoned, err := r.awaitAbandoned(ctx, t)
+	if err != nil {
+		return err
+	}
 	s, err := visit(ctx, r.To, t.name())
 	switch {
+	case notFound(err) && abandoned:
 	case notFound(err):
 		return nil
 	case err != nil:
 		return err
-	case r.owns(s, t.target) && (s.is(arriving) || s.is(left) && r.Replace):
-		return remove(ctx, r.To, t.name())
+	case s.is(left) && (!r.Replace || s.exposed):
+		return nil
+	case s.exposed:
+		return errExposed
+	case s.is(serving), s.is(leaving), !r.owns(s, t.target) && s.stamp.id != t.killed:
+		return nil
 	}
-	return nil
+	return remove(ctx, r.To, t.name())
+}
+
+// awaitAbandoned reports whether a killed run has begun to restore the stream in a cluster, and waits
+// until that has given up. The name then stays taken, although the stream may not be found.
+func (r *moving) awaitAbandoned(ctx context.Context, t *transfer) (bool, error) {
+	if t.killed == "" || r.To.Conn().ConnectedClusterName() == "" {
+		return false, nil
+	}
+	names, err := StreamNames(ctx, r.To)
+	if err != nil || !slices.Contains(names, t.name()) {
+		return false, err
+	}
+	await.Sleep(ctx, time.Until(r.began.Add(stall+time.Second)))
+	return true, ctx.Err()
 }

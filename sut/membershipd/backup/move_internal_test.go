@@ -164,24 +164,6 @@ func TestSourceHeaders(t *testing.T) {
 	}
 }
 
-func TestMoveNamesAForgottenOrigin(t *testing.T) {
-	t.Parallel()
-	ctx, b, a := t.Context(), startPlain(t, ""), startPlain(t, "", jetstream.StreamConfig{Name: "S"},
-		jetstream.StreamConfig{Name: "B", Sources: []*jetstream.StreamSource{{Name: "S"}}})
-	copied := sure(a.OrderedConsumer(ctx, "B", jetstream.OrderedConsumerConfig{}))
-	for range 2 {
-		sure(a.Publish(ctx, "S", nil))
-		sure(copied.Next())
-	}
-	for i, forgotten := range []bool{false, true} {
-		sure(0, sure(a.Stream(ctx, "B")).DeleteMsg(ctx, uint64(i+1)))
-		notes := sure(Move{From: a.c, To: b.c, DryRun: true}.Run(ctx)).Notes
-		if strings.Contains(fmt.Sprint(notes), "B: copies S from its beginning") != forgotten {
-			t.Errorf("without %d of 2 messages the notes are %q", i+1, notes)
-		}
-	}
-}
-
 func TestMoveRefusals(t *testing.T) {
 	t.Parallel()
 	type streams = []jetstream.StreamConfig

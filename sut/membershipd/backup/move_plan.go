@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 )
 
@@ -39,6 +40,9 @@ func (r *moving) survey(ctx context.Context) (all []*transfer, _ error) {
 		if err != nil {
 			return fmt.Errorf("at the source: %w", err)
 		}
+		if s.is(leaving) {
+			t.killed = s.stamp.id
+		}
 		if t.source = s; r.To == nil {
 			return nil
 		}
@@ -66,7 +70,7 @@ func (r *moving) plan(ctx context.Context) error {
 	r.sort()
 	r.pass(ctx, "reading", 1)
 	if err := errors.Join(err, eachTransfer(ctx, r.fresh, r.checkRights, r.checkSubjects, r.checkOrigins,
-		r.checkContent, r.warn)); err != nil {
+		r.tryFence, r.checkReplaced, r.checkContent, r.warn)); err != nil {
 		return err
 	}
 	if len(r.stays) > 0 {
@@ -88,6 +92,9 @@ func (r *moving) classify(t *transfer, all []*transfer) error {
 			r.note("stream %s: ends at %d at the source, but at %d at the target: has it moved elsewhere?", t.name(),
 				here, there)
 		}
+		if t.source.exposed {
+			r.note("stream %s: takes messages in both clusters: a client has lifted the fence at the source", t.name())
+		}
 		r.result.Earlier = append(r.result.Earlier, t.name())
 		return nil
 	case committed && t.target.is(arriving) && t.target.stamp.id == from.id:
@@ -97,6 +104,8 @@ func (r *moving) classify(t *transfer, all []*transfer) error {
 	case t.target.is(serving):
 		return fmt.Errorf("the target has a stream of this name, with %d messages: delete it there, or leave it out "+
 			"with --skip", t.target.State.Messages)
+	case t.target != nil && t.target.exposed:
+		return errExposed
 	case t.target.is(left) && !r.Replace:
 		return errors.New("the target still has the fenced copy that an earlier move left: --replace deletes it")
 	default:
@@ -190,7 +199,41 @@ func (r *moving) checkOrigins(ctx context.Context, t *transfer) error {
 	return nil
 }
 
-// checkContent reads the stream if a message may be too large. A dry run always reads it.
+// tryFence asks the source to create the fenced stream. It judges the settings before it finds the name
+// in use.
+func (r *moving) tryFence(ctx context.Context, t *transfer) error {
+	f := t.source.stamped(r.stamp(leaving))
+	f["sealed"] = false
+	config, err := f.set(t.source.Raw)
+	if err != nil {
+		return err
+	}
+	err = callWithin(ctx, glance, r.From, "STREAM.CREATE."+t.name(), config, nil)
+	if hasCode(err, server.JSStreamInvalidConfigF, server.JSMirrorMaxMessageSizeTooBigErr,
+		server.JSSourceMaxMessageSizeTooBigErr) {
+		return fmt.Errorf("nats-server %s would refuse the fence: %s; change that setting, or upgrade the source first",
+			r.from.version, reason(err))
+	}
+	return nil
+}
+
+// checkReplaced refuses to delete an old copy whose last message the source has never had.
+func (r *moving) checkReplaced(ctx context.Context, t *transfer) error {
+	if !t.target.is(left) || t.target.config.Mirror != nil {
+		return nil
+	}
+	last := t.target.State.Last
+	return fetch(ctx, r.To, t.name(), last, last, func(e entry) error {
+		m, err := getMessage(ctx, r.From, t.name(), fields{"seq": last})
+		if !e.derived() && (last > t.source.State.Last || m.Sequence > 0 && m.Time.UnixNano() != e.Timestamp) {
+			return errExposed
+		}
+		return err
+	})
+}
+
+// checkContent reads the stream if a message may be too large, or the position of a source unknown. A dry
+// run always reads it.
 func (r *moving) checkContent(ctx context.Context, t *transfer) error {
 	if t.source.config.inMemory() && !r.to.runs(sinceArchive) {
 		return fmt.Errorf("it is in memory, and nats-server %s restores only files: upgrade the target to %s, or leave "+
@@ -198,10 +241,11 @@ func (r *moving) checkContent(ctx context.Context, t *transfer) error {
 	}
 	limit := r.To.Conn().MaxPayload()
 	lower := limit < r.From.Conn().MaxPayload()
-	if !lower && !r.DryRun {
+	c := t.source.config
+	if !lower && !r.DryRun && (!c.evicts() || len(caughtUp(ctx, r.From, c.Name, false)) == len(c.Sources)) {
 		return nil
 	}
-	if err := insistFor(ctx, grace, func() error { return r.read(ctx, t) }); err != nil {
+	if err := insistFor(ctx, silence, func() error { return r.read(ctx, t) }); err != nil {
 		return err
 	}
 	if t.copy.drop(); lower && t.copy.largest > limit {
@@ -216,9 +260,6 @@ func (r *moving) warn(_ context.Context, t *transfer) error {
 	c := t.source.config
 	if n := len(c.origins()); n < len(c.Sources) || n == 0 && c.Mirror != nil {
 		r.note("stream %s: copies another account or domain, and goes on only if the target reaches that", c.Name)
-	}
-	if c.Retention != "limits" && len(c.Sources) > 0 {
-		r.note("stream %s: may source messages again that it has removed after their ack", c.Name)
 	}
 	if c.Retention != "limits" {
 		r.note("stream %s: no longer detects duplicates of messages that it has removed after their ack", c.Name)

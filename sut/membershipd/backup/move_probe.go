@@ -84,7 +84,7 @@ func (r *moving) probe(ctx context.Context, t *transfer) error {
 	}
 	config, err1 := r.streamConfig(t)
 	config, err2 := fields{"name": name, "subjects": []string{name}, "max_bytes": max(storage, 1), "max_consumers": -1,
-		"mirror": nil, "mirror_direct": false, "sources": nil, "republish": nil}.set(config)
+		"mirror": nil, "mirror_direct": false, "sources": nil, "republish": nil, "sealed": false}.set(config)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
 	}

@@ -29,7 +29,10 @@ type spool struct {
 	state   state
 	largest int64
 	saved   map[string]store.Consumer // as far as the snapshot has them
-	origins map[string]bool           // of its sourced messages
+	exact   bool                      // saved has their redelivery counts
+
+	ignoredTTLs uint64 // messages with a TTL that does not count in this stream
+	immortal    bool   // a message never expires
 }
 
 // each calls do with every message. The content is valid only during the call.
@@ -39,12 +42,7 @@ func (s *spool) each(ctx context.Context, do func(entry) error) error {
 		return err
 	}
 	defer f.Close() //nolint:errcheck // only read
-	return readEntries(f, func(e entry) error {
-		if e.isEnd() || ctx.Err() != nil {
-			return ctx.Err()
-		}
-		return do(e)
-	})
+	return readMessages(ctx, f, do)
 }
 
 // drop frees the disk early.
@@ -57,11 +55,15 @@ func (r *moving) read(ctx context.Context, t *transfer) error {
 	if err != nil {
 		return err
 	}
-	t.notes, t.consumers = nil, slices.DeleteFunc(all, func(c *reader) bool { return !c.moves() })
-	if t.copy, err = r.download(ctx, r.from, t); err != nil {
+	reached := caughtUp(ctx, r.From, t.name(), !r.fenced.IsZero())
+	if t.copy, err = r.download(ctx, t); err != nil {
 		return fmt.Errorf("read it at the source: %w", err)
 	}
-	t.noteForgottenOrigins()
+	t.cargo = cargo{config: t.source.config, state: t.copy.state, stored: t.copy.each, packed: time.Now(),
+		consumers: slices.DeleteFunc(all, func(c *reader) bool { return !c.moves() })}
+	if n := t.copy.ignoredTTLs; n > 0 {
+		t.notes = append(t.notes, ignoredTTLNote(t.name(), n))
+	}
 	if slices.ContainsFunc(t.consumers, func(c *reader) bool { return c.Unacknowledged > 0 }) {
 		err = t.copy.each(ctx, func(e entry) error {
 			for _, c := range t.consumers {
@@ -71,55 +73,72 @@ func (r *moving) read(ctx context.Context, t *transfer) error {
 		})
 	}
 	for _, c := range t.consumers {
+		saved := t.copy.saved[c.Name]
+		if t.copy.exact && saved.Delivered >= c.Delivered.Stream && len(saved.Redelivered) >= c.Redelivered {
+			c.listed = append([]uint64{}, saved.Redelivered...)
+		}
 		if c.settle(t.copy.state); c.surplus > 0 {
 			t.notes = append(t.notes, fmt.Sprintf("consumer %s/%s: gets acknowledged messages again, from %d on: "+
 				"the source does not say which %d are pending", t.name(), c.Name, c.Delivered.Stream+1, c.Unacknowledged))
 		}
 	}
+	err = cmp.Or(err, t.findFailed(ctx), t.resume(ctx, resumption{at: r.From, reached: reached, moved: true}))
+	if err != nil {
+		t.copy.drop() // the next attempt makes another
+	}
 	return err
 }
 
-// download reads a stream up to its present end, and checks the count with its leader.
-func (r *moving) download(ctx context.Context, c peer, t *transfer) (*spool, error) {
-	name, tell, stored := t.name(), r.meter(t), int64(0)
-	before, err := visit(ctx, c.Client, name)
-	if err != nil {
-		return nil, err
-	}
+func (r *moving) download(ctx context.Context, t *transfer) (*spool, error) {
 	f, err := os.CreateTemp(r.dir, "")
 	if err != nil {
 		return nil, err
 	}
-	s := &spool{path: f.Name(), state: before.State, saved: map[string]store.Consumer{}, origins: map[string]bool{}}
-	s.state.Messages = 0
+	s := &spool{path: f.Name()}
 	err = writeEntries(f, func(add func(entry) error) error {
-		keep := func(e entry) error {
-			if e.Sequence < s.state.First || e.Sequence > s.state.Last {
-				return nil
-			}
-			s.state.Messages, s.largest = s.state.Messages+1, max(s.largest, int64(len(e.content)))
-			stored += int64(len(e.Name)+len(e.content)) + storeOverhead
-			tell(stored)
-			e, from := e.resumable(t.source.config.Sources)
-			s.origins[from] = true
-			return add(e)
-		}
-		if before.config.inMemory() && !c.runs(sinceArchive) || before.State.Messages == 0 {
-			return cmp.Or(fetch(ctx, c.Client, name, s.state.First, s.state.Last, keep), add(entry{}))
-		}
-		return cmp.Or(s.fromSnapshot(ctx, c.Client, name, keep), add(entry{}))
+		return cmp.Or(s.scan(ctx, r.from, t.name(), r.meter(t), add), add(entry{}))
 	})
-	if err := errors.Join(err, f.Close()); err != nil {
-		return nil, err
+	return s, errors.Join(err, f.Close())
+}
+
+// scan reads a stream up to its present end, describes it in s, and checks the count with its leader.
+func (s *spool) scan(ctx context.Context, c peer, name string, tell func(int64), add func(entry) error) error {
+	before, err := visit(ctx, c.Client, name)
+	if err != nil {
+		return err
+	}
+	s.state, s.saved, s.exact = before.State, map[string]store.Consumer{}, c.Conn().ConnectedClusterName() == ""
+	s.state.Messages = 0
+	var stored int64
+	keep := func(e entry) error {
+		if e.Sequence < s.state.First || e.Sequence > s.state.Last {
+			return nil
+		}
+		s.state.Messages, s.largest = s.state.Messages+1, max(s.largest, int64(len(e.content)))
+		s.immortal = s.immortal || e.ttl() < 0
+		if before.config.ignoresTTL(e) {
+			s.ignoredTTLs++
+		}
+		stored += int64(len(e.Name)+len(e.content)) + storeOverhead
+		tell(stored)
+		return add(e)
+	}
+	if before.config.inMemory() && !c.runs(sinceArchive) || before.State.Messages == 0 {
+		err = fetch(ctx, c.Client, name, s.state.First, s.state.Last, keep)
+	} else {
+		err = s.fromSnapshot(ctx, c.Client, name, keep)
+	}
+	if err != nil {
+		return err
 	}
 	after, err := visit(ctx, c.Client, name)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	if n := s.state.Messages; n > before.State.Messages || n+after.State.Last < after.State.Messages+s.state.Last {
-		return nil, fmt.Errorf("its snapshot has %d messages, but its leader counts %d", n, before.State.Messages)
+		return fmt.Errorf("its snapshot has %d messages, but its leader counts %d", n, before.State.Messages)
 	}
-	return s, nil
+	return nil
 }
 
 func (s *spool) fromSnapshot(ctx context.Context, c *control.Client, name string, add func(entry) error) error {
@@ -160,15 +179,19 @@ func (s *spool) fromArchive(in io.Reader, add func(entry) error) error {
 		}
 		if e.isConsumer() && json.Unmarshal(e.content, &c) == nil {
 			s.saved[strings.TrimPrefix(e.Name, consumerEntry)] = store.Consumer{Delivered: c.State.Delivered.Stream,
-				Pending: slices.Sorted(maps.Keys(c.State.Pending))}
+				Pending: slices.Sorted(maps.Keys(c.State.Pending)), Redelivered: slices.Sorted(maps.Keys(c.State.Redelivered))}
 		}
 		return nil
 	})
 }
 
 func (s *spool) fromFiles(ctx context.Context, in io.Reader, name string, add func(entry) error) error {
-	dir := s.path + ".files"
-	defer os.RemoveAll(dir) //nolint:errcheck // its parent is removed at the end
+	dir, err := os.MkdirTemp("", "membershipd-move-")
+	if err != nil {
+		return err
+	}
+	defer os.RemoveAll(dir) //nolint:errcheck // temporary
+	s.exact = true
 	stream, err := store.Unpack(s2.NewReader(in), name, dir)
 	if err != nil {
 		return err
@@ -197,6 +220,15 @@ func entryOf(m store.Message) entry {
 		slices.Concat(m.Header, m.Payload)}
 }
 
+// getMessage returns a message with the sequence 0 if the stream has none that fits.
+func getMessage(ctx context.Context, c *control.Client, stream string, which fields) (m server.StoredMsg, _ error) {
+	err := request(ctx, c, "STREAM.MSG.GET."+stream, which, &server.JSApiMsgGetResponse{Message: &m})
+	if hasCode(err, server.JSNoMessageFoundErr) {
+		err = nil
+	}
+	return m, err
+}
+
 // fetch asks for each message of a range. Unlike a consumer, that takes nothing from a work queue.
 func fetch(ctx context.Context, c *control.Client, stream string, first, last uint64, add func(entry) error) error {
 	for next := max(first, 1); next <= last; {
@@ -204,12 +236,9 @@ func fetch(ctx context.Context, c *control.Client, stream string, first, last ui
 		for i := range min(last-next+1, together) {
 			batch = append(batch, &server.StoredMsg{Sequence: next + i})
 		}
-		if err := abreast(batch, func(m *server.StoredMsg) error {
-			err := request(ctx, c, "STREAM.MSG.GET."+stream, fields{"seq": m.Sequence, "next_by_subj": ">"},
-				&server.JSApiMsgGetResponse{Message: m})
-			if hasCode(err, server.JSNoMessageFoundErr) {
-				m.Sequence, err = last+1, nil
-			}
+		if err := abreast(batch, func(m *server.StoredMsg) (err error) {
+			*m, err = getMessage(ctx, c, stream, fields{"seq": m.Sequence, "next_by_subj": ">"})
+			m.Sequence = cmp.Or(m.Sequence, last+1)
 			return err
 		}); err != nil {
 			return err

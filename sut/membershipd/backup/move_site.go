@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 	"golang.org/x/mod/semver"
 
@@ -71,16 +72,16 @@ func (s stamp) String() string {
 
 // site is a stream in one of the two clusters.
 type site struct {
-	Raw     json.RawMessage              `json:"config"`
-	State   state                        `json:"state"`
-	Cluster *jetstream.ClusterInfo       `json:"cluster"`
-	Mirror  jetstream.StreamSourceInfo   `json:"mirror"`
-	Sources []jetstream.StreamSourceInfo `json:"sources"`
+	Raw     json.RawMessage            `json:"config"`
+	State   state                      `json:"state"`
+	Cluster *jetstream.ClusterInfo     `json:"cluster"`
+	Mirror  jetstream.StreamSourceInfo `json:"mirror"`
+	Sources []server.StreamSourceInfo  `json:"sources"`
+	Created time.Time                  `json:"created"`
 
 	config config // without the fence
 	more   struct {
 		Description string `json:"description"` // without the stamp
-		Sealed      bool   `json:"sealed"`
 		NoAck       bool   `json:"no_ack"`
 	}
 	stamp   stamp
@@ -90,7 +91,7 @@ type site struct {
 func (s *site) is(st stage) bool { return s != nil && s.stamp.stage == st }
 
 func (s *site) lags() bool {
-	return s.Mirror.Lag > 0 || slices.ContainsFunc(s.Sources, func(o jetstream.StreamSourceInfo) bool { return o.Lag > 0 })
+	return s.Mirror.Lag > 0 || slices.ContainsFunc(s.Sources, func(o server.StreamSourceInfo) bool { return o.Lag > 0 })
 }
 
 // request repeats an idempotent request while nodes fail.
@@ -98,18 +99,23 @@ func request(ctx context.Context, c *control.Client, what string, req, resp any)
 	return insistFor(ctx, silence, func() error { return callWithin(ctx, glance, c, what, req, resp) })
 }
 
-// visit asks the leader of a stream.
-func visit(ctx context.Context, c *control.Client, name string) (*site, error) {
-	var s *site
-	if err := insistFor(ctx, silence, func() error {
-		s = &site{}
-		err := callWithin(ctx, glance, c, "STREAM.INFO."+name, nil, s)
-		if err == nil && !led(s.Cluster) {
-			return errNoLeader
-		}
+// visit is [glimpse] while nodes fail.
+func visit(ctx context.Context, c *control.Client, name string) (s *site, err error) {
+	err = insistFor(ctx, silence, func() (err error) {
+		s, err = glimpse(ctx, c, name)
 		return err
-	}); err != nil {
+	})
+	return s, err
+}
+
+// glimpse asks the leader of a stream.
+func glimpse(ctx context.Context, c *control.Client, name string) (*site, error) {
+	s := &site{}
+	if err := callWithin(ctx, glance, c, "STREAM.INFO."+name, nil, s); err != nil {
 		return nil, err
+	}
+	if !led(s.Cluster) {
+		return nil, errNoLeader
 	}
 	if err := errors.Join(json.Unmarshal(s.Raw, &s.config), json.Unmarshal(s.Raw, &s.more)); err != nil {
 		return nil, fmt.Errorf("read its settings: %w", err)
@@ -132,7 +138,9 @@ func (s *site) stamped(st stamp) fields {
 		if st.stage != serving {
 			subject = fencePrefix + subject
 		}
-		subjects = append(subjects, subject)
+		if !slices.Contains(subjects, subject) { // a client may have added it beside the fenced one
+			subjects = append(subjects, subject)
+		}
 	}
 	return fields{"subjects": subjects, "description": s.more.Description + st.String()}
 }

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"time"
 
 	"github.com/klauspost/compress/s2"
@@ -20,7 +21,7 @@ import (
 func (t *transfer) summary() Stream {
 	held := t.copy.state
 	s := Stream{Name: t.name(), Messages: held.Messages, First: held.First, Last: held.Last, config: t.source.config,
-		state: held, largest: t.copy.largest, allConsumers: len(t.consumers)}
+		state: held, largest: t.copy.largest + t.growth(), allConsumers: len(t.consumers)}
 	for _, c := range t.consumers {
 		s.Consumers = append(s.Consumers, c.Name)
 	}
@@ -30,11 +31,14 @@ func (t *transfer) summary() Stream {
 // streamConfig returns the settings with which a stream arrives.
 func (r *moving) streamConfig(t *transfer) (json.RawMessage, error) {
 	f := t.source.stamped(r.stamp(arriving))
-	f["sealed"], f["num_replicas"] = false, r.replicas(t)
+	f["num_replicas"] = r.replicas(t)
 	if r.NoPlacement {
 		f["placement"] = nil
 	}
 	config, err := f.set(t.source.Raw)
+	if err == nil {
+		config, err = t.withStarts(config)
+	}
 	if err != nil {
 		return nil, err
 	}
@@ -64,6 +68,7 @@ func (r *moving) consumerConfig(c *reader) (json.RawMessage, error) {
 // write restores the copy at the target, fenced.
 func (r *moving) write(ctx context.Context, t *transfer) error {
 	s := t.summary()
+	s.ageless = t.copy.immortal && s.config.MaxAge > 0 && !r.to.runs(sinceArchive) // it opens files without regard to TTLs
 	var err1, err2 error
 	s.meta.Config, err1 = r.streamConfig(t)
 	s.meta.State, err2 = json.Marshal(struct {
@@ -82,7 +87,11 @@ func (r *moving) write(ctx context.Context, t *transfer) error {
 	if r.to.runs(sinceArchive) {
 		pack = r.packArchive
 	}
-	err1 = pack(ctx, f, t, s.meta)
+	lifted, err := s.lifted().set(s.meta.Config)
+	if err != nil {
+		return err
+	}
+	err1 = pack(ctx, f, t, meta{lifted, s.meta.State})
 	size, err2 := f.Seek(0, io.SeekCurrent)
 	if err := errors.Join(err1, err2); err != nil {
 		return err
@@ -98,19 +107,30 @@ func (r *moving) write(ctx context.Context, t *transfer) error {
 	return nil
 }
 
+// verify also makes the summary that of the target.
+func (r *moving) verify(ctx context.Context, t *transfer) (err error) {
+	defer t.copy.drop()
+	if t.copy.state.Messages, err = t.verify(ctx, r.to, t.spreading, r.meter(t)); err == nil {
+		r.step(t.name(), "verified")
+	}
+	return err
+}
+
 func (r *moving) packArchive(ctx context.Context, w io.Writer, t *transfer, m meta) error {
 	return writeEntries(w, func(add func(entry) error) error {
 		if err := add(entry{archive.Header{Name: stateEntry}, m.State}); err != nil {
 			return err
 		}
-		for _, c := range t.consumers {
+		// Followers get them in this order, and an interest stream keeps only what those so far need.
+		slowestFirst := func(a, b *reader) int { return cmp.Compare(a.AckFloor.Stream, b.AckFloor.Stream) }
+		for _, c := range slices.SortedStableFunc(slices.Values(t.consumers), slowestFirst) {
 			config, err1 := r.consumerConfig(c)
 			e, err2 := c.entry(config)
 			if err := cmp.Or(err1, err2, add(e)); err != nil {
 				return err
 			}
 		}
-		return cmp.Or(t.copy.each(ctx, add), add(entry{}))
+		return cmp.Or(t.each(ctx, add), add(entry{}))
 	})
 }
 
@@ -124,13 +144,14 @@ func (r *moving) packFiles(ctx context.Context, w io.Writer, t *transfer, m meta
 	}
 	for _, c := range t.consumers {
 		config, err1 := r.consumerConfig(c)
+		c.lowerFloor() // some of these releases forget the redelivery counts below it
 		config, err2 := fields{"Created": now, "Name": c.Name}.set(config)
 		if err := cmp.Or(err1, err2, p.AddConsumer(store.Consumer{Name: c.Name, Delivered: c.Delivered.Stream,
-			AckFloor: c.AckFloor.Stream, Pending: c.pending}, c.Delivered.Consumer, config)); err != nil {
+			AckFloor: c.AckFloor.Stream, Pending: c.pending, Redelivered: c.failed}, c.Delivered.Consumer, config)); err != nil {
 			return err
 		}
 	}
-	err := t.copy.each(ctx, func(e entry) error {
+	err := t.each(ctx, func(e entry) error {
 		m := store.Message{Seq: e.Sequence, Time: e.Timestamp, Subject: e.Name, Payload: e.content[e.HeaderSize:]}
 		if e.HeaderSize > 0 {
 			m.Header = e.content[:e.HeaderSize]

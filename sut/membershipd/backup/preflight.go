@@ -79,16 +79,13 @@ func (r *restoration) preflight(ctx context.Context) error {
 	return r.checkStorage(ctx, status.ClusterSize)
 }
 
-// warnOfSources names the streams that source a restored one. A source knows its origin by the time
+// warnOfSources names other streams that source a restored one. A source knows its origin by the time
 // of its creation, which no restore can set. So it takes the origin for a new stream.
 func (r *restoration) warnOfSources(ctx context.Context) {
 	if r.choice.Warn == nil || len(r.streams) == 0 {
 		return
 	}
 	var all []config
-	for _, s := range r.streams {
-		all = append(all, s.config)
-	}
 	if err := listStreams(ctx, r.c, func(streams []live, _ []string) {
 		for _, s := range streams {
 			if indexOf(r.streams, s.Config.Name) < 0 {

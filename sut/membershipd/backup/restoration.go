@@ -13,7 +13,7 @@ import (
 
 // restoration is one restore of a backup:
 //
-//	preflight -> trial -> probe -> save what is replaced -> its trial -> streams -> access
+//	preflight -> trial -> probe -> save what is replaced -> its trial -> streams -> access -> verify
 //	                                                after an error: take everything back
 type restoration struct {
 	b        *File
@@ -22,10 +22,11 @@ type restoration struct {
 	progress Progress
 	changes  []string
 
-	streams     []Stream          // in the order of their restore
-	existing    map[string]live   // those that are replaced
-	probed      map[string]int64  // the storage that the cluster has granted, by kind of stream
-	begun       []string          // streams that may have changed
+	streams     []Stream         // in the order of their restore
+	existing    map[string]live  // those that are replaced
+	probed      map[string]int64 // the storage that the cluster has granted, by kind of stream
+	begun       []string         // streams that may have changed
+	restored    []*cargo
 	access, had control.File      // wanted, and what the cluster had
 	settings    []control.Setting // to write
 	hadSettings []control.Setting // those that are overwritten
@@ -43,6 +44,9 @@ func (r *restoration) plan(ctx context.Context) error {
 		}
 	}
 	for _, s := range r.streams {
+		if s.ignoredTTLs > 0 {
+			r.warn(ignoredTTLNote(s.Name, s.ignoredTTLs))
+		}
 		if old, exists := r.existing[s.Name]; exists {
 			r.changes = append(r.changes, fmt.Sprintf("~ stream %s: %d messages -> %s", s.Name, old.State.Messages, s))
 		} else {
@@ -181,8 +185,18 @@ func (r *restoration) run(ctx context.Context) error {
 		defer saved.Close() //nolint:errcheck // only read
 	}
 	err := r.change(ctx)
-	if err == nil {
-		return nil
+	for attempt := 1; err == nil; attempt++ { // a leader that fails too soon takes the messages along
+		if err = r.verify(ctx, r.restored); err == nil {
+			return nil
+		}
+		if r.serves(context.WithoutCancel(ctx)) {
+			return fmt.Errorf("restored, but not verified: %w; the streams stay, because they may have new messages", err)
+		}
+		if attempt < copyAttempts && ctx.Err() == nil {
+			if err = r.removeBegun(ctx); err == nil {
+				err = r.change(ctx)
+			}
+		}
 	}
 	if e := r.takeBack(context.WithoutCancel(ctx), saved); e != nil {
 		err = fmt.Errorf("%w; not everything could be taken back: %w", err, e)
@@ -196,13 +210,15 @@ func (r *restoration) run(ctx context.Context) error {
 
 func (r *restoration) change(ctx context.Context) error {
 	pass := beginPass(ctx, "restoring", sizeOf(r.streams), r.progress)
+	r.restored = nil
 	for i, s := range r.streams {
 		if err := r.clear(ctx, s, r.streams[i+1:]); err != nil {
 			return err
 		}
 		_, exists := r.existing[s.Name]
-		err := s.bringBack(ctx, r.c, exists, pass)
-		if exists || !inUse(err) && !denied(err) { // otherwise another client has just created it, or nobody
+		c, err := r.unload(ctx, s, r.streams, exists, pass)
+		r.restored = append(r.restored, c)
+		if exists || c != nil && !inUse(err) && !denied(err) { // otherwise another client has just created it, or nobody
 			r.begun = append(r.begun, s.Name)
 		}
 		if err != nil {
@@ -233,26 +249,35 @@ func (r *restoration) clear(ctx context.Context, s Stream, later []Stream) error
 	return nil
 }
 
-// takeBack returns the cluster to what it had. Only settings that it did not have stay.
-func (r *restoration) takeBack(ctx context.Context, saved *File) error {
-	var all []error
+func (r *restoration) removeBegun(ctx context.Context) (err error) {
 	slices.Sort(r.begun)
-	for _, name := range slices.Compact(slices.Clone(r.begun)) { // all go first: they may have each other's subjects
-		if err := remove(ctx, r.c, name); err != nil {
-			all = append(all, fmt.Errorf("stream %s: %w", name, err))
+	r.begun = slices.Compact(r.begun)
+	for _, name := range r.begun {
+		if e := remove(ctx, r.c, name); e != nil {
+			err = errors.Join(err, fmt.Errorf("stream %s: %w", name, e))
 		}
 	}
+	return err
+}
+
+// takeBack returns the cluster to what it had. Only settings that it did not have stay.
+func (r *restoration) takeBack(ctx context.Context, saved *File) error {
+	all := []error{r.removeBegun(ctx)} // all go first: they may have each other's subjects
 	if saved != nil {
 		changed := slices.DeleteFunc(inOrder(saved.Streams), func(s Stream) bool {
 			_, begun := slices.BinarySearch(r.begun, s.Name)
 			return !begun
 		})
 		pass := beginPass(ctx, "restoring", sizeOf(changed), r.progress)
+		var back []*cargo
 		for _, s := range changed {
-			if err := s.bringBack(ctx, r.c, true, pass); err != nil {
+			if c, err := r.unload(ctx, s, changed, true, pass); err != nil {
 				all = append(all, fmt.Errorf("stream %s: %w", s.Name, err))
+			} else {
+				back = append(back, c)
 			}
 		}
+		all = append(all, r.verify(ctx, back))
 	}
 	if r.choice.Access {
 		all = append(all, r.put(ctx, r.hadSettings),

@@ -4,10 +4,12 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
@@ -35,12 +37,15 @@ type Choice struct {
 	Replaced string
 	// Unchecked, unless nil, is told what a dry run cannot find out without a change to the cluster.
 	Unchecked func(what string)
-	// Warn, unless nil, is told of effects that the restore has on other streams.
+	// Warn, unless nil, is told of effects on other streams, and of what differs from the backup.
 	Warn func(effect string)
 }
 
 // Restore gives the cluster everything that was chosen, or leaves it as it was: after an error it
 // takes its changes back. It calls done with each change at the end.
+//
+// It returns when the replicas have the streams, and it has read them back. If that fails while clients
+// already publish to them, the streams stay.
 //
 // It deletes a stream only after the replacement and a copy of the stream have loaded in a trial, as
 // in [File.Try]. A dry run makes the trial, too.
@@ -172,7 +177,9 @@ func (s Stream) bringBack(ctx context.Context, c *control.Client, exists bool, p
 			}
 		}
 		deleted := exists
-		err := s.restore(ctx, c, s.reader(), func(n int64) { progress(s.Name, n) })
+		err := piped(s.content, func(data io.Reader) error {
+			return s.restore(ctx, c, data, func(n int64) { progress(s.Name, min(n, s.data.Size())) })
+		})
 		// From here on, what exists is a part of this copy.
 		exists = exists || !errors.As(err, new(notBegun))
 		if deleted && inUse(err) { // the server has just finished an attempt that was interrupted
@@ -237,6 +244,7 @@ func (s Stream) consumersLed(ctx context.Context, c *control.Client) bool {
 	defer cancel()
 	return !slices.ContainsFunc(s.Consumers, func(name string) bool {
 		var info jetstream.ConsumerInfo
-		return call(ctx, c, "CONSUMER.INFO."+s.Name+"."+name, nil, &info) != nil || !led(info.Cluster)
+		err := call(ctx, c, "CONSUMER.INFO."+s.Name+"."+name, nil, &info)
+		return err != nil && !hasCode(err, server.JSConsumerNotFoundErr) || !led(info.Cluster) // it may have expired
 	})
 }

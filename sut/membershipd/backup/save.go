@@ -164,6 +164,7 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass
 	if _, err := s.look(ctx, name); err != nil { // the streams before it may have taken long
 		return err
 	}
+	facts := askFacts(ctx, s.c, name)
 	var consumers []entry
 	var missing []Missing
 	if ownConsumers {
@@ -178,7 +179,7 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass
 	if ownConsumers {
 		content = withConsumers(content, consumers)
 	}
-	if err := s.addJSON(streamsDir+name+metaPart, snap.meta); err != nil {
+	if err := s.addJSON(streamsDir+name+metaPart, savedMeta{snap.meta, facts}); err != nil {
 		return err
 	}
 	part, copied := streamsDir+name+dataPart, Stream{Name: name, meta: snap.meta}
@@ -190,6 +191,39 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass
 	s.manifest.Messages[name] = copied.Messages
 	s.manifest.Missing = append(s.manifest.Missing, missing...)
 	return nil
+}
+
+// savedMeta is the first part of a stream in a backup.
+type savedMeta struct {
+	meta
+	Facts facts `json:"membershipd,omitzero"`
+}
+
+// facts are what a snapshot lacks. Any of them may be unknown, and older releases saved none.
+type facts struct {
+	Redelivered map[string]int `json:"num_redelivered,omitempty"` // by consumer
+	Positions   positions      `json:"sourced,omitempty"`
+}
+
+// askFacts must precede the snapshot, so that no source is ahead of the messages.
+func askFacts(ctx context.Context, c *control.Client, stream string) facts {
+	f := facts{map[string]int{}, caughtUp(ctx, c, stream, true)}
+	if s, err := glimpse(ctx, c, stream); err != nil || s.config.Retention == "limits" {
+		return f
+	}
+	var mu sync.Mutex
+	names, _ := consumerNames(ctx, c, stream) // the snapshot reports consumers that do not answer
+	askAll(ctx, names, func(ctx context.Context, name string) error {
+		var r reader
+		err := call(ctx, c, "CONSUMER.INFO."+stream+"."+name, nil, &r)
+		if err == nil {
+			mu.Lock()
+			defer mu.Unlock()
+			f.Redelivered[name] = r.Redelivered
+		}
+		return err
+	})
+	return f
 }
 
 // withConsumers adds consumers to a snapshot that has none.

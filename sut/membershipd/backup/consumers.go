@@ -23,13 +23,17 @@ type reader struct {
 	Name string          `json:"name"`
 	Raw  json.RawMessage `json:"config"`
 	consumerPosition
-	Unacknowledged int `json:"num_ack_pending"`
+	Unacknowledged int    `json:"num_ack_pending"`
+	Redelivered    int    `json:"num_redelivered"`
+	Undelivered    uint64 `json:"num_pending"`
 
 	config server.ConsumerConfig
 	// pending are the delivered messages that the target delivers again. After more than
 	// Unacknowledged of them, only surplus counts on.
 	pending []uint64
 	surplus int
+	failed  []uint64 // see [cargo.findFailed]
+	listed  []uint64 // the messages with a redelivery count; nil if they are not known
 }
 
 // readersOf fails unless every consumer of the stream answers.
@@ -136,23 +140,35 @@ func (c *reader) settle(s state) {
 	if c.surplus > 0 {
 		c.Delivered.Stream, c.pending = c.pending[0]-1, nil
 	}
-	c.Delivered.Stream = min(max(c.Delivered.Stream+1, s.First)-1, s.Last)
+	c.Delivered.Stream = max(c.Delivered.Stream+1, s.First) - 1
 	c.AckFloor = c.Delivered
 	if n := uint64(len(c.pending)); n > 0 {
 		c.Delivered.Consumer = max(c.Delivered.Consumer, n)
 		c.AckFloor = server.SequencePair{Consumer: c.Delivered.Consumer - n, Stream: c.pending[0] - 1}
 	}
+	c.anchor()
+}
+
+// anchor keeps a consumer with an empty state from choosing its start again.
+func (c *reader) anchor() {
+	if c.Delivered == (server.SequencePair{}) && slices.Contains([]server.DeliverPolicy{server.DeliverNew,
+		server.DeliverLast, server.DeliverLastPerSubject}, c.config.DeliverPolicy) {
+		c.Delivered.Consumer, c.AckFloor.Consumer = 1, 1
+	}
 }
 
 // needs reports whether the consumer has yet to acknowledge the message.
 func (c *reader) needs(e entry) bool {
-	_, pending := slices.BinarySearch(c.pending, e.Sequence)
-	return pending || e.Sequence > c.Delivered.Stream && c.matches(e.Name)
+	return has(c.pending, e) || e.Sequence > c.Delivered.Stream && c.matches(e.Name)
 }
 
 // entry returns the consumer for a snapshot. Its pending messages are due at once.
 func (c *reader) entry(config json.RawMessage) (entry, error) {
-	s := server.ConsumerState{Delivered: c.Delivered, AckFloor: c.AckFloor, Pending: map[uint64]*server.Pending{}}
+	s := server.ConsumerState{Delivered: c.Delivered, AckFloor: c.AckFloor, Pending: map[uint64]*server.Pending{},
+		Redelivered: map[uint64]uint64{}}
+	for _, seq := range c.failed {
+		s.Redelivered[seq] = uint64(max(c.config.MaxDeliver, 1))
+	}
 	for i, seq := range c.pending {
 		s.Pending[seq] = &server.Pending{Sequence: c.AckFloor.Consumer + uint64(i) + 1}
 	}

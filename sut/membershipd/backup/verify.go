@@ -1,0 +1,90 @@
+package backup
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+// clockSlack is how far the clock of the target may be ahead when it lets a message expire.
+const clockSlack = 10 * time.Second
+
+// Replicas count as current until they ask for the restored messages. That takes them between these
+// times, depending on the load. If the leader steps down sooner, it is elected again, and they ask
+// again after a stall.
+const spreadSoon, spreadLate = 300 * time.Millisecond, 2 * time.Second
+
+var errDiffers = errors.New("the target differs")
+
+// verify waits until the target has settled, and compares every message and consumer with it. It returns
+// how many of the messages the target has.
+func (c *cargo) verify(ctx context.Context, to peer, spreading time.Time, tell func(int64)) (uint64, error) {
+	if err := handOver(ctx, to.Client, c.config.Name, spreading); err != nil {
+		return 0, fmt.Errorf("wait for its replicas at the target: %w", err)
+	}
+	caughtUp(ctx, to.Client, c.config.Name, false)
+	var a *audit
+	if err := insistFor(ctx, silence, func() error {
+		a = &audit{cargo: c, to: to, gone: map[fate]int{}, due: map[*reader]workload{}}
+		return a.run(ctx, tell)
+	}); err != nil {
+		return 0, fmt.Errorf("read it back: %w", err)
+	}
+	for _, why := range slices.Sorted(maps.Keys(a.gone)) {
+		c.note("%d messages are not at the target: %s", a.gone[why], why)
+	}
+	for _, r := range c.consumers {
+		if r.moves() && a.arrived[r.Name] == nil {
+			c.note("consumer %s has ended at the target, after its inactive_threshold", r.Name)
+		}
+	}
+	return a.found, nil
+}
+
+// handOver waits for the replicas, and lets another one lead. A restore gives the messages to the
+// leader alone, so only another node can show that they survive its failure.
+func handOver(ctx context.Context, c *control.Client, name string, due time.Time) error {
+	first, lag, steppedDown := "", uint64(0), false
+	for moved := time.Now(); time.Since(moved) < 2*silence && await.Sleep(ctx, settlePoll); {
+		s, err := visit(ctx, c, name)
+		if err != nil || s.config.Replicas <= 1 || s.Cluster == nil {
+			return err
+		}
+		first = cmp.Or(first, s.Cluster.Leader)
+		switch done, behind := s.replicated(); {
+		case done && s.Cluster.Leader != first:
+			return nil
+		case steppedDown:
+			steppedDown, due = false, time.Now().Add(stall+spreadLate)
+		case done && time.Now().After(due):
+			if err := callWithin(ctx, glance, c, "STREAM.LEADER.STEPDOWN."+name, nil, nil); denied(err) {
+				return err
+			}
+			steppedDown = true
+		case behind != lag:
+			lag, moved = behind, time.Now()
+		}
+	}
+	return cmp.Or(ctx.Err(), errors.New("they do not catch up"))
+}
+
+// replicated reports whether a majority is current, and so is every replica that is up.
+func (s *site) replicated() (done bool, lag uint64) {
+	current, waiting := 1, false
+	for _, p := range s.Cluster.Replicas {
+		switch {
+		case p.Current && !p.Offline:
+			current++
+		case !p.Offline && p.Active > 0 && p.Active < glance:
+			waiting, lag = true, lag+p.Lag
+		}
+	}
+	return !waiting && current > s.config.Replicas/2, lag
+}
