@@ -91,7 +91,9 @@ func TestRolePutRequest(t *testing.T) {
 		Name: "trader", Publish: []string{"orders.>"}, Subscribe: []string{"prices.>", "news"}, Deny: []string{"orders.x"},
 		Respond: true, Control: "read",
 		Description: "d", Streams: []access.StreamGrant{{Name: "S", Access: "read"}},
-		Buckets: []access.BucketGrant{{Name: "B", Access: "write"}},
+		Buckets:      []access.BucketGrant{{Name: "B", Access: "write"}},
+		ObjectStores: []access.BucketGrant{{Name: "O", Access: "read"}},
+		Consumers:    []string{"S/c"}, Services: []string{"s"}, Discover: true, ListStreams: true,
 	}
 	parse := func(args ...string) control.RolePutRequest {
 		t.Helper()
@@ -111,7 +113,8 @@ func TestRolePutRequest(t *testing.T) {
 	}
 	flags := parse("trader", "--publish", "orders.>", "--subscribe", "prices.>,news", "--deny", "orders.x", "--respond",
 		"--control", "read",
-		"--description", "d", "--stream", "S=read", "--bucket", "B=write", "--expect", "0")
+		"--description", "d", "--stream", "S=read", "--bucket", "B=write", "--expect", "0",
+		"--object-store", "O=read", "--consumer", "S/c", "--service", "s", "--discover", "--list-streams")
 	if !reflect.DeepEqual(flags.Role, want) || flags.Expect == nil || *flags.Expect != 0 {
 		t.Errorf("from flags: %+v", flags)
 	}

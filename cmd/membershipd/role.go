@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -30,6 +31,7 @@ type roleFlags struct {
 	file             string
 	role             access.Role
 	streams, buckets []string
+	objectStores     []string
 	pending, payload string
 	expect           int64
 }
@@ -40,9 +42,12 @@ func newRolePut(t *target, getenv func(string) string) *cobra.Command {
 		Use: "put NAME", Short: "Create a role or replace all of it", Args: exactly(1),
 		Long: `Create a role, or replace it as a whole, from flags or from a JSON file as "role show --json"
 prints it. The first token of every subject is literal. Whoever may write one key of a bucket
-can erase the bucket, so access to buckets is per bucket.`,
+can erase the bucket, so access to buckets is per bucket. The same holds for object stores.
+Only administrators create, edit and delete streams, buckets and object stores.`,
 		Example: "  membershipd role put trader --publish 'orders.>' --subscribe 'prices.>' --deny orders.admin --bucket " +
 			"limits=read --stream ORDERS=consume --nkey-file admin.nk\n" +
+			"  membershipd role put shop --service shop --subscribe 'shop.>' --object-store images=write --stream " +
+			"ORDERS=consume --consumer ORDERS/shop --list-streams --nkey-file admin.nk\n" +
 			"  membershipd role put trader --file trader.json --expect 7 --nkey-file admin.nk   # only if it has revision 7",
 		RunE: func(c *cobra.Command, args []string) error {
 			req, err := f.request(c, args[0])
@@ -70,8 +75,16 @@ func addRoleFlags(c *cobra.Command, f *roleFlags) {
 	fl.StringSliceVar(&f.role.Deny, "deny", nil, "`subjects` that are always denied, also when a stream holds them")
 	fl.BoolVar(&f.role.Respond, "respond", false, "may reply to requests that it receives")
 	fl.StringSliceVar(&f.streams, "stream", nil,
-		"`STREAM=consume` to fetch from existing consumers, STREAM=read for all ways to read it")
-	fl.StringSliceVar(&f.buckets, "bucket", nil, "`BUCKET=read`, or BUCKET=write")
+		"`STREAM=consume` to fetch from existing consumers, STREAM=read for all ways to read it, STREAM=manage "+
+			"to also purge it, delete messages and pause any consumer")
+	fl.StringSliceVar(&f.buckets, "bucket", nil, "`BUCKET=read`, BUCKET=write, or BUCKET=manage to also compact it")
+	fl.StringSliceVar(&f.objectStores, "object-store", nil, "`STORE=read`, or STORE=write to put and delete objects")
+	fl.StringSliceVar(&f.role.Consumers, "consumer", nil,
+		"`STREAM/NAME` or STREAM/* that users may pause, resume, reset and unpin; needs --stream")
+	fl.BoolVar(&f.role.ListStreams, "list-streams", false, "may list the role's own streams, buckets and object stores")
+	fl.StringSliceVar(&f.role.Services, "service", nil,
+		"`names` of micro services that users may run, or *; implies --respond, and endpoints need --subscribe")
+	fl.BoolVar(&f.role.Discover, "discover", false, "may list all micro services, with their endpoints and statistics")
 	fl.StringVar(&f.role.Control, "control", "", "`read` to see users, roles, rooms and settings")
 	fl.StringVar(&f.role.Description, "description", "", "`text` for people")
 	fl.IntVar(&f.role.Limits.Connections, "max-connections", 0,
@@ -100,7 +113,8 @@ func (f *roleFlags) request(c *cobra.Command, name string) (control.RolePutReque
 		req.Role, err = f.fromFlags()
 	} else {
 		for _, flag := range []string{"publish", "subscribe", "deny", "respond", "stream", "bucket", "control", "description",
-			"max-connections", "max-subscriptions", "max-pending", "max-payload"} {
+			"max-connections", "max-subscriptions", "max-pending", "max-payload",
+			"object-store", "consumer", "list-streams", "service", "discover"} {
 			if c.Flags().Changed(flag) {
 				return req, fmt.Errorf("--%s and --file exclude each other", flag)
 			}
@@ -132,21 +146,22 @@ func (f *roleFlags) fromFlags() (access.Role, error) {
 		}
 		r.Limits.Payload = int(n)
 	}
-	for _, s := range f.streams {
+	err = errors.Join(
+		parseGrants(&r.Streams, "stream", f.streams, "STREAM=consume, STREAM=read or STREAM=manage"),
+		parseGrants(&r.Buckets, "bucket", f.buckets, "BUCKET=read, BUCKET=write or BUCKET=manage"),
+		parseGrants(&r.ObjectStores, "object-store", f.objectStores, "STORE=read or STORE=write"))
+	return r, err
+}
+
+func parseGrants[G access.StreamGrant | access.BucketGrant](into *[]G, flag string, args []string, want string) error {
+	for _, s := range args {
 		name, what, ok := strings.Cut(s, "=")
 		if !ok {
-			return r, fmt.Errorf("--stream %q: want STREAM=%s or STREAM=%s", s, access.StreamConsume, access.StreamRead)
+			return fmt.Errorf("--%s %q: want %s", flag, s, want)
 		}
-		r.Streams = append(r.Streams, access.StreamGrant{Name: name, Access: what})
+		*into = append(*into, G{Name: name, Access: what})
 	}
-	for _, s := range f.buckets {
-		name, what, ok := strings.Cut(s, "=")
-		if !ok {
-			return r, fmt.Errorf("--bucket %q: want BUCKET=%s or BUCKET=%s", s, access.BucketRead, access.BucketWrite)
-		}
-		r.Buckets = append(r.Buckets, access.BucketGrant{Name: name, Access: what})
-	}
-	return r, nil
+	return nil
 }
 
 // readRole accepts the output of "role show --json", and ignores what only the cluster knows.
@@ -210,7 +225,8 @@ func roleRows(r control.Role) []string {
 	for _, list := range []struct {
 		word     string
 		subjects []string
-	}{{"publish", r.Publish}, {"subscribe", r.Subscribe}, {"deny", r.Deny}} {
+	}{{"publish", r.Publish}, {"subscribe", r.Subscribe}, {"deny", r.Deny}, {"consumer", r.Consumers},
+		{"service", r.Services}} {
 		for _, s := range list.subjects {
 			rows = append(rows, list.word+"\t"+s)
 		}
@@ -221,7 +237,16 @@ func roleRows(r control.Role) []string {
 	for _, g := range r.Buckets {
 		rows = append(rows, "bucket\t"+g.Name+" ("+g.Access+")")
 	}
-	if r.Respond {
+	for _, g := range r.ObjectStores {
+		rows = append(rows, "object store\t"+g.Name+" ("+g.Access+")")
+	}
+	if r.ListStreams {
+		rows = append(rows, "list streams\tyes")
+	}
+	if r.Discover {
+		rows = append(rows, "discover\tyes")
+	}
+	if r.Respond || len(r.Services) > 0 {
 		rows = append(rows, "respond\tyes")
 	}
 	if r.Control != access.ControlNone {

@@ -5,6 +5,7 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
@@ -98,6 +99,7 @@ func TestUsers(t *testing.T) {
 	trader := b.addUser(t, 0, "trader-one", "eco-trader")
 	t.Run("narrow role", func(t *testing.T) { b.testNarrow(t, trader) })
 	t.Run("monitor", func(t *testing.T) { testMonitor(t, b.addUser(t, 1, "watcher", access.RoleMonitor)) })
+	t.Run("application", b.testApplication)
 	t.Run("room", func(t *testing.T) { b.testRoom(t) })
 	t.Run("disabled", func(t *testing.T) { b.testDisabled(t, trader) })
 	t.Run("refused changes", func(t *testing.T) { b.testRefusedChanges(t) })
@@ -156,6 +158,46 @@ func (b *bus) testNarrow(t *testing.T, n tool) {
 	if r := b.nats(t, b.adminFile).run(t, "kv", "get", "LIMITS", "tin", "--raw"); r.code != 0 ||
 		!strings.Contains(r.out, "7") {
 		t.Errorf("the bucket was changed by somebody who may only read it: %s", r.out)
+	}
+}
+
+// testApplication: a role from an access file runs the everyday commands.
+func (b *bus) testApplication(t *testing.T) {
+	admin, file := b.nats(t, b.adminFile), filepath.Join(t.TempDir(), "access.yaml")
+	admin.does(t, "stream add SHOP --subjects sales.> --replicas 3 --defaults")
+	admin.does(t, "kv add CARTS --replicas 3")
+	admin.does(t, "object add IMAGES --replicas 3")
+	const role = `roles: {eco-shop: {publish: [sales.>], subscribe: [shop.>], services: [shop], discover: true,
+  streams: {SHOP: manage}, consumers: [SHOP/C], buckets: {CARTS: manage}, object_stores: {IMAGES: write},
+  list_streams: true}}`
+	if err := os.WriteFile(file, []byte(role), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	for _, changes := range []bool{true, false} {
+		out, code := b.operator(0).run(t, "apply", "-f", file)
+		if code != 0 || bytes.Contains(out, []byte("eco-shop")) != changes {
+			t.Fatalf("apply ends with %d: %s", code, out)
+		}
+	}
+	n := b.addUser(t, 0, "shop", "eco-shop").at(b, 0)
+	n.at(b, 1).background(t, "micro", "serve", "shop")
+	b.awaitInterest(t, 0, "shop.echo")
+	for _, c := range [][]string{
+		{"pub sales.1 x --jetstream"}, {"consumer add SHOP C --pull --defaults"}, {"consumer pause SHOP C 1h --force"},
+		{"consumer resume SHOP C --force"}, {"consumer reset SHOP C --force"}, {"stream rmm SHOP 1 --force"},
+		{"stream purge SHOP --force"}, {"kv put CARTS k v"}, {"kv del CARTS k --force"}, {"kv compact CARTS --force"},
+		{"object put IMAGES " + file + " --name logo"}, {"object ls IMAGES", "logo"},
+		{"object get IMAGES logo --output " + file + ".copy"}, {"object del IMAGES logo --force"},
+		{"micro ls", "shop"}, {"micro info shop", "shop.echo"},
+	} {
+		n.does(t, c[0], c[1:]...)
+	}
+	for list, own := range map[string]string{"stream ls": "SHOP", "stream ls --names": "SHOP", "stream report": "SHOP",
+		"kv ls": "CARTS", "object ls": "IMAGES"} {
+		out := n.run(t, strings.Fields(list)...).out
+		if !strings.Contains(out, own) || strings.Contains(out, "TRADES") || strings.Contains(out, "LIMITS") {
+			t.Errorf("nats %s: %s", list, out)
+		}
 	}
 }
 

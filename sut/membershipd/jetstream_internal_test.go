@@ -79,7 +79,11 @@ func insist[T any](ctx context.Context, ask func(context.Context) (T, error)) (T
 	}
 }
 
+// errNoMetaLeader is a node's answer in place of a meta leader.
+var errNoMetaLeader = &jetstream.APIError{ErrorCode: 10008}
+
 func unanswered(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, nats.ErrTimeout) ||
-		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrNoStreamResponse)
+		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrNoStreamResponse) ||
+		errors.Is(err, errNoMetaLeader)
 }

@@ -70,14 +70,16 @@ type Permissions struct {
 	SubscribeDeny  []string `json:"subscribe_deny,omitempty"`
 	Respond        bool     `json:"respond,omitempty"` // one reply to each received request
 	Everything     bool     `json:"everything,omitempty"`
+	// ListStreams is no subject, because nats-server would list all streams. The node answers instead.
+	ListStreams bool `json:"list_streams,omitempty"`
 }
 
 // Fingerprint is equal for permissions with the same effect on a connection.
 func (p Permissions) Fingerprint() string {
 	h := sha256.New()
 	// a hash takes every write
-	_, _ = fmt.Fprintf(h, "%q %q %q %q %t %t", p.PublishAllow, p.PublishDeny, p.SubscribeAllow, p.SubscribeDeny,
-		p.Respond, p.Everything)
+	_, _ = fmt.Fprintf(h, "%q %q %q %q %t %t %t", p.PublishAllow, p.PublishDeny, p.SubscribeAllow, p.SubscribeDeny,
+		p.Respond, p.Everything, p.ListStreams)
 	return hex.EncodeToString(h.Sum(nil)[:12])
 }
 
@@ -131,26 +133,18 @@ var builtins = []Role{
 // rolePermissions returns what a role gives to each of its users.
 func rolePermissions(r Role) Permissions {
 	p := Permissions{
-		PublishAllow:   slices.Concat(r.Publish, controlAll, []string{userInfo}),
-		SubscribeAllow: slices.Clone(r.Subscribe),
+		PublishAllow:   slices.Concat(r.Publish, controlAll, []string{userInfo}, r.jetStreamSubjects()),
+		SubscribeAllow: slices.Concat(r.Subscribe, serviceSubjects(r.Services)),
 		PublishDeny:    slices.Clone(r.Deny),
 		SubscribeDeny:  slices.Clone(r.Deny),
-		Respond:        r.Respond,
+		Respond:        r.Respond || len(r.Services) > 0,
+		ListStreams:    r.ListStreams,
 	}
 	if r.Control == ControlRead {
 		p.PublishAllow = append(p.PublishAllow, controlReads...)
 	}
-	if len(r.Streams)+len(r.Buckets) > 0 {
-		p.PublishAllow = append(p.PublishAllow, accountInfo, streamNames)
-	}
-	for _, g := range r.Streams {
-		p.PublishAllow = append(p.PublishAllow, streamSubjects(g.Name, g.Access == StreamRead)...)
-	}
-	for _, g := range r.Buckets {
-		p.PublishAllow = append(p.PublishAllow, streamSubjects("KV_"+g.Name, true)...)
-		if g.Access == BucketWrite {
-			p.PublishAllow = append(p.PublishAllow, "$KV."+g.Name+".>")
-		}
+	if r.Discover {
+		p.PublishAllow = append(p.PublishAllow, serviceAll)
 	}
 	switch r.Name {
 	case RoleAdmin:
@@ -202,6 +196,7 @@ func userPermissions(u User, role Permissions, rooms []membership) Permissions {
 		PublishDeny:    role.PublishDeny,
 		SubscribeDeny:  role.SubscribeDeny,
 		Respond:        role.Respond,
+		ListStreams:    role.ListStreams,
 	}
 	owner := false
 	for _, m := range rooms {

@@ -26,12 +26,15 @@ func (r Role) reads() reads {
 	}
 	for _, g := range r.Streams {
 		out.level[g.Name] = levelConsume
-		if g.Access == StreamRead {
+		if g.Access != StreamConsume {
 			out.level[g.Name] = levelRead
 		}
 	}
 	for _, g := range r.Buckets {
 		out.level["KV_"+g.Name] = levelRead
+	}
+	for _, g := range r.ObjectStores {
+		out.level["OBJ_"+g.Name] = levelRead
 	}
 	return out
 }

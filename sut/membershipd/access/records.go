@@ -57,12 +57,24 @@ type Role struct {
 	// ControlNone, ControlRead or ControlWrite.
 	Control string `json:"control,omitempty"`
 	Limits  Limits `json:"limits,omitzero"`
+
+	// ObjectStores take BucketRead or BucketWrite.
+	ObjectStores []BucketGrant `json:"object_stores,omitempty"`
+	// Consumers may be paused, resumed, reset and unpinned: "STREAM/NAME" or "STREAM/*", of Streams.
+	Consumers []string `json:"consumers,omitempty"`
+	// Services are the names of the micro services that the role runs, or "*". They imply Respond.
+	Services []string `json:"services,omitempty"`
+	// Discover allows asking for all micro services, and for their endpoints and statistics.
+	Discover bool `json:"discover,omitempty"`
+	// ListStreams allows lists of the role's own streams, buckets and object stores.
+	ListStreams bool `json:"list_streams,omitempty"`
 }
 
 // What a role may do with a stream.
 const (
 	StreamConsume = "consume" // look at it, fetch from consumers that exist, acknowledge
 	StreamRead    = "read"    // and read messages directly, create and delete consumers
+	StreamManage  = "manage"  // and purge it, delete messages, and have all its consumers in Role.Consumers
 )
 
 // StreamGrant gives access to one stream. To publish to it, a role needs the stream's subjects.
@@ -76,10 +88,11 @@ const (
 	BucketRead = "read" // get, list, watch
 	// and put, delete, purge. A user who may write one key can erase the bucket, so there is no finer
 	// grant
-	BucketWrite = "write"
+	BucketWrite  = "write"
+	BucketManage = "manage" // and compact: remove the markers of deleted keys
 )
 
-// BucketGrant gives access to one key-value bucket of the users' account.
+// BucketGrant gives access to one key-value bucket or object store of the users' account.
 type BucketGrant struct {
 	Name   string `json:"name"`
 	Access string `json:"access"`
@@ -174,50 +187,25 @@ func (r Role) Check() error {
 	if err := firstError(checkSubjects(r.Publish), checkSubscriptions(r.Subscribe), checkSubjects(r.Deny)); err != nil {
 		return err
 	}
-	return firstError(r.checkStreams(), r.checkBuckets(), r.Limits.check())
+	return firstError(r.checkGrants(), r.Limits.check())
 }
 
 // Narrows reports whether every user who gets r instead of old keeps or loses rights, and gains
 // none.
 func (r Role) Narrows(old Role) bool {
-	subset := func(a, b []string) bool {
-		return !slices.ContainsFunc(a, func(s string) bool { return !slices.Contains(b, s) })
-	}
 	return subset(r.Publish, old.Publish) && subset(r.Subscribe, old.Subscribe) && subset(old.Deny, r.Deny) &&
 		r.Limits == old.Limits && (old.Respond || !r.Respond) &&
-		(r.Control == old.Control || r.Control == ControlNone) &&
-		!slices.ContainsFunc(r.Streams, func(g StreamGrant) bool { return !slices.Contains(old.Streams, g) }) &&
-		!slices.ContainsFunc(r.Buckets, func(g BucketGrant) bool { return !slices.Contains(old.Buckets, g) })
+		(r.Control == old.Control || r.Control == ControlNone) && r.narrowsGrants(old)
 }
 
-func (r Role) checkStreams() error {
-	if len(r.Streams) > MaxSubjects {
-		return invalid("%d streams, and %d is the limit", len(r.Streams), MaxSubjects)
-	}
-	for _, g := range r.Streams {
-		if err := CheckStream(g.Name); err != nil {
-			return err
-		}
-		if g.Access != StreamConsume && g.Access != StreamRead {
-			return invalid("the access to stream %q is %q: want %q or %q", g.Name, g.Access, StreamConsume, StreamRead)
-		}
-	}
-	return nil
+func (r Role) narrowsGrants(old Role) bool {
+	return subset(r.Streams, old.Streams) && subset(r.Buckets, old.Buckets) && subset(r.ObjectStores, old.ObjectStores) &&
+		subset(r.Consumers, old.Consumers) && subset(r.Services, old.Services) && (old.Discover || !r.Discover) &&
+		(old.ListStreams || !r.ListStreams)
 }
 
-func (r Role) checkBuckets() error {
-	if len(r.Buckets) > MaxSubjects {
-		return invalid("%d buckets, and %d is the limit", len(r.Buckets), MaxSubjects)
-	}
-	for _, g := range r.Buckets {
-		if err := checkStreamForm(g.Name); err != nil {
-			return err
-		}
-		if g.Access != BucketRead && g.Access != BucketWrite {
-			return invalid("the access to bucket %q is %q: want %q or %q", g.Name, g.Access, BucketRead, BucketWrite)
-		}
-	}
-	return nil
+func subset[T comparable](a, b []T) bool {
+	return !slices.ContainsFunc(a, func(s T) bool { return !slices.Contains(b, s) })
 }
 
 // ParseRoom parses and checks the record under a key.
@@ -329,17 +317,7 @@ func checkText(s string) error {
 	return nil
 }
 
-func checkSubjects(list []string) error {
-	if len(list) > MaxSubjects {
-		return invalid("%d subjects, and %d is the limit", len(list), MaxSubjects)
-	}
-	for _, s := range list {
-		if err := CheckSubject(s); err != nil {
-			return err
-		}
-	}
-	return nil
-}
+func checkSubjects(list []string) error { return checkEach("subjects", list, CheckSubject) }
 
 func checkSubscriptions(list []string) error {
 	if err := checkSubjects(list); err != nil {

@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
@@ -47,4 +48,30 @@ func TestAUserIsAppliedWithItsRole(t *testing.T) {
 		got != clerk.Revision {
 		t.Errorf("the revisions are %d and %d, want 0 and %d", builtIn, got, clerk.Revision)
 	}
+}
+
+func TestNewGrantsWaitForTheLastOldNode(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 0)
+	a := c.node("n1")
+	alone := a.health
+	a.health = func() health.Snapshot {
+		s := alone()
+		s.Peers = []health.Peer{{Name: "n2"}}
+		return s
+	}
+	untilTrue(t, "n1 hears the old release", func() bool {
+		err := c.js.NC.Publish("unibus.internal.applied", []byte(`{"node":"n2"}`))
+		return err == nil && a.users.LacksApplicationGrants("n2")
+	})
+	c.change(a.rolePut, access.Role{Name: "app", Respond: true})
+	for _, grant := range []string{`"list_streams":true`, `"discover":true`, `"services":["s"]`,
+		`"object_stores":[{"name":"o","access":"read"}]`, `"buckets":[{"name":"b","access":"manage"}]`,
+		`"streams":[{"name":"S","access":"manage"}]`, `"streams":[{"name":"S","access":"read"}],"consumers":["S/c"]`} {
+		_, err := a.rolePut(t.Context(), self, []byte(`{"name":"app",`+grant+`}`))
+		wantControl(t, err, control.Conflict)
+	}
+	c.node("n2")
+	untilTrue(t, "n1 hears the new release", func() bool { return !a.users.LacksApplicationGrants("n2") })
+	c.change(a.rolePut, access.Role{Name: "app", ListStreams: true})
 }

@@ -583,6 +583,9 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 		if err := a.rules().PutRole(r.Name); err != nil {
 			return plan{}, err
 		}
+		if err := a.readableByAll(old.Role, r); err != nil {
+			return plan{}, err
+		}
 		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
 			return plan{unchanged: true, revision: old.Revision}, nil
 		}

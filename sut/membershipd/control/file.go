@@ -35,6 +35,12 @@ type FileRole struct {
 	Buckets     map[string]string `json:"buckets,omitempty"` // access by name
 	Control     string            `json:"control,omitempty"`
 	Limits      access.Limits     `json:"limits,omitzero"`
+
+	ObjectStores map[string]string `json:"object_stores,omitempty"` // access by name
+	Consumers    []string          `json:"consumers,omitempty"`
+	Services     []string          `json:"services,omitempty"`
+	Discover     bool              `json:"discover,omitempty"`
+	ListStreams  bool              `json:"list_streams,omitempty"`
 }
 
 // FileUser is an [access.User].
@@ -203,12 +209,16 @@ func (f File) check() error {
 
 func (r FileRole) role(name string) access.Role {
 	out := access.Role{Schema: access.Schema, Name: name, Description: r.Description, Publish: r.Publish,
-		Subscribe: r.Subscribe, Deny: r.Deny, Respond: r.Respond, Control: r.Control, Limits: r.Limits}
+		Subscribe: r.Subscribe, Deny: r.Deny, Respond: r.Respond, Control: r.Control, Limits: r.Limits,
+		Consumers: r.Consumers, Services: r.Services, Discover: r.Discover, ListStreams: r.ListStreams}
 	for _, s := range slices.Sorted(maps.Keys(r.Streams)) {
 		out.Streams = append(out.Streams, access.StreamGrant{Name: s, Access: r.Streams[s]})
 	}
 	for _, b := range slices.Sorted(maps.Keys(r.Buckets)) {
 		out.Buckets = append(out.Buckets, access.BucketGrant{Name: b, Access: r.Buckets[b]})
+	}
+	for _, o := range slices.Sorted(maps.Keys(r.ObjectStores)) {
+		out.ObjectStores = append(out.ObjectStores, access.BucketGrant{Name: o, Access: r.ObjectStores[o]})
 	}
 	return out
 }
@@ -216,12 +226,16 @@ func (r FileRole) role(name string) access.Role {
 func fileRole(r access.Role) FileRole {
 	out := FileRole{Description: r.Description, Publish: r.Publish, Subscribe: r.Subscribe, Deny: r.Deny,
 		Respond: r.Respond, Control: r.Control, Limits: r.Limits, Streams: map[string]string{},
-		Buckets: map[string]string{}}
+		Buckets: map[string]string{}, ObjectStores: map[string]string{},
+		Consumers: r.Consumers, Services: r.Services, Discover: r.Discover, ListStreams: r.ListStreams}
 	for _, s := range r.Streams {
 		out.Streams[s.Name] = s.Access
 	}
 	for _, b := range r.Buckets {
 		out.Buckets[b.Name] = b.Access
+	}
+	for _, o := range r.ObjectStores {
+		out.ObjectStores[o.Name] = o.Access
 	}
 	return out
 }

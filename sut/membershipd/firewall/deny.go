@@ -1,6 +1,7 @@
 package firewall
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
 
@@ -22,7 +23,7 @@ type Catalog interface {
 // everything is what a request selects that names no subject.
 var everything = []string{">"}
 
-// readers are requests for stored messages. Next come the names of the stream and of the consumer.
+// Requests that read or remove stored messages. Next come the names of the stream and of the consumer.
 const (
 	readNext      = "$JS.API.CONSUMER.MSG.NEXT."
 	readAck       = "$JS.ACK." // with a reply, it may ask for the next message
@@ -31,6 +32,8 @@ const (
 	readMessage   = "$JS.API.STREAM.MSG.GET."
 	readDirect    = "$JS.API.DIRECT.GET."
 	readSubjects  = "$JS.API.STREAM.INFO." // may list the subjects of the messages
+	purgeMessages = "$JS.API.STREAM.PURGE."
+	deleteMessage = "$JS.API.STREAM.MSG.DELETE."
 	requestsStart = "$JS."
 )
 
@@ -41,10 +44,10 @@ func (r *Rules) readsBySubject(subject string) bool {
 	}
 	stream, direct := strings.CutPrefix(subject, readDirect)
 	return direct && !strings.Contains(stream, ".") || strings.HasPrefix(subject, readMessage) ||
-		strings.HasPrefix(subject, readSubjects)
+		strings.HasPrefix(subject, readSubjects) || strings.HasPrefix(subject, purgeMessages)
 }
 
-// deniedRead says why a request is refused by which the client might get a denied subject, or "".
+// deniedRead says why a request is refused by which the client might get or remove a denied subject, or "".
 func (r *Rules) deniedRead(m message) string {
 	if len(r.Denied) == 0 {
 		return ""
@@ -53,7 +56,8 @@ func (r *Rules) deniedRead(m message) string {
 	if !strings.HasPrefix(subject, requestsStart) || !r.mayPublish(subject) {
 		return "" // nats-server refuses what the client may not ask for
 	}
-	for _, prefix := range []string{readNext, readAck, readConsumer, readDurable, readMessage, readDirect, readSubjects} {
+	for _, prefix := range []string{readNext, readAck, readConsumer, readDurable, readMessage, readDirect, readSubjects,
+		purgeMessages, deleteMessage} {
 		rest, ok := strings.CutPrefix(subject, prefix)
 		if !ok {
 			continue
@@ -99,6 +103,12 @@ func named(prefix, rest string, payload []byte) []string {
 		var req server.CreateConsumerRequest
 		if decode(payload, &req) == nil {
 			subjects = append(req.Config.FilterSubjects, req.Config.FilterSubject)
+		}
+	case deleteMessage: // by its sequence
+	case purgeMessages:
+		var req server.JSApiStreamPurgeRequest
+		if json.Unmarshal(payload, &req) == nil { // not decode: nats-server purges all unless an object comes first
+			subjects = []string{req.Subject}
 		}
 	case readSubjects:
 		var req server.JSApiStreamInfoRequest

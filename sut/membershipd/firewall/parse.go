@@ -201,7 +201,7 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 		m.subject, translated = rules.own(m.subject)
 	}
 	inspected := headers
-	if namesSubjects(m.subject) || len(rules.Denied) > 0 && rules.readsBySubject(string(m.subject)) {
+	if rules.inspectsPayload(m) {
 		inspected = total
 	}
 	v := verdict{size: line, skip: total + len("\r\n")}
@@ -214,10 +214,13 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	}
 	c.need = 0
 	m.headers, m.payload = b[line:line+headers], b[line+headers:line+inspected]
-	if c.ahead && rules.expectsID(m) { // the expected message may be among what precedes this one
+	if c.ahead && (rules.expectsID(m) || rules.lists(m)) { // the expected message, or the reply's SUB, may precede it
 		return verdict{}, nil
 	}
 	rewritten, why := c.rewrite(rules, &m)
+	if why == "" && rules.lists(m) {
+		return c.list(rules, m, line+v.skip, len(b)), nil
+	}
 	if rewritten {
 		v = verdict{size: line + inspected, skip: v.skip - inspected, insert: slices.Concat(m.headers, m.payload)}
 		field[n-1] = strconv.AppendInt(nil, int64(total-inspected+len(v.insert)), 10)
@@ -233,6 +236,10 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 		v.insert = append(controlLine(m.subject, m.reply, field[n-sizes:n]...), v.insert...)
 	}
 	return v, nil
+}
+
+func (r *Rules) inspectsPayload(m message) bool {
+	return namesSubjects(m.subject) || r.lists(m) || len(r.Denied) > 0 && r.readsBySubject(string(m.subject))
 }
 
 // rewrite translates the headers and the payload of a message, and says why the result is refused.

@@ -33,6 +33,9 @@ type Rules struct {
 	Owner string
 	// Wait delays what follows the login; nil does not.
 	Wait func()
+	// List answers requests for lists of streams, and for their names, in the place of nats-server; nil
+	// does not. reply is in one of Inboxes.
+	List func(subject, reply string, request []byte)
 }
 
 // Why a message is refused. The subject in question follows each.

@@ -149,6 +149,14 @@ func (p *Cache) Behind(nodes map[string]bool, want access.Revisions) (done, pend
 	return p.applied.behind(nodes, want)
 }
 
+// LacksApplicationGrants reports whether another node, when it was last heard, ran a release that
+// cannot read roles with object stores, services and the like.
+func (p *Cache) LacksApplicationGrants(node string) bool {
+	p.applied.mu.Lock()
+	defer p.applied.mu.Unlock()
+	return p.applied.nodes[node].older
+}
+
 // Connections are those of the embedded server.
 type Connections interface {
 	Close(cid uint64)
@@ -466,6 +474,9 @@ func (p *Cache) grantOf(key string, login access.Login) grant {
 	if p.enforce {
 		g = enforced(streams.AccountBus, login.Permissions, login.Name)
 		g.rules.Catalog = &p.catalog
+		if login.Permissions.ListStreams {
+			g.rules.List = ownStreams{&p.catalog, g.rules.MayPublish}.answer
+		}
 		if !login.Admin {
 			g.rules.Denied, g.rules.Owner = login.Permissions.SubscribeDeny, login.Name
 			g.rules.Wait = func() { p.revoked.await(login.Name, login.Role) }
@@ -571,11 +582,12 @@ type applyNotice struct {
 	Key     string           `json:"key"` // public key of the node's own identity
 	Applied access.Revisions `json:"applied"`
 	Written access.Revisions `json:"written"`
+	Grants  bool             `json:"grants"` // see Cache.LacksApplicationGrants
 }
 
 // Announce tells the other nodes. It is only a hint: they also look for themselves.
 func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
-	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written})
+	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written, Grants: true})
 	if err == nil {
 		_ = nc.Publish(subjectApplied, body)
 	}
@@ -593,6 +605,7 @@ type nodeApplied struct {
 	at       time.Time
 	key      string
 	revision access.Revisions
+	older    bool
 }
 
 func newAppliedRevisions() *appliedRevisions {
@@ -605,7 +618,7 @@ func (a *appliedRevisions) hear(self string, body []byte) {
 		return
 	}
 	a.mu.Lock()
-	a.nodes[n.Node] = nodeApplied{at: time.Now(), key: n.Key, revision: n.Applied}
+	a.nodes[n.Node] = nodeApplied{at: time.Now(), key: n.Key, revision: n.Applied, older: !n.Grants}
 	written := a.written
 	a.mu.Unlock()
 	a.wake()

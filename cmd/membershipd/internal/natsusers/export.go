@@ -52,8 +52,11 @@ func Export(f control.File, sharedInbox bool) ([]byte, []string, error) {
 func (n *notes) permissions(name string, p access.Permissions, sharedInbox bool) string {
 	publish := slices.DeleteFunc(p.PublishAllow, func(s string) bool { return access.Covers(access.ControlAPI, s) })
 	if len(p.SubscribeDeny) > 0 && slices.ContainsFunc(publish, readsStream) {
-		n.add("user %s: may not read streams, because nats-server would not apply its deny list to them", name)
+		n.add("user %s: may not read or purge streams, because nats-server would not apply its deny list to them", name)
 		publish = slices.DeleteFunc(publish, readsStream)
+	}
+	if p.ListStreams {
+		n.add("user %s: may list only the names of streams, and sees all: nats-server cannot filter a list", name)
 	}
 	if sharedInbox {
 		p.SubscribeAllow = append(p.SubscribeAllow, access.InboxPrefix+".>")
@@ -68,7 +71,7 @@ func (n *notes) permissions(name string, p access.Permissions, sharedInbox bool)
 
 func readsStream(subject string) bool {
 	return covers([]string{"$JS.API.DIRECT.>", "$JS.API.*.MSG.>", "$JS.API.CONSUMER.CREATE.>",
-		"$JS.API.CONSUMER.DURABLE.>"}, subject)
+		"$JS.API.CONSUMER.DURABLE.>", "$JS.API.STREAM.PURGE.*"}, subject)
 }
 
 // list quotes subjects. They are printable ASCII, which Go and nats-server escape alike.

@@ -36,7 +36,8 @@ func TestPermissions(t *testing.T) {
 	const none = `{deny: ">"}`
 	for _, c := range []struct{ publish, subscribe, role, note string }{
 		{`"a.*"`, `["b.>", "_INBOX.>"]`, `{publish:[a.*],subscribe:[b.>]}`, ""},
-		{`">"`, `">"`, `{publish:[o.>],subscribe:[o.>],respond:true,streams:{O:read},buckets:{k:write}}`, "had no limits"},
+		{`">"`, `">"`, `{publish:[o.>],subscribe:[o.>],respond:true,streams:{O:manage},buckets:{k:manage},` +
+			`services:[*],discover:true,list_streams:true}`, "had no limits"},
 		{none, none, `{}`, ""},
 		{none, `"a.*"`, `{}`, "ends with '*'"},
 		{none, `"a workers"`, `{}`, "queue groups"},
@@ -46,9 +47,18 @@ func TestPermissions(t *testing.T) {
 		{`["unibus.>", "$SYS.>"]`, none, `{}`, "reserved"},
 		{`"_INBOX.>"`, `"a"`, `{subscribe:[a]}`, "respond: true"},
 		{`[]`, `"a", allow_responses: true`, `{subscribe:[a],respond:true}`, ""},
-		{`"$JS.>"`, `"_INBOX.>"`, `{streams:{O:read},buckets:{k:read}}`, "narrowed"},
+		{`"$JS.>"`, `"_INBOX.>"`, `{streams:{O:manage},buckets:{k:read},list_streams:true}`, "narrowed"},
+		{`{allow: ["$JS.>", "$O.f.>"], deny: ["$JS.API.STREAM.LIST", "$JS.API.STREAM.PURGE.O"]}`, `"_INBOX.>"`,
+			`{streams:{O:read},buckets:{k:read},object_stores:{f:write}}`, "narrowed"},
+		{`"$O.f.>"`, `"_INBOX.>"`, `{}`, "left out"},
+		{`"$SRV.>"`, `"$SRV.>"`, `{discover:true}`, "reserved"},
+		{`[]`, `"$SRV.>", allow_responses: true`, `{respond:true,services:[*]}`, ""},
+		{`["$JS.API.>", "$JS.ACK.>"]`, `"_INBOX.>"`, `{streams:{O:manage},buckets:{k:read},list_streams:true}`,
+			"gains $JS.FC.O.>"},
+		{`{allow: "$JS.>", deny: "$JS.FC.>"}`, `"_INBOX.>"`, `{}`, "would also allow $JS.FC.O.>"},
 		{`"$JS.>"`, none, `{}`, "may not subscribe"},
-		{`{allow: "$JS.>", deny: "$JS.API.CONSUMER.DELETE.>"}`, `"_INBOX.>"`, `{streams:{O:consume}}`, "k: read"},
+		{`{allow: "$JS.>", deny: "$JS.API.CONSUMER.DELETE.>"}`, `"_INBOX.>"`,
+			`{streams:{O:consume},list_streams:true}`, "k: read"},
 		{`["$JS.API.CONSUMER.MSG.NEXT.O.c", "$JS.ACK.>"]`, `"_INBOX.>"`, `{}`, "would also allow"},
 	} {
 		f, notes := translate(t, fmt.Sprintf(`authorization {default_permissions {publish: %s, subscribe: %s}

@@ -53,12 +53,13 @@ type role struct {
 func (k *knowledge) translate(name string, p *server.Permissions) role {
 	r := role{name: name}
 	publish, subscribe := rulesOf(p)
+	r.grantReplies(cmp.Or(p, &server.Permissions{}).Response, publish)
+	r.grantServices(&publish, &subscribe)
 	r.Publish = r.subjects("publish", publish, k.subjects, access.CheckSubject)
 	r.Subscribe = r.subjects("subscribe", subscribe, k.subjects, func(s string) error {
 		return cmp.Or(access.CheckSubject(s), access.CheckSubscription(s))
 	})
 	r.grantStreams(k, publish, subscribe)
-	r.grantReplies(cmp.Or(p, &server.Permissions{}).Response, publish)
 	slices.Sort(r.Deny)
 	r.Deny = slices.Compact(r.Deny)
 	for _, d := range r.Deny {
@@ -69,7 +70,7 @@ func (k *knowledge) translate(name string, p *server.Permissions) role {
 	}
 	if publish.permits(">") && subscribe.permits(">") {
 		r.lost = notes{"had no limits, and gets the known subjects, streams and buckets; only the role admin has all " +
-			"of them, creates streams and writes objects, but it also administers the cluster"}
+			"of them and creates streams, but it also administers the cluster"}
 	}
 	if _, err := (control.File{Roles: map[string]control.FileRole{name: r.FileRole}}).Index(); err != nil {
 		return role{name: name, lost: notes{"gets no rights, because they do not fit into a role: " + err.Error()}}
@@ -138,6 +139,18 @@ func (r *role) denyWithin(deny []string, subjects ...string) bool {
 	}
 	r.Deny = append(r.Deny, needed...)
 	return true
+}
+
+// grantServices takes the discovery of micro services out of the rules that allow all of it.
+func (r *role) grantServices(publish, subscribe *rule) {
+	const discovery = "$SRV.>"
+	within := func(s string) bool { return access.Covers(discovery, s) }
+	if publish.permits(discovery) {
+		r.Discover, publish.allow = true, slices.DeleteFunc(slices.Clone(publish.allow), within)
+	}
+	if r.Respond && subscribe.permits(discovery) {
+		r.Services, subscribe.allow = []string{"*"}, slices.DeleteFunc(slices.Clone(subscribe.allow), within)
+	}
 }
 
 // grantReplies decides on "respond", which allows one reply to wherever a request asks for it.

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/sso"
@@ -17,13 +19,18 @@ type knowledge struct {
 	streams  []stream
 }
 
-// stream is a stream or bucket that a role can name.
+// stream is a stream, bucket or object store that a role can name.
 type stream struct {
 	name     string
-	bucket   bool
+	prefix   string   // that the name of the stream has before it: ofBucket, ofObjects or none
 	subjects []string // nil if they are not known
 	levels   []level  // the highest first
 }
+
+const (
+	ofBucket  = "KV_"
+	ofObjects = "OBJ_"
+)
 
 // level is an access to a stream, with the subjects that it lets a user publish to.
 type level struct {
@@ -34,11 +41,12 @@ type level struct {
 var (
 	namesStream = regexp.MustCompile(
 		`^\$JS\.(?:ACK|API\.(?:STREAM|CONSUMER|DIRECT)\.(?:MSG\.|DURABLE\.)?[A-Z*]+)\.([\w-]+)`)
-	namesBucket = regexp.MustCompile(`^\$KV\.([\w-]+)`)
+	namesBucket  = regexp.MustCompile(`^\$KV\.([\w-]+)`)
+	namesObjects = regexp.MustCompile(`^\$O\.([\w-]+)`)
 )
 
 func ofJetStream(subject string) bool {
-	return strings.HasPrefix(subject, "$JS.") || strings.HasPrefix(subject, "$KV.")
+	return strings.HasPrefix(subject, "$JS.") || strings.HasPrefix(subject, "$KV.") || strings.HasPrefix(subject, "$O.")
 }
 
 func survey(users []user, running map[string][]string) (*knowledge, error) {
@@ -51,12 +59,14 @@ func survey(users []user, running map[string][]string) (*knowledge, error) {
 		if m := namesStream.FindStringSubmatch(s); m != nil {
 			names = append(names, m[1])
 		} else if m := namesBucket.FindStringSubmatch(s); m != nil {
-			names = append(names, "KV_"+m[1])
+			names = append(names, ofBucket+m[1])
+		} else if m := namesObjects.FindStringSubmatch(s); m != nil {
+			names = append(names, ofObjects+m[1])
 		}
 	}
 	slices.Sort(names)
 	for _, name := range slices.Compact(names) {
-		if k.subjects = append(k.subjects, running[name]...); access.CheckStream(name) != nil || name == "KV_" {
+		if k.subjects = append(k.subjects, running[name]...); access.CheckStream(name) != nil || name == ofBucket {
 			continue
 		}
 		s, err := describe(name, running[name])
@@ -72,9 +82,14 @@ func survey(users []user, running map[string][]string) (*knowledge, error) {
 
 // describe asks the daemon's own rules what each access gives.
 func describe(name string, subjects []string) (stream, error) {
-	s, levels := stream{subjects: subjects}, []string{access.StreamRead, access.StreamConsume}
-	if s.name, s.bucket = strings.CutPrefix(name, "KV_"); s.bucket {
-		s.subjects, levels = []string{"$KV." + s.name + ".>"}, []string{access.BucketWrite, access.BucketRead}
+	s := stream{name: name, subjects: subjects}
+	levels := []string{access.StreamManage, access.StreamRead, access.StreamConsume}
+	if bucket, ok := strings.CutPrefix(name, ofBucket); ok {
+		s = stream{name: bucket, prefix: ofBucket, subjects: []string{"$KV." + bucket + ".>"}}
+		levels = []string{access.BucketManage, access.BucketWrite, access.BucketRead}
+	} else if store, ok := strings.CutPrefix(name, ofObjects); ok && store != "" && holdsObjects(subjects) {
+		s = stream{name: store, prefix: ofObjects, subjects: []string{"$O." + store + ".>"}}
+		levels = []string{access.BucketWrite, access.BucketRead}
 	}
 	key, err := sso.Key("u") // any key
 	if err != nil {
@@ -98,10 +113,16 @@ func describe(name string, subjects []string) (stream, error) {
 	return s, nil
 }
 
+// holdsObjects is false for an ordinary stream that only has the name of an object store.
+func holdsObjects(subjects []string) bool { return len(subjects) == 0 || overlaps(subjects, "$O.>") }
+
 func (s stream) grant(r *control.FileRole, level string) {
 	list := &r.Streams
-	if s.bucket {
+	switch s.prefix {
+	case ofBucket:
 		list = &r.Buckets
+	case ofObjects:
+		list = &r.ObjectStores
 	}
 	if *list == nil {
 		*list = map[string]string{}
@@ -127,6 +148,9 @@ func (r *role) grantStreams(k *knowledge, publish, subscribe rule) {
 		case i >= 0 && hears && r.denyWithin(subscribe.deny, s.held(subscribe.deny)...):
 			s.grant(&r.FileRole, s.levels[i].name)
 			given = append(given, s.levels[i].gives...)
+			if more := slices.DeleteFunc(slices.Clone(s.levels[i].gives), publish.permits); len(more) > 0 {
+				r.lost.add("gains %s with the right to acknowledge", strings.Join(more, " "))
+			}
 		case i >= 0:
 			r.lost.add("%s is left out: the user may not subscribe to all of it", s.name)
 		case slices.ContainsFunc(least.gives, func(g string) bool {
@@ -134,6 +158,20 @@ func (r *role) grantStreams(k *knowledge, publish, subscribe rule) {
 		}):
 			r.lost.add("\"%s: %s\" is left out: it would also allow %s", s.name, least.name,
 				strings.Join(least.beyond(publish), " "))
+		}
+	}
+	if r.ListStreams = len(given) > 0 && publish.permits(server.JSApiStreamList); r.ListStreams {
+		given = append(given, server.JSApiStreamList)
+		r.lost.add("lists show only the role's own streams")
+	}
+	r.noteNarrowed(publish, given)
+}
+
+// noteNarrowed names the subjects of JetStream that the user had beyond those given.
+func (r *role) noteNarrowed(publish rule, given []string) {
+	for name, level := range r.ObjectStores {
+		if level == access.BucketWrite {
+			given = append(given, "$O."+name+".>") // only its chunks and metadata mean anything
 		}
 	}
 	for _, s := range publish.allow {
@@ -147,7 +185,11 @@ func (r *role) grantStreams(k *knowledge, publish, subscribe rule) {
 	}
 }
 
-// beyond returns what the access gives, but the rule does not.
+// beyond returns what the access gives, but the rule does not. An answer to flow control does no more than
+// an ack, and pull consumers send none.
 func (l level) beyond(publish rule) []string {
-	return slices.DeleteFunc(slices.Clone(l.gives), publish.permits)
+	return slices.DeleteFunc(slices.Clone(l.gives), func(s string) bool {
+		rest, flow := strings.CutPrefix(s, "$JS.FC.")
+		return publish.permits(s) || flow && publish.permits("$JS.ACK."+rest) && !overlaps(publish.deny, s)
+	})
 }

@@ -1,0 +1,123 @@
+package users
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+const (
+	streamInfo  = "$JS.API.STREAM.INFO."
+	listReaders = 32
+)
+
+// ownStreams answers a user's requests for lists of streams. nats-server would list the whole account.
+type ownStreams struct {
+	catalog    *catalog
+	mayPublish func(subject string) bool
+}
+
+// listPage is a page of names, or of descriptions.
+type listPage[T string | *server.StreamInfo] struct {
+	server.ApiResponse
+	server.ApiPaged
+	Streams []T      `json:"streams"`
+	Missing []string `json:"missing,omitempty"`
+}
+
+// answer implements firewall.Rules.List.
+func (o ownStreams) answer(subject, reply string, request []byte) {
+	js, err := o.catalog.client()
+	if err != nil {
+		return // no answer, as from JetStream while it starts
+	}
+	head := server.ApiResponse{Type: server.JSApiStreamListResponseType}
+	if subject == server.JSApiStreams {
+		head.Type = server.JSApiStreamNamesResponseType
+	}
+	var req server.JSApiStreamNamesRequest
+	if err := json.Unmarshal(request, &req); err != nil && len(bytes.TrimSpace(request)) > 0 {
+		head.Error = server.NewJSInvalidJSONError(err)
+	} else if err := o.list(js, reply, head, req); err != nil {
+		head.Error = &server.ApiError{Code: server.NewJSClusterNotAvailError().Code,
+			ErrCode: uint16(server.JSClusterNotAvailErr), Description: fmt.Sprint("cannot list the streams: ", err)}
+	}
+	if head.Error != nil {
+		_ = listPage[string]{ApiResponse: head}.send(js, reply, 0) // the client's request then times out
+	}
+}
+
+func (o ownStreams) list(js streams.Client, reply string, head server.ApiResponse,
+	req server.JSApiStreamNamesRequest) error {
+	ctx, cancel := context.WithTimeout(context.Background(), catalogWait)
+	defer cancel()
+	names, err := o.names(ctx, js, req.Subject)
+	if err != nil {
+		return err
+	}
+	if head.Type == server.JSApiStreamNamesResponseType {
+		return listPage[string]{ApiResponse: head, Streams: names}.send(js, reply, req.Offset)
+	}
+	page := describe(ctx, js, names)
+	page.ApiResponse = head
+	return page.send(js, reply, req.Offset)
+}
+
+// names lists the streams with a subject, or all for "", that the user may ask about.
+func (o ownStreams) names(ctx context.Context, js streams.Client, subject string) (all []string, _ error) {
+	for req := (server.JSApiStreamNamesRequest{Subject: subject}); ; req.Offset = len(all) {
+		var page listPage[string]
+		if err := js.Call(ctx, server.JSApiStreams, req, &page); err != nil {
+			return nil, err
+		}
+		if all = append(all, page.Streams...); len(page.Streams) == 0 || len(all) >= page.Total {
+			return slices.DeleteFunc(all, func(name string) bool { return !o.mayPublish(streamInfo + name) }), nil
+		}
+	}
+}
+
+// describe asks each stream by itself, so that another user's stream without a leader delays nothing.
+func describe(ctx context.Context, js streams.Client, names []string) (page listPage[*server.StreamInfo]) {
+	infos, errs := make([]server.StreamInfo, len(names)), make([]error, len(names))
+	var g errgroup.Group
+	g.SetLimit(listReaders)
+	for i, name := range names {
+		g.Go(func() error {
+			errs[i] = js.Call(ctx, streamInfo+name, struct{}{}, &infos[i])
+			return nil
+		})
+	}
+	_ = g.Wait() // see errs
+	for i, err := range errs {
+		if err == nil {
+			page.Streams = append(page.Streams, &infos[i])
+		} else if !streams.NotFound(err) {
+			page.Missing = append(page.Missing, names[i])
+		}
+	}
+	return page
+}
+
+// send publishes the streams from offset on, as many as fit into a message.
+func (p listPage[T]) send(js streams.Client, reply string, offset int) error {
+	p.Total = len(p.Streams)
+	p.Offset = min(max(offset, 0), p.Total)
+	rest := append([]T{}, p.Streams[p.Offset:]...)
+	for p.Limit = server.JSApiNamesLimit; ; p.Limit /= 2 {
+		p.Streams = rest[:min(len(rest), p.Limit)]
+		body, err := json.Marshal(p)
+		if err != nil {
+			return err
+		}
+		if int64(len(body)) <= js.NC.MaxPayload() || p.Limit == 1 {
+			return js.NC.Publish(reply, body)
+		}
+	}
+}
