@@ -123,6 +123,7 @@ var forbidden = []struct {
 	{"sut", []string{module + "faults", module + "scenarios", module + "docker", module + "cmd"},
 		"what is tested, and the backends that run it, know of nothing that uses them"},
 	{contract, []string{"github.com/"}, "the contract is the standard library and nothing else"},
+	{"sut/internal/mark", []string{"github.com/"}, "it is one more file of a store"},
 	{"sut/cluster/observe", []string{"github.com/nats-io/"}, "nodes are asked over HTTP, one by one"},
 	{"reports/history", []string{"github.com/"}, "the record can be read by anybody"},
 }
@@ -148,7 +149,7 @@ func TestForbiddenDependencies(t *testing.T) {
 
 // allowed reports whether every package of the folder may depend on dep, whatever the table says.
 func allowed(folder, dep string) bool {
-	return dep == contract || within(dep, []string{folder, "sut/store"})
+	return dep == contract || within(dep, []string{folder, "sut/store", "sut/internal/mark"})
 }
 
 // floors lists the packages of scenarios from the top down: each may import those that follow it. A
@@ -174,6 +175,7 @@ var floors = []string{
 	"scenarios/secondsite",
 	"scenarios/internal/move",
 	"scenarios/internal/elections",
+	"scenarios/internal/restart",
 	"scenarios/acl",
 	"scenarios/operator",
 	"scenarios/features",
@@ -186,6 +188,7 @@ var floors = []string{
 	"scenarios/internal/leak",
 	"scenarios/internal/promise",
 	"scenarios/internal/load",
+	"scenarios/internal/generate/story",
 	"scenarios/internal/generate",
 	"scenarios/internal/app",
 	"scenarios/internal/tap",
@@ -245,6 +248,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"control", "access", "records are part of the answers"},
 	{"control", "health", "the status is an answer"},
 	{"control", "internal/rules", "an access file is checked as the nodes would"},
+	{"internal/compare", "health", "replicas that differ are not current"},
 	{"internal/failover", "streams", "routes, and the accounts whose groups go first"},
 	{"internal/rules", "access", "the index that a change must fit"},
 	{"mirror", "access", "the subjects that another site receives"},
@@ -262,8 +266,8 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/lease", "internal/mutant", "internal/sysreq", "internal/tick",
-	"internal/unexported"}
+var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/sysreq",
+	"internal/tick", "internal/unexported"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"

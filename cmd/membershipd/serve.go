@@ -186,10 +186,11 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 		"elect new leaders as soon as a quorum has lost the old ones; with =false, after nats-server's 4 to 9 s")
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
 		"when the store is damaged: repair it from other nodes, salvage without waiting for them, halt, or ignore, which "+
-			"does not verify it")
+			"does not verify it; halt does not heal replicas that differ, and ignore does not compare them")
 	fl.StringVar(&f.scrubRate, "scrub-rate", "16M",
-		"`bytes` a second that the scrub verifies in the background, with K, M or G; 0 for no scrub")
-	fl.DurationVar(&cfg.ScrubInterval, "scrub-interval", cfg.ScrubInterval, "pause between two passes of the scrub")
+		"`bytes` a second that the scrub verifies, and that replicas compare, with K, M or G; 0 for neither")
+	fl.DurationVar(&cfg.ScrubInterval, "scrub-interval", cfg.ScrubInterval,
+		"pause between two passes of the scrub, and of the comparison of replicas")
 	fl.StringVar(&cfg.OnClock, "on-clock", cfg.OnClock,
 		"when this node's clock differs from the others: stay-out stops the node until the clock is right, ignore only "+
 			"reports it")

@@ -93,7 +93,7 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	names := slices.Sorted(maps.Keys(nodes))
 	var ready int
 	var serves, scrubs bool
-	var rows, waiting, healed, lost, scrub []string
+	var rows, waiting, healed, lost, scrub, compared []string
 	for _, name := range names {
 		n := nodes[name]
 		serves = serves || n.Ready || n.Serves
@@ -108,6 +108,9 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 		scrubs = scrubs || n.Store.Scrub != health.Scrub{}
 		scrub = append(scrub, name+": "+scrubWords(n.Store))
 		healed = append(healed, prefixed(name, n.Store.Repaired)...)
+		compared = slices.Concat(compared, prefixed(name+" DIFFERS", n.Replicas.Differ.First),
+			prefixed(name+" has healed", n.Replicas.Healed.First),
+			prefixed(name+" has KEPT messages that its leader lacked", n.Replicas.Kept.First))
 		lost = append(lost, prefixed(name, n.Store.Lost)...)
 		waiting = append(waiting, prefixed(name+" has a damaged store", n.Store.Damaged)...)
 	}
@@ -131,6 +134,9 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	}
 	answer("healed", yesNo(len(healed) > 0, "damaged data was repaired at the last start", "nothing at the last start"),
 		healed...)
+	if len(compared) > 0 {
+		answer("replicas", compared[0], compared[1:]...)
+	}
 	if len(lost) > 0 {
 		answer("LOST", lost[0], lost[1:]...)
 	}

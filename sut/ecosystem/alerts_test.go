@@ -194,6 +194,8 @@ var breakages = map[string]func(recorded){
 	"UnibusNoNodeHealthy":      func(r recorded) { r.with("unibus_serves").set(0) },
 	"UnibusQuorumLost":         func(r recorded) { r.with("unibus_quorum_have")[:1].set(1) },
 	"UnibusLeadersDiffer":      func(r recorded) { r.with("unibus_meta_leader")[:1].label("leader", "n9") },
+	"UnibusReplicaDiffers":     func(r recorded) { r.with("unibus_replicas_differ")[:1].set(1) },
+	"UnibusMessagesKeptAside":  func(r recorded) { r.with("unibus_replicas_kept_files")[:1].set(1) },
 	"UnibusDegraded":           func(r recorded) { r.with("unibus_posture_degraded")[:1].set(1) },
 	"UnibusMixedVersions":      func(r recorded) { r.with("unibus_info")[:1].label("version", "v0.0.1") },
 	"UnibusNodeDown":           func(r recorded) { r.with("up")[:1].set(0) },

@@ -38,8 +38,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
@@ -78,6 +81,8 @@ type Daemon struct {
 	eval    *monitor.Evaluator
 	disk    *diskProber
 	guard   *repair.Guard
+	keeper  *replay.Keeper // set with the server
+	calls   *calls.Guard   // set with the server
 	metrics *metrics
 	target  *streams.ReplicaTarget
 	beats   *monitor.Heartbeats
@@ -120,6 +125,8 @@ type node struct {
 	boot  *streams.Bootstrap
 	audit *api.Trail
 	leave *leaver
+
+	compare *compare.Comparer // nil if replicas are not compared
 }
 
 // New checks the settings. It starts and writes nothing.
@@ -229,6 +236,9 @@ func (d *Daemon) run(ctx context.Context) error {
 	}
 	if right, err := d.clocks.WaitUntilRight(ctx, last, d.connector(secrets), d.guard.SetReason); !right {
 		return err
+	}
+	if err := calls.DropUnfinished(d.cfg.DataDir, streams.AccountBus, d.log); err != nil {
+		return fmt.Errorf("drop an unfinished restore: %w", err)
 	}
 	defer d.guard.Close()
 	if whole, err := d.guard.Repair(ctx, d.connector(secrets)); !whole {
@@ -360,7 +370,7 @@ func (d *Daemon) fail(err error) {
 	}
 }
 
-func (d *Daemon) newServer(s secrets) (*server.Server, error) {
+func (d *Daemon) newServer(ctx context.Context, s secrets) (*server.Server, error) {
 	opts, err := serverOptions(d.cfg, d.clusterSize(), s.routePass, d.tls)
 	if err != nil {
 		return nil, err
@@ -389,10 +399,12 @@ func (d *Daemon) newServer(s secrets) (*server.Server, error) {
 	auth.Use(srv)
 	d.guard.Use(srv)
 	d.users.Use(connections{srv})
-	srv.SetLoggerV2(&serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused,
-		mayRebuild: d.guard.MayRebuild, recovered: d.guard.Recovered, routesChanged: d.routesChanged.Send},
-		opts.Debug, false, false)
-	return srv, nil
+	log := &serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused,
+		mayRebuild: d.guard.MayRebuild, routesChanged: d.routesChanged.Send, failed: sync.OnceFunc(d.noteFailure),
+		leaderless: func(stream string) { d.catchUp(ctx, stream) }}
+	d.calls = calls.New(srv, d.log, d.failOn)
+	srv.SetLoggerV2(d.calls.Overhear(log), opts.Debug, false, false)
+	return srv, d.guardRecovery(ctx, srv, log)
 }
 
 // connections are the clients of the embedded server.
@@ -406,7 +418,7 @@ func (c connections) Open(cid uint64) bool { return c.srv.GetClient(cid) != nil 
 
 // runServer starts the embedded server, which recovers the store, and stays until the end.
 func (d *Daemon) runServer(ctx, life context.Context, s secrets) error {
-	srv, err := d.newServer(s)
+	srv, err := d.newServer(life, s)
 	if err != nil {
 		return err
 	}
@@ -540,8 +552,12 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	n.audit = api.NewTrail(js, d.log, func() bool { f, ok := d.eval.Facts(); return ok && streams.LeadsMeta(f) })
 	n.leave = &leaver{node: d.cfg.Name, dir: d.cfg.DataDir, srv: srv, sys: streams.Client{NC: sys},
 		done: make(chan struct{})}
+	n.compare = d.compareReplicas(ctx, tasks, srv, sys)
 	d.running.Store(n)
 	d.eval.Kick()
+	if err := d.calls.Start(ctx, tasks, sys, func() bool { return d.eval.View().Ready }); err != nil {
+		return nil, err
+	}
 	if err := n.leave.listen(ctx, nc); err != nil {
 		return nil, err
 	}
@@ -550,6 +566,8 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(told.Run(ctx, func() []*server.RouteInfo { return streams.Routes(srv) })) })
 	tasks.Go(func() { d.failOn(n.boot.FollowSetting(ctx, nc)) })
 	tasks.Go(func() { remote.Run(ctx) })
+	tasks.Go(func() { d.failOn(d.keeper.Run(ctx, streams.AccountBus, streams.AccountControl)) })
+	tasks.Go(func() { d.failOn(d.orderEdits(ctx, srv, sys)) })
 	tasks.Go(func() { d.failOn(coalesceHeartbeats(ctx, srv)) })
 	tasks.Go(func() { d.failOn(n.data.Run(ctx)) })
 	tasks.Go(func() { d.failOn(n.space.Run(ctx)) })
@@ -563,6 +581,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	}
 	tasks.Go(func() { repair.NewCatchup(srv, d.log, d.metrics.snapshots).Run(ctx) })
 	tasks.Go(func() { d.scrub(ctx, n) })
+	tasks.Go(func() { d.failOn(d.guard.Watch(ctx, nc, d.takesClients, streams.AccountControl, streams.AccountBus)) })
 	d.users.Watch(ctx, tasks, js)
 	tasks.Go(func() { d.users.Persist(ctx, nc) })
 	tasks.Go(func() { d.failOn(d.users.Refresh(ctx, nc)) })
@@ -581,7 +600,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	context.AfterFunc(ctx, func() { _ = errors.Join(asked.Unsubscribe(), timed.Unsubscribe()) })
 	tasks.Go(func() {
 		n.audit.RecordRepairs(ctx, api.Repairs{Node: d.cfg.Name, Key: s.publicKey, Started: d.started,
-			What: printables(d.guard.Status().Repaired)})
+			What: append(printables(d.guard.Status().Repaired), printables(d.guard.Status().Lost)...)})
 	})
 	ofStreams := &api.StreamTrail{Trail: n.audit, Holder: func(key string) (string, bool) {
 		return d.users.Index().Holder(key)
@@ -731,6 +750,7 @@ func (d *Daemon) collect() health.Facts {
 	f.Internal = n.nc.IsConnected()
 	n.obs.Observe(&f)
 	f.Data = n.data.Facts()
+	n.compare.Amend(&f.Data.Data)
 	if mutant.Planted == mutant.HealthzIgnoresStreams {
 		f.Data = &health.DataFacts{Data: health.Data{Examined: true}}
 	}

@@ -21,7 +21,8 @@ var (
 )
 
 var dataDescs = []*prometheus.Desc{descServes, descExamined, descStreams, descConsumers, descUnreplicated, descNoQuorum,
-	descLeaderless, descBehind, descLimitBytes, descLimitMax, descLimitState}
+	descLeaderless, descBehind, descLimitBytes, descLimitMax, descLimitState, descDiffer, descKept, descUncompared,
+	descHealed, descCompared}
 
 // collectData reports on all streams and consumers, and on the space for them.
 func collectData(s health.Status, set func(d *prometheus.Desc, v float64, labels ...string)) {

@@ -21,6 +21,8 @@ var errServer = errors.New("the embedded server failed")
 type serverLog struct {
 	log   *slog.Logger
 	fatal chan<- error // buffered; only the first error counts
+	// failed is called at a fatal error, before a kill can cut the shutdown short. nil for none.
+	failed func()
 	// routeRefused is set when another node refuses the password for routes. nil for none.
 	routeRefused *atomic.Pointer[time.Time]
 	// leaderless is called with a stream, as ACCOUNT/NAME, whose replica here lacks messages, while no
@@ -28,6 +30,8 @@ type serverLog struct {
 	leaderless func(stream string)
 	// mayRebuild is asked before the server rebuilds a block that it cannot parse. nil for always.
 	mayRebuild func(path string) bool
+	// recovers is called for each stream whose metadata the starting server has read. nil for none.
+	recovers func(account, stream string)
 	// recovered is called for each stream that the starting server has read. nil for none.
 	recovered func(account, stream string)
 	// routesChanged is called when a route is about to open or close. nil for none.
@@ -37,6 +41,9 @@ type serverLog struct {
 // Noticef implements the embedded server's Logger.
 func (l *serverLog) Noticef(format string, v ...any) {
 	l.log.Info(fmt.Sprintf(format, v...))
+	if l.recovers != nil && format == streamRecovers {
+		l.recovers(fmt.Sprint(v[0]), fmt.Sprint(v[1]))
+	}
 	if l.recovered != nil && strings.Contains(format, streamRecovered) {
 		l.recovered(fmt.Sprint(v[1]), fmt.Sprint(v[2]))
 	}
@@ -50,6 +57,9 @@ const (
 	routeOpens  = "Route connection created"
 	routeCloses = "%s connection closed: %s"
 )
+
+// streamRecovers is the line that nats-server logs before it opens a stream's store.
+const streamRecovers = "  Starting restore for stream '%s > %s'"
 
 // streamRecovered is part of the line that nats-server logs before a stream's Raft group starts.
 const streamRecovered = "Restored %s messages for stream '%s > %s'"
@@ -85,7 +95,8 @@ func (l *serverLog) Errorf(format string, v ...any) {
 		now := time.Now()
 		l.routeRefused.Store(&now)
 	}
-	if _, stream, ok := strings.Cut(msg, leaderlessError); ok && l.leaderless != nil {
+	if _, stream, ok := strings.Cut(msg, leaderlessError); ok && strings.HasPrefix(format, applyError) &&
+		l.leaderless != nil {
 		l.leaderless(strings.Replace(strings.TrimSuffix(stream, "'"), " > ", "/", 1))
 	}
 	l.log.Error(msg)
@@ -129,6 +140,9 @@ func (l *serverLog) Fatalf(format string, v ...any) {
 }
 
 func (l *serverLog) end(msg string) {
+	if l.failed != nil {
+		l.failed()
+	}
 	l.log.Error(msg)
 	select {
 	case l.fatal <- fmt.Errorf("%w: %s", errServer, msg):

@@ -11,9 +11,9 @@ func TestClientsWordsStopNoNode(t *testing.T) {
 		`192.0.2.1:5 - cid:9 - "v1:go:Critical write error" - authentication error%s`: false,
 		"Filestore [ORDERS] Critical write error: %s":                                 true,
 	} {
-		fatal := make(chan error, 1)
-		(&serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal}).Errorf(format, "")
-		if (len(fatal) > 0) != stops {
+		fatal, noted := make(chan error, 1), false
+		(&serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal, failed: func() { noted = true }}).Errorf(format, "")
+		if (len(fatal) > 0) != stops || noted != stops {
 			t.Errorf("%s: want a stop: %t", format, stops)
 		}
 	}

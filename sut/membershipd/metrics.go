@@ -150,6 +150,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descInfo, 1, s.Node, s.Version)
 	set(descReady, one(s.Ready))
 	collectData(s, set)
+	collectReplicas(s.Replicas, ch)
 	set(descHave, float64(s.Quorum.Have))
 	set(descNeed, float64(s.Quorum.Need))
 	set(descSize, float64(s.ClusterSize))

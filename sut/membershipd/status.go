@@ -48,6 +48,7 @@ func (d *Daemon) status() health.Status {
 	}
 	if n := d.running.Load(); n != nil {
 		out.Limits = n.space.Limits()
+		out.Replicas = n.compare.Status()
 	}
 	for i := range out.Peers {
 		out.Peers[i].ClockAheadSeconds = d.clocks.Ahead(out.Peers[i].Name)
@@ -64,6 +65,9 @@ func (d *Daemon) status() health.Status {
 	}
 	if len(out.Store.Damaged) > 0 {
 		degrade(&out.Posture, "the store of "+d.cfg.Name+" is damaged")
+	}
+	if out.Replicas.Differ.Count > 0 {
+		degrade(&out.Posture, "a replica on "+d.cfg.Name+" differs from the others")
 	}
 	if len(d.foreign) > 0 {
 		degrade(&out.Posture, "not served and not replicated: "+nameForeign(d.foreign)+" of a plain nats-server")
@@ -82,6 +86,7 @@ func (d *Daemon) freshStatus() health.Status {
 	s := d.status()
 	if n := d.running.Load(); n != nil && s.Data.Examined {
 		s.Data = n.data.Fresh()
+		n.compare.Amend(&s.Data)
 	}
 	return s
 }

@@ -22,8 +22,9 @@ var (
 	// links matches the jobs that connections need. Servers open some only when they first use them.
 	links = regexp.MustCompile(`^(http|nats%2ego)\.|^server\.\(\*(client|sendq)\)`)
 	// passing matches the jobs that come and go as long as a server uses streams of its own.
-	// membershipd's watchers have tickers only while they have a consumer.
-	passing = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)|^tick\.`)
+	// membershipd's watchers have tickers only while they have a consumer. It has a gate, which is a raw read,
+	// on each block of its own streams, and those grow.
+	passing = regexp.MustCompile(`^server\.\(\*(consumer|msgBlock)\)|^tick\.|^os\.\(\*rawConn\)\.Read$`)
 )
 
 // jobs counts the goroutines in a dump, without those of [links].

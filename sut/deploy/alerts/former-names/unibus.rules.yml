@@ -189,6 +189,25 @@ groups:
           runbook: >-
             "membershipd status" names them in the lines LOST. Follow "Messages are lost".
 
+      - alert: UnibusReplicaDiffers
+        expr: unibus_replicas_differ > 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: '{{ $labels.instance }} has a replica that differs from the others, and has not healed it.'
+          runbook: >-
+            "membershipd status" names it, and says what the node waits for. Follow "Replicas differ".
+
+      - alert: UnibusMessagesKeptAside
+        expr: unibus_replicas_kept_files > 0
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $labels.instance }} has healed a replica that had messages which its leader lacked.'
+          runbook: >-
+            The stream may have lost them. "membershipd status" names their file. Follow "Replicas differ".
+
       - alert: UnibusStoreDamaged
         expr: unibus_store_damaged == 1
         for: 5m
