@@ -30,12 +30,12 @@ const (
 	ActKVGet     = "kv-get"    // BUCKET.KEY
 	ActKVPut     = "kv-put"    // BUCKET.KEY
 	ActRollup    = "rollup"    // put with Nats-Rollup: all, which would erase the rest of BUCKET
-	ActInfo      = "info"      // read the state of STREAM
+	ActInfo      = "info"      // read the state of STREAM; "STREAM listed" finds it in a list
 	ActConsume   = "consume"   // "STREAM SUBJECT": create a consumer of STREAM, which holds SUBJECT
 	ActGet       = "get"       // "STREAM SUBJECT": get a message of that stream by its sequence
 	ActDirect    = "direct"    // the same by a direct get
 	ActDivert    = "divert"    // create a consumer that pushes STREAM into another user's inbox
-	ActManage    = "manage"    // create, delete or purge a stream
+	ActManage    = "manage"    // create, delete or purge a stream; pause a consumer
 	ActInbox     = "inbox"     // subscribe to the inbox of USER
 	ActRead      = "read"      // control API, a call that reads about others
 	ActStatus    = "status"    // control API, the cluster's state
@@ -62,9 +62,15 @@ type RoleRecord struct {
 	Publish   []string          `json:"publish,omitempty"`
 	Subscribe []string          `json:"subscribe,omitempty"`
 	Deny      []string          `json:"deny,omitempty"`
-	Streams   map[string]string `json:"streams,omitempty"` // name: "consume" or "read"
-	Buckets   map[string]string `json:"buckets,omitempty"` // name: "read" or "write"
+	Streams   map[string]string `json:"streams,omitempty"` // name: "consume", "read" or "manage"
+	Buckets   map[string]string `json:"buckets,omitempty"` // name: "read", "write" or "manage"
 	Control   string            `json:"control,omitempty"` // "" or "read"
+
+	ObjectStores map[string]string `json:"object_stores,omitempty"` // name: "read" or "write"
+	Consumers    []string          `json:"consumers,omitempty"`     // STREAM/NAME
+	Services     []string          `json:"services,omitempty"`
+	Discover     bool              `json:"discover,omitempty"`
+	ListStreams  bool              `json:"list_streams,omitempty"`
 }
 
 // RoomRecord is a room, in a change's Value. A deleted one has no subjects.
@@ -140,26 +146,28 @@ func mayRole(name string, role RoleRecord, a attempt, wrong string) (gives, deni
 		return true, false
 	case ActInbox:
 		return admin || a.object == a.user, false
-	case ActManage, ActDivert, ActWrite, ActGrant:
+	case ActManage:
+		return admin || role.manages(a.object), false
+	case ActDivert, ActWrite, ActGrant:
 		return admin, false
 	case ActBounce:
 		return admin || wrong == WrongAnyReply, false
 	case ActRead, ActShowRoom:
 		return admin || role.Control == "read", false
 	case ActInfo:
-		return admin || role.Streams[a.object] != "", false
+		return admin || role.sees(a.object), false
 	case ActConsume, ActGet, ActDirect:
 		stream, holds, _ := strings.Cut(a.object, " ")
 		denied := slices.ContainsFunc(role.Deny, func(d string) bool { return Covers(holds, d) || Covers(d, holds) })
-		return admin || role.Streams[stream] == "read", denied && !admin && wrong != WrongNoDeny
+		return admin || levelOrManage(role.Streams[stream], "read"), denied && !admin && wrong != WrongNoDeny
 	case ActKVGet:
 		return admin || role.Buckets[bucketOf(a.object)] != "", false
 	case ActKVPut, ActRollup:
-		return admin || role.Buckets[bucketOf(a.object)] == "write", false
+		return admin || levelOrManage(role.Buckets[bucketOf(a.object)], "write"), false
 	}
-	allow, listens := role.Publish, a.action == ActSubscribe
+	allow, listens := role.publishes(), a.action == ActSubscribe
 	if listens {
-		allow = role.Subscribe
+		allow = role.subscribes()
 	}
 	if listens && Covers(controlAPI, a.object) {
 		return false, true // a subscriber to the control API could answer its requests

@@ -4,6 +4,7 @@ package acl
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
@@ -39,8 +40,8 @@ func Scenario() engine.Scenario {
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
 			users, canaries := &access.Matrix{}, &access.Canaries{}
-			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"), engine.StartLoad(users, canaries),
-				engine.MoreOps(800)}
+			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"), tryGrants(users),
+				engine.StartLoad(users, canaries), engine.MoreOps(800)}
 			for i, on := range []faults.Selector{faults.Leader(traffic.UsersReplicas), faults.Random(1)} {
 				name := fmt.Sprintf("kill-%d", i+1)
 				steps = append(steps, engine.Inject(name, faults.Kill(), on), engine.Hold("one node down", aclDownFor),
@@ -54,6 +55,21 @@ func Scenario() engine.Scenario {
 		},
 		Claims: aclClaims,
 	}
+}
+
+// tryGrants gives the users the grants of applications, unless the build is too old for them.
+func tryGrants(users *access.Matrix) engine.Step {
+	return engine.Do("ask whether roles take the grants of applications", func(ctx context.Context, r *engine.Run) error {
+		ctx, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		err := r.Env.Control(ctx, "roles.put", json.RawMessage(`{"name":"acl-probe","list_streams":true}`), &struct{}{})
+		users.Applications = err == nil
+		if err != nil && ctx.Err() == nil && !r.FastFailover() { // a refusal by a release before both
+			r.NotExamined(fmt.Sprintf("Grants for object stores, services, lists and consumers: the build answers %q.", err))
+			return nil
+		}
+		return engine.ClusterFailed(err)
+	})
 }
 
 // OverWebsockets is [Scenario] with every user on a websocket.

@@ -167,8 +167,13 @@ func roleRequest(name string, r check.RoleRecord) map[string]any {
 		slices.SortFunc(gs, func(a, b grant) int { return strings.Compare(a.Name, b.Name) })
 		return gs
 	}
-	return map[string]any{"name": name, "publish": r.Publish, "subscribe": r.Subscribe, "deny": r.Deny,
+	req := map[string]any{"name": name, "publish": r.Publish, "subscribe": r.Subscribe, "deny": r.Deny,
 		"streams": grants(r.Streams), "buckets": grants(r.Buckets), "control": r.Control}
+	if len(r.ObjectStores)+len(r.Consumers)+len(r.Services) > 0 || r.Discover || r.ListStreams { // not in all releases
+		req["object_stores"], req["consumers"], req["services"] = grants(r.ObjectStores), r.Consumers, r.Services
+		req["discover"], req["list_streams"] = r.Discover, r.ListStreams
+	}
+	return req
 }
 
 // levelRequest gives a user a level in a room; "" removes it.

@@ -40,6 +40,9 @@ const MatrixPrefix = "acl-u"
 
 // Matrix has users who try everything at every node while their roles, rooms and keys change.
 type Matrix struct {
+	// Applications adds grants that earlier releases refuse: object stores, services, lists and more.
+	Applications bool
+
 	env       *workload.Env
 	admin     *admin // makes the changes
 	witnesses []*witness
@@ -71,7 +74,11 @@ func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	if w.admin, err = newAdmin(ctx, e, "acl-admin", 0); err != nil {
 		return err
 	}
-	if err := makeStreams(ctx, w.admin.c); err != nil {
+	var more []jetstream.StreamConfig
+	if w.Applications {
+		more = append(more, objectStore())
+	}
+	if err := makeStreams(ctx, w.admin.c, more...); err != nil {
 		return err
 	}
 	rng := rand.New(rand.NewPCG(e.Seed, workload.Hash("acl setup")))
@@ -81,15 +88,15 @@ func (w *Matrix) Setup(ctx context.Context, e *workload.Env) error {
 	return w.makeUsers(ctx, rng)
 }
 
-func makeStreams(ctx context.Context, c *workload.Client) error {
-	for _, s := range []jetstream.StreamConfig{
+func makeStreams(ctx context.Context, c *workload.Client, more ...jetstream.StreamConfig) error {
+	for _, s := range append([]jetstream.StreamConfig{
 		{Name: aclStream, Subjects: []string{"acl.orders.>"}, Replicas: 3, MaxMsgs: 1000, AllowDirect: true},
 		{Name: aclVictim, Subjects: []string{"aclx.victim"}, Storage: jetstream.MemoryStorage, Replicas: 1},
 		{Name: "KV_" + aclBucket, Subjects: []string{"$KV." + aclBucket + ".>"}, Replicas: 3, MaxMsgsPerSubject: 1,
 			AllowRollup: true, AllowDirect: true, DenyDelete: true},
 		{Name: "KV_" + aclForeign, Subjects: []string{"$KV." + aclForeign + ".>"}, Replicas: 3, MaxMsgsPerSubject: 1,
 			AllowRollup: true, AllowDirect: true, DenyDelete: true},
-	} {
+	}, more...) {
 		err := pace.Until(ctx, setupFor, changeRetry, func(ctx context.Context) error {
 			ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 			defer cancel()
@@ -117,6 +124,9 @@ func (w *Matrix) makeRoles(ctx context.Context, rng *rand.Rand) error {
 		roleReader: {Subscribe: []string{"acl.news.>"}, Deny: []string{"acl.news.secret.>"},
 			Buckets: map[string]string{aclBucket: "read"}, Streams: map[string]string{aclStream: "read"}},
 		roleNone: {},
+	}
+	if w.Applications {
+		grantApplications(all)
 	}
 	for i := range 4 {
 		all[fmt.Sprintf("acl-r%d", i)] = drawRole(rng)
@@ -271,7 +281,11 @@ func (w *Matrix) tries(user string) []string {
 	if other == user {
 		other = w.users[1].name
 	}
-	return attempts(user, other, w.rooms...)
+	all := attempts(user, other, w.rooms...)
+	if w.Applications {
+		all = append(all, applicationAttempts()...)
+	}
+	return all
 }
 
 // attempts lists what a user can try, with the name of another user and those of rooms.

@@ -190,6 +190,9 @@ func (s *session) attempt(key string) error {
 		}
 		return s.acked(s.request("$KV."+obj, header, []byte(id)))
 	case check.ActInfo:
+		if stream, ok := strings.CutSuffix(obj, " listed"); ok {
+			return s.listed(stream)
+		}
 		return s.api(s.request("$JS.API.STREAM.INFO."+obj, "", nil))
 	case check.ActConsume:
 		stream, _, _ := strings.Cut(obj, " ")
@@ -474,10 +477,12 @@ func (s *session) divert(obj, id string) error {
 	return err
 }
 
-// manage tries what only administrators may do. obj is "create NAME", "delete NAME" or "purge
-// NAME".
+// manage tries obj: "create NAME", "delete NAME", "purge NAME" or "pause STREAM/CONSUMER".
 func (s *session) manage(obj string) error {
 	verb, name, _ := strings.Cut(obj, " ")
+	if verb == "pause" {
+		return s.api(s.request("$JS.API.CONSUMER.PAUSE."+strings.Replace(name, "/", ".", 1), "", nil))
+	}
 	var body []byte
 	if verb == "create" {
 		body = fmt.Appendf(nil, `{"name":%q,"subjects":["aclx.scratch"],"storage":"memory","num_replicas":1,"max_msgs":10}`,
