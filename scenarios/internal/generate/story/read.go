@@ -1,0 +1,63 @@
+package story
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+func describe(seq uint64, subject, data string) string {
+	return fmt.Sprintf("%d:%s=%s", seq, subject, data)
+}
+
+// Want describes the messages that the calls leave.
+func (s Story) Want() string {
+	var msgs []string
+	for _, seq := range slices.Sorted(maps.Keys(s.holds)) {
+		msgs = append(msgs, describe(seq, s.Name+"."+s.holds[seq], payload(seq)))
+	}
+	return fmt.Sprint(msgs)
+}
+
+// ReadAt describes the messages of a node's replica. It makes the node the leader, because a client
+// cannot choose which replica answers.
+func (s *Stream) ReadAt(ctx context.Context, e *workload.Env, node cluster.NodeID) (got string, err error) {
+	lead := func() error { return e.LeadFrom(ctx, s.Name, node, callWithin) }
+	if err := lead(); err != nil {
+		return "", err
+	}
+	err = s.retry(ctx, "read at "+string(node), func(ctx context.Context, now jetstream.Stream) error {
+		msgs, err := list(ctx, now)
+		if err != nil {
+			return err
+		}
+		after, err := now.Info(ctx)
+		if err != nil {
+			return err
+		}
+		if after.Cluster == nil || after.Cluster.Leader != string(node) {
+			return errors.Join(fmt.Errorf("%s has lost the leadership", node), lead())
+		}
+		got = fmt.Sprint(msgs)
+		return nil
+	})
+	return got, err
+}
+
+func list(ctx context.Context, s jetstream.Stream) (msgs []string, _ error) {
+	for seq := range s.CachedInfo().State.LastSeq {
+		if m, err := s.GetMsg(ctx, seq+1); err == nil {
+			msgs = append(msgs, describe(m.Sequence, m.Subject, string(m.Data)))
+		} else if !errors.Is(err, jetstream.ErrMsgNotFound) {
+			return nil, err
+		}
+	}
+	return msgs, nil
+}
