@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/scenarios/features"
 	"github.com/unibus/unibus/scenarios/internal/elections"
 	"github.com/unibus/unibus/scenarios/internal/move"
+	"github.com/unibus/unibus/scenarios/internal/restart"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
 	"github.com/unibus/unibus/scenarios/secondsite"
@@ -41,6 +42,6 @@ func All() []engine.Scenario {
 			rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario(),
 		},
 		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),
-		operations(), topologies(),
+		operations(), topologies(), restart.Scenarios(),
 	)
 }

@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/restart"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/await"
@@ -79,6 +80,10 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 			return explore.Scenario(*job.Explore), nil
 		}
 		return find(job.Scenario)
+	}
+	var point struct{ Crash *restart.Crash }
+	if json.Unmarshal(job.Experiment, &point) == nil && point.Crash != nil {
+		return point.Crash.Scenario()
 	}
 	for name, content := range job.Files {
 		if err := errors.Join(os.MkdirAll(path.Dir(name), 0o755), os.WriteFile(name, content, 0o600)); err != nil {
