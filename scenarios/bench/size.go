@@ -30,7 +30,7 @@ const (
 
 // SizeRows lists what [AtSize] measures.
 func SizeRows() []string {
-	return []string{"start", "scrub", "backup", "verify", "access", "audit", "idle"}
+	return []string{"start", "scrub", "compare", "backup", "verify", "access", "audit", "idle"}
 }
 
 // Sizes choose what [AtSize] measures.
@@ -97,7 +97,7 @@ func (s Sizes) check(free uint64) error {
 // diskBytes is the most that is on disk at a time.
 func (s Sizes) diskBytes() uint64 {
 	var stores float64
-	if s.wantsStore() {
+	if s.wantsStore() || s.wants("compare") {
 		stores = 1.05 * float64(s.Replicas) // records have headers
 	}
 	if s.wants("backup", "verify") {
@@ -122,7 +122,7 @@ func AtSize(ctx context.Context, o Options, s Sizes) (figures []Figure, err erro
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	t := &trial{Options: o, Sizes: s, dir: dir}
 	for _, t.scale = range slices.Compact(slices.Sorted(slices.Values(s.Scales))) {
-		for _, measure := range []func(context.Context) error{t.store, t.scrub, t.users, t.idle} {
+		for _, measure := range []func(context.Context) error{t.store, t.scrub, t.compare, t.users, t.idle} {
 			if err := measure(ctx); err != nil {
 				return t.complete(), fmt.Errorf("scale %v: %w", t.scale, cmp.Or(ctx.Err(), err))
 			}
