@@ -17,7 +17,7 @@ func ofConsumers() []Bug {
 				Features: []string{`^(blocks|compression|bulk)$`}},
 		},
 	}, {
-		ID: "queue-refiltered", Membershipd: true,
+		ID: "queue-refiltered",
 		Signatures: []Signature{
 			{Name: `model-allows-work-queue-shared`, Text: []string{`edit of filter`}},
 		},
@@ -39,7 +39,7 @@ func ofConsumers() []Bug {
 			{Name: `model-allows-core-reordered`, Text: []string{`\[queue group`}, Features: []string{`^queue_groups$`}},
 		},
 	}, {
-		ID: "ack-all-removed", Membershipd: true,
+		ID: "ack-all-removed",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-skipped`,
 				Text: []string{consumer + `ack_all`, `A later message may have been removed`}},
@@ -51,13 +51,13 @@ func ofConsumers() []Bug {
 				Text: []string{consumer + `replay_original` + then + `fault`, `delivered 0 times`}},
 		},
 	}, {
-		ID: "recreated-consumer", Membershipd: true,
+		ID: "recreated-consumer",
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`nodes are ready`}, Features: []string{`^consumer_recreate$`},
 				Errors: []string{`Consumer create failed during update .* can not be updated`}},
 		},
 	}, {
-		ID: "purge-floor", Membershipd: true,
+		ID: "purge-floor",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-skipped`, Text: []string{`filtered purge.*is done with sequence`}},
 			{Name: `model-allows-acked-redelivered`, Text: []string{`filtered purge` + then + `restart`}},

@@ -68,7 +68,7 @@ func ofFixedWorkloads() []Bug {
 				Errors: []string{`(?i)no space left`}, Steps: []string{`disk-full`}},
 		},
 	}, {
-		ID: "filter-not-unique", Membershipd: true, Damages: true,
+		ID: "filter-not-unique", Damages: true,
 		Signatures: []Signature{
 			{Name: `converged-not-converged`, Text: []string{`nodes are ready`},
 				Errors: []string{`assignment error: .* on workqueue stream`}},

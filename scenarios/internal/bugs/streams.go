@@ -17,7 +17,7 @@ func ofReplay() []Bug {
 		`sealed|allow_rollup_hdrs)`
 	const edited, transformed = replicated + `edit of ` + limit + `\b`, replicated + `edit of subject_transform`
 	return []Bug{{
-		ID: "limit-change", Membershipd: true, Damages: true,
+		ID: "limit-change", Damages: true,
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
 			{Name: differ, Text: []string{edited, removedElsewhere}},
@@ -26,7 +26,7 @@ func ofReplay() []Bug {
 			{Name: `model-allows-consumer-skipped`, Text: []string{edited + then + `restart`, `never delivered`}},
 		},
 	}, {
-		ID: "transform-change", Membershipd: true, Damages: true,
+		ID: "transform-change", Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{transformed, `has other messages`}},
 			{Name: differ,
@@ -37,13 +37,13 @@ func ofReplay() []Bug {
 				Text: []string{transformed, `different messages|of the subject`}},
 		},
 	}, {
-		ID: "delete-ahead", Membershipd: true, Damages: true,
+		ID: "delete-ahead", Damages: true,
 		Signatures: []Signature{
 			{Name: differ + `|model-allows-acked-missing`,
 				Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere + `|nothing removed`}},
 		},
 	}, {
-		ID: "expired-replayed", Membershipd: true, Damages: true,
+		ID: "expired-replayed", Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-not-removed`, Text: []string{replicated + `max_age` + then + `restart`, `expiry|` + cameBack}},
 			{Name: `model-allows-consumer-skipped`,
@@ -56,14 +56,14 @@ func ofReplay() []Bug {
 				Logs: []string{`remapping for '\w+ > STREAM' from "S-R1`, `> STREAM': catchup aborted, no leader`}},
 		},
 	}, {
-		ID: "purge-keep", Membershipd: true, Damages: true,
+		ID: "purge-keep", Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `purge with keep` + then + `restart`, removedElsewhere}},
 			{Name: `model-allows-not-removed`,
 				Text: []string{replicated + `purge with keep` + then + `restart`, `after a purge with keep|` + cameBack}},
 		},
 	}, {
-		ID: "interest-race", Membershipd: true, Damages: true,
+		ID: "interest-race", Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
 			{Name: differ, Text: []string{replicated + `edit of retention`, removedElsewhere}},
@@ -77,7 +77,7 @@ func ofStreams() []Bug {
 	powerLoss := []string{`power|torn-write`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
-		ID: "limit-forgotten", Membershipd: true, Damages: true,
+		ID: "limit-forgotten", Damages: true,
 		Signatures: []Signature{
 			{Name: `model-allows-(not-removed|condition-ignored)`, Text: []string{`, file.*has room for it again`}},
 			{Name: differ, Text: []string{`, file` + then + `room under a limit` + then + `restart`, removedElsewhere}},
@@ -88,13 +88,13 @@ func ofStreams() []Bug {
 			{Name: `model-allows-wrong-state`, Text: []string{`, file` + then + `restart.*lists a deleted sequence twice`}},
 		},
 	}, {
-		ID: "never-expires", Membershipd: true, Damages: true,
+		ID: "never-expires", Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{immortal, `lacks old messages`}},
 			{Name: `model-allows-acked-missing`, Text: []string{immortal, `with the TTL never`}},
 		},
 	}, {
-		ID: "schedule-crash", Membershipd: true,
+		ID: "schedule-crash",
 		Signatures: []Signature{
 			{Name: `model-allows-schedule-fired-twice`, Text: []string{`\[R1, file.* 2 times. A node crashed right after`}},
 		},
@@ -110,7 +110,7 @@ func ofStreams() []Bug {
 			{Name: `model-allows-condition-ignored`, Text: []string{replicated + `.* its wildcard filter was at`}},
 		},
 	}, {
-		ID: "mirror-start", Membershipd: true, Damages: true,
+		ID: "mirror-start", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|` + differ,
 				Logs: []string{`failed to apply delete range .*> STREAM': expected sequence does not match store`}},
@@ -123,7 +123,7 @@ func ofStreams() []Bug {
 			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
 		},
 	}, {
-		ID: "emptied-store", Membershipd: true, Damages: true,
+		ID: "emptied-store", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|raft-rules-election-stalled`, Steps: powerLoss,
 				Logs: []string{`(?s)Restored 0 messages for stream '\w+ > STREAM'.*> STREAM' resetting first sequence.*` +
@@ -136,7 +136,7 @@ func ofStreams() []Bug {
 				Logs: []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}},
 		},
 	}, {
-		ID: "memory-leaderless", Membershipd: true, Damages: true,
+		ID: "memory-leaderless", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled, Text: []string{replicated + `memory` + then + `restart`},
 				Logs: []string{`(?s)(> STREAM': catchup aborted, no leader.*){5}`}},
@@ -148,10 +148,13 @@ func ofStreams() []Bug {
 				Logs: []string{`STREAM['\]].*error reading compression reader`}},
 		},
 	}, {
-		ID: "sealed-invalid", Membershipd: true, Damages: true,
+		ID: "sealed-invalid", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|model-allows-.*-lost`, Text: []string{`edit of sealed|, sealed`},
 				Logs: []string{`> STREAM'.*(scheduling cannot use discard new|can not cancel deny purge)`}},
+			// A seal that was refused is no edit in the stream's past. Any other edit fails before it is assigned.
+			{Name: stalled, Text: []string{`allow_msg_schedules`}, Features: []string{`^seal$`},
+				Logs: []string{`update failed for '\w+ > STREAM'.*scheduling cannot use discard new`}},
 		},
 	}, {
 		ID: "batch-at-limit", Membershipd: true, Damages: true,
@@ -167,12 +170,12 @@ func ofStreams() []Bug {
 			{Name: stalled, Text: []string{`persist_mode`, `error creating store|could not be recovered`}, Steps: powerLoss},
 		},
 	}, {
-		ID: "restore-stalled", Membershipd: true, Damages: true,
+		ID: "restore-stalled", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled, Logs: []string{`restore for stream '\w+ > STREAM' is stalled`}},
 		},
 	}, {
-		ID: "restored-peer", Membershipd: true, Damages: true,
+		ID: "restored-peer", Damages: true,
 		Signatures: []Signature{
 			{Name: stall, Text: []string{replicated + `restore.*a replica is missing`}},
 		},
