@@ -103,15 +103,13 @@ func TestReplicasAgree(t *testing.T) {
 	t.Parallel()
 	all := cluster(t)
 	s := all[0]
-	s.wait("stream", func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
-		defer cancel()
+	s.ask("stream", func(ctx context.Context) error {
 		_, err := s.js.CreateStream(ctx, jetstream.StreamConfig{Name: "R", Subjects: []string{"r.>"}, Replicas: 3,
 			MaxBytes: smallBlocks})
 		return err
 	})
-	s.wait("leader", func() error { // the first publish must not meet an election
-		st, err := s.js.Stream(bg(t), "R")
+	s.ask("leader", func(ctx context.Context) error { // the first publish must not meet an election
+		st, err := s.js.Stream(ctx, "R")
 		if err != nil {
 			return err
 		}
@@ -134,9 +132,7 @@ func TestReplicasAgree(t *testing.T) {
 	victim := all[2]
 	victim.stop(syscall.SIGKILL)
 	must(t, os.RemoveAll(victim.dir))
-	s.wait("a leader that lives", func() error { // the victim may have been it
-		ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second) // nobody answers while there is no leader
-		defer cancel()
+	s.ask("a leader that lives", func(ctx context.Context) error { // the victim may have been it
 		info, err := st.Info(ctx)
 		if err == nil && (info.Cluster.Leader == "" || info.Cluster.Leader == "n3") {
 			err = fmt.Errorf("the leader is %q", info.Cluster.Leader)

@@ -143,9 +143,7 @@ func TestRaftLogs(t *testing.T) {
 	ctx := context.Background()
 	all := cluster(t)
 	s := all[0]
-	s.wait("stream", func() error {
-		ctx, cancel := context.WithTimeout(ctx, serverPatience/10)
-		defer cancel()
+	s.ask("stream", func(ctx context.Context) error {
 		_, err := s.js.CreateOrUpdateStream(ctx, jetstream.StreamConfig{Name: "R", Subjects: []string{"R.>"}, Replicas: 3,
 			MaxBytes: smallBlocks})
 		return err

@@ -135,9 +135,7 @@ func (s *server) start() {
 	s.t.Helper()
 	s.launch()
 	s.connect()
-	s.wait("JetStream", func() error {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
+	s.ask("JetStream", func(ctx context.Context) error {
 		_, err := s.js.AccountInfo(ctx)
 		return err
 	})
@@ -191,6 +189,17 @@ func (s *server) wait(what string, f func() error) {
 			s.t.Fatalf("wait for %s: %v", what, err)
 		}
 	}
+}
+
+// ask repeats a request until it succeeds. JetStream drops requests during an election, so each
+// attempt has a short deadline of its own.
+func (s *server) ask(what string, request func(context.Context) error) {
+	s.t.Helper()
+	s.wait(what, func() error {
+		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
+		defer cancel()
+		return request(ctx)
+	})
 }
 
 // streamState is what /jsz says of a stream on this very server.

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -18,8 +17,8 @@ func TestUseSentSnapshot(t *testing.T) {
 	all := cluster(t)
 	s := all[0]
 	cfg := jetstream.StreamConfig{Name: "S", Subjects: []string{"s"}}
-	s.wait("stream", func() error {
-		_, err := s.js.CreateStream(bg(t), cfg)
+	s.ask("stream", func(ctx context.Context) error {
+		_, err := s.js.CreateStream(ctx, cfg)
 		return err
 	})
 	load, stop := context.WithCancel(bg(t))
@@ -35,11 +34,12 @@ func TestUseSentSnapshot(t *testing.T) {
 		acked <- last
 	}()
 	cfg.Replicas = 3
-	st, err := s.js.UpdateStream(bg(t), cfg)
-	must(t, err)
-	s.wait("replicas", func() error {
-		ctx, cancel := context.WithTimeout(bg(t), 5*time.Second)
-		defer cancel()
+	var st jetstream.Stream
+	s.ask("placement", func(ctx context.Context) (err error) {
+		st, err = s.js.UpdateStream(ctx, cfg)
+		return err
+	})
+	s.ask("replicas", func(ctx context.Context) error {
 		info, err := st.Info(ctx)
 		if err != nil {
 			return err
