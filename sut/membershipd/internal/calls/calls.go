@@ -7,6 +7,7 @@
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	consumer.go      only a client's ack moves an ack floor past a message
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
+//	timers.go        a delete marker or a schedule removes no later write
 package calls
 
 import (

@@ -42,6 +42,9 @@ func (s *stream) open() (err error) {
 			return err
 		}
 	}
+	if err := s.orderTimers(); err != nil {
+		return err
+	}
 	s.opened.Store(true)
 	return unexported.BeforeRemovals(s.store, func(seq uint64, subject string) {
 		s.ledgers.Each(subject, func(c unexported.Ledger) { s.removed(c, seq) })

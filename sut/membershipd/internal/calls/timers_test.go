@@ -1,0 +1,95 @@
+package calls_test
+
+import (
+	"fmt"
+	"reflect"
+	"runtime"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// overtake writes first, which starts a timer. When that fires, second gets ahead of the timer's message.
+func (c *cluster) overtake(stream string, first, second nats.Header) {
+	var once sync.Once
+	done := make(chan struct{})
+	for _, srv := range c.servers {
+		m, ok := unexported.MachineOf(srv, "BUS", stream)
+		if !ok || !srv.JetStreamIsStreamLeader("BUS", stream) {
+			continue
+		}
+		handler, err := unexported.Field[server.ProcessJetStreamMsgHandler](reflect.ValueOf(m.Store()).Elem(), "pmsgcb")
+		c.check(err)
+		own := reflect.ValueOf(*handler)
+		proposed := func() bool {
+			return m.Store().State().LastSeq > 1 || m.Node() != nil && !unexported.Drained(m.Node())
+		}
+		m.Store().RegisterProcessJetStreamMsg(reflect.MakeFunc(own.Type(), func(in []reflect.Value) []reflect.Value {
+			once.Do(func() {
+				defer close(done)
+				err := c.js.Conn().PublishMsg(&nats.Msg{Subject: stream + ".a", Header: second})
+				for err == nil && !proposed() && c.Context().Err() == nil {
+					runtime.Gosched()
+				}
+				own.Call(in)
+			})
+			return nil
+		}).Interface().(server.ProcessJetStreamMsgHandler))
+	}
+	c.write(stream+".a", first)
+	c.until("the timer fires", func() bool {
+		select {
+		case <-done:
+			return true
+		default:
+			return false
+		}
+	})
+}
+
+func (c *cluster) write(subject string, h nats.Header) {
+	c.Helper()
+	_, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: subject, Header: h}, *patience)
+	c.check(err)
+}
+
+func TestTimersKeepLaterWrites(t *testing.T) {
+	const expiring = `,"subject_delete_marker_ttl":60000000000,"max_msgs_per_subject":1`
+	soon := nats.Header{server.JSMessageTTL: {"1s"}}
+	at := func(stream, year string) nats.Header {
+		return nats.Header{server.JSSchedulePattern: {"@at " + year + "-01-01T00:00:00Z"},
+			server.JSScheduleTarget: {stream + ".b"}}
+	}
+	cases := map[string]func(*cluster, string){
+		"transform": func(c *cluster, name string) {
+			c.create(name, expiring+`,"subject_transform":{"src":"transform.>","dest":"transform.x.>"}`)
+			c.write(name+".a", soon)
+			c.holds(name, 0, 1)
+		},
+	}
+	for i, store := range []string{``, `,"num_replicas":1`, `,"storage":"memory"`} {
+		cases[fmt.Sprint("marker", i)] = func(c *cluster, name string) {
+			c.create(name, expiring+store)
+			c.overtake(name, soon, nil)
+			c.publish(name, "z")
+			c.holds(name, 2, 3)
+		}
+		cases[fmt.Sprint("schedule", i)] = func(c *cluster, name string) {
+			c.create(name, schedules+store)
+			c.overtake(name, at(name, "2000"), at(name, "2200"))
+			c.publish(name, "z")
+			c.holds(name, 2, 3)
+		}
+		cases[fmt.Sprint("undisturbed", i)] = func(c *cluster, name string) {
+			c.create(name, schedules+expiring+store)
+			c.write(name+".a", at(name, "2000"))
+			c.write(name+".c", soon)
+			c.holds(name, 2, 4)
+		}
+	}
+	newCluster(t, true).all(cases)
+}
