@@ -85,11 +85,13 @@ func (s *stream) judgeSum() {
 		return
 	}
 	want := map[string]int64{}
+	// An increment with an unknown outcome can arrive during the audit, when its client reconnects.
+	unknown, late := map[string][]int64{}, map[string]int64{}
 	for _, l := range s.links() {
 		if len(l.lives) != 1 || l.lives[0].inherits {
 			return
 		}
-		acked, _ := l.lives[0].increments()
+		acked, open := l.lives[0].increments()
 		last := map[string]*call{}
 		for _, c := range acked {
 			last[c.Key] = c
@@ -100,6 +102,15 @@ func (s *stream) judgeSum() {
 			}
 			subject, _ := l.selects(key)
 			want[subject] += signed(c.ack.Value)
+			for _, e := range l.lives[0].entries {
+				if e.seq > c.ack.Seq && e.Subject == key {
+					late[subject]++
+				}
+			}
+		}
+		for _, c := range open {
+			subject, _ := l.selects(c.Key)
+			unknown[subject] = append(unknown[subject], signed(c.Wire.Get(incrementHeader)))
 		}
 	}
 	for _, e := range slices.Backward(s.entries) {
@@ -111,7 +122,7 @@ func (s *stream) judgeSum() {
 			return // no client has read it
 		}
 		if sum, open := want[e.Subject]; open {
-			s.demand(counterSum, signed(got.Val) == sum, seenBy(e),
+			s.demand(counterSum, canSum(signed(got.Val)-sum, unknown[e.Subject], late[e.Subject]), seenBy(e),
 				"%v has the value %s at %s after the faults, and its sources add up to %d.", s, got.Val, e.Subject, sum)
 			delete(want, e.Subject)
 		}

@@ -14,6 +14,18 @@ func counterExamples() []example {
 			s.request("K.a", withHeaders("", "Nats-Incr: +10"))
 			s.add("K", "+100", 3, either(broken, 111, 121))
 		}},
+		{"a late increment counts only if the source has it", counterSum, func(s *script, broken bool) {
+			s.createWith("K", counter)
+			s.createWith("T", `"sources":[{"name":"K"}],"allow_msg_counter":true`)
+			s.request("K.a", withHeaders("", "Nats-Incr: +10"))
+			s.beginAudit()
+			s.add("K", "+0", 1, 0)
+			if !broken {
+				s.found("K", 2, "K.a", `{"val":"10"}`)
+			}
+			s.inventory("T", 1, 2)
+			s.found("T", 2, "K.a", `{"val":"10"}`)
+		}},
 		{"one source", counterSum, func(s *script, broken bool) {
 			s.createWith("K", counter)
 			s.createWith("T", `"sources":[{"name":"K"}],"allow_msg_counter":true`)
