@@ -14,6 +14,7 @@ import (
 const (
 	reactWithin = 5 * time.Second // membershipd promises to report trouble within this time
 	watchFor    = 3 * time.Second // at least, after that
+	probeWaits  = time.Second     // for its answer
 	// wrongClock is a difference that the other nodes do not tolerate.
 	wrongClock = time.Minute
 )
@@ -34,7 +35,11 @@ func (r Run) reactions(t cluster.Topology) (all []reaction) {
 		to = min(to, time.Duration(begin(next)))
 	}
 	known := slices.Contains(reactedTo, f.Verb) || f.Verb == "isolate" && args.Link == ""
-	if to -= slice; to-from < reactWithin+watchFor || !known || !isDirect(f) || len(f.Target.Nodes) > 1 {
+	to -= slice
+	if f.Verb == "pause" {
+		to -= probeWaits // the node answers these probes after its pause
+	}
+	if to-from < reactWithin+watchFor || !known || !isDirect(f) || len(f.Target.Nodes) > 1 {
 		return nil
 	}
 	victim := cluster.Names(f.Target.Nodes)
