@@ -53,6 +53,7 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 
 func (c *cluster) write(subject string, h nats.Header) {
 	c.Helper()
+	c.everyNodeKnows(subject)
 	_, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: subject, Header: h}, *patience)
 	c.check(err)
 }
