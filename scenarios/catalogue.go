@@ -1,5 +1,5 @@
 // Package scenarios is the catalogue of scenarios: what is done to a cluster, and what must hold.
-// Each file has one family.
+// The six founding families have a file each here. The others are below internal/catalogue.
 //
 // To add a scenario, write a function that returns an engine.Scenario, and list it in [All].
 package scenarios
@@ -10,9 +10,16 @@ import (
 	"github.com/unibus/unibus/scenarios/acl"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/features"
-	"github.com/unibus/unibus/scenarios/internal/elections"
-	"github.com/unibus/unibus/scenarios/internal/move"
-	"github.com/unibus/unibus/scenarios/internal/restart"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/clock"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/daemon"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/disk"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/elections"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/move"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/network"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/nodes"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/operations"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/selftest"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
 	"github.com/unibus/unibus/scenarios/secondsite"
@@ -27,21 +34,38 @@ var RequiredFamilies = []string{
 
 // All lists every scenario.
 func All() []engine.Scenario {
+	type list = []engine.Scenario
 	return slices.Concat(
-		loneNodes(), []engine.Scenario{
-			quorumLoss(), recovery(), replacement(), secondsite.Scenario(), nodeKill(), starts(), failover(), r1SPOF(),
-			r1ToR3(), move.Scenario(),
-		},
+		loneNodes(),
+		list{quorumLoss(), operations.Recovery(), operations.Replacement(), secondsite.Scenario()},
+		list{nodeKill(), nodes.Starts(), nodes.Failover()},
+		list{r1SPOF(), r1ToR3(), move.Scenario()},
 		dataplaneFailovers(),
-		[]engine.Scenario{coldStart(), wipedMajority(), rebuildInTurn(), noopFaults(), everyFault(), faultVariants()},
-		clocks(), limits(), []engine.Scenario{
-			randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), gracefulStop(),
-			foreignData(), seedImport(), rollingUpgrade(false), rollingUpgrade(true), certRotation(), secrets.Scenario(),
-			restore.Scenario(), connectionFlood(), greedyClients(), acl.Scenario(), acl.OverWebsockets(),
-			acl.ControlAPI(), authColdStart(),
-			rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario(),
-		},
-		userAdds(), powerFailures(), partitions(), grayFailures(), diskFaults(), faultSequences(), damagedData(),
-		operations(), topologies(), restart.Scenarios(),
+		list{coldStart(), wipedMajority(), disk.RebuildInTurn()},
+
+		list{selftest.NoopFaults(), selftest.AllFaults(), selftest.FaultVariants()},
+		clock.Scenarios(), nodes.Limits(),
+		list{randomFaults(), Copies(), features.Removals(), features.PriorityGroups(), Placement(), nodes.GracefulStop()},
+		list{daemon.ForeignData(), daemon.SeedImport(), operations.RollingUpgrade(false), operations.RollingUpgrade(true)},
+		list{operations.CertRotation(), secrets.Scenario(), restore.Scenario()},
+		list{daemon.ConnectionFlood(), daemon.GreedyClients(), acl.Scenario(), acl.OverWebsockets(), acl.ControlAPI()},
+		list{daemon.AuthColdStart(), rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario()},
+		daemon.UserAdds(), disk.PowerFailures(), network.Partitions(), network.GrayFailures(), disk.Faults(),
+		nodes.FaultSequences(), disk.DamagedData(), operations.Plans(), operations.Topologies(), restart.Scenarios(),
 	)
 }
+
+// Compared are the scenarios that 'chaos compare' runs.
+const Compared = nodes.Compared
+
+// EveryFault is the name of the scenario that goes through the catalogue of faults.
+const EveryFault = selftest.EveryFault
+
+// ClockRunning moves the clock of a leader ahead while it runs.
+func ClockRunning() engine.Scenario { return clock.Running() }
+
+// Copies kills the node that leads streams and a bucket, then the one that leads their copies.
+func Copies() engine.Scenario { return nodes.Copies() }
+
+// Placement creates streams right after the connections of a node broke.
+func Placement() engine.Scenario { return nodes.Placement() }

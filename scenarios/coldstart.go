@@ -11,8 +11,8 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -50,7 +50,7 @@ func coldStart() engine.Scenario {
 	var empty, later []startCase
 	return engine.Scenario{
 		Name: "cold-start", Family: "cold-start", Seconds: 75,
-		HealthHz: chartHz,
+		HealthHz: catalogue.ChartHz,
 		Doc: "the cluster starts in different orders, with different pauses, after different kinds of stop: it converges " +
 			"by itself, with all data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -92,9 +92,9 @@ func wipedMajority() engine.Scenario {
 			ids := p.ShuffledNodes()
 			steps := []engine.Step{engine.StartAll(), engine.Converge("first start"),
 				engine.StartLoad(traffic.Writers(p)...), engine.MoreOps(4 * traffic.OpsBefore)}
-			steps = append(steps, whileClientsRest("before the disks are lost", engine.StopAll(syscall.SIGTERM),
+			steps = append(steps, catalogue.WhileClientsRest("before the disks are lost", engine.StopAll(syscall.SIGTERM),
 				engine.Do("wipe the disks of "+engine.JoinIDs(ids[:2]), func(ctx context.Context, r *engine.Run) error {
-					return errors.Join(wipeNode(ctx, r, ids[0]), wipeNode(ctx, r, ids[1]))
+					return errors.Join(catalogue.WipeNode(ctx, r, ids[0]), catalogue.WipeNode(ctx, r, ids[1]))
 				}),
 				engine.Start(startPauses[2], ids...), engine.Converge("with one full disk"))...)
 			return append(steps, engine.MoreOps(2*traffic.OpsBetween), hold.Traffic(), engine.StopLoad(),
@@ -147,24 +147,10 @@ func (c startCase) stop() []engine.Step {
 		return []engine.Step{engine.StopAll(syscall.SIGKILL)}
 	}
 	node := c.order[len(c.order)-1]
-	return whileClientsRest("before the wipe", engine.StopAll(syscall.SIGTERM),
+	return catalogue.WhileClientsRest("before the wipe", engine.StopAll(syscall.SIGTERM),
 		engine.Do("wipe the disk of "+string(node), func(ctx context.Context, r *engine.Run) error {
-			return wipeNode(ctx, r, node)
+			return catalogue.WipeNode(ctx, r, node)
 		}))
-}
-
-func wipeNode(ctx context.Context, r *engine.Run, id cluster.NodeID) error {
-	storage, ok := r.Node(id).(cluster.Storage)
-	if !ok {
-		return fmt.Errorf("the disk of %s cannot be wiped", id)
-	}
-	had, err := storage.Wipe(ctx)
-	if err != nil {
-		return fmt.Errorf("wipe %s: %w", id, err)
-	}
-	r.Rec.Event(history.Event{Kind: "node", Name: "wiped", Nodes: []string{string(id)},
-		Data: map[string]any{"files": float64(had.Files), "bytes": float64(had.Bytes)}})
-	return nil
 }
 
 // wipeAll returns the cluster to its state before the first start.
@@ -174,7 +160,7 @@ func wipeAll() engine.Step {
 			if err := r.StopNode(ctx, id, syscall.SIGKILL); err != nil {
 				return err
 			}
-			if err := wipeNode(ctx, r, id); err != nil {
+			if err := catalogue.WipeNode(ctx, r, id); err != nil {
 				return err
 			}
 		}

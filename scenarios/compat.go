@@ -7,6 +7,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -72,6 +73,6 @@ func NewPlan(s Scenario, kind cluster.Kind, seed uint64, full bool, n Nemesis) *
 func UnderFaults(clients []workload.Workload, faults ...engine.Step) []engine.Step {
 	return traffic.UnderLoad(clients, slices.Concat([]engine.Step{engine.Mark("faults")}, faults, []engine.Step{
 		engine.Converge("after the last fault"), engine.MoreOps(traffic.OpsBetween),
-		engine.Hold("every client recovers", (sequenceGap+1)*time.Second), engine.Mark("faults-end"),
+		engine.Hold("every client recovers", (catalogue.SequenceGap+1)*time.Second), engine.Mark("faults-end"),
 	})...)
 }

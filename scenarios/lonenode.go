@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -99,32 +100,36 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 			}
 		})
 		return engine.Claim(id, "The node's /livez is always 200.", check.HealthCheck{Probe: "live", Nodes: []string{node},
-			Window: w, GraceSeconds: grace, Want: check.WantAlways200, MinHz: minPollHz})
+			Window: w, GraceSeconds: grace, Want: check.WantAlways200, MinHz: catalogue.MinPollHz})
 	}
 	cs := []reports.Claim{
-		neverReady("never-ready-empty", "Alone on an empty store the node is never ready, and names the missing quorum.",
-			check.HealthCheck{Nodes: []string{node}, Window: empty, ReasonContains: noQuorum}),
+		catalogue.NeverReady("never-ready-empty",
+			"Alone on an empty store the node is never ready, and names the missing quorum.",
+			check.HealthCheck{Nodes: []string{node}, Window: empty, ReasonContains: catalogue.NoQuorum}),
 		alive("live-empty", empty),
 		refusesWrites("no-ack-empty", "Alone on an empty store the node acknowledges no write.",
 			engine.Window("empty-alone", "empty-third")),
-		neverReady("never-ready-two-empty", "Two of three nodes on empty stores are not ready, and say that the first "+
-			"start needs all nodes.", check.HealthCheck{Nodes: []string{node, second},
-			Window: engine.Window("empty-second", "empty-third"), ReasonContains: []string{"first start"}}),
-		neverReady("never-ready-after-run", "Alone after the cluster had run the node is never ready, and names the "+
-			"missing quorum.", check.HealthCheck{Nodes: []string{node}, Window: ran, ReasonContains: noQuorum}),
+		catalogue.NeverReady("never-ready-two-empty",
+			"Two of three nodes on empty stores are not ready, and say that the first "+
+				"start needs all nodes.", check.HealthCheck{Nodes: []string{node, second},
+				Window: engine.Window("empty-second", "empty-third"), ReasonContains: []string{"first start"}}),
+		catalogue.NeverReady("never-ready-after-run",
+			"Alone after the cluster had run the node is never ready, and names the "+
+				"missing quorum.", check.HealthCheck{Nodes: []string{node}, Window: ran, ReasonContains: catalogue.NoQuorum}),
 		alive("live-after-run", ran),
 		refusesWrites("no-ack-after-run", "Alone after the cluster had run the node acknowledges no write.", ran),
 		engine.Claim("writes-return", "With the second node, writes to the orders succeed again.",
 			check.Availability{Window: engine.Window("ran-second", "ran-third"), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: bound(r, fastReturn, writesReturn), MinOK: 10}),
+				WithinSeconds: catalogue.Bound(r, catalogue.FastReturn, catalogue.WritesReturn), MinOK: 10}),
 		engine.Claim("two-ready", "With the second node, both are ready.",
 			check.HealthCheck{Probe: "ready", Nodes: []string{node, second}, Window: engine.Window("ran-second", "ran-third"),
-				Want: check.WantEnds200, MinHz: minPollHz}),
-		neverReady("never-ready-left", "After its peers were killed the node is not ready, from 5 s on.",
-			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: quorumGrace, ReasonContains: noQuorum}),
+				Want: check.WantEnds200, MinHz: catalogue.MinPollHz}),
+		catalogue.NeverReady("never-ready-left", "After its peers were killed the node is not ready, from 5 s on.",
+			check.HealthCheck{Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGrace,
+				ReasonContains: catalogue.NoQuorum}),
 		engine.Claim("out-of-rotation", "After its peers were killed load balancers are told to avoid the node, from 5 s on.",
-			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left, GraceSeconds: quorumGrace,
-				Want: check.WantNever200, MinHz: minPollHz}),
+			check.HealthCheck{Probe: "traffic", Nodes: []string{node}, Window: left, GraceSeconds: catalogue.QuorumGrace,
+				Want: check.WantNever200, MinHz: catalogue.MinPollHz}),
 		alive("live-left", left),
 		refusesWrites("no-ack-left", "After its peers were killed the node acknowledges no new write.", left),
 		traffic.StreamIntact(100), engine.Converged(r),
@@ -140,7 +145,7 @@ func loneNodeClaims(r *engine.Run, node, second string) []reports.Claim {
 // instead of silence.
 func refusesWrites(id, text string, w check.Window) reports.Claim {
 	return engine.Claim(id, text+" Clients get errors.",
-		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: longestSilence})
+		check.NoAck{Window: w, MinAttempts: 30, MaxSilenceSeconds: catalogue.LongestSilence})
 }
 
 // LoneLeader kills the two nodes that do not lead the meta group.
@@ -163,12 +168,12 @@ func LoneLeader() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			var reason []string
 			if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
-				reason = noQuorum
+				reason = catalogue.NoQuorum
 			}
 			left := engine.Window("left", "left-end")
 			return []reports.Claim{
-				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: quorumGrace,
+				catalogue.NeverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: catalogue.QuorumGrace,
 						ReasonContains: reason}),
 				refusesWrites("no-ack-left", "No new write is acknowledged.", left),
 				traffic.StreamIntact(80), engine.Converged(r), engine.ReplicasAgree(traffic.OrdersReplicas),
@@ -220,8 +225,8 @@ func frozenPeers() engine.Scenario {
 		Claims: func(r *engine.Run) []reports.Claim {
 			left := engine.Window("left", "left-end")
 			return append(traffic.SettingsClaims(r),
-				neverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: quorumGrace}),
+				catalogue.NeverReady("never-ready-alone", "The meta leader alone is not ready, from 5 s on.",
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["survivor"]), Window: left, GraceSeconds: catalogue.QuorumGrace}),
 				engine.Claim("no-ack-left", "No new write is acknowledged.", check.NoAck{Window: left, MinAttempts: 3}),
 				engine.Converged(r), engine.ReplicasAgree(traffic.SettingsReplicas), engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 30, MinDuring: 3, MinAfter: 20,

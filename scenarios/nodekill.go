@@ -1,26 +1,19 @@
 package scenarios
 
 import (
-	"context"
-	"fmt"
-	"time"
-
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/hold"
-	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 const (
-	nodeDownFor  = 3 * time.Second
 	patientKills = 3 // kills that wait until the cluster has converged
 	hastyKills   = 3 // kills that do not: they hit catch-up, where published bugs were found
-	rejoinLimit  = time.Minute
 	// killGap is in seconds. A split vote repeats an election of up to 9 s.
 	killGap = 25
 	// fastHastyGap is the same with fast failover. After a hasty kill the quorum needs a node that must
@@ -36,27 +29,27 @@ func nodeKill() engine.Scenario {
 			"then not: no acknowledged write is lost, and writes go on",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(p *engine.Plan) []engine.Step {
-			victims := []faults.Selector{ordersLeader(), faults.MetaLeader(), ordersFollower()}
+			victims := []faults.Selector{catalogue.OrdersLeader(), faults.MetaLeader(), catalogue.OrdersFollower()}
 			p.Rand.Shuffle(len(victims), func(i, j int) { victims[i], victims[j] = victims[j], victims[i] })
 			steps := []engine.Step{engine.Mark("kills")}
 			for i := range patientKills {
-				kill := faultPhase{killName(i), faults.Kill(), victims[i%len(victims)]}
-				steps = append(steps, kill.steps(lastAnswers(), hold.Evidence("kills-end"))...)
+				kill := catalogue.Phase(catalogue.KillName(i), faults.Kill(), victims[i%len(victims)])
+				steps = append(steps, kill.Steps(catalogue.LastAnswers(), hold.Evidence("kills-end"))...)
 			}
 			for i := range hastyKills {
-				name := killName(patientKills + i)
+				name := catalogue.KillName(patientKills + i)
 				steps = append(steps, engine.Inject(name, faults.Kill(), victims[i%len(victims)]),
-					engine.Hold("one node down", nodeDownFor), engine.Heal(name), untilRejoined(name))
+					engine.Hold("one node down", catalogue.NodeDownFor), engine.Heal(name), catalogue.UntilRejoined(name))
 			}
 			steps = append(steps, engine.Converge("after the last kill"), hold.Evidence("kills-end"), engine.Mark("kills-end"))
-			return underLoad(traffic.Standard(p), steps...)
+			return catalogue.UnderLoad(traffic.Standard(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			kills := engine.Window("kills", "kills-end")
 			cs := traffic.StandardClaims(r, 300, 200,
 				check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20})
 			cs = append(append(cs, engine.ConsumersAgree(traffic.JobsConsumer)), killGaps(r, kills)...)
-			cs = append(cs, writersRecover(kills), traffic.NoFalseReady())
+			cs = append(cs, catalogue.WritersRecover(kills), traffic.NoFalseReady())
 			return append(cs, survivorsInRotation(r)...)
 		},
 	}
@@ -65,28 +58,14 @@ func nodeKill() engine.Scenario {
 // killGaps bounds a fast failover apart from the catch-up that follows a hasty kill.
 func killGaps(r *engine.Run, kills check.Window) []reports.Claim {
 	if !r.FastFailover() {
-		return []reports.Claim{writesGoOn("write-gap", kills, killGap, 100)}
+		return []reports.Claim{catalogue.WritesGoOn("write-gap", kills, killGap, 100)}
 	}
-	patient := engine.Window(kills.From, killName(patientKills-1)+"-end")
+	patient := engine.Window(kills.From, catalogue.KillName(patientKills-1)+"-end")
 	return []reports.Claim{
-		writesGoOn("write-gap", patient, fastKillGap, 20), writesGoOn("write-gap-with-catch-up", kills, fastHastyGap, 100),
+		catalogue.WritesGoOn("write-gap", patient, catalogue.FastKillGap, 20),
+		catalogue.WritesGoOn("write-gap-with-catch-up", kills, fastHastyGap, 100),
 	}
 }
-
-// untilRejoined waits until the victim of a kill has heard from the leaders of the meta group and of
-// the orders. Its catch-up has then only begun. An earlier kill of another node would end the quorum.
-func untilRejoined(kill string) engine.Step {
-	return engine.Do("wait until the node of "+kill+" has rejoined", func(ctx context.Context, r *engine.Run) error {
-		id := r.Chosen[kill][0]
-		return r.Until(ctx, rejoinLimit, "leader that "+string(id)+" follows", func(ctx context.Context) bool {
-			v := observe.Node(ctx, r.Node(id))
-			orders := v.Stream(traffic.OrdersReplicas)
-			return v.MetaLeader != "" && orders != nil && orders.Leader != ""
-		})
-	}).As(engine.StepSpec{Verb: verb.WaitEvidence})
-}
-
-func killName(i int) string { return fmt.Sprintf("kill-%d", i+1) }
 
 // survivorsInRotation claims that load balancers keep the other nodes while one is down, also
 // during elections.
@@ -95,12 +74,12 @@ func survivorsInRotation(r *engine.Run) (cs []reports.Claim) {
 		return nil
 	}
 	for i := range patientKills {
-		name := killName(i)
+		name := catalogue.KillName(i)
 		survivors := cluster.Names(r.Plan.Others(r.Chosen[name]...))
 		cs = append(cs, engine.Claim("in-rotation-"+name,
 			"While one node is down load balancers may use the others, also during elections.",
 			check.HealthCheck{Probe: "traffic", Nodes: survivors, Window: engine.Window(name, name+"-end"),
-				Want: check.WantAlways200, MinHz: minPollHz}))
+				Want: check.WantAlways200, MinHz: catalogue.MinPollHz}))
 	}
 	return cs
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -30,7 +31,7 @@ func quorumLoss() engine.Scenario {
 			for i, pair := range pairs {
 				steps = append(steps, losePair(i+1, pair)...)
 			}
-			return underLoad(traffic.Standard(p), steps...)
+			return catalogue.UnderLoad(traffic.Standard(p), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var cs []reports.Claim
@@ -65,16 +66,17 @@ func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Clai
 	survivor := string(r.Plan.Others(pair[:]...)[0])
 	var reason []string
 	if r.Plan.Server().Promises(cluster.ReadyNeedsQuorum) {
-		reason = noQuorum
+		reason = catalogue.NoQuorum
 	}
 	return []reports.Claim{
 		refusesWrites(fmt.Sprintf("no-ack-%d", n), fmt.Sprintf("With %s and %s killed no new write is acknowledged.", pair[0],
 			pair[1]), lost),
-		neverReady(fmt.Sprintf("survivor-not-ready-%d", n), survivor+", left alone, is not ready, from 5 s on.",
-			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: quorumGrace, ReasonContains: reason}),
+		catalogue.NeverReady(fmt.Sprintf("survivor-not-ready-%d", n), survivor+", left alone, is not ready, from 5 s on.",
+			check.HealthCheck{Nodes: []string{survivor}, Window: lost, GraceSeconds: catalogue.QuorumGrace,
+				ReasonContains: reason}),
 		engine.Claim(fmt.Sprintf("writes-return-%d", n), fmt.Sprintf("With %s back, writes to the orders succeed again.",
 			pair[0]),
 			check.Availability{Window: engine.Window(firstMark(n), secondMark(n)), Targets: []string{traffic.OrdersStream},
-				WithinSeconds: bound(r, fastReturn, writesReturn), MinOK: 10}),
+				WithinSeconds: catalogue.Bound(r, catalogue.FastReturn, catalogue.WritesReturn), MinOK: 10}),
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/hold"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
@@ -61,13 +62,14 @@ func r1SPOF() engine.Scenario {
 					"replica.)", check.CodeAckedMissing, check.KVDurable{Target: traffic.Settings, MinKeys: traffic.ControlKeys}),
 				engine.Claim("errors-not-timeouts", "While the node is down no write is acknowledged, and clients get errors.",
 					check.NoAck{Window: down, GraceSeconds: 1, Targets: []string{traffic.Settings}, MinAttempts: r1Attempts,
-						MaxSilenceSeconds: longestSilence}),
-				neverReady("not-ready-while-down", "While the node is down the others are not ready, from 5 s on, and say why.",
-					check.HealthCheck{Nodes: cluster.Names(r.Chosen["others"]), Window: down, GraceSeconds: quorumGrace,
+						MaxSilenceSeconds: catalogue.LongestSilence}),
+				catalogue.NeverReady("not-ready-while-down",
+					"While the node is down the others are not ready, from 5 s on, and say why.",
+					check.HealthCheck{Nodes: cluster.Names(r.Chosen["others"]), Window: down, GraceSeconds: catalogue.QuorumGrace,
 						ReasonContains: []string{"no route to its leader"}}),
 				engine.Claim("recovers-with-node", "Once the node is back, settings can be written again.",
 					check.Availability{Window: engine.Window("returns", "returned"), Targets: []string{traffic.Settings},
-						WithinSeconds: writesReturn, MinOK: 5}),
+						WithinSeconds: catalogue.WritesReturn, MinOK: 5}),
 				engine.FaultsInForce(r),
 				engine.EnoughTraffic(check.Preconditions{MinOps: 100, MinBefore: 20, MinDuring: r1Attempts,
 					Drained: []string{traffic.Settings}}),

@@ -3,13 +3,13 @@ package scenarios
 import (
 	"cmp"
 	"context"
-	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
@@ -39,7 +39,7 @@ func randomFaults() engine.Scenario {
 			if err != nil {
 				return []engine.Step{engine.Do("draw the faults", func(context.Context, *engine.Run) error { return err })}
 			}
-			return underLoad(traffic.Standard(p), append(steps, engine.Converge("after the last fault"),
+			return catalogue.UnderLoad(traffic.Standard(p), append(steps, engine.Converge("after the last fault"),
 				engine.MoreOps(traffic.OpsBefore))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
@@ -74,12 +74,6 @@ func drawRandomFaults(p *engine.Plan) planner.Sequence {
 	space := planner.Space{Topology: p.Topology, Server: p.Kind, Verbs: randomVerbs, QuorumLoss: p.AllowQuorumLoss,
 		Objects: []planner.Object{{Target: orders, Replicas: cluster.DefaultSize}}}
 	return space.Sequence(p.Seed, cmp.Or(p.For, time.Minute)).Only(p.OnlyFaults)
-}
-
-// whileClientsRest pauses the clients and waits until all replicas are identical.
-func whileClientsRest(when string, steps ...engine.Step) []engine.Step {
-	return slices.Concat([]engine.Step{engine.PauseLoad(), engine.Converge(when)}, steps,
-		[]engine.Step{engine.ResumeLoad()})
 }
 
 // Lines describes the plan, one line for each fault.

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/process"
@@ -24,15 +25,15 @@ func short() engine.Scenario {
 		Name: "short", Family: "short", Doc: "a test's own", Only: cluster.Membershipd, Seconds: 30,
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
 		Steps: func(p *engine.Plan) []engine.Step {
-			kill := faultPhase{"kill", faults.Kill(), ordersFollower()}
-			steps := kill.stepsFromInjection(engine.Hold("one node down", 2*time.Second), engine.MoreOps(100))
+			kill := catalogue.Phase("kill", faults.Kill(), catalogue.OrdersFollower())
+			steps := kill.StepsFromInjection(engine.Hold("one node down", 2*time.Second), engine.MoreOps(100))
 			return traffic.UnderLoad(traffic.Standard(p), append(steps, engine.MoreWrites(traffic.JobsStream, 12))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return append(traffic.ConsumerClaims(),
 				traffic.StreamIntact(20), engine.Converged(r), traffic.ReplicasAgree(r), traffic.NoFalseReady(),
 				engine.FaultsInForce(r),
-				traffic.KVLinearizable(r, 10), writesGoOn("write-gap", engine.Window("kill", "kill-end"), 0, 10),
+				traffic.KVLinearizable(r, 10), catalogue.WritesGoOn("write-gap", engine.Window("kill", "kill-end"), 0, 10),
 				engine.Claim("kv-durable", "Each key ends with its last acknowledged value.",
 					check.KVDurable{Target: traffic.OrdersBucket, MinKeys: 2}),
 				engine.Claim("control-durable", "Each setting ends with its last acknowledged value.",

@@ -1,6 +1,7 @@
 package scenarios
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -64,3 +65,15 @@ func AppliesTo(kind cluster.Kind, s engine.Scenario) bool {
 	}
 	return s.Only == "" || s.Only == kind
 }
+
+// renamed has today's names of the scenarios and families that earlier releases called otherwise.
+var renamed = map[string]string{
+	"damaged-cut":  "damaged-truncate",
+	"gray-starved": "gray-cpu",
+	"gray-way":     "gray-one-way",
+	"nemesis":      RandomFaults,
+	"sick-disk":    "disk-fault",
+}
+
+// CurrentName returns today's name of a scenario or family. Any other word comes back unchanged.
+func CurrentName(name string) string { return cmp.Or(renamed[name], name) }

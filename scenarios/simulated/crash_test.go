@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/scenarios/internal/restart"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"

@@ -1,0 +1,152 @@
+package scenarios
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	// Longest times without a success, in seconds.
+	coreGap       = 6.0  // core NATS clients need another node only
+	nodeLostGap   = 15.0 // consumers of the lost node need an election too
+	leaderLostGap = 30.0
+
+	// dataplaneStranded is how many seconds at the end of a window a client may be without a success.
+	dataplaneStranded = 5
+
+	eachKind = 3 // clients of each kind
+)
+
+// clientKinds groups clients for the figures, by the start of their names. A responder only serves
+// others.
+var clientKinds = map[string][]string{
+	"publishers": {"pub"}, "key-value": {"kv"}, "pull consumers": {"pull"}, "ordered consumers": {"ordered"},
+	"watchers": {"watch"}, "subscribers": {"sub"}, "senders": {"send"}, "requesters": {"req"},
+}
+
+// dataplaneFailovers take a node away from clients of every kind. Clients stay on the node that
+// they fail over to, so killing and freezing are two scenarios: the victim always has clients.
+func dataplaneFailovers() []engine.Scenario {
+	return []engine.Scenario{dataplaneFailover("kill", "is killed", faults.Kill(), catalogue.FastKillGap),
+		dataplaneFailover("pause", "freezes", faults.Pause(), catalogue.FastSilenceGap)}
+}
+
+func dataplaneFailover(name, what string, fault faults.Constructor, fastGap float64) engine.Scenario {
+	follower, leader := catalogue.Phase(name+"-follower", fault, catalogue.OrdersFollower()),
+		catalogue.Phase(name+"-leader", fault, catalogue.OrdersLeader())
+	return engine.Scenario{
+		Name: "dataplane-" + name, Family: "dataplane-failover", Seconds: 20,
+		HealthHz: catalogue.ChartHz,
+		Doc: fmt.Sprintf("the node of clients of eight kinds %s, at first a follower and then the leader of their stream: "+
+			"another node serves every client, and consumers skip nothing", what),
+		Needs: []cluster.Capability{cluster.CapLifecycle},
+		// With fewer operations, the pauses between them are longer than a failover.
+		MinDensity: 1,
+		Steps: func(*engine.Plan) []engine.Step {
+			return catalogue.UnderLoad(dataplaneClients(), slices.Concat(
+				follower.StepsFromInjection(catalogue.LastAnswers()),
+				leader.StepsFromInjection(catalogue.LastAnswers()),
+				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)})...)
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			cs := slices.Concat(failoverClaims(r, follower, fastGap, nodeLostGap),
+				failoverClaims(r, leader, fastGap, leaderLostGap))
+			return append(cs, traffic.StreamIntact(300), traffic.KVLinearizable(r, 200), traffic.KVDurable(),
+				engine.Claim("pull-consumer", "The pull consumer skips no message, and none is delivered again after its ack was "+
+					"confirmed.",
+					check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"pull"}, MinClients: traffic.PullClients,
+						MinDeliveries: 200, Complete: true}),
+				engine.Claim("ordered-consumer", "The ordered consumers receive every message once and in order.",
+					check.Consumers{Target: traffic.OrdersStream, Kinds: []string{"ordered"}, Clients: []string{"ordered-"},
+						MinClients: eachKind, MinDeliveries: 200, Complete: true}),
+				engine.Claim("kv-watcher", "The watchers receive revisions in order, up to the last value of every key.",
+					check.Consumers{Target: traffic.OrdersBucket, Kinds: []string{"watch"}, Clients: []string{"watch-"},
+						MinClients: eachKind, MinDeliveries: 50}),
+				engine.ConsumersAgree(traffic.OrdersConsumer), engine.Converged(r),
+				engine.ReplicasAgree(traffic.OrdersReplicas, traffic.BucketReplicas), engine.FaultsInForce(r),
+				engine.EnoughTraffic(check.Preconditions{MinOps: 800, MinBefore: 100, MinDuring: 100, MinAfter: 20,
+					Drained: []string{traffic.OrdersStream, traffic.OrdersBucket}}))
+		},
+	}
+}
+
+func dataplaneClients() []workload.Workload {
+	kv := traffic.KV()
+	kv.Timeout = 600 * time.Millisecond // see sut/client/README.md
+	return []workload.Workload{
+		traffic.Orders(), kv, traffic.PullConsumer(),
+		&workload.OrderedConsumer{Target: traffic.OrdersStream, Clients: eachKind},
+		&workload.Watcher{Target: traffic.OrdersBucket, Clients: eachKind},
+		&workload.Subscribers{Clients: eachKind}, &workload.Senders{Clients: eachKind, Rate: catalogue.CoreRate},
+		&workload.Responders{Clients: eachKind},
+		&workload.Requesters{Clients: eachKind, Rate: catalogue.CoreRate, Timeout: time.Second},
+	}
+}
+
+// failoverClaims are about all clients, and about those that were connected to the lost node.
+func failoverClaims(r *engine.Run, p catalogue.FaultPhase, fastGap, usualGap float64) []reports.Claim {
+	maxGap, maxCore, maxMoved := catalogue.Bound(r, fastGap, usualGap), catalogue.Bound(r, fastGap, coreGap),
+		catalogue.Bound(r, fastGap, leaderLostGap)
+	core, jetstream := clientsOn(r, p.Name)
+	gaps := func(id, text string, maxGap float64, clients []string) reports.Claim {
+		c := check.ClientGaps{Window: p.Window(), Clients: clients, MaxGapSeconds: maxGap, EndSeconds: dataplaneStranded}
+		if len(clients) == 0 { // an empty list means all clients; the claim must be inconclusive instead
+			c.Clients = []string{"no client was connected"}
+		}
+		return engine.Claim(p.Name+id, text, c)
+	}
+	allClients := slices.Sorted(maps.Keys(clientKinds))
+	var prefixes []string
+	for _, kind := range allClients {
+		prefixes = append(prefixes, clientKinds[kind]...)
+	}
+	all := check.ClientGaps{Window: p.Window(), MaxGapSeconds: maxGap, EndSeconds: dataplaneStranded,
+		MinClients: len(prefixes) * eachKind, Clients: prefixes, Classes: clientKinds}
+	return []reports.Claim{
+		engine.Claim(p.Name+"-served", fmt.Sprintf("Every client is served again within %g s.", maxGap), all),
+		gaps("-core-moved", fmt.Sprintf("Core NATS clients of the lost node (%s) are served by another one within %g s.",
+			strings.Join(core, ", "), maxCore), maxCore, core),
+		gaps("-jetstream-moved", fmt.Sprintf("JetStream clients of the lost node (%s) are served by another one within %g s.",
+			strings.Join(jetstream, ", "), maxMoved), maxMoved, jetstream),
+	}
+}
+
+// clientsOn lists the clients that were connected to the victim of a phase when it began.
+func clientsOn(r *engine.Run, phase string) (core, jetstream []string) {
+	on := map[string]string{}
+	r.Rec.Last(func(h *history.History) {
+		at, ok := h.Mark(phase)
+		if !ok {
+			return
+		}
+		for _, c := range h.Conns {
+			if c.At <= at {
+				on[c.Client] = c.Node
+			}
+		}
+	})
+	for _, client := range slices.Sorted(maps.Keys(on)) {
+		prefix, _, _ := strings.Cut(client, "-")
+		switch {
+		case !slices.Contains(r.Chosen[phase], cluster.NodeID(on[client])):
+		case slices.Contains([]string{"sub", "send", "req"}, prefix):
+			core = append(core, client)
+		case slices.Contains([]string{"pub", "kv", "pull", "ordered", "watch"}, prefix):
+			jetstream = append(jetstream, client)
+		}
+	}
+	return core, jetstream
+}

@@ -1,0 +1,211 @@
+// Package clock has the scenarios with wrong clocks.
+package clock
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/hold"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Streams with a maximum age that is longer than a jump of the clock, one that is shorter, and a
+// window for message ids.
+const (
+	daysStream      = "DAYS"
+	minutesStream   = "MINUTES"
+	windowStream    = "WINDOW"
+	daysReplicas    = "BUS/" + daysStream
+	minutesReplicas = "BUS/" + minutesStream
+	windowReplicas  = "BUS/" + windowStream
+
+	agedMessages  = 40
+	agedTimeout   = 60 * time.Second
+	settleTimeout = 30 * time.Second
+	clockGap      = 15               // seconds; an election takes up to 10 s
+	clockWrongFor = 20 * time.Second // longer than clockGap
+	agedPrefix    = "aged-"
+)
+
+// Scenarios are nodes whose clock is wrong.
+func Scenarios() []engine.Scenario {
+	leader := catalogue.OrdersLeader()
+	list := []engine.Scenario{
+		catalogue.Gray("clock-jump", "the leader's clock jumps an hour ahead, then another leader's an hour back",
+			cluster.CapClock,
+			catalogue.Phase("ahead", faults.ClockJump(faults.DefaultJump), leader),
+			catalogue.Phase("back", faults.ClockJump(-faults.DefaultJump), leader)),
+		catalogue.Gray("clock-strobe", "the leader's clock jumps back and forth by 30 s, four times a second",
+			cluster.CapClock,
+			catalogue.Phase("strobe", faults.ClockStrobe(faults.DefaultSwing, faults.DefaultPeriod), leader)),
+		catalogue.Gray("clock-drift", "the leader's clock runs 10 % too fast", cluster.CapClock,
+			catalogue.Phase("drift", faults.ClockDrift(faults.DefaultDrift), leader)),
+	}
+	for i := range list {
+		list[i].Family = "clock"
+	}
+	return append(list, clockAge(), Running())
+}
+
+// Running moves the clock of a leader ahead while it runs. nats-server then drops, from that
+// node's replicas only, the messages that are too old by that clock, and reports it nowhere.
+func Running() engine.Scenario {
+	aged := agedStreams{{Name: daysStream, MaxAge: 24 * time.Hour},
+		{Name: minutesStream, MaxAge: 10 * time.Minute, ShortLived: true}}
+	return engine.Scenario{
+		Name: "clock-running", Family: "clock", Seconds: 90, Nightly: true,
+		Doc: "the clock of the node that leads streams with a maximum age jumps an hour ahead and is corrected, and the " +
+			"node leads again: no message expires too early",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapClock, cluster.CapPartition},
+		Steps: func(p *engine.Plan) []engine.Step {
+			w := aged.workload()
+			return slices.Concat(startAged(w), []engine.Step{
+				// A clean stop compacts the Raft logs. They would bring expired messages back.
+				engine.PauseLoad(), engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.Converge("after a restart"),
+				engine.ResumeLoad(), leadAll(w, faults.Leader(minutesReplicas)), engine.MoreOps(traffic.OpsBetween),
+				// Both other nodes would stop membershipd before it expires anything.
+				engine.Choose("leader", faults.Leader(minutesReplicas)),
+				engine.Inject("cut", faults.Isolate(), faults.Follower(minutesReplicas)),
+				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), engine.Chosen("leader")), engine.Mark("wrong"),
+				engine.Hold("a follower is isolated", time.Second), engine.Heal("cut"),
+				engine.Hold("clock an hour ahead", clockWrongFor), countAged(w, "wrong"),
+				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
+				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
+				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
+			})
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			return slices.Concat([]reports.Claim{nothingExpired(3)}, clockClaims(r, daysReplicas, minutesReplicas))
+		},
+	}
+}
+
+// clockAge also restarts the node while its clock is wrong.
+func clockAge() engine.Scenario {
+	aged := agedStreams{{Name: daysStream, MaxAge: 24 * time.Hour}, {Name: minutesStream, MaxAge: 10 * time.Minute},
+		{Name: windowStream, Window: 2 * time.Minute}}
+	return engine.Scenario{
+		Name: "clock-age", Family: "clock", Seconds: 90, Nightly: true,
+		Doc: "as clock-running, and the node is restarted while its clock is wrong: no message expires too early; what " +
+			"happens to message ids is reported",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapClock},
+		Steps: func(p *engine.Plan) []engine.Step {
+			w := aged.workload()
+			return slices.Concat(startAged(w), []engine.Step{
+				engine.Inject("wrong", faults.ClockJump(faults.DefaultJump), faults.Leader(minutesReplicas)), engine.Mark("wrong"),
+				engine.Hold("clock an hour ahead", clockWrongFor/2), countAged(w, "wrong"),
+				engine.Inject("restart", faults.Restart(), engine.Chosen("wrong")), engine.Heal("restart"),
+				engine.Hold("restarted with a wrong clock", clockWrongFor/2), countAged(w, "restarted"),
+				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
+				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
+				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
+			})
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			ids := func(id, text, when string) reports.Claim {
+				c := engine.Claim(id, text, check.Measured{Names: []string{agedPrefix + when},
+					Bounds: []check.Bound{check.Exactly("ids_known", agedMessages), check.Exactly("ids_stored_again", 0)}})
+				c.Information = when != "before" // NATS promises deduplication only with right clocks
+				return c
+			}
+			return slices.Concat([]reports.Claim{
+				nothingExpired(4),
+				ids("ids-known", "While the clocks are right, every message id of the last two minutes is known.", "before"),
+				ids("ids-wrong-clock", "A leader whose clock is an hour ahead knows these ids.", "wrong"),
+				ids("ids-corrected-clock", "It knows them once its clock is right again.", "corrected"),
+			}, clockClaims(r, daysReplicas, minutesReplicas, windowReplicas))
+		},
+	}
+}
+
+// agedStreams are the streams of a scenario.
+type agedStreams []workload.AgingStream
+
+func (a agedStreams) workload() *workload.Aging {
+	return &workload.Aging{Streams: a, Messages: agedMessages}
+}
+
+// startAged starts a cluster with messages in streams that one node leads.
+func startAged(w *workload.Aging) []engine.Step {
+	return []engine.Step{
+		engine.StartAll(), engine.Supervise(), engine.Converge("first start"), engine.StartLoad(traffic.Orders(), w),
+		engine.Do("publish to the streams with a maximum age", func(ctx context.Context, _ *engine.Run) error {
+			return engine.ClusterFailed(w.Publish(ctx))
+		}),
+		leadAll(w, faults.Leader(minutesReplicas)), countAged(w, "before"), engine.MoreOps(traffic.OpsBefore),
+	}
+}
+
+// afterClock waits after a clock was corrected. On plain nats-server the replicas may stay
+// different, and that is for the claims.
+func afterClock(p *engine.Plan) engine.Step {
+	if p.Server().Promises(cluster.GuardsClock) {
+		return engine.Converge("after the clock was corrected")
+	}
+	return engine.Settle("after the clock was corrected", settleTimeout)
+}
+
+// leadAll makes one node the leader of all streams with a maximum age.
+func leadAll(w *workload.Aging, node faults.Selector) engine.Step {
+	return engine.Do("make one node the leader of all these streams", func(ctx context.Context, r *engine.Run) error {
+		ids, err := r.Select(ctx, node)
+		if err != nil {
+			return err
+		}
+		for _, s := range w.Streams {
+			if err := r.Env.LeadFrom(ctx, s.Name, ids[0], agedTimeout); err != nil {
+				return engine.ClusterFailed(err)
+			}
+		}
+		return nil
+	})
+}
+
+// countAged measures how many messages are left, and how many message ids are known.
+func countAged(w *workload.Aging, when string) engine.Step {
+	return engine.Do("count the messages: "+when, func(ctx context.Context, r *engine.Run) error {
+		figures := map[string]any{}
+		for figure, stream := range map[string]string{"days_left": daysStream, "minutes_left": minutesStream} {
+			n, err := w.Count(ctx, stream, agedTimeout)
+			if err != nil {
+				return engine.ClusterFailed(err)
+			}
+			figures[figure] = n
+		}
+		if slices.ContainsFunc(w.Streams, func(s workload.AgingStream) bool { return s.Name == windowStream }) {
+			known, again := w.Repeat(ctx, windowStream)
+			figures["ids_known"], figures["ids_stored_again"] = known, again
+		}
+		r.Measure(agedPrefix+when, "", figures)
+		return ctx.Err()
+	})
+}
+
+// nothingExpired claims that every count found every message.
+func nothingExpired(counts int) reports.Claim {
+	return engine.Claim("nothing-expired", "No message expires before its time, by a clock that is right.",
+		check.Measured{Names: []string{agedPrefix}, Min: counts,
+			Bounds: []check.Bound{check.Exactly("days_left", agedMessages), check.Exactly("minutes_left", agedMessages)}})
+}
+
+func clockClaims(r *engine.Run, replicas ...string) []reports.Claim {
+	return []reports.Claim{
+		engine.Claim("days-intact", fmt.Sprintf("No acknowledged message of %s is lost.", daysStream),
+			check.StreamAccounting{Target: daysStream, MinAcked: agedMessages}),
+		catalogue.WritesGoOn("write-gap", engine.Window("wrong", "wrong-end"), clockGap, 50),
+		traffic.StreamIntact(200), engine.Converged(r), engine.FaultsInForce(r),
+		engine.ReplicasAgree(append([]string{traffic.OrdersReplicas}, replicas...)...),
+		engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 50, MinAfter: 20,
+			Drained: []string{traffic.OrdersStream, daysStream}}),
+	}
+}

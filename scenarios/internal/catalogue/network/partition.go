@@ -1,0 +1,138 @@
+// Package network has the scenarios with partitions and degraded links.
+package network
+
+import (
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	// A leader of nats-server notices a lost quorum after 10 to 20 s. A follower campaigns within 9 s.
+	leaderCutFor   = 20 * time.Second
+	followerCutFor = 10 * time.Second
+	partitionGap   = 15 // seconds; an election takes up to 10 s
+	partitionGrace = 5  // seconds for operations that were in flight
+)
+
+// minority is the nodes that a partition leaves without a quorum.
+type minority int
+
+const (
+	none    minority = iota
+	victims          // the nodes that were selected
+	others           // all nodes that were not selected
+	all
+)
+
+func (m minority) nodes(p *engine.Plan, selected []cluster.NodeID) []cluster.NodeID {
+	switch m {
+	case victims:
+		return selected
+	case others:
+		return p.Others(selected...)
+	case all:
+		return p.Nodes()
+	case none:
+	}
+	return nil
+}
+
+// partitionPhase is one partition.
+type partitionPhase struct {
+	catalogue.FaultPhase
+	minority minority
+	length   time.Duration
+}
+
+func cut(name string, fault faults.Constructor, on faults.Selector, m minority) partitionPhase {
+	return partitionPhase{catalogue.Phase(name, fault, on), m, leaderCutFor}
+}
+
+// cutFollower is a partition in which the leader of the orders keeps its quorum.
+func cutFollower(name string, fault faults.Constructor, on faults.Selector, m minority) partitionPhase {
+	return partitionPhase{catalogue.Phase(name, fault, on), m, followerCutFor}
+}
+
+// Partitions are the shapes that a partition can have. Each is a scenario of its own, because they
+// fail in different ways.
+func Partitions() []engine.Scenario {
+	leader, follower, both := catalogue.OrdersLeader(), catalogue.OrdersFollower(),
+		faults.LeaderAndFollower(traffic.OrdersReplicas)
+	daily := []engine.Scenario{
+		partition("partition", "the leader, then a follower, loses both peers while clients still reach it",
+			cut("leader-isolated", faults.Isolate(), leader, victims),
+			cutFollower("follower-isolated", faults.Isolate(), follower, victims)),
+		partition("partition-bridge", "the leader and a follower lose each other while the third node reaches both",
+			cutFollower("bridge", faults.CutLinks(), both, none)),
+		partition("partition-one-way", "the leader's packets are lost, then the packets to the leader",
+			cut("outbound", faults.DropOutbound(), leader, victims), cut("inbound", faults.DropInbound(), leader, victims)),
+	}
+	nightly := []engine.Scenario{
+		partition("partition-split", "the cluster splits in two, with the leader first in the majority and then in the "+
+			"minority",
+			cut("leader-in-majority", faults.Partition(), both, others), cut("leader-in-minority", faults.Partition(), leader,
+				victims)),
+		partition("partition-ring", "each node receives packets from one peer only, so that no two can agree",
+			cut("ring", faults.MajorityRing(), faults.All(), all)),
+		partition("partition-clients", "clients lose the leader while its peers still reach it",
+			cut("clients", faults.CutClients(), leader, none)),
+		partition("partition-routes", "the route port of the leader, then of a follower, is blocked; other ports work",
+			cut("leader-routes", faults.CutRoutes(), leader, victims),
+			cutFollower("follower-routes", faults.CutRoutes(), follower, victims)),
+	}
+	for i := range nightly {
+		nightly[i].Nightly = true
+	}
+	return append(daily, nightly...)
+}
+
+func partition(name, what string, phases ...partitionPhase) engine.Scenario {
+	return engine.Scenario{
+		Name: name, Family: "partition", Seconds: 5 + 22*len(phases),
+		Doc:   what + ": the majority serves, the minority refuses, and no acknowledged write is lost",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
+		Steps: func(p *engine.Plan) []engine.Step {
+			var steps []engine.Step
+			for _, ph := range phases {
+				steps = append(steps, ph.Steps(engine.Hold("partitioned", ph.length))...)
+			}
+			return catalogue.UnderLoad(traffic.Standard(p), steps...)
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			var cs []reports.Claim
+			for _, ph := range phases {
+				cs = append(cs, ph.claims(r)...)
+			}
+			return append(cs, traffic.StandardClaims(r, 300, 40,
+				check.Preconditions{MinOps: 300 + 100*len(phases), MinBefore: 100, MinDuring: 100, MinAfter: 20})...)
+		},
+	}
+}
+
+// claims are about the time of the partition.
+func (p partitionPhase) claims(r *engine.Run) []reports.Claim {
+	var cs []reports.Claim
+	gap := float64(partitionGap)
+	if p.minority != none { // a quorum agrees that the node is gone
+		gap = catalogue.Bound(r, catalogue.FastSilenceGap, gap)
+	}
+	if p.minority != all {
+		cs = append(cs, catalogue.WritesGoOn(p.Name+"-majority-serves", p.Window(), gap, 20))
+	}
+	if p.minority == none {
+		return cs
+	}
+	nodes := cluster.Names(p.minority.nodes(r.Plan, r.Chosen[p.Name]))
+	return append(cs,
+		catalogue.NeverReady(p.Name+"-minority-not-ready", "A node without a quorum is not ready, from 5 s on.",
+			check.HealthCheck{Nodes: nodes, Window: p.Window(), GraceSeconds: catalogue.QuorumGrace}),
+		engine.Claim(p.Name+"-minority-refuses", "A node without a quorum acknowledges no write, from 5 s on.",
+			check.NoAck{Window: p.Window(), GraceSeconds: partitionGrace, Nodes: nodes, MinAttempts: 5}))
+}

@@ -1,0 +1,106 @@
+package operations
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/hold"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const (
+	commandLimit  = 2 * time.Minute  // for a command that copies streams
+	recoveryLimit = 90 * time.Second // until the survivor serves
+	recoveryKill  = 2 * time.Second  // after the start of the command
+
+	recoverRefused = "recover refused"
+	recoverDone    = "recover done"
+)
+
+// Recovery destroys two of three nodes. The survivor led the streams, so it has everything that was
+// acknowledged.
+func Recovery() engine.Scenario {
+	const survivor, alone, grows = "survivor", "alone", "grows"
+	return engine.Scenario{
+		Name: "recovery", Family: "recovery", Only: cluster.Membershipd, Nightly: true, Seconds: 80,
+		Doc: "two of three nodes are killed and lose their disks: 'membershipd recover' lets the third one go on with all " +
+			"acknowledged writes, and two new nodes join it",
+		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage, cluster.CapCommands},
+		Steps: func(*engine.Plan) []engine.Step {
+			return catalogue.UnderLoad([]workload.Workload{traffic.Orders(), traffic.KV()},
+				engine.Choose(survivor, catalogue.OrdersLeader()), traffic.MakeLeaderOf(survivor, traffic.BucketStream),
+				onNode(survivor, recoverRefused, "answers", "recover", "--yes"),
+				engine.Inject("disks-lost", faults.KillAndWipe(), engine.NotChosen(survivor)),
+				engine.Do("kill the survivor, then a dry run of its recovery",
+					func(ctx context.Context, r *engine.Run) error {
+						id := r.Chosen[survivor][0]
+						if err := r.StopNode(ctx, id, syscall.SIGKILL); err != nil {
+							return err
+						}
+						limited, cancel := context.WithTimeout(ctx, recoveryKill)
+						defer cancel()
+						out, _, err := r.Node(id).(cluster.Commanded).Command(limited, "recover")
+						r.Note("a dry run was killed", fmt.Sprintf("%v: %s", err, out), id)
+						return ctx.Err()
+					}),
+				onNode(survivor, recoverDone, "is a cluster of one node now", "recover", "--yes"),
+				engine.Mark(alone),
+				engine.Do("start the survivor", func(ctx context.Context, r *engine.Run) error {
+					return r.StartNode(ctx, r.Chosen[survivor][0])
+				}),
+				engine.MoreOpsWithin(traffic.OpsBetween, recoveryLimit), hold.Evidence(grows), engine.Mark(grows),
+				engine.Heal("disks-lost"), engine.Converge("with two new nodes"), engine.MoreOps(traffic.OpsBetween))
+		},
+		Claims: func(r *engine.Run) []reports.Claim {
+			return []reports.Claim{
+				commandWorks("refused", "The command refuses while another node answers.", recoverRefused,
+					check.AtLeast("exit", 1)),
+				commandWorks("recovered", "The command succeeds after a dry run that was killed.", recoverDone,
+					check.Exactly("exit", 0)),
+				engine.Claim("serves-alone", "The survivor takes writes before the new nodes are there.",
+					check.Availability{Window: engine.Window(alone, grows), Targets: []string{traffic.OrdersStream},
+						WithinSeconds: catalogue.WritesReturn, MinOK: 10}),
+				traffic.StreamIntact(200), traffic.KVLinearizable(r, 100), traffic.KVDurable(), engine.Converged(r),
+				engine.ReplicasAgree(traffic.OrdersReplicas, traffic.BucketReplicas), engine.FaultsInForce(r),
+				engine.EnoughTraffic(check.Preconditions{MinOps: 300, MinBefore: 100, MinDuring: 20, MinAfter: 20,
+					Drained: []string{traffic.OrdersStream, traffic.OrdersBucket}}),
+			}
+		},
+	}
+}
+
+// onNode runs a command of membershipd on the host of the chosen node. The measurement has its exit
+// code, and whether it said what it should.
+func onNode(chosen, measurement, wanted string, args ...string) engine.Step {
+	return engine.Do("membershipd "+strings.Join(args, " "), func(ctx context.Context, r *engine.Run) error {
+		ctx, cancel := context.WithTimeout(ctx, commandLimit)
+		defer cancel()
+		id := r.Chosen[chosen][0]
+		n, ok := r.Node(id).(cluster.Commanded)
+		if !ok {
+			return fmt.Errorf("no commands can run on %s", id)
+		}
+		out, exit, err := n.Command(ctx, args...)
+		if err != nil {
+			return err
+		}
+		r.Measure(measurement, out, map[string]any{"exit": exit, "said": strings.Contains(out, wanted)}, id)
+		return nil
+	})
+}
+
+// commandWorks claims that a command of onNode ended with that exit code and said what it should.
+func commandWorks(id, text, measurement string, exit check.Bound) reports.Claim {
+	return engine.Claim(id, text, check.Measured{Names: []string{measurement}, Min: 1,
+		Bounds: []check.Bound{exit, check.Exactly("said", 1)}})
+}

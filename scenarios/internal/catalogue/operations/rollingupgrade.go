@@ -1,0 +1,63 @@
+package operations
+
+import (
+	"fmt"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/hold"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/scenarios/upgrade"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+const restartedOnly = "restarted-only"
+
+// RollingUpgrade replaces the previous build node by node, the leader of the meta group last. On
+// plain nats-server the newer version takes over the stores of the older one.
+func RollingUpgrade(plain bool) engine.Scenario {
+	s := engine.Scenario{
+		Name: "rolling-upgrade", Family: "rolling-upgrade", Upgrade: true, Seconds: 35,
+		Doc: "every node is upgraded from the previous build under load, the meta leader last: no acknowledged write is " +
+			"lost, and writes go on",
+		Needs: []cluster.Capability{cluster.CapLifecycle},
+	}
+	if plain {
+		s.Name, s.Control, s.Nightly = "rolling-upgrade-plain", true, true
+		s.Doc = "as rolling-upgrade, with plain nats-server from one minor version to the next"
+	}
+	s.Steps = func(p *engine.Plan) []engine.Step {
+		u := &upgrade.Rolling{}
+		steps := append([]engine.Step{engine.Mark("upgrade")}, u.Restart(restartedOnly, false)...)
+		for i := range p.Nodes() {
+			steps = append(steps, u.Restart(fmt.Sprintf("%s%d", upgrade.Upgraded, i+1), true)...)
+			steps = append(steps, engine.Hold("both builds in the cluster", upgrade.MixedFor),
+				engine.MoreOps(traffic.OpsBetween))
+		}
+		return catalogue.UnderLoad(traffic.Writers(p), append(steps, hold.Evidence("upgraded"), engine.Mark("upgraded"))...)
+	}
+	s.Claims = upgradeClaims
+	return s
+}
+
+func upgradeClaims(r *engine.Run) []reports.Claim {
+	w := engine.Window("upgrade", "upgraded")
+	wanted := [][2]string{{"after", "wanted"}}
+	changed := [][2]string{{"before", "after"}, {"server_before", "server_after"}}
+	cs := []reports.Claim{
+		engine.Claim("upgraded", "Each node reports the new build, with another nats-server in it than before.",
+			check.Measured{Names: []string{upgrade.Upgraded}, Min: 3, Nodes: 3, Same: wanted, Differ: changed}),
+		engine.Claim("leader-last", "The nodes that do not lead the meta group are upgraded first.",
+			check.Measured{Names: []string{upgrade.Upgraded + "1", upgrade.Upgraded + "2"}, Min: 2,
+				Bounds: []check.Bound{check.Exactly("led_meta", 0)}}),
+		engine.NegativeControl("restarted-only", "A node that was restarted reports the new build. (Must fail: its binary "+
+			"was not replaced.)",
+			check.CodeStillSame, check.Measured{Names: []string{restartedOnly}, Same: wanted, Differ: changed}),
+		catalogue.WritesGoOn("write-gap", w, upgrade.MaxGap, 100), catalogue.WritersRecover(w),
+		traffic.NoFalseReady(),
+	}
+	return append(cs, traffic.WriterClaims(r, 300, 200,
+		check.Preconditions{MinOps: 800, Marks: []string{"upgrade", "upgraded"}})...)
+}

@@ -1,0 +1,69 @@
+package operations
+
+import (
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Topologies have more than one cluster. membershipd has no gateways, and second-site tests its leaves.
+func Topologies() []engine.Scenario {
+	return []engine.Scenario{nightlyPlan("topologies", lostCluster()), nightlyPlan("topologies", leafCutOff())}
+}
+
+// streamIn is a stream in a cluster, from its settings in the JetStream API.
+func streamIn(site, settings string) workload.Object {
+	o, _ := workload.ReadStream([]byte(settings)) // a test checks each plan
+	o.Cluster = site
+	return o
+}
+
+// lostCluster has three clusters, so that the meta group keeps its quorum without one.
+func lostCluster() plan.Plan {
+	west := faults.Target{Cluster: "west"}
+	return plan.Plan{
+		Name: "lost-cluster", Kind: cluster.NATSServer,
+		Doc: "a supercluster loses a cluster, first its gateways and then all its nodes: writes go on in the others, " +
+			"and its mirror catches up",
+		Topology: cluster.Topology{Clusters: []cluster.Site{{Name: "east", Nodes: cluster.Numbered(1, 3)},
+			{Name: "west", Nodes: cluster.Numbered(4, 3)}, {Name: "south", Nodes: cluster.Numbered(7, 1)}}},
+		Objects: []workload.Object{
+			streamIn("east", `{"name": "ORDERS", "subjects": ["orders.>"], "num_replicas": 3}`),
+			streamIn("west", `{"name": "STANDBY", "mirror": {"name": "ORDERS"}, "num_replicas": 3}`),
+		},
+		Workloads: []load.Spec{{Do: load.Publish, To: "ORDERS", From: "south"}, {Do: "request", From: "west"}},
+		Steps: []engine.StepSpec{
+			{Verb: "cut-gateways", Target: west, For: outlastsElection}, converge,
+			{Verb: "kill", Target: west, For: outlastsElection},
+		},
+		Checks: plan.Checks{CopiesComplete: []string{"STANDBY"}},
+	}
+}
+
+func leafCutOff() plan.Plan {
+	shop := faults.Target{Cluster: "shop"}
+	return plan.Plan{
+		Name: "leaf-cut-off", Kind: cluster.NATSServer,
+		Doc: "a leaf node with a domain is cut off from its hub, and then killed while it is cut off: its clients " +
+			"write on, and the hub gets every message",
+		Topology: cluster.Topology{Clusters: []cluster.Site{{Name: "hub", Nodes: cluster.Numbered(1, 3), Domain: "hub"},
+			{Name: "shop", Nodes: []cluster.NodeSpec{{ID: "leaf1"}}, LeafOf: "hub", Domain: "shop"}}},
+		Objects: []workload.Object{
+			streamIn("shop", `{"name": "SALES", "subjects": ["sales.>"], "num_replicas": 1}`),
+			streamIn("hub", `{"name": "ALL_SALES", "num_replicas": 3,
+				"sources": [{"name": "SALES", "external": {"api": "$JS.shop.API"}}]}`),
+		},
+		Workloads: []load.Spec{{Do: load.Publish, To: "SALES", From: "shop"}},
+		Steps: []engine.StepSpec{
+			{Verb: "cut-leafs", Target: shop, For: 2 * outlastsElection}, converge, // longer than a write may wait
+			{Verb: "cut-leafs", Target: shop, Label: "cut-again"},
+			{Verb: "kill", Target: shop, For: faults.Duration(catalogue.NodeDownFor)},
+			{Verb: "heal", Of: "cut-again"},
+		},
+		Checks: plan.Checks{CopiesComplete: []string{"ALL_SALES"}},
+	}
+}

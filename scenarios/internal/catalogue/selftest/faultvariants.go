@@ -1,0 +1,133 @@
+package selftest
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/traffic"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// A variant is a fault with its victims and parameters.
+type variant struct {
+	label, fault string
+	victims      []cluster.NodeID
+	args         string
+}
+
+// variantTopology has each kind of link, and nodes that have no link to each other.
+func variantTopology() cluster.Topology {
+	return cluster.Topology{Clusters: []cluster.Site{
+		{Name: "east", Nodes: cluster.Numbered(1, 3)},
+		{Name: "west", Nodes: cluster.Numbered(4, 2)},
+		{Name: "edge", Nodes: []cluster.NodeSpec{{ID: "leaf1"}}, LeafOf: "east"},
+	}}
+}
+
+// variants lists each mechanism that only a parameter reaches, and then every fault that
+// every-fault does not have.
+func variants() []variant {
+	n2, west, leaf := []cluster.NodeID{"n2"}, []cluster.NodeID{"n4", "n5"}, []cluster.NodeID{"leaf1"}
+	all := []variant{
+		{"partition-a-cluster", "partition", west, ""},
+		{"isolate-from-clients-too", "isolate", n2, `{"link": "all"}`},
+		{"drop-to-clients", "drop-outbound", n2, `{"link": "client"}`},
+		{"reset-clients-too", "reset-connections", n2, `{"link": "all"}`},
+		{"half-open-leaf", "half-open", leaf, `{"link": "leaf"}`},
+		{"slow-gateways", "latency", west, `{"link": "gateway", "delay": "50ms", "direction": "both"}`},
+		{"slow-clients", "latency", n2, `{"link": "client", "loss": 3}`},
+		{"duplicate-to-clients", "duplicate-packets", n2, `{"link": "client", "percent": 20}`},
+		{"narrow-leaf", "limit-bandwidth", leaf, `{"link": "leaf", "bandwidth": "500kbit"}`},
+		{"some-slow-fsyncs", "slow-fsync", n2, `{"delay": "50ms", "percent": 20, "under": "jetstream"}`},
+		{"crash-with-power", "crash", n2, `{"file": "/_js_/*.blk", "write": 3, "power_failure": true, "keep": 50}`},
+	}
+	for _, d := range faults.Definitions() {
+		if d.New == nil && d.Group != faults.GroupOperator && d.On != faults.OnApp {
+			all = append(all, variant{d.Name, d.Name, []cluster.NodeID{"n2", "n3", "n1"}[:d.MinVictims], ""})
+		}
+	}
+	return all
+}
+
+// definition is the fault under the variant's label, with a New that has its parameters.
+func (v variant) definition(seed uint64) (faults.Definition, error) {
+	d, _ := faults.Lookup(v.fault)
+	call := faults.Call{Target: faults.Target{Nodes: v.victims}, Victims: v.victims, Args: []byte(v.args), Seed: seed}
+	if err := d.Check(call.Target, call.Args, variantTopology()); err != nil {
+		return d, fmt.Errorf("plan %s: %w", v.label, err)
+	}
+	d.Name, d.New = v.label, func(...cluster.NodeID) faults.Fault {
+		f, _ := d.Make(call) // Check has made it once
+		return f
+	}
+	return d, nil
+}
+
+// FaultVariants takes each variant through its stages twice: not injected, and then injected. Faults
+// that edit files come after the clients have read everything back: nats-server does not promise to
+// survive them.
+func FaultVariants() engine.Scenario {
+	return engine.Scenario{
+		Name: "fault-variants", Family: "faults", Seconds: 160, Nightly: true, Control: true, PowerFS: true,
+		Doc: "faults on gateways, leaf links, clients and files are measured in force and gone, and as not in force " +
+			"if they are not injected",
+		Topology: variantTopology(), Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition},
+		Steps: func(p *engine.Plan) []engine.Step {
+			var underLoad, afterwards []engine.Step
+			for _, v := range variants() {
+				if steps, editsFiles := v.steps(p.Rand.Uint64()); editsFiles {
+					afterwards = append(afterwards, steps...)
+				} else {
+					underLoad = append(underLoad, steps...)
+				}
+			}
+			return append(traffic.UnderLoad(traffic.Writers(p), underLoad...), afterwards...)
+		},
+		Claims: func(r *engine.Run) (cs []reports.Claim) {
+			for _, v := range variants() {
+				if d, err := v.definition(0); err == nil && possible(r, d) {
+					cs = append(cs, measuredClaim(d), noopClaim(d))
+				}
+			}
+			return append(cs, traffic.StreamIntact(100), traffic.KVLinearizable(r, 60), traffic.KVDurable())
+		},
+	}
+}
+
+func (v variant) steps(seed uint64) (steps []engine.Step, editsFiles bool) {
+	d, err := v.definition(seed)
+	if err != nil {
+		return []engine.Step{engine.Do("plan "+v.label, func(context.Context, *engine.Run) error { return err })}, false
+	}
+	steps = []engine.Step{
+		engine.Do("do not inject "+d.Name, func(ctx context.Context, r *engine.Run) error {
+			return r.InjectNoop(ctx, d, v.victims)
+		}),
+		engine.Inject(d.Name, d.New, faults.Nodes(v.victims...)), engine.Hold(d.Name, briefly), engine.Heal(d.Name),
+		engine.Settle("after "+d.Name, variantRecovery),
+	}
+	for i, s := range steps {
+		steps[i] = ifPossible(d, s)
+	}
+	return steps, slices.Contains(d.Needs(), cluster.CapStorage)
+}
+
+// variantRecovery is how long the cluster may take to converge before the next variant begins
+// anyway.
+const variantRecovery = 30 * time.Second
+
+func measuredClaim(d faults.Definition) reports.Claim {
+	return engine.Claim("fault-"+d.Name, d.Name+" was measured absent, then in force, then gone.",
+		check.Faults{Min: 1, Names: []string{d.Name + " "}})
+}
+
+func noopClaim(d faults.Definition) reports.Claim {
+	return engine.NegativeControl("noop-"+d.Name, d.Name+" was in force. (Must fail: it was not injected.)",
+		check.CodeNotInForce, check.Faults{Min: 1, Noop: true, Names: []string{"noop-" + d.Name + " "}})
+}
