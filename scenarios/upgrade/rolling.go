@@ -39,12 +39,17 @@ func (u *Rolling) Restart(name string, replace bool) []engine.Step {
 	}
 	return []engine.Step{
 		engine.Do(what+name, func(ctx context.Context, r *engine.Run) (err error) {
-			if u.node, u.ledMeta, err = u.next(ctx, r); err != nil {
+			if u.node, err = u.next(ctx, r); err != nil {
 				return err
 			}
 			if u.before, err = runningBuild(ctx, r, u.node); err != nil {
 				return engine.ClusterFailed(err)
 			}
+			view := observe.Node(ctx, r.Node(u.node)) // its own word, whatever the choice was based on
+			if view.Err != nil {
+				return engine.ClusterFailed(view.Err)
+			}
+			u.ledMeta = view.MetaLeader == string(u.node)
 			if !replace {
 				return r.RestartNode(ctx, u.node)
 			}
@@ -70,13 +75,13 @@ func (u *Rolling) Restart(name string, replace bool) []engine.Step {
 
 // next returns a node that was not upgraded: the leader of the meta group only when no other is
 // left.
-func (u *Rolling) next(ctx context.Context, r *engine.Run) (id cluster.NodeID, ledMeta bool, err error) {
+func (u *Rolling) next(ctx context.Context, r *engine.Run) (cluster.NodeID, error) {
 	left := slices.DeleteFunc(cluster.IDs(r.Cluster), func(id cluster.NodeID) bool { return slices.Contains(u.done, id) })
 	if len(left) == 1 {
-		return left[0], true, nil
+		return left[0], nil
 	}
 	var leader cluster.NodeID
-	err = r.Until(ctx, leaderTimeout, "meta leader", func(ctx context.Context) bool {
+	err := r.Until(ctx, leaderTimeout, "meta leader", func(ctx context.Context) bool {
 		views := observe.All(ctx, r.Cluster)
 		for _, v := range views {
 			if v.Err != nil || v.MetaLeader == "" || v.MetaLeader != views[0].MetaLeader {
@@ -87,12 +92,12 @@ func (u *Rolling) next(ctx context.Context, r *engine.Run) (id cluster.NodeID, l
 		return true
 	})
 	if err != nil {
-		return "", false, err
+		return "", err
 	}
 	if left[0] == leader {
-		return left[1], false, nil
+		return left[1], nil
 	}
-	return left[0], false, nil
+	return left[0], nil
 }
 
 // build is what a node reports about its binary.

@@ -122,7 +122,7 @@ func (d *downgrade) next(ctx context.Context, r *engine.Run) error {
 	if d.stuck {
 		return nil
 	}
-	id, _, err := d.Rolling.next(ctx, r)
+	id, err := d.Rolling.next(ctx, r)
 	if err != nil {
 		return err
 	}
