@@ -64,3 +64,12 @@ func WhileClientsRest(when string, steps ...engine.Step) []engine.Step {
 	return slices.Concat([]engine.Step{engine.PauseLoad(), engine.Converge(when)}, steps,
 		[]engine.Step{engine.ResumeLoad()})
 }
+
+// Restart stops and starts a node, and waits for a steady state. Unlike the fault of that name it
+// probes nothing, so the time until convergence is that of the start alone.
+func Restart(id cluster.NodeID) []engine.Step {
+	return []engine.Step{
+		engine.Do("restart "+string(id), func(ctx context.Context, r *engine.Run) error { return r.RestartNode(ctx, id) }),
+		engine.Converge("after the restart of " + string(id)),
+	}
+}

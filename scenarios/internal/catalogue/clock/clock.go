@@ -72,7 +72,8 @@ func Running() engine.Scenario {
 			return slices.Concat(startAged(w), []engine.Step{
 				// A clean stop compacts the Raft logs. They would bring expired messages back.
 				engine.PauseLoad(), engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.Converge("after a restart"),
-				engine.ResumeLoad(), leadAll(w, faults.Leader(minutesReplicas)), engine.MoreOps(traffic.OpsBetween),
+				engine.ResumeLoad(), engine.Choose("leader", faults.Leader(minutesReplicas)), leadAll(w, "leader"),
+				engine.MoreOps(traffic.OpsBetween),
 				// Both other nodes would stop membershipd before it expires anything.
 				engine.Choose("leader", faults.Leader(minutesReplicas)),
 				engine.Inject("cut", faults.Isolate(), faults.Follower(minutesReplicas)),
@@ -80,7 +81,7 @@ func Running() engine.Scenario {
 				engine.Hold("a follower is isolated", time.Second), engine.Heal("cut"),
 				engine.Hold("clock an hour ahead", clockWrongFor), countAged(w, "wrong"),
 				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
-				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
+				engine.Heal("wrong"), afterClock(p), leadAll(w, "wrong"), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 			})
 		},
@@ -107,7 +108,7 @@ func clockAge() engine.Scenario {
 				engine.Inject("restart", faults.Restart(), engine.Chosen("wrong")), engine.Heal("restart"),
 				engine.Hold("restarted with a wrong clock", clockWrongFor/2), countAged(w, "restarted"),
 				hold.Evidence("wrong-end"), engine.Mark("wrong-end"),
-				engine.Heal("wrong"), afterClock(p), leadAll(w, engine.Chosen("wrong")), countAged(w, "corrected"),
+				engine.Heal("wrong"), afterClock(p), leadAll(w, "wrong"), countAged(w, "corrected"),
 				engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
 			})
 		},
@@ -142,7 +143,8 @@ func startAged(w *workload.Aging) []engine.Step {
 		engine.Do("publish to the streams with a maximum age", func(ctx context.Context, _ *engine.Run) error {
 			return engine.ClusterFailed(w.Publish(ctx))
 		}),
-		leadAll(w, faults.Leader(minutesReplicas)), countAged(w, "before"), engine.MoreOps(traffic.OpsBefore),
+		engine.Choose("leader", faults.Leader(minutesReplicas)), leadAll(w, "leader"),
+		countAged(w, "before"), engine.MoreOps(traffic.OpsBefore),
 	}
 }
 
@@ -155,20 +157,13 @@ func afterClock(p *engine.Plan) engine.Step {
 	return engine.Settle("after the clock was corrected", settleTimeout)
 }
 
-// leadAll makes one node the leader of all streams with a maximum age.
-func leadAll(w *workload.Aging, node faults.Selector) engine.Step {
-	return engine.Do("make one node the leader of all these streams", func(ctx context.Context, r *engine.Run) error {
-		ids, err := r.Select(ctx, node)
-		if err != nil {
-			return err
-		}
-		for _, s := range w.Streams {
-			if err := r.Env.LeadFrom(ctx, s.Name, ids[0], agedTimeout); err != nil {
-				return engine.ClusterFailed(err)
-			}
-		}
-		return nil
-	})
+// leadAll makes a chosen node the leader of all streams with a maximum age.
+func leadAll(w *workload.Aging, chosen string) engine.Step {
+	var names []string
+	for _, s := range w.Streams {
+		names = append(names, s.Name)
+	}
+	return traffic.MakeLeaderOf(chosen, names...)
 }
 
 // countAged measures how many messages are left, and how many message ids are known.

@@ -41,9 +41,7 @@ func Starts() engine.Scenario {
 				engine.ConvergeFromNow("start after the election"), engine.StartLoad(traffic.Orders())}
 			for range restartsEach {
 				for _, id := range p.Nodes() {
-					steps = append(steps, engine.Do("restart "+string(id), func(ctx context.Context, r *engine.Run) error {
-						return r.RestartNode(ctx, id)
-					}), engine.Converge("after the restart of "+string(id)))
+					steps = append(steps, catalogue.Restart(id)...)
 				}
 			}
 			return append(steps, engine.MoreOps(traffic.OpsBetween), hold.Traffic(), engine.StopLoad())

@@ -1,7 +1,6 @@
 package operations
 
 import (
-	"context"
 	"fmt"
 
 	"github.com/unibus/unibus/reports"
@@ -56,9 +55,7 @@ func CertRotation() engine.Scenario {
 			}
 			steps = append(steps, hold.Evidence("rotated"), engine.Mark("rotated"))
 			for _, id := range p.Nodes() {
-				steps = append(steps, engine.Do("restart "+string(id), func(ctx context.Context, r *engine.Run) error {
-					return r.RestartNode(ctx, id)
-				}), engine.Converge(fmt.Sprintf("after the restart of %s", id)))
+				steps = append(steps, catalogue.Restart(id)...)
 			}
 			return catalogue.UnderLoad(traffic.Writers(p),
 				append(steps, engine.Do("read the certificates of every node", c.CheckAfterRestart),
