@@ -3,6 +3,7 @@ package check
 import (
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
@@ -21,12 +22,18 @@ type Assertions struct {
 	DiskFaults bool `json:"disk_faults,omitempty"`
 	// OneReplica says that buckets had one replica: its disk may take their messages with it.
 	OneReplica bool `json:"one_replica,omitempty"`
+	// LosesCommits says that the scenario must lose acknowledged messages: Raft may assert that it did.
+	LosesCommits bool `json:"loses_commits,omitempty"`
 }
 
 // ignores reports whether an assertion may fail because of what the scenario did.
 func (c Assertions) ignores(message string) bool {
-	return c.DiskFaults && aboutFiles(message) || c.OneReplica && strings.HasSuffix(message, "lost its end")
+	return c.DiskFaults && aboutFiles(message) || c.OneReplica && strings.HasSuffix(message, "lost its end") ||
+		c.LosesCommits && slices.Contains(aboutCommits, message)
 }
+
+// aboutCommits are the assertions of nats-server that fail when a quorum has lost committed entries.
+var aboutCommits = []string{"WAL truncate lost commits", "Truncate to earlier entry would lose commits"}
 
 // Name implements Checker.
 func (Assertions) Name() string { return "assertions" }

@@ -22,6 +22,9 @@ func TestAssertions(t *testing.T) {
 		{"a write error on a bad disk", check.Assertions{DiskFaults: true}, failed(file), pass},
 		{"a lost end", check.Assertions{DiskFaults: true}, failed(end), fail(check.CodeAssertion)},
 		{"a lost end with one replica", check.Assertions{OneReplica: true}, failed(end), pass},
+		{"lost commits", check.Assertions{DiskFaults: true}, failed("WAL truncate lost commits"), fail(check.CodeAssertion)},
+		{"lost commits in a control", check.Assertions{LosesCommits: true}, failed("WAL truncate lost commits"), pass},
+		{"a write error in a control", check.Assertions{LosesCommits: true}, failed(file), fail(check.CodeAssertion)},
 		{"none", check.Assertions{}, history.History{}, open(check.CodeTooFewEvents)},
 	})
 }

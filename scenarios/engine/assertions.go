@@ -68,12 +68,25 @@ func (r *Run) assertionsRecorded() (found bool) {
 	return found
 }
 
+func (r *Run) assertionFailed() (found bool) {
+	r.Rec.Last(func(h *history.History) {
+		found = slices.ContainsFunc(h.Events, func(e history.Event) bool {
+			holds, _ := e.Data[check.DataHolds].(bool)
+			return e.Kind == check.KindAssertion && !holds
+		})
+	})
+	return found
+}
+
 // assertionsHold is a claim of every scenario whose daemons report assertions.
-func (r *Run) assertionsHold() reports.Claim {
+func (r *Run) assertionsHold(others []reports.Claim) reports.Claim {
 	onDisk := r.Scenario.DiskFaults || slices.ContainsFunc(r.Steps, func(s Step) bool {
 		d, ok := faults.Lookup(s.Fault)
 		return ok && (d.Group == "disk" || d.Name == "out-of-descriptors") // no file can be opened then
 	})
+	// Only a run with a failed assertion has the parameter, so that stored proofs keep their claims.
+	loses := r.Scenario.Control && r.assertionFailed() &&
+		slices.ContainsFunc(others, func(c reports.Claim) bool { return c.ExpectCode == check.CodeAckedMissing })
 	return Claim("assertions-hold", "No assertion in the server's own code failed.",
-		check.Assertions{DiskFaults: onDisk, OneReplica: r.Scenario.Replicas == 1})
+		check.Assertions{DiskFaults: onDisk, OneReplica: r.Scenario.Replicas == 1, LosesCommits: loses})
 }

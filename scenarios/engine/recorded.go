@@ -37,7 +37,7 @@ func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 		claims = append(claims, answersMatch())
 	}
 	if r.assertionsRecorded() {
-		claims = append(claims, r.assertionsHold())
+		claims = append(claims, r.assertionsHold(claims))
 	}
 	if in.Race {
 		claims = append(claims, noDataRace())
