@@ -160,6 +160,7 @@ var floors = []string{
 	"scenarios/bench",
 	"scenarios/bisect",
 	"scenarios/runner",
+	"scenarios/internal/executor",
 	"scenarios/suite",
 	"scenarios/explore",
 	"scenarios/natstest",

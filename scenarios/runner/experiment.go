@@ -4,13 +4,9 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"log/slog"
-	"os"
 	"path/filepath"
-	"slices"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -69,11 +65,7 @@ func runExperiment(ctx context.Context, o *Options, out io.Writer, x Experiment)
 	if err := s.prepareExperiment(ctx, x); err != nil {
 		return nil, err
 	}
-	run := s.execute
-	if s.backend().Simulated {
-		run = s.simulate
-	}
-	runErr := run(ctx)
+	runErr := s.execute(ctx)
 	s.sweepOwn(ctx)
 	return s.report(ctx, runErr, time.Since(s.began))
 }
@@ -149,45 +141,4 @@ func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	}
 	s.note("seed %d, %d nodes of %s, proofs in %s", s.cfg.Seed, len(s.list[0].Layout().Members()), b, s.opts.Out)
 	return s.describe(ctx)
-}
-
-// execute runs the scenarios in this process.
-func (s *session) execute(ctx context.Context) error {
-	display := newDisplay(s.out, s.opts.JSON, s.began, s.list)
-	defer display.close()
-	log := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))
-	open := func(sc *engine.Scenario) (engine.Settings, error) {
-		if sc.Command == nil {
-			sc.Command = func(engine.Settings) string { return s.commandWithoutMake(sc.Name) }
-		}
-		set, err := s.cfg.Open(ctx, log)
-		set.Progress = display.show
-		return set, err
-	}
-	runErr := Parallel(ctx, s.opts.Procs, s.list, func(sc engine.Scenario) error {
-		leave, err := suite.Enter(ctx, sc.Name, display.show)
-		if err != nil {
-			return err
-		}
-		defer leave()
-		set, err := open(&sc)
-		if err != nil {
-			return err
-		}
-		_, _, err = engine.Execute(ctx, sc, set)
-		return errors.Join(err, set.Backend.Close())
-	})
-	list, err := s.cfg.Select() // without an experiment: the user's programs and commands run only once
-	list = slices.DeleteFunc(list, func(sc engine.Scenario) bool {
-		p, err := reports.ReadProof(filepath.Join(s.cfg.OutDir, sc.Name))
-		return err != nil || !p.Stalled()
-	})
-	return errors.Join(runErr, err, Parallel(ctx, 1, list, func(sc engine.Scenario) error {
-		set, err := open(&sc)
-		if err != nil {
-			return err
-		}
-		_, err = suite.Repeat(ctx, sc, set)
-		return errors.Join(err, set.Backend.Close())
-	}))
 }

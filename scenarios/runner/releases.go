@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"sync"
@@ -102,19 +101,11 @@ func (r *Releases) run(ctx context.Context, x Experiment, seed uint64, sync, out
 	s.cfg.RunID, s.cfg.OutDir, s.cfg.Seed, s.cfg.Sync = newRunID(), out, seed, sync
 	if s.backend().Simulated {
 		defer r.simulator.Forget(seed)
-		job := s.job(sc)
-		job.FullHealth = true
-		return r.simulator.Run(ctx, sc, job, s.cfg.OutDir, nil)
 	}
-	set, err := s.cfg.Open(ctx, slog.New(slog.DiscardHandler))
-	if err != nil {
-		return p, err
-	}
-	set.PlainText, set.FullHealth = true, true
-	p, _, err = engine.Execute(ctx, sc, set)
-	err = errors.Join(err, set.Backend.Close())
-	s.sweepOwn(ctx)
-	return p, err
+	defer s.sweepOwn(ctx)
+	one := s.executor(r.simulator)
+	one.OldRelease = true
+	return one.Run(ctx, sc, nil)
 }
 
 // Prepare makes a build, which Run would do otherwise.

@@ -76,6 +76,26 @@ func Run(ctx context.Context, o *Options, out io.Writer) ([]reports.Proof, error
 	return s.run(ctx)
 }
 
+// Prepare does what [Run] does before it starts the suite, for a suite that was started by itself. finish
+// does the rest, and returns the error of Run.
+func Prepare(ctx context.Context, o *Options, out io.Writer) (
+	cfg suite.Config, finish func(context.Context) error, err error) {
+	s := newSession(o, out)
+	if err := s.check(); err != nil {
+		return cfg, nil, err
+	}
+	if err := s.prepare(ctx); err != nil {
+		s.close()
+		return cfg, nil, err
+	}
+	return s.cfg, func(ctx context.Context) error {
+		defer s.close()
+		s.sweepOwn(ctx)
+		_, err := s.report(ctx, nil, time.Since(s.began))
+		return err
+	}, nil
+}
+
 // Check validates the options, and draws a seed if none is given.
 func (o *Options) Check() error { return newSession(o, io.Discard).check() }
 

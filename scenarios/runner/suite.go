@@ -22,10 +22,9 @@ const suitePackage = "./scenarios/suite"
 // suite starts Ginkgo on the prepared configuration. A suite in which specs failed is not an error
 // here: the proofs say what failed.
 func (s *session) suite(ctx context.Context) error {
-	switch {
-	case s.backend().Simulated:
-		return s.simulate(ctx)
-	case s.cfg.Source == "": // there is nothing to compile the suite from
+	// Simulated scenarios share compiled programs and prepared clusters, so they run in one process. A release has
+	// no source to compile the suite from.
+	if s.backend().Simulated || s.cfg.Source == "" {
 		return s.execute(ctx)
 	}
 	dir, err := NewScratch()
@@ -68,7 +67,7 @@ func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) 
 	}
 	procs := min(s.opts.Procs, len(s.list))
 	cmd := exec.CommandContext(ctx, ginkgo, "run", "--procs="+strconv.Itoa(procs), "--keep-going", "--no-color",
-		"--succinct", "--timeout=12h", "--junit-report=junit.xml", "--output-dir="+s.cfg.OutDir, tests)
+		"--succinct", "--timeout=12h", tests)
 	cmd.Dir = s.cfg.Source
 	cmd.Env = append(dir.env(), suite.ConfigEnv+"="+cfg, suite.ProgressEnv+"="+socket)
 	// Each process gets its share of the cores. Idle threads would look for work, and slow the nodes.

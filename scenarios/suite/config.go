@@ -1,7 +1,10 @@
-// Package suite runs scenarios as Ginkgo specs. Ginkgo provides parallel processes, timeouts and
-// JUnit.
+// Package suite has the scenarios as Ginkgo specs: a file for each of the six founding promises, and one
+// for the rest of the catalogue.
 //
-// The chaos command prepares a [Config], starts the suite and reads what it writes.
+//	go tool ginkgo --label-filter=quorum-loss ./scenarios/suite
+//
+// The chaos command prepares a [Config], starts the suite and reads what it writes. Without one the
+// suite builds what its specs need.
 package suite
 
 import (

@@ -1,0 +1,129 @@
+// Package executor runs one scenario of a prepared run, on any backend. The Ginkgo suite, experiments and
+// the track record all go through [Executor.Run].
+package executor
+
+import (
+	"context"
+	"errors"
+	"io"
+	"log/slog"
+	"os"
+	"path/filepath"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/suite"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// Executor needs a Config, and for the simulation a Simulator.
+type Executor struct {
+	Config    suite.Config
+	Simulator *simulated.Runner
+
+	// Experiment has the plan, files and applications of a scenario that the simulated harness does not know.
+	Experiment simulated.Job
+	// Command repeats a scenario on a real cluster, if make does not.
+	Command func(scenario string) string
+	// OldRelease is for the track record: no TLS, no queue, and probes read the full health check.
+	OldRelease bool
+}
+
+// Simulator compiles the programs of a run. It returns nil for a run on real clusters.
+func Simulator(ctx context.Context, cfg suite.Config, log io.Writer) (r *simulated.Runner, err error) {
+	if !backend.Named(cfg.Backend).Simulated {
+		return nil, nil
+	}
+	if r, err = simulated.NewRunner(ctx, program.Options{Source: cfg.Source, Log: log}); err != nil {
+		return nil, err
+	}
+	for _, b := range append([]suite.Binary{cfg.Build, cfg.NATSServer}, cfg.Previous...) {
+		if err := r.Add(ctx, b.Resolve()); err != nil {
+			return nil, err
+		}
+	}
+	return r, nil
+}
+
+// Run writes the bundle of a scenario, and removes its cluster. An error is the harness's; a scenario that
+// fails has a proof. progress may be nil.
+func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof, error) {
+	if backend.Named(x.Config.Backend).Simulated {
+		return x.Simulator.Run(ctx, s, x.job(s), x.Config.OutDir, progress)
+	}
+	if !x.OldRelease {
+		leave, err := suite.Enter(ctx, s.Name, progress)
+		if err != nil {
+			return reports.Proof{}, err
+		}
+		defer leave()
+	}
+	set, err := x.open(ctx, &s, progress)
+	if err != nil {
+		return reports.Proof{}, err
+	}
+	p, _, err := engine.Execute(ctx, s, set)
+	return p, errors.Join(err, set.Backend.Close())
+}
+
+// RepeatStalled runs each scenario of the catalogue once more, alone, in which the machine stalled. An
+// experiment is not repeated: the user's programs and commands run only once.
+func (x Executor) RepeatStalled(ctx context.Context, progress func(engine.Progress)) (all []reports.Proof, _ error) {
+	list, errs := x.Config.Select()
+	for _, s := range list {
+		first, err := reports.ReadProof(filepath.Join(x.Config.OutDir, s.Name))
+		if err != nil || !first.Stalled() || ctx.Err() != nil {
+			continue // the report names a missing proof, and an interrupt
+		}
+		set, err := x.open(ctx, &s, progress)
+		if err != nil {
+			return all, errors.Join(errs, err)
+		}
+		p, err := suite.Repeat(ctx, s, set)
+		if p != nil && err == nil {
+			all = append(all, *p)
+		}
+		errs = errors.Join(errs, err, set.Backend.Close())
+	}
+	return all, errs
+}
+
+func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(engine.Progress)) (engine.Settings,
+	error) {
+	if s.Command == nil && x.Command != nil {
+		s.Command = func(engine.Settings) string { return x.Command(s.Name) }
+	}
+	cfg := x.Config
+	set, err := cfg.Open(ctx, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
+	set.Progress, set.PlainText, set.FullHealth = progress, x.OldRelease, x.OldRelease
+	return set, err
+}
+
+func (x Executor) job(s engine.Scenario) simulated.Job {
+	c := x.Config
+	job := simulated.Job{
+		Scenario: s.Name, RunID: c.RunID, Seed: c.Seed, Full: c.Full, Random: c.Random, Sync: c.Sync,
+		FileSystem: c.FileSystem, Density: max(simulated.Density, s.MinDensity), PlainText: true, FullHealth: x.OldRelease,
+		Build: c.Build.Resolve(), NATSServer: c.NATSServer.Resolve(), NoPrevious: c.NoPrevious,
+		Harness: c.Harness, Plan: c.Plan, Env: c.Env,
+	}
+	if own := x.Experiment; own.Experiment != nil {
+		job.Experiment, job.Files, job.Apps = own.Experiment, own.Files, own.Apps
+		job.PlainText = s.Config == nil // otherwise as the user's configuration says
+	}
+	for _, name := range s.Builds {
+		if job.Builds == nil {
+			job.Builds = map[string]cluster.Build{}
+		}
+		if b, ok := c.Builds[name]; ok {
+			job.Builds[name] = b.Resolve()
+		}
+	}
+	for _, b := range c.Previous {
+		job.Previous = append(job.Previous, b.Resolve())
+	}
+	return job
+}

@@ -1,0 +1,49 @@
+package runner
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/executor"
+	"github.com/unibus/unibus/scenarios/simulated"
+)
+
+// execute runs the scenarios in this process. A scenario that failed is not an error: its proof says so.
+func (s *session) execute(ctx context.Context) error {
+	began, procs := time.Now(), s.opts.Procs
+	simulator, err := executor.Simulator(ctx, s.cfg, lines(s.note))
+	if err != nil {
+		return err
+	}
+	if simulator != nil {
+		s.note("the simulation is ready (%v)", time.Since(began).Round(100*time.Millisecond))
+		procs = min(procs, runtime.GOMAXPROCS(0))
+	}
+	display := newDisplay(s.out, s.opts.JSON, s.began, s.list)
+	defer display.close()
+	x := s.executor(simulator)
+	x.Command = s.commandWithoutMake
+	runErr := Parallel(ctx, procs, s.list, func(sc engine.Scenario) error {
+		_, err := x.Run(ctx, sc, display.show)
+		return err
+	})
+	_, err = x.RepeatStalled(ctx, display.show)
+	return errors.Join(runErr, err)
+}
+
+func (s *session) executor(simulator *simulated.Runner) executor.Executor {
+	return executor.Executor{Config: s.cfg, Simulator: simulator,
+		Experiment: simulated.Job{Experiment: s.experiment.File, Files: s.experiment.Files, Apps: s.experiment.machines}}
+}
+
+// lines is a writer that makes a note of each write.
+type lines func(format string, a ...any)
+
+func (l lines) Write(p []byte) (int, error) {
+	l("%s", strings.TrimRight(string(p), "\n"))
+	return len(p), nil
+}

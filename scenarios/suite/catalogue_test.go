@@ -1,0 +1,49 @@
+package suite_test
+
+import (
+	"maps"
+	"runtime"
+	"slices"
+	"testing"
+
+	. "github.com/onsi/ginkgo/v2"
+	. "github.com/onsi/gomega"
+
+	"github.com/unibus/unibus/scenarios"
+)
+
+var _ = Describe("The rest of the catalogue", func() {
+	for _, s := range scenarios.All() {
+		if !slices.Contains(founding, s.Family) {
+			Describe(s.Name+": "+s.Doc, scenario(s.Name), func() { run() })
+		}
+	}
+})
+
+var _ = Describe("a cluster of three", func() {
+	It("scenarios in which the machine stalled run once more, alone", Serial, GracePeriod(gracePeriod),
+		func(spec SpecContext) {
+			runtime.SetDefaultGOMAXPROCS() // the other processes have ended
+			ctx, stop := until(spec, gone)
+			defer stop()
+			repeats, err := harness.RepeatStalled(ctx, progress)
+			for _, p := range repeats {
+				AddReportEntry(p.Evidence.Scenario, string(p.Status)+": "+p.Why)
+			}
+			Expect(err).NotTo(HaveOccurred())
+			for _, p := range repeats {
+				Expect(&p).To(Pass())
+			}
+		}, NodeTimeout(fullTimeout))
+})
+
+// A new scenario of a founding family needs a container in that family's file.
+func TestEachScenarioRunsOnce(t *testing.T) {
+	var names []string
+	for _, spec := range PreviewSpecs(title).SpecReports {
+		if s, ok := scenarioOf(spec); ok && slices.Contains(spec.LeafNodeLabels, verdictLabel) {
+			names = append(names, s.Name)
+		}
+	}
+	NewWithT(t).Expect(names).To(ConsistOf(slices.Collect(maps.Keys(catalogue))))
+}

@@ -1,0 +1,119 @@
+package suite_test
+
+import (
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	. "github.com/onsi/ginkgo/v2"
+	. "github.com/onsi/gomega"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// Ginkgo interrupts a scenario after its timeout. The grace period is for the removal of its cluster.
+const (
+	usualTimeout = 30 * time.Minute // with the time in the queue
+	fullTimeout  = 3 * time.Hour
+	gracePeriod  = 3 * time.Minute
+)
+
+const (
+	scenarioLabel = "scenario:" // and its name
+	verdictLabel  = "verdict"   // of the spec that passes if the whole proof does
+)
+
+// founding has the families whose promises are written out.
+var founding = []string{"lone-node", "quorum-loss", "node-kill", "r1-spof", "dataplane-failover", "cold-start"}
+
+var catalogue = func() map[string]engine.Scenario {
+	all := map[string]engine.Scenario{}
+	for _, s := range scenarios.All() {
+		all[s.Name] = s
+	}
+	return all
+}()
+
+// scenario has the decorators of a container whose specs all read one run. Its labels are the scenario's name
+// and family.
+func scenario(name string) []any {
+	s := catalogue[name]
+	labels := Label(name, s.Family, scenarioLabel+name)
+	if s.Nightly {
+		labels = append(labels, "nightly")
+	}
+	if slices.Contains(founding, s.Family) {
+		labels = append(labels, "founding")
+	}
+	priority := s.Seconds // the longest start first
+	if cfg, _ := underCommand(); cfg != nil {
+		priority = len(cfg.Scenarios) - slices.Index(cfg.Scenarios, name)
+	}
+	return []any{Ordered, ContinueOnFailure, labels, SpecPriority(priority)}
+}
+
+func scenarioOf(spec SpecReport) (engine.Scenario, bool) {
+	for _, label := range spec.Labels() {
+		if name, ok := strings.CutPrefix(label, scenarioLabel); ok {
+			return catalogue[name], true
+		}
+	}
+	return engine.Scenario{}, false
+}
+
+// run plays the container's scenario before its first spec, and adds the spec that all claims hold.
+func run() *reports.Proof {
+	proof := new(reports.Proof)
+	BeforeAll(func(spec SpecContext) {
+		s, _ := scenarioOf(CurrentSpecReport())
+		if !slices.Contains(harness.Config.Scenarios, s.Name) {
+			Skip("it does not apply to " + *sut)
+		}
+		ctx, stop := until(spec, gone)
+		defer stop()
+		var err error
+		*proof, err = harness.Run(ctx, s, narrate())
+		Expect(err).NotTo(HaveOccurred(), "the harness failed")
+		AddReportEntry("proof", filepath.Join(harness.Config.OutDir, s.Name), ReportEntryVisibilityFailureOrVerbose)
+		switch {
+		case proof.Stalled():
+			Skip("STALLED, so it is repeated at the end: " + proof.Why)
+		case proof.Status == reports.StatusNotRun:
+			Skip("NOT RUN: " + proof.Why)
+		}
+	}, NodeTimeout(timeout()), GracePeriod(gracePeriod), Offset(1))
+	It("proves every claim", Label(verdictLabel), Offset(1), func() { Expect(proof).To(Pass()) })
+	return proof
+}
+
+func timeout() time.Duration {
+	if cfg, _ := underCommand(); cfg != nil && !cfg.Full {
+		return usualTimeout + 3*cfg.Random.For // For does not count waits for convergence
+	}
+	return fullTimeout
+}
+
+// narrate makes a By of each step.
+func narrate() func(engine.Progress) {
+	var last atomic.Value
+	return func(p engine.Progress) {
+		if p.Phase != "" && last.Swap(p.Phase) != p.Phase {
+			By(p.Phase)
+		}
+		if progress != nil {
+			progress(p)
+		}
+	}
+}
+
+// onlyIfPromised skips a spec on a build that does not make its promise.
+func onlyIfPromised(p cluster.Promise) {
+	if !harness.Config.Build.Kind.Server().Promises(p) {
+		Skip("this build does not promise it")
+	}
+}
