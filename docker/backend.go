@@ -129,6 +129,11 @@ func engine(ctx context.Context) (string, error) {
 	if err != nil {
 		return "", fmt.Errorf("%w: %w", engineError(ctx), err)
 	}
+	info, err := p.Client().Info(ctx, client.InfoOptions{})
+	if err != nil {
+		return "", fmt.Errorf("%w: %w", engineError(ctx), err)
+	}
+	lastInfo.Store(&info.Info)
 	return fmt.Sprintf("Docker Engine %s, API %s", v.Version, v.APIVersion), nil
 }
 

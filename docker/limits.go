@@ -24,8 +24,8 @@ const exhaustBound = 30 * time.Second
 
 // cgroupsUnavailable returns why the daemon's resources cannot be limited, or "".
 func cgroupsUnavailable() string {
-	if remoteEngine() {
-		return "the engine does not run on this host: the agent has no access to its control groups"
+	if why := apart(); why != "" {
+		return why + ": the agent has no access to its control groups"
 	}
 	for _, at := range []string{"memory", "cgroup.controllers"} {
 		if _, err := os.Stat(filepath.Join(hostCgroups, at)); err == nil {

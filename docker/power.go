@@ -1,16 +1,15 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"runtime"
-	"strings"
 
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
-	"github.com/moby/moby/client"
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
@@ -38,22 +37,10 @@ func Missing() cluster.Capabilities {
 }
 
 func powerFSUnavailable() string {
-	if why := host.Unavailable(); why != "" {
-		return why
+	if why := apart(); why != "" {
+		return why + ": its containers cannot mount a file system from here"
 	}
-	if why := host.Unshared(); why != "" {
-		return why
-	}
-	if remoteEngine() {
-		return "the engine does not run on this host: its containers cannot mount a file system from here"
-	}
-	return ""
-}
-
-// remoteEngine reports whether the engine seems to run on another host.
-func remoteEngine() bool {
-	at := os.Getenv(client.EnvOverrideHost)
-	return runtime.GOOS != "linux" || at != "" && !strings.HasPrefix(at, "unix://")
+	return cmp.Or(host.Unavailable(), host.Unshared())
 }
 
 // startPowerFS starts the node's file system, if the cluster wants one.

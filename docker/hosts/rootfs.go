@@ -113,17 +113,39 @@ func system(ctx context.Context) (string, error) {
 		return path, nil
 	}
 	dir := filepath.Dir(path)
-	if _, err := exec.LookPath("debootstrap"); err != nil {
-		return "", errors.New("debootstrap is not installed (apt-get install debootstrap), and no system is in the cache " +
-			dir)
-	}
-	if os.Geteuid() != 0 {
-		return "", errors.New("debootstrap needs root, and no system is in the cache " + dir)
+	if why := Unavailable(); why != "" {
+		return "", errors.New(why)
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", fmt.Errorf("create cache directory: %w", err)
 	}
 	return path, bootstrap(ctx, dir, path)
+}
+
+// Unavailable returns why this user cannot build the system of a host, or "".
+func Unavailable() string {
+	if Cached() || commands("", "") != nil {
+		return ""
+	}
+	return "the system of a host is built from Debian's packages; for that: sudo apt-get install mmdebstrap uidmap"
+}
+
+// commands build the system into an archive. There are none if the tools are missing.
+func commands(root, archive string) [][]string {
+	has := func(tool string) bool { _, err := exec.LookPath(tool); return err == nil }
+	isRoot, include := os.Geteuid() == 0, "--include="+strings.Join(packages, ",")
+	switch {
+	case has("mmdebstrap") && (isRoot || has("newuidmap")): // an ordinary user gets a user namespace
+		hook := "--customize-hook=chroot \"$1\" /bin/sh -e <<'END'\n" + finish + "\nEND"
+		return [][]string{{"mmdebstrap", "--variant=" + variant, include, hook, suite, archive, mirror}}
+	case has("debootstrap") && isRoot:
+		return [][]string{
+			{"debootstrap", "--variant=" + variant, include, suite, root, mirror},
+			{"chroot", root, "/bin/sh", "-ec", finish},
+			{"tar", "-C", root, "--numeric-owner", "-cf", archive, "."},
+		}
+	}
+	return nil
 }
 
 // bootstrap writes the complete archive or none.
@@ -133,12 +155,8 @@ func bootstrap(ctx context.Context, dir, path string) (err error) {
 		return fmt.Errorf("create build directory: %w", err)
 	}
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
-	root, part := filepath.Join(work, "root"), filepath.Join(work, "part")
-	for _, args := range [][]string{
-		{"debootstrap", "--variant=" + variant, "--include=" + strings.Join(packages, ","), suite, root, mirror},
-		{"chroot", root, "/bin/sh", "-ec", finish},
-		{"tar", "-C", root, "--numeric-owner", "-cf", part, "."},
-	} {
+	root, part := filepath.Join(work, "root"), filepath.Join(work, "part.tar")
+	for _, args := range commands(root, part) {
 		out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("build a host's system: %s: %w: %s", args[0], err, tail(string(out)))

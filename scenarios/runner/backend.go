@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -63,6 +65,11 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 	if err != nil {
 		return err
 	}
+	if name == backend.Auto && s.experiment.plan != nil && Cannot(otherwise.Name, s.list[0]) == "" {
+		if lacks := Cannot(b.Name, s.list[0]); lacks != "" {
+			b, why = otherwise, lacks
+		}
+	}
 	if s.cfg.Backend = b.Name; why != "" {
 		s.note("%s, not %s (%s)%s", b.Nodes, backend.All()[0].Nodes, why, s.leftOut())
 	}
@@ -120,6 +127,33 @@ func Cannot(name string, sc engine.Scenario) string {
 		return "needs hosts with systemd, which run in containers"
 	}
 	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), b.Missing())
+}
+
+// meetNeeds says before anything is built what containers lack on this host. Unless they were asked for, a
+// scenario that child processes can play runs on those.
+func (s *session) meetNeeds() {
+	b, processes := s.backend(), backend.Processes()
+	if b.NoHosts == nil {
+		return // see leftOut
+	}
+	byNote := map[string][]string{}
+	for _, sc := range s.list {
+		why, fate := Cannot(b.Name, sc), "cannot run"
+		if sc.Hosts {
+			why = b.NoHosts()
+		}
+		if why == "" {
+			continue
+		}
+		if s.opts.Backend == backend.Auto && b.GOOS == runtime.GOOS && Cannot(processes.Name, sc) == "" {
+			s.cfg.OnProcesses, fate = append(s.cfg.OnProcesses, sc.Name), "on "+processes.Nodes
+		}
+		note := fate + " (" + why + ")"
+		byNote[note] = append(byNote[note], sc.Name)
+	}
+	for _, note := range slices.Sorted(maps.Keys(byNote)) {
+		s.note("%s: %s", strings.Join(byNote[note], ", "), note)
+	}
 }
 
 // leftOut names the scenarios that the backend cannot run, if there are any.

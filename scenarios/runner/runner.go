@@ -208,6 +208,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if len(s.skipped) > 0 {
 		s.note("does not apply to %s: %s", o.SUT, strings.Join(s.skipped, ", "))
 	}
+	s.meetNeeds()
 	if err := s.build(ctx); err != nil {
 		return err
 	}

@@ -51,6 +51,8 @@ type Config struct {
 	Env     reports.Environment `json:"environment"`
 
 	FileSystem cluster.FileSystem `json:"file_system,omitempty"`
+	// OnProcesses are the scenarios that run on child processes, because the backend cannot play them here.
+	OnProcesses []string `json:"on_processes,omitempty"`
 }
 
 // Binary is a cluster.Build with its path, which proofs leave out.

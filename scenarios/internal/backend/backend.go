@@ -35,6 +35,8 @@ type Backend struct {
 	Open    func(context.Context, Helpers) (cluster.Backend, error)
 	// OpenHosts makes nodes that are hosts with systemd.
 	OpenHosts func(context.Context) (cluster.Backend, error)
+	// NoHosts says what OpenHosts lacks on this machine, or "".
+	NoHosts func() string
 	// Sweep removes what a run has left, or for "" what dead runs have. It describes that, or returns "".
 	Sweep func(ctx context.Context, runID string) (string, error)
 }

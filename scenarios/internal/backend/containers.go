@@ -20,7 +20,7 @@ func Containers() Backend {
 			}
 			return docker.Available(ctx)
 		},
-		Prepare: buildImages, Sweep: sweepEngine,
+		Prepare: buildImages, Sweep: sweepEngine, NoHosts: hosts.Unavailable,
 		Open: func(ctx context.Context, h Helpers) (cluster.Backend, error) {
 			return docker.New(ctx, docker.Options{Pause: h.Pause, Agent: h.Agent, PowerFS: h.PowerFS})
 		},

@@ -9,6 +9,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"slices"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -97,6 +98,10 @@ func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(en
 		s.Command = func(engine.Settings) string { return x.Command(s.Name) }
 	}
 	cfg := x.Config
+	if slices.Contains(cfg.OnProcesses, s.Name) {
+		cfg.Backend = backend.Processes().Name
+		cfg.Env.Backend, cfg.Env.Engine, cfg.Env.Images = cfg.Backend, "", nil
+	}
 	set, err := cfg.Open(ctx, slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn})))
 	set.Progress, set.PlainText, set.FullHealth = progress, x.OldRelease, x.OldRelease
 	return set, err

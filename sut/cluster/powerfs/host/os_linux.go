@@ -20,11 +20,11 @@ const (
 func Unavailable() string {
 	f, err := os.OpenFile(device, os.O_RDWR, 0)
 	if err != nil {
-		return fmt.Sprintf("FUSE cannot be used here: %v", err)
+		return fmt.Sprintf("FUSE cannot be used here: %v; to open it: sudo modprobe fuse && sudo chmod a+rw %s", err, device)
 	}
 	_ = f.Close() // read-only
 	if os.Geteuid() != root && fusermount() == "" {
-		return "FUSE cannot be used here: mounting needs root, or fusermount3, which is not installed"
+		return "FUSE cannot be used here: fusermount3 is missing; to install it: sudo apt-get install fuse3"
 	}
 	return ""
 }
@@ -42,7 +42,7 @@ func Unshared() string {
 			}
 		}
 	}
-	return "other users may not use this user's mounts: that needs root, or user_allow_other in " + fuseConf
+	return "containers may not use this user's FUSE mounts; to allow it: echo user_allow_other | sudo tee -a " + fuseConf
 }
 
 // fusermount returns the path of the helper that mounts for ordinary users, or "".

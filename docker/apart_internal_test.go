@@ -1,0 +1,26 @@
+package docker
+
+import (
+	"testing"
+
+	"github.com/moby/moby/api/types/system"
+)
+
+func TestEnginesApartFromTheHost(t *testing.T) {
+	for _, c := range []struct {
+		goos, address string
+		info          system.Info
+		apart         bool
+	}{
+		{"linux", "", system.Info{SecurityOptions: []string{"name=cgroupns"}}, false},
+		{"linux", "unix:///run/docker.sock", system.Info{}, false},
+		{"linux", "tcp://192.0.2.1:2376", system.Info{}, true},
+		{"darwin", "", system.Info{}, true},
+		{"linux", "", system.Info{OperatingSystem: "Docker Desktop"}, true},
+		{"linux", "", system.Info{SecurityOptions: []string{"name=cgroupns", "name=rootless"}}, true},
+	} {
+		if why := whyApart(c.goos, c.address, &c.info); (why != "") != c.apart {
+			t.Errorf("%s at %q, %s %v: %q", c.goos, c.address, c.info.OperatingSystem, c.info.SecurityOptions, why)
+		}
+	}
+}
