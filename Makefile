@@ -35,10 +35,10 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID))
 
-.PHONY: bin/chaos help chaos simulate explore test race matrix soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
+.PHONY: bin/chaos help chaos simulate explore test race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
 help: ## this list
-	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
 	@echo "  make chaos SCENARIO=node-kill SEED=7      one scenario again"
 	@echo "  make chaos SUT=nats-server@v2.15.3        the same faults on plain nats-server"
@@ -82,6 +82,14 @@ race: ## the tests with the race detector, in about half as much time again
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 		$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full)
+
+# The newest nats-server may need a newer Go, which the go command then downloads.
+nightly nightly-report: OUT = proofs-nightly
+nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
+	@GOTOOLCHAIN=auto $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD))
+
+nightly-report: bin/chaos ## join, verify and gate the shards of a night, and draw its page
+	@$(CHAOS) nightly --out $(OUT) --report
 
 soak: bin/chaos ## N rounds of random faults (or of SCENARIO), each on a new cluster
 	@$(CHAOS) soak --rounds $(N) $(PROCS_FLAG) --sut $(SUT) --out $(OUT) --backend $(BACKEND) $(SCENARIO) \
@@ -172,4 +180,4 @@ fmt: ## gofmt
 	gofmt -l -w .
 
 clean: ## binaries, packages and proofs
-	rm -rf bin dist proofs
+	rm -rf bin dist proofs proofs-simulated proofs-suite

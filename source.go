@@ -8,7 +8,7 @@ import "embed"
 // secrets below sut/deploy.
 //
 //go:embed go.mod go.sum
-//go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go
+//go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go cmd/internal/nightly/plan.yaml
 //go:embed docker/[a-z]*.go docker/*/[a-z]*.go docker/Dockerfile
 //go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/[a-z]*.go
 //go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/assets reports/gate/*.yaml

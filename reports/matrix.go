@@ -13,6 +13,7 @@ const MatrixHTML = "matrix.html"
 type Matrix struct {
 	Command string // runs it again
 	Columns []MatrixColumn
+	Night   *Night // nil for a single run
 }
 
 // MatrixColumn is what one build did.
@@ -53,6 +54,7 @@ type matrixPage struct {
 	Heads []matrixHead
 	Rows  []matrixRow
 	Run   Evidence // of the last proof
+	News  []string // cells that differ from their last night
 }
 
 type matrixHead struct {
@@ -73,6 +75,8 @@ type matrixCell struct {
 	Failed      []ClaimResult
 	Why         string // of a run that did not pass
 	NotExamined []string
+	New         bool
+	Earlier     []Outcome
 }
 
 // HTML draws the page.
@@ -100,6 +104,9 @@ func (m Matrix) HTML() ([]byte, error) {
 			if proof != nil {
 				p.Run = proof.Evidence
 				cell.fill(*proof)
+				if news := m.Night.annotate(&cell, OutcomeOf(m.Columns[i].Build, *proof)); news != "" {
+					p.News = append(p.News, news)
+				}
 				p.Heads[i].All++
 				if proof.Status == StatusPass {
 					p.Heads[i].Passed++

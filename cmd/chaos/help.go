@@ -25,7 +25,7 @@ func groups() []group {
 		{"Test your deployment", false, []*cobra.Command{checkCmd(), initCmd(), runCmd(), listCmd(), upgradeCmd()}},
 		{"Search for unknown faults", false, []*cobra.Command{exploreCmd(), replayCmd(), shrinkCmd()}},
 		{"Use proofs", false, []*cobra.Command{verifyCmd(), gateCmd(scenarios.Expected)}},
-		{"More runs", true, []*cobra.Command{matrixCmd(), soakCmd(), bisectCmd(), compareCmd(), whyCmd()}},
+		{"More runs", true, []*cobra.Command{matrixCmd(), nightlyCmd(), soakCmd(), bisectCmd(), compareCmd(), whyCmd()}},
 		{"More for proofs", true, []*cobra.Command{reportCmd(), exportCmd(), mergeCmd(), keygenCmd(), signCmd(), admitCmd()}},
 		{"This machine", true, []*cobra.Command{doctorCmd(), sweepCmd(), storeCmd()}},
 		{"Upkeep of unibus", true, []*cobra.Command{trackRecordCmd(), mutantsCmd(), faultsCmd(), coverageCmd(), benchCmd()}},

@@ -1,0 +1,169 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/cmd/internal/nightly"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/runner"
+)
+
+const (
+	shardsFolder = "shards"
+	maxPlanBytes = 1 << 20
+)
+
+// night is one call of 'chaos nightly'.
+type night struct {
+	opts     *runner.Options
+	planFile string
+	plan     []nightly.Column
+	out      io.Writer
+}
+
+func nightlyCmd() *cobra.Command {
+	n := night{opts: newOptions()}
+	var report, printPlan bool
+	cmd := &cobra.Command{
+		Use: "nightly", Short: "Run the nightly matrix, and compare it with the expected results", Args: cobra.NoArgs,
+		Long: `nightly runs every scenario on membershipd, and the default ones on releases of nats-server. Then
+it verifies all bundles, applies the deploy gate, and draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
+			nightly.NightsFile + `
+from night to night: the page then shows what is new.
+
+With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
+
+Exit code 0: every result is the expected one. 1: one is not. 2: bad input, or shards that are not
+one run. 3: a scenario was not run, or is inconclusive.`,
+		Example: `  chaos nightly
+  chaos nightly --seed 7 --shard 2/3      on one of three machines
+  chaos nightly --report                  with all three in proofs-nightly/shards
+  chaos nightly --print-plan > plan.yaml  edit it, and give it to --plan`,
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			n.out, n.opts.Seeded = cmd.OutOrStdout(), cmd.Flags().Changed("seed")
+			if printPlan {
+				_, err := n.out.Write(nightly.BuiltIn)
+				return err
+			}
+			if err := n.readPlan(); err != nil {
+				return fmt.Errorf("--plan: %w", err)
+			}
+			if report {
+				return n.reportShards()
+			}
+			return n.run(cmd.Context())
+		},
+	}
+	fl := cmd.Flags()
+	fl.StringVar(&n.opts.Out, "out", "proofs-nightly", "folder of the night; the bundles of an earlier one are replaced")
+	fl.Uint64Var(&n.opts.Seed, "seed", 0, "seed of all runs, the same for all shards (default a new one)")
+	fl.StringVar(&n.opts.Shard, "shard", "", "run only this part, such as 2/3")
+	fl.IntVar(&n.opts.Procs, "procs", runner.MachineProcs(), "most clusters at once")
+	fl.StringVar(&n.opts.Backend, "backend", "docker", "where the clusters run, as for 'chaos run'")
+	fl.BoolVar(&n.opts.JSON, "json", false, "print progress and the result as JSON lines")
+	fl.StringVar(&n.planFile, "plan", "", "`file` with builds and their expected results, up to 1 MiB")
+	fl.BoolVar(&printPlan, "print-plan", false, "print the built-in plan and exit")
+	fl.BoolVar(&report, "report", false, "run nothing: join the shards in OUT/shards, and judge them")
+	cmd.MarkFlagsMutuallyExclusive("report", "shard")
+	cmd.MarkFlagsMutuallyExclusive("report", "seed")
+	return cmd
+}
+
+func (n *night) readPlan() (err error) {
+	text := nightly.BuiltIn
+	if n.planFile != "" {
+		if info, err := os.Stat(n.planFile); err == nil && (!info.Mode().IsRegular() || info.Size() > maxPlanBytes) {
+			return fmt.Errorf("%s is not a file of up to 1 MiB", n.planFile)
+		}
+		if text, err = os.ReadFile(n.planFile); err != nil {
+			return err
+		}
+	}
+	n.plan, err = nightly.Parse(text)
+	return err
+}
+
+// run runs one shard. A night without shards is one of one, and gets its report at once.
+func (n *night) run(ctx context.Context) error {
+	shard, err := runner.ParseShard(cmp.Or(n.opts.Shard, "1/1"), os.Getenv)
+	if err != nil {
+		return err
+	}
+	dir := filepath.Join(n.opts.Out, shardsFolder, fmt.Sprintf("%d-of-%d", shard.Index, shard.Count))
+	runs, err := n.runs(dir)
+	if err != nil {
+		return err
+	}
+	var surprises, troubles []error
+	for i, c := range n.plan {
+		_, _ = fmt.Fprintf(n.text(), "\n%s\n", c.Build)
+		if err := removeRun(runs[i].Out); err != nil {
+			return err
+		}
+		proofs, err := runner.Run(ctx, &runs[i], n.out)
+		if ctx.Err() != nil || i == 0 && exitCode(err) == exitUsage {
+			return cmp.Or(err, ctx.Err())
+		}
+		own := judgeColumn(c, proofs)
+		if err != nil && exitCode(err) != exitFail && len(own) == 0 { // no proof tells of it
+			troubles = append(troubles, fmt.Errorf("%s: %w", c.Build, err))
+		}
+		surprises = append(surprises, own...)
+	}
+	if n.opts.Shard != "" {
+		return worstOf(append(troubles, surprises...))
+	}
+	return n.report([]string{dir}, troubles)
+}
+
+// runs returns the options for each column. It finds bad input before the first one takes its hours.
+func (n *night) runs(dir string) (all []runner.Options, err error) {
+	o := *n.opts
+	for _, c := range n.plan {
+		names, _ := c.Scenarios() // Parse has checked them
+		o.SUT, o.Full, o.Scenarios, o.RunID = c.Build, c.Full, strings.Join(names, ","), ""
+		o.Out = filepath.Join(dir, columnFolder.Replace(c.Build))
+		if err := o.Check(); err != nil { // it draws the seed of all
+			return nil, fmt.Errorf("%s: %w", c.Build, err)
+		}
+		all = append(all, o)
+	}
+	_, err = nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+	return all, err
+}
+
+func judgeColumn(c nightly.Column, proofs []reports.Proof) (surprises []error) {
+	for _, p := range proofs {
+		if err := c.Judge(reports.OutcomeOf(c.Build, p)); err != nil {
+			surprises = append(surprises, err)
+		}
+	}
+	return surprises
+}
+
+// text is where lines for people go.
+func (n *night) text() io.Writer {
+	if n.opts.JSON {
+		return io.Discard
+	}
+	return n.out
+}
+
+// removeRun removes the folder of an earlier run, and leaves any other.
+func removeRun(dir string) error {
+	_, noIndex := os.Stat(filepath.Join(dir, reports.IndexJSON))
+	_, noPage := os.Stat(filepath.Join(dir, reports.IndexHTML))
+	if errors.Join(noIndex, noPage) == nil {
+		return runner.WithLock(dir, func() error { return os.RemoveAll(dir) })
+	}
+	return nil
+}

@@ -1,0 +1,73 @@
+package nightly
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"slices"
+
+	"github.com/unibus/unibus/reports"
+)
+
+const (
+	// NightsFile is the name of the record in the folder of a night.
+	NightsFile = "nights.json"
+
+	nightsFormat = "unibus-nights/1"
+	keptNights   = 14
+)
+
+// Nights is the record of the last nights.
+type Nights struct {
+	Format string  `json:"format"`
+	Nights []Night `json:"nights"` // the latest first
+}
+
+// A Night is known by its seed: a second attempt replaces the first.
+type Night struct {
+	Seed     uint64            `json:"seed"`
+	Outcomes []reports.Outcome `json:"outcomes"`
+}
+
+// ReadNights returns an empty record if the file does not exist.
+func ReadNights(path string) (n Nights, err error) {
+	text, err := os.ReadFile(path)
+	if errors.Is(err, fs.ErrNotExist) {
+		return Nights{Format: nightsFormat}, nil
+	}
+	if err == nil {
+		err = json.Unmarshal(text, &n)
+	}
+	if err == nil && n.Format != nightsFormat {
+		err = fmt.Errorf("its format is %q, and this version reads %s", n.Format, nightsFormat)
+	}
+	if err != nil {
+		return n, fmt.Errorf("read %s: %w; move it away to begin a new record", path, err)
+	}
+	return n, nil
+}
+
+// Add records a night, and returns the outcomes of the others.
+func (n *Nights) Add(tonight Night) (earlier []reports.Outcome) {
+	others := slices.DeleteFunc(n.Nights, func(other Night) bool { return other.Seed == tonight.Seed })
+	others = others[:min(len(others), keptNights)]
+	for _, other := range others {
+		earlier = append(earlier, other.Outcomes...)
+	}
+	n.Nights = append([]Night{tonight}, others...)
+	return earlier
+}
+
+// Write replaces the file as a whole.
+func (n *Nights) Write(path string) error {
+	text, err := json.Marshal(n)
+	if err != nil {
+		return err
+	}
+	if err := os.WriteFile(path+".new", append(text, '\n'), 0o644); err != nil {
+		return err
+	}
+	return os.Rename(path+".new", path)
+}

@@ -1,0 +1,128 @@
+// Package nightly has the plan of the nightly matrix, and the record of earlier nights.
+package nightly
+
+import (
+	"bytes"
+	_ "embed"
+	"errors"
+	"fmt"
+	"path"
+	"slices"
+	"strings"
+
+	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+// BuiltIn is the project's own plan.
+//
+//go:embed plan.yaml
+var BuiltIn []byte
+
+// A Column is one build, and what is expected of it.
+type Column struct {
+	Build string   `yaml:"build"`
+	Full  bool     `yaml:"full"` // as --full
+	Only  []string `yaml:"only"` // scenarios and families, in place of the default ones
+	Also  []string `yaml:"also"` // the same, in addition
+	Gate  bool     `yaml:"gate"` // the deploy gate must pass
+
+	// Patterns of claim IDs, by scenario.
+	Fails   map[string][]string `yaml:"fails"`
+	MayFail map[string][]string `yaml:"may_fail"`
+}
+
+// Parse reads and checks a plan.
+func Parse(text []byte) (plan []Column, err error) {
+	d := yaml.NewDecoder(bytes.NewReader(text))
+	d.KnownFields(true)
+	if err := d.Decode(&plan); err != nil {
+		return nil, err
+	}
+	if len(plan) == 0 {
+		return nil, errors.New("it names no build")
+	}
+	for i, c := range plan {
+		if slices.ContainsFunc(plan[:i], func(other Column) bool { return other.Build == c.Build }) {
+			return nil, fmt.Errorf("it names %s twice", c.Build)
+		}
+		if err := c.check(); err != nil {
+			return nil, fmt.Errorf("%s: %w", c.Build, err)
+		}
+	}
+	return plan, nil
+}
+
+func (c Column) check() error {
+	names, err := c.Scenarios()
+	if err != nil {
+		return err
+	}
+	for _, listed := range []map[string][]string{c.Fails, c.MayFail} {
+		for name := range listed {
+			if !slices.Contains(names, name) {
+				return fmt.Errorf("it has expected failures of %s, which it does not run", name)
+			}
+		}
+	}
+	return nil
+}
+
+// Scenarios lists the names of those that run on this build.
+func (c Column) Scenarios() (names []string, err error) {
+	kind, _, err := program.Parse(c.Build)
+	if err != nil {
+		return nil, err
+	}
+	for _, words := range append([]string{strings.Join(c.Only, ",")}, c.Also...) {
+		list, err := scenarios.Select(scenarios.All(), words, c.Full)
+		if err != nil {
+			return nil, err
+		}
+		for _, s := range list {
+			if scenarios.AppliesTo(kind, s) && !slices.Contains(names, s.Name) {
+				names = append(names, s.Name)
+			}
+		}
+	}
+	if len(names) == 0 {
+		return nil, errors.New("none of its scenarios applies to it")
+	}
+	return names, nil
+}
+
+// Judge returns nil for the expected outcome, and otherwise a [reports.StatusError]. A known failure excuses
+// no other claim, not even one that it leaves without a verdict.
+func (c Column) Judge(o reports.Outcome) error {
+	known := slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario])
+	surprises := slices.DeleteFunc(slices.Clone(o.Failed), func(id string) bool { return anyMatch(known, id) })
+	mended := slices.DeleteFunc(slices.Clone(c.Fails[o.Scenario]), func(pattern string) bool {
+		return anyMatch([]string{pattern}, o.Failed...)
+	})
+	where := o.Scenario + " on " + c.Build
+	switch {
+	case len(surprises) > 0:
+		return reports.StatusFail.Errorf("%s: %s failed", where, strings.Join(surprises, ", "))
+	case len(o.Failed) == 0 && o.Status != reports.StatusPass:
+		return o.Status.Errorf("%s: %s", where, o.Status.Word())
+	case len(o.Unjudged) > 0:
+		return reports.StatusInconclusive.Errorf("%s: no verdict on %s", where, strings.Join(o.Unjudged, ", "))
+	case len(mended) > 0:
+		return reports.StatusFail.Errorf("%s: %s held, and the plan expects a failure", where, strings.Join(mended, ", "))
+	}
+	return nil
+}
+
+func anyMatch(patterns []string, ids ...string) bool {
+	for _, pattern := range patterns {
+		for _, id := range ids {
+			if matches, _ := path.Match(pattern, id); matches { // a bad pattern excuses nothing
+				return true
+			}
+		}
+	}
+	return false
+}

@@ -1,0 +1,16 @@
+# The columns of the nightly matrix, and the results that are expected of each.
+# Every claim must hold, unless it is listed here by its scenario. An ID may have a *.
+#   fails:     a known weakness. The night is also red if no such claim fails: then update this file.
+#   may_fail:  the same, where timing decides whether it shows.
+- build: membershipd
+  full: true
+  gate: true
+
+- &release
+  build: nats-server@v2.15.3
+  also: [operations, topologies]
+
+- <<: *release
+  build: nats-server@v2.15.4
+
+- build: nats-server@v2.12.1
