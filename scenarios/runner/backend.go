@@ -148,11 +148,15 @@ func (s *session) meetNeeds() {
 		if s.opts.Backend == backend.Auto && b.GOOS == runtime.GOOS && Cannot(processes.Name, sc) == "" {
 			s.cfg.OnProcesses, fate = append(s.cfg.OnProcesses, sc.Name), "on "+processes.Nodes
 		}
-		note := fate + " (" + why + ")"
+		note := fate + ", because " + cmp.Or(b.Missing().Missing(sc.Needs...), why)
 		byNote[note] = append(byNote[note], sc.Name)
 	}
 	for _, note := range slices.Sorted(maps.Keys(byNote)) {
-		s.note("%s: %s", strings.Join(byNote[note], ", "), note)
+		text, command, found := strings.Cut(note, " sudo ")
+		s.note("%s: %s", strings.Join(byNote[note], ", "), text)
+		if found && !s.opts.JSON {
+			_, _ = fmt.Fprintln(s.out, "           sudo", command) // on one line, so that it can be pasted
+		}
 	}
 }
 

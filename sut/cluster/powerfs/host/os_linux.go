@@ -17,32 +17,71 @@ const (
 )
 
 // Unavailable returns why this machine cannot mount these file systems, or "".
-func Unavailable() string {
+func Unavailable() string { return look().unavailable() }
+
+// Unshared returns why other users, such as that of a container, cannot use the mounts, or "".
+func Unshared() string { return look().unshared() }
+
+// setUp is what this user has for FUSE.
+type setUp struct {
+	isRoot     bool
+	device     error
+	helper     string // path of fusermount; "" for none
+	setuid     bool   // of the helper
+	allowOther bool
+}
+
+func look() setUp {
+	s := setUp{isRoot: os.Geteuid() == root, helper: fusermount()}
 	f, err := os.OpenFile(device, os.O_RDWR, 0)
-	if err != nil {
-		return fmt.Sprintf("FUSE cannot be used here: %v; to open it: sudo modprobe fuse && sudo chmod a+rw %s", err, device)
+	s.device = err
+	if err == nil {
+		_ = f.Close() // nothing was written
 	}
-	_ = f.Close() // read-only
-	if os.Geteuid() != root && fusermount() == "" {
-		return "FUSE cannot be used here: fusermount3 is missing; to install it: sudo apt-get install fuse3"
+	if info, err := os.Stat(s.helper); err == nil {
+		s.setuid = info.Mode()&os.ModeSetuid != 0
+	}
+	conf, _ := os.ReadFile(fuseConf) // a missing one allows nothing
+	for line := range strings.Lines(string(conf)) {
+		s.allowOther = s.allowOther || strings.TrimSpace(line) == "user_allow_other"
+	}
+	return s
+}
+
+func (s setUp) unavailable() string {
+	switch {
+	case s.device != nil:
+		return fmt.Sprintf("FUSE cannot be used here: %v%s", s.device, s.remedy())
+	case !s.isRoot && !s.setuid:
+		return "FUSE cannot be used here: mounting needs root, or a setuid fusermount3" + s.remedy()
 	}
 	return ""
 }
 
-// Unshared returns why other users, such as that of a container, cannot use the mounts, or "".
-func Unshared() string {
-	if os.Geteuid() == root {
+func (s setUp) unshared() string {
+	if s.isRoot || s.allowOther {
 		return ""
 	}
-	b, err := os.ReadFile(fuseConf)
-	if err == nil {
-		for line := range strings.Lines(string(b)) {
-			if strings.TrimSpace(line) == "user_allow_other" {
-				return ""
-			}
+	return "containers may not use this user's FUSE mounts" + s.remedy()
+}
+
+// remedy names one command for all that is missing.
+func (s setUp) remedy() string {
+	var steps []string
+	add := func(needed bool, step string) {
+		if needed {
+			steps = append(steps, step)
 		}
 	}
-	return "containers may not use this user's FUSE mounts; to allow it: echo user_allow_other | sudo tee -a " + fuseConf
+	add(errors.Is(s.device, os.ErrNotExist), "modprobe fuse")
+	add(s.device != nil && !s.isRoot, "chmod a+rw "+device)
+	add(!s.isRoot && s.helper == "", "apt-get install fuse3")
+	add(!s.isRoot && s.helper != "" && !s.setuid, "chmod u+s "+s.helper)
+	add(!s.isRoot && !s.allowOther, "echo user_allow_other >>"+fuseConf)
+	if len(steps) == 0 {
+		return ""
+	}
+	return "; to allow it: sudo sh -c '" + strings.Join(steps, " && ") + "'"
 }
 
 // fusermount returns the path of the helper that mounts for ordinary users, or "".
