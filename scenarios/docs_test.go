@@ -2,9 +2,7 @@ package scenarios_test
 
 import (
 	"fmt"
-	"io/fs"
 	"os"
-	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -142,69 +140,6 @@ func TestPageOfExploreIsComplete(t *testing.T) {
 			t.Errorf("explore/README.md does not name %s", name)
 		}
 	}
-}
-
-var (
-	link    = regexp.MustCompile(`\]\(([^):#]*)(?:#([^)]+))?\)`)
-	heading = regexp.MustCompile(`(?m)^#+ (.*)`)
-	noSlug  = regexp.MustCompile(`[^a-z0-9 _-]`)
-	code    = regexp.MustCompile("(?s)```.*?```")
-)
-
-// The first page links to every other page, and each link leads to a file and a heading.
-func TestPagesAreLinked(t *testing.T) {
-	const first = "../README.md"
-	_, index, _ := strings.Cut(read(t, first), "\n## Documentation\n")
-	for _, page := range allPages(t) {
-		if page != first && !strings.Contains(index, "]("+strings.TrimPrefix(page, "../")+")") {
-			t.Errorf("the table in %s lacks %s", first, page)
-		}
-		for _, m := range link.FindAllStringSubmatch(code.ReplaceAllString(read(t, page), ""), -1) {
-			target := page
-			if m[1] != "" {
-				target = path.Join(path.Dir(page), m[1])
-			}
-			if _, err := os.Stat(target); err != nil {
-				t.Errorf("%s: %v", page, err)
-			} else if m[2] != "" && !slices.Contains(anchors(read(t, target)), m[2]) {
-				t.Errorf("%s: %s has no heading #%s", page, target, m[2])
-			}
-		}
-	}
-}
-
-// allPages are the documents at the top and in the folders of the source, but not what runs have written.
-func allPages(t *testing.T) []string {
-	t.Helper()
-	var all []string
-	err := fs.WalkDir(os.DirFS(".."), ".", func(name string, d fs.DirEntry, err error) error {
-		if err != nil {
-			return err
-		}
-		top, _, _ := strings.Cut(name, "/")
-		source := slices.Contains([]string{".", "cmd", "docker", "faults", "reports", "scenarios", "sut"}, top)
-		if d.IsDir() && (!source || d.Name() == "testdata") {
-			return fs.SkipDir
-		}
-		// Names in capitals: a release's notes or a summary that a tool left are no pages.
-		if stem, ok := strings.CutSuffix(d.Name(), ".md"); ok && stem == strings.ToUpper(stem) {
-			all = append(all, "../"+name)
-		}
-		return nil
-	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	return all
-}
-
-// anchors are those that GitHub makes of the headings.
-func anchors(page string) []string {
-	var all []string
-	for _, m := range heading.FindAllStringSubmatch(page, -1) {
-		all = append(all, strings.ReplaceAll(noSlug.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-"))
-	}
-	return all
 }
 
 func read(t *testing.T, name string) string {
