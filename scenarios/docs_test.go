@@ -132,12 +132,12 @@ func TestPageOfTheBugsIsTrue(t *testing.T) {
 
 // The page of explore has a row for each of its faults and workloads.
 func TestPageOfExploreIsComplete(t *testing.T) {
-	named := namesIn(t, "explore/README.md")
+	named := namesIn(t, "explore/SEARCH.md")
 	usual, optional := explore.Workloads(cluster.Membershipd)
 	verbs, more := explore.Verbs()
 	for _, name := range slices.Concat(verbs, more, usual, optional) {
 		if !named[name] {
-			t.Errorf("explore/README.md does not name %s", name)
+			t.Errorf("explore/SEARCH.md does not name %s", name)
 		}
 	}
 }

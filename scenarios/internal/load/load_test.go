@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"os"
 	"slices"
 	"strings"
 	"testing"
@@ -226,15 +225,5 @@ func TestClaimsKnowWhatElseChangesTheStream(t *testing.T) {
 		if checkers != c.checkers || !strings.Contains(unexamined, c.unexamined) || c.unexamined == "" && unexamined != "" {
 			t.Errorf("%s: %q, and not examined %q; want %q and %q", name, checkers, unexamined, c.checkers, c.unexamined)
 		}
-	}
-}
-
-func TestThePageHasTheList(t *testing.T) {
-	page, err := os.ReadFile("../../experiment/WORKLOADS.md")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !strings.Contains(string(page), load.Table()) {
-		t.Errorf("WORKLOADS.md does not have the table:\n%s", load.Table())
 	}
 }

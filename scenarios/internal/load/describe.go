@@ -7,20 +7,6 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Table is the list as a Markdown table.
-func Table() string {
-	var b strings.Builder
-	b.WriteString("| `do` | `to` | what it does, and what must hold | options, with their defaults |\n|---|---|---|---|\n")
-	for _, d := range All() {
-		name := "`" + d.Name + "`"
-		if d.Former != "" {
-			name += " (or `" + d.Former + "`)"
-		}
-		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, d.Target(), d.Summary(), d.optionKeys())
-	}
-	return b.String()
-}
-
 // Target describes what Spec.To names, with its default: "stream (ORDERS)".
 func (d Definition) Target() string {
 	if d.Default == "" {
@@ -35,19 +21,6 @@ func (d Definition) Summary() string {
 		return d.Doc
 	}
 	return "membershipd: " + d.Doc
-}
-
-func (d Definition) optionKeys() string {
-	var all []string
-	for _, o := range d.Options() {
-		switch key := "`" + o.Key + "`"; {
-		case o.Needed:
-			all = append(all, key+" (needed)")
-		default:
-			all = append(all, strings.TrimSpace(key+" "+o.Default))
-		}
-	}
-	return strings.Join(all, ", ")
 }
 
 // String is such as "messages a second and client (default 10, at most 10000)".
