@@ -34,24 +34,21 @@ func TestReadmeListsEveryFault(t *testing.T) {
 	}
 }
 
+// tables has a row for each group and kind of target. 'chaos list --faults' prints the parameters.
 func tables() string {
-	var groups []string
-	rows := map[string]string{}
+	var rows []string
+	names := map[string][]string{}
 	for _, d := range faults.Definitions() {
-		if rows[d.Group] == "" {
-			groups = append(groups, d.Group)
+		row := fmt.Sprintf("%s | %s", d.Group, cmp.Or(d.On, "nodes"))
+		if names[row] == nil {
+			rows = append(rows, row)
 		}
-		var params []string
-		for _, p := range d.Parameters() {
-			params = append(params, "`"+strings.Replace(p.String(), ":", "`:", 1))
-		}
-		rows[d.Group] += fmt.Sprintf("| `%s` | %s | %s | %s |\n", d.Name, cmp.Or(d.On, "nodes"), d.Doc,
-			strings.Join(params, "<br>"))
+		names[row] = append(names[row], "`"+d.Name+"`")
 	}
 	var b strings.Builder
-	for _, g := range groups {
-		_, _ = fmt.Fprintf(&b, "\n### %s%s\n\n| name | target | what it does | parameters |\n|---|---|---|---|\n%s",
-			strings.ToUpper(g[:1]), g[1:], rows[g])
+	b.WriteString("\n| group | target | names |\n|---|---|---|\n")
+	for _, row := range rows {
+		_, _ = fmt.Fprintf(&b, "| %s | %s |\n", row, strings.Join(names[row], ", "))
 	}
-	return strings.ReplaceAll(b.String(), "*", `\*`)
+	return b.String()
 }
