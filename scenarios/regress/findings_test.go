@@ -40,9 +40,9 @@ func TestFindings(t *testing.T) {
 	if *generated {
 		files, err = filepath.Glob("testdata/generated/*.json")
 	}
-	readme, errReadme := os.ReadFile("README.md")
-	if err != nil || errReadme != nil || len(files) == 0 {
-		t.Fatalf("%d findings: %v, %v", len(files), err, errReadme)
+	page, errPage := os.ReadFile("FINDINGS.md")
+	if err != nil || errPage != nil || len(files) == 0 {
+		t.Fatalf("%d findings: %v, %v", len(files), err, errPage)
 	}
 	const daemon = "membershipd"
 	built := builds{}
@@ -62,8 +62,8 @@ func TestFindings(t *testing.T) {
 			if *older || strings.HasSuffix(f.Build, "@"+program.LatestServer) {
 				mustFail(t, built.setup(t, f.Target), f, file)
 			}
-			if !strings.Contains(string(readme), file) {
-				t.Error("README.md does not link to this finding")
+			if !strings.Contains(string(page), file) {
+				t.Error("FINDINGS.md does not link to this finding")
 			}
 		})
 	}

@@ -2205,12 +2205,12 @@ bugs:
 
 - id: kill-unsynced
   what: a node that was killed before a sync acknowledges that Raft entry, and a power failure then takes it
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: chunks-reordered
   what: nats.go repeats the refused chunks of an object in any order, so that no read of it succeeds
-  link: scenarios/regress/README.md#too-rare-for-a-test
+  link: scenarios/regress/FINDINGS.md#too-rare-for-a-test
   releases: [v2.15.3..]
 
 - id: fsync-ignored
@@ -2245,7 +2245,7 @@ bugs:
 
 - id: expired-replayed
   what: a replica stores expired messages again from its Raft log, and keeps them for another max_age
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: purge-keep
@@ -2295,7 +2295,7 @@ bugs:
 
 - id: power-hole
   what: a power failure leaves unwritten pages inside a block, and the replica does not refill them from its log
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: memory-leaderless
@@ -2343,7 +2343,7 @@ bugs:
 
 - id: last-deleted
   what: the deliver policy last begins at the first message if the last block of its filter has lost all matches
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: queue-refiltered
@@ -2358,12 +2358,12 @@ bugs:
 
 - id: pending-refiltered
   what: num_pending does not follow the stream after an edit has removed the consumer's filter
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: queue-bounce
   what: a node whose queue subscriber has just left routes the message back, so it comes late or twice
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: paced-skip
@@ -2373,20 +2373,20 @@ bugs:
 
 - id: recreated-consumer
   what: a node that replays the deletion and a new creation of a consumer takes them for an edit, and stays unready
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: purge-floor
   what: a filtered purge moves the ack floor of a consumer past messages of other subjects
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: redelivered-stays
   what: with the ack policy all, a replica of a consumer goes on counting an acknowledged message as redelivered
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
 - id: deleted-twice
   what: after a crash, a stream's info lists and counts some deleted sequences twice
-  link: scenarios/regress/README.md#findings-of-the-generator
+  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]

@@ -79,7 +79,7 @@ func TestPageFollowsTheTable(t *testing.T) {
 	}
 	text := string(content)
 	generated := regexp.MustCompile(`(?s)<!-- generated -->\n.*<!-- end -->\n`)
-	want := "<!-- generated -->\n" + criticalBugs() + "\n<!-- end -->\n"
+	want := "<!-- generated -->\n" + severities() + "\n<!-- end -->\n"
 	if *update {
 		text = generated.ReplaceAllLiteralString(text, want)
 		if err := os.WriteFile(page, []byte(text), 0o644); err != nil {
@@ -89,34 +89,24 @@ func TestPageFollowsTheTable(t *testing.T) {
 	if generated.FindString(text) != want {
 		t.Error("the page is outdated: go test ./sut/internal/serverbugs -update")
 	}
-	written := strings.ReplaceAll(generated.ReplaceAllString(text, ""), "`", "")
+	findings, err := os.ReadFile(root + "scenarios/regress/FINDINGS.md")
+	if err != nil {
+		t.Fatal(err)
+	}
+	written := strings.ReplaceAll(text+string(findings), "`", "")
 	for _, b := range serverbugs.All() {
 		ours := len(b.Shown) > 0 || b.Severity == ""
 		if ours && !regexp.MustCompile(b.ID+`\b.*`+regexp.QuoteMeta(b.What)).MatchString(written) {
-			t.Errorf("the page has no row for %s that says %q", b.ID, b.What)
+			t.Errorf("the pages have no row for %s that says %q", b.ID, b.What)
 		}
 	}
 }
 
-func criticalBugs() string {
-	var rows strings.Builder
+func severities() string {
 	n := map[string]int{}
 	for _, b := range serverbugs.All() {
-		if n[b.Severity]++; b.Severity != "critical" {
-			continue
-		}
-		var spans []string
-		for _, s := range b.Releases {
-			spans = append(spans, s.From[1:]+" → "+b.FixedIn(s.From)[1:])
-		}
-		if b.Estimated {
-			spans[0] = "about " + spans[0]
-		}
-		fmt.Fprintf(&rows, "| %s | %s | %s | [%s](%s) |\n",
-			strings.Join(spans, ", "), b.What, strings.Join(b.Needs, ", "), b.ID,
-			strings.TrimPrefix(b.Link, "scenarios/regress/"))
+		n[b.Severity]++
 	}
-	return fmt.Sprintf("The table has %d notes, %d warnings, and these %d critical bugs:\n\n"+
-		"| from → fixed in | what happens | needs | bug |\n|---|---|---|---|\n%s",
-		n["note"], n["warning"], n["critical"], &rows)
+	return fmt.Sprintf("The table has %d notes, %d warnings, and %d critical bugs.",
+		n["note"], n["warning"], n["critical"])
 }
