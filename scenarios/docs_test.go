@@ -34,18 +34,55 @@ func TestContributingShowsTheExample(t *testing.T) {
 	}
 }
 
-// README.md shows what 'chaos coverage' prints.
+// README.md links to what 'chaos coverage' prints, and shows what is not tested.
 func TestReadmeShowsTheCoverage(t *testing.T) {
 	rows, err := coverage.Of(scenarios.All())
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := os.ReadFile("README.md")
+	table := coverage.Table(rows)
+	if read(t, "testdata/coverage.txt") != table {
+		t.Errorf("outdated: go run ./cmd/chaos coverage > scenarios/testdata/coverage.txt\n%s", table)
+	}
+	_, untested, _ := strings.Cut(table, "\n\n")
+	if !strings.Contains(read(t, "README.md"), untested+"\n") {
+		t.Errorf("README.md does not say:\n%s", untested)
+	}
+}
+
+// The map at the top of README.md has every folder, and no folder or file that does not exist.
+func TestReadmeMapsTheFolder(t *testing.T) {
+	_, tree, _ := strings.Cut(code.FindString(read(t, "README.md")), "scenarios/\n")
+	mapped := map[string]bool{}
+	for _, name := range regexp.MustCompile(`[\w/]+(/|\.go)`).FindAllString(tree, -1) {
+		if _, err := os.Stat(name); err != nil {
+			t.Errorf("the map in README.md: %v", err)
+		}
+		top, _, _ := strings.Cut(name, "/")
+		mapped[top] = true
+	}
+	sources, err := fs.Glob(os.DirFS("."), "*/*.go")
 	if err != nil {
 		t.Fatal(err)
 	}
-	if table := coverage.Table(rows); !strings.Contains(string(b), table) {
-		t.Errorf("README.md does not show what 'go run ./cmd/chaos coverage' prints:\n%s", table)
+	for _, source := range sources {
+		if !mapped[path.Dir(source)] {
+			t.Fatalf("the map in README.md lacks %s/", path.Dir(source))
+		}
+	}
+}
+
+// Each open finding has a row with its cause.
+func TestOpenFindingsAreExplained(t *testing.T) {
+	files, err := fs.Glob(os.DirFS("regress"), "testdata/open/*.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	page := read(t, "regress/OPEN.md")
+	for _, file := range files {
+		if !strings.Contains(page, "]("+file+") | ") {
+			t.Errorf("regress/OPEN.md has no row for %s", file)
+		}
 	}
 }
 
