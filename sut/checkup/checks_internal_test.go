@@ -96,7 +96,7 @@ func TestChecks(t *testing.T) {
 }
 
 func TestReadmeListsTheChecks(t *testing.T) {
-	b, err := os.ReadFile("README.md")
+	b, err := os.ReadFile("CHECKS.md")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -109,6 +109,6 @@ func TestReadmeListsTheChecks(t *testing.T) {
 	}
 	slices.Sort(listed)
 	if !slices.Equal(listed, slices.Sorted(slices.Values(IDs()))) {
-		t.Errorf("README.md lists\n%q, and the checks are\n%q", listed, IDs())
+		t.Errorf("CHECKS.md lists\n%q, and the checks are\n%q", listed, IDs())
 	}
 }
