@@ -27,7 +27,7 @@ const (
 // controlDocument describes the control API, with a heading for each endpoint.
 const controlDocument = "../membershipd/control/README.md"
 
-var endpointHeading = regexp.MustCompile("(?m)^### `([a-z0-9.]+)`$")
+var endpointRow = regexp.MustCompile("(?m)^[|] `([a-z]+[.][a-z]+)` [|]")
 
 // errNoModule means that the version can be neither found in a cache nor downloaded.
 var errNoModule = errors.New("the module cannot be had")
@@ -334,8 +334,9 @@ func testMicro(t *testing.T, n tool) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	for _, m := range endpointHeading.FindAllStringSubmatch(string(doc), -1) {
-		documented = append(documented, m[1], control.At(m[1], found.Info.Metadata["node"]))
+	for _, m := range endpointRow.FindAllStringSubmatch(string(doc), -1) {
+		subject := "unibus.v1." + m[1]
+		documented = append(documented, subject, control.At(subject, found.Info.Metadata["node"]))
 	}
 	slices.Sort(registered)
 	slices.Sort(documented)

@@ -100,41 +100,20 @@ func constants(t *testing.T, prefix, typed string) []string {
 	return values
 }
 
-// section is an endpoint in the document.
-type section struct {
-	subject  string
-	text     string
-	examples []example
-}
+// endpoint is a row of the document's table. request and answer name Go types.
+type endpoint struct{ subject, who, request, answer string }
 
-type example struct {
-	part, typ string // "Request" or "Answer", and the Go type
-	body      string
-}
+var endpointRow = regexp.MustCompile("(?m)^[|] `([a-z]+[.][a-z]+)` [|](.*)[|] (\\w+) [|] (\\w+) [|]$")
 
-var (
-	heading = regexp.MustCompile("(?m)^### `([a-z0-9.]+)`$")
-	block   = regexp.MustCompile("(?s)(Request|Answer) \\(`(\\w+)`\\):\n\n```json\n(.*?)\n```")
-)
-
-func sections(t *testing.T) []section {
+func endpoints(t *testing.T) []endpoint {
 	t.Helper()
 	b, err := os.ReadFile(readme)
 	if err != nil {
 		t.Fatal(err)
 	}
-	var all []section
-	marks := heading.FindAllStringSubmatchIndex(string(b), -1)
-	for i, m := range marks {
-		end := len(b)
-		if i+1 < len(marks) {
-			end = marks[i+1][0]
-		}
-		s := section{subject: string(b[m[2]:m[3]]), text: string(b[m[1]:end])}
-		for _, e := range block.FindAllStringSubmatch(s.text, -1) {
-			s.examples = append(s.examples, example{part: e[1], typ: e[2], body: e[3]})
-		}
-		all = append(all, s)
+	var all []endpoint
+	for _, m := range endpointRow.FindAllStringSubmatch(string(b), -1) {
+		all = append(all, endpoint{"unibus.v1." + m[1], strings.TrimSpace(m[2]), m[3], m[4]})
 	}
 	return all
 }
@@ -144,9 +123,9 @@ func sections(t *testing.T) []section {
 func TestEverythingIsDocumented(t *testing.T) {
 	want := constants(t, "Subject", "")
 	var have []string
-	for _, s := range sections(t) {
+	for _, s := range endpoints(t) {
 		have = append(have, s.subject)
-		if !strings.Contains(s.text, "\nWho: ") {
+		if s.who == "" {
 			t.Errorf("%s: it does not say who may call it", s.subject)
 		}
 	}
@@ -172,29 +151,35 @@ func TestEverythingIsDocumented(t *testing.T) {
 
 // TestExamples requires that each example is exactly the JSON of its Go type.
 func TestExamples(t *testing.T) {
-	for _, s := range sections(t) {
-		if len(s.examples) != 2 || s.examples[0].part != "Request" || s.examples[1].part != "Answer" {
-			t.Errorf("%s: want one request and one answer, there are %d examples", s.subject, len(s.examples))
-		}
-		for _, e := range s.examples {
-			make, ok := types[e.typ]
+	b, err := os.ReadFile("examples.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	var examples map[string]json.RawMessage
+	if err := json.Unmarshal(b, &examples); err != nil {
+		t.Fatal(err)
+	}
+	for _, s := range endpoints(t) {
+		for _, typ := range []string{s.request, s.answer} {
+			body := examples[typ]
+			make, ok := types[typ]
 			if !ok {
-				t.Errorf("%s: the type %s is not known", s.subject, e.typ)
+				t.Errorf("%s: the type %s is not known", s.subject, typ)
 				continue
 			}
 			value := make()
-			d := json.NewDecoder(strings.NewReader(e.body))
+			d := json.NewDecoder(bytes.NewReader(body))
 			d.DisallowUnknownFields()
 			if err := d.Decode(value); err != nil {
-				t.Errorf("%s: the example of %s: %v", s.subject, e.typ, err)
+				t.Errorf("%s: the example of %s: %v", s.subject, typ, err)
 				continue
 			}
 			again, err := json.Marshal(value)
 			if err != nil {
 				t.Fatal(err)
 			}
-			if !reflect.DeepEqual(generic(t, []byte(e.body)), generic(t, again)) {
-				t.Errorf("%s: the example of %s is\n%s\nand the type makes of it\n%s", s.subject, e.typ, e.body, again)
+			if !reflect.DeepEqual(generic(t, body), generic(t, again)) {
+				t.Errorf("%s: the example of %s is\n%s\nand the type makes of it\n%s", s.subject, typ, body, again)
 			}
 		}
 	}
