@@ -42,7 +42,7 @@ archives:
       - { src: "sut/deploy/cluster/*.sh", dst: cluster, strip_parent: true }
       - { src: sut/deploy/cluster/lib.bash, dst: cluster, strip_parent: true }
       - { src: sut/deploy/cluster/nodes.env, dst: cluster, strip_parent: true }
-      - { src: sut/deploy/cluster/README.md, dst: cluster, strip_parent: true }
+      - { src: "sut/deploy/cluster/*.md", dst: cluster, strip_parent: true }
       - { src: sut/deploy/cluster/membershipd.service, dst: cluster, strip_parent: true }
       - { src: "sut/deploy/cluster/membershipd-backup.*", dst: cluster, strip_parent: true }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: monitoring, strip_parent: true }
@@ -79,7 +79,7 @@ nfpms:
       - { src: sut/deploy/packages/sysusers.conf, dst: /usr/lib/sysusers.d/membershipd.conf }
       - { src: sut/deploy/packages/membershipd.env, dst: /etc/unibus/membershipd.env, type: config|noreplace }
       - { src: sut/deploy/packages/backup.env, dst: /etc/unibus/backup.env, type: config|noreplace }
-      - { src: sut/deploy/cluster/README.md, dst: /usr/share/doc/membershipd/README.md }
+      - { src: "sut/deploy/cluster/*.md", dst: /usr/share/doc/membershipd/ }
       - { src: sut/deploy/alerts/unibus.rules.yml, dst: /usr/share/doc/membershipd/unibus.rules.yml }
       - src: sut/deploy/alerts/former-names/unibus.rules.yml
         dst: /usr/share/doc/membershipd/former-names/unibus.rules.yml

@@ -46,7 +46,7 @@ type hosts interface {
 	ReplaceHost(ctx context.Context, id cluster.NodeID) error
 }
 
-// Scenario is the rehearsal. Its steps have the order of the runbook's chapters.
+// Scenario is the rehearsal. Its steps are the tasks of the runbook.
 func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "deploy-rehearsal", Family: "deploy-rehearsal", Only: cluster.Membershipd, Hosts: true, Nightly: true,

@@ -2,7 +2,7 @@
 #
 # Scrape /metrics of all nodes of a cluster with one job whose name begins with "unibus". A second
 # cluster needs a second job. The annotation "summary" says what is wrong, "runbook" what to do.
-# The scripts and sections that the texts name are in sut/deploy/cluster/README.md.
+# sut/deploy/cluster/README.md leads to the scripts and sections that the texts name.
 # If your routes and silences use the names of release 5da7d72, load the file in former-names/ instead.
 groups:
   - name: unibus-cluster

@@ -737,12 +737,40 @@ func TestUnitAllowsEnoughFiles(t *testing.T) {
 	}
 }
 
+// runbook joins all pages. The title of each becomes the heading of a section.
+func (d desk) runbook() string {
+	d.t.Helper()
+	pages, err := filepath.Glob("*.md")
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	var all strings.Builder
+	for _, name := range pages {
+		all.WriteString("\n#" + d.read(name))
+	}
+	return all.String()
+}
+
+// Installed alert rules and units send an operator to these sections by way of README.md.
+func TestRunbookLeadsToTheSectionsOfAlerts(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, filled)
+	first, all := d.read("README.md"), d.runbook()
+	for _, title := range []string{"A clock was wrong", "A store is damaged", "Backup and restore", "Messages are lost",
+		"Rebuild a node from the others", "Replace a CA", "Replace a dead host", "Replicas differ"} {
+		anchor := "#" + strings.ReplaceAll(strings.ToLower(title), " ", "-")
+		if !strings.Contains(first, anchor+")") || !strings.Contains(all, "# "+title+"\n") {
+			t.Errorf("README.md does not lead to a section %q", title)
+		}
+	}
+}
+
 // TestRunbookIsAboutTheseScripts: the runbook names only scripts and options that exist, and marks
 // every command with --yes.
 func TestRunbookIsAboutTheseScripts(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t, filled)
-	page := d.read("README.md")
+	page := d.runbook()
 	usage := map[string]string{}
 	for _, s := range scripts {
 		usage[s] = d.must(s, "--help")

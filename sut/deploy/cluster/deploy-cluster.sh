@@ -240,7 +240,7 @@ check_secrets() {
 	done
 	if [[ -n ${SETTING[FIRST_SITE]:-} ]]; then
 		for f in site.nk first-site.crt; do
-			[[ -s $secrets/$f ]] || die "$secrets/$f is missing: FIRST_SITE needs it, see \"A second site\" in README.md"
+			[[ -s $secrets/$f ]] || die "$secrets/$f is missing: FIRST_SITE needs it, see SITES.md"
 		done
 	fi
 	for node in "${CHOSEN[@]}"; do
@@ -271,7 +271,8 @@ stage() {
 			;;
 		config)
 			settings_of "$node" >"$dir/membershipd.env"
-			cp "$here"/{"$service",membershipd-backup.{service,timer},README.md} "$secrets/cluster.pass" "$dir/"
+			cp "$here"/{"$service",membershipd-backup.{service,timer}} "$secrets/cluster.pass" "$dir/"
+			cp "$here"/{README,SETUP,USERS,MAINTENANCE,KEYS,BACKUP,SITES,REPAIRS}.md "$dir/"
 			if [[ $node == "${SETTING[BACKUP_NODE]:-}" ]]; then backup_settings >"$dir/backup.env"; fi
 			for f in $optional; do
 				if [[ -e $secrets/$f ]]; then cp "$secrets/$f" "$dir/"; fi
@@ -342,7 +343,7 @@ place_config() {
 	cat <<EOF
 install -d -m 0755 $config
 install -m 0644 $prefix/incoming/membershipd.env $config/
-install -m 0644 $prefix/incoming/README.md $prefix/
+install -m 0644 $prefix/incoming/*.md $prefix/
 install -d -o unibus -g unibus -m 0700 $config/secrets
 for f in cluster.pass $optional; do
 	if test -e $prefix/incoming/\$f; then
