@@ -3,7 +3,7 @@
 //
 // nats-server drops the rest of a block at the first record that does not verify. It says nothing
 // and may then lead with what is left. So a node verifies every block before the server first reads
-// it: at the start, or after a clean stop when the server opens it. README.md has the reasoning. The
+// it: at the start, or after a clean stop when the server opens it. DAMAGE.md has the reasoning. The
 // node decides for each hole in each stream and Raft log, whatever else is damaged and whichever
 // nodes run:
 //
