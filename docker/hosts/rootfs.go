@@ -11,6 +11,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
@@ -157,7 +158,11 @@ func bootstrap(ctx context.Context, dir, path string) (err error) {
 	defer func() { err = errors.Join(err, os.RemoveAll(work)) }()
 	root, part := filepath.Join(work, "root"), filepath.Join(work, "part.tar")
 	for _, args := range commands(root, part) {
-		out, err := exec.CommandContext(ctx, args[0], args[1:]...).CombinedOutput()
+		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+		cmd.Env = append(cmd.Environ(),
+			"TMPDIR=/tmp") // the users of a namespace cannot enter that of a run
+		cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Minute // to clean up
+		out, err := cmd.CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("build a host's system: %s: %w: %s", args[0], err, tail(string(out)))
 		}
