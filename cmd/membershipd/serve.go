@@ -63,6 +63,7 @@ one of its guarantees or that contradicts a flag. It reads the file only when it
 				return checkSettings(c.OutOrStdout(), cfg, f.config != "")
 			}
 			warnOfClientVariables(cfg.Log, getenv)
+			cfg.EndOnDamage = true // see restartToRepair
 			d, err := membershipd.New(cfg)
 			if err != nil {
 				return err

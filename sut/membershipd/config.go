@@ -82,6 +82,7 @@ type Config struct {
 	Version      string
 	Encryption   Encryption // see ReadSettings
 
+	EndOnDamage   bool          // Run returns repair.ErrDamaged even if it could repair in this process
 	ScrubRate     int64         // bytes a second that the scrub reads; 0 for no scrub
 	ScrubInterval time.Duration // between two of its passes
 

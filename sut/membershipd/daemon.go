@@ -11,7 +11,7 @@
 //	    -> run the control plane                         (packages monitor, streams, users, api)
 //	    -> ctx ends:          stop the API, move clients away (lame duck), return nil
 //	    -> disk or JetStream lost, clock wrong: return an error; a supervisor starts the daemon again
-//	    -> damage found:      return repair.ErrDamaged; the command starts the daemon again
+//	    -> damage found:      stop the server and begin again, or return repair.ErrDamaged
 //
 // A node without a quorum stays up, reports why it is not ready, and keeps trying. Only the very
 // first start needs all nodes, unless [Config.NewCluster] is set.
@@ -111,6 +111,7 @@ type Daemon struct {
 	vacancies vacancies    // only the evaluator uses it
 
 	unfinished []<-chan struct{} // tasks that did not end in time; only Run uses it
+	serverGone bool              // the embedded server has stopped in order; only Run uses it
 }
 
 // node holds what exists only while the embedded server runs.
@@ -135,8 +136,12 @@ func New(cfg Config) (*Daemon, error) {
 		return nil, err
 	}
 	_ = cfg.translateOnDamage() // Check has tried it
+	return newDaemon(cfg, make(chan struct{}, 1)), nil
+}
+
+func newDaemon(cfg Config, reloads chan struct{}) *Daemon {
 	d := &Daemon{cfg: cfg, now: time.Now, log: cfg.logger().With("node", cfg.Name),
-		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: make(chan struct{}, 1),
+		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: reloads,
 		beats: monitor.NewHeartbeats(cfg.Name), routesChanged: failover.NewSignal()}
 	d.foreign, _ = foreignStreams(cfg.DataDir)
 	d.clocks = clock.New(clock.Config{
@@ -156,12 +161,24 @@ func New(cfg Config) (*Daemon, error) {
 		ScrubRate: cfg.ScrubRate, ScrubInterval: cfg.ScrubInterval}, d.log)
 	d.metrics = newMetrics(d)
 	d.eval = monitor.NewEvaluator(d.log, d.collect, d.changed)
-	return d, nil
+	return d
 }
 
 // Run runs the node. It returns nil if ctx ended it, and an error otherwise.
+//
+// When the scrub finds damage, Run stops the embedded server, repairs the store and starts a new server.
+// A server that has met the damage itself cannot be stopped. Run then returns [repair.ErrDamaged], and
+// the data directory stays locked: end the process at once.
 func (d *Daemon) Run(ctx context.Context) error {
 	err := d.run(ctx)
+	for last := d; errors.Is(err, errTurn) && last.leftStore() && !d.cfg.EndOnDamage; {
+		if ctx.Err() != nil {
+			return nil
+		}
+		d.log.Warn("this node restarts", "why", err)
+		last = newDaemon(d.cfg, d.reloads)
+		err = last.run(ctx)
+	}
 	if ended := ctx.Err(); ended != nil && errors.Is(err, ended) {
 		d.log.Info("this node was stopped while it started", "interrupted", err)
 		return nil
@@ -256,8 +273,14 @@ func (d *Daemon) run(ctx context.Context) error {
 	if err = d.runServer(ctx, life, secrets); err != nil && !errors.Is(err, repair.ErrDamaged) {
 		d.noteFailure()
 	}
+	if d.guard.Stuck() || errors.Is(err, repair.ErrDamaged) && !d.serverGone {
+		d.unfinished = append(d.unfinished, make(chan struct{})) // that server ends only with the process
+	}
 	return err
 }
+
+// leftStore reports whether nothing of a daemon that has run can touch the store again.
+func (d *Daemon) leftStore() bool { return d.serverGone && len(d.unfinished) == 0 && !d.guard.Stuck() }
 
 // await waits for the tasks, but at most taskGrace: one of them may wait for a hanging disk.
 func (d *Daemon) await(tasks *sync.WaitGroup) {
@@ -699,6 +722,7 @@ func (d *Daemon) lameDuck(srv *server.Server) {
 		_, _ = await.AtMost(stopGrace, func() { closeClients(srv) })
 		d.shutdownWithin(srv)
 	default:
+		d.serverGone = true
 		d.noteCleanStop()
 	}
 }

@@ -1,11 +1,17 @@
 package membershipd
 
 import (
+	"encoding/json"
+	"errors"
+	"net/http"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -32,7 +38,7 @@ func TestFastStartOpensNoOldBlock(t *testing.T) {
 
 func TestScrubHealsAnEncryptedStore(t *testing.T) {
 	t.Parallel()
-	c := withOldBlocks(t, func(c *Config) { c.ScrubInterval, c.Encryption.Key = time.Second, "a key" })
+	c := withOldBlocks(t, func(c *Config) { c.ScrubInterval, c.Encryption.Key, c.EndOnDamage = time.Second, "a key", true })
 	c.stop(1) // syncs all blocks; a server that waits to sync a damaged one ends only with its process
 	c.start(1)
 	c.ready(1)
@@ -46,6 +52,53 @@ func TestScrubHealsAnEncryptedStore(t *testing.T) {
 	c.ready(0, 1, 2)
 	if s := c.nodes[1].status().Store; len(s.Repaired) != 1 || len(s.Lost) > 0 || c.holds(1, oldStream) != oldMessages {
 		t.Errorf("n2 has %d messages, and its status says %+v", c.holds(1, oldStream), s)
+	}
+}
+
+func TestRunGoesOnAfterARepair(t *testing.T) {
+	t.Parallel()
+	c := withOldBlocks(t, func(c *Config) { c.ScrubInterval = time.Second })
+	c.stop(1) // syncs all blocks
+	c.start(1)
+	c.ready(1)
+	filled := time.Now()
+	untilTrue(t, "a pass finds nothing", func() bool { return c.nodes[1].status().Store.Scrub.LastPass.After(filled) })
+	flipInFirstBlock(t, c.confs[1].DataDir, streams.AccountControl, oldStream)
+	untilTrue(t, "n2 is repaired and ready", func() bool {
+		resp, err := http.Get("http://" + c.confs[1].HTTPListen + "/statusz")
+		if err != nil {
+			return false
+		}
+		defer func() { _ = resp.Body.Close() }()
+		var s health.Status
+		return json.NewDecoder(resp.Body).Decode(&s) == nil && s.Ready && len(s.Store.Repaired) == 1
+	})
+	c.stop(1) // fails if Run has returned an error
+	c.start(1)
+	c.ready(1)
+	if s := c.nodes[1].status().Store; len(s.Lost) > 0 || c.holds(1, oldStream) != oldMessages {
+		t.Errorf("n2 has %d messages, and its status says %+v", c.holds(1, oldStream), s)
+	}
+}
+
+func TestServerThatMetDamageKeepsTheDataDirectory(t *testing.T) {
+	t.Parallel()
+	c := withOldBlocks(t, func(c *Config) { c.ScrubRate = 0 })
+	c.stop(1)
+	d, err := New(c.confs[1])
+	if err != nil {
+		t.Fatal(err)
+	}
+	ended := make(chan error, 1)
+	go func() { ended <- d.Run(t.Context()) }()
+	untilTrue(t, "n2 is ready", func() bool { return d.eval.View().Ready })
+	d.fail(repair.ErrDamaged) // as the guard does; a server that is really frozen would outlive the test
+	if err := <-ended; !errors.Is(err, repair.ErrDamaged) {
+		t.Fatalf("Run returns %v", err)
+	}
+	runtime.GC() // closes files that nothing refers to
+	if _, err := lockDataDir(c.confs[1].DataDir); err == nil {
+		t.Error("a second daemon may use the store")
 	}
 }
 

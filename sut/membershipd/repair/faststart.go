@@ -42,9 +42,12 @@ func (g *Guard) NoteCleanStop() error {
 	return durable.Replace(filepath.Join(g.cfg.DataDir, cleanStopFile), b)
 }
 
+// Stuck reports whether the server is waiting for a damaged block. It does so until the process ends.
+func (g *Guard) Stuck() bool { return g.halted.Load() || g.frozen.Load() }
+
 // Close releases the held blocks, unless the server is waiting for a damaged one.
 func (g *Guard) Close() {
-	if !g.halted.Load() && !g.frozen.Load() {
+	if !g.Stuck() {
 		g.held.ReleaseAll()
 	}
 }
