@@ -49,7 +49,7 @@ func (r removed) confineBlock(settings cluster.Settings, s *schema, path string)
 		switch name, f, inner := s.lookUp(key); {
 		case f != kept && (f != unknown || !isKnob(key, settings[key])):
 			r[path+name] = f
-		case allowed[name] == nil:
+		case allowed[name] == nil && !s.repeats(settings, key):
 			allowed[name] = r.confine(settings[key], inner, path+name+".")
 		}
 	}

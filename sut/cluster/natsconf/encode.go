@@ -33,32 +33,37 @@ var word = regexp.MustCompile(`^\w+$`)
 
 func (e *encoder) file(s cluster.Settings) {
 	for _, key := range slices.Sorted(maps.Keys(s)) {
+		if topLevel.repeats(s, key) {
+			continue
+		}
 		if e.paths = append(e.paths, key); word.MatchString(key) {
 			e.WriteString(key + ": ")
 		} else {
 			e.key(key)
 		}
-		e.value(s[key], key)
+		_, _, inner := topLevel.lookUp(key)
+		e.value(s[key], inner, key)
 		e.WriteByte('\n')
 	}
 }
 
-func (e *encoder) value(v any, path string) {
+func (e *encoder) value(v any, s *schema, path string) {
 	switch x := reflect.ValueOf(v); x.Kind() {
 	case reflect.Map:
 		e.WriteByte('{')
-		keys := x.MapKeys()
+		keys := slices.DeleteFunc(x.MapKeys(), func(key reflect.Value) bool { return s.repeats(block(v), key.String()) })
 		slices.SortFunc(keys, func(a, b reflect.Value) int { return strings.Compare(a.String(), b.String()) })
 		for i, key := range keys {
 			at := e.next(i, join(path, key.String()))
 			e.key(key.String())
-			e.value(x.MapIndex(key).Interface(), at)
+			_, _, inner := s.lookUp(key.String())
+			e.value(x.MapIndex(key).Interface(), inner, at)
 		}
 		e.WriteByte('}')
 	case reflect.Slice:
 		e.WriteByte('[')
 		for i := range x.Len() {
-			e.value(x.Index(i).Interface(), e.next(i, join(path, strconv.Itoa(i))))
+			e.value(x.Index(i).Interface(), s, e.next(i, join(path, strconv.Itoa(i))))
 		}
 		if last := e.Bytes()[e.Len()-1]; last >= '0' && last <= '9' {
 			e.WriteByte(' ') // the parser takes "1]" for the start of a string

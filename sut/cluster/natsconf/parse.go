@@ -91,6 +91,9 @@ func (r *reader) unwrapBlock(tokens map[string]any, s *schema, path string) clus
 			r.note("%s is left out: nats-server ignores this key unless it is in lower case", join(path, key))
 		default:
 			at := join(path, name)
+			if r.written != nil {
+				r.written[at] = append(r.written[at], key)
+			}
 			settings[name] = r.both(settings[name], r.unwrap(tokens[key], inner, at), at)
 		}
 	}
