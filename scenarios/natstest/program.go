@@ -64,10 +64,10 @@ func (c *Cluster) JetStream() jetstream.JetStream {
 	return js
 }
 
-// Record returns js.
+// Record returns a client that publishes through js, and gives each message a header Recorded-As.
 //
 // Deprecated: every connection to [Cluster.URL] is recorded.
-func (c *Cluster) Record(js jetstream.JetStream) jetstream.JetStream { return js }
+func (c *Cluster) Record(js jetstream.JetStream) jetstream.JetStream { return c.env.Record(js) }
 
 // Received remembers that the program under test has received a message. [Cluster.Verify] then also
 // fails if a stored message was never received. Any goroutine may call it.

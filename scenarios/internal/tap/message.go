@@ -19,7 +19,7 @@ const maxText = 300
 
 // passingHeaders begin the names of headers that may differ between two attempts of one message.
 var passingHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "b3", "x-b3-", "uber-trace",
-	"x-datadog-"}
+	"x-datadog-", "recorded-as"}
 
 // describe fills in what the record keeps of a message.
 func (t *Tap) describe(x *history.Traffic, f *frame) {
