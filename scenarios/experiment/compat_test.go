@@ -36,3 +36,22 @@ func checkStored(t *testing.T, file string) {
 	}
 	enginetest.Check(t, f.Scenario())
 }
+
+// Release a09a63c took these.
+func TestReleasedInputIsTaken(t *testing.T) {
+	const kill = "\nfaults: [{fault: kill}]"
+	for _, content := range []string{
+		"streams: [{name: A, subjects: [a]}, {name: A, subjects: [a]}]" + kill,
+		"load: [{do: work-queue, to: A}, {do: work-queue, to: A, rate: 1}]" + kill,
+		"checks: {recovery: 48h, longest_write_gap: 9999h}" + kill,
+		"load: [{do: publish, to: A, clients: 1000, rate: 100000}, {do: ordered-consumer, to: A, clients: 300}]" + kill,
+		"load: [{do: key-value, to: A, clients: 300, rate: 100000}, {do: watch, to: A, clients: 300}]" + kill,
+		"load: [{do: work-queue, to: A, clients: 300}, {do: append, to: B, clients: 300}]" + kill,
+		"load: [{do: publish, to: A, size: 16000000}]" + kill,
+		"faults: [{fault: kill, repeat: 2000}]",
+	} {
+		if _, err := read(t, content); err != nil {
+			t.Errorf("%s\ngives %v", content, err)
+		}
+	}
+}

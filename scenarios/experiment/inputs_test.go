@@ -71,11 +71,11 @@ func TestObjectFilesMeanWhatSettingsMean(t *testing.T) {
 
 func TestMistakesInObjectFiles(t *testing.T) {
 	for input, want := range map[string]string{
-		`{"name": "A", "maxAge": 1, "replicas": 3}`:         `did you mean "num_replicas"?`,
-		`{"config": {"name": "A", "maxAge": "1h"}}`:         `did you mean "max_age"?`,
-		`{"name": "A", "sources": [{"filter": "a"}]}`:       `did you mean "filter_subject"?`,
-		`{"name": "A", "max_age": "a day"}`:                 `max_age cannot be "a day": it is a duration`,
-		`[{"name": "A"}, {"name": "A"}]`:                    "A is there twice",
+		`{"name": "A", "maxAge": 1, "replicas": 3}`:     `did you mean "num_replicas"?`,
+		`{"config": {"name": "A", "maxAge": "1h"}}`:     `did you mean "max_age"?`,
+		`{"name": "A", "sources": [{"filter": "a"}]}`:   `did you mean "filter_subject"?`,
+		`{"name": "A", "max_age": "a day"}`:             `max_age cannot be "a day": it is a duration`,
+		`[{"name": "A"}, {"name": "A", "max_msgs": 1}]`: "A is there twice",
 		`{"name": "A "}`:                                    "cannot name a stream",
 		`{"name": "A", "sources": [null]}`:                  "a source of A is empty",
 		`{"durable_name": "c"}`:                             "input lacks the stream",

@@ -22,7 +22,9 @@ func (f *File) readObjects(p *Problems) {
 			p.at(line, "%v", err)
 			return
 		}
-		f.Objects, f.lines = append(f.Objects, o), append(f.lines, line)
+		if !slices.ContainsFunc(f.Objects, func(x workload.Object) bool { return reflect.DeepEqual(x, o) }) {
+			f.Objects, f.lines = append(f.Objects, o), append(f.lines, line)
+		}
 	}
 	streams, consumers := f.entries(p)
 	for _, s := range streams {

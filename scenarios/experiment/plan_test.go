@@ -175,7 +175,7 @@ func TestMistakesOfMeaning(t *testing.T) {
 		"cluster: {server: membershipd}\nfaults: [{fault: reload}]":   "2: reload needs nats-server",
 		"cluster:\n  nodes:\n    n7: {tags: [a]}":                     "3: there is no node n7",
 		"cluster: {leafs: 1}\nstreams: [{name: A, cluster: leaf1}]":   "2: leaf1 has no JetStream",
-		"streams:\n  - {name: A}\n  - {name: A}":                      "3: A is there twice",
+		"streams:\n  - {name: A}\n  - {name: A, replicas: 1}":         "3: A is there twice",
 		"streams: [{subjects: [a]}]":                                  `1: streams needs the key "name" or "file"`,
 		"\nconsumers: [{stream: A, name: c}]":                         "2: there is no stream A",
 		"\nload: [{do: publish, to: A, from: n9}]":                    "2: publish to A: from is n9",

@@ -18,7 +18,7 @@ import (
 
 const (
 	defaultFor = 5 * time.Second
-	maxRepeat  = 1000
+	maxRepeat  = maxFaults
 	maxFaults  = 5000 // with their repetitions
 )
 

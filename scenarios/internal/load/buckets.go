@@ -24,8 +24,8 @@ const maxStale = 60
 
 // KeyValueOptions are those of [KeyValue].
 type KeyValueOptions struct {
-	Clients int     `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
 	Direct  float64 `json:"direct,omitempty" max:"1" doc:"the share of operations that are reads from any replica"`
 	Keys    int     `json:"keys,omitempty" max:"1000" doc:"the number of keys; all clients share them"`
 }

@@ -192,5 +192,5 @@ func (c *call) checkNamesakes(d Definition) error {
 func mix(a, b string) bool {
 	publishers := []string{Publish, Fill}
 	return slices.Contains(publishers, a) && slices.Contains(publishers, b) ||
-		a == b && slices.Contains([]string{KeyValue, Append, Schedule}, a)
+		a == b && slices.Contains([]string{KeyValue, Append, Schedule, WorkQueue}, a)
 }

@@ -27,9 +27,9 @@ const (
 
 // PublishOptions are those of [Publish].
 type PublishOptions struct {
-	Clients  int               `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Rate     float64           `json:"rate,omitempty" max:"10000" doc:"messages a second and client"`
-	Size     int               `json:"size,omitempty" max:"8388608" doc:"bytes of a message"`
+	Clients  int               `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+	Rate     float64           `json:"rate,omitempty" max:"1000000" doc:"messages a second and client"`
+	Size     int               `json:"size,omitempty" max:"67108864" doc:"bytes of a message"`
 	Repeat   float64           `json:"repeat,omitempty" max:"1" doc:"the share of messages that are published again"`
 	Subjects []string          `json:"subjects,omitempty" doc:"used in turn; default: all that the stream has"`
 	Headers  map[string]string `json:"headers,omitempty" doc:"of every message"`

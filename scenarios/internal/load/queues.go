@@ -25,8 +25,8 @@ const (
 
 // QueueOptions are those of [WorkQueue].
 type QueueOptions struct {
-	Clients int     `json:"clients,omitempty" max:"200" doc:"publishers, and as many workers"`
-	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"jobs a second and publisher"`
+	Clients int     `json:"clients,omitempty" max:"5000" doc:"publishers, and as many workers"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"jobs a second and publisher"`
 	Slow    float64 `json:"slow,omitempty" max:"1" doc:"the share of jobs that are acked only at their second delivery"`
 }
 

@@ -27,13 +27,13 @@ const (
 
 // ReaderOptions are those of workloads that only read.
 type ReaderOptions struct {
-	Clients int `json:"clients,omitempty" max:"200" doc:"the number of clients"`
+	Clients int `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
 }
 
 // ClientOptions are those of most workloads that write.
 type ClientOptions struct {
-	Clients int     `json:"clients,omitempty" max:"200" doc:"the number of clients"`
-	Rate    float64 `json:"rate,omitempty" max:"10000" doc:"operations a second and client"`
+	Clients int     `json:"clients,omitempty" max:"5000" doc:"the number of clients"`
+	Rate    float64 `json:"rate,omitempty" max:"1000000" doc:"operations a second and client"`
 }
 
 func appends() Definition {

@@ -17,6 +17,7 @@ const (
 	maxWorkloads = 200
 	maxSteps     = 20_000
 	maxDuration  = 24 * time.Hour
+	maxBound     = 1_000_000 * time.Hour // of a check: a very long one turns it off
 )
 
 // checkLimits is quick for a plan of any size.
@@ -34,15 +35,15 @@ func (p Plan) checkLimits() error {
 		ms.add(InObjects, i, checkWellFormed(o))
 	}
 	if p.Random != nil {
-		ms.add(InRandom, 0, checkDuration(p.Random.For))
+		ms.add(InRandom, 0, checkDuration(p.Random.For, maxDuration))
 	}
-	ms.add(InChecks, 0, checkDuration(max(p.Checks.LongestWriteGap, p.Checks.Recovery)))
+	ms.add(InChecks, 0, checkDuration(max(p.Checks.LongestWriteGap, p.Checks.Recovery), maxBound))
 	return ms.err()
 }
 
-func checkDuration(d faults.Duration) error {
-	if time.Duration(d) > maxDuration {
-		return fmt.Errorf("%v is longer than the limit of %.0fh", d, maxDuration.Hours())
+func checkDuration(d faults.Duration, limit time.Duration) error {
+	if time.Duration(d) > limit {
+		return fmt.Errorf("%v is longer than the limit of %.0fh", d, limit.Hours())
 	}
 	return nil
 }
