@@ -25,6 +25,7 @@ type benchFlags struct {
 	explore    bool
 	recording  bool
 	runs       int
+	repeats    int
 	atSize     bool
 	sizes      bench.Sizes
 	failover   bool
@@ -89,6 +90,7 @@ With --recording it compares the proxy that records applications with a direct c
 	fl.BoolVar(&f.recording, "recording", false, "measure what it costs to record an application's traffic")
 	fl.IntVar(&f.runs, "runs", 200, "explored runs of each server, for --simulation and --explore")
 	fl.StringVar(&f.run.Backend, "backend", "auto", "docker, process or auto")
+	fl.IntVar(&f.repeats, "repeats", 30, "injections of each fault")
 	fl.BoolVar(&f.run.JSON, "json", false, "print JSON")
 	for _, other := range []string{"only", "simulation", "explore"} {
 		cmd.MarkFlagsMutuallyExclusive("recording", other)
@@ -118,6 +120,9 @@ func runBench(ctx context.Context, f *benchFlags, out io.Writer) error {
 	}
 	if f.recording {
 		return benchRecording(ctx, f, out)
+	}
+	if len(bench.TimedFaults(f.opts.Only...)) > 0 {
+		return benchFaults(ctx, f, out)
 	}
 	rows, err := bench.Run(ctx, f.opts)
 	if err != nil {

@@ -3,11 +3,14 @@ package main
 // This file keeps the command lines of earlier releases working.
 
 import (
+	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -189,21 +192,15 @@ func insteadOf(measurement string) string {
 	case "connect", "memory-index", "memory-daemon", "checkers", "accounting", "checks":
 		return "no command replaces it"
 	}
-	name, ofFault := strings.CutPrefix(measurement, "fault-")
-	if _, known := faults.Lookup(name); ofFault && known || measurement == "faults" {
-		return "'chaos faults' prints how long each fault takes to inject and to heal"
-	}
 	return ""
 }
 
 // formerMeasurements keeps the group "traffic" of bench, and explains measurements that are gone.
 func formerMeasurements(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	sizes := [][2]string{{"repeats", "faults"}, {"users", "users"}} // a flag, and the measurement that it was for
-	for _, s := range sizes {
-		fl.Int(s[0], 0, "")
-		hide(cmd, s[0])
-	}
+	fl.Int("users", 0, "")
+	hide(cmd, "users")
+	hide(cmd, "repeats")
 	translate(cmd, func(args []string) ([]string, error) {
 		only, ok := fl.Lookup("only").Value.(pflag.SliceValue)
 		if !ok {
@@ -214,11 +211,12 @@ func formerMeasurements(cmd *cobra.Command) {
 			if instead := insteadOf(name); instead != "" {
 				return nil, fmt.Errorf("bench no longer measures %q: %s", name, instead)
 			}
-		}
-		for _, s := range sizes {
-			if fl.Changed(s[0]) {
-				tell(cmd, "--%s has no effect, because bench no longer measures %s: %s", s[0], s[1], insteadOf(s[1]))
+			if len(bench.TimedFaults(names...)) > 0 && len(bench.TimedFaults(name)) == 0 {
+				return nil, fmt.Errorf("%q is no fault: measure faults and loads in two runs", name)
 			}
+		}
+		if fl.Changed("users") {
+			tell(cmd, "--users has no effect, because bench no longer measures users: %s", insteadOf("users"))
 		}
 		if !slices.Contains(names, "traffic") {
 			return args, nil
@@ -230,6 +228,28 @@ func formerMeasurements(cmd *cobra.Command) {
 		slices.Sort(names)
 		return args, only.Replace(slices.DeleteFunc(slices.Compact(names), func(n string) bool { return n == "traffic" }))
 	})
+}
+
+// benchFaults prints the times of faults as release 5da7d72 did.
+func benchFaults(ctx context.Context, f *benchFlags, out io.Writer) error {
+	rows, err := bench.FaultTimes(ctx, f.opts, max(1, f.repeats))
+	if f.run.JSON {
+		return errors.Join(err, json.NewEncoder(out).Encode(struct {
+			Backend     string            `json:"backend"`
+			Environment string            `json:"environment"`
+			Membershipd string            `json:"membershipd"`
+			NATSServer  string            `json:"nats_server"`
+			Rows        []bench.FaultTime `json:"rows"`
+		}{f.opts.Backend.Name(), fmt.Sprintf("%d CPUs, %s", runtime.NumCPU(), runtime.Version()),
+			f.opts.Membershipd.Version, f.opts.NATSServer.String(), rows}))
+	}
+	for _, r := range rows {
+		if r.Wanted != "" {
+			r.Wanted += map[bool]string{true: "  met", false: "  MISSED"}[r.Met]
+		}
+		_, _ = fmt.Fprintf(out, "%-24s  %s  %s\n", r.Name, r.Figure, r.Wanted)
+	}
+	return err
 }
 
 // copyMutantTable also puts the table of a run of mutants where the default of --out once was.

@@ -113,6 +113,8 @@ func offeredNames() (lines []string) {
 // stillAccepted looks up the names that may have aliases, as the commands do.
 func stillAccepted(line string) bool {
 	switch kind, name, _ := strings.Cut(line, " "); kind {
+	case "bench":
+		return name == "traffic" || len(bench.TimedFaults(name)) > 0 // see TestFormerFlagsSetTheNewOnes
 	case "scenario":
 		found, err := scenarios.Select(scenarios.All(), name, false)
 		return err == nil && len(found) == 1 && found[0].Name == scenarios.CurrentName(name)
@@ -125,5 +127,5 @@ func stillAccepted(line string) bool {
 		_, ok := faults.Lookup(name)
 		return ok
 	}
-	return line == "bench traffic" // see TestFormerFlagsSetTheNewOnes
+	return false
 }
