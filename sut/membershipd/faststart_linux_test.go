@@ -38,7 +38,9 @@ func TestFastStartOpensNoOldBlock(t *testing.T) {
 
 func TestScrubHealsAnEncryptedStore(t *testing.T) {
 	t.Parallel()
-	c := withOldBlocks(t, func(c *Config) { c.ScrubInterval, c.Encryption.Key, c.EndOnDamage = time.Second, "a key", true })
+	c := withOldBlocks(t, func(c *Config) {
+		c.ScrubInterval, c.Encryption.Key, c.EndOnDamage = time.Second, "a key", true
+	})
 	c.stop(1) // syncs all blocks; a server that waits to sync a damaged one ends only with its process
 	c.start(1)
 	c.ready(1)

@@ -11,9 +11,10 @@ import (
 
 func TestReadHasTheNamesOfBothReleases(t *testing.T) {
 	for content, want := range map[string]string{
-		"jetstream { max_file_store: 9 }":                                    `{"max_file":9,"max_file_store":9}`,
-		"JetStream { sync: always }":                                         `"JetStream":{"sync":"always","sync_interval":"always"}`,
-		"authorization { username: a, pass: b }":                             `{"pass":"b","password":"b","user":"a","username":"a"}`,
+		"jetstream { max_file_store: 9 }":        `{"max_file":9,"max_file_store":9}`,
+		"JetStream { sync: always }":             `"JetStream":{"sync":"always","sync_interval":"always"}`,
+		"authorization { username: a, pass: b }": `{"pass":"b","password":"b","user":"a","username":"a"}`,
+
 		"Accounts { A { jetstream: enabled, users: [{user: a, pass: b}] } }": `{"pass":"b","password":"b","user":"a"}`,
 	} {
 		path := file(t, content)
