@@ -159,9 +159,9 @@ func bootstrap(ctx context.Context, dir, path string) (err error) {
 	root, part := filepath.Join(work, "root"), filepath.Join(work, "part.tar")
 	for _, args := range commands(root, part) {
 		cmd := exec.CommandContext(ctx, args[0], args[1:]...)
-		cmd.Env = append(cmd.Environ(),
-			"TMPDIR=/tmp") // the users of a namespace cannot enter that of a run
-		cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Minute // to clean up
+		cmd.Env = append(cmd.Environ(), "TMPDIR=/tmp") // the users of a namespace cannot enter that of a run
+		// After a kill, files of those users would stay.
+		cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, time.Minute
 		out, err := cmd.CombinedOutput()
 		if err != nil {
 			return fmt.Errorf("build a host's system: %s: %w: %s", args[0], err, tail(string(out)))
