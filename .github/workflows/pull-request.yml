@@ -57,6 +57,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
+      - run: echo user_allow_other | sudo tee -a /etc/fuse.conf # for power and disk faults in containers
       - run: make chaos SEED=${{ github.run_number }}
       - if: always()
         run: make verify
@@ -65,4 +66,4 @@ jobs:
       - run: make gate
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: proofs, path: proofs, retention-days: 14 }
+        with: { name: proofs, path: proofs, overwrite: true, retention-days: 14 }

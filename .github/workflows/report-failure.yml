@@ -2,8 +2,7 @@ name: report failure
 # Opens an issue for a scheduled workflow that failed, or adds a comment to the one that is open.
 on:
   workflow_call:
-permissions:
-  contents: read
+permissions: {} # GitHub rejects a caller that grants less than any block of this file
 jobs:
   issue:
     runs-on: ubuntu-24.04
