@@ -108,6 +108,7 @@ nfpms:
       - { src: LICENSE, dst: /usr/share/doc/unibus-chaos/copyright }
       - { src: bin/licenses/chaos.txt, dst: /usr/share/doc/unibus-chaos/THIRD-PARTY-LICENSES.txt }
 
+# Without BuildKit, Docker's cache takes the layer of one platform for that of the other.
 dockers:
   - &image
     ids: [membershipd]
@@ -115,11 +116,11 @@ dockers:
     image_templates: ["ghcr.io/unibus/membershipd:{{ .Version }}-amd64"]
     dockerfile: sut/deploy/packages/Dockerfile
     extra_files: [bin/rootfs.tar]
-    build_flag_templates: [--platform=linux/amd64, "--label=org.opencontainers.image.version={{ .Version }}"]
+    build_flag_templates: [--no-cache, --platform=linux/amd64, "--label=org.opencontainers.image.version={{ .Version }}"]
   - <<: *image
     goarch: arm64
     image_templates: ["ghcr.io/unibus/membershipd:{{ .Version }}-arm64"]
-    build_flag_templates: [--platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
+    build_flag_templates: [--no-cache, --platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
   - &chaos-image
     <<: *image
     ids: [chaos]
@@ -128,7 +129,7 @@ dockers:
   - <<: *chaos-image
     goarch: arm64
     image_templates: ["ghcr.io/unibus/chaos:{{ .Version }}-arm64"]
-    build_flag_templates: [--platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
+    build_flag_templates: [--no-cache, --platform=linux/arm64, "--label=org.opencontainers.image.version={{ .Version }}"]
 
 docker_manifests:
   - name_template: "ghcr.io/unibus/chaos:{{ .Version }}"
