@@ -1,0 +1,51 @@
+package main
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+)
+
+// TestNights plays two small nights in the simulation. A lone leader of nats-server stays ready.
+func TestNights(t *testing.T) {
+	if testing.Short() {
+		t.Skip("runs clusters")
+	}
+	t.Parallel()
+	const (
+		build = "- build: nats-server@v2.15.3\n  only: "
+		plan  = build + "[lone-node-leader, dataplane-kill]\n"
+		known = plan + "  fails: {lone-node-leader: [never-ready-alone]}\n"
+	)
+	dir := t.TempDir()
+	night := func(plan, args string, code int, onPage ...string) {
+		t.Helper()
+		file := filepath.Join(dir, "plan.yaml")
+		if err := os.WriteFile(file, []byte(plan), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		r := execute(t, ".", binary(t), nil, append(strings.Fields("nightly --backend simulation "+args),
+			"--plan", file, "--out", dir)...)
+		if r.code != code {
+			t.Fatalf("%s: exit %d, want %d:\n%s%s", args, r.code, code, r.out, r.err)
+		}
+		page, _ := os.ReadFile(filepath.Join(dir, "matrix.html")) // a shard writes none
+		for _, want := range onPage {
+			if !strings.Contains(string(page), want) {
+				t.Errorf("%s: the page lacks %q", args, want)
+			}
+		}
+	}
+	night(known, "--report", exitUsage)
+	night(known, "--shard 1/2", exitUsage)
+	night(plan, "--seed 1 --shard 1/2", exitFail)
+	night(known, "--report", exitUsage, "1 of 2 proofs are missing", "no earlier night")
+
+	night(known, "--seed 2 --shard 2/2", exitOK)
+	night(known, "--seed 2 --shard 1/2", exitOK)
+	night(known, "--report", exitOK, "FAIL, known", "1 earlier night", ">NEW<",
+		"dataplane-kill on nats-server 2.15.3: PASS; was not in the matrix")
+	night(plan, "--report", exitFail, "never-ready-alone failed")
+	night(known+"  gate: true\n", "--report", exitFail, "Not as expected")
+}
