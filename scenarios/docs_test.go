@@ -2,7 +2,9 @@ package scenarios_test
 
 import (
 	"fmt"
+	"io/fs"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
@@ -52,6 +54,7 @@ func TestReadmeShowsTheCoverage(t *testing.T) {
 
 // The map at the top of README.md has every folder, and no folder or file that does not exist.
 func TestReadmeMapsTheFolder(t *testing.T) {
+	code := regexp.MustCompile("(?s)```.*?```")
 	_, tree, _ := strings.Cut(code.FindString(read(t, "README.md")), "scenarios/\n")
 	mapped := map[string]bool{}
 	for _, name := range regexp.MustCompile(`[\w/]+(/|\.go)`).FindAllString(tree, -1) {
