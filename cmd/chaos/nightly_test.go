@@ -47,5 +47,5 @@ func TestNights(t *testing.T) {
 	night(known, "--report", exitOK, "FAIL, known", "1 earlier night", ">NEW<",
 		"dataplane-kill on nats-server 2.15.3: PASS; was not in the matrix")
 	night(plan, "--report", exitFail, "never-ready-alone failed")
-	night(known+"  gate: true\n", "--report", exitFail, "Not as expected")
+	night(known+"  gate: true\n", "--report", exitInconclusive, "gate: inconclusive") // it takes no simulation
 }
