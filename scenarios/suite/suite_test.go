@@ -7,6 +7,7 @@ import (
 	"flag"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -38,6 +39,12 @@ var (
 	progress func(engine.Progress) // nil without the command
 	gone     <-chan struct{}
 )
+
+// TestMain lets 'go test -parallel N ./...' include this package. Ginkgo refuses the flag, which has no effect here.
+func TestMain(m *testing.M) {
+	os.Args = slices.DeleteFunc(os.Args, func(arg string) bool { return strings.HasPrefix(arg, "-test.parallel=") })
+	m.Run()
+}
 
 // TestScenarios runs the specs that the chaos command or a filter selects. With neither, as in 'go test ./...',
 // it runs the six founding promises in the simulation.
