@@ -9,6 +9,7 @@ import (
 	"log"
 	"os"
 	"sync"
+	"syscall"
 
 	"github.com/hanwen/go-fuse/v2/fuse"
 
@@ -47,7 +48,9 @@ func New(fs *powerfs.FS, dir string, o Options) (*Mount, error) {
 		return nil, fmt.Errorf("mount file system at %s: %w", dir, err)
 	}
 	go s.Serve()
-	if err := s.WaitMount(); err != nil {
+	// Once it is mounted, WaitMount opens a file, which only matters to a server that uses its own mount. An ordinary
+	// user cannot enter one that belongs to the user of a container.
+	if err := s.WaitMount(); err != nil && (!o.Shared || !errors.Is(err, syscall.EACCES)) {
 		return nil, errors.Join(fmt.Errorf("mount file system at %s: %w", dir, err), host.Detach(dir))
 	}
 	return &Mount{dir: dir, fs: fs, server: s, raw: r}, nil
