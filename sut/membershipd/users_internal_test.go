@@ -304,31 +304,33 @@ func (c *inProcess) testImportAgainstAdds(t *testing.T, admin *control.Client) {
 		}
 		imported <- err
 	}()
-	var added []string
+	// The import, or a slow disk, may keep the cluster busy for longer than a request waits.
+	decided := func(request func() error) (err error) {
+		untilTrue(t, "a request is decided", func() bool {
+			err = request()
+			e, refused := errors.AsType[*control.Error](err)
+			return !refused || e.Code != control.Unavailable && e.Code != control.Unknown
+		})
+		return err
+	}
+	var added []control.UserAddRequest
 	for i := 0; ; i++ {
-		name := fmt.Sprintf("lone-%04d", i)
 		_, pub := userKey(t)
-		if _, err := other.AddUser(t.Context(), control.UserAddRequest{Name: name, Key: pub,
-			Role: "member"}); err == nil {
-			added = append(added, name)
+		added = append(added, control.UserAddRequest{Name: fmt.Sprintf("lone-%04d", i), Key: pub, Role: "member"})
+		if err := decided(func() error { _, err := other.AddUser(t.Context(), added[i]); return err }); err != nil {
+			t.Fatal(err)
 		}
 		select {
 		case err := <-imported:
 			if err != nil {
 				t.Fatal(err)
 			}
-			for _, u := range users {
-				if got, err := admin.User(t.Context(), u.Name); err != nil || got.Key != u.Key {
-					t.Errorf("%s was imported: %+v, %v", u.Name, got, err)
+			for _, u := range slices.Concat(users, added) {
+				var got control.User
+				err := decided(func() (err error) { got, err = admin.User(t.Context(), u.Name); return err })
+				if err != nil || got.Key != u.Key {
+					t.Errorf("%s was confirmed: %+v, %v", u.Name, got, err)
 				}
-			}
-			for _, name := range added {
-				if _, err := admin.User(t.Context(), name); err != nil {
-					t.Errorf("%s was added: %v", name, err)
-				}
-			}
-			if len(added) == 0 {
-				t.Error("nothing was added meanwhile")
 			}
 			return
 		default:
