@@ -114,7 +114,7 @@ func prepare(ctx context.Context) suite.Config {
 	flag.Visit(func(f *flag.Flag) { o.Seeded = o.Seeded || f.Name == "seed" })
 	cfg, finish, err := runner.Prepare(ctx, o, os.Stdout)
 	Expect(err).NotTo(HaveOccurred())
-	DeferCleanup(func(ctx SpecContext) {
+	DeferCleanup(func(ctx context.Context) {
 		_, err := harness.RepeatStalled(ctx, nil) // a filter leaves the spec for that out
 		Expect(errors.Join(err, finish(ctx))).To(Succeed())
 	}, GracePeriod(gracePeriod))

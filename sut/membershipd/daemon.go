@@ -173,7 +173,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 	err := d.run(ctx)
 	for last := d; errors.Is(err, errTurn) && last.leftStore() && !d.cfg.EndOnDamage; {
 		if ctx.Err() != nil {
-			return nil
+			return nil //nolint:nilerr // the next start repairs
 		}
 		d.log.Warn("this node restarts", "why", err)
 		last = newDaemon(d.cfg, d.reloads)

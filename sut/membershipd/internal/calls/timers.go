@@ -2,13 +2,11 @@ package calls
 
 import (
 	"cmp"
-	"context"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -28,7 +26,9 @@ func (s *stream) orderTimers() error {
 			}
 			return
 		}
-		await.Until(context.Background(), commitPoll, func() bool { return !t.Leads() || s.fire(writes, t, m) })
+		for poll := time.Tick(commitPoll); t.Leads() && !s.fire(writes, t, m); {
+			<-poll
+		}
 	})
 }
 
