@@ -49,7 +49,8 @@ func TestBadPlans(t *testing.T) {
 }
 
 func TestOnlyTheExpectedOutcomeIsGreen(t *testing.T) {
-	c := nightly.Column{Fails: map[string][]string{"weak": {"ready-*"}}, MayFail: map[string][]string{"weak": {"gap"}}}
+	c := nightly.Column{Fails: map[string][]string{"weak": {"ready-*"}}, MayFail: map[string][]string{"weak": {"gap"}},
+		Unjudged: map[string][]string{"weak": {"steps"}}}
 	const green = "<nil>"
 	for _, x := range []struct {
 		scenario               string
@@ -65,6 +66,8 @@ func TestOnlyTheExpectedOutcomeIsGreen(t *testing.T) {
 		{"weak", reports.StatusFail, "gap ready-1", "", green},
 		{"weak", reports.StatusFail, "intact ready-1", "", ": intact failed"},
 		{"weak", reports.StatusFail, "ready-1", "intact", "no verdict on intact"},
+		{"weak", reports.StatusFail, "ready-1", "steps", green},
+		{"weak", reports.StatusInconclusive, "", "steps", "INCONCLUSIVE"},
 		{"weak", reports.StatusFail, "gap", "", "ready-* held"},
 		{"weak", reports.StatusPass, "", "", "ready-* held"},
 	} {

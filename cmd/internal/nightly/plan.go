@@ -31,8 +31,9 @@ type Column struct {
 	Gate  bool     `yaml:"gate"` // the deploy gate must pass
 
 	// Patterns of claim IDs, by scenario.
-	Fails   map[string][]string `yaml:"fails"`
-	MayFail map[string][]string `yaml:"may_fail"`
+	Fails    map[string][]string `yaml:"fails"`
+	MayFail  map[string][]string `yaml:"may_fail"`
+	Unjudged map[string][]string `yaml:"unjudged"`
 }
 
 // Parse reads and checks a plan.
@@ -61,7 +62,7 @@ func (c Column) check() error {
 	if err != nil {
 		return err
 	}
-	for _, listed := range []map[string][]string{c.Fails, c.MayFail} {
+	for _, listed := range []map[string][]string{c.Fails, c.MayFail, c.Unjudged} {
 		for name := range listed {
 			if !slices.Contains(names, name) {
 				return fmt.Errorf("it has expected failures of %s, which it does not run", name)
@@ -95,10 +96,10 @@ func (c Column) Scenarios() (names []string, err error) {
 }
 
 // Judge returns nil for the expected outcome, and otherwise a [reports.StatusError]. A known failure excuses
-// no other claim, not even one that it leaves without a verdict.
+// no claim that the plan does not name.
 func (c Column) Judge(o reports.Outcome) error {
-	known := slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario])
-	surprises := slices.DeleteFunc(slices.Clone(o.Failed), func(id string) bool { return anyMatch(known, id) })
+	surprises := without(o.Failed, slices.Concat(c.Fails[o.Scenario], c.MayFail[o.Scenario]))
+	unjudged := without(o.Unjudged, c.Unjudged[o.Scenario])
 	mended := slices.DeleteFunc(slices.Clone(c.Fails[o.Scenario]), func(pattern string) bool {
 		return anyMatch([]string{pattern}, o.Failed...)
 	})
@@ -108,12 +109,16 @@ func (c Column) Judge(o reports.Outcome) error {
 		return reports.StatusFail.Errorf("%s: %s failed", where, strings.Join(surprises, ", "))
 	case len(o.Failed) == 0 && o.Status != reports.StatusPass:
 		return o.Status.Errorf("%s: %s", where, o.Status.Word())
-	case len(o.Unjudged) > 0:
-		return reports.StatusInconclusive.Errorf("%s: no verdict on %s", where, strings.Join(o.Unjudged, ", "))
+	case len(unjudged) > 0:
+		return reports.StatusInconclusive.Errorf("%s: no verdict on %s", where, strings.Join(unjudged, ", "))
 	case len(mended) > 0:
 		return reports.StatusFail.Errorf("%s: %s held, and the plan expects a failure", where, strings.Join(mended, ", "))
 	}
 	return nil
+}
+
+func without(ids, patterns []string) []string {
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return anyMatch(patterns, id) })
 }
 
 func anyMatch(patterns []string, ids ...string) bool {

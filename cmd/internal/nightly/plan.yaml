@@ -2,6 +2,7 @@
 # Every claim must hold, unless it is listed here by its scenario. An ID may have a *.
 #   fails:     a known weakness. The night is also red if no such claim fails: then update this file.
 #   may_fail:  the same, where timing decides whether it shows.
+#   unjudged:  claims without a verdict, because such a failure ends the run.
 - build: membershipd
   full: true
   gate: true
@@ -9,6 +10,13 @@
 - &release
   build: nats-server@v2.15.3
   also: [operations, topologies]
+  fails:
+    lone-node-leader: [never-ready-alone] # /healthz stays 200 without peers
+    disk-full: [converged] # the node does not return when its disk has room again
+  may_fail:
+    disk-full: [replicas-agree]
+  unjudged:
+    disk-full: [stream-intact, kv-durable, enough-traffic, all-steps-ran]
 
 - <<: *release
   build: nats-server@v2.15.4
