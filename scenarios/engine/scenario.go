@@ -47,6 +47,7 @@ type Scenario struct {
 	Needs   []cluster.Capability // without these the scenario is reported as not run
 	Only    cluster.Kind         // the one kind of build that it applies to; "" for all
 	Nightly bool                 // it runs only when it is named, and in full runs
+	Alone   bool                 // its load takes a whole machine, so no other real cluster runs beside it
 
 	// Control makes it a negative control: it runs against plain nats-server, of the version that
 	// membershipd embeds.

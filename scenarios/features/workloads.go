@@ -83,7 +83,7 @@ func ownConsumer(p *engine.Plan) (promise.Promises, load.Set, error) {
 func EveryWorkload() engine.Scenario {
 	const phase = 15 * time.Second // before and after the fault; some keys and repeated jobs take that long
 	return engine.Scenario{
-		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, MinDensity: 1,
+		Name: "every-workload", Family: "every-workload", Seconds: 120, Nightly: true, Alone: true, MinDensity: 1,
 		Doc:   "all workloads run together while a node is stopped and started again: the claims of each one hold",
 		Needs: []cluster.Capability{cluster.CapLifecycle}, FirstAdmins: load.Admins(),
 		Steps: func(p *engine.Plan) []engine.Step {

@@ -19,6 +19,11 @@ func Enter(ctx context.Context, scenario string, progress func(engine.Progress))
 	return enter(ctx, scenario, progress, false)
 }
 
+// EnterAlone is [Enter] for a cluster beside which no other may run.
+func EnterAlone(ctx context.Context, scenario string, progress func(engine.Progress)) (leave func(), err error) {
+	return enter(ctx, scenario, progress, true)
+}
+
 func enter(ctx context.Context, scenario string, progress func(engine.Progress), alone bool) (leave func(), err error) {
 	report := func(phase string) {
 		if progress != nil {

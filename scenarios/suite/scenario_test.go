@@ -2,6 +2,7 @@ package suite_test
 
 import (
 	"path/filepath"
+	"runtime"
 	"slices"
 	"strings"
 	"sync/atomic"
@@ -54,7 +55,11 @@ func scenario(name string) []any {
 	if cfg, _ := underCommand(); cfg != nil {
 		priority = len(cfg.Scenarios) - slices.Index(cfg.Scenarios, name)
 	}
-	return []any{Ordered, ContinueOnFailure, labels, SpecPriority(priority)}
+	decorators := []any{Ordered, ContinueOnFailure, labels, SpecPriority(priority)}
+	if s.Alone {
+		return append(decorators, Serial)
+	}
+	return decorators
 }
 
 func scenarioOf(spec SpecReport) (engine.Scenario, bool) {
@@ -73,6 +78,9 @@ func run() *reports.Proof {
 		s, _ := scenarioOf(CurrentSpecReport())
 		if !slices.Contains(harness.Config.Scenarios, s.Name) {
 			Skip("it does not apply to " + *sut)
+		}
+		if s.Alone {
+			runtime.SetDefaultGOMAXPROCS() // the other processes have ended
 		}
 		ctx, stop := until(spec, gone)
 		defer stop()

@@ -56,7 +56,11 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 		return x.Simulator.Run(ctx, s, x.job(s), x.Config.OutDir, progress)
 	}
 	if !x.OldRelease {
-		leave, err := suite.Enter(ctx, s.Name, progress)
+		enter := suite.Enter
+		if s.Alone {
+			enter = suite.EnterAlone
+		}
+		leave, err := enter(ctx, s.Name, progress)
 		if err != nil {
 			return reports.Proof{}, err
 		}

@@ -39,7 +39,7 @@ const (
 // ConnectionFlood runs alone: it needs a whole small machine.
 func ConnectionFlood() engine.Scenario {
 	return engine.Scenario{
-		Name: "flood", Family: "flood", Seconds: 150, Nightly: true,
+		Name: "flood", Family: "flood", Seconds: 150, Nightly: true, Alone: true,
 		Doc: fmt.Sprintf("%d idle connections, %d bad logins per second and %d subscribers that do not read: other users "+
 			"are served, within a bound on latency", idleConnections, badLogins, slowSubscribers),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
