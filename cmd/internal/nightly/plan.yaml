@@ -7,6 +7,8 @@
   full: true
   gate: true
 
+# Not traced, and so not expected: in containers, growth can leave ORDERS with two replicas after n4 is removed.
+# testdata/growth-untraced.json has the steps and the seed.
 - &release
   build: nats-server@v2.15.3
   also: [operations, topologies]
@@ -15,9 +17,14 @@
     disk-full: [converged] # the node does not return when its disk has room again
   may_fail:
     disk-full: [replicas-agree]
+    partition: &catch-up [converged, replicas-agree] # the bug catch-up: an isolated leader stays behind
+    partition-one-way: *catch-up
   unjudged:
     disk-full: [stream-intact, kv-durable, enough-traffic, all-steps-ran]
+    partition: &later-phases ["*-majority-serves", "*-minority-*", faults-in-force, all-steps-ran]
+    partition-one-way: *later-phases
 
+# The results of these two are not measured yet.
 - <<: *release
   build: nats-server@v2.15.4
 
