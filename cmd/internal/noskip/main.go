@@ -14,6 +14,7 @@ import (
 	"maps"
 	"os"
 	"os/exec"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -56,6 +57,7 @@ var errSkipped = errors.New("tests skipped, although this machine should have wh
 func report(w io.Writer, events io.Reader, allowed string) error {
 	running := map[string]map[string][]string{} // output by package and test
 	ended, refused := map[string]int{}, 0
+	var recap []string
 	show := func(lines ...string) { _, _ = io.WriteString(w, strings.Join(lines, "")) }
 	for d := json.NewDecoder(events); d.More(); {
 		var e event
@@ -82,16 +84,32 @@ func report(w io.Writer, events io.Reader, allowed string) error {
 			}
 			if forbidden || e.Action == "fail" {
 				show(tests[e.Test]...)
+				recap = append(recap, messages(e.Test, tests[e.Test])...)
 			}
 			ended[e.Action]++
 			delete(tests, e.Test)
 		}
 	}
+	show(recap...)
 	show(fmt.Sprintf("%d passed, %d failed, %d skipped\n", ended["pass"], ended["fail"]+refused, ended["skip"]-refused))
 	if refused > 0 {
 		return fmt.Errorf("%d %w", refused, errSkipped)
 	}
 	return nil
+}
+
+// message matches the first line of what a test says.
+var message = regexp.MustCompile(`^ +\w+\.go:\d+: `)
+
+// messages returns the last ones of a test, for the end of the report: long logs often bury them.
+func messages(test string, output []string) (lines []string) {
+	const most = 5
+	for _, line := range output {
+		if message.MatchString(line) {
+			lines = append(lines, test+": "+strings.TrimSpace(line)+"\n")
+		}
+	}
+	return lines[max(0, len(lines)-most):]
 }
 
 func allows(allowed, output string) bool {

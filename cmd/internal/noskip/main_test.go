@@ -22,6 +22,8 @@ func TestReport(t *testing.T) {
 		"another skip": {[]event{said("no Docker"), end("skip")}, "no Docker\n0 passed, 1 failed, 0 skipped\n",
 			errSkipped},
 		"a failure": {[]event{said("wrong"), end("fail")}, "wrong\n0 passed, 1 failed, 0 skipped\n", nil},
+		"a buried message": {[]event{said("  a_test.go:7: wrong"), said("log"), end("fail")},
+			"  a_test.go:7: wrong\nlog\nTestA: a_test.go:7: wrong\n0 passed, 1 failed, 0 skipped\n", nil},
 		"a timeout": {[]event{said("panic: timed out"), {"fail", "p", "", ""}},
 			"panic: timed out\n0 passed, 0 failed, 0 skipped\n", nil},
 	} {
