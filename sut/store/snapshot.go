@@ -36,6 +36,12 @@ func (s Snapshot) State() []byte {
 	return state
 }
 
+// Alone reports whether the group had one member, and returns the last entry that the snapshot replaces.
+func (s Snapshot) Alone() (last Entry, alone bool) {
+	members, _ := s.split()
+	return Entry{Position: s.Position, members: members}, isAlone(members)
+}
+
 // split returns the state of the peers, and that of the stream, consumer or cluster.
 func (s Snapshot) split() (peers, state []byte) {
 	if len(s.Data) < snapshotHead+sumLen {

@@ -29,8 +29,16 @@ func must(t *testing.T, err error) {
 	}
 }
 
-// recorded returns a store that relies on a Raft log, as that of a replicated stream does.
+// recorded returns a store that a keeper follows.
 func recorded(t *testing.T, settings string) server.StreamStore {
+	t.Helper()
+	srv, messages := logged(t, settings)
+	must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	return messages
+}
+
+// logged returns a store that relies on a Raft log, as that of a replicated stream does.
+func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) {
 	t.Helper()
 	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
 	must(t, err)
@@ -44,8 +52,7 @@ func recorded(t *testing.T, settings string) server.StreamStore {
 	replicated, err := unexported.Field[atomic.Bool](reflect.ValueOf(m.Store()).Elem(), "syncOnFlush")
 	must(t, err)
 	replicated.Store(true)
-	must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
-	return m.Store()
+	return srv, m.Store()
 }
 
 // TestRoomMovesTheMark has an eviction whose tombstone a power failure could take, while the deletion lasts.

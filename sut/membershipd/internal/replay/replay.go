@@ -65,6 +65,9 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		return files.forget()
 	}
 	t, err := readTail(ctx, logs[0], m.Config().FirstSeq)
+	if err == nil {
+		err = t.coverLocalWrites(m.Store(), files.end)
+	}
 	skipped := 0
 	if err == nil {
 		skipped, err = t.skipApplied(m, files.end, gapless)

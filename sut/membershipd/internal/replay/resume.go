@@ -22,6 +22,28 @@ var (
 	errUnproven = errors.New("the store's last messages are in no entry that is known to be committed")
 )
 
+// coverLocalWrites puts the messages that have bypassed the log into its snapshot. A stream that is scaled from
+// or to one replica writes such messages. After a restart the server would log the next ones behind a gap, which
+// new replicas cannot cross, or cut the store back to the snapshot.
+func (t *tail) coverLocalWrites(messages server.StreamStore, files *unexported.Appender) error {
+	if !t.alone || t.last > t.snapshot.LastSeq || files.Extent().LastSeq <= t.last {
+		return nil
+	}
+	encoded, err := messages.EncodedStreamState(t.snapshot.Failed, false)
+	if err := errors.Join(err, messages.FlushAllPending(), store.Stream{Dir: files.Dir()}.SyncEnd()); err != nil {
+		return err
+	}
+	state, err := server.DecodeStreamState(encoded)
+	if err != nil {
+		return err
+	}
+	if err := t.log.InstallSnapshot(t.base, encoded); err != nil {
+		return err
+	}
+	t.snapshot, t.last = *state, state.LastSeq
+	return nil
+}
+
 // skipApplied moves the snapshot behind the entries that the store has applied, and returns their number.
 // After an error the log is as it was.
 func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gapless bool) (int, error) {

@@ -14,6 +14,8 @@ import (
 type tail struct {
 	log       store.Stream
 	snapshot  server.StreamReplicatedState
+	base      store.Entry // the last one that the snapshot replaces
+	alone     bool        // the group had one member then
 	steps     []step
 	committed uint64 // the last index that the log itself shows to be committed
 
@@ -46,6 +48,7 @@ func readTail(ctx context.Context, log store.Stream, firstSeq uint64) (*tail, er
 			return t, fmt.Errorf("read %s: %w", snap.Name, err)
 		}
 		t.snapshot = *state
+		t.base, t.alone = snap.Alone()
 	}
 	t.last, t.failed = t.snapshot.LastSeq, t.snapshot.Failed
 	return t, log.Entries(ctx, snap, t.add)
