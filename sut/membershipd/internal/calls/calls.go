@@ -6,6 +6,7 @@
 //	restore.go       a node keeps no part of a backup that it has not received in full
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	consumer.go      only a client's ack moves an ack floor past a message
+//	ackwait.go       an ack wait outlasts an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
 //	timers.go        a delete marker or a schedule removes no later write
 package calls
@@ -87,8 +88,9 @@ func (n notices) Noticef(format string, v ...any) {
 			n.guard.failOn(s.elected())
 		}
 	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
-		if m, ok := unexported.MachineOf(n.guard.srv, fmt.Sprint(v[0]), fmt.Sprint(v[1])); ok {
-			n.guard.failOn(m.SelectStart(fmt.Sprint(v[2])))
+		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {
+			n.guard.failOn(s.replica.SelectStart(fmt.Sprint(v[2])))
+			s.ledgers.Named(fmt.Sprint(v[2]), s.beginAckWaits)
 		}
 	}
 }

@@ -26,6 +26,7 @@ type leader struct {
 
 	stored  server.SequencePair // as delivered, when keepHeld looked last
 	term    uint64
+	shared  int64 // the stores know the ack waits that began until then
 	parked  map[uint64]*server.Pending
 	scanned bool // for removals before this term
 	due     bool // a call of release is on its way
@@ -125,6 +126,7 @@ func (l *leader) tend(s *stream) {
 		s.removed(l.Ledger, 0)
 	}
 	l.release()
+	l.shareAckWaits()
 	if paced(l.Ledger) {
 		l.keepHeld(s)
 		lowerFloor(l.Ledger)

@@ -80,6 +80,13 @@ func (l Ledgers) Each(subject string, f func(Ledger)) {
 	}
 }
 
+// Named calls f under the lock of one consumer.
+func (l Ledgers) Named(name string, f func(Ledger)) {
+	if consumer := lookupConsumer(l.stream, name); consumer != nil {
+		Ledger{consumer, l.at}.Locked(f)
+	}
+}
+
 // Ledger is what one consumer has delivered. A leader has that in memory, ahead of its store. All methods
 // but Locked need the consumer's lock.
 type Ledger struct {
@@ -112,6 +119,9 @@ func (l Ledger) Term() uint64 {
 
 // Pending returns the leader's unacknowledged messages.
 func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l.c) }
+
+// Overdue reports whether a pending message only waits for a client to take it again.
+func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 
 // Floor points to the leader's ack floor.
 func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
@@ -193,6 +203,9 @@ func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)
 
 //go:linkname removeFromRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).removeFromRedeliverQueue
 func removeFromRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
+
+//go:linkname onRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
+func onRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
 
 //go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
 func moveAckFloor(consumer unsafe.Pointer, delivery, seq uint64)
