@@ -8,6 +8,7 @@
 //	consumer.go      only a client's ack moves an ack floor past a message
 //	ackwait.go       an ack wait outlasts an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
+//	duplicates.go    a jump of the clock empties no duplicate window
 //	timers.go        a delete marker or a schedule removes no later write
 package calls
 
@@ -161,7 +162,9 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 		}
 	})
 	tasks.Go(func() {
+		clock := watchJumps()
 		for tick.Wait(ctx, interval) {
+			clock.distrust() // or an idle stream would find an old jump
 			for name := range g.marks.Range {
 				if s := g.watch(name.(streamName)); s != nil && !s.replica.Unassigned("") {
 					g.endRestore(name.(streamName))
@@ -171,7 +174,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 			all := slices.Collect(maps.Values(g.streams))
 			g.mu.Unlock()
 			for _, s := range all {
-				s.tend()
+				s.tend(clock.distrust)
 				g.failOn(s.keepFailedJobs())
 			}
 		}

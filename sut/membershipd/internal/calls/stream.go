@@ -21,6 +21,7 @@ type stream struct {
 	store        server.StreamStore
 	blocks       *unexported.Blocks // nil in memory
 	ledgers      unexported.Ledgers
+	ids          *unexported.IDTimer
 	acksRemovals bool
 	leaders      sync.Map // unexported.Ledger -> *leader
 
@@ -32,6 +33,9 @@ type stream struct {
 func (s *stream) open() (err error) {
 	s.store, s.acksRemovals = s.replica.Store(), unexported.AcksRemovals()
 	if s.ledgers, err = s.replica.Ledgers(); err != nil || s.store == nil {
+		return err
+	}
+	if s.ids, err = s.replica.IDTimer(); err != nil {
 		return err
 	}
 	if s.blocks, err = s.replica.Blocks(); err != nil {
@@ -63,11 +67,12 @@ func (s *stream) orderTimes() {
 	}
 }
 
-// tend looks after the mirror and the consumers that this node leads.
-func (s *stream) tend() {
+// tend looks after the duplicate window, and the mirror and the consumers that this node leads.
+func (s *stream) tend(keepIDsFor func() time.Duration) {
 	if !s.opened.Load() {
 		return
 	}
+	s.ids.Delay(keepIDsFor)
 	s.shareStart()
 	s.orderTimes()
 	s.ledgers.Each("", func(c unexported.Ledger) {
