@@ -12,20 +12,30 @@
 - &release
   build: nats-server@v2.15.3
   also: [operations, topologies]
-  fails:
+  fails: &fails
     lone-node-leader: [never-ready-alone] # /healthz stays 200 without peers
     disk-full: [converged] # the node does not return when its disk has room again
-  may_fail:
+  may_fail: &may-fail
     disk-full: [replicas-agree]
-    partition: &catch-up [converged, replicas-agree] # the bug catch-up: an isolated leader stays behind
+    # The bug catch-up: an isolated leader stays behind, and so does an ordered consumer on that node.
+    partition: &catch-up [converged, replicas-agree, ordered-consumer]
     partition-one-way: *catch-up
-  unjudged:
+  unjudged: &unjudged
     disk-full: [stream-intact, kv-durable, enough-traffic, all-steps-ran]
     partition: &later-phases ["*-majority-serves", "*-minority-*", faults-in-force, all-steps-ran]
     partition-one-way: *later-phases
 
-# The results of these two are not measured yet.
 - <<: *release
   build: nats-server@v2.15.4
 
+# The default scenarios but rolling-upgrade, which begins with a later release than this one.
 - build: nats-server@v2.12.1
+  only: [noop-faults, lone-node-leader, quorum-loss, node-kill, dataplane-kill, dataplane-pause, cold-start,
+    graceful-stop, leader-hunt, partition, partition-bridge, partition-one-way, flapping-link, disk-full, cert-rotation]
+  fails: *fails
+  may_fail:
+    <<: *may-fail
+    dataplane-pause: [converged] # /healthz of the thawed node misses an ephemeral consumer
+  unjudged:
+    <<: *unjudged
+    dataplane-pause: ["pause-leader-*", faults-in-force, all-steps-ran]
