@@ -1,0 +1,47 @@
+package spelling_test
+
+import (
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+func holdParser[T comparable](t *testing.T, parse func(string) (T, error), good map[string]T, bad, large []string) {
+	t.Helper()
+	for text, want := range good {
+		if got, err := parse(text); err != nil || got != want {
+			t.Errorf("%q is %v, %v; want %v", text, got, err, want)
+		}
+	}
+	for i, text := range append(bad, large...) {
+		if got, err := parse(text); err == nil || errors.Is(err, spelling.ErrRange) != (i >= len(bad)) {
+			t.Errorf("%q is %v, %v", text, got, err)
+		}
+	}
+}
+
+func TestParseDuration(t *testing.T) {
+	const day = 24 * time.Hour
+	holdParser(t, spelling.ParseDuration, map[string]time.Duration{
+		"0": 0, "1m30s": 90 * time.Second, "14d": 14 * day, "2W": 14 * day, "1d12h": 36 * time.Hour, "-1.5d": -36 * time.Hour,
+		"1y2d0h0m0s": 367 * day, "1d1ms1µs": day + 1001*time.Microsecond, "292y": 292 * 365 * day, "+.5d": day / 2,
+	}, []string{"", "d", "14", "5M", "1d-1h", "1day", "1d 1h", "1d5", "--1d"},
+		[]string{"293y", "200y200y", "9999999h", "99999999999999999999d", "-106752d"})
+}
+
+func TestParseSize(t *testing.T) {
+	holdParser(t, spelling.ParseSize, map[string]int64{
+		"0": 0, "1073741824": 1 << 30, "17 B": 17, "+4k": 4096, "1.5GB": 3 << 29, "10Gi": 10 << 30, "1.0 MiB": 1 << 20,
+		" 2T ": 2 << 40, "0.1kib": 102, "1PB": 1 << 50, "9007199254740993": 1<<53 + 1,
+	}, []string{"", "M", "-1", "1X", "1iB", "1e3", "1 G x", "2Mbit"}, []string{"8388608T", "99999999999999999999"})
+}
+
+func TestWithoutDays(t *testing.T) {
+	for text, want := range map[string]string{"1d": "24h0m0s", "2m": "2m", "always": "always"} {
+		if got := spelling.WithoutDays(text); got != want {
+			t.Errorf("%q gives %q, want %q", text, got, want)
+		}
+	}
+}
