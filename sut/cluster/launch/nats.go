@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // Settings of plain nats-server, with membershipd's values, so that the two are comparable.
@@ -36,31 +37,23 @@ const (
 	sinceHarmlessHealth = "v2.11" // see cluster.Spec.FullHealth
 )
 
-// knows reports whether a release has the settings of a version. Only releases of v2 do.
-func knows(release, since string) bool {
-	if since == semver.MajorMinor(since) {
-		release = semver.MajorMinor(release) // its release candidates count, too
-	}
-	return semver.Major(release) == "v2" && semver.Compare(release, since) >= 0
-}
-
 // plain configures a release like membershipd: the same accounts for clients, sync policy and
 // timeouts.
 func (n Node) plain() (settings, error) {
 	version := n.oldestBuild()
-	if !knows(version, oldest) {
+	if semver.Major(version) != "v2" || release.Before(version, oldest) {
 		return nil, fmt.Errorf("nats-server %q is not a release from %s on", version, oldest)
 	}
 	js := settings{"max_mem": 256 << 20, "max_file": 10 << 30}
-	if knows(version, sinceSync) {
+	if release.AtLeast(version, sinceSync) {
 		js["sync_interval"] = n.sync()
 	}
 	accounts := settings{"SYS": settings{}, "BUS": settings{"jetstream": "enabled"}}
 	cluster := settings{"name": "unibus"}
-	if knows(version, sinceRoutePing) {
+	if release.AtLeast(version, sinceRoutePing) {
 		cluster["ping_interval"], cluster["ping_max"] = routePing, maxPings
 	}
-	if knows(version, sinceRouteDeadline) {
+	if release.AtLeast(version, sinceRouteDeadline) {
 		cluster["write_deadline"] = writeDeadline
 	}
 	s := settings{
@@ -71,7 +64,7 @@ func (n Node) plain() (settings, error) {
 	}
 	if n.TLS != nil {
 		tls := settings{}
-		if knows(version, sinceTLSVersion) {
+		if release.AtLeast(version, sinceTLSVersion) {
 			tls["min_version"] = "1.3"
 		}
 		s["tls"], cluster["tls"] = tls, tls
@@ -83,7 +76,7 @@ func (n Node) plain() (settings, error) {
 func (n Node) oldestBuild() string {
 	version := n.Spec.Build.Version
 	for _, b := range n.Spec.Builds {
-		if knows(b.Version, oldest) && semver.Compare(b.Version, version) < 0 {
+		if release.AtLeast(b.Version, oldest) && semver.Compare(b.Version, version) < 0 {
 			version = b.Version
 		}
 	}
@@ -227,7 +220,7 @@ func SyncPolicy(spec cluster.Spec) string {
 		}
 		return defaultSync
 	}
-	if v := spec.Build.Version; spec.Build.Kind == cluster.NATSServer && semver.IsValid(v) && !knows(v, sinceSync) {
+	if v := spec.Build.Version; spec.Build.Kind == cluster.NATSServer && release.Before(v, sinceSync) {
 		return "the release's own interval: it cannot be set before " + sinceSync
 	}
 	return Node{Spec: spec}.sync()

@@ -10,6 +10,8 @@ import (
 
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/natsconf"
+	"github.com/unibus/unibus/sut/internal/release"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Addresses of one node: those that it binds, and those that others use.
@@ -139,7 +141,7 @@ func Render(n Node) (c Command, err error) {
 	return c, fmt.Errorf("the program %q is unknown", n.Spec.Build.Kind)
 }
 
-func (n Node) sync() string { return cmp.Or(n.Spec.Sync, "always") }
+func (n Node) sync() string { return cmp.Or(spelling.WithoutDays(n.Spec.Sync), "always") }
 
 func (n Node) conf(name string) string { return path.Join(n.ConfDir, name) }
 
@@ -227,7 +229,7 @@ func Endpoints(s cluster.Spec, client, http, monitor string) cluster.Endpoints {
 		e.Live, e.Ready, e.Traffic, e.Status = own+"/livez", own+"/healthz", own+"/readyz", own+"/statusz"
 	} else {
 		e.Live, e.Ready = e.Monitor+"/", e.Monitor+"/healthz"
-		if v := s.Build.Version; !s.FullHealth && knows(v, oldest) && !knows(v, sinceHarmlessHealth) {
+		if v := s.Build.Version; !s.FullHealth && release.Before(v, sinceHarmlessHealth) {
 			e.Ready += "?js-server-only=true"
 		}
 	}

@@ -12,6 +12,7 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 const maxReasons = 10
@@ -57,7 +58,7 @@ func (r *reader) check() error {
 // knows no more keys, but may check less.
 func (r *reader) decides(unknownKey bool) bool {
 	return r.Server == "" || r.Server == Release ||
-		unknownKey && semver.IsValid(r.Server) && semver.Compare(r.Server, Release) < 0
+		unknownKey && semver.IsValid(r.Server) && release.Before(r.Server, Release)
 }
 
 var passwordInURL = regexp.MustCompile(`(://[^:/@\s]*:)[^@\s]*@`)

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/internal/include"
 )
 
 // token is a value as the parser returns it.
@@ -33,31 +34,11 @@ func (r *reader) parse() error {
 	if err != nil {
 		return fmt.Errorf("%s: %s", r.File, r.copies.restore(err.Error()))
 	}
-	if !fits(tokens, 0, new(maxValues), new(maxBytes)) {
-		return fmt.Errorf("%s: %w", r.File, errTooLarge)
+	if err := include.CheckValues(tokens); err != nil {
+		return fmt.Errorf("%s: %w", r.File, err)
 	}
 	r.settings = r.unwrapBlock(tokens, topLevel, "")
 	return nil
-}
-
-// fits counts a value against what is left of the limits. Variables can double it with every line.
-func fits(v any, depth int, values, bytes *int) bool {
-	var inner []any
-	switch v := v.(type) {
-	case token:
-		return fits(v.Value(), depth, values, bytes)
-	case string:
-		*bytes -= len(v)
-	case map[string]any:
-		for key, value := range v {
-			inner, *bytes = append(inner, value), *bytes-len(key)
-		}
-	case []any:
-		inner = v
-	}
-	*values--
-	return *values >= 0 && *bytes >= 0 && depth <= maxDepth &&
-		!slices.ContainsFunc(inner, func(v any) bool { return !fits(v, depth+1, values, bytes) })
 }
 
 func (r *reader) unwrap(v any, s *schema, path string) any {
