@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // auditPoll is the time between two questions for new records.
@@ -44,7 +45,7 @@ and what nodes repaired. A new change takes about a second to appear. --json pri
 		},
 	}
 	t.flags(c)
-	c.Flags().DurationVar(&since, "since", 0, "only changes of the last `time`, such as 1h")
+	c.Flags().Var(spelling.Flag(&since, 0), "since", "only changes of the last `time`, such as 1h")
 	c.Flags().StringVar(&req.User, "user", "", "only changes by this `user`, or of it")
 	c.Flags().BoolVarP(&follow, "follow", "f", false, "continue with new changes until Ctrl-C")
 	return c

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const moveHelp = `
@@ -70,7 +71,7 @@ func (m *mover) command(c *cobra.Command) *cobra.Command {
 	fl.BoolVar(&m.move.Replace, "replace", false, "delete the fenced copies that an earlier move left at the target")
 	fl.IntVar(&m.move.Replicas, "replicas", 0, "give every stream this `number` of replicas, 1 to 5")
 	fl.BoolVar(&m.move.NoPlacement, "no-placement", false, "drop the cluster and tags that streams are placed by")
-	fl.DurationVar(&m.move.AckWait, "ack-wait", time.Second, "how long to wait for pending acks after the fence")
+	fl.Var(spelling.Flag(&m.move.AckWait, time.Second), "ack-wait", "how long to wait for pending acks after the fence")
 	fl.BoolVar(&m.undo, "undo", false, "lift the fence of an unfinished move, and delete its copies")
 	fl.BoolVar(&m.force, "force", false, "with --undo: lift every fence, without a look at the target")
 	return c

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // userMove writes the users of the source into a file for the target. A person reads and applies it.
@@ -71,7 +72,7 @@ func (u *userMove) write(ctx context.Context, source *control.Client, dryRun boo
 	if err != nil {
 		return nil, err
 	}
-	old, err := os.ReadFile(u.file)
+	old, err := spelling.ReadFile(u.file, max(int64(len(text)), 16<<20))
 	switch missing := errors.Is(err, fs.ErrNotExist); {
 	case missing && dryRun:
 		_, err = os.Stat(filepath.Dir(u.file))

@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/sut/membershipd"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const serveExample = `  membershipd serve --name n1 --data-dir /var/lib/unibus --routes n1:6222,n2:6222,n3:6222 \
@@ -178,11 +179,11 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 	fl.StringVar(&cfg.LeafnodeCA, "leafnode-ca", "",
 		"`file` with the authorities of the first site's certificates; requires encrypted connections")
 	fl.BoolVar(&cfg.Enforce, "enforce", cfg.Enforce, "limit every user to the permissions of its role and rooms")
-	fl.DurationVar(&cfg.AuthMaxStaleness, "auth-max-staleness", 0,
+	fl.Var(spelling.Flag(&cfg.AuthMaxStaleness, 0), "auth-max-staleness",
 		"let users log in for this `duration` after their records were last known to be current; 0 for ever")
 	fl.StringVar(&cfg.SeedFile, "seed-file", "",
 		"`file` with the first administrators, from \"user add --store seed\"; imported once, when the cluster forms")
-	fl.DurationVar(&cfg.LameDuck, "lame-duck", cfg.LameDuck, "time to move clients to other nodes after SIGTERM")
+	fl.Var(spelling.Flag(&cfg.LameDuck, cfg.LameDuck), "lame-duck", "time to move clients to other nodes after SIGTERM")
 	fl.BoolVar(&cfg.FastFailover, "fast-failover", cfg.FastFailover,
 		"elect new leaders as soon as a quorum has lost the old ones; with =false, after nats-server's 4 to 9 s")
 	fl.StringVar(&cfg.OnCorruption, "on-corruption", cfg.OnCorruption,
@@ -190,7 +191,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 			"does not verify it; halt does not heal replicas that differ, and ignore does not compare them")
 	fl.StringVar(&f.scrubRate, "scrub-rate", "16M",
 		"`bytes` a second that the scrub verifies, and that replicas compare, with K, M or G; 0 for neither")
-	fl.DurationVar(&cfg.ScrubInterval, "scrub-interval", cfg.ScrubInterval,
+	fl.Var(spelling.Flag(&cfg.ScrubInterval, cfg.ScrubInterval), "scrub-interval",
 		"pause between two passes of the scrub, and of the comparison of replicas")
 	fl.StringVar(&cfg.OnClock, "on-clock", cfg.OnClock,
 		"when this node's clock differs from the others: stay-out stops the node until the clock is right, ignore only "+

@@ -2,10 +2,10 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Values of "user add --store".
@@ -191,16 +192,12 @@ func parseExpiry(s string, now time.Time) (time.Time, error) {
 	}
 	if err != nil {
 		var in time.Duration
-		if days, ok := strings.CutSuffix(s, "d"); ok {
-			var n int
-			n, err = strconv.Atoi(days)
-			in = time.Duration(n) * 24 * time.Hour
-		} else {
-			in, err = time.ParseDuration(s)
-		}
+		in, err = spelling.ParseDuration(s)
 		at = now.UTC().Truncate(time.Second).Add(in)
 	}
 	switch {
+	case errors.Is(err, spelling.ErrRange):
+		return at, err
 	case err != nil:
 		return at, fmt.Errorf("%q is neither a time nor a duration: want 2027-01-31, 2027-01-31T12:00:00Z, 90d or 12h", s)
 	case !at.After(now):

@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Defaults and limits of the settings.
@@ -248,7 +249,7 @@ func (c Config) syncInterval() (time.Duration, error) {
 	if c.Sync == SyncAlways {
 		return 0, nil
 	}
-	d, err := time.ParseDuration(c.Sync)
+	d, err := spelling.ParseDuration(c.Sync)
 	if err != nil || d <= 0 {
 		return 0, fmt.Errorf("--sync %q: want %q or a duration such as 2m", c.Sync, SyncAlways)
 	}
@@ -296,18 +297,5 @@ func ParseRoutes(s string) []string {
 	return routes
 }
 
-// ParseBytes reads a number of bytes with an optional suffix K, M, G or T (powers of 1024).
-func ParseBytes(s string) (int64, error) {
-	digits, shift := strings.TrimSuffix(strings.ToUpper(strings.TrimSpace(s)), "B"), 0
-	for i, suffix := range []string{"K", "M", "G", "T"} {
-		if cut, ok := strings.CutSuffix(digits, suffix); ok {
-			digits, shift = cut, 10*(i+1)
-			break
-		}
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	if err != nil || n < 0 || n > (1<<62)>>shift {
-		return 0, fmt.Errorf("%q is not a size: want a number with an optional K, M, G or T", s)
-	}
-	return n << shift, nil
-}
+// ParseBytes reads a number of bytes such as 4096, 256M or 1.5GiB. All units are powers of 1024.
+func ParseBytes(s string) (int64, error) { return spelling.ParseSize(s) }

@@ -103,12 +103,12 @@ func TestConfigCheck(t *testing.T) {
 
 func TestParseBytes(t *testing.T) {
 	for in, want := range map[string]int64{"0": 0, "17": 17, "4K": 4 << 10, "256M": 256 << 20, "10g": 10 << 30,
-		"1GB": 1 << 30, " 2T ": 2 << 40} {
+		"1GB": 1 << 30, " 2T ": 2 << 40, "1GiB": 1 << 30, "1.5G": 3 << 29} {
 		if got, err := membershipd.ParseBytes(in); err != nil || got != want {
 			t.Errorf("%q: got %d, %v, want %d", in, got, err, want)
 		}
 	}
-	for _, in := range []string{"", "M", "-1", "1.5G", "1X", "99999999999T", "1 G x"} {
+	for _, in := range []string{"", "M", "-1", "1X", "99999999999T", "1 G x"} {
 		if got, err := membershipd.ParseBytes(in); err == nil {
 			t.Errorf("%q: got %d, want an error", in, got)
 		}

@@ -7,13 +7,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Encryption is that of JetStream's store at rest.
@@ -176,7 +176,7 @@ func (m merger) store() {
 	sync := o.SyncInterval.String()
 	if o.SyncAlways {
 		sync = SyncAlways
-	} else if d, err := time.ParseDuration(c.Sync); err == nil && d == o.SyncInterval {
+	} else if d, err := spelling.ParseDuration(c.Sync); err == nil && d == o.SyncInterval {
 		sync = c.Sync
 	}
 	merge(m, &c.Sync, sync, "sync", "jetstream.sync_interval")

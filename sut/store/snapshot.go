@@ -174,15 +174,15 @@ func (s Stream) UseSentSnapshot(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	members, _ := old.split()
-	if members == nil {
+	last, alone := old.Alone()
+	if last.members == nil {
 		return false, nil
 	}
-	sent, err := s.sentSnapshot(ctx, newest.Position, isAlone(members))
+	sent, err := s.sentSnapshot(ctx, newest.Position, alone)
 	if err != nil || sent.state == nil {
 		return false, err
 	}
-	err = s.InstallSnapshot(Entry{Position: sent.Position, members: members}, sent.state)
+	err = s.InstallSnapshot(Entry{Position: sent.Position, members: last.members}, sent.state)
 	return err == nil, err
 }
 

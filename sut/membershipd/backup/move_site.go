@@ -12,8 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
-	"golang.org/x/mod/semver"
 
+	"github.com/unibus/unibus/sut/internal/release"
 	"github.com/unibus/unibus/sut/membershipd/control"
 )
 
@@ -37,9 +37,7 @@ func peerOf(c *control.Client) peer {
 	return peer{c, c.Conn().ConnectedServerVersion()}
 }
 
-func (c peer) runs(release string) bool {
-	return semver.Compare(semver.MajorMinor("v"+c.version), release) >= 0
-}
+func (c peer) runs(line string) bool { return release.AtLeast(c.version, line) }
 
 // stage is how far a stream has come in a [Move].
 type stage string

@@ -10,8 +10,9 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/nats-io/nats-server/v2/conf"
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd"
 )
 
 // user is a user of nats-server, with either a name or a key.
@@ -31,7 +32,7 @@ var unreadable = regexp.MustCompile(`open .*: (no such file or directory|permiss
 
 // parse reads a configuration with nats-server's own code, and also returns it as it is written.
 func parse(path string) (*server.Options, map[string]any, error) {
-	written, err := conf.ParseFile(path)
+	written, err := membershipd.ParseConfigFile(path)
 	if err != nil {
 		return nil, nil, err
 	}

@@ -121,3 +121,17 @@ func TestExport(t *testing.T) {
 		}
 	}
 }
+
+func TestUnboundedConfigurationIsRefused(t *testing.T) {
+	doubling := "a0: 1\n"
+	for i := range 22 {
+		doubling += fmt.Sprintf("a%d: {x: $a%d, y: $a%[2]d }\n", i+1, i)
+	}
+	for config, want := range map[string]string{
+		"include nats.conf": "form a cycle", strings.Repeat(" ", 16<<20+1): "limit of 16 MiB", doubling: "too large",
+	} {
+		if _, said := translate(t, config, ""); !strings.Contains(said, want) || !strings.Contains(said, "nats.conf") {
+			t.Errorf("%.20q: got %.200s, want %s", config, said, want)
+		}
+	}
+}

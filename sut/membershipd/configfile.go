@@ -1,0 +1,18 @@
+package membershipd
+
+import (
+	"cmp"
+
+	"github.com/nats-io/nats-server/v2/conf"
+
+	"github.com/unibus/unibus/sut/internal/include"
+)
+
+// ParseConfigFile is [conf.ParseFile], but refuses a configuration that includes itself or is too large.
+func ParseConfigFile(path string) (map[string]any, error) {
+	if err := new(include.Budget).CheckFile(path); err != nil {
+		return nil, err
+	}
+	written, err := conf.ParseFile(path)
+	return written, cmp.Or(err, include.CheckValues(written))
+}
