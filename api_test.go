@@ -34,7 +34,8 @@ func TestReleasedGoAPIIsKept(t *testing.T) {
 		return
 	}
 	today := loadAPI(t, ".")
-	released := map[string]bool{}
+	// Advice needs the table of bugs, and package reports can import nothing below sut/internal.
+	released := map[string]bool{"sut/knownbugs package": true}
 	for _, folder := range glob(t, "testdata/*/api") {
 		var stored []string
 		for _, file := range glob(t, folder+"/*.txt") {

@@ -11,8 +11,9 @@ import "embed"
 //go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go cmd/internal/nightly/plan.yaml
 //go:embed docker/[a-z]*.go docker/*/[a-z]*.go docker/Dockerfile
 //go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/[a-z]*.go
+//go:embed sut/internal/serverbugs/bugs.yaml
 //go:embed reports/[a-z]*.go reports/*/[a-z]*.go reports/*/*/[a-z]*.go reports/assets reports/gate/*.yaml
 //go:embed scenarios/[a-z]*.go scenarios/*/[a-z]*.go scenarios/*/*/[a-z]*.go scenarios/experiment/init.yaml
-//go:embed scenarios/internal/*/*/[a-z]*.go scenarios/regress/experiments sut/internal/serverbugs/bugs.yaml
+//go:embed scenarios/internal/*/*/[a-z]*.go scenarios/regress/experiments
 //go:embed sut/*/[a-z]*.go sut/*/*/[a-z]*.go sut/*/*/*/[a-z]*.go sut/*/*/*/*.s sut/cluster/simulation/overlay/add
 var Source embed.FS

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // assignmentChecks compare what the meta group has assigned with what the servers run.
@@ -65,7 +67,7 @@ func findIdle(ctx context.Context, s *snapshot) {
 	var failed atomic.Bool
 	var mu sync.Mutex
 	each(ctx, s.Nodes, func(n *node) {
-		if n.JS == nil || n.JS.Meta == nil || n.Untold["jsz"] != nil || !releasedSince(n.Version, "2.11.9") {
+		if n.JS == nil || n.JS.Meta == nil || n.Untold["jsz"] != nil || !release.AtLeast(n.Version, "v2.11.9") {
 			return
 		}
 		err := n.answersFor(ctx, func(k streamKey) {

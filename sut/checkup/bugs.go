@@ -7,6 +7,7 @@ import (
 
 	"golang.org/x/mod/semver"
 
+	"github.com/unibus/unibus/sut/internal/release"
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
@@ -19,7 +20,7 @@ var releaseChecks = []check{
 // KnownBugs returns links to the bugs of a release, such as "v2.10.22", that a later one has fixed.
 func KnownBugs(version string) []string {
 	var links []string
-	for _, b := range bugsOf(serverbugs.ParseVersion(version)) {
+	for _, b := range bugsOf(release.Parse(version)) {
 		if !slices.Contains(links, b.Link) {
 			links = append(links, b.Link)
 		}
@@ -28,9 +29,9 @@ func KnownBugs(version string) []string {
 }
 
 // bugsOf leaves out bugs without a fix: no upgrade would help.
-func bugsOf(v serverbugs.Version) []serverbugs.Bug {
+func bugsOf(v release.Version) []serverbugs.Bug {
 	return slices.DeleteFunc(slices.Clone(serverbugs.All()), func(b serverbugs.Bug) bool {
-		return b.Severity == "" || v.Fix(b) == ""
+		return b.Severity == "" || serverbugs.Fix(b, v) == ""
 	})
 }
 
@@ -55,7 +56,7 @@ func (t threat) rank() int {
 }
 
 // threats lists what the fleet would meet on a version, the worst first.
-func (f *fleet) threats(v serverbugs.Version) []threat {
+func (f *fleet) threats(v release.Version) []threat {
 	var all []threat
 	for _, b := range bugsOf(v) {
 		if e := f.uses(b.Needs); e.possible {
@@ -71,7 +72,7 @@ func (f *fleet) threats(v serverbugs.Version) []threat {
 func knownBugs(s *snapshot) []Finding {
 	var out []Finding
 	for _, name := range s.versions() {
-		v, f := serverbugs.ParseVersion(name), s.fleet(name)
+		v, f := release.Parse(name), s.fleet(name)
 		s.skipUnknown(name, v)
 		threats := f.threats(v)
 		if slices.ContainsFunc(threats, threat.certain) {
@@ -95,7 +96,7 @@ func unseenBugs(name string, threats []threat) string {
 }
 
 // skipUnknown says so if the table was not compared with a version.
-func (s *snapshot) skipUnknown(name string, v serverbugs.Version) {
+func (s *snapshot) skipUnknown(name string, v release.Version) {
 	known := serverbugs.Releases()
 	switch {
 	case v.Release == "" || v.Early:
@@ -107,7 +108,7 @@ func (s *snapshot) skipUnknown(name string, v serverbugs.Version) {
 	}
 }
 
-func (s *snapshot) bugFinding(name string, v serverbugs.Version, threats []threat) Finding {
+func (s *snapshot) bugFinding(name string, v release.Version, threats []threat) Finding {
 	var f Finding
 	var certain, critical int
 	named := map[*stream]bool{}
@@ -139,7 +140,7 @@ func (s *snapshot) bugFinding(name string, v serverbugs.Version, threats []threa
 	return f
 }
 
-func (s *snapshot) bugLine(v serverbugs.Version, t threat) string {
+func (s *snapshot) bugLine(v release.Version, t threat) string {
 	const maxStreams = 3 // the finding's assets have all
 	line := t.Severity
 	if !t.certain() {
@@ -156,11 +157,11 @@ func (s *snapshot) bugLine(v serverbugs.Version, t threat) string {
 	if len(streams) > 0 {
 		line += " (" + list(streams) + ")"
 	}
-	return line + "; fixed in " + v.Fix(t.Bug)[1:] + ": " + t.Link
+	return line + "; fixed in " + serverbugs.Fix(t.Bug, v)[1:] + ": " + t.Link
 }
 
 // proof returns the command that reproduces the bug, on the same release if possible, or "".
-func (t threat) proof(v serverbugs.Version) string {
+func (t threat) proof(v release.Version) string {
 	switch {
 	case len(t.Shown) == 0:
 		return ""
@@ -172,14 +173,14 @@ func (t threat) proof(v serverbugs.Version) string {
 
 // upgrade names the nearest release without the threats. If that is of another line, it also names
 // a smaller step that ends the critical ones.
-func (f *fleet) upgrade(v serverbugs.Version, threats []threat) string {
+func (f *fleet) upgrade(v release.Version, threats []threat) string {
 	all := f.nearest(v, threats, threat.critical)
 	advice := "upgrade to " + all[1:]
 	urgent := func(t threat) bool { return t.critical() && t.certain() }
 	if !slices.ContainsFunc(threats, urgent) {
 		return advice
 	}
-	step := f.nearest(v, nil, func(t threat) bool { return urgent(t) || t.critical() && v.Fix(t.Bug) == "" })
+	step := f.nearest(v, nil, func(t threat) bool { return urgent(t) || t.critical() && serverbugs.Fix(t.Bug, v) == "" })
 	if semver.MajorMinor(step) != semver.MajorMinor(all) {
 		advice += "; " + step[1:] + " already ends the critical bugs that apply, and brings no others"
 	}
@@ -188,15 +189,15 @@ func (f *fleet) upgrade(v serverbugs.Version, threats []threat) string {
 
 // nearest returns the first release after v that has the fixes of all threats, and no bad bug. The
 // newest release has every fix.
-func (f *fleet) nearest(v serverbugs.Version, threats []threat, bad func(threat) bool) (release string) {
-	for _, release = range serverbugs.Releases() {
-		unfixed := func(t threat) bool { return t.Affects(release) || semver.Compare(release, v.Fix(t.Bug)) < 0 }
-		if semver.Compare(release, v.String()) > 0 && !slices.ContainsFunc(threats, unfixed) &&
-			!slices.ContainsFunc(f.threats(serverbugs.Version{Release: release}), bad) {
+func (f *fleet) nearest(v release.Version, threats []threat, bad func(threat) bool) (next string) {
+	for _, next = range serverbugs.Releases() {
+		unfixed := func(t threat) bool { return t.Affects(next) || semver.Compare(next, serverbugs.Fix(t.Bug, v)) < 0 }
+		if semver.Compare(next, v.String()) > 0 && !slices.ContainsFunc(threats, unfixed) &&
+			!slices.ContainsFunc(f.threats(release.Version{Release: next}), bad) {
 			break
 		}
 	}
-	return release
+	return next
 }
 
 func (s *snapshot) hasStream(f func(*stream) bool) bool {

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/sut/internal/release"
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
@@ -84,13 +85,13 @@ func TestKnownBugsNameOnlyTheirStreams(t *testing.T) {
 }
 
 func TestAdvisedReleasesAreBetter(t *testing.T) {
-	for _, release := range serverbugs.Releases() {
-		s, v := onRelease(release), serverbugs.ParseVersion(release)
+	for _, name := range serverbugs.Releases() {
+		s, v := onRelease(name), release.Parse(name)
 		for _, found := range knownBugs(s) {
-			f, advised := s.fleet(release), serverbugs.ParseVersion(strings.TrimPrefix(found.Fix, "upgrade to "))
+			f, advised := s.fleet(name), release.Parse(strings.TrimPrefix(found.Fix, "upgrade to "))
 			bad := func(t threat) bool { return t.critical() || t.Affects(v.Release) }
 			if advised.Release == "" || slices.ContainsFunc(f.threats(advised), bad) {
-				t.Errorf("%s: %s", release, found.Fix)
+				t.Errorf("%s: %s", name, found.Fix)
 			}
 		}
 	}
@@ -105,6 +106,13 @@ func TestTableOfBugsUsesKnownWords(t *testing.T) {
 		for _, word := range b.Needs {
 			if used[word] = true; features[word].name == "" {
 				t.Errorf("%s needs %q, which is no feature", b.ID, word)
+			}
+		}
+	}
+	for _, symptom := range serverbugs.Symptoms() {
+		for _, words := range symptom.Bugs {
+			for _, word := range words {
+				used[word] = true
 			}
 		}
 	}

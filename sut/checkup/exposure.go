@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // port is a listener, and who connects to it.
@@ -17,20 +19,29 @@ type port struct {
 	listener
 	serves string
 	used   bool
+	// It takes the users of the client port, unless it has a login of its own. No server tells that.
+	sharesUsers bool
 }
 
 func (n *node) ports() []port {
 	routes := listener{Host: n.Cluster.Host, TLS: n.Cluster.TLS, CertUntil: n.Cluster.CertUntil}
 	websocket, mqtt := n.Websocket.listener, n.MQTT.listener
-	websocket.TLS, mqtt.TLS = !n.Websocket.NoTLS, n.MQTT.TLSTimeout > 0
+	websocket.TLS, mqtt.TLS = !n.Websocket.NoTLS, !mqtt.CertUntil.IsZero() || n.hidesMQTTTLS()
 	return []port{
-		{n.listener, "clients", true},
-		{routes, "routes", len(n.Routes) > 0},
-		{n.Gateway.listener, "gateways", n.Gateway.Port != 0},
-		{n.Leaf.listener, "leaf nodes", n.Leaf.Port != 0},
-		{websocket, "websockets", websocket.Port != 0},
-		{mqtt, "MQTT", mqtt.Port != 0},
+		{n.listener, "clients", true, false},
+		{routes, "routes", len(n.Routes) > 0, false},
+		{n.Gateway.listener, "gateways", n.Gateway.Port != 0, false},
+		{n.Leaf.listener, "leaf nodes", n.Leaf.Port != 0, true},
+		{websocket, "websockets", websocket.Port != 0, true},
+		{mqtt, "MQTT", mqtt.Port != 0, true},
 	}
+}
+
+// hidesMQTTTLS reports whether the port for MQTT may have TLS without showing it. Only the end of its
+// certificate tells, and not every server names that.
+func (n *node) hidesMQTTTLS() bool {
+	namesEnds := !n.CertUntil.IsZero() || !n.TLS && release.AtLeast(n.Version, "v2.12.4")
+	return n.MQTT.TLSTimeout > 0 && n.MQTT.CertUntil.IsZero() && !namesEnds
 }
 
 func (p port) exposed() bool { return p.used && !loopback(p.Host) }
@@ -96,8 +107,9 @@ func noAuthentication(s *snapshot) []Finding {
 	var lines []string
 	var untried []node
 	for _, n := range s.Nodes {
+		refused := n.anonymous.tried && !n.anonymous.accepted
 		switch {
-		case loopback(n.Host), n.Verify, n.anonymous.tried && !n.anonymous.accepted:
+		case loopback(n.Host), n.Verify, refused:
 		case !n.Auth:
 			lines = append(lines, n.Name+" asks for no login")
 		case n.anonymous.accepted:
@@ -106,8 +118,12 @@ func noAuthentication(s *snapshot) []Finding {
 			untried = append(untried, n)
 		}
 		for _, p := range n.ports() {
-			if p.exposed() && p.NoAuthUser != "" {
+			switch {
+			case !p.exposed():
+			case p.NoAuthUser != "":
 				lines = append(lines, n.Name+" has the no_auth_user "+p.NoAuthUser+" for "+p.serves)
+			case p.sharesUsers && !p.Verify && !refused:
+				s.skip("logins for "+p.serves, "a look at the configuration: without users, such a port lets everybody in")
 			}
 		}
 	}
@@ -120,6 +136,9 @@ func noAuthentication(s *snapshot) []Finding {
 func noTLS(s *snapshot) []Finding {
 	var lines []string
 	for _, n := range s.Nodes {
+		if n.hidesMQTTTLS() && !loopback(n.MQTT.Host) {
+			s.skip("TLS for MQTT", "a look at the configuration, or nats-server 2.12.4 or later")
+		}
 		for _, p := range n.ports() {
 			if p.exposed() && !p.TLS {
 				lines = append(lines, n.Name+" does not encrypt its port for "+p.serves)

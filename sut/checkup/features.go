@@ -1,14 +1,17 @@
 package checkup
 
 import (
+	"encoding/json"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
 // feature is something that a known bug needs. If it has no function, no server tells of it.
 type feature struct {
 	name   string
-	stream func(*stream) bool
+	stream func(*serverbugs.Stream) bool
 	server func(*node) bool
 
 	tells  access // that server needs
@@ -17,7 +20,7 @@ type feature struct {
 }
 
 // features has the words that the table of bugs may use below "needs".
-var features = map[string]feature{
+var features = withThoseOfStreams(map[string]feature{
 	"jetstream": {name: "JetStream", server: hasJetStream, tells: serversAccess, usual: true},
 	"cluster":   {name: "a cluster", server: isClustered},
 	"auth":      {name: "authentication", server: asksForLogin},
@@ -41,43 +44,10 @@ var features = map[string]feature{
 	"imports":             {name: "imports"},
 	"secret-flags":        {name: "credentials in flags"},
 
-	"consumers": {name: "consumers", usual: true,
-		stream: func(st *stream) bool { return st.State.Consumers+len(st.Consumers) > 0 }},
-	"file": {name: "file storage", usual: true, stream: func(st *stream) bool { return st.Config.Storage == "file" }},
-	"replicas": {name: "replicas", usual: true, server: isClustered,
-		stream: func(st *stream) bool { return st.Config.Replicas > 1 }},
-
-	"acked": inStreams("retention by acks", func(c *streamConfig) bool {
-		return c.Retention == "interest" || c.Retention == "workqueue"
-	}),
-	"atomic":      inStreams("atomic batches", func(c *streamConfig) bool { return c.AllowAtomic }),
-	"compression": inStreams("compression", func(c *streamConfig) bool { return c.Compression == "s2" }),
-	"counters":    inStreams("counters", func(c *streamConfig) bool { return c.AllowCounter }),
-	"direct":      inStreams("direct gets", func(c *streamConfig) bool { return c.AllowDirect }),
-	"first-seq":   inStreams("first_seq", func(c *streamConfig) bool { return c.FirstSeq > 1 }),
-	"interest":    inStreams("interest retention", func(c *streamConfig) bool { return c.Retention == "interest" }),
-	"memory":      inStreams("memory storage", func(c *streamConfig) bool { return c.Storage == "memory" }),
-	"mirror":      inStreams("mirrors", func(c *streamConfig) bool { return c.Mirror != nil }),
-	"per-subject": inStreams("buckets or limits per subject", func(c *streamConfig) bool { return c.MaxMsgsPer > 0 }),
-	"schedules":   inStreams("schedules", func(c *streamConfig) bool { return c.AllowSchedules }),
-	"sources":     inStreams("sources", func(c *streamConfig) bool { return len(c.Sources) > 0 }),
-	"ttl":         inStreams("message TTLs", func(c *streamConfig) bool { return c.AllowTTL }),
-	"workqueue":   inStreams("work queues", func(c *streamConfig) bool { return c.Retention == "workqueue" }),
-
-	"discard-per-subject": inStreams("discard_new_per_subject", func(c *streamConfig) bool { return c.DiscardNewPer }),
-
-	"ack-all":      inConsumers("the ack policy all", func(c *consumerConfig) bool { return c.AckPolicy == "all" }),
-	"filters":      inConsumers("filters", func(c *consumerConfig) bool { return c.Filter != "" || len(c.Filters) > 0 }),
-	"flow-control": inConsumers("flow control", func(c *consumerConfig) bool { return c.FlowControl }),
-	"max-deliver":  inConsumers("max_deliver", func(c *consumerConfig) bool { return c.MaxDeliver > 0 }),
-	"multi-filter": inConsumers("several filters", func(c *consumerConfig) bool { return len(c.Filters) > 1 }),
-	"rate-limit":   inConsumers("rate limits", func(c *consumerConfig) bool { return c.RateLimit > 0 }),
-
-	// The consumer of a source is on its origin, wherever the copy is.
-	"sourced": inConsumers("a filtered source of it", func(c *consumerConfig) bool {
-		return c.AckPolicy == "flow_control" && (c.Filter != "" || len(c.Filters) > 0)
-	}),
-}
+	"consumers": {usual: true},
+	"file":      {usual: true},
+	"replicas":  {usual: true, server: isClustered},
+})
 
 func hasJetStream(n *node) bool { return n.JS != nil && !n.JS.Disabled || n.Untold["jsz"] != nil }
 func isClustered(n *node) bool  { return n.Cluster.Name != "" }
@@ -88,19 +58,27 @@ func onServers(name string, has func(*node) bool) feature {
 	return feature{name: name, server: has, tells: serversAccess}
 }
 
-func inStreams(name string, has func(*streamConfig) bool) feature {
-	return feature{name: name, stream: func(st *stream) bool { return has(&st.Config) }}
+func withThoseOfStreams(all map[string]feature) map[string]feature {
+	for word, of := range serverbugs.Features {
+		f := all[word]
+		f.name, f.stream = of.Name, of.In
+		all[word] = f
+	}
+	return all
 }
 
-func inConsumers(name string, has func(*consumerConfig) bool) feature {
-	return feature{name: name, stream: func(st *stream) bool {
-		for i := range st.Consumers {
-			if has(&st.Consumers[i].Config) {
-				return true
-			}
-		}
-		return false
-	}}
+// setup returns the settings by which bugs are matched.
+func (st *stream) setup() *serverbugs.Stream {
+	s := &serverbugs.Stream{Consumers: make([]serverbugs.Consumer, max(len(st.Consumers), min(st.State.Consumers, 1)))}
+	config, _ := json.Marshal(st.Config) // both types are parts of the server's JSON
+	_ = json.Unmarshal(config, s)
+	for i := range st.Consumers {
+		c := &st.Consumers[i].Config
+		s.Consumers[i] = serverbugs.Consumer{AckPolicy: c.AckPolicy, Filter: c.Filter, Filters: c.Filters,
+			FlowControl: c.FlowControl, MaxDeliver: c.MaxDeliver, RateLimit: c.RateLimit, BackOff: c.BackOff,
+			Inactive: c.InactiveThreshold}
+	}
+	return s
 }
 
 // fleet is the servers that run one version, and the streams that they may hold.
@@ -109,11 +87,12 @@ type fleet struct {
 	complete bool // there are no other streams
 	nodes    []*node
 	streams  []*stream
+	setups   map[*stream]*serverbugs.Stream
 	known    map[string]exposure // many bugs need the same
 }
 
 func (s *snapshot) fleet(version string) *fleet {
-	f := &fleet{access: s.Access, known: map[string]exposure{}}
+	f := &fleet{access: s.Access, known: map[string]exposure{}, setups: map[*stream]*serverbugs.Stream{}}
 	f.complete = s.Access == serversAccess && len(s.misses) == 0
 	runs := map[string]bool{}
 	for i := range s.Nodes {
@@ -124,7 +103,7 @@ func (s *snapshot) fleet(version string) *fleet {
 	for i := range s.Streams {
 		st := &s.Streams[i]
 		if len(st.Copies) == 0 || slices.ContainsFunc(st.Copies, func(r replica) bool { return runs[r.Node] }) {
-			f.streams = append(f.streams, st)
+			f.streams, f.setups[st] = append(f.streams, st), st.setup()
 		}
 	}
 	return f
@@ -174,7 +153,7 @@ func (f *fleet) streamsUse(needs []string) exposure {
 	streams, needed := slices.Clone(f.streams), false
 	for _, word := range needs {
 		if ft := features[word]; ft.stream != nil {
-			streams, needed = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(st) }), true
+			streams, needed = slices.DeleteFunc(streams, func(st *stream) bool { return !ft.stream(f.setups[st]) }), true
 			if !ft.usual || len(f.streams) > 0 {
 				unseen = append(unseen, ft.name)
 			}

@@ -26,6 +26,7 @@ type jsz struct {
 		Sync       time.Duration `json:"sync_interval"`
 		SyncAlways bool          `json:"sync_always"`
 		Domain     string        `json:"domain"`
+		StoreDir   string        `json:"store_dir"`
 	} `json:"config"`
 	Meta *metaGroup `json:"meta_cluster"`
 

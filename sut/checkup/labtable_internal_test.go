@@ -31,7 +31,7 @@ func TestLab(t *testing.T) {
 			l := newLab(t)
 			state.bring(l)
 			await.Sleep(t.Context(), labAge)
-			ignore := []string{"sync-interval"} // it has its default in every state
+			ignore := []string{"sync-interval", "temporary-store"} // they are the same in every state
 			live := l.alarms(Run(t.Context(), []Source{l.servers.connect(t, "sys"), l.servers.connect(t, "app")}, ignore))
 			if strings.HasPrefix(state.name, "healthy") != (len(live) == 0) {
 				t.Errorf("chaos check finds %q", live)

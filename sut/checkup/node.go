@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"golang.org/x/mod/semver"
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // node is one server, in its own words.
@@ -101,9 +101,6 @@ func (n *node) told(endpoint string, err error) bool {
 	return err == nil
 }
 
-// releasedSince reports whether version is the release first, or a later one.
-func releasedSince(version, first string) bool { return semver.Compare("v"+version, "v"+first) >= 0 }
-
 func (n *node) domain() string {
 	if n.JS == nil {
 		return ""
@@ -122,7 +119,7 @@ func (n *node) assets() int {
 func (n *node) readHealth(ctx context.Context) {
 	q := question{"healthz", "details=true", `{"details":true}`}
 	single := n.JS != nil && n.JS.Meta == nil && n.Cluster.Port == 0
-	if !single && !releasedSince(n.Version, "2.11") { // there, a full check restarts replicas
+	if !single && !release.AtLeast(n.Version, "v2.11.0") { // there, a full check restarts replicas
 		q = question{"healthz", "js-server-only=true", `{"js-server-only":true}`}
 	}
 	var health struct {

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/mod/semver"
+
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // oldestRunnable is the first release that the harness can start.
@@ -64,7 +66,7 @@ func (s *snapshot) proof(f Finding) string {
 		return ""
 	}
 	n := s.hostOf(st)
-	if semver.Compare("v"+n.Version, oldestRunnable) < 0 { // so is any text that is no version
+	if !semver.IsValid("v"+n.Version) || !release.AtLeast(n.Version, oldestRunnable) { // it goes into a command
 		return ""
 	}
 	t, nodes := design(st, n), max(st.Config.Replicas, 3)

@@ -51,7 +51,7 @@ func startServer(t *testing.T) *server.Server {
 // check returns the identifiers of what is found, and the report.
 func check(t *testing.T, source checkup.Source) ([]string, *checkup.Report) {
 	t.Helper()
-	r, err := checkup.Run(t.Context(), []checkup.Source{source}, []string{"known-bugs"})
+	r, err := checkup.Run(t.Context(), []checkup.Source{source}, []string{"known-bugs", "temporary-store"})
 	if err != nil {
 		t.Fatal(err)
 	}

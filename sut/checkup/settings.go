@@ -2,10 +2,11 @@ package checkup
 
 import (
 	"maps"
+	"regexp"
 	"slices"
 	"time"
 
-	"golang.org/x/mod/semver"
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 var settingChecks = []check{
@@ -35,6 +36,11 @@ var settingChecks = []check{
 		id: "async-persist", about: "persist modes", needs: accountAccess, judge: asyncPersist,
 		severity: Warning, problem: "Streams acknowledge messages before they write them: a crash of the server loses them",
 		fix: "persist_mode cannot be edited: copy the messages into a new stream without it",
+	},
+	{
+		id: "temporary-store", about: "folders of stores", needs: serversAccess, judge: temporaryStore,
+		severity: Warning, problem: "Streams are in a temporary folder: a reboot or a new container can lose them all",
+		fix: "on one server after the other: stop it, move the folder to a disk or volume that lasts, and set store_dir",
 	},
 	{
 		id: "sync-interval", about: "sync interval", needs: serversAccess, judge: syncInterval,
@@ -96,7 +102,7 @@ func syncInterval(s *snapshot) []Finding {
 			continue
 		}
 		d := n.JS.Config.Sync
-		if semver.Compare("v"+n.Version, "v2.10.0") < 0 { // has no such setting
+		if release.Before(n.Version, "v2.10.0") { // has no such setting
 			d, f.Fix = time.Minute, "upgrade to 2.10 or later, and set sync_interval: always in the jetstream block"
 		}
 		on[d] = append(on[d], n)
@@ -111,6 +117,21 @@ func syncInterval(s *snapshot) []Finding {
 	f.Problem = "A power failure can lose acknowledged messages of the last " + short(intervals[len(intervals)-1])
 	return []Finding{f}
 }
+
+func temporaryStore(s *snapshot) []Finding {
+	var lines []string
+	for _, n := range s.Nodes {
+		if n.JS != nil && temporary.MatchString(n.JS.Config.StoreDir) {
+			lines = append(lines, n.Name+" has its store in "+n.JS.Config.StoreDir)
+		}
+	}
+	return found(lines)
+}
+
+// temporary matches the folders that Linux, macOS and Windows empty. A server without store_dir uses
+// one, and tells only the path.
+var temporary = regexp.MustCompile(`(?i)[/\\](tmp|tmpdir|temp|systemtemp)[/\\.]|` +
+	`^(/dev/shm|(/var)?/run/(nats[^/]*|shm|user)|(/private)?/var/folders)/`)
 
 // asyncPersist finds streams for which sync_interval: always has no effect.
 func asyncPersist(s *snapshot) []Finding {

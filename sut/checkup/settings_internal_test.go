@@ -1,6 +1,8 @@
 package checkup
 
 import (
+	"encoding/json"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -30,6 +32,10 @@ func settingCases() []checkCase {
 		{name: "a client's certificate is a login", change: func(s *snapshot) {
 			s.node("n1").listener, s.node("n1").Auth = listener{Host: "0.0.0.0", TLS: true, Verify: true}, false
 		}},
+		{name: "no store_dir", change: storedIn("/tmp/nats/jetstream"), finds: []string{"temporary-store"}, says: "n1 has"},
+		{name: "shared memory", change: storedIn("/dev/shm/jetstream"), finds: []string{"temporary-store"}},
+		{name: "Windows", change: storedIn(`C:\Windows\TEMP\nats\jetstream`), finds: []string{"temporary-store"}},
+		{name: "a store that lasts", change: storedIn("/srv/temperatures/nats/jetstream")},
 		{name: "async", change: func(s *snapshot) { s.stream("ORDERS").Config.PersistMode = "async" },
 			finds: []string{"async-persist"}, says: "ORDERS"},
 		{name: "two replicas", change: func(s *snapshot) {
@@ -84,6 +90,29 @@ func TestAnonymousLogin(t *testing.T) {
 			if f := noAuthentication(s); (len(f) > 0) != open || !s.node("n1").anonymous.tried {
 				t.Errorf("%T finds %v, and skips %v, with %s", source, f, s.skips, config)
 			}
+		}
+	}
+}
+
+func storedIn(dir string) func(*snapshot) {
+	return func(s *snapshot) { s.node("n1").JS.Config.StoreDir = dir }
+}
+
+func TestPortsBesideThatOfClients(t *testing.T) {
+	const mqtt = `"mqtt": {"host": "0.0.0.0", "port": 1883, "tls_timeout": 2`
+	for _, c := range []struct{ varz, says, omits string }{
+		{mqtt + `}`, "does not encrypt its port for MQTT", "certificates for MQTT"},
+		{mqtt + `, "tls_cert_not_after": "2099-01-01T00:00:00Z"}`, "logins for MQTT", "does not encrypt"},
+		{mqtt + `}, "version": "2.11.9"`, "TLS for MQTT", "does not encrypt"},
+		{mqtt + `, "host": "127.0.0.1"}`, "", "for MQTT"},
+		{`"websocket": {"host": "0.0.0.0", "port": 443}`, "logins for websockets", "does not encrypt"},
+		{`"leaf": {"host": "0.0.0.0", "port": 7422}`, "logins for leaf nodes", "for MQTT"},
+	} {
+		s := recorded(t, healthy)
+		noError(t, json.Unmarshal([]byte("{"+c.varz+"}"), &s.node("n1").varz))
+		text := fmt.Sprint(noTLS(s), noAuthentication(s), certificateEnds(s), s.addSkips(nil))
+		if !strings.Contains(text, c.says) || strings.Contains(text, c.omits) {
+			t.Errorf("%s: want %q without %q: %s", c.varz, c.says, c.omits, text)
 		}
 	}
 }

@@ -16,6 +16,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"golang.org/x/sync/semaphore"
+
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 const (
@@ -81,7 +83,7 @@ type system struct {
 }
 
 func (sys *system) asker(server DeployedNode) asker {
-	compresses := sys.conn.Conn.HeadersSupported() && releasedSince(server.Version, "2.9.25")
+	compresses := sys.conn.Conn.HeadersSupported() && release.AtLeast(server.Version, "v2.9.25")
 	return func(ctx context.Context, q question, c cost, read func(*json.Decoder) error) error {
 		m := q.message(server.ID)
 		if c.listed {

@@ -6,6 +6,8 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/sut/internal/release"
 )
 
 // topologyChecks are about what holds clusters, superclusters and leaf nodes together.
@@ -104,7 +106,7 @@ func leafDown(s *snapshot) (lines []string) {
 		n := &s.Nodes[i]
 		have, want, urls := map[string]int{}, map[string]int{}, map[string][]string{}
 		for _, l := range n.Leaves {
-			if l.Spoke || !releasedSince(n.Version, "2.10") { // older releases do not tell
+			if l.Spoke || !release.AtLeast(n.Version, "v2.10.0") { // older releases do not tell
 				have[l.Account]++
 			}
 		}

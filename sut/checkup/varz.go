@@ -50,7 +50,7 @@ type varz struct {
 	} `json:"websocket"`
 	MQTT struct {
 		listener
-		TLSTimeout float64 `json:"tls_timeout"` // 0 without a tls block
+		TLSTimeout float64 `json:"tls_timeout"` // some releases set it without a tls block too
 	} `json:"mqtt"`
 	JetStream struct {
 		Config struct {

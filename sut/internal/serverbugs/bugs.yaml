@@ -1302,6 +1302,14 @@ bugs:
   severity: warning
   needs: [replicas]
 
+- id: 7052
+  what: a pull consumer is deleted as inactive while it waits for acks
+  link: https://github.com/nats-io/nats-server/pull/7052
+  releases: [v2.9.0..v2.11.7]
+  estimated: true
+  severity: warning
+  needs: [inactive]
+
 - id: 7095
   what: a follower drops its whole Raft log where it should go back to its snapshot
   link: https://github.com/nats-io/nats-server/pull/7095
@@ -1827,7 +1835,7 @@ bugs:
   releases: [v2.9.0..v2.12.12, v2.14.0..v2.14.3]
   estimated: true
   severity: warning
-  needs: [consumers]
+  needs: [backoff, inactive]
 
 - id: 8321
   what: a follower applies the last entry of a snapshot again, and resets its Raft log
@@ -2390,3 +2398,195 @@ bugs:
   what: after a crash, a stream's info lists and counts some deleted sequences twice
   link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
+
+# How bugs show in a run: the codes of a failed claim, and for each bug what the run must have beside
+# its needs. Those are features, kinds of faults, and the words of reports/internal/advice. A race that
+# any restart may hit is listed only if the track record reproduces it: it would fit every failure.
+# These lists are model-labelled.
+symptoms:
+
+- codes: [unacked-missing, acked-missing]
+  bugs:
+    7845: []
+    6575: []
+
+- codes: [acked-missing, history-lost, sequence-gap, not-delivered]
+  bugs:
+    5697: [filters]
+    7627: [purged, killed]
+    8400: [purged]
+    8312: [purged]
+    8285: [restarted]
+    8431: []
+    6041: [power-lost]
+    7038: [damaged]
+    purge-unsynced: [purged, power-lost]
+    limit-undone: [edited, killed]
+    scale-up-kill: [scaled, killed]
+    fsync-restart: [fsync-error, power-lost]
+    fsync-ignored: [fsync-error, power-lost]
+    ack-all-removed: [purged]
+
+- codes: [acked-missing, not-delivered, replicas-differ, replica-damaged, contents-differ]
+  bugs:
+    7594: [pause]
+    7760: [consumer-edited]
+    scale-up-write: [scaled]
+    interest-replay: [restarted]
+    compressed-block: [restarted]
+    compressed-append: [killed]
+
+- codes: [acked-missing, stream-reset, start-lost]
+  bugs:
+    6753: [restarted]
+
+- codes: [stream-reset]
+  bugs:
+    6778: [killed]
+    6882: [killed]
+    7676: [purged, killed]
+
+- codes: [stream-gone, stream-reset, replica-missing]
+  bugs:
+    6888: [all-down, killed]
+    forgotten: [killed]
+    edited: [edited, all-down, killed]
+    7556: [damaged]
+
+- codes: [replicas-differ, contents-differ]
+  bugs:
+    5196: [restarted]
+    5506: [restarted]
+    6140: []
+    6456: [peer-remove]
+    7440: [consumer-edited]
+    7607: []
+    7655: [backup-stream]
+    8413: [recreated, restarted]
+
+- codes: [replicas-differ, cas-violation, wrong-value, acked-missing]
+  bugs:
+    5644: [cas, killed]
+
+- codes: [cas-violation, not-linearizable]
+  bugs:
+    4320: [cas]
+    5840: [cas, one-replica]
+    condition-disk-full: [cas, disk-full]
+
+- codes: [consumer-gone]
+  bugs:
+    7052: []
+    8314: []
+    pull-inactive: [inactive]
+    8198: [inactive, election]
+    7939: [cluster, edited, restarted]
+    7905: [consumer-edited, restarted]
+    7350: [upgrade]
+
+- codes: [not-delivered]
+  bugs:
+    5075: [purged, filters]
+    5266: []
+    5630: []
+    5639: [election]
+    5995: []
+    6526: []
+    6827: []
+    7349: []
+    7745: []
+    7984: [purged]
+    8488: [election]
+    purge-skips: [purged]
+    resume-stalls: [pause-consumer]
+    rate-limit: []
+    paced-skip: [replay-original, election]
+
+- codes: [outside-filter]
+  bugs:
+    6845: []
+
+- codes: [not-redelivered]
+  bugs:
+    6387: [election]
+    6566: [election]
+    clock-redelivery: [clock-forward]
+
+- codes: [redelivered-after-ack]
+  bugs:
+    5419: [restarted]
+    5482: [election]
+    6792: [election]
+    ack-disk-full: [one-replica, disk-full, restarted]
+
+- codes: [delivered-too-often]
+  bugs:
+    8156: [election]
+
+- codes: [not-removed, came-back]
+  bugs:
+    5227: []
+    6587: []
+    6685: [purged, killed]
+    8239: [purged]
+    job-stays: [workqueue, all-down, killed]
+    purged-return: [purged, killed]
+
+- codes: [behind]
+  bugs:
+    5865: [one-replica]
+    6759: [mirror-transform]
+    5543: []
+
+- codes: [skipped, behind]
+  bugs:
+    8346: [recreated]
+
+- codes: [duplicated]
+  bugs:
+    4592: [election]
+    8069: [leafnodes]
+
+- codes: [never-fired]
+  bugs:
+    8423: []
+    8085: [restarted]
+
+- codes: [fired-twice]
+  bugs:
+    schedule-repeats: [killed]
+    schedule-crash: [schedules, one-replica, killed]
+
+- codes: [over-limit]
+  bugs:
+    mirror-unlimited: [mirror, replicas]
+
+- codes: [subject-not-served]
+  bugs:
+    8003: [scaled]
+
+- codes: [no-answer]
+  bugs:
+    8316: []
+    6894: []
+
+- codes: [unavailable, gap-too-long]
+  bugs:
+    6766: [push-account]
+    6498: [push-account]
+    6817: [push-account]
+    7258: [push-account]
+
+- codes: [unavailable, not-converged]
+  bugs:
+    5912: [peer-remove]
+    5506: [restarted]
+    scaled: [scaled, all-down, killed]
+    memory-leaderless: [memory, replicas, restarted]
+
+- codes: [panicked]
+  bugs:
+    5009: [delete-message]
+    6787: []
+    7940: [scaled]
+    8061: [pause-consumer]

@@ -1,9 +1,9 @@
-// Package serverbugs is the table of the known bugs of nats-server. 'chaos check', the track record
-// and exploration all take their facts from it.
+// Package serverbugs is the table of the known bugs of nats-server. 'chaos check', the track record,
+// advice and exploration all take their facts from it.
 package serverbugs
 
 import (
-	_ "embed"
+	"embed"
 	"fmt"
 	"slices"
 	"strings"
@@ -25,7 +25,7 @@ type Bug struct {
 	Estimated bool   // the first of them is not known
 
 	Severity string   // for 'chaos check', which leaves out bugs without one
-	Needs    []string // features that must all be in use; package checkup defines them
+	Needs    []string // features that must all be in use, see [Features]
 
 	Shown []string // releases on which the track record reproduces it
 	Clean []string // releases, or "membershipd", on which that scenario must pass
@@ -65,16 +65,26 @@ func (b Bug) FixedIn(version string) string {
 	return ""
 }
 
-//go:embed bugs.yaml
-var file string
+// Source is the table and the code that reads it. The advice in a proof depends on them.
+//
+//go:embed bugs.yaml features.go serverbugs.go releases.go
+var Source embed.FS
+
+// A Symptom is how some bugs show in a run.
+type Symptom struct {
+	Codes []string            // of a failed claim
+	Bugs  map[string][]string // by ID: what the run must have beside the needs of the bug
+}
 
 type contents struct {
 	Newest, Unreleased []string
 	Bugs               []Bug
+	Symptoms           []Symptom
 }
 
 var table = sync.OnceValue(func() (c contents) {
-	d := yaml.NewDecoder(strings.NewReader(file))
+	file, _ := Source.Open("bugs.yaml") // it is embedded
+	d := yaml.NewDecoder(file)
 	d.KnownFields(true)
 	if err := d.Decode(&c); err != nil {
 		panic(err) // the file is part of the program, and every test of the package reads it
@@ -84,6 +94,9 @@ var table = sync.OnceValue(func() (c contents) {
 
 // All returns the table. Callers must not change it.
 func All() []Bug { return table().Bugs }
+
+// Symptoms returns those of the table. Callers must not change them.
+func Symptoms() []Symptom { return table().Symptoms }
 
 // Find returns the bug with an ID, or the zero Bug.
 func Find(id string) Bug {

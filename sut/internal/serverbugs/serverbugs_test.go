@@ -11,6 +11,7 @@ import (
 
 	"golang.org/x/mod/semver"
 
+	"github.com/unibus/unibus/sut/internal/release"
 	"github.com/unibus/unibus/sut/internal/serverbugs"
 )
 
@@ -66,7 +67,7 @@ func TestFixOfAVersion(t *testing.T) {
 		"2.12.8-RC.1": "v2.12.8", "2.12.8-fips": "", "2.12.7+deb1": "v2.12.8", "2.14.0-preview.1": "v2.14.3",
 		"": "", "main": "", "2.12": "", "2.012.7-dev": "",
 	} {
-		if got := serverbugs.ParseVersion(version).Fix(b); got != want {
+		if got := serverbugs.Fix(b, release.Parse(version)); got != want {
 			t.Errorf("%q is fixed in %q, want %q", version, got, want)
 		}
 	}
@@ -87,7 +88,7 @@ func TestPageFollowsTheTable(t *testing.T) {
 		}
 	}
 	if generated.FindString(text) != want {
-		t.Error("the page is outdated: go test ./sut/internal/serverbugs -update")
+		t.Error("the page is outdated: go test ./internal/serverbugs -update")
 	}
 	findings, err := os.ReadFile(root + "scenarios/regress/FINDINGS.md")
 	if err != nil {
