@@ -60,11 +60,12 @@ type Want struct {
 }
 
 // WaitConverged polls until the cluster has converged or ctx ends. Replicas of a busy stream are
-// rarely equal at one instant: it is enough that they were equal once since the call.
+// rarely equal at one instant: it is enough that they were equal once since the call, or that
+// they keep up with each other.
 func WaitConverged(ctx context.Context, c cluster.Cluster, want Want) (last Progress) {
-	agreed := map[string]bool{}
+	agreed, busy := map[string]bool{}, busyStreams{}
 	await.Until(ctx, cmp.Or(want.Every, pollInterval), func() bool {
-		p := poll(ctx, c, want, agreed)
+		p := poll(ctx, c, want, agreed, busy)
 		if !last.Bootstrapped.IsZero() {
 			p.Bootstrapped = last.Bootstrapped
 		}
@@ -102,7 +103,7 @@ func lastLogLine(ctx context.Context, n cluster.Node) string {
 	return text[strings.LastIndexByte(text, '\n')+1:]
 }
 
-func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]bool) Progress {
+func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]bool, busy busyStreams) Progress {
 	ready, statuses := askReady(ctx, c)
 	p := Progress{Ready: ready}
 	p.Why = p.buckets(statuses, want)
@@ -116,6 +117,7 @@ func poll(ctx context.Context, c cluster.Cluster, want Want, agreed map[string]b
 		return p
 	}
 	views := All(ctx, c)
+	busy.note(views, agreed)
 	p.Current, p.Identical, p.Why = agreement(views, agreed)
 	if p.Why = cmp.Or(p.Why, membership(views), oneMetaLeader(views)); p.Why == "" {
 		p.Why = missingLink(ctx, c)
