@@ -19,6 +19,9 @@ type FaultRun struct {
 	Unprobed string `json:"unprobed,omitempty"`
 	// Action is set for an operator action. It lasts from Decided until InForce, and nothing heals it.
 	Action bool `json:"action,omitempty"`
+
+	Kind   string      `json:"-"` // as in the catalogue: "kill"
+	Traits FaultTraits `json:"-"`
 }
 
 // DataUnprobed is the key of [FaultRun.Unprobed] in the Data of a fault's events.
@@ -47,7 +50,8 @@ func Faults(h *History) []FaultRun {
 		if !ok {
 			k = len(runs)
 			index[e.Name] = k
-			runs = append(runs, FaultRun{Name: e.Name, Decided: e.At})
+			kind, traits := e.Fault()
+			runs = append(runs, FaultRun{Name: e.Name, Decided: e.At, Kind: kind, Traits: traits})
 		}
 		runs[k].add(e)
 	}

@@ -102,9 +102,11 @@ type Op struct {
 	Prev uint64 `json:"prev,omitempty"`
 	// the last message id that an Append expects; "" for one that expects a sequence
 	After    string  `json:"after,omitempty"`
-	TTL      int64   `json:"ttl,omitempty"`   // of a published message, in ns; 0 for none, -1 for "never"
-	Bytes    int     `json:"bytes,omitempty"` // of a published message, with subject and headers
-	Due      int64   `json:"due,omitempty"`   // of a Schedule, in the record
+	TTL      int64   `json:"ttl,omitempty"`    // of a published message, in ns; 0 for none, -1 for "never"
+	Bytes    int     `json:"bytes,omitempty"`  // of a published message, with subject and headers
+	Rollup   string  `json:"rollup,omitempty"` // its header Nats-Rollup
+	NoID     bool    `json:"no_id,omitempty"`  // it has no Nats-Msg-Id, so each attempt may store it
+	Due      int64   `json:"due,omitempty"`    // of a Schedule, in the record
 	Invoke   int64   `json:"invoke"`
 	Complete int64   `json:"complete,omitempty"` // 0 when the client never got an answer before the run ended
 	Outcome  Outcome `json:"outcome"`
@@ -126,9 +128,11 @@ const Foreign = "foreign:"
 type Item struct {
 	Target string `json:"target"`
 	Seq    uint64 `json:"seq"`
-	Key    string `json:"key,omitempty"` // subject or key
-	Value  string `json:"value"`         // message id or value; for a KV delete marker Deleted is set
-	Del    bool   `json:"del,omitempty"` // KV delete or purge marker
+	Key    string `json:"key,omitempty"`    // subject or key
+	Value  string `json:"value"`            // message id or value; for a KV delete marker Deleted is set
+	Del    bool   `json:"del,omitempty"`    // KV delete or purge marker
+	Bytes  int    `json:"bytes,omitempty"`  // with subject and headers; 0 if they were not counted
+	Rollup string `json:"rollup,omitempty"` // its header Nats-Rollup, where the bytes were counted
 	// when the stream stored a message that a schedule fired, by its leader's clock; 0 for other messages
 	Fired int64 `json:"fired,omitempty"`
 }

@@ -1,5 +1,11 @@
 package history
 
+import (
+	"strconv"
+	"strings"
+	"time"
+)
+
 // Operations that are recorded as they were on the wire. Key is the subject. The record does not
 // interpret an answer: the outcome OK only says that one came.
 const (
@@ -44,4 +50,19 @@ func (m Message) Get(header string) string {
 		return values[0]
 	}
 	return ""
+}
+
+// ParseTTL returns [Op.TTL] for a value of the header Nats-TTL. It is 0 for one that servers refuse.
+func ParseTTL(header string) int64 {
+	if strings.EqualFold(header, "never") {
+		return -1
+	}
+	if d, err := time.ParseDuration(header); err == nil {
+		return int64(max(d, 0).Truncate(time.Second))
+	}
+	seconds, err := strconv.ParseUint(header, 10, 32)
+	if err != nil {
+		return 0
+	}
+	return int64(seconds) * int64(time.Second)
 }

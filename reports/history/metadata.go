@@ -52,6 +52,11 @@ type Use struct {
 	Read    []string          `json:"read,omitempty"` // the consumers that only test clients read
 	// Shared says that the record lacks some of its writers or readers, such as the user's application.
 	Shared bool `json:"shared,omitempty"`
+	// Bucket is the target of the operations on it, for the stream of a bucket or an object store.
+	Bucket string `json:"bucket,omitempty"`
+	// App says that its publishes are those in the application's traffic. The same stream may have
+	// another target for those of test clients.
+	App bool `json:"app,omitempty"`
 }
 
 // IsNamed reports whether a [Change] or a step with that stream and account may mean the stream.
@@ -72,7 +77,14 @@ type ConsumerState struct {
 	Pending    uint64 `json:"pending,omitempty"`
 	AckPending int    `json:"ack_pending,omitempty"`
 	Paused     bool   `json:"paused,omitempty"`
+	AckFloor   uint64 `json:"ack_floor,omitempty"` // a sequence of the stream
+	Idle       bool   `json:"idle,omitempty"`      // it has never delivered
 }
+
+// ConsumerMissed is the kind of the event in which a reader first hears that its consumer does not
+// exist. Name is TARGET/CONSUMER. Data has two times: "heard", when the consumer last answered the reader,
+// and "busy", until when the reader worked on its last message.
+const ConsumerMissed = "consumer-missed"
 
 // MetadataEvent makes the event that records m under a name such as "before".
 func MetadataEvent(name string, m Metadata) Event {

@@ -1,6 +1,9 @@
 package history
 
-import "strings"
+import (
+	"fmt"
+	"strings"
+)
 
 // TrafficKind tells what a [Traffic] is about.
 type TrafficKind string
@@ -40,6 +43,7 @@ const (
 	AppConsumer TrafficKind = "consumer" // Stream, Consumer, State; Instance is "" if the harness asked
 	AppStream   TrafficKind = "stream"   // Stream, State; it follows the stream's AppStored
 	AppStored   TrafficKind = "stored"   // of a publish without an answer: Stream, Seq, Subject, MsgID, Digest, Keys
+	AppChange   TrafficKind = "change"   // Stream, Change: what the application did to a stream or a consumer
 
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
@@ -63,6 +67,21 @@ const (
 	SaidProgress = "in-progress"
 )
 
+// Said returns what nats-server takes an answer to a delivery for; "" for one that it ignores.
+func Said(payload string) string {
+	switch {
+	case payload == "", payload == "+ACK", payload == "+OK", strings.HasPrefix(payload, "+NXT"):
+		return SaidAck
+	case strings.HasPrefix(payload, "-NAK"):
+		return SaidNak
+	case payload == "+WPI":
+		return SaidProgress
+	case strings.HasPrefix(payload, "+TERM"):
+		return SaidTerm
+	}
+	return ""
+}
+
 // Traffic is one thing that a user's application did or received. It has no payload and no
 // credentials. A publish is recorded when its answer arrives, so At is not in order.
 type Traffic struct {
@@ -78,6 +97,11 @@ type Traffic struct {
 	MsgID   string `json:"id,omitempty"`     // Nats-Msg-Id
 	Digest  uint64 `json:"digest,omitempty"` // of the payload, and of the application's own headers
 	Keys    []Key  `json:"keys,omitempty"`
+
+	// Of a publish, as in [Op]. Bytes is 0 for a message that only ends a batch.
+	Bytes  int    `json:"bytes,omitempty"`
+	TTL    int64  `json:"ttl,omitempty"`
+	Rollup string `json:"rollup,omitempty"`
 
 	Stream   string `json:"stream,omitempty"`
 	Consumer string `json:"consumer,omitempty"`
@@ -95,6 +119,13 @@ type Traffic struct {
 	Fault string `json:"fault,omitempty"` // the fault that kept it, or its answer, from arriving
 	Text  string `json:"text,omitempty"`
 	State *State `json:"state,omitempty"`
+
+	Change *Change `json:"change,omitempty"`
+}
+
+// AppValue names a message of the application by the place where it was first stored, and by its digest.
+func AppValue(stream string, seq, digest uint64) string {
+	return fmt.Sprintf("%s#%d %08x", stream, seq, uint32(digest))
 }
 
 // Family is the subject with a * for each token that looks like an id: "orders.*.paid".
