@@ -16,6 +16,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
 
+// flagExiting is PF_EXITING. The kernel sets it some time before a process is a zombie.
+const flagExiting = 0x4
+
 // daemonGroup returns the directory of a process's control group for a controller. root is where
 // the host's groups are mounted. The root group and the agent's own group are refused: a limit
 // there would hit more than the daemon.
@@ -49,6 +52,9 @@ func groupOf(pid int, controller string) (path string, v2 bool, err error) {
 	groups, err := process.Cgroups()
 	if err != nil {
 		return "", false, fmt.Errorf("read control groups of process %d: %w", pid, err)
+	}
+	if s, err := process.Stat(); err != nil || s.Flags&flagExiting != 0 {
+		return "", false, errNotRunning // version 1 shows it in the root group
 	}
 	path, v2, ok := findGroup(groups, controller)
 	if !ok {

@@ -3,10 +3,15 @@
 package faultd
 
 import (
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
 	"testing"
 	"time"
 
 	"github.com/prometheus/procfs"
+	"golang.org/x/sys/unix"
 
 	"github.com/unibus/unibus/sut/cluster/agent"
 )
@@ -74,5 +79,54 @@ func TestLateRenewal(t *testing.T) {
 		if s, err := c.read(t.Context(), agent.None{}); err != nil || s.Applied {
 			t.Errorf("%s: clock %+v, %v", tc.name, s, err)
 		}
+	}
+}
+
+func TestAnExitingProcessHasNoGroup(t *testing.T) {
+	child := exec.CommandContext(t.Context(), "true")
+	if err := child.Start(); err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = child.Wait() }()
+	if err := unix.Waitid(unix.P_PID, child.Process.Pid, nil, unix.WEXITED|unix.WNOWAIT, nil); err != nil {
+		t.Fatal(err)
+	}
+	if _, _, err := daemonGroup("/sys/fs/cgroup", child.Process.Pid, "pids"); !errors.Is(err, errNotRunning) {
+		t.Errorf("got %v", err)
+	}
+}
+
+// exiting is a resource of a daemon that has begun to exit.
+type exiting struct{}
+
+func (exiting) read(int) (usage, error) { return usage{}, errNotRunning }
+func (exiting) limit(int, uint64) error { return errNotRunning }
+
+func TestHealingWhileTheDaemonExits(t *testing.T) {
+	root := t.TempDir()
+	if err := os.Symlink(fmt.Sprint("/proc/", os.Getppid()), fmt.Sprint(root, "/", os.Getppid())); err != nil {
+		t.Fatal(err)
+	}
+	proc, err := procfs.NewFS(root)
+	if err != nil {
+		t.Fatal(err)
+	}
+	daemon := processes{proc: proc}
+	parent, err := daemon.stat(os.Getppid())
+	if err != nil {
+		t.Fatal(err)
+	}
+	daemon.names = []string{parent.Comm}
+	p, err := daemon.running()
+	if err != nil {
+		t.Fatal(err)
+	}
+	l := newLimits(daemon, "")
+	l.resources[agent.Threads], l.held[agent.Threads] = exiting{}, &limit{process: p}
+	if err := l.lift(agent.Threads); err != nil {
+		t.Errorf("lift: %v", err)
+	}
+	if s, err := l.state(agent.Threads, exiting{}); err != nil || s.InForce {
+		t.Errorf("the state is %+v, %v", s, err)
 	}
 }

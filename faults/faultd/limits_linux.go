@@ -141,7 +141,7 @@ func (l *limits) lift(r agent.Resource) error {
 		return err
 	}
 	if p.Running && sameProcess(p, h.process) {
-		if err := l.resources[r].limit(p.PID, h.before); err != nil {
+		if err := l.resources[r].limit(p.PID, h.before); err != nil && !l.ended(err) {
 			return err
 		}
 	}
@@ -182,13 +182,17 @@ func (l *limits) maintain(valid func(*limit)) error {
 			continue
 		}
 		valid(h)
-		err := l.apply(l.resources[r], h)
-		if p, ferr := l.daemon.find(); errors.Is(err, errNotRunning) || ferr == nil && !p.Running {
-			continue // a daemon that is down needs no limit
+		if err := l.apply(l.resources[r], h); err != nil && !l.ended(err) {
+			errs = append(errs, err)
 		}
-		errs = append(errs, err)
 	}
 	return errors.Join(errs...)
+}
+
+// ended reports whether the daemon's end explains an error. Its limits end with it.
+func (l *limits) ended(cause error) bool {
+	p, err := l.daemon.find()
+	return errors.Is(cause, errNotRunning) || err == nil && !p.Running
 }
 
 func (l *limits) close() error {
@@ -217,8 +221,8 @@ func (l *limits) state(r agent.Resource, res resource) (s agent.LimitState, err 
 	}
 	u, err := res.read(p.PID)
 	if err != nil {
-		if now, ferr := l.daemon.find(); ferr == nil && !now.Running {
-			return s, nil // it has ended meanwhile
+		if l.ended(err) {
+			return s, nil
 		}
 		return s, fmt.Errorf("read limit of %s: %w", r, err)
 	}
