@@ -41,16 +41,18 @@ const (
 	RoleMinority          Role = "minority"
 	RoleAll               Role = "all"  // at the same time
 	RoleEach              Role = "each" // one after the other
+
+	roleFollowers Role = "followers" // all that run; without a stream, those of the meta group
 )
 
 func roles() []Role {
-	return []Role{RoleLeader, RoleFollower, RoleReplica, RoleLeaderAndFollower, RoleRandom, RoleMajority, RoleMinority,
-		RoleAll, RoleEach}
+	return []Role{RoleLeader, RoleFollower, roleFollowers, RoleReplica, RoleLeaderAndFollower, RoleRandom, RoleMajority,
+		RoleMinority, RoleAll, RoleEach}
 }
 
 // inRaft reports whether the role is one within a Raft group.
 func (r Role) inRaft() bool {
-	return r == RoleLeader || r == RoleFollower || r == RoleReplica || r == RoleLeaderAndFollower
+	return r == RoleLeader || r == RoleFollower || r == roleFollowers || r == RoleReplica || r == RoleLeaderAndFollower
 }
 
 // String returns the words that [ParseTarget] reads. It is "" for the zero Target.

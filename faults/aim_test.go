@@ -41,6 +41,8 @@ func TestParseTarget(t *testing.T) {
 		{"each", faults.OnNodes, T{Role: faults.RoleEach}},
 		{"majority in west", faults.OnNodes, T{Role: faults.RoleMajority, Cluster: "west"}},
 		{"meta follower", faults.OnNodes, T{Role: faults.RoleFollower}},
+		{"followers of meta", faults.OnNodes, T{Role: "followers"}},
+		{"followers of S/c", faults.OnNodes, T{Role: "followers", Stream: "S", Consumer: "c"}},
 		{"meta leader in till", faults.OnNodes, T{Role: faults.RoleLeader, Cluster: "till", Domain: "edge"}},
 		{"leader and a follower of S", faults.OnNodes, T{Role: faults.RoleLeaderAndFollower, Stream: "S"}},
 		{"leader of S/c in account APP", faults.OnNodes,

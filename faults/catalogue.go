@@ -44,7 +44,7 @@ func Definitions() []Definition {
 func Catalogue() []Definition {
 	return []Definition{
 		released("kill", "process", "ends the daemon with SIGKILL; healing starts it again",
-			bySignal, 1, Kill()).with(EndsProcess),
+			bySignal, 1, Kill()).with(EndsProcess | kills),
 		released("stop", "process", "ends the daemon with SIGTERM and waits for its exit; healing starts it again",
 			bySignal, 1, Stop()).with(EndsProcess),
 		released("pause", "process", "freezes the daemon with SIGSTOP, sockets open; healing sends SIGCONT",
@@ -52,19 +52,19 @@ func Catalogue() []Definition {
 		released("restart", "process", "ends the daemon with SIGTERM and starts it again at once",
 			bySignal, 1, Restart()).with(EndsProcess),
 		released("wipe", "disk", "empties the data directory; a daemon that runs is killed first, and healing starts it",
-			"the agent removes the files", 1, Wipe()).with(EndsProcess | LosesData).
+			"the agent removes the files", 1, Wipe()).with(EndsProcess | kills | LosesData).
 			takes(noParams(afterStop(killAndWait(), Wipe()))),
 		released("power-failure", "disk", "kills the daemon and drops about half of its unsynced pages and directory entries",
-			byFUSE, 1, PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: 50})).with(EndsProcess).
+			byFUSE, 1, PowerFailure(cluster.PowerLoss{Seed: 1, KeepPercent: 50})).with(EndsProcess | kills | cutsPower).
 			takes(powerParamSet()),
 		released("disk-full", "disk", "fills the disk: writes fail with ENOSPC, and freed space is taken at once",
-			byFUSE, 1, DiskFull()).takes(fullDisk()),
+			byFUSE, 1, DiskFull()).with(failsDisk).takes(fullDisk()),
 		released("fsync-error", "disk", "fails fsync with EIO; as on Linux, the affected pages are never written",
-			byFUSE, 1, FsyncError()).takes(failingDisk(cluster.DiskSyncError)),
+			byFUSE, 1, FsyncError()).with(failsDisk).takes(failingDisk(cluster.DiskSyncError)),
 		released("write-error", "disk", "fails writes with EIO",
-			byFUSE, 1, WriteError()).takes(failingDisk(cluster.DiskWriteError)),
+			byFUSE, 1, WriteError()).with(failsDisk).takes(failingDisk(cluster.DiskWriteError)),
 		released("read-error", "disk", "fails reads with EIO",
-			byFUSE, 1, ReadError()).takes(failingDisk(cluster.DiskReadError)),
+			byFUSE, 1, ReadError()).with(failsDisk).takes(failingDisk(cluster.DiskReadError)),
 		released("slow-fsync", "disk", "delays each fsync by 100 +- 20 ms",
 			byFUSE, 1, SlowFsync(DefaultDelay, DefaultJitter, 0)).takes(delayingDisk(cluster.DiskSlowSync)),
 		released("lying-fsync", "disk", "reports success for each fsync and makes nothing durable",
@@ -72,7 +72,7 @@ func Catalogue() []Definition {
 		released("slow-read", "disk", "delays each read by 100 +- 20 ms",
 			byFUSE, 1, SlowRead(DefaultDelay, DefaultJitter, 0)).takes(delayingDisk(cluster.DiskSlowRead)),
 		released("kill-and-wipe", "disk", "kills the daemon and empties its data directory; healing starts it with nothing",
-			"SIGKILL, then the agent removes the files", 1, KillAndWipe()).with(EndsProcess | LosesData),
+			"SIGKILL, then the agent removes the files", 1, KillAndWipe()).with(EndsProcess | kills | LosesData),
 		released("isolate", "network", "drops all packets between the node and every other node; clients still reach it",
 			byNftables, 1, Isolate()).takes(onAnyLink(Isolate(), CutClients())),
 		released("cut-links", "network", "drops all packets between the victims; every other node still reaches each of them",
@@ -119,7 +119,7 @@ func Catalogue() []Definition {
 			byCgroup, 1, LimitCPU(DefaultCPU)).takes(cpuParamSet()),
 		released("oom-kill", "resources",
 			"lowers the daemon's memory limit until the kernel kills it; healing starts it again",
-			byCgroup, 1, OOMKill()).with(EndsProcess),
+			byCgroup, 1, OOMKill()).with(EndsProcess | kills),
 		released("out-of-descriptors", "resources", "lets the daemon open no more files or connections",
 			"the agent lowers the daemon's RLIMIT_NOFILE to what is in use (prlimit)", 1, OutOfDescriptors()),
 		released("out-of-threads", "resources", "lets the daemon start no more threads; a Go program that needs one exits",

@@ -207,3 +207,8 @@ func (f *clockFault) ProbeOthers(ctx context.Context, c cluster.Cluster,
 		return fd, nodeError(n.ID(), "ask for the time of", err)
 	})
 }
+
+// Skew is how far the fault sets a clock off, apart from a drift.
+func (f *clockFault) Skew() time.Duration {
+	return (time.Duration(f.want.OffsetSeconds) * time.Second).Abs() + 2*time.Duration(f.want.SwingMS)*time.Millisecond
+}

@@ -25,7 +25,7 @@ type crashParams struct {
 }
 
 func defineCrash() Definition {
-	d := Definition{Name: "crash", Group: "disk", MinVictims: 1, Traits: EndsProcess, Mechanism: byFUSE,
+	d := Definition{Name: "crash", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills, Mechanism: byFUSE,
 		Doc: "kills the daemon at a certain write to a file, with or without its power; healing starts it again"}
 	return d.takes(params(crashParams{Write: 1, Within: Duration(30 * time.Second)}, crashAt))
 }

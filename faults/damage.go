@@ -48,7 +48,7 @@ func Truncate(position float64) Damage {
 // damageFile damages files on each stopped victim.
 type damageFile struct {
 	target
-	damage Damage
+	damage func(all []cluster.FileInfo) Damage
 	file   StoreFile
 
 	mu     sync.Mutex
@@ -64,6 +64,11 @@ func DamageFile(d Damage, file StoreFile) Constructor {
 }
 
 func damageConstructor(name string, d Damage, file StoreFile) Constructor {
+	return damageAmong(name, file, func([]cluster.FileInfo) Damage { return d })
+}
+
+// damageAmong is for a damage that depends on all files of the node.
+func damageAmong(name string, file StoreFile, d func(all []cluster.FileInfo) Damage) Constructor {
 	return func(victims ...cluster.NodeID) Fault {
 		return &damageFile{target: newTarget(name, victims), damage: d, file: file}
 	}
@@ -95,9 +100,13 @@ func (d *damageFile) Inject(ctx context.Context, c cluster.Cluster) error {
 }
 
 func (d *damageFile) edit(ctx context.Context, e cluster.Editable, files []cluster.FileInfo) ([]cluster.Edited, error) {
-	done := make([]cluster.Edited, len(files))
+	all, err := e.Files(ctx)
+	if err != nil {
+		return nil, err
+	}
+	damage, done := d.damage(all), make([]cluster.Edited, len(files))
 	for i, f := range files {
-		edit, err := d.damage.edit(f, func(offset int64, k int) ([]byte, error) { return e.ReadFile(ctx, f.Path, offset, k) })
+		edit, err := damage.edit(f, func(offset int64, k int) ([]byte, error) { return e.ReadFile(ctx, f.Path, offset, k) })
 		if err == nil {
 			done[i], err = e.Edit(ctx, edit)
 		}

@@ -24,11 +24,12 @@ type damageParams struct {
 	File     string   `json:"file" doc:"a part of the path, with * for any text; default: a block of messages"`
 	Position *float64 `json:"position" doc:"where in the file, in percent from 0 to 99; default: by pick"`
 	Pick     int      `json:"pick" doc:"a number that chooses the file and the place in it; default: by the seed"`
+	Bit      *int     `json:"bit" doc:"in place of pick: chooses the file and the bit as 'chaos explore' does"`
 	Graceful bool     `json:"graceful" doc:"ends the daemon with SIGTERM, not with SIGKILL"`
 }
 
 func defineDamage() Definition {
-	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | LosesData,
+	d := Definition{Name: "damage", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills | LosesData,
 		Doc:       "ends the daemon and flips a bit in a file, truncates it or removes it; healing starts the daemon",
 		Mechanism: "a signal, then the agent edits the file"}
 	return d.takes(params(damageParams{How: howBitFlip}, damageStep))
@@ -44,10 +45,17 @@ func damageStep(name string, p damageParams, c Call) (Constructor, error) {
 	if p.Stream == "" && p.File != "" { // a pattern may name the files of a Raft group, which lie elsewhere
 		file = matchingFile("", p.File, pick)
 	}
+	fault := damageConstructor(name, damage, file)
+	if p.Bit != nil {
+		if p.File == "" || *p.Bit < 0 || p.How != howBitFlip || p.Stream != "" || p.Position != nil || p.Pick != 0 {
+			return nil, errors.New("bit must be 0 or more; it needs 'file', and takes no other parameter but 'graceful'")
+		}
+		fault = flipChosenBit(name, p.File, *p.Bit)
+	}
 	if p.Graceful {
 		stop = Stop()
 	}
-	return afterStop(stop, damageConstructor(name, damage, file)), nil
+	return afterStop(stop, fault), nil
 }
 
 func (p damageParams) damage(pick int) (Damage, error) {
@@ -103,4 +111,34 @@ func matchingFile(stream, pattern string, pick int) StoreFile {
 		slices.SortFunc(found, func(a, b cluster.FileInfo) int { return strings.Compare(a.Path, b.Path) })
 		return found[pick%len(found):][:1], nil
 	}}
+}
+
+// ChooseBit returns the file that the parameters file and bit of damage choose, and the offset in bits.
+// An empty file passes the choice on to the next one.
+func ChooseBit(files []cluster.FileInfo, pattern string, bit int) (cluster.FileInfo, int64, error) {
+	found := slices.DeleteFunc(slices.Clone(files), func(f cluster.FileInfo) bool {
+		return !cluster.PathHas(f.Path, pattern)
+	})
+	slices.SortFunc(found, func(a, b cluster.FileInfo) int {
+		return slices.Compare(strings.Split(a.Path, "/"), strings.Split(b.Path, "/"))
+	})
+	for i := range found {
+		if f := found[(bit%len(found)+i)%len(found)]; f.Size > 0 {
+			return f, int64(bit/len(found)) % (8 * f.Size), nil
+		}
+	}
+	return cluster.FileInfo{}, 0, ErrNoFile
+}
+
+func flipChosenBit(name, pattern string, bit int) Constructor {
+	file := StoreFile{"file like " + pattern, func(files []cluster.FileInfo) ([]cluster.FileInfo, error) {
+		f, _, err := ChooseBit(files, pattern, bit)
+		return []cluster.FileInfo{f}, err
+	}}
+	return damageAmong(name, file, func(files []cluster.FileInfo) Damage {
+		_, at, _ := ChooseBit(files, pattern, bit) // the search for the file reports the error
+		return Damage{howBitFlip, func(f cluster.FileInfo, read readFunc) (cluster.Edit, error) {
+			return flip(f, read, at/8, 1<<(at%8))
+		}}
+	})
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Definition describes one fault or operator action of the catalogue.
@@ -57,6 +58,10 @@ const (
 	Instant // it is done once and stays done: it has no duration, and nothing heals it
 
 	wholeCluster // a step without a target aims at all nodes
+	kills        // the daemon gets no time to save its state
+	cutsPower
+	failsDisk
+	dropsReplicas // the cluster goes on without the node's own data, although that is sound
 )
 
 // Has reports whether the definition has a trait.
@@ -111,7 +116,7 @@ func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil
 
 // UnmarshalText reads what MarshalText writes.
 func (d *Duration) UnmarshalText(b []byte) error {
-	parsed, err := time.ParseDuration(string(b))
+	parsed, err := spelling.ParseDuration(string(b))
 	*d = Duration(parsed)
 	return err
 }

@@ -87,6 +87,7 @@ func TestFaultsOnFiles(t *testing.T) {
 		{"damage", `{"stream": "ORDERS", "pick": 8}`, map[string]string{orderBlock: "n3" + own[2:]}},
 		{"damage", `{"how": "truncate", "stream": "AUDIT", "position": 25}`, map[string]string{auditBlock: "n2n2"}},
 		{"damage", `{"how": "remove", "file": "_meta_/*/9.", "graceful": true}`, map[string]string{oldLog: removed}},
+		{"damage", `{"file": "/streams/", "bit": 17}`, map[string]string{orderBlock: "n3" + own[2:]}},
 		{"torn-write", `{"bytes": 2}`, map[string]string{newLog: own + "\x00\x00"}},
 		{"wipe", "", map[string]string{orderBlock: removed, auditBlock: removed, oldLog: removed, newLog: removed}},
 		{"wrong-disk", "", map[string]string{orderBlock: next, auditBlock: next, oldLog: next, newLog: next,

@@ -18,8 +18,11 @@ import (
 // idleBound is how long an action waits for something to do, such as a message to purge.
 const idleBound = 3 * time.Second
 
-// ErrRefused means that the server refused an operator action, or that the action had nothing to
-// do. That is a mistake in the plan, and says nothing about the cluster.
+// dataHeld marks the events of an action whose goal held before it.
+const dataHeld = "held_already"
+
+// ErrRefused means that the server refused an operator action, or that the action cannot be done.
+// That is a mistake in the plan, and says nothing about the cluster.
 var ErrRefused = errors.New("refused")
 
 // errNoEffect means that the cluster did not answer an action in time, or did not carry it out.
@@ -117,6 +120,9 @@ func (a *action) Victims() []cluster.NodeID { return a.target.Victims() }
 // Needs lists the capabilities that a backend must have.
 func (a *action) Needs() []cluster.Capability { return a.needs }
 
+// HeldAlready reports whether the goal held before the action.
+func (a *action) HeldAlready() bool { return a.held }
+
 func (a *action) fits(_ Target, t cluster.Topology) error {
 	if op, ok := a.op.(interface{ fits(cluster.Topology) error }); ok {
 		return op.fits(t)
@@ -124,7 +130,7 @@ func (a *action) fits(_ Target, t cluster.Topology) error {
 	return nil
 }
 
-// begin prepares the operation once. It refuses one whose effect is there already.
+// begin prepares the operation once. It notes whether its goal holds already.
 func (a *action) begin(ctx context.Context, c cluster.Cluster) (err error) {
 	if a.prepared {
 		return nil
@@ -140,21 +146,22 @@ func (a *action) begin(ctx context.Context, c cluster.Cluster) (err error) {
 		if err := a.retry(ctx, func() (err error) { a.last, err = a.op.probe(ctx); return err }); err != nil {
 			return err
 		}
-		if a.prepared = !a.last.InForce; a.prepared {
+		if !a.last.InForce || a.resends || time.Now().After(until) {
+			a.prepared, a.held = true, a.last.InForce
 			return nil
 		}
-		if time.Now().After(until) || !await.Sleep(ctx, retryPause) {
-			return refusef("there is nothing to do: %s", a.last.Detail)
+		if !await.Sleep(ctx, retryPause) {
+			return ctx.Err()
 		}
 	}
 }
 
 // Inject carries the action out.
 func (a *action) Inject(ctx context.Context, c cluster.Cluster) error {
-	if err := a.begin(ctx, c); err != nil {
-		return err
+	err := a.begin(ctx, c)
+	if err == nil && (!a.held || a.resends) {
+		err = a.op.perform(ctx)
 	}
-	err := a.op.perform(ctx)
 	a.done = err == nil
 	return err
 }
@@ -197,12 +204,18 @@ func actionOf(f Fault) (*action, bool) {
 //	absent -> decided -> (perform) -> in-force
 //	   |                     |
 //	   +---------------------+--- not-seen, and an error
+//
+// An action whose goal holds already has the same stages, marked with dataHeld.
 func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 	defer a.hangUp()
 	a.inForce = &i.others
 	began := time.Now()
 	report := func(stage history.Stage, o Observation, marks ...string) {
 		o.Figures = maps.Collect(maps.All(o.Figures))
+		if a.held {
+			o.InForce, o.Figures[dataHeld] = stage == history.StageInForce, 1
+			o.Detail = "its goal held already: " + o.Detail
+		}
 		for _, mark := range append(marks, history.DataAction) {
 			o.Figures[mark] = 1
 		}
@@ -215,7 +228,11 @@ func (i *Injector) perform(ctx context.Context, f Fault, a *action) error {
 		began = time.Now()
 		err = f.Inject(ctx, i.Cluster)
 	}
-	if err == nil && !a.done { // a no-op
+	switch {
+	case err != nil || a.done:
+	case a.held: // a no-op gets no credit for what was there before
+		err = fmt.Errorf("%w: %s", errNoEffect, a.last.Detail)
+	default: // a no-op
 		err = a.await(ctx, cmp.Or(i.Limits.InForce, defaultInForce), a.op.probe)
 	}
 	switch {

@@ -1,6 +1,7 @@
 package faults
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,10 +48,11 @@ func (a *addNode) fits(t cluster.Topology) error {
 	return nil
 }
 
-func (a *addNode) prepare(context.Context) error {
-	for _, id := range a.Victims {
-		if cluster.Find(a.cluster, id) != nil {
-			return refusef("%s is a member already", id)
+// prepare takes a node that is a member already, if it runs.
+func (a *addNode) prepare(ctx context.Context) error {
+	for _, id := range a.memberVictims() {
+		if s, err := cluster.Find(a.cluster, id).State(ctx); err != nil || !s.Running {
+			return cmp.Or(err, refusef("%s is a member already, and does not run", id))
 		}
 	}
 	return nil
@@ -58,6 +60,9 @@ func (a *addNode) prepare(context.Context) error {
 
 func (a *addNode) perform(ctx context.Context) error {
 	for _, id := range a.Victims {
+		if cluster.Find(a.cluster, id) != nil {
+			continue
+		}
 		if err := a.start(ctx, id); err != nil {
 			return err
 		}

@@ -8,7 +8,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
+
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // config is the configuration of a stream or consumer, as JSON of the JetStream API. It has no
@@ -24,8 +25,9 @@ type valueKind string
 const (
 	aText     valueKind = "a text"
 	aNumber   valueKind = "a whole number"
+	aSize     valueKind = "a size such as 10MB, up to 4096PiB"
 	aBool     valueKind = "true or false"
-	aDuration valueKind = "a duration such as 30s"
+	aDuration valueKind = "a duration such as 30s, up to 292y"
 	durations valueKind = "a list of durations"
 	aList     valueKind = "a list"
 	anObject  valueKind = "an object"
@@ -36,9 +38,9 @@ type schema map[valueKind]string
 
 var (
 	streamSchema = schema{
-		aText: "description retention discard storage compression persist_mode",
-		aNumber: "max_consumers max_msgs max_bytes max_msgs_per_subject max_msg_size num_replicas " +
-			"first_seq",
+		aText:   "description retention discard storage compression persist_mode",
+		aNumber: "max_consumers max_msgs max_msgs_per_subject num_replicas first_seq",
+		aSize:   "max_bytes max_msg_size",
 		aBool: "no_ack allow_direct mirror_direct discard_new_per_subject sealed deny_delete deny_purge " +
 			"allow_rollup_hdrs allow_msg_ttl allow_msg_counter allow_atomic allow_msg_schedules allow_batched",
 		aDuration: "max_age duplicate_window subject_delete_marker_ttl",
@@ -48,8 +50,8 @@ var (
 	consumerSchema = schema{
 		aText: "description deliver_policy opt_start_time ack_policy filter_subject replay_policy sample_freq " +
 			"deliver_subject deliver_group pause_until priority_policy",
-		aNumber: "opt_start_seq max_deliver rate_limit_bps max_waiting max_ack_pending max_batch max_bytes " +
-			"num_replicas",
+		aNumber:   "opt_start_seq max_deliver rate_limit_bps max_waiting max_ack_pending max_batch num_replicas",
+		aSize:     "max_bytes",
 		aBool:     "flow_control headers_only mem_storage",
 		aDuration: "ack_wait max_expires idle_heartbeat inactive_threshold priority_timeout",
 		durations: "backoff",
@@ -115,8 +117,11 @@ func (k valueKind) convert(value any) (any, bool) {
 	case map[string]any:
 		return v, k == anObject
 	case string:
-		if d, err := time.ParseDuration(v); k == aDuration {
-			return int64(d), err == nil
+		if d, err := spelling.ParseDuration(v); err == nil && k == aDuration {
+			return int64(d), true
+		}
+		if n, err := spelling.ParseSize(v); err == nil && k == aSize {
+			return n, true
 		}
 		return v, k == aText
 	case []any:
@@ -133,7 +138,7 @@ func (k valueKind) convert(value any) (any, bool) {
 		return list, true
 	}
 	n, err := strconv.ParseInt(asJSON(value), 10, 64)
-	return n, err == nil && (k == aNumber || k == aDuration)
+	return n, err == nil && (k == aNumber || k == aSize || k == aDuration)
 }
 
 // with returns a copy in which set replaces whole settings.

@@ -58,11 +58,13 @@ type console struct {
 	Call
 	needs    []cluster.Capability
 	requires Requirements
+	resends  bool // the request is sent even if it changes nothing
 
 	cluster cluster.Cluster
 	inForce *overlaps // the faults of the run; nil without an Injector
 	conns   map[Login]Conn
 	last    Observation // of the latest probe
+	held    bool        // the goal held before the action
 	misses  int         // requests in a row that failed
 }
 
@@ -241,14 +243,14 @@ func (c *console) send(ctx context.Context, r request, probe probeFunc) error {
 	again := false
 	seen := func() bool {
 		o, err := probe(ctx)
-		return err == nil && o.InForce
+		return err == nil && o.InForce && !c.held
 	}
 	return c.retry(ctx, func() error {
 		if again && seen() {
 			return nil
 		}
 		err := c.ask(ctx, r)
-		if again && errors.Is(err, ErrRefused) && seen() {
+		if (again || isMissing(err)) && errors.Is(err, ErrRefused) && seen() {
 			return nil
 		}
 		again = true

@@ -25,7 +25,16 @@ type createConsumer struct {
 	config config
 }
 
-func (c *createConsumer) prepare(context.Context) error { return nil }
+func (c *createConsumer) prepare(ctx context.Context) error {
+	now, err := c.read(ctx)
+	if isMissing(err) {
+		return nil
+	}
+	if same, has := now.Config.has(c.config); err == nil && !same {
+		return refusef("%s exists with %s: use edit-consumer", c.object(), has)
+	}
+	return err
+}
 
 func (c *createConsumer) perform(ctx context.Context) error { return c.create(ctx, c.config) }
 

@@ -18,7 +18,9 @@ type deletion struct {
 func newDeletion(_ struct{}, c *console) (operation, error) { return &deletion{console: c}, nil }
 
 func (d *deletion) prepare(ctx context.Context) (err error) {
-	d.before, err = d.read(ctx)
+	if d.before, err = d.read(ctx); isMissing(err) {
+		return nil
+	}
 	return err
 }
 

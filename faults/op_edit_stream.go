@@ -32,6 +32,7 @@ func newEdit(s schema) func(editParams, *console) (operation, error) {
 		if len(p.Set) == 0 {
 			return nil, errors.New("set is needed: the settings that change, such as {num_replicas: 3}")
 		}
+		c.resends = true
 		set, err := s.read(p.Set)
 		return &edit{console: c, set: set}, err
 	}

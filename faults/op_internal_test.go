@@ -175,3 +175,15 @@ func editScripted(t *testing.T, s *scriptedStream) (record string, err error) {
 type specOnly struct{ cluster.Cluster }
 
 func (specOnly) Spec() cluster.Spec { return cluster.Spec{} }
+
+func TestReloadTakesEverySpelling(t *testing.T) {
+	f, err := defineReload().Make(Call{
+		Args: []byte(`{"set":{"max_payload":"1.5MB","jetstream":{"sync_interval":"1d"},"password":"1d"}}`)})
+	if err != nil {
+		t.Fatal(err)
+	}
+	const want = `{"jetstream":{"sync_interval":"24h0m0s"},"max_payload":1572864,"password":"1d"}`
+	if got := asJSON(f.(*action).op.(*reload).Set); got != want {
+		t.Errorf("the changes are %s", got)
+	}
+}

@@ -10,10 +10,9 @@ import (
 	"syscall"
 	"time"
 
-	"golang.org/x/mod/semver"
-
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
+	"github.com/unibus/unibus/sut/spelling"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -37,6 +36,12 @@ func (c *console) node(id cluster.NodeID) (cluster.Node, error) {
 		return n, nil
 	}
 	return nil, refusef("%s is no member of the cluster", id)
+}
+
+// memberVictims leaves out the victims that have left the cluster, or have not joined it.
+func (c *console) memberVictims() []cluster.NodeID {
+	return slices.DeleteFunc(slices.Clone(c.Victims),
+		func(id cluster.NodeID) bool { return cluster.Find(c.cluster, id) == nil })
 }
 
 // runningVictims finds the victims, and refuses one that cannot take a signal.
@@ -75,7 +80,7 @@ func (c *console) varz(ctx context.Context, id cluster.NodeID) (v varz, err erro
 // needRelease refuses an action that a node is too old for. Such a node would not answer at all.
 func (c *console) needRelease(ctx context.Context, since string) error {
 	for _, n := range c.domainNodes() {
-		if v, err := c.varz(ctx, n.ID()); err == nil && semver.Compare(semver.MajorMinor("v"+v.Version), since) < 0 {
+		if v, err := c.varz(ctx, n.ID()); err == nil && spelling.ReleaseBefore(v.Version, since) {
 			return refusef("it needs nats-server %s or later, and %s runs v%s", since, n.ID(), v.Version)
 		}
 	}

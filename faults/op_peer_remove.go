@@ -21,7 +21,7 @@ type peerRemoveParams struct {
 
 func definePeerRemove() Definition {
 	return defineAction(Definition{
-		Name: "peer-remove", Traits: EndsProcess,
+		Name: "peer-remove", Traits: EndsProcess | dropsReplicas,
 		Doc:       "removes a node from its cluster and stops it, or removes it from one stream; the node may be down",
 		Mechanism: "a request to the JetStream API, or to membershipd's control API; the leader must no longer list the node",
 	}, peerRemoveParams{}, func(p peerRemoveParams, c *console) (operation, error) {
@@ -51,6 +51,10 @@ func (r *removeReplica) prepare(context.Context) error { return nil }
 func (r *removeReplica) perform(ctx context.Context) error {
 	for _, id := range r.Victims {
 		gone := func(ctx context.Context) (Observation, error) { return r.without(ctx, id) }
+		if o, err := gone(ctx); err == nil && o.InForce {
+			r.last = o
+			continue
+		}
 		remove := r.api("STREAM.PEER.REMOVE", map[string]any{"peer": id}, nil)
 		err := r.recording(ctx, &history.Change{Kind: history.ChangeMoved}, copyBound, gone,
 			func() error { return r.send(ctx, remove, gone) })
@@ -80,14 +84,14 @@ type removeServer struct{ *console }
 func (r *removeServer) fits(t cluster.Topology) error { return hasPeers(t) }
 
 func (r *removeServer) prepare(context.Context) error {
-	if len(r.Victims) >= len(r.domainNodes()) {
+	if len(r.memberVictims()) >= len(r.domainNodes()) {
 		return refusef("no node would be left")
 	}
 	return nil
 }
 
 func (r *removeServer) perform(ctx context.Context) error {
-	for _, id := range r.Victims {
+	for _, id := range r.memberVictims() {
 		n, err := r.node(id)
 		if err != nil {
 			return err

@@ -32,7 +32,7 @@ func definePushAccount() Definition {
 			return nil, fmt.Errorf("the target is %s, but the JWT is that of %s (%s)", a, push.name, push.account)
 		}
 		c.Target.Account, c.requires.System = cmp.Or(push.name, push.account), p.Credentials == ""
-		c.requires.Only = cluster.NATSServer
+		c.requires.Only, c.resends = cluster.NATSServer, true
 		return push, nil
 	})
 }

@@ -5,10 +5,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
+	"slices"
 	"syscall"
 	"time"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // reloadRefused is what nats-server logs before the reason.
@@ -29,8 +32,39 @@ func defineReload() Definition {
 			return nil, errors.New("give set or config, not both")
 		}
 		c.needs, c.requires.Only = []cluster.Capability{cluster.CapLifecycle}, cluster.NATSServer
-		return &reload{console: c, reloadParams: p}, nil
+		return &reload{console: c, reloadParams: p}, respell(p.Set)
 	})
+}
+
+// serverSchema has the sizes and durations of nats-server's file.
+var serverSchema = schema{
+	aSize: "max_payload max_pay max_pending max_control_line max_memory_store max_mem_store max_memory max_mem " +
+		"max_file_store max_file max_store max_disk max_outstanding_catchup max_buffered_size " +
+		"memory_max_stream_bytes mem_max_stream_bytes store_max_stream_bytes disk_max_stream_bytes",
+	aDuration: "write_deadline ping_interval lame_duck_duration lame_duck_grace_period sync sync_interval " +
+		"duplicate_window timeout ack_wait consumer_inactive_threshold",
+}
+
+// respell writes sizes and durations as nats-server reads them. It knows no days, and no size in quotes.
+func respell(set cluster.Settings) (err error) {
+	for _, key := range slices.Sorted(maps.Keys(set)) {
+		kind, _ := serverSchema.kindOf(key) // the server checks the others
+		switch v := set[key].(type) {
+		case cluster.Settings:
+			err = respell(v)
+		case string:
+			if kind == aSize {
+				set[key], err = spelling.ParseSize(v)
+			}
+			if kind == aDuration {
+				set[key] = spelling.WithoutDays(v)
+			}
+		}
+		if err != nil {
+			return fmt.Errorf("%s: %w", key, err)
+		}
+	}
+	return nil
 }
 
 type reload struct {

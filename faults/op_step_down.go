@@ -60,7 +60,7 @@ func (s *stepDown) prepare(ctx context.Context) error {
 	switch peers := s.before.peers(); {
 	case err != nil:
 		return err
-	case len(peers) < 2:
+	case len(peers) < 2 && (s.preferred == "" || !slices.Contains(peers, s.preferred)):
 		return refusef("%s has one replica, so no other node can lead it", s.object())
 	case s.preferred != "" && !slices.Contains(peers, s.preferred):
 		return refusef("%s is on %s, so %s cannot lead it", s.object(), s.before, s.preferred)

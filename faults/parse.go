@@ -16,7 +16,7 @@ import (
 //
 //	n1 n2 | west                                 nodes, or all nodes of a cluster
 //	random | majority | minority | all | each    [in CLUSTER]
-//	meta | meta leader | meta follower           [in CLUSTER]
+//	meta | meta leader | meta follower[s]        [in CLUSTER]
 //	[ROLE of] STREAM[/consumer]                  [in CLUSTER | in domain NAME] [in account NAME]
 func ParseTarget(words string, on Object, top cluster.Topology) (Target, error) {
 	var t Target
@@ -136,7 +136,7 @@ func (t *Target) readNodes(words []string, top cluster.Topology) error {
 
 func unknownWord(word, text string, top cluster.Topology) error {
 	names := slices.Concat(nodeNames(top), siteNames(top))
-	known := []string{"meta leader", "meta follower", "random", "majority", "minority", "all", "each"}
+	known := []string{"meta leader", "meta follower", "meta followers", "random", "majority", "minority", "all", "each"}
 	near := slices.Concat(spelling.Similar(text, known), spelling.Similar(word, names))
 	hint := ""
 	if len(near) > 0 {

@@ -142,6 +142,8 @@ func (r Role) count(size int) int {
 		return (size - 1) / 2
 	case RoleAll, RoleEach:
 		return size
+	case roleFollowers:
+		return max(1, size-1)
 	case RoleLeaderAndFollower:
 		return min(2, size)
 	default:
@@ -186,8 +188,8 @@ func pickInGroup(ctx context.Context, c cluster.Cluster, role Role, group string
 	case !role.inRaft():
 		return role.choose(ids, rng)
 	}
-	if ids, err = running(ctx, c, ids); err != nil {
-		return nil, err
+	if ids, err = running(ctx, c, ids); err != nil || role == roleFollowers {
+		return ids, err
 	}
 	if picked, err = one(ids, rng); role == RoleLeaderAndFollower {
 		picked = append(picked, leader)

@@ -19,7 +19,7 @@ type tornParams struct {
 
 // defineTornWrite plays a file system that had stored the new size of a file, but not its data.
 func defineTornWrite() Definition {
-	d := Definition{Name: "torn-write", Group: "disk", MinVictims: 1, Traits: EndsProcess,
+	d := Definition{Name: "torn-write", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills | cutsPower,
 		Doc:       "cuts the power while the daemon appends to its Raft logs, so that they end with zeros",
 		Mechanism: byFUSE}
 	return d.takes(params(tornParams{File: raftLogs, Bytes: 100}, tornWrite))

@@ -25,7 +25,7 @@ type wrongDiskParams struct {
 }
 
 func defineWrongDisk() Definition {
-	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1, Traits: EndsProcess,
+	d := Definition{Name: "wrong-disk", Group: "disk", MinVictims: 1, Traits: EndsProcess | kills | dropsReplicas,
 		Doc:       "restarts the daemon on a copy of another node's data; healing restarts it on its own",
 		Mechanism: "SIGKILL, then the agent replaces the files; each store may have 256 MiB"}
 	return d.takes(params(wrongDiskParams{}, func(name string, p wrongDiskParams, _ Call) (Constructor, error) {
