@@ -8,6 +8,8 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // CatchUp judges a mirror, or a stream with sources, by its own configuration. It must have every
@@ -16,6 +18,8 @@ import (
 // streams of which the record has no configuration.
 type CatchUp struct {
 	Target string `json:"target"` // the copy
+	// Partly passes although the copy need not have all messages of some origin.
+	Partly bool `json:"partly,omitempty"`
 }
 
 // Name implements Checker.
@@ -28,58 +32,57 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	}
 	var names []string
 	var doubt error
-	for _, l := range s.links {
+	for _, l := range s.Links {
 		names = append(names, l.Name)
-		if l.why != "" {
-			doubt = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name, l.why)
+		if l.Why != "" && !c.Partly {
+			doubt = inconclusive(CodeNotPromised, "Whether %s has all messages of %s: %s.", c.Target, l.Name, l.Why)
 		}
 	}
 	origins := strings.Join(slices.Compact(names), " and ")
-	copied := len(without(s.entries, func(e *entry) bool { return e.link == nil || e.seq == 0 }))
+	copied := len(without(s.Entries, func(e *ledger.Entry) bool { return e.Link == nil || e.Seq == 0 }))
 	if copied == 0 {
 		doubt = cmp.Or(doubt, inconclusive(CodeNotPromised,
 			"Whether %s catches up: the record shows no message of %s that it had to copy.", c.Target, orDash(origins)))
 	}
-	skipped, behind := s.judgeMissing(origins, copied)
+	skipped, behind := judgeMissing(s, origins, copied)
+	holes := newViolation(CodeSequenceGap, promiseLog, "gaps are among the sequences of %s", c.Target)
+	for seq := range s.Holes {
+		holes.add(atTime(s.Drain.At), "sequence %d is missing", seq)
+	}
 	return judgement{
-		figures: []Figure{count("copied", copied), count("items", len(s.rb.items))},
-		broken:  slices.Concat([]*violation{skipped}, s.judgeCopies(), []*violation{behind}),
+		figures: []Figure{count("copied", copied), count("items", len(s.Items))},
+		broken:  slices.Concat([]*violation{skipped}, judgeCopies(s), []*violation{behind, holes}),
 		doubt:   doubt,
 		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and none is missing.",
 			c.Target, origins, copied),
 	}, nil
 }
 
-// lacks reports whether the stream must have a copy of a message, and has none.
-func (s *streamModel) lacks(e *entry) bool {
-	return e.link != nil && !s.holds(e.value) && s.mustHold(e)
-}
-
 // judgeMissing tells messages that a link has gone past from those that may still come.
-func (s *streamModel) judgeMissing(origins string, copied int) (skipped, behind *violation) {
+func judgeMissing(s *ledger.Stream, origins string, copied int) (skipped, behind *violation) {
 	skipped = newViolation(CodeSkipped, promiseCopy, "messages of %s are missing from its copy %s, which has later ones",
-		origins, s.target)
+		origins, s.Target)
 	behind = newViolation(CodeBehind, promiseCopy,
 		"messages of %s never arrived in its copy %s, which stopped before them",
-		origins, s.target)
-	highest := map[*link]int{}
-	for _, e := range s.entries {
-		if e.seq != 0 {
-			highest[e.link] = max(highest[e.link], e.rank)
+		origins, s.Target)
+	highest := map[*ledger.Link]int{}
+	for _, e := range s.Entries {
+		if e.Seq != 0 {
+			highest[e.Link] = max(highest[e.Link], e.Rank)
 		}
 	}
-	for _, e := range s.entries {
-		if !s.lacks(e) {
+	for _, e := range s.Entries {
+		if !s.Lacks(e) {
 			continue
 		}
-		v, of := skipped, e.link.from.target
-		if e.rank > highest[e.link] || highest[e.link] == 0 {
+		v, of := skipped, e.Link.Origin.Target
+		if e.Rank > highest[e.Link] || highest[e.Link] == 0 {
 			v = behind
 		}
-		if e.origin.epoch > 0 {
+		if e.Origin.Epoch > 0 {
 			of += " after it was created again"
 		}
-		v.add(e.place(), "%s lacks %q (%s), sequence %d of %s", s.target, e.value, e.origin.subject, e.origin.seq, of)
+		v.add(atEntry(e), "%s lacks %q (%s), sequence %d of %s", s.Target, e.Value, e.Origin.Subject, e.Origin.Seq, of)
 	}
 	skipped.of = copied + skipped.count + behind.count
 	behind.of = skipped.of
@@ -87,33 +90,34 @@ func (s *streamModel) judgeMissing(origins string, copied int) (skipped, behind 
 }
 
 // judgeCopies judges what was read back.
-func (s *streamModel) judgeCopies() []*violation {
-	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.target)
+func judgeCopies(s *ledger.Stream) []*violation {
+	never := newViolation(CodeNeverSent, promiseCopy, "messages of %s are in no origin, or outside its filters", s.Target)
 	subject := newViolation(CodeWrongSubject, promiseCopy, "messages of %s have another subject than it must give them",
-		s.target)
-	twice := newViolation(CodeDuplicated, promiseCopy, "messages are in %s twice", s.target)
-	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in another order than their origin", s.target)
+		s.Target)
+	twice := newViolation(CodeDuplicated, promiseCopy, "messages are in %s twice", s.Target)
+	order := newViolation(CodeReordered, promiseCopy, "messages of %s are in another order than their origin", s.Target)
 	sequence := newViolation(CodeWrongSequence, promiseCopy, "messages of %s have another sequence than their origin",
-		s.target)
-	at, mirror := atTime(s.rb.drain.At), s.configs.always(since(0), func(c *streamConfig) bool { return c.Mirror != nil })
-	highest := map[*link]int{}
-	for _, it := range s.rb.items {
-		e, first := s.bySeq[placement{it.Value, it.Seq}], s.byValue[it.Value][0]
+		s.Target)
+	at := atTime(s.Drain.At)
+	mirror := s.Configs.Always(semantics.Since(0), func(c *semantics.StreamConfig) bool { return c.Mirror != nil })
+	highest := map[*ledger.Link]int{}
+	for _, it := range s.Items {
+		e, first := s.At(it.Value, it.Seq), s.ByValue[it.Value][0]
 		switch {
-		case first.unasked && !s.mayHold(e.value):
+		case first.Unasked && !s.MayHold(e.Value):
 			never.add(at, "sequence %d holds %q (%s)", it.Seq, it.Value, it.Key)
-		case e.unasked && first.link != nil && first.once && first.present:
-			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.seq, it.Seq)
-		case e.link == nil:
-		case otherKey(e.subject, it.Key):
-			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.subject)
-		case e.rank < 0:
-		case mirror && e.origin.seq != it.Seq:
-			sequence.add(at, "%q is at sequence %d, and at %d of %s", it.Value, it.Seq, e.origin.seq, e.link.Name)
-		case e.rank < highest[e.link]:
-			order.add(at, "%q, sequence %d of %s, comes after a later one", it.Value, e.origin.seq, e.link.Name)
+		case e.Unasked && first.Link != nil && first.Once && first.Present:
+			twice.add(at, "%q is at sequence %d and again at %d", it.Value, first.Seq, it.Seq)
+		case e.Link == nil:
+		case otherKey(e.Subject, it.Key):
+			subject.add(at, "%q has the subject %s instead of %s", it.Value, it.Key, e.Subject)
+		case e.Rank < 0:
+		case mirror && e.Origin.Seq != it.Seq:
+			sequence.add(at, "%q is at sequence %d, and at %d of %s", it.Value, it.Seq, e.Origin.Seq, e.Link.Name)
+		case e.Rank < highest[e.Link]:
+			order.add(at, "%q, sequence %d of %s, comes after a later one", it.Value, e.Origin.Seq, e.Link.Name)
 		default:
-			highest[e.link] = e.rank
+			highest[e.Link] = e.Rank
 		}
 	}
 	return []*violation{never, subject, twice, order, sequence}
@@ -145,34 +149,21 @@ func (c CatchUp) corrupt(f func(items []history.Item, i, last int) []history.Ite
 		if err != nil {
 			return ""
 		}
-		of := func(it history.Item) *entry { return s.bySeq[placement{it.Value, it.Seq}] }
-		ranks := map[*link]Span{} // of the first and the last that were read back
-		for _, it := range s.rb.items {
+		of := func(it history.Item) *ledger.Entry { return s.At(it.Value, it.Seq) }
+		ranks := map[*ledger.Link]Span{} // of the first and the last that were read back
+		for _, it := range s.Items {
 			e := of(it)
-			ranks[e.link] = Span{cmp.Or(ranks[e.link].From, int64(e.rank+1)), max(ranks[e.link].To, int64(e.rank))}
+			ranks[e.Link] = Span{cmp.Or(ranks[e.Link].From, int64(e.Rank+1)), max(ranks[e.Link].To, int64(e.Rank))}
 		}
-		i := pick(rng, s.rb.items, func(it *history.Item) bool {
+		i := pick(rng, s.Items, func(it *history.Item) bool {
 			e := of(*it)
-			return e.link != nil && e.once && int64(e.rank) >= ranks[e.link].From && int64(e.rank) < ranks[e.link].To &&
-				s.provablyCopied(e)
+			return e.Link != nil && e.Once && int64(e.Rank) >= ranks[e.Link].From && int64(e.Rank) < ranks[e.Link].To &&
+				s.ProvablyCopied(e)
 		})
 		if i < 0 {
 			return ""
 		}
-		s.rb.replace(h, f(slices.Clone(s.rb.items), i, len(s.rb.items)-1))
-		return fmt.Sprintf("damaged the copy of %q", s.rb.items[i].Value)
+		readBackOf(s).replace(h, f(slices.Clone(s.Items), i, len(s.Items)-1))
+		return fmt.Sprintf("damaged the copy of %q", s.Items[i].Value)
 	}
-}
-
-// provablyCopied reports whether the model would demand an entry and its subject, had no client
-// seen it.
-func (s *streamModel) provablyCopied(e *entry) bool {
-	subject, copied := e.link.Selects(e.origin.subject)
-	limited := func(c *streamConfig) bool {
-		return c.Consumes() || c.MaxPerSubject > 0 || s.room(c) > 0 && s.room(c) <= s.rb.drain.Last
-	}
-	return copied && e.origin.subject != "" && s.stores(subject, since(e.From)) != "" && s.mustCopy(e.link, e.origin) &&
-		s.mustHold(e) && !s.configs.ever(since(0), limited) && !slices.ContainsFunc(s.changes, func(c history.Change) bool {
-		return c.Kind == history.ChangePurged && s.effect(c).To >= e.From
-	})
 }

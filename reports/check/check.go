@@ -33,6 +33,7 @@ func checkers() []Checker {
 		StreamAccounting{}, Deduplication{}, Appends{}, WorkQueue{}, StreamMetadata{}, ReplicaAgreement{}, StreamCopy{},
 		Recreation{}, Schedules{}, Followed{}, Replies{},
 		Retention{}, CatchUp{}, ConsumerDelivery{}, Subjects{}, FailedPublishes{}, JetStream{},
+		DeliveryGap{}, Trimmed{},
 		KVLinearizable{}, KVDurable{}, CASSerialized{}, StaleReads{}, KeyRemoval{},
 		Answers{}, Consumers{}, DeliveryTimes{}, PriorityGroup{}, CoreDelivered{}, Connections{}, ClientGaps{}, Latency{},
 		NoAck{}, Availability{}, HealthCheck{}, HealthTruth{}, Converged{},

@@ -21,3 +21,12 @@ func TestNodeThatIsNotReadyIsQuoted(t *testing.T) {
 		t.Errorf("%+v", r)
 	}
 }
+
+func TestRemovedNodeIsNotQuoted(t *testing.T) {
+	e := history.ConvergedEvent("after the removal", history.Convergence{Ready: []string{"n1", "n2"}, Members: 2})
+	r := check.Judge(check.Converged{Buckets: -1}, &history.History{Events: []history.Event{e},
+		Health: []history.Health{{Node: "n3", Probe: "ready", Code: 503, Reason: `{"error":"no meta leader"}`}}})
+	if len(r.Witnesses) != 1 || strings.Contains(r.Witnesses[0].Text, "n3") {
+		t.Errorf("%+v", r)
+	}
+}

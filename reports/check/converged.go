@@ -63,7 +63,7 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 		case c.underReplicated(v):
 			wrong, why = under, fmt.Sprintf("the smallest R was %d", v.Replicas)
 		case !v.OK || !v.Current || len(v.Ready) < cmp.Or(v.Members, c.Nodes, defaultNodes) || c.buckets() > v.Buckets:
-			wrong, why = failed, complaint(h, e.At, v.Ready)+fmt.Sprintf("ready: %s; all replicas current: %t; %s",
+			wrong, why = failed, complaint(h, e.At, v)+fmt.Sprintf("ready: %s; all replicas current: %t; %s",
 				orDash(strings.Join(v.Ready, ", ")), v.Current, orDash(v.Why))
 			if c.Buckets >= 0 {
 				why += fmt.Sprintf("; buckets: %d", v.Buckets)
@@ -99,10 +99,13 @@ func (c Converged) judge(h *history.History) (judgement, error) {
 
 // complaint quotes the last error that /healthz gave before a time, of a node that was not ready
 // then. It is "" without one.
-func complaint(h *history.History, at int64, ready []string) (text string) {
+func complaint(h *history.History, at int64, v history.Convergence) (text string) {
+	if v.Members > 0 && len(v.Ready) >= v.Members { // any other node has been removed
+		return ""
+	}
 	for _, s := range h.Health {
 		var answer struct{ Error string }
-		if s.At <= at && s.Probe == "ready" && !slices.Contains(ready, s.Node) &&
+		if s.At <= at && s.Probe == "ready" && !slices.Contains(v.Ready, s.Node) &&
 			json.Unmarshal([]byte(s.Reason), &answer) == nil && answer.Error != "" {
 			text = fmt.Sprintf("%s says %q; ", s.Node, answer.Error)
 		}

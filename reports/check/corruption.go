@@ -54,6 +54,11 @@ func RunSelfTests(s Spec, h *history.History, seed uint64) []SelfTest {
 	if err != nil {
 		return nil // Run has reported it
 	}
+	if outer, ok := c.(Trimmed); ok {
+		if c, h, err = outer.unwrap(h); err != nil {
+			return nil
+		}
+	}
 	h = lastReadBacks(h)
 	var out []SelfTest
 	for _, k := range append(c.corruptions(), completeBeforeInvoke) {

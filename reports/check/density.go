@@ -12,6 +12,10 @@ func (s Spec) Sparser(density float64) Spec {
 	if density == 0 || err != nil {
 		return s
 	}
+	if outer, ok := c.(Trimmed); ok {
+		outer.Check = outer.Check.Sparser(density)
+		return Of(outer)
+	}
 	params := reflect.New(reflect.TypeOf(c)).Elem()
 	params.Set(reflect.ValueOf(c))
 	for i := range params.NumField() {

@@ -72,9 +72,6 @@ func (f faultSpan) holds() bool {
 	return slices.Contains([]string{"pause", "limit-cpu", "slow-fsync", "slow-sync", "slow-read"}, f.kind)
 }
 
-// kindInName finds "clock" in "left clock(1h0m0s)[n2]".
-var kindInName = regexp.MustCompile(`(?:^| )([a-z-]+)(?:\(.*\))?\[`)
-
 func readExitPlan(h *history.History) *exitPlan {
 	p := &exitPlan{mayExit: nodeExits(h, history.NodeMayExit), nodes: len(nodesWith(h, history.NodeWatched)),
 		lateExits: map[string]int{}}
@@ -92,8 +89,8 @@ func readExitPlan(h *history.History) *exitPlan {
 		if e.Kind != "fault" || e.Stage != history.StageDecided || e.Noop {
 			continue
 		}
-		if kind := kindInName.FindStringSubmatch(e.Name); kind != nil {
-			p.faults = append(p.faults, faultSpan{Span{e.At, firstFrom(healed[e.Name], e.At)}, kind[1], e.Nodes})
+		if kind, _ := e.Fault(); kind != "" {
+			p.faults = append(p.faults, faultSpan{Span{e.At, firstFrom(healed[e.Name], e.At)}, kind, e.Nodes})
 		}
 	}
 	return p

@@ -120,7 +120,7 @@ func faultsPass(runs []*faultRun) string {
 			were(faults, "fault")+" measured absent, in force and gone again. No other node was affected.")
 	}
 	if actions := len(runs) - faults; actions > 0 {
-		sentences = append(sentences, were(actions, "operator action")+" seen in the cluster's state, and not before.")
+		sentences = append(sentences, were(actions, "operator action")+" seen in the cluster's state.")
 	}
 	return strings.Join(sentences, " ")
 }

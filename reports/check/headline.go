@@ -8,6 +8,7 @@ type Headline struct {
 	// Gap is the longest time without an acknowledged write, in seconds. AppGap is that without a
 	// success of the user's application.
 	Gap, AppGap float64
+	DeliveryGap float64 // see [DeliveryGap]
 	// Of Publishes attempts, Failed got no acknowledgement. Errors counts them by kind, in words.
 	Publishes, Failed int
 	Errors            string

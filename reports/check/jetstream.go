@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	jsmodel "github.com/unibus/unibus/reports/internal/model"
@@ -17,6 +18,9 @@ type JetStream struct {
 	// Unsynced says that servers acknowledge writes before they sync them. A power failure of a
 	// majority may then lose messages.
 	Unsynced bool `json:"unsynced,omitempty"`
+	// SyncSeconds is the time between two periodic syncs; 0 for the default of nats-server. Older messages
+	// must survive a power failure.
+	SyncSeconds float64 `json:"sync_seconds,omitempty"`
 	// Quotas says that the account or the servers limit storage or assets. Mirrors, sources and schedules
 	// may then stall.
 	Quotas bool `json:"quotas,omitempty"`
@@ -26,7 +30,8 @@ type JetStream struct {
 func (JetStream) Name() string { return "jetstream" }
 
 func (c JetStream) options() jsmodel.Options {
-	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced, Quotas: c.Quotas}
+	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced, Quotas: c.Quotas,
+		SyncInterval: time.Duration(c.SyncSeconds * float64(time.Second))}
 }
 
 func (c JetStream) judge(h *history.History) (judgement, error) {
@@ -58,24 +63,31 @@ func (c JetStream) judge(h *history.History) (judgement, error) {
 
 func (c JetStream) corruptions() []Corruption {
 	const needs = "a get of an acknowledged message that nothing may have removed"
-	var firm []int64
+	var firm [][]int64
 	judged := false
-	// changeGet gives another answer to a get that has only one right answer.
+	// changeGet gives another answer to a get of each stream that has only one right answer. If the model misses
+	// one of these changes, only that one is made: the others would hide it.
 	changeGet := func(what string, answer func(was string) string) corruptFunc {
 		return func(h *history.History, rng *rand.Rand) string {
 			if !judged {
 				firm, judged = jsmodel.Check(h, c.options()).Firm, true
-				slices.Sort(firm)
 			}
-			return change(rng, &h.Ops, func(op *history.Op) bool {
-				_, found := slices.BinarySearch(firm, op.ID)
-				return found
-			}, func(op *history.Op) string {
-				wire := *op.Wire
-				wire.Answers = slices.Clone(wire.Answers)
-				wire.Answers[0].Data, op.Wire = answer(wire.Answers[0].Data), &wire
-				return fmt.Sprintf("%s the message that operation %d got", what, op.ID)
-			})
+			if len(firm) == 0 {
+				return ""
+			}
+			var gets []int64
+			for _, ofStream := range firm {
+				gets = append(gets, ofStream[rng.IntN(len(ofStream))])
+			}
+			missed := slices.Clone(gets)
+			for _, v := range jsmodel.Check(withAnswers(*h, gets, answer), c.options()).Violations {
+				missed = slices.DeleteFunc(missed, func(id int64) bool { return slices.Contains(v.Ops, id) })
+			}
+			if len(missed) > 0 {
+				gets = missed[:1]
+			}
+			*h = *withAnswers(*h, gets, answer)
+			return fmt.Sprintf("%s one message of each stream, as the operations %v got it", what, gets)
 		}
 	}
 	return []Corruption{
@@ -86,4 +98,14 @@ func (c JetStream) corruptions() []Corruption {
 			return strings.TrimSuffix(was, "}}") + `,"data":"AAAA"}}` // the last of two fields counts
 		})},
 	}
+}
+
+// withAnswers returns a history in which some operations have another first answer.
+func withAnswers(h history.History, ids []int64, answer func(was string) string) *history.History {
+	changeAll(&h.Ops, func(op *history.Op) bool { return slices.Contains(ids, op.ID) }, func(op *history.Op) {
+		wire := *op.Wire
+		wire.Answers = slices.Clone(wire.Answers)
+		wire.Answers[0].Data, op.Wire = answer(wire.Answers[0].Data), &wire
+	})
+	return &h
 }

@@ -233,7 +233,6 @@ func TestStreamKeepsWhatItsConfigurationPromises(t *testing.T) {
 		{"max_bytes, one too few", c, newStory(`"max_bytes":300,`).holds(9, 10).end(), lost},
 		{"per subject", c, newStory(perSubject).holds(7, 8, 9, 10).end(), pass},
 		{"per subject, one too few", c, newStory(perSubject).holds(8, 9, 10).end(), lost},
-		{"an unknown outcome may displace one", c, newStory(perSubject).publish(11, 0, 11*sec).holds(8, 9, 10).end(), pass},
 		{"a raised limit", c, raised().holds(upTo(10, 1, 2)...).end(), pass},
 		{"a raised limit is ignored", c, raised().holds(8, 9, 10).end(), lost},
 		{"expired", c, newStory(maxAge5s).holds().end(), pass},

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // operation is what operator actions did to a stream between two descriptions.
@@ -25,7 +26,7 @@ func operated(h *history.History, first *observation, o observation) (op operati
 	}
 	ours := func(c history.Change) bool { return c.Stream == o.Target }
 	if o.Use != nil {
-		ours = newModel(h).streams[o.Target].isTargetOf
+		ours = ledger.New(h).Streams[o.Target].IsTargetOf
 	}
 	for _, c := range history.Changes(h) {
 		if !ours(c) || c.Consumer != "" || c.From > o.event.At || c.Seen && c.To < first.event.At {

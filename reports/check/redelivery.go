@@ -1,12 +1,14 @@
 package check
 
 import (
+	"encoding/json"
 	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // redeliveryGrace is how long a work queue has to deliver a job again: twice the workers' AckWait.
@@ -52,12 +54,13 @@ func unacknowledged(h *history.History, target string, rb readback) []*history.D
 // abandoned finds jobs that got no answer and did not come again. A delivery that is lost on its way
 // counts towards MaxDeliver, so each later fault excuses one attempt, and a pull that expires one more.
 func (c WorkQueue) abandoned(h *history.History, rb readback) *violation {
-	v, faults := notRedelivered(c.Target), history.Faults(h)
+	v, faults, changes := notRedelivered(c.Target), history.Faults(h), history.Changes(h)
 	for _, d := range unacknowledged(h, c.Target, rb) {
-		attempts, due := int(d.Count)+1, d.At+redeliveryGrace
+		grace, resumed := pacing(h, changes, d)
+		attempts, due := int(d.Count)+1, max(d.At, resumed)+grace
 		for _, f := range faults {
 			if f.Until() > d.At {
-				attempts, due = attempts+1, max(due, f.Until()+redeliveryGrace)
+				attempts, due = attempts+1, max(due, f.Until()+grace)
 			}
 		}
 		if d.Said != saidNak && due <= rb.drain.At && (c.MaxDeliver == 0 || attempts < c.MaxDeliver) {
@@ -65,6 +68,25 @@ func (c WorkQueue) abandoned(h *history.History, rb readback) *violation {
 		}
 	}
 	return v
+}
+
+// pacing returns how long the consumer of a job has to deliver it again, and when its last pause ended,
+// after the edits of operators.
+func pacing(h *history.History, changes []history.Change, d *history.Delivery) (grace, resumed int64) {
+	grace = redeliveryGrace
+	for _, c := range changes {
+		var after struct {
+			semantics.ConsumerConfig
+			PauseUntil time.Time `json:"pause_until"`
+		}
+		// The deliveries of a stream's only consumer do not name it.
+		own := c.Stream == d.Target && c.Consumer != "" && (d.Consumer == "" || d.Consumer == c.Consumer)
+		if own && json.Unmarshal([]byte(c.After), &after) == nil {
+			_, wait := after.Waits()
+			grace, resumed = max(grace, 2*wait), int64(after.PauseUntil.Sub(h.Start))
+		}
+	}
+	return grace, resumed
 }
 
 // neverRedeliver lets every ack of one message fail.

@@ -3,6 +3,7 @@ package check_test
 import (
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -44,6 +45,31 @@ func TestUnacknowledgedMessageMustComeAgain(t *testing.T) {
 		r := check.Judge(c.claim, &h)
 		if (r.Verdict == check.Fail) != c.fails || c.fails && r.Code != check.CodeNotRedelivered {
 			t.Errorf("%s: got %+v, want a failure: %t", name, r, c.fails)
+		}
+	}
+}
+
+func TestAnEditPostponesTheRedeliveriesOfItsConsumerOnly(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct{ consumer, after, code string }{
+		"a long ack wait":      {"mail", `{"ack_wait": 3600000000000}`, ""},
+		"a long backoff":       {"mail", `{"backoff": [1, 3600000000000]}`, ""},
+		"a long pause":         {"mail", `{"ack_wait": 1, "pause_until": "2026-01-02T00:00:00Z"}`, ""},
+		"a short ack wait":     {"mail", `{"ack_wait": 1}`, check.CodeNotRedelivered},
+		"a pause that is over": {"mail", `{"ack_wait": 1, "pause_until": "2026-01-01T00:00:02Z"}`, check.CodeNotRedelivered},
+		"another consumer":     {"audit", `{"ack_wait": 3600000000000}`, check.CodeNotRedelivered},
+	} {
+		edit := history.Change{Kind: history.ChangeEdited, Stream: "Q", Consumer: c.consumer, After: c.after}
+		items := []history.Item{{Target: "Q", Seq: 1, Key: "q", Value: "m"}}
+		h := history.History{Start: time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC), Events: []history.Event{edit.Event()},
+			Items: items, Drains: []history.Drain{drainOf("Q", items)},
+			Deliveries: []history.Delivery{{Client: "c", Kind: "pull", Target: "Q", Consumer: "mail", Key: "q", Value: "m",
+				Seq: 1, Count: 1, At: sec, Ack: history.Failed}},
+			Ops: []history.Op{{ID: 1, Client: "p", Kind: history.Publish, Target: "Q", Key: "q", Value: "m", Invoke: 1,
+				Complete: 2, Outcome: history.OK, Seq: 1}}}
+		r := check.Judge(check.WorkQueue{Target: "Q", MinHandled: -1, Consumers: []string{"mail", "audit"}}, &h)
+		if r.Code != c.code {
+			t.Errorf("%s: got %+v, want the code %q", name, r, c.code)
 		}
 	}
 }

@@ -20,7 +20,7 @@ type siteLoss struct {
 }
 
 // siteLoss reads when the site was lost. Without a lost site it explains nothing.
-func (l *ledger) siteLoss(h *history.History) (s siteLoss, err error) {
+func (l *accounts) siteLoss(h *history.History) (s siteLoss, err error) {
 	if l.LostSite == "" {
 		return s, nil
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // StreamAccounting accounts for every message id of a stream from which no client deletes messages.
@@ -55,8 +56,8 @@ type publish struct {
 	*message
 }
 
-// ledger is the accounting of one stream.
-type ledger struct {
+// accounts are those of one stream.
+type accounts struct {
 	StreamAccounting
 
 	rb       readback
@@ -65,7 +66,8 @@ type ledger struct {
 	order    []*message          // as they were first sent
 	trim     trimming
 	site     siteLoss
-	config   *streamModel // nil unless AsConfigured
+	config   *ledger.Stream // nil unless AsConfigured
+	early    readback       // see firstReadBack
 
 	missing, sequence, never, subject, failed, twice, reordered, gap, kept, over *violation
 }
@@ -85,7 +87,7 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 	if c.First == 0 && c.FirstAsConfigured {
 		c.First = configuredFirst(h, c.Target)
 	}
-	l := &ledger{
+	l := &accounts{
 		StreamAccounting: c, rb: rb, config: config, messages: make(map[string]*message, len(rb.items)),
 		missing: newViolation(CodeAckedMissing, promiseAck, "acked messages are missing from %s", c.Target),
 		sequence: newViolation(CodeWrongSequence, promiseLog, "acks named a sequence of %s that holds another message",
@@ -104,6 +106,9 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 		over: newViolation(CodeOverLimit, promiseLimits, "messages of %s are more than its limit", c.Target),
 	}
 	l.trim = c.trimming(h, rb)
+	if config != nil {
+		l.early = firstReadBack(h, c.Target)
+	}
 	if err := l.enter(h); err != nil {
 		return judgement{}, err
 	}
@@ -136,8 +141,12 @@ func configuredFirst(h *history.History, target string) uint64 {
 
 // enter groups the attempts by message. A record that would make the accounting meaningless is an
 // error.
-func (l *ledger) enter(h *history.History) error {
-	for op := range operations(h, l.Target, publishes...) {
+func (l *accounts) enter(h *history.History) error {
+	attempts := operations(h, l.Target, publishes...)
+	if l.config != nil {
+		attempts = slices.Values(l.config.Writes)
+	}
+	for op := range attempts {
 		switch {
 		case op.Value == "":
 			return inconclusive(CodeBadRecord, "Publish %d has no message id.", op.ID)
@@ -167,7 +176,7 @@ func (l *ledger) enter(h *history.History) error {
 }
 
 // compareContent enters where each message is in the stream, and judges what should not be there.
-func (l *ledger) compareContent() {
+func (l *accounts) compareContent() {
 	for _, it := range l.rb.items {
 		m := l.messages[it.Value]
 		if m == nil {
@@ -181,7 +190,7 @@ func (l *ledger) compareContent() {
 		}
 		if m.seq != 0 {
 			m.again = true
-			if !l.mayRepeat(it) {
+			if l.config == nil || !l.config.MayRepeat(it) {
 				l.twice.add(atOps(m.op), "%q is at sequence %d and again at %d", it.Value, m.seq, it.Seq)
 			}
 			continue
@@ -196,7 +205,7 @@ func (l *ledger) compareContent() {
 
 // compareAcks compares every ack with the stream. It counts how many of the missing messages were
 // before, among and after the remaining ones.
-func (l *ledger) compareAcks() (parts [3]int) {
+func (l *accounts) compareAcks() (parts [3]int) {
 	for _, a := range l.attempts {
 		switch {
 		case a.Outcome != history.OK || a.lost || a.seq == a.Seq || a.seq == 0 && a.Seq < l.trim.may:
@@ -208,7 +217,8 @@ func (l *ledger) compareAcks() (parts [3]int) {
 			if l.site.explains(a) {
 				continue
 			}
-			l.missing.add(atOps(a.Op), "%q was acked at sequence %d and is not in the stream", a.Value, a.Seq)
+			l.missing.add(atOps(a.Op), "%q was acked at sequence %d and is not in the stream%s", a.Value, a.Seq,
+				l.givenUp(a))
 		default:
 			// at its second place it is a duplicate, not a wrong ack
 			if it, ok := l.rb.at(a.Seq); !ok || it.Value != a.Value {
@@ -222,7 +232,7 @@ func (l *ledger) compareAcks() (parts [3]int) {
 
 // part tells where a lost sequence was: 0 before, 1 among, 2 after the remaining sequences. An
 // empty stream has lost its end.
-func (l *ledger) part(seq uint64) int {
+func (l *accounts) part(seq uint64) int {
 	n := len(l.rb.items)
 	switch {
 	case n == 0 || seq > l.rb.items[n-1].Seq:
@@ -235,7 +245,7 @@ func (l *ledger) part(seq uint64) int {
 
 // compareOrder finds messages that are stored before one that had been acked before they were sent.
 // A stream is one log, so this holds across producers too.
-func (l *ledger) compareOrder() {
+func (l *accounts) compareOrder() {
 	sent := without(l.order, func(m *message) bool { return m.seq == 0 || m.again })
 	acked := without(sent, func(m *message) bool { return m.acked == 0 })
 	slices.SortStableFunc(sent, func(a, b *message) int { return cmp.Compare(a.invoked, b.invoked) })
@@ -256,7 +266,7 @@ func (l *ledger) compareOrder() {
 }
 
 // findGaps counts the sequences that the stream does not have, from its first one on.
-func (l *ledger) findGaps() {
+func (l *accounts) findGaps() {
 	next, missing := max(l.First, 1, l.trim.may), uint64(0)
 	expectAt := func(seq uint64) {
 		if seq > next {
@@ -278,7 +288,7 @@ func (l *ledger) findGaps() {
 	l.gap.count = max(int(min(missing, math.MaxInt32)), l.rb.drain.Missing)
 }
 
-func (l *ledger) judgement(lost [3]int) judgement {
+func (l *accounts) judgement(lost [3]int) judgement {
 	var acked, unknown, stored, failed, dups int
 	clients := map[string]bool{}
 	for _, a := range l.attempts {

@@ -6,12 +6,13 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // This file has what [StreamAccounting.AsConfigured] changes.
 
 // evidence returns what was read back, and the model if the claim asks for one.
-func (c StreamAccounting) evidence(h *history.History) (readback, *streamModel, error) {
+func (c StreamAccounting) evidence(h *history.History) (readback, *ledger.Stream, error) {
 	if !c.AsConfigured {
 		rb, err := drainedStream(h, c.Target)
 		return rb, nil, err
@@ -20,52 +21,64 @@ func (c StreamAccounting) evidence(h *history.History) (readback, *streamModel, 
 	if err != nil {
 		return readback{}, nil, err
 	}
-	return s.rb, s, nil
+	return readBackOf(s), s, nil
 }
 
 // hasOtherSource reports whether a message that no client published to the stream may be there.
-func (l *ledger) hasOtherSource(it history.Item) bool {
-	return l.config != nil && (!l.config.byValue[it.Value][0].unasked || l.config.mayHold(it.Value))
+func (l *accounts) hasOtherSource(it history.Item) bool {
+	return l.config != nil && (!l.config.ByValue[it.Value][0].Unasked || l.config.MayHold(it.Value))
 }
 
 // subjectOf returns the subject under which a message must be stored; "" if that is unknown.
-func (l *ledger) subjectOf(m *message, it history.Item) string {
+func (l *accounts) subjectOf(m *message, it history.Item) string {
 	if l.config == nil {
 		return m.op.Key
 	}
-	return l.config.bySeq[placement{it.Value, it.Seq}].subject
-}
-
-// mayRepeat reports whether the stream may have forgotten the id of a message between two attempts.
-func (l *ledger) mayRepeat(it history.Item) bool {
-	if l.config == nil {
-		return false
-	}
-	s, attempts, n := l.config, Span{forever, 0}, 0
-	for op := range operations(s.h, s.target, publishes...) {
-		if op.Value == it.Value && op.Outcome != history.Failed {
-			attempts, n = Span{min(attempts.From, op.Invoke), max(attempts.To, op.Complete)}, n+1
-			if op.Outcome == history.Unknown {
-				attempts.To = max(attempts.To, op.Invoke+lateArrival)
-			}
-		}
-	}
-	return n > 1 && (attempts.overlaps(s.clocks) ||
-		!s.configs.always(attempts, func(c *streamConfig) bool { return c.Duplicates > attempts.length() }))
+	return l.config.At(it.Value, it.Seq).Subject
 }
 
 // mayBeRemoved reports whether the message of an ack is gone from its sequence, and may be.
-func (l *ledger) mayBeRemoved(a publish) bool {
+func (l *accounts) mayBeRemoved(a publish) bool {
 	if l.config == nil {
 		return false
 	}
-	e := l.config.bySeq[placement{a.Value, a.Seq}]
-	return !e.present && !l.config.mustHold(e)
+	e := l.config.At(a.Value, a.Seq)
+	if e.Present {
+		return false
+	}
+	_, had := l.early.at(a.Seq)
+	lacked := !had && a.Complete < l.early.drain.At && l.config.MustHoldAt(e, l.early.drain.At)
+	return !lacked && !l.config.MustHold(e) && !l.config.Overwritten(e)
 }
 
-func (l *ledger) configuredJudgement(lost [3]int) judgement {
+// givenUp ends the witness of a lost message that had used up its deliveries.
+func (l *accounts) givenUp(a publish) string {
+	if l.config == nil || len(l.missing.seen) == MaxWitnesses {
+		return ""
+	}
+	for _, name := range sortedKeys(l.config.Consumers) {
+		c := l.config.Consumers[name]
+		if limit := c.Configs.Latest().MaxDeliver; limit > 0 && len(c.ByEntry[l.config.At(a.Value, a.Seq)]) >= limit {
+			return fmt.Sprintf("; it had reached the max_deliver of %s (%d)", name, limit)
+		}
+	}
+	return ""
+}
+
+// firstReadBack returns that of the publishers, or nothing. The last one may follow minutes later, when
+// messages have expired.
+func firstReadBack(h *history.History, target string) readback {
+	i := slices.IndexFunc(h.Drains, func(d history.Drain) bool { return d.Target == target })
+	items := itemsOf(h.Items, target)
+	if i < 0 || !h.Drains[i].Complete || h.Drains[i].Items > len(items) || h.Drains[i].Items < 0 {
+		return readback{}
+	}
+	return readback{h.Drains[i], items[:h.Drains[i].Items]}
+}
+
+func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	s := l.config
-	if s.keepsAll() && !s.hasOtherWriters() && len(s.links) == 0 {
+	if s.KeepsAll() && !s.HasOtherWriters() && len(s.Links) == 0 {
 		l.findGaps()
 	}
 	j := l.judgement(lost)
@@ -128,11 +141,11 @@ func (c StreamAccounting) keptItems(h *history.History) (readback, []int) {
 	if err != nil {
 		return readback{}, kept
 	}
-	for i, it := range s.rb.items {
-		e := s.bySeq[placement{it.Value, it.Seq}]
-		if e.link == nil && e.once && e.op.Seq == e.seq && s.stores(e.op.Key, e.Span) != "" && s.mustHold(e) {
+	for i, it := range s.Items {
+		e := s.At(it.Value, it.Seq)
+		if !s.App && e.Link == nil && e.Once && e.Op.Seq == e.Seq && s.Stores(e.Op.Key, e.Span) != "" && s.MustHold(e) {
 			kept = append(kept, i)
 		}
 	}
-	return s.rb, kept
+	return readBackOf(s), kept
 }

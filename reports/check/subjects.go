@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // CodeDeafSubject is a subject of a stream on which the stream does not answer.
@@ -27,8 +29,8 @@ type Subjects struct {
 func (Subjects) Name() string { return "subjects" }
 
 func (c Subjects) judge(h *history.History) (judgement, error) {
-	s := newModel(h).streams[c.Target]
-	if s == nil || s.last.event == s.first.event || s.last.Status == history.StreamSilence {
+	s := ledger.New(h).Streams[c.Target]
+	if s == nil || s.Last.At == s.First.At || s.Last.Status == history.StreamSilence {
 		return judgement{}, inconclusive(CodeUnanswered, "No node described %s at the end.", c.Target)
 	}
 	deaf := newViolation(CodeDeafSubject, promiseSubjects,
@@ -39,14 +41,14 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 		probes[op.Key] = append(probes[op.Key], op)
 	}
 	for _, key := range sortedKeys(probes) {
-		if first, last := s.silence(probes[key]); first != nil {
+		if first, last := silence(s, probes[key]); first != nil {
 			deaf.add(atOps(first, last), "%s: %s for %.0f s", key, last.Err, seconds(last.Invoke-first.Invoke))
 		}
 		if last := probes[key][len(probes[key])-1]; last.Outcome == history.OK {
 			answered = append(answered, key)
 		}
 	}
-	config := s.configs.latest()
+	config := s.Configs.Latest()
 	j := judgement{figures: []Figure{count("subjects", len(config.Subjects))}, broken: []*violation{deaf},
 		pass: fmt.Sprintf("%s answered a publish to each of its %d subjects.", c.Target, len(config.Subjects))}
 	for _, filter := range config.Subjects {
@@ -59,14 +61,14 @@ func (c Subjects) judge(h *history.History) (judgement, error) {
 }
 
 // silence returns the first and the last of failed probes in a row that the stream had to answer.
-func (s *streamModel) silence(probes []*history.Op) (first, last *history.Op) {
+func silence(s *ledger.Stream, probes []*history.Op) (first, last *history.Op) {
 	for _, op := range probes {
-		during := Span{op.Invoke, op.Complete}
-		serves := s.configs.always(during, func(c *streamConfig) bool { return !c.NoAck && c.Listens(op.Key) })
+		during := semantics.Between(op.Invoke, op.Complete)
+		serves := s.Configs.Always(during, func(c *semantics.StreamConfig) bool { return !c.NoAck && c.Listens(op.Key) })
 		switch {
-		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.troubled(during):
+		case op.Err != "no-responders" && op.Err != "timeout" || !serves || s.Troubled(during):
 			first = nil
-		case first == nil || s.troubled(Span{first.Invoke, op.Invoke}):
+		case first == nil || s.Troubled(semantics.Between(first.Invoke, op.Invoke)):
 			first = op
 		case op.Invoke-first.Invoke > int64(ProbePatience):
 			return first, op
@@ -81,9 +83,9 @@ func (c Subjects) corruptions() []Corruption {
 
 // silenceOne lets a subject fail from its last probe on.
 func (c Subjects) silenceOne(h *history.History, rng *rand.Rand) string {
-	s := newModel(h).streams[c.Target]
+	s := ledger.New(h).Streams[c.Target]
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
-		return acked(op, c.Target, history.Probe) && op.Invoke >= s.last.event.At && !s.troubled(since(op.Invoke))
+		return acked(op, c.Target, history.Probe) && op.Invoke >= s.Last.At && !s.Troubled(semantics.Since(op.Invoke))
 	})
 	if i < 0 {
 		return ""

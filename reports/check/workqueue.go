@@ -265,6 +265,9 @@ func (q *queue) account(c WorkQueue, end int64, faults []history.FaultRun) (exha
 			case x.times == 0 && (acked || j.seq != 0):
 				q.missing.add(at, "%q, acked at sequence %d, was never delivered%s and is not in the stream", j.op.Value,
 					j.op.Seq, toConsumer(name))
+			case c.MaxDeliver > 0 && x.times >= c.MaxDeliver && !x.taken:
+				q.unacked.add(at, "%q at sequence %d had reached max_deliver (%d) without an ack%s; it is not in the stream",
+					j.op.Value, j.seq, c.MaxDeliver, toConsumer(name))
 			case x.times > 0 && !x.taken:
 				q.unacked.add(at, "%q was delivered at sequence %d, and no ack of it was taken%s; it is not in the stream",
 					j.op.Value, j.seq, toConsumer(name))

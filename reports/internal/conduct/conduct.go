@@ -8,7 +8,6 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -120,10 +119,10 @@ func New(h *history.History, patience time.Duration) *Run {
 		r.end, r.full = x.At, x.Kind == history.AppFull
 	}
 	for _, f := range history.Faults(h) {
-		r.faults = append(r.faults, span{f.Decided, f.Until()})
-		r.disturbed = append(r.disturbed, span{f.Decided, f.Until() + aftermath})
+		r.faults = append(r.faults, between(f.Decided, f.Until()))
+		r.disturbed = append(r.disturbed, between(f.Decided, f.Until()+aftermath))
 	}
-	r.faults, r.disturbed = r.faults.merged(), r.disturbed.merged()
+	r.faults, r.disturbed = r.faults.Merged(), r.disturbed.Merged()
 	r.findLives()
 	r.findWork()
 	return r
@@ -165,15 +164,15 @@ func (r *Run) lifeOf(x *traffic) *life {
 
 // hadTime reports whether the patience passed in one piece, without a fault, between two times.
 func (r *Run) hadTime(from, to int64) bool {
-	return from <= to && r.faults.longestGap(span{from, to}) >= r.patience
+	return from <= to && r.faults.LongestGap(between(from, to)) >= r.patience
 }
 
 // paused returns the times in which instances were frozen, and some time after them.
 func (r *Run) paused(after int64) spansBy {
 	times := spansBy{}
 	for _, f := range history.Faults(r.history) {
-		if strings.Contains(f.Name, "pause-app[") && len(f.Nodes) == 1 {
-			times.add(f.Nodes[0], span{f.Decided - slowAck, f.Until() + after})
+		if f.Kind == "pause-app" && len(f.Nodes) == 1 {
+			times.add(f.Nodes[0], between(f.Decided-slowAck, f.Until()+after))
 		}
 	}
 	return times.merged()

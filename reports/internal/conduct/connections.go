@@ -61,7 +61,7 @@ func (r *Run) Connections(servers int) (rep Report) {
 	}
 	for life, l := range all.all {
 		for _, x := range l.lost {
-			if life.endedBy == "" && r.hadTime(x.At, r.end) && !r.faults.have(r.end) {
+			if life.endedBy == "" && r.hadTime(x.At, r.end) && !r.faults.Have(r.end) {
 				gone.add(x.At, "%s lost its connection to %s at %s (%s). %s", x.Instance, x.Node, seconds(x.At),
 					cmp.Or(x.Fault, "closed by the server"), l.tried())
 			}
@@ -102,7 +102,7 @@ func (r *Run) Pace() (rep Report) {
 	paused := r.paused(aftermath)
 	for _, x := range r.of(history.AppError, history.AppLog) {
 		switch {
-		case paused[x.Instance].have(x.At):
+		case paused[x.Instance].Have(x.At):
 		case x.Kind == history.AppLog && history.LogsSlowConsumer(x.Text):
 			dropped.add(x.At, "%s logged: %s", x.Instance, x.Text)
 		case x.Kind == history.AppLog:

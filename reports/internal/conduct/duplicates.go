@@ -61,12 +61,12 @@ func (r *Run) unheard() (cutOff, late spansBy) {
 	for _, x := range r.of(history.AppDisconnect, history.AppDial, history.AppConnect) {
 		switch life := r.lifeOf(x); {
 		case x.Kind == history.AppConnect && reconnects[life]:
-			late.add(x.Instance, span{x.At, x.At + slowAck})
+			late.add(x.Instance, between(x.At, x.At+slowAck))
 		case x.Kind == history.AppDial:
 			reconnects[life] = true
-		case x.Kind == history.AppDisconnect && (x.By != history.ByApplication || r.faults.have(x.At)):
+		case x.Kind == history.AppDisconnect && (x.By != history.ByApplication || r.faults.Have(x.At)):
 			reconnects[life] = true
-			cutOff.add(x.Instance, span{x.At - slowAck, x.At})
+			cutOff.add(x.Instance, between(x.At-slowAck, x.At))
 		}
 	}
 	return cutOff.merged(), late.merged()
@@ -85,7 +85,7 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 	for _, p := range repeats {
 		first, second, stored := p.first, p.second, p.first.twins.seqs
 		text := fmt.Sprintf("%s %s sent it again at %s.", published(first.last()), second.Instance, seconds(second.At))
-		if x := first.last(); confirmed(x) && d.late[x.Instance].have(x.At) {
+		if x := first.last(); confirmed(x) && d.late[x.Instance].Have(x.At) {
 			text += " The first attempt had waited in the client, for a reconnect or during a pause."
 		}
 		switch {
@@ -150,8 +150,8 @@ func monotonous(messages []*message) map[string]bool {
 func (d duplicates) explain(first, second *traffic) (reason, *work) {
 	sameLife := d.lifeOf(first) == d.lifeOf(second)
 	unsure := !confirmed(first) || min(first.Done, second.At)-first.At >= slowAck ||
-		d.late[first.Instance].overlap(span{first.At, first.Done}) ||
-		d.cutOff[first.Instance].have(first.Done) && second.Conn != first.Conn
+		d.late[first.Instance].Overlap(between(first.At, first.Done)) ||
+		d.cutOff[first.Instance].Have(first.Done) && second.Conn != first.Conn
 	if sameLife && first.Reply && unsure {
 		return retry, nil
 	}
@@ -171,7 +171,7 @@ func (d duplicates) explain(first, second *traffic) (reason, *work) {
 	return meant, nil
 }
 
-func (w *work) mayCause(x *traffic) bool { return w.Instance == x.Instance && w.held().has(x.At) }
+func (w *work) mayCause(x *traffic) bool { return w.Instance == x.Instance && w.held().Has(x.At) }
 
 func (d duplicates) byID(rep *Report, messages []*message) {
 	const fix = "Make the stream's duplicate_window longer than all retries and redeliveries of a message can take."

@@ -86,11 +86,11 @@ func (r *Run) handovers(messages []*message) handovers {
 	h, answering, working := handovers{reported: spansBy{}, unfinished: spansBy{}}, spansBy{}, spansBy{}
 	for i := range r.history.Ops {
 		if op := &r.history.Ops[i]; op.Kind == history.Call && op.Outcome == history.Failed {
-			h.reported.add(op.Client, span{op.Invoke - aftermath, op.Invoke})
+			h.reported.add(op.Client, between(op.Invoke-aftermath, op.Invoke))
 		}
 	}
 	for _, x := range r.of(history.AppRespond) {
-		answering.add(x.Instance, span{x.Since, x.At})
+		answering.add(x.Instance, between(x.Since, x.At))
 	}
 	for _, w := range r.work {
 		if w.answer == nil && r.ackWait(consumerOf(w.traffic)) == 0 {
@@ -116,7 +116,7 @@ func within(messages []*message, times spansBy) map[string]bool {
 			continue
 		}
 		c := counts.at(m.Family())
-		if c.all++; times[m.Instance].have(m.At) && times[m.Instance].have(m.Done) {
+		if c.all++; times[m.Instance].Have(m.At) && times[m.Instance].Have(m.Done) {
 			c.inside++
 		}
 	}
@@ -132,11 +132,11 @@ func (h handovers) over(m *message) string {
 	switch x := m.last(); {
 	case inBucket(x):
 		return "The value may have been outdated by then."
-	case h.reported[x.Instance].have(x.At):
+	case h.reported[x.Instance].Have(x.At):
 		return "The application reported a failure."
 	case h.forRequest[x.Family()]:
 		return "It acted on a request, and may have told the requester."
-	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].have(x.At):
+	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].Have(x.At):
 		return "It left a delivery unacknowledged, which may have been the cause of this one."
 	}
 	return ""

@@ -151,7 +151,7 @@ func (r *Run) Readers() (rep Report) {
 		first, c := rd.missed.first, consumerOf(rd.last)
 		if first == nil || r.lifeOf(rd.last).endedBy == history.ByApplication && len(r.lives[rd.last.Instance]) == 1 ||
 			!r.hadTime(max(first.At, rd.last.At, holding[c]), r.end) ||
-			c.stream == "" && r.disturbed.have(rd.missed.last.At) { // core NATS loses those
+			c.stream == "" && r.disturbed.Have(rd.missed.last.At) { // core NATS loses those
 			continue
 		}
 		text := fmt.Sprintf("%s got its last message at %s. %d more were published for it.", rd, seconds(rd.last.At),
@@ -159,7 +159,7 @@ func (r *Run) Readers() (rep Report) {
 		if c.stream != "" && pulled[c] > 0 {
 			text += " Its last pull was at " + seconds(pulled[c]) + "."
 		}
-		if at := max(rd.last.At, first.At); r.disturbed.overlap(span{rd.last.At, at}) {
+		if at := max(rd.last.At, first.At); r.disturbed.Overlap(between(rd.last.At, at)) {
 			silent.add(at, "%s", text)
 		} else {
 			ended.add(at, "%s", text)

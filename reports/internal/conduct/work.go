@@ -30,9 +30,9 @@ func (w *work) settled() bool {
 // held is the time in which the application may have worked on it.
 func (w *work) held() span {
 	if w.answer == nil {
-		return span{w.At, w.heard + usualAckWait}
+		return between(w.At, w.heard+usualAckWait)
 	}
-	return span{w.At, w.answer.At}
+	return between(w.At, w.answer.At)
 }
 
 func (r *Run) findWork() {
@@ -64,8 +64,8 @@ func (w *work) hear(x *traffic) {
 	if w == nil {
 		return
 	}
-	if x.At-w.heard > w.silence.to-w.silence.from {
-		w.silence = span{w.heard, x.At}
+	if x.At-w.heard > w.silence.To-w.silence.From {
+		w.silence = between(w.heard, x.At)
 	}
 	if w.heard = x.At; x.Text != history.SaidProgress {
 		w.answer = x
@@ -95,7 +95,7 @@ func (r *Run) AckWait() (rep Report) {
 		if wait := r.ackWait(consumerOf(w.traffic)); wait > 0 && w.said(history.SaidAck) {
 			rep.Examined++
 			c := all.at(consumerOf(w.traffic))
-			if c.acked++; w.silence.to-w.silence.from > wait {
+			if c.acked++; w.silence.To-w.silence.From > wait {
 				c.slow = append(c.slow, w)
 			}
 		}
@@ -105,9 +105,9 @@ func (r *Run) AckWait() (rep Report) {
 		always := len(c.slow) > 1 && nearlyAll(len(c.slow), c.acked)
 		for _, w := range c.slow {
 			text := fmt.Sprintf("%s held %s for %s without a word; the AckWait of %s is %s.", w.Instance, w,
-				seconds(w.silence.to-w.silence.from), name, seconds(r.ackWait(name)))
+				seconds(w.silence.To-w.silence.From), name, seconds(r.ackWait(name)))
 			switch {
-			case !always && (r.disturbed.overlap(w.silence) || unserved[w.Instance].overlap(w.silence)):
+			case !always && (r.disturbed.Overlap(w.silence) || unserved[w.Instance].Overlap(w.silence)):
 			case w.next != nil && w.next.At < w.answer.At:
 				redelivered.add(w.next.At, "%s %s got it again at %s.", text, w.next.Instance, seconds(w.next.At))
 			default:
@@ -127,7 +127,7 @@ func (r *Run) unserved() spansBy {
 	for _, x := range r.of(history.AppPublish) {
 		answered := confirmed(x) || x.Conditional && x.Stream != ""
 		if x.Reply && (!answered || x.Done-x.At > second) && streamOf(x) != "" {
-			times.add(x.Instance, span{x.At, max(x.At, x.Done)})
+			times.add(x.Instance, between(x.At, max(x.At, x.Done)))
 		}
 	}
 	return times.merged()

@@ -1,9 +1,10 @@
 package model
 
 import (
-	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // judgeAdministration judges the answers to requests that change a stream or describe it.
@@ -28,26 +29,18 @@ func (s *stream) judgeAdministration() {
 
 // judgeExistence judges an answer that does not know the stream.
 func (s *stream) judgeExistence(c *call) bool {
-	known := s.exists(Span{c.Invoke - spreads, c.answered}) || c.Invoke >= s.audit && s.exists(Span{s.audit, c.answered})
+	known := s.exists(span(c.Invoke-spreads, c.answered)) || c.Invoke >= s.audit && s.exists(span(s.audit, c.answered))
 	return s.demand(streamLost, !known, ops(c), "%v is gone, and nothing deleted it.", s)
-}
-
-// essence is what the model compares of two configurations, besides the replicas. The server fills in
-// other fields.
-func (c *streamConfig) essence() string {
-	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
-		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.discardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
-		c.Mirror != nil, string(c.fields["description"]))
 }
 
 func (s *stream) judgeConfig(c *call) {
 	info, _ := answer[streamInfo](c)
-	if got := parseConfig(info.Config); got != nil && info.led() && c.calm {
+	if got := semantics.ParseConfig(info.Config); got != nil && info.led() && c.calm {
 		undone := s.cancelled(c.answered) && s.configs.ever(always, func(x *streamConfig) bool {
 			return x.Replicas == got.Replicas
 		})
 		s.demand(configLost, s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return x.essence() == got.essence() && (x.Replicas == got.Replicas || undone)
+			return x.Essence() == got.Essence() && (x.Replicas == got.Replicas || undone)
 		}), ops(c), "%v reports a configuration that is not the last confirmed one.", s)
 	}
 }
@@ -61,41 +54,17 @@ func (s *stream) cancelled(by int64) bool {
 
 // invalid reports whether a call asks for a configuration that no server may accept.
 func (c *call) invalid() bool {
-	return c.config != nil && (c.config.invalid() != "" || c.api == apiUpdate && c.config.Name != c.stream)
-}
-
-// invalid returns why no server may accept a configuration, or "".
-func (c *streamConfig) invalid() string {
-	switch {
-	case c.Replicas > 5 || strings.HasPrefix(string(c.fields["num_replicas"]), "-"):
-		return "fewer replicas than one, or more than five"
-	case c.MaxAge < 0 || c.Duplicates < 0:
-		return "a negative duration"
-	case c.NewPerSubject && (!c.discardsNew() || c.MaxPerSubject <= 0):
-		return "discard_new_per_subject without its limit or policy"
-	case c.Mirror != nil && (len(c.Sources) > 0 || len(c.Subjects) > 0):
-		return "a mirror with subjects or sources"
-	case !wellFormed(c.Subjects...):
-		return "an invalid subject"
-	}
-	return ""
-}
-
-// fixes reports whether a configuration has a setting that no edit may change to that of another.
-func (c *streamConfig) fixes(next *streamConfig) bool {
-	return c.Storage != next.Storage || (c.Retention == workQueue) != (next.Retention == workQueue) ||
-		c.Sealed && !next.Sealed || c.DenyDelete && !next.DenyDelete || c.AllowTTL && !next.AllowTTL ||
-		c.AllowCounter != next.AllowCounter || c.Mirror == nil && next.Mirror != nil
+	return c.config != nil && (c.config.Invalid() != "" || c.api == apiUpdate && c.config.Name != c.stream)
 }
 
 func (s *stream) judgeEdit(c *call) {
 	if c.effect != yes || !s.demand(wronglyAccepted, c.config != nil, ops(c), "%v accepted invalid JSON.", s) {
 		return
 	}
-	s.demand(wronglyAccepted, c.config.invalid() == "", ops(c), "%v accepted %s.", s, c.config.invalid())
+	s.demand(wronglyAccepted, c.config.Invalid() == "", ops(c), "%v accepted %s.", s, c.config.Invalid())
 	others := slices.DeleteFunc(slices.Clone(s.configs), func(v version[streamConfig]) bool { return v.by == c })
 	s.demand(wronglyAccepted, s.inherits || !others.always(c.window(), func(x *streamConfig) bool {
-		return x.fixes(c.config)
+		return x.Fixes(c.config)
 	}), ops(c), "%v accepted a change of a setting that is fixed.", s)
 }
 
@@ -164,7 +133,7 @@ func (c *call) listed() (names []string, complete bool) {
 }
 
 func (m *model) judgeListed(c *call, name string) {
-	if before := m.lives(c.account, name, Span{0, c.answered}); len(before) > 0 {
+	if before := m.lives(c.account, name, span(0, c.answered)); len(before) > 0 {
 		m.demand(streamCameBack, len(m.lives(c.account, name, c.window())) > 0, ops(c),
 			"%v exists although it was deleted.", before[len(before)-1])
 	} else if slices.ContainsFunc(m.calls, func(o *call) bool { return o.api == apiCreate && o.stream == name }) {
@@ -191,7 +160,7 @@ func (s *stream) judgeLiveness() {
 		s.demand(streamStalled, !c.stalled(), ops(c), "%v gives no message after the faults: %s.", s, c.failure())
 	}
 	if c := last[apiPublish]; c != nil && last[apiInfo] != nil && s.configs.always(c.window(), func(x *streamConfig) bool {
-		return x.listens(c.Key) && !x.NoAck
+		return x.Listens(c.Key) && !x.NoAck
 	}) {
 		s.demand(streamStalled, !c.stalled(), ops(c), "%v takes no message after the faults: %s.", s, c.failure())
 	}

@@ -121,7 +121,7 @@ func (s *stream) seeBatches() {
 	members := map[string]member{} // by payload
 	for _, b := range s.batches {
 		for i, c := range b.sent {
-			if !b.fast && s.configs.ever(always, func(x *streamConfig) bool { return x.listens(c.Key) }) {
+			if !b.fast && s.configs.ever(always, func(x *streamConfig) bool { return x.Listens(c.Key) }) {
 				members[c.Wire.Data] = member{b, uint64(i)}
 			}
 		}
@@ -151,7 +151,7 @@ func (s *stream) seeRest(b *batch, begin uint64, x sighting) {
 	}
 	for i, c := range b.stores() {
 		rest := sighting{Message: c.Wire.Message, seq: begin + uint64(i), op: x.op,
-			during: Span{b.commit.Invoke, s.settled(x.during.To)}}
+			during: span(b.commit.Invoke, s.settled(x.during.To))}
 		rest.Subject = c.Key
 		s.see(rest)
 	}

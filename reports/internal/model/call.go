@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"encoding/json"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Names of calls. Those of the JetStream API are their subjects without the prefix and the names.
@@ -18,7 +20,9 @@ const (
 	apiCreate    = "STREAM.CREATE"
 	apiUpdate    = "STREAM.UPDATE"
 	apiDelete    = "STREAM.DELETE"
+	apiSnapshot  = "STREAM.SNAPSHOT"
 	apiRestore   = "STREAM.RESTORE"
+	apiRestored  = "SNAPSHOT.RESTORE" // ends the upload; its answer is that of a creation
 	apiInfo      = "STREAM.INFO"
 	apiNames     = "STREAM.NAMES"
 	apiList      = "STREAM.LIST"
@@ -83,7 +87,7 @@ func answer[T any](c *call) (v T, ok bool) {
 }
 
 // window is the time from the invocation until the call can no longer take effect.
-func (c *call) window() Span { return Span{c.Invoke, c.latest} }
+func (c *call) window() Span { return span(c.Invoke, c.latest) }
 
 // ops returns the operations of calls, for a violation. A call may be nil.
 func ops(calls ...*call) (all []*history.Op) {
@@ -123,6 +127,8 @@ func (c *call) decodeSubject() {
 		return
 	case t[1] == apiAck && len(t) >= 11: // with a domain and the hash of an account
 		c.api, t = apiAck, t[4:]
+	case t[1]+"."+t[2] == apiRestored:
+		c.api, t = apiRestored, t[3:]
 	case t[1] != "API":
 		c.api, t = t[1], t[2:]
 	default:
@@ -140,11 +146,11 @@ func (c *call) decodeSubject() {
 	}
 	c.rest = strings.Join(t, ".")
 	if c.api == apiCreate || c.api == apiUpdate {
-		c.config = parseConfig([]byte(c.Wire.Data))
+		c.config = semantics.ParseConfig([]byte(c.Wire.Data))
 	}
 	if c.api == apiRestore {
 		r, _ := request[streamInfo](c)
-		c.config = parseConfig(r.Config)
+		c.config = semantics.ParseConfig(r.Config)
 	}
 }
 
@@ -180,7 +186,7 @@ func (c *call) decodeAnswer() {
 // findEffect decides whether and when a call took effect.
 func (m *model) findEffect(c *call) {
 	end := min(c.answered, max(c.Complete, c.Invoke))
-	c.calm = !m.troubled(Span{c.Invoke, end})
+	c.calm = !m.troubled(span(c.Invoke, end))
 	c.effect, c.Span, c.latest = maybe, since(c.Invoke), m.settled(end)
 	c.spread = c.latest
 	switch {
@@ -233,4 +239,10 @@ func (c *call) certainlyRefused() bool {
 		return false
 	}
 	return c.calm
+}
+
+// number returns the value of a decimal number, or 0.
+func number(text string) uint64 {
+	n, _ := strconv.ParseUint(text, 10, 64)
+	return n
 }

@@ -114,17 +114,17 @@ func (c *consumer) findRestarts() {
 		c.restarts = append(c.restarts, x.window())
 	}
 	for _, s := range c.starts[1:] {
-		c.restarts = append(c.restarts, Span{s.Invoke, max(s.spread, c.starts[0].spread)})
+		c.restarts = append(c.restarts, span(s.Invoke, max(s.spread, c.starts[0].spread)))
 	}
 	// A single replica writes its state some time after it has confirmed an ack.
 	for _, v := range c.configs {
 		if n := c.replicas(v.value); n == 1 || v.value.Memory {
-			c.restarts = append(c.restarts, c.amnesias(&streamConfig{Storage: "memory", Replicas: n})...)
+			c.restarts = append(c.restarts, c.amnesias(n, nil, since(v.set.From), losesMemory)...)
 		}
 	}
 	for _, x := range c.stream.all() {
 		if strings.HasSuffix(x.api, ".REMOVE") && c.ever(func(x *consumerConfig) bool { return c.replicas(x) < 3 }) {
-			c.restarts = append(c.restarts, Span{x.Invoke, x.spread})
+			c.restarts = append(c.restarts, span(x.Invoke, x.spread))
 		}
 	}
 }
@@ -133,7 +133,7 @@ func (c *consumer) findRestarts() {
 func (c *consumer) replicas(x *consumerConfig) int {
 	n := math.MaxInt
 	for _, s := range c.stream.configs.during(since(c.starts[0].Invoke)) {
-		if n = min(n, s.Replicas); x.Replicas == 0 && x.Durable == "" && !s.consumes() {
+		if n = min(n, s.Replicas); x.Replicas == 0 && x.Durable == "" && !s.Consumes() {
 			return 1
 		}
 	}
@@ -150,21 +150,19 @@ func (c *consumer) always(is func(*consumerConfig) bool) bool { return c.configs
 
 // remembers reports whether the consumer has kept its committed state throughout a span.
 func (c *consumer) remembers(during Span) bool {
-	return !c.vague && !slices.ContainsFunc(c.restarts, during.overlaps)
+	return !c.vague && !slices.ContainsFunc(c.restarts, during.Overlaps)
 }
 
 // counts reports whether the consumer knows all that it delivered during a span. A leader commits a
 // delivery before it sends it, unless there are no acks or there is flow control.
 func (c *consumer) counts(during Span) bool {
 	return c.remembers(during) && (!c.troubled(during) ||
-		c.modern() && c.always(func(x *consumerConfig) bool { return x.awaitsAcks() && !x.FlowControl }))
+		c.modern() && c.always(func(x *consumerConfig) bool { return x.AwaitsAcks() && !x.FlowControl }))
 }
 
 // modern reports whether the servers are of release 2.11 or later, which made the state of
 // replicated consumers consistent.
-func (c *consumer) modern() bool {
-	return !strings.HasPrefix(c.Version, "v2.10.") && !strings.HasPrefix(c.Version, "v2.9.")
-}
+func (c *consumer) modern() bool { return c.atLeast("v2.11") }
 
 // ends returns the earliest time at which the consumer may be gone, if it existed at t.
 func (c *consumer) ends(t int64) int64 {
@@ -190,7 +188,7 @@ func (c *consumer) threshold(x *consumerConfig) int64 {
 	}
 	for _, s := range c.stream.configs.during(since(0)) {
 		var inherited consumerConfig
-		if json.Unmarshal(s.fields["consumer_limits"], &inherited) == nil && inherited.Inactive > 0 {
+		if json.Unmarshal(s.Fields["consumer_limits"], &inherited) == nil && inherited.Inactive > 0 {
 			limit = min(limit, inherited.Inactive)
 		}
 	}
@@ -202,11 +200,11 @@ func (c *consumer) threshold(x *consumerConfig) int64 {
 
 // creator returns a call after which the consumer certainly existed throughout a span, or nil.
 func (c *consumer) creator(during Span) *call {
-	if c.vague || c.ever(func(x *consumerConfig) bool { return x.Memory }) && !c.remembers(Span{0, during.To}) {
+	if c.vague || c.ever(func(x *consumerConfig) bool { return x.Memory }) && !c.remembers(span(0, during.To)) {
 		return nil
 	}
 	for _, v := range c.configs {
-		if v.set.before(during) && during.To < c.ends(v.set.From) {
+		if v.set.Before(during) && during.To < c.ends(v.set.From) {
 			return v.by
 		}
 	}
@@ -216,7 +214,7 @@ func (c *consumer) creator(during Span) *call {
 // deleter returns a call after which the consumer certainly did not exist during a span, or nil.
 func (c *consumer) deleter(during Span) *call {
 	for _, x := range c.calls[apiConsumerDelete] {
-		created := func(s *start) bool { return s.window().overlaps(Span{x.From, during.To}) }
+		created := func(s *start) bool { return s.window().Overlaps(span(x.From, during.To)) }
 		if x.effect == yes && x.spread < during.From && !c.vague && !slices.ContainsFunc(c.starts, created) {
 			return x
 		}
@@ -227,7 +225,13 @@ func (c *consumer) deleter(during Span) *call {
 // lately widens a calm span by what a replica may lag. Nothing lags when the audit begins.
 func (m *model) lately(s Span) Span {
 	if s.From >= m.audit {
-		return Span{max(s.From-spreads, m.audit), s.To}
+		return span(max(s.From-spreads, m.audit), s.To)
 	}
-	return Span{s.From - spreads, s.To}
+	return span(s.From-spreads, s.To)
+}
+
+// consumerRequest creates or updates a consumer.
+type consumerRequest struct {
+	Config *consumerConfig `json:"config"`
+	Action string          `json:"action"`
 }

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // makes creates a consumer of S. Later options replace earlier ones.
@@ -244,7 +245,8 @@ func TestFiltersCollide(t *testing.T) {
 	for filters, want := range map[[2]string]bool{
 		{"a.*", "*.b"}: true, {"a.>", "a.b.c"}: true, {"a.>", "a"}: false, {"a.*", "a.b.c"}: false, {"a.b", "a.c"}: false,
 	} {
-		if filtersCollide(filters[0], filters[1]) != want || filtersCollide(filters[1], filters[0]) != want {
+		if semantics.FiltersCollide(filters[0], filters[1]) != want ||
+			semantics.FiltersCollide(filters[1], filters[0]) != want {
 			t.Errorf("%q: want %t", filters, want)
 		}
 	}

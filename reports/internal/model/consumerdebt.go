@@ -1,6 +1,10 @@
 package model
 
-import "slices"
+import (
+	"slices"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
 
 // start is a call that may have created a consumer, and so chose its first message.
 type start struct {
@@ -12,7 +16,7 @@ type start struct {
 }
 
 func (s *start) key(e *entry) string {
-	if s.config.DeliverPolicy == deliverLastPerSubject {
+	if s.config.DeliverPolicy == semantics.DeliverLastPerSubject {
 		return e.Subject
 	}
 	return ""
@@ -24,10 +28,10 @@ func (c *consumer) findLast() {
 		s.certain, s.possible = map[string]uint64{}, map[string]uint64{}
 		during := c.lately(s.window())
 		for _, e := range c.stream.entries {
-			if e.Subject != "" && s.config.selects(e.Subject) && e.must(during) {
+			if e.Subject != "" && s.config.Selects(e.Subject) && e.must(during) {
 				s.certain[s.key(e)] = e.seq
 			}
-			if s.config.maySelect(e.Subject) && e.may(during) {
+			if s.config.MaySelect(e.Subject) && e.may(during) {
 				s.possible[s.key(e)] = e.seq
 			}
 		}
@@ -37,27 +41,27 @@ func (c *consumer) findLast() {
 // includes says whether an entry is at or behind a start, until a time.
 func (c *consumer) includes(s *start, e *entry, until int64) effect {
 	switch s.config.DeliverPolicy {
-	case deliverAll, "":
+	case semantics.DeliverAll, "":
 		return yes
-	case deliverBySequence:
+	case semantics.DeliverBySequence:
 		return certainly(e.seq >= s.config.StartSeq)
 	}
-	life := Span{s.Invoke, until}
+	life := span(s.Invoke, until)
 	during := c.lately(s.window())
-	calm := !c.troubled(Span{during.From, until}) && len(c.configs) == 1
+	calm := !c.troubled(span(during.From, until)) && len(c.configs) == 1
 	switch policy := s.config.DeliverPolicy; {
-	case !c.remembers(life), policy == deliverByTime && c.clocks.From < until:
+	case !c.remembers(life), policy == semantics.DeliverByTime && c.clocks.From < until:
 		return maybe
-	case e.stored.From > s.latest && policy != deliverByTime:
+	case e.stored.From > s.latest && policy != semantics.DeliverByTime:
 		return yes
-	case policy == deliverByTime:
-		if after := e.time >= s.config.StartTime.UnixNano(); after || e.time != 0 && calm && e.stored.before(during) {
+	case policy == semantics.DeliverByTime:
+		if after := e.time >= s.config.StartTime.UnixNano(); after || e.time != 0 && calm && e.stored.Before(during) {
 			return certainly(after)
 		}
-	case !calm || !e.stored.before(during) || s.certain == nil:
-	case policy != deliverLast && policy != deliverLastPerSubject, e.seq < s.certain[s.key(e)]:
+	case !calm || !e.stored.Before(during) || s.certain == nil:
+	case policy != semantics.DeliverLast && policy != semantics.DeliverLastPerSubject, e.seq < s.certain[s.key(e)]:
 		return no
-	case policy == deliverLast && s.config.selects("") && c.stream.followed(e, during.To):
+	case policy == semantics.DeliverLast && s.config.Selects("") && c.stream.followed(e, during.To):
 		// Without a filter the consumer begins at the last sequence, even if its message is gone.
 	case e.seq >= max(s.possible[s.key(e)], s.possible[""]):
 		return yes
@@ -89,7 +93,7 @@ func (c *consumer) excused(e *entry, until int64) int64 {
 		return 0
 	}
 	for _, v := range c.configs {
-		if v.until >= e.stored.From && !v.value.selects(e.Subject) {
+		if v.until >= e.stored.From && !v.value.Selects(e.Subject) {
 			t = min(t, v.set.From)
 		}
 	}
@@ -103,18 +107,18 @@ func (c *consumer) excused(e *entry, until int64) int64 {
 
 // mayWant reports whether the consumer can have delivered or counted an entry during a span.
 func (c *consumer) mayWant(e *entry, during Span) bool {
-	return c.configs.ever(during, func(x *consumerConfig) bool { return x.maySelect(e.Subject) }) &&
+	return c.configs.ever(during, func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) &&
 		slices.ContainsFunc(c.starts, func(s *start) bool { return c.includes(s, e, during.To) != no })
 }
 
 // released returns the earliest time at which the consumer may have been done with an entry. It
 // does not count that the consumer gives up after max_deliver.
 func (c *consumer) released(e *entry, until int64) int64 {
-	if !c.always((*consumerConfig).awaitsAcks) {
+	if !c.always((*consumerConfig).AwaitsAcks) {
 		return 0
 	}
 	t := c.excused(e, until)
-	cumulative := c.ever(func(x *consumerConfig) bool { return x.AckPolicy == ackAll })
+	cumulative := c.ever(func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckAll })
 	for _, a := range c.acks[e.seq] {
 		if a.settles() {
 			t = min(t, a.From)
@@ -128,12 +132,12 @@ func (c *consumer) released(e *entry, until int64) int64 {
 
 // consume notes when the consumers of an interest or work-queue stream let it remove each entry.
 func (s *stream) consume() {
-	i := slices.IndexFunc(s.configs, func(v version[streamConfig]) bool { return v.value.consumes() })
+	i := slices.IndexFunc(s.configs, func(v version[streamConfig]) bool { return v.value.Consumes() })
 	if i < 0 {
 		return
 	}
-	queue, hidden := s.configs[i].value.Retention == workQueue, s.hasHiddenConsumers()
-	always := s.configs.always(since(0), (*streamConfig).consumes)
+	queue, hidden := s.configs[i].value.Retention == semantics.WorkQueue, s.hasHiddenConsumers()
+	always, copied := s.configs.always(since(0), (*streamConfig).Consumes), len(s.copiers()) > 0
 	for _, e := range s.entries {
 		when := since(e.stored.From)
 		switch {
@@ -142,7 +146,7 @@ func (s *stream) consume() {
 		case !queue:
 			when.From = max(when.From, s.configs[i].set.From, s.held(e))
 		}
-		if always && !hidden && e.stored.To < s.audit && when.From != forever {
+		if always && !hidden && !copied && e.stored.To < s.audit && when.From != forever {
 			when.To = later(max(when.From, s.drained(e, queue)), removalWithin)
 		}
 		e.remove(when, "the acks of its consumers")
@@ -153,16 +157,16 @@ func (s *stream) consume() {
 const removalWithin = 5 * spreads / 2
 
 // hasHiddenConsumers reports whether the stream may have consumers that the record does not
-// explain.
+// explain. For those of its copies see [stream.mayBeCopied].
 func (s *stream) hasHiddenConsumers() bool {
-	return s.inherits || s.copied() || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.vague })
+	return s.inherits || slices.ContainsFunc(s.consumers, func(c *consumer) bool { return c.vague })
 }
 
 // taken returns the earliest time at which a consumer may have taken an entry from a work queue.
 func (s *stream) taken(e *entry) int64 {
 	t := int64(forever)
 	for _, c := range s.consumers {
-		if c.ever(func(x *consumerConfig) bool { return x.maySelect(e.Subject) }) {
+		if c.ever(func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) {
 			t = min(t, max(c.starts[0].From, c.lets(e)))
 		}
 	}
@@ -172,7 +176,7 @@ func (s *stream) taken(e *entry) int64 {
 // held returns until when some consumer certainly had interest in an entry.
 func (s *stream) held(e *entry) (t int64) {
 	for _, c := range s.consumers {
-		if x := c.creator(Span{e.stored.From, e.stored.From}); x != nil && c.knownBy(x) < e.stored.From {
+		if x := c.creator(span(e.stored.From, e.stored.From)); x != nil && c.knownBy(x) < e.stored.From {
 			t = max(t, min(c.lets(e), c.ends(x.From)))
 		}
 	}
@@ -181,7 +185,7 @@ func (s *stream) held(e *entry) (t int64) {
 
 // knownBy returns when all replicas of the stream know a consumer that a call created.
 func (c *consumer) knownBy(x *call) int64 {
-	if soon := x.To + clockSlack; !c.troubled(Span{x.From, soon}) {
+	if soon := x.To + clockSlack; !c.troubled(span(x.From, soon)) {
 		return soon
 	}
 	return x.spread
@@ -192,23 +196,42 @@ func (c *consumer) knownBy(x *call) int64 {
 func (c *consumer) lets(e *entry) int64 {
 	keeps := c.modern() && len(c.restarts) == 0 &&
 		!slices.ContainsFunc(c.stream.calls, func(x *call) bool { return x.api == apiPurge }) &&
-		c.always(func(x *consumerConfig) bool { return x.AckPolicy == ackExplicit })
-	if c.ever((*consumerConfig).givesUp) && !keeps {
+		c.always(func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckExplicit })
+	if last, _ := c.lastInfo(); !keeps && c.mayGiveUp(e, last) {
 		return 0
 	}
 	return c.released(e, forever-1)
+}
+
+// mayGiveUp reports whether an entry may have used up its deliveries by the time of an info. Each delivery that
+// no client saw may have been one of them. With ack_all, giving up a later message passes this one too.
+func (c *consumer) mayGiveUp(e *entry, i consumerInfo) bool {
+	if limited := c.ever((*consumerConfig).GivesUp); !limited || i.call == nil || !c.counts(span(0, i.To)) {
+		return limited
+	}
+	seen, most := map[uint64]bool{}, len(c.bySeq[e.seq])
+	for _, d := range c.deliveries {
+		if d.number <= i.Delivered.Number {
+			seen[d.number] = true
+		}
+		if d.seq > e.seq && i.Config.AckPolicy != semantics.AckExplicit {
+			most = max(most, len(c.bySeq[d.seq]))
+		}
+	}
+	most += int(i.Delivered.Number) - len(seen)
+	return c.ever(func(x *consumerConfig) bool { return x.GivesUp() && most >= x.MaxDeliver })
 }
 
 // drained returns when the audit had seen that no consumer needs an entry, or forever.
 func (s *stream) drained(e *entry, queue bool) int64 {
 	t, taken := s.audit, false
 	for _, c := range s.consumers {
-		if c.deleter(since(s.audit)) != nil || !c.ever(func(x *consumerConfig) bool { return x.maySelect(e.Subject) }) {
+		if c.deleter(since(s.audit)) != nil || !c.ever(func(x *consumerConfig) bool { return x.MaySelect(e.Subject) }) {
 			continue
 		}
 		last, ok := c.lastInfo()
 		if !ok || !last.idle() || !c.owes(e, last.answered) ||
-			c.ever((*consumerConfig).givesUp) && c.confirmed(e.seq, last.Span) == nil {
+			c.ever((*consumerConfig).GivesUp) && c.confirmed(e.seq, last.Span) == nil {
 			return forever
 		}
 		t, taken = max(t, last.answered), true

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // receipt is what the ack subject of a delivery says.
@@ -44,7 +45,7 @@ type ack struct {
 }
 
 // settles reports whether the consumer is to deliver the message no more.
-func (a ack) settles() bool { return !strings.HasPrefix(a.Wire.Data, "-NAK") && a.Wire.Data != "+WPI" }
+func (a ack) settles() bool { return semantics.Settles(history.Said(a.Wire.Data)) }
 
 // redelivery returns the earliest time for which a nak asks.
 func (a ack) redelivery() int64 {
@@ -76,8 +77,8 @@ func (m *model) findPushes() {
 		if !ok {
 			continue
 		}
-		d := &delivery{op.Wire.Message, r, op, Span{subscribed[op.Prev], op.Invoke}}
-		if d.Subject = op.Key; !m.troubled(m.lately(Span{op.Invoke, op.Invoke})) {
+		d := &delivery{op.Wire.Message, r, op, span(subscribed[op.Prev], op.Invoke)}
+		if d.Subject = op.Key; !m.troubled(m.lately(span(op.Invoke, op.Invoke))) {
 			d.sent.From = max(d.sent.From, op.Invoke-spreads)
 		}
 		lives := m.lives(op.Wire.Account, stream, d.sent)
@@ -94,7 +95,7 @@ func (c *consumer) findDeliveries() {
 	for _, x := range c.calls[apiPull] {
 		for _, m := range x.Wire.Answers {
 			if _, _, r, ok := parseAck(m.Reply); ok {
-				c.deliveries = append(c.deliveries, &delivery{m, r, x.Op, Span{x.Invoke, m.At}})
+				c.deliveries = append(c.deliveries, &delivery{m, r, x.Op, span(x.Invoke, m.At)})
 			}
 		}
 	}
@@ -102,7 +103,7 @@ func (c *consumer) findDeliveries() {
 	c.bySeq = map[uint64][]*delivery{}
 	for _, d := range c.deliveries {
 		if c.bySeq[d.seq] = append(c.bySeq[d.seq], d); !c.vague {
-			during := Span{d.sent.From - spreads, d.sent.To}
+			during := span(d.sent.From-spreads, d.sent.To)
 			c.stream.see(sighting{Message: d.Message, seq: d.seq, op: d.op, during: during, time: d.time,
 				fresh: !c.troubled(during), partial: d.Get("Nats-Msg-Size") != ""})
 		}
@@ -128,14 +129,14 @@ func (c *consumer) findAcks() {
 // still know at its end.
 func (c *consumer) confirmed(seq uint64, at Span) *call {
 	acks := c.acks[seq]
-	cumulative := func(x *consumerConfig) bool { return x.AckPolicy == ackAll }
+	cumulative := func(x *consumerConfig) bool { return x.AckPolicy == semantics.AckAll }
 	if c.configs.ever(at, cumulative) {
 		certain := c.configs.always(at, cumulative) // another creation may have another policy
 		// An ack below the floor is confirmed at once, even if the floor is not yet committed.
 		acks = slices.DeleteFunc(slices.Clone(c.rising), func(a ack) bool { return a.seq < seq || a.seq > seq && !certain })
 	}
 	for _, a := range acks {
-		if a.settles() && a.before(at) && a.to != nil && c.counts(Span{a.to.sent.From, at.To}) {
+		if a.settles() && a.Before(at) && a.to != nil && c.counts(span(a.to.sent.From, at.To)) {
 			return a.call
 		}
 	}
@@ -150,7 +151,7 @@ func (c *consumer) judgeDeliveries() {
 		c.judgeRedelivery(d)
 		c.judgePause(d)
 		open = c.judgeWindow(d, open)
-		if o := numbered[d.number]; o != nil && c.counts(Span{min(o.sent.From, d.sent.From), d.sent.To}) {
+		if o := numbered[d.number]; o != nil && c.counts(span(min(o.sent.From, d.sent.From), d.sent.To)) {
 			c.demand(consumerRewound, o.receipt == d.receipt, []*history.Op{o.op, d.op},
 				"%v used its sequence %d twice, for the stream's sequences %d and %d.", c, d.number, o.seq, d.seq)
 		}
@@ -164,7 +165,7 @@ func (c *consumer) judgeSelection(d *delivery) {
 		return
 	}
 	// A message that was once selected is delivered again, whatever the filters have become.
-	during := Span{min(e.stored.From, d.sent.From), d.sent.To}
+	during := span(min(e.stored.From, d.sent.From), d.sent.To)
 	c.demand(notSelected, c.mayWant(e, during), evidence,
 		"%v delivered sequence %d (%s), which is outside its filters or before its start.", c, d.seq, d.Subject)
 	bare := d.Get("Nats-Msg-Size") != "" && d.Data == ""
@@ -173,7 +174,7 @@ func (c *consumer) judgeSelection(d *delivery) {
 }
 
 func (c *consumer) judgeRedelivery(d *delivery) {
-	if !c.always((*consumerConfig).awaitsAcks) {
+	if !c.always((*consumerConfig).AwaitsAcks) {
 		return
 	}
 	acked := c.confirmed(d.seq, d.sent)
@@ -182,15 +183,15 @@ func (c *consumer) judgeRedelivery(d *delivery) {
 
 	times, from := map[uint64]bool{d.number: true}, d.sent.From
 	for _, o := range c.bySeq[d.seq] {
-		if between := (Span{o.sent.From, d.sent.To}); o.number < d.number && o.sent.To <= d.sent.To && c.counts(between) {
+		if between := (span(o.sent.From, d.sent.To)); o.number < d.number && o.sent.To <= d.sent.To && c.counts(between) {
 			times[o.number], from = true, min(from, o.sent.From)
 			if o.count > 0 && o.count+1 == d.count && !c.troubled(between) {
 				c.judgeWait(o, d)
 			}
 		}
 	}
-	if n := max(len(times), int(d.count)); c.configs.always(Span{from, d.sent.To}, (*consumerConfig).givesUp) {
-		c.demand(deliveredTooOften, c.configs.ever(Span{from, d.sent.To}, func(x *consumerConfig) bool {
+	if n := max(len(times), int(d.count)); c.configs.always(span(from, d.sent.To), (*consumerConfig).GivesUp) {
+		c.demand(deliveredTooOften, c.configs.ever(span(from, d.sent.To), func(x *consumerConfig) bool {
 			return n <= x.MaxDeliver
 		}), []*history.Op{d.op}, "%v delivered sequence %d %d times, more than its max_deliver.", c, d.seq, n)
 	}
@@ -198,8 +199,8 @@ func (c *consumer) judgeRedelivery(d *delivery) {
 
 func (c *consumer) judgeWait(before, d *delivery) {
 	due := int64(forever)
-	for _, x := range c.configs.during(Span{before.sent.From, d.sent.To}) {
-		due = min(due, before.sent.From+x.wait(before.count))
+	for _, x := range c.configs.during(span(before.sent.From, d.sent.To)) {
+		due = min(due, before.sent.From+x.Wait(before.count))
 	}
 	for _, a := range c.acks[d.seq] {
 		if a.latest >= before.sent.From {
@@ -228,7 +229,7 @@ func (c *consumer) judgePause(d *delivery) {
 	state, ok := answer[struct {
 		Remaining int64 `json:"pause_remaining"`
 	}](pause)
-	if between := (Span{pause.From, d.sent.To}); ok && !c.troubled(between) && c.remembers(between) {
+	if between := (span(pause.From, d.sent.To)); ok && !c.troubled(between) && c.remembers(between) {
 		c.demand(deliveredTooSoon, d.sent.To >= pause.From+state.Remaining-clockSlack, []*history.Op{pause.Op, d.op},
 			"%v delivered sequence %d while it was paused.", c, d.seq)
 	}
@@ -238,13 +239,13 @@ func (c *consumer) judgePause(d *delivery) {
 // and returns those after this one.
 func (c *consumer) judgeWindow(d *delivery, open []*delivery) []*delivery {
 	limited := func(x *consumerConfig) bool { return x.MaxAckPending > 0 }
-	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).givesUp) {
+	if d.count != 1 || !c.configs.always(d.sent, limited) || c.ever((*consumerConfig).GivesUp) {
 		return open
 	}
 	open = slices.DeleteFunc(open, func(o *delivery) bool {
 		e := c.stream.entry(o.seq)
 		return e == nil || o.seq >= d.seq || min(e.removed.From, c.released(e, d.sent.To)) <= d.sent.To ||
-			!c.counts(Span{min(o.sent.From, d.sent.From), d.sent.To})
+			!c.counts(span(min(o.sent.From, d.sent.From), d.sent.To))
 	})
 	room := c.configs.ever(d.sent, func(x *consumerConfig) bool { return len(open) < x.MaxAckPending })
 	c.demand(deliveredTooSoon, room, []*history.Op{d.op},

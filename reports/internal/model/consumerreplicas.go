@@ -38,7 +38,7 @@ func (c *consumer) judgeReplicas() {
 	}
 	if at := all[0].At; c.deleter(since(at)) != nil {
 		c.judgePresence(true, since(at), "the monitoring of a node", nil)
-	} else if c.ends(at) > at && !c.ever((*consumerConfig).paced) {
+	} else if c.ends(at) > at && !c.ever((*consumerConfig).Paced) {
 		slices.SortFunc(all, func(a, b history.Replica) int { return strings.Compare(a.Node, b.Node) })
 		c.compareReplicas(all)
 	}
@@ -70,11 +70,11 @@ func (c *consumer) abandons(at int64) bool {
 	for _, d := range c.deliveries {
 		numbers[d.number] = true
 	}
-	unseen := last.Delivered.Number > uint64(len(numbers)) || !c.counts(Span{c.starts[0].Invoke, at})
+	unseen := last.Delivered.Number > uint64(len(numbers)) || !c.counts(span(c.starts[0].Invoke, at))
 	if c.stream.inherits || unseen && slices.ContainsFunc(c.stream.entries, removed) {
 		return true // any of them may have been lost on its way
 	}
-	return c.ever((*consumerConfig).givesUp) ||
+	return c.ever((*consumerConfig).GivesUp) ||
 		slices.ContainsFunc(c.deliveries, func(d *delivery) bool { return removed(c.stream.entry(d.seq)) })
 }
 
@@ -83,7 +83,7 @@ func (c *consumer) abandons(at int64) bool {
 func (c *consumer) comparable(text string, at int64) string {
 	return streamSequence.ReplaceAllStringFunc(text, func(seq string) string {
 		for _, e := range slices.Backward(c.stream.between(0, number(strings.TrimSuffix(seq, "/")))) {
-			if e.must(Span{at, at}) && c.owes(e, at) {
+			if e.must(span(at, at)) && c.owes(e, at) {
 				return fmt.Sprint(e.seq, "/")
 			}
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // The rules for consumers.
@@ -56,7 +57,7 @@ type sequences struct {
 	Seq    uint64 `json:"stream_seq"`
 }
 
-func (i consumerInfo) idle() bool { return i.Pending == 0 && i.AckPending == 0 && !i.Config.paced() }
+func (i consumerInfo) idle() bool { return i.Pending == 0 && i.AckPending == 0 && !i.Config.Paced() }
 
 func (c *consumer) findInfos() {
 	for _, x := range c.calls[apiConsumerInfo] {
@@ -95,7 +96,7 @@ func (s *stream) judgeConsumers() {
 func (c *consumer) judgeExistence() {
 	for _, x := range c.calls[apiConsumerInfo] {
 		if x.calm && (x.effect == yes || x.code == errNoConsumer) {
-			c.judgePresence(x.effect == yes, Span{x.Invoke, x.answered}, "its info", x)
+			c.judgePresence(x.effect == yes, span(x.Invoke, x.answered), "its info", x)
 		}
 	}
 	for _, x := range c.stream.calls {
@@ -126,12 +127,12 @@ func (c *consumer) judgeInfo(i consumerInfo) {
 	if !i.calm {
 		return
 	}
-	c.demand(consumerChanged, c.configs.ever(i.Span, i.Config.grants), ops(i.call),
+	c.demand(consumerChanged, c.configs.ever(i.Span, i.Config.Grants), ops(i.call),
 		"%v has a configuration that it was not last given: %v.", c, i.Config)
 	c.judgePosition(i)
 	// A push consumer is at rest only at the first info of the audit, before it gets a subscriber.
 	first := slices.IndexFunc(c.infos, func(o consumerInfo) bool { return o.Invoke >= c.audit })
-	if i.Invoke >= c.audit && (!i.Config.pushes() || c.infos[first].call == i.call) {
+	if i.Invoke >= c.audit && (!i.Config.Pushes() || c.infos[first].call == i.call) {
 		c.judgePending(i)
 		c.judgeBooks(i)
 	}
@@ -140,9 +141,6 @@ func (c *consumer) judgeInfo(i consumerInfo) {
 // judgeFloor demands an ack for all that the consumer has put behind it. A stale answer must keep
 // to that too.
 func (c *consumer) judgeFloor(i consumerInfo) {
-	if c.ever((*consumerConfig).givesUp) {
-		return
-	}
 	last, _ := c.lastInfo()
 	done := i.call == last.call && i.idle()
 	hint := ""
@@ -151,7 +149,7 @@ func (c *consumer) judgeFloor(i consumerInfo) {
 			hint = " A later message may have been removed."
 		}
 		if (e.seq <= i.Floor.Seq || done && e.stored.To < c.audit) && e.stored.To != forever && i.To < e.removed.From &&
-			c.owes(e, i.To) && !c.demand(consumerSkipped, c.released(e, i.To) <= i.To, ops(e.by, i.call),
+			c.owes(e, i.To) && !c.demand(consumerSkipped, c.released(e, i.To) <= i.To || c.mayGiveUp(e, i), ops(e.by, i.call),
 			"%v is done with sequence %d, which no client has acknowledged; it was delivered %d times.%s", c, e.seq,
 			len(c.bySeq[e.seq]), hint+c.stream.overdue(e, i.To)) {
 			return
@@ -163,13 +161,13 @@ func (c *consumer) judgeFloor(i consumerInfo) {
 func (c *consumer) judgePosition(i consumerInfo) {
 	before := c.lately(i.Span)
 	for _, d := range slices.Backward(c.deliveries) {
-		if !d.sent.before(before) || !c.counts(Span{d.sent.From, i.To}) {
+		if !d.sent.Before(before) || !c.counts(span(d.sent.From, i.To)) {
 			continue
 		}
 		c.demand(consumerRewound, i.Delivered.Number >= d.number && i.Delivered.Seq >= d.seq, []*history.Op{d.op, i.Op},
 			"%v says that it has delivered up to sequence %d, after it had delivered %d.", c, i.Delivered.Seq, d.seq)
 		if by := c.confirmed(d.seq, before); by != nil && i.Invoke >= c.audit && i.AckPending == 0 &&
-			!c.ever((*consumerConfig).givesUp) {
+			!c.ever((*consumerConfig).GivesUp) {
 			c.demand(consumerRewound, i.Floor.Seq >= d.seq, ops(by, i.call),
 				"%v awaits no ack, but its ack floor %d is below the acknowledged sequence %d.", c, i.Floor.Seq, d.seq)
 		}
@@ -179,7 +177,7 @@ func (c *consumer) judgePosition(i consumerInfo) {
 
 // judgePending compares num_pending with the entries, if all of them are known.
 func (c *consumer) judgePending(i consumerInfo) {
-	if c.stream.open <= i.To || i.Config.DeliverPolicy == deliverLastPerSubject && c.starts[0].Invoke < c.audit {
+	if c.stream.open <= i.To || i.Config.DeliverPolicy == semantics.DeliverLastPerSubject && c.starts[0].Invoke < c.audit {
 		return
 	}
 	least, most, during := 0, 0, c.lately(i.Span)
@@ -190,7 +188,7 @@ func (c *consumer) judgePending(i consumerInfo) {
 			}
 		}
 	}
-	if i.Config.paced() {
+	if i.Config.Paced() {
 		least--
 	}
 	c.demand(consumerMiscounted, i.Pending >= least, ops(i.call),
@@ -202,7 +200,7 @@ func (c *consumer) judgePending(i consumerInfo) {
 // judgeBooks compares the consumer's counts with all its deliveries. Each of its sequences that no
 // client saw may stand for one message.
 func (c *consumer) judgeBooks(i consumerInfo) {
-	if !c.counts(Span{c.starts[0].Invoke, i.To}) || i.Config.paced() {
+	if !c.counts(span(c.starts[0].Invoke, i.To)) || i.Config.Paced() {
 		return
 	}
 	seen, unacked := map[uint64]bool{}, map[uint64]bool{}
@@ -228,7 +226,7 @@ func (c *consumer) judgeBooks(i consumerInfo) {
 	}
 	c.demand(consumerMiscounted, i.AckPending <= len(unacked)+lost, ops(i.call),
 		"%v has a num_ack_pending of %d, but at most %d messages lack their ack.", c, i.AckPending, len(unacked)+lost)
-	c.demand(consumerMiscounted, i.Redelivered <= i.AckPending || c.ever((*consumerConfig).givesUp), ops(i.call),
+	c.demand(consumerMiscounted, i.Redelivered <= i.AckPending || c.ever((*consumerConfig).GivesUp), ops(i.call),
 		"%v has a num_redelivered of %d, but awaits only %d acks.", c, i.Redelivered, i.AckPending)
 }
 
@@ -240,11 +238,11 @@ func (c *consumer) judgeProgress() {
 	}
 	x := asked[len(asked)-1]
 	last, answered := c.lastInfo()
-	if by := c.creator(Span{x.Invoke, x.Complete}); by != nil && x.code != errNoConsumer && x.code != errNoStream {
+	if by := c.creator(span(x.Invoke, x.Complete)); by != nil && x.code != errNoConsumer && x.code != errNoStream {
 		c.demand(consumerStalled, answered && last.To > x.Invoke-stall, ops(by, x),
 			"%v does not describe itself after the faults: %s.", c, cmp.Or(x.reason, x.Err))
 	}
-	if !answered || last.Config.paced() {
+	if !answered || last.Config.Paced() {
 		return
 	}
 	quiet := c.infos[slices.IndexFunc(c.infos, func(i consumerInfo) bool { return i.Invoke >= c.audit })].To
@@ -254,7 +252,7 @@ func (c *consumer) judgeProgress() {
 	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < stall, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	// Flow control leaves redelivery to the client. A stream that began anew lacks the messages.
-	redelivers := last.Config.awaitsAcks() && !c.stream.inherits
+	redelivers := last.Config.AwaitsAcks() && !c.stream.inherits
 	c.demand(consumerStalled, !redelivers || last.AckPending == 0 || last.Pending > 0 || last.Invoke-quiet < stall,
 		ops(last.call), "%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
@@ -263,8 +261,8 @@ func (c *consumer) judgeProgress() {
 func (c *consumer) judgePartition(o *consumer) {
 	mine, found := c.lastInfo()
 	other, foundOther := o.lastInfo()
-	if found && foundOther && !c.stream.inherits && c.stream.configs.at(forever).Retention == workQueue {
-		c.demand(queueShared, !mine.Config.collides(other.Config), ops(mine.call, other.call),
+	if found && foundOther && !c.stream.inherits && c.stream.configs.at(forever).Retention == semantics.WorkQueue {
+		c.demand(queueShared, !mine.Config.Collides(other.Config), ops(mine.call, other.call),
 			"%v shares subjects with the consumer %s [%s].", c, o.name, o.brackets(forever))
 	}
 }

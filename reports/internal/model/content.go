@@ -36,7 +36,7 @@ func (s *stream) compareWithPublish(e *entry, x sighting) {
 	}
 	s.demand(contentChanged, same, both, "%v changed the payload or the headers of sequence %d.", s, e.seq)
 	s.demand(contentChanged, x.Subject == "" || s.configs.ever(e.by.window(), func(c *streamConfig) bool {
-		return c.stores(e.by.Key) == x.Subject || c.stores(e.by.Key) == ""
+		return c.Stores(e.by.Key) == x.Subject || c.Stores(e.by.Key) == ""
 	}), both, "%v has sequence %d under the subject %s. Its configuration gives a publish to %s another one.", s,
 		e.seq, x.Subject, e.by.Key)
 }

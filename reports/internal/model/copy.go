@@ -6,9 +6,9 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/mod/semver"
-
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 var (
@@ -25,36 +25,7 @@ func copyRules() []*Rule {
 }
 
 // always is the whole record.
-var always = Span{0, forever}
-
-func (c *streamConfig) origins() []source {
-	if c.Mirror != nil {
-		return []source{*c.Mirror}
-	}
-	return c.Sources
-}
-
-// id is what the header Nats-Stream-Source says of a source: its name, filters and destinations.
-func (src source) id() string {
-	if len(src.Transforms) == 0 {
-		return src.Name + " " + cmp.Or(src.Filter, ">") + " >"
-	}
-	var from, to []string
-	for _, t := range src.Transforms {
-		from, to = append(from, cmp.Or(t.Src, ">")), append(to, cmp.Or(t.Dest, ">"))
-	}
-	return src.Name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
-}
-
-// selects returns the subject under which a message is copied, and whether it is.
-func (src source) selects(subject string) (string, bool) {
-	for _, t := range src.Transforms {
-		if to, ok := t.Apply(subject); ok {
-			return to, true
-		}
-	}
-	return subject, len(src.Transforms) == 0 && history.Matches(cmp.Or(src.Filter, ">"), subject)
-}
+var always = span(0, forever)
 
 // link is a mirror or one source of a stream, through all edits.
 type link struct {
@@ -67,8 +38,8 @@ type link struct {
 
 func (s *stream) links() (all []*link) {
 	for _, c := range s.configs.during(always) {
-		for _, src := range c.origins() {
-			i := slices.IndexFunc(all, func(l *link) bool { return l.id() == src.id() })
+		for _, src := range c.Origins() {
+			i := slices.IndexFunc(all, func(l *link) bool { return l.ID() == src.ID() })
 			if i < 0 {
 				all = append(all, &link{src, s, src.StartSeq, s.lives(s.account, src.Name, always)})
 				continue
@@ -81,29 +52,33 @@ func (s *stream) links() (all []*link) {
 	return all
 }
 
-// copied reports whether another stream mirrors or sources this one.
-func (s *stream) copied() bool {
-	return slices.ContainsFunc(s.streams, func(other *stream) bool {
-		return slices.ContainsFunc(other.links(), func(l *link) bool { return slices.Contains(l.lives, s) })
-	})
+// copiers returns the links by which other streams mirror or source this one.
+func (s *stream) copiers() (all []*link) {
+	for _, other := range s.streams {
+		all = append(all, slices.DeleteFunc(other.links(), func(l *link) bool { return !slices.Contains(l.lives, s) })...)
+	}
+	return all
 }
 
 // mayBeCopied notes the removals that copying causes: the hidden consumer of a copy acknowledges
-// messages, and a copied header removes messages as it did in the origin.
+// the messages that it selects, and a copied TTL ends a message as it did in the origin.
 func (s *stream) mayBeCopied() {
-	if s.importsRemovals() || s.configs.ever(always, (*streamConfig).consumes) && s.copied() {
-		for _, e := range s.entries {
+	consumed, copiers, expiring := s.configs.ever(always, (*streamConfig).Consumes), s.copiers(), s.imports(headerTTL)
+	for _, e := range s.entries {
+		selects := func(l *link) bool { _, selected := l.Selects(e.Subject); return selected || e.Subject == "" }
+		if consumed && slices.ContainsFunc(copiers, selects) || expiring && (e.Get(headerTTL) != "" || !e.hasHeaders()) {
 			e.remove(since(e.stored.From), "copying")
 		}
 	}
 }
 
-func (s *stream) importsRemovals() bool {
+// imports reports whether an origin may have had a message with a header.
+func (s *stream) imports(header string) bool {
 	return slices.ContainsFunc(s.links(), func(l *link) bool {
 		return slices.ContainsFunc(l.lives, func(origin *stream) bool {
-			return origin.configs.ever(always, func(c *streamConfig) bool {
-				return c.AllowRollup || c.AllowTTL || c.copies()
-			})
+			allows := func(c *streamConfig) bool { return c.AllowRollup || c.AllowTTL || c.Copies() }
+			sent := func(c *call) bool { return c.effect != no && c.Wire.Get(header) != "" }
+			return origin.configs.ever(always, allows) && (origin.generates() || slices.ContainsFunc(origin.all(), sent))
 		})
 	})
 }
@@ -116,16 +91,19 @@ func (s *stream) trims() bool {
 // thins reports whether anything but the retention policy may have removed messages from the
 // middle.
 func (s *stream) thins() bool {
-	return s.importsRemovals() || s.configs.ever(always, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
+	return s.imports(headerRollup) || s.imports(headerTTL) ||
+		s.configs.ever(always, func(c *streamConfig) bool { return c.MaxPerSubject > 0 }) ||
 		slices.ContainsFunc(s.all(), func(c *call) bool {
-			return c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup)+c.Wire.Get(headerTTL) != ""
+			return c.effect != no &&
+				(c.api == apiPurge || c.api == apiMsgDelete || c.Wire.Get(headerRollup)+c.Wire.Get(headerTTL) != "")
 		})
 }
 
 // refuses reports whether the stream may turn away a message that the server has for it.
 func (s *stream) refuses() bool {
-	return s.Quotas ||
-		s.configs.ever(always, func(c *streamConfig) bool { return c.discardsNew() || c.MaxMsgSize > 0 || c.Sealed })
+	return s.Quotas || s.configs.ever(always, func(c *streamConfig) bool {
+		return c.DiscardsNew() && (c.MaxMsgs > 0 || c.MaxBytes > 0 || c.NewPerSubject) || c.MaxMsgSize > 0 || c.Sealed
+	})
 }
 
 // inventory says which sequences a stream had in the audit, once the clients had waited for it.
@@ -156,8 +134,8 @@ func (s *stream) inventory() inventory {
 }
 
 // atLeast reports whether the servers are of a release or a later one.
-func (m *model) atLeast(release string) bool {
-	return semver.Major(m.Version) != "v2" || semver.Compare(m.Version, release) >= 0
+func (m *model) atLeast(first string) bool {
+	return !spelling.ReleaseBefore(m.Version, first)
 }
 
 func (s *stream) judgeCopies() {
@@ -193,7 +171,7 @@ func (l *link) trace(e *entry, seq uint64) position {
 			if len(l.lives) > 1 && (e.Data == "" || o.Data == "") {
 				return position{}
 			}
-			subject, selected := l.selects(o.Subject)
+			subject, selected := l.Selects(o.Subject)
 			transforms := l.copy.configs.ever(always, func(c *streamConfig) bool { return c.Transform != nil })
 			started := seq >= l.earliest || len(l.lives) > 1 // some servers lower a start beyond the origin's end
 			l.copy.demand(copyForeign, selected && started && (subject == e.Subject || transforms), seenBy(e),
@@ -229,15 +207,22 @@ func seenBy(e *entry) []*history.Op {
 
 // owes reports whether the copy had to get an entry of its origin, if it was ready by a time.
 func (l *link) owes(origin *stream, o *entry, by int64) bool {
-	_, selected := l.selects(o.Subject)
+	_, selected := l.Selects(o.Subject)
 	return selected && o.Subject != "" && o.seq >= l.StartSeq && o.stored.To < origin.audit &&
-		o.Get(headerID) == "" && (o.removed.From > by || l.drains(origin))
+		!l.mayDeduplicate(origin, o) && (o.removed.From > by || l.drains(origin))
+}
+
+// mayDeduplicate reports whether the copy may get the id of an entry twice: from another publish, or by another way.
+func (l *link) mayDeduplicate(origin *stream, o *entry) bool {
+	id := o.Get(headerID)
+	return id != "" && (o.by == nil || len(l.copy.links()) > 1 || slices.ContainsFunc(origin.model.calls,
+		func(c *call) bool { return c.Op != o.by.Op && c.effect != no && c.Wire.Get(headerID) == id }))
 }
 
 // drains reports whether only this link removes the messages of an origin, after it has stored
 // them.
 func (l *link) drains(origin *stream) bool {
-	return origin.atLeast("v2.14.0") && origin.configs.always(always, (*streamConfig).consumes) &&
+	return origin.atLeast("v2.14.0") && origin.configs.always(always, (*streamConfig).Consumes) &&
 		!origin.trims() && !origin.thins() && len(l.copy.links()) == 1 &&
 		!slices.ContainsFunc(origin.all(), func(c *call) bool { return c.consumer != "" })
 }
@@ -257,7 +242,7 @@ func (l *link) firstOwed(after position, before uint64, by int64) *entry {
 // messages that come before the hidden consumer.
 func (l *link) beginning() position {
 	if len(l.lives) != 1 || l.StartTime != "" ||
-		l.lives[0].configs.ever(always, func(c *streamConfig) bool { return c.Retention == interest }) {
+		l.lives[0].configs.ever(always, func(c *streamConfig) bool { return c.Retention == semantics.Interest }) {
 		return position{}
 	}
 	return position{origin: l.lives[0]}
@@ -275,7 +260,7 @@ func (l *link) judgeMirror() {
 	if from.origin == nil || has.by == nil {
 		return
 	}
-	if !s.thins() && !s.refuses() && !s.configs.ever(always, (*streamConfig).consumes) {
+	if !s.thins() && !s.refuses() && !s.configs.ever(always, (*streamConfig).Consumes) {
 		for _, o := range from.origin.entries {
 			if from.seq < o.seq && o.seq <= has.Last && (o.seq > has.First || !s.trims()) &&
 				l.owes(from.origin, o, has.by.answered) && !s.demand(copySkipped, has.has(o.seq), ops(o.by, has.by),
@@ -302,7 +287,7 @@ func (l *link) judgeSource() {
 			break
 		}
 		fields := strings.Split(e.Get("Nats-Stream-Source"), " ")
-		if len(fields) < 4 || fields[0]+" "+fields[2]+" "+fields[3] != l.id() {
+		if len(fields) < 4 || fields[0]+" "+fields[2]+" "+fields[3] != l.ID() {
 			exact = exact && (len(fields) >= 4 || e.by != nil)
 			continue
 		}
@@ -334,22 +319,20 @@ func (l *link) remembers(e *entry, at int64) bool {
 	if e == nil {
 		return true
 	}
-	s, between := l.copy, Span{e.stored.From, at}
+	s, between := l.copy, span(e.stored.From, at)
 	return l.configured(between) && (e.removed.From > at || s.atLeast("v2.15.0") && !s.crashes(between))
 }
 
 func (l *link) configured(during Span) bool {
 	return l.copy.configs.always(during, func(c *streamConfig) bool {
-		return slices.ContainsFunc(c.origins(), func(src source) bool { return src.id() == l.id() })
+		return slices.ContainsFunc(c.Origins(), func(src source) bool { return src.ID() == l.ID() })
 	})
 }
 
 // crashes reports whether a node may have stopped during a span without saving its state.
 func (m *model) crashes(during Span) bool {
 	return slices.ContainsFunc(history.Faults(m.h), func(f history.FaultRun) bool {
-		return during.overlaps(Span{f.Decided, m.recovered(f.Until())}) &&
-			slices.ContainsFunc([]string{"kill", "power", "crash", "torn", "error", "full"},
-				func(verb string) bool { return strings.Contains(f.Name, verb) })
+		return f.Traits.Has(losesBuffers) && during.Overlaps(span(f.Decided, semantics.Recovered(m.h, f.Until())))
 	})
 }
 
@@ -366,8 +349,8 @@ func (l *link) judgeStep(last, at position, e *entry, exact bool) {
 // judgeEnd demands that the copy had caught up in the audit.
 func (l *link) judgeEnd(last position, has inventory) {
 	s, now := l.copy, has.by.window()
-	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.fields["consumer_limits"]), "max_ack") }
-	if s.refuses() || !last.origin.exists(Span{s.audit, now.To}) || !l.configured(now) ||
+	limitsAcks := func(c *streamConfig) bool { return strings.Contains(string(c.Fields["consumer_limits"]), "max_ack") }
+	if s.refuses() || !last.origin.exists(span(s.audit, now.To)) || !l.configured(now) ||
 		last.origin.configs.ever(always, limitsAcks) {
 		return
 	}

@@ -100,7 +100,7 @@ func (s *stream) judgeSum() {
 			if c.Invoke < s.audit {
 				return
 			}
-			subject, _ := l.selects(key)
+			subject, _ := l.Selects(key)
 			want[subject] += signed(c.ack.Value)
 			for _, e := range l.lives[0].entries {
 				if e.seq > c.ack.Seq && e.Subject == key {
@@ -109,7 +109,7 @@ func (s *stream) judgeSum() {
 			}
 		}
 		for _, c := range open {
-			subject, _ := l.selects(c.Key)
+			subject, _ := l.Selects(c.Key)
 			unknown[subject] = append(unknown[subject], signed(c.Wire.Get(incrementHeader)))
 		}
 	}

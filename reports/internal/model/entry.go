@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // mostEntries bounds the sequences of one stream. More than that come from a wrong answer.
@@ -23,6 +24,7 @@ type entry struct {
 	stored, removed Span
 	cause           string // of removed.To: "a purge"
 	by              *call  // that published it; nil if that is unknown, or the server did
+	was             *entry // in the life before, if it must have survived
 	seen            []sighting
 	size            amount // in the stream's account of bytes
 	time            int64  // its timestamp, if a client has seen it
@@ -35,12 +37,9 @@ type entry struct {
 	kept      int64
 	displacer uint64
 	limited   int64 // from when on a limit may have removed it; 0 if none may have
+	crowded   bool  // that limit was reached without the messages that were due to expire
+	expires   Span  // from when it is due until a timer without delay has removed it
 }
-
-// amount is a number of which only bounds are known.
-type amount struct{ least, most int64 }
-
-func (a amount) has(n int64) bool { return a.least <= n && n <= a.most }
 
 // sighting is a stored message that a client got.
 type sighting struct {
@@ -110,10 +109,10 @@ func (e *entry) gone(by int64, cause string) {
 }
 
 // must reports whether the entry was certainly in the stream throughout a span.
-func (e *entry) must(during Span) bool { return e.stored.before(during) && during.before(e.removed) }
+func (e *entry) must(during Span) bool { return e.stored.Before(during) && during.Before(e.removed) }
 
 // may reports whether the entry can have been in the stream at some moment of a span.
-func (e *entry) may(during Span) bool { return !during.before(e.stored) && !e.removed.before(during) }
+func (e *entry) may(during Span) bool { return !during.Before(e.stored) && !e.removed.Before(during) }
 
 // precedes reports whether the entry was certainly in the stream when a later one arrived.
 func (e *entry) precedes(next *entry) bool { return e.kept > next.stored.To && e.displacer >= next.seq }
@@ -125,6 +124,11 @@ func (e *entry) matches(filter string) bool {
 
 func (e *entry) mayMatch(filter string) bool { return e.Subject == "" || e.matches(filter) }
 
+// hasHeaders reports whether the record has those of the entry.
+func (e *entry) hasHeaders() bool {
+	return e.by != nil || e.was != nil || slices.ContainsFunc(e.seen, func(x sighting) bool { return !x.bare })
+}
+
 // hold notes that the leader had the entry at some moment after the invocation of an operation.
 func (e *entry) hold(from int64, op *history.Op) {
 	if from > e.held {
@@ -135,13 +139,18 @@ func (e *entry) hold(from int64, op *history.Op) {
 // generates reports whether the stream may have entries that no client published to it.
 func (s *stream) generates() bool {
 	return s.inherits || s.configs.ever(since(0), func(c *streamConfig) bool {
-		return c.copies() || c.AllowSchedule || c.MarkerTTL > 0
+		return c.Copies() || c.AllowSchedule || c.MarkerTTL > 0
 	})
 }
 
 // findEntries makes an entry of each sequence, with all that acks and reads say about it.
 func (s *stream) findEntries() {
 	s.makeEntries()
+	for _, was := range s.inherited() {
+		if e := s.entry(was.seq); e != nil {
+			e.was, e.Message, e.stored = was, was.Message, was.stored
+		}
+	}
 	for _, c := range s.calls {
 		s.placeAck(c)
 	}
@@ -157,7 +166,7 @@ func (s *stream) findEntries() {
 	s.findUnplaced()
 	for _, e := range s.entries {
 		e.size = s.sizeOf(e)
-		if e.by == nil && (e.Subject == "" || s.inherits) {
+		if e.by == nil && (e.Subject == "" || s.inherits && e.was == nil) {
 			e.mayRemove(since(0)) // it may be a gap, or have a past or a TTL that the record lacks
 		}
 	}
@@ -195,10 +204,13 @@ func (s *stream) makeEntries() {
 	for _, r := range s.reads {
 		note(r.reached, r.Op)
 	}
+	for _, e := range s.inherited() {
+		last = max(last, e.seq)
+	}
 	// A mirror or a purge can jump over billions of sequences, and some rules are quadratic in the entries.
 	most := uint64(min(mostEntries, mostGenerated+4*len(s.h.Ops)))
 	for seq := max(first, last-min(last, most)); seq <= last; seq++ {
-		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never,
+		s.entries = append(s.entries, &entry{seq: seq, stored: since(s.alive.From), removed: never, expires: never,
 			excused: forever, kept: forever, displacer: math.MaxUint64})
 	}
 }
@@ -217,7 +229,8 @@ func (s *stream) placeAck(c *call) {
 	if c.ack.Duplicate || strings.HasPrefix(c.Wire.Get("Nats-Batch-Commit"), "eob") {
 		return // the sequence is that of another message
 	}
-	if s.demand(sequenceReused, e.by == nil, ops(e.by, c), "%v acknowledged two messages with sequence %d.", s, e.seq) {
+	if s.demand(sequenceReused, e.by == nil && e.was == nil, ops(e.by, c),
+		"%v acknowledged two messages with sequence %d.", s, e.seq) {
 		e.by, e.Message = c, c.Wire.Message
 		e.Subject = s.storedSubject(c)
 	}
@@ -225,8 +238,8 @@ func (s *stream) placeAck(c *call) {
 
 // storedSubject returns the subject under which a publish is stored, or "" if that is not certain.
 func (s *stream) storedSubject(c *call) string {
-	subject := s.configs.at(c.From).stores(c.Key)
-	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.stores(c.Key) != subject }) {
+	subject := s.configs.at(c.From).Stores(c.Key)
+	if s.configs.ever(c.window(), func(x *streamConfig) bool { return x.Stores(c.Key) != subject }) {
 		return ""
 	}
 	return subject
@@ -323,7 +336,7 @@ func (s *stream) findUnplaced() {
 		}
 		if c.latest >= end {
 			s.open = min(s.open, max(c.From, end))
-		} else if !slices.ContainsFunc(holes, func(e *entry) bool { return e.stored.overlaps(c.window()) }) {
+		} else if !slices.ContainsFunc(holes, func(e *entry) bool { return e.stored.Overlaps(c.window()) }) {
 			continue
 		}
 		s.unplaced = append(s.unplaced, c)
@@ -334,31 +347,27 @@ func (s *stream) findUnplaced() {
 // sizeOf returns the bytes that an entry counts for. A name that was created twice may have either storage.
 func (s *stream) sizeOf(e *entry) amount {
 	inMemory := func(c *streamConfig) bool { return c.Storage == "memory" }
-	return amount{e.sizeIn(s.configs.ever(always, inMemory)).least, e.sizeIn(s.configs.always(always, inMemory)).most}
+	return bounds(e.sizeIn(s.configs.ever(always, inMemory)).Least, e.sizeIn(s.configs.always(always, inMemory)).Most)
 }
 
 func (e *entry) sizeIn(memory bool) amount {
-	const memoryRecord, fileRecord, headerLength, added, largest = 16, 30, 4, 512, 1 << 23
+	const added, largest = 512, 1 << 23
 	bytes := func(header int) int64 {
-		n := int64(len(e.Subject) + header + e.Padding + len(e.Data))
-		if memory {
-			return n + memoryRecord
-		}
-		return n + fileRecord + int64(min(header, headerLength))
+		return semantics.StoredBytes(len(e.Subject)+header+e.Padding+len(e.Data), header > 0, memory)
 	}
 	whole := false
 	for _, x := range e.seen {
 		if whole = whole || !x.partial; whole && !x.bare && (x.header > 0 || len(x.Header) == 0) {
-			return amount{bytes(x.header), bytes(x.header)}
+			return bounds(bytes(x.header), bytes(x.header))
 		}
 	}
 	switch plain := e.by != nil && !e.by.interpreted && e.Subject != ""; {
 	case plain && !rewritesHeader(e.by.Wire.Message):
-		return amount{bytes(headerBytes(e.by.Wire.Header)), bytes(headerBytes(e.by.Wire.Header))}
+		return bounds(bytes(headerBytes(e.by.Wire.Header)), bytes(headerBytes(e.by.Wire.Header)))
 	case plain, whole:
-		return amount{bytes(0), bytes(headerBytes(e.Header)) + added}
+		return bounds(bytes(0), bytes(headerBytes(e.Header))+added)
 	}
-	return amount{0, largest}
+	return bounds(0, largest)
 }
 
 // headerBytes returns the length of headers on the wire.

@@ -17,6 +17,12 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 			s.api(apiInfo+".S", "", `{"config":`+configOfS("")+`,"state":{"messages":3,"first_seq":1,"last_seq":4,`+
 				`"num_deleted":2,"deleted":`+either(marked, "[2,3]", "[2,2]")+`}}`)
 		},
+		"[the message; after deletion ahead]": func(s story, marked bool) {
+			s.configure(apiCreate, "")
+			s.api(apiMsgDelete+".S", `{"seq":2}`, refused(errMsgDelete, "EOF"))
+			s.fill("a", "b")
+			s.describes("", either(marked, 1, 0), either(marked, 2, 3), 2)
+		},
 		"has outlived its expiry": func(s story, marked bool) {
 			s.configure(apiCreate, `"max_age":`+either(marked, "60000000000,", "1000000000,"))
 			s.makes("C", "")

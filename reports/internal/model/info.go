@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // streamState is the state in a stream's info.
@@ -24,7 +25,10 @@ type streamState struct {
 type streamInfo struct {
 	Config  json.RawMessage
 	State   *streamState
-	Cluster *struct{ Leader string }
+	Cluster *struct {
+		Name, Leader string
+		Replicas     []struct{ Name string }
+	}
 }
 
 // led reports whether a leader answered. Any replica answers for a stream that has none.
@@ -63,15 +67,15 @@ type tally struct {
 func (s *stream) tally(during Span) tally {
 	t := tally{subjects: map[string]amount{}}
 	for _, e := range s.entries {
-		n := amount{0, 1}
+		n := bounds(0, 1)
 		if e.must(during) {
-			n.least = 1
+			n.Least = 1
 		} else if !e.may(during) {
 			continue
 		}
-		t.msgs = amount{t.msgs.least + n.least, t.msgs.most + 1}
-		t.bytes = amount{t.bytes.least + n.least*e.size.least, t.bytes.most + e.size.most}
-		t.subjects[e.Subject] = amount{t.subjects[e.Subject].least + n.least, t.subjects[e.Subject].most + 1}
+		t.msgs = bounds(t.msgs.Least+n.Least, t.msgs.Most+1)
+		t.bytes = bounds(t.bytes.Least+n.Least*e.size.Least, t.bytes.Most+e.size.Most)
+		t.subjects[e.Subject] = bounds(t.subjects[e.Subject].Least+n.Least, t.subjects[e.Subject].Most+1)
 	}
 	return t
 }
@@ -88,30 +92,30 @@ func (s *stream) judgeStates() {
 func (s *stream) judgeState(r *read) bool {
 	t, model, evidence := r.state, s.tally(r.during), ops(r.call)
 	next := s.entry(t.Last + 1)
-	if extra := t.Msgs - model.msgs.most; extra > 0 && extra <= int64(len(s.returnable(r.Invoke))) {
+	if extra := t.Msgs - model.msgs.Most; extra > 0 && extra <= int64(len(s.returnable(r.Invoke))) {
 		return s.demand(cameBack, false, evidence, "%v counts a message that was gone.%s", s, forgotten)
 	}
-	return s.demand(sequenceReused, next == nil || !next.stored.before(r.during), evidence,
+	return s.demand(sequenceReused, next == nil || !next.stored.Before(r.during), evidence,
 		"%v went back to the last sequence %d.", s, t.Last) &&
 		s.demand(wrongState, len(slices.Compact(slices.Clone(t.Deleted))) == len(t.Deleted), evidence,
 			"%v lists a deleted sequence twice.", s) &&
 		s.demand(wrongState, t.Msgs == 0 || t.Msgs+t.NumDeleted == int64(t.Last-t.First+1), evidence,
 			"%v counts %d messages and %d deleted ones from sequence %d to %d.", s, t.Msgs, t.NumDeleted, t.First, t.Last) &&
-		s.demand(wrongState, model.msgs.has(t.Msgs), evidence, "%v counts %d messages, and holds from %d to %d.", s,
-			t.Msgs, model.msgs.least, model.msgs.most) &&
-		s.demand(wrongState, model.bytes.has(t.Bytes), evidence, "%v counts %d bytes, and holds from %d to %d.", s,
-			t.Bytes, model.bytes.least, model.bytes.most) &&
-		s.withinLimit(r, maxMsgs, t.Msgs) && s.withinLimit(r, maxBytes, t.Bytes)
+		s.demand(wrongState, model.msgs.Has(t.Msgs), evidence, "%v counts %d messages, and holds from %d to %d.", s,
+			t.Msgs, model.msgs.Least, model.msgs.Most) &&
+		s.demand(wrongState, model.bytes.Has(t.Bytes), evidence, "%v counts %d bytes, and holds from %d to %d.", s,
+			t.Bytes, model.bytes.Least, model.bytes.Most) &&
+		s.withinLimit(r, semantics.MaxMsgs, t.Msgs) && s.withinLimit(r, semantics.MaxBytes, t.Bytes)
 }
 
 func (s *stream) withinLimit(r *read, l limit, n int64) bool {
 	most := s.loosest(l, r.during)
-	if s.configs.ever(r.during, l.refuses) { // it may keep what a higher limit let in
-		if most = s.loosest(l, Span{0, r.during.To}); s.inherits {
+	if s.configs.ever(r.during, l.Refuses) { // it may keep what a higher limit let in
+		if most = s.loosest(l, span(0, r.during.To)); s.inherits {
 			return true
 		}
 	}
-	return most == forever || s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.name,
+	return most == forever || s.demand(overLimit, n <= most, ops(r.call), "%v is at %d, and its %s is %d.", s, n, l.Name,
 		most)
 }
 
@@ -122,20 +126,21 @@ func (s *stream) judgeSubjects(r *read) bool {
 		Offset int
 	}](r.call)
 	next := s.entry(r.state.Last + 1)
-	if !understood || q.Filter == "" || !wellFormed(q.Filter) || q.Offset != 0 || next == nil && s.open <= r.during.To {
+	if !understood || q.Filter == "" || !semantics.WellFormed(q.Filter) || q.Offset != 0 ||
+		next == nil && s.open <= r.during.To {
 		return true
 	}
 	model := s.tally(r.during).subjects
 	subjects := slices.AppendSeq(slices.Collect(maps.Keys(model)), maps.Keys(r.state.Subjects))
 	slices.Sort(subjects)
 	for _, subject := range slices.Compact(subjects) {
-		n, holds := r.state.Subjects[subject], amount{model[subject].least, model[subject].most + model[""].most}
+		n, holds := r.state.Subjects[subject], bounds(model[subject].Least, model[subject].Most+model[""].Most)
 		if subject == "" || !history.Matches(q.Filter, subject) && n == 0 {
 			continue
 		}
-		if !s.demand(wrongState, holds.has(n) && history.Matches(q.Filter, subject), ops(r.call),
-			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, holds.least, holds.most) ||
-			!s.withinLimit(r, maxPerSubject, n) {
+		if !s.demand(wrongState, holds.Has(n) && history.Matches(q.Filter, subject), ops(r.call),
+			"%v counts %d messages of the subject %s, and holds from %d to %d.", s, n, subject, holds.Least, holds.Most) ||
+			!s.withinLimit(r, semantics.MaxPerSubject, n) {
 			return false
 		}
 	}

@@ -11,8 +11,10 @@ package model
 import (
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Options say what the record cannot.
@@ -20,6 +22,8 @@ type Options struct {
 	Version  string // of nats-server, such as "v2.12.4"; "" for the newest
 	Unsynced bool   // servers acknowledge writes that a power failure may lose
 	Quotas   bool   // limits of the account or the servers may keep a stream from storing
+
+	SyncInterval time.Duration // of periodic syncs; 0 for the default of nats-server
 }
 
 // Rule is one promise of NATS.
@@ -48,8 +52,8 @@ type Report struct {
 	// States are the kinds of situations that the record has, for the guidance of a search.
 	States []string
 	// Firm are the ids of the STREAM.MSG.GET operations whose answer is the only one that the model
-	// allows: a published message that nothing can have removed.
-	Firm []int64
+	// allows: a published message that nothing can have removed. Each stream that has any has a list.
+	Firm [][]int64
 }
 
 // Rules lists all rules, the gravest first.
@@ -67,9 +71,12 @@ type model struct {
 	streams   []*stream          // every life of every stream; those of one name are in order
 	published map[string][]*call // by payload
 	batches   []*batch
-	trouble   []Span // in order, without overlaps
-	clocks    Span   // from the first wrong clock on; never for none
-	audit     int64  // when it began; forever for none
+	faults    semantics.Trouble
+	trouble   semantics.Spans // of faults and elections
+	outages   []outage
+	lies      int64 // from when on a disk may have ignored syncs; forever for never
+	clocks    Span  // from the first wrong clock on; never for none
+	audit     int64 // when it began; forever for none
 }
 
 // Check judges the operations of a history that have a [history.Wire].
@@ -77,6 +84,7 @@ func Check(h *history.History, o Options) Report {
 	m := &model{Options: o, h: h, published: map[string][]*call{}, report: Report{Examined: map[*Rule]int{}}}
 	m.decode()
 	m.findTrouble()
+	m.findOutages()
 	for _, c := range m.calls {
 		m.findEffect(c)
 	}
@@ -100,7 +108,9 @@ func Check(h *history.History, o Options) Report {
 
 	// The rules.
 	m.each((*stream).judgeReads)
+	m.each((*stream).judgeReplicas)
 	m.each((*stream).judgeStates)
+	m.each((*stream).judgeMarkers)
 	m.each((*stream).judgePublishes)
 	m.each((*stream).judgeAdministration)
 	m.each((*stream).judgeLiveness)
@@ -124,9 +134,8 @@ func (m *model) nameGaps() {
 	for text, applies := range map[string]bool{
 		"The record has no audit, so the final state is unknown.": m.audit == forever,
 		"A stream may have begun anew: after a restore, a deletion without an answer, or the loss of its memory. " +
-			"It was not compared with its past.": slices.ContainsFunc(m.streams, func(s *stream) bool { return s.inherits }),
-		"Whether a delete marker follows the last message of a subject.": slices.ContainsFunc(m.calls,
-			func(c *call) bool { return c.config != nil && c.config.MarkerTTL > 0 }),
+			"Of its past, only what a sync or a snapshot had saved was demanded.": slices.ContainsFunc(m.streams,
+			func(s *stream) bool { return s.inherits }),
 		"The counts in the answers to purges, and the usage of accounts.": slices.ContainsFunc(m.calls,
 			func(c *call) bool { return c.api == apiPurge || c.api == apiAccount }),
 	} {

@@ -15,7 +15,7 @@ type example struct {
 }
 
 func examples() []example {
-	return slices.Concat(streamExamples(), consumerExamples(),
+	return slices.Concat(streamExamples(), consumerExamples(), amnesiaExamples(), excuseExamples(),
 		copyExamples(), batchExamples(), counterExamples(), scheduleExamples(), coreExamples())
 }
 

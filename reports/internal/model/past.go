@@ -6,11 +6,13 @@ import (
 	"maps"
 	"slices"
 	"strings"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // A milestone is something in the past of a stream that helps to explain a violation.
 type milestone struct {
-	at   int64
+	at   int64 // negative if it did not happen
 	what string
 }
 
@@ -18,21 +20,21 @@ type milestone struct {
 // "R3, file, max_msgs; after edit of max_msgs, purge with keep, restart". Known bugs are told by this.
 func (s *stream) brackets(at int64) string {
 	written := s.written()
-	all := slices.Concat(s.edits(written), s.requests(written))
-	for _, e := range s.events(Span{written, at}, losesMemory) {
-		all = append(all, milestone{e.At, "restart"})
-	}
+	all := slices.Concat(s.edits(written), s.requests(written, nil))
+	all = append(all, milestone{s.lastOutage(span(written, at), losesMemory), "restart"})
 	for _, e := range s.returnable(at) {
-		all = append(all, milestone{e.limited, "room under a limit"})
+		if e.crowded {
+			all = append(all, milestone{e.limited, "room under a limit"})
+		}
 	}
-	return withPast(s.configs.at(at), all, at)
+	return withPast(s.configs.at(at).String(), all, at)
 }
 
 // brackets is the same for a consumer: "ack_explicit, filter_subject; after edit of filter, fault".
 func (c *consumer) brackets(at int64) string {
 	var all []milestone
 	for i, v := range c.configs[1:] {
-		if was := c.configs[i].value; !slices.Equal(was.filters(), v.value.filters()) {
+		if was := c.configs[i].value; !slices.Equal(was.Subjects(), v.value.Subjects()) {
 			all = append(all, milestone{v.set.From, "edit of filter"})
 		} else if was.Replicas != v.value.Replicas {
 			all = append(all, milestone{v.set.From, "edit of num_replicas"})
@@ -46,32 +48,29 @@ func (c *consumer) brackets(at int64) string {
 	}
 	for _, during := range c.trouble {
 		if during.To >= c.starts[0].Invoke {
-			all = append(all, milestone{during.From, "fault"})
+			all = append(all, milestone{max(during.From, 0), "fault"})
 		}
 	}
-	return withPast(c.configs.at(at), all, at)
+	return withPast(c.configs.at(at).String(), all, at)
 }
 
-func withPast(options fmt.Stringer, all []milestone, at int64) string {
+func withPast(options string, all []milestone, at int64) string {
 	slices.SortStableFunc(all, func(a, b milestone) int { return cmp.Compare(a.at, b.at) })
 	var past []string
 	for _, m := range all {
-		if m.what == "restart" && m.at <= at { // the last one counts, and the first of all others
-			past = slices.DeleteFunc(past, func(what string) bool { return what == m.what })
-		}
-		if m.at <= at && !slices.Contains(past, m.what) {
+		if span(0, at).Has(m.at) && !slices.Contains(past, m.what) {
 			past = append(past, m.what)
 		}
 	}
 	if len(past) == 0 {
-		return options.String()
+		return options
 	}
 	return fmt.Sprintf("%v; after %s", options, strings.Join(past, ", "))
 }
 
 // written returns when the stream may have got its first message.
 func (s *stream) written() int64 {
-	if s.inherits || s.configs.ever(since(0), (*streamConfig).copies) {
+	if s.inherits || s.configs.ever(since(0), (*streamConfig).Copies) {
 		return s.alive.From
 	}
 	for _, c := range s.all() {
@@ -85,7 +84,7 @@ func (s *stream) written() int64 {
 // edits names each option that was changed while the stream may have had messages.
 func (s *stream) edits(written int64) (all []milestone) {
 	settings := func(c *streamConfig) map[string]string {
-		on := c.options()
+		on := c.Options()
 		on["num_replicas"], on["retention"] = fmt.Sprint(c.Replicas), c.Retention
 		return on
 	}
@@ -102,11 +101,12 @@ func (s *stream) edits(written int64) (all []milestone) {
 	return all
 }
 
-// requests names those that replicas may carry out in different ways.
-func (s *stream) requests(written int64) (all []milestone) {
+// requests names those that replicas may carry out in different ways: all, or those that touched an entry.
+func (s *stream) requests(written int64, touched *entry) (all []milestone) {
 	for _, c := range s.all() {
 		what := ""
 		switch {
+		case touched != nil && !s.touches(c, touched):
 		case c.api == apiMsgDelete && c.effect != yes:
 			if e := s.named(c); e != nil && (c.Invoke < e.stored.From || strings.HasSuffix(c.reason, "EOF")) {
 				what = "deletion ahead"
@@ -123,7 +123,7 @@ func (s *stream) requests(written int64) (all []milestone) {
 				what = "purge"
 			}
 		case c.api == apiConsumerCreate, c.api == apiConsumerDelete:
-			if c.latest >= written && s.configs.ever(since(c.Invoke), (*streamConfig).consumes) {
+			if c.latest >= written && s.configs.ever(since(c.Invoke), (*streamConfig).Consumes) {
 				what = "change of consumers"
 			}
 		case strings.EqualFold(c.Wire.Get(headerTTL), "never") &&
@@ -137,24 +137,52 @@ func (s *stream) requests(written int64) (all []milestone) {
 	return all
 }
 
+// touches reports whether a request published an entry, named it, or may have met it in the stream.
+func (s *stream) touches(c *call, e *entry) bool {
+	switch c.api {
+	case apiPublish:
+		return c == e.by
+	case apiMsgDelete:
+		return s.named(c) == e
+	case apiPurge:
+		r, _ := request[purge](c)
+		return e.stored.From <= c.latest && e.mayMatch(r.Filter)
+	}
+	return e.stored.From <= c.latest
+}
+
+// met ends a violation about a lost entry with what had touched it: " [the message; after purge, restart]".
+// A known bug explains the loss only if its trigger is there.
+func (s *stream) met(e *entry, at int64) string {
+	all := slices.Concat(s.edits(e.stored.From), s.requests(e.stored.From, e))
+	if e.by != nil && e.by.Wire.Get("Nats-Batch-Id") != "" {
+		all = append(all, milestone{e.stored.From, "batch"})
+	}
+	unsynced := span(e.stored.From, min(at, s.trouble.FirstGap(e.stored.To, s.syncedWithin()).To))
+	all = append(all, milestone{s.lastOutage(unsynced, losesCache), "power failure"},
+		milestone{s.lastOutage(span(e.stored.From, at), losesMemory), "restart"})
+	if past := withPast("", all, at); past != "" {
+		return " [the message" + past + "]"
+	}
+	return ""
+}
+
 // forgotten ends a violation about messages of [stream.returnable].
 const forgotten = " A limit had removed it before a restart, and has room for it again."
 
 // returnable lists the entries that a limit may have removed before a restart, and that would fit
 // into the stream again at a time. A file store forgets such removals unless it stops cleanly.
 func (s *stream) returnable(at int64) (all []*entry) {
-	restarted, now := int64(-1), Span{min(at, forever-1), min(at, forever-1)}
-	for _, e := range s.events(Span{0, at}, losesMemory) {
-		restarted = max(restarted, e.At)
-	}
+	restarted, now := s.lastOutage(span(0, at), losesMemory), span(min(at, forever-1), min(at, forever-1))
 	var msgs, bytes int64
 	subjects := map[string]int64{}
 	for _, e := range slices.Backward(s.entries) {
 		if e.must(now) && (e.limited == 0 || e.limited > at) {
-			msgs, bytes = msgs+1, bytes+e.size.least
+			msgs, bytes = msgs+1, bytes+e.size.Least
 			subjects[e.Subject]++
-		} else if e.limited != 0 && e.limited <= restarted && msgs < s.loosest(maxMsgs, now) &&
-			bytes+e.size.least <= s.loosest(maxBytes, now) && subjects[e.Subject] < s.loosest(maxPerSubject, now) {
+		} else if e.limited != 0 && e.limited <= restarted && msgs < s.loosest(semantics.MaxMsgs, now) &&
+			bytes+e.size.Least <= s.loosest(semantics.MaxBytes, now) &&
+			subjects[e.Subject] < s.loosest(semantics.MaxPerSubject, now) {
 			all = append(all, e)
 		}
 	}

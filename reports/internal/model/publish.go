@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Headers of a publish.
@@ -42,10 +44,10 @@ func (s *stream) judgePublishes() {
 }
 
 // forbids returns the error codes with which a configuration refuses a publish, whatever it holds.
-func (x *streamConfig) forbids(c *call) (codes []int) {
+func forbids(x *streamConfig, c *call) (codes []int) {
 	m := c.Wire.Message
-	ttl, valid := parseTTL(m.Get(headerTTL))
-	_, rolls := rollUpFilter(m.Get(headerRollup), "")
+	ttl, valid := semantics.ParseTTL(m.Get(headerTTL))
+	_, rolls := semantics.RollUpFilter(m.Get(headerRollup), "")
 	for code, refuses := range map[int]bool{
 		errSealed:      x.Sealed,
 		errTooLarge:    x.MaxMsgSize > 0 && int64(headerBytes(m.Header)+m.Padding+len(m.Data)) > x.MaxMsgSize,
@@ -65,14 +67,14 @@ func (x *streamConfig) forbids(c *call) (codes []int) {
 func (s *stream) judgeAdmission(c *call) {
 	var codes []int
 	admits := s.configs.ever(c.window(), func(x *streamConfig) bool {
-		codes = x.forbids(c)
-		if x.Retention == interest { // a message without interest is dropped unread
+		codes = forbids(x, c)
+		if x.Retention == semantics.Interest { // a message without interest is dropped unread
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL || code == errTTLDisabled })
 		}
 		if overflows(c.Wire.Get(headerTTL)) {
 			codes = slices.DeleteFunc(codes, func(code int) bool { return code == errInvalidTTL })
 		}
-		return len(codes) == 0 && x.listens(c.Key)
+		return len(codes) == 0 && x.Listens(c.Key)
 	})
 	s.demand(wronglyAccepted, admits, ops(c), "%v stored a message that its configuration forbids (codes %v).", s, codes)
 }
@@ -135,10 +137,10 @@ func (s *stream) judgeMessageIDs() {
 		if last[id] = e; first == nil {
 			continue
 		}
-		both := Span{first.stored.From, e.stored.To}
+		both := span(first.stored.From, e.stored.To)
 		// A node that starts or catches up learns the ids from the messages that are left.
 		unlearned := s.troubled(both) && first.excused <= both.To
-		s.demand(storedTwice, unlearned || !both.before(s.clocks) || s.configs.ever(both, func(c *streamConfig) bool {
+		s.demand(storedTwice, unlearned || !both.Before(s.clocks) || s.configs.ever(both, func(c *streamConfig) bool {
 			return both.To-both.From+clockSlack >= c.Duplicates
 		}), ops(first.by, e.by), "%v stored one message id at sequences %d and %d, within its duplicate window.", s,
 			first.seq, e.seq)
@@ -154,9 +156,10 @@ func (s *stream) judgeDuplicate(c *call) {
 		"%v dropped a message as a duplicate of sequence %d, which has another id.", s, e.seq) {
 		return
 	}
-	age := Span{e.stored.To, c.Invoke}
-	s.demand(wrongDuplicate, s.troubled(age) || !age.before(s.clocks) || len(s.configs) > 1 ||
-		age.To-age.From <= s.configs[0].value.Duplicates+expiryGrace || s.configs[0].by.effect != yes, ops(e.by, c),
+	age := span(e.stored.To, c.Invoke)
+	s.demand(wrongDuplicate, s.troubled(age) || !age.Before(s.clocks) || len(s.configs) > 1 ||
+		age.To-age.From <= s.configs[0].value.Duplicates+int64(semantics.ExpiryGrace) ||
+		s.configs[0].by.effect != yes, ops(e.by, c),
 		"%v dropped a message as a duplicate of sequence %d, long after its duplicate window.", s, e.seq)
 }
 
@@ -167,7 +170,7 @@ func (s *stream) alone(c *call) bool {
 		if o.interpreted { // a batch is stored after its answers
 			during.To = o.spread
 		}
-		return o != c && o.api == apiPublish && during.overlaps(c.window())
+		return o != c && o.api == apiPublish && during.Overlaps(c.window())
 	}
 	return !s.generates() && !slices.ContainsFunc(s.calls, overlaps) && !slices.ContainsFunc(s.strays, overlaps)
 }
@@ -178,7 +181,7 @@ func (s *stream) mayRefuse(c *call) bool {
 	switch c.code {
 	case errSealed, errTooLarge, errWrongStream, errTTLDisabled, errInvalidTTL, errRollup:
 		return s.configs.ever(c.window(), func(x *streamConfig) bool {
-			return slices.Contains(x.forbids(c), c.code) || c.code == errTooLarge && x.MaxMsgSize > 0 && len(c.Wire.Header) > 0
+			return slices.Contains(forbids(x, c), c.code) || c.code == errTooLarge && x.MaxMsgSize > 0 && len(c.Wire.Header) > 0
 		})
 	case errWrongLastSeq:
 		// membershipd turns an expected id into an expected sequence.
@@ -207,7 +210,7 @@ func (s *stream) lastBefore(c *call) *entry {
 func (s *stream) mayMissID(c *call) bool {
 	last := s.lastBefore(c)
 	return last == nil || last.by == nil || last.by.Wire.Get(headerID) != c.Wire.Get(headerLastID) ||
-		!last.must(c.window()) || s.troubled(Span{last.stored.From, c.Invoke})
+		!last.must(c.window()) || s.troubled(span(last.stored.From, c.Invoke))
 }
 
 // mayMiss reports whether a sequence that a publish expected may have been wrong.
@@ -216,7 +219,7 @@ func (s *stream) mayMiss(c *call) bool {
 	if last != nil {
 		has = last.seq
 	}
-	if s.open <= c.latest || last != nil && !last.stored.before(c.window()) {
+	if s.open <= c.latest || last != nil && !last.stored.Before(c.window()) {
 		return true
 	}
 	if want, ok := c.expects(headerLastSeq); c.Wire.Get(headerLastSeq) != "" && (!ok || want != has) {
@@ -237,8 +240,8 @@ func (s *stream) mayBeFull(c *call) bool {
 	t, crowded := s.tally(c.window()), !s.alone(c) || s.open <= c.latest
 	size := int64(len(c.Key) + headerBytes(c.Wire.Header) + c.Wire.Padding + len(c.Wire.Data) + record)
 	return s.configs.ever(c.window(), func(x *streamConfig) bool {
-		ofSubject := t.subjects[x.stores(c.Key)].most + t.subjects[""].most
-		return x.discardsNew() && (crowded || x.MaxMsgs > 0 && t.msgs.most >= x.MaxMsgs ||
-			x.MaxBytes > 0 && t.bytes.most+size > x.MaxBytes || x.NewPerSubject && ofSubject >= x.MaxPerSubject)
+		ofSubject := t.subjects[x.Stores(c.Key)].Most + t.subjects[""].Most
+		return x.DiscardsNew() && (crowded || x.MaxMsgs > 0 && t.msgs.Most >= x.MaxMsgs ||
+			x.MaxBytes > 0 && t.bytes.Most+size > x.MaxBytes || x.NewPerSubject && ofSubject >= x.MaxPerSubject)
 	})
 }

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // read is an answer about what a stream holds.
@@ -53,7 +54,7 @@ func (s *stream) findReads() {
 		if c.answered == forever {
 			continue
 		}
-		r := &read{call: c, during: Span{c.Invoke, max(c.answered, c.Complete)}, fresh: c.calm}
+		r := &read{call: c, during: span(c.Invoke, max(c.answered, c.Complete)), fresh: c.calm}
 		switch c.api {
 		case apiInfo:
 			s.readInfo(r)
@@ -139,8 +140,9 @@ func (s *stream) mirroredDirectly() bool {
 // addRead adds the messages of an answer, and the absences that follow from it. The answer is
 // complete if no limit of the request has cut it short.
 func (s *stream) addRead(r *read, q get, complete bool, got ...sighting) {
-	odd := !wellFormed(append([]string{q.LastFor, q.NextFor}, q.MultiLast...)...) || q.Batch < 0 || q.MaxBytes < 0 ||
-		slices.Contains(q.MultiLast, "") || q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))
+	odd := !semantics.WellFormed(append([]string{q.LastFor, q.NextFor}, q.MultiLast...)...) || q.Batch < 0 ||
+		q.MaxBytes < 0 || slices.Contains(q.MultiLast, "") ||
+		q.Start != nil && !q.Start.Equal(time.Unix(0, q.Start.UnixNano()))
 	for i, x := range got {
 		x.op, x.during, x.fresh = r.Op, r.during, r.fresh
 		s.demand(wrongMessage, odd || q.selects(x) && (i == 0 || x.seq > got[i-1].seq), ops(r.call),
@@ -220,7 +222,7 @@ func (s *stream) lacking(r *read, f func(*entry)) {
 	recent := !s.troubled(stored) || r.Invoke >= s.audit && r.calm
 	for _, a := range r.lacks {
 		for _, e := range s.between(a.first, a.last) {
-			if (a.passed || recent && e.stored.before(stored)) && e.matches(a.filter) &&
+			if (a.passed || recent && e.stored.Before(stored)) && e.matches(a.filter) &&
 				(a.from == 0 || e.time >= a.from && s.clocks == never) {
 				f(e)
 			}
@@ -239,16 +241,20 @@ func (s *stream) noteAbsences(r *read) {
 func (s *stream) judgeReads() {
 	blamed := map[*entry]bool{}
 	for _, r := range s.reads {
-		reported := false
+		reported := map[string]bool{} // one loss for each past, so that a known bug hides no other
 		s.report.Examined[ackedMissing]++
 		s.lacking(r, func(e *entry) {
 			if r.during.To >= e.removed.From || !r.fresh && r.during.To >= e.excused || blamed[e] {
 				return
 			}
-			if blamed[e] = true; !reported {
-				s.reportAbsence(r, e)
+			if e.removed.To < e.held && e.held <= r.during.To {
+				return // it was rightly gone; judgePresence blames the node that still had it
 			}
-			reported = true
+			met := s.met(e, r.during.To)
+			if !reported[met] {
+				s.reportAbsence(r, e, met)
+			}
+			blamed[e], reported[met] = true, true
 		})
 	}
 	for _, e := range s.entries {
@@ -256,29 +262,34 @@ func (s *stream) judgeReads() {
 			break // one removal that did not happen leaves many entries
 		}
 	}
+	var firm []int64
 	for _, e := range s.entries {
-		s.noteFirm(e)
+		firm = append(firm, s.firmGets(e)...)
 		e.removed.From = min(e.removed.From, e.removed.To) // later rules need not repeat a violation
+	}
+	if len(firm) > 0 {
+		s.report.Firm = append(s.report.Firm, firm)
 	}
 }
 
-func (s *stream) reportAbsence(r *read, e *entry) {
+func (s *stream) reportAbsence(r *read, e *entry, met string) {
 	what := fmt.Sprintf("sequence %d", e.seq)
 	if ttl := e.Get(headerTTL); ttl != "" {
 		what += " with the TTL " + ttl
 	}
 	switch evidence := ops(e.by, r.call); {
 	case !r.fresh:
-		s.demand(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.", s, what)
+		s.demand(ackedMissing, false, evidence, "%v has a replica that lacks %s, which nothing removed.%s", s, what, met)
 	case e.held > r.during.To && e.excused <= r.during.To:
 		s.demand(cameBack, false, append(evidence, e.heldBy), "%v had removed %s, and later had it again.%s", s, what,
 			s.returned(e, e.held))
 	case e.held > r.during.To:
-		s.demand(ackedMissing, false, append(evidence, e.heldBy), "%v did not find %s, and later had it again.", s, what)
+		s.demand(ackedMissing, false, append(evidence, e.heldBy), "%v did not find %s, and later had it again.%s", s, what,
+			met)
 	case e.by != nil && e.by.effect == yes:
-		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had acknowledged and nothing removed.", s, what)
+		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had acknowledged and nothing removed.%s", s, what, met)
 	default:
-		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.", s, what)
+		s.demand(ackedMissing, false, evidence, "%v lost %s, which it had stored and nothing removed.%s", s, what, met)
 	}
 }
 
@@ -296,7 +307,7 @@ func (s *stream) judgePresence(e *entry) bool {
 		if x.fresh || !strings.Contains(x.op.Key, apiDirectGet) || s.troubled(x.during) {
 			continue
 		}
-		if x.during.From > s.calmFor(e.removed.To, expiryGrace).To {
+		if x.during.From > s.trouble.FirstGap(e.removed.To, int64(semantics.ExpiryGrace)).To {
 			return s.demand(cameBack, false, append(ops(e.by), x.op),
 				"%v has a replica that still had sequence %d after %s.%s", s, e.seq, cause, s.returned(e, x.during.From))
 		}
@@ -304,14 +315,15 @@ func (s *stream) judgePresence(e *entry) bool {
 	return true
 }
 
-func (s *stream) noteFirm(e *entry) {
+func (s *stream) firmGets(e *entry) (ids []int64) {
 	if e.by == nil || e.by.interpreted || e.by.effect != yes {
-		return
+		return nil
 	}
 	for _, x := range e.seen {
-		if x.fresh && strings.Contains(x.op.Key, apiMsgGet) && e.stored.before(x.during) && x.during.To < e.excused &&
+		if x.fresh && strings.Contains(x.op.Key, apiMsgGet) && e.stored.Before(x.during) && x.during.To < e.excused &&
 			!s.troubled(x.during) {
-			s.report.Firm = append(s.report.Firm, x.op.ID)
+			ids = append(ids, x.op.ID)
 		}
 	}
+	return ids
 }

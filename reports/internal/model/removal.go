@@ -1,16 +1,12 @@
 package model
 
 import (
-	"cmp"
 	"errors"
 	"slices"
 	"strconv"
-	"strings"
-	"time"
-)
 
-// expiryGrace is how long an expired message may stay in its stream, without a fault.
-const expiryGrace = int64(5 * time.Second)
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
 
 // purge is the request of one.
 type purge struct {
@@ -26,6 +22,11 @@ type purge struct {
 // present, and "must" those that are. A newer entry that the same limit has removed still counts
 // for "must", because that limit takes the oldest first. This fixes the order of the steps.
 func (s *stream) findRemovals() {
+	for _, e := range s.entries {
+		if e.was != nil {
+			e.mayRemove(since(e.was.excused))
+		}
+	}
 	for _, c := range s.all() {
 		switch {
 		case c.effect == no:
@@ -41,10 +42,10 @@ func (s *stream) findRemovals() {
 		s.noteAbsences(r)
 	}
 	s.limitSubjects()
-	for _, l := range []limit{maxMsgs, maxBytes} {
+	for _, l := range []limit{semantics.MaxMsgs, semantics.MaxBytes} {
 		s.mustDisplace(s.entries, l)
 	}
-	for _, l := range []limit{maxMsgs, maxBytes} {
+	for _, l := range []limit{semantics.MaxMsgs, semantics.MaxBytes} {
 		s.mayDisplace(s.entries, l)
 	}
 	for _, c := range s.calls {
@@ -56,7 +57,7 @@ func (s *stream) findRemovals() {
 
 func (s *stream) purge(c *call) {
 	r, understood := request[purge](c)
-	if !wellFormed(r.Filter) {
+	if !semantics.WellFormed(r.Filter) {
 		r.Filter, understood = "", false
 	}
 	newer := 0
@@ -65,12 +66,12 @@ func (s *stream) purge(c *call) {
 			continue
 		}
 		if newer >= r.Keep || s.open <= c.latest {
-			e.mayRemove(Span{c.From, c.spread})
+			e.mayRemove(span(c.From, c.spread))
 		}
 		if e.may(c.window()) {
 			newer++
 		}
-		if understood && r.Keep == 0 && e.matches(r.Filter) && e.stored.before(c.Span) {
+		if understood && r.Keep == 0 && e.matches(r.Filter) && e.stored.Before(c.Span) {
 			e.gone(c.To, "a purge")
 		}
 	}
@@ -79,12 +80,12 @@ func (s *stream) purge(c *call) {
 // purgeAllBut notes what a confirmed purge that keeps some messages has certainly removed.
 func (s *stream) purgeAllBut(c *call) {
 	r, _ := request[purge](c)
-	if r.Keep <= 0 || !wellFormed(r.Filter) {
+	if r.Keep <= 0 || !semantics.WellFormed(r.Filter) {
 		return
 	}
 	newer := 0
 	for _, e := range slices.Backward(s.entries) {
-		if !e.matches(r.Filter) || !e.stored.before(c.Span) {
+		if !e.matches(r.Filter) || !e.stored.Before(c.Span) {
 			continue
 		}
 		if newer >= r.Keep {
@@ -103,21 +104,9 @@ func (s *stream) named(c *call) *entry {
 
 func (s *stream) deleteMessage(c *call) {
 	if e := s.named(c); e != nil && e.stored.From <= c.latest {
-		e.mayRemove(Span{c.From, c.spread})
+		e.mayRemove(span(c.From, c.spread))
 		e.gone(c.To, "its deletion")
 	}
-}
-
-// parseTTL returns the value of the header Nats-TTL in ns: 0 for none, and forever for "never".
-func parseTTL(text string) (ttl int64, valid bool) {
-	if strings.EqualFold(text, "never") {
-		return forever, true
-	}
-	if d, err := time.ParseDuration(text); err == nil {
-		return int64(d.Truncate(time.Second)), d >= time.Second
-	}
-	seconds, err := strconv.ParseUint(cmp.Or(text, "0"), 10, 32)
-	return int64(seconds) * int64(time.Second), err == nil
 }
 
 // overflows reports whether the value of Nats-TTL is a number that is too large to be a time. Servers
@@ -127,53 +116,41 @@ func overflows(ttl string) bool {
 	return errors.Is(err, strconv.ErrRange)
 }
 
-// life returns how long a message with a TTL, or with 0, stays in the stream.
-func (c *streamConfig) life(ttl int64) amount {
-	age := c.MaxAge
-	if age <= 0 || ttl == forever {
-		age = forever
-	}
-	switch {
-	case ttl == 0:
-		return amount{age, age}
-	case !c.AllowTTL: // of a copy
-		return amount{min(age, ttl), age}
-	}
-	return amount{min(age, ttl), min(age, max(ttl, c.MarkerTTL))}
-}
-
 // overdue returns a hint if a message is older than its stream allows. It may have expired and come back.
 func (s *stream) overdue(e *entry, at int64) string {
-	ttl, _ := parseTTL(e.Get(headerTTL))
-	if later(e.stored.To, s.configs.at(forever).life(ttl).most) < at {
+	ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
+	if later(e.stored.To, s.configs.at(forever).Life(ttl).Most) < at {
 		return " It has outlived its expiry."
 	}
 	return ""
 }
 
+// expiresWithin is how long an expired message may still displace another one. Its timer ticks each second.
+const expiresWithin = 2 * spreads
+
 func (s *stream) expire() {
 	for _, e := range s.entries {
-		ttl, _ := parseTTL(e.Get(headerTTL))
-		known := e.by != nil || slices.ContainsFunc(e.seen, func(x sighting) bool { return !x.bare })
+		ttl, _ := semantics.ParseTTL(e.Get(headerTTL))
 		for _, v := range s.configs {
-			life, born := v.value.life(ttl), e.stored.From
+			life, born := v.value.Life(ttl), e.stored.From
 			if v.value.Mirror != nil || e.by == nil && s.inherits {
 				born = 0 // it has kept its timestamp
 			}
-			if (!known || overflows(e.Get(headerTTL))) && v.value.AllowTTL {
-				life = amount{0, forever}
+			if (!e.hasHeaders() || overflows(e.Get(headerTTL))) && v.value.AllowTTL {
+				life = bounds(0, forever)
 			}
-			if life.least == forever || v.until < e.stored.From {
+			if life.Least == forever || v.until < e.stored.From {
 				continue
 			}
-			if from := min(born+life.least-clockSlack, s.clocks.From); from <= v.until {
-				e.mayRemove(Span{max(from, v.set.From), v.until})
+			if from := s.faults.Expires(born, life.Least); from <= v.until {
+				e.mayRemove(span(max(from, v.set.From), v.until))
 			}
-			due := max(later(e.stored.To, life.most), v.set.To)
-			grace := s.calmFor(due, expiryGrace) // timers begin anew with a restart or a new leader
-			if grace.before(s.clocks) &&
-				s.configs.always(grace, func(c *streamConfig) bool { return c.life(ttl).most <= life.most }) {
+			due := max(later(e.stored.To, life.Most), v.set.To)
+			grace := s.trouble.FirstGap(due, int64(semantics.ExpiryGrace)) // timers begin anew with a restart or a new leader
+			if grace.Before(s.clocks) &&
+				s.configs.always(grace, func(c *streamConfig) bool { return c.Life(ttl).Most <= life.Most }) {
 				e.gone(grace.To, "its expiry")
+				e.expires = span(min(e.expires.From, due), min(e.expires.To, s.trouble.FirstGap(due, expiresWithin).To))
 			}
 		}
 	}
@@ -182,20 +159,21 @@ func (s *stream) expire() {
 // rollUp removes what messages with the header Nats-Rollup replace.
 func (s *stream) rollUp() {
 	allows := func(c *streamConfig) bool { return c.AllowRollup && !c.DenyPurge }
-	if !s.configs.ever(since(0), allows) {
+	if !s.configs.ever(since(0), allows) && !s.imports(headerRollup) {
 		return
 	}
 	// Copies and delete markers can be roll-ups that no client sent or saw.
-	makes := s.configs.ever(always, func(c *streamConfig) bool { return c.copies() || c.MarkerTTL > 0 })
+	makes := s.configs.ever(always, func(c *streamConfig) bool { return c.Copies() || c.MarkerTTL > 0 })
+	exposed := s.exposedToRollUps()
 	for i, next := range s.entries {
-		filter, rolls := rollUpFilter(next.Get(headerRollup), next.Subject)
-		hidden := makes && next.by == nil && !slices.ContainsFunc(next.seen, func(x sighting) bool { return !x.bare })
+		filter, rolls := semantics.RollUpFilter(next.Get(headerRollup), next.Subject)
+		hidden := makes && !next.hasHeaders()
 		if !rolls && !hidden {
 			continue
 		}
 		certain := rolls && next.Subject != "" && s.configs.always(next.stored, allows)
 		for _, e := range s.entries[:i] {
-			if e.mayMatch(filter) {
+			if e.mayMatch(filter) && (rolls || exposed[e] <= next.stored.To) {
 				e.mayDisplace(next.stored, next.seq)
 			}
 			if certain && e.matches(filter) {
@@ -205,10 +183,10 @@ func (s *stream) rollUp() {
 	}
 	for _, e := range s.entries {
 		if makes {
-			e.mayRemove(since(s.open))
+			e.mayRemove(since(max(s.open, exposed[e])))
 		}
 		for _, c := range s.unplaced {
-			filter, rolls := rollUpFilter(c.Wire.Get(headerRollup), s.storedSubject(c))
+			filter, rolls := semantics.RollUpFilter(c.Wire.Get(headerRollup), s.storedSubject(c))
 			if rolls && e.stored.From <= c.latest && e.mayMatch(filter) {
 				e.mayRemove(c.window())
 			}
@@ -216,48 +194,27 @@ func (s *stream) rollUp() {
 	}
 }
 
-func rollUpFilter(header, subject string) (filter string, rolls bool) {
-	if strings.EqualFold(header, "sub") {
-		return subject, true
+// weight is what an entry counts towards a limit.
+func weight(l limit, e *entry) amount {
+	if l.Bytes {
+		return e.size
 	}
-	return "", strings.EqualFold(header, "all")
+	return bounds(1, 1)
 }
-
-// limit is one that makes a stream drop its oldest messages.
-type limit struct {
-	name    string
-	of      func(*streamConfig) int64
-	refuses func(*streamConfig) bool // new messages instead
-	weight  func(*entry) amount
-}
-
-var (
-	maxMsgs = limit{"max_msgs", func(c *streamConfig) int64 { return c.MaxMsgs }, (*streamConfig).discardsNew, one}
-
-	maxBytes = limit{"max_bytes", func(c *streamConfig) int64 { return c.MaxBytes }, (*streamConfig).discardsNew,
-		func(e *entry) amount { return e.size }}
-
-	maxPerSubject = limit{"max_msgs_per_subject", func(c *streamConfig) int64 { return c.MaxPerSubject },
-		func(c *streamConfig) bool { return c.NewPerSubject }, one}
-)
-
-func one(*entry) amount { return amount{1, 1} }
-
-func (l limit) on(c *streamConfig) bool { return l.of(c) > 0 }
 
 // loosest returns the highest value of a limit during a span, or forever if it may have been off.
 func (s *stream) loosest(l limit, during Span) (most int64) {
-	if !s.configs.always(during, l.on) {
+	if !s.configs.always(during, l.On) {
 		return forever
 	}
 	for _, c := range s.configs.during(during) {
-		most = max(most, l.of(c))
+		most = max(most, l.Of(c))
 	}
 	return most
 }
 
 func (s *stream) limitSubjects() {
-	if !s.configs.ever(since(0), maxPerSubject.on) {
+	if !s.configs.ever(since(0), semantics.MaxPerSubject.On) {
 		return
 	}
 	known, possible := map[string][]*entry{}, map[string][]*entry{}
@@ -272,28 +229,28 @@ func (s *stream) limitSubjects() {
 		e.mayRemove(since(0))
 	}
 	for subject := range known {
-		s.mustDisplace(known[subject], maxPerSubject)
-		s.mayDisplace(possible[subject], maxPerSubject)
+		s.mustDisplace(known[subject], semantics.MaxPerSubject)
+		s.mayDisplace(possible[subject], semantics.MaxPerSubject)
 	}
 }
 
 // mustDisplace notes which entries a limit has certainly removed when each one is stored.
 func (s *stream) mustDisplace(entries []*entry, l limit) {
-	if !s.configs.ever(since(0), l.on) {
+	if !s.configs.ever(since(0), l.On) {
 		return
 	}
 	oldest := 0 // that the limit may have left
 	for i, next := range entries {
 		room := s.loosest(l, next.stored)
-		if s.configs.ever(next.stored, l.refuses) {
+		if s.configs.ever(next.stored, l.Refuses) {
 			continue // it need not drop anything, also after an edit has lowered it
 		}
 		for k := i; k >= oldest && room != forever; k-- {
-			if e := entries[k]; next.stored.before(e.removed) {
-				room -= l.weight(e).least
+			if e := entries[k]; next.stored.Before(e.removed) {
+				room -= weight(l, e).Least
 			}
 			for ; room < 0 && oldest <= k; oldest++ {
-				entries[oldest].gone(next.stored.To, l.name)
+				entries[oldest].gone(next.stored.To, l.Name)
 			}
 		}
 	}
@@ -302,38 +259,65 @@ func (s *stream) mustDisplace(entries []*entry, l limit) {
 // mayDisplace notes which entries a limit may remove when each one is stored, or when an edit
 // lowers the limit before the next one.
 func (s *stream) mayDisplace(entries []*entry, l limit) {
-	if !s.configs.ever(since(0), l.on) {
+	if !s.configs.ever(since(0), l.On) {
 		return
 	}
 	var present []*entry
 	for i, last := range entries {
 		present = append(slices.DeleteFunc(present, func(e *entry) bool {
-			return e.removed.before(last.stored) && e.held <= e.removed.To
+			gone := min(e.removed.To, e.expires.To)
+			return gone < last.stored.From && e.held <= gone
 		}), last)
 		newest := since(last.stored.From)
 		if i+1 < len(entries) {
 			newest.To = entries[i+1].stored.To
 		}
 		for k, v := range s.configs {
-			edited := k > 0 && newest.overlaps(Span{v.set.From, v.by.spread})
-			if !l.on(v.value) || !newest.overlaps(Span{v.set.From, v.until}) ||
-				l.refuses(v.value) && !edited && !v.value.copies() {
+			edited := k > 0 && newest.Overlaps(span(v.set.From, v.by.spread))
+			if !l.On(v.value) || !newest.Overlaps(span(v.set.From, v.until)) ||
+				l.Refuses(v.value) && !edited && !v.value.Copies() {
 				continue
 			}
-			window, room := Span{max(last.stored.From, v.set.From), last.stored.To}, l.of(v.value)
+			window, room := span(max(last.stored.From, v.set.From), last.stored.To), l.Of(v.value)
 			if edited {
 				window.To = max(window.To, v.by.spread)
 			}
+			overdue := int64(0) // the weight of the newer ones that should have expired
 			for _, e := range slices.Backward(present) {
-				if room -= l.weight(e).most; room < 0 {
+				if room -= weight(l, e).Most; room < 0 {
 					e.mayDisplace(window, last.seq)
+					e.crowded = e.crowded || room+overdue < 0
 					if window.From <= e.removed.To && (e.limited == 0 || window.From < e.limited) {
 						e.limited = window.From
 					}
 				}
+				if e.expires.From < last.stored.From {
+					overdue += weight(l, e).Most
+				}
 			}
 		}
-		last.mayRemove(since(s.open))
+	}
+	s.mayDisplaceUnseen(present, l)
+}
+
+// mayDisplaceUnseen notes which entries a limit may remove for messages that follow the last known one.
+func (s *stream) mayDisplaceUnseen(present []*entry, l limit) {
+	room := int64(forever)
+	for _, c := range s.configs.during(since(s.open)) {
+		if l.On(c) {
+			room = min(room, l.Of(c))
+		}
+	}
+	for _, c := range s.unplaced {
+		e := &entry{Message: c.Wire.Message, by: c}
+		e.Subject = s.storedSubject(c)
+		e.size = s.sizeOf(e)
+		room -= weight(l, e).Most
+	}
+	for _, e := range slices.Backward(present) {
+		if room -= weight(l, e).Most; room < 0 || s.generates() {
+			e.mayRemove(since(s.open))
+		}
 	}
 }
 

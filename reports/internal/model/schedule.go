@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/unibus/unibus/reports/history"
 )
 
 var (
@@ -84,7 +86,7 @@ func (s *stream) judgeSchedules() {
 // interrupted is a sentence if a node crashed just as a message was stored, or else "".
 func (s *stream) interrupted(e *entry) string {
 	at := e.time - s.h.Start.UnixNano()
-	if e.time == 0 || len(s.events(Span{at, at + spreads}, append([]string{"kill"}, losesCache...))) == 0 {
+	if e.time == 0 || s.lastOutage(span(at, at+spreads), history.FaultKills) < 0 {
 		return ""
 	}
 	return " A node crashed right after the first."
@@ -98,7 +100,7 @@ func (s *stream) readAll(has inventory) bool {
 			return false
 		}
 	}
-	return !s.trims() && !s.thins() && !s.configs.ever(always, (*streamConfig).consumes)
+	return !s.trims() && !s.thins() && !s.configs.ever(always, (*streamConfig).Consumes)
 }
 
 // judgeFiring judges one message of a schedule. The time is zero if that repeats.

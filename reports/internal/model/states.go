@@ -22,7 +22,7 @@ func (m *model) states() []string {
 			if c.effect != yes {
 				continue
 			}
-			if last != nil && last.overlaps(c.Span) {
+			if last != nil && last.Overlaps(c.Span) {
 				seen[last.api+" meets "+c.api] = true
 			}
 			last = c

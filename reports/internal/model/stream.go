@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"slices"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // stream is one life of a stream: from its creation to its deletion.
@@ -17,6 +19,8 @@ type stream struct {
 	// was restored, or the stream may have lost its memory. It may then have messages and consumers
 	// that its own calls do not explain.
 	inherits bool
+	before   *stream // the life before; nil for none
+	past     rupture // between the two
 	configs  timeline[streamConfig]
 	// calls are those that certainly went to this life, and strays those that may have gone to another
 	// life or stream. A stray is a copy whose effect is maybe, and its answer proves nothing.
@@ -39,13 +43,13 @@ func (s *stream) String() string { return s.title(forever) }
 
 // exists reports whether the stream certainly existed throughout a span.
 func (s *stream) exists(during Span) bool {
-	return s.created.before(during) && during.before(s.deleted)
+	return s.created.Before(during) && during.Before(s.deleted)
 }
 
 // lives returns the lives of a stream that may have existed during a span.
 func (m *model) lives(account, name string, during Span) (all []*stream) {
 	for _, s := range m.streams {
-		if s.account == account && s.name == name && s.alive.overlaps(during) {
+		if s.account == account && s.name == name && s.alive.Overlaps(during) {
 			all = append(all, s)
 		}
 	}
@@ -58,7 +62,7 @@ func (m *model) findStreams() {
 	var names []name
 	byName := map[name][]*call{}
 	for _, c := range m.calls {
-		if n := (name{c.account, c.stream}); c.stream != "" && c.api != apiPublish {
+		if n := (name{c.account, c.stream}); c.stream != "" {
 			if byName[n] == nil {
 				names = append(names, n)
 			}
@@ -91,21 +95,41 @@ type rupture struct {
 	done    int64 // when a deletion was confirmed; forever for none
 	spread  int64 // until when a node may have answered for the stream as it was before
 	amnesia bool  // the stream may begin anew without a creation
+	deletes bool  // the stream itself may be gone, and not only its messages
+	reach   int64 // it takes only what was written within this time; forever for all
 }
 
-// ruptures returns those of a stream in order, without overlaps.
-func (m *model) ruptures(calls []*call) (merged []rupture) {
-	var all []rupture
+// ruptures returns those of the stream of some calls.
+func (m *model) ruptures(calls []*call) []rupture {
+	all := m.forgettings(calls)
 	for _, c := range calls {
-		if c.api == apiDelete && c.effect != no {
-			all = append(all, rupture{c.window(), c.To, c.spread, false})
-		}
-		if c.config != nil && c.effect != no {
-			for _, during := range m.amnesias(c.config) {
-				all = append(all, rupture{during, forever, during.To, true})
-			}
+		if c.api == apiDelete && c.effect != no && !c.disproved(calls) {
+			all = append(all, rupture{c.window(), c.To, c.spread, false, true, forever})
 		}
 	}
+	return all
+}
+
+// disproved reports whether a stream has outlived an unconfirmed deletion, and no call can have created it again.
+func (c *call) disproved(calls []*call) bool {
+	i := slices.IndexFunc(calls, func(o *call) bool { return o.served() && o.From > c.spread })
+	return c.effect == maybe && i >= 0 && !slices.ContainsFunc(calls, func(o *call) bool {
+		return o.creates() && o.window().Overlaps(span(c.From, calls[i].To))
+	})
+}
+
+// creates reports whether a call may have created its stream.
+func (c *call) creates() bool {
+	return (c.api == apiCreate || c.api == apiRestore) && c.config != nil && c.effect != no
+}
+
+// served reports whether the answer shows that a node had the stream.
+func (c *call) served() bool {
+	return c.effect == yes && (c.api == apiPublish || c.api == apiInfo && c.calm)
+}
+
+// joined returns ruptures in order, without overlaps.
+func joined(all []rupture) (merged []rupture) {
 	slices.SortStableFunc(all, func(a, b rupture) int { return cmp.Compare(a.window.From, b.window.From) })
 	for _, r := range all {
 		if n := len(merged); n == 0 || merged[n-1].window.To < r.window.From {
@@ -113,7 +137,7 @@ func (m *model) ruptures(calls []*call) (merged []rupture) {
 		}
 		d := &merged[len(merged)-1]
 		d.window.To, d.done, d.spread = max(d.window.To, r.window.To), min(d.done, r.done), max(d.spread, r.spread)
-		d.amnesia = d.amnesia || r.amnesia
+		d.amnesia, d.reach = d.amnesia || r.amnesia, max(d.reach, r.reach)
 	}
 	return merged
 }
@@ -121,11 +145,11 @@ func (m *model) ruptures(calls []*call) (merged []rupture) {
 // findLives adds a life for each time between two ruptures in which the stream may have existed.
 func (m *model) findLives(calls []*call) {
 	var before *stream
-	past := rupture{window: Span{-1, -1}}
-	for _, next := range append(m.ruptures(calls), rupture{never, forever, forever, false}) {
+	past, all := rupture{window: span(-1, -1)}, m.ruptures(calls)
+	for _, next := range append(joined(all), rupture{window: never, done: forever, spread: forever}) {
 		s := &stream{model: m, account: calls[0].account, name: calls[0].stream, created: never,
-			deleted: Span{next.window.From, next.done}, over: max(next.done, next.window.To)}
-		s.findCreation(calls, past.window, next.window)
+			deleted: span(next.window.From, next.done), over: max(next.done, next.window.To), before: before, past: past}
+		s.findCreation(calls, all, next.window)
 		survives := before != nil && before.deleted.To == forever
 		if before != nil && past.amnesia && (survives || before.deleted.To >= past.window.From) {
 			s.created.From, s.inherits = past.window.From, true
@@ -135,7 +159,10 @@ func (m *model) findLives(calls []*call) {
 			if s.inherits = s.inherits || survives; survives {
 				s.created.From = past.window.From
 			}
-			s.alive = Span{s.created.From, next.spread}
+			if before != nil && before.deleted.From != past.window.From { // a deletion came first
+				s.before = nil
+			}
+			s.alive = span(s.created.From, next.spread)
 			m.streams, before = append(m.streams, s), s
 		case survives:
 			before.deleted.To, before.alive.To, before.over = next.done, next.spread, s.over
@@ -144,16 +171,21 @@ func (m *model) findLives(calls []*call) {
 	}
 }
 
-// findCreation finds when the stream was created between two ruptures, or within them.
-func (s *stream) findCreation(calls []*call, past, next Span) {
+// findCreation finds when the stream was created before the next rupture, or within it. It certainly exists
+// after an answer that shows it, unless a rupture can have deleted it since.
+func (s *stream) findCreation(calls []*call, ruptures []rupture, next Span) {
+	past := s.past.window
 	for _, c := range calls {
-		creates := c.api == apiCreate || c.api == apiRestore
-		if creates && c.config != nil && c.effect != no && c.window().overlaps(Span{past.From, next.To}) {
+		if c.creates() && c.window().Overlaps(span(past.From, next.To)) {
 			s.created.From = min(s.created.From, max(c.From, past.From))
 			s.inherits = s.inherits || c.api == apiRestore
 		}
-		if (creates || c.api == apiInfo && c.calm) && c.effect == yes && c.From > past.To && c.To < next.From {
-			s.created.To = min(s.created.To, c.To)
+		confirmed := (c.api == apiCreate || c.api == apiRestored) && c.effect == yes
+		if (confirmed || c.served()) && c.To < next.From && !slices.ContainsFunc(ruptures, func(r rupture) bool {
+			over := c.From > r.spread || confirmed && c.From > r.window.To
+			return r.deletes && r.window.From < next.From && !over && !s.spares(r, c.To)
+		}) {
+			s.created.To = min(s.created.To, max(c.To, past.To))
 		}
 	}
 }
@@ -162,11 +194,11 @@ func (s *stream) findCreation(calls []*call, past, next Span) {
 func (m *model) assign(c *call) {
 	var reached []*stream
 	for _, s := range m.streams {
-		if s.account != c.account || !s.alive.overlaps(c.window()) || s.outlived(c) {
+		if s.account != c.account || !s.alive.Overlaps(c.window()) || s.outlived(c) {
 			continue
 		}
 		if s.name == c.stream || c.stream == "" && c.effect != no &&
-			s.configs.ever(c.window(), func(x *streamConfig) bool { return x.listens(c.Key) }) {
+			s.configs.ever(c.window(), func(x *streamConfig) bool { return x.Listens(c.Key) }) {
 			reached = append(reached, s)
 		}
 	}
@@ -199,7 +231,7 @@ func (s *stream) all() []*call {
 // findConfigs makes the timeline of configurations, and reports whether it has any.
 func (s *stream) findConfigs() bool {
 	if s.inherits {
-		earlier := s.lives(s.account, s.name, Span{s.alive.From - 1, s.alive.From - 1})
+		earlier := s.lives(s.account, s.name, span(s.alive.From-1, s.alive.From-1))
 		for _, before := range earlier {
 			s.configs = append(s.configs, before.configs...)
 		}
@@ -209,8 +241,8 @@ func (s *stream) findConfigs() bool {
 			continue
 		}
 		config := c.config
-		if info, ok := answer[struct{ Config json.RawMessage }](c); ok && parseConfig(info.Config) != nil {
-			config = parseConfig(info.Config) // with what the server has filled in
+		if info, ok := answer[struct{ Config json.RawMessage }](c); ok && semantics.ParseConfig(info.Config) != nil {
+			config = semantics.ParseConfig(info.Config) // with what the server has filled in
 		}
 		s.configs.add(c, config)
 	}

@@ -355,3 +355,34 @@ func TestAJumpOfSequencesMakesFewEntries(t *testing.T) {
 		t.Errorf("%d entries; the last is %v", len(s.entries), s.entry(far))
 	}
 }
+
+// The engine names a fault "LABEL KIND[NODES]", and users choose the label.
+func TestLabelExcusesNoLoss(t *testing.T) {
+	for _, name := range []string{"fault-1-pause pause[n1]", "before-wipe pause[n1]", "no-damage pause[n1]"} {
+		s := story{&script{}}
+		s.configure(apiCreate, "")
+		s.fill("a", "b")
+		s.event("fault", name)
+		s.wait(time.Minute)
+		s.event("mark", Audit)
+		s.finds(1, "")
+		if len(Check(&s.History, Options{}).Violations) == 0 {
+			t.Errorf("%s: the lost message is not noticed", name)
+		}
+	}
+}
+
+// Package check accepts the same story.
+func TestMaxAgeEndsALongerTTL(t *testing.T) {
+	s := story{&script{}}
+	s.configure(apiCreate, `"max_age":5000000000,"allow_msg_ttl":true,`)
+	s.send("a", acked(1), headerTTL, "1h")
+	s.wait(90 * time.Second)
+	s.finds(1, "a")
+	for _, v := range Check(&s.History, Options{}).Violations {
+		if v.Rule == cameBack {
+			return
+		}
+	}
+	t.Error("the expired message is not noticed")
+}

@@ -33,11 +33,13 @@ var (
 	wrongState      = &Rule{"wrong-state", "JetStream (API): the counters in a stream's info describe its messages."}
 	wronglyAccepted = &Rule{"wrongly-accepted",
 		"JetStream (streams): a server refuses what is invalid, and what the stream's configuration forbids."}
-	wrongRefusal = &Rule{"wrong-refusal", "JetStream (API): the reason of a refusal is true."}
+	wrongRefusal  = &Rule{"wrong-refusal", "JetStream (API): the reason of a refusal is true."}
+	markerMissing = &Rule{"marker-missing",
+		"JetStream (ADR-43): a delete marker follows when the last message of a subject expires."}
 )
 
 func streamRules() []*Rule {
 	return []*Rule{ackedMissing, streamLost, sequenceReused, contentChanged, storedTwice, wrongDuplicate,
 		conditionIgnored, refusedStored, neverSent, cameBack, streamCameBack, configLost, streamStalled, sequenceOrder,
-		sequenceGap, wrongMessage, overLimit, wrongState, wronglyAccepted, wrongRefusal}
+		sequenceGap, wrongMessage, overLimit, wrongState, wronglyAccepted, wrongRefusal, markerMissing}
 }

@@ -1,34 +1,5 @@
 package model
 
-import "math"
-
-// forever is a time after the end of every record.
-const forever = math.MaxInt64
-
-// Span is the time within which something happened, in ns of the record. It cannot have happened
-// before From, and it has certainly happened by To. To is forever if it may never have.
-type Span struct{ From, To int64 }
-
-// never is the span of what certainly did not happen.
-var never = Span{forever, forever}
-
-// before reports whether s certainly happened before o can have.
-func (s Span) before(o Span) bool { return s.To < o.From }
-
-// since returns the time from t on.
-func since(t int64) Span { return Span{t, forever} }
-
-// overlaps reports whether the two have a moment in common.
-func (s Span) overlaps(o Span) bool { return s.From <= o.To && o.From <= s.To }
-
-// later returns t+d, or forever if either is.
-func later(t, d int64) int64 {
-	if t == forever || d >= forever-max(t, 0) {
-		return forever
-	}
-	return t + d
-}
-
 // version is one state of something that requests replace as a whole, such as a configuration.
 type version[T any] struct {
 	value *T
@@ -53,7 +24,7 @@ func (l *timeline[T]) add(c *call, value *T) {
 // during returns the values that may have been in force at some moment of a span.
 func (l timeline[T]) during(s Span) (values []*T) {
 	for _, v := range l {
-		if s.overlaps(Span{v.set.From, v.until}) {
+		if s.Overlaps(span(v.set.From, v.until)) {
 			values = append(values, v.value)
 		}
 	}
@@ -63,7 +34,7 @@ func (l timeline[T]) during(s Span) (values []*T) {
 // ever reports whether is may have held at some moment of a span.
 func (l timeline[T]) ever(s Span, is func(*T) bool) bool {
 	for _, v := range l {
-		if s.overlaps(Span{v.set.From, v.until}) && is(v.value) {
+		if s.Overlaps(span(v.set.From, v.until)) && is(v.value) {
 			return true
 		}
 	}

@@ -1,0 +1,44 @@
+package check
+
+import (
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
+)
+
+// CodeNotPromised is inconclusive: the configuration promises nothing, or not all, about what
+// happened in the run.
+const CodeNotPromised = "not-promised"
+
+// modelOf returns a stream with its entries, or why the record does not have enough about it.
+func modelOf(h *history.History, target string) (*ledger.Stream, error) {
+	s := ledger.New(h).Streams[target]
+	if s == nil {
+		return nil, inconclusive(CodeNoOps, "The record has no description of %s.", target)
+	}
+	return s, loadReadBacks(h, s)
+}
+
+// loadReadBacks gives a stream and its origins what was read back from them.
+func loadReadBacks(h *history.History, s *ledger.Stream) error {
+	return s.Load(func(s *ledger.Stream) (history.Drain, []history.Item, error) {
+		switch {
+		case s.First.Status != history.StreamFound && !s.App:
+			return history.Drain{}, nil, inconclusive(CodeUnanswered, "No node described %s at the start: %s", s.Target,
+				orDash(s.First.Err))
+		case !s.Exists():
+			return history.Drain{At: s.Last.At}, nil, nil
+		}
+		rb, err := drainedStream(h, s.Target)
+		return rb.drain, rb.items, err
+	})
+}
+
+func readBackOf(s *ledger.Stream) readback { return readback{s.Drain, s.Items} }
+
+// atEntry is where a witness about an entry is in the record.
+func atEntry(e *ledger.Entry) moment {
+	if e.Op != nil {
+		return atOps(e.Op)
+	}
+	return atTime(e.From)
+}

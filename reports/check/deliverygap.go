@@ -1,0 +1,86 @@
+package check
+
+import (
+	"cmp"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+const promiseFlow = "The plan: a consumer with readers does not stand still while messages wait."
+
+// DeliveryGap measures the longest time in which a consumer delivered nothing, although messages waited
+// for their first delivery.
+type DeliveryGap struct {
+	Consumers  map[string][]string `json:"consumers"`             // that had readers all the time, by their stream
+	MaxSeconds float64             `json:"max_seconds,omitempty"` // 0 means any
+}
+
+// Name implements Checker.
+func (DeliveryGap) Name() string { return "delivery-gap" }
+
+func (DeliveryGap) headline(r Result) Headline {
+	gap, _ := r.Figure("gap_s")
+	return Headline{DeliveryGap: gap}
+}
+
+func (c DeliveryGap) judge(h *history.History) (judgement, error) {
+	long := newViolation(CodeGapTooLong, promiseFlow,
+		"consumers delivered nothing for more than %g s while messages waited", c.MaxSeconds)
+	j, longest := judgement{broken: []*violation{long}, pass: "No message waited for a consumer."}, int64(0)
+	for _, target := range sortedKeys(c.Consumers) {
+		s, err := modelOf(h, target)
+		if err != nil {
+			return judgement{}, err
+		}
+		for _, name := range c.Consumers[target] {
+			m := s.Consumers[name]
+			if m == nil {
+				return judgement{}, inconclusive(CodeNoOps, "The record has no consumer %s/%s.", target, name)
+			}
+			gap := Span(m.LongestGap())
+			what := fmt.Sprintf("%s/%s delivered nothing for %.1f s while messages waited", s.Name, name, seconds(gap.length()))
+			if gap.length() > longest {
+				longest, j.pass = gap.length(), what+"."
+			}
+			if c.MaxSeconds > 0 && gap.length() > nanos(c.MaxSeconds) {
+				long.add(moment{time: gap.From, delays: []delay{overran(gap, c.MaxSeconds)}}, "%s", what)
+				long.fix = cmp.Or(long.fix, heldUp(m.Configs.Latest(), c.MaxSeconds))
+			}
+		}
+	}
+	j.doubt = tooFew(CodeNoOps, len(c.Consumers), 1, "streams have a consumer with readers")
+	j.figures = []Figure{secs("gap_s", longest)}
+	return j, nil
+}
+
+// heldUp is advice for a consumer that one lost delivery can stop for too long, or "".
+func heldUp(c *semantics.ConsumerConfig, bound float64) string {
+	if c.MaxAckPending != 1 || c.AckWait <= nanos(bound) {
+		return ""
+	}
+	return fmt.Sprintf("With max_ack_pending 1, a delivery or an ack that is lost stops the consumer for its "+
+		"ack_wait of %v. Lower ack_wait, or raise max_ack_pending.", time.Duration(c.AckWait))
+}
+
+func (c DeliveryGap) corruptions() []Corruption {
+	if c.MaxSeconds == 0 {
+		return nil
+	}
+	return []Corruption{{"delay-deliveries", Fail, CodeGapTooLong, "a delivery to a test client",
+		func(h *history.History, _ *rand.Rand) string {
+			by := h.End() + 2*nanos(c.MaxSeconds)
+			own := func(d *history.Delivery) bool {
+				return slices.Contains(c.Consumers[d.Target], d.Consumer) && !ledger.Foreign(d.Value)
+			}
+			if changeAll(&h.Deliveries, own, func(d *history.Delivery) { d.At += by }) == 0 {
+				return ""
+			}
+			return "delayed all deliveries beyond the bound"
+		}}}
+}

@@ -1,0 +1,143 @@
+package check
+
+import (
+	"cmp"
+	"errors"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// Trimmed lets a checker that knows neither limits nor operator actions judge a stream that has them.
+// A write that one of them may have removed counts as one with an unknown outcome. A limit that the run
+// did not reach changes nothing.
+type Trimmed struct {
+	Stream string `json:"stream"` // as in Metadata.Target
+	Check  Spec   `json:"check"`
+}
+
+// Name implements Checker.
+func (Trimmed) Name() string { return "trimmed" }
+
+func (c Trimmed) headline(r Result) Headline { return c.Check.Headline(r) }
+
+func (c Trimmed) judge(h *history.History) (judgement, error) {
+	inner, view, err := c.unwrap(h)
+	if err != nil {
+		return judgement{}, err
+	}
+	j, err := inner.judge(view)
+	if few := (*insufficient)(nil); view != h && errors.As(j.doubt, &few) && few.short > 0 {
+		j.doubt = nil // the removals have taken the evidence
+	}
+	return j, err
+}
+
+// corruptions are applied to the history that the inner checker gets, see [RunSelfTests].
+func (c Trimmed) corruptions() []Corruption {
+	inner, err := c.Check.checker()
+	if err != nil {
+		return nil
+	}
+	return inner.corruptions()
+}
+
+// unwrap returns the inner checker, and the history as it must see it.
+func (c Trimmed) unwrap(h *history.History) (Checker, *history.History, error) {
+	inner, err := c.Check.checker()
+	if err != nil {
+		return nil, nil, inconclusive(CodeBadParams, "%v.", err)
+	}
+	s := ledger.New(h).Streams[c.Stream]
+	if s == nil {
+		return nil, nil, inconclusive(CodeNotPromised, "The record has no configuration of %s.", c.Stream)
+	}
+	if err := loadReadBacks(h, s); err != nil {
+		return nil, nil, err
+	}
+	view := *h
+	excuse := func(mayBeGone func(*ledger.Entry) bool) int {
+		view.Ops = h.Ops
+		return changeAll(&view.Ops, func(op *history.Op) bool {
+			return acked(op, cmp.Or(s.Bucket, s.Target), writes...) && slices.ContainsFunc(s.ByValue[op.Value], mayBeGone)
+		}, timeOut)
+	}
+	rb, err := drained(h, cmp.Or(s.Bucket, s.Target))
+	if err != nil {
+		return nil, nil, err
+	}
+	if _, ok := inner.(Deduplication); ok {
+		rb.replace(&view, withRemoved(s))
+		return inner, &view, nil
+	}
+	if excuse(func(e *ledger.Entry) bool { return e.MayBeTrimmed(rb.drain.At) }) == 0 {
+		return inner, h, nil
+	}
+	switch inner.(type) {
+	case KVLinearizable:
+		view.Ops = withoutAbsences(s)
+	case KVDurable: // the revisions that replaced one may be gone too
+		excuse(func(e *ledger.Entry) bool { return e.Kept <= rb.drain.At })
+	case WorkQueue: // a delivery would show that the job was stored
+		gone := func(e *ledger.Entry) bool { return !e.Present && e.MayBeTrimmed(rb.drain.At) && !s.LeftBehind(e) }
+		excuse(gone)
+		view.Deliveries = without(h.Deliveries, func(d history.Delivery) bool {
+			return d.Target == s.Target && slices.ContainsFunc(s.ByValue[d.Value], gone)
+		})
+	case KeyRemoval:
+	case DeliveryTimes, StaleReads, Consumers: // they demand no message that is gone
+		view.Ops = h.Ops
+	default:
+		return nil, nil, inconclusive(CodeNotPromised, "%s has removed messages that %s needs.", c.Stream, inner.Name())
+	}
+	if s.Configs.Latest().MarkerTTL > 0 { // no client wrote the markers
+		rb.replace(&view, without(rb.items, func(it history.Item) bool { return it.Del }))
+		view.Deliveries = without(view.Deliveries, func(d history.Delivery) bool {
+			return d.Kind == kindWatch && d.Value == ""
+		})
+	}
+	return inner, &view, nil
+}
+
+// withRemoved returns what was read back, and the messages that the stream may have removed.
+func withRemoved(s *ledger.Stream) (items []history.Item) {
+	for _, e := range s.Entries {
+		if e.Present || e.Seq != 0 && !s.MustHold(e) {
+			items = append(items, history.Item{Target: s.Target, Seq: e.Seq, Key: e.Subject, Value: e.Value})
+		}
+	}
+	return slices.CompactFunc(items, func(a, b history.Item) bool { return a.Seq == b.Seq })
+}
+
+// withoutAbsences returns the operations without those that found a key absent while it may have been.
+// A creation at such a time becomes a put.
+func withoutAbsences(s *ledger.Stream) (ops []history.Op) {
+	absent := map[string]semantics.Spans{} // by key
+	for _, e := range s.Entries {
+		times := absent[e.Subject]
+		for i := len(times) - 1; i >= 0 && e.Op != nil && e.Seq != 0 && times[i].To == semantics.Forever; i-- {
+			times[i].To = e.To
+		}
+		if e.Op != nil && e.Trimmed < semantics.Forever {
+			absent[e.Subject] = append(times, semantics.Since(e.Trimmed))
+		}
+	}
+	for subject, times := range absent {
+		absent[subject] = slices.DeleteFunc(times, func(t semantics.Span) bool { return t.To < t.From }).Merged()
+	}
+	for _, op := range s.History.Ops {
+		mayLack := op.Target == s.Bucket &&
+			absent["$KV."+s.Bucket+"."+op.Key].Overlap(semantics.Between(op.Invoke, cmp.Or(op.Complete, semantics.Forever)))
+		switch {
+		case !mayLack:
+		case op.Err == errConflict, op.Kind == history.Get && op.Seq == 0:
+			continue
+		case op.Kind == history.Create:
+			op.Kind = history.Put
+		}
+		ops = append(ops, op)
+	}
+	return ops
+}

@@ -1,0 +1,348 @@
+package ledger
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// InTransit is how long a delivery may take, and how much deliveries to different clients may
+// overtake each other.
+const InTransit = int64(3 * time.Second)
+
+// stalled is how long a consumer with a backlog must deliver nothing to count as stuck. Clients
+// wait longer than that.
+const stalled = int64(20 * time.Second)
+
+// Consumer is one consumer of a [Stream].
+type Consumer struct {
+	Stream  *Stream
+	name    string
+	Read    bool // by test clients alone
+	Configs timeline[consumerConfig]
+	created int64                  // when an operator action last created it; 0 for never
+	born    int64                  // it was not created before this time
+	rival   int64                  // until then an earlier consumer of its name may have delivered
+	State   *history.ConsumerState // at the end; nil if it did not exist
+	End     int64                  // when the clients gave up waiting for messages
+
+	Deliveries []Delivered // in order of arrival
+	ByEntry    map[*Entry][]*history.Delivery
+	ByValue    map[string]bool
+	passed     map[*Entry]Span // for one that did not arrive: when the consumer went past it
+
+	asked           bool              // the application has made a request about it
+	refused         int64             // when a test client last left a message to come again
+	answers         map[*Entry]answer // nil stands for the messages that the record does not name
+	arrivals        []int64
+	lowest, highest uint64 // the sequences that arrived
+	settledTo       uint64 // the highest sequence that was settled
+}
+
+// Delivered is a delivery with its message, which is nil if the record does not show which it is.
+type Delivered struct {
+	*history.Delivery
+	Entry *Entry
+}
+
+func stateOf(o Description, name string) *history.ConsumerState {
+	if i := slices.IndexFunc(o.Consumers, func(c history.ConsumerState) bool { return c.Name == name }); i >= 0 {
+		return &o.Consumers[i]
+	}
+	return nil
+}
+
+// consumer returns the one with a name. It has no configuration if the record has none.
+func (s *Stream) consumer(name string) *Consumer {
+	if c := s.Consumers[name]; c != nil {
+		return c
+	}
+	c := &Consumer{Stream: s, name: name, Read: slices.Contains(s.Read, name), State: stateOf(s.Last, name),
+		End: s.Last.At, answers: map[*Entry]answer{}}
+	s.Consumers[name] = c
+	start := s.First
+	if twin := s.Streams[s.Name]; s.App && twin != nil && !twin.App {
+		start = twin.First
+	} else if s.App { // it was described only at the end
+		start = Description{}
+	}
+	first := cmp.Or(stateOf(start, name), &history.ConsumerState{})
+	c.Configs.replace(Span{}, parseConsumer(first.Config))
+	for _, change := range inOrder(s.changes, s.ofConsumers[name]) {
+		switch effect := s.effect(change); {
+		case change.Consumer == name || change.Consumer == "" && change.Kind == history.ChangeDeleted:
+			if change.Kind == history.ChangeCreated {
+				if s.App && s.prompt(change) { // the application may rely on it at once
+					effect.To = change.To
+				}
+				c.created, c.born, c.rival = effect.To, effect.From, min(c.Configs.lastExisted(), effect.To)
+			}
+			c.Configs.replace(effect, parseConsumer(change.After))
+		case change.Consumer == "" && change.Kind == history.ChangeRestored:
+			if c.State == nil {
+				effect.To = forever // the backup may have lacked consumers
+			}
+			c.restore(change.BackupAt, effect)
+		}
+	}
+	if c.State != nil && !c.Configs.Ever(since(0), AnyConfig) { // another client has created it
+		c.Configs.replace(since(0), cmp.Or(parseConsumer(c.State.Config), &consumerConfig{}))
+	}
+	return c
+}
+
+// restore brings back the versions that a backup may have.
+func (c *Consumer) restore(backup int64, effect Span) {
+	for _, v := range slices.Clone(c.Configs) {
+		if v.Has(backup) {
+			c.Configs.replace(effect, v.config)
+			effect.To = forever
+		}
+	}
+	c.created, c.born = 0, 0
+}
+
+// Load finds the deliveries. The stream must have its entries.
+func (c *Consumer) Load() {
+	if c.ByEntry != nil {
+		return
+	}
+	s := c.Stream
+	c.ByEntry, c.ByValue, c.passed = map[*Entry][]*history.Delivery{}, map[string]bool{}, map[*Entry]Span{}
+	for i := range s.History.Deliveries {
+		if d := &s.History.Deliveries[i]; d.Target == s.Target && consumerOf(d) == c.name {
+			it := s.item(d.Seq) // a delivery without its payload may lack a value
+			c.Deliveries = append(c.Deliveries, Delivered{d, s.bySeq[placement{cmp.Or(d.Value, it.Value), d.Seq}]})
+		}
+	}
+	slices.SortStableFunc(c.Deliveries, func(a, b Delivered) int { return cmp.Compare(a.At, b.At) })
+	for _, d := range c.Deliveries {
+		if d.Entry != nil {
+			c.ByEntry[d.Entry], c.ByValue[d.Entry.Value] = append(c.ByEntry[d.Entry], d.Delivery), true
+		}
+	}
+	c.findPassed()
+}
+
+// findPassed puts each entry that did not arrive between the first deliveries of its neighbours.
+func (c *Consumer) findPassed() {
+	var waiting []*Entry
+	var from int64
+	pass := func(to int64) {
+		for _, e := range waiting {
+			c.passed[e] = span(min(max(cmp.Or(from, to), e.From), to)-InTransit, max(from, to))
+		}
+		waiting, from = nil, to
+	}
+	for _, e := range c.Stream.Entries {
+		switch ds := c.ByEntry[e]; {
+		case len(ds) == 0:
+			waiting = append(waiting, e)
+		case ds[0].Count <= 1 && c.Stream.ordered(e):
+			pass(ds[0].At)
+		}
+	}
+	pass(c.End)
+}
+
+// MayWant reports whether the consumer may have selected a subject at some time of a span.
+func (c *Consumer) MayWant(subject string, during Span) bool {
+	return c.Configs.Ever(during, func(cfg *consumerConfig) bool { return cfg.MaySelect(subject) })
+}
+
+// Wants reports whether the consumer certainly selected an entry, from when it was stored until a
+// time.
+func (c *Consumer) Wants(e *Entry, until int64) bool {
+	s, from := c.Stream, e.From
+	if policy := c.Configs.Latest().DeliverPolicy; e.From <= c.created && c.created < until &&
+		(policy == "all" || policy == "by_start_sequence") && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
+		from = c.created + 1 // a new consumer begins with what the stream has
+	}
+	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
+		return cfg.Selects(e.Subject) && max(e.Seq, e.floor) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
+	})
+}
+
+// Owes reports whether the consumer had to deliver an entry that did not arrive. A message that is
+// lost on its way during a fault is owed only if the consumer must deliver it again.
+func (c *Consumer) Owes(e *Entry) bool {
+	s, passed := c.Stream, c.passed[e]
+	late := e.To > c.End && e.Seq > s.Last.Last // it was stored after the last look at the consumer
+	if !e.Sure || late || Foreign(e.Value) && c.Configs.Latest().HeadersOnly && !e.Present {
+		return false
+	}
+	unfinished := c.Unfinished() != ""
+	if (!unfinished || c.State != nil && 0 < e.Seq && e.Seq <= c.State.AckFloor) &&
+		e.Kept > c.End && c.Wants(e, c.End) && c.Repeats(e) {
+		return true
+	}
+	return c.leftBehind(e) || !unfinished && c.offered(e, passed)
+}
+
+// offered reports whether an entry was there for the consumer during a span without trouble.
+func (c *Consumer) offered(e *Entry, during Span) bool {
+	return e.Kept > during.To && c.Wants(e, during.To) && !c.Stream.Troubled(during)
+}
+
+// leftBehind reports whether the consumer delivered later messages at a time when an entry that did not
+// arrive had to come first. It does not matter that a limit has removed the entry since.
+func (c *Consumer) leftBehind(e *Entry) bool {
+	passed, missing := c.passed[e]
+	if !missing || passed.To >= c.End {
+		return false
+	}
+	if c.offered(e, passed) {
+		return true
+	}
+	// A fault may have cost the delivery. Its repetition comes before new messages.
+	var wait int64
+	for _, v := range c.Configs.since(e.From) {
+		_, most := v.config.Waits()
+		wait = max(wait, most)
+	}
+	calm := c.Stream.trouble.FirstGap(passed.To, later(wait, InTransit))
+	i := sort.Search(len(c.Deliveries), func(i int) bool { return c.Deliveries[i].At > calm.To })
+	for _, d := range c.Deliveries[i:] {
+		if d.Count == 1 && c.sentAfter(d) > calm.To {
+			return c.Repeats(e) && c.offered(e, span(calm.From, d.At+InTransit))
+		}
+	}
+	return false
+}
+
+// LeftBehind reports whether a consumer never delivered an entry, and went on while the stream had to
+// hold it.
+func (s *Stream) LeftBehind(e *Entry) bool {
+	for _, c := range s.Consumers {
+		c.Load()
+		if e.Sure && c.watched() && c.answers[e].arrived == 0 && !c.ByValue[e.Value] && c.leftBehind(e) {
+			return true
+		}
+	}
+	return false
+}
+
+// Repeats reports whether the consumer delivers an entry more often than faults can have lost it.
+func (c *Consumer) Repeats(e *Entry) bool {
+	return c.Configs.Always(since(max(e.From, c.created+1)), func(cfg *consumerConfig) bool { return c.repeats(cfg, e) })
+}
+
+func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
+	if cfg.AckPolicy != semantics.AckExplicit || !c.remembers(cfg, e) {
+		return false
+	}
+	wait, _ := cfg.Waits()
+	lost := int64(0)
+	for _, t := range c.Stream.trouble.Spans {
+		if t.To >= e.From {
+			lost += 1 + (min(t.To, c.End)-max(t.From, e.From))/wait
+		}
+	}
+	return cfg.MaxDeliver <= 0 || int64(cfg.MaxDeliver) > lost
+}
+
+// remembers reports whether no crash can make the consumer begin anew behind an entry.
+func (c *Consumer) remembers(cfg *consumerConfig, e *Entry) bool {
+	return c.durable(cfg) || cfg.DeliverPolicy == semantics.DeliverAll || !c.Stream.Troubled(since(e.From))
+}
+
+// durable reports whether the consumer's state outlasts the crash of a node.
+func (c *Consumer) durable(cfg *consumerConfig) bool {
+	return !cfg.Memory && cfg.Replicas != 1 &&
+		!c.Stream.Configs.Ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
+}
+
+// Unfinished returns why the consumer need not have delivered everything at the end, or "".
+func (c *Consumer) Unfinished() string {
+	cfg, trouble := c.Configs.Latest(), c.Stream.trouble.Spans
+	_, wait := cfg.Waits()
+	switch n := len(c.Deliveries); {
+	case c.State == nil && cfg.Inactive > 0 && c.Configs.Always(since(c.End), AnyConfig):
+		return "the server has deleted it after its inactive_threshold"
+	case c.State == nil:
+	case c.State.Paused:
+		return "it was paused at the end"
+	case c.State.Pending > 0 && n > 0 && c.End-c.Deliveries[n-1].At < stalled:
+		return "it was still delivering when the time was up"
+	case c.State.AckPending > 0 && c.refusedSince(c.End-wait-stalled),
+		c.State.AckPending > 0 && len(trouble) > 0 && trouble[len(trouble)-1].To < forever &&
+			later(trouble[len(trouble)-1].To, wait) > c.End:
+		return "its ack_wait was not over when the time was up"
+	}
+	return ""
+}
+
+// done returns when the consumer certainly was done with an entry; forever for never.
+func (c *Consumer) done(e *Entry) int64 {
+	c.Load()
+	cfg := c.Configs.Latest()
+	for _, d := range slices.Backward(c.ByEntry[e]) {
+		_, undone := c.Stream.restoredAfter(d.At)
+		switch {
+		case undone || cfg.MaxDeliver > 0 && d.Count >= uint64(cfg.MaxDeliver) && d.Acked-d.At >= c.shortestWait():
+			return forever // the consumer may have given it up before the ack
+		case cfg.AckPolicy == semantics.AckNone:
+			return d.At
+		case d.Ack == history.OK && d.Said != history.SaidNak:
+			return d.Acked
+		}
+	}
+	return forever
+}
+
+func (c *Consumer) shortestWait() int64 {
+	least, _ := c.Configs.Latest().Waits()
+	return least / 2
+}
+
+// LostConfig reports whether the consumer can have only one configuration at the end, and has
+// another one. Its replicas follow those of the stream.
+func (c *Consumer) LostConfig() bool {
+	has := parseConsumer(c.State.Config)
+	given := without(c.Configs, func(v version[consumerConfig]) bool { return v.To < c.End })
+	if has == nil || len(given) != 1 || given[0].config == nil {
+		return false
+	}
+	promises := func(c *consumerConfig) string {
+		return fmt.Sprintln(c.DeliverPolicy, c.StartSeq, c.StartTime, c.AckPolicy, c.AckWait, c.BackOff, c.MaxDeliver,
+			c.MaxAckPending, c.Filter, c.Filters, c.HeadersOnly, c.Inactive, c.Memory)
+	}
+	return promises(has) != promises(given[0].config)
+}
+
+// refusedSince reports whether a reader has left a message to come again, from a time on.
+func (c *Consumer) refusedSince(t int64) bool { return c.refused > 0 && c.refused >= t }
+
+// MayHaveExpired reports whether the consumer may have been without a reader for its
+// inactive_threshold. A reader counts while it holds a message within its ack_wait.
+func (c *Consumer) MayHaveExpired() bool {
+	s, threshold := c.Stream, int64(forever)
+	for _, v := range c.Configs.since(0) {
+		threshold = min(threshold, cmp.Or(v.config.Inactive, forever))
+	}
+	last := Delivered{Delivery: &history.Delivery{}}
+	if n := len(c.Deliveries); n > 0 {
+		last = c.Deliveries[n-1]
+	}
+	for _, e := range s.History.Events {
+		if e.Kind != history.ConsumerMissed || e.Name != s.Target+"/"+c.name {
+			continue
+		}
+		heard, _ := e.Data["heard"].(float64)
+		busy, _ := e.Data["busy"].(float64)
+		used := int64(heard)
+		if cfg := c.Configs.Latest(); cfg.AwaitsAcks() && last.Entry != nil {
+			wait, _ := cfg.Waits()
+			used = max(used, min(int64(busy), used+wait, last.Entry.Kept))
+		}
+		if e.At < later(used-semantics.ClockSlack, threshold) && !s.Troubled(span(int64(heard), e.At)) {
+			return false
+		}
+	}
+	return later(max(c.born, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
+}

@@ -1,0 +1,93 @@
+package ledger
+
+import (
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file says which deliveries a consumer must not make.
+
+// Kinds of deliveries from durable consumers.
+const kindPull, kindPush = "pull", "push"
+
+// BeforeStart reports whether a delivery is of a message that the stream had when the consumer was
+// created, and that its deliver policy skips. Later messages are not judged: given a start beyond
+// the end of the stream, a server may begin with the next message.
+func (c *Consumer) BeforeStart(d Delivered) bool {
+	s, e, cfg := c.Stream, d.Entry, c.Configs.Latest()
+	if e == nil || e.To >= c.born || c.sentAfter(d) < c.rival {
+		return false
+	}
+	return cfg.DeliverPolicy == "new" || e.Seq < cfg.StartSeq || s.before(e.To, cfg.StartTime)
+}
+
+// sentAfter returns a time before which the server had not sent a delivery.
+func (c *Consumer) sentAfter(d Delivered) int64 {
+	if d.Kind != kindPush {
+		return d.Asked
+	}
+	t := d.Asked - InTransit
+	for _, trouble := range slices.Backward(c.Stream.trouble.Spans) {
+		if trouble.Overlaps(span(t, d.At)) { // it may have held the message up
+			t = min(t, trouble.From-InTransit)
+		}
+	}
+	return max(t, 0)
+}
+
+// Allows reports whether max_deliver allows so many deliveries.
+func Allows(c *consumerConfig, deliveries uint64) bool {
+	return c.MaxDeliver <= 0 || deliveries <= uint64(c.MaxDeliver)
+}
+
+// ArrivedTooOften counts the arrivals itself, as long as nothing disturbs the server's count. Each
+// subscriber of a push consumer may get the same delivery.
+func (c *Consumer) ArrivedTooOften(d Delivered) bool {
+	all := c.ByEntry[d.Entry]
+	if len(all) < 2 {
+		return false
+	}
+	n, during := uint64(0), span(d.At, d.At)
+	for _, o := range all {
+		if o.At <= d.At && (d.Kind != kindPush || o.Client == d.Client) && !c.Stream.Troubled(span(o.At-InTransit, d.At)) {
+			n, during.From = n+1, min(during.From, o.At)
+		}
+	}
+	return c.Configs.Always(during, func(cfg *consumerConfig) bool { return !Allows(cfg, n) })
+}
+
+// AckedBefore reports whether the same consumer had confirmed an ack of the message before it sent
+// the delivery.
+func (c *Consumer) AckedBefore(d Delivered) bool {
+	return slices.ContainsFunc(c.ByEntry[d.Entry], func(first *history.Delivery) bool {
+		between := span(first.At, d.At)
+		return first.Ack == history.OK && first.Said != history.SaidNak && first.Acked < c.sentAfter(d) &&
+			c.Configs.Always(between, func(cfg *consumerConfig) bool { return c.durable(cfg) || !c.Stream.Troubled(between) })
+	})
+}
+
+// TooEarly reports whether a delivery repeats an unanswered one before ack_wait or the backoff is over.
+func (c *Consumer) TooEarly(d Delivered) bool {
+	all := c.ByEntry[d.Entry]
+	return slices.ContainsFunc(all, func(first *history.Delivery) bool {
+		between := span(first.Asked, d.At)
+		return first.Count+1 == d.Count && first.Count > 0 && first.Kind != kindPush && first.Ack == history.Failed &&
+			first.Said == "" && !c.Stream.Troubled(between) && c.Configs.Always(between, func(cfg *consumerConfig) bool {
+			return d.At+semantics.ClockSlack < first.Asked+cfg.Wait(first.Count)
+		})
+	})
+}
+
+// Abandoned reports whether the consumer had to deliver an entry once more, and never did.
+func (c *Consumer) Abandoned(e *Entry) bool {
+	all := c.ByEntry[e]
+	if len(all) == 0 || c.mayBeDone(e) || c.State == nil || e.Kept <= c.End || c.Unfinished() != "" {
+		return false
+	}
+	last, cfg := all[len(all)-1], c.Configs.Latest()
+	// A delivery that is lost on its way counts towards max_deliver. A pull that just expires loses one too.
+	left := !cfg.GivesUp() || last.Count+1 < uint64(cfg.MaxDeliver) && !c.Stream.Troubled(since(last.At))
+	return left && c.Wants(e, c.End) && c.Repeats(e)
+}

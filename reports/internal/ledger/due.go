@@ -1,0 +1,98 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file says when a message must be gone.
+
+// RemovalGrace is how long a message may stay in its stream after its last ack.
+const RemovalGrace = 2 * time.Second
+
+// Deleted reports whether an entry was in the stream when that was deleted, and no backup brought
+// it back.
+func (s *Stream) Deleted(e *Entry) bool {
+	restored := slices.ContainsFunc(s.changes, func(c history.Change) bool {
+		unsure := !s.prompt(c) // a fault may have cost the answer that has LastSeq
+		return c.Kind == history.ChangeRestored && c.To >= e.From && (unsure || e.Seq <= c.LastSeq)
+	})
+	return e.Link == nil && e.Once && !restored && slices.ContainsFunc(s.changes, func(c history.Change) bool {
+		return c.Kind == history.ChangeDeleted && c.Seen && e.To < c.From
+	})
+}
+
+// Purged reports whether a purge of the last stream of its name has removed an entry.
+func (s *Stream) Purged(e *Entry) bool {
+	resets := s.resets()
+	for c := range s.purged.of(e) {
+		if c.Seen && e.Seq <= c.SureSeq && e.Subject != "" && c.Removes(e.Seq, e.Subject) && e.Epoch == len(resets) &&
+			(len(resets) == 0 || resets[len(resets)-1].To < c.To) {
+			return true
+		}
+	}
+	return false
+}
+
+// Consumed reports whether every consumer that may hold an entry was done with it well before the
+// stream was read back.
+func (s *Stream) Consumed(e *Entry) bool {
+	during, by := since(e.From), s.Drain.At-int64(RemovalGrace)
+	retention := s.Configs.Latest().Retention
+	if !s.Configs.Always(during, func(c *streamConfig) bool { return c.Consumes() && c.Retention == retention }) {
+		return false
+	}
+	acked, held := false, s.Shared || e.To > by || s.CopiedAway(e.Subject)
+	for _, c := range s.Consumers {
+		done := c.Read && c.done(e) <= by
+		acked = acked || done && c.Wants(e, c.done(e))
+		// The deletion of a consumer releases its messages. An edit of its filters need not.
+		held = held || !done && c.State != nil && c.MayWant(e.Subject, during)
+	}
+	return retention == semantics.WorkQueue && acked || retention == semantics.Interest && !held
+}
+
+// Overdue reports whether an entry must have expired by a time.
+func (s *Stream) Overdue(e *Entry, at int64) bool {
+	grace, clocks := span(at-int64(semantics.ExpiryGrace), at), s.trouble.Clocks
+	if clocks.To > 0 && at >= clocks.From || s.Troubled(grace) { // a wrong timestamp holds up later messages too
+		return false
+	}
+	return s.Configs.Always(grace, func(c *streamConfig) bool {
+		ownTTL := e.Op == nil && c.AllowTTL // the record does not have it
+		return !ownTTL && later(e.To, c.Life(e.ttl).Most) < grace.From
+	})
+}
+
+// expired returns a time by which an entry has certainly expired, or forever.
+func (s *Stream) expired(e *Entry) int64 {
+	due := later(e.To, s.Configs.Latest().Life(e.ttl).Most)
+	if at := s.trouble.FirstGap(later(due, 1), int64(semantics.ExpiryGrace)).To; at < forever && s.Overdue(e, at) {
+		return at
+	}
+	return forever
+}
+
+// released returns a time by which its consumers have certainly removed an entry, or forever. After an
+// ack in a troubled time that may take minutes.
+func (s *Stream) released(e *Entry) int64 {
+	during, done := since(e.From), e.To
+	if !s.Configs.Always(during, (*streamConfig).Consumes) || s.CopiedAway(e.Subject) {
+		return forever
+	}
+	taken := s.Configs.Latest().Retention == semantics.Interest
+	for _, c := range s.Consumers {
+		if c.MayWant(e.Subject, during) {
+			taken, done = true, max(done, cmp.Or(c.answers[e].acked, forever))
+		}
+	}
+	by := later(done, int64(RemovalGrace))
+	if !taken || s.Troubled(span(e.From, by)) {
+		return forever
+	}
+	return by
+}

@@ -1,0 +1,195 @@
+package ledger
+
+import (
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+const (
+	// copyLag is how long an undisturbed mirror or source may take to copy a message.
+	copyLag = int64(5 * time.Second)
+	// copyRetry is how long it may take to connect again after a fault. nats-server backs off that
+	// long.
+	copyRetry = int64(2 * time.Minute)
+	// copyHeader is more than the bytes that a source adds to a message.
+	copyHeader = 512
+)
+
+// Link is the mirror, or one source, of a stream.
+type Link struct {
+	semantics.Source
+	Origin *Stream // nil for a stream that the record lacks
+	circle bool    // from copies this stream, too
+	// Messages that the origin stored from the time lapses on need not be copied, for the reason why.
+	lapses int64
+	Why    string
+}
+
+func originKey(src semantics.Source) string { return history.OriginKey(src.Name, src.External.API) }
+
+// same reports whether a source copies the same messages as the link.
+func (l *Link) same(src semantics.Source) bool {
+	return originKey(l.Source) == originKey(src) && l.Filter == src.Filter && slices.Equal(l.Transforms, src.Transforms)
+}
+
+// addCopied adds an entry for each message that a link may have copied.
+func (s *Stream) addCopied(read Reader) error {
+	for _, v := range s.Configs {
+		if v.config == nil {
+			continue
+		}
+		for _, src := range v.config.Origins() {
+			if !slices.ContainsFunc(s.Links, func(l *Link) bool { return l.same(src) }) {
+				s.Links = append(s.Links, &Link{Source: src, Origin: s.Streams[s.Origins[originKey(src)]], lapses: forever})
+			}
+		}
+	}
+	for _, l := range s.Links {
+		if l.Origin == nil {
+			l.Why = fmt.Sprintf("the run has no stream %s where %s looks for it", l.Name, s.Target)
+			continue
+		}
+		l.circle = l.Origin.reaches(s, len(s.Streams))
+		if err := l.Origin.Load(read); err != nil {
+			return err
+		}
+		l.findLapse(s.Configs.Latest().Mirror != nil)
+		for rank, o := range slices.Clone(l.Origin.Entries) {
+			s.addCopy(l, o, rank)
+		}
+	}
+	for _, same := range s.ByValue {
+		for i, e := range same { // deduplication may drop all but one, and no client can tell which
+			if e.Link != nil && len(same) > 1 {
+				e.Sure, e.Rank = e.Sure && i == 0, -1
+			}
+		}
+	}
+	return nil
+}
+
+// reaches reports whether the stream copies another one, over at most so many links.
+func (s *Stream) reaches(to *Stream, hops int) bool {
+	for _, src := range s.Configs.Latest().Origins() {
+		if from := s.Streams[s.Origins[originKey(src)]]; from == to || from != nil && hops > 0 && from.reaches(to, hops-1) {
+			return true
+		}
+	}
+	return false
+}
+
+// findLapse looks for a change of the origin that a copy cannot follow.
+func (l *Link) findLapse(mirror bool) {
+	for _, c := range l.Origin.changes {
+		switch {
+		case c.Kind == history.ChangeRestored:
+			l.Why = "was restored, and gives out sequences that were copied before"
+		case c.Kind != history.ChangeCreated:
+			continue
+		case mirror:
+			l.Why = "was created again, and a mirror cannot go back to its first sequence"
+		case l.Origin.Configs.Latest().Retention == semantics.Interest:
+			l.Why = "was created again, and drops messages until the source shows its interest"
+		default:
+			continue
+		}
+		l.lapses, l.Why = c.From, l.Origin.Target+" "+l.Why
+		return
+	}
+}
+
+func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
+	subject, copied := l.Selects(o.Subject)
+	if o.Subject == "" { // a filter may or may not select it
+		subject, copied = "", l.Filter == "" && len(l.Transforms) == 0
+	} else if !copied {
+		return
+	}
+	if !l.Origin.ordered(o) {
+		rank = -1
+	}
+	_, restored := l.Origin.restoredAfter(o.From)
+	s.add(&Entry{Span: since(o.From), Value: o.Value, Subject: s.Stores(subject, since(o.From)), ttl: o.ttl, Op: o.Op,
+		Once: o.Once && !restored && !l.circle, Sure: copied && s.mustCopy(l, o), Link: l, Origin: o, Rank: rank,
+		bytes: s.grown(o.bytes, true)})
+}
+
+// owedFrom returns since when a link had to exist to get a message. One that names its start also
+// gets what the origin had before an edit added the link.
+func (s *Stream) owedFrom(l *Link, o *Entry) int64 {
+	from := o.From
+	if l.StartSeq == 0 && l.StartTime == "" || !o.Present {
+		return from
+	}
+	for _, v := range s.Configs {
+		if v.config != nil && v.To < forever && !slices.ContainsFunc(v.config.Origins(), l.same) {
+			from = max(from, v.To+1)
+		}
+	}
+	return from
+}
+
+// mustCopy reports whether a link had to copy a message that its filters select.
+func (s *Stream) mustCopy(l *Link, o *Entry) bool {
+	start, _ := time.Parse(time.RFC3339, l.StartTime) // it is zero for none
+	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapses {
+		return false
+	}
+	if s.App && !o.Present && !l.Origin.waitsForCopy(o) { // the record does not have since when the copy exists
+		return false
+	}
+	refuses := func(c *streamConfig) bool {
+		return !slices.ContainsFunc(c.Origins(), l.same) ||
+			c.MaxMsgSize > 0 && (o.Op == nil || o.Op.Bytes == 0 || int64(o.Op.Bytes+copyHeader) > c.MaxMsgSize)
+	}
+	if s.Configs.Ever(since(s.owedFrom(l, o)), refuses) || l.circle && o.Origin != nil {
+		return false
+	}
+	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effect(c).To >= o.From }) {
+		return o.Present && l.lapses == forever // the new stream begins with what the origin has then
+	}
+	return o.Kept > s.Drain.At || o.Kept-o.To > copyLag && !s.Troubled(span(o.From-copyRetry, o.To+copyLag))
+}
+
+// CopiedAway reports whether another stream may copy a subject from this one.
+func (s *Stream) CopiedAway(subject string) bool {
+	for _, to := range s.Streams {
+		if to.Configs.Ever(since(0), func(c *streamConfig) bool {
+			return slices.ContainsFunc(c.Origins(), func(src semantics.Source) bool {
+				_, copied := src.Selects(subject)
+				return s.isReadAs(to.Origins[originKey(src)]) && (copied || subject == "")
+			})
+		}) {
+			return true
+		}
+	}
+	return false
+}
+
+// Lacks reports whether the stream must have a copy of a message, and has none.
+func (s *Stream) Lacks(e *Entry) bool {
+	return e.Link != nil && !s.holds(e.Value) && s.MustHold(e)
+}
+
+// ProvablyCopied reports whether the model would demand an entry and its subject, had no client
+// seen it.
+func (s *Stream) ProvablyCopied(e *Entry) bool {
+	subject, copied := e.Link.Selects(e.Origin.Subject)
+	limited := func(c *streamConfig) bool { return c.Consumes() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
+	return copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != "" && s.mustCopy(e.Link, e.Origin) &&
+		s.MustHold(e) && !s.Configs.Ever(since(0), limited) && len(s.purged) == 0 && (e.Op == nil || e.Op.Rollup == "")
+}
+
+// waitsForCopy reports whether only a copy can have taken an entry out of a work queue.
+func (s *Stream) waitsForCopy(e *Entry) bool {
+	for _, c := range s.Consumers {
+		if c.watched() && c.mayBeDone(e) {
+			return false
+		}
+	}
+	return s.Configs.Latest().Retention == semantics.WorkQueue && e.Kept > s.Drain.At && !s.full
+}

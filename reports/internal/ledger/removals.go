@@ -1,0 +1,225 @@
+package ledger
+
+import (
+	"cmp"
+	"iter"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file and limits.go say when a message may be gone.
+
+// findRemovals sets how long each entry is certainly kept. What consumers remove is left to
+// [Stream.MustHold].
+func (s *Stream) findRemovals() {
+	s.findSurvivors()
+	for _, e := range s.Entries {
+		e.Trimmed = min(s.deletes(e), s.purges(e), s.expires(e))
+		e.Kept, e.gone = e.Trimmed, min(s.expired(e), s.released(e))
+	}
+	s.rollUp()
+	s.limitSubjects()
+	s.limit(semantics.MaxMsgs)
+	s.limit(semantics.MaxBytes)
+}
+
+// trim notes that an entry may be removed from a time on.
+func (e *Entry) trim(t int64) {
+	t = max(t, e.From)
+	e.Trimmed, e.Kept = min(e.Trimmed, t), min(e.Kept, t)
+}
+
+// findSurvivors marks the entries that an older message has outlasted. Limits and max_age remove the
+// oldest first, so they explain no such hole. It also counts the sequences that no client saw.
+func (s *Stream) findSurvivors() {
+	epoch, older := len(s.resets()), false
+	for _, e := range s.Entries {
+		e.outlasted = older && e.Epoch == epoch
+		// The stream may have removed it while later ones were read.
+		older = older || e.Present && e.Epoch == epoch && e.Seq >= s.Drain.First && e.ttl != forever
+	}
+	next, unseen := s.Drain.Last+1, int64(0)
+	for _, e := range slices.Backward(s.Entries) {
+		if e.Epoch < epoch { // that stream's end was not read
+			epoch, next, unseen = e.Epoch, 0, unseen+s.strays()
+		}
+		if e.Seq != 0 {
+			next, unseen = e.Seq, unseen+between(e.Seq, next)
+		}
+		e.unseen = unseen + between(e.floor, next)
+	}
+}
+
+// many is more messages than any record has.
+const many = 1 << 32
+
+// between counts the sequences between two others.
+func between(a, b uint64) int64 { return int64(min(max(b, a+1)-a-1, many)) }
+
+// strays returns how many messages the stream may have stored without a client seeing them.
+func (s *Stream) strays() int64 {
+	if s.MayHold(history.Foreign) {
+		return many
+	}
+	return int64(len(s.Entries) - len(s.bySeq))
+}
+
+// deletes returns the earliest time at which a deletion of the stream may have taken an entry for good.
+func (s *Stream) deletes(e *Entry) int64 {
+	for i, c := range s.changes {
+		if c.Kind != history.ChangeDeleted || s.effect(c).To < e.From {
+			continue
+		}
+		if s.prompt(c) && slices.ContainsFunc(s.changes[i+1:], func(next history.Change) bool {
+			return next.After != "" && next.Seen && next.To < e.From
+		}) {
+			continue // it went to the stream that came next
+		}
+		back, restored := s.restoredAfter(c.To)
+		inBackup := restored && back.Seen && e.To < back.BackupAt && back.BackupAt < c.From
+		copiedAgain := e.Origin != nil && e.Origin.Present && s.Exists()
+		if !inBackup && !copiedAgain {
+			return c.From
+		}
+	}
+	return forever
+}
+
+// purges returns the earliest time at which a purge may have removed an entry.
+func (s *Stream) purges(e *Entry) int64 {
+	t := int64(forever)
+	for c := range s.purged.of(e) {
+		if c.Removes(cmp.Or(e.Seq, max(e.floor, c.FirstSeq)), e.Subject) && s.effect(c).To >= e.From {
+			t = min(t, c.From)
+		}
+	}
+	return t
+}
+
+// purgeIndex has the purges of a stream by their subject, or by "" for those of several. An object store
+// makes one for each object that it deletes.
+type purgeIndex map[string][]history.Change
+
+func (p purgeIndex) add(c history.Change) {
+	subject := c.Subject
+	if strings.ContainsAny(subject, "*>") {
+		subject = ""
+	}
+	p[subject] = append(p[subject], c)
+}
+
+// of yields those that may be about an entry.
+func (p purgeIndex) of(e *Entry) iter.Seq[history.Change] {
+	if e.Subject == "" {
+		return slices.Values(slices.Concat(slices.Collect(maps.Values(p))...))
+	}
+	return slices.Values(append(slices.Clip(p[""]), p[e.Subject]...))
+}
+
+// expires returns the earliest time at which an entry may expire.
+func (s *Stream) expires(e *Entry) int64 {
+	earliest := int64(forever)
+	for _, v := range s.Configs.since(e.From) {
+		life := v.config.Life(e.ttl).Least
+		if life == forever || e.outlasted && e.ttl == 0 && !v.config.AllowTTL {
+			continue
+		}
+		if t := s.trouble.Expires(e.From, life); t <= v.To {
+			earliest = min(earliest, max(t, v.From))
+		}
+	}
+	return earliest
+}
+
+// rollUp lets messages with the header Nats-Rollup replace older ones.
+func (s *Stream) rollUp() {
+	if !s.Configs.Ever(since(0), func(c *streamConfig) bool { return c.AllowRollup }) {
+		return
+	}
+	newer, unplaced := rollUps{}, rollUps{}
+	for _, e := range s.Entries {
+		if e.Seq == 0 {
+			unplaced.add(e)
+		}
+	}
+	for _, e := range slices.Backward(s.Entries) {
+		e.trim(newer.first(e.Subject))
+		if e.unseen > 0 {
+			e.trim(unplaced.first(e.Subject))
+		}
+		if e.Seq != 0 {
+			newer.add(e)
+		}
+	}
+}
+
+// rollUps has the earliest of some roll-ups, by their subject, or by "" for those of all.
+type rollUps map[string]int64
+
+func (r rollUps) add(e *Entry) {
+	header := e.rollup
+	if e.Op != nil {
+		header = e.Op.Rollup
+	}
+	if subject, rolls := semantics.RollUpFilter(header, e.Subject); rolls {
+		r[subject] = min(cmp.Or(r[subject], forever), max(e.From, 1))
+	}
+}
+
+func (r rollUps) first(subject string) int64 {
+	if subject == "" && len(r) > 0 {
+		return 0
+	}
+	return min(cmp.Or(r[subject], forever), cmp.Or(r[""], forever))
+}
+
+// MustHold reports whether an entry must have been read back.
+func (s *Stream) MustHold(e *Entry) bool { return s.MustHoldAt(e, s.Drain.At) }
+
+// MustHoldAt is the same for a read-back that ended at an earlier time.
+func (s *Stream) MustHoldAt(e *Entry, at int64) bool {
+	return e.Sure && e.Kept > at && (s.Exists() || s.vanished()) && !s.mayBeConsumed(e)
+}
+
+// KeepsAll reports whether the stream may have removed nothing.
+func (s *Stream) KeepsAll() bool {
+	return !s.Configs.Ever(since(0), (*streamConfig).Consumes) && len(s.resets()) == 0 &&
+		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.Kept <= s.Drain.At })
+}
+
+// Young reports whether a lookup had to find an entry.
+func (s *Stream) Young(e *Entry, op *history.Op) bool {
+	return e.To < op.Invoke && e.Kept > op.Complete && e.Op != nil &&
+		(e.Link == nil || e.Epoch == len(s.resets())) && !s.Configs.Ever(since(e.From), (*streamConfig).Consumes)
+}
+
+// Overwritten reports whether the stream gave an entry's sequence to a later message, while it had to
+// keep the entry. That shows a loss even if a limit would have removed the entry by the end.
+func (s *Stream) Overwritten(e *Entry) bool {
+	return e.successor != nil && s.ordered(e) && s.ordered(e.successor) && !s.mayBeConsumed(e)
+}
+
+// MayBeTrimmed reports whether an entry may have been removed by a time, and before a later message of
+// its subject replaced it or a consumer took it.
+func (e *Entry) MayBeTrimmed(by int64) bool { return e.Trimmed <= min(e.gone, by) }
+
+// Holes yields the first sequence of each gap between the messages that were read back, if the stream gives
+// out its sequences itself and removes only its oldest messages.
+func (s *Stream) Holes(yield func(uint64) bool) {
+	ageless := slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.ttl == forever })
+	if len(s.purged)+len(s.resets()) > 0 || s.Configs.Ever(since(0), func(c *streamConfig) bool {
+		return c.Mirror != nil || c.Consumes() || c.AllowTTL || c.AllowRollup || c.MaxPerSubject > 0 ||
+			ageless && c.MaxAge > 0
+	}) {
+		return
+	}
+	for i := 1; i < len(s.Items); i++ {
+		if before := s.Items[i-1].Seq; before >= s.Drain.First && before+1 < s.Items[i].Seq && !yield(before+1) {
+			return
+		}
+	}
+}

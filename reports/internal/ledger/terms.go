@@ -1,0 +1,24 @@
+package ledger
+
+import (
+	"slices"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// Short names for what nearly every rule uses.
+type (
+	// Span is the time within which something happened.
+	Span           = semantics.Span
+	streamConfig   = semantics.StreamConfig
+	consumerConfig = semantics.ConsumerConfig
+)
+
+const forever = semantics.Forever
+
+func span(from, to int64) Span { return semantics.Between(from, to) }
+func since(t int64) Span       { return semantics.Since(t) }
+func later(t, d int64) int64   { return semantics.Later(t, d) }
+
+// without is a copy of s without the elements that fit.
+func without[T any](s []T, fits func(T) bool) []T { return slices.DeleteFunc(slices.Clone(s), fits) }

@@ -1,0 +1,99 @@
+package ledger
+
+import (
+	"encoding/json"
+	"iter"
+	"reflect"
+	"slices"
+
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+func parseStream(text string) *streamConfig {
+	c := semantics.ParseConfig([]byte(text))
+	if c != nil {
+		c.Fields = nil // equal configurations may be written differently
+	}
+	return c
+}
+
+// parseConsumer returns nil for "", and for what is no configuration.
+func parseConsumer(text string) *consumerConfig {
+	c := &consumerConfig{}
+	if json.Unmarshal([]byte(text), c) != nil {
+		return nil
+	}
+	return c
+}
+
+// version is a configuration with the time in which it may have been in force. The times of
+// versions overlap, because a change takes effect at an unknown moment.
+type version[C any] struct {
+	Span
+	config *C // nil while the stream or consumer does not exist
+}
+
+// timeline is the versions of one stream or consumer, oldest first.
+type timeline[C any] []version[C]
+
+// replace adds a version that takes effect within a span. A span without an end may never take
+// effect.
+func (t *timeline[C]) replace(within Span, config *C) {
+	if n := len(*t); n > 0 && config != nil && reflect.DeepEqual((*t)[n-1].config, config) &&
+		(n == 1 || (*t)[n-2].To <= within.To) {
+		return // it is known to have that one
+	}
+	for i := range *t {
+		(*t)[i].To = min((*t)[i].To, within.To)
+	}
+	*t = append(*t, version[C]{span(within.From, forever), config})
+}
+
+// Always reports whether the stream or consumer certainly existed during a span, and f is true of
+// every configuration that it may have had.
+func (t timeline[C]) Always(during Span, f func(*C) bool) bool {
+	return !slices.ContainsFunc(t, func(v version[C]) bool {
+		return v.Overlaps(during) && (v.config == nil || !f(v.config))
+	})
+}
+
+// Ever reports whether f is true of a configuration that may have been in force during a span.
+func (t timeline[C]) Ever(during Span, f func(*C) bool) bool {
+	return slices.ContainsFunc(t, func(v version[C]) bool {
+		return v.Overlaps(during) && v.config != nil && f(v.config)
+	})
+}
+
+// Latest returns the last configuration that the stream or consumer had.
+func (t timeline[C]) Latest() *C {
+	for _, v := range slices.Backward(t) {
+		if v.config != nil {
+			return v.config
+		}
+	}
+	return new(C)
+}
+
+// lastExisted returns until when the stream or consumer may have existed; 0 for never.
+func (t timeline[C]) lastExisted() (until int64) {
+	for _, v := range t {
+		if v.config != nil {
+			until = max(until, v.To)
+		}
+	}
+	return until
+}
+
+// AnyConfig is true of every configuration.
+func AnyConfig[C any](*C) bool { return true }
+
+// since yields the versions with a configuration that may have been in force from a time on.
+func (t timeline[C]) since(at int64) iter.Seq2[int, version[C]] {
+	return func(yield func(int, version[C]) bool) {
+		for k, v := range t {
+			if v.config != nil && v.To >= at && !yield(k, v) {
+				return
+			}
+		}
+	}
+}

@@ -1,0 +1,47 @@
+package model
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// judgeReplicas demands of each replica, up to its last sequence, the messages that nothing can have removed.
+// Clients read only the leader. Of two replicas that differ, this tells whether one has lost a message.
+func (s *stream) judgeReplicas() {
+	namesake := func(o *stream) bool { return o != s && o.name == s.name && (o.account != s.account || !s.past.amnesia) }
+	if s.audit == forever || !s.exists(span(s.audit, forever-1)) || slices.ContainsFunc(s.streams, namesake) {
+		return // a node may report another stream of this name
+	}
+	for _, r := range s.h.Replicas {
+		if _, name, _ := strings.Cut(r.Target, "/"); name != s.name || r.Source != history.SourceJsz {
+			continue
+		}
+		var firm []*entry
+		reported := map[string]bool{}
+		for _, e := range s.between(0, r.Last) {
+			if e.by == nil || e.by.effect != yes || min(e.excused, e.removed.From) <= r.At {
+				continue
+			}
+			if e.seq >= r.First {
+				firm = append(firm, e)
+			} else if met := s.met(e, r.At); !reported[met] {
+				reported[met] = true
+				s.demand(ackedMissing, false, ops(e.by, s.calls[len(s.calls)-1]),
+					"%v has a replica on %s that lacks sequence %d, which nothing removed.%s", s, r.Node, e.seq, met)
+			}
+		}
+		s.report.Examined[ackedMissing]++
+		if r.Msgs >= uint64(len(firm)) {
+			continue
+		}
+		var pasts []string // any of them may be the lost one
+		for _, e := range firm {
+			pasts = append(pasts, s.met(e, r.At))
+		}
+		slices.Sort(pasts)
+		s.demand(ackedMissing, false, nil, "%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
+			r.Node, r.Msgs, len(firm), strings.Join(slices.Compact(pasts), ""))
+	}
+}

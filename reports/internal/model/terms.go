@@ -1,0 +1,24 @@
+package model
+
+import "github.com/unibus/unibus/reports/internal/semantics"
+
+// Short names for what nearly every rule uses.
+type (
+	// Span is the time within which something happened.
+	Span           = semantics.Span
+	amount         = semantics.Amount
+	streamConfig   = semantics.StreamConfig
+	consumerConfig = semantics.ConsumerConfig
+	limit          = semantics.Limit
+	source         = semantics.Source
+)
+
+const forever = semantics.Forever
+
+// never is the span of what certainly did not happen.
+var never = since(forever)
+
+func span(from, to int64) Span        { return semantics.Between(from, to) }
+func since(t int64) Span              { return semantics.Since(t) }
+func later(t, d int64) int64          { return semantics.Later(t, d) }
+func bounds(least, most int64) amount { return amount{Least: least, Most: most} }

@@ -1,0 +1,218 @@
+package semantics
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// Values of a stream's retention.
+const (
+	Limits    = "limits"
+	Interest  = "interest"
+	WorkQueue = "workqueue"
+)
+
+// StreamConfig is the configuration of a stream. A limit is off unless it is positive.
+type StreamConfig struct {
+	Name          string     `json:"name"`
+	Subjects      []string   `json:"subjects"`
+	Retention     string     `json:"retention"`
+	Storage       string     `json:"storage"`
+	Replicas      int        `json:"num_replicas"`
+	MaxConsumers  int        `json:"max_consumers"`
+	MaxMsgs       int64      `json:"max_msgs"`
+	MaxBytes      int64      `json:"max_bytes"`
+	MaxAge        int64      `json:"max_age"`
+	MaxPerSubject int64      `json:"max_msgs_per_subject"`
+	MaxMsgSize    int64      `json:"max_msg_size"`
+	Discard       string     `json:"discard"`
+	NewPerSubject bool       `json:"discard_new_per_subject"`
+	Duplicates    int64      `json:"duplicate_window"`
+	FirstSeq      uint64     `json:"first_seq"`
+	NoAck         bool       `json:"no_ack"`
+	Sealed        bool       `json:"sealed"`
+	DenyDelete    bool       `json:"deny_delete"`
+	DenyPurge     bool       `json:"deny_purge"`
+	AllowRollup   bool       `json:"allow_rollup_hdrs"`
+	AllowDirect   bool       `json:"allow_direct"`
+	MirrorDirect  bool       `json:"mirror_direct"`
+	AllowTTL      bool       `json:"allow_msg_ttl"`
+	MarkerTTL     int64      `json:"subject_delete_marker_ttl"`
+	AllowCounter  bool       `json:"allow_msg_counter"`
+	AllowAtomic   bool       `json:"allow_atomic"`
+	AllowSchedule bool       `json:"allow_msg_schedules"`
+	PersistMode   string     `json:"persist_mode"`
+	Transform     *Transform `json:"subject_transform"`
+	Republish     *Republish `json:"republish"`
+	Mirror        *Source    `json:"mirror"`
+	Sources       []Source   `json:"sources"`
+
+	Fields map[string]json.RawMessage `json:"-"` // all of them
+}
+
+// Source is a stream that another one copies.
+type Source struct {
+	Name       string      `json:"name"`
+	StartSeq   uint64      `json:"opt_start_seq"`
+	StartTime  string      `json:"opt_start_time"`
+	Filter     string      `json:"filter_subject"`
+	Transforms []Transform `json:"subject_transforms"`
+
+	External struct{ API string } `json:"external"`
+}
+
+// Republish is where a stream publishes what it stores.
+type Republish struct {
+	Transform
+	HeadersOnly bool `json:"headers_only"`
+}
+
+// ParseConfig returns a configuration with the defaults of the server, or nil.
+func ParseConfig(text []byte) *StreamConfig {
+	c := &StreamConfig{}
+	if json.Unmarshal(text, c) != nil || json.Unmarshal(text, &c.Fields) != nil {
+		return nil
+	}
+	c.Retention, c.Storage, c.Replicas = cmp.Or(c.Retention, Limits), cmp.Or(c.Storage, "file"), max(c.Replicas, 1)
+	if len(c.Subjects) == 0 && !c.Copies() {
+		c.Subjects = []string{c.Name}
+	}
+	if c.MarkerTTL > 0 || c.AllowSchedule {
+		c.AllowRollup, c.DenyPurge, c.AllowTTL = true, false, c.AllowTTL || c.MarkerTTL > 0
+	}
+	if c.Sealed {
+		c.MaxAge, c.Discard, c.DenyDelete, c.DenyPurge, c.AllowRollup = 0, "new", true, true, false
+	}
+	return c
+}
+
+// Copies reports whether the stream is a mirror or has sources.
+func (c *StreamConfig) Copies() bool { return c.Mirror != nil || len(c.Sources) > 0 }
+
+// Consumes reports whether consumers remove messages.
+func (c *StreamConfig) Consumes() bool { return c.Retention != Limits }
+
+// DiscardsNew reports whether a full stream refuses messages, and keeps its oldest.
+func (c *StreamConfig) DiscardsNew() bool { return c.Discard == "new" }
+
+// Listens reports whether the stream takes the messages of a subject.
+func (c *StreamConfig) Listens(subject string) bool {
+	return slices.ContainsFunc(c.Subjects, func(filter string) bool { return history.Matches(filter, subject) })
+}
+
+// Stores returns the subject under which a published message is stored, or "" if that is unknown.
+func (c *StreamConfig) Stores(subject string) string {
+	if c.Transform != nil {
+		if to, ok := c.Transform.Apply(subject); ok {
+			return to
+		}
+	}
+	return subject
+}
+
+// Peers is all that decides which nodes hold the stream.
+func (c *StreamConfig) Peers() string { return fmt.Sprint(c.Replicas, string(c.Fields["placement"])) }
+
+// Options returns the values of those that are on, by their names.
+func (c *StreamConfig) Options() map[string]string {
+	on := map[string]string{}
+	for name, value := range c.Fields {
+		switch {
+		case slices.Contains([]string{"0", "-1", "false", "null", "{}", "[]", `""`, `"none"`, `"old"`, `"default"`},
+			string(value)):
+		case slices.Contains([]string{"name", "subjects", "num_replicas", "storage", "retention", "metadata",
+			"description", "duplicate_window"}, name):
+		case name == "discard":
+			on["discard_new"] = string(value)
+		default:
+			on[name] = string(value)
+		}
+	}
+	return on
+}
+
+// String lists the options that are on: "R3, file, workqueue, max_msgs".
+func (c *StreamConfig) String() string {
+	head := []string{"R" + strconv.Itoa(c.Replicas), c.Storage}
+	if c.Consumes() {
+		head = append(head, c.Retention)
+	}
+	return strings.Join(append(head, slices.Sorted(maps.Keys(c.Options()))...), ", ")
+}
+
+// WellFormed reports whether each filter is valid or empty.
+func WellFormed(filters ...string) bool {
+	return !slices.ContainsFunc(filters, func(f string) bool {
+		dotted := "." + f + "."
+		return f != "" && (strings.Contains(dotted, "..") || strings.Contains(f, " ") || strings.Contains("."+f, ".>."))
+	})
+}
+
+// Essence is what the model compares of two configurations, besides the replicas. The server fills in
+// other fields.
+func (c *StreamConfig) Essence() string {
+	return fmt.Sprint(c.Subjects, c.Retention, c.Storage, max(c.MaxMsgs, 0), max(c.MaxBytes, 0), c.MaxAge,
+		max(c.MaxPerSubject, 0), max(c.MaxMsgSize, 0), c.DiscardsNew(), c.Sealed, c.DenyDelete, len(c.Sources),
+		c.Mirror != nil, string(c.Fields["description"]))
+}
+
+// Invalid returns why no server may accept a configuration, or "".
+func (c *StreamConfig) Invalid() string {
+	switch {
+	case c.Replicas > 5 || strings.HasPrefix(string(c.Fields["num_replicas"]), "-"):
+		return "fewer replicas than one, or more than five"
+	case c.MaxAge < 0 || c.Duplicates < 0:
+		return "a negative duration"
+	case c.NewPerSubject && (!c.DiscardsNew() || c.MaxPerSubject <= 0):
+		return "discard_new_per_subject without its limit or policy"
+	case c.Mirror != nil && (len(c.Sources) > 0 || len(c.Subjects) > 0):
+		return "a mirror with subjects or sources"
+	case !WellFormed(c.Subjects...):
+		return "an invalid subject"
+	}
+	return ""
+}
+
+// Fixes reports whether a configuration has a setting that no edit may change to that of another.
+func (c *StreamConfig) Fixes(next *StreamConfig) bool {
+	return c.Storage != next.Storage || (c.Retention == WorkQueue) != (next.Retention == WorkQueue) ||
+		c.Sealed && !next.Sealed || c.DenyDelete && !next.DenyDelete || c.AllowTTL && !next.AllowTTL ||
+		c.AllowCounter != next.AllowCounter || c.Mirror == nil && next.Mirror != nil
+}
+
+// Origins returns the mirror or the sources.
+func (c *StreamConfig) Origins() []Source {
+	if c.Mirror != nil {
+		return []Source{*c.Mirror}
+	}
+	return c.Sources
+}
+
+// ID is what the header Nats-Stream-Source says of a source: its name, filters and destinations.
+func (src Source) ID() string {
+	if len(src.Transforms) == 0 {
+		return src.Name + " " + cmp.Or(src.Filter, ">") + " >"
+	}
+	var from, to []string
+	for _, t := range src.Transforms {
+		from, to = append(from, cmp.Or(t.Src, ">")), append(to, cmp.Or(t.Dest, ">"))
+	}
+	return src.Name + " " + strings.Join(from, "\f") + " " + strings.Join(to, "\f")
+}
+
+// Selects returns the subject under which a message is copied, and whether it is.
+func (src Source) Selects(subject string) (string, bool) {
+	for _, t := range src.Transforms {
+		if to, ok := t.Apply(subject); ok {
+			return to, true
+		}
+	}
+	return subject, len(src.Transforms) == 0 && history.Matches(cmp.Or(src.Filter, ">"), subject)
+}
