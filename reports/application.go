@@ -114,6 +114,9 @@ func pageTraffic(h *history.History, diagnoses []Diagnosis) (kept []*history.Tra
 	}
 	var evidence, troubled, logged, around, rest []*history.Traffic
 	for _, x := range h.Traffic {
+		if x.Kind == history.AppChange { // its request is shown
+			continue
+		}
 		switch {
 		case x.Instance == "":
 		case exact[x.At] || x.Kind == history.AppStart || x.Kind == history.AppConnect:

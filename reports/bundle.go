@@ -125,7 +125,7 @@ func (b *Bundle) Seal(ev Evidence) (*Sealed, error) {
 	}
 	b.sealed = true
 	s := &Sealed{dir: b.dir, Evidence: ev, History: &history.History{}}
-	s.Evidence.Format = EvidenceFormat
+	s.Evidence.Format, s.Evidence.Rules = EvidenceFormat, rulesRevision
 	err := b.closeRecord()
 	if err == nil {
 		err = s.readBack()

@@ -32,7 +32,7 @@ func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose)
 
 func (p Proof) diagnose(r ClaimResult) Diagnosis {
 	d := Diagnosis{Claim: r.Claim.ID, Code: r.Result.Code, Expected: r.Claim.Text,
-		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses, Fix: advice(r)}
+		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses}
 	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
 	ahead := inFlight
 	switch {
@@ -42,6 +42,7 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 		ahead = 2 * time.Second
 	}
 	d.Fault = faultsNear(p.Faults, d.at(), ahead)
+	d.Fix = fixOf(r, d.Fault != "" && d.Fault != noFaultBefore)
 	return d
 }
 
@@ -66,6 +67,8 @@ func (d Diagnosis) at() int64 {
 	}
 	return 0
 }
+
+const noFaultBefore = "none before it"
 
 // faultsNear names the last fault before a time, the others that were in force then, and the next one
 // if it is no further ahead than that.
@@ -97,7 +100,7 @@ func faultsNear(faults []history.FaultRun, at int64, ahead time.Duration) string
 		}
 	}
 	if len(near) == 0 {
-		return "none before it"
+		return noFaultBefore
 	}
 	return strings.Join(near, "; ")
 }

@@ -85,8 +85,8 @@ func TestFaultOfAFailure(t *testing.T) {
 	} {
 		r := check.Result{Verdict: check.Fail, Code: c.code, Witnesses: []check.Witness{{At: c.at * second}}}
 		d := reports.Proof{Faults: faults, Claims: []reports.ClaimResult{{Result: r}}}.Failures()[0]
-		if d.Fault != c.want || d.Fix == "" {
-			t.Errorf("%s at %d s: got %+v, want the fault %q and a fix", c.code, c.at, d, c.want)
+		if d.Fault != c.want || d.Fix != "" {
+			t.Errorf("%s at %d s: got %+v, want the fault %q and no general advice", c.code, c.at, d, c.want)
 		}
 	}
 }

@@ -69,6 +69,7 @@ type highlights struct {
 	Gap            float64 // longest time without an acked write, in seconds; 0 if it was not measured
 	GapIn          string  // the scenario that it was measured in
 	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
+	DeliveryGap    float64 // longest time without a delivery while messages waited
 	Faults         int     // that were measured in force
 	Actions        int     // of operators, whose effect was seen
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
@@ -110,6 +111,7 @@ func highlightsOf(p Proof) highlights {
 		if own.Publishes > 0 {
 			h.Publishes, h.Failed, h.Errors = own.Publishes, own.Failed, own.Errors
 		}
+		h.DeliveryGap = max(h.DeliveryGap, own.DeliveryGap)
 		if r.Claim.Information {
 			continue
 		}
@@ -130,7 +132,7 @@ func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
 	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
-	h.AppGap = max(h.AppGap, o.AppGap)
+	h.AppGap, h.DeliveryGap = max(h.AppGap, o.AppGap), max(h.DeliveryGap, o.DeliveryGap)
 	if o.Failed > 0 {
 		if h.Errors = o.Errors; h.Failed > 0 {
 			h.Errors = ""
@@ -173,6 +175,9 @@ func (h highlights) Rest() string {
 	}
 	if h.App && len(parts) > 0 {
 		parts[0] = "test clients: " + parts[0]
+	}
+	if h.DeliveryGap > 0 {
+		parts = append(parts, "longest delivery gap "+text.Number(h.DeliveryGap)+" s")
 	}
 	if h.AppGap > 0 {
 		parts = append(parts, "application without success for "+text.Number(h.AppGap)+" s")

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/sut/knownbugs"
 )
 
 // Codes that this package gives to results, beside those of the checkers.
@@ -72,7 +73,12 @@ func judge(ev Evidence, h *history.History, deadline time.Time) (Proof, error) {
 			p.SelfTests = append(p.SelfTests, selfTest(c, h, ev.Seed)...)
 		}
 	}
+	p.advise(h)
 	p.Status, p.Why = conclude(p)
+	if p.Status == StatusPass && ev.EachObject {
+		p.SelfTests = append(p.SelfTests, testObjects(p, h)...)
+		p.Status, p.Why = conclude(p)
+	}
 	p.Why += p.caveat()
 	return p, nil
 }
@@ -87,14 +93,16 @@ var sources embed.FS
 // [Proof.JudgedBy].
 var thisVersion = sync.OnceValue(func() string {
 	sum := sha256.New()
-	_ = fs.WalkDir(sources, ".", func(path string, d fs.DirEntry, _ error) error { // embedded files can always be read
-		if d.IsDir() || strings.HasSuffix(path, "_test.go") {
-			return nil
-		}
-		b, err := sources.ReadFile(path)
-		_, _ = fmt.Fprintf(sum, "%s %d\n%s", path, len(b), b)
-		return err
-	})
+	for _, files := range []embed.FS{sources, knownbugs.Source} {
+		_ = fs.WalkDir(files, ".", func(path string, d fs.DirEntry, _ error) error { // embedded files can always be read
+			if d.IsDir() || strings.HasSuffix(path, "_test.go") {
+				return nil
+			}
+			b, err := files.ReadFile(path)
+			_, _ = fmt.Fprintf(sum, "%s %d\n%s", path, len(b), b)
+			return err
+		})
+	}
 	return "sha256:" + hex.EncodeToString(sum.Sum(nil))
 })
 
@@ -176,6 +184,7 @@ type tally struct {
 	corrupted          int           // histories given to the checkers
 	detected           int           // of them
 	blind              []string      // controls and self-tests that show a checker to be blind
+	unjudged           []SelfTest    // of objects
 }
 
 func count(p Proof) tally {
@@ -216,6 +225,10 @@ func count(p Proof) tally {
 			t.detected++
 			continue
 		}
+		if x.Object != "" {
+			t.unjudged = append(t.unjudged, x)
+			continue
+		}
 		t.blind = append(t.blind, fmt.Sprintf("the checker of %s judged the corrupted history %q %s",
 			x.Claim, x.Corruption, verdictWithCode(x.Got, x.Code)))
 	}
@@ -244,6 +257,8 @@ func conclude(p Proof) (Status, string) {
 		return StatusInconclusive, whyNotPassed(p, t)
 	case len(t.blind) > 0:
 		return StatusInconclusive, "The checkers cannot be trusted here: " + strings.Join(t.blind, "; ") + "."
+	case len(t.unjudged) > 0:
+		return StatusInconclusive, whyUnjudged(t.unjudged)
 	case t.claims+t.controls == 0:
 		return StatusInconclusive, "The scenario makes no claims."
 	}

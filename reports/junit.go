@@ -1,6 +1,7 @@
 package reports
 
 import (
+	"cmp"
 	"encoding/xml"
 	"fmt"
 	"slices"
@@ -159,7 +160,7 @@ func junitText(d Diagnosis) string {
 }
 
 func junitSelfTest(class string, t SelfTest) junitCase {
-	c := junitCase{Name: "self-test " + t.Corruption + " of " + t.Claim, ClassName: class, Out: t.Note}
+	c := junitCase{Name: "self-test " + t.Corruption + " of " + cmp.Or(t.Object, t.Claim), ClassName: class, Out: t.Note}
 	switch {
 	case t.Skipped:
 		c.Skipped = &junitProblem{Message: t.Note}

@@ -137,7 +137,7 @@ func TestReusedRevisionCountsAsLost(t *testing.T) {
 		t.Error(got)
 	}
 	wantInOrder(t, map[string]string{"terminal": reports.OnTerminal([]reports.Proof{p}, 80, false)},
-		"lost writes 1 (at most 0)", "missing at the end 0", "three replicas and file storage")
+		"lost writes 1 (at most 0)", "missing at the end 0")
 }
 
 func TestEarlyEndGivesItsReason(t *testing.T) {

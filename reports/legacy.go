@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // legacyFormats maps the formats of evidence.json that earlier versions wrote to those of their
@@ -60,7 +61,7 @@ func confirm(said Proof, s *Sealed) (*judgement, error) {
 		case was.Result.Verdict == now.Result.Verdict && was.Result.Code == now.Result.Code,
 			was.Satisfied && was.Result.Verdict != was.Claim.Expect,
 			// Every version has found a lost message.
-			was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing:
+			was.Result.Verdict == check.Pass && now.Result.Code == check.CodeAckedMissing && !revised(now.Claim, s):
 			c.differ("verdict of "+name, verdictOf(was), verdictOf(now))
 		default:
 			j.recorded = append(j.recorded, now.Claim.ID)
@@ -72,13 +73,51 @@ func confirm(said Proof, s *Sealed) (*judgement, error) {
 	j.notes = append([]string{fmt.Sprintf("an earlier version wrote this bundle (%s): its digests were checked, and "+
 		"%d of %s judged again with the same verdict; figures, self-tests and reports are as recorded", said.Format,
 		len(said.Claims)-len(j.recorded), plural(len(said.Claims), "claim was", "claims were"))}, doubts...)
-	j.caveat("this bundle has the earlier format " + said.Format + ", and its figures and self-tests are shown as " +
-		"recorded")
+	earlier := "has the earlier format " + said.Format
+	if said.Format == ProofFormat {
+		earlier = "was judged by earlier rules"
+	}
+	j.caveat("this bundle " + earlier + ", and its figures and self-tests are shown as recorded")
 	if len(j.recorded) > 0 {
 		j.caveat("the verdicts of " + strings.Join(j.recorded, ", ") + " are the recorded ones, which this version " +
 			"could not confirm")
 	}
 	return j, errors.Join(c.errs...)
+}
+
+// rulesRevision is today's [Evidence.Rules].
+const rulesRevision = 1
+
+// onlyRulesDiffer reports whether a revision of the rules explains why two proofs have other verdicts.
+func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
+	for i := range min(len(said.Claims), len(now.Claims)) {
+		if verdictOf(said.Claims[i]) == verdictOf(now.Claims[i]) {
+			continue
+		}
+		if !revised(now.Claims[i].Claim, s) {
+			return false
+		}
+		explained = true
+	}
+	return explained
+}
+
+// revised reports whether the rules of a claim have changed since its bundle was written. Those for a
+// stream that removes nothing have not.
+func revised(c Claim, s *Sealed) bool {
+	var intact check.StreamAccounting
+	switch c.Spec.Checker {
+	case check.JetStream{}.Name(), check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name():
+	case intact.Name():
+		_ = json.Unmarshal(c.Spec.Params, &intact) // its checker has read them
+		stream := ledger.New(s.History).Streams[intact.Target]
+		if !intact.AsConfigured || stream == nil || !stream.Removes() {
+			return false
+		}
+	default:
+		return false
+	}
+	return s.Evidence.Rules < rulesRevision
 }
 
 // caveat adds to what is shown beside the verdict.

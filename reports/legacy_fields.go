@@ -67,6 +67,7 @@ type controlFile struct {
 	Detected   bool          `json:"fired"`
 	Skipped    bool          `json:"skipped"`
 	Note       string        `json:"note,omitempty"`
+	Object     string        `json:"object,omitempty"`
 }
 
 // converted converts the elements of a slice. Nil stays nil.

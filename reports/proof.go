@@ -101,6 +101,12 @@ type Evidence struct {
 	// NotExamined has a sentence for each thing that a reader may expect the verdict to cover, and
 	// that no claim does. Reports show them beside the verdict. They do not change it.
 	NotExamined []string `json:"not_examined,omitempty"`
+	// EachObject asks for a self-test of each stream, bucket and consumer that had traffic. The run is
+	// inconclusive if a loss in one would not have shown, unless Unjudged names it.
+	EachObject bool     `json:"each_object,omitempty"`
+	Unjudged   []string `json:"unjudged,omitempty"`
+	// Rules is the revision of the rules by which configurations excuse missing messages, see [Verify].
+	Rules int `json:"rules,omitempty"`
 	// Repeats is the evidence digest of the stalled run that this one repeats, see [Proof.Replaces].
 	Repeats string `json:"repeats,omitempty"`
 }
@@ -131,6 +137,7 @@ type SelfTest struct {
 	Detected   bool          `json:"detected"`
 	Skipped    bool          `json:"skipped,omitempty"` // the history has nothing to corrupt in this way
 	Note       string        `json:"note,omitempty"`    // what was changed, or why it was skipped
+	Object     string        `json:"object,omitempty"`  // see [Evidence.EachObject]; Claim is the one that objected
 }
 
 // Status of a proof.

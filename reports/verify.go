@@ -41,7 +41,7 @@ type Verification struct {
 	Harness  Build    `json:"harness"` // that made the bundle, as the bundle says
 	Problems []string `json:"problems,omitempty"`
 	Notes    []string `json:"notes,omitempty"`
-	// NotConfirmed has the claims of a bundle in an earlier format whose recorded verdicts are shown,
+	// NotConfirmed has the claims of a bundle of an earlier version whose recorded verdicts are shown,
 	// although this version cannot judge them, or judges them otherwise.
 	NotConfirmed []string `json:"not_confirmed,omitempty"`
 	// Proof is this program's own judgement, or the recorded one of an earlier format; nil unless OK.
@@ -51,6 +51,9 @@ type Verification struct {
 
 // Verify compares a bundle with its manifest, judges its evidence again, and compares the results.
 // It trusts nothing in dir. The error is nil exactly when the verification is OK.
+//
+// A bundle that was judged by earlier rules keeps its verdicts. Those that today's rules do not arrive
+// at are in NotConfirmed.
 func Verify(dir string) (Verification, error) {
 	v := Verification{Dir: dir}
 	if err := verify(dir, &v); err != nil {
@@ -136,6 +139,9 @@ func rejudge(dir string, m manifest) (*judgement, error) {
 		return nil, err
 	}
 	if err := compareProofs(said, p, j.sameJudge); err != nil {
+		if !j.sameJudge && onlyRulesDiffer(said, p, s) {
+			return confirm(said, s)
+		}
 		return j, err
 	}
 	return j, file.sameNames()

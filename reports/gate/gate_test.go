@@ -243,6 +243,7 @@ func TestDecide(t *testing.T) {
 		"another build":      {need + "build: " + other + "\n", good, gate.Inconclusive, "It tested the binary"},
 		"another kind":       {need + "build_kind: nats-server\n", good, gate.Inconclusive, "It tested membershipd"},
 		"young enough":       {need + "max_age: 2h\n", good, gate.Passed, "verified"},
+		"too old in days":    {need + "max_age: 0.02d\n", good, gate.Inconclusive, "old; the policy allows"},
 		"too old":            {need + "max_age: 30m\n", good, gate.Inconclusive, "old; the policy allows"},
 		"future": {need, one(0, func(ev *reports.Evidence) { ev.Started = now.Add(time.Hour) }),
 			gate.Inconclusive, "in the future"},

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"go.yaml.in/yaml/v3"
+
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // PolicyFormat names the layout of a policy file.
@@ -30,6 +32,9 @@ var ErrPolicy = errors.New("the policy cannot be used")
 var defaultYAML []byte
 
 var digestForm = regexp.MustCompile(`^sha256:[0-9a-f]{64}$`)
+
+// maxAge finds that key and its value. The YAML decoder knows no days.
+var maxAge = regexp.MustCompile(`(max_age["']?\s*:\s*["']?)([\w.]+)`)
 
 // Bound limits one figure of one claim.
 type Bound struct {
@@ -69,6 +74,10 @@ func Parse(b []byte) (Policy, error) {
 	if len(b) > maxPolicyBytes {
 		return Policy{}, fmt.Errorf("%w: it is larger than %d bytes", ErrPolicy, maxPolicyBytes)
 	}
+	b = maxAge.ReplaceAllFunc(b, func(pair []byte) []byte {
+		m := maxAge.FindStringSubmatch(string(pair))
+		return []byte(m[1] + spelling.WithoutDays(m[2]))
+	})
 	var p Policy
 	d := yaml.NewDecoder(bytes.NewReader(b))
 	d.KnownFields(true)

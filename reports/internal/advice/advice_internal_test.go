@@ -1,0 +1,166 @@
+package advice
+
+import (
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/knownbugs"
+)
+
+// failure is one at 10 s of the stream S on three nodes. A step is a fault from 10 s to 18 s, such as
+// "kill n1 n2", or something else that the record has.
+func failure(version, code, config, consumer, steps string) Failure {
+	m := history.Metadata{Target: "S", Config: `{"num_replicas":3` + config + "}"}
+	if consumer != "" {
+		m.Consumers = []history.ConsumerState{{Config: "{" + consumer + "}"}}
+	}
+	h := &history.History{Replicas: []history.Replica{{Node: "n1", Target: "A/S"}},
+		Events: []history.Event{{Kind: "node", Nodes: []string{"n1", "n2", "n3"}}, history.MetadataEvent("first", m)}}
+	f := Failure{Spec: check.Of(check.Availability{Targets: []string{"S"}}), Result: check.Result{Code: code}, At: 10e9,
+		Loss: code == check.CodeAckedMissing, Outage: code == check.CodeGapTooLong, History: h, Release: version,
+		Sync: "always"}
+	events := map[string]history.Event{
+		"scale":    history.Change{Stream: "S", Before: "{}", After: m.Config}.Event(),
+		"refilter": history.Change{Stream: "S", Consumer: "c", Before: "{}", After: "{}"}.Event(),
+		"recreate": history.Change{Stream: "O", Kind: history.ChangeCreated}.Event(),
+		"leaf":     {Data: map[string]any{"topology": `{"clusters":[{},{"leaf_of":"a"}]}`}},
+		"sites":    {Data: map[string]any{"topology": `{"clusters":[{},{},{"leaf_of":"a"}]}`}},
+	}
+	for step := range strings.SplitSeq(steps, ", ") {
+		switch kind, rest, _ := strings.Cut(step, " "); {
+		case kind == "sync":
+			f.Sync = rest
+		case kind == "later":
+			f.At = 60e9
+		case kind == "gap":
+			gap, _ := strconv.ParseFloat(rest, 64)
+			f.Result.Figures = []check.Figure{{Name: "longest_gap_s", Value: gap}}
+		case kind == "cas":
+			h.Ops = []history.Op{{Kind: history.Update, Target: "S"}}
+		case rest == "":
+			h.Events = append(h.Events, events[kind])
+		default:
+			for i, stage := range []history.Stage{history.StageInForce, history.StageHealing} {
+				h.Events = append(h.Events, history.Event{Kind: "fault", Name: "power-failure-wipe " + kind + "[" + rest + "]",
+					Stage: stage, At: 10e9 + int64(i)*8e9, Nodes: strings.Fields(rest)})
+			}
+		}
+	}
+	return f
+}
+
+const (
+	one, memory, queue = `,"num_replicas":1`, `,"storage":"memory"`, `,"retention":"workqueue"`
+	lost, gap, killAll = check.CodeAckedMissing, check.CodeGapTooLong, "kill n1 n2 n3"
+)
+
+func TestAdviceNeedsItsFacts(t *testing.T) {
+	for _, c := range []struct{ code, config, steps, want string }{
+		{lost, one + memory, "sync 2m", ""},
+		{lost, memory, "kill n1", ""},
+		{lost, memory, "kill n1, stop n2", "Give it file storage"},
+		{lost, one, "wipe n1", "the only copy"},
+		{lost, one, "wipe n2", ""},
+		{lost, one, "wipe n1, later", ""},
+		{lost, one, "kill n1, sync 2m", ""},
+		{lost, "", "wipe n1", ""},
+		{lost, "", "wipe n1 n2", "backup"},
+		{lost, one + `,"persist_mode":"async"`, "kill n1", "persist_mode"},
+		{lost, "", "power-failure n1 n2 n3, sync 2m", "sync_interval"},
+		{lost, "", "power-failure n1 n2 n3", ""},
+		{gap, one, "kill n1, gap 9", "three replicas"},
+		{gap, "", "kill n2 n3, gap 15", "fewer were up"},
+		{gap, "", "kill n2 n3, gap 119", ""},
+		{gap, "", "kill n2 n3, gap 9, later", ""},
+		{gap, "", "kill n2, gap 7", "election"},
+		{gap, "", "kill n2, gap 15", ""},
+	} {
+		got := failure("v2.15.3", c.code, c.config, "", c.steps).Fix()
+		if !strings.Contains(got, c.want) || c.want == "" && got != "" {
+			t.Errorf("%+v: got %q", c, got)
+		}
+	}
+}
+
+func TestOnlyTheBugThatFitsIsNamed(t *testing.T) {
+	for _, c := range []struct{ bug, version, code, config, consumer, steps string }{
+		{"7845", "v2.12.3", "unacked-missing", queue, `"max_deliver":3`, ""},
+		{"", "v2.12.3", "unacked-missing", queue, `"max_deliver":-1`, ""},
+		{"", "v2.12.3", "duplicated", queue, `"max_deliver":3`, ""},
+		{"", "", "unacked-missing", queue, `"max_deliver":3`, ""},
+		{"7052", "v2.11.2", "consumer-gone", one + queue, `"inactive_threshold":5`, ""},
+		{"", "v2.14.3", gap, `,"max_msgs_per_subject":1`, "", "step-down n1, kill n2 n3, gap 119"},
+		{"", "v2.10.22", lost, "", "", "kill n1"},
+		{"6888", "v2.10.22", "stream-gone", "", "", killAll},
+		{"forgotten", "v2.10.17", "stream-gone", "", "", "kill n1"},
+		{"4320", "v2.9.20", "cas-violation", "", "", "cas"},
+		{"5644", "v2.10.24", "replicas-differ", "", "", "cas, kill n1"},
+		{"5840", "v2.10.19", "not-linearizable", one, "", "cas"},
+		{"7556", "v2.12.1", "replica-missing", "", "", "bit-flip n1"},
+		{"7594", "v2.12.1", lost, "", "", "pause n1"},
+		{"edited", "v2.12.1", "stream-gone", "", "", "scale, " + killAll},
+		{"6753", "v2.11.1", lost, `,"first_seq":9`, "", "restart n1"},
+		{"6766", "v2.11.1", "unavailable", "", "", "push-account n1"},
+		{"7760", "v2.12.3", "not-delivered", `,"retention":"interest"`, `"filter_subjects":["a","b"]`, "refilter"},
+		{"8316", "v2.14.2", "no-answer", "", "", "leaf"},
+		{"6894", "v2.11.2", "no-answer", "", "", "sites"},
+		{"8346", "v2.14.3", "skipped", `,"sources":[{"name":"O"}]`, "", "recreate"},
+		{"", "v2.14.3", "skipped", `,"sources":[{"name":"P"}]`, "", "recreate"},
+		{"8423", "v2.14.3", "never-fired", queue + `,"allow_msg_schedules":true`, "", ""},
+		{"5865", "v2.11.2", "behind", one + `,"mirror":{}`, "", ""},
+		{"6759", "v2.11.1", "behind", `,"mirror":{"subject_transforms":[{}]}`, "", ""},
+		{"8003", "v2.12.4", "subject-not-served", "", "", "scale"},
+		{"8431", "v2.14.3", lost, queue, `"ack_policy":"flow_control","filter_subject":"a"`, ""},
+	} {
+		f, fixed := failure(c.version, c.code, c.config, c.consumer, c.steps), knownbugs.Find(c.bug).FixedIn(c.version)
+		got := f.Fix()
+		named := strings.Contains(got, "(bug "+c.bug+", fixed in "+fixed) && strings.Count(got, "(bug ") == 1
+		if c.bug == "" && got != "" || c.bug != "" && !named {
+			t.Errorf("%+v: got %q", c, got)
+		}
+		f.Release = fixed
+		if strings.Contains(f.Fix(), "(bug "+c.bug+",") {
+			t.Errorf("%s is named on %s", c.bug, fixed)
+		}
+	}
+}
+
+func TestBugsWithoutAFixAreNamed(t *testing.T) {
+	for bug, c := range map[string]struct{ code, config, consumer, steps string }{
+		"paced-skip":          {check.CodeNotDelivered, "", `"replay_policy":"original"`, "kill n1"},
+		"mirror-unlimited":    {check.CodeOverLimit, `,"mirror":{}`, "", ""},
+		"schedule-crash":      {"fired-twice", one + `,"allow_msg_schedules":true`, "", "kill n1"},
+		"condition-disk-full": {"not-linearizable", "", "", "cas, disk-full n1"},
+	} {
+		got := failure("v2.15.3", c.code, c.config, c.consumer, c.steps).Fix()
+		if !strings.Contains(got, "(bug "+bug+", no fix is known") {
+			t.Errorf("%s: got %q", bug, got)
+		}
+		if got := failure("v2.15.3", c.code, "", "", "kill n1").Fix(); got != "" {
+			t.Errorf("without the features of %s: got %q", bug, got)
+		}
+	}
+}
+
+func TestSymptomsUseKnownWords(t *testing.T) {
+	facts := failure("", "", "", "", "scale").streams()[0].facts
+	for _, symptom := range knownbugs.Symptoms() {
+		for id, more := range symptom.Bugs {
+			b := knownbugs.Find(id)
+			if len(b.Releases) == 0 {
+				t.Errorf("no release has the bug %s", id)
+			}
+			for _, word := range slices.Concat(b.Needs, more) {
+				_, isFact := facts[word]
+				if d, _ := faults.Lookup(word); !isFact && d.Name != word {
+					t.Errorf("%s needs %q, which no run has", id, word)
+				}
+			}
+		}
+	}
+}

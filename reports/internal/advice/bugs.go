@@ -1,0 +1,126 @@
+package advice
+
+import (
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/knownbugs"
+)
+
+// maxBugs is how many bugs may fit equally well. A longer list helps nobody.
+const maxBugs = 3
+
+// likelyBugs names the bugs of the release that fit best.
+func (f Failure) likelyBugs(streams []*stream) string {
+	v := knownbugs.Version(f.Release)
+	byFit, best := map[int][]string{}, 1
+	for _, symptom := range knownbugs.Symptoms() {
+		if !slices.Contains(symptom.Codes, f.Result.Code) {
+			continue
+		}
+		for id, more := range symptom.Bugs {
+			b, fixed := knownbugs.Find(id), "no fix is known"
+			if !b.Affects(v) {
+				continue
+			}
+			if in := b.FixedIn(v); in != "" {
+				fixed = "fixed in " + in
+			}
+			for _, s := range streams {
+				fit := s.fit(b, more)
+				best = max(best, fit)
+				byFit[fit] = append(byFit[fit], fmt.Sprintf("%s (bug %s, %s: %s)", b.What, id, fixed, b.Link))
+			}
+		}
+	}
+	bugs := once(byFit[best])
+	if len(bugs) == 0 || len(bugs) > maxBugs {
+		return ""
+	}
+	return fmt.Sprintf("Likely cause in nats-server %s: %s.", f.Release, strings.Join(bugs, "; or "))
+}
+
+// fit is 0 unless the stream has all that the bug needs. Rare things count most, and a bug that the
+// track record reproduces comes before its equals.
+func (s *stream) fit(b knownbugs.Bug, more []string) int {
+	fit := min(len(b.Shown), 1)
+	for _, word := range slices.Concat(b.Needs, more) {
+		if !s.facts[word] {
+			return 0
+		}
+		switch word {
+		case "jetstream", "cluster", "replicas", "file", "consumers", "sync-always":
+		case "election", "restarted", "killed", "one-replica":
+			fit += 2
+		default:
+			fit += 4
+		}
+	}
+	return fit
+}
+
+// addFacts enters the features of the stream and its servers, and what happened to them.
+func (f Failure) addFacts(s *stream) {
+	h := f.History
+	add := func(word string, holds bool) { s.facts[word] = s.facts[word] || holds }
+	for word, feature := range knownbugs.Features {
+		add(word, feature.In(&s.Stream))
+	}
+	for _, x := range s.faults {
+		add(x.Kind, true)
+	}
+	for word, trait := range map[string]history.FaultTraits{"restarted": history.FaultEndsProcess,
+		"killed": history.FaultKills, "power-lost": history.FaultLosesUnsynced, "damaged": history.FaultLosesData} {
+		add(word, slices.ContainsFunc(s.faults, with(trait)))
+	}
+	add("all-down", len(s.spans(with(history.FaultEndsProcess), s.Replicas)) > 0)
+	add("election", slices.ContainsFunc(s.faults, takesDown) || s.facts["step-down"] || s.facts["partition"])
+	add("jetstream", true)
+	add("operator", s.facts["push-account"])
+	add("sync-always", f.Sync == "always")
+	add("one-replica", s.Replicas == 1)
+	add("mirror-transform", s.Mirror != nil && len(s.Mirror.Transforms) > 0)
+	add("consumers", slices.ContainsFunc(h.Deliveries, func(d history.Delivery) bool { return s.is(d.Target) }))
+	add("cas", slices.ContainsFunc(h.Ops, func(op history.Op) bool {
+		return (op.Kind == history.Update || op.Kind == history.Create) && s.is(op.Target)
+	}))
+	add("per-subject", s.facts["cas"])
+	hubs, leafs := sites(h)
+	add("gateways", hubs > 1)
+	add("leafnodes", leafs > 0)
+	for _, c := range history.Changes(h) {
+		if !s.is(c.Stream) && !slices.ContainsFunc(s.Sources, func(o knownbugs.Origin) bool { return o.Name == c.Stream }) {
+			continue
+		}
+		var before, after knownbugs.Stream
+		edited := json.Unmarshal([]byte(c.Before), &before) == nil && json.Unmarshal([]byte(c.After), &after) == nil
+		add("edited", edited && c.Consumer == "")
+		add("scaled", edited && c.Consumer == "" && before.Replicas != after.Replicas)
+		add("consumer-edited", edited && c.Consumer != "")
+		add("recreated", c.Kind == history.ChangeCreated && c.Consumer == "")
+		add("purged", c.Kind == history.ChangePurged)
+	}
+}
+
+// sites counts the clusters of a run.
+func sites(h *history.History) (hubs, leafs int) {
+	var topology struct {
+		Clusters []struct {
+			LeafOf string `json:"leaf_of"`
+		}
+	}
+	for _, e := range h.Events {
+		if text, ok := e.Data["topology"].(string); ok {
+			_ = json.Unmarshal([]byte(text), &topology) // else there are none
+		}
+	}
+	for _, c := range topology.Clusters {
+		if c.LeafOf != "" {
+			leafs++
+		}
+	}
+	return len(topology.Clusters) - leafs, leafs
+}
