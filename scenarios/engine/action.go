@@ -91,6 +91,9 @@ func (r *Run) act(ctx context.Context, d faults.Definition, s StepSpec) (err err
 	err = r.activate(ctx, s.Label, &activeFault{fault: f, instant: true})
 	r.forget(s.Label)
 	r.setLastStart()
+	if a, ok := f.(interface{ HeldAlready() bool }); ok && err == nil && a.HeldAlready() && !r.Scenario.OutsideFaults {
+		r.NotExamined(fmt.Sprintf("A change by %s %s: its goal held already.", s.Label, f.Name()))
+	}
 	if !slices.Equal(members, cluster.IDs(r.Cluster)) {
 		r.watchMembers()
 		if err := r.Env.FollowMembers(); err != nil {

@@ -75,7 +75,8 @@ func (r *Run) collect(ctx context.Context) {
 	}
 	r.takeSteps(ctx, r.Scenario.Finally)
 	r.setPhase("collecting the evidence")
-	r.snapshotMonitoring(ctx)
+	r.recordConsumers(ctx)
+	r.snapshotMonitoring(ctx) // last, so that the files have what it reports
 	r.freeze(ctx)
 	r.readStores(ctx)
 	r.readAssertions(ctx)
@@ -122,7 +123,6 @@ func (r *Run) snapshotMonitoring(ctx context.Context) {
 	if err := r.bundle.SaveSnapshot("monitoring", snap); err != nil {
 		r.fail("save snapshot", err)
 	}
-	r.recordConsumers(ctx)
 }
 
 // recordReplica adds the size of the node's cluster, which may be too small for all replicas by

@@ -198,9 +198,9 @@ func waitOrControl(s StepSpec, when string) (Step, error) {
 			return Step{}, fmt.Errorf("%s needs a count of 1 or more", s.Verb)
 		}
 		if s.Target.Stream != "" {
-			return MoreWrites(s.Target.Stream, n.Count), nil
+			return moreWrites(s.Target.Stream, n.Count, longer), nil
 		}
-		return MoreOps(int64(n.Count)), nil
+		return moreOps(int64(n.Count), opsTimeout, longer), nil
 	case verb.WaitHealthy:
 		return WaitHealthy(), nil
 	case verb.Converge:

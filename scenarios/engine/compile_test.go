@@ -4,9 +4,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"io"
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -190,5 +192,21 @@ func TestClusterGetsWhatTheScenarioNames(t *testing.T) {
 	}
 	if spec.SystemKey == "" || spec.AccountKeys["SHOP"] == "" || len(spec.AccountKeys) != 1 {
 		t.Errorf("the cluster has the system key %q and the keys %v", spec.SystemKey, spec.AccountKeys)
+	}
+}
+
+func TestStatedCountIsNotThinned(t *testing.T) {
+	for _, target := range []string{"", "A"} {
+		synctest.Test(t, func(t *testing.T) {
+			rec, err := history.NewRecorder(io.Discard)
+			if err != nil {
+				t.Fatal(err)
+			}
+			step := compile(t, `{"verb":"wait-ops","target":{"stream":"`+target+`"},"args":{"count":50}}`)[0]
+			err = step.Do(t.Context(), &engine.Run{Rec: rec, Settings: engine.Settings{Density: 0.1}})
+			if err == nil || !strings.Contains(err.Error(), "no 50 successful") {
+				t.Errorf("the wait ends with %v", err)
+			}
+		})
 	}
 }

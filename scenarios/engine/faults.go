@@ -230,7 +230,7 @@ func (r *Run) pick(ctx context.Context, on faults.Selector, rng *rand.Rand) ([]c
 // recordFault adds what the injector measured to the history.
 func (r *Run) recordFault(stage history.Stage, f faults.Fault, o faults.Observation, took time.Duration) {
 	e := history.Event{
-		Kind: "fault", Stage: stage, Name: f.Name(), Nodes: cluster.Names(f.Victims()), Detail: o.Detail,
+		Stage: stage, Name: f.Name(), Nodes: cluster.Names(f.Victims()), Detail: o.Detail,
 		Data: map[string]any{"in_force": o.InForce},
 	}
 	for k, v := range o.Figures {
@@ -249,5 +249,8 @@ func (r *Run) recordFault(stage history.Stage, f faults.Fault, o faults.Observat
 		}
 	}
 	r.mu.Unlock()
-	r.Rec.Event(e)
+	if clock, ok := f.(interface{ Skew() time.Duration }); ok {
+		e.Data[history.DataSkew] = clock.Skew().Seconds()
+	}
+	r.Rec.Event(e.OfFault(faults.Recorded(f)))
 }

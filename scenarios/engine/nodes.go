@@ -37,7 +37,7 @@ func StartAll() Step {
 		defer giveUp()
 		return r.eachNode(func(n cluster.Node) error {
 			r.awaitHub(waiting, n.ID())
-			err := r.StartNode(ctx, n.ID())
+			err := r.ensureStarted(ctx, n.ID())
 			if err != nil {
 				giveUp() // the step has failed, so no leaf need wait
 			}
@@ -74,10 +74,18 @@ func (r *Run) startInTurn(ctx context.Context, pause time.Duration, ids []cluste
 		if i > 0 && !await.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
-		if err := r.StartNode(ctx, id); err != nil {
+		if err := r.ensureStarted(ctx, id); err != nil {
 			return err
 		}
 	}
+	return nil
+}
+
+func (r *Run) ensureStarted(ctx context.Context, id cluster.NodeID) error {
+	if err := r.StartNode(ctx, id); !errors.Is(err, cluster.ErrRunning) {
+		return err
+	}
+	r.Note("the node runs already", "the step does not start it again", id)
 	return nil
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/unibus/unibus/faults"
@@ -34,7 +33,7 @@ func (r *Run) healActive(ctx context.Context, f faults.Fault) error {
 	r.mu.Unlock()
 	seen := faults.Observation{Detail: JoinIDs(left) + " has left the cluster, and stays down"}
 	r.recordFault(history.StageHealing, f, seen, 0)
-	if kind, _, _ := strings.Cut(f.Name(), "["); len(left) < len(f.Victims()) || !faults.EndsDaemon(kind) {
+	if _, traits := faults.Recorded(f); len(left) < len(f.Victims()) || !traits.Has(history.FaultEndsProcess) {
 		err := (&faults.Injector{Cluster: withRemoved{r.Cluster, removed}, Limits: r.Settings.Limits}).Heal(ctx, f)
 		for _, n := range removed {
 			err = errors.Join(err, signalAndWait(ctx, n, syscall.SIGKILL))

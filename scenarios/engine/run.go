@@ -85,6 +85,8 @@ type Run struct {
 	lastStart time.Time // of a daemon, also by a supervisor or by healing a fault
 
 	unexamined []string // guarded by mu
+	eachObject bool
+	unjudged   []string
 }
 
 // Execute runs a scenario, and returns its proof and the folder of its bundle. An error means that
@@ -128,6 +130,7 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 			r.fail("make the claims", err)
 		}
 		ev.Errors, ev.NotExamined = r.failures(), r.Unexamined()
+		ev.EachObject, ev.Unjudged = r.eachObject, r.unjudged
 	}
 	ev.Seconds = time.Since(r.started).Seconds()
 	return r, ev, nil

@@ -44,10 +44,10 @@ func (r *Run) noteEarlyEnd(began int64, err error) {
 	r.Rec.Event(e)
 }
 
-// readBackAfterTimeout brings the cluster back and reads the clients' data. A run that stalled is
-// repeated only if it shows that nothing was lost.
+// readBackAfterTimeout brings the cluster back and reads the clients' data: a cluster that is late may have
+// lost messages too. A run that stalled is repeated only if it shows that nothing was lost.
 func (r *Run) readBackAfterTimeout(ctx context.Context) {
-	if !r.canStall() || !r.timedOut.Load() || ctx.Err() != nil || len(r.running)+len(r.paused) == 0 {
+	if !r.timedOut.Load() || ctx.Err() != nil || len(r.running)+len(r.paused) == 0 {
 		return
 	}
 	r.setPhase("reading back after the early end")

@@ -1,6 +1,9 @@
 package engine
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // NotExamined names, in a sentence, something that the verdict of this run does not cover. Reports
 // show it beside the verdict. Steps and [Scenario.Claims] may call it; repeats are dropped.
@@ -17,4 +20,13 @@ func (r *Run) Unexamined() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.unexamined)
+}
+
+// TestEachObject makes the run inconclusive if a loss in one of its streams, buckets or consumers would
+// not have shown, except for the named ones. Call it where the claims are made.
+func (r *Run) TestEachObject(except ...string) {
+	r.eachObject, r.unjudged = true, except
+	if len(except) > 0 {
+		r.NotExamined("Whether a loss in " + strings.Join(except, " or ") + " would have shown: the plan accepts that.")
+	}
 }

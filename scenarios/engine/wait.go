@@ -64,13 +64,27 @@ func (r *Run) Until(ctx context.Context, limit time.Duration, what string, cond 
 func MoreOps(n int64) Step { return MoreOpsWithin(n, opsTimeout) }
 
 // MoreOpsWithin is [MoreOps] with another time limit.
-func MoreOpsWithin(n int64, limit time.Duration) Step {
+func MoreOpsWithin(n int64, limit time.Duration) Step { return moreOps(n, limit, fewer) }
+
+// thinning adapts a wait for n operations to the density of a run.
+type thinning func(n int, limit time.Duration, density float64) (int, time.Duration)
+
+func fewer(n int, limit time.Duration, density float64) (int, time.Duration) {
+	return check.Sparser(n, density), limit
+}
+
+// longer keeps a count that a plan states.
+func longer(n int, limit time.Duration, density float64) (int, time.Duration) {
+	return n, time.Duration(float64(limit) / cmp.Or(density, 1))
+}
+
+func moreOps(n int64, limit time.Duration, thin thinning) Step {
 	return Do(fmt.Sprintf("wait for %d more operations", n), func(ctx context.Context, r *Run) error {
 		_, before := r.Rec.Counts()
-		n := int64(check.Sparser(int(n), r.Settings.Density))
+		n, limit := thin(int(n), limit, r.Settings.Density)
 		err := r.Until(ctx, limit, fmt.Sprintf("%d successful operations", n), func(context.Context) bool {
 			_, now := r.Rec.Counts()
-			return now-before >= n
+			return now-before >= int64(n)
 		})
 		if errors.Is(err, ErrClusterFailed) && r.Scenario.Recovery > 0 && before > 0 {
 			r.Note("clients are not served", err.Error())
@@ -81,10 +95,13 @@ func MoreOpsWithin(n int64, limit time.Duration) Step {
 }
 
 // MoreWrites waits until n more writes to one target, such as a stream, have succeeded.
-func MoreWrites(target string, n int) Step {
+func MoreWrites(target string, n int) Step { return moreWrites(target, n, fewer) }
+
+func moreWrites(target string, n int, thin thinning) Step {
 	return Do(fmt.Sprintf("wait for %d more writes to %s", n, target), func(ctx context.Context, r *Run) error {
-		before, n := r.written(target), check.Sparser(n, r.Settings.Density)
-		return r.Until(ctx, opsTimeout, fmt.Sprintf("%d successful writes to %s", n, target), func(context.Context) bool {
+		before := r.written(target)
+		n, limit := thin(n, opsTimeout, r.Settings.Density)
+		return r.Until(ctx, limit, fmt.Sprintf("%d successful writes to %s", n, target), func(context.Context) bool {
 			return r.written(target)-before >= n
 		})
 	}).As(StepSpec{Verb: verb.WaitOps, Target: faults.Target{Stream: target}}.WithArgs(verb.Count{Count: n}))

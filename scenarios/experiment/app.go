@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/tap"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const maxRules = 50
@@ -52,7 +53,8 @@ func (f *File) applications(p *Problems, top cluster.Topology) *app.Config {
 		all = append([]App{*f.App}, all...)
 	}
 	c := &app.Config{Aim: f.Aim == nil || *f.Aim, Checks: app.Checks{
-		Failures: f.Checks.AppFailures, Start: f.Checks.AppStart, Recovery: f.Checks.AppRecovery, Skip: f.Checks.AppSkip,
+		Failures: f.Checks.AppFailures, Skip: f.Checks.AppSkip,
+		Start: spelling.WithoutDays(f.Checks.AppStart), Recovery: spelling.WithoutDays(f.Checks.AppRecovery),
 		LongestGap: faults.Duration(f.Checks.LongestAppGap), LongestUnhealthy: faults.Duration(f.Checks.LongestUnhealthy),
 	}}
 	for i, r := range f.Follows {

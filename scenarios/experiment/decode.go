@@ -239,7 +239,15 @@ func (p *Problems) decodeScalar(n *yaml.Node, v reflect.Value, f field) any {
 		p.add(n, "%s cannot be %q%s", f.name, n.Value, vocabulary.instead(n.Value))
 		return nil
 	}
-	value, want := scalar(inBytes(f.name, n.Value), v.Type(), f.foreign)
+	value, want := scalar(n.Value, v.Type(), f.foreign)
+	if hasUnit(f.name, n.Value) {
+		size, err := spelling.ParseSize(n.Value)
+		if err != nil {
+			p.add(n, "%s: %v", f.name, err)
+			return nil
+		}
+		value, want = size, "too large" // if its type refuses it
+	}
 	b, err := json.Marshal(value)
 	if err == nil {
 		err = json.Unmarshal(b, v.Addr().Interface())
@@ -266,8 +274,10 @@ func scalar(word string, t reflect.Type, foreign bool) (value any, want string) 
 	switch kind := t.Kind(); {
 	case t == durationType:
 		want = "a duration such as 10s or 1m30s"
-		if d, err := time.ParseDuration(word); err == nil && d >= 0 {
+		if d, err := spelling.ParseDuration(word); err == nil && d >= 0 {
 			value = d
+		} else if errors.Is(err, spelling.ErrRange) {
+			want = "too large"
 		} else if foreign && isWhole && whole >= int64(time.Millisecond) {
 			value = whole
 		}

@@ -9,7 +9,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
-	"time"
+
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // dialect is how a file spells the settings of the JetStream API.
@@ -29,9 +30,12 @@ func (d dialect) translate(settings object, t reflect.Type) (object, error) {
 	for _, key := range slices.Sorted(maps.Keys(settings)) {
 		at := slices.IndexFunc(known, func(f field) bool { return strings.EqualFold(d.spell(f.name, t), key) })
 		var err error
+		text, _ := settings[key].(string)
 		switch value := settings[key]; {
 		case at < 0:
 			err = d.unknown(key, value, t)
+		case hasUnit(known[at].name, text):
+			out[known[at].name], err = spelling.ParseSize(text)
 		case value != nil && value != "":
 			out[known[at].name], err = d.value(key, value, known[at].typ)
 		}
@@ -91,8 +95,9 @@ func (d dialect) value(key string, value any, t reflect.Type) (_ any, err error)
 			v[i], err = d.value(key, v[i], t.Elem())
 		}
 	case string:
-		if duration, err := time.ParseDuration(v); err == nil && t == durationType {
-			return duration, nil
+		duration, err := spelling.ParseDuration(v)
+		if t == durationType && (err == nil || errors.Is(err, spelling.ErrRange)) {
+			return duration, err
 		}
 	}
 	if b, _ := json.Marshal(value); err == nil { // a plain value

@@ -27,7 +27,9 @@ func (p *Problems) applyEnvFiles(doc *yaml.Node) {
 	}
 	for pair := range slices.Chunk(doc.Content, 2) {
 		if pair[0].Value == "env_file" {
-			substitute(doc, p.readEnvFiles(pair[1]), false)
+			if err := substitute(doc, p.readEnvFiles(pair[1]), false, new(spelling.Expansion)); err != nil {
+				p.add(pair[1], "env_file: %v", err)
+			}
 		}
 	}
 }
@@ -38,7 +40,7 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 	p.decode(list, reflect.ValueOf(&files).Elem(), field{name: "env_file"})
 	all := map[string]string{}
 	for _, name := range files {
-		text, err := spelling.ReadFile(relative(p.dir, name), maxFileBytes)
+		text, err := spelling.ReadEnvFile(relative(p.dir, name), nil)
 		if err != nil {
 			p.add(list, "env_file: %v", err)
 		}
@@ -51,8 +53,12 @@ func (p *Problems) readEnvFiles(list *yaml.Node) map[string]string {
 	return all
 }
 
-func substitute(n *yaml.Node, variables map[string]string, inside bool) {
-	if n = cmp.Or(n.Alias, n); inside {
+func substitute(n *yaml.Node, variables map[string]string, inside bool, budget *spelling.Expansion) error {
+	n = cmp.Or(n.Alias, n)
+	if inside {
+		if err := budget.Add(n.Value, variables); err != nil {
+			return err
+		}
 		n.Value = reference.ReplaceAllStringFunc(n.Value, func(ref string) string {
 			name := reference.FindStringSubmatch(ref)[1]
 			if value, ok := variables[name]; ok && !address.MatchString(name) {
@@ -66,6 +72,9 @@ func substitute(n *yaml.Node, variables map[string]string, inside bool) {
 		if n.Kind == yaml.MappingNode && i%2 == 1 {
 			key = n.Content[i-1].Value
 		}
-		substitute(child, variables, inside || key == "env" || key == "args")
+		if err := substitute(child, variables, inside || key == "env" || key == "args", budget); err != nil {
+			return err
+		}
 	}
+	return nil
 }

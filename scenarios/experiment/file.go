@@ -153,7 +153,7 @@ type Fault struct {
 	Line   int            // in the file
 	At     *time.Duration `yaml:"at" doc:"the time from the start of the faults"`
 	Fault  string         `yaml:"fault" need:"true" words:"step" doc:"the fault; 'chaos list --faults' explains them"`
-	Target string         `yaml:"target" doc:"n1, leader of ORDERS, meta leader, each, ORDERS/billing, a label ..."`
+	Target string         `yaml:"target" doc:"n1, leader of S, followers of S, meta leader, each, S/consumer, a label ..."`
 	For    time.Duration  `yaml:"for" doc:"how long it is in force; default: 5s"`
 	Then   string         `yaml:"then" words:"then" doc:"until the next fault: converged, or a duration"`
 	Repeat int            `yaml:"repeat" doc:"how often it happens"`
@@ -182,4 +182,7 @@ type Checks struct {
 	LongestAppGap    time.Duration `yaml:"longest_app_gap" doc:"without a success that the application reports"`
 	LongestUnhealthy time.Duration `yaml:"longest_unhealthy" doc:"without a 2xx from the health URL"`
 	AppSkip          []string      `yaml:"app_skip" words:"traffic" doc:"claims about its traffic that are not made"`
+
+	LongestDeliveryGap time.Duration `yaml:"longest_delivery_gap" doc:"while messages wait; default: it is measured"`
+	Unjudged           []string      `yaml:"unjudged" doc:"streams, buckets or STREAM/consumer where no loss need show"`
 }

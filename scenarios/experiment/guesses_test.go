@@ -42,6 +42,8 @@ func TestActionThatCannotWorkIsRefused(t *testing.T) {
 		"{fault: kill, for: 99h}":                                   "more than 24h",
 		"{fault: peer-remove, target: all}":                         "leaves no cluster",
 		deleted + "{fault: purge, target: CHAOS}":                   "an earlier step deletes CHAOS",
+		deleted + deleted:                                           "",
+		"{fault: add-node, target: n4, repeat: 2}":                  "",
 		deleted + "{fault: kill, target: n1}":                       "",
 		"{fault: backup-stream, target: CHAOS}, " + deleted +
 			"{fault: restore-stream, target: CHAOS}, {fault: purge, target: CHAOS}": "",

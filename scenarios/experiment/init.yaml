@@ -33,7 +33,7 @@ cluster:
 {{comment .Workloads}}
 {{if .Load}}{{.Load}}{{else -}}
 load:
-  - {do: publish, to: CHAOS, clients: 6, rate: 10}
+  - {do: publish, to: CHAOS, clients: 6}
   - {do: key-value, to: chaos-kv}
 {{- end}}
 

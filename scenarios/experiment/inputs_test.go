@@ -46,7 +46,9 @@ func TestObjectFilesMeanWhatSettingsMean(t *testing.T) {
 		"UTF-16":          {"streams: [input]", "\xff\xfe" + strings.ReplaceAll(export, "", "\x00")[1:], stream},
 		"list":            {"streams: [input]", "[" + export + "]", stream},
 		"NACK":            {"streams: [input]", nack, both},
-		"in both lists":   {"streams: [input]\nconsumers: [input]", nack, both},
+		"units": {"streams: [input]", resource("Stream", "name: A, replicas: 3, storage: file, maxAge: 1d, maxBytes: 1Ki"),
+			"streams: [{name: A, max_age: 24h, max_bytes: 1024}]"},
+		"in both lists": {"streams: [input]\nconsumers: [input]", nack, both},
 		"NACK mirror": {"streams: [input]", resource("Stream", "name: M, mirror: {name: A, externalApiPrefix: x}, "+
 			"republish: {source: a, destination: b}"),
 			"streams: [{name: M, storage: memory, num_replicas: 0, mirror: {name: A, external: {api: x}}, " +

@@ -33,7 +33,8 @@ func (f *File) plan(p *Problems) (plan.Plan, []int) {
 		Checks: plan.Checks{
 			AllowLoss: f.Checks.LostMessages == anyLoss, LongestWriteGap: faults.Duration(f.Checks.LongestWriteGap),
 			Recovery: faults.Duration(f.Checks.Recovery), FailedPublishes: f.Checks.FailedPublishes,
-			CopiesComplete: f.Checks.CopiesComplete,
+			CopiesComplete: f.Checks.CopiesComplete, Unjudged: f.Checks.Unjudged,
+			LongestDeliveryGap: faults.Duration(f.Checks.LongestDeliveryGap),
 		},
 	}
 	if err := made.Topology.Check(); err != nil {
@@ -125,7 +126,7 @@ func (f *File) locate(p *Problems, err error) {
 		case plan.InObjects:
 			line = f.lines[m.Index]
 		case plan.InWorkloads:
-			line = f.Load[m.Index].Line
+			line = f.Load[min(m.Index, len(f.Load)-1)].Line
 		case plan.InSteps:
 			line = steps[m.Index]
 		case plan.InRandom:

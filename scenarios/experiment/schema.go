@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"strconv"
+
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Schema returns the JSON schema of the file, for editors.
@@ -70,7 +72,7 @@ func schemaOfScalar(t reflect.Type, f field) object {
 	case kind == reflect.String:
 		return ofType("string")
 	case isSize(f.name):
-		return anyOf(s, vocabulary{pattern: sizePattern}.schema())
+		return anyOf(s, vocabulary{pattern: spelling.SizePattern}.schema())
 	case kind == reflect.Bool:
 		return ofType("boolean")
 	case kind == reflect.Float64:

@@ -2,9 +2,9 @@ package experiment
 
 import (
 	"reflect"
-	"regexp"
-	"strconv"
+	"slices"
 	"strings"
+	"unicode"
 
 	"go.yaml.in/yaml/v3"
 )
@@ -15,8 +15,7 @@ func (p *Problems) decodeSet(n *yaml.Node, set field) any {
 	values := object{}
 	p.pairs(n, set.name, func(key, value *yaml.Node) {
 		f, known := find(fields(set.settings), key.Value)
-		if value.Kind == yaml.ScalarNode && inBytes(f.name, value.Value) != value.Value ||
-			known && value.Kind != yaml.ScalarNode {
+		if value.Tag == "!!str" && hasUnit(f.name, value.Value) || known && value.Kind != yaml.ScalarNode {
 			values[key.Value] = p.decode(value, reflect.New(f.typ).Elem(), f)
 		} else {
 			values[key.Value] = p.decode(value, reflect.New(reflect.TypeFor[any]()).Elem(), field{name: key.Value})
@@ -38,19 +37,11 @@ func external(settings object) {
 	}
 }
 
-const sizePattern = `^([0-9]{1,6}) ?([KMGT])i?B$`
+func isSize(key string) bool {
+	return slices.Contains([]string{"size", "max_bytes", "max_msg_size", "max_value_size"}, key)
+}
 
-var withUnit = regexp.MustCompile(sizePattern)
-
-func isSize(key string) bool { return key == "size" || key == "max_bytes" || key == "max_msg_size" }
-
-// inBytes returns the number for a size such as 10MB, and other words as they are. As in the
-// configuration of nats-server, KB and KiB are both 1024 bytes.
-func inBytes(key, word string) string {
-	m := withUnit.FindStringSubmatch(word)
-	if m == nil || !isSize(key) {
-		return word
-	}
-	n, _ := strconv.ParseInt(m[1], 10, 64) // digits
-	return strconv.FormatInt(n<<(10*(1+strings.Index("KMGT", m[2]))), 10)
+// hasUnit reports whether a word must be read as a size. A plain number need not: -1 means no limit.
+func hasUnit(key, word string) bool {
+	return isSize(key) && strings.ContainsFunc(word, unicode.IsLetter)
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -165,7 +166,7 @@ func (f *File) healedAt(i int) int {
 func (f *File) then(i int, name string) []engine.StepSpec {
 	x := f.Faults[i]
 	converge := []engine.StepSpec{{Verb: verb.Converge, Label: "after " + name}}
-	switch gap, _ := time.ParseDuration(x.Then); { // it was checked
+	switch gap, _ := spelling.ParseDuration(x.Then); { // it was checked
 	case gap > 0:
 		return []engine.StepSpec{{Verb: verb.Wait, Label: "no fault", For: faults.Duration(gap)}}
 	case x.Then == converged:

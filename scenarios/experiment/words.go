@@ -13,7 +13,7 @@ import (
 )
 
 const (
-	durationPattern = `^([0-9]+(\.[0-9]+)?(ns|us|ms|s|m|h))+$`
+	durationPattern = spelling.DurationPattern
 	converged       = "converged"
 	anyLoss         = "any"
 	maxWords        = 9  // that a message lists
@@ -72,6 +72,9 @@ func upTo(n int) (v vocabulary) {
 }
 
 func (v vocabulary) knows(s string) bool {
+	if _, err := spelling.ParseDuration(s); err != nil && v.pattern == durationPattern {
+		return slices.Contains(v.words, s)
+	}
 	return slices.Contains(v.words, s) || v.pattern != "" && matches(v.pattern, s)
 }
 

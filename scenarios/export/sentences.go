@@ -51,7 +51,7 @@ func fromSentence(h *history.History, event int) engine.StepSpec {
 		}
 		spec := fromWords(sentence[0], words)
 		if e, _, ok := inForce(h, step{spec, event}); ok && spec.Verb == "" {
-			spec.Verb, _, _ = strings.Cut(strings.TrimPrefix(e.Name, spec.Label+" "), "[")
+			spec.Verb, _ = e.Fault()
 		}
 		return spec
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // session is one prepared run.
@@ -133,7 +134,7 @@ func (s *session) check() error {
 		return fmt.Errorf("--procs is %d; it must be from 1 to 64", o.Procs)
 	}
 	if o.Sync != "" && o.Sync != "always" {
-		if d, err := time.ParseDuration(o.Sync); err != nil || d <= 0 {
+		if d, err := spelling.ParseDuration(o.Sync); err != nil || d <= 0 {
 			return fmt.Errorf("--sync %q is neither 'always' nor a duration such as 2m", o.Sync)
 		}
 	}

@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"encoding/base64"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -31,7 +32,8 @@ type Files struct {
 	Rate    float64 // operations a second and client; 0 means 3
 	Bytes   int     // of an object; 0 means six chunks
 
-	kept []map[string]bool // names that each client has put and not deleted
+	direct bool              // any replica answers the reads of nats.go
+	kept   []map[string]bool // names that each client has put and not deleted
 	Group
 }
 
@@ -45,7 +47,7 @@ func (w *Files) stream() string { return "OBJ_" + w.Target }
 // metaSubject begins the subjects of the objects' descriptions.
 func (w *Files) metaSubject() string { return "$O." + w.Target + ".M." }
 
-// Setup implements Workload. The leader answers reads: any replica may have an older state.
+// Setup implements Workload. It does not change an existing store.
 func (w *Files) Setup(ctx context.Context, e *Env) error {
 	w.Target = cmp.Or(w.Target, "files")
 	if err := w.Connect(ctx, e, "file", cmp.Or(w.Clients, 3)); err != nil {
@@ -54,9 +56,15 @@ func (w *Files) Setup(ctx context.Context, e *Env) error {
 	for range w.Members {
 		w.kept = append(w.kept, map[string]bool{})
 	}
-	return w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.stream(), Replicas: e.replicas(),
+	err := w.Members[0].ensureStream(ctx, jetstream.StreamConfig{Name: w.stream(), Replicas: e.replicas(),
 		Subjects:    []string{"$O." + w.Target + ".C.>", w.metaSubject() + ">"},
 		AllowRollup: true, Discard: jetstream.DiscardNew})
+	if err != nil {
+		return err
+	}
+	s, unknown := w.Members[0].JS.Stream(ctx, w.stream())
+	w.direct = unknown != nil || s.CachedInfo().Config.AllowDirect
+	return ctx.Err()
 }
 
 // Run implements Workload.
@@ -85,7 +93,7 @@ func (w *Files) Run(ctx context.Context, e *Env) error {
 				c.Do(ctx, &op, fileTimeout, func(ctx context.Context) error { return store.Delete(ctx, op.Key) })
 			default:
 				op := history.Op{Kind: history.Get, Target: w.Target, Key: names[rng.IntN(len(names))]}
-				c.Do(ctx, &op, fileTimeout, func(ctx context.Context) error { return read(ctx, store, &op) })
+				c.Do(ctx, &op, fileTimeout, func(ctx context.Context) error { return w.read(ctx, c, store, &op) })
 			}
 		})
 	})
@@ -111,16 +119,25 @@ func (w *Files) put(ctx context.Context, c *Client, store jetstream.ObjectStore,
 	})
 }
 
-// read reads a whole object. A missing one is a valid answer.
-func read(ctx context.Context, store jetstream.ObjectStore, op *history.Op) error {
+// read reads a whole object. A missing one is a valid answer. That of a replica counts only if the
+// leader agrees: the replica may have an older state.
+func (w *Files) read(ctx context.Context, c *Client, store jetstream.ObjectStore, op *history.Op) error {
 	b, err := store.GetBytes(ctx, op.Key)
-	if errors.Is(err, jetstream.ErrObjectNotFound) {
-		return nil
+	if err != nil && !errors.Is(err, jetstream.ErrObjectNotFound) {
+		return err
 	}
-	if err == nil {
-		op.Value = idOf(b)
+	found := err == nil
+	if w.direct {
+		m, err := c.get(ctx, w.stream(), msgGet{LastBy: w.metaSubject() + base64.URLEncoding.EncodeToString([]byte(op.Key))})
+		if err != nil && !errors.Is(err, errNone) {
+			return err
+		}
+		if found != (err == nil && !w.item(m).Del) {
+			return errors.New("a replica gave an outdated answer")
+		}
 	}
-	return err
+	op.Value = idOf(b)
+	return nil
 }
 
 // Drain implements Workload. It reads every object that was put and not deleted.
@@ -154,7 +171,7 @@ func (w *Files) readLast(ctx context.Context, c *Client, name string) error {
 		reading, cancel := context.WithTimeout(ctx, fileTimeout)
 		defer cancel()
 		found = history.Op{Key: name}
-		err := read(reading, store, &found)
+		err := w.read(reading, c, store, &found)
 		if errors.Is(err, jetstream.ErrDigestMismatch) || err != nil && w.lacksChunks(ctx, c, store, name) {
 			c.env.note("the object "+name+" is damaged", Shorten(err.Error()), nil)
 			return nil

@@ -63,6 +63,7 @@ type observer struct {
 	group    *observers
 	c        *Client // see connect
 	config   jetstream.StreamConfig
+	readers  []*Consume
 	expiring []expiry // acked messages with a TTL
 	seenOps  int      // how many operations of the record expiring covers
 }
@@ -94,12 +95,21 @@ func (w *observers) Run(ctx context.Context, _ *Env) error {
 
 // Close implements Workload.
 func (w *observers) Close() {
+	for _, o := range w.all {
+		o.stopReading()
+	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, c := range w.clients {
 		c.Close()
 	}
 	w.clients = nil
+}
+
+func (o *observer) stopReading() {
+	for _, r := range o.readers {
+		r.end()
+	}
 }
 
 // connect gives the observer an open client.
@@ -205,7 +215,7 @@ func (o *observer) consumers(ctx context.Context) (all []history.ConsumerState, 
 			all, err = append(all, history.ConsumerState{Name: name}), failed
 		default:
 			all = append(all, history.ConsumerState{Name: name, Config: string(info.Raw), Pending: info.Pending,
-				AckPending: info.AckPending, Paused: info.Paused})
+				AckPending: info.AckPending, Paused: info.Paused, AckFloor: info.AckFloor.Seq, Idle: info.Delivered.Seq == 0})
 		}
 	}
 	return all, err
@@ -213,7 +223,9 @@ func (o *observer) consumers(ctx context.Context) (all []history.ConsumerState, 
 
 // readBack describes the stream, and records its messages unless its workload has just done so.
 func (o *observer) readBack(ctx context.Context) error {
-	if !o.describe(ctx, DescribedLast) || o.DescribeOnly {
+	exists := o.describe(ctx, DescribedLast)
+	defer o.stopReading()
+	if !exists || o.DescribeOnly {
 		return nil
 	}
 	st, err := o.c.steadyState(ctx, o.Use.Name)
@@ -227,7 +239,8 @@ func (o *observer) readBack(ctx context.Context) error {
 		}
 	}
 	return o.c.recordDrain(o.Target, got, st, err, func(m *message) history.Item {
-		return history.Item{Key: m.Subject, Value: o.c.valueOf(m.header(), m.Data)}
+		return history.Item{Key: m.Subject, Value: o.c.valueOf(m.header(), m.Data),
+			Bytes: len(m.Subject) + len(m.Hdrs) + len(m.Data), Rollup: m.header().Get(jetstream.MsgRollup)}
 	})
 }
 

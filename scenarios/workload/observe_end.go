@@ -64,12 +64,12 @@ func (o *observer) awaitLinks(ctx context.Context) {
 }
 
 // catchUp reads the stream's consumers until the stream has caught up with its origins, and they
-// have caught up with the stream.
+// have caught up with the stream. The readers stay, so that no consumer expires before it is described.
 func (o *observer) catchUp(ctx context.Context) error {
 	for _, name := range o.Use.Read {
 		w := &Consume{Stream: o.Use.Name, Consumer: name, Target: o.Target, Group: Group{Members: []*Client{o.c}}}
 		w.start(ctx)
-		defer w.end()
+		o.readers = append(o.readers, w)
 	}
 	err := waitForProgress(ctx, o.copying)
 	for _, name := range o.Use.Read {

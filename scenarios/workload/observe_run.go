@@ -31,15 +31,16 @@ type expiry struct {
 	at  int64 // in the record
 }
 
-// watch looks up messages that expire, and probes the subjects after each change of the stream. It
-// sends no probe while other clients may subscribe to them.
+// watch looks up the messages that are next to go, and probes the subjects after each change of the
+// stream. It sends no probe while other clients may subscribe to them.
 func (o *observer) watch(ctx context.Context) {
 	var deaf []string
 	rng := o.c.RandFor("lookups of " + o.Target)
 	for known := 0; !o.DescribeOnly && await.Sleep(ctx, observeEvery); {
 		changes := o.follow()
-		expires := len(o.expiring) > 0 || o.config.MaxAge > 0 && o.config.MaxAge <= watchedLife
-		if changes == known && !expires && len(deaf) == 0 || o.connect(ctx) != nil {
+		trims := len(o.expiring) > 0 || o.config.MaxAge > 0 && o.config.MaxAge <= watchedLife ||
+			max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0 && !o.Use.Shared
+		if changes == known && !trims && len(deaf) == 0 || o.connect(ctx) != nil {
 			continue
 		}
 		if changes != known {
@@ -55,7 +56,7 @@ func (o *observer) watch(ctx context.Context) {
 		if n := len(o.expiring); n > 0 {
 			o.lookup(ctx, o.expiring[rng.IntN(n)].seq)
 		}
-		if expires {
+		if trims {
 			o.lookup(ctx, 1)
 		}
 	}

@@ -2,6 +2,7 @@ package workload
 
 import (
 	"context"
+	"errors"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -27,6 +28,15 @@ func (c *Client) Messages(ctx context.Context, stream string) ([]jetstream.RawSt
 	all := make([]jetstream.RawStreamMsg, len(got))
 	for i, m := range got {
 		all[i] = jetstream.RawStreamMsg{Subject: m.Subject, Sequence: m.Seq, Header: m.header(), Data: m.Data, Time: m.Time}
+	}
+	return all, err
+}
+
+// Remaining is [Client.Messages] for a stream whose messages may expire or be consumed meanwhile.
+func (c *Client) Remaining(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error) {
+	all, err := c.Messages(ctx, stream)
+	if errors.Is(err, errChanged) {
+		return all, nil
 	}
 	return all, err
 }

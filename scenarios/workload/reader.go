@@ -24,15 +24,19 @@ const (
 	pushBacklog = 1 << 14         // messages that have arrived and wait for their turn
 	// backlogWait is how long [Consume] waits at its end for a consumer that delivers nothing.
 	backlogWait = 5 * time.Second
+	maxRefusals = 3 // of one message, without a max_deliver
 )
 
 // Consume reads a durable consumer as an application does, whatever its configuration is: it pulls
-// or subscribes, works on each message, and acknowledges it. It creates nothing, and follows edits.
+// or subscribes, works on each message, and answers it. It creates nothing, and follows edits.
 type Consume struct {
 	Stream, Consumer string
 	Target           string        // the stream in the record; "" means Stream
 	Clients          int           // 0 means 3; only one reads a push consumer without a queue group
 	Takes            time.Duration // the work on one message
+	// Shares of the messages that get a nak, a term or no answer: at each delivery if the consumer has a
+	// max_deliver, and else at the first three.
+	Nak, Term, Ignore float64
 
 	Group
 	hurry   atomic.Bool // messages take no time
@@ -108,6 +112,9 @@ type consumerInfo struct {
 	Delivered struct {
 		Seq uint64 `json:"consumer_seq"`
 	} `json:"delivered"`
+	AckFloor struct {
+		Seq uint64 `json:"stream_seq"`
+	} `json:"ack_floor"`
 	Pending    uint64                 `json:"num_pending"`
 	AckPending int                    `json:"num_ack_pending"`
 	Paused     bool                   `json:"paused"`
@@ -118,6 +125,7 @@ type consumerInfo struct {
 		Ack        string          `json:"ack_policy"`
 		AckWait    time.Duration   `json:"ack_wait"`
 		BackOff    []time.Duration `json:"backoff"`
+		MaxDeliver int             `json:"max_deliver"`
 		Subject    string          `json:"deliver_subject"`
 		Queue      string          `json:"deliver_group"`
 		MaxBatch   int             `json:"max_batch"`
@@ -158,6 +166,8 @@ type reader struct {
 	pin   string        // the server's name for this client in a priority group
 	slots chan struct{} // acks in flight
 	acks  sync.WaitGroup
+
+	heard, busy atomic.Int64 // see [history.ConsumerMissed]
 }
 
 // arrival is a message with what is known of its delivery when it arrives.
@@ -172,6 +182,7 @@ func (r *reader) run(ctx context.Context) {
 		info, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
 		switch {
 		case err != nil:
+			r.miss(err)
 		case info.config.Subject == "":
 			for err == nil && ctx.Err() == nil {
 				err = r.pull(ctx, info)
@@ -183,6 +194,15 @@ func (r *reader) run(ctx context.Context) {
 		}
 		r.c.env.Logger().Debug("consume", "client", r.c.Name, "err", err)
 		await.Sleep(ctx, consumerRetry)
+	}
+}
+
+// miss records that the consumer is gone, if that is the error and the reader has used it.
+func (r *reader) miss(err error) {
+	if errors.Is(err, errNoConsumer) && r.heard.Load() > 0 {
+		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerMissed,
+			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer,
+			Data: map[string]any{"heard": float64(r.heard.Swap(0)), "busy": float64(r.busy.Load())}})
 	}
 }
 
@@ -221,11 +241,13 @@ func (r *reader) pull(ctx context.Context, info consumerInfo) error {
 		}
 		a, ok := r.arrived(m, "pull")
 		if status := m.Header.Get("Status"); !ok && status == "408" {
+			r.heard.Store(asked)
 			return nil
 		} else if !ok {
 			r.pin = ""
 			return fmt.Errorf("status %s: %s", status, m.Header.Get("Description"))
 		}
+		r.heard.Store(asked)
 		a.Asked, r.pin = asked, m.Header.Get(pinHeader)
 		r.work(ctx, a, info)
 	}
@@ -255,8 +277,15 @@ func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 	defer watching.Wait()
 	watching.Go(func() {
 		for await.Sleep(ctx, readExpires) {
-			if now, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer); err == nil && (now.config.Ack != info.config.Ack ||
-				now.config.Subject != info.config.Subject || now.config.Queue != info.config.Queue) {
+			asked := r.c.env.Recorder.Now()
+			now, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
+			if err != nil {
+				r.miss(err)
+				continue
+			}
+			r.heard.Store(asked)
+			if now.config.Ack != info.config.Ack || now.config.Subject != info.config.Subject ||
+				now.config.Queue != info.config.Queue {
 				break
 			}
 		}
@@ -277,7 +306,7 @@ func (r *reader) arrived(m *nats.Msg, kind string) (arrival, bool) {
 		return arrival{}, false
 	}
 	value := r.c.valueOf(m.Header, m.Data)
-	if id := m.Header.Get(jetstream.MsgIDHeader); m.Header.Get(nats.MsgSize) != "" && len(m.Data) == 0 {
+	if id := headerID(m.Header); m.Header.Get(nats.MsgSize) != "" && len(m.Data) == 0 {
 		if value = ""; r.c.sent(id) { // headers only
 			value = id
 		}
@@ -294,13 +323,18 @@ func (r *reader) takes() time.Duration {
 	return r.Takes
 }
 
-// work takes its time, and then acknowledges the message in the background.
+// work takes its time, and then answers the message in the background.
 func (r *reader) work(ctx context.Context, a arrival, info consumerInfo) {
 	for end := time.Now().Add(r.takes()); r.takes() > 0 && time.Until(end) > 0; {
 		await.Sleep(context.WithoutCancel(ctx), min(time.Until(end), readExpires))
 	}
-	if info.config.Ack == "none" {
-		a.Delivery.Ack = history.Failed
+	r.busy.Store(r.c.env.Recorder.Now())
+	if r.Nak+r.Term+r.Ignore > 0 && !r.hurry.Load() && (info.config.MaxDeliver > 0 || a.Count <= maxRefusals) {
+		x := r.c.RandFor(fmt.Sprint("answer ", r.Consumer, a.Seq)).Float64()
+		a.Said = Refusals{Nak: r.Nak, Term: r.Term, Ignore: r.Ignore}.choose(x, a.Count)
+	}
+	if info.config.Ack == "none" || a.Said == noAnswer {
+		a.Said, a.Delivery.Ack = "", history.Failed
 		r.c.env.Recorder.Delivery(a.Delivery)
 		return
 	}
@@ -309,7 +343,7 @@ func (r *reader) work(ctx context.Context, a arrival, info consumerInfo) {
 		defer func() { <-r.slots }()
 		ctx, cancel := r.c.opContext(ctx, opTimeout)
 		defer cancel()
-		_, err := r.c.nc.RequestWithContext(ctx, a.Reply, []byte("+ACK"))
+		_, err := r.c.nc.RequestWithContext(ctx, a.Reply, []byte(cmp.Or(answers[a.Said], "+ACK")))
 		if a.Delivery.Ack, _ = classify(&history.Op{}, err); err == nil {
 			a.Acked = r.c.env.Recorder.Now()
 		}
@@ -327,7 +361,7 @@ func (c *Client) sent(id string) bool {
 // record thus has no payload of the user's application.
 func (c *Client) valueOf(header nats.Header, data []byte) string {
 	id, _, _ := strings.Cut(string(data[:min(len(data), maxErrText)]), " ")
-	switch h := header.Get(jetstream.MsgIDHeader); {
+	switch h := headerID(header); {
 	case c.sent(h) && h != id && header.Get(nats.MsgSize) == "":
 		return Shorten(fmt.Sprintf("damaged:header %q, payload %q", h, id))
 	case c.sent(id):

@@ -171,11 +171,15 @@ func In(s Scope, w Workload) Workload {
 }
 
 // Unwrap returns what was given to [In]. Any other workload has the zero scope.
-func Unwrap(w Workload) (Workload, Scope) {
+// A workload with a method Unwrap stands for the one that it returns.
+func Unwrap(w Workload) (_ Workload, scope Scope) {
 	if s, ok := w.(*scoped); ok {
-		return s.Workload, s.scope
+		w, scope = s.Workload, s.scope
 	}
-	return w, Scope{}
+	if outer, ok := w.(interface{ Unwrap() Workload }); ok {
+		w = outer.Unwrap()
+	}
+	return w, scope
 }
 
 type scoped struct {

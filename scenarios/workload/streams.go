@@ -56,6 +56,7 @@ type Streams struct {
 	Filters []string
 	Headers map[string]string // of every message
 	TTL     time.Duration     // of every message; 0 for none
+	NoID    bool              // messages have no Nats-Msg-Id, so a retry may be stored twice
 
 	subjects *rotation
 	once     bool                              // a message without an ack is not published again
@@ -186,6 +187,9 @@ func (w *Streams) publish(ctx context.Context, c *Client, subject, id string) (a
 // message has its id in a header, and at the start of its payload.
 func (w *Streams) message(subject, id string) (*nats.Msg, *history.Op) {
 	m := &nats.Msg{Subject: subject, Data: payload(id, w.PayloadBytes), Header: nats.Header{jetstream.MsgIDHeader: {id}}}
+	if w.NoID {
+		m.Header = nats.Header{plainIDHeader: {id}}
+	}
 	for name, value := range w.Headers {
 		m.Header.Set(name, value)
 	}
@@ -193,23 +197,19 @@ func (w *Streams) message(subject, id string) (*nats.Msg, *history.Op) {
 		m.Header.Set(jetstream.MsgTTLHeader, w.TTL.String())
 	}
 	return m, &history.Op{Kind: history.Publish, Target: w.Target, Key: subject, Value: id, TTL: int64(w.ttl()),
-		Bytes: m.Size()}
+		Bytes: m.Size(), Rollup: w.Headers[jetstream.MsgRollup], NoID: w.NoID}
 }
 
 // ttl is that of the messages, as nats-server reads their header. It is -1 for "never".
 func (w *Streams) ttl() time.Duration {
-	header := w.Headers[jetstream.MsgTTLHeader]
-	if w.TTL > 0 || header == "" {
-		return w.TTL
-	}
-	if strings.EqualFold(header, "never") {
-		return -1
-	}
-	d, err := time.ParseDuration(header)
-	if err != nil {
-		d, _ = time.ParseDuration(header + "s") // the server refuses what is no number either
-	}
-	return d
+	return cmp.Or(w.TTL, time.Duration(history.ParseTTL(w.Headers[jetstream.MsgTTLHeader])))
+}
+
+// plainIDHeader has the id of a message that the server is not to deduplicate.
+const plainIDHeader = "Chaos-Id"
+
+func headerID(h nats.Header) string {
+	return cmp.Or(h.Get(jetstream.MsgIDHeader), h.Get(plainIDHeader))
 }
 
 // repeat publishes some acknowledged messages again. The seed chooses which, and when.
@@ -271,7 +271,7 @@ func (c *Client) item(m *message) history.Item {
 // that no client sent.
 func streamItem(m *message) history.Item {
 	id := idOf(m.Data)
-	if h := m.header().Get(jetstream.MsgIDHeader); h != id {
+	if h := headerID(m.header()); h != id {
 		id = Shorten(fmt.Sprintf("damaged:header %q, payload %q", h, id))
 	}
 	return history.Item{Key: m.Subject, Value: id}

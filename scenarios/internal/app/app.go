@@ -7,7 +7,6 @@ package app
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -115,25 +114,6 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 	defer end()
 	context.AfterFunc(ctx, end)
 	return await.Each(len(g.instances), func(i int) error { return g.instances[i].run(life) })
-}
-
-// Drain implements workload.Workload.
-func (g *Guest) Drain(ctx context.Context, e *workload.Env) error {
-	var errs []error
-	read := map[string]bool{}
-	for _, s := range g.Specs {
-		if !read[s.From] {
-			read[s.From] = true
-			errs = append(errs, e.In(workload.Scope{At: s.From}).With(ctx, "app-reader", func(c *workload.Client) error {
-				return g.tap.ReadBack(ctx, c.JS)
-			}))
-		}
-	}
-	err := errors.Join(errs...)
-	if err != nil {
-		notExamined(e.Recorder, "What became of the application's publishes without an ack: "+shorten(err.Error())+".")
-	}
-	return err
 }
 
 // Close implements workload.Workload.

@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -20,7 +21,7 @@ const (
 
 // allowed is the time that the value of a key allows. It is false for a check that is turned off.
 func allowed(value string) (time.Duration, bool) {
-	d, _ := time.ParseDuration(value) // the file was checked
+	d, _ := spelling.ParseDuration(value) // the file was checked
 	return cmp.Or(d, defaultWait), value != Unchecked
 }
 

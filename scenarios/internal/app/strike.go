@@ -100,12 +100,12 @@ func (g *Guest) aim(ctx context.Context, s engine.StepSpec, victims []*instance)
 
 // stages records those of one fault on one instance.
 type stages struct {
-	rec            *history.Recorder
-	name, instance string
+	rec                  *history.Recorder
+	name, kind, instance string
 }
 
 func (in *instance) begin(s engine.StepSpec, at int64, before string) stages {
-	f := stages{in.out.rec, fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), in.name}
+	f := stages{in.out.rec, fmt.Sprintf("%s %s[%s]", s.Label, s.Verb, in.name), s.Verb, in.name}
 	f.reach(at, history.StageAbsent, false, before)
 	f.reach(at, history.StageDecided, false, "injecting "+s.Verb)
 	return f
@@ -113,8 +113,8 @@ func (in *instance) begin(s engine.StepSpec, at int64, before string) stages {
 
 // reach records a stage at a time, or now for 0.
 func (f stages) reach(at int64, stage history.Stage, inForce bool, detail string) {
-	f.rec.Event(history.Event{At: at, Kind: "fault", Name: f.name, Stage: stage, Nodes: []string{f.instance},
-		Detail: detail, Data: map[string]any{"in_force": inForce}})
+	f.rec.Event(history.Event{At: at, Name: f.name, Stage: stage, Nodes: []string{f.instance},
+		Detail: detail, Data: map[string]any{"in_force": inForce}}.OfFault(f.kind, 0))
 }
 
 func (f stages) heal(undo func(), after string) {

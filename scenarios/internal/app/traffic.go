@@ -86,10 +86,6 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 				"at %d entries. Let it send less.", time.Duration(x.At).Seconds(), history.MaxTraffic))
 		}
 	}
-	if slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppPublish && x.Seq > 0 }) {
-		unexamined = append(unexamined, "Whether streams keep what they acknowledged to the application: that is "+
-			"judged for the messages of test clients.")
-	}
 	acks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
 	if acks && len(t.Follows) == 0 {
 		unexamined = append(unexamined, "Whether the work of acknowledged messages was done: no rule in 'follows' says "+

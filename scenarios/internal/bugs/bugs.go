@@ -14,7 +14,7 @@ import (
 type Bug struct {
 	ID          string      // in the table of known bugs
 	Membershipd bool        // the daemon does not avoid it
-	Damages     bool        // the stream that a failure names may be wrong in any other way too
+	Damages     bool        // the stream that a failure names may show the [consequences] too
 	Signatures  []Signature // one for each way in which it shows
 }
 
@@ -31,6 +31,8 @@ type Signature struct {
 	Features []string `yaml:"features"`
 	// Logs must each match the whole log of a node. The word STREAM stands for that of the failure.
 	Logs []string `yaml:"logs"`
+	// InTurn must match steps in this order, all on one node that the text names.
+	InTurn []string `yaml:"in_turn"`
 }
 
 // A Failure is what a run shows of a bug.
@@ -52,7 +54,17 @@ func (s Signature) Matches(f Failure) bool {
 	}
 	return allMatch([]string{"^(" + s.Name + ")$"}, f.Name) && allMatch(s.Text, f.Text) &&
 		allMatch(s.Errors, f.Errors...) && allMatch(s.Steps, f.Steps...) && allMatch(s.Features, f.Features...) &&
-		allMatch(logs, f.Logs...)
+		allMatch(logs, f.Logs...) && (len(s.InTurn) == 0 || s.inTurn(f))
+}
+
+var nodeName = regexp.MustCompile(`\bn\d+\b`)
+
+func (s Signature) inTurn(f Failure) bool {
+	steps := strings.Join(slices.Sorted(slices.Values(f.Steps)), "\n") // each begins with its time
+	return slices.ContainsFunc(nodeName.FindAllString(f.Text, -1), func(node string) bool {
+		on := `).* on .*\b` + node + `\b`
+		return allMatch([]string{"(" + strings.Join(s.InTurn, on+`(?s:.*)(`) + on}, steps)
+	})
 }
 
 func allMatch(patterns []string, lines ...string) bool {
@@ -66,7 +78,7 @@ func allMatch(patterns []string, lines ...string) bool {
 
 // Check returns an error for a malformed pattern.
 func (s Signature) Check() error {
-	for _, p := range slices.Concat([]string{s.Name}, s.Text, s.Errors, s.Steps, s.Features, s.Logs) {
+	for _, p := range slices.Concat([]string{s.Name}, s.Text, s.Errors, s.Steps, s.Features, s.Logs, s.InTurn) {
 		if _, err := regexp.Compile(p); err != nil {
 			return err
 		}
@@ -99,7 +111,8 @@ func Recognise(build string, f Failure) string {
 	return ""
 }
 
-// Damages reports whether the known bug with an ID leaves its stream wrong in other ways too.
-func Damages(id string) bool {
-	return id != "" && slices.ContainsFunc(Known(), func(b Bug) bool { return b.ID == id && b.Damages })
+// Entails reports whether the known bug with an ID explains another failure of the stream that it has hit.
+func Entails(id, name string) bool {
+	return slices.ContainsFunc(Known(), func(b Bug) bool { return b.ID == id && b.Damages }) &&
+		Signature{Name: consequences + `|assertions-hold-.*|.*-hung-at-stop`}.Matches(Failure{Name: name})
 }

@@ -14,7 +14,7 @@ func TestKnownBugsAreWellFormed(t *testing.T) {
 		}
 		seen[b.ID] = true
 		for _, s := range b.Signatures {
-			if err := s.Check(); err != nil || len(s.Text)+len(s.Errors)+len(s.Steps)+len(s.Logs) == 0 {
+			if err := s.Check(); err != nil || len(s.Text)+len(s.Errors)+len(s.Steps)+len(s.Logs)+len(s.InTurn) == 0 {
 				t.Errorf("%s: the signature %+v is malformed, or has only a name (%v)", b.ID, s, err)
 			}
 		}
@@ -54,5 +54,33 @@ func TestBugsKeepToTheirReleases(t *testing.T) {
 	}
 	if b.Membershipd = true; !b.In("membershipd") {
 		t.Error("membershipd has the bug")
+	}
+}
+
+func TestALossIsKnownOnlyByItsTrigger(t *testing.T) {
+	const lost = "Stream S [R3, file; after deletion ahead, restart] lost sequence 1, which nothing removed. "
+	message := func(past, log string) bugs.Failure {
+		return bugs.Failure{Name: "model-allows-acked-missing", Text: lost + "[the message; after " + past + "]",
+			Logs: []string{log}, Steps: []string{"power-failure on n1"}}
+	}
+	commit := func(steps ...string) bugs.Failure {
+		return bugs.Failure{Name: "raft-rules-commit-lost", Text: "n1 lost the committed entry", Steps: steps}
+	}
+	const hole = "Filestore [S] indexCacheBuf corrupt record state in 1: rl 0 "
+	for want, all := range map[string][]bugs.Failure{
+		"delete-ahead":  {message("deletion ahead, restart", "")},
+		"power-hole":    {message("power failure, restart", hole)},
+		"fsync-restart": {commit("1s fsync-error on n1", "2s power-failure on n2, n1")},
+		"": {message("restart", hole), commit("1s fsync-error on n2", "2s power-failure on n1"),
+			commit("2s fsync-error on n1", "1s power-failure on n1")},
+	} {
+		for _, f := range all {
+			if got := bugs.Recognise("nats-server@v2.15.3", f); got != want {
+				t.Errorf("%+v is known as %q, want %q", f, got, want)
+			}
+		}
+	}
+	if bugs.Entails("mirror-start", "model-allows-acked-missing") {
+		t.Error("a bug that damages a stream explains any loss")
 	}
 }

@@ -6,6 +6,10 @@ import "slices"
 const (
 	stall  = `converged-not-converged|.*-recovers-out-of-bounds`      // a client or a replica waits in vain
 	differ = `converged-not-converged|replicas-agree-replicas-differ` // in what the nodes report, or in their files
+	// consequences are those of a replica that is stuck, or has too much. A loss is none: it needs a signature.
+	consequences = stall + `|replicas-agree-.*|model-allows-(.*-stalled|not-removed|over-limit|` +
+		`wrong-state|wrong-refusal|condition-ignored|consumer-miscounted|consumer-diverged)`
+	lost = `model-allows-acked-missing`
 )
 
 // Known lists the bugs that exploration recognises. A signature needs more than a symptom: a line
@@ -86,12 +90,12 @@ func ofFixedWorkloads() []Bug {
 	}, {
 		ID: "fsync-restart",
 		Signatures: []Signature{
-			{Name: `raft-rules-commit-lost`, Steps: []string{`fsync-error`, `power|torn-write`}},
+			{Name: `raft-rules-commit-lost`, InTurn: []string{`fsync-error`, `power|torn-write`}},
 		},
 	}, {
 		ID: "kill-unsynced",
 		Signatures: []Signature{
-			{Name: `raft-rules-commit-lost`, Steps: []string{`slow-fsync`, `power|torn-write`}},
+			{Name: `raft-rules-commit-lost`, InTurn: []string{`slow-fsync`, `power|torn-write`}},
 		},
 	}, {
 		ID: "chunks-reordered", Membershipd: true,

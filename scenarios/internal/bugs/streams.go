@@ -5,6 +5,8 @@ package bugs
 const (
 	replicated = `\[R[2-5], [^\]]*`
 	then       = `[^\]]*` // later in the same brackets
+	// touched begins the past of a lost message: "[the message; after deletion ahead, restart]".
+	touched = `\[the message; ` + then
 	// removedElsewhere is said of replicas that have stored the same sequences.
 	removedElsewhere = `lacks (old messages|messages in the middle|bytes)|has other messages`
 	// cameBack is said of a message that a client reads after its removal.
@@ -21,6 +23,7 @@ func ofReplay() []Bug {
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`LIMITED: the replica on \w+ lacks old messages`}, Features: []string{`^limits$`}},
 			{Name: differ, Text: []string{edited, removedElsewhere}},
+			{Name: lost, Text: []string{replicated, touched + `edit of max_(msgs|bytes|age)` + then + `restart`}},
 			{Name: `model-allows-not-removed`,
 				Text: []string{edited + then + `restart`, `after ` + limit + `|expiry|` + cameBack}},
 			{Name: `model-allows-consumer-skipped`, Text: []string{edited + then + `restart`, `never delivered`}},
@@ -39,8 +42,8 @@ func ofReplay() []Bug {
 	}, {
 		ID: "delete-ahead", Damages: true,
 		Signatures: []Signature{
-			{Name: differ + `|model-allows-acked-missing`,
-				Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere + `|nothing removed`}},
+			{Name: differ, Text: []string{replicated + `deletion ahead` + then + `restart`, removedElsewhere}},
+			{Name: lost, Text: []string{replicated, touched + `deletion ahead` + then + `restart`}},
 		},
 	}, {
 		ID: "expired-replayed", Damages: true,
@@ -75,6 +78,9 @@ func ofReplay() []Bug {
 func ofStreams() []Bug {
 	const mirror, stalled = replicated + `mirror\b`, stall + `|model-allows-.*-stalled`
 	powerLoss := []string{`power|torn-write`}
+	hole := []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}
+	unreadable := []string{`STREAM['\]].*error reading compression reader`}
+	full := []string{`resource limits exceeded for server`}
 	const immortal = `\[R\d, file` + then + `TTL never` + then + `restart`
 	return []Bug{{
 		ID: "limit-forgotten", Damages: true,
@@ -91,7 +97,7 @@ func ofStreams() []Bug {
 		ID: "never-expires", Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{immortal, `lacks old messages`}},
-			{Name: `model-allows-acked-missing`, Text: []string{immortal, `with the TTL never`}},
+			{Name: lost, Text: []string{immortal, `with the TTL never`}},
 		},
 	}, {
 		ID: "schedule-crash",
@@ -132,8 +138,8 @@ func ofStreams() []Bug {
 	}, {
 		ID: "power-hole", Damages: true,
 		Signatures: []Signature{
-			{Name: stall + `|replicas-agree-.*|model-allows-.*`, Text: []string{replicated}, Steps: powerLoss,
-				Logs: []string{`Filestore \[STREAM\] indexCacheBuf corrupt record state .* rl 0 `}},
+			{Name: consequences, Text: []string{replicated}, Steps: powerLoss, Logs: hole},
+			{Name: lost, Text: []string{replicated, touched + `power failure`}, Logs: hole},
 		},
 	}, {
 		ID: "memory-leaderless", Damages: true,
@@ -144,8 +150,10 @@ func ofStreams() []Bug {
 	}, {
 		ID: "compressed-block", Damages: true,
 		Signatures: []Signature{
-			{Name: stall + `|replicas-agree-.*|no-unplanned-exit-exited|model-allows-.*`,
-				Logs: []string{`STREAM['\]].*error reading compression reader`}},
+			{Name: consequences + `|no-unplanned-exit-exited`, Logs: unreadable},
+			{Name: lost, Text: []string{touched + `restart`}, Logs: unreadable},
+			{Name: `model-allows-(stream|consumer)-lost`,
+				Logs: []string{`Error recreating stream "STREAM": error reading compression reader`}},
 		},
 	}, {
 		ID: "sealed-invalid", Damages: true,
@@ -159,8 +167,8 @@ func ofStreams() []Bug {
 	}, {
 		ID: "batch-at-limit", Membershipd: true, Damages: true,
 		Signatures: []Signature{
-			{Name: `model-allows-(batch-.*|sequence-reused|acked-missing)`, Text: []string{`\[R1, ` + then + `allow_atomic`},
-				Logs: []string{`resource limits exceeded for server`}},
+			{Name: `model-allows-(batch-.*|sequence-reused)`, Text: []string{`\[R1, ` + then + `allow_atomic`}, Logs: full},
+			{Name: lost, Text: []string{`\[R1, `, touched + `batch`}, Logs: full},
 		},
 	}, {
 		ID: "async-metadata", Damages: true,

@@ -47,8 +47,8 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 	s, known := a.stream(name)
 	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck {
 		a.writeTo(ctx, s)
-		_ = a.insist(ctx, describe)
 	}
+	_ = a.insist(ctx, describe) // it shows that no marker or copy has displaced a message since the first
 }
 
 // writeTo publishes once, and then with each condition. A change of leader can leave the state behind

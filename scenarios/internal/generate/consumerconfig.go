@@ -2,10 +2,11 @@ package generate
 
 import (
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/scenarios/internal/subject"
 )
 
 // priorityGroup is the one group that a consumer can have.
@@ -123,20 +124,12 @@ func (a *actor) drawFilters(s stream, cfg *jetstream.ConsumerConfig) {
 func (a *actor) drawSeveralFilters(s stream, cfg *jetstream.ConsumerConfig) {
 	for range among(a, 2, 3, 5) {
 		f := among(a, a.filter, a.subject)(s)
-		if !slices.ContainsFunc(cfg.FilterSubjects, func(g string) bool { return covers(f, g) || covers(g, f) }) {
+		if !slices.ContainsFunc(cfg.FilterSubjects, func(g string) bool {
+			return subject.Covers(f, g) || subject.Covers(g, f)
+		}) {
 			cfg.FilterSubjects = append(cfg.FilterSubjects, f)
 		}
 	}
-}
-
-// covers reports whether a filter matches all that another does.
-func covers(wide, narrow string) bool {
-	w, moreWide, _ := strings.Cut(wide, ".")
-	n, moreNarrow, _ := strings.Cut(narrow, ".")
-	if w == ">" || w == "" || n == "" {
-		return (w == "") == (n == "")
-	}
-	return (w == n || w == "*" && n != ">") && covers(moreWide, moreNarrow)
 }
 
 func (a *actor) drawStart(s stream, cfg *jetstream.ConsumerConfig) {

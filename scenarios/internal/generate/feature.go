@@ -8,7 +8,7 @@ import (
 	"slices"
 	"strings"
 
-	"golang.org/x/mod/semver"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Feature is an option or a kind of operation that a run may use.
@@ -31,7 +31,7 @@ func Features() (all []Feature) {
 
 // In reports whether a release of nats-server has the feature. Any other version is the newest.
 func (f Feature) In(version string) bool {
-	return f.Since == "" || semver.Major(version) != "v2" || semver.Compare(version, f.Since) >= 0
+	return !spelling.ReleaseBefore(version, f.Since)
 }
 
 // Check refuses a name that is no feature of a release; "" is the newest.

@@ -115,7 +115,7 @@ func watch() Definition {
 		l := Load{Clients: clients(&workload.Watcher{Target: c.To, Clients: o.Clients}), removes: c.forgetsKeys(),
 			claims: claim(traffic.Watched(c.To, o.Clients))}
 		if writers := c.writers(); len(writers) == 0 || c.all[writers[0]].Do != KeyValue {
-			l.removes = "no workload key-value writes to it"
+			l.unjudged = "no workload key-value writes to it"
 		}
 		return l, nil
 	})
@@ -173,10 +173,11 @@ func largeObjects() Definition {
 }
 
 func stored(d Definition, bytes int) Definition {
+	d.adopts = true
 	d.To, d.Default, d.light = ToStore, d.Name, []Spec{With(d.Name, "", ClientOptions{Clients: 1, Rate: 50})}
 	return define(d, ClientOptions{Clients: 3, Rate: 3}, func(o ClientOptions, c *call) (Load, error) {
 		return Load{Clients: clients(&workload.Files{Target: c.To, Clients: o.Clients, Rate: o.Rate, Bytes: bytes}),
-			Writes: c.To, Before: c.awaitConfirmed(history.Delete),
+			Writes: c.To, Before: c.awaitConfirmed(history.Delete), removes: c.forgetsKeys(),
 			claims: claim(engine.Claim(d.Name+"-intact", "A deleted object is never found again, and every other one is "+
 				"read whole.", check.KeyRemoval{Target: c.To, MinEach: c.least(3)}))}, nil
 	})

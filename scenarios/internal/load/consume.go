@@ -1,6 +1,8 @@
 package load
 
 import (
+	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -16,6 +18,9 @@ const Consume = "consume"
 type ConsumeOptions struct {
 	Clients int             `json:"clients,omitempty" max:"200" doc:"the number of clients"`
 	Takes   faults.Duration `json:"takes,omitempty" doc:"the work on one message, before its ack"`
+	Nak     float64         `json:"nak,omitempty" max:"1" doc:"the share of messages that get a nak"`
+	Term    float64         `json:"term,omitempty" max:"1" doc:"the share that is terminated"`
+	Ignore  float64         `json:"ignore,omitempty" max:"1" doc:"the share that gets no answer"`
 }
 
 // consume has no claim of its own: package promise judges every consumer, whoever reads it.
@@ -30,8 +35,30 @@ func consume() Definition {
 				check.ConsumerDelivery{}),
 		},
 	}, ConsumeOptions{Clients: 3}, func(o ConsumeOptions, c *call) (Load, error) {
+		if sum := o.Nak + o.Term + o.Ignore; float32(sum) > 1 {
+			return Load{}, fmt.Errorf("nak, term and ignore are shares of the same messages, and add up to %.3g", sum)
+		}
 		stream, consumer, _ := strings.Cut(c.To, "/")
 		return Load{Clients: clients(&workload.Consume{Stream: stream, Consumer: consumer, Clients: o.Clients,
-			Takes: time.Duration(o.Takes)})}, nil
+			Takes: time.Duration(o.Takes), Nak: o.Nak, Term: o.Term, Ignore: o.Ignore})}, nil
 	})
+}
+
+// WithOwnConsumers returns the specs with publish and consume in place of each refusals whose stream has
+// consumers of the user's. Their settings then judge the jobs. All specs keep their indexes.
+func WithOwnConsumers(specs []Spec, objects []workload.Object) []Spec {
+	all := slices.Clone(specs)
+	for i, s := range specs {
+		for _, o := range objects {
+			if s.Do != Refusals || o.ConsumerConfig == nil || o.Stream != s.Stream() {
+				continue
+			}
+			workers := With(Consume, o.Stream+"/"+o.ConsumerConfig.Durable, ConsumeOptions{
+				Clients: peek[ClientOptions](s.Args).Clients, Nak: refused.Nak, Term: refused.Term, Ignore: refused.Ignore})
+			workers.Account, workers.From = s.Account, s.From
+			all[i].Do, all[i].To = Publish, o.Stream
+			all = append(all, workers)
+		}
+	}
+	return all
 }

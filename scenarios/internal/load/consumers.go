@@ -49,7 +49,8 @@ func (c *call) followed(r *engine.Run, followers int) []reports.Claim {
 func (c *call) regular() bool {
 	writers := c.writers()
 	return len(writers) > 0 && slices.Contains([]string{Publish, Fill, Append}, c.all[writers[0]].Do) &&
-		!c.Context.App && c.removes() == ""
+		!c.Context.App && c.removes() == "" &&
+		!slices.ContainsFunc(c.published(), func(p PublishOptions) bool { return p.NoID })
 }
 
 // RateOptions are those of workloads with a fixed number of clients.

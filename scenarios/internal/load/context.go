@@ -149,7 +149,7 @@ func (c *call) checkSharing(d Definition) error {
 		return fmt.Errorf("nothing creates the %s: add it to 'streams', or add a workload that writes to it", d.To)
 	}
 	if !d.adopts && c.object(c.Stream()) != nil {
-		return fmt.Errorf("it creates its %s with settings of its own: choose a name that 'streams' does not have", d.To)
+		return fmt.Errorf("it creates its %s with settings of its own: choose a name that the file does not have", d.To)
 	}
 	again := slices.ContainsFunc(c.all[:c.index], func(s Spec) bool { return s.Do == c.Do && s.To == c.To })
 	if again && (d.To == ToNothing || d.To == ToPrefix) {

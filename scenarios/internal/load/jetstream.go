@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/generate"
 	"github.com/unibus/unibus/sut/cluster/launch"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // JetStream is the name of the workload that draws its streams, consumers and operations.
@@ -37,13 +38,22 @@ func jetStream() Definition {
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
 			model := check.JetStream{Version: r.Settings.Build.Version}
 			if r.Cluster != nil {
-				model.Unsynced = launch.SyncPolicy(r.Cluster.Spec()) != "always"
+				model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
 				model.Quotas = quota.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
 			}
 			return []reports.Claim{engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
 				"every delivery and the final state.", model)}
 		}}, nil
 	})
+}
+
+// periodicSync reports whether a sync policy has an interval. 0 seconds stand for that of the release.
+func periodicSync(policy string) (is bool, seconds float64) {
+	interval, err := spelling.ParseDuration(policy)
+	if err != nil {
+		interval, _ = spelling.ParseDuration(policy + "s") // nats-server reads a number as seconds
+	}
+	return policy != "always", interval.Seconds()
 }
 
 // quota matches the settings that limit storage or assets, at any depth.

@@ -27,6 +27,8 @@ type Context struct {
 	App      bool // a program of the user's works on the objects too
 	// Brief is for exploration: runs last seconds, and Steps does not have their faults.
 	Brief bool
+	// Stated is for the specs of a plan: a rate in them holds whatever the density of the run is.
+	Stated bool
 }
 
 // Load is a workload that is ready to run once.
@@ -53,7 +55,8 @@ type Load struct {
 
 	claims func(r *engine.Run) []reports.Claim // it reads only the run, not the clients
 	// removes says why the stream removes messages that the claims would miss; "" if it does not.
-	removes string
+	removes  string
+	unjudged string // why the claims cannot be made at all; "" if they can
 	// survives selects the claims that hold although the stream removes messages, or steps change it.
 	survives func(reports.Claim) bool
 }
@@ -134,6 +137,9 @@ func (c *call) load() (Load, error) {
 		l.Creates = append([]string{c.Stream()}, l.Creates...)
 	}
 	for i, w := range l.Clients {
+		if c.Context.Stated && c.volume().Rate > 0 {
+			w = fullRate{w}
+		}
 		l.Clients[i] = workload.In(l.Scope, w)
 	}
 	return l, err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // define completes a definition whose options are a P.
@@ -110,6 +111,19 @@ func (o Option) check(v reflect.Value) error {
 func With[P any](do, to string, options P) Spec {
 	args, _ := json.Marshal(options) // options are plain structs
 	return Spec{Do: do, To: to, Args: args}
+}
+
+// ReadSize turns an option such as "size": "4KB" into a number.
+func (s *Spec) ReadSize() error {
+	args := peek[map[string]json.RawMessage](s.Args)
+	text := peek[string](args["size"])
+	if text == "" {
+		return nil
+	}
+	size, err := spelling.ParseSize(text)
+	args["size"] = strconv.AppendInt(nil, size, 10)
+	s.Args, _ = json.Marshal(args) // they were read from JSON
+	return err
 }
 
 // peek reads what it can of the options of another spec or step. Their owner reports mistakes.

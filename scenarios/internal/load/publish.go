@@ -34,6 +34,7 @@ type PublishOptions struct {
 	Subjects []string          `json:"subjects,omitempty" doc:"used in turn; default: all that the stream has"`
 	Headers  map[string]string `json:"headers,omitempty" doc:"of every message"`
 	TTL      faults.Duration   `json:"ttl,omitempty" doc:"of every message; the stream needs allow_msg_ttl"`
+	NoID     bool              `json:"no_id,omitempty" doc:"leave out Nats-Msg-Id: a retry may then be stored twice"`
 }
 
 func publish() Definition {
@@ -48,7 +49,7 @@ func publish() Definition {
 		light: []Spec{With(Publish, "", lightPublishers(2)), With(OrderedConsumer, "", ReaderOptions{Clients: 1})},
 	}, PublishOptions{Clients: traffic.Publishers, Rate: traffic.PublishRate, Size: traffic.PayloadBytes},
 		func(o PublishOptions, c *call) (Load, error) {
-			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat}
+			w := &workload.Streams{Publishers: o.Clients, Rate: o.Rate, Repeat: o.Repeat, NoID: o.NoID}
 			l, err := c.publishers(w, o)
 			l.Clients, l.Writes = clients(w), c.To
 			cs := []reports.Claim{c.intact()}
@@ -81,7 +82,7 @@ func (c *call) publishers(w *workload.Streams, o PublishOptions) (Load, error) {
 	l := Load{ReadBack: true, Replicas: c.replicas(c.To), removes: c.removes(),
 		survives: func(x reports.Claim) bool { return x.ID == c.intact().ID }}
 	if own != nil && own.StreamConfig.Duplicates > 0 && own.StreamConfig.Duplicates < dedupWindow {
-		l.removes = fmt.Sprintf("it forgets a message id after %v", own.StreamConfig.Duplicates)
+		l.unjudged = fmt.Sprintf("it forgets a message id after %v", own.StreamConfig.Duplicates)
 	}
 	return l, c.checkMessages(o)
 }
@@ -174,6 +175,9 @@ func (c *call) checkMessages(p PublishOptions) error {
 		case name == "Nats-TTL" && p.TTL > 0:
 			return errors.New("'ttl' and the header Nats-TTL say the same: remove one")
 		}
+	}
+	if p.NoID && p.Repeat > 0 {
+		return errors.New("'repeat' tests that an id is stored once, and 'no_id' leaves the ids out: remove one")
 	}
 	if p.TTL > 0 && time.Duration(p.TTL) < time.Second {
 		return fmt.Errorf("ttl is %v, and nats-server takes 1s or more", p.TTL)

@@ -50,21 +50,26 @@ func workQueue() Definition {
 		if o.Slow > 0 {
 			w.Refusals = workload.Refusals{IgnoreOnce: o.Slow, BackOff: []time.Duration{time.Second}, MaxDeliver: 1000}
 		}
-		l := c.queue(w, traffic.Queued(c.To))
-		own := c.object(c.To)
-		switch {
-		case own == nil:
-			return l, nil
-		case own.StreamConfig.Retention == workload.LimitsPolicy:
-			return l, errors.New("the stream keeps jobs that are done: use 'publish', or the retention workqueue")
-		case len(c.copies()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
-			return x.Stream == c.To && x.ConsumerConfig != nil
-		}):
-			return l, errors.New("the workers need the stream for themselves: use 'publish' and 'consume'")
-		}
-		w.Subjects, l.removes = c.subjects(), own.Trims()
-		return l, own.Refuses(nil, 0, false)
+		return c.ownQueue(w, traffic.Queued(c.To))
 	})
+}
+
+// ownQueue is [call.queue] on a stream that may be the user's.
+func (c *call) ownQueue(w *workload.WorkQueue, cs ...reports.Claim) (Load, error) {
+	l := c.queue(w, cs...)
+	own := c.object(c.To)
+	switch {
+	case own == nil:
+		return l, nil
+	case own.StreamConfig.Retention == workload.LimitsPolicy:
+		return l, errors.New("the stream keeps jobs that are done: use 'publish', or the retention workqueue")
+	case len(c.copies()) > 0 || slices.ContainsFunc(c.Context.Objects, func(x workload.Object) bool {
+		return x.Stream == c.To && x.ConsumerConfig != nil
+	}):
+		return l, errors.New("the workers need the stream for themselves: use 'publish' and 'consume'")
+	}
+	w.Subjects, l.removes = c.subjects(), own.Trims()
+	return l, own.Refuses(nil, 0, false)
 }
 
 // queue is the load of publishers and workers.
@@ -100,10 +105,13 @@ func (w patient) Drain(ctx context.Context, e *workload.Env) error {
 // Refusals is the name of the workload whose workers refuse some jobs.
 const Refusals = "refusals"
 
+// refused are its shares.
+var refused = workload.Refusals{Nak: 0.15, Term: 0.15, Ignore: 0.1}
+
 func refusals() Definition {
 	const attempts = 3 // deliveries of a job that every worker refuses
 	return define(Definition{
-		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional,
+		Name: Refusals, To: ToStream, Default: "REFUSED", Traits: Optional, adopts: true,
 		Doc: "naks, terminates and ignores jobs; they come again after the backoff, up to max_deliver times",
 		Features: []Feature{
 			usedBy("Nak, Term and MaxDeliver", func(w *workload.WorkQueue) bool { return w.MaxDeliver > 0 }, check.WorkQueue{}),
@@ -112,18 +120,18 @@ func refusals() Definition {
 		},
 		light: []Spec{With(Refusals, "", ClientOptions{Clients: 2, Rate: 40})},
 	}, ClientOptions{Clients: 3, Rate: 5}, func(o ClientOptions, c *call) (Load, error) {
-		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: workload.Refusals{Nak: 0.15,
-			Term: 0.15, Ignore: 0.1, MaxDeliver: attempts, BackOff: []time.Duration{time.Second, 2 * time.Second}}}
+		w := &workload.WorkQueue{Target: c.To, Clients: o.Clients, Rate: o.Rate, Refusals: refused}
+		w.MaxDeliver, w.BackOff = attempts, []time.Duration{time.Second, 2 * time.Second}
 		jobs := check.WorkQueue{Target: c.To, MinAcked: c.least(50), MinHandled: c.least(30), MaxDeliver: attempts}
-		if !c.Context.Brief { // a job is repeated seconds later
+		if !c.Context.Brief && c.object(c.To) == nil { // a job is repeated seconds later
 			w.Repeat, jobs.MinRepeats = 0.2, 5
 		}
-		return c.queue(w,
+		return c.ownQueue(w,
 			engine.Claim("jobs-stay-refused", fmt.Sprintf("A job is delivered at most %d times. An acknowledged or "+
 				"terminated job is never delivered again, also if it is published again to another leader. No other job is "+
 				"lost.", attempts), jobs),
 			engine.Claim("jobs-back-off", "A job without an answer is delivered again after the consumer's backoff, and not "+
-				"before.", check.DeliveryTimes{Target: c.To, BackOffSeconds: []float64{1, 2}})), nil
+				"before.", check.DeliveryTimes{Target: c.To, BackOffSeconds: []float64{1, 2}}))
 	})
 }
 

@@ -22,6 +22,7 @@ import (
 const (
 	Append   = "append"
 	Limits   = "limits"
+	Mirror   = "mirror"
 	Recreate = "recreate"
 )
 
@@ -122,14 +123,17 @@ func publishersOf(stream string, o ClientOptions) *workload.Streams {
 		Rate: o.Rate, PayloadBytes: lightPublishers(1).Size}
 }
 
+// MirrorOf names the stream that the workload [Mirror] creates beside its target.
+func MirrorOf(stream string) string { return stream + "_MIRROR" }
+
 func mirror() Definition {
 	return define(Definition{
-		Name: "mirror", To: ToStream, Default: "SALES",
+		Name: Mirror, To: ToStream, Default: "SALES",
 		Doc: "publishes to a stream with the mirror STREAM_MIRROR, which ends with the same messages",
 		Features: []Feature{feature("mirrors and sources", func(w *workload.Copy) string { return w.Target },
 			check.StreamCopy{})},
 	}, ClientOptions{Clients: 1, Rate: 30}, func(o ClientOptions, c *call) (Load, error) {
-		name := c.To + "_MIRROR"
+		name := MirrorOf(c.To)
 		cs := []reports.Claim{engine.Claim("mirror-complete", "The mirror of a stream ends with the same messages at the "+
 			"same sequences.", check.StreamCopy{Target: name, Origins: []string{c.To}, Mirror: true, MinMessages: 1})}
 		if !c.Context.Brief { // exploration has publish for that

@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
@@ -125,6 +126,7 @@ func (p Plan) Check() error {
 	for i := range p.Objects {
 		ms.add(InObjects, i, p.checkObject(i, objects))
 	}
+	p.checkCycles(&ms)
 	if len(ms) > 0 {
 		return ms // steps aim at streams
 	}
@@ -278,8 +280,8 @@ func (p Plan) checkRandom(loads load.Set) error {
 	return p.space(p.ServerKind(), loads).Check()
 }
 
-// Playable returns the [Mistakes] of a plan on a backend: the steps that it cannot play. advise
-// says which backend has all of the capabilities.
+// Playable returns the [Mistakes] of a plan on a backend: the steps and rates that it cannot play.
+// advise says which backend has all of the capabilities.
 func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]cluster.Capability) string) error {
 	var ms Mistakes
 	for i, s := range p.possible() {
@@ -294,6 +296,9 @@ func (p Plan) Playable(backend string, have cluster.Capabilities, advise func([]
 			}
 			ms.add(part, i, fmt.Errorf("the backend %s cannot play %s: %s; %s", backend, s.Verb, why, advice))
 		}
+	}
+	if len(ms) == 0 && (reports.Environment{Backend: backend}).Simulated() {
+		return p.CheckSimulatedRates()
 	}
 	return ms.err()
 }

@@ -86,7 +86,7 @@ func (p Plan) checkNotDeleted(i int) error {
 			deleted = x.Verb == deleteStream || deleted && !requires(x).Backup
 		}
 	}
-	if deleted && !requires(s).Backup && p.App == nil {
+	if deleted && !requires(s).Backup && p.App == nil && s.Verb != deleteStream && s.Verb != deleteConsumer {
 		return fmt.Errorf("an earlier step deletes %s: use recreate-stream in its place", s.Target.Stream)
 	}
 	return nil

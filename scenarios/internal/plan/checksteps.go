@@ -19,6 +19,7 @@ import (
 const (
 	createConsumer = "create-consumer"
 	backupStream   = "backup-stream"
+	deleteConsumer = "delete-consumer"
 	deleteStream   = "delete-stream"
 	peerRemove     = "peer-remove"
 	reload         = "reload"
@@ -165,8 +166,7 @@ func (p Plan) checkOrder(i int, top cluster.Topology) error {
 	joined := requires(s).Nodes
 	for _, id := range joined {
 		n, _ := top.Node(id)
-		if !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return x.Verb == peerRemove }) && (!n.Spare ||
-			slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return slices.Contains(requires(x).Nodes, id) })) {
+		if !slices.ContainsFunc(earlier, func(x engine.StepSpec) bool { return x.Verb == peerRemove }) && !n.Spare {
 			return fmt.Errorf("%s is a member already: give the new node another name", id)
 		}
 	}

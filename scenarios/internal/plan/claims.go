@@ -25,6 +25,9 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	if p.App != nil {
 		cs = p.App.Claims(r, Window())
 	}
+	if !p.Checks.AllowLoss {
+		r.TestEachObject(p.Checks.Unjudged...)
+	}
 	var written, refused []string
 	for _, l := range loads {
 		if l.Do != load.Publish || slices.Contains(written, l.To) {
@@ -49,6 +52,7 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 // DataClaims are about what the cluster stores and delivers, whatever the faults were.
 func (p Plan) DataClaims(r *engine.Run) []reports.Claim {
 	loads, _ := p.loads(r.Plan.Kind) // the steps report it
+	p.Checks.LongestDeliveryGap = 0
 	return Numbered(p.dataClaims(r, loads))
 }
 

@@ -123,13 +123,16 @@ func distinct[S ~string](words []S) []S {
 
 // loads makes new clients.
 func (p Plan) loads(kind cluster.Kind) (load.Set, error) {
-	return load.Make(p.Workloads, load.Context{Kind: kind, Topology: p.Layout(), Account: p.account(),
-		Objects: p.Objects, Steps: p.Steps, App: p.App != nil})
+	return load.Make(p.workloads(), load.Context{Kind: kind, Topology: p.Layout(), Account: p.account(),
+		Objects: p.Objects, Steps: p.Steps, App: p.App != nil, Stated: true})
 }
 
+func (p Plan) workloads() []load.Spec { return load.WithOwnConsumers(p.Workloads, p.Objects) }
+
 func (p Plan) promises() promise.Promises {
-	return promise.Promises{Objects: p.Objects, Workloads: p.Workloads, Steps: p.Steps, Topology: p.Layout(),
+	return promise.Promises{Objects: p.Objects, Workloads: p.workloads(), Steps: p.Steps, Topology: p.Layout(),
 		Account: p.account(), App: p.App != nil, AllowLoss: p.Checks.AllowLoss,
+		DeliveryGap:     time.Duration(p.Checks.LongestDeliveryGap),
 		FailedPublishes: p.Checks.FailedPublishes, CopiesComplete: p.Checks.CopiesComplete}
 }
 

@@ -42,6 +42,11 @@ func Parse(content []byte) (p Plan, err error) {
 	if err := d.Decode(&p); err != nil {
 		return p, fmt.Errorf("read the plan: %w", err)
 	}
+	for i := range p.Workloads {
+		if err := p.Workloads[i].ReadSize(); err != nil {
+			return p, Mistakes{{InWorkloads, i, err}}
+		}
+	}
 	return p, nil
 }
 

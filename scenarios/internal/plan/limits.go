@@ -37,7 +37,8 @@ func (p Plan) checkLimits() error {
 	if p.Random != nil {
 		ms.add(InRandom, 0, checkDuration(p.Random.For, maxDuration))
 	}
-	ms.add(InChecks, 0, checkDuration(max(p.Checks.LongestWriteGap, p.Checks.Recovery), maxBound))
+	ms.add(InChecks, 0, checkDuration(max(p.Checks.LongestWriteGap, p.Checks.LongestDeliveryGap, p.Checks.Recovery),
+		maxBound))
 	return ms.err()
 }
 

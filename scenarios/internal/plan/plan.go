@@ -72,4 +72,7 @@ type Checks struct {
 	Recovery        faults.Duration `json:"recovery,omitempty"`
 	FailedPublishes *int            `json:"failed_publishes,omitempty"` // nil counts them without a bound
 	CopiesComplete  []string        `json:"copies_complete,omitempty"`  // mirrors and streams with sources
+
+	LongestDeliveryGap faults.Duration `json:"longest_delivery_gap,omitempty"` // 0 measures it without a bound
+	Unjudged           []string        `json:"unjudged,omitempty"`             // objects whose losses need not show
 }

@@ -3,6 +3,7 @@ package promise
 import (
 	"encoding/json"
 	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -20,7 +22,7 @@ import (
 func (p Promises) Claims(r *engine.Run, ofLoad []reports.Claim) []reports.Claim {
 	c := &claims{Promises: p, all: p.streams()}
 	r.Rec.Last(func(h *history.History) {
-		c.h = h
+		c.h, c.ofApp = h, app.Streams(h)
 		for _, claim := range ofLoad {
 			c.adopt(claim)
 		}
@@ -30,6 +32,8 @@ func (p Promises) Claims(r *engine.Run, ofLoad []reports.Claim) []reports.Claim 
 			c.ofStream(s)
 		}
 		c.ofReplicas(cluster.Spec{Config: r.Scenario.Config, Topology: p.Topology}.Encrypted())
+		c.ofApplication()
+		c.ofGaps()
 		c.ofFailures()
 	})
 	for _, o := range p.Objects {
@@ -46,8 +50,9 @@ func (p Promises) Claims(r *engine.Run, ofLoad []reports.Claim) []reports.Claim 
 // claims collects what is claimed of one run.
 type claims struct {
 	Promises
-	all streams
-	h   *history.History
+	all   streams
+	h     *history.History
+	ofApp []app.Stream
 
 	made       []reports.Claim
 	unexamined []string
@@ -61,38 +66,60 @@ var notInID = regexp.MustCompile(`[^a-z0-9_]+`)
 
 // id is such as "consumer-orders-billing".
 func id(parts ...string) string {
-	return notInID.ReplaceAllString(strings.ToLower(strings.Join(parts, "-")), "-")
+	return notInID.ReplaceAllString(strings.ToLower(strings.TrimSuffix(strings.Join(parts, "-"), ")")), "-")
 }
 
-// ifPromised makes a claim, unless its checker says that nothing was promised about this run. Then
-// the checker's reason goes beside the verdict.
-func (c *claims) ifPromised(id, text string, checker check.Checker) {
-	if r := check.Judge(checker, c.h); r.Code == check.CodeNotPromised {
-		c.leaveOut("%s", r.Reason)
-		return
+// ifPromised makes a claim with the first of some checkers that the run promises enough for. The reason
+// of the first that it does not goes beside the verdict.
+func (c *claims) ifPromised(id, text string, checkers ...check.Checker) {
+	for i, checker := range checkers {
+		r := check.Judge(checker, c.h)
+		if r.Code != check.CodeNotPromised {
+			c.made = append(c.made, engine.Claim(id, text, checker))
+			return
+		}
+		if i == 0 {
+			c.leaveOut("%s", r.Reason)
+			text += " That is judged as far as it got."
+		}
 	}
-	c.made = append(c.made, engine.Claim(id, text, checker))
+}
+
+func (c *claims) ofCopy(target, name string) {
+	text := target + " catches up: it gets every message that it selects from its origins, once and in order."
+	if slices.Contains(c.CopiesComplete, name) {
+		c.made = append(c.made, engine.Claim(id("copy", target), text, check.CatchUp{Target: target}))
+	} else {
+		c.ifPromised(id("copy", target), text, check.CatchUp{Target: target}, check.CatchUp{Target: target, Partly: true})
+	}
 }
 
 // adopt keeps a claim of a workload. One that accounts for published messages learns the stream's
 // configuration.
 func (c *claims) adopt(claim reports.Claim) {
-	var intact check.StreamAccounting
-	_ = json.Unmarshal(claim.Spec.Params, &intact) // of another checker only the target is used
-	s := c.all.first(func(s *stream) bool { return s.Target == intact.Target })
+	var params check.StreamAccounting
+	_ = json.Unmarshal(claim.Spec.Params, &params) // of another checker only the target is used
+	s := c.all.first(func(s *stream) bool { return s.Target == params.Target })
 	switch checker := claim.Spec.Checker; {
 	case s == nil:
 	case checker == check.StreamMetadata{}.Name():
 		return
-	case checker == intact.Name() && s.published:
-		if s.unjudged != "" {
+	case checker == params.Name() && s.published:
+		if c.AllowLoss {
 			return
 		}
-		intact.AsConfigured = true
-		claim.Spec, claim.Text = check.Of(intact), s.Target+" keeps every acknowledged message, once and in order, until "+
-			"its configuration or an operator removes it."
+		configured := intact(params)
+		claim.Spec, claim.Text = configured.Spec, configured.Text
+	default:
+		s.claimed = true
 	}
 	c.made = append(c.made, claim)
+}
+
+func intact(params check.StreamAccounting) reports.Claim {
+	params.AsConfigured = true
+	return engine.Claim("stream-intact", params.Target+" keeps every acknowledged message, once and in order, until its "+
+		"configuration or an operator removes it.", params)
 }
 
 // wasEmptied reports whether an operator action purged or deleted the stream.
@@ -106,20 +133,17 @@ func (c *claims) wasEmptied(s *stream) bool {
 func (c *claims) ofMessages(s *stream) {
 	copies := len(s.origins) > 0
 	switch {
-	case s.unjudged != "" && (s.published || copies):
-		c.leaveOut("The messages of %s: %s.", s.Target, s.unjudged)
+	case c.AllowLoss && (s.published || copies):
+		c.leaveOut("The messages of %s: %s.", s.Target, lossAllowed)
 		return
-	case !s.written && !copies:
+	case !s.written && !copies && c.appStream(s).Acked == 0:
 		c.leaveOut("The messages of %s: no test client writes to it, so a lost one is not noticed.", s.Target)
 	}
+	if s.plainly && !s.claimed && !c.AllowLoss { // limits or steps have weakened the claims of its workload
+		c.made = append(c.made, intact(check.StreamAccounting{Target: s.Target}))
+	}
 	if copies {
-		name, checker := id("copy", s.Target), check.CatchUp{Target: s.Target}
-		text := s.Target + " catches up: it gets every message that it selects from its origins, once and in order."
-		if slices.Contains(c.CopiesComplete, s.Use.Name) {
-			c.made = append(c.made, engine.Claim(name, text, checker))
-		} else {
-			c.ifPromised(name, text, checker)
-		}
+		c.ofCopy(s.Target, s.Use.Name)
 	}
 	if (s.published || copies) && (c.wasEmptied(s) || c.described(s).removes()) {
 		c.ifPromised(id("retention", s.Target), s.Target+" removes what its limits, its consumers and operators tell it "+
@@ -130,14 +154,16 @@ func (c *claims) ofMessages(s *stream) {
 func (c *claims) ofConsumers(s *stream) {
 	for _, name := range s.consumers {
 		switch {
-		case s.unjudged != "":
-			c.leaveOut("The deliveries of the consumer %s/%s: %s.", s.Target, name, s.unjudged)
+		case c.AllowLoss:
+			c.leaveOut("The deliveries of the consumer %s/%s: %s.", s.Target, name, lossAllowed)
+		case !slices.Contains(s.Use.Read, name) && slices.Contains(c.appStream(s).Readers, name): // see ofApplication
 		case !slices.Contains(s.Use.Read, name):
 			c.leaveOut("The deliveries of the consumer %s/%s: it is left to your application. The workload consume would "+
 				"read and judge it.", s.Target, name)
 		default:
 			c.ifPromised(id("consumer", s.Target, name), fmt.Sprintf("The consumer %s/%s delivers every message of its "+
-				"filters, and no others.", s.Target, name), check.ConsumerDelivery{Target: s.Target, Consumer: name})
+				"filters, and no others.", s.Target, name), check.ConsumerDelivery{Target: s.Target, Consumer: name},
+				check.ConsumerDelivery{Target: s.Target, Consumer: name, Partly: true})
 		}
 	}
 }
@@ -166,7 +192,7 @@ func (c *claims) ofReplicas(encrypted bool) {
 		case d.gone:
 		case c.stillChanges(s, d):
 			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
-		case encrypted || d.Storage == "memory" || d.filesMayLag(c.h.End()):
+		case encrypted || d.Storage == "memory" || d.filesMayLag(c.h.End()) || d.buffers(c.h.Replicas):
 			reported = append(reported, d.group)
 		default:
 			files = append(files, d.group)
@@ -193,4 +219,30 @@ func (c *claims) ofFailures() {
 		claim.Text = fmt.Sprintf("At most %d publishes get no acknowledgement.", *c.FailedPublishes)
 	}
 	c.made = append(c.made, claim)
+}
+
+// ofGaps measures how long the consumers with readers stand still.
+func (c *claims) ofGaps() {
+	gap := check.DeliveryGap{Consumers: map[string][]string{}, MaxSeconds: c.DeliveryGap.Seconds()}
+	for _, s := range c.all {
+		if c.described(s).last.Status == "" { // the run did not get so far
+			continue
+		}
+		gap.Consumers[s.Target] = slices.Clone(s.consumed)
+		if s.published {
+			gap.Consumers[s.Target] = append(gap.Consumers[s.Target], c.appStream(s).Readers...)
+		}
+	}
+	for _, s := range c.ofApp {
+		gap.Consumers[s.Target] = s.Readers
+	}
+	maps.DeleteFunc(gap.Consumers, func(_ string, names []string) bool { return len(names) == 0 })
+	claim := engine.Claim("delivery-gap",
+		fmt.Sprintf("While messages wait, no consumer is without a delivery for more than %v.", c.DeliveryGap), gap)
+	if c.DeliveryGap == 0 {
+		claim.Information, claim.Text = true, "The longest time without a delivery is measured; the plan sets no bound."
+	}
+	if len(gap.Consumers) > 0 || !claim.Information {
+		c.made = append(c.made, claim)
+	}
 }

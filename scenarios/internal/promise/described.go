@@ -23,9 +23,10 @@ type description struct {
 	Age        int64    `json:"max_age"`
 	TTL        bool     `json:"allow_msg_ttl"`
 
-	Discard       string `json:"discard"`
-	NewPerSubject bool   `json:"discard_new_per_subject"`
-	Sealed        bool   `json:"sealed"`
+	Discard       string    `json:"discard"`
+	NewPerSubject bool      `json:"discard_new_per_subject"`
+	Sealed        bool      `json:"sealed"`
+	Mirror        *struct{} `json:"mirror"`
 
 	group string // its name in the record of replicas
 	gone  bool
@@ -59,6 +60,21 @@ func (d description) removes() bool {
 // its next sync, and relies on the Raft log (filestore.go, enableForWriting).
 func (d description) filesMayLag(run int64) bool {
 	return d.consumes() || d.TTL || d.Age > 0 && d.Age < run
+}
+
+// buffers reports whether a node has the end of a mirror only in memory and in its Raft log. A mirror
+// writes the gaps of its origin as it would a removal.
+func (d description) buffers(replicas []history.Replica) bool {
+	reported := map[string]uint64{}
+	for _, r := range replicas {
+		if r.Target == d.group && r.Source == history.SourceJsz {
+			reported[r.Node] = r.Last
+		}
+	}
+	return d.Mirror != nil && slices.ContainsFunc(replicas, func(r history.Replica) bool {
+		return r.Target == d.group && r.Source == history.SourceBlocks && r.Err == "" && r.Damaged == 0 &&
+			r.Last < reported[r.Node]
+	})
 }
 
 func (d description) consumes() bool { return d.Retention != "" && d.Retention != "limits" }

@@ -4,7 +4,7 @@
 //	objects, workloads, steps ──> observers ──> history ──> claims, and what was not examined
 //
 // This package decides what is observed and claimed. Package workload has the observers, which only
-// record. Package check has the model of a configuration and the checkers.
+// record. Package check has the checkers.
 package promise
 
 import (
@@ -13,6 +13,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
@@ -29,17 +30,20 @@ type Promises struct {
 	Account   string // the usual one, as nodes name it
 	App       bool   // the user's application runs too
 
-	AllowLoss       bool     // acknowledged messages may be lost
-	FailedPublishes *int     // how many may fail; nil for any number
-	CopiesComplete  []string // copies that must be examined, or the run is inconclusive
+	AllowLoss       bool          // acknowledged messages may be lost
+	FailedPublishes *int          // how many may fail; nil for any number
+	CopiesComplete  []string      // copies that must be examined, or the run is inconclusive
+	DeliveryGap     time.Duration // the longest that is allowed; 0 for any
 }
+
+const lossAllowed = "the plan allows lost messages"
 
 // Check returns why a claim that the plan asks for cannot be made.
 func (p Promises) Check() error {
 	all := p.streams()
 	var errs []error
 	for _, name := range p.CopiesComplete {
-		if why := all.whyNoCopy(name); why != "" {
+		if why := all.whyNoCopy(name, p.AllowLoss); why != "" {
 			errs = append(errs, fmt.Errorf("copies_complete names %s, but %s", name, why))
 		}
 	}
@@ -57,11 +61,14 @@ func (p Promises) Check() error {
 	if p.FailedPublishes != nil && !slices.ContainsFunc(all, func(s *stream) bool { return s.published }) {
 		errs = append(errs, errors.New("failed_publishes has nothing to count; add the workload publish"))
 	}
+	if p.DeliveryGap > 0 && !p.App && !slices.ContainsFunc(all, func(s *stream) bool { return len(s.consumed) > 0 }) {
+		errs = append(errs, errors.New("longest_delivery_gap has nothing to measure; add the workload consume"))
+	}
 	return errors.Join(errs...)
 }
 
 // whyNoCopy returns why no copy of that name can be compared with its origins, or "".
-func (all streams) whyNoCopy(name string) string {
+func (all streams) whyNoCopy(name string, allowLoss bool) string {
 	i := slices.IndexFunc(all, func(s *stream) bool { return s.Use.Name == name && len(s.origins) > 0 })
 	if i < 0 {
 		return "no mirror and no stream with sources has that name"
@@ -71,8 +78,8 @@ func (all streams) whyNoCopy(name string) string {
 			return fmt.Sprintf("its origin %s is not among the streams, or is in another account or domain", o.Name)
 		}
 	}
-	if all[i].unjudged != "" {
-		return "it cannot be judged: " + all[i].unjudged
+	if allowLoss {
+		return "it cannot be judged: " + lossAllowed
 	}
 	return ""
 }

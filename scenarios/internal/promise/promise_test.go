@@ -76,13 +76,11 @@ func TestTheApplicationKeepsItsConsumers(t *testing.T) {
 func TestCheck(t *testing.T) {
 	objects := []workload.Object{streamIn(t, "", "", `{"name":"A"}`),
 		streamIn(t, "", "", `{"name":"M","mirror":{"name":"A"}}`), streamIn(t, "", "", `{"name":"L","mirror":{"name":"X"}}`)}
-	rollups := []load.Spec{{Do: load.Publish, To: "A", Args: json.RawMessage(`{"headers":{"Nats-Rollup":"sub"}}`)}}
 	for want, p := range map[string]Promises{
 		"":                 {CopiesComplete: []string{"M"}},
 		"no mirror":        {CopiesComplete: []string{"A"}},
 		"its origin X":     {CopiesComplete: []string{"L"}},
 		"allows lost":      {CopiesComplete: []string{"M"}, AllowLoss: true},
-		"roll up":          {CopiesComplete: []string{"M"}, Workloads: rollups},
 		"no such consumer": {Workloads: []load.Spec{{Do: load.Consume, To: "A/c"}}},
 		"nothing to count": {FailedPublishes: new(int)},
 	} {
@@ -144,5 +142,17 @@ func TestOnlyAFullStreamMayRefusePublishes(t *testing.T) {
 		if why := p.Refuses(&engine.Run{Rec: rec}, "A"); (why != "") != c.want {
 			t.Errorf("%s with %d messages: the reason is %q", c.config, c.msgs, why)
 		}
+	}
+}
+
+func TestOnlyAMirrorMayBufferItsEnd(t *testing.T) {
+	read := func(last uint64, damaged int) []history.Replica {
+		return []history.Replica{{Source: history.SourceJsz, Last: 9},
+			{Source: history.SourceBlocks, Last: last, Damaged: damaged}}
+	}
+	mirror := description{Mirror: &struct{}{}}
+	if !mirror.buffers(read(2, 0)) || mirror.buffers(read(9, 0)) || mirror.buffers(read(2, 1)) ||
+		(description{}).buffers(read(2, 0)) {
+		t.Error("the files of a stream are compared unless it is a mirror whose sound files end early")
 	}
 }

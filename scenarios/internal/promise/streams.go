@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
@@ -22,10 +23,11 @@ type stream struct {
 	consumers []string         // of the user
 	consumed  []string         // those of them that are read during the run
 	origins   []workload.Origin
-	plain     bool   // a workload records it under its name alone
-	written   bool   // by test clients
-	published bool   // by those of publish or fill
-	unjudged  string // why its messages cannot be judged; "" if they can
+	plain     bool // a workload records it under its name alone
+	written   bool // by test clients
+	published bool // by those of publish or fill
+	plainly   bool // by a workload with claims of its own, whose publishes the ledger can account for
+	claimed   bool // one of these claims stands as it is
 }
 
 type streams []*stream
@@ -97,19 +99,22 @@ func (p Promises) streams() (all streams) {
 	for i, home := range p.homes() {
 		w := p.Workloads[i]
 		d, _ := load.Lookup(w.Do)
+		if mirror := load.MirrorOf(w.Stream()); d.Name == load.Mirror && (p.isTarget(w.Stream()) || p.isTarget(mirror)) {
+			s := add(mirror, w.Account, home) // the workload's own claim knows no operator actions
+			s.origins, s.plain, s.DescribeOnly = []workload.Origin{{Name: w.Stream()}}, true, false
+		}
 		if all.find(p.place(w.Stream(), w.Account, home)) != nil || slices.Contains(steadyWriters, d.Name) ||
-			all.copies(w.Stream()) {
+			all.copies(w.Stream()) ||
+			p.isTarget(w.Stream()) && (slices.Contains(plainWriters, d.Name) || d.To == load.ToStore || d.To == load.ToBucket) {
 			add(w.Stream(), w.Account, home).usedBy(d, w)
 		}
 	}
 	for _, s := range all {
 		s.follow(p.Steps, all)
+		s.DescribeOnly = s.DescribeOnly && !p.isTarget(s.Use.Name)
 		s.Use.Shared = s.Use.Shared || p.feeds(s, all)
 		if !p.App {
 			s.Use.Read = slices.Clone(s.consumers)
-		}
-		if p.AllowLoss {
-			s.unjudged = "the plan allows lost messages"
 		}
 	}
 	all.name()
@@ -117,8 +122,20 @@ func (p Promises) streams() (all streams) {
 	return all
 }
 
+// isTarget reports whether a step may change a stream of that name, or one of its consumers.
+func (p Promises) isTarget(stream string) bool {
+	return slices.ContainsFunc(p.Steps, func(s engine.StepSpec) bool {
+		d, _ := faults.Lookup(s.Verb)
+		return s.Target.Stream == stream && (d.On == faults.OnStream || d.On == faults.OnConsumer)
+	})
+}
+
 // steadyWriters are the workloads that neither change nor delete their stream.
-var steadyWriters = []string{load.Publish, load.Fill, load.Append, load.WorkQueue, load.KeyValue}
+var steadyWriters = []string{load.Publish, load.Fill, load.Append, load.WorkQueue, load.KeyValue, "expiry"}
+
+// plainWriters are the workloads that only publish, apart from publish and fill.
+var plainWriters = []string{load.Append, load.WorkQueue, load.Refusals, load.Interest, load.PriorityGroups,
+	load.Mirror, "expiry"}
 
 // copies reports whether a stream has an origin of that name.
 func (all streams) copies(name string) bool {
@@ -135,12 +152,16 @@ func (s *stream) usedBy(d load.Definition, w load.Spec) {
 		s.Use.Read, s.consumed = append(s.Use.Read, consumer), append(s.consumed, consumer)
 	case d.Name == load.Publish || d.Name == load.Fill:
 		s.written, s.published, s.DescribeOnly = true, true, false
-		var o load.PublishOptions
-		if _ = json.Unmarshal(w.Args, &o); o.Headers["Nats-Rollup"] != "" { // load.Make reports wrong options
-			s.unjudged = "its messages roll up earlier ones"
-		}
 	case !d.Has(load.Reads):
-		s.written, s.Use.Shared = true, true // the model knows plain publishes only
+		s.written, s.Use.Shared = true, true // the ledger does not know all that it writes
+		if d.To == load.ToBucket || d.To == load.ToStore {
+			s.Use.Bucket = cmp.Or(w.To, d.Default)
+		}
+		s.plainly = slices.Contains(plainWriters, d.Name)
+		s.DescribeOnly = s.DescribeOnly && d.Name != "expiry" // it only counts its messages
+		if d.Name == load.WorkQueue {
+			s.consumed = append(s.consumed, workload.Durable)
+		}
 	}
 }
 
@@ -222,16 +243,13 @@ func (all streams) name() {
 	}
 }
 
-// connect resolves the origins. A copy of a stream that cannot be judged cannot be judged either.
+// connect resolves the origins.
 func (all streams) connect() {
-	for range all {
-		for _, s := range all {
-			s.Use.Origins = map[string]string{}
-			for _, o := range s.origins {
-				if from := all.originOf(s, o); from != nil {
-					s.Use.Origins[history.OriginKey(o.Name, o.API)] = from.Target
-					from.DescribeOnly, s.unjudged = false, cmp.Or(s.unjudged, from.unjudged)
-				}
+	for _, s := range all {
+		s.Use.Origins = map[string]string{}
+		for _, o := range s.origins {
+			if from := all.originOf(s, o); from != nil {
+				s.Use.Origins[history.OriginKey(o.Name, o.API)], from.DescribeOnly = from.Target, false
 			}
 		}
 	}

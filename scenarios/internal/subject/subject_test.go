@@ -2,8 +2,12 @@ package subject_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/subject"
 )
 
@@ -39,5 +43,32 @@ func TestFillReplacesOnlyWholeTokens(t *testing.T) {
 func TestBroadest(t *testing.T) {
 	if got := subject.Broadest([]string{"a.b", "a.>", "c", "a.>"}); !slices.Equal(got, []string{"a.>", "c"}) {
 		t.Error(got)
+	}
+}
+
+func TestMatchersAgreeWithTheServer(t *testing.T) {
+	tokens := []string{"a", "b", "a*", "*", ">", ""}
+	all := slices.Clone(tokens)
+	for i := 0; strings.Count(all[i], ".") < 3; i++ {
+		for _, token := range tokens {
+			all = append(all, all[i]+"."+token)
+		}
+	}
+	all = slices.DeleteFunc(all, func(s string) bool {
+		if subject.Valid(s) != server.IsValidSubject(s) {
+			t.Errorf("Valid(%q) is %t", s, subject.Valid(s))
+		}
+		return !server.IsValidSubject(s)
+	})
+	for _, filter := range all {
+		for _, s := range all {
+			covers := server.SubjectMatchesFilter(s, filter)
+			if subject.Covers(filter, s) != covers || !subject.HasWildcard(s) && history.Matches(filter, s) != covers {
+				t.Fatalf("%s covers %s: the server says %t", filter, s, covers)
+			}
+			if _, both := subject.Intersect(filter, s); both != server.SubjectsCollide(filter, s) {
+				t.Fatalf("%s and %s overlap: the server says %t", filter, s, !both)
+			}
+		}
 	}
 }

@@ -10,7 +10,7 @@ import (
 
 // Inspector sees what the record leaves out of a message. It must neither keep the payload nor call
 // the tap.
-type Inspector func(x *history.Traffic, payload []byte, header func(name string) string)
+type Inspector func(x *history.Traffic, payload []byte)
 
 // Describe fills in what the record keeps of a message that did not pass the tap.
 func (t *Tap) Describe(x *history.Traffic, subject string, header nats.Header, payload []byte) {

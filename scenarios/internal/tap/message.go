@@ -30,12 +30,17 @@ func (t *Tap) describe(x *history.Traffic, f *frame) {
 			x.MsgID = clip(value)
 		case strings.HasPrefix(name, "Nats-Expected-Last-") || name == "Nats-Batch-Id":
 			x.Conditional = true
+		case name == "Nats-Stream-Source":
+			var from place
+			if _, err := fmt.Sscan(value, &from.stream, &from.seq); err == nil {
+				t.origins[place{x.Stream, x.Seq}] = from
+			}
 		case !slices.ContainsFunc(passingHeaders, func(p string) bool { return strings.HasPrefix(lower, p) }):
 			x.Digest += digest([]byte(name + ":" + value)) // in any order
 		}
 	}
 	if t.opts.Inspect != nil {
-		t.opts.Inspect(x, f.payload, func(name string) string { return header(f, name) })
+		t.opts.Inspect(x, f.payload)
 	}
 	for _, k := range t.keys {
 		if !subject.Covers(k.filter, f.subject) {
@@ -43,6 +48,23 @@ func (t *Tap) describe(x *history.Traffic, f *frame) {
 		}
 		if found := (history.Key{By: k.by, Value: clip(k.read(f))}); found.Value != "" && !slices.Contains(x.Keys, found) {
 			x.Keys = append(x.Keys, found)
+		}
+	}
+}
+
+// describeLife fills in what decides for how long a stream keeps a published message.
+func describeLife(x *history.Traffic, f *frame) {
+	x.Bytes = len(f.subject) + len(f.header) + len(f.payload)
+	for name, value := range f.headers() {
+		switch {
+		case name == "Nats-TTL":
+			x.TTL = cmp.Or(x.TTL, history.ParseTTL(value))
+		case name == "Nats-Rollup":
+			x.Rollup = clip(value)
+		case name == "Nats-Schedule": // it replaces the one of its subject, and may fire at once
+			x.TTL, x.Rollup = 1, "sub"
+		case name == "Nats-Batch-Commit" && value == "eob":
+			x.Bytes = 0
 		}
 	}
 }

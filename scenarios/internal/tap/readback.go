@@ -4,56 +4,118 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
+	"maps"
+	"slices"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/subject"
-	"github.com/unibus/unibus/sut/await"
 )
 
-const (
-	readBatch = 500
-	readWait  = 10 * time.Second       // for one batch
-	routePoll = 100 * time.Millisecond // until the other nodes know of a new consumer
-)
-
-// ReadBack records the streams and consumers of an account, and looks in the streams for publishes
-// that got no ack. js must not pass through the tap.
-func (t *Tap) ReadBack(ctx context.Context, js jetstream.JetStream) error {
-	t.Flush()
-	var errs []error
-	list := js.ListStreams(ctx)
-	for info := range list.Info() {
-		if err := t.readStream(ctx, js, info.Config.Name); err != nil {
-			errs = append(errs, fmt.Errorf("read %s back: %w", info.Config.Name, err))
-		}
-	}
-	return errors.Join(append(errs, list.Err())...)
+// Reader reads the streams of an account, and not through the tap.
+type Reader struct {
+	JS       jetstream.JetStream
+	Messages func(ctx context.Context, stream string) ([]jetstream.RawStreamMsg, error)
+	Suffix   string // follows the name of a stream in its target
 }
 
-func (t *Tap) readStream(ctx context.Context, js jetstream.JetStream, name string) error {
-	s, err := js.Stream(ctx, name)
+// place is where a message is stored.
+type place struct {
+	stream string
+	seq    uint64
+}
+
+// stream is what the servers have of one stream.
+type stream struct {
+	*jetstream.StreamInfo
+	consumers   []history.ConsumerState
+	describedAt int64
+	messages    []history.Traffic
+	drain       history.Drain // zero if it was not read
+}
+
+// ReadBack records the streams and consumers of an account, and what became of publishes that got no ack.
+// It returns descriptions and contents, as in the record of test clients, of the streams that the
+// application has used, and of all copies and their origins.
+func (t *Tap) ReadBack(ctx context.Context, r Reader) (*history.History, error) {
+	t.Flush()
+	all, used := map[string]*stream{}, t.usedStreams()
+	list := r.JS.ListStreams(ctx)
+	for info := range list.Info() {
+		all[info.Config.Name] = &stream{StreamInfo: info}
+		for _, from := range append(slices.Clip(info.Config.Sources), info.Config.Mirror) {
+			if from != nil {
+				used[from.Name], used[info.Config.Name] = true, true
+			}
+		}
+	}
+	for name := range used { // the list lacks a stream without a leader
+		if all[name] == nil {
+			all[name] = &stream{}
+		}
+	}
+	errs := []error{list.Err()}
+	for _, name := range slices.Sorted(maps.Keys(all)) {
+		err := t.readStream(ctx, r, name, all[name], used[name])
+		if err != nil && !errors.Is(err, jetstream.ErrStreamNotFound) {
+			errs = append(errs, fmt.Errorf("read %s back: %w", name, err))
+		}
+	}
+	maps.DeleteFunc(all, func(name string, s *stream) bool { return !used[name] || !s.drain.Complete })
+	return t.contents(all, r.Suffix), errors.Join(errs...)
+}
+
+// usedStreams are those that have acknowledged a publish or delivered a message.
+func (t *Tap) usedStreams() map[string]bool {
+	used := map[string]bool{}
+	t.opts.Recorder.Last(func(h *history.History) {
+		for _, x := range h.Traffic {
+			if x.Seq > 0 {
+				used[x.Stream] = true
+			}
+		}
+	})
+	return used
+}
+
+func (t *Tap) readStream(ctx context.Context, r Reader, name string, s *stream, used bool) error {
+	s.describedAt = t.opts.Recorder.Now()
+	handle, err := r.JS.Stream(ctx, name)
 	if err != nil {
 		return err
 	}
-	consumers := s.ListConsumers(ctx)
+	s.StreamInfo = handle.CachedInfo()
+	consumers := handle.ListConsumers(ctx)
 	for c := range consumers.Info() {
 		t.opts.Recorder.Traffic(consumerState(history.Traffic{Kind: history.AppConsumer}, c))
+		t.seeAgain(object{c.Stream, c.Name}, func() { t.seeConsumer(c) })
+		s.consumers = append(s.consumers, history.ConsumerState{Name: c.Name, Config: consumerConfig(c),
+			Pending: c.NumPending, AckPending: c.NumAckPending, AckFloor: c.AckFloor.Stream, Idle: c.Delivered.Consumer == 0})
 	}
-	config, has := s.CachedInfo().Config, s.CachedInfo().State
-	state := &history.State{Subjects: config.Subjects, Window: int64(config.Duplicates)}
-	// A consumer would change what other streams retain.
-	if config.Retention == jetstream.LimitsPolicy && has.Msgs > 0 && t.inDoubt(config.Subjects) {
-		var recognized bool
-		recognized, err = t.readMessages(ctx, s)
-		state.Whole = err == nil && recognized && config.SubjectTransform == nil &&
-			has.Msgs == has.LastSeq-max(config.FirstSeq, 1)+1
+	t.seeAgain(object{stream: name}, func() { t.seeStream(s.StreamInfo) })
+	state := &history.State{Subjects: s.Config.Subjects, Window: int64(s.Config.Duplicates)}
+	doubt := s.Config.Retention == jetstream.LimitsPolicy && t.inDoubt(s.Config.Subjects)
+	err = consumers.Err()
+	if err == nil && (used || doubt) {
+		err = t.readMessages(ctx, r, s)
+	}
+	if err == nil && doubt {
+		state.Whole = t.recordStored(s) && s.Config.SubjectTransform == nil &&
+			uint64(len(s.messages)) == s.drain.Last-max(s.Config.FirstSeq, 1)+1
 	}
 	t.opts.Recorder.Traffic(history.Traffic{Kind: history.AppStream, Stream: name, State: state})
-	return errors.Join(err, consumers.Err())
+	return err
+}
+
+// seeAgain calls see for what the application has seen before. The answer to its last edit may be lost.
+func (t *Tap) seeAgain(o object, see func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.seen[o].at > 0 {
+		see()
+	}
 }
 
 // inDoubt reports whether a publish to one of the subjects got no ack.
@@ -68,46 +130,40 @@ func (t *Tap) inDoubt(subjects []string) bool {
 	return false
 }
 
-// readMessages reports whether the stream has any message as the application sent it. If not, the
-// application may work in another account, or a mapping changes its subjects.
-func (t *Tap) readMessages(ctx context.Context, s jetstream.Stream) (recognized bool, err error) {
-	c, err := s.CreateConsumer(ctx, jetstream.ConsumerConfig{AckPolicy: jetstream.AckNonePolicy, MemoryStorage: true})
+func (t *Tap) readMessages(ctx context.Context, r Reader, s *stream) error {
+	messages, err := r.Messages(ctx, s.Config.Name)
 	if err != nil {
-		return false, err
+		return err
 	}
-	defer func() { _ = s.DeleteConsumer(ctx, c.CachedInfo().Name) }() // it also expires
-	created := time.Now()
-	for left := s.CachedInfo().State.Msgs; left > 0; {
-		batch, err := c.Fetch(int(min(left, readBatch)), jetstream.FetchMaxWait(readWait))
-		if err != nil {
-			return false, err
-		}
-		before := left
-		for m := range batch.Messages() {
-			left--
-			recognized = t.recordStored(m) || recognized
-		}
-		if left == before && errors.Is(batch.Error(), nats.ErrNoResponders) && time.Since(created) < readWait &&
-			await.Sleep(ctx, routePoll) {
-			continue
-		}
-		if left == before || ctx.Err() != nil {
-			return false, errors.Join(fmt.Errorf("%d messages did not arrive", left), batch.Error(), ctx.Err())
-		}
+	for _, m := range messages {
+		x := history.Traffic{Kind: history.AppStored, Stream: s.Config.Name, Seq: m.Sequence,
+			Bytes:  (&nats.Msg{Subject: m.Subject, Header: m.Header, Data: m.Data}).Size(),
+			Rollup: clip(m.Header.Get(jetstream.MsgRollup))}
+		t.Describe(&x, m.Subject, m.Header, m.Data)
+		s.messages = append(s.messages, x)
 	}
-	return recognized, nil
+	after, err := r.JS.Stream(ctx, s.Config.Name)
+	if err != nil {
+		return err
+	}
+	state := after.CachedInfo().State
+	s.drain = history.Drain{At: t.opts.Recorder.Now(), Complete: true, Items: len(messages), First: state.FirstSeq,
+		Last: state.LastSeq}
+	return nil
 }
 
-// recordStored reports whether the application has published m.
-func (t *Tap) recordStored(m jetstream.Msg) bool {
-	x := history.Traffic{Kind: history.AppStored}
-	readAckSubject(m.Reply(), &x)
-	t.Describe(&x, m.Subject(), m.Headers(), m.Data())
+// recordStored records the messages whose publish got no ack. It reports whether the stream has any
+// message as the application sent it. If not, the application may work in another account, or a mapping
+// changes its subjects.
+func (t *Tap) recordStored(s *stream) (recognized bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	doubt, published := t.published[contentOf(&x)]
-	if x.Consumer, x.Count = "", 0; doubt {
-		t.opts.Recorder.Traffic(x)
+	for _, x := range s.messages {
+		doubt, published := t.published[contentOf(&x)]
+		if doubt {
+			t.opts.Recorder.Traffic(x)
+		}
+		recognized = recognized || published
 	}
-	return published
+	return recognized
 }

@@ -53,10 +53,7 @@ func (c *conn) deliver(f *frame) {
 // answer completes a request.
 func (c *conn) answer(x *history.Traffic, f *frame) {
 	if x.Kind == history.AppRequest {
-		var info jetstream.ConsumerInfo
-		if json.Unmarshal(f.payload, &info) == nil && info.Name != "" {
-			c.record(consumerState(c.traffic(history.AppConsumer), &info))
-		}
+		c.answerRequest(x, f)
 		return
 	}
 	var ack struct {

@@ -1,7 +1,6 @@
 package tap
 
 import (
-	"bytes"
 	"encoding/json"
 	"strconv"
 	"strings"
@@ -68,7 +67,7 @@ func (c *conn) publish(f *frame) {
 	call, toAPI := apiCall(f.subject)
 	switch request := c.owed[f.subject]; {
 	case readAckSubject(f.subject, &x):
-		x.Kind, x.Text = history.AppAck, said(f.payload)
+		x.Kind, x.Text = history.AppAck, history.Said(string(f.payload))
 		c.strikeAck(&x, f)
 	case toAPI:
 		c.request(call, f)
@@ -79,6 +78,7 @@ func (c *conn) publish(f *frame) {
 	case strings.HasPrefix(f.subject, "$JS.FC.") || !c.tap.reserve():
 	default:
 		c.tap.describe(&x, f)
+		describeLife(&x, f)
 		if x.Reply && c.strikePublish(DropPublish, &x, c.tap.streams[x.Family()]) {
 			x.Outcome, x.Done, x.Text = history.Failed, x.At, "it reached no server"
 			f.drop()
@@ -101,12 +101,18 @@ func apiCall(subject string) (call string, ok bool) {
 func (c *conn) request(call string, f *frame) {
 	x := c.traffic(history.AppRequest)
 	x.Subject = clip(f.subject)
-	if consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT."); pulls {
+	consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT.")
+	if pulls {
 		x.Stream, x.Consumer, _ = strings.Cut(consumer, ".")
-	} else if strings.HasPrefix(call, "CONSUMER.") && f.reply != "" && c.tap.room > 0 {
-		c.awaited[f.reply] = append(c.awaited[f.reply], &x)
 	}
 	c.record(x)
+	x.Change = removal(call, f.payload)
+	describes := strings.HasPrefix(call, "CONSUMER.") || strings.HasPrefix(call, "STREAM.")
+	if describes && !pulls && f.reply != "" && c.tap.room > 0 {
+		c.awaited[f.reply] = append(c.awaited[f.reply], &x)
+	} else {
+		c.tap.complete(&x)
+	}
 }
 
 // readAckSubject fills in the delivery that a subject stands for:
@@ -128,16 +134,4 @@ func readAckSubject(subject string, x *history.Traffic) bool {
 	x.Count, _ = strconv.ParseUint(tokens[2], 10, 64)
 	x.Seq, _ = strconv.ParseUint(tokens[3], 10, 64)
 	return true
-}
-
-func said(payload []byte) string {
-	switch {
-	case bytes.HasPrefix(payload, []byte("-NAK")):
-		return history.SaidNak
-	case bytes.HasPrefix(payload, []byte("+WPI")):
-		return history.SaidProgress
-	case bytes.HasPrefix(payload, []byte("+TERM")):
-		return history.SaidTerm
-	}
-	return history.SaidAck
 }

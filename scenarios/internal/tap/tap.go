@@ -60,6 +60,8 @@ type Tap struct {
 	room      int               // for records of messages; -1 once the history says that it is full
 	streams   map[string]string // that have acknowledged a publish, by the family of its subject
 	published map[content]bool  // whether it is unknown what became of an attempt
+	seen      map[object]sighting
+	origins   map[place]place // of the messages that a source has copied
 }
 
 // content identifies what a message says.
@@ -78,7 +80,7 @@ func New(opts Options) (*Tap, error) {
 	}
 	opts.Host = cmp.Or(opts.Host, "127.0.0.1")
 	t := &Tap{opts: opts, keys: keys, room: history.MaxTraffic, streams: map[string]string{},
-		published: map[content]bool{}}
+		published: map[content]bool{}, seen: map[object]sighting{}, origins: map[place]place{}}
 	t.ctx, t.cancel = context.WithCancel(context.Background())
 	return t, nil
 }
@@ -114,8 +116,11 @@ func (t *Tap) reserve() bool {
 	return t.room >= 0
 }
 
-// complete records a publish whose room is reserved. The lock is held.
+// complete records a publish whose room is reserved, or a removal without an answer. The lock is held.
 func (t *Tap) complete(x *history.Traffic) {
+	if x.Change != nil {
+		t.endRemoval(x, false)
+	}
 	if x.Kind == history.AppPublish {
 		t.published[contentOf(x)] = t.published[contentOf(x)] || x.Outcome != history.OK
 		t.opts.Recorder.Traffic(*x)

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/tap"
 	"github.com/unibus/unibus/sut/await"
@@ -188,17 +189,56 @@ func TestFaultsAtAcks(t *testing.T) {
 	}
 }
 
+// reader reads streams around the tap.
+func (s *tapped) reader() tap.Reader {
+	js := must(jetstream.New(s.connect(s.server.ClientURL())))
+	return tap.Reader{JS: js, Messages: func(ctx context.Context, name string) (all []jetstream.RawStreamMsg, _ error) {
+		stream := must(js.Stream(ctx, name))
+		for seq := range stream.CachedInfo().State.LastSeq {
+			if m, err := stream.GetMsg(ctx, seq+1); err == nil {
+				all = append(all, *m)
+			}
+		}
+		return all, nil
+	}}
+}
+
 func TestReadBackFindsWhatGotNoAck(t *testing.T) {
 	s, js, direct := withOrders(t)
 	s.ok(js.Conn().PublishMsg(&nats.Msg{Subject: "orders.2", Header: nats.Header{"a": {"1"}, "B": {"2", "3"}}}))
 	must(js.Publish(s.ctx, "orders.3", nil))
-	reader := must(jetstream.New(s.connect(s.server.ClientURL())))
-	s.ok(s.tap.ReadBack(s.ctx, reader))
+	reader := s.reader()
+	must(s.tap.ReadBack(s.ctx, reader))
 	s.ok(direct.DeleteMsg(s.ctx, 1))
-	s.ok(s.tap.ReadBack(s.ctx, reader))
+	must(s.tap.ReadBack(s.ctx, reader))
 	if x := s.nth(1, history.AppStored); x.Seq != 2 || x.Digest != s.nth(2, history.AppPublish).Digest ||
 		!s.nth(1, history.AppStream).State.Whole || s.nth(2, history.AppStream).State.Whole {
 		t.Errorf("read back %+v", x)
+	}
+}
+
+func TestOnlyTheApplicationsOwnRemovalsAreExcused(t *testing.T) {
+	s, js, direct := withOrders(t)
+	for _, subject := range []string{"orders.2", "orders.3", "orders.4", "orders.5", "orders.6"} {
+		must(js.Publish(s.ctx, subject, nil))
+	}
+	own := must(js.Stream(s.ctx, "ORDERS"))
+	config := own.CachedInfo().Config
+	for _, config.MaxMsgs = range []int64{5, 100} {
+		must(js.UpdateStream(s.ctx, config))
+	}
+	s.ok(errors.Join(own.DeleteMsg(s.ctx, 3), own.Purge(s.ctx, jetstream.WithPurgeSubject("orders.4"))))
+	judge := func() check.Result {
+		h := must(s.tap.ReadBack(s.ctx, s.reader()))
+		s.rec.Last(func(all *history.History) { h.Traffic = all.Traffic })
+		return check.Judge(check.StreamAccounting{Target: "ORDERS", AsConfigured: true}, h)
+	}
+	if r := judge(); r.Verdict != check.Pass {
+		t.Error(r.Reason, r.Witnesses)
+	}
+	s.ok(direct.DeleteMsg(s.ctx, 5))
+	if r := judge(); r.Code != check.CodeAckedMissing || len(r.Witnesses) != 1 {
+		t.Error(r.Reason, r.Witnesses)
 	}
 }
 

@@ -15,11 +15,12 @@ import (
 	"path"
 	"time"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
-	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/regress"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -77,9 +78,10 @@ func run(ctx context.Context) error {
 func scenario(job simulated.Job) (engine.Scenario, error) {
 	if job.Experiment == nil {
 		if job.Explore != nil {
-			return explore.Scenario(*job.Explore), nil
+			return guest.Scenario(*job.Explore), nil
 		}
-		return find(job.Scenario)
+		s, err := find(job.Scenario)
+		return thinned(s, job, "the clients"), err
 	}
 	var point struct{ Crash *restart.Crash }
 	if json.Unmarshal(job.Experiment, &point) == nil && point.Crash != nil {
@@ -95,9 +97,21 @@ func scenario(job simulated.Job) (engine.Scenario, error) {
 		return engine.Scenario{}, err
 	}
 	if job.Explore != nil {
-		return explore.OfPlan(p, *job.Explore), nil
+		return guest.OfPlan(p, *job.Explore), nil
 	}
-	return p.Scenario(), nil
+	return thinned(p.Scenario(), job, p.Thinned()), nil
+}
+
+// thinned makes the report name the clients that work below their default rate.
+func thinned(s engine.Scenario, job simulated.Job, clients string) engine.Scenario {
+	if claims := s.Claims; claims != nil && clients != "" && job.Density > 0 && job.Density < 1 {
+		s.Claims = func(r *engine.Run) []reports.Claim {
+			r.NotExamined(fmt.Sprintf("The full default rate of %s: the simulation runs %g %% of it.", clients,
+				100*job.Density))
+			return claims(r)
+		}
+	}
+	return s
 }
 
 // readPlan also takes an experiment.File, which has no format.

@@ -15,11 +15,10 @@ import (
 )
 
 const (
-	// syncInterval stands for nats-server's default of two minutes, to save time.
-	syncInterval  = "10s"
 	pastInterval  = 13 * time.Second
 	restoreWithin = 75 * time.Second // until clients are served by disks that lost different data
 
+	// longInterval stands for the default of two minutes, to save time.
 	// nats-server first syncs a new stream after 15 to 30 seconds, and again 30 seconds later. So all
 	// nodes sync while the clients pause, and none in the 13 seconds after that.
 	longInterval = "30s"
@@ -61,8 +60,14 @@ func powerFailure() engine.Scenario {
 	}
 }
 
-// powerFailureControl shows what a sync interval costs. All nodes lose the same messages. If they do
-// not, nats-server may reset the stream again and again, and serve it no more.
+// untilAllHaveSynced lets each stream and its Raft log sync at the same message, with longInterval. If a
+// power failure leaves them at different ones, nats-server may reset the stream again and again, and serve
+// it no more.
+func untilAllHaveSynced() []engine.Step {
+	return []engine.Step{engine.PauseLoad(), engine.Hold("until all nodes have synced", allSynced), engine.ResumeLoad()}
+}
+
+// powerFailureControl shows what a sync interval costs.
 func powerFailureControl() engine.Scenario {
 	return engine.Scenario{
 		Name: "power-failure-control", Family: "power-failure", Control: true, Seconds: 65, PowerFS: true,
@@ -71,15 +76,15 @@ func powerFailureControl() engine.Scenario {
 		Doc:      "negative control: plain nats-server, which syncs at an interval, must lose acknowledged messages",
 		Needs:    []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
 		Steps: func(*engine.Plan) []engine.Step {
-			return []engine.Step{
+			return slices.Concat([]engine.Step{
 				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()),
 				engine.MoreOps(traffic.OpsBefore),
-				engine.PauseLoad(), engine.Hold("until all nodes have synced", allSynced), engine.ResumeLoad(),
+			}, untilAllHaveSynced(), []engine.Step{
 				engine.MoreOps(traffic.OpsBefore),
 				engine.PowerFail("power", faults.All(), catalogue.AllLost), engine.Hold("no power", catalogue.PowerOffFor),
 				engine.Heal("power"),
 				engine.MoreOpsWithin(traffic.OpsBetween, restoreWithin), engine.StopLoad(), // the replicas may never agree again
-			}
+			})
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return []reports.Claim{
@@ -111,7 +116,9 @@ func powerFailureOne() engine.Scenario {
 		Doc: "the power of one node fails while another one is down, then the third is killed: no acknowledged message " +
 			"is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPowerFail},
-		Steps: func(p *engine.Plan) []engine.Step { return append(onePowerSteps(p), engine.Converge("at the end")) },
+		Steps: func(p *engine.Plan) []engine.Step {
+			return append(onePowerSteps(p, engine.Hold("past one sync interval", pastInterval)), engine.Converge("at the end"))
+		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			return append(onePowerClaims(r, traffic.StreamIntact(200)), engine.Converged(r),
 				engine.ReplicasAgree(traffic.OrdersReplicas))
@@ -122,29 +129,31 @@ func powerFailureOne() engine.Scenario {
 // powerFailureOneControl is powerFailureOne on plain nats-server with a sync interval.
 func powerFailureOneControl() engine.Scenario {
 	s := powerFailureOne()
-	s.Name, s.Only, s.Control, s.Sync = "power-failure-one-control", "", true, syncInterval
+	s.Name, s.Only, s.Control, s.Sync = "power-failure-one-control", "", true, longInterval
+	s.Seconds = 90
 	s.Doc = "negative control: the same on plain nats-server, which syncs at an interval, must lose acknowledged messages"
 	s.Steps = func(p *engine.Plan) []engine.Step {
-		return append(onePowerSteps(p), engine.Hold("replicas synchronize", 10*time.Second)) // they may never agree again
+		return append(onePowerSteps(p, untilAllHaveSynced()...),
+			engine.Hold("replicas synchronize", 10*time.Second)) // they may never agree again
 	}
 	s.Claims = func(r *engine.Run) []reports.Claim {
-		return onePowerClaims(r, losesMessages(fmt.Sprintf("sync_interval is %s", syncInterval)))
+		return onePowerClaims(r, losesMessages(fmt.Sprintf("sync_interval is %s", longInterval)))
 	}
 	return s
 }
 
-func onePowerSteps(p *engine.Plan) []engine.Step {
+func onePowerSteps(p *engine.Plan, wait ...engine.Step) []engine.Step {
 	ids := p.ShuffledNodes()
-	return []engine.Step{
+	return slices.Concat([]engine.Step{
 		engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()),
 		engine.MoreOps(traffic.OpsBefore),
-		engine.Hold("past one sync interval", pastInterval),
+	}, wait, []engine.Step{
 		engine.Inject("first-killed", faults.Kill(), faults.Nodes(ids[0])), engine.MoreOps(traffic.OpsBefore),
 		engine.PowerFail("power", faults.Nodes(ids[1]), catalogue.AllLost),
 		engine.Inject("third-killed", faults.Kill(), faults.Nodes(ids[2])),
 		engine.Heal("first-killed"), engine.Heal("power"), engine.MoreOps(traffic.OpsBefore),
 		engine.Heal("third-killed"), engine.MoreOps(traffic.OpsBetween), engine.StopLoad(),
-	}
+	})
 }
 
 func onePowerClaims(r *engine.Run, intact reports.Claim) []reports.Claim {
