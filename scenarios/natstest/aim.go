@@ -51,8 +51,8 @@ func (c *Cluster) recordHits() (waiting []problem) {
 			a.struck = true
 			c.t.Logf("%s: %s", label, hit.Text)
 			for _, stage := range []history.Stage{history.StageInForce, history.StageHealing, history.StageHealed} {
-				c.env.Recorder.Event(history.Event{At: hit.At, Kind: "fault", Name: label + " " + a.fault, Stage: stage,
-					Detail: hit.Text})
+				c.env.Recorder.Event(history.Event{At: hit.At, Name: label + " " + a.fault, Stage: stage,
+					Detail: hit.Text}.OfFault(a.fault, 0))
 			}
 		}
 		if !a.struck {

@@ -23,7 +23,7 @@ type tapped struct {
 	tap      *tap.Tap
 	instance *tap.Instance
 	url      string
-	details  details
+	excerpts excerpts
 	rules    []history.Rule
 	allowed  []string
 	aimed    []*aimed
@@ -31,7 +31,7 @@ type tapped struct {
 
 func (c *Cluster) startTap() (err error) {
 	p := &c.program
-	if p.tap, err = tap.New(tap.Options{Recorder: c.env.Recorder, Inspect: p.details.inspect}); err != nil {
+	if p.tap, err = tap.New(tap.Options{Recorder: c.env.Recorder, Inspect: p.excerpts.inspect}); err != nil {
 		return err
 	}
 	c.t.Cleanup(p.tap.Close)

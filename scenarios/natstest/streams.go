@@ -2,135 +2,111 @@ package natstest
 
 import (
 	"fmt"
-	"maps"
 	"slices"
-
-	"github.com/nats-io/nats.go/jetstream"
+	"strings"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/subject"
+	"github.com/unibus/unibus/scenarios/workload"
 )
 
-// judge reports whether there was a stream to verify.
-func (all *streams) judge(v *verdict) bool {
-	for name, s := range all.byName {
-		s.consumption = consumptionOf(name, v.history)
-	}
-	for _, name := range all.buckets {
-		v.add(notExamined("the content of the bucket %s, unless Verify names it.", name))
-	}
-	for _, name := range all.names {
-		s := all.byName[name]
-		if s == nil {
-			v.add(problem{text: fmt.Sprintf("the stream %s is gone, with %d acknowledged messages; if it was deleted on "+
-				"purpose or is in another account, name the other streams in Verify", name, all.countAcked(name))})
-			continue
+// judgeStreams reports whether there was a stream to verify. No names means all.
+func (c *Cluster) judgeStreams(v *verdict, read *history.History, names []string) bool {
+	own := *v.history
+	own.Deliveries, own.Traffic = nil, slices.DeleteFunc(slices.Clone(own.Traffic), removesFromStream)
+	h := app.Join(&own, read)
+	var claims []check.Spec
+	judge := func(claim string, checker check.Checker, kind problem) {
+		claims = append(claims, check.Of(checker))
+		if r := check.Judge(checker, h); r.Code == check.CodeNotPromised {
+			v.add(notExamined("%s", r.Reason))
+		} else {
+			v.report(claim, c.program.excerpts.quote(r), kind)
 		}
-		if len(origins(s.Config)) > 0 {
-			all.judgeCopy(v, s)
+	}
+	all := v.choose(h, names)
+	for _, s := range all {
+		if s.Copies {
+			judge("copy "+s.Name, check.CatchUp{Target: s.Name}, problem{mayPass: true})
 		}
-		if len(all.acked[name]) > 0 {
-			all.judgeContent(v, s)
-		} else if len(origins(s.Config)) == 0 && all.named {
+		if s.Acked > 0 {
+			judge("stream "+s.Name, check.StreamAccounting{Target: s.Name, AsConfigured: true}, problem{})
+		}
+		v.judgeReceived(s, read)
+		for _, r := range c.program.rules {
+			v.awaitConsumers(s, r)
+		}
+	}
+	for _, t := range check.TestObjects(claims, h) {
+		if !t.Judged && slices.ContainsFunc(all, func(s app.Stream) bool { return s.Name == t.Object }) {
+			v.add(problem{text: fmt.Sprintf("cannot verify %s: %s; name the other streams in Verify", t.Object, t.Note)})
+		}
+	}
+	return len(all) > 0 || v.failed()
+}
+
+// removesFromStream selects the program's purges and deletions, which are no excuse. Those of buckets
+// are: the client library makes them.
+func removesFromStream(x *history.Traffic) bool {
+	return x.Change != nil && x.Change.Consumer == "" && x.Change.Kind != history.ChangeEdited &&
+		!strings.HasPrefix(x.Stream, "KV_") && !strings.HasPrefix(x.Stream, "OBJ_")
+}
+
+// choose returns the streams to verify, and fails the test for those that it cannot.
+func (v *verdict) choose(h *history.History, names []string) (chosen []app.Stream) {
+	all := app.Streams(h)
+	for _, name := range names {
+		if !slices.ContainsFunc(all, func(s app.Stream) bool { return s.Name == name && (s.Acked > 0 || s.Copies) }) {
 			v.add(problem{text: "cannot verify " + name + ": it has acknowledged no publish of the program"})
 		}
-		s.judgeReceived(v)
 	}
-	return len(all.names) > 0
-}
-
-func (all *streams) countAcked(name string) int {
-	seqs := map[uint64]bool{}
-	for _, x := range all.acked[name] {
-		seqs[x.Seq] = true
-	}
-	return len(seqs)
-}
-
-// judgeContent demands every acknowledged message that no consumer or source has taken away.
-func (all *streams) judgeContent(v *verdict, s *stream) {
-	name, moved := s.Config.Name, all.movedFrom(s)
-	if s.Config.AllowMsgCounter {
-		v.add(notExamined("the counters of %s.", name))
-		return
-	}
-	h := &history.History{Start: v.history.Start}
-	all.describe(h, s, s.stored, history.Changes(v.history))
-	all.addPublishes(h, s, func(x *history.Traffic) bool {
-		return s.stored[x.Seq] != nil || !s.released(x) && !moved[x.Seq] && !all.details.expires(x)
-	})
-	if len(h.Ops) > 0 {
-		r := check.Judge(check.StreamAccounting{Target: name, AsConfigured: true}, h)
-		v.report("stream "+name, r, problem{mayPass: moved != nil})
-	}
-}
-
-// movedFrom returns the messages that copies have taken out of a work queue; nil if none can.
-func (all *streams) movedFrom(s *stream) (moved map[uint64]bool) {
-	isOrigin := func(from *jetstream.StreamSource) bool { return from.Name == s.Config.Name }
-	for name, to := range all.byName {
-		if s.Config.Retention != jetstream.WorkQueuePolicy || !slices.ContainsFunc(origins(to.Config), isOrigin) {
-			continue
+	for _, s := range all {
+		deletes := func(x *history.Traffic) bool {
+			return x.Change != nil && x.Stream == s.Name && x.Change.Consumer == "" && x.Change.Kind == history.ChangeDeleted
 		}
-		if moved == nil {
-			moved = map[uint64]bool{}
-		}
-		for seq := range to.arrived() {
-			if from, _ := all.origin(place{name, seq}); from.stream == s.Config.Name {
-				moved[from.seq] = true
-			}
+		switch {
+		case len(names) > 0 && !slices.Contains(names, s.Name):
+		case s.Status != "":
+			chosen = append(chosen, s)
+		case !slices.ContainsFunc(h.Traffic, deletes):
+			v.add(problem{text: fmt.Sprintf("the stream %s is gone, with %d acknowledged messages; if it was deleted on "+
+				"purpose or is in another account, name the other streams in Verify", s.Name, s.Acked)})
 		}
 	}
-	return moved
-}
-
-// arrived returns the messages that the stream has, and those that were consumed from it.
-func (s *stream) arrived() map[uint64]*history.Traffic {
-	all := maps.Clone(s.stored)
-	for seq, x := range s.delivered {
-		if all[seq] == nil && s.released(x) {
-			all[seq] = x
-		}
-	}
-	return all
-}
-
-// judgeCopy demands every message that the origins still have.
-func (all *streams) judgeCopy(v *verdict, s *stream) {
-	name, arrived := s.Config.Name, s.arrived()
-	if s.Config.Retention == jetstream.InterestPolicy && uint64(len(arrived)) < s.State.LastSeq {
-		v.add(notExamined("whether %s has copied everything: it has removed messages that no consumer got.", name))
-		return
-	}
-	h, changes := &history.History{Start: v.history.Start}, history.Changes(v.history)
-	for _, other := range all.byName {
-		content := other.stored
-		if other == s {
-			content = arrived
-		}
-		all.describe(h, other, content, changes)
-		all.addPublishes(h, other, func(x *history.Traffic) bool { return other.stored[x.Seq] != nil })
-	}
-	if r := check.Judge(check.CatchUp{Target: name}, h); r.Code == check.CodeNotPromised {
-		v.add(notExamined("%s", r.Reason))
-	} else {
-		v.report("copy "+name, r, problem{mayPass: true})
-	}
+	return chosen
 }
 
 // judgeReceived demands every stored message, if the program reports what it receives. The rest of
 // a work queue may wait.
-func (s *stream) judgeReceived(v *verdict) {
-	missing, reports := maps.Clone(s.stored), false
+func (v *verdict) judgeReceived(s app.Stream, read *history.History) {
+	received := map[uint64]bool{}
 	for _, d := range v.history.Deliveries {
-		if d.Target == s.Config.Name {
-			reports = true
-			delete(missing, d.Seq)
+		if d.Target == s.Name {
+			received[d.Seq] = true
 		}
 	}
-	if reports && len(missing) > 0 && s.Config.Retention != jetstream.WorkQueuePolicy {
-		first := missing[slices.Min(slices.Collect(maps.Keys(missing)))]
+	missing := slices.DeleteFunc(slices.Clone(read.Items), func(it history.Item) bool {
+		return it.Target != s.Name || received[it.Seq]
+	})
+	own, err := workload.ReadStream([]byte(s.Config))
+	if err == nil && len(received) > 0 && len(missing) > 0 && own.StreamConfig.Retention != workload.WorkQueuePolicy {
 		v.add(problem{mayPass: true, text: fmt.Sprintf("%d of %d messages of %s were never received; the first is #%d on %s",
-			len(missing), len(s.stored), s.Config.Name, first.Seq, first.Subject)})
+			len(missing), s.Msgs, s.Name, missing[0].Seq, missing[0].Key)})
+	}
+}
+
+// awaitConsumers waits for those that the program reads, and that have causes of a rule left.
+func (v *verdict) awaitConsumers(s app.Stream, rule Rule) {
+	for _, c := range s.Consumers {
+		left := c.Pending + uint64(c.AckPending)
+		if left > 0 && slices.ContainsFunc(v.history.Traffic, func(x *history.Traffic) bool {
+			return x.Kind == history.AppDeliver && x.Stream == s.Name && x.Consumer == c.Name &&
+				subject.Covers(rule.Each, x.Subject)
+		}) {
+			v.add(problem{mayPass: true, text: fmt.Sprintf("the program has not finished %d messages of %s/%s: "+
+				"keep reading after an error, or raise Options.Patience", left, s.Name, c.Name)})
+		}
 	}
 }

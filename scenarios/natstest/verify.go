@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/tap"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 )
@@ -30,7 +31,7 @@ const (
 // It reads streams back, and fails if an acknowledged message is lost, changed, or at another sequence
 // than its ack says. A work queue or an interest stream must keep what its consumers have not
 // acknowledged. A mirror, or a stream with sources, must have what its origins have. No streams means
-// all that have acknowledged a publish and all copies, but no buckets.
+// all streams and buckets that have acknowledged a publish, and all copies.
 //
 // While time may still mend a failure, Verify waits for up to [Options.Patience].
 func (c *Cluster) Verify(streams ...string) {
@@ -92,20 +93,16 @@ func (c *Cluster) examine(ctx context.Context, reader *workload.Client, names []
 	c.t.Helper()
 	c.awaitQuiet(ctx)
 	c.env.Recorder.Traffic(history.Traffic{Kind: history.AppEnd})
-	unread := c.program.tap.ReadBack(ctx, reader.JS)
-	all, err := c.readStreams(ctx, reader, names)
+	read, err := c.program.tap.ReadBack(ctx, tap.Reader{JS: reader.JS, Messages: reader.Remaining})
 	v := &verdict{problems: c.recordHits()}
-	if err := cmp.Or(err, unread); err != nil {
+	if err != nil {
 		v.add(problem{text: "cannot verify: " + err.Error(), mayPass: true})
 		return v
 	}
 	v.history = c.history() // last, so that it has the ack of each message that was consumed meanwhile
 	judged := c.judgeTraffic(v)
-	if !all.judge(v) && !judged {
+	if !c.judgeStreams(v, read, names) && !judged {
 		v.add(problem{text: "nothing to verify: connect the program to URL, or give it the client of JetStream"})
-	}
-	for _, r := range c.program.rules {
-		all.awaitConsumers(v, r)
 	}
 	return v
 }
