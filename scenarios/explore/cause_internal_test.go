@@ -146,7 +146,7 @@ app: {run: "false"}
 name: other
 seed: 3
 cluster: {config: nats.conf}
-load: [{do: publish, to: A, rate: 5}]
+load: [{do: publish, to: A}]
 faults: [{fault: kill}]
 random: {for: 5s}
 checks: {lost_messages: any, recovery: 5s, longest_write_gap: 1s, longest_app_gap: 1s}`} {

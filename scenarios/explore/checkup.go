@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -11,6 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/checkup"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -53,13 +52,13 @@ func loadChecker(ctx context.Context, opts program.Options) (*simulation.Program
 	return simulation.LoadFile(ctx, file)
 }
 
-// lastState keeps the world as it is when the harness reaches checkPhase.
+// lastState keeps the world as it is when the harness reaches guest.CheckPhase.
 type lastState struct {
 	reached  bool
 	snapshot *simulation.Snapshot
 }
 
-func (l *lastState) see(at engine.Progress) { l.reached = l.reached || at.Phase == checkPhase }
+func (l *lastState) see(at engine.Progress) { l.reached = l.reached || at.Phase == guest.CheckPhase }
 
 // keep is called between two events. The harness reports its progress during one.
 func (l *lastState) keep(w *simulation.World) {
@@ -80,7 +79,8 @@ func (p *player) runChecker(ctx context.Context, end *simulation.Snapshot) (*che
 	}
 	m, output := simulated.HarnessOf(w), &simulated.Output{}
 	m.Kill()
-	m.Name, m.Program, m.Args, m.OnLine = "checker", p.checker, []string{"checker", loginsFile, reportFile}, output.Line
+	m.Name, m.Program, m.OnLine = "checker", p.checker, output.Line
+	m.Args = []string{"checker", guest.LoginsFile, reportFile}
 	if err := m.Start(); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
@@ -84,7 +85,7 @@ func TestMutationsKeepToTheOptions(t *testing.T) {
 	t.Parallel()
 	wide := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Workloads: []string{"publish"}})
 	narrow := swarmOf(t, cluster.NATSServer, program.LatestServer, Options{Workloads: []string{"publish"},
-		Topologies: []string{usualTopology}, Verbs: []string{"kill"}})
+		Topologies: []string{variant.UsualTopology}, Verbs: []string{"kill"}})
 	var c corpus
 	for seed := range uint64(20) {
 		s := sample{recipe: wide.draw(seed), Reseeds: []Reseed{{0, seed}}, Score: maxScore}

@@ -1,14 +1,16 @@
-//go:build !wasip1
-
 package explore
 
 import (
+	"bytes"
+	"errors"
 	"maps"
 	"path"
 	"slices"
 	"strconv"
 	"strings"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -37,20 +39,38 @@ func tearLogs(d *simulation.Disk) error {
 	return nil
 }
 
-// flipBit inverts a bit in a file whose path contains part. n chooses the file, and the bit in it.
-func flipBit(d *simulation.Disk, part string, n int) error {
-	files := slices.DeleteFunc(d.Files("/"), func(file string) bool { return !cluster.PathHas(file, part) })
-	if len(files) == 0 {
+// flipBit inverts the bit that [faults.ChooseBit] chooses, if there is one.
+func flipBit(d *simulation.Disk, part string, n int) (err error) {
+	var files []cluster.FileInfo
+	content := map[string][]byte{}
+	for _, file := range d.Files("/") {
+		if content[file], err = d.Read(file); err != nil {
+			return err
+		}
+		files = append(files, cluster.FileInfo{Path: file, Size: int64(len(content[file]))})
+	}
+	f, bit, err := faults.ChooseBit(files, part, n)
+	if errors.Is(err, faults.ErrNoFile) {
 		return nil
 	}
-	file := files[n%len(files)]
-	b, err := d.Read(file)
-	if err != nil || len(b) == 0 {
-		return err
+	content[f.Path][bit/8] ^= 1 << (bit % 8)
+	return d.Write(f.Path, content[f.Path])
+}
+
+// A run has always meant by the pick of a direct damage what the catalogue calls bit. So its plan says bit.
+const inRun, inPlan = `"pick"`, `"bit"`
+
+// respelled returns steps whose direct damages have the other of these two keys.
+func respelled(steps []engine.StepSpec, from, to string) (all []engine.StepSpec) {
+	for _, step := range steps {
+		other := step
+		other.Args = bytes.Replace(step.Args, []byte(from), []byte(to), 1)
+		if step.Verb == "damage" && isDirect(step) != isDirect(other) {
+			step = other
+		}
+		all = append(all, step)
 	}
-	bit := n / len(files) % (8 * len(b))
-	b[bit/8] ^= 1 << (bit % 8)
-	return d.Write(file, b)
+	return all
 }
 
 // rot is flipBit without a trace in the times of the files: it writes membershipd's note of its clean

@@ -2,6 +2,7 @@ package explore_test
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -36,5 +37,23 @@ func TestSilentDamage(t *testing.T) {
 	}
 	if want := "the next start repairs it: stream BUS/EAGER: block 2"; !strings.Contains(log.String(), want) {
 		t.Errorf("no node has logged %q", want)
+	}
+}
+
+// The catalogue gives pick another meaning than findings always had.
+func TestThePlanOfAFindingDamagesTheSameBit(t *testing.T) {
+	f, err := explore.ReadFinding("../regress/testdata/open/lost-but-deleted.json")
+	file := explore.FindingFile(t.TempDir(), "again")
+	p, errPlan := f.Plan()
+	if err := errors.Join(err, errPlan, f.Write(file)); err != nil {
+		t.Fatal(err)
+	}
+	if !slices.ContainsFunc(p.Steps, func(s engine.StepSpec) bool {
+		return strings.Contains(string(s.Args), `"bit":756324719`)
+	}) {
+		t.Errorf("the plan has the steps %v", p.Steps)
+	}
+	if again, err := explore.ReadFinding(file); err != nil || !slices.Equal(again.Lines(), f.Lines()) {
+		t.Errorf("%q became %q (%v)", f.Lines(), again.Lines(), err)
 	}
 }

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -10,6 +8,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/export"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -41,13 +40,13 @@ func (f Finding) configuration() []string {
 		return []string{"as in " + filepath.Base(f.Experiment) + ", which is not part of this report"}
 	}
 	lines := []string{strings.Join(f.Circumstances(), ", ")}
-	if !hasGroup(f.Variant, periodicSync) {
+	if !variant.HasGroup(f.Variant, variant.PeriodicSync) {
 		lines = append(lines, "sync_interval: "+cmp.Or(f.Sync, "always"))
 	}
 	if f.FileSystem == cluster.POSIX {
 		lines = append(lines, "a file system on which a name lasts only after an fsync of its directory")
 	}
-	if settings, err := json.Marshal(settingsOf(f.Variant)); err == nil && len(f.Settings) > 0 {
+	if settings, err := json.Marshal(variant.SettingsOf(f.Variant)); err == nil && len(f.Settings) > 0 {
 		lines = append(lines, "settings: "+string(settings))
 	}
 	return lines

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -10,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster"
@@ -59,7 +58,8 @@ func simulable(d faults.Definition) error {
 func (s Setup) space(start Start, opts Options) planner.Space {
 	p := s.plan(start)
 	sp := planner.Space{Topology: p.Topology, Server: s.job.Build.Kind, Verbs: opts.Verbs, Fixed: opts.fixed,
-		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !hasSystem(p), Objects: p.Targets(s.job.Build.Kind)}
+		QuorumLoss: true, Forming: start.Stage == FirstStart, NoSystem: !guest.HasSystem(p),
+		Objects: p.Targets(s.job.Build.Kind)}
 	sp.Verbs = slices.DeleteFunc(slices.Clone(sp.Verbs), func(verb string) bool { return !s.survives(start, verb) })
 	if s.hasApp() {
 		sp.Apps, sp.Threats = p.Instances(), [][]string{AppVerbs()}

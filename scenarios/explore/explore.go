@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -16,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -231,10 +230,10 @@ func (s Setup) whyNever(verb string, opts Options) (why error) {
 	opts.Verbs = []string{verb}
 	all := s.topologies(opts)
 	if len(all) == 0 {
-		all = []topology{{}}
+		all = []variant.Shape{{}}
 	}
 	for _, t := range all {
-		start.Topology = t.name
+		start.Topology = t.Name
 		if why = s.space(start, opts).Check(); why == nil {
 			break
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -33,7 +34,8 @@ func injector3(fs ...Fault) *injector { return newInjector(three, steps3(fs...))
 func drawn(size int, seed uint64, opts Options) Run {
 	s := Setup{Target: Target{Nodes: size}}
 	s.job.Build.Kind = cluster.Membershipd
-	run := Run{Start: Start{Seed: 7, Workloads: []string{"key-value"}, Stage: Restarted, FaultsFor: Offset(longFaults)},
+	run := Run{Start: Start{Seed: 7, Workloads: []string{"key-value"}, Stage: Restarted,
+		FaultsFor: Offset(guest.LongFaults)},
 		Reseeds: []Reseed{{0, 7}, {Offset(1250 * time.Millisecond), 8}}}
 	run.Steps = draw(s.space(run.Start, opts.withVerbs()), moment{run: run}, seed)
 	return run.withFaults(s.layout(run.Start))
@@ -100,7 +102,8 @@ func TestOtherStepsGoToTheHarness(t *testing.T) {
 		err = errors.Join(err, json.Unmarshal(must(w.Machines[nodes].Root.Read(file))(t), &s))
 		got = append(got, file, s.Verb)
 	}
-	if want := []string{stepFile(1), "latency", stepFile(2), "restart"}; err != nil || !slices.Equal(got, want) {
+	want := []string{guest.StepFile(1), "latency", guest.StepFile(2), "restart"}
+	if err != nil || !slices.Equal(got, want) {
 		t.Errorf("the harness has %v, want %v (%v)", got, want, err)
 	}
 }

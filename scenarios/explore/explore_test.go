@@ -6,9 +6,13 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -82,5 +86,29 @@ func showsItsCause(t *testing.T, p reports.Proof, f explore.Finding) {
 	again, err := explore.ReadFinding(strings.TrimPrefix(p.Evidence.Command, "chaos replay "))
 	if err != nil || !reflect.DeepEqual(again, f) {
 		t.Errorf("%q repeats %+v, want %+v (%v)", p.Evidence.Command, again, f, err)
+	}
+}
+
+func TestMessagesAreJudgedWhateverAStepDoes(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds nats-server")
+	}
+	s, err := explore.Prepare(t.Context(), explore.Target{Build: "nats-server@" + program.LatestServer}, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
+	for failures, step := range []engine.StepSpec{
+		{Verb: "purge", Target: faults.Target{Stream: "ORDERS"}},
+		{Verb: "isolate", Target: faults.Target{Nodes: []cluster.NodeID{"n3"}}, Args: []byte(`{"link":"all"}`),
+			For: faults.Duration(time.Hour)}, // the cluster does not converge
+	} {
+		step.At = new(faults.Duration(2 * time.Second))
+		run := explore.Run{Steps: []engine.StepSpec{step}, Reseeds: []explore.Reseed{{Seed: 1}},
+			Start: explore.Start{Seed: 1, Workloads: []string{"publish"}, FaultsFor: explore.Offset(5 * time.Second)}}
+		res, err := explore.Replay(t.Context(), s, explore.Finding{Run: run}, explore.Output{})
+		if len(res.Failed) != failures || !slices.Contains(res.Claims, "stream-intact") ||
+			strings.Contains(strings.Join(res.Open, " "), "stream-intact") {
+			t.Errorf("%s: claims %v, failed %v, open %v (%v)", step.Verb, res.Claims, res.Failed, res.Open, err)
+		}
 	}
 }

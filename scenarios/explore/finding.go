@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -178,7 +176,7 @@ func (s stored) decode() (f Finding, err error) {
 	}
 	p, unread := f.plan()
 	if s.Plan != nil {
-		for _, step := range oneByOne(s.Plan.Steps) {
+		for _, step := range oneByOne(respelled(s.Plan.Steps, inPlan, inRun)) {
 			if step.At == nil && (!planner.IsFault(step) || isPrepared(step)) {
 				continue
 			}

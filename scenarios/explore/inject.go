@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -13,7 +11,10 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/sut/cluster"
@@ -81,8 +82,23 @@ type injector struct {
 type fault struct {
 	engine.StepSpec
 	args   planner.Args
+	traits history.FaultTraits
 	direct bool
 	nodes  []int // the machines that it hits; several only for a cut between nodes
+}
+
+// traitsOf returns those that the engine would record for a step.
+func traitsOf(step engine.StepSpec) (traits history.FaultTraits) {
+	d, known := faults.Lookup(step.Verb)
+	if !known {
+		return 0
+	}
+	for _, args := range []json.RawMessage{nil, step.Args} { // the injector takes some that the catalogue refuses
+		if f, err := d.Make(faults.Call{Target: step.Target, Args: args}); err == nil {
+			_, traits = faults.Recorded(f)
+		}
+	}
+	return traits
 }
 
 // A change is the beginning or the end of a fault.
@@ -103,7 +119,7 @@ func newInjector(t cluster.Topology, steps []engine.StepSpec) *injector {
 // whenever they were added: a replay depends on it.
 func (in *injector) add(steps []engine.StepSpec) {
 	for _, step := range oneByOne(steps) {
-		f := &fault{StepSpec: step, args: planner.ArgsOf(step), direct: isDirect(step)}
+		f := &fault{StepSpec: step, args: planner.ArgsOf(step), traits: traitsOf(step), direct: isDirect(step)}
 		for _, id := range step.Target.Nodes {
 			f.nodes = append(f.nodes, slices.Index(in.ids, id))
 		}
@@ -186,7 +202,7 @@ func (in *injector) apply(w *simulation.World, now Offset) (err error) {
 func (in *injector) handOver(harness *simulation.Machine, step engine.StepSpec) error {
 	in.handed++
 	b, err := json.Marshal(step)
-	if err := cmp.Or(err, harness.Root.Write(stepFile(in.handed), b)); err != nil {
+	if err := cmp.Or(err, harness.Root.Write(guest.StepFile(in.handed), b)); err != nil {
 		return fmt.Errorf("hand %s to the harness: %w", step.Verb, err)
 	}
 	return nil

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -10,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -30,8 +29,11 @@ func (j journal) events() (events []history.Event) {
 	begun, open := 0, map[*fault][]string{} // the names of faults in force
 	for _, x := range j {
 		f := x.fault
-		e := history.Event{At: simulation.Epoch.Add(x.at).UnixNano(), Kind: "fault", Nodes: cluster.Names(f.Target.Nodes),
-			Data: map[string]any{history.DataUnprobed: describe(f.StepSpec)}}
+		e := history.Event{At: simulation.Epoch.Add(x.at).UnixNano(), Nodes: cluster.Names(f.Target.Nodes),
+			Data: map[string]any{history.DataUnprobed: describe(f.StepSpec)}}.OfFault(f.Verb, f.traits)
+		if f.args.Offset != 0 {
+			e.Data[history.DataSkew] = time.Duration(f.args.Offset).Abs().Seconds()
+		}
 		stages := []history.Stage{history.StageDecided, history.StageInForce}
 		switch {
 		case !x.end:
@@ -55,8 +57,8 @@ func (j journal) events() (events []history.Event) {
 
 // tell writes the journal of a run where the harness reads it.
 func (j journal) tell(harness *simulation.Machine, run Run, t cluster.Topology) error {
-	b, err := json.Marshal(told{j.events(), run.reactions(t)})
-	if err := cmp.Or(err, harness.Root.Write(faultsFile, b)); err != nil {
+	b, err := json.Marshal(guest.Told{Events: j.events(), Reactions: run.reactions(t)})
+	if err := cmp.Or(err, harness.Root.Write(guest.FaultsFile, b)); err != nil {
 		return fmt.Errorf("tell the harness about the faults: %w", err)
 	}
 	return nil

@@ -32,7 +32,19 @@ func TestJournal(t *testing.T) {
 		got[0].Healed != start+int64(2*s) || got[1].Name != "crash[n1]#2" || got[1].InForce != start+int64(s) {
 		t.Errorf("the record has the faults %+v", got)
 	}
+	killed := injector3(Fault{Kind: Crash, Node: 1, Keep: -1}).changes[0].fault.traits
+	if killed.Has(history.FaultLosesUnsynced) || got[1].Traits != killed|history.FaultLosesUnsynced {
+		t.Errorf("a crash has the traits %b, and with the power %b", killed, got[1].Traits)
+	}
 	if last := h.Events[len(h.Events)-1]; last.Kind != "note" || last.Nodes[0] != "n2" {
 		t.Errorf("the crash that did not happen is recorded as %+v", last)
+	}
+}
+
+// Without the skew a wrong clock would excuse the loss of any message that has a maximum age.
+func TestJournalSaysHowWrongAClockWas(t *testing.T) {
+	f := injector3(Fault{Kind: ClockBack, Node: 1, Ahead: -Offset(time.Minute)}).changes[0].fault
+	if got := (journal{{fault: f}}).events()[0].Data[history.DataSkew]; got != 60.0 {
+		t.Errorf("the skew is %v", got)
 	}
 }

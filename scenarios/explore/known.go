@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -10,15 +8,16 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/internal/bugs"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Known returns the name of the known bug that a failure of the run shows, or "". Once a known bug has
-// damaged a stream, it also explains the other failures of that stream in the run.
+// damaged a stream, it also explains its stalls and wrong counts in the run, but no loss.
 func (r Result) Known(f Failure) string {
 	s := r.symptoms[f]
 	for _, other := range r.Failed {
-		if o := r.symptoms[other]; s.stream != "" && o.stream == s.stream && bugs.Damages(o.known) {
+		if o := r.symptoms[other]; s.stream != "" && o.stream == s.stream && bugs.Entails(o.known, f.Name()) {
 			s.known = cmp.Or(s.known, o.known)
 		}
 	}
@@ -64,7 +63,7 @@ func (f Finding) Marks() bugs.Failure {
 // Circumstances names all of a run but its steps: the cluster, its settings, the stage and the
 // clients.
 func (f Finding) Circumstances() []string {
-	all := []string{fmt.Sprintf("%d nodes", len(layoutOf(f.Variant, f.Nodes).Members()))}
+	all := []string{fmt.Sprintf("%d nodes", len(variant.LayoutOf(f.Variant, f.Nodes).Members()))}
 	if f.Topology != "" {
 		all = append(all, "topology "+f.Topology)
 	}

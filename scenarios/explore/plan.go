@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -12,6 +10,8 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/cluster"
@@ -45,7 +45,7 @@ func (f Finding) plan() (plan.Plan, error) {
 		return t.planOf(x), nil
 	}
 	p := plan.Plan{Server: t.Build, Mutant: t.Mutant, Sync: t.Sync, FileSystem: t.FileSystem,
-		Topology: layoutOf(f.Variant, t.Nodes), Settings: settingsOf(f.Variant)}
+		Topology: variant.LayoutOf(f.Variant, t.Nodes), Settings: variant.SettingsOf(f.Variant)}
 	p.Kind, _, _ = program.Parse(t.Build) // a finding can be read where its source folder is missing
 	return p, nil
 }
@@ -54,20 +54,20 @@ func (f Finding) plan() (plan.Plan, error) {
 // restarts all nodes by chance, the plan always does.
 func (f Finding) planOn(p plan.Plan) plan.Plan {
 	p.Format, p.Name, p.Seed, p.FaultsFirst = plan.Format, f.Name(), &f.Seed, f.Stage == FirstStart
-	p.Workloads = slices.Concat(p.Workloads, lightSpecs(f.Workloads, f.Variant, p.ServerKind()))
+	p.Workloads = slices.Concat(p.Workloads, guest.LightSpecs(f.Workloads, f.Variant, p.ServerKind()))
 	p.Checks.LongestWriteGap = faults.Duration(time.Duration(f.FaultsFor) + writesReturn)
-	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(trafficFor)}
+	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(guest.TrafficFor)}
 	down := func(label string, d faults.Duration) engine.StepSpec {
-		last := lastNode(cluster.Spec{Topology: p.Topology}.Layout())
+		last := variant.LastNode(cluster.Spec{Topology: p.Topology}.Layout())
 		return engine.StepSpec{Verb: "kill", Label: label, Target: faults.Target{Nodes: []cluster.NodeID{last}}, For: d}
 	}
 	switch p.Steps = nil; f.Stage {
 	case Restarted:
 		p.Steps = []engine.StepSpec{work, {Verb: verb.StopAll}, {Verb: verb.Start}, {Verb: verb.WaitHealthy}, work}
 	case Lagging:
-		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(trafficFor+compactedAfter))}
+		p.Steps = []engine.StepSpec{work, down(Lagging, faults.Duration(guest.TrafficFor+guest.CompactedAfter))}
 	}
-	if p.Steps = append(p.Steps, joined(f.Steps)...); f.OneDown {
+	if p.Steps = append(p.Steps, respelled(joined(f.Steps), inRun, inPlan)...); f.OneDown {
 		p.Steps = append(p.Steps, down(oneDown, p.Checks.LongestWriteGap+work.For))
 	}
 	if p.App != nil {

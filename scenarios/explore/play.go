@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -11,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/leak"
 	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/scenarios/simulated"
@@ -66,7 +65,7 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 	p.watch(w, in, nil)
 	begun := false
 	output := &simulated.Output{Progress: func(at engine.Progress) {
-		begun = begun || at.Label == faultsPhase
+		begun = begun || at.Label == guest.FaultsPhase
 	}}
 	harness.OnLine = output.Line
 	if err := harness.Start(); err != nil {

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -7,6 +5,8 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/raft"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -35,7 +35,8 @@ func (p *player) watch(w *simulation.World, in *injector, line func(string)) {
 
 // syncs reports whether the servers are known to sync each write before they acknowledge it.
 func (s Setup) syncs(start Start) bool {
-	return s.Experiment == "" && cmp.Or(s.Sync, "always") == "always" && !hasGroup(start.Variant, periodicSync)
+	return s.Experiment == "" && cmp.Or(s.Sync, "always") == "always" &&
+		!variant.HasGroup(start.Variant, variant.PeriodicSync)
 }
 
 // tellRaft tells the monitor that a fault has begun or ended.
@@ -44,9 +45,8 @@ func (in *injector) tellRaft(f *fault) {
 		return !in.keepsDown(o) && o.Verb != "isolate" && o.Verb != "partition" && o.Verb != "pause"
 	}))
 	d, _ := faults.Lookup(f.Verb)
-	cutsPower := f.Verb == "power-failure" || f.Verb == "torn-write" || f.args.PowerFailure
 	if !d.Has(faults.LosesData) && !slices.Contains([]string{"wrong-disk", "lying-fsync", "read-error"}, f.Verb) &&
-		(in.synced || !cutsPower) {
+		(in.synced || !f.traits.Has(history.FaultLosesUnsynced)) {
 		return
 	}
 	for n := range in.ids {

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -7,6 +5,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -25,7 +24,7 @@ var reactedTo = []string{"partition", "kill", "pause", "clock-forward", "clock-b
 
 // reactions says what the health endpoints must answer during the first fault, until it ends or the next
 // one begins. Only then is the state of the cluster known.
-func (r Run) reactions(t cluster.Topology) (all []reaction) {
+func (r Run) reactions(t cluster.Topology) (all []guest.Reaction) {
 	if len(r.Steps) == 0 || r.Stage == FirstStart || r.Stage == Lagging {
 		return nil
 	}
@@ -45,8 +44,8 @@ func (r Run) reactions(t cluster.Topology) (all []reaction) {
 	victim := cluster.Names(f.Target.Nodes)
 	others := slices.DeleteFunc(cluster.Names(t.Members()), func(name string) bool { return name == victim[0] })
 	add := func(claim, text, probe, want string, on []string, grace time.Duration) {
-		all = append(all, reaction{claim, text, check.HealthCheck{Probe: probe, Want: want, Nodes: on,
-			GraceSeconds: grace.Seconds(), MinHz: 0.5}, from, to})
+		all = append(all, guest.Reaction{Claim: claim, Text: text, From: from, To: to,
+			Check: check.HealthCheck{Probe: probe, Want: want, Nodes: on, GraceSeconds: grace.Seconds(), MinHz: 0.5}})
 	}
 	add("others-take-clients", "While one node fails, /readyz of the others stays 200.", "traffic", check.WantAlways200,
 		others, 0)

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -17,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/checkup"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -111,6 +110,12 @@ func (r *Result) lostUnsynced(s symptom) bool {
 		strings.Contains(r.options[s.stream], "persist_mode")
 }
 
+// repeatsStall reports whether a rule of the model only says again that the cluster has not converged.
+func (r *Result) repeatsStall(code string) bool {
+	return slices.Contains([]string{"stream-stalled", "consumer-stalled", "copy-stalled", "consumer-diverged"}, code) &&
+		slices.ContainsFunc(r.Failed, func(f Failure) bool { return f.Code == check.CodeNotConverged })
+}
+
 // HarnessClaim fails when the harness itself has an error. Such a run can be replayed like any other.
 const HarnessClaim = "harness"
 
@@ -150,7 +155,9 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 				return fmt.Errorf("check %s: %w", c.ID, err)
 			}
 			for _, rule := range rules {
-				r.fail(c.ID, rule.Code, violations(rule)...)
+				if !r.repeatsStall(rule.Code) {
+					r.fail(c.ID, rule.Code, violations(rule)...)
+				}
 			}
 		case res.Verdict == check.Fail && isAppClaim(c.ID):
 			r.fail(c.ID, res.Code, appSymptom(c, res))
@@ -164,7 +171,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: general(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
-		if verb, ok := e.Data[dataNotTaken].(string); ok {
+		if verb, ok := e.Data[guest.DataNotTaken].(string); ok {
 			r.notTaken = append(r.notTaken, verb)
 		}
 		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {

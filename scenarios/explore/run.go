@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -15,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -134,7 +133,7 @@ func (r Run) check(t cluster.Topology) error {
 func (s Start) check() error {
 	return cmp.Or(simulation.Pauses{Strategy: s.LockPauses}.Check(), Options{Workloads: s.Workloads,
 		FaultsFor: time.Duration(s.FaultsFor), Features: s.Features, Settings: s.Settings,
-		Topologies: []string{cmp.Or(s.Topology, usualTopology)}, Stages: []string{cmp.Or(s.Stage, Running)}}.Check())
+		Topologies: []string{cmp.Or(s.Topology, variant.UsualTopology)}, Stages: []string{cmp.Or(s.Stage, Running)}}.Check())
 }
 
 func (r Run) checkStep(step engine.StepSpec, t cluster.Topology) error {

@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -12,6 +10,8 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
@@ -89,7 +89,7 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 
 // planOf is what the target takes of its experiment.
 func (t Target) planOf(x *experiment.File) plan.Plan {
-	p := withoutSteps(x.Plan())
+	p := guest.WithoutSteps(x.Plan())
 	if p.Command = ""; t.withoutApp { // the command has a path of this machine
 		p.App = nil
 	}
@@ -150,7 +150,8 @@ func (s Setup) plan(start Start) plan.Plan {
 	if s.Experiment != "" {
 		return s.file
 	}
-	return plan.Plan{Topology: s.layout(start), Workloads: lightSpecs(start.Workloads, start.Variant, s.job.Build.Kind)}
+	return plan.Plan{Topology: s.layout(start),
+		Workloads: guest.LightSpecs(start.Workloads, start.Variant, s.job.Build.Kind)}
 }
 
 // layout returns the topology of a start.
@@ -158,7 +159,7 @@ func (s Setup) layout(start Start) cluster.Topology {
 	if s.Experiment != "" {
 		return s.file.Topology
 	}
-	return layoutOf(start.Variant, s.Nodes)
+	return variant.LayoutOf(start.Variant, s.Nodes)
 }
 
 // Close frees the compiled programs.

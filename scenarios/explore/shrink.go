@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -10,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 )
 
@@ -121,7 +120,7 @@ func replace[T comparable](value *T, with T) (changed bool) {
 // onFewerNodes moves a run to another topology, without the steps that this cannot take.
 func onFewerNodes(r *Run, topology string) bool {
 	changed := replace(&r.Topology, topology)
-	t := layoutOf(r.Variant, 0)
+	t := variant.LayoutOf(r.Variant, 0)
 	impossible := func(step engine.StepSpec) bool { return r.checkStep(step, t) != nil }
 	r.Steps = slices.DeleteFunc(slices.Clone(r.Steps), impossible)
 	*r = r.withFaults(t)
@@ -131,7 +130,7 @@ func onFewerNodes(r *Run, topology string) bool {
 // fits reports whether the target can have the topology of a run.
 func (s *shrinker) fits(run Run) bool {
 	return run.Topology == s.best.Topology ||
-		len(s.topologies(Options{Topologies: []string{cmp.Or(run.Topology, usualTopology)}})) > 0
+		len(s.topologies(Options{Topologies: []string{cmp.Or(run.Topology, variant.UsualTopology)}})) > 0
 }
 
 // vary keeps a run with another start, if one of its variations fails in the same way.

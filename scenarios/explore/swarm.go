@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -12,6 +10,8 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/generate"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
@@ -26,7 +26,7 @@ const (
 	// workloads of its own gets it in a third as many.
 	generatedPercent = 80
 
-	// longPercent of the generator's clusters get longFaults, and half as many of the others: their
+	// longPercent of the generator's clusters get guest.LongFaults, and half as many of the others: their
 	// clients do not slow down in a long run.
 	longPercent = 50
 
@@ -103,14 +103,14 @@ func (s *swarm) drawWorkloads(rng *rand.Rand) (names []string) {
 }
 
 // topologies are those that the target can have, and that the options allow.
-func (s Setup) topologies(opts Options) []topology {
+func (s Setup) topologies(opts Options) []variant.Shape {
 	if s.Nodes != 0 || s.Experiment != "" {
 		return nil
 	}
 	kind := s.job.Build.Kind
-	return slices.DeleteFunc(topologies(), func(t topology) bool {
+	return slices.DeleteFunc(variant.Shapes(), func(t variant.Shape) bool {
 		return len(t.Members()) < kind.Server().MinNodes() || launch.Supports(kind, t.Topology) != nil ||
-			len(opts.Topologies) > 0 && !slices.Contains(opts.Topologies, t.name)
+			len(opts.Topologies) > 0 && !slices.Contains(opts.Topologies, t.Name)
 	})
 }
 
@@ -119,8 +119,8 @@ func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	for _, t := range s.topologies(s.opts) {
 		// Only the generator has clients in all clusters, and streams of any size.
 		suits := r.generated() || len(t.Clusters) == 1 && len(t.Members()) > 1
-		if r.Topology = t.name; (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
-			deck = append(deck, slices.Repeat([]string{t.name}, t.weight)...)
+		if r.Topology = t.Name; (suits || len(s.opts.Topologies) > 0) && s.hasFaults(r.Start) {
+			deck = append(deck, slices.Repeat([]string{t.Name}, t.Weight)...)
 		}
 	}
 	if r.Topology = ""; len(deck) == 0 {
@@ -129,29 +129,31 @@ func (s *swarm) drawTopology(rng *rand.Rand, r *recipe) {
 	if len(deck) > 0 {
 		r.Topology = pick(rng, deck)
 	}
-	if r.Topology == usualTopology {
+	if r.Topology == variant.UsualTopology {
 		r.Topology = ""
 	}
 }
 
 // settings are those that the target can have, and that the options allow.
-func (s Setup) settings(opts Options) []setting {
+func (s Setup) settings(opts Options) []variant.Setting {
 	if s.Experiment != "" || s.job.Build.Kind.Server().HasControlAPI() {
 		return nil
 	}
-	return slices.DeleteFunc(settings(), func(x setting) bool {
-		return !generate.Feature{Since: x.since}.In(s.job.Build.Version) || x.group == periodicSync && s.Sync != "" ||
-			len(opts.Settings) > 0 && !slices.Contains(opts.Settings, x.name)
+	return slices.DeleteFunc(variant.Settings(), func(x variant.Setting) bool {
+		return !generate.Feature{Since: x.Since}.In(s.job.Build.Version) ||
+			x.Group == variant.PeriodicSync && s.Sync != "" ||
+			len(opts.Settings) > 0 && !slices.Contains(opts.Settings, x.Name)
 	})
 }
 
 func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 	r.Settings = nil
-	has := map[need]bool{nothing: true, routes: len(s.layout(r.Start).Members()) > 1, generator: r.generated()}
+	has := map[variant.Need]bool{variant.Nothing: true, variant.Routes: len(s.layout(r.Start).Members()) > 1,
+		variant.Generator: r.generated()}
 	for _, x := range s.settings(s.opts) {
-		wanted := len(s.opts.Settings) > 0 || draws(rng, x.percent)
-		if before := r.Settings; wanted && has[x.needs] && !hasGroup(r.Variant, x.group) {
-			if r.Settings = append(r.Settings, x.name); len(s.opts.Settings) == 0 && !s.hasFaults(r.Start) {
+		wanted := len(s.opts.Settings) > 0 || draws(rng, x.Percent)
+		if before := r.Settings; wanted && has[x.Needs] && !variant.HasGroup(r.Variant, x.Group) {
+			if r.Settings = append(r.Settings, x.Name); len(s.opts.Settings) == 0 && !s.hasFaults(r.Start) {
 				r.Settings = before
 			}
 		}
@@ -183,7 +185,7 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	} else if len(t.Members()) > cluster.DefaultSize && draws(rng, 50) {
 		drawn = without(drawn, singleCopies...) // so that a node can be removed
 	}
-	if slices.Contains(r.Settings, secondAccount) {
+	if slices.Contains(r.Settings, variant.SecondAccount) {
 		drawn = append(drawn, "imports")
 	}
 	if r.Features = among(all, drawn); len(r.Features) == 0 { // the generator would draw some itself
@@ -194,7 +196,8 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 // drawRate gives a long run fewer operations each second: they are what it costs.
 func drawRate(rng *rand.Rand, r *recipe) {
 	if r.generated() {
-		operations, seconds := pick(rng, []float64{100, 200, 200, 400}), (time.Duration(r.FaultsFor) + trafficFor).Seconds()
+		operations := pick(rng, []float64{100, 200, 200, 400})
+		seconds := (time.Duration(r.FaultsFor) + guest.TrafficFor).Seconds()
 		r.Rate = math.Round(operations / float64(max(1, r.Clients)) / seconds / simulated.Density)
 	}
 }
@@ -207,16 +210,16 @@ func (s *swarm) drawStage(rng *rand.Rand, r *recipe) {
 	if others := without(stages, Lagging); !spares && len(others) > 0 {
 		stages = others
 	}
-	r.Stage, r.FaultsFor = pick(rng, stages), Offset(shortFaults)
-	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, steady)) > 0 && draws(rng, oneDownPercent)
+	r.Stage, r.FaultsFor = pick(rng, stages), Offset(guest.ShortFaults)
+	r.OneDown = spares && r.Stage != FirstStart && len(among(r.Workloads, guest.Steady)) > 0 && draws(rng, oneDownPercent)
 	if len(s.layout(r.Start).Members()) > 1 && draws(rng, longPercent) && (r.generated() || draws(rng, 50)) {
-		r.FaultsFor = Offset(longFaults)
+		r.FaultsFor = Offset(guest.LongFaults)
 		if r.generated() && draws(rng, 50) { // time for a chain of elections, at the same number of operations
 			r.FaultsFor = Offset(maxFaultsFor)
 		}
 	}
 	if s.hasApp() { // a client gives up only in a long outage
-		r.FaultsFor = Offset(pick(rng, []time.Duration{shortFaults, longFaults, longFaults, maxFaultsFor}))
+		r.FaultsFor = Offset(pick(rng, []time.Duration{guest.ShortFaults, guest.LongFaults, guest.LongFaults, maxFaultsFor}))
 	}
 	for _, d := range r.definitions() {
 		r.FaultsFor = max(r.FaultsFor, Offset(d.Outage))
@@ -297,7 +300,7 @@ func (s Setup) survives(start Start, verb string) bool {
 	case d.Has(faults.MovesClock):
 		return outvoted
 	case verb == "power-failure", verb == "torn-write", verb == "fsync-error": // they lose what was not synced
-		return !hasGroup(start.Variant, periodicSync)
+		return !variant.HasGroup(start.Variant, variant.PeriodicSync)
 	case slices.Contains(membership, verb):
 		return !start.OneDown // a group that is changing may need all its peers
 	}
@@ -337,11 +340,11 @@ func (s Start) definitions() (all []load.Definition) {
 // variety names all that clusters can draw besides faults and workloads, as [Summary.NotTried] does.
 func (s Setup) variety(opts Options) (names []string) {
 	for _, t := range s.topologies(opts) {
-		names = append(names, "topology "+t.name)
+		names = append(names, "topology "+t.Name)
 	}
 	var v simulated.Variant
 	for _, x := range s.settings(opts) {
-		v.Settings = append(v.Settings, x.name)
+		v.Settings = append(v.Settings, x.Name)
 	}
 	if slices.Contains(opts.Workloads, load.JetStream) {
 		v.Features = s.features(opts)
@@ -351,7 +354,7 @@ func (s Setup) variety(opts Options) (names []string) {
 
 // varietyOf names the topology of a variant, and then its settings and features.
 func varietyOf(v simulated.Variant) []string {
-	names := []string{"topology " + cmp.Or(v.Topology, usualTopology)}
+	names := []string{"topology " + cmp.Or(v.Topology, variant.UsualTopology)}
 	for _, name := range v.Settings {
 		names = append(names, "setting "+name)
 	}

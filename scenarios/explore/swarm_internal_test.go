@@ -7,8 +7,8 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -71,10 +71,10 @@ func TestTheSwarmDrawsOnlyWhatIsPromised(t *testing.T) {
 		never   []string
 	}{
 		"an old release": {cluster.NATSServer, "v2.10.22", Options{}, []string{"meta-compact", "account-traffic"}},
-		"no sync": {cluster.NATSServer, program.LatestServer, Options{Settings: []string{periodicSync}},
+		"no sync": {cluster.NATSServer, program.LatestServer, Options{Settings: []string{variant.PeriodicSync}},
 			[]string{"power-failure", "torn-write", "fsync-error", "wipe"}},
 		"only power failures": {cluster.NATSServer, program.LatestServer, Options{Verbs: []string{"power-failure"}},
-			[]string{periodicSync}},
+			[]string{variant.PeriodicSync}},
 		"the generator": {cluster.Membershipd, "", Options{Workloads: []string{load.JetStream}},
 			[]string{"wipe", "damage", "clock-forward", "one", "gateways", "aes"}},
 	} {
@@ -109,19 +109,5 @@ func TestDamageToPlainServersHasAWeakerPromise(t *testing.T) {
 	res := Result{Failed: []Failure{{Claim: "converged"}, panicked, {Claim: engine.ExitsClaim, Code: check.CodeExited}}}
 	if res.keepPanicsAndHangs(); !slices.Equal(res.Failed, []Failure{panicked}) || len(res.notExamined) == 0 {
 		t.Errorf("the result is %+v", res)
-	}
-}
-
-func TestOnlyCurrentFilesAreCompared(t *testing.T) {
-	replica := func(source, node string, messages uint64) history.Replica {
-		return history.Replica{Target: "BUS/S", Source: source, Node: node, Msgs: messages, Last: 9}
-	}
-	both := []history.Replica{replica(history.SourceJsz, "n1", 5), replica(history.SourceBlocks, "n1", 5)}
-	for inFiles, want := range map[uint64]bool{7: true, 8: false} {
-		h := &history.History{Replicas: append(slices.Clone(both), replica(history.SourceJsz, "n2", 7),
-			replica(history.SourceBlocks, "n2", inFiles))}
-		if filesAreCurrent(h, "BUS/S") != want {
-			t.Errorf("with %d of 7 messages in its files, n2 is current: %t", inFiles, !want)
-		}
 	}
 }

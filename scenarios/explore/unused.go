@@ -1,5 +1,3 @@
-//go:build !wasip1
-
 package explore
 
 import (
@@ -19,8 +17,11 @@ func (t Target) Check() error {
 		return t.checkNodes()
 	}
 	x, err := experiment.Read(t.Experiment)
-	if err != nil || x.Plan().App == nil {
+	if err != nil {
 		return err
+	}
+	if err := t.planOf(x).CheckSimulatedRates(); err != nil || x.Plan().App == nil {
+		return x.Locate(err)
 	}
 	if err := x.Plan().App.CanSimulate(); err != nil {
 		return fmt.Errorf("%s: %w", t.Experiment, err)
@@ -31,20 +32,22 @@ func (t Target) Check() error {
 // usedKeys are those of an experiment that an exploration follows. All others are named.
 var usedKeys = []string{"cluster", "streams", "consumers", "load", "checks", "checks.lost_messages",
 	"checks.copies_complete", "app", "apps", "follows", "checks.app_start", "checks.app_recovery", "checks.app_failures",
-	"checks.app_skip"}
+	"checks.app_skip", "buckets", "env_file"}
 
 // instead says what takes the place of a key.
 var instead = map[string]string{
-	"name":                     "findings are named after their claims",
-	"seed":                     "use --seed",
-	"aim":                      "exploration draws the faults on the application, see --faults",
-	"checks.longest_app_gap":   "the application must only work again after the faults",
-	"checks.longest_unhealthy": "the application must only be healthy again after the faults",
-	"faults":                   "exploration draws its own, see --faults",
-	"random":                   "exploration draws its own faults, see --faults and --faults-for",
-	"checks.longest_write_gap": "writes must only succeed again after the faults",
-	"checks.failed_publishes":  "publishes may fail while faults hit a majority",
-	"checks.recovery":          "the cluster has a minute to converge",
+	"name":                        "findings are named after their claims",
+	"seed":                        "use --seed",
+	"aim":                         "exploration draws the faults on the application, see --faults",
+	"checks.longest_app_gap":      "the application must only work again after the faults",
+	"checks.longest_unhealthy":    "the application must only be healthy again after the faults",
+	"faults":                      "exploration draws its own, see --faults",
+	"random":                      "exploration draws its own faults, see --faults and --faults-for",
+	"checks.longest_write_gap":    "writes must only succeed again after the faults",
+	"checks.longest_delivery_gap": "consumers must only deliver again after the faults",
+	"checks.unjudged":             "exploration plants no losses",
+	"checks.failed_publishes":     "publishes may fail while faults hit a majority",
+	"checks.recovery":             "the cluster has a minute to converge",
 }
 
 // notesOn names all of an experiment that an exploration leaves out or changes.
@@ -58,8 +61,9 @@ func notesOn(x experiment.File) []string {
 			notes = append(notes, strings.TrimSuffix(fmt.Sprintf("'%s' is not used: %s", key, instead[key]), ": "))
 		}
 	}
-	if slices.ContainsFunc(x.Load, func(l experiment.Load) bool { return l.Rate > 0 }) {
-		notes = append(notes, fmt.Sprintf("simulated clients work at %g %% of their 'rate'", 100*simulated.Density))
+	if names := x.Plan().Thinned(); names != "" {
+		notes = append(notes, fmt.Sprintf("the simulation runs %g %% of the default rate of %s; a stated 'rate' holds",
+			100*simulated.Density, names))
 	}
 	return notes
 }

@@ -1,4 +1,4 @@
-package explore
+package guest
 
 import (
 	"context"
@@ -12,20 +12,20 @@ import (
 )
 
 const (
-	// faultsFile is on the machine of the harness. The explorer writes it when the time for faults is
+	// FaultsFile is on the machine of the harness. The explorer writes it when the time for faults is
 	// over, and again if a fault of an edited finding lasts longer.
-	faultsFile = "/faults.json"
+	FaultsFile = "/faults.json"
 	toldWithin = 5 * time.Second
 )
 
-// told is what the explorer tells the harness about the faults.
-type told struct {
+// Told is what the explorer tells the harness about the faults.
+type Told struct {
 	Events    []history.Event // in the order of their times, which are ns of Unix time
-	Reactions []reaction
+	Reactions []Reaction
 }
 
-func readTold() (t told, err error) {
-	b, err := os.ReadFile(faultsFile)
+func readTold() (t Told, err error) {
+	b, err := os.ReadFile(FaultsFile)
 	if err == nil {
 		err = json.Unmarshal(b, &t)
 	}
@@ -40,7 +40,7 @@ func readTold() (t told, err error) {
 func recordFaults() engine.Step {
 	recorded := 0
 	return engine.Do("record the faults", func(ctx context.Context, r *engine.Run) error {
-		var t told
+		var t Told
 		var err error
 		if r.Until(ctx, toldWithin, "faults", func(context.Context) bool { t, err = readTold(); return err == nil }) != nil {
 			return err

@@ -1,10 +1,9 @@
-package explore
+package guest
 
 import (
 	"context"
 	"encoding/json"
 	"errors"
-	"fmt"
 	"slices"
 	"strings"
 
@@ -13,17 +12,14 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/promise"
 	"github.com/unibus/unibus/scenarios/simulated"
-	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// Workloads names those that a kind of build can have. The optional ones run only when they are named.
-func Workloads(kind cluster.Kind) (usual, optional []string) { return load.Names(kind) }
-
-// steady are the workloads that keep one stream with three replicas. It must take writes with two.
-var steady = []string{load.Publish, load.KeyValue, load.Append}
+// Steady are the workloads that keep one stream with three replicas. It must take writes with two.
+var Steady = []string{load.Publish, load.KeyValue, load.Append}
 
 // light is what runs under the name of a definition.
 func light(d load.Definition, v simulated.Variant) []load.Spec {
@@ -37,8 +33,8 @@ func light(d load.Definition, v simulated.Variant) []load.Spec {
 	return specs
 }
 
-// lightSpecs is what runs under these names. It leaves out what does not run on the kind of build.
-func lightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs []load.Spec) {
+// LightSpecs is what runs under these names. It leaves out what does not run on the kind of build.
+func LightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs []load.Spec) {
 	for _, name := range names {
 		if d, ok := load.Lookup(name); ok && d.RunsOn(kind) {
 			specs = append(specs, light(d, v)...)
@@ -50,9 +46,10 @@ func lightSpecs(names []string, v simulated.Variant, kind cluster.Kind) (specs [
 // A part is clients that must recover together. Their claims must hold whatever the faults are. A run
 // does the share [simulated.Density] of their rates.
 type part struct {
-	name    string
-	loads   load.Set
-	clients []workload.Workload
+	name     string
+	loads    load.Set
+	clients  []workload.Workload
+	promises promise.Promises // about the stream of plain publishers; empty for other parts
 }
 
 // makeParts makes new clients for the workloads that run on a kind of build. A part keeps the name that
@@ -68,7 +65,14 @@ func makeParts(x simulated.Exploration, kind cluster.Kind, t cluster.Topology) (
 		if err != nil {
 			return nil, err
 		}
-		parts = append(parts, part{names[i], loads, loads.Clients()})
+		p := part{name: names[i], loads: loads, clients: loads.Clients()}
+		if d.Name == load.Publish || d.Name == load.Fill {
+			specs := slices.DeleteFunc(LightSpecs(names, x.Variant, kind), func(s load.Spec) bool {
+				return s.Stream() != loads[0].Stream()
+			})
+			p.promises = promise.Promises{Workloads: specs, Topology: t, Account: cluster.DefaultAccount}
+		}
+		parts = append(parts, p)
 	}
 	return parts, nil
 }
@@ -118,28 +122,30 @@ func (p part) measured(s engine.Step) engine.Step {
 	})
 }
 
-// claims are those of the workloads, without two that only an experiment adapts to operator actions.
-func (p part) claims(r *engine.Run) []reports.Claim {
-	var changes []history.Change
-	r.Rec.Last(func(h *history.History) { changes = history.Changes(h) })
-	return slices.DeleteFunc(p.loads.Claims(r), func(claim reports.Claim) bool {
-		i := slices.IndexFunc(changes, func(c history.Change) bool {
-			own := c.Consumer == "" && slices.ContainsFunc(p.loads, func(l load.Load) bool { return l.Stream() == c.Stream })
-			configured := c.Kind == history.ChangeEdited || c.Kind == history.ChangeMoved
-			return own && (claim.Spec.Checker == check.StreamAccounting{}.Name() && !configured ||
-				claim.ID == traffic.Kept(c.Stream, true).ID)
+// changes returns what steps have done to the streams of the part, and to their consumers.
+func (p part) changes(r *engine.Run) (all []history.Change) {
+	r.Rec.Last(func(h *history.History) { all = history.Changes(h) })
+	return slices.DeleteFunc(all, func(c history.Change) bool {
+		return !slices.ContainsFunc(p.loads, func(l load.Load) bool {
+			return l.Stream() == c.Stream || slices.Contains(l.Creates, c.Stream)
 		})
-		if i >= 0 {
-			r.NotExamined(fmt.Sprintf("The claim %s: a step %s %s.", claim.ID, changes[i].Kind, changes[i].Stream))
-		}
-		return i >= 0
+	})
+}
+
+// claims are those of the workloads. Package promise adapts them to what steps have changed.
+func (p part) claims(r *engine.Run) []reports.Claim {
+	if len(p.changes(r)) == 0 {
+		return p.loads.Claims(r)
+	}
+	return slices.DeleteFunc(p.promises.Claims(r, p.loads.Claims(r)), func(c reports.Claim) bool {
+		return c.Spec.Checker == check.ReplicaAgreement{}.Name() // see replicasAgree
 	})
 }
 
 // recovers is the claim of liveness. Without it a cluster that serves no client would break no claim.
 func (p part) recovers(r *engine.Run) []reports.Claim {
-	if deleted(r) {
-		r.NotExamined("Whether clients recover and replicas agree after a step has deleted a stream or a consumer.")
+	if p.deleted(r) {
+		r.NotExamined("Whether the clients of " + p.name + " recover: a step has deleted their stream or consumer.")
 		return nil
 	}
 	return []reports.Claim{engine.Claim(p.name+"-recovers",
@@ -147,18 +153,16 @@ func (p part) recovers(r *engine.Run) []reports.Claim {
 		check.Measured{Names: []string{p.name + ": "}, Bounds: []check.Bound{check.AtMost(check.FigureFailed, 0)}})}
 }
 
-// deleted reports whether a step may have deleted a stream or a consumer for good.
-func deleted(r *engine.Run) bool {
+// deleted reports whether a step may have deleted a stream or a consumer of the part for good.
+func (p part) deleted(r *engine.Run) bool {
 	gone := map[[4]string]bool{}
-	r.Rec.Last(func(h *history.History) {
-		for _, c := range history.Changes(h) {
-			switch key := [4]string{c.Account, c.Domain, c.Stream, c.Consumer}; {
-			case c.Kind == history.ChangeDeleted:
-				gone[key] = true
-			case c.Seen && (c.Kind == history.ChangeCreated || c.Kind == history.ChangeRestored):
-				delete(gone, key)
-			}
+	for _, c := range p.changes(r) {
+		switch key := [4]string{c.Account, c.Domain, c.Stream, c.Consumer}; {
+		case c.Kind == history.ChangeDeleted:
+			gone[key] = true
+		case c.Seen && (c.Kind == history.ChangeCreated || c.Kind == history.ChangeRestored):
+			delete(gone, key)
 		}
-	})
+	}
 	return len(gone) > 0
 }

@@ -1,4 +1,4 @@
-package explore
+package guest
 
 import (
 	"context"
@@ -12,8 +12,8 @@ import (
 
 const faultsMark = "faults begin"
 
-// A reaction is what some nodes must answer on a health endpoint for a while.
-type reaction struct {
+// A Reaction is what some nodes must answer on a health endpoint for a while.
+type Reaction struct {
 	Claim, Text string
 	Check       check.HealthCheck
 	From, To    time.Duration // since the faults began

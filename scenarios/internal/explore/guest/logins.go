@@ -1,4 +1,4 @@
-package explore
+package guest
 
 import (
 	"context"
@@ -12,10 +12,10 @@ import (
 )
 
 const (
-	// loginsFile is on the machine of the harness, outside of the bundle.
-	loginsFile = "/logins.json"
-	// checkPhase is the step at which the explorer runs the checker on a copy of the world.
-	checkPhase = "ready for chaos check"
+	// LoginsFile is on the machine of the harness, outside of the bundle.
+	LoginsFile = "/logins.json"
+	// CheckPhase is the step at which the explorer runs the checker on a copy of the world.
+	CheckPhase = "ready for chaos check"
 )
 
 // leaveLogins are the steps that let the checker in: to the clients' account, and to the system
@@ -38,6 +38,6 @@ func leaveLogins(x simulated.Exploration, system bool) []engine.Step {
 			logins = append(logins, l)
 		}
 		b, err := json.Marshal(logins)
-		return errors.Join(err, os.WriteFile(loginsFile, b, 0o600))
-	}), engine.Do(checkPhase, func(context.Context, *engine.Run) error { return nil })}
+		return errors.Join(err, os.WriteFile(LoginsFile, b, 0o600))
+	}), engine.Do(CheckPhase, func(context.Context, *engine.Run) error { return nil })}
 }

@@ -1,4 +1,4 @@
-package explore
+package guest
 
 import (
 	"context"
@@ -20,22 +20,22 @@ const (
 	// watchMove is how long the harness watches a move. The clients' traffic meanwhile is expensive, and
 	// the wait for convergence sees a move that never ends.
 	watchMove = 15 * time.Second
-	// dataNotTaken has the verb of a step that was not taken, in a note of the history.
-	dataNotTaken = "not_taken"
+	// DataNotTaken has the verb of a step that was not taken, in a note of the history.
+	DataNotTaken = "not_taken"
 )
 
-// stepFile is where the explorer writes the n-th step for the harness, when its time has come.
-func stepFile(n int) string { return fmt.Sprintf("/step-%d.json", n) }
+// StepFile is where the explorer writes the n-th step for the harness, when its time has come.
+func StepFile(n int) string { return fmt.Sprintf("/step-%d.json", n) }
 
 // takeSteps is the time of the faults. The harness takes the steps that the explorer hands to it
 // meanwhile, and finish waits until all have ended.
 func takeSteps(d time.Duration, finish func(ctx context.Context, r *engine.Run, wait func())) engine.Step {
-	step := engine.Hold(faultsPhase, d)
+	step := engine.Hold(FaultsPhase, d)
 	step.Do = func(ctx context.Context, r *engine.Run) error {
 		var running sync.WaitGroup
 		defer finish(ctx, r, running.Wait)
 		for n, end := 1, time.Now().Add(d); ; {
-			b, err := os.ReadFile(stepFile(n))
+			b, err := os.ReadFile(StepFile(n))
 			if errors.Is(err, os.ErrNotExist) {
 				if left := time.Until(end); left <= 0 || !await.Sleep(ctx, min(left, stepPoll)) {
 					return ctx.Err()
@@ -81,6 +81,6 @@ func take(ctx context.Context, r *engine.Run, spec engine.StepSpec) {
 	}
 	if err != nil {
 		r.Rec.Event(history.Event{Kind: "note", Name: "a step was not taken", Detail: spec.String() + ": " + err.Error(),
-			Data: map[string]any{dataNotTaken: spec.Verb}})
+			Data: map[string]any{DataNotTaken: spec.Verb}})
 	}
 }

@@ -1,6 +1,7 @@
-package explore
+package guest
 
 import (
+	"context"
 	"maps"
 	"slices"
 	"strings"
@@ -9,10 +10,12 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/generate"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 // replicasAgree is the claim about the files of the workloads' streams. What the nodes report about
@@ -22,6 +25,10 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 		Nodes: min(len(r.Plan.Nodes()), cluster.DefaultSize)}
 	var expiring []string
 	for _, p := range parts {
+		if p.deleted(r) {
+			r.NotExamined("The files of the streams of " + p.name + ": a step has deleted one, or a consumer.")
+			continue
+		}
 		for _, l := range p.loads {
 			c.Targets = append(c.Targets, l.Replicas...)
 			if p.name == "expiry" {
@@ -33,18 +40,19 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 			r.Rec.Last(func(h *history.History) { c.Targets = append(c.Targets, generatedFiles(h)...) })
 		}
 	}
-	if c.Nodes == 1 || deleted(r) {
+	if c.Nodes == 1 {
 		return nil
 	}
 	if !convergedLast(r) {
 		r.NotExamined("The files of replicas, because the cluster has not converged.")
 		return nil
 	}
-	anyMayLag := c.Configured || x.Stage == Lagging || hasGroup(x.Variant, periodicSync) || hasGroup(x.Variant, encryption)
+	anyMayLag := c.Configured || x.Stage == Lagging ||
+		variant.HasGroup(x.Variant, variant.PeriodicSync) || variant.HasGroup(x.Variant, variant.Encryption)
 	all := len(c.Targets)
 	r.Rec.Last(func(h *history.History) {
 		c.Targets = slices.DeleteFunc(c.Targets, func(target string) bool {
-			return (anyMayLag || slices.Contains(expiring, target)) && !filesAreCurrent(h, target)
+			return (anyMayLag || slices.Contains(expiring, target)) && filesLag(h, target)
 		})
 	})
 	if len(c.Targets) < all {
@@ -56,6 +64,19 @@ func replicasAgree(r *engine.Run, parts []part, x simulated.Exploration) []repor
 	}
 	return []reports.Claim{engine.Claim("replicas-agree",
 		"The files of all replicas hold the same messages, every checksum verified.", c)}
+}
+
+// recordReplicas records what each node reports about its streams.
+func recordReplicas() engine.Step {
+	return engine.Do("record the replicas", func(ctx context.Context, r *engine.Run) error {
+		for _, v := range observe.All(ctx, r.Cluster) {
+			for _, s := range v.Streams {
+				r.Rec.Replica(history.Replica{Node: string(v.Node), Target: s.Target, Source: history.SourceJsz,
+					First: s.First, Last: s.Last, Msgs: s.Msgs, Bytes: s.Bytes, Deleted: s.Deleted, Replicas: s.Replicas})
+			}
+		}
+		return nil
+	})
 }
 
 // convergedLast reports whether the last wait for convergence succeeded.
@@ -70,23 +91,30 @@ func convergedLast(r *engine.Run) (ok bool) {
 	return ok
 }
 
-// filesAreCurrent reports whether the files of each replica have as many messages as its node reports.
+// filesLag reports whether the files of a replica differ from what its node reports, and only in harmless ways.
 // A running node may not have flushed yet. It writes no tombstone for what a limit or a catch-up removes.
 // A replay of its Raft log cuts off the tombstones of expired messages.
 // Its index.db may name blocks that it has removed since.
-func filesAreCurrent(h *history.History, target string) bool {
-	type size struct{ messages, last uint64 }
+func filesLag(h *history.History, target string) bool {
+	type size struct{ messages, first, last uint64 }
 	reported, read := map[string]size{}, map[string]size{}
 	for _, r := range h.Replicas {
 		switch {
 		case r.Target != target:
 		case r.Source == history.SourceJsz:
-			reported[r.Node] = size{r.Msgs, r.Last}
+			reported[r.Node] = size{r.Msgs, r.First, r.Last}
 		case r.Source == history.SourceBlocks && r.Err == "" && !strings.Contains(r.Damage, "index.db"):
-			read[r.Node] = size{r.Msgs, r.Last}
+			read[r.Node] = size{r.Msgs, r.First, r.Last}
 		}
 	}
-	return maps.Equal(reported, read)
+	for node, files := range read {
+		has := reported[node]
+		unflushed := has.last - min(has.last, files.last)
+		if files.first <= has.first && files.last <= has.last && files.messages+unflushed < has.messages {
+			return false // they lack a message in the middle
+		}
+	}
+	return !maps.EqualFunc(reported, read, func(a, b size) bool { return a.messages == b.messages && a.last == b.last })
 }
 
 // generatedFiles lists the streams that the generator has created, and that end with several replicas

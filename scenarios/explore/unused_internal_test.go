@@ -1,0 +1,28 @@
+package explore
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/experiment"
+)
+
+func TestBucketsAndStatedRatesAreUsed(t *testing.T) {
+	path := filepath.Join(t.TempDir(), "chaos.yaml")
+	const content = "buckets: [{name: b}]\nload: [{do: key-value, to: b, rate: 100000}]"
+	if err := os.WriteFile(path, []byte(content), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	x, err := experiment.Read(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if notes := notesOn(*x); len(notes) > 0 {
+		t.Errorf("the notes are %q", notes)
+	}
+	if err := (Target{Experiment: path}).Check(); err == nil || !strings.Contains(err.Error(), "lower 'rate'") {
+		t.Errorf("the rate gives %v", err)
+	}
+}

@@ -1,0 +1,316 @@
+// Package guest is the part of an exploration that runs on the simulated machine of the harness. It has
+// the clients, the steps around the faults, and the claims. The explorer talks to it through files.
+package guest
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"math/rand/v2"
+	"slices"
+	"syscall"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/variant"
+	"github.com/unibus/unibus/scenarios/internal/leak"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/simulated"
+	"github.com/unibus/unibus/scenarios/workload"
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
+)
+
+const (
+	// ScenarioName is the scenario that the harness runs while an explorer injects the faults.
+	ScenarioName = "explore"
+	// FaultsPhase is the label of the step during which the explorer injects faults.
+	FaultsPhase = "random faults"
+	// ShortFaults is how long faults go on in most clusters.
+	ShortFaults = 5 * time.Second
+	// LongFaults outlasts an election, which can take 9 s. Some bugs need that.
+	LongFaults = 15 * time.Second
+	// restartOneIn is how often all nodes are started once more after the faults, one in so many runs.
+	restartOneIn = 2
+	// By these times an idle file store has dropped its cached messages, and its indexes of subjects.
+	cachesExpire, indexesExpire = 11 * time.Second, 135 * time.Second
+	// TrafficFor is how long clients work outside the faults, at the stages that need that.
+	TrafficFor = 4 * time.Second
+	// CompactedAfter is when every Raft group of nats-server has taken a snapshot, however short its log.
+	CompactedAfter = 2*time.Minute + time.Second
+	// maxIdle is the period of slow timers in the servers. A cluster is idle for a random part of it,
+	// or the faults would always meet these timers at the same point.
+	maxIdle = 10 * time.Second
+	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin, and a work
+	// queue minutes for the removal of jobs.
+	readWithin = 2*time.Minute + check.LateRemoval
+)
+
+// The values of [simulated.Exploration.Stage], which package explore describes.
+const (
+	FirstStart = "first-start"
+	Running    = "running"
+	Restarted  = "restarted"
+	Lagging    = "lagging"
+)
+
+// Scenario puts some workloads on a cluster, and waits while faults are injected.
+func Scenario(x simulated.Exploration) engine.Scenario {
+	var parts []part
+	health, leaks := &reactions{}, &leak.Check{}
+	s := engine.Scenario{
+		Name: ScenarioName, Family: ScenarioName, Nightly: true, Seconds: 60, Unsampled: true, DiskFaults: true,
+		Doc:     "random faults under light traffic, injected by 'chaos explore'",
+		PowerFS: true,
+		Needs:   []cluster.Capability{cluster.CapLifecycle}, Size: x.Nodes, Replicas: min(x.Nodes, cluster.DefaultSize),
+		Accounts: []string{workload.SystemAccount}, ServerSettings: variant.SettingsOf(x.Variant),
+		Finally: leaveLogins(x, true), Teardown: []engine.Step{leaks.Teardown()},
+	}
+	top := variant.LayoutOf(x.Variant, x.Nodes)
+	if x.Topology != "" {
+		s.Topology, s.Size = top, len(top.Members())
+	}
+	all, _ := makeParts(x, engine.DefaultKind, top) // the steps report it
+	for _, p := range all {
+		for _, l := range p.loads {
+			s.FirstAdmins, s.Accounts = append(s.FirstAdmins, l.Admins...), append(s.Accounts, l.Accounts...)
+		}
+	}
+	s.Steps = func(p *engine.Plan) []engine.Step {
+		var err error
+		if parts, err = makeParts(x, p.Kind, top); err != nil {
+			return []engine.Step{engine.Do("make the workloads", func(context.Context, *engine.Run) error { return err })}
+		}
+		if slices.ContainsFunc(parts, func(p part) bool { return p.name == load.Health }) {
+			return steps(parts, x, []engine.Step{leaks.Level()}, health.read())
+		}
+		return steps(parts, x, []engine.Step{leaks.Level()})
+	}
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		cs := []reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r)}
+		for _, p := range parts {
+			cs = slices.Concat(cs, p.claims(r), p.recovers(r))
+		}
+		return slices.Concat(cs, replicasAgree(r, parts, x), health.claims, leaks.Claims(r))
+	}
+	return s
+}
+
+// OfPlan is [Scenario] with the cluster, streams and clients of a plan. Its faults are not used.
+func OfPlan(p plan.Plan, x simulated.Exploration) engine.Scenario {
+	p = WithoutSteps(p)
+	s, own := p.Scenario(), part{name: "load"}
+	s.PowerFS = true // for the faults that are drawn
+	s.Name, s.Unsampled, s.DiskFaults, s.Recovery = ScenarioName, true, true, 0
+	s.Finally = leaveLogins(x, HasSystem(p))
+	if HasSystem(p) {
+		s.Accounts = append(s.Accounts, workload.SystemAccount)
+	}
+	s.Steps = func(run *engine.Plan) []engine.Step {
+		own.clients, own.loads = p.Work(run.Kind)
+		if p.App != nil {
+			return appSteps(p.App.Guest(), own, x)
+		}
+		return steps([]part{own}, x, nil)
+	}
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		return slices.Concat([]reports.Claim{engine.NoUnplannedExit(r)}, appClaims(p, r), p.DataClaims(r),
+			[]reports.Claim{engine.Converged(r)}, own.recovers(r))
+	}
+	return s
+}
+
+// WithoutSteps is what an exploration takes of a plan.
+func WithoutSteps(p plan.Plan) plan.Plan {
+	p.Steps, p.Random, p.Doc, p.Checks.FailedPublishes = nil, nil, "", nil
+	if p.App != nil {
+		p.App = explored(*p.App)
+	}
+	p.Topology = p.Layout()
+	return p
+}
+
+// HasSystem reports whether the harness can log in to the system account.
+func HasSystem(p plan.Plan) bool {
+	c := p.Config
+	return c == nil || c.Token == "" && (c.Credentials == "" || c.Logins[c.System] != "")
+}
+
+// steps start the clients, wait while faults are injected, and then until all clients have recovered.
+// The steps first come before the clients.
+func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...engine.Step) []engine.Step {
+	var clients, observers []workload.Workload
+	var begin, before, after []engine.Step
+	for _, p := range parts {
+		c, b, a := p.steps()
+		clients, begin = append(clients, c...), append(begin, p.loads.Begin()...)
+		before, after = append(before, b...), append(after, a...)
+		if observers == nil { // all plain publishers share one stream
+			observers = p.promises.Clients(nil)
+		}
+	}
+	clients = append(clients, observers...)
+	record, start := recordFaults(), slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
+	// The audit writes, which can make replicas equal again. Each client may wait in vain.
+	salvage := []engine.Step{record, recordReplicas(),
+		engine.ReadBackWithin(readWithin / time.Duration(max(1, len(clients))))}
+	if x.OneDown {
+		before = append(withOneDown(parts), before...)
+	}
+	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
+		engine.PauseLoad(), orElse(converge(x, "after the faults"), salvage), record, restSometimes(),
+		orElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(readWithin),
+	}, after, last, []engine.Step{
+		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
+	})
+}
+
+// orElse takes some last steps if the cluster fails a step. One that does not converge may have lost messages too.
+// The checker of [leaveLogins] sees the cluster before these steps.
+func orElse(step engine.Step, last []engine.Step) engine.Step {
+	do := step.Do
+	step.Do = func(ctx context.Context, r *engine.Run) error {
+		err := do(ctx, r)
+		if errors.Is(err, engine.ErrClusterFailed) {
+			return cmp.Or(r.Play(ctx, slices.Concat(r.Scenario.Finally, last)...), err)
+		}
+		return err
+	}
+	return step
+}
+
+// converge is [engine.Converge], with more time if consumers remove generated messages. A replica that
+// has missed an ack finds that out at its next periodic check.
+func converge(x simulated.Exploration, when string) engine.Step {
+	step := engine.Converge(when)
+	consumed := []string{"interest", "workqueue", "consumed_origin"}
+	if slices.ContainsFunc(x.Features, func(name string) bool { return slices.Contains(consumed, name) }) {
+		step.Do = func(ctx context.Context, r *engine.Run) error {
+			waiting, cancel := context.WithTimeout(ctx, check.LateRemoval)
+			defer cancel()
+			observe.WaitConverged(waiting, r.Cluster, observe.Want{Every: 3 * time.Second})
+			return r.Converge(ctx, when)
+		}
+	}
+	return step
+}
+
+// untilHealed are the steps until the faults are over and the clients work.
+func untilHealed(x simulated.Exploration, startLoad []engine.Step, record engine.Step) []engine.Step {
+	type steps = []engine.Step
+	start := steps{engine.StartAll(), engine.Supervise()} // a node whose clock is wrong exits by design
+	formed, work := engine.Converge("first start"), engine.Hold("no fault", TrafficFor)
+	hit := steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor, pauseIfLong), record}
+	switch x.Stage {
+	case FirstStart:
+		return slices.Concat(start, hit[1:], steps{formed}, startLoad, steps{work})
+	case Restarted:
+		return slices.Concat(start, steps{formed}, startLoad,
+			steps{work, engine.StopAll(syscall.SIGTERM), engine.StartAll(), engine.WaitHealthy(), work}, hit)
+	case Lagging:
+		return slices.Concat(start, steps{formed}, startLoad, steps{engine.Hold("no fault", rand.N(TrafficFor)), killLast(),
+			work, engine.PauseLoad(), engine.Hold("the logs are compacted", CompactedAfter), engine.ResumeLoad(),
+			engine.Hold("the logs grow again", rand.N(time.Second)), startLast()}, hit)
+	}
+	return slices.Concat(start, steps{formed, idle()}, startLoad, hit)
+}
+
+func idle() engine.Step { return engine.Hold("idle", rand.N(maxIdle)) }
+
+// withOneDown demands writes from a majority, whatever the faults have left in its logs.
+func withOneDown(parts []part) []engine.Step {
+	repaired := engine.Do("wait for repairs", func(ctx context.Context, r *engine.Run) error {
+		if !r.Plan.Server().Promises(cluster.RepairsStore) {
+			return nil
+		}
+		return engine.WaitHealthy().Do(ctx, r) // a node with a torn log needs the answers of all others
+	})
+	steps := []engine.Step{repaired, killLast()}
+	for _, p := range parts {
+		if slices.Contains(Steady, p.name) {
+			writes := engine.MoreWrites(p.loads[0].Writes, 1)
+			writes.Name += " while one node is down"
+			steps = append(steps, engine.Hold("answers in flight arrive", time.Second), p.measured(writes))
+		}
+	}
+	return append(steps, startLast())
+}
+
+func killLast() engine.Step {
+	return engine.Do("kill the last node", func(ctx context.Context, r *engine.Run) error {
+		return r.StopNode(ctx, variant.LastNode(r.Plan.Topology), syscall.SIGKILL)
+	})
+}
+
+func startLast() engine.Step {
+	return engine.Do("start the last node", func(ctx context.Context, r *engine.Run) error {
+		if err := r.StartNode(ctx, variant.LastNode(r.Plan.Topology)); !errors.Is(err, cluster.ErrRunning) {
+			return err
+		}
+		return nil // the supervisor was faster
+	})
+}
+
+// restSometimes leaves the cluster idle in some runs, so that it reads from its files afterwards.
+func restSometimes() engine.Step {
+	return engine.Do("rest, in some runs", func(ctx context.Context, _ *engine.Run) error {
+		switch percent := rand.IntN(100); {
+		case percent < 3:
+			await.Sleep(ctx, indexesExpire)
+		case percent < 20:
+			await.Sleep(ctx, cachesExpire)
+		}
+		return ctx.Err()
+	})
+}
+
+// restartSometimes ends all nodes and starts them once more: some damage shows only then. A
+// server that promises to survive it may lose its power instead. The seed of the run decides all this,
+// and which node starts first.
+func restartSometimes(x simulated.Exploration, parts []part) engine.Step {
+	return engine.Do("start all nodes once more, in some runs", func(ctx context.Context, r *engine.Run) error {
+		if rand.IntN(restartOneIn) > 0 {
+			return nil
+		}
+		ids := cluster.IDs(r.Cluster)
+		rand.Shuffle(len(ids), func(i, j int) { ids[i], ids[j] = ids[j], ids[i] })
+		end := engine.StopAll(syscall.SIGKILL)
+		if rand.IntN(3) == 0 {
+			end = engine.StopAll(syscall.SIGTERM) // the nodes then start from their indexes and snapshots
+		}
+		if r.Plan.Server().Promises(cluster.SurvivesPowerFailure) && cmp.Or(r.Settings.Sync, "always") == "always" &&
+			rand.IntN(2) == 0 {
+			end = engine.Do("cut the power", func(ctx context.Context, r *engine.Run) error {
+				f := faults.PowerFailure(cluster.PowerLoss{})(ids...)
+				for _, stage := range []history.Stage{history.StageDecided, history.StageInForce, history.StageHealing,
+					history.StageHealed} {
+					r.Rec.Event(history.Event{Name: f.Name(), Stage: stage, Nodes: cluster.Names(ids),
+						Data: map[string]any{history.DataUnprobed: "power-failure"}}.OfFault(faults.Recorded(f)))
+				}
+				return f.Inject(ctx, r.Cluster)
+			})
+		}
+		steps := []engine.Step{end, engine.Start(0, ids[0])}
+		for _, p := range parts {
+			for _, l := range p.loads {
+				if l.Alone != nil {
+					steps = append(steps, engine.Do(p.name, func(ctx context.Context, _ *engine.Run) error {
+						return l.Alone(ctx, ids[0])
+					}))
+				}
+			}
+		}
+		for _, s := range append(steps, engine.Start(0, ids[1:]...), converge(x, "started once more")) {
+			if err := s.Do(ctx, r); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+}
