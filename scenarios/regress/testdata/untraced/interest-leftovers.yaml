@@ -1,0 +1,87 @@
+# Untraced, on nats-server 2.15.3 with seed 2: after the pause, a replica of the interest stream S18 kept
+# nine messages for more than a minute that the others had removed.
+name: case
+faults: [{fault: kill, target: n1}, {fault: pause, target: n2}]
+streams:
+- {name: S0, subjects: [S0.a, S0.b, S0.c], allow_msg_ttl: true, subject_delete_marker_ttl: 5s}
+- {name: S1, subjects: [S1.a, S1.b, S1.c]}
+- {name: S2, subjects: [S2.a, S2.b, S2.c]}
+- {name: S3, subjects: [S3.a, S3.b, S3.c], max_bytes: 2097152}
+- {name: S4, subjects: [S4.a, S4.b, S4.c]}
+- {name: S5, subjects: [S5.a, S5.b, S5.c], republish: {src: ">", dest: "again.>"}}
+- {name: S6, subjects: [S6.a, S6.b, S6.c], retention: interest}
+- {name: S7, subjects: [S7.a, S7.b, S7.c], max_bytes: 2097152}
+- {name: S8, subjects: [S8.a, S8.b, S8.c], allow_direct: true, allow_atomic: true}
+- {name: S9, subjects: [S9.a, S9.b, S9.c], allow_msg_ttl: true, max_bytes: 2097152}
+- {name: S10, subjects: [S10.a, S10.b, S10.c]}
+- {name: S11, subjects: [S11.a, S11.b, S11.c], allow_rollup_hdrs: true}
+- {name: S12, subjects: [S12.a, S12.b, S12.c], max_msgs_per_subject: 12, retention: interest}
+- {name: S13, subjects: [S13.a, S13.b, S13.c], republish: {src: ">", dest: "again.>"}, subject_transform: {src: "S13.>", dest: "new.S13.>"}}
+- {name: S14, subjects: [S14.a, S14.b, S14.c], max_bytes: 2097152}
+- {name: S15, subjects: [S15.a, S15.b, S15.c], duplicate_window: 1s}
+- {name: S16, subjects: [S16.a, S16.b, S16.c], max_bytes: 2097152}
+- {name: S17, subjects: [S17.a, S17.b, S17.c], allow_msg_ttl: true, subject_delete_marker_ttl: 5s}
+- {name: S18, subjects: [S18.a, S18.b, S18.c], max_bytes: 4000, retention: interest}
+- {name: S19, subjects: [S19.a, S19.b, S19.c], allow_rollup_hdrs: true}
+consumers:
+- {stream: S0, name: c, ack_policy: none}
+- {stream: S1, name: c, headers_only: true}
+- {stream: S2, name: c, deliver_subject: "to.S2", deliver_group: all, rate_limit_bps: 10000000, inactive_threshold: 10m}
+- {stream: S3, name: c, ack_wait: 2s}
+- {stream: S4, name: c, priority_policy: overflow, priority_groups: [a], max_ack_pending: 1}
+- {stream: S5, name: c}
+- {stream: S6, name: c}
+- {stream: S7, name: c, deliver_policy: last}
+- {stream: S8, name: c, priority_policy: overflow, priority_groups: [a]}
+- {stream: S9, name: c}
+- {stream: S10, name: c, deliver_subject: "to.S10", deliver_group: all, rate_limit_bps: 10000000, max_deliver: 1}
+- {stream: S11, name: c}
+- {stream: S12, name: c}
+- {stream: S13, name: c}
+- {stream: S14, name: c, deliver_policy: by_start_time, opt_start_time: "1999-01-01T00:00:00Z"}
+- {stream: S15, name: c}
+- {stream: S16, name: c, deliver_subject: "to.S16", flow_control: true, idle_heartbeat: 1s}
+- {stream: S17, name: c, deliver_policy: last_per_subject, filter_subject: "S17.>"}
+- {stream: S18, name: c}
+- {stream: S19, name: c, inactive_threshold: 20s}
+load:
+- {do: publish, to: S0, clients: 1, rate: 3}
+- {do: consume, to: S0/c, clients: 1}
+- {do: publish, to: S1, clients: 1, rate: 3}
+- {do: consume, to: S1/c, clients: 1, ignore: 0.1}
+- {do: publish, to: S2, clients: 1, rate: 3}
+- {do: consume, to: S2/c, clients: 1}
+- {do: publish, to: S3, clients: 1, rate: 3}
+- {do: consume, to: S3/c, clients: 1}
+- {do: publish, to: S4, clients: 1, rate: 3}
+- {do: consume, to: S4/c, clients: 1}
+- {do: publish, to: S5, clients: 1, rate: 3, no_id: true}
+- {do: consume, to: S5/c, clients: 1}
+- {do: publish, to: S6, clients: 1, rate: 3, no_id: true}
+- {do: consume, to: S6/c, clients: 1}
+- {do: publish, to: S7, clients: 1, rate: 3}
+- {do: consume, to: S7/c, clients: 1}
+- {do: publish, to: S8, clients: 1, rate: 3}
+- {do: consume, to: S8/c, clients: 1}
+- {do: publish, to: S9, clients: 1, rate: 3, headers: {Nats-TTL: never}}
+- {do: consume, to: S9/c, clients: 1}
+- {do: publish, to: S10, clients: 1, rate: 3}
+- {do: consume, to: S10/c, clients: 1}
+- {do: publish, to: S11, clients: 1, rate: 3, repeat: 0.3, headers: {Nats-Rollup: all}}
+- {do: consume, to: S11/c, clients: 1}
+- {do: publish, to: S12, clients: 1, rate: 3}
+- {do: consume, to: S12/c, clients: 1}
+- {do: publish, to: S13, clients: 1, rate: 3}
+- {do: consume, to: S13/c, clients: 1}
+- {do: publish, to: S14, clients: 1, rate: 3}
+- {do: consume, to: S14/c, clients: 1}
+- {do: publish, to: S15, clients: 1, rate: 3}
+- {do: consume, to: S15/c, clients: 1, nak: 0.2, term: 0.1}
+- {do: publish, to: S16, clients: 1, rate: 3}
+- {do: consume, to: S16/c, clients: 1}
+- {do: publish, to: S17, clients: 1, rate: 3}
+- {do: consume, to: S17/c, clients: 1}
+- {do: publish, to: S18, clients: 1, rate: 3}
+- {do: consume, to: S18/c, clients: 1}
+- {do: publish, to: S19, clients: 1, rate: 3, headers: {Nats-Rollup: sub}}
+- {do: consume, to: S19/c, clients: 1}

@@ -1,0 +1,87 @@
+# Untraced, on nats-server 2.15.3 with seed 2: the ack floor of S5/c passed a message that it never delivered.
+# Its subscriber changed while replay_policy original held that message back. It resembles paced-skip.
+name: case
+faults: [{fault: kill, target: n1}, {fault: pause, target: n2}]
+streams:
+- {name: S0, subjects: [S0.a, S0.b, S0.c]}
+- {name: S1, subjects: [S1.a, S1.b, S1.c], storage: memory, retention: interest}
+- {name: S2, subjects: [S2.a, S2.b, S2.c], storage: memory}
+- {name: S3, subjects: [S3.a, S3.b, S3.c], storage: memory}
+- {name: S4, subjects: [S4.a, S4.b, S4.c], discard: new}
+- {name: S5, subjects: [S5.a, S5.b, S5.c]}
+- {name: S6, subjects: [S6.a, S6.b, S6.c], storage: memory}
+- {name: S7, subjects: [S7.a, S7.b, S7.c], max_age: 1h}
+- {name: S8, subjects: [S8.a, S8.b, S8.c]}
+- {name: S9, subjects: [S9.a, S9.b, S9.c]}
+- {name: S10, subjects: [S10.a, S10.b, S10.c], retention: interest}
+- {name: S11, subjects: [S11.a, S11.b, S11.c], republish: {src: ">", dest: "again.>"}}
+- {name: S12, subjects: [S12.a, S12.b, S12.c], allow_direct: true, allow_atomic: true}
+- {name: S13, subjects: [S13.a, S13.b, S13.c], subject_transform: {src: "S13.>", dest: "new.S13.>"}}
+- {name: S14, subjects: [S14.a, S14.b, S14.c]}
+- {name: S15, subjects: [S15.a, S15.b, S15.c]}
+- {name: S16, subjects: [S16.a, S16.b, S16.c]}
+- {name: S17, subjects: [S17.a, S17.b, S17.c], allow_msg_ttl: true}
+- {name: S18, subjects: [S18.a, S18.b, S18.c]}
+- {name: S19, subjects: [S19.a, S19.b, S19.c], max_bytes: 4000}
+consumers:
+- {stream: S0, name: c}
+- {stream: S1, name: c}
+- {stream: S2, name: c, max_batch: 2, max_expires: 500ms, max_waiting: 8}
+- {stream: S3, name: c, priority_policy: pinned_client, priority_groups: [a], priority_timeout: 5s}
+- {stream: S4, name: c, max_deliver: 3}
+- {stream: S5, name: c, deliver_subject: "to.S5", flow_control: true, idle_heartbeat: 1s, replay_policy: original}
+- {stream: S6, name: c, ack_policy: all}
+- {stream: S7, name: c, deliver_subject: "to.S7", deliver_group: all, rate_limit_bps: 10000000}
+- {stream: S8, name: c, max_deliver: 1, filter_subject: "S8.a"}
+- {stream: S9, name: c, backoff: [1s, 2s]}
+- {stream: S10, name: c}
+- {stream: S11, name: c, max_deliver: 3}
+- {stream: S12, name: c, deliver_policy: new}
+- {stream: S13, name: c, ack_policy: none}
+- {stream: S14, name: c, deliver_policy: by_start_sequence, opt_start_seq: 5}
+- {stream: S15, name: c, replay_policy: original, max_ack_pending: 1}
+- {stream: S16, name: c, ack_policy: all}
+- {stream: S17, name: c, filter_subjects: ["S17.a", "S17.b"]}
+- {stream: S18, name: c, inactive_threshold: 10m, ack_policy: none}
+- {stream: S19, name: c}
+load:
+- {do: publish, to: S0, clients: 1, rate: 3, no_id: true}
+- {do: consume, to: S0/c, clients: 1, takes: 500ms}
+- {do: publish, to: S1, clients: 1, rate: 3}
+- {do: consume, to: S1/c, clients: 1}
+- {do: publish, to: S2, clients: 1, rate: 3}
+- {do: consume, to: S2/c, clients: 1}
+- {do: publish, to: S3, clients: 1, rate: 3}
+- {do: consume, to: S3/c, clients: 1}
+- {do: publish, to: S4, clients: 1, rate: 3}
+- {do: consume, to: S4/c, clients: 1}
+- {do: publish, to: S5, clients: 1, rate: 3}
+- {do: consume, to: S5/c, clients: 1}
+- {do: publish, to: S6, clients: 1, rate: 3}
+- {do: consume, to: S6/c, clients: 1}
+- {do: publish, to: S7, clients: 1, rate: 3}
+- {do: consume, to: S7/c, clients: 1}
+- {do: publish, to: S8, clients: 1, rate: 3}
+- {do: consume, to: S8/c, clients: 1}
+- {do: publish, to: S9, clients: 1, rate: 3}
+- {do: consume, to: S9/c, clients: 1, nak: 0.2, term: 0.1}
+- {do: publish, to: S10, clients: 1, rate: 3}
+- {do: consume, to: S10/c, clients: 1, takes: 500ms}
+- {do: publish, to: S11, clients: 1, rate: 3}
+- {do: consume, to: S11/c, clients: 1}
+- {do: publish, to: S12, clients: 1, rate: 3}
+- {do: consume, to: S12/c, clients: 1}
+- {do: publish, to: S13, clients: 1, rate: 3}
+- {do: consume, to: S13/c, clients: 1}
+- {do: publish, to: S14, clients: 1, rate: 3}
+- {do: consume, to: S14/c, clients: 1, ignore: 0.1}
+- {do: publish, to: S15, clients: 1, rate: 3}
+- {do: consume, to: S15/c, clients: 1}
+- {do: publish, to: S16, clients: 1, rate: 3, no_id: true}
+- {do: consume, to: S16/c, clients: 1}
+- {do: publish, to: S17, clients: 1, rate: 3, ttl: 6s}
+- {do: consume, to: S17/c, clients: 1}
+- {do: publish, to: S18, clients: 1, rate: 3}
+- {do: consume, to: S18/c, clients: 1}
+- {do: publish, to: S19, clients: 1, rate: 3, no_id: true}
+- {do: consume, to: S19/c, clients: 1}
