@@ -74,7 +74,9 @@ func (d *Draft) addCompose(ctx context.Context, doc document) error {
 			d.note(LeftOut, "%s: NATS Streaming is another server than nats-server", s.name)
 		}
 		for i := 0; s.isServer() && i < min(s.spec.GetScale(), maxReplicas); i++ {
-			servers = append(servers, d.serverIn(s.container, s.hosts...))
+			found := d.serverIn(s.container, s.hosts...)
+			d.checkStore(project, s, found)
+			servers = append(servers, found)
 		}
 	}
 	if len(servers) == 0 {
@@ -110,12 +112,51 @@ func (d *Draft) loadCompose(ctx context.Context, doc document) (*types.Project, 
 			break
 		}
 	}
+	for _, file := range details.ConfigFiles {
+		if err := new(spelling.Expansion).Add(string(file.Content), env); err != nil {
+			return nil, fmt.Errorf("%s: %w", file.Filename, err)
+		}
+	}
 	d.noteUnset(doc, env)
 	return loader.LoadWithContext(ctx, details, func(o *loader.Options) {
 		o.SetProjectName("chaos", true)
 		o.Profiles = strings.Split(env["COMPOSE_PROFILES"], ",")
 		o.SkipConsistencyCheck, o.SkipResolveEnvironment = true, true
+		o.ResourceLoaders = append(o.ResourceLoaders, &oversized{[]string{dir}, env})
 	})
+}
+
+// oversized is a loader for 'include' and 'extends'. It accepts the files that are too large, or whose
+// .env is, to refuse them: compose-go reads without limits.
+type oversized struct {
+	dirs []string // of the files so far; compose-go does not say which of them has named the next
+	env  types.Mapping
+}
+
+func (o *oversized) Accept(name string) bool                             { return o.check(name) != nil }
+func (o *oversized) Load(_ context.Context, name string) (string, error) { return "", o.check(name) }
+func (o *oversized) Dir(string) string                                   { return o.dirs[0] }
+
+func (o *oversized) check(name string) error {
+	for _, dir := range o.dirs {
+		file := container{workdir: dir}.abs(name)
+		if info, err := os.Stat(file); err != nil || info.IsDir() {
+			continue
+		}
+		if _, err := spelling.ReadFile(file, maxFileBytes); err != nil {
+			return err
+		}
+		beside := filepath.Dir(file)
+		if dotEnv := filepath.Join(beside, ".env"); isFile(dotEnv) {
+			if _, err := spelling.ReadEnvFile(dotEnv, o.env); err != nil {
+				return err
+			}
+		}
+		if !slices.Contains(o.dirs, beside) {
+			o.dirs = append(o.dirs, beside)
+		}
+	}
+	return nil
 }
 
 // noteUnset names the variables that Compose replaces by nothing.
@@ -133,7 +174,7 @@ func (d *Draft) noteUnset(doc document, env types.Mapping) {
 }
 
 func (d *Draft) readEnvFile(path string, env types.Mapping) (map[string]string, error) {
-	text, err := spelling.ReadFile(path, maxFileBytes)
+	text, err := spelling.ReadEnvFile(path, env)
 	if err != nil {
 		return nil, err
 	}
@@ -154,7 +195,11 @@ func (d *Draft) services(p *types.Project) (all []service, err error) {
 			break
 		}
 		for _, name := range names {
-			s := newService(p, specs[name])
+			image, err := imageOf(specs[name])
+			if err != nil {
+				return nil, err
+			}
+			s := newService(p, specs[name], image)
 			if err := d.readEnvironment(&s, p.Environment); err != nil {
 				return nil, err
 			}
@@ -164,11 +209,7 @@ func (d *Draft) services(p *types.Project) (all []service, err error) {
 	return all, nil
 }
 
-func newService(p *types.Project, spec types.ServiceConfig) service {
-	image := stage{container: container{image: spec.Image, env: map[string]string{}}}
-	if spec.Build != nil {
-		image = readDockerfile(spec.Build)
-	}
+func newService(p *types.Project, spec types.ServiceConfig, image stage) service {
 	if spec.Entrypoint != nil {
 		image.entrypoint, image.command = spec.Entrypoint, nil
 	}

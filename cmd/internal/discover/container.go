@@ -31,7 +31,7 @@ var (
 	imageConfigs = []string{"/etc/nats/nats-server.conf", "/nats-server.conf", "/bitnami/nats/conf/nats-server.conf",
 		"/opt/bitnami/nats/conf/nats-server.conf"}
 	// placeFlags say where a server runs. The test chooses that.
-	placeFlags = strings.Fields(`a addr net p port m http_port ms https_port n name server_name sd store_dir
+	placeFlags = strings.Fields(`a addr net p port m http_port ms https_port n name server_name
 		cluster cluster_listen cluster_advertise client_advertise`)
 )
 
@@ -118,6 +118,7 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	}
 	s.cluster = s.cutFlag("cluster_name")
 	given := len(s.args)
+	s.store = s.cutFlag("sd", "store_dir")
 	if routes := s.cutFlag("routes"); routes != "" {
 		s.routes = hostsOf(strings.Split(routes, ","))
 	}

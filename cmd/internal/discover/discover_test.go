@@ -2,6 +2,7 @@ package discover_test
 
 import (
 	"errors"
+	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -14,6 +15,7 @@ import (
 	"golang.org/x/tools/txtar"
 
 	"github.com/unibus/unibus/cmd/internal/discover"
+	"github.com/unibus/unibus/scenarios/experiment"
 )
 
 // secret is in every password of the test data.
@@ -120,6 +122,59 @@ func TestSourceWithoutUseIsRefused(t *testing.T) {
 		err := newDraft(t).AddText(t.Context(), strings.NewReader(text))
 		if err == nil || !strings.Contains(err.Error(), want) {
 			t.Errorf("%.40q: got %v, want %s", text, err, want)
+		}
+	}
+}
+
+func TestValuesThatMultiplyAreRefused(t *testing.T) {
+	grow := func(line string, times int) string { return strings.Repeat(line+"\n", times) }
+	const nats = "-- compose.yaml --\nservices:\n  nats: {image: nats}\n"
+	env := grow("A=x${A}$A", 23)
+	for files, want := range map[string]string{
+		nats + "-- .env --\n" + env:                                                   ".env: its variables",
+		nats + "-- .env --\n" + grow("export A=\"\nB=$A\nC=$A\"", 21):                 ".env: its variables",
+		nats + "  a: {env_file: a.env}\n-- a.env --\n" + env:                          "a.env: its variables",
+		nats + "include: [d/a.yml]\n-- d/a.yml --\n-- d/.env --\n" + env:              "d/.env: its variables",
+		nats + "x-a: $A$A$A$A$A$A$A$A$A\n-- .env --\nA=" + strings.Repeat("x", 1<<19): "compose.yaml: its variables",
+		nats + "  a: {build: .}\n-- Dockerfile --\n" + grow("ENV A=x$A$A$A$A$A$A", 9): "Dockerfile: variables",
+		nats + "  a: {build: .}\n-- Dockerfile --\n" + grow("#", 3<<20):               "Dockerfile: larger",
+
+		nats + "include: [d/a.yml]\n-- d/a.yml --\ninclude: [b.yml]\n-- d/b.yml --\n" + grow("#", 3<<20): "d/b.yml: larger",
+	} {
+		d := newDraft(t)
+		if err := os.CopyFS(".", must(txtar.FS(txtar.Parse([]byte(files))))); err != nil {
+			t.Fatal(err)
+		}
+		if err := d.AddPath(t.Context(), "."); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%.120q: got %v, want %s", files, err, want)
+		}
+	}
+}
+
+func TestStoreThatEndsWithItsContainer(t *testing.T) {
+	for service, volatile := range map[string]bool{
+		"command: -js -sd /data, tmpfs: ['/data:size=1g']":                                 true,
+		"command: -js -sd /data/a, volumes: ['vol:/data', {type: tmpfs, target: /data/a}]": true,
+		"command: -js -sd /data, volumes: ['ram:/data']":                                   true,
+		"command: -js":                                                        true,
+		"command: -js, volumes: ['vol:/data']":                                true,
+		"command: -c /c, configs: [c], volumes: ['vol:/dat']":                 true,
+		"command: -c /c, configs: [c], volumes: ['vol:/data/jetstream']":      false,
+		"command: -js --store_dir=/data, volumes: ['./d:/data'], tmpfs: /tmp": false,
+		"command: -js, volumes: ['vol:/tmp']":                                 false,
+		"command: -D":                                                         false,
+	} {
+		d := newDraft(t)
+		if err := d.AddText(t.Context(), strings.NewReader("services: {nats: {image: nats, "+service+"}}\n"+
+			"volumes: {vol: {}, ram: {driver_opts: {type: tmpfs}}}\nconfigs: {c: {content: 'jetstream {store: /data}'}}"),
+		); err != nil {
+			t.Fatal(err)
+		}
+		report := must(d.Write())
+		for _, said := range []string{fmt.Sprint(report.Notes), fmt.Sprint(must(experiment.Read("chaos.yaml")).LeftOut)} {
+			if strings.Contains(said, "does not outlive its container") != volatile {
+				t.Errorf("%s: %s", service, said)
+			}
 		}
 	}
 }

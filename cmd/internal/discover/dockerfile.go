@@ -3,6 +3,7 @@ package discover
 import (
 	"cmp"
 	"encoding/json"
+	"fmt"
 	"maps"
 	"path"
 	"path/filepath"
@@ -30,18 +31,43 @@ func dockerfileOf(b *types.BuildConfig) string {
 	return filepath.Join(b.Context, b.Dockerfile)
 }
 
-// readDockerfile returns the stage that a service runs. It is empty if the file cannot be read.
-func readDockerfile(b *types.BuildConfig) stage {
-	text := b.DockerfileInline
-	if text == "" {
-		content, _ := spelling.ReadFile(dockerfileOf(b), maxFileBytes)
-		text = string(content)
+// imageOf returns the stage that a service runs. It is empty if the Dockerfile is missing.
+func imageOf(spec types.ServiceConfig) (stage, error) {
+	b := spec.Build
+	if b == nil {
+		return stage{container: container{image: spec.Image, env: map[string]string{}}}, nil
 	}
+	if b.DockerfileInline != "" || !isFile(dockerfileOf(b)) {
+		return readDockerfile(b, "dockerfile_inline", b.DockerfileInline)
+	}
+	text, err := spelling.ReadFile(dockerfileOf(b), maxFileBytes)
+	if err != nil {
+		return stage{}, err
+	}
+	return readDockerfile(b, dockerfileOf(b), string(text))
+}
+
+func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
+	var budget spelling.Expansion
 	s, name, earlier := stage{container: container{env: map[string]string{}}}, "", map[string]stage{}
 	args := b.Args.ToMapping()
+	lookUp := func(name string) (string, bool) {
+		if value, ok := args[name]; ok {
+			return value, true
+		}
+		return types.Mapping(s.env).Resolve(name)
+	}
 	for line := range strings.Lines(strings.ReplaceAll(text, "\\\n", " ")) {
 		verb, rest, _ := strings.Cut(strings.TrimSpace(line), " ")
-		expanded, _ := template.SubstituteWithOptions(rest, args.Clone().Merge(s.env).Resolve, template.WithoutLogging)
+		if err := budget.Add(rest, args, s.env); err != nil {
+			return s, fmt.Errorf("%s: %w", file, err)
+		}
+		expanded, _ := template.SubstituteWithOptions(rest, lookUp, template.WithoutLogging)
+		if len(expanded) > max(maxLine, len(rest)) {
+			return s, fmt.Errorf("%s: variables expand a line to more than the limit of %d KiB", file, maxLine>>10)
+		} else if len(expanded) > maxLine {
+			continue
+		}
 		words, _ := shellwords.Parse(expanded) // none for a line that only a shell understands
 		operands := slices.DeleteFunc(words, func(w string) bool { return strings.HasPrefix(w, "--") })
 		switch verb = strings.ToUpper(verb); {
@@ -51,11 +77,11 @@ func readDockerfile(b *types.BuildConfig) stage {
 			s.entrypoint = execForm(rest)
 		case verb == "RUN" && (strings.Contains(rest, "go build") || strings.Contains(rest, "go install")):
 			s.goBuilds = append(s.goBuilds, strings.Fields(cmp.Or(expanded, rest))...)
-		case len(operands) == 0 || len(expanded) > maxLine || strings.Contains(rest, "--from="):
+		case len(operands) == 0 || strings.Contains(rest, "--from="):
 		case verb == "ARG":
 			args.Merge(types.NewMapping(operands))
 		case verb == "FROM" && b.Target != "" && name == b.Target:
-			return s
+			return s, nil
 		case verb == "FROM":
 			earlier[name] = s
 			s, name = s.from(operands[0], earlier), operands[len(operands)-1]
@@ -63,10 +89,10 @@ func readDockerfile(b *types.BuildConfig) stage {
 			s.apply(verb, operands, b.Context)
 		}
 	}
-	return s
+	return s, nil
 }
 
-// maxLine bounds variables, which can double with every line.
+// maxLine bounds what is split into words, which takes quadratic time.
 const maxLine = 1 << 16
 
 // from begins the next stage.

@@ -22,6 +22,7 @@ type server struct {
 	args    []string
 	env     map[string]string
 	tags    []string
+	store   string // as its flags name it
 
 	cluster, domain string
 	routes, remotes []string // hosts
