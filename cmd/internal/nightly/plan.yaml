@@ -7,19 +7,20 @@
   full: true
   gate: true
 
-# Not traced, and so not expected: in containers, growth can leave ORDERS with two replicas after n4 is removed.
-# testdata/growth-untraced.json has the steps and the seed.
 - &release
   build: nats-server@v2.15.3
   also: [operations, topologies]
   fails: &fails
     lone-node-leader: [never-ready-alone] # /healthz stays 200 without peers
     disk-full: [converged] # the node does not return when its disk has room again
-  may_fail: &may-fail
-    disk-full: [replicas-agree]
-    # The bug catch-up: an isolated leader stays behind, and so does an ordered consumer on that node.
-    partition: &catch-up [converged, replicas-agree, ordered-consumer]
-    partition-one-way: *catch-up
+  may_fail:
+    <<: &may-fail
+      disk-full: [replicas-agree]
+      # The bug catch-up: an isolated leader stays behind, and so does an ordered consumer on that node.
+      partition: &catch-up [converged, replicas-agree, ordered-consumer]
+      partition-one-way: *catch-up
+    # The bug placement: a node that is removed soon after routes broke is never replaced.
+    growth: [recovery, replicas-agree]
   unjudged: &unjudged
     disk-full: [stream-intact, kv-durable, enough-traffic, all-steps-ran]
     partition: &later-phases ["*-majority-serves", "*-minority-*", faults-in-force, all-steps-ran]
