@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // benchFlags are those of 'chaos bench'.
@@ -84,7 +85,7 @@ With --recording it compares the proxy that records applications with a direct c
 	fl.StringSliceVar(&f.opts.Only, "only", nil, "loads, comma separated (default all; see --list)")
 	fl.BoolVar(&f.list, "list", false, "print the loads")
 	fl.IntVar(&f.opts.Rounds, "rounds", 8, "pairs of measurements; six are needed for an interval of 95 %")
-	fl.DurationVar(&f.opts.Window, "window", time.Second, "length of one measurement")
+	fl.Var(spelling.Flag(&f.opts.Window, time.Second), "window", "length of one measurement")
 	fl.BoolVar(&f.simulation, "simulation", false, "compare the time of scenarios with the simulation, and no loads")
 	fl.BoolVar(&f.explore, "explore", false, "measure only the runs of 'chaos explore' in a processor minute")
 	fl.BoolVar(&f.recording, "recording", false, "measure what it costs to record an application's traffic")

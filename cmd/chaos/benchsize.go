@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/bench"
 	"github.com/unibus/unibus/sut/cluster/process"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
@@ -24,7 +25,7 @@ func (f *benchFlags) addSizeFlags(cmd *cobra.Command) {
 	fl.Float64SliceVar(&f.sizes.Scales, "scale", []float64{1, 10}, "`factors` of the usual size, from 0.001 to 100")
 	fl.Lookup("scale").DefValue = "1,10"
 	fl.IntVar(&f.sizes.Replicas, "replicas", 1, "of the large stream of --at-size: 1 or 3")
-	fl.DurationVar(&f.sizes.IdleFor, "idle-for", 20*time.Second, "how long --at-size measures idle nodes")
+	fl.Var(spelling.Flag(&f.sizes.IdleFor, 20*time.Second), "idle-for", "how long --at-size measures idle nodes")
 	for _, other := range []string{"only", "list", "window", "backend", "simulation", "explore", "recording"} {
 		cmd.MarkFlagsMutuallyExclusive("at-size", other)
 	}

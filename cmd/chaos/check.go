@@ -5,6 +5,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
+	"io/fs"
 	"runtime/debug"
 	"slices"
 	"strings"
@@ -84,8 +86,11 @@ func (f *checkFlags) run(cmd *cobra.Command, url string) error {
 	switch {
 	case ctx.Err() != nil:
 		return context.Cause(ctx) // the last report stays in --outfile
+	case f.output.format == "nagios" && (errors.Is(err, fs.ErrNotExist) || slices.ContainsFunc(f.ignore, isNoCheck)):
+		_ = f.output.failed(io.Discard, io.Discard, err) // for --outfile
+		return err
 	case err != nil:
-		return f.output.failed(cmd, err)
+		return f.output.failed(cmd.OutOrStdout(), cmd.ErrOrStderr(), err)
 	}
 	return cmp.Or(f.output.write(cmd.OutOrStdout(), report), f.output.verdict(report))
 }
@@ -140,6 +145,8 @@ func (f *checkFlags) logins(url string) (all []checkup.Login, err error) {
 	}
 	return all, nil
 }
+
+func isNoCheck(id string) bool { return !slices.Contains(checkup.IDs(), id) }
 
 // checkNames lists the checks for the help, in lines of the usual length.
 func checkNames() string {

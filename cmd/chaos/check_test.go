@@ -116,3 +116,31 @@ func TestRunAcceptsTheProofsOfCheck(t *testing.T) {
 		}
 	}
 }
+
+func TestWrongFlagIsUnknownToNagios(t *testing.T) {
+	for _, args := range []string{"--format nagios --fail-on severe", "--timeout soon --format=nagios",
+		"--nothing --format nagios", "--format nagios a b", "--format nagios --ignore everything", "--format nagios"} {
+		archive := "check.go" // alone it is CRITICAL
+		if args == "--format nagios" {
+			archive = "missing.zip"
+		}
+		if code := run(t.Context(), strings.Fields("check --archive "+archive+" "+args)); code != 3 {
+			t.Errorf("%s ends with %d", args, code)
+		}
+	}
+}
+
+func TestFailedCheckKeepsItsSeries(t *testing.T) {
+	o := checkOutput{format: "prometheus", namespace: "chaos", file: filepath.Join(t.TempDir(), "nats.prom")}
+	if err := o.write(nil, &checkup.Report{Cluster: "east"}); err != nil {
+		t.Fatal(err)
+	}
+	inProcess(t, "check", "--archive=check.go", "--format=prometheus", "--outfile", o.file)
+	written, _ := os.ReadFile(o.file)
+	printed := inProcess(t, "check", "--archive=check.go", "--format=prometheus", "--name=east").out
+	for _, got := range []string{string(written), printed} {
+		if !strings.Contains(got, `{item="east",status="CRITICAL"}`) {
+			t.Error(got)
+		}
+	}
+}

@@ -14,7 +14,6 @@ import (
 	"time"
 
 	"github.com/prometheus/common/model"
-	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
 	"github.com/unibus/unibus/cmd/internal/checkformat"
@@ -28,9 +27,9 @@ var checkFormats = []string{"text", "json", "nagios", "prometheus", "html"}
 
 // checkOutput says how 'chaos check' reports.
 type checkOutput struct {
-	format, file, namespace string
-	failOn                  checkup.Severity
-	json, all               bool
+	format, file, namespace, name string
+	failOn                        checkup.Severity
+	json, all                     bool
 }
 
 func (o *checkOutput) addTo(fl *pflag.FlagSet) {
@@ -41,6 +40,7 @@ func (o *checkOutput) addTo(fl *pflag.FlagSet) {
 	fl.BoolVar(&o.all, "all", false, "do not cut long lists in the text short")
 	fl.StringVar(&o.file, "outfile", "", "write to this `file`, which is replaced atomically")
 	fl.StringVar(&o.namespace, "namespace", "chaos", "`prefix` of the metrics for Prometheus")
+	fl.StringVar(&o.name, "name", "", "call the cluster by this `name`, also when it does not answer")
 }
 
 func (o *checkOutput) parse(fl *pflag.FlagSet) error {
@@ -61,7 +61,7 @@ func (o *checkOutput) parse(fl *pflag.FlagSet) error {
 
 // failed reports a check that could not be made. Monitoring must hear of it, and no earlier report
 // may stay in the file.
-func (o *checkOutput) failed(cmd *cobra.Command, cause error) error {
+func (o *checkOutput) failed(stdout, stderr io.Writer, cause error) error {
 	monitored := o.format == "nagios" || o.format == "prometheus"
 	if !monitored && o.file == "" && o.format != "html" {
 		return cause
@@ -70,13 +70,27 @@ func (o *checkOutput) failed(cmd *cobra.Command, cause error) error {
 		ID: "check-failed", Severity: checkup.Critical, Problem: "The cluster could not be checked",
 		Evidence: []string{oneLine(cause.Error())}, Fix: "start the servers, or correct the command line",
 	}}}
-	if err := o.write(cmd.OutOrStdout(), report); err != nil || !monitored {
+	if o.format == "prometheus" {
+		report.Cluster = checkformat.ItemIn(o.file, o.namespace)
+	}
+	if err := o.write(stdout, report); err != nil || !monitored {
 		return errors.Join(cause, err)
 	}
 	if o.format == "prometheus" { // metrics have no place for the cause
-		printErrors(cmd.ErrOrStderr(), "chaos: ", oneLine(cause.Error()))
+		printErrors(stderr, "chaos: ", oneLine(cause.Error()))
 	}
 	return o.verdict(report)
+}
+
+// forNagios makes a wrong command line UNKNOWN: Nagios takes its usual exit code for CRITICAL. It reads
+// the arguments itself, because the parser stops at the first wrong flag.
+func forNagios(stdout io.Writer, args []string, err error) error {
+	_, reported := errors.AsType[exitWith](err)
+	if err == nil || reported || !strings.Contains(strings.Join(args, "=")+"=", "=--format=nagios=") {
+		return err
+	}
+	_, _ = fmt.Fprintln(stdout, checkformat.Unknown, reports.OneLine(err.Error()))
+	return exitWith(checkformat.Unknown)
 }
 
 // verdict returns the exit code as an error without a message: the report has said it.
@@ -93,6 +107,7 @@ func (o *checkOutput) verdict(r *checkup.Report) error {
 }
 
 func (o *checkOutput) write(stdout io.Writer, r *checkup.Report) error {
+	r.Cluster = cmp.Or(o.name, r.Cluster)
 	if o.file == "" {
 		return o.render(stdout, r)
 	}

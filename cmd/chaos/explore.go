@@ -21,6 +21,7 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // exploreFlags are common to the commands that use exact simulated runs.
@@ -91,7 +92,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 		cmd.MarkFlagsMutuallyExclusive("file", inFile)
 	}
 	cmd.MarkFlagsMutuallyExclusive("nodes", "topologies")
-	fl.DurationVar(&f.opts.FaultsFor, "faults-for", 0,
+	fl.Var(spelling.Flag(&f.opts.FaultsFor, 0), "faults-for",
 		"virtual `time` of the faults in each run (default 5s, and up to 30s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
 		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
@@ -100,7 +101,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.BoolVar(&f.target.Checkup, "check", false, checkUsage)
 	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
 	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
-	fl.DurationVar(&f.opts.For, "for", 10*time.Minute, "`duration` of the search; 0 for no limit")
+	fl.Var(spelling.Flag(&f.opts.For, 10*time.Minute), "for", "`duration` of the search; 0 for no limit")
 	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs; 0 for no limit")
 	fl.IntVar(&f.opts.Stale, "stale", 0, "end after this `number` of runs without anything new; 0 for no such limit")
 	fl.StringSliceVar(&f.opts.Verbs, "faults", nil, "`kinds` of faults and operator actions, comma separated; see above")

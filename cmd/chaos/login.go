@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // loginFlags say how to reach a running cluster. They are those of the nats command.
@@ -30,7 +31,7 @@ func (f *loginFlags) addTo(fl *pflag.FlagSet) {
 	fl.StringVar(&f.login.JSDomain, "js-domain", "", "JetStream `domain` of the account's streams")
 	fl.StringVar(&f.login.JSAPIPrefix, "js-api-prefix", "", "`subject` at which the JetStream API is imported")
 	fl.StringVar(&f.login.InboxPrefix, "inbox-prefix", "", "`subject` below which the user may receive answers")
-	fl.DurationVar(&f.timeout, "timeout", 3*time.Second, "how long a server may be silent")
+	fl.Var(spelling.Flag(&f.timeout, 3*time.Second), "timeout", "how long a server may be silent")
 	fl.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		return pflag.NormalizedName(strings.Replace(name, "tls-", "tls", 1)) // both spellings are common
 	})

@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/buildinfo"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // version is set by the linker in releases.
@@ -42,7 +43,7 @@ func run(ctx context.Context, args []string) int {
 	root.SetArgs(args)
 	err := unknownCommand(root, args)
 	if err == nil {
-		err = root.ExecuteContext(ctx)
+		err = forNagios(os.Stdout, args, root.ExecuteContext(ctx))
 	}
 	if err != nil && err.Error() != "" {
 		printErrors(os.Stderr, "chaos: ", oneLine(err.Error()))
@@ -78,6 +79,9 @@ func flagError(_ *cobra.Command, err error) error {
 	var bad *pflag.InvalidValueError
 	if !errors.As(err, &bad) {
 		return err
+	}
+	if errors.Is(err, spelling.ErrRange) {
+		return fmt.Errorf("--%s %w", bad.GetFlag().Name, bad.Unwrap())
 	}
 	wants := map[string]string{
 		"uint64": "a whole number from 0 to 18446744073709551615", "int": "a whole number", "bool": "true or false",

@@ -73,6 +73,7 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 		errs = append(errs, reports.StatusInconclusive.Errorf("%s: %d of %d proofs are missing", c.Build, lacking,
 			len(names)))
 	}
+	_, _ = fmt.Fprintf(n.text(), "\n%s: verifying %d bundles\n", c.Build, len(proofs))
 	whole := filepath.Join(n.opts.Out, folder)
 	err := removeRun(whole)
 	if err == nil {

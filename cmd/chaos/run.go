@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const fileSystemUsage = "of disks that can fail: journaled (default), or posix, where a name lasts only after an " +
@@ -151,7 +152,7 @@ func completeScenarios(_ *cobra.Command, given []string, _ string) ([]cobra.Comp
 // addRandomFaults adds the flags of the scenario random-faults.
 func addRandomFaults(fl *pflag.FlagSet, f *runner.Options) {
 	const only = "; only for " + scenarios.RandomFaults
-	fl.DurationVar(&f.Random.For, "for", 0, "how long random faults are injected (default 1m)"+only)
+	fl.Var(spelling.Flag(&f.Random.For, 0), "for", "how long random faults are injected (default 1m)"+only)
 	fl.BoolVar(&f.Random.AllowQuorumLoss, "allow-quorum-loss", false, "let random faults hit a majority of the nodes"+only)
 	fl.IntSliceVar(&f.Random.OnlyFaults, "only-faults", nil,
 		"numbers of the faults to inject, from the plan that --dry-run prints (default all)"+only)

@@ -213,7 +213,7 @@ trusted key signed it, or it cannot be read.`,
 	}
 	cmd.Flags().StringArrayVar(&keys, "key", nil, "public key whose signature counts; may be given more than once")
 	cmd.Flags().StringVar(&build, "build", "", "binary to install, or its sha256:<hex>")
-	cmd.Flags().DurationVar(&maxAge, "max-age", 7*24*time.Hour, "how old the statement may be; 0 for any age")
+	cmd.Flags().Var(spelling.Flag(&maxAge, 7*24*time.Hour), "max-age", "how old the statement may be; 0 for any age")
 	return cmd
 }
 

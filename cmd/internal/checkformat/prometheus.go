@@ -1,12 +1,16 @@
 package checkformat
 
 import (
+	"fmt"
 	"io"
+	"os"
+	"strings"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/common/expfmt"
 
 	"github.com/unibus/unibus/sut/checkup"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 // Prometheus writes gauges whose names begin with namespace, which must be valid. No stream has a
@@ -39,4 +43,16 @@ func Prometheus(w io.Writer, r *checkup.Report, failOn checkup.Severity, namespa
 		}
 	}
 	return nil
+}
+
+// ItemIn returns the label item of the metrics in a file, or "". A cluster that does not answer must
+// keep its series.
+func ItemIn(file, namespace string) (item string) {
+	if info, err := os.Stat(file); err != nil || !info.Mode().IsRegular() {
+		return ""
+	}
+	text, _ := spelling.ReadFile(file, 1<<20) // nothing if it fails
+	_, labels, _ := strings.Cut(string(text), namespace+"_check_status_code{")
+	_, _ = fmt.Sscanf(labels, "item=%q", &item)
+	return item
 }
