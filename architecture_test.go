@@ -149,7 +149,8 @@ func TestForbiddenDependencies(t *testing.T) {
 
 // allowed reports whether every package of the folder may depend on dep, whatever the table says.
 func allowed(folder, dep string) bool {
-	return dep == contract || within(dep, []string{folder, "sut/store", "sut/internal/mark"})
+	return dep == contract || within(dep, []string{folder, "sut/store", "sut/internal/mark", "sut/spelling",
+		"sut/internal/release", "sut/knownbugs", "sut/internal/serverbugs"})
 }
 
 // floors lists the packages of scenarios from the top down: each may import those that follow it. A
@@ -163,6 +164,8 @@ var floors = []string{
 	"scenarios/internal/executor",
 	"scenarios/suite",
 	"scenarios/explore",
+	"scenarios/internal/explore/guest",
+	"scenarios/internal/explore/variant",
 	"scenarios/natstest",
 	"scenarios/simulated",
 	"scenarios/regress",

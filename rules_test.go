@@ -24,8 +24,14 @@ type exception struct {
 // does an exception that is not needed any more.
 func holdRule(t *testing.T, rule string, breaks func(ast.Node) bool, exceptions map[string]exception) {
 	t.Helper()
+	holdRuleIn(t, harness, rule, breaks, exceptions)
+}
+
+func holdRuleIn(t *testing.T, folders []string, rule string, breaks func(ast.Node) bool,
+	exceptions map[string]exception) {
+	t.Helper()
 	found := map[string]int{}
-	for _, folder := range harness {
+	for _, folder := range folders {
 		err := filepath.WalkDir(folder, func(path string, _ fs.DirEntry, err error) error {
 			if err != nil || filepath.Ext(path) != ".go" || strings.HasSuffix(path, "_test.go") {
 				return err
@@ -123,4 +129,28 @@ func isBackendName(x ast.Expr) bool {
 func TestBackendNamesAreNotCompared(t *testing.T) {
 	holdRule(t, "ask the entry in scenarios/internal/backend what it can do", compares(isBackendName),
 		map[string]exception{"scenarios/explore/draw.go": {1, `"process" is a group of faults too`}})
+}
+
+// searchesName reports whether a node looks for words in a field Name or Label.
+func searchesName(n ast.Node) bool {
+	call, ok := n.(*ast.CallExpr)
+	if !ok || len(call.Args) == 0 {
+		return false
+	}
+	search, isMethod := call.Fun.(*ast.SelectorExpr)
+	field, isField := call.Args[0].(*ast.SelectorExpr)
+	return isMethod && isField && called(field.Sel, "", "Name", "Label") &&
+		(called(search.X, "", "strings") || called(search.Sel, "", "MatchString", "FindString", "FindStringSubmatch"))
+}
+
+func TestNamesOfFaultsAreNotSearched(t *testing.T) {
+	judges := []string{"reports/check", "reports/internal", "scenarios/explore", "scenarios/export",
+		"scenarios/internal/bugs", "scenarios/internal/explore"}
+	holdRuleIn(t, judges, "users choose a fault's label; ask for its kind or traits", searchesName, map[string]exception{
+		"reports/check/controlapi/model.go": {1, "the name of a member has its room"},
+		"reports/check/failedpublishes.go":  {1, "the name of a figure"},
+		"scenarios/explore/unused.go":       {1, "the name of an experiment"},
+		"scenarios/export/faults.go":        {1, "it finds the events of a step by the whole label"},
+		"scenarios/export/sentences.go":     {1, "old bundles have a step only as a sentence"},
+	})
 }
