@@ -36,6 +36,9 @@
   fails: *fails
   may_fail:
     <<: *may-fail
+    # Also the bug healthz-alone, if the meta leader is cut off: this release takes a group without a leader for healthy.
+    partition: &alone [converged, replicas-agree, ordered-consumer, "*-minority-not-ready"]
+    partition-one-way: *alone
     dataplane-pause: [converged] # /healthz of the thawed node misses an ephemeral consumer
   unjudged:
     <<: *unjudged
