@@ -16,6 +16,9 @@ import (
 // commandBound is far more than a command needs that starts no cluster, on a busy machine.
 const commandBound = time.Minute
 
+// runBound is the same for one that builds and runs clusters, on a cold cache.
+const runBound = 10 * time.Minute
+
 // built is the installed command. It is built once, when the first test asks for it.
 var built struct {
 	once sync.Once
@@ -79,7 +82,12 @@ type said struct {
 // execute runs a binary in dir.
 func execute(t *testing.T, dir, path string, env []string, args ...string) said {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), commandBound) // the test's own has ended when it cleans up
+	return executeWithin(t, commandBound, dir, path, env, args...)
+}
+
+func executeWithin(t *testing.T, bound time.Duration, dir, path string, env []string, args ...string) said {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), bound) // the test's own has ended when it cleans up
 	defer cancel()
 	var out, errs bytes.Buffer
 	cmd := exec.CommandContext(ctx, path, args...)
@@ -89,7 +97,7 @@ func execute(t *testing.T, dir, path string, env []string, args ...string) said 
 	}
 	err := cmd.Run()
 	if ctx.Err() != nil {
-		t.Fatalf("chaos %s: not done after %v", strings.Join(args, " "), commandBound)
+		t.Fatalf("chaos %s: not done after %v:\n%s%s", strings.Join(args, " "), bound, &out, &errs)
 	}
 	if cmd.ProcessState == nil {
 		t.Fatalf("chaos %s: %v", strings.Join(args, " "), err)

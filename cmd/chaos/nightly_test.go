@@ -25,7 +25,7 @@ func TestNights(t *testing.T) {
 		if err := os.WriteFile(file, []byte(plan), 0o600); err != nil {
 			t.Fatal(err)
 		}
-		r := execute(t, ".", binary(t), nil, append(strings.Fields("nightly --backend simulation "+args),
+		r := executeWithin(t, runBound, ".", binary(t), nil, append(strings.Fields("nightly --backend simulation "+args),
 			"--plan", file, "--out", dir)...)
 		if r.code != code {
 			t.Fatalf("%s: exit %d, want %d:\n%s%s", args, r.code, code, r.out, r.err)
