@@ -28,3 +28,27 @@ func TestBusyReplicasMustKeepUp(t *testing.T) {
 		}
 	}
 }
+
+func TestAFewMessagesAlwaysInFlight(t *testing.T) {
+	for name, c := range map[string]struct {
+		third  func(leader uint64) (last, msgs uint64)
+		agrees bool
+	}{
+		"four behind":            {func(n uint64) (uint64, uint64) { return n - 4, n - 4 }, true},
+		"three polls behind":     {func(n uint64) (uint64, uint64) { return n - 20, n - 20 }, true},
+		"far behind":             {func(n uint64) (uint64, uint64) { return n - 500, n - 500 }, false},
+		"stuck":                  {func(uint64) (uint64, uint64) { return 1000, 1000 }, false},
+		"lacks one in the midst": {func(n uint64) (uint64, uint64) { return n - 4, n - 5 }, false},
+	} {
+		view := func(last, msgs uint64) View {
+			return View{Streams: []Stream{{Target: "S", Replicas: 3, Leader: "n1", Last: last, Msgs: msgs}}}
+		}
+		busy, agreed := busyStreams{}, map[string]bool{}
+		for n := uint64(1000); n < 4000; n += 6 {
+			busy.note([]View{view(n, n), view(n-4, n-4), view(c.third(n))}, agreed)
+		}
+		if agreed["S"] != c.agrees {
+			t.Errorf("%s: the replicas agree: %t", name, agreed["S"])
+		}
+	}
+}
