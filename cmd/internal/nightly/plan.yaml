@@ -39,6 +39,7 @@
     # Also the bug healthz-alone, if the meta leader is cut off: this release takes a group without a leader for healthy.
     partition: &alone [converged, replicas-agree, ordered-consumer, "*-minority-not-ready"]
     partition-one-way: *alone
+    quorum-loss: [no-false-ready] # for the same reason it is ready before its streams have leaders
     dataplane-pause: [converged] # /healthz of the thawed node misses an ephemeral consumer
   unjudged:
     <<: *unjudged
