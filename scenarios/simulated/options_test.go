@@ -28,6 +28,7 @@ var (
 	interest  = option{sets: "retention replicas", stream: "retention: interest"}
 	shortAge  = option{sets: "age", stream: "max_age: 8s"}
 	shortTTL  = option{sets: "ttl", stream: "allow_msg_ttl: true", publish: "ttl: 6s"}
+	rollUpAll = option{sets: "rollup headers", stream: "allow_rollup_hdrs: true", publish: "headers: {Nats-Rollup: all}"}
 )
 
 // Limits come in two sizes: one that a run reaches, and one that it does not.
@@ -50,7 +51,7 @@ var options = []option{
 	{stream: "allow_direct: true, allow_atomic: true"},
 	{sets: "rollup ttl schedules", stream: "deny_delete: true, deny_purge: true"},
 	{sets: "rollup headers", stream: "allow_rollup_hdrs: true", publish: "headers: {Nats-Rollup: sub}"},
-	{sets: "rollup headers", stream: "allow_rollup_hdrs: true", publish: "headers: {Nats-Rollup: all}"},
+	rollUpAll,
 	{sets: "ttl headers", stream: "allow_msg_ttl: true", publish: "headers: {Nats-TTL: never}"},
 	{sets: "ttl", stream: "allow_msg_ttl: true, subject_delete_marker_ttl: 5s"},
 	{sets: "schedules discard", stream: "allow_msg_schedules: true"},
@@ -199,7 +200,7 @@ func TestEveryOptionIsJudged(t *testing.T) {
 			}
 			for i, c := range some {
 				name := fmt.Sprint("S", i)
-				if detected[name] && detected[name+"/c"] && missesOldest(*h, name, c) {
+				if detected[name] && (detected[name+"/c"] || owesNoDelivery(h, name, c)) && missesOldest(*h, name, c) {
 					continue
 				}
 				t.Logf("unseen: a loss in %s (seen: %t), in its consumer (%t), or of its oldest message: %v", name, detected[name],
@@ -211,6 +212,20 @@ func TestEveryOptionIsJudged(t *testing.T) {
 			}
 		})
 	}
+}
+
+// owesNoDelivery reports whether each message replaced all others at once, and the consumer's filter
+// leaves out the last one.
+func owesNoDelivery(h *history.History, stream string, c configuration) bool {
+	var last string
+	for _, op := range h.Ops {
+		if op.Target == stream && op.Kind == history.Publish && op.Outcome == history.OK && !op.Dup {
+			last = strings.Replace(op.Key, stream, "@", 1)
+		}
+	}
+	return slices.Contains(c, rollUpAll) && slices.ContainsFunc(c, func(o option) bool {
+		return o.sets == "filter" && o.consumer != "" && !strings.Contains(o.consumer, last)
+	})
 }
 
 // missesOldest reports whether the loss of the message next to a limit shows. One that may just have

@@ -92,12 +92,22 @@ func (r record) mayBeGone(targets []string) func(uint64) bool {
 	held := map[uint64]bool{}
 	for _, target := range targets {
 		if c, name := r.config(target); c.Retention != "" && c.Consumes() && !r.expires(target) {
-			acked := r.ackedBy(name)
-			return func(seq uint64) bool { return !acked(seq) && r.byApp[place{name, seq}] == nil }
+			acked, rolledUp := r.ackedBy(name), r.lastRollUp(name)
+			return func(seq uint64) bool { return seq < rolledUp || !acked(seq) && r.byApp[place{name, seq}] == nil }
 		}
 		for _, i := range r.held(target) {
 			held[r.Items[i].Seq] = true
 		}
 	}
 	return func(seq uint64) bool { return !held[seq] }
+}
+
+// lastRollUp returns the sequence of the last message that replaced all others of a stream, or 0.
+func (r record) lastRollUp(target string) (seq uint64) {
+	for _, op := range r.acked {
+		if subject, rolls := semantics.RollUpFilter(op.Rollup, op.Key); rolls && subject == "" && op.Target == target {
+			seq = max(seq, op.Seq)
+		}
+	}
+	return seq
 }
