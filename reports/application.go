@@ -86,6 +86,7 @@ func describe(x *history.Traffic) string {
 	for _, k := range x.Keys {
 		add(true, "%s=%s", k.By, k.Value)
 	}
+	add(len(x.Values) > 0, "value %s", strings.Join(x.Values, " "))
 	add(x.MsgID != "", "Nats-Msg-Id %s", x.MsgID)
 	add(x.Seq > 0, "%s #%d", joinSome("/", x.Stream, x.Consumer), x.Seq)
 	add(x.Count > 1, "delivery %d", x.Count)

@@ -86,7 +86,7 @@ func confirm(said Proof, s *Sealed) (*judgement, error) {
 }
 
 // rulesRevision is today's [Evidence.Rules].
-const rulesRevision = 1
+const rulesRevision = 2
 
 // onlyRulesDiffer reports whether a revision of the rules explains why two proofs have other verdicts.
 func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
@@ -108,6 +108,8 @@ func revised(c Claim, s *Sealed) bool {
 	var intact check.StreamAccounting
 	switch c.Spec.Checker {
 	case check.JetStream{}.Name(), check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name():
+	case check.Application{}.Name():
+		return s.Evidence.Rules < 2
 	case intact.Name():
 		_ = json.Unmarshal(c.Spec.Params, &intact) // its checker has read them
 		stream := ledger.New(s.History).Streams[intact.Target]
@@ -117,7 +119,7 @@ func revised(c Claim, s *Sealed) bool {
 	default:
 		return false
 	}
-	return s.Evidence.Rules < rulesRevision
+	return s.Evidence.Rules < 1
 }
 
 // caveat adds to what is shown beside the verdict.

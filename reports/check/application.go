@@ -2,6 +2,7 @@ package check
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -20,6 +21,8 @@ const (
 	AppReconnects Aspect = "reconnects"
 	AppReads      Aspect = "reads"
 	AppKeepsUp    Aspect = "keeps-up"
+	AppWorks      Aspect = "works"
+	AppEffects    Aspect = "effects"
 )
 
 // FigureRedeliveries counts the redeliveries that faults have caused, and that have not arrived yet.
@@ -34,6 +37,8 @@ var appPromises = map[Aspect]string{
 	AppReconnects: "A cluster outlives a server only for clients that keep dialling all of its servers.",
 	AppReads:      "Pulls, subscriptions and ephemeral consumers end with their server. Clients must renew them.",
 	AppKeepsUp:    "NATS drops the messages, or the connection, of a subscriber that does not keep up.",
+	AppWorks:      "JetStream repeats a message until it is acknowledged, and does not repeat a lost publish ack.",
+	AppEffects:    "JetStream delivers at least once. The application must make each effect happen once.",
 }
 
 // Application judges one aspect of a user's application by its traffic. What the traffic proves is
@@ -45,6 +50,12 @@ type Application struct {
 	// PatienceSeconds is the time without a fault that it gets to repeat a publish, to finish its work
 	// or to reconnect.
 	PatienceSeconds float64 `json:"patience_seconds,omitempty"`
+
+	Of string `json:"of,omitempty"` // the instances for AppWorks, with spaces between; the command for AppEffects
+	// For AppEffects: whose requests the command lists, "" for those of all, and how often it must print each:
+	// "once", "at-least-once", or "" if only its exit code counts.
+	Driver string `json:"driver,omitempty"`
+	Expect string `json:"expect,omitempty"`
 }
 
 // Name implements Checker.
@@ -94,6 +105,10 @@ func (c Application) examine(run *conduct.Run) (conduct.Report, error) {
 		return run.Readers(), nil
 	case AppKeepsUp:
 		return run.Pace(), nil
+	case AppWorks:
+		return run.Works(strings.Fields(c.Of)), nil
+	case AppEffects:
+		return run.Verified(c.Of, c.Driver, conduct.Expect(c.Expect)), nil
 	case AppFollows:
 		if c.Rule != nil {
 			return run.Effects(*c.Rule), nil

@@ -93,7 +93,7 @@ func shopHistory(does func(*shopRun)) history.History {
 }
 
 func appClaim(a check.Aspect) check.Application {
-	c := check.Application{Aspect: a, Servers: 3, PatienceSeconds: 20}
+	c := check.Application{Aspect: a, Servers: 3, PatienceSeconds: 20, Of: "shop", Expect: "once"}
 	if a == check.AppFollows {
 		c.Rule = &invoiceRule
 	}

@@ -3,6 +3,7 @@ package check
 import (
 	"math/rand/v2"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -15,6 +16,15 @@ type mistake struct {
 }
 
 func (c Application) corruptions() []Corruption {
+	switch c.Aspect {
+	case AppWorks:
+		return []Corruption{{"add-finishes-nothing", Fail, "finishes-nothing", "a fault with time after it", c.nakAll}}
+	case AppEffects:
+		if c.Expect == "" {
+			return []Corruption{{"fail-command", Fail, "verify-failed", "a command that ended", c.failCommand}}
+		}
+		return []Corruption{{"remove-effect", Fail, "effect-missing", "two effects", c.removeEffect}}
+	}
 	m := map[Aspect]mistake{
 		AppDuplicates: {"retry-without-id", "repeats a publish without an id", history.AppPublish, retryWithoutID},
 		AppPublishes:  {"publish-lost", "ignores a failed publish", history.AppPublish, ignoreFailure},
@@ -107,4 +117,43 @@ func stopReading(x history.Traffic) []history.Traffic {
 
 func readSlowly(x history.Traffic) []history.Traffic {
 	return []history.Traffic{then(x, 1, history.AppError, "Slow Consumer")}
+}
+
+func (c Application) nakAll(h *history.History, _ *rand.Rand) string {
+	instance, _, _ := strings.Cut(c.Of, " ")
+	x := history.Traffic{At: c.lastFault(h), Kind: history.AppDeliver, Instance: instance, Stream: neverSent,
+		Consumer: neverSent}
+	if x.At == 0 {
+		return ""
+	}
+	h.Traffic = append(slices.Clip(h.Traffic), new(consumerWith(x, 1)))
+	for ; x.Seq < 10; x.Seq++ {
+		h.Traffic = append(h.Traffic, new(x), new(then(x, 1, history.AppAck, history.SaidNak)))
+	}
+	return "added a consumer that naks every message"
+}
+
+func (c Application) failCommand(h *history.History, _ *rand.Rand) string {
+	h.Traffic = append(slices.Clip(h.Traffic),
+		&history.Traffic{At: h.End(), Kind: history.AppVerified, Subject: c.Of, Outcome: history.Failed})
+	return "let " + c.Of + " fail"
+}
+
+func (c Application) removeEffect(h *history.History, rng *rand.Rand) string {
+	i := pick(rng, h.Ops, func(op *history.Op) bool {
+		return (op.Target == history.TargetDriven || op.Target == history.TargetReported) && op.Outcome == history.OK &&
+			op.Value != "" && (c.Driver == "" || c.Driver == op.Client)
+	})
+	if i < 0 {
+		return ""
+	}
+	printed := func(x *history.Traffic) bool { return x.Kind == history.AppEffect && x.Subject == c.Of }
+	rest := slices.DeleteFunc(slices.Clone(h.Traffic), func(x *history.Traffic) bool {
+		return printed(x) && slices.Contains(x.Values, h.Ops[i].Value)
+	})
+	if !slices.ContainsFunc(rest, printed) {
+		return ""
+	}
+	h.Traffic = rest
+	return "removed the effect of " + h.Ops[i].Value
 }

@@ -2,6 +2,7 @@ package history
 
 import (
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -45,8 +46,19 @@ const (
 	AppStored   TrafficKind = "stored"   // of a publish without an answer: Stream, Seq, Subject, MsgID, Digest, Keys
 	AppChange   TrafficKind = "change"   // Stream, Change: what the application did to a stream or a consumer
 
+	// What a user's command has found outside of NATS. Subject names the command.
+
+	AppEffect   TrafficKind = "effect"   // it printed the one of Values, Count times
+	AppVerified TrafficKind = "verified" // it has ended: Outcome, and Text unless that is OK
+
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
+)
+
+// Targets of operations of the kind [Call]. The Value of one is its unique value, if it has one.
+const (
+	TargetReported = "application" // a program printed the outcome when it knew it
+	TargetDriven   = "drive"       // the harness gave work to the application
 )
 
 // MaxTraffic bounds the records of messages in one run.
@@ -98,6 +110,9 @@ type Traffic struct {
 	Digest  uint64 `json:"digest,omitempty"` // of the payload, and of the application's own headers
 	Keys    []Key  `json:"keys,omitempty"`
 
+	Payload uint64   `json:"payload,omitempty"` // the digest of the payload alone, if that differs
+	Values  []string `json:"values,omitempty"`  // the unique values of requests that it carries
+
 	// Of a publish, as in [Op]. Bytes is 0 for a message that only ends a batch.
 	Bytes  int    `json:"bytes,omitempty"`
 	TTL    int64  `json:"ttl,omitempty"`
@@ -126,6 +141,18 @@ type Traffic struct {
 // AppValue names a message of the application by the place where it was first stored, and by its digest.
 func AppValue(stream string, seq, digest uint64) string {
 	return fmt.Sprintf("%s#%d %08x", stream, seq, uint32(digest))
+}
+
+// IsWork reports whether a message reached the application, or one of its own arrived. Pulls, status
+// messages and the management of streams are no work.
+func (t *Traffic) IsWork() bool {
+	switch t.Kind {
+	case AppPublish:
+		return !t.Reply || t.Outcome == OK || t.Conditional && t.Stream != ""
+	case AppRequest:
+		return strings.Contains(t.Subject, ".DIRECT.GET.") || strings.Contains(t.Subject, ".STREAM.MSG.GET.")
+	}
+	return t.Kind == AppDeliver || t.Kind == AppRespond
 }
 
 // Family is the subject with a * for each token that looks like an id: "orders.*.paid".
@@ -176,9 +203,12 @@ func (r *Recorder) Traffic(x Traffic) {
 	r.write(tTraffic, &x, func(m *History) { m.Traffic = append(m.Traffic, &x) })
 }
 
+// slowConsumer matches the errors of the official clients, and no setting or counter of that name.
+var slowConsumer = regexp.MustCompile(`nats: slow consumer|slowconsumerdetected|` +
+	`slow consumers?(, messages dropped| detected| (for|on) sub|: sub)`)
+
 // LogsSlowConsumer reports whether a line is the error of a client library that has dropped messages.
 func LogsSlowConsumer(line string) bool {
 	line = strings.ToLower(line)
-	return strings.Contains(line, "nats: slow consumer") || strings.Contains(line, "slow consumer, messages dropped") ||
-		strings.Contains(line, "slowconsumerdetected")
+	return strings.Contains(line, "slow") && slowConsumer.MatchString(line)
 }

@@ -37,7 +37,10 @@ type Evidence struct {
 	Text string
 }
 
-const maxEvidence = 8
+const (
+	maxEvidence = 8
+	several     = 5 // times are a habit
+)
 
 func (r *Report) proof(code, what, fix string) *Finding {
 	f := r.hint(code, what, fix)

@@ -42,6 +42,8 @@ func (r *Run) Duplicates() (rep Report) {
 	messages := slices.DeleteFunc(r.messages(), func(m *message) bool { return inBucket(m.traffic) })
 	d.byContent(&rep, messages)
 	d.byID(&rep, messages)
+	d.discarded(&rep, messages)
+	d.surplus(&rep, messages)
 	repeated := 0
 	for _, m := range messages {
 		repeated += min(len(m.attempts)-1, 1)
@@ -79,6 +81,7 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 	newID := rep.proof("retry-with-new-id", "Messages stored twice, because each attempt had another id",
 		"Make the Nats-Msg-Id once for a message, outside of the loop that retries it.")
 	maybe := rep.hint("maybe-stored-twice", "Equal messages without an id that may be retries", fixID)
+	absorbed := rep.hint("duplicate-absorbed", "Messages stored twice, whose second copy the consumer recognised", fixID)
 
 	repeats, habitual := d.repeats(messages)
 	reported := map[*twins]bool{}
@@ -99,6 +102,8 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 		case p.why == redelivery:
 			again.add(second.At, "%s got %s a second time at %s, and published %s again. %s has it as %s.",
 				second.Instance, p.work, seconds(p.work.At), named(second.traffic), first.stream, stored)
+		case d.absorbed(first):
+			absorbed.add(first.At, "%s %s has it as %s.", text, first.stream, stored)
 		case first.MsgID == "":
 			noID.add(first.At, "%s %s has it as %s.", text, first.stream, stored)
 		default:
@@ -107,6 +112,37 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 		}
 		reported[first.twins] = true
 	}
+}
+
+// absorbed reports whether a rule shows that the copies of m did no harm: the only consumer acknowledged
+// them all, and began their effect once.
+func (d duplicates) absorbed(m *message) bool {
+	if len(m.Keys) == 0 {
+		return false
+	}
+	var acked sequences
+	var last *work
+	for _, w := range d.work {
+		if w.Stream == m.stream && slices.Contains(m.twins.seqs, w.Seq) && w.said(history.SaidAck) {
+			acked.add(w.Seq)
+			last = w
+		}
+	}
+	if len(acked) < len(m.twins.seqs) {
+		return false
+	}
+	for c, state := range d.consumers {
+		if c.stream == m.stream && c != consumerOf(last.traffic) && matchesAny(state.Subjects, m.Subject) {
+			return false
+		}
+	}
+	effects := 0
+	for _, x := range d.of(history.AppPublish) {
+		if x.Subject != m.Subject && x.At > m.At && len(x.Keys) > 0 && x.Keys[0].Value == m.Keys[0].Value && confirmed(x) {
+			effects++
+		}
+	}
+	return effects == 1
 }
 
 // repeats lists those with a cause, and the families of subjects that have others too.
@@ -118,11 +154,15 @@ func (d duplicates) repeats(messages []*message) (all []repeat, habitual map[str
 		if before[m.twins] = m; p.first == nil || p.first.confirmed() && habitual[m.Family()] {
 			continue
 		}
-		if p.why, p.work = d.explain(p.first.last(), m.traffic); p.why == meant ||
-			p.why == retry && m.MsgID != "" && len(p.first.attempts) > 1 { // its retries keep their id
-			habitual[m.Family()] = true
-		} else {
+		p.why, p.work = d.explain(p.first.last(), m.traffic)
+		if p.why == retry && m.MsgID != "" && len(p.first.attempts) > 1 { // its retries keep their id
+			p.why, p.work = d.explainKnown(p.first.traffic, m.traffic)
+		}
+		switch {
+		case p.why != meant:
 			all = append(all, p)
+		case len(m.Keys) > 0 || m.Digest == p.first.Digest: // else a header tells them apart
+			habitual[m.Family()] = true
 		}
 	}
 	return all, habitual
@@ -155,6 +195,11 @@ func (d duplicates) explain(first, second *traffic) (reason, *work) {
 	if sameLife && first.Reply && unsure {
 		return retry, nil
 	}
+	return d.explainKnown(first, second)
+}
+
+// explainKnown is for a repeat that is no retry.
+func (d duplicates) explainKnown(first, second *traffic) (reason, *work) {
 	for _, w := range d.redelivered {
 		if !w.mayCause(second) {
 			continue
@@ -165,7 +210,7 @@ func (d duplicates) explain(first, second *traffic) (reason, *work) {
 			}
 		}
 	}
-	if !sameLife {
+	if d.lifeOf(first) != d.lifeOf(second) {
 		return anotherLife, nil
 	}
 	return meant, nil

@@ -20,11 +20,35 @@ type content struct {
 	digest               uint64
 }
 
-func contentOf(stream string, x *traffic) content {
-	if len(x.Keys) > 0 {
-		return content{stream: stream, subject: x.Subject, key: x.Keys[0].Value}
+func payloadOf(x *traffic) uint64 { return cmp.Or(x.Payload, x.Digest) }
+
+// contentFinder returns a function that tells the content of a message. Headers count only on subjects
+// where they tell equal payloads apart. Elsewhere they may differ between attempts, as a trace id does.
+func (r *Run) contentFinder() func(stream string, x *traffic) content {
+	var families groups[string, struct{ plain, all int }]
+	digests := map[content]uint64{}
+	for _, x := range r.of(history.AppPublish) {
+		if x.Payload == 0 || x.Duplicate || x.Reply && !confirmed(x) {
+			continue
+		}
+		f, c := families.at(x.Family()), content{subject: x.Subject, digest: x.Payload}
+		f.all++
+		if cmp.Or(digests[c], x.Digest) == x.Digest {
+			f.plain++
+		}
+		digests[c] = x.Digest
 	}
-	return content{stream: stream, subject: x.Subject, digest: x.Digest}
+	return func(stream string, x *traffic) content {
+		c := content{stream: stream, subject: x.Subject, digest: x.Digest}
+		if len(x.Keys) > 0 {
+			c.key, c.digest = x.Keys[0].Value, 0
+		} else if x.Payload != 0 {
+			if f := families.by[x.Family()]; f != nil && nearlyAll(f.plain, f.all) {
+				c.digest = x.Payload
+			}
+		}
+		return c
+	}
 }
 
 // message is all attempts with one Nats-Msg-Id, or a single publish without one.
@@ -79,6 +103,8 @@ func named(x *traffic) string {
 	switch {
 	case len(x.Keys) > 0:
 		return fmt.Sprintf("%s (%s %s)", x.Subject, x.Keys[0].By, x.Keys[0].Value)
+	case len(x.Values) > 0:
+		return fmt.Sprintf("%s (value %s)", x.Subject, x.Values[0])
 	case x.MsgID != "":
 		return fmt.Sprintf("%s (id %s)", x.Subject, x.MsgID)
 	}
@@ -128,7 +154,7 @@ func (r *Run) streamFinder() func(*traffic) string {
 func (r *Run) messages() (all []*message) {
 	type id struct{ stream, id string }
 	var byContent groups[content, twins]
-	byID, streamOf := map[id]*message{}, r.streamFinder()
+	byID, streamOf, contentOf := map[id]*message{}, r.streamFinder(), r.contentFinder()
 	for _, x := range r.of(history.AppPublish) {
 		stream := streamOf(x)
 		if stream == "" || x.Conditional {

@@ -23,7 +23,7 @@ func (r *Run) Publishes() (rep Report) {
 			overwritten[m.Subject] = m.At
 		}
 	}
-	repeated, open := 0, 0
+	repeated, open, told := 0, 0, 0
 	for _, m := range messages {
 		x := m.last()
 		life, newest := r.lifeOf(x), m.twins.messages[len(m.twins.messages)-1]
@@ -32,21 +32,30 @@ func (r *Run) Publishes() (rep Report) {
 		}
 		switch gone, where := r.missing(m); {
 		case confirmed(m.traffic), !x.Reply && !gone:
-		case m.confirmed() || overwritten[m.Subject] > x.At, m != newest && (m.MsgID == "" || !m.habitual()):
+		case m.confirmed() || overwritten[m.Subject] > x.At || handed.resent(x),
+			m != newest && (m.MsgID == "" || !m.habitual()):
 			repeated++
-		case life.endedBy != history.ByApplication && !r.hadTime(max(x.At, x.Done), life.end):
+		case handed.requests.refused(x):
+			told++
+		case life.endedBy != history.ByApplication && !r.hadTime(max(x.At, x.Done), life.end) &&
+			(handed.requests.accepted(x) == nil || !r.hadTime(life.end, r.end)):
 			open++
 		case !gone:
 			unsure.add(x.At, "%s %s", published(x), where)
 		case handed.over(m) != "":
 			unsure.add(x.At, "%s %s %s", published(x), where, handed.over(m))
 		default:
-			lost.add(x.At, "%s It was never sent again. %s", published(x), where)
+			lost.add(x.At, "%s It was never sent again. %s%s", published(x), where, handed.requests.tell(x))
 		}
 	}
+	r.unsent(rep.proof("accepted-not-sent", "Requests that were accepted, although their message was never sent",
+		"Answer a request only after the stream has acknowledged its message."), handed.requests)
 	rep.Examined = len(messages)
 	rep.Summary = fmt.Sprintf("None of %d messages is proven lost. %d got no ack at first, and were repeated.",
 		len(messages), repeated)
+	if told > 0 {
+		rep.Summary += fmt.Sprintf(" %d failed, and so did their requests.", told)
+	}
 	if open > 0 {
 		rep.Summary += fmt.Sprintf(" %d are not judged: their instance was stopped soon after.", open)
 	}
@@ -78,12 +87,20 @@ func (r *Run) missing(m *message) (bool, string) {
 // handovers are the times in which an application may have left a failure to somebody else.
 type handovers struct {
 	reported, unfinished spansBy
-	// The families of subjects that it publishes to only on behalf of a request, or of a delivery.
-	forRequest, forDelivery map[string]bool
+	requests             requests
+	stored               map[content]int64 // when a unique value was last acknowledged on a subject
+	// The families of subjects that it publishes to only on behalf of a request, a delivery, or a driver.
+	forRequest, forDelivery, forDriver map[string]bool
 }
 
 func (r *Run) handovers(messages []*message) handovers {
 	h, answering, working := handovers{reported: spansBy{}, unfinished: spansBy{}}, spansBy{}, spansBy{}
+	h.requests, h.stored = r.requests(), map[content]int64{}
+	for _, x := range r.of(history.AppPublish) {
+		if len(x.Values) > 0 && confirmed(x) {
+			h.stored[content{subject: x.Family(), key: x.Values[0]}] = x.At
+		}
+	}
 	for i := range r.history.Ops {
 		if op := &r.history.Ops[i]; op.Kind == history.Call && op.Outcome == history.Failed {
 			h.reported.add(op.Client, between(op.Invoke-aftermath, op.Invoke))
@@ -102,6 +119,7 @@ func (r *Run) handovers(messages []*message) handovers {
 	}
 	h.reported, h.unfinished = h.reported.merged(), h.unfinished.merged()
 	h.forRequest, h.forDelivery = within(messages, answering.merged()), within(messages, working.merged())
+	h.forDriver = r.driven(h.requests, messages)
 	return h
 }
 
@@ -127,6 +145,11 @@ func within(messages []*message, times spansBy) map[string]bool {
 	return families
 }
 
+// resent reports whether a later message carried the value of x, whatever else it said.
+func (h handovers) resent(x *traffic) bool {
+	return len(x.Values) > 0 && h.stored[content{subject: x.Family(), key: x.Values[0]}] > x.At
+}
+
 // over says why the application need not have repeated m, or returns "".
 func (h handovers) over(m *message) string {
 	switch x := m.last(); {
@@ -134,7 +157,9 @@ func (h handovers) over(m *message) string {
 		return "The value may have been outdated by then."
 	case h.reported[x.Instance].Have(x.At):
 		return "The application reported a failure."
-	case h.forRequest[x.Family()]:
+	case h.forDriver[x.Family()] && h.requests.failing.Have(x.At) && len(x.Values) == 0 && !h.forDelivery[x.Family()]:
+		return "A request to the application failed at that time."
+	case h.forRequest[x.Family()] && h.requests.accepted(x) == nil:
 		return "It acted on a request, and may have told the requester."
 	case h.forDelivery[x.Family()] && h.unfinished[x.Instance].Have(x.At):
 		return "It left a delivery unacknowledged, which may have been the cause of this one."

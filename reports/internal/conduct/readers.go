@@ -21,6 +21,9 @@ type reader struct {
 	filters     []string
 	first, last *traffic // deliveries
 	reached     uint64
+	latest      *traffic // the first delivery of its latest consumer
+	lasted      bool     // one consumer delivered for a while
+	renewals    int      // of its consumer before the first fault
 	missed      struct { // messages for it after the last one that it got
 		first, last *traffic
 		count       int
@@ -52,7 +55,13 @@ func (r *Run) readers() *groups[readerID, reader] {
 		if rd.first == nil {
 			rd.first, rd.filters, rd.durable = x, filters, id.name != ""
 		}
-		rd.last, rd.reached = x, max(rd.reached, x.Seq)
+		if rd.latest == nil || rd.latest.Consumer != x.Consumer {
+			if rd.latest != nil && len(r.faults) > 0 && x.At < r.faults[0].From {
+				rd.renewals++
+			}
+			rd.latest = x
+		}
+		rd.last, rd.reached, rd.lasted = x, max(rd.reached, x.Seq), rd.lasted || x.At-rd.latest.At >= second
 	}
 	for _, x := range r.of(history.AppUnsubscribe) {
 		id, _ := r.readerOf(&traffic{At: x.At, Instance: x.Instance, Filter: x.Subject, Queue: x.Queue})
@@ -87,8 +96,8 @@ func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 	}
 }
 
-// follows is false for one that read what was there, and was done.
-func (rd *reader) follows() bool { return rd.last.Stream == "" || rd.last.At-rd.first.At >= second }
+// follows is false for one that read what was there, and was done, such as a listing of keys.
+func (rd *reader) follows() bool { return rd.last.Stream == "" || rd.lasted || rd.renewals >= several }
 
 // writes lists what applications and test clients have published, in the order of time.
 func (r *Run) writes() []*traffic {

@@ -1,0 +1,133 @@
+package check_test
+
+import (
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+)
+
+// ask is a driver's request. It returns its unique value.
+func (s *shopRun) ask(outcome history.Outcome) []string {
+	id, at := len(s.Ops)+1, int64(s.now*1e9)
+	s.Ops = append(s.Ops, history.Op{ID: int64(id), Client: "drive", Kind: history.Call, Target: history.TargetDriven,
+		Key: "POST /orders", Value: "v" + strconv.Itoa(id), Invoke: at, Complete: at + 1e8, Outcome: outcome})
+	s.now += 0.01
+	return []string{s.Ops[id-1].Value}
+}
+
+// plain is a publish without the key of a rule.
+func (s *shopRun) plain(subject string, digest int, id string) *history.Traffic {
+	x := s.publish(subject, 0, id)
+	x.Keys, x.Digest = nil, uint64(digest)
+	return x
+}
+
+// rows has three requests. The first two are in the table once.
+func rows(last history.Outcome, times uint64) func(*shopRun) {
+	return func(s *shopRun) {
+		for i, outcome := range []history.Outcome{history.OK, history.OK, last} {
+			s.add(history.Traffic{Kind: history.AppEffect, Subject: "shop", Values: s.ask(outcome),
+				Count: []uint64{1, 1, times}[i]})
+		}
+		s.add(history.Traffic{Kind: history.AppVerified, Subject: "shop", Outcome: history.OK})
+	}
+}
+
+func (example) AppWorks() (check.Checker, history.History) { return goodShop(check.AppWorks) }
+
+func (example) AppEffects() (check.Checker, history.History) {
+	return appClaim(check.AppEffects), shopHistory(rows(history.OK, 1))
+}
+
+func TestApplicationEffects(t *testing.T) {
+	ends := func(outcome history.Outcome) func(*shopRun) {
+		return func(s *shopRun) {
+			s.ask(history.OK)
+			s.add(history.Traffic{Kind: history.AppVerified, Subject: "shop", Outcome: outcome})
+		}
+	}
+	judgeShops(t, check.AppEffects, []appCase{
+		{"a row twice", "effect-repeated", rows(history.OK, 2)},
+		{"a row is missing", "effect-missing", rows(history.OK, 0)},
+		{"a refused request without a row", "", rows(history.Unknown, 0)},
+		{"the same with one", "", rows(history.Unknown, 1)},
+		{"the same with two", "effect-repeated", rows(history.Unknown, 2)},
+		{"an empty table", check.CodeTooFewArrived, ends(history.OK)},
+		{"the command fails", "verify-failed", ends(history.Failed)},
+		{"it cannot start", check.CodeTooFewArrived, ends(history.Unknown)},
+	})
+}
+
+func TestAnswersToDriversCount(t *testing.T) {
+	loses := func(answer history.Outcome) func(*shopRun) {
+		return func(s *shopRun) {
+			values := s.ask(answer)
+			s.unstored("orders", 1, "1", history.Failed).Values = values
+		}
+	}
+	judgeShops(t, check.AppPublishes, []appCase{
+		{"an honest error", "", loses(history.Unknown)},
+		{"a hidden one", "publish-lost", loses(history.OK)},
+		{"the error of another request", "publish-lost", func(s *shopRun) { s.ask(history.Unknown); loses(history.OK)(s) }},
+		{"accepted, and killed", "publish-lost", func(s *shopRun) { loses(history.OK)(s); s.restart() }},
+		{"never sent", "accepted-not-sent", func(s *shopRun) {
+			for n := range 5 {
+				s.at(6 + float64(n)/10).order(n).Values = s.ask(history.OK)
+			}
+			s.at(11).ask(history.OK)
+		}},
+	})
+}
+
+func TestApplicationWorks(t *testing.T) {
+	naks := func(s *shopRun) {
+		for n := range 5 {
+			s.say(history.SaidNak, s.deliver(s.order(n), 1))
+		}
+	}
+	judgeShops(t, check.AppWorks, []appCase{
+		{"it only pulls", check.CodeTooFewArrived, func(s *shopRun) { s.add(history.Traffic{Kind: history.AppRequest}) }},
+		{"it naks for ever", "finishes-nothing", naks},
+		{"it naks for a while", "", func(s *shopRun) { naks(s); s.at(50).sell(9) }},
+		{"it waits for a lost ack", "publisher-hangs", func(s *shopRun) { s.order(1).Fault = lostOnTheWay }},
+		{"unseen work is done twice", "?handled-twice", func(s *shopRun) {
+			order := s.plain("orders", 1, "")
+			s.say(history.SaidAck, s.deliver(order, 1))
+			s.say(history.SaidAck, s.deliver(order, 2))
+		}},
+	})
+}
+
+func TestIDsThatDoNotFollowTheContent(t *testing.T) {
+	again := func(every float64) func(*shopRun) {
+		return func(s *shopRun) {
+			for n := range 12 {
+				if n == 6 {
+					s.restart()
+				}
+				x := s.at(20+every*float64(n)).plain("ticks", n+1, strconv.Itoa(n%6))
+				x.Seq, x.Duplicate = uint64(n%6+1), n >= 6
+			}
+		}
+	}
+	judgeShops(t, check.AppDuplicates, []appCase{
+		{"a counter begins again", "id-collision", again(1)},
+		{"a batch is repeated with new timestamps", "?id-with-other-content", again(0.1)},
+		{"a trace id for each attempt", "retry-without-id", func(s *shopRun) {
+			first, second := s.plain("ticks", 1, ""), s.plain("ticks", 2, "")
+			first.Fault, first.Payload, second.Payload = lostOnTheWay, 7, 7
+		}},
+	})
+}
+
+func TestSlowConsumersInLogs(t *testing.T) {
+	for _, line := range []string{"+ event: slow consumers for subscription 3", "+ Slow consumer detected on subject a",
+		"- slow consumers: 0", "- installing the slow consumer handler"} {
+		if history.LogsSlowConsumer(line) != strings.HasPrefix(line, "+") {
+			t.Error(line)
+		}
+	}
+}

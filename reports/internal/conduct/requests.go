@@ -1,0 +1,235 @@
+package conduct
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// request is the attempts of drivers with one unique value.
+type request struct {
+	first, accepted *history.Op // accepted is nil if none was
+	attempts        uint64
+}
+
+// requests are the work that the application was given.
+type requests struct {
+	byValue groups[string, request]
+	pending spans // in which one was under way
+	failing spans // the same, of those that failed
+}
+
+func (r *Run) requests() (all requests) {
+	connects := map[string]bool{}
+	for _, x := range r.of(history.AppConnect) {
+		connects[x.Instance] = true
+	}
+	for i := range r.history.Ops {
+		op := &r.history.Ops[i]
+		during := between(op.Invoke, op.Complete)
+		if op.Target == history.TargetReported && !connects[op.Client] {
+			during.From -= aftermath
+		} else if op.Target != history.TargetDriven {
+			continue
+		}
+		all.pending = append(all.pending, during)
+		if op.Outcome != history.OK {
+			all.failing = append(all.failing, during)
+		}
+		if op.Kind != history.Call || op.Value == "" {
+			continue
+		}
+		q := all.byValue.at(op.Value)
+		q.first, q.attempts = cmp.Or(q.first, op), q.attempts+1
+		if op.Outcome == history.OK {
+			q.accepted = op
+		}
+	}
+	all.pending, all.failing = all.pending.Merged(), all.failing.Merged()
+	return all
+}
+
+// driven returns the families that were published to only while a request was under way, before the faults.
+func (r *Run) driven(all requests, messages []*message) map[string]bool {
+	early := slices.DeleteFunc(slices.Clone(messages), func(m *message) bool {
+		return len(r.faults) > 0 && m.At >= r.faults[0].From
+	})
+	times := spansBy{}
+	for _, m := range early {
+		times[m.Instance] = all.pending
+	}
+	return within(early, times)
+}
+
+// accepted returns a successful request whose value x carries, or nil.
+func (all requests) accepted(x *traffic) *history.Op {
+	for _, value := range x.Values {
+		if q := all.byValue.by[value]; q != nil && q.accepted != nil {
+			return q.accepted
+		}
+	}
+	return nil
+}
+
+// refused reports whether x is for requests that were promised nothing.
+func (all requests) refused(x *traffic) bool { return len(x.Values) > 0 && all.accepted(x) == nil }
+
+// tell is a further sentence about a lost message.
+func (all requests) tell(x *traffic) string {
+	if op := all.accepted(x); op != nil {
+		return " " + answered(op)
+	}
+	return ""
+}
+
+func answered(op *history.Op) string {
+	if op.Outcome != history.OK {
+		return fmt.Sprintf("%s failed at %s: %s.", op.Key, seconds(op.Complete), op.Err)
+	}
+	return fmt.Sprintf("%s was accepted at %s.", op.Key, seconds(op.Complete))
+}
+
+// carriers returns the publishes and deliveries of each unique value.
+func (r *Run) carriers() map[string][]*traffic {
+	by := map[string][]*traffic{}
+	for _, x := range r.of(history.AppPublish, history.AppDeliver) {
+		for _, value := range x.Values {
+			by[value] = append(by[value], x)
+		}
+	}
+	return by
+}
+
+// unsent finds accepted requests whose message never left the client. A driver is judged if each of its
+// requests before the first fault led to a stored message.
+func (r *Run) unsent(f *Finding, all requests) {
+	if len(all.byValue.keys) == 0 || len(r.faults) == 0 || r.full {
+		return
+	}
+	var drivers groups[string, struct {
+		early, stored int
+		unsent        []*history.Op
+	}]
+	carriers := r.carriers()
+	for value, q := range all.byValue.all {
+		if q.accepted == nil {
+			continue
+		}
+		switch d, xs := drivers.at(q.accepted.Client), carriers[value]; {
+		case q.accepted.Complete < r.faults[0].From-second:
+			d.early++
+			if len(xs) > 0 && xs[0].Kind == history.AppPublish && xs[0].Seq > 0 {
+				d.stored++
+			}
+		case len(xs) == 0 && r.hadTime(q.accepted.Complete, r.end):
+			d.unsent = append(d.unsent, q.accepted)
+		}
+	}
+	for _, d := range drivers.all {
+		for _, op := range d.unsent {
+			if d.early >= several && d.stored == d.early {
+				f.add(op.Complete, "No message has the value %s. %s", op.Value, r.story(op, nil))
+			}
+		}
+	}
+}
+
+// story tells of a request, its first messages, and the fault that they met.
+func (r *Run) story(op *history.Op, carriers []*traffic) string {
+	parts, during := []string{answered(op)}, between(op.Invoke, op.Complete)
+	for _, x := range carriers[:min(len(carriers), several)] {
+		during.To = max(during.To, x.At, x.Done)
+		plain := *x
+		plain.Values, plain.MsgID = nil, ""
+		if x.Kind == history.AppPublish {
+			parts = append(parts, published(&plain))
+		} else if x.Stream != "" {
+			parts = append(parts, fmt.Sprintf("%s got %s #%d at %s.", x.Instance, x.Stream, x.Seq, seconds(x.At)))
+		}
+	}
+	faults := slices.DeleteFunc(history.Faults(r.history), func(f history.FaultRun) bool {
+		return !between(f.Decided-slowAck, f.Until()+aftermath).Overlaps(during)
+	})
+	if len(faults) > 0 {
+		i := slices.IndexFunc(faults, func(f history.FaultRun) bool { return f.Until() >= during.From })
+		f := faults[(i+len(faults))%len(faults)] // the first one that it met, or else the last one before it
+		parts = append(parts, fmt.Sprintf("The fault: %s on %s at %s.", f.Kind, strings.Join(f.Nodes, ", "),
+			seconds(f.Decided)))
+	}
+	return strings.Join(parts, " ")
+}
+
+// Expect says how often a command must print the value of an accepted request.
+type Expect string
+
+// With the zero value only the command's exit code counts.
+const (
+	Once        Expect = "once"
+	AtLeastOnce Expect = "at-least-once"
+)
+
+// Verified compares what a user's command has printed with the requests of one driver, or of all for "".
+func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
+	failed := rep.proof("verify-failed", "Commands of 'verify' that failed", "Its output is in the report's logs.")
+	var end *traffic
+	printed := map[string]uint64{}
+	for _, x := range r.of(history.AppEffect, history.AppVerified) {
+		if x.Subject == command && x.Kind == history.AppVerified {
+			end = x
+		} else if x.Subject == command && len(x.Values) == 1 {
+			printed[x.Values[0]] = x.Count
+		}
+	}
+	rep.Examined, rep.Summary = 1, command+" succeeded."
+	switch {
+	case end == nil:
+		rep.Doubt = "The run ended before " + command + "."
+	case end.Outcome == history.Unknown:
+		rep.Doubt = fmt.Sprintf("%s gave no result: %s.", command, end.Text)
+	case end.Outcome == history.Failed:
+		failed.add(end.At, "%s: %s", command, end.Text)
+	case expect == "":
+	case len(printed) == 0:
+		rep.Doubt = command + " printed no value of a request. Either no request had its effect, or the command does " +
+			"not list them: then write 'expect: exit-0'."
+	default:
+		r.account(&rep, printed, driver, expect)
+	}
+	return rep
+}
+
+func (r *Run) account(rep *Report, printed map[string]uint64, driver string, expect Expect) {
+	missing := rep.proof("effect-missing", "Accepted requests without their effect",
+		"Accept a request only after the stream has acknowledged it. Acknowledge a message only after its work is committed.")
+	twice := rep.proof("effect-repeated", "Requests whose effect happened twice",
+		"Make the write idempotent, for example with a unique key and ON CONFLICT DO NOTHING.")
+	all, carriers, refused := r.requests(), r.carriers(), 0
+	tell := func(f *Finding, op *history.Op, what string) {
+		if len(f.Evidence) < maxEvidence {
+			what += " " + r.story(op, carriers[op.Value])
+		}
+		f.add(op.Invoke, "%s %s", op.Value, what)
+	}
+	rep.Examined = 0
+	for value, q := range all.byValue.all {
+		if driver != "" && q.first.Client != driver {
+			continue
+		}
+		if printed[value] > q.attempts && expect != AtLeastOnce {
+			tell(twice, q.first, fmt.Sprintf("is there %d times.", printed[value]))
+		}
+		if q.accepted == nil {
+			refused++
+			continue
+		}
+		rep.Examined++
+		if printed[value] == 0 {
+			tell(missing, q.accepted, "is not there.")
+		}
+	}
+	rep.Summary = fmt.Sprintf("Each of %d accepted requests is there %s. %d others were not accepted.", rep.Examined,
+		strings.ReplaceAll(string(expect), "-", " "), refused)
+}
