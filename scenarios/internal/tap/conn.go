@@ -28,12 +28,15 @@ const (
 	tlsHandshake = 0x16 // the first byte of one
 )
 
+var errHandshake = errors.New("TLS failed; does it trust the file in NATS_CA?")
+
 // conn is one connection of an instance to a node.
 type conn struct {
 	*Instance
 	node   Node
 	number int
 	socket net.Conn // to the application, below TLS
+	user   *User    // of its certificate; nil for none
 
 	cid     atomic.Uint64 // the server's number for it
 	writing atomic.Int64  // since when a write to the application waits; 0 for none
@@ -78,10 +81,11 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	}
 	in.tap.mu.Unlock()
 
+	distrusts := false
 	if attempt.Fault != "" {
 		attempt.Text = "refused by " + attempt.Fault
 	} else if err := c.relay(ctx); err != nil {
-		attempt.Text = err.Error()
+		attempt.Text, distrusts = err.Error(), errors.Is(err, errHandshake)
 	}
 
 	in.tap.mu.Lock()
@@ -89,7 +93,7 @@ func (in *Instance) serve(ctx context.Context, app net.Conn, n Node) {
 	in.conns = slices.DeleteFunc(in.conns, func(other *conn) bool { return other == c })
 	if !c.loggedIn {
 		attempt.Text = cmp.Or(c.refusal, attempt.Text, "closed before the login")
-		in.activity.Ended = attempt.Text
+		in.activity.Ended, in.activity.Distrusts = attempt.Text, distrusts
 		c.record(attempt)
 	}
 }
@@ -149,9 +153,12 @@ func (c *conn) greet(ctx context.Context, socket net.Conn) (app, server net.Conn
 	}
 	toNode := c.tap.opts.TLS.Clone()
 	toNode.ServerName, _, _ = net.SplitHostPort(c.node.Addr)
-	secure := tls.Server(app, c.tap.opts.TLS)
+	secure := tls.Server(app, c.serverTLS())
 	if err := secure.HandshakeContext(ctx); err != nil {
-		return nil, nil, fmt.Errorf("TLS failed; does it trust the file in NATS_CA? %w", err)
+		return nil, nil, fmt.Errorf("%w %w", errHandshake, err)
+	}
+	if shown := secure.ConnectionState().PeerCertificates; len(shown) > 0 {
+		c.user = new(userOf(shown[0], c.tap.opts.Users))
 	}
 	_, err = secure.Write(info.raw)
 	return secure, tls.Client(server, toNode), err

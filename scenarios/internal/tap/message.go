@@ -24,6 +24,7 @@ var passingHeaders = []string{"nats-", "traceparent", "tracestate", "baggage", "
 // describe fills in what the record keeps of a message.
 func (t *Tap) describe(x *history.Traffic, f *frame) {
 	x.Subject, x.Reply, x.Digest = clip(f.subject), f.reply != "", digest(f.payload)
+	payload := x.Digest
 	for name, value := range f.headers() {
 		switch lower := strings.ToLower(name); {
 		case name == "Nats-Msg-Id": // the server knows no other spelling
@@ -38,6 +39,12 @@ func (t *Tap) describe(x *history.Traffic, f *frame) {
 		case !slices.ContainsFunc(passingHeaders, func(p string) bool { return strings.HasPrefix(lower, p) }):
 			x.Digest += digest([]byte(name + ":" + value)) // in any order
 		}
+	}
+	if x.Digest != payload {
+		x.Payload = payload
+	}
+	if t.opts.Values != nil {
+		x.Values = t.opts.Values([]byte(f.subject), f.header, f.payload)
 	}
 	if t.opts.Inspect != nil {
 		t.opts.Inspect(x, f.payload)

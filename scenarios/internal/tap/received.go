@@ -22,8 +22,10 @@ func (c *conn) received(f *frame) {
 		c.refusal = x.Text
 		c.record(x)
 	case "MSG":
-		c.activity.Received++
 		waiting := c.awaited[f.subject]
+		if f.status() == "" && (len(waiting) == 0 || waiting[0].Kind != history.AppRequest) {
+			c.activity.Received++
+		}
 		if len(waiting) == 0 {
 			c.deliver(f)
 			return

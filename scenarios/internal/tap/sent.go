@@ -19,6 +19,9 @@ func (c *conn) sent(f *frame) {
 		var login struct{ Name, Lang string }
 		_ = json.Unmarshal([]byte(f.rest), &login) // the server judges it
 		c.client = clip(strings.TrimSpace(login.Name + " " + login.Lang))
+		if c.user != nil {
+			logInAs(*c.user, f)
+		}
 	case "SUB":
 		c.subscribe(f.args())
 	case "UNSUB":
@@ -28,7 +31,6 @@ func (c *conn) sent(f *frame) {
 		}
 	case "PUB":
 		c.logIn() // not every client waits for a PONG
-		c.activity.Sent++
 		c.publish(f)
 	}
 }
@@ -65,6 +67,9 @@ func isInbox(subject string) bool { return strings.HasPrefix(subject, "_INBOX") 
 func (c *conn) publish(f *frame) {
 	x := c.traffic(history.AppPublish)
 	call, toAPI := apiCall(f.subject)
+	if !toAPI {
+		c.activity.Sent++
+	}
 	switch request := c.owed[f.subject]; {
 	case readAckSubject(f.subject, &x):
 		x.Kind, x.Text = history.AppAck, history.Said(string(f.payload))
@@ -104,6 +109,9 @@ func (c *conn) request(call string, f *frame) {
 	consumer, pulls := strings.CutPrefix(clip(call), "CONSUMER.MSG.NEXT.")
 	if pulls {
 		x.Stream, x.Consumer, _ = strings.Cut(consumer, ".")
+	}
+	if x.IsWork() {
+		c.activity.Sent++
 	}
 	c.record(x)
 	x.Change = removal(call, f.payload)

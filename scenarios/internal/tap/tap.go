@@ -14,6 +14,7 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
+	"crypto/x509"
 	"fmt"
 	"maps"
 	"net"
@@ -34,8 +35,13 @@ type Options struct {
 	TLS *tls.Config
 
 	Inspect Inspector
+	Values  func(parts ...[]byte) []string // finds the unique values of requests in a message
 	// TLSFirst lets them begin it before the INFO.
 	TLSFirst bool
+
+	Own      []tls.Certificate // of the user's servers
+	OwnRoots *x509.CertPool    // their authorities
+	Users    []User            // that the certificates of clients stand for; nil without verify_and_map
 }
 
 // Node is a server.
@@ -87,7 +93,9 @@ func New(opts Options) (*Tap, error) {
 
 // Close ends all connections.
 func (t *Tap) Close() {
+	t.mu.Lock()
 	t.cancel()
+	t.mu.Unlock()
 	t.running.Wait()
 }
 
@@ -133,6 +141,7 @@ type Instance struct {
 
 	tap   *Tap
 	nodes func() []Node
+	fixed bool // see [Tap.InstanceAt]
 
 	ports    map[string]string // host:port, by node
 	conns    []*conn
@@ -152,20 +161,44 @@ type Activity struct {
 	Open           int  // connections, now
 	Listens        bool // now, to more than the answers to its requests
 	Logins         int
-	Sent, Received int
+	Sent, Received int    // without pulls, status messages and the management of streams
 	Ended          string // why the last connection or attempt ended
+	Distrusts      bool   // a handshake of TLS has failed
 }
 
 // Instance opens a port for each node. The nodes may change during the run.
 func (t *Tap) Instance(name string, nodes func() []Node) (*Instance, error) {
-	in := &Instance{Name: name, tap: t, nodes: nodes, ports: map[string]string{}, used: map[lane]int64{},
+	in := t.InstanceAt(name, nodes, map[string]string{})
+	in.fixed = false
+	_, err := in.URL()
+	return in, err
+}
+
+// InstanceAt opens no port. The instance finds the nodes at addresses from which the caller brings its
+// connections to [Instance.Serve].
+func (t *Tap) InstanceAt(name string, nodes func() []Node, addrs map[string]string) *Instance {
+	in := &Instance{Name: name, tap: t, nodes: nodes, fixed: true, ports: addrs, used: map[lane]int64{},
 		awaited: map[string][]*history.Traffic{}, owed: map[string]*history.Traffic{},
 		struck: map[lane]*history.Traffic{}}
 	t.mu.Lock()
 	t.instances = append(t.instances, in)
 	t.mu.Unlock()
-	_, err := in.URL()
-	return in, err
+	return in
+}
+
+// Serve passes a connection on to a node, until it ends.
+func (in *Instance) Serve(app net.Conn, n Node) {
+	t := in.tap
+	t.mu.Lock()
+	open := t.ctx.Err() == nil
+	if open {
+		t.running.Add(1)
+	}
+	t.mu.Unlock()
+	if open {
+		defer t.running.Done()
+		in.serve(t.ctx, app, n)
+	}
 }
 
 // URL lists the ports of all nodes in their order, as NATS_URL does.
@@ -179,12 +212,12 @@ func (in *Instance) addrs(except string) (addrs []string, err error) {
 	in.tap.mu.Lock()
 	defer in.tap.mu.Unlock()
 	for _, n := range nodes {
-		if in.ports[n.Name] == "" {
+		if in.ports[n.Name] == "" && !in.fixed {
 			if in.ports[n.Name], err = in.listen(n); err != nil {
 				return nil, fmt.Errorf("open a port for %s: %w", in.Name, err)
 			}
 		}
-		if n.Name != except {
+		if n.Name != except && in.ports[n.Name] != "" {
 			addrs = append(addrs, in.ports[n.Name])
 		}
 	}
