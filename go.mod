@@ -45,10 +45,13 @@ require github.com/tetratelabs/wazero v1.12.0
 
 require (
 	github.com/compose-spec/compose-go/v2 v2.16.2
+	github.com/hashicorp/yamux v0.1.2
 	github.com/joho/godotenv v1.5.1
+	github.com/lib/pq v1.10.9
 	github.com/mattn/go-shellwords v1.0.12
 	github.com/nats-io/jsm.go v0.5.0
 )
+
 
 require (
 	github.com/dustin/go-humanize v1.0.1

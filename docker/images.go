@@ -151,3 +151,9 @@ func (b *Backend) Prepare(ctx context.Context, daemon string) error {
 	_, err := b.podImages(ctx, daemon)
 	return err
 }
+
+// PauseImage returns the tag of the image that has [Options.Pause] as /pause.
+func (b *Backend) PauseImage(ctx context.Context) (string, error) {
+	i, err := b.image(ctx, b.opts.Pause)
+	return i.tag, err
+}

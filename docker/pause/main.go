@@ -1,14 +1,20 @@
 // Command pause owns the network and PID namespaces of a node, so that the daemon can restart with
 // the same address. As PID 1 it reaps orphaned processes.
+//
+// 'pause relay PORT...' holds the place of a NATS service in a user's Compose project.
 package main
 
 import (
+	"log"
 	"os"
 	"os/signal"
 	"syscall"
 )
 
 func main() {
+	if len(os.Args) > 1 && os.Args[1] == "relay" {
+		log.Fatal(relay(os.Args[2:]))
+	}
 	sigs := make(chan os.Signal, 16)
 	signal.Notify(sigs, syscall.SIGTERM, syscall.SIGINT, syscall.SIGCHLD)
 	for s := range sigs {
