@@ -3,26 +3,32 @@
 //
 //	Guest ── instance ── process ──> tap ──> cluster
 //	             └── its output ──> log, operations, claims
+//
+// An instance is a child process, a simulated machine, or a container of a Compose project. Drivers give
+// it work, and commands verify its effects.
 package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"net"
 	"os"
 	"path/filepath"
+	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/tap"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
 // Names in the history.
 const (
-	appTarget      = "application" // of the operations that it reports, and of the count of its exits
+	appTarget      = history.TargetReported // of the operations that it reports, and of the count of its exits
 	claimPrefix    = "claim: "
 	appConnects    = "start of the application"
 	appRecovers    = "recovery of the application"
@@ -41,6 +47,15 @@ type Guest struct {
 	tap       *tap.Tap
 	roots     []byte // the authorities of TLS, as PEM; nil for plain text
 	instances []*instance
+	drivers   drivers
+	started   atomic.Bool // the faults have begun
+
+	// Of a Compose project.
+	stack     Stack
+	removal   sync.Once
+	up        chan struct{} // is closed when it has started, or if there is none
+	listeners []net.Listener
+	ports     []string // variables, each followed by its port
 }
 
 var _ workload.Workload = (*Guest)(nil)
@@ -52,41 +67,61 @@ func (c Config) Guest() *Guest { return &Guest{Config: c, host: thisHost(), grac
 func (g *Guest) Name() string { return "your application" }
 
 // Setup implements workload.Workload.
-func (g *Guest) Setup(_ context.Context, e *workload.Env) (err error) {
-	g.env = e
-	opts := tap.Options{Recorder: e.Recorder, Host: g.host.harnessIP(), Rules: g.Follows}
-	if workload.Authorities(e.Cluster) != nil {
-		trust := e.Cluster.(cluster.Secured).Trust()
-		if opts.TLS, err = tap.TLS(trust, opts.Host); err != nil {
-			return fmt.Errorf("make a certificate for the application's connections: %w", err)
-		}
-		g.roots, opts.TLSFirst = trust.ClientRoots, handshakeFirst(e.Cluster.Spec().Config)
+func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
+	if g.Compose.unread() {
+		return errors.New("only 'chaos run' can start a Compose project")
+	}
+	g.env, g.up, g.drivers = e, make(chan struct{}), newDrivers()
+	opts := tap.Options{Recorder: e.Recorder, Host: g.host.harnessIP(), Rules: g.Follows, Values: g.drivers.values.In}
+	if err := g.secure(&opts, e.Cluster); err != nil {
+		return err
 	}
 	if g.tap, err = tap.New(opts); err != nil {
 		return err
 	}
+	if err := errors.Join(g.setUpInstances(), g.setUpDrivers()); err != nil || g.Compose == nil {
+		close(g.up)
+		return err
+	}
+	if err := g.publish(ctx); err != nil {
+		return err
+	}
+	g.stack, err = g.Compose.Project.Create(ctx, g.accept)
+	return err
+}
+
+func (g *Guest) setUpInstances() error {
 	for _, spec := range g.Specs {
 		for i, name := range spec.Names() {
-			in := &instance{guest: g, spec: spec, name: name, number: i + 1}
-			if in.line, err = g.tap.Instance(name, in.nodes); err != nil {
+			in, err := g.newInstance(spec, i)
+			if err != nil {
 				return err
 			}
-			if in.log, err = openLog(e.LogDir, name); err != nil {
-				return fmt.Errorf("keep the output of the application: %w", err)
-			}
-			in.out = newOutput(e.Recorder, name, in.log)
 			g.instances = append(g.instances, in)
+			if spec.Service != "" {
+				in.line = g.tap.InstanceAt(name, in.nodes, g.Compose.addresses())
+			} else if in.line, err = g.tap.Instance(name, in.nodes); err != nil {
+				return err
+			}
 		}
 	}
 	return nil
 }
 
-func handshakeFirst(c *cluster.ServerConfig) bool {
-	if c == nil {
-		return false
+func (g *Guest) newInstance(spec Spec, i int) (*instance, error) {
+	name := spec.Names()[i]
+	log, err := openLog(g.env.LogDir, name)
+	if err != nil {
+		return nil, fmt.Errorf("keep the output of the application: %w", err)
 	}
-	tls, _ := c.Settings["tls"].(map[string]any)
-	return tls["handshake_first"] != nil
+	out := newOutput(g.env.Recorder, name, log)
+	out.foreign = spec.Service != ""
+	return &instance{guest: g, spec: spec, name: name, number: i + 1, log: log, out: out}, nil
+}
+
+// some returns the instances that a function accepts.
+func (g *Guest) some(are func(*instance) bool) []*instance {
+	return slices.DeleteFunc(slices.Clone(g.instances), func(in *instance) bool { return !are(in) })
 }
 
 func logName(instance string) string {
@@ -113,7 +148,15 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 	defer g.tap.Flush()
 	defer end()
 	context.AfterFunc(ctx, end)
-	return await.Each(len(g.instances), func(i int) error { return g.instances[i].run(life) })
+	return await.Each(len(g.instances)+1, func(i int) error {
+		switch {
+		case i == len(g.instances):
+			return g.drive(life)
+		case g.instances[i].spec.Service != "" || g.awaitProject(life):
+			return g.instances[i].run(life)
+		}
+		return nil
+	})
 }
 
 // Close implements workload.Workload.
@@ -121,7 +164,18 @@ func (g *Guest) Close() {
 	if g.tap != nil {
 		g.tap.Close()
 	}
-	for _, in := range g.instances {
+	for _, l := range g.listeners {
+		_ = l.Close() // it may be closed already
+	}
+	g.removal.Do(func() {
+		if g.stack == nil {
+			return
+		}
+		if err := g.stack.Remove(context.Background()); err != nil {
+			g.env.Logger().Error("the Compose project is not removed; run 'chaos sweep'", "error", err)
+		}
+	})
+	for _, in := range slices.Concat(g.instances, g.drivers.programs) {
 		_ = in.log.Close() // each write was checked
 	}
 }

@@ -128,7 +128,7 @@ func TestApplicationReports(t *testing.T) {
 		t.Errorf("NATS_URL does not list three nodes: %s", output)
 	}
 	want(t, results, map[string]check.Verdict{"app-exits": check.Pass, "app-serves": check.Pass, "app-healthy": check.Pass,
-		"app-claim": check.Pass, "app-claim-2": check.Fail})
+		"app-claim": check.Pass, "app-claim-2": check.Fail, "app-works": check.Pass})
 	if why := results["app-claim-2"].Reason; !strings.Contains(why, "order 17") {
 		t.Errorf("the reason is %q, without the application's", why)
 	}
@@ -146,7 +146,7 @@ func TestApplicationFails(t *testing.T) {
 			}
 			return starts == 2
 		}).results
-	want(t, results, map[string]check.Verdict{"app-exits": check.Fail})
+	want(t, results, map[string]check.Verdict{"app-exits": check.Fail, "app-works": check.Inconclusive})
 	if why := results["app-exits"].Reason; !strings.Contains(why, "exit status 3: no such table") {
 		t.Errorf("the reason is %q, without the application's last words", why)
 	}

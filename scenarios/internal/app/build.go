@@ -10,6 +10,7 @@ import (
 	"regexp"
 	"slices"
 
+	"github.com/unibus/unibus/scenarios/internal/drive"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -24,6 +25,10 @@ const useProcesses = "run it as a child process: chaos run --backend process (or
 // CanSimulate returns an error unless all applications are Go packages. [Config.Build] looks at their
 // imports.
 func (c Config) CanSimulate() error {
+	if c.Compose != nil || len(c.Verify) > 0 || slices.ContainsFunc(c.Drive, drive.Spec.NeedsHost) {
+		return fmt.Errorf("%w with Compose, HTTP requests or commands: use chaos run --backend docker (or process)",
+			ErrNotSimulated)
+	}
 	if slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Go == "" }) {
 		return fmt.Errorf("%w from a command line: name its Go package, as in 'go: ./cmd/shop', or %s",
 			ErrNotSimulated, useProcesses)
@@ -79,7 +84,7 @@ func (s *Spec) place(built program.Built) (machines []Machine) {
 }
 
 // ofInstance matches the variables that [instance.command] replaces.
-var ofInstance = regexp.MustCompile(`^(INSTANCE|NATS_URL|NATS_(HOST|PORT)_.+)$`)
+var ofInstance = regexp.MustCompile(`^(INSTANCE|NATS_URL|NATS_(HOST|PORT|URL)_.+)$`)
 
 // inherit gives each NAME: ${NAME} the value that it has here, or leaves it unset.
 func inherit(env map[string]string) map[string]string {

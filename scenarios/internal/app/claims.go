@@ -26,7 +26,11 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 	} else {
 		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
 	}
-	ofTraffic, unexamined := c.traffic(c.servers(r.Scenario.Layout())).Claims(snapshot(r.Rec))
+	h := snapshot(r.Rec)
+	for _, v := range c.Verify {
+		cs = append(cs, v.claim(h))
+	}
+	ofTraffic, unexamined := c.traffic(c.servers(r.Scenario.Layout())).Claims(h)
 	cs = append(cs, ofTraffic...)
 	for _, sentence := range unexamined {
 		r.NotExamined(sentence)
@@ -36,10 +40,47 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 	} else {
 		r.NotExamined("Whether the application works after the last fault: the file says 'app_recovery: any'.")
 	}
+	cs = append(cs, c.workClaims(r, h)...)
 	cs = append(cs, engine.Claim("app-exits", fmt.Sprintf("The application ends with an error at most %d times.",
 		c.Checks.Failures), check.Measured{Names: []string{appTarget},
 		Bounds: []check.Bound{check.AtMost("failures", float64(c.Checks.Failures))}}))
 	return append(cs, c.reportedClaims(r, window)...)
+}
+
+// workClaims has one for each application that used NATS under the faults. If none did, they cannot hold.
+func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Claim) {
+	var since int64
+	if all := history.Faults(h); len(all) > 0 {
+		since = all[0].Decided
+	}
+	last := map[string]int64{} // that each instance did with a connection
+	for _, x := range h.Traffic {
+		if x.Conn > 0 && x.Kind != history.AppDial {
+			last[x.Instance] = max(last[x.Instance], x.At)
+		} else if x.Kind == history.AppFull {
+			since = 0
+		}
+	}
+	claim := func(who string, instances []string) {
+		cs = append(cs, engine.Claim("app-works", who+" has work under the faults, and gets it done.", check.Application{
+			Aspect: check.AppWorks, Of: strings.Join(instances, " "), PatienceSeconds: Patience.Seconds()}))
+	}
+	excused := false
+	for _, s := range c.Specs {
+		switch {
+		case c.Checks.unjudged(s):
+			excused = excused || s.Service == ""
+			r.NotExamined("Whether " + s.Name + " has work: 'checks.unjudged' names it.")
+		case s.Service == "" && len(last) == 0, slices.ContainsFunc(s.Names(), func(name string) bool {
+			return last[name] > since || last[name] > 0 && s.Service == ""
+		}):
+			claim("The application "+s.Name, s.Names())
+		}
+	}
+	if len(cs) == 0 && !excused {
+		claim("Some application", nil)
+	}
+	return cs
 }
 
 func (c Config) traffic(servers int) Traffic {
@@ -56,8 +97,12 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 	for _, sentence := range said.unexamined {
 		r.NotExamined(sentence)
 	}
-	if said.calls || c.Checks.LongestGap > 0 {
+	if said.calls || c.Checks.LongestGap > 0 && !said.driven {
 		cs = append(cs, serves("app-serves", "The application's operations succeed", appTarget, window, c.Checks.LongestGap))
+	}
+	if said.driven {
+		cs = append(cs, serves("app-accepts", "The requests of the drivers succeed", history.TargetDriven, window,
+			c.Checks.LongestGap))
 	}
 	for _, s := range c.Specs {
 		if piped.MatchString(s.Run) {
@@ -95,14 +140,15 @@ func serves(id, what, target string, window check.Window, limit faults.Duration)
 
 // appRecord is what a history has about the application.
 type appRecord struct {
-	calls, unreadable  bool
-	claims, unexamined []string
+	calls, driven, unreadable bool
+	claims, unexamined        []string
 }
 
 func reported(r *engine.Run) (said appRecord) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Ops {
 			said.calls = said.calls || h.Ops[i].Target == appTarget
+			said.driven = said.driven || h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK
 		}
 		for i := range h.Events {
 			e := &h.Events[i]

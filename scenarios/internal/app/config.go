@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net/url"
@@ -10,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/drive"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -29,9 +31,17 @@ type Config struct {
 	Checks  Checks         `json:"checks,omitzero"`
 	// Aim tries each weak moment once, before the steps of the plan.
 	Aim bool `json:"aim,omitempty"`
+
+	Compose *Compose     `json:"compose,omitempty"`
+	Drive   []drive.Spec `json:"drive,omitempty"`
+	Verify  []Verify     `json:"verify,omitempty"`
+	Dir     string       `json:"dir,omitempty"` // in which their commands run
+
+	Certificates []Certificate `json:"certificates,omitempty"`
+	MapsUsers    bool          `json:"maps_users,omitempty"` // the certificate of a client is its login
 }
 
-// Spec is one application. It has Run or Go.
+// Spec is one application. It has Run, Go or Service.
 type Spec struct {
 	Name      string            `json:"name"`
 	Run       string            `json:"run,omitempty"`     // a command line for sh
@@ -44,6 +54,9 @@ type Spec struct {
 	From      string            `json:"from,omitempty"`      // the cluster or node that it connects to
 	Restart   string            `json:"restart,omitempty"`   // always, never, or else on failure
 	Health    string            `json:"health,omitempty"`    // a URL
+
+	Service  string `json:"-"` // its name in the Compose project
+	Optional bool   `json:"-"` // the project's files do not show that it uses NATS
 }
 
 // Checks are bounds. A zero value means the default.
@@ -53,8 +66,13 @@ type Checks struct {
 	Recovery         string          `json:"recovery,omitempty"` // the same
 	LongestGap       faults.Duration `json:"longest_gap,omitempty"`
 	LongestUnhealthy faults.Duration `json:"longest_unhealthy,omitempty"`
-	Skip             []string        `json:"skip,omitempty"` // of [TrafficClaimIDs]
+	Skip             []string        `json:"skip,omitempty"`     // of [TrafficClaimIDs]
+	Unjudged         []string        `json:"unjudged,omitempty"` // among them applications that may be idle
 }
+
+func (c Checks) unjudged(s Spec) bool { return slices.ContainsFunc(c.Unjudged, s.isCalled) }
+
+func (s Spec) isCalled(name string) bool { return name != "" && (name == s.Name || name == s.Service) }
 
 // Names lists the instances: "shop", or "shop-1" and "shop-2".
 func (s Spec) Names() (names []string) {
@@ -71,7 +89,7 @@ func (s Spec) Names() (names []string) {
 func (c Config) Select(target string) ([]string, error) {
 	var all []string
 	for _, s := range c.Specs {
-		if s.Name == target {
+		if s.isCalled(target) {
 			return s.Names(), nil
 		}
 		all = append(all, s.Names()...)
@@ -81,6 +99,8 @@ func (c Config) Select(target string) ([]string, error) {
 		return []string{target}, nil
 	case target == "" || target == string(faults.RoleAll):
 		return all, nil
+	case c.Compose.unread():
+		return []string{target}, nil
 	}
 	return nil, fmt.Errorf("there is no application %s; the instances are %s", target, strings.Join(all, ", "))
 }
@@ -105,6 +125,38 @@ func (c Config) Check(top cluster.Topology) error {
 			taken[name] = true
 		}
 	}
+	return c.checkWork(taken)
+}
+
+func (c Config) checkWork(taken map[string]bool) error {
+	check := func(name, service string) error {
+		known := slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service != "" && s.isCalled(service) })
+		switch {
+		case len(c.Specs) == 0 && c.Compose == nil:
+			return errors.New("drive and verify are about an application, and the file has no 'app' or 'compose'")
+		case len(c.Drive)+len(c.Verify) > MaxInstances:
+			return fmt.Errorf("drive and verify can have %d entries together", MaxInstances)
+		case taken[name] || !validName.MatchString(name):
+			return fmt.Errorf("%q is taken, or is no name: give the entry another 'name'", name)
+		case service != "" && !known && !c.Compose.unread():
+			return fmt.Errorf("%s cannot run in %s: 'compose' starts no such service", name, service)
+		}
+		taken[name] = true
+		return nil
+	}
+	for _, d := range c.Drive {
+		if err := cmp.Or(check(d.Name, d.In), d.Check()); err != nil {
+			return err
+		}
+	}
+	for _, v := range c.Verify {
+		if err := check(v.Name, v.In); err != nil {
+			return err
+		}
+		if v.Of != "" && !slices.ContainsFunc(c.Drive, func(d drive.Spec) bool { return d.Name == v.Of }) {
+			return fmt.Errorf("of: no driver has the name %s", v.Of)
+		}
+	}
 	return nil
 }
 
@@ -118,7 +170,7 @@ func (s Spec) check(top cluster.Topology) error {
 	switch {
 	case !validName.MatchString(s.Name):
 		return fmt.Errorf("%q cannot name an application: use up to 63 of a-z, 0-9 and -", s.Name)
-	case (s.Run == "") == (s.Go == ""):
+	case (s.Run == "") == (s.Go == "") && s.Service == "":
 		return errors.New(`app needs the key "run" (a command line for sh) or "go" (a main package), and not both`)
 	case s.Run != "" && len(s.Args) > 0:
 		return errors.New("args are for 'go': write them into 'run'")

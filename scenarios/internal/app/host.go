@@ -49,17 +49,37 @@ func trusting(file string) []string {
 	return []string{"NATS_CA=" + file, "SSL_CERT_FILE=" + file, "NODE_EXTRA_CA_CERTS=" + file}
 }
 
+// urls leads an application to the tap, and a driver to the nodes.
+func (in *instance) urls() (string, error) {
+	if in.line != nil {
+		return in.line.URL()
+	}
+	var urls []string
+	for _, n := range in.nodes() {
+		urls = append(urls, "nats://"+n.Addr)
+	}
+	return strings.Join(urls, ","), nil
+}
+
+func variableName(name string) string {
+	return strings.ToUpper(strings.NewReplacer("-", "_", ".", "_").Replace(name))
+}
+
 func (in *instance) command() (command, error) {
-	urls, err := in.line.URL()
+	if in.spec.Service != "" {
+		return command{}, nil
+	}
+	urls, err := in.urls()
 	if err != nil {
 		return command{}, err
 	}
 	pairs, nodes := []string{"${NATS_URL}", urls, "${INSTANCE}", strconv.Itoa(in.number)}, in.nodes()
 	for i, url := range strings.Split(urls, ",")[:len(nodes)] {
 		host, port, _ := net.SplitHostPort(strings.TrimPrefix(url, "nats://"))
-		node := strings.ToUpper(strings.ReplaceAll(nodes[i].Name, "-", "_"))
-		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port)
+		node := variableName(nodes[i].Name)
+		pairs = append(pairs, "${NATS_HOST_"+node+"}", host, "${NATS_PORT_"+node+"}", port, "${NATS_URL_"+node+"}", url)
 	}
+	pairs = append(pairs, in.guest.ports...)
 	expand := strings.NewReplacer(pairs...).Replace
 	c := command{Spec: in.spec, roots: in.guest.roots}
 	c.Name, c.Health, c.Args = in.name, expand(c.Health), nil

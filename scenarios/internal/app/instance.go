@@ -32,14 +32,17 @@ type instance struct {
 	name   string
 	number int // from 1
 
-	line    *tap.Instance
-	log     *os.File
-	out     *output
-	healthy atomic.Bool // the health URL has answered 2xx
-	usual   activity    // before the first fault
-	watch   watch
+	line     *tap.Instance // nil for a driver
+	log      *os.File
+	out      *output
+	healthy  atomic.Bool // the health URL has answered 2xx
+	usual    activity    // before the first fault
+	watch    watch
+	aside    bool        // see [instance.isClient]
+	finished atomic.Bool // its last life ended by itself, and without an error
 
 	starts, failures int
+	excused          bool          // an exit was
 	failure          history.Event // the first one
 
 	mu      sync.Mutex
@@ -110,7 +113,11 @@ func (in *instance) start(ctx context.Context, c command, endLife context.Cancel
 		return nil, nil
 	}
 	in.out.rec.Traffic(history.Traffic{Kind: history.AppStart, Instance: in.name})
-	p, err := in.guest.host.start(context.WithoutCancel(ctx), c, in.out)
+	start := in.guest.host.start
+	if in.spec.Service != "" {
+		start = in.startService
+	}
+	p, err := start(context.WithoutCancel(ctx), c, in.out)
 	if err != nil {
 		return nil, fmt.Errorf("start %s: %w", in.name, err)
 	}
@@ -142,14 +149,15 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	switch {
 	case !asked:
 		how, failed, exit.By = end.text, end.code != 0, history.ByApplication
-	case end.code > 0 && end.code < bySignal:
+		in.finished.Store(!failed)
+	case end.code > 0 && end.code < bySignal && in.spec.Service == "":
 		notExamined(rec, "The application's answer to SIGTERM does not count as a failure: "+end.text)
 	}
 	if end.forced {
 		notExamined(rec, fmt.Sprintf("What the application would have printed at its end: it still ran %v after "+
 			"SIGTERM, and was killed.", in.guest.grace))
 	}
-	if failed {
+	if failed && in.answersForExit(how) {
 		in.failures++
 		in.failure.At, in.failure.Detail = cmp.Or(in.failure.At, exit.At), cmp.Or(in.failure.Detail, in.about(how))
 	}
@@ -158,6 +166,19 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	defer in.mu.Unlock()
 	in.process = nil
 	return how, failed, nil
+}
+
+// answersForExit reports whether an exit with an error fails the application. A service may crash until its
+// database is up, and a driver whenever its requests fail.
+func (in *instance) answersForExit(how string) bool {
+	switch {
+	case in.line != nil && (in.spec.Service == "" || in.guest.started.Load() && in.line.Activity().Logins > 0):
+		return true
+	case !in.excused:
+		in.excused = true
+		notExamined(in.out.rec, fmt.Sprintf("Why %s ended with an error, not as a client under faults: %s.", in.name, how))
+	}
+	return false
 }
 
 // about names the instance before a text, if there are several.
@@ -172,7 +193,7 @@ func (in *instance) about(text string) string {
 func (in *instance) poll(ctx context.Context, url string) {
 	client := &http.Client{Timeout: healthWait}
 	record := func(ok bool, why string) {
-		recordCall(in.out.rec, in.name+" health", in.spec.healthTarget(), "GET", ok, why)
+		recordCall(in.out.rec, history.Op{Client: in.name + " health", Target: in.spec.healthTarget(), Key: "GET"}, ok, why)
 	}
 	for await.Sleep(ctx, healthEvery) {
 		req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)

@@ -48,6 +48,8 @@ type output struct {
 	rec      *history.Recorder
 	log      io.Writer
 	instance string
+	drives   bool          // its operations have unique values
+	foreign  bool          // it was not written for the harness, so a line without "ok" is no report
 	shown    *rate.Limiter // of the lines on the time line
 
 	mu         sync.Mutex
@@ -153,6 +155,7 @@ type line struct {
 	Claim words   `json:"claim"`
 	OK    outcome `json:"ok"`
 	Why   words   `json:"why"`
+	ID    words   `json:"id"`
 }
 
 // words is a string, or the JSON of any other value.
@@ -249,12 +252,15 @@ func (o *output) show(line string) {
 // record reports whether l is an operation or a claim. Without "ok" it is a failure where only such
 // lines are expected: at the start of a line of standard output. Elsewhere it is a log entry.
 func (o *output) record(l line, begins, stderr bool, text []byte) bool {
-	if l.OK == absent && (stderr || !begins) {
+	if l.OK == absent && (stderr || !begins || o.foreign) {
 		return false
 	}
 	isCall := l.Op != "" && begins
 	if isCall {
-		o.call(shorten(string(l.Op)), l.OK == succeeded, shorten(string(l.Why)))
+		if !o.drives {
+			l.ID = ""
+		}
+		o.call(shorten(string(l.Op)), shorten(string(l.ID)), l.OK == succeeded, shorten(string(l.Why)))
 	}
 	switch {
 	case l.Claim == "":
@@ -292,7 +298,7 @@ func (o *output) claim(text string, ok bool, why string) {
 	}
 }
 
-func (o *output) call(name string, ok bool, why string) {
+func (o *output) call(name, value string, ok bool, why string) {
 	if o.ops[name] == nil && len(o.ops) < maxNames {
 		o.ops[name] = &operation{}
 	}
@@ -303,7 +309,7 @@ func (o *output) call(name string, ok bool, why string) {
 		op.fails, op.why = true, fmt.Sprintf("%q fails: %s", name, cmp.Or(why, "no reason given"))
 		o.failure = op.why
 	}
-	if o.calls++; o.calls > maxCalls {
+	if o.calls++; o.calls > maxCalls && value == "" {
 		o.note("The application reported more than %s operations. Of the others, the history has one success and "+
 			"one failure every "+callEvery.String()+".", strconv.Itoa(maxCalls))
 		if time.Since(o.lastCall[ok]) < callEvery {
@@ -311,7 +317,7 @@ func (o *output) call(name string, ok bool, why string) {
 		}
 	}
 	o.lastCall[ok] = time.Now()
-	recordCall(o.rec, o.instance, appTarget, name, ok, why)
+	recordCall(o.rec, history.Op{Client: o.instance, Target: appTarget, Key: name, Value: value}, ok, why)
 }
 
 // forget begins the time that [output.failing] is about.
@@ -374,15 +380,8 @@ func notExamined(rec *history.Recorder, sentence string) {
 	rec.Event(history.Event{Kind: "note", Name: unexaminedNote, Detail: sentence})
 }
 
-func recordCall(rec *history.Recorder, client, target, what string, ok bool, why string) {
-	op := history.Op{
-		Client:  client,
-		Kind:    history.Call,
-		Target:  target,
-		Key:     what,
-		Outcome: history.Failed,
-		Err:     why,
-	}
+func recordCall(rec *history.Recorder, op history.Op, ok bool, why string) {
+	op.Kind, op.Outcome, op.Err = history.Call, history.Failed, why
 	if ok {
 		op.Outcome, op.Err = history.OK, ""
 	}

@@ -3,7 +3,6 @@ package app
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
@@ -41,15 +40,24 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 	if !ok {
 		name = "look at the application"
 	}
-	before = do(name, func(ctx context.Context) error {
+	if len(g.Drive)+len(g.Verify) > 0 {
+		after = append(after, do("stop the drivers, and look at the effects", g.verify)...)
+	}
+	if g.Compose != nil {
+		before = do("start the Compose project", g.startProject)
+	}
+	before = append(before, do(name, func(ctx context.Context) error {
 		if ok {
 			if err := g.awaitConnection(ctx, limit); err != nil {
 				return err
 			}
 		}
+		if err := g.awaitWork(ctx, limit); err != nil {
+			return err
+		}
 		g.learn(ctx, usualFor)
 		return ctx.Err()
-	})
+	})...)
 	if g.Aim {
 		aimed, _ := engine.Compile(g.weakMoments()) // they are valid
 		before = append(before, aimed...)
@@ -79,67 +87,36 @@ func (g *Guest) until(ctx context.Context, limit time.Duration, problem func(*in
 	return why
 }
 
-// awaitConnection ends the run if an instance does not connect: faults would not test it.
-func (g *Guest) awaitConnection(ctx context.Context, limit time.Duration) error {
-	why := g.until(ctx, limit, func(in *instance) string {
-		if in.watch.connected {
-			return ""
-		}
-		return fmt.Sprintf("after %v, %s; see logs/%s", limit, in.watch.absent(), logName(in.name))
-	})
-	if ctx.Err() != nil {
-		return ctx.Err()
-	}
-	if why == "" {
-		recordOutcome(g.env.Recorder, appConnects, "")
-		return nil
-	}
-	recordOutcome(g.env.Recorder, appConnects, "it did not connect: "+why+". It must use NATS_URL "+
-		"(checks.app_start sets the time to wait; 'any' turns this off)")
-	notExamined(g.env.Recorder, "The application under faults: it did not connect, so no fault was injected.")
-	return engine.ClusterFailed(errors.New("the application did not connect"))
-}
-
-// learn watches what the instances do without faults.
-func (g *Guest) learn(ctx context.Context, d time.Duration) {
-	g.until(ctx, d, func(in *instance) string {
-		if in.ended() != "" {
-			return ""
-		}
-		return "the time is not over"
-	})
-	for _, in := range g.instances {
-		if in.usual = in.watch.activity; in.ended() != "" {
-			notExamined(g.env.Recorder, "The application under faults: "+in.about("it ended by itself ("+in.ended())+
-				") before the first fault. Let it run until it is stopped, or set 'restart: always'.")
-		}
-	}
-}
-
 // watchRecovery begins the time in which the instances must work again.
 func (g *Guest) watchRecovery(ctx context.Context) error {
 	for _, in := range g.instances {
-		now := in.line.Activity()
-		in.watch = watch{began: now, last: now}
+		in.watchFromNow()
 		in.out.forget()
 		in.healthy.Store(false)
 	}
+	g.drivers.forget()
 	return ctx.Err()
+}
+
+func (in *instance) watchFromNow() {
+	now := in.line.Activity()
+	in.watch = watch{began: now, last: now}
 }
 
 func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 	rec, deadline := g.env.Recorder, time.Now().Add(limit)
 	why := g.until(ctx, limit, (*instance).notWorking)
 	await.Until(ctx, judgeEvery, func() bool {
-		return why != "" || !time.Now().Before(deadline) || !g.traffic(0).unsettled(rec)
+		return why != "" || !time.Now().Before(deadline) || g.drivers.failing() == "" && !g.traffic(0).unsettled(rec)
 	})
+	why = cmp.Or(why, g.drivers.failing())
 	if ctx.Err() != nil {
 		return ctx.Err()
 	}
 	if why != "" {
 		why = "after the last fault, " + why + " (checks.app_recovery sets the time to wait; 'any' turns this off)"
 	}
-	for _, in := range g.instances {
+	for _, in := range g.some((*instance).isClient) {
 		if reports, _ := in.out.failing(); why == "" && !reports && !in.watch.sent.seen() && !in.watch.received.seen() {
 			notExamined(rec, "The work of the application: "+in.about("it is connected after the last fault, "+
 				"but it reports no operations, and sent and received no message."))
@@ -153,6 +130,8 @@ func (g *Guest) awaitRecovery(ctx context.Context, limit time.Duration) error {
 // than the number of its messages.
 func (in *instance) notWorking() string {
 	switch {
+	case !in.isClient():
+		return ""
 	case !in.watch.connected:
 		return in.watch.absent()
 	case in.spec.Health != "" && !in.healthy.Load():

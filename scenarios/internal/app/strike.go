@@ -34,12 +34,15 @@ const (
 )
 
 // weakMoments are the steps of [Config.Aim]. A kill comes first, because it excuses all retries that
-// it interrupts. Only a rule can tell what it has cost.
+// it interrupts. Only a rule or a command can tell what it has cost.
 func (c Config) weakMoments() (steps []engine.StepSpec) {
 	for _, s := range c.Specs {
-		if len(c.Follows) > 0 && s.Restart != "never" {
+		if len(c.Follows)+len(c.Verify) > 0 && s.Restart != "never" && s.Service == "" {
 			steps = append(steps, engine.StepSpec{Verb: tap.KillAfterAck, Target: faults.Target{App: s.Name}})
 		}
+	}
+	if len(c.Follows)+len(c.Verify) > 0 && c.Compose != nil {
+		steps = []engine.StepSpec{{Verb: tap.KillAfterAck}} // which services consume is not known yet
 	}
 	for _, verb := range []string{tap.DeliverTwice, tap.DropPublishAck, tap.DropPublish, tap.CutBeforeAck} {
 		steps = append(steps, engine.StepSpec{Verb: verb})
@@ -58,9 +61,8 @@ func (g *Guest) Strike(ctx context.Context, s engine.StepSpec) error {
 	if err != nil {
 		return err
 	}
-	victims := slices.DeleteFunc(slices.Clone(g.instances), func(in *instance) bool {
-		return !slices.Contains(names, in.name)
-	})
+	all := s.Target.App == "" || s.Target.App == string(faults.RoleAll)
+	victims := g.some(func(in *instance) bool { return slices.Contains(names, in.name) && (!all || in.isClient()) })
 	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) {
 		g.aim(ctx, s, victims)
 		return ctx.Err()

@@ -87,7 +87,8 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 		}
 	}
 	acks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
-	if acks && len(t.Follows) == 0 {
+	verified := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppVerified })
+	if acks && len(t.Follows) == 0 && !verified {
 		unexamined = append(unexamined, "Whether the work of acknowledged messages was done: no rule in 'follows' says "+
 			"what a message leads to.")
 	}
@@ -108,8 +109,8 @@ func (t Traffic) unsettled(rec *history.Recorder) bool {
 		}
 		r := check.Judge(t.checker(a), h)
 		_, due := r.Figure(check.FigureRedeliveries)
-		return due || slices.Contains([]string{"never-reconnected", "stays-silent", "publish-lost", "acked-without-work"},
-			r.Code)
+		return due || slices.Contains([]string{"never-reconnected", "stays-silent", "publish-lost", "acked-without-work",
+			"accepted-not-sent"}, r.Code)
 	})
 }
 
