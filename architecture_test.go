@@ -58,18 +58,20 @@ var onlyImporters = []struct {
 	{"github.com/nats-io/nats-server/", []string{"sut/membershipd", "cmd/membershipd", "sut/cluster/natsconf"},
 		"the system under test is production code; the harness sees it as a black box, and shares only the code that " +
 			"reads and checks its configuration"},
-	{"github.com/compose-spec/", []string{"cmd/internal/discover"}, "only 'chaos init' reads Compose files"},
+	{"github.com/compose-spec/", []string{"scenarios/internal/compose", "cmd/internal/discover"},
+		"one package reads and runs Compose projects, and 'chaos init' looks at what it has read"},
 	{"github.com/nats-io/jsm.go", []string{"sut/checkup", "cmd/membershipd"},
 		"one place in each program reads the contexts of the nats command"},
 	{"github.com/testcontainers/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
-	{"github.com/moby/", []string{"docker"}, "one place knows containers; scenarios run on processes too"},
+	{"github.com/moby/", []string{"docker", "scenarios/internal/compose"},
+		"one place knows the containers of nodes, and one those of users; scenarios run on processes too"},
 	{"github.com/onsi/ginkgo/", []string{"scenarios/suite"}, "scenarios are values that any runner can run"},
 	{"github.com/onsi/gomega", []string{"scenarios/suite"}, "checkers judge, not assertions"},
 	{"github.com/anishathalye/porcupine", []string{"reports/check/linear"}, "one place searches for linearizations"},
 	{"github.com/nats-io/nats.go",
 		[]string{"sut/membershipd", "cmd/membershipd", "sut/client", "scenarios/workload", "scenarios/bench",
 			"scenarios/internal/generate", "scenarios/internal/tap", "scenarios/experiment/examples",
-			"scenarios/natstest", "sut/checkup"},
+			"scenarios/internal/drive", "scenarios/natstest", "sut/checkup"},
 		"recording clients are the only clients: an unrecorded operation is missing evidence; sut/client is what they, " +
 			"and users, are made of; scenarios/natstest gives them to programs under test; sut/checkup only asks, and only " +
 			"clusters that no scenario started, or a copy of one"},
@@ -202,7 +204,9 @@ var floors = []string{
 	"scenarios/internal/load",
 	"scenarios/internal/generate/story",
 	"scenarios/internal/generate",
+	"scenarios/internal/compose",
 	"scenarios/internal/app",
+	"scenarios/internal/drive",
 	"scenarios/internal/tap",
 	"scenarios/internal/hold",
 	"scenarios/traffic",
@@ -222,6 +226,7 @@ var floors = []string{
 	"scenarios/internal/subject",
 	"scenarios/internal/verb",
 	"scenarios/experiment/examples/shop",
+	"scenarios/experiment/examples/compose",
 }
 
 func TestScenariosImportDownwards(t *testing.T) {

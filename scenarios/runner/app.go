@@ -2,8 +2,11 @@ package runner
 
 import (
 	"context"
+	"fmt"
 
 	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/compose"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -12,6 +15,9 @@ func (s *session) buildApps(ctx context.Context, opts program.Options) (err erro
 	x := &s.experiment
 	if x.plan == nil || x.plan.App == nil {
 		return nil
+	}
+	if err := s.buildProject(ctx, opts); err != nil {
+		return err
 	}
 	p := *x.plan
 	if p.App, x.machines, err = p.App.Build(ctx, opts); err != nil {
@@ -22,4 +28,38 @@ func (s *session) buildApps(ctx context.Context, opts program.Options) (err erro
 		x.File, x.Files, err = p.Packed()
 	}
 	return err
+}
+
+// ReadCompose reads a Compose project for this module's 'chaos init', as a run does.
+func ReadCompose(ctx context.Context, paths, profiles []string, text []byte) (*compose.Source, error) {
+	return compose.Read(ctx, paths, profiles, text)
+}
+
+// withServices adds the services of a plan's Compose project to its applications.
+func withServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project, error) {
+	if p.App == nil || p.App.Compose == nil {
+		return p, nil, nil
+	}
+	source, err := compose.Read(ctx, p.App.Compose.Files, p.App.Compose.Profiles, nil)
+	if err != nil {
+		return p, nil, fmt.Errorf("read the Compose project: %w", err)
+	}
+	var project *compose.Project
+	if p.App, project, err = source.ForTest(*p.App, p.Layout().Members()); err != nil {
+		return p, nil, err
+	}
+	return p, project, p.Check()
+}
+
+func (s *session) buildProject(ctx context.Context, opts program.Options) error {
+	if s.experiment.project == nil {
+		return nil
+	}
+	opts.Race = false // it needs a C library
+	pause, err := program.Pause(ctx, opts)
+	if err != nil {
+		return err
+	}
+	s.note("building the images of your Compose project")
+	return s.experiment.project.Build(ctx, pause)
 }

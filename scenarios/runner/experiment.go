@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/compose"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
@@ -34,6 +35,7 @@ type Experiment struct {
 
 	plan     *plan.Plan    // that the scenario was made of; nil for none
 	machines []app.Machine // of its applications, once they are built for the simulation
+	project  *compose.Project
 }
 
 // RunExperiment runs the scenario in this process, and reports as [Run] does. It needs neither the

@@ -100,13 +100,17 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	if err := cmp.Or(err, p.Check()); err != nil {
 		return nil, err
 	}
+	p, project, err := withServices(ctx, p)
+	if err != nil {
+		return nil, err
+	}
 	if !own.Seeded && p.Seed != nil {
 		own.Seed, own.Seeded = *p.Seed, true
 	}
 	if o.SUT != "" && p.Command != "" {
 		p.Command += " --server " + plan.Quoted(o.SUT)
 	}
-	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p}
+	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p, project: project}
 	if x.File, x.Files, err = p.Packed(); err != nil && (Simulated(o.Backend) || p.App == nil) {
 		return nil, err
 	}
