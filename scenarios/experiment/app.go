@@ -53,13 +53,14 @@ func (f *File) applications(p *Problems, top cluster.Topology) *app.Config {
 		all = append([]App{*f.App}, all...)
 	}
 	c := &app.Config{Aim: f.Aim == nil || *f.Aim, Checks: app.Checks{
-		Failures: f.Checks.AppFailures, Skip: f.Checks.AppSkip,
+		Failures: f.Checks.AppFailures, Skip: f.Checks.AppSkip, Unjudged: f.Checks.Unjudged,
 		Start: spelling.WithoutDays(f.Checks.AppStart), Recovery: spelling.WithoutDays(f.Checks.AppRecovery),
 		LongestGap: faults.Duration(f.Checks.LongestAppGap), LongestUnhealthy: faults.Duration(f.Checks.LongestUnhealthy),
-	}}
+	}, Compose: f.project(p), Certificates: f.certificates, MapsUsers: f.mapsUsers}
+	none := len(all) == 0 && c.Compose == nil
 	for i, r := range f.Follows {
 		switch err := tap.CheckRule(r.rule()); {
-		case len(all) == 0:
+		case none:
 			p.at(r.Line, "follows is about an application, and the file has no 'app'")
 		case i == maxRules:
 			p.at(r.Line, "follows has %d rules, and the limit is %d", len(f.Follows), maxRules)
@@ -72,10 +73,11 @@ func (f *File) applications(p *Problems, top cluster.Topology) *app.Config {
 		c.Specs = append(c.Specs, f.spec(p, a))
 		if err := c.Check(top); err != nil {
 			p.at(a.Line, "%v", err)
-			break
+			return c
 		}
 	}
-	if len(all) == 0 {
+	f.addWork(p, c, top)
+	if none {
 		return nil
 	}
 	return c
@@ -98,7 +100,7 @@ func (f *File) spec(p *Problems, a App) app.Spec {
 // aimsAtApp explains a fault for nodes whose target is an application.
 func (f *File) aimsAtApp(x Fault, top cluster.Topology) error {
 	if c := f.applications(&Problems{}, top); c != nil && c.Check(top) == nil {
-		if _, err := c.Select(x.Target); err == nil || x.Target == "app" {
+		if _, err := c.Select(x.Target); err == nil && c.Compose == nil || x.Target == "app" {
 			return fmt.Errorf("%s cannot hit an application: use kill-app, stop-app, pause-app or cut-app", x.Fault)
 		}
 	}

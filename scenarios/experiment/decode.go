@@ -98,6 +98,9 @@ func (p *Problems) decodeList(n *yaml.Node, v reflect.Value, f field) any {
 		v.Set(reflect.MakeSlice(v.Type(), count, count))
 		return nil
 	}
+	if f.single && n.Kind != yaml.SequenceNode {
+		n = &yaml.Node{Kind: yaml.SequenceNode, Content: []*yaml.Node{n}}
+	}
 	if n.Kind != yaml.SequenceNode {
 		p.add(n, "%s must be a list%s", f.name, map[bool]string{true: " or a number"}[f.count])
 		return nil

@@ -17,7 +17,7 @@ var (
 	reference = regexp.MustCompile(`\$\{(\w+)\}`)
 	// address matches the variables that lead an application to the test. A user's file may have the
 	// same names for real servers.
-	address = regexp.MustCompile(`^NATS_(URL|CA|(HOST|PORT)_\w+)$`)
+	address = regexp.MustCompile(`^NATS_(URL|CA|(HOST|PORT|URL)_\w+)$`)
 )
 
 // applyEnvFiles replaces each ${NAME} in 'env' and 'args' that a file in 'env_file' defines.

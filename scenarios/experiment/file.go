@@ -10,13 +10,15 @@ package experiment
 import (
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 // File is an experiment. In tags, "need" marks what must be given, "words" names a list of the
 // allowed words, and "doc" is shown by editors. A key with the option "scalar" can stand for its
-// whole mapping, and a list with the option "count" can be written as its length.
+// whole mapping, and a list with the option "count" can be written as its length. One with the
+// option "single" can be written as its only item.
 type File struct {
 	Name      string     `yaml:"name" words:"name" doc:"the name of the report's folder; default: that of the file"`
 	Seed      *int       `yaml:"seed" doc:"repeats targets and times, as --seed does; default: a new one"`
@@ -35,6 +37,10 @@ type File struct {
 	Follows []rule `yaml:"follows" doc:"what follows what in them: each order leads to one invoice"`
 	Aim     *bool  `yaml:"aim" doc:"try their weak moments before the faults; default: true"`
 
+	Compose *project   `yaml:"compose" doc:"your Compose project, in which only NATS is replaced"`
+	Drive   []driver   `yaml:"drive,single" doc:"work for the application: HTTP requests, messages or a command"`
+	Verify  []verifier `yaml:"verify,single" doc:"commands that look at its effects at the end"`
+
 	found
 }
 
@@ -51,6 +57,9 @@ type found struct {
 	accounts map[string]string                        // public keys, by the names in cluster.accounts
 	lines    []int                                    // of Objects
 	renamed  []string                                 // notes about former names
+
+	certificates []app.Certificate
+	mapsUsers    bool // the configuration has verify_and_map
 }
 
 // Cluster is the system under test: one cluster, and those that it is linked to.
@@ -77,6 +86,9 @@ type Cluster struct {
 	Accounts          map[string]string `yaml:"accounts" doc:"the same for further accounts, by names that you choose"`
 
 	FileSystem string `yaml:"file_system" words:"disk" doc:"what a power failure takes; default: journaled"`
+
+	Volatile     bool          `yaml:"volatile" doc:"the store is on a tmpfs: kill, stop and restart empty it"`
+	Certificates []certificate `yaml:"certificates" doc:"that your application expects; default: that of config"`
 }
 
 // node is what can differ between nodes. Empty values are those of its cluster.
@@ -184,5 +196,5 @@ type Checks struct {
 	AppSkip          []string      `yaml:"app_skip" words:"traffic" doc:"claims about its traffic that are not made"`
 
 	LongestDeliveryGap time.Duration `yaml:"longest_delivery_gap" doc:"while messages wait; default: it is measured"`
-	Unjudged           []string      `yaml:"unjudged" doc:"streams, buckets or STREAM/consumer where no loss need show"`
+	Unjudged           []string      `yaml:"unjudged" doc:"streams, buckets, STREAM/consumer or idle applications"`
 }

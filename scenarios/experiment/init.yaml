@@ -37,7 +37,7 @@ load:
   - {do: key-value, to: chaos-kv}
 {{- end}}
 
-# Your application runs beside the cluster, with NATS_URL set, and is judged by its traffic.
+# Your application is judged by its traffic: a Compose project, or programs that read NATS_URL.
 {{- if .Apps}}
 {{.Apps}}
 {{- else if .App}}
@@ -65,6 +65,9 @@ checks:
   longest_write_gap: 25s
   recovery: 60s
   # failed_publishes: 0
+{{- with .Unjudged}}
+  unjudged: [{{.}}]  # tools, which need have no work
+{{- end}}
 {{- if or .App .AppStart}}
   app_start: {{or .AppStart "60s"}}  # until the application connects; any: no check
   app_recovery: 60s  # until it works again after the last fault; any: no check

@@ -15,6 +15,7 @@ import (
 type field struct {
 	name, doc, words    string
 	need, scalar, count bool   // see [File]
+	single              bool   // the same
 	file                string // what a parameter takes from the file that it names: text, path or config
 	account             bool   // it names an account
 	foreign             bool   // it is of a definition or of the JetStream API
@@ -41,7 +42,8 @@ func fields(t reflect.Type) (all []field) {
 		if name != "" && name != "-" {
 			all = append(all, field{name: name, doc: f.Tag.Get("doc"), words: f.Tag.Get("words"),
 				need: f.Tag.Get("need") != "", scalar: option == "scalar", count: option == "count",
-				file: f.Tag.Get("file"), account: f.Tag.Get("account") != "", foreign: !own, index: f.Index, typ: f.Type})
+				single: option == "single",
+				file:   f.Tag.Get("file"), account: f.Tag.Get("account") != "", foreign: !own, index: f.Index, typ: f.Type})
 		}
 	}
 	return all

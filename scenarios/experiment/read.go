@@ -67,7 +67,8 @@ func (f *File) complete(p *Problems) {
 	if len(f.Load) == 0 {
 		f.Load = []Load{{Do: load.Publish, To: "CHAOS"}}
 	}
-	for _, stage := range []func(*Problems){f.readCluster, f.readObjects, f.readReloads, f.check} {
+	for _, stage := range []func(*Problems){f.readCluster, f.readCertificates, f.emptyStores, f.readObjects,
+		f.readReloads, f.check} {
 		if stage(p); len(p.List) > 0 {
 			return
 		}

@@ -47,6 +47,9 @@ func schemaOf(t reflect.Type, f field) object {
 	case kind == reflect.Slice && f.count:
 		f.count = false
 		return anyOf(ofType("integer"), schemaOf(t, f))
+	case kind == reflect.Slice && f.single:
+		f.single = false
+		return anyOf(schemaOf(t.Elem(), f), schemaOf(t, f))
 	case kind == reflect.Slice:
 		return object{"type": "array", "items": schemaOf(t.Elem(), f)}
 	case kind == reflect.Map && t.Elem().Kind() == reflect.String:

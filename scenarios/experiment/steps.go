@@ -197,3 +197,31 @@ func (f *File) brokenAfter(i int) bool {
 	}
 	return f.Faults[i].Fault == verb.Start && i+1 < len(f.Faults) && f.Faults[i+1].Fault == verb.Start
 }
+
+// emptyStores lets the faults that end a container take its volatile store with it.
+func (f *File) emptyStores(*Problems) {
+	if !f.Cluster.Volatile {
+		return
+	}
+	f.note("your store does not outlive its container: kill, stop and restart run as kill-and-wipe; other faults keep it")
+	replace := func(name *string) {
+		if slices.Contains([]string{"kill", "stop", "restart"}, *name) {
+			*name = "kill-and-wipe"
+		}
+	}
+	for i, x := range f.Faults {
+		replace(&f.Faults[i].Fault)
+		if f.Faults[i].Fault != x.Fault && (f.Cluster.Size == 1 || x.Target == string(faults.RoleAll)) {
+			return // all is lost, and a wipe of nothing would not be in force
+		}
+	}
+	if f.Random == nil {
+		return
+	}
+	if len(f.Random.Faults) == 0 {
+		f.Random.Faults = []string{"kill", "pause"}
+	}
+	for i := range f.Random.Faults {
+		replace(&f.Random.Faults[i])
+	}
+}

@@ -27,6 +27,7 @@ type Yours struct {
 	Cluster, Objects, Load, Apps string
 	Stream                       string // that Load publishes to, and faults aim at
 	AppStart                     string // see [Checks]
+	Unjudged                     string // the same, with commas
 }
 
 // Template writes an experiment.

@@ -51,6 +51,7 @@ func vocabularyOf(tag string) (v vocabulary, ok bool) {
 		"then":      {words: []string{converged}, pattern: durationPattern},
 		"wait":      {words: []string{app.Unchecked}, pattern: durationPattern},
 		"traffic":   {words: app.TrafficClaimIDs()},
+		"expect":    {words: []string{app.Once, app.AtLeastOnce, app.ExitZero}},
 		"lost":      {words: []string{"0", anyLoss}},
 	}[tag]
 	return v, ok

@@ -32,7 +32,7 @@ func (t Target) Check() error {
 // usedKeys are those of an experiment that an exploration follows. All others are named.
 var usedKeys = []string{"cluster", "streams", "consumers", "load", "checks", "checks.lost_messages",
 	"checks.copies_complete", "app", "apps", "follows", "checks.app_start", "checks.app_recovery", "checks.app_failures",
-	"checks.app_skip", "buckets", "env_file"}
+	"checks.app_skip", "buckets", "env_file", "drive"}
 
 // instead says what takes the place of a key.
 var instead = map[string]string{
@@ -71,7 +71,7 @@ func notesOn(x experiment.File) []string {
 // givenKeys lists the keys of a struct that have a value.
 func givenKeys(prefix string, v reflect.Value) (keys []string) {
 	for i := range v.NumField() {
-		if key := v.Type().Field(i).Tag.Get("yaml"); key != "" && !v.Field(i).IsZero() {
+		if key, _, _ := strings.Cut(v.Type().Field(i).Tag.Get("yaml"), ","); key != "" && !v.Field(i).IsZero() {
 			keys = append(keys, prefix+key)
 		}
 	}

@@ -1,0 +1,102 @@
+package experiment
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+
+	"github.com/unibus/unibus/scenarios/internal/app"
+	"github.com/unibus/unibus/scenarios/internal/drive"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// project is the user's Compose project.
+type project struct {
+	Line     int      // in the file
+	File     string   `yaml:"file,scalar" doc:"a Compose file, or the folder in which you run Compose; default: ."`
+	Files    []string `yaml:"files" doc:"several files, as for -f"`
+	Profiles []string `yaml:"profiles" doc:"default: COMPOSE_PROFILES"`
+	NATS     []string `yaml:"nats" doc:"the servers in the order of the nodes, as SERVICE[:PORT]; default: by their image"`
+	Without  []string `yaml:"without" doc:"services that are not started"`
+	Allow    []string `yaml:"allow" doc:"services, volumes and networks that may reach beyond the test's copy"`
+	Outside  bool     `yaml:"outside" doc:"the services may reach this machine and the internet"`
+}
+
+// driver gives work to the application.
+type driver struct {
+	Line    int               // in the file
+	Run     string            `yaml:"run,scalar" doc:"a program such as k6, or with ${ID} a command for each request"`
+	HTTP    string            `yaml:"http" doc:"such as POST http://api:8080/orders"`
+	Publish string            `yaml:"publish" doc:"a subject"`
+	Request string            `yaml:"request" doc:"a subject on which the application answers"`
+	Body    string            `yaml:"body" doc:"with ${ID} or ${NUMBER} for a unique value"`
+	Headers map[string]string `yaml:"headers" doc:"of HTTP or NATS; ${NAME} comes from your environment"`
+	Rate    float64           `yaml:"rate" doc:"requests a second; default: 5"`
+	In      string            `yaml:"in" doc:"the service in which 'run' runs; default: this machine"`
+	Name    string            `yaml:"name" words:"name" doc:"in reports"`
+}
+
+// verifier looks at the effects of that work.
+type verifier struct {
+	Line   int    // in the file
+	Run    string `yaml:"run,scalar" need:"true" doc:"a command line for sh that prints the unique values"`
+	In     string `yaml:"in" doc:"the service in which it runs; default: this machine"`
+	Of     string `yaml:"of" doc:"the driver whose values it prints; default: all"`
+	Expect string `yaml:"expect" words:"expect" doc:"of each accepted request; default: once"`
+	Name   string `yaml:"name" words:"name" doc:"in reports"`
+}
+
+func (f *File) project(p *Problems) *app.Compose {
+	x := f.Compose
+	if x == nil {
+		return nil
+	}
+	c := &app.Compose{Profiles: x.Profiles, NATS: x.NATS, Without: x.Without, Allow: x.Allow, Outside: x.Outside}
+	names := x.Files
+	if x.File != "" || len(names) == 0 {
+		names = append([]string{x.File}, names...)
+	}
+	for _, name := range names {
+		c.Files = append(c.Files, f.path(name))
+		if _, err := os.Stat(f.path(name)); err != nil {
+			p.at(x.Line, "compose: %v", err)
+		}
+	}
+	return c
+}
+
+// addWork adds the drivers and the commands that verify, up to the first with a mistake.
+func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
+	valid := func(line int) bool {
+		err := c.Check(top)
+		if err != nil {
+			p.at(line, "%v", err)
+		}
+		return err == nil
+	}
+	for i, d := range f.Drive {
+		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, numbered("drive", i)), HTTP: d.HTTP, Publish: d.Publish,
+			Request: d.Request, Run: d.Run, In: d.In, Body: d.Body, Headers: d.Headers, Rate: d.Rate})
+		if d.Run != "" {
+			c.Dir = f.path("")
+		}
+		if !valid(d.Line) {
+			return
+		}
+	}
+	for i, v := range f.Verify {
+		c.Dir = f.path("")
+		c.Verify = append(c.Verify,
+			app.Verify{Name: cmp.Or(v.Name, numbered("verify", i)), Run: v.Run, In: v.In, Of: v.Of, Expect: v.Expect})
+		if !valid(v.Line) {
+			return
+		}
+	}
+}
+
+func numbered(name string, i int) string {
+	if i == 0 {
+		return name
+	}
+	return fmt.Sprint(name, "-", i+1)
+}
