@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/discover"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -81,6 +82,9 @@ func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
 		defer cancel()
 		return program.Versions(ctx, "v2.0.0", "v3.0.0", false, program.Options{})
 	})
+	d.Check = func(path string) error {
+		return runner.RunFile(cmd.Context(), &runner.Options{Backend: "auto", DryRun: true}, io.Discard, path)
+	}
 	if server, err := exec.LookPath(string(cluster.NATSServer)); err == nil {
 		d.Server = server
 	}

@@ -2,165 +2,125 @@ package discover
 
 import (
 	"bytes"
-	"maps"
-	"os"
+	"cmp"
+	"fmt"
+	"path/filepath"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
-
-	"github.com/compose-spec/compose-go/v2/types"
-
-	"github.com/unibus/unibus/sut/spelling"
 )
 
-// app is an entry of 'apps'.
-type app struct {
-	Name      string            `yaml:"name"`
-	Dir       string            `yaml:"dir,omitempty"`
-	Go        string            `yaml:"go,omitempty"`
-	Args      []string          `yaml:"args,omitempty,flow"`
-	Run       string            `yaml:"run,omitempty"`
-	Env       map[string]string `yaml:"env,omitempty"`
-	Instances int               `yaml:"instances,omitempty"`
-	Restart   string            `yaml:"restart,omitempty"`
+// applicationSection has the keys about the application.
+type applicationSection struct {
+	Compose *composeKeys `yaml:"compose,omitempty"`
+	Apps    []app        `yaml:"apps,omitempty"`
 
-	obstacle string // why it is only a comment in the experiment
-	slow     bool   // its start may build or pull an image
+	drafts string   // of 'drive' and 'verify'
+	idle   []string // quoted
+}
+
+type composeKeys struct {
+	Files    []string `yaml:"files,flow"`
+	Profiles []string `yaml:"profiles,omitempty,flow"`
+	NATS     []string `yaml:"nats,flow"`
+	Without  []string `yaml:"without,omitempty,flow"`
+}
+
+type app struct {
+	Name string `yaml:"name"`
+	Go   string `yaml:"go"`
 }
 
 var (
-	// toolImage matches what administers or watches NATS, and is no application.
-	toolImage = regexp.MustCompile(`nats-?(box|cli|surveyor|top|streaming|ui|webui|dashboard|board)|exporter|` +
-		`/nui\b|prometheus|grafana|telegraf|curl`)
-	createsObjects = regexp.MustCompile(`\b(str|stream|con|consumer|kv|obj|object) +(add|create)\b`)
-	notInName      = regexp.MustCompile(`[^a-z0-9]+`)
-	sourceFile     = regexp.MustCompile(`\.(go|py|[cm]?[jt]s|rb|rs|java|kt|cs|php|exs?|sh|properties)$`)
+	// monitorImage matches what only watches, and toolImage what may also set NATS up.
+	monitorImage = regexp.MustCompile(`nats-?(surveyor|top|ui|webui|dashboard|board|exporter)|/nui\b|^(prom|grafana)/`)
+	toolImage    = regexp.MustCompile(`nats-?(box|cli|streaming)|curl`)
+	notInName    = regexp.MustCompile(`[^a-z0-9]+`)
+	mainPackage  = regexp.MustCompile(`(?m)^package main\b`)
 )
 
-// addApps takes the services that use NATS.
-func (d *Draft) addApps(services []service) {
-	var users, others []service
+func (s service) isTool() bool {
+	return monitorImage.MatchString(s.image) || toolImage.MatchString(s.image)
+}
+
+// applications lists the services that seem to be clients of NATS. A run sees which ones are.
+func (p *project) applications() []service {
+	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool {
+		return s.isTool() || s.spec.Build == nil && !slices.ContainsFunc(p.servers, func(server service) bool {
+			_, waits := s.spec.DependsOn[server.name]
+			return waits || p.uses(s.name, server.name)
+		})
+	})
+}
+
+func (d *Draft) addApplications(p *project) {
+	var all []source
 	var names []string
-	for _, s := range services {
-		switch isTool := toolImage.MatchString(s.image); {
-		case isTool && createsObjects.MatchString(strings.Join(s.command, " ")):
-			d.note(LeftOut, "the commands of %s: to have their streams, start Compose and run "+
-				"'chaos init --from . --from nats://127.0.0.1:4222'", s.name)
-		case isTool || d.App != "" || s.spec.GetScale() == 0:
-			names = append(names, s.name)
-		case d.isDirected(s) || s.spec.Build != nil && d.followsServer(s):
-			users = append(users, s)
-		default:
-			others, names = append(others, s), append(names, s.name)
-		}
-	}
-	for _, s := range users {
-		d.addApp(s, d.obstacle(s, users, others))
-	}
-	if len(names) > 0 {
-		d.note(LeftOut, "other services: %s", some(names))
-	}
-}
-
-// isDirected reports whether the test can tell a service where NATS is.
-func (d *Draft) isDirected(s service) bool {
-	r := redirection{servers: d.servers()}
-	r.env(s.env)
-	if r.words(s.command); r.done || s.spec.Build == nil {
-		return r.done
-	}
-	files, _ := filesBelow(s.spec.Build.Context)
-	return d.followsServer(s) && slices.ContainsFunc(files, func(file string) bool {
-		if !sourceFile.MatchString(file) {
-			return false
-		}
-		text, _ := spelling.ReadFile(file, maxFileBytes) // else it is no source
-		return bytes.Contains(text, []byte("NATS_URL"))
-	})
-}
-
-func (d *Draft) followsServer(s service) bool {
-	return slices.ContainsFunc(d.servers(), func(x *server) bool {
-		_, ok := s.spec.DependsOn[x.name]
-		return ok || s.dials(service{hosts: x.hosts})
-	})
-}
-
-// obstacle returns why a service cannot run in the test as it is, or "".
-func (d *Draft) obstacle(s service, users, others []service) string {
-	var needs []string
-	for i, other := range slices.Concat(others, users) {
-		_, waits := s.spec.DependsOn[other.name]
-		if other.name != s.name && (s.dials(other) || waits && i < len(others)) {
-			needs = append(needs, other.name)
-		}
+	for _, s := range p.applications() {
+		all, names = append(all, sourceOf(s)), append(names, s.name)
 	}
 	switch {
-	case s.spec.Image == "" && s.spec.Build == nil:
-		return "it has no image"
-	case len(needs) > 0:
-		return "it needs " + some(needs) + " at an address of this machine"
-	case !d.isDirected(s):
-		return "it must take the address of NATS from a variable or an argument"
+	case p.doc.path == standardInput && len(all) > 0:
+		d.note(ToDo, "name the files of %s in 'compose': a run cannot read the standard input again", some(names))
+		return
+	case p.doc.path == standardInput:
+		return
+	case len(all) > 0:
+		d.note(Found, "the application: %s", some(names))
+	default:
+		all = d.addPrograms(p.WorkingDir)
 	}
-	return ""
-}
-
-func (d *Draft) addApp(s service, obstacle string) {
-	if obstacle != "" { // a comment needs no copies of secrets
-		defer func(before secrets) { d.secrets = before }(d.secrets)
-		d.secrets.values = maps.Clone(d.secrets.values)
-	}
-	r := redirection{servers: d.servers()}
-	a := app{Name: strings.Trim(notInName.ReplaceAllString(strings.ToLower(s.name), "-"), "-"), Env: r.env(s.env),
-		obstacle: obstacle}
-	if s.spec.GetScale() > 1 {
-		a.Instances = s.spec.GetScale()
-	}
-	if s.spec.Restart == types.RestartPolicyAlways || s.spec.Restart == types.RestartPolicyUnlessStopped {
-		a.Restart = "always"
-	}
-	for _, words := range []*[]string{&s.command, (*[]string)(&s.spec.Command), (*[]string)(&s.spec.Entrypoint)} {
-		*words = d.secrets.hideArgs(r.words(*words))
-	}
-	if s.spec.Command == nil && strings.Contains(strings.Join(s.command, " "), "${NATS_") {
-		s.spec.Entrypoint = s.command // the image's own has the old address
-	}
-	how := d.chooseStart(&a, s)
-	a.Env = d.hideEnv(a.Env)
-	for _, m := range reference.FindAllStringSubmatch(a.Run, -1) {
-		if _, secret := d.secrets.values[m[1]]; secret && a.Env[m[1]] == "" {
-			a.Env[m[1]] = m[0]
-		}
-	}
-	if a.Env["NATS_URL"] == "${NATS_URL}" {
-		delete(a.Env, "NATS_URL")
-	}
-	d.apps = append(d.apps, a)
-	d.noteApp(a, how, r.unknown)
-}
-
-func (d *Draft) noteApp(a app, how string, unknownAddresses []string) {
-	if a.obstacle != "" {
-		d.note(LeftOut, "the application %s, which is a comment in the file: %s", a.Name, a.obstacle)
+	if len(all) == 0 {
 		return
 	}
-	d.note(Found, "the application %s", a.Name)
-	d.note(Guessed, "%s runs %s", a.Name, how)
-	if len(unknownAddresses) > 0 {
-		d.note(Guessed, "%s: addresses of this cluster", some(unknownAddresses))
+	if len(p.others) > 0 || slices.ContainsFunc(all, func(s source) bool { return !s.readsURL }) {
+		d.application.Compose = d.composeKeys(p)
 	}
+	d.application.drafts = d.draftDrive(all) + draftVerify(p.others)
 }
 
-// hideEnv leaves out the secrets that a run inherits, and hides the others.
-func (d *Draft) hideEnv(env map[string]string) map[string]string {
-	hidden := map[string]string{}
-	for _, name := range slices.Sorted(maps.Keys(env)) {
-		if value := env[name]; value != "" && value == os.Getenv(name) && secretWord.MatchString(name) {
-			d.note(LeftOut, "the value of %s: a run takes it from your environment", name)
-		} else {
-			hidden[name] = d.secrets.hide(name, value)
+// addPrograms takes the Go programs beside a project that has no application.
+func (d *Draft) addPrograms(dir string) (all []source) {
+	var mains []string
+	for file, text := range sourceFiles(dir) {
+		if mainPackage.Match(text) && bytes.Contains(text, []byte(`"github.com/nats-io/nats.go`)) {
+			mains = append(mains, filepath.Dir(file))
 		}
 	}
-	return hidden
+	for i, main := range slices.Compact(mains) {
+		name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(filepath.Base(main)), "-"), "-")
+		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) {
+			name = fmt.Sprint("app", i+1)
+		}
+		d.application.Apps = append(d.application.Apps, app{name, d.rel(main)})
+		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
+		all = append(all, readSource("localhost", main))
+	}
+	if len(all) > 1 {
+		d.note(ToDo, "remove from 'apps' what is no part of the application; each one that stays must read NATS_URL")
+	}
+	return all
+}
+
+func (d *Draft) composeKeys(p *project) *composeKeys {
+	keys := &composeKeys{Profiles: p.profiles}
+	for _, path := range p.paths {
+		keys.Files = append(keys.Files, d.rel(path))
+	}
+	for _, s := range d.servers() {
+		address := fmt.Sprintf("%s:%s:%s", s.name, cmp.Or(s.port, "4222"), cmp.Or(s.monitor, "8222"))
+		keys.NATS = slices.Compact(append(keys.NATS, strings.TrimSuffix(strings.TrimSuffix(address, ":8222"), ":4222")))
+	}
+	for _, s := range p.others {
+		if monitorImage.MatchString(s.image) {
+			keys.Without = append(keys.Without, s.name)
+		} else if s.isTool() {
+			d.application.idle = append(d.application.idle, strconv.Quote(s.name))
+		}
+	}
+	if len(keys.Without) > 0 {
+		d.note(LeftOut, "services that only watch: %s", some(keys.Without))
+	}
+	return keys
 }

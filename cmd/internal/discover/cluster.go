@@ -17,6 +17,14 @@ type clusterSection struct {
 	Gateways          []siteKeys          `yaml:"gateways,omitempty"`
 	Leafs             []siteKeys          `yaml:"leafs,omitempty"`
 	Nodes             map[string]nodeKeys `yaml:"nodes,omitempty"`
+	Volatile          bool                `yaml:"volatile,omitempty"`
+	Certificates      []certificate       `yaml:"certificates,omitempty"`
+}
+
+type certificate struct {
+	Cert string `yaml:"cert_file"`
+	Key  string `yaml:"key_file"`
+	CA   string `yaml:"ca_file,omitempty"`
 }
 
 type siteKeys struct {
@@ -44,6 +52,12 @@ func (d *Draft) clusterSection() clusterSection {
 	}
 	c := clusterSection{Nodes: map[string]nodeKeys{}}
 	c.Main = siteKeys{Name: main.name, Size: len(main.servers), Domain: servers[0].domain, Shared: shared(nodes)}
+	for _, s := range servers {
+		c.Volatile = c.Volatile || s.volatile
+		if own := s.certificate; d.hasApps() && own.Cert != "" && own.Key != "" && !slices.Contains(c.Certificates, own) {
+			c.Certificates = append(c.Certificates, own)
+		}
+	}
 	for i, n := range nodes {
 		if own := n.without(c.Main.Shared); !reflect.ValueOf(own).IsZero() {
 			c.Nodes[servers[i].node] = own

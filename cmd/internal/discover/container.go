@@ -31,7 +31,7 @@ var (
 	imageConfigs = []string{"/etc/nats/nats-server.conf", "/nats-server.conf", "/bitnami/nats/conf/nats-server.conf",
 		"/opt/bitnami/nats/conf/nats-server.conf"}
 	// placeFlags say where a server runs. The test chooses that.
-	placeFlags = strings.Fields(`a addr net p port m http_port ms https_port n name server_name
+	placeFlags = strings.Fields(`a addr net ms https_port n name server_name
 		cluster cluster_listen cluster_advertise client_advertise`)
 )
 
@@ -112,13 +112,19 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 	s.release = d.releaseOf(c.image)
 	config := s.cutFlag("c", "config")
 	for _, name := range imageConfigs {
-		if _, ok := c.file(name); ok && (len(s.args) == 0 || len(c.command) == 0) {
-			config = cmp.Or(config, name)
+		switch _, ok := c.file(name); {
+		case !ok || config != "":
+		case len(c.command) == 0 && c.readsConfig(name):
+			config = name
+		default:
+			d.note(LeftOut, "%s of %s: its image and command do not read that path, so the server ignores it in "+
+				"production too; add '-c %[1]s'", name, c.name)
 		}
 	}
 	s.cluster = s.cutFlag("cluster_name")
 	given := len(s.args)
 	s.store = s.cutFlag("sd", "store_dir")
+	s.port, s.monitor = s.cutFlag("p", "port"), s.cutFlag("m", "http_port")
 	if routes := s.cutFlag("routes"); routes != "" {
 		s.routes = hostsOf(strings.Split(routes, ","))
 	}
@@ -129,7 +135,30 @@ func (d *Draft) serverIn(c container, hosts ...string) *server {
 		d.findConfig(s, c, c.abs(config))
 	}
 	d.dropUnusedVariables(s)
+	s.port = cmp.Or(s.port, s.word("port"), portOf(s.word("listen")))
+	s.monitor = cmp.Or(s.monitor, s.word("http_port"), s.word("monitor_port"), portOf(s.word("http")))
+	flags := *s
+	file := func(flag, key string) string {
+		if m, _ := c.file(cmp.Or(flags.cutFlag(flag), s.word("tls", key))); m.source != "" {
+			return d.rel(m.source)
+		}
+		return ""
+	}
+	s.certificate = certificate{file("tlscert", "cert_file"), file("tlskey", "key_file"), file("tlscacert", "ca_file")}
 	return s
+}
+
+func portOf(address string) string { return address[strings.LastIndex(address, ":")+1:] }
+
+// readsConfig reports whether the image's own command reads one of [imageConfigs].
+func (c container) readsConfig(name string) bool {
+	switch {
+	case strings.Contains(c.image, "bitnami"):
+		return strings.Contains(name, "/bitnami/")
+	case strings.Contains(c.image, "alpine"):
+		return name == "/etc/nats/nats-server.conf"
+	}
+	return name == "/nats-server.conf"
 }
 
 // findConfig names a missing file too, so that the experiment does not run without it.

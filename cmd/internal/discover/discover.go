@@ -62,13 +62,15 @@ type Draft struct {
 	Server string // for sources that name no release; "" for the latest one
 	// Releases lists those of nats-server, oldest first. It is asked about tags such as 2.10.
 	Releases func() ([]string, error)
+	// Check tries the experiment at a path as a run would, and starts nothing. It may be nil.
+	Check func(path string) error
 
 	path        string // of the experiment
 	side        sideFolder
 	secrets     secrets
 	sites       []*site // the first is the main cluster
 	objects     []objectFile
-	apps        []app
+	application applicationSection
 	credentials []string // files
 	notes       []Note
 }

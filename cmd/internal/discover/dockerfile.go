@@ -1,7 +1,6 @@
 package discover
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -21,7 +20,6 @@ import (
 type stage struct {
 	container
 	entrypoint []string
-	goBuilds   []string // the words of the lines that compile Go, in all stages so far
 }
 
 func dockerfileOf(b *types.BuildConfig) string {
@@ -75,8 +73,6 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			s.command = execForm(rest)
 		case verb == "ENTRYPOINT":
 			s.entrypoint = execForm(rest)
-		case verb == "RUN" && (strings.Contains(rest, "go build") || strings.Contains(rest, "go install")):
-			s.goBuilds = append(s.goBuilds, strings.Fields(cmp.Or(expanded, rest))...)
 		case len(operands) == 0 || strings.Contains(rest, "--from="):
 		case verb == "ARG":
 			args.Merge(types.NewMapping(operands))
@@ -84,7 +80,7 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 			return s, nil
 		case verb == "FROM":
 			earlier[name] = s
-			s, name = s.from(operands[0], earlier), operands[len(operands)-1]
+			s, name = nextStage(operands[0], earlier), operands[len(operands)-1]
 		default:
 			s.apply(verb, operands, b.Context)
 		}
@@ -95,13 +91,12 @@ func readDockerfile(b *types.BuildConfig, file, text string) (stage, error) {
 // maxLine bounds what is split into words, which takes quadratic time.
 const maxLine = 1 << 16
 
-// from begins the next stage.
-func (s stage) from(image string, earlier map[string]stage) stage {
+func nextStage(image string, earlier map[string]stage) stage {
 	next, ok := earlier[image]
 	if !ok {
 		next.container = container{image: image, env: map[string]string{}}
 	}
-	next.env, next.mounts, next.goBuilds = maps.Clone(next.env), slices.Clone(next.mounts), s.goBuilds
+	next.env, next.mounts = maps.Clone(next.env), slices.Clone(next.mounts)
 	return next
 }
 

@@ -3,6 +3,7 @@ package discover
 import (
 	"fmt"
 	"maps"
+	"os"
 	"regexp"
 	"slices"
 	"strings"
@@ -15,7 +16,6 @@ var (
 	secretWord = regexp.MustCompile(`(?i)pass|pwd|_pw\b|secret|token|key|auth|seed|jwt|cred|dsn`)
 	// urlSecret matches the password or the token of a URL as its second group.
 	urlSecret = regexp.MustCompile(`(://(?:[^/:@\s]*:)?)([^/\s,]+)@`)
-	reference = regexp.MustCompile(`\$\{(\w+)\}`)
 	notWord   = regexp.MustCompile(`\W+`)
 )
 
@@ -45,7 +45,6 @@ func (s *secrets) hide(name, value string) string {
 	switch {
 	case value == "" || value == "true" || value == "false":
 		return value
-	case strings.Contains(value, "${NATS_"): // an address of the test
 	case secretWord.MatchString(name) || secretWord.MatchString(value) && strings.Contains(value, "="),
 		slices.ContainsFunc(s.offered, func(f envFile) bool { return f.values[name] == value }):
 		return s.refer(name, value)
@@ -114,3 +113,16 @@ func envLine(key, value string) (line string) {
 }
 
 func variableName(name string) string { return strings.ToUpper(notWord.ReplaceAllString(name, "_")) }
+
+// hideEnv leaves out the secrets that a run inherits, and hides the others.
+func (d *Draft) hideEnv(env map[string]string) map[string]string {
+	hidden := map[string]string{}
+	for _, name := range slices.Sorted(maps.Keys(env)) {
+		if value := env[name]; value != "" && value == os.Getenv(name) && secretWord.MatchString(name) {
+			d.note(LeftOut, "the value of %s: a run takes it from your environment", name)
+		} else {
+			hidden[name] = d.secrets.hide(name, value)
+		}
+	}
+	return hidden
+}

@@ -24,6 +24,10 @@ type server struct {
 	tags    []string
 	store   string // as its flags name it
 
+	port, monitor string // "" for the usual ones
+	volatile      bool   // its store is on a tmpfs
+	certificate   certificate
+
 	cluster, domain string
 	routes, remotes []string // hosts
 	gateway, leaf   bool

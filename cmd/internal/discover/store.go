@@ -11,8 +11,8 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// checkStore names a store that ends with its container. The server then gets a temporary store as a
-// flag, so that the verdict names it too.
+// checkStore names a store that ends with its container. One on no volume outlives a restart, but not a new
+// container. The server then gets a temporary store as a flag, so that the verdict names it too.
 func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 	if s.unread || !s.hasJetStream() {
 		return
@@ -30,14 +30,15 @@ func (d *Draft) checkStore(p *types.Project, c service, s *server) {
 			on = v
 		}
 	}
-	where := "no volume"
 	if on.Type == types.VolumeTypeTmpfs || p.Volumes[on.Source].DriverOpts["type"] == types.VolumeTypeTmpfs {
-		where = "a tmpfs"
-	} else if on.Target != "" || len(c.spec.VolumesFrom) > 0 {
+		d.note(Found, "a store that does not outlive its container: %s is on a tmpfs, so the faults empty it too", dir)
+		s.volatile = true
+	}
+	if on.Target != "" || len(c.spec.VolumesFrom) > 0 {
 		return
 	}
-	d.note(Found, "a store that does not outlive its container: %s is on %s. Point -sd at a volume, "+
-		"then remove '-sd /tmp' from the experiment", dir, where)
+	d.note(Found, "a store that does not outlive its container: %s is on no volume. Point -sd at a volume, "+
+		"then remove '-sd /tmp' from the experiment", dir)
 	s.args = append(s.args, "-sd", "/tmp")
 }
 

@@ -33,6 +33,11 @@ func routed(a, b *server) bool {
 	return a.isAmong(b.routes...) || b.isAmong(a.routes...) || a.unread && b.unread
 }
 
+// linked is [routed] for servers whose routes are all known: a common name alone joins none.
+func linked(a, b *server) bool {
+	return routed(a, b) && (len(a.routes)+len(b.routes) > 0 || a.unread || b.unread)
+}
+
 // group joins servers to sites, directly or through others.
 func group(servers []*server, joined func(a, b *server) bool) (sites []*site) {
 	placed := map[*server]bool{}

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -30,7 +29,11 @@ func (d *Draft) Write() (Report, error) {
 	if err != nil {
 		return Report{}, fmt.Errorf("write the experiment: %w", err)
 	}
-	if _, err := experiment.Read(d.path); err != nil {
+	_, err = experiment.Read(d.path)
+	if err == nil && d.application.Compose != nil && d.Check != nil {
+		err = d.Check(d.path)
+	}
+	if err != nil {
 		for line := range strings.SplitSeq(err.Error(), "\n") {
 			d.note(ToDo, "%s", line)
 		}
@@ -62,17 +65,20 @@ func (d *Draft) noteMissing() {
 	if len(d.objects) == 0 {
 		d.note(NotFound, "streams, consumers or buckets: --from takes a file or a cluster's URL")
 	}
-	if len(d.apps) == 0 && d.App == "" {
+	if !d.hasApps() {
 		d.note(NotFound, "an application: --app takes its command line")
 	}
 }
 
 func (d *Draft) hasApps() bool {
-	return d.App != "" || slices.ContainsFunc(d.apps, func(a app) bool { return a.obstacle == "" })
+	return d.App != "" || d.application.Compose != nil || len(d.application.Apps) > 0
 }
 
 func (d *Draft) sections() experiment.Yours {
-	y := experiment.Yours{App: d.App, Cluster: section("cluster", d.clusterSection()), Apps: d.appsSection()}
+	y := experiment.Yours{App: d.App, Cluster: section("cluster", d.clusterSection())}
+	if d.App == "" && d.hasApps() {
+		y.Apps, y.Unjudged = encode(d.application)+d.application.drafts, strings.Join(d.application.idle, ", ")
+	}
 	if objects := d.objectsSection(); len(objects.Streams) > 0 {
 		y.Objects = encode(objects)
 	}
@@ -81,9 +87,6 @@ func (d *Draft) sections() experiment.Yours {
 		y.Load, y.Stream = section("load", loads), loads[at].To
 	} else if len(loads) > 0 {
 		y.Load = section("load", append(loads, load{"publish", "CHAOS", 3, 10}))
-	}
-	if slices.ContainsFunc(d.apps, func(a app) bool { return a.slow && a.obstacle == "" }) {
-		y.AppStart = "10m"
 	}
 	var files []string
 	for _, file := range slices.Backward(d.secrets.used) {
@@ -100,28 +103,6 @@ func (d *Draft) sections() experiment.Yours {
 	}
 	return y
 }
-
-// appsSection has the applications that cannot run yet as comments.
-func (d *Draft) appsSection() string {
-	if len(d.apps) == 0 {
-		return ""
-	}
-	text := "apps:"
-	for _, a := range d.apps {
-		entry := "\n" + encode([]app{a})
-		if a.obstacle != "" {
-			entry = lineBreak.ReplaceAllString("\n# "+a.Name+": "+a.obstacle+entry, "\n# ")
-		}
-		text += strings.ReplaceAll(entry, "\n", "\n  ")
-	}
-	if !d.hasApps() {
-		return "# " + text
-	}
-	return text
-}
-
-// lineBreak matches all that end a comment of YAML.
-var lineBreak = regexp.MustCompile("[\n\r\u0085\u2028\u2029]")
 
 func section[T any](key string, value T) string { return encode(map[string]T{key: value}) }
 
