@@ -1,21 +1,31 @@
-# The shop on three nodes. To test it: chaos init; chaos run chaos.yaml
-x-nats: &nats nats:2.15.3-alpine
-
+# An HTTP API, a worker and PostgreSQL. To test them: ./build.sh; chaos run orders.yaml
 services:
-  nats-1:
-    image: *nats
-    command: -js -n nats-1 --cluster_name shop --cluster nats://0.0.0.0:6222 --routes nats://nats-2:6222
-  nats-2:
-    image: *nats
-    command: -js -n nats-2 --cluster_name shop --cluster nats://0.0.0.0:6222 --routes nats://nats-3:6222
-  nats-3:
-    image: *nats
-    command: -js -n nats-3 --cluster_name shop --cluster nats://0.0.0.0:6222 --routes nats://nats-1:6222
-  shop:
-    build:
-      context: ../../../..
-      dockerfile: scenarios/experiment/examples/compose/Dockerfile
-    environment:
-      NATS_URL: nats://nats-1:4222,nats://nats-2:4222,nats://nats-3:4222
-    depends_on: [nats-1, nats-2, nats-3]
+  nats:
+    image: nats:2.15.3-alpine
+    command: -js -sd /data
+    volumes: [nats:/data]
+  db:
+    image: unibus-chaos/postgres
+    environment: {POSTGRES_HOST_AUTH_METHOD: trust}
+    volumes: [db:/var/lib/postgresql/data]
+    healthcheck: {test: pg_isready -h 127.0.0.1, interval: 2s, retries: 100}
+  migrate:
+    build: .
+    command: migrate
+    depends_on:
+      nats: {condition: service_started}
+      db: {condition: service_healthy}
+  worker: &service
+    build: .
+    command: worker
+    environment: [SHOP_BUG]
     restart: on-failure
+    depends_on:
+      nats: {condition: service_started}
+      migrate: {condition: service_completed_successfully}
+  api:
+    <<: *service
+    command: api
+    ports: ["127.0.0.1:8080:8080"]
+
+volumes: {nats: {}, db: {}}
