@@ -3,6 +3,7 @@ package model
 import (
 	"bytes"
 	"cmp"
+	"encoding/json"
 	"fmt"
 	"math"
 	"slices"
@@ -321,9 +322,15 @@ func (s *stream) firmGets(e *entry) (ids []int64) {
 	}
 	for _, x := range e.seen {
 		if x.fresh && strings.Contains(x.op.Key, apiMsgGet) && e.stored.Before(x.during) && x.during.To < e.excused &&
-			!s.troubled(x.during) {
+			!s.troubled(x.during) && !asksByTime(x.op) {
 			ids = append(ids, x.op.ID)
 		}
 	}
 	return ids
+}
+
+// asksByTime reports whether a get may rightly find nothing, see [get.absences].
+func asksByTime(op *history.Op) bool {
+	var q get
+	return json.Unmarshal([]byte(op.Wire.Data), &q) == nil && q.Start != nil
 }
