@@ -40,10 +40,16 @@ func health() Definition {
 		Doc: "polls the health endpoints; all nodes end ready, and in exploration only a fault's node reports it",
 	}, none{}, func(_ none, c *call) (Load, error) {
 		const mark, polled = "all nodes are healthy", 2 * time.Second
-		l := Load{Clients: clients(&sampler.Health{Hz: pollHz})}
+		w := &sampler.Health{Hz: pollHz}
+		l := Load{Clients: clients(w)}
 		if !c.Context.Brief {
-			l.Before = []engine.Step{engine.WaitHealthy(), engine.Mark(mark), engine.Hold("the nodes are polled", polled),
-				engine.Mark(mark + " end")}
+			poll := engine.Do("poll the nodes", func(ctx context.Context, r *engine.Run) error {
+				ctx, cancel := context.WithTimeout(ctx, polled)
+				defer cancel()
+				return w.Run(ctx, r.Env)
+			})
+			// While other clients create or scale streams, a node is rightly not ready now and then.
+			l.After = []engine.Step{engine.WaitHealthy(), engine.Mark(mark), poll, engine.Mark(mark + " end")}
 			l.claims = func(r *engine.Run) []reports.Claim {
 				return []reports.Claim{engine.Claim("ends-ready", "After the faults every node reports that it is ready.",
 					check.HealthCheck{Probe: "ready", Nodes: members(r), Window: engine.Window(mark, mark+" end"),

@@ -79,7 +79,7 @@ func (w *Health) Run(ctx context.Context, e *workload.Env) error {
 		}
 	})
 	// a seed file is refused if there are users already
-	if s := e.Cluster.Spec(); s.Build.Kind.Server().HasControlAPI() && s.SeedFile == nil {
+	if s := e.Cluster.Spec(); s.Build.Kind.Server().HasControlAPI() && s.SeedFile == nil && w.user.Load() == nil {
 		wg.Go(func() { w.addUser(ctx, e) })
 	}
 	followMembers(ctx, e.Cluster, func(ctx context.Context, n cluster.Node) {
