@@ -41,6 +41,9 @@
     partition-one-way: *alone
     quorum-loss: [no-false-ready] # for the same reason it is ready before its streams have leaders
     dataplane-pause: [converged] # /healthz of the thawed node misses an ephemeral consumer
+    # The consumer's leader forwards the removal of a job, and the cut loses that. Done jobs stay for two minutes.
+    partition-bridge: [converged]
   unjudged:
     <<: *unjudged
     dataplane-pause: ["pause-leader-*", faults-in-force, all-steps-ran]
+    partition-bridge: [all-steps-ran]
