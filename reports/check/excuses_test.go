@@ -148,6 +148,8 @@ func TestBucketWithATTL(t *testing.T) {
 	}
 	runTable(t, []tableCase{
 		{"expired", durable, bucketStory(maxAge5s).end(), pass},
+		{"too few keys were written", check.Trimmed{Stream: "S", Check: check.Of(check.KVDurable{Target: "b", MinKeys: 3})},
+			bucketStory(maxAge5s).end(), open(check.CodeTooFewKeys)},
 		{"too young", durable, bucketStory(maxAge1h, 8, 10).end(), fail(check.CodeAckedMissing)},
 		{"some have expired", durable, bucketStory(`"max_age":92500000000,`, 9, 10).end(), pass},
 		{"one more is gone", durable, bucketStory(`"max_age":92500000000,`, 10).end(), fail(check.CodeAckedMissing)},

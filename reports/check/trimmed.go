@@ -29,10 +29,24 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		return judgement{}, err
 	}
 	j, err := inner.judge(view)
-	if few := (*insufficient)(nil); view != h && errors.As(j.doubt, &few) && few.short > 0 {
-		j.doubt = nil // the removals have taken the evidence
+	if err != nil || view == h || shortage(j.doubt) == "" {
+		return j, err
+	}
+	// Removals explain a lack of evidence only if the writers had given enough.
+	whole, err := inner.judge(h)
+	j.doubt = nil
+	if slices.Contains([]string{CodeTooFewAcked, CodeTooFewKeys, CodeTooFewOps}, shortage(whole.doubt)) {
+		j.doubt = whole.doubt
 	}
 	return j, err
+}
+
+// shortage returns the code of an error of [tooFew], and "" for any other.
+func shortage(doubt error) string {
+	if few, ok := errors.AsType[*insufficient](doubt); ok && few.short > 0 {
+		return few.code
+	}
+	return ""
 }
 
 // corruptions are applied to the history that the inner checker gets, see [RunSelfTests].
