@@ -181,6 +181,15 @@ func excuseExamples() []example {
 			s.fill("a")
 			s.finds(1, "")
 		}),
+		{"a copy that allows roll-ups, and gets none", copySkipped, func(s *script, broken bool) {
+			s.createWith("O", `"subjects":["O.>"]`)
+			s.createWith("C", `"mirror":{"name":"O"},"allow_rollup_hdrs":true`)
+			for i, data := range []string{"a", "b", "c"} {
+				s.acked("O.a", i+1, withHeaders(data, headerID+": "+data))
+			}
+			s.beginAudit()
+			s.inventory("C", 1, 3, either(broken, nil, []int{2})...)
+		}},
 		{"a message id, and an origin that allows roll-ups", copySkipped, func(s *script, broken bool) {
 			s.createWith("O", `"subjects":["O.>"],"allow_rollup_hdrs":true`)
 			s.createWith("C", `"mirror":{"name":"O"},"discard":"new"`)

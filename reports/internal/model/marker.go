@@ -5,8 +5,9 @@ import "slices"
 // exposedToRollUps returns from when on a roll-up that the server made may remove each entry. A delete marker
 // needs the removal of another message of its subject, which may be decided while the entry arrives.
 func (s *stream) exposedToRollUps() map[*entry]int64 {
-	if s.inherits || s.configs.ever(always, func(c *streamConfig) bool { return c.Copies() || c.AllowSchedule }) {
-		return nil
+	schedules := func(c *call) bool { return c.effect != no && c.Wire.Get(scheduleHeader) != "" }
+	if s.inherits || len(s.links()) > 0 || slices.ContainsFunc(s.all(), schedules) {
+		return nil // it has messages whose subjects no request shows
 	}
 	exposed, emptied := map[*entry]int64{}, map[string]int64{}
 	for _, c := range s.unplaced {

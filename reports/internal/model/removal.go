@@ -163,7 +163,9 @@ func (s *stream) rollUp() {
 		return
 	}
 	// Copies and delete markers can be roll-ups that no client sent or saw.
-	makes := s.configs.ever(always, func(c *streamConfig) bool { return c.Copies() || c.MarkerTTL > 0 })
+	unrecorded := func(l *link) bool { return s.inherits || len(l.lives) == 0 }
+	makes := s.imports(headerRollup) || slices.ContainsFunc(s.links(), unrecorded) ||
+		s.configs.ever(always, func(c *streamConfig) bool { return c.MarkerTTL > 0 })
 	exposed := s.exposedToRollUps()
 	for i, next := range s.entries {
 		filter, rolls := semantics.RollUpFilter(next.Get(headerRollup), next.Subject)
