@@ -1,10 +1,8 @@
 package discover
 
 import (
-	"bytes"
 	"cmp"
 	"fmt"
-	"path/filepath"
 	"regexp"
 	"slices"
 	"strconv"
@@ -36,8 +34,6 @@ var (
 	// monitorImage matches what only watches, and toolImage what may also set NATS up.
 	monitorImage = regexp.MustCompile(`nats-?(surveyor|top|ui|webui|dashboard|board|exporter)|/nui\b|^(prom|grafana)/`)
 	toolImage    = regexp.MustCompile(`nats-?(box|cli|streaming)|curl`)
-	notInName    = regexp.MustCompile(`[^a-z0-9]+`)
-	mainPackage  = regexp.MustCompile(`(?m)^package main\b`)
 )
 
 func (s service) isTool() bool {
@@ -47,11 +43,17 @@ func (s service) isTool() bool {
 // applications lists the services that seem to be clients of NATS. A run sees which ones are.
 func (p *project) applications() []service {
 	return slices.DeleteFunc(slices.Clone(p.others), func(s service) bool {
-		return s.isTool() || s.spec.Build == nil && !slices.ContainsFunc(p.servers, func(server service) bool {
+		return s.isTool() || !p.isSurelyApplication(s) && !slices.ContainsFunc(p.servers, func(server service) bool {
 			_, waits := s.spec.DependsOn[server.name]
-			return waits || p.uses(s.name, server.name)
+			return waits
 		})
 	})
+}
+
+// isSurelyApplication reports whether a service has the project's own code, or the address of a server.
+func (p *project) isSurelyApplication(s service) bool {
+	return s.spec.Build != nil || slices.ContainsFunc(s.mounts, func(m mount) bool { return m.source == p.WorkingDir }) ||
+		slices.ContainsFunc(p.servers, func(server service) bool { return p.uses(s.name, server.name) })
 }
 
 func (d *Draft) addApplications(p *project) {
@@ -66,41 +68,24 @@ func (d *Draft) addApplications(p *project) {
 		return
 	case p.doc.path == standardInput:
 		return
+	}
+	var programs []source
+	if !slices.ContainsFunc(p.applications(), p.isSurelyApplication) {
+		programs = d.addPrograms(p.WorkingDir)
+	}
+	switch {
+	case len(programs) > 0:
+		all = programs
 	case len(all) > 0:
 		d.note(Found, "the application: %s", some(names))
 	default:
-		all = d.addPrograms(p.WorkingDir)
-	}
-	if len(all) == 0 {
+		d.noteClients(p.WorkingDir)
 		return
 	}
 	if len(p.others) > 0 || slices.ContainsFunc(all, func(s source) bool { return !s.readsURL }) {
 		d.application.Compose = d.composeKeys(p)
 	}
 	d.application.drafts = d.draftDrive(all) + draftVerify(p.others)
-}
-
-// addPrograms takes the Go programs beside a project that has no application.
-func (d *Draft) addPrograms(dir string) (all []source) {
-	var mains []string
-	for file, text := range sourceFiles(dir) {
-		if mainPackage.Match(text) && bytes.Contains(text, []byte(`"github.com/nats-io/nats.go`)) {
-			mains = append(mains, filepath.Dir(file))
-		}
-	}
-	for i, main := range slices.Compact(mains) {
-		name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(filepath.Base(main)), "-"), "-")
-		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) {
-			name = fmt.Sprint("app", i+1)
-		}
-		d.application.Apps = append(d.application.Apps, app{name, d.rel(main)})
-		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
-		all = append(all, readSource("localhost", main))
-	}
-	if len(all) > 1 {
-		d.note(ToDo, "remove from 'apps' what is no part of the application; each one that stays must read NATS_URL")
-	}
-	return all
 }
 
 func (d *Draft) composeKeys(p *project) *composeKeys {

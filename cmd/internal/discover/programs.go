@@ -1,0 +1,97 @@
+package discover
+
+import (
+	"fmt"
+	"go/parser"
+	"go/token"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"golang.org/x/mod/modfile"
+
+	"github.com/unibus/unibus/sut/spelling"
+)
+
+// This file finds the programs beside a project whose services have no application.
+
+const goClient = "github.com/nats-io/nats.go"
+
+var (
+	notInName = regexp.MustCompile(`[^a-z0-9]+`)
+	// importsClient matches source code in other languages.
+	importsClient = regexp.MustCompile(`(?m)^\s*(import|from|use|using) (nats|async_nats|io\.nats|NATS)\b|` +
+		`(from |require[ (])["'](nats["'/]|@nats-io/)`)
+)
+
+// addPrograms takes those in Go.
+func (d *Draft) addPrograms(dir string) (all []source) {
+	for i, main := range goClients(dir) {
+		name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(filepath.Base(main)), "-"), "-")
+		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) {
+			name = fmt.Sprint("app", i+1)
+		}
+		d.application.Apps = append(d.application.Apps, app{name, d.rel(main)})
+		d.note(Guessed, "the application %s: the Go package %s, on this machine", name, d.rel(main))
+		all = append(all, readSource("localhost", main))
+	}
+	if len(all) > 1 {
+		d.note(ToDo, "remove from 'apps' what is no part of the application")
+	}
+	return all
+}
+
+// noteClients names the others. Only the user knows their command lines.
+func (d *Draft) noteClients(dir string) {
+	var files []string
+	for file, text := range sourceFiles(dir) {
+		if importsClient.Match(text) {
+			files = append(files, d.rel(file))
+		}
+	}
+	if len(files) > 0 {
+		d.note(ToDo, "name the command that starts your application (%s) in 'app', and add 'compose: %s' for its "+
+			"database and ports", some(files), d.rel(dir))
+	}
+}
+
+// goClients lists the folders of main packages that import nats.go, also through other packages below root.
+func goClients(root string) (mains []string) {
+	importers := map[string][]string{} // folders, by import path
+	for file, text := range sourceFiles(root) {
+		parsed, err := parser.ParseFile(token.NewFileSet(), file, text, parser.ImportsOnly)
+		if filepath.Ext(file) != ".go" || err != nil {
+			continue
+		}
+		if parsed.Name.Name == "main" {
+			mains = append(mains, filepath.Dir(file))
+		}
+		for _, spec := range parsed.Imports {
+			imported := strings.Trim(spec.Path.Value, `"`)
+			if path.Dir(imported) == goClient {
+				imported = goClient
+			}
+			importers[imported] = append(importers[imported], filepath.Dir(file))
+		}
+	}
+	clients := map[string]bool{}
+	for queue := importers[goClient]; len(queue) > 0; queue = queue[1:] {
+		if !clients[queue[0]] {
+			clients[queue[0]] = true
+			queue = append(queue, importers[importPath(queue[0])]...)
+		}
+	}
+	return slices.DeleteFunc(slices.Compact(mains), func(dir string) bool { return !clients[dir] })
+}
+
+func importPath(dir string) string {
+	if text, err := spelling.ReadFile(filepath.Join(dir, "go.mod"), maxFileBytes); err == nil {
+		return modfile.ModulePath(text)
+	}
+	if filepath.Dir(dir) == dir {
+		return ""
+	}
+	return path.Join(importPath(filepath.Dir(dir)), filepath.Base(dir))
+}
