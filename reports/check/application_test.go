@@ -347,6 +347,10 @@ func TestApplicationReads(t *testing.T) {
 	}
 	judgeShops(t, check.AppReads, []appCase{
 		{"a consumer", "stays-silent", func(s *shopRun) { s.at(20).order(1) }},
+		{"a driver has published", "stays-silent", func(s *shopRun) {
+			x := s.at(20).order(1)
+			x.Kind, x.Instance, x.Conn = history.AppDriven, "", 0
+		}},
 		{"nothing was published", "", func(*shopRun) {}},
 		{"only just published", "", func(s *shopRun) { s.at(55).order(1) }},
 		{"without a fault", "?stopped-reading", func(s *shopRun) { s.at(6).order(1) }},

@@ -61,6 +61,23 @@ func TestApplicationEffects(t *testing.T) {
 	})
 }
 
+func TestFixGoesByWhereARequestWasLost(t *testing.T) {
+	for want, last := range map[string]history.Traffic{
+		"Accept a request":      {Kind: history.AppPublish},
+		"Read the stream":       {Kind: history.AppPublish, Stream: "S", Seq: 1},
+		"Acknowledge a message": {Kind: history.AppDeliver, Stream: "S", Seq: 1},
+	} {
+		h := shopHistory(func(s *shopRun) {
+			last.Values = s.ask(history.OK)
+			s.add(last)
+			rows(history.OK, 1)(s)
+		})
+		if fix := check.Judge(appClaim(check.AppEffects), &h).Fix; !strings.HasPrefix(fix, want) {
+			t.Errorf("%q, want %s", fix, want)
+		}
+	}
+}
+
 func TestAnswersToDriversCount(t *testing.T) {
 	loses := func(answer history.Outcome) func(*shopRun) {
 		return func(s *shopRun) {

@@ -51,6 +51,8 @@ const (
 	AppEffect   TrafficKind = "effect"   // it printed the one of Values, Count times
 	AppVerified TrafficKind = "verified" // it has ended: Outcome, and Text unless that is OK
 
+	AppDriven TrafficKind = "driven" // a driver has published on Subject; Stream and Seq if it is stored
+
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
 )

@@ -32,8 +32,8 @@ func (r *Run) Works(instances []string) (rep Report) {
 			"Give it work with 'drive', or name it in 'checks.unjudged'."
 	}
 	if len(instances) == 0 {
-		rep.Doubt = "No application has connected to NATS. Look at the logs in the report's folder, and at " +
-			"'compose.profiles'."
+		rep.Doubt = "No application was tested: none has connected to NATS. The lines 'Not examined', or the logs in " +
+			"the report's folder, say why."
 	}
 	if !r.full {
 		r.unfinished(&rep, own)

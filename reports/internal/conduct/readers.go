@@ -99,9 +99,9 @@ func (r *Run) readerOf(x *traffic) (id readerID, filters []string) {
 // follows is false for one that read what was there, and was done, such as a listing of keys.
 func (rd *reader) follows() bool { return rd.last.Stream == "" || rd.lasted || rd.renewals >= several }
 
-// writes lists what applications and test clients have published, in the order of time.
+// writes lists what applications, drivers and test clients have published, in the order of time.
 func (r *Run) writes() []*traffic {
-	all := slices.Clone(r.of(history.AppPublish))
+	all := slices.Clone(r.of(history.AppPublish, history.AppDriven))
 	for i := range r.history.Ops {
 		switch op := &r.history.Ops[i]; {
 		case op.Outcome != history.OK:

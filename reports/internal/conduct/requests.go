@@ -202,8 +202,7 @@ func (r *Run) Verified(command, driver string, expect Expect) (rep Report) {
 }
 
 func (r *Run) account(rep *Report, printed map[string]uint64, driver string, expect Expect) {
-	missing := rep.proof("effect-missing", "Accepted requests without their effect",
-		"Accept a request only after the stream has acknowledged it. Acknowledge a message only after its work is committed.")
+	missing := rep.proof("effect-missing", "Accepted requests without their effect", "")
 	twice := rep.proof("effect-repeated", "Requests whose effect happened twice",
 		"Make the write idempotent, for example with a unique key and ON CONFLICT DO NOTHING.")
 	all, carriers, refused := r.requests(), r.carriers(), 0
@@ -211,7 +210,11 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 		if len(f.Evidence) < maxEvidence {
 			what += " " + r.story(op, carriers[op.Value])
 		}
-		f.add(op.Invoke, "%s %s", op.Value, what)
+		at := op.Invoke
+		for _, x := range carriers[op.Value] {
+			at = max(at, x.At)
+		}
+		f.add(at, "%s %s", op.Value, what)
 	}
 	rep.Examined = 0
 	for value, q := range all.byValue.all {
@@ -227,9 +230,30 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 		}
 		rep.Examined++
 		if printed[value] == 0 {
+			missing.Fix = cmp.Or(missing.Fix, fixForMissing(carriers, value))
 			tell(missing, q.accepted, "is not there.")
 		}
 	}
 	rep.Summary = fmt.Sprintf("Each of %d accepted requests is there %s. %d others were not accepted.", rep.Examined,
 		strings.ReplaceAll(string(expect), "-", " "), refused)
+}
+
+// fixForMissing goes by the last message that had the value.
+func fixForMissing(carriers map[string][]*traffic, value string) string {
+	const (
+		accept  = "Accept a request only after the stream has acknowledged it."
+		consume = "Read the stream with a durable consumer: the server deletes an ephemeral one whose client is away."
+		ack     = "Acknowledge a message only after its work is committed."
+	)
+	switch xs := carriers[value]; {
+	case len(carriers) == 0: // the messages do not show their values
+		return accept + " " + ack
+	case len(xs) == 0:
+		return accept + " " + consume
+	case xs[len(xs)-1].Kind == history.AppDeliver:
+		return ack
+	case xs[len(xs)-1].Seq > 0:
+		return consume
+	}
+	return accept
 }

@@ -21,8 +21,12 @@ import (
 	"github.com/unibus/unibus/scenarios/workload/pace"
 )
 
-// timeout bounds a request. None is repeated, so an effect that is there twice is the application's.
-const timeout = 10 * time.Second
+// Bounds of a request. None is repeated, so an effect that is there twice is the application's.
+const (
+	natsTimeout = 10 * time.Second
+	// otherTimeout outlasts those of most applications, after which one may accept a request that it has lost.
+	otherTimeout = 35 * time.Second
+)
 
 // Driver makes the requests of one [Spec].
 type Driver struct {
@@ -42,13 +46,14 @@ type Driver struct {
 // Work makes requests until ctx ends, and waits for those in flight. It counts those that it left out,
 // because too many were in flight.
 func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err error) {
+	timeout := otherTimeout
 	if d.Publish+d.Request != "" {
 		c, err := e.Connect(ctx, d.Name, 0)
 		if err != nil {
 			return 0, err
 		}
 		defer c.Close()
-		d.js = c.JS
+		d.js, timeout = c.JS, natsTimeout
 	}
 	return pace.Open(ctx, pace.New(cmp.Or(d.Rate, defaultRate)), func(int) {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), timeout)
@@ -74,7 +79,7 @@ func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	case one.Run != "":
 		err = d.Exec(ctx, one.In, one.Run)
 	default:
-		err = d.overNATS(ctx, one)
+		err = d.overNATS(ctx, one, rec)
 	}
 	if err != nil {
 		op.Outcome, op.Err = history.Unknown, workload.Shorten(err.Error()) // it may have its effect all the same
@@ -136,12 +141,13 @@ func (d *Driver) overHTTP(ctx context.Context, s Spec) error {
 // errNoAck is the outcome of a message that was sent, and that NATS does not promise to deliver.
 var errNoAck = errors.New("no stream has its subject")
 
-func (d *Driver) overNATS(ctx context.Context, s Spec) error {
+func (d *Driver) overNATS(ctx context.Context, s Spec, rec *history.Recorder) error {
 	m := nats.NewMsg(s.Publish + s.Request)
 	m.Data = []byte(s.Body)
 	for name, value := range s.Headers {
 		m.Header.Set(name, value)
 	}
+	sent := history.Traffic{At: rec.Now(), Kind: history.AppDriven, Subject: m.Subject}
 	switch {
 	case s.Request != "":
 		answer, err := d.js.Conn().RequestMsgWithContext(ctx, m)
@@ -150,10 +156,18 @@ func (d *Driver) overNATS(ctx context.Context, s Spec) error {
 		}
 		return err
 	case d.isStored(ctx, m.Subject):
-		_, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
+		ack, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
+		if err == nil {
+			sent.Stream, sent.Seq, sent.Duplicate = ack.Stream, ack.Sequence, ack.Duplicate
+			rec.Traffic(sent)
+		}
 		return err
 	}
-	return cmp.Or(d.js.Conn().PublishMsg(m), errNoAck)
+	if err := d.js.Conn().PublishMsg(m); err != nil {
+		return err
+	}
+	rec.Traffic(sent)
+	return errNoAck
 }
 
 // isStored asks until a stream has the subject: the application may create one late.
