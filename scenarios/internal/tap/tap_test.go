@@ -152,6 +152,30 @@ func TestTLS(t *testing.T) {
 	}
 }
 
+func TestClientsKeepTheirAuthorityAndTheirUser(t *testing.T) {
+	tests, theirs := must(pki.NewAuthority("test")), must(pki.NewAuthority("theirs"))
+	config := must(tap.TLS(cluster.Trust{Client: cluster.Authority{Cert: tests.PEM(), Key: must(tests.KeyPEM())},
+		ClientRoots: tests.PEM()}, "127.0.0.1"))
+	issue := func(name string, usage pki.Usage) []tls.Certificate {
+		pair := must(theirs.Issue(pki.Request{Name: name, Usage: usage, Hosts: []string{"127.0.0.1"}}))
+		return []tls.Certificate{must(tls.X509KeyPair(pair.Cert, pair.Key))}
+	}
+	s := start(t, &server.Options{TLSConfig: config, TLSTimeout: bound.Seconds(), AuthTimeout: bound.Seconds(),
+		Users: []*server.User{{Username: "CN=orders", Password: "a"}, {Username: "CN=bills", Password: "b"}}},
+		tap.Options{Host: "127.0.0.1", TLS: config, Own: issue("nats", pki.Server), OwnRoots: theirs.Pool(),
+			Users: []tap.User{{User: "CN=orders", Password: "a"}, {User: "CN=bills", Password: "b"}}})
+	as := func(name string) nats.Option {
+		return nats.Secure(&tls.Config{RootCAs: theirs.Pool(), Certificates: issue(name, pki.Client)})
+	}
+	s.connect(s.url, as("bills"))
+	if got := must(s.server.Connz(&server.ConnzOptions{Username: true})).Conns[0].AuthorizedUser; got != "CN=bills" {
+		t.Errorf("it is logged in as %q", got)
+	}
+	if _, err := nats.Connect(s.url, as("stranger"), nats.Timeout(bound)); !errors.Is(err, nats.ErrAuthorization) {
+		t.Errorf("a certificate without a user: %v", err)
+	}
+}
+
 func TestFaultsAtPublishes(t *testing.T) {
 	for fault, next := range map[string]uint64{tap.DropPublish: 2, tap.DropPublishAck: 3} {
 		s, js, _ := withOrders(t)
