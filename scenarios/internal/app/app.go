@@ -72,7 +72,10 @@ func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
 		return errors.New("only 'chaos run' can start a Compose project")
 	}
 	g.env, g.up, g.drivers = e, make(chan struct{}), newDrivers()
-	opts := tap.Options{Recorder: e.Recorder, Host: g.host.harnessIP(), Rules: g.Follows, Values: g.drivers.values.In}
+	opts := tap.Options{Recorder: e.Recorder, Host: g.host.harnessIP(), Rules: g.Follows}
+	if len(g.Drive) > 0 {
+		opts.Values = g.drivers.values.In
+	}
 	if err := g.secure(&opts, e.Cluster); err != nil {
 		return err
 	}

@@ -20,14 +20,18 @@ var ErrNotSimulated = errors.New("the simulation cannot run your application")
 // OwnEnvironment is a note for the user of a simulated application.
 const OwnEnvironment = "a simulated application inherits only the variables that 'env' names, as in LEVEL: ${LEVEL}"
 
+// ProjectNotSimulated is a note on a run of the cluster alone.
+const ProjectNotSimulated = "the simulation starts no Compose project, so only the cluster is tested. " +
+	"Use --backend docker, and give the application work with 'drive'"
+
 const useProcesses = "run it as a child process: chaos run --backend process (or docker)"
 
 // CanSimulate returns an error unless all applications are Go packages. [Config.Build] looks at their
 // imports.
 func (c Config) CanSimulate() error {
 	if c.Compose != nil || len(c.Verify) > 0 || slices.ContainsFunc(c.Drive, drive.Spec.NeedsHost) {
-		return fmt.Errorf("%w with Compose, HTTP requests or commands: use chaos run --backend docker (or process)",
-			ErrNotSimulated)
+		return fmt.Errorf("%w with Compose, HTTP requests or commands: use chaos run --backend docker (or process), "+
+			"or name only its Go packages, as in 'apps: [{go: ./cmd/shop}]'", ErrNotSimulated)
 	}
 	if slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Go == "" }) {
 		return fmt.Errorf("%w from a command line: name its Go package, as in 'go: ./cmd/shop', or %s",

@@ -47,23 +47,23 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 	return append(cs, c.reportedClaims(r, window)...)
 }
 
-// workClaims has one for each application that used NATS under the faults. If none did, they cannot hold.
+// workClaims has one for each application that used NATS under the faults, or that waited for messages
+// before them. If there is none, the claim cannot hold.
 func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Claim) {
 	var since int64
 	if all := history.Faults(h); len(all) > 0 {
 		since = all[0].Decided
 	}
 	last := map[string]int64{} // that each instance did with a connection
+	waited := map[string]bool{}
 	for _, x := range h.Traffic {
+		pulls := x.Kind == history.AppRequest && x.Consumer != ""
+		waited[x.Instance] = waited[x.Instance] || pulls || x.Kind == history.AppSubscribe || x.Kind == history.AppAck
 		if x.Conn > 0 && x.Kind != history.AppDial {
 			last[x.Instance] = max(last[x.Instance], x.At)
 		} else if x.Kind == history.AppFull {
 			since = 0
 		}
-	}
-	claim := func(who string, instances []string) {
-		cs = append(cs, engine.Claim("app-works", who+" has work under the faults, and gets it done.", check.Application{
-			Aspect: check.AppWorks, Of: strings.Join(instances, " "), PatienceSeconds: Patience.Seconds()}))
 	}
 	excused := false
 	for _, s := range c.Specs {
@@ -72,15 +72,23 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 			excused = excused || s.Service == ""
 			r.NotExamined("Whether " + s.Name + " has work: 'checks.unjudged' names it.")
 		case s.Service == "" && len(last) == 0, slices.ContainsFunc(s.Names(), func(name string) bool {
-			return last[name] > since || last[name] > 0 && s.Service == ""
+			return last[name] > since || waited[name] || last[name] > 0 && s.Service == ""
 		}):
-			claim("The application "+s.Name, s.Names())
+			cs = append(cs, WorkClaim("The application "+s.Name, s.Names()...))
+		case last[s.Names()[0]] > 0:
+			r.NotExamined(s.Name + " under faults: it used NATS only before them, as a job that sets things up does.")
 		}
 	}
 	if len(cs) == 0 && !excused {
-		claim("Some application", nil)
+		cs = append(cs, WorkClaim("Some application"))
 	}
 	return cs
+}
+
+// WorkClaim is inconclusive without instances.
+func WorkClaim(who string, instances ...string) reports.Claim {
+	return engine.Claim("app-works", who+" has work under the faults, and gets it done.", check.Application{
+		Aspect: check.AppWorks, Of: strings.Join(instances, " "), PatienceSeconds: Patience.Seconds()})
 }
 
 func (c Config) traffic(servers int) Traffic {

@@ -34,12 +34,17 @@ type Arrival struct {
 	net.Conn
 	Service, Port string
 	From          string // an instance; "" if it is none
+
+	unrecorded bool // it is from a command of 'drive' or 'verify'
 }
 
 // Project makes copies of a user's project.
 type Project interface {
 	// Create makes the containers, and starts none of the user's. accept is called concurrently.
 	Create(ctx context.Context, accept func(Arrival)) (Stack, error)
+	// Dialer returns the process that has opened a connection over loopback, and then its ancestors. It
+	// returns nil if the system does not tell.
+	Dialer(ctx context.Context, accepted net.Conn) (pids []int)
 }
 
 // Stack is one such copy. Its containers have the names of their instances.

@@ -125,7 +125,7 @@ func (c Config) Check(top cluster.Topology) error {
 			taken[name] = true
 		}
 	}
-	return c.checkWork(taken)
+	return cmp.Or(c.checkWork(taken), c.checkPorts())
 }
 
 func (c Config) checkWork(taken map[string]bool) error {

@@ -2,6 +2,7 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -114,7 +115,7 @@ func (g *Guest) request(ctx context.Context, service, line string) error {
 	var stderr captured
 	code, err := g.execute(ctx, service, line, io.Discard, &stderr)
 	if err == nil && code != 0 {
-		return fmt.Errorf("exit status %d: %s", code, stderr.lastLine())
+		return fmt.Errorf("exit status %d: %s", code, cmp.Or(stderr.lastLine(), "no output"))
 	}
 	return err
 }

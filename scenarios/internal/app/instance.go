@@ -168,17 +168,26 @@ func (in *instance) live(ctx context.Context, c command) (how string, failed boo
 	return how, failed, nil
 }
 
-// answersForExit reports whether an exit with an error fails the application. A service may crash until its
-// database is up, and a driver whenever its requests fail.
+// answersForExit reports whether an exit with an error fails the application. A driver may crash whenever its
+// requests fail.
 func (in *instance) answersForExit(how string) bool {
 	switch {
-	case in.line != nil && (in.spec.Service == "" || in.guest.started.Load() && in.line.Activity().Logins > 0):
+	case in.line != nil && in.hadItsChance():
 		return true
 	case !in.excused:
 		in.excused = true
 		notExamined(in.out.rec, fmt.Sprintf("Why %s ended with an error, not as a client under faults: %s.", in.name, how))
 	}
 	return false
+}
+
+// hadItsChance is false while the instance may crash for lack of its database, or of a certificate that it trusts.
+func (in *instance) hadItsChance() bool {
+	did := in.line.Activity()
+	if in.guest.Compose != nil {
+		return in.guest.started.Load() && did.Logins > 0
+	}
+	return did.Logins > 0 || !did.Distrusts
 }
 
 // about names the instance before a text, if there are several.

@@ -97,6 +97,8 @@ func (g *Guest) awaitConnection(ctx context.Context, limit time.Duration) error 
 	case absent[0].watch.last.Distrusts:
 		return g.untested("%s does not trust the test's certificate. Name the server's own in 'cluster.certificates'; "+
 			"the simulation cannot show it", absent[0].name)
+	case absent[0].spec.Service != "" && g.crashed() != "":
+		return g.untested("%s did not connect%s", absent[0].name, g.crashed())
 	case absent[0].spec.Service != "":
 		return g.untested("a service did not connect: %s. If it needs no NATS, name it in 'checks.unjudged'", why)
 	}

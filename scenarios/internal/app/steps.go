@@ -24,12 +24,21 @@ func allowed(value string) (time.Duration, bool) {
 	return cmp.Or(d, defaultWait), value != Unchecked
 }
 
+func do(name string, f func(context.Context) error) []engine.Step {
+	return []engine.Step{engine.Do(name, func(ctx context.Context, _ *engine.Run) error { return f(ctx) })}
+}
+
+// Verification follows all [Guest.Steps]. It stops the drivers, so no gap may be measured across it.
+func (g *Guest) Verification() []engine.Step {
+	if len(g.Drive)+len(g.Verify) == 0 {
+		return nil
+	}
+	return do("stop the drivers, and look at the effects", g.verify)
+}
+
 // Steps returns those before the first fault, those for when the cluster has converged after the last
 // one, and those before the clients stop. [Patience] must pass between the last two.
 func (g *Guest) Steps() (before, watching, after []engine.Step) {
-	do := func(name string, f func(context.Context) error) []engine.Step {
-		return []engine.Step{engine.Do(name, func(ctx context.Context, _ *engine.Run) error { return f(ctx) })}
-	}
 	if limit, ok := allowed(g.Checks.Recovery); ok {
 		watching = do("watch the application", g.watchRecovery)
 		after = do(fmt.Sprintf("wait up to %v until the application works again", limit),
@@ -39,9 +48,6 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 	name := fmt.Sprintf("wait up to %v until the application is connected", limit)
 	if !ok {
 		name = "look at the application"
-	}
-	if len(g.Drive)+len(g.Verify) > 0 {
-		after = append(after, do("stop the drivers, and look at the effects", g.verify)...)
 	}
 	if g.Compose != nil {
 		before = do("start the Compose project", g.startProject)

@@ -62,7 +62,10 @@ func (g *Guest) Strike(ctx context.Context, s engine.StepSpec) error {
 		return err
 	}
 	all := s.Target.App == "" || s.Target.App == string(faults.RoleAll)
-	victims := g.some(func(in *instance) bool { return slices.Contains(names, in.name) && (!all || in.isClient()) })
+	victims := g.some(func(in *instance) bool {
+		spared := s.Verb == tap.KillAfterAck && g.Compose != nil && in.spec.Service == "" && in.spec.Restart == "never"
+		return slices.Contains(names, in.name) && (!all || in.isClient() && !spared)
+	})
 	if d, _ := faults.Lookup(s.Verb); d.Has(faults.Instant) {
 		g.aim(ctx, s, victims)
 		return ctx.Err()

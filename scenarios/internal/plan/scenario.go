@@ -164,11 +164,12 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 		return []engine.Step{engine.Do("check the plan", func(context.Context, *engine.Run) error { return err })}
 	}
 	clients := p.promises().Clients(loads.Clients())
-	var before, watch, after []engine.Step
+	var before, watch, after, verify []engine.Step
 	if p.App != nil {
 		guest := p.App.Guest()
 		clients = slices.Insert(clients, 0, workload.Workload(guest))
 		before, watch, after = guest.Steps()
+		verify = guest.Verification()
 	}
 	var early []engine.Step
 	if p.FaultsFirst {
@@ -184,7 +185,7 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 		[]engine.Step{engine.StartAll()}, early, []engine.Step{engine.Converge("first start"), engine.StartLoad(clients...)},
 		loads.Begin(), []engine.Step{steady(traffic.OpsBefore, loads)}, before,
 		[]engine.Step{engine.Mark(firstMark)}, own, watch, []engine.Step{rest}, after, []engine.Step{engine.Mark(lastMark)},
-		loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
+		verify, loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
 }
 
 // steady waits for n more operations. The steps go on without them: claims say whether the clients

@@ -33,6 +33,7 @@ func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Ste
 	type steps = []engine.Step
 	clients, served, after := load.steps()
 	connected, watch, recovered := guest.Steps()
+	recovered = append(recovered, guest.Verification()...)
 	record := recordFaults()
 	return slices.Concat(
 		steps{engine.StartAll(), engine.Supervise(), engine.Converge("first start"), idle(),

@@ -1,0 +1,72 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"net"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+)
+
+func TestVariableOfAnUnpublishedPortIsRefused(t *testing.T) {
+	project := &Compose{Project: struct{ Project }{}, Published: []Port{{"my-db", "5432", "15432"}}}
+	for variable, refused := range map[string]bool{"${PORT_MY_DB_5432}": false, "${PORT_HTTP}": false,
+		"${PORT_MY_DB_15432}": true} {
+		err := Config{Compose: project, Verify: []Verify{{Run: "psql -p " + variable}}}.checkPorts()
+		if (err != nil) != refused {
+			t.Errorf("%s: %v", variable, err)
+		}
+	}
+}
+
+// A service that ends before the faults is a job, unless it has waited for messages.
+func TestWorkerThatEndsEarlyIsNoJob(t *testing.T) {
+	for name, c := range map[string]struct {
+		did history.Traffic
+		job bool
+	}{
+		"creates a stream": {history.Traffic{Kind: history.AppRequest}, true},
+		"seeds it":         {history.Traffic{Kind: history.AppPublish}, true},
+		"pulls":            {history.Traffic{Kind: history.AppRequest, Consumer: "c"}, false},
+		"subscribes":       {history.Traffic{Kind: history.AppSubscribe}, false},
+	} {
+		c.did.At, c.did.Instance, c.did.Conn = 1, "early", 1
+		h := &history.History{
+			Events:  []history.Event{history.Event{At: 2, Name: "f", Stage: history.StageDecided}.OfFault("kill", 0)},
+			Traffic: []*history.Traffic{&c.did, {At: 3, Kind: history.AppPublish, Instance: "api", Conn: 1}},
+		}
+		r := &engine.Run{Rec: history.Recorded(h)}
+		claims := Config{Specs: []Spec{{Name: "early", Service: "early"}, {Name: "api", Service: "api"}}}.workClaims(r, h)
+		named := strings.Contains(strings.Join(r.Unexamined(), " "), "early")
+		if named != c.job || named != (len(claims) == 1) {
+			t.Errorf("%s: %d claims; not examined: %q", name, len(claims), r.Unexamined())
+		}
+	}
+}
+
+// lateStack refuses the first connection.
+type lateStack struct {
+	Stack
+	listens bool
+}
+
+func (s *lateStack) Dial(context.Context, string) (net.Conn, error) {
+	if !s.listens {
+		s.listens = true
+		return nil, errors.New("connection refused")
+	}
+	return &net.TCPConn{}, nil
+}
+
+func TestProgramWaitsForItsDatabaseOnlyBeforeTheFaults(t *testing.T) {
+	for _, started := range []bool{false, true} {
+		g := &Guest{stack: &lateStack{}}
+		g.started.Store(started)
+		if _, err := g.dialService(t.Context(), Port{}); (err != nil) != started {
+			t.Errorf("the faults have begun: %t; %v", started, err)
+		}
+	}
+}
