@@ -50,6 +50,12 @@ faults: [{fault: power-failure, target: all}]
 	if err := search.explore(t.Context(), &out); err != nil || !strings.Contains(out.String(), "2 runs") {
 		t.Errorf("random faults: %v\n%s", err, &out)
 	}
+	out.Reset()
+	project := write("project.yaml", "cluster: {size: 1}\ncompose: .\n")
+	if err := runExperiment(t.Context(), project, options, &out, &mistakes); err == nil ||
+		!strings.Contains(out.String(), "1 inconclusive") || !strings.Contains(out.String(), "Not examined: Your app") {
+		t.Errorf("with a Compose project: %v\n%s", err, &out)
+	}
 	app := write("app.yaml", "app: {run: 'true'}\nfaults: [{fault: kill}]\n")
 	if err := runExperiment(t.Context(), app, options, &out, &mistakes); err == nil ||
 		!strings.Contains(mistakes.String(), "app.yaml:1: the simulation cannot run your application") {

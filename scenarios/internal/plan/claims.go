@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/load"
 )
 
@@ -24,6 +25,9 @@ func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	loads, _ := p.loads(r.Plan.Kind) // the steps report it
 	if p.App != nil {
 		cs = p.App.Claims(r, Window())
+	} else if p.LacksApp {
+		cs = append(cs, app.WorkClaim("The application"))
+		r.NotExamined("Your application: " + app.ProjectNotSimulated + ".")
 	}
 	if !p.Checks.AllowLoss {
 		r.TestEachObject(p.Checks.Unjudged...)

@@ -57,6 +57,8 @@ type Plan struct {
 	Withheld []string `json:"withheld,omitempty"`
 
 	App *app.Config `json:"app,omitempty"` // the user's own programs; nil for none
+	// LacksApp makes a run inconclusive at best: the user's file has an application that it cannot start.
+	LacksApp bool `json:"lacks_app,omitempty"`
 }
 
 // Random is steps that the seed draws. They follow the others.
