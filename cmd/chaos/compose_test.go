@@ -10,7 +10,7 @@ import (
 )
 
 // TestComposeProject finds a row that the example writes twice. A user's database runs meanwhile, with the
-// names and the bind mount that the project asks for. The copy has no default route.
+// names and the bind mount that the project asks for.
 func TestComposeProject(t *testing.T) {
 	if installed, _ := filepath.Glob("/usr/lib/postgresql/*/bin/initdb"); testing.Short() || installed == nil ||
 		docker.Available(t.Context()) != nil {
@@ -44,13 +44,11 @@ drive: {http: POST http://localhost:8080/orders, body: '{"id": "${ID}"}'}
 verify:
   - {in: db, run: psql -Atc 'select id from orders'}
   - {in: db, expect: exit-0, run: 'set -e; for f in /files/note /single; do test -s $f; echo test >$f; done'}
-  - {in: db, expect: exit-0, run: 'set -e; while read -r _ to _; do test $to != 00000000; done </proc/net/route'}
 aim: false
 faults: [{fault: deliver-twice, target: worker}]
 END`)
 	r := executeWithin(t, runBound, dir, binary(t), env, "run", "chaos.yaml", "--backend", "process")
-	for _, want := range []string{"effect-repeated", "is there 2 times", "fault: deliver-twice", "PASS app-effects-2",
-		"PASS app-effects-3"} {
+	for _, want := range []string{"effect-repeated", "is there 2 times", "fault: deliver-twice", "PASS app-effects-2"} {
 		if r.code != exitFail || !strings.Contains(strings.Join(strings.Fields(r.out), " "), want) {
 			t.Fatalf("exit %d, want %q:\n%s%s", r.code, want, r.out, r.err)
 		}

@@ -54,7 +54,7 @@ func TestCopySharesNoNameWithTheUsersStack(t *testing.T) {
 		t.Errorf("%v; copies: %v; networks: %v", err, copies, model.Networks)
 	}
 	for part, want := range map[string]int{": yours": 0, "published": 0, "- yours": 1, "pa$$word": 1, "type: bind": 2,
-		"read_only: true": 2} {
+		"read_only: true": 2, "inhibit_ipv4": 2} {
 		if got := strings.Count(string(file), part); got != want {
 			t.Errorf("%q is there %d times, want %d:\n%s", part, got, want, file)
 		}
