@@ -21,6 +21,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
 )
 
 const damagedMsgs = 600 // of 32 KiB: more than two blocks
@@ -244,9 +245,10 @@ func TestDamageOnAllNodes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
+	var snapshots [3]uint64
 	for i := range images {
 		c.stop(i)
-		c.confs[i].DataDir = images[i]
+		c.confs[i].DataDir, snapshots[i] = images[i], snapshotted(t, images[i], streams.AccountControl+"/CUT")
 		flip := filepath.Join(images[i], "jetstream", streams.AccountControl, "streams", "CUT", "msgs", "2.blk")
 		b, err := os.ReadFile(flip)
 		if err != nil {
@@ -268,8 +270,32 @@ func TestDamageOnAllNodes(t *testing.T) {
 		}
 		kept, err := filepath.Glob(filepath.Join(images[i], "damaged", "*", "jetstream", streams.AccountControl, "streams",
 			"CUT", "2.blk"))
-		if err != nil || len(kept) != 1 {
-			t.Errorf("n%d: the damaged block was not kept: %v", i+1, err)
+		// A node whose snapshot covers the hole takes it from another one, and then need keep nothing.
+		const inFirstBlock = 130
+		if err != nil || len(kept) != 1 && snapshots[i] <= inFirstBlock {
+			t.Errorf("n%d, with a snapshot at %d, kept the damaged block as %q: %v", i+1, snapshots[i], kept, err)
 		}
 	}
+}
+
+// snapshotted returns the last sequence of a stream in the snapshot of its Raft log, or 0.
+func snapshotted(t *testing.T, dataDir, target string) uint64 {
+	t.Helper()
+	logs, err := store.RaftGroups(dataDir)
+	i := slices.IndexFunc(logs, func(l store.Stream) bool { return l.Owner() == target })
+	if err != nil || i < 0 {
+		t.Fatalf("no Raft log belongs to %s: %v", target, err)
+	}
+	snap, err := logs[i].Snapshot()
+	if err != nil {
+		t.Fatal(err)
+	}
+	if snap.Name == "" {
+		return 0
+	}
+	state, err := server.DecodeStreamState(snap.State())
+	if err != nil {
+		t.Fatal(err)
+	}
+	return state.LastSeq
 }
