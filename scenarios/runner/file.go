@@ -100,8 +100,10 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	if err := cmp.Or(err, p.Check()); err != nil {
 		return nil, err
 	}
-	if alone, ok := withoutProject(p); ok && Simulated(o.Backend) {
-		p, notes = alone, append(notes, app.ProjectNotSimulated)
+	if Simulated(o.Backend) {
+		if alone, ok := withoutProject(p); ok {
+			p, notes = alone, append(notes, app.ProjectNotSimulated)
+		}
 	}
 	p, project, err := withServices(ctx, p)
 	if err != nil {

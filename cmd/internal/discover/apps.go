@@ -59,7 +59,8 @@ func (p *project) isSurelyApplication(s service) bool {
 func (d *Draft) addApplications(p *project) {
 	var all []source
 	var names []string
-	for _, s := range p.applications() {
+	services := p.applications()
+	for _, s := range services {
 		all, names = append(all, sourceOf(s)), append(names, s.name)
 	}
 	switch {
@@ -70,7 +71,7 @@ func (d *Draft) addApplications(p *project) {
 		return
 	}
 	var programs []source
-	if !slices.ContainsFunc(p.applications(), p.isSurelyApplication) {
+	if !slices.ContainsFunc(services, p.isSurelyApplication) {
 		programs = d.addPrograms(p.WorkingDir)
 	}
 	switch {

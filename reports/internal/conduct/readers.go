@@ -101,7 +101,7 @@ func (rd *reader) follows() bool { return rd.last.Stream == "" || rd.lasted || r
 
 // writes lists what applications, drivers and test clients have published, in the order of time.
 func (r *Run) writes() []*traffic {
-	all := slices.Clone(r.of(history.AppPublish, history.AppDriven))
+	all := r.of(history.AppPublish, history.AppDriven) // of several kinds, so a copy
 	for i := range r.history.Ops {
 		switch op := &r.history.Ops[i]; {
 		case op.Outcome != history.OK:

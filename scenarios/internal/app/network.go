@@ -64,7 +64,7 @@ func (g *Guest) dial(ctx context.Context, network, addr string) (net.Conn, error
 		}
 		for _, p := range g.Compose.Published {
 			if p.Published == port {
-				return g.stack.Dial(ctx, net.JoinHostPort(p.Service, p.Target))
+				return g.stack.Dial(ctx, p.address())
 			}
 		}
 	}

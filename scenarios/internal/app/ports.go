@@ -18,6 +18,9 @@ import (
 
 var portVariable = regexp.MustCompile(`\$\{PORT_\w+_\d+\}`)
 
+// address is where the port leads within the project's networks.
+func (p Port) address() string { return net.JoinHostPort(p.Service, p.Target) }
+
 func (p Port) variable() string {
 	return fmt.Sprintf("${PORT_%s_%s}", variableName(p.Service), p.Target)
 }
@@ -60,13 +63,17 @@ func (c Config) checkPorts() error {
 // publish opens the ports on loopback. If the programs take theirs from variables, the ports are the test's
 // own. Otherwise they must be free.
 func (g *Guest) publish(ctx context.Context) error {
-	text, open := g.onHost(), map[string]bool{}
+	text := g.onHost()
+	if text == "" {
+		return nil
+	}
+	byVariables, open := portVariable.MatchString(text), map[string]bool{}
 	for _, p := range g.Compose.Published {
 		port := p.Published
-		if portVariable.MatchString(text) {
+		if byVariables {
 			port = "0"
 		}
-		if text == "" || open[port] {
+		if open[port] {
 			continue
 		}
 		l, err := net.Listen("tcp", net.JoinHostPort(children{}.harnessIP(), port))
@@ -108,7 +115,7 @@ func (g *Guest) forward(ctx context.Context, conn net.Conn, p Port) {
 func (g *Guest) dialService(ctx context.Context, p Port) (conn net.Conn, err error) {
 	deadline := time.Now().Add(defaultWait)
 	await.Until(ctx, watchEvery, func() bool {
-		conn, err = g.stack.Dial(ctx, net.JoinHostPort(p.Service, p.Target))
+		conn, err = g.stack.Dial(ctx, p.address())
 		return err == nil || g.started.Load() || time.Now().After(deadline)
 	})
 	return conn, err
