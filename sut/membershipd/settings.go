@@ -212,7 +212,7 @@ func (m merger) limits() {
 		}
 	}
 	if o.MaxPayload > server.MAX_PAYLOAD_MAX_SIZE {
-		m.Warn("max_payload", "a route counts as lost if a large message blocks it for %s",
+		m.Warn("max_payload", "a route can count as lost if a large message blocks it for %s",
 			routeMaxPingsOut*routePingInterval)
 	}
 	if most := c.maxConnections(); o.MaxConn > most {

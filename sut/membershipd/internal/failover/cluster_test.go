@@ -52,12 +52,13 @@ const (
 	open linkState = iota
 	closed
 	stalled
+	slow // a third of a megabyte in a second
 )
 
 const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
 system_account: SYS`
 
-func newCluster(t *testing.T, size int) *cluster {
+func newCluster(t *testing.T, size int, changes ...func(*server.Options)) *cluster {
 	t.Parallel()
 	c := &cluster{t: t}
 	ports, err := loopback.ReserveAll(size + 1)
@@ -73,6 +74,9 @@ func newCluster(t *testing.T, size int) *cluster {
 			Advertise: ports[size].Addr, PoolSize: 1}
 		for j := range size {
 			o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: c.proxy(i, j, ports[j].Addr)})
+		}
+		for _, change := range changes {
+			change(o)
 		}
 		c.start(o)
 	}
@@ -124,6 +128,9 @@ func (c *cluster) proxy(from, to int, target string) (address string) {
 			}
 			if is(closed) {
 				return
+			}
+			if is(slow) {
+				time.Sleep(time.Duration(n) * 3 * time.Microsecond)
 			}
 			_, _ = dst.Write(buf[:n]) // the other direction notices an error
 		}

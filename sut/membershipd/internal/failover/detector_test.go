@@ -129,3 +129,23 @@ func TestRestartedLeaderIsNotFollowed(t *testing.T) {
 		t.Error("the new process leads, and is not followed")
 	}
 }
+
+func TestRoutesThatStayOpen(t *testing.T) {
+	for _, c := range []struct {
+		name   string
+		before func(*script)
+		quiet  time.Duration // the route itself
+		want   bool
+	}{
+		{"behind a large message", func(*script) {}, 5 * time.Second, true},
+		{"this process was starved", func(s *script) { s.pass(3 * time.Second) }, 3 * time.Second, true},
+		{"the peer is silent", func(s *script) { s.pass(tickInterval) }, tickInterval, false},
+		{"one connection is dead", func(*script) {}, maxRouteSilence, false},
+	} {
+		s := newScript("1ms")
+		c.before(s)
+		if got := s.alive()(2, s.clock.Add(-c.quiet)); got != c.want {
+			t.Errorf("%s: stays open: %t", c.name, got)
+		}
+	}
+}

@@ -60,6 +60,10 @@ func Run(ctx context.Context, cfg Config) error {
 	if raft == nil || err != nil {
 		return err
 	}
+	routes, err := unexported.OpenRoutes(cfg.Server)
+	if err != nil {
+		return err
+	}
 	d := &detector{routes: func() []*server.RouteInfo { return streams.Routes(cfg.Server) }, now: time.Now,
 		changed: cfg.Wake.Send, log: cfg.Log, links: map[string]*link{}}
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{}}
@@ -79,6 +83,7 @@ func Run(ctx context.Context, cfg Config) error {
 			silent := d.tick()
 			ticks.Send()
 			cfg.Beat(silent) // a passive node beats only once a second, unless it is asked
+			routes.ForgetPings(d.alive())
 		}
 	})
 	return e.run(ctx, ticks)

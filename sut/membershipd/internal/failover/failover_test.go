@@ -135,3 +135,21 @@ func TestLoneNodeReportsItsLostQuorum(t *testing.T) {
 		reported[m.Subject] = true
 	}
 }
+
+func TestBacklogClosesNoRoute(t *testing.T) {
+	const messages, size = 60, 32 << 10 // six seconds on a slow link; nats-server waits three for a pong
+	c := newCluster(t, 2, func(o *server.Options) { o.Cluster.PingInterval, o.Cluster.MaxPingsOut = time.Second, 2 })
+	sub, err := c.connect(1, "BUS").SubscribeSync("burst")
+	c.check(err)
+	c.populate()
+	c.set(slow, 0, 1)
+	nc := c.connect(0, "BUS")
+	for range messages {
+		c.check(nc.Publish("burst", make([]byte, size)))
+	}
+	for i := range messages {
+		if _, err := sub.NextMsg(time.Minute); err != nil {
+			t.Fatalf("%d of %d messages came: %v", i, messages, err)
+		}
+	}
+}
