@@ -157,6 +157,9 @@ func (s *sweeper) images(ctx context.Context) error {
 		return fmt.Errorf("list images: %w", err)
 	}
 	for _, i := range r.Items {
+		for _, tag := range i.RepoTags[min(1, len(i.RepoTags)):] { // Docker removes no image that has two names
+			_, _ = s.cli.ImageRemove(ctx, tag, client.ImageRemoveOptions{}) // or else the image stays
+		}
 		if _, err := s.cli.ImageRemove(ctx, i.ID, client.ImageRemoveOptions{}); err == nil {
 			s.rep.Images++
 		}
