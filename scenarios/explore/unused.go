@@ -20,7 +20,7 @@ func (t Target) Check() error {
 	if err != nil {
 		return err
 	}
-	if err := t.planOf(x).CheckSimulatedRates(); err != nil || x.Plan().App == nil {
+	if err := t.planOf(x).CheckSimulatedRates(); err != nil || x.Plan().App == nil || x.Compose != nil {
 		return x.Locate(err)
 	}
 	if err := x.Plan().App.CanSimulate(); err != nil {
@@ -48,6 +48,8 @@ var instead = map[string]string{
 	"checks.unjudged":             "exploration plants no losses",
 	"checks.failed_publishes":     "publishes may fail while faults hit a majority",
 	"checks.recovery":             "the cluster has a minute to converge",
+
+	"compose": "only the cluster is explored, without any application or driver; name Go packages in 'apps' instead",
 }
 
 // notesOn names all of an experiment that an exploration leaves out or changes.

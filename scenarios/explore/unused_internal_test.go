@@ -26,3 +26,17 @@ func TestBucketsAndStatedRatesAreUsed(t *testing.T) {
 		t.Errorf("the rate gives %v", err)
 	}
 }
+
+func TestClusterOfAComposeProjectIsExplored(t *testing.T) {
+	target := Target{Experiment: filepath.Join(t.TempDir(), "chaos.yaml")}
+	if err := os.WriteFile(target.Experiment, []byte("compose: ."), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	x := must(experiment.Read(target.Experiment))(t)
+	if err := target.Check(); err != nil || target.planOf(x).App != nil {
+		t.Errorf("want a plan without the application: %v", err)
+	}
+	if notes := strings.Join(notesOn(*x), "\n"); !strings.Contains(notes, "'compose' is not used") {
+		t.Errorf("the notes are %q", notes)
+	}
+}
