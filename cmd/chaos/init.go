@@ -92,6 +92,9 @@ func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
 	if err = f.readSources(cmd, d); err == nil {
 		report, err = d.Write()
 	}
+	if err == nil && cmd.Context().Err() != nil { // the draft was not checked to its end
+		err = cmp.Or(os.Remove(path), cmd.Context().Err())
+	}
 	switch {
 	case err != nil:
 		d.Discard()
