@@ -141,6 +141,10 @@ func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	if err := s.buildHelpers(ctx, opts, s.list[0].PowerFS && !s.backend().Simulated); err != nil {
 		return err
 	}
-	s.note("seed %d, %d nodes of %s, proofs in %s", s.cfg.Seed, len(s.list[0].Layout().Members()), b, s.opts.Out)
+	nodes := "1 node"
+	if n := len(s.list[0].Layout().Members()); n > 1 {
+		nodes = fmt.Sprint(n, " nodes")
+	}
+	s.note("seed %d, %s of %s, proofs in %s", s.cfg.Seed, nodes, b, s.opts.Out)
 	return s.describe(ctx)
 }
