@@ -114,6 +114,7 @@ func TestApplicationWorks(t *testing.T) {
 			order := s.plain("orders", 1, "")
 			s.say(history.SaidAck, s.deliver(order, 1))
 			s.say(history.SaidAck, s.deliver(order, 2))
+			s.add(history.Traffic{Kind: history.AppVerified, Subject: "it prints no value", Outcome: history.OK})
 		}},
 	})
 }

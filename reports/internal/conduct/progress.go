@@ -103,7 +103,7 @@ func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
 	}
 	for c, works := range byConsumer(r.work).all {
 		gone := deleted[c].Merged()
-		seen := len(r.of(history.AppVerified)) > 0 || nearlyAll(causing(*works, r.of(history.AppPublish)), len(*works))
+		seen := len(r.of(history.AppEffect)) > 0 || nearlyAll(causing(*works, r.of(history.AppPublish)), len(*works))
 		for _, w := range *works {
 			switch {
 			case w.prev == nil || !w.prev.said(history.SaidAck) || !own(w.traffic):

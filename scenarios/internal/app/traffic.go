@@ -87,7 +87,7 @@ func (t Traffic) Claims(h *history.History) (claims []reports.Claim, unexamined 
 		}
 	}
 	acks := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppAck })
-	verified := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppVerified })
+	verified := slices.ContainsFunc(h.Traffic, func(x *history.Traffic) bool { return x.Kind == history.AppEffect })
 	if acks && len(t.Follows) == 0 && !verified {
 		unexamined = append(unexamined, "Whether the work of acknowledged messages was done: no rule in 'follows' says "+
 			"what a message leads to.")
