@@ -51,7 +51,7 @@ const (
 	AppEffect   TrafficKind = "effect"   // it printed the one of Values, Count times
 	AppVerified TrafficKind = "verified" // it has ended: Outcome, and Text unless that is OK
 
-	AppDriven TrafficKind = "driven" // a driver has published on Subject; Stream and Seq if it is stored
+	AppDriven TrafficKind = "driven" // as AppPublish, but of a driver; none has failed
 
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages
@@ -143,6 +143,11 @@ type Traffic struct {
 // AppValue names a message of the application by the place where it was first stored, and by its digest.
 func AppValue(stream string, seq, digest uint64) string {
 	return fmt.Sprintf("%s#%d %08x", stream, seq, uint32(digest))
+}
+
+// IsAcknowledged reports whether a stream has acknowledged a publish of the application or of a driver.
+func (t *Traffic) IsAcknowledged() bool {
+	return t.Seq > 0 && (t.Kind == AppPublish || t.Kind == AppDriven && t.Outcome == OK)
 }
 
 // IsWork reports whether a message reached the application, or one of its own arrived. Pulls, status

@@ -44,7 +44,7 @@ func (s *Stream) findAppWrites() {
 		}
 	}
 	acked := without(s.History.Traffic, func(x *history.Traffic) bool {
-		return x.Kind != history.AppPublish || x.Stream != s.Name || x.Seq == 0 || x.Done > s.Last.At
+		return !x.IsAcknowledged() || x.Stream != s.Name || x.Done > s.Last.At
 	})
 	known, mapped := map[uint64]bool{}, false
 	for _, x := range acked {
@@ -75,9 +75,9 @@ func (s *Stream) appWrite(x *history.Traffic) *history.Op {
 	if _, key, ok := strings.Cut(subject, ".API.$KV."); ok { // of a bucket in another domain
 		subject = "$KV." + key
 	}
-	op := &history.Op{Client: x.Instance, Kind: history.Publish, Target: s.Target, Key: s.listened(subject),
-		Value: history.AppValue(x.Stream, x.Seq, x.Digest), Bytes: x.Bytes, TTL: x.TTL, Rollup: x.Rollup,
-		Invoke: x.At, Complete: x.Done, Outcome: history.OK, Seq: x.Seq}
+	op := &history.Op{Client: cmp.Or(x.Instance, "a driver"), Kind: history.Publish, Target: s.Target,
+		Key: s.listened(subject), Value: history.AppValue(x.Stream, x.Seq, x.Digest), Bytes: x.Bytes, TTL: x.TTL,
+		Rollup: x.Rollup, Invoke: x.At, Complete: x.Done, Outcome: history.OK, Seq: x.Seq}
 	switch held := s.item(x.Seq); {
 	case x.Duplicate, x.Bytes == 0: // the ack is of an earlier message, perhaps with other content
 		op.Invoke, op.Key, op.Bytes, op.Value = 0, "", 0, cmp.Or(held.Value, op.Value)

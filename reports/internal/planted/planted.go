@@ -55,7 +55,7 @@ func Objects(h *history.History) (all []Object) {
 		}
 	}
 	for _, x := range h.Traffic {
-		if x.Kind == history.AppPublish && x.Seq > 0 {
+		if x.IsAcknowledged() {
 			r.byApp[place{x.Stream, x.Seq}], written[r.appTarget(x.Stream)] = x, true
 			r.acked[history.AppValue(x.Stream, x.Seq, x.Digest)] = &history.Op{Target: x.Stream, Invoke: x.At, TTL: x.TTL}
 		}

@@ -97,7 +97,7 @@ type Stream struct {
 	history.Metadata // at the end; without a Status if it was not read back
 
 	Name    string
-	Acked   int      // publishes of the application
+	Acked   int      // publishes of the application and its drivers
 	Copies  bool     // it is a mirror, or has sources
 	Readers []string // its durable consumers that delivered to the application, and still exist
 }
@@ -117,7 +117,7 @@ func Streams(h *history.History) []Stream {
 	for _, x := range h.Traffic {
 		s, consumer := byName[x.Stream], [2]string{x.Stream, x.Consumer}
 		switch {
-		case x.Kind == history.AppPublish && x.Seq > 0 && (!x.Duplicate || s.Acked == 0):
+		case x.IsAcknowledged() && (!x.Duplicate || s.Acked == 0):
 			s.Name, s.Acked = x.Stream, s.Acked+1
 		case x.Kind == history.AppDeliver && unread[consumer]:
 			s.Readers, unread[consumer] = append(s.Readers, x.Consumer), false

@@ -34,6 +34,8 @@ type Driver struct {
 	Values *Values
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
 	Exec   func(ctx context.Context, service, line string) error
+	// Published is told of each message that was sent, and of its ack if a stream has it.
+	Published func(at int64, m *nats.Msg, ack *jetstream.PubAck)
 
 	js       jetstream.JetStream
 	toStream atomic.Bool
@@ -79,7 +81,7 @@ func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	case one.Run != "":
 		err = d.Exec(ctx, one.In, one.Run)
 	default:
-		err = d.overNATS(ctx, one, rec)
+		err = d.overNATS(ctx, one, op.Invoke)
 	}
 	if err != nil {
 		op.Outcome, op.Err = history.Unknown, workload.Shorten(err.Error()) // it may have its effect all the same
@@ -141,13 +143,12 @@ func (d *Driver) overHTTP(ctx context.Context, s Spec) error {
 // errNoAck is the outcome of a message that was sent, and that NATS does not promise to deliver.
 var errNoAck = errors.New("no stream has its subject")
 
-func (d *Driver) overNATS(ctx context.Context, s Spec, rec *history.Recorder) error {
+func (d *Driver) overNATS(ctx context.Context, s Spec, began int64) error {
 	m := nats.NewMsg(s.Publish + s.Request)
 	m.Data = []byte(s.Body)
 	for name, value := range s.Headers {
 		m.Header.Set(name, value)
 	}
-	sent := history.Traffic{At: rec.Now(), Kind: history.AppDriven, Subject: m.Subject}
 	switch {
 	case s.Request != "":
 		answer, err := d.js.Conn().RequestMsgWithContext(ctx, m)
@@ -158,15 +159,14 @@ func (d *Driver) overNATS(ctx context.Context, s Spec, rec *history.Recorder) er
 	case d.isStored(ctx, m.Subject):
 		ack, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
 		if err == nil {
-			sent.Stream, sent.Seq, sent.Duplicate = ack.Stream, ack.Sequence, ack.Duplicate
-			rec.Traffic(sent)
+			d.Published(began, m, ack)
 		}
 		return err
 	}
 	if err := d.js.Conn().PublishMsg(m); err != nil {
 		return err
 	}
-	rec.Traffic(sent)
+	d.Published(began, m, nil)
 	return errNoAck
 }
 

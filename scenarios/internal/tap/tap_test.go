@@ -252,17 +252,38 @@ func TestOnlyTheApplicationsOwnRemovalsAreExcused(t *testing.T) {
 		must(js.UpdateStream(s.ctx, config))
 	}
 	s.ok(errors.Join(own.DeleteMsg(s.ctx, 3), own.Purge(s.ctx, jetstream.WithPurgeSubject("orders.4"))))
+	s.wantOnlyLoss(direct, 5)
+}
+
+func TestMessagesOfADriverAreReadBack(t *testing.T) {
+	s, js, direct := withOrders(t)
+	driver := must(jetstream.New(s.connect(s.server.ClientURL())))
+	for _, header := range []nats.Header{nil, {"a": {"1", "2"}}} {
+		m, began := &nats.Msg{Subject: "orders.2", Header: header, Data: []byte("work")}, s.rec.Now()
+		s.tap.Driven(began, m, must(driver.PublishMsg(s.ctx, m)))
+		must(js.PublishMsg(s.ctx, m))
+	}
+	driven, tapped := s.nth(2, history.AppDriven), s.nth(3, history.AppPublish)
+	if driven.Bytes != tapped.Bytes || driven.Digest != tapped.Digest {
+		t.Errorf("the same message is recorded as\n%+v and\n%+v", driven, tapped)
+	}
+	s.wantOnlyLoss(direct, driven.Seq)
+}
+
+// wantOnlyLoss wants ORDERS to be intact, until one message is deleted behind the tap.
+func (s *tapped) wantOnlyLoss(direct jetstream.Stream, seq uint64) {
+	s.Helper()
 	judge := func() check.Result {
 		h := must(s.tap.ReadBack(s.ctx, s.reader()))
 		s.rec.Last(func(all *history.History) { h.Traffic = all.Traffic })
 		return check.Judge(check.StreamAccounting{Target: "ORDERS", AsConfigured: true}, h)
 	}
 	if r := judge(); r.Verdict != check.Pass {
-		t.Error(r.Reason, r.Witnesses)
+		s.Error(r.Reason, r.Witnesses)
 	}
-	s.ok(direct.DeleteMsg(s.ctx, 5))
+	s.ok(direct.DeleteMsg(s.ctx, seq))
 	if r := judge(); r.Code != check.CodeAckedMissing || len(r.Witnesses) != 1 {
-		t.Error(r.Reason, r.Witnesses)
+		s.Error(r.Reason, r.Witnesses)
 	}
 }
 
