@@ -76,8 +76,11 @@ test: ## the tests; with CI=true, one that skips for lack of Docker, root or a t
 	CGO_ENABLED=0 $(GO_TEST) -trimpath $(if $(NO_SKIP),-json) $(SLOWEST) ./...
 
 # GORACE saves a second that each program otherwise sleeps at its end.
-race: ## the tests with the race detector, in about half as much time again
-	GORACE=atexit_sleep_ms=0 $(GO_TEST) -race $(SLOWEST) ./...
+# The daemon's clusters miss their deadlines if other packages share two cores with them.
+race: export GORACE = atexit_sleep_ms=0
+race: ## the tests with the race detector, in about three times as long
+	$(GO_TEST) -race ./sut/membershipd
+	$(GO_TEST) -race $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$')
 
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
