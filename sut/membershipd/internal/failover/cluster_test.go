@@ -130,7 +130,7 @@ func (c *cluster) proxy(from, to int, target string) (address string) {
 				return
 			}
 			if is(slow) {
-				time.Sleep(time.Duration(n) * 3 * time.Microsecond)
+				await.Sleep(c.t.Context(), time.Duration(n)*3*time.Microsecond)
 			}
 			_, _ = dst.Write(buf[:n]) // the other direction notices an error
 		}
