@@ -341,8 +341,10 @@ func leaderless(ss []replica) string {
 		leaders[s.Leader] = true
 		views = append(views, fmt.Sprintf("%s names %s", s.node, cmp.Or(s.Leader, "none")))
 	}
+	// A stream that was scaled down to one replica may still have its Raft group.
+	hasGroup := ss[0].Replicas > 1 || ss[0].Replicas == 1 && len(ss[0].Peers) > 0
 	switch {
-	case ss[0].Replicas <= 1 || len(leaders) == 1 && !leaders[""]:
+	case !hasGroup || len(leaders) == 1 && !leaders[""]:
 		return ""
 	case len(leaders) == 1:
 		return "its replicas elect no leader"

@@ -171,6 +171,8 @@ func TestAgreement(t *testing.T) {
 			"BUS/ORDERS: its replicas disagree on the leader (n1 names n1, n2 names n1, n3 names none)"},
 		"one does not answer": {silent, false, false, "n3 does not answer: connection refused"},
 		"R1":                  {[]View{view("n1"), view("n2", one), view("n3")}, true, true, ""},
+		"R1 with a group": {[]View{view("n1", copied{account: "A", stream: "S", replicas: 1, peers: []peer{{Name: "n1"}}})},
+			false, false, "A/S: its replicas elect no leader"},
 		"the first of two is named": {[]View{view("n1", orders("n1", "n1", 1),
 			copied{account: "A", stream: "S", replicas: 2}), view("n2"), view("n3")}, false, false,
 			"A/S: a replica is missing (2 are configured; found on n1)"},
