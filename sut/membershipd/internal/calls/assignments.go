@@ -27,10 +27,15 @@ type mender struct {
 	failed map[string]uint // by Raft group: in how many looks in a row
 }
 
-func (m *mender) look(ctx context.Context) {
+// current is false while the assignments may be old, or half applied.
+func (m *mender) current() bool {
 	meta := m.js.Meta()
-	if !meta.Running || meta.Catching || meta.Processed < meta.Commit || meta.Node.Leaderless() {
-		return // the assignments may be old, or half applied
+	return meta.Running && !meta.Catching && meta.Processed >= meta.Commit && !meta.Node.Leaderless()
+}
+
+func (m *mender) look(ctx context.Context) {
+	if !m.current() {
+		return
 	}
 	before, here := m.failed, map[streamName]bool{}
 	m.failed = map[string]uint{}
@@ -71,7 +76,7 @@ func (m *mender) look(ctx context.Context) {
 // hasFailed takes nil for a stream that this node does not run.
 func (m *mender) hasFailed(a unexported.Asset, s *stream) bool {
 	switch {
-	case m.idle(a):
+	case m.idle(a), len(m.strayVoters(a)) > 0:
 		return true
 	case a.Consumer == nil:
 		return a.Err != nil || m.restoreFailed(a) || s != nil && m.missedStart(a, s)
@@ -124,6 +129,8 @@ func (m *mender) mend(ctx context.Context, a unexported.Asset, s *stream) error 
 		return nil // it has changed meanwhile
 	case m.idle(a):
 		m.js.Detach(a)
+	case len(m.strayVoters(a)) > 0:
+		return m.evict(ctx, a, m.strayVoters(a))
 	case a.Consumer != nil:
 		if s != nil && s.replica.Unassigned(a.ConsumerName) {
 			err = m.js.DiscardPredecessor(s.replica, a)

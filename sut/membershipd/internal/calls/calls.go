@@ -3,6 +3,7 @@
 //
 //	admission.go     the meta leader assigns nothing that replicas cannot run
 //	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
+//	voters.go        a scale-down leaves no voter without a replica
 //	restore.go       a node keeps no part of a backup that it has not received in full
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	consumer.go      only a client's ack moves an ack floor past a message

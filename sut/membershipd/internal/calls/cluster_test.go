@@ -42,12 +42,13 @@ type cluster struct {
 	guard          []func()
 	syncAlways     bool
 	firstSnapshots *sync.Map // by Raft group: the last sequence in the snapshot of its first leader
+	onElection     *sync.Map // by stream: a func(server.RaftNode) that its next leader calls
 	js             jetstream.JetStream
 }
 
 func newCluster(t *testing.T, guarded bool) *cluster {
 	t.Parallel()
-	c := &cluster{T: t, firstSnapshots: new(sync.Map)}
+	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map)}
 	ports, err := loopback.ReserveAll(3)
 	c.check(err)
 	for _, p := range ports {
@@ -116,11 +117,13 @@ func (c *cluster) start(guarded bool) {
 				c.Error(err)
 			}
 		})
-		elected := func(stream string) { c.noteSnapshot(srv, stream) }
+		elected := func(stream string) { c.noteElection(srv, stream) }
 		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(logger{log, elected}), false, false) })
 		if guarded {
 			c.check(calls.DropUnfinished(dir, "BUS", log))
 			c.overhear[i]()
+		} else if *plain {
+			srv.SetLogger(logger{log, elected}, false, false)
 		}
 		srv.Start()
 		var tasks sync.WaitGroup
@@ -147,7 +150,7 @@ func (c *cluster) start(guarded bool) {
 	})
 }
 
-func (c *cluster) noteSnapshot(srv *server.Server, stream string) {
+func (c *cluster) noteElection(srv *server.Server, stream string) {
 	m, ok := unexported.MachineOf(srv, "BUS", stream)
 	if !ok {
 		return
@@ -159,6 +162,11 @@ func (c *cluster) noteSnapshot(srv *server.Server, stream string) {
 			last = state.LastSeq
 		}
 		c.firstSnapshots.LoadOrStore(node.Group(), last)
+	}
+	if node := m.Group(); node != nil {
+		if call, ok := c.onElection.LoadAndDelete(stream); ok {
+			call.(func(server.RaftNode))(node)
+		}
 	}
 }
 

@@ -38,7 +38,8 @@ type amendment struct {
 }
 
 func (m *mender) listen() error {
-	return errors.Join(serve(m.sys, reportSubject+m.self, m.report), serve(m.sys, amendSubject+m.self, m.propose))
+	return errors.Join(serve(m.sys, reportSubject+m.self, m.report), serve(m.sys, amendSubject+m.self, m.propose),
+		serve(m.sys, leftSubject+m.self, m.hasLeft))
 }
 
 // poll returns the reports of the replicas that answer, this one included.
