@@ -166,3 +166,11 @@ func TestCensusCountsVotesAndBoundsItsLists(t *testing.T) {
 		t.Errorf("%+v", d)
 	}
 }
+
+func TestSingleReplicaWithoutLeaderIsListed(t *testing.T) {
+	w, look := newWorld(stream("A", "n1"))
+	w.replica = in(member{leaderless: true, voters: three[:2]})
+	if d := look(0); d.Leaderless.Count != 1 {
+		t.Errorf("the census is %+v", d)
+	}
+}

@@ -81,7 +81,7 @@ func state(r unexported.Replica, replicated bool) verdict {
 		return absent
 	case r.Copying:
 		return copying
-	case !replicated:
+	case !replicated && (r.Node == nil || !r.Node.Leaderless()): // a single replica has a group while it is scaled
 		return whole
 	case r.Node == nil || !r.Running:
 		return absent
