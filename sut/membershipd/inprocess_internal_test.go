@@ -176,7 +176,14 @@ func (c *inProcess) startAll() {
 	for i := range c.nodes {
 		c.start(i)
 	}
-	c.ready(0, 1, 2)
+	// Two nodes that dial each other at once may both close the route, and are ready through the third.
+	for _, node := range c.nodes {
+		untilTrue(c.t, "each node can place streams on all others", func() bool {
+			s := node.eval.View()
+			return s.Ready && len(s.Peers) == len(c.nodes)-1 &&
+				!slices.ContainsFunc(s.Peers, func(p health.Peer) bool { return !p.Placeable })
+		})
+	}
 }
 
 // ready waits until the nodes are ready and can place streams on the nodes that they are connected
