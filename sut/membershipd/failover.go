@@ -13,7 +13,7 @@ import (
 // failOver replaces lost leaders at once, until ctx ends.
 func (d *Daemon) failOver(ctx context.Context, n *node, sys *nats.Conn) error {
 	if !d.cfg.FastFailover || mutant.Planted == mutant.SlowFailover {
-		return nil
+		return failover.KeepRoutes(ctx, n.srv)
 	}
 	err := failover.Run(ctx, failover.Config{
 		Server: n.srv, System: sys, Log: d.log, Wake: d.routesChanged, Beat: func(ask bool) { d.beats.Send(n.nc, ask) },

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -61,6 +62,11 @@ type detector struct {
 	mu             sync.Mutex
 	links          map[string]*link // by node name
 	looked, ticked time.Time
+}
+
+func newDetector(srv *server.Server, log *slog.Logger, changed func()) *detector {
+	return &detector{routes: func() []*server.RouteInfo { return streams.Routes(srv) }, now: time.Now,
+		changed: changed, log: log, links: map[string]*link{}}
 }
 
 // link is all routes to one node.

@@ -17,14 +17,12 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // Config is what [Run] needs.
@@ -64,8 +62,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if err != nil {
 		return err
 	}
-	d := &detector{routes: func() []*server.RouteInfo { return streams.Routes(cfg.Server) }, now: time.Now,
-		changed: cfg.Wake.Send, log: cfg.Log, links: map[string]*link{}}
+	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{}}
 	sub, err := cfg.System.Subscribe(subjectPrevote+e.self, e.answer)
 	if err != nil {

@@ -5,11 +5,14 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 )
 
 const (
@@ -137,11 +140,31 @@ func TestLoneNodeReportsItsLostQuorum(t *testing.T) {
 }
 
 func TestBacklogClosesNoRoute(t *testing.T) {
+	t.Parallel()
+	t.Run("fast failover", func(t *testing.T) { sendBacklog(t, func(*cluster, int) {}) })
+	t.Run("passive", func(t *testing.T) {
+		sendBacklog(t, func(c *cluster, node int) {
+			c.stop[node]()
+			var running sync.WaitGroup
+			t.Cleanup(running.Wait)
+			running.Go(func() {
+				if err := failover.KeepRoutes(t.Context(), c.servers[node]); err != nil {
+					t.Error(err)
+				}
+			})
+		})
+	})
+}
+
+func sendBacklog(t *testing.T, prepare func(c *cluster, node int)) {
 	const messages, size = 60, 32 << 10 // six seconds on a slow link; nats-server waits three for a pong
 	c := newCluster(t, 2, func(o *server.Options) { o.Cluster.PingInterval, o.Cluster.MaxPingsOut = time.Second, 2 })
 	sub, err := c.connect(1, "BUS").SubscribeSync("burst")
 	c.check(err)
 	c.populate()
+	for node := range c.servers {
+		prepare(c, node)
+	}
 	c.set(slow, 0, 1)
 	nc := c.connect(0, "BUS")
 	for range messages {
