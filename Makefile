@@ -79,8 +79,8 @@ test: ## the tests; with CI=true, one that skips for lack of Docker, root or a t
 # The daemon's clusters miss their deadlines if other packages share two cores with them.
 race: export GORACE = atexit_sleep_ms=0
 race: ## the tests with the race detector, in about three times as long
-	$(GO_TEST) -race ./sut/membershipd
-	$(GO_TEST) -race $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$')
+	$(GO_TEST) -race ./sut/membershipd; daemon=$$?; \
+	$(GO_TEST) -race $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
