@@ -89,9 +89,9 @@ func Prepare(ctx context.Context, t Target, log io.Writer) (s Setup, err error) 
 
 // planOf is what the target takes of its experiment.
 func (t Target) planOf(x *experiment.File) plan.Plan {
-	p := guest.WithoutSteps(x.Plan())
+	p := guest.WithoutSteps(x.Plan().WithoutProject())
 	p.Command = "" // it has a path of this machine
-	if t.withoutApp || x.Compose != nil {
+	if t.withoutApp {
 		p.App = nil
 	}
 	return p
@@ -119,7 +119,7 @@ func (s *Setup) readExperiment(ctx context.Context, opts program.Options) (b clu
 	s.notes, s.file = notesOn(*x), s.planOf(x)
 	if s.hasApp() {
 		s.notes = append(s.notes, app.OwnEnvironment)
-	} else if x.Plan().App != nil && x.Compose == nil {
+	} else if x.Plan().App != nil && s.withoutApp {
 		s.notes = append(s.notes, "'app' is not used: the finding was made without it")
 	}
 	if opts.Log != nil {

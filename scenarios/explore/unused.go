@@ -20,10 +20,11 @@ func (t Target) Check() error {
 	if err != nil {
 		return err
 	}
-	if err := t.planOf(x).CheckSimulatedRates(); err != nil || x.Plan().App == nil || x.Compose != nil {
+	p := t.planOf(x)
+	if err := p.CheckSimulatedRates(); err != nil || p.App == nil {
 		return x.Locate(err)
 	}
-	if err := x.Plan().App.CanSimulate(); err != nil {
+	if err := p.App.CanSimulate(); err != nil {
 		return fmt.Errorf("%s: %w", t.Experiment, err)
 	}
 	return nil

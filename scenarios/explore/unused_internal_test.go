@@ -33,7 +33,7 @@ func TestClusterOfAComposeProjectIsExplored(t *testing.T) {
 		t.Fatal(err)
 	}
 	x := must(experiment.Read(target.Experiment))(t)
-	if err := target.Check(); err != nil || target.planOf(x).App != nil {
+	if err := target.Check(); err != nil || target.planOf(x).App != nil || !target.planOf(x).LacksApp {
 		t.Errorf("want a plan without the application: %v", err)
 	}
 	if notes := strings.Join(notesOn(*x), "\n"); !strings.Contains(notes, "'compose' is not used") {

@@ -35,15 +35,6 @@ func ReadCompose(ctx context.Context, paths, profiles []string, text []byte) (*c
 	return compose.Read(ctx, paths, profiles, text)
 }
 
-// withoutProject returns the cluster of a plan that has a Compose project, if its steps can do without that.
-func withoutProject(p plan.Plan) (alone plan.Plan, ok bool) {
-	if p.App == nil || p.App.Compose == nil {
-		return p, false
-	}
-	p.App, p.LacksApp = nil, true
-	return p, p.Check() == nil
-}
-
 // withServices adds the services of a plan's Compose project to its applications.
 func withServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project, error) {
 	if p.App == nil || p.App.Compose == nil {

@@ -101,7 +101,7 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 		return nil, err
 	}
 	if Simulated(o.Backend) {
-		if alone, ok := withoutProject(p); ok {
+		if alone := p.WithoutProject(); alone.LacksApp && alone.Check() == nil { // or its steps need the project
 			p, notes = alone, append(notes, app.ProjectNotSimulated)
 		}
 	}

@@ -21,14 +21,29 @@ const density = 0.1
 // Window is the time of the steps, and the time after them in which clients recover.
 func Window() check.Window { return engine.Window(firstMark, lastMark) }
 
+// WithoutProject leaves out a Compose project, which no simulation can run.
+func (p Plan) WithoutProject() Plan {
+	if p.App != nil && p.App.Compose != nil {
+		p.App, p.LacksApp = nil, true
+	}
+	return p
+}
+
+// AppClaims are those on the user's applications. One that was left out gets a claim that cannot pass.
+func (p Plan) AppClaims(r *engine.Run, w check.Window) []reports.Claim {
+	switch {
+	case p.App != nil:
+		return p.App.Claims(r, w)
+	case p.LacksApp:
+		r.NotExamined("Your application: " + app.ProjectNotSimulated + ".")
+		return []reports.Claim{app.WorkClaim("The application")}
+	}
+	return nil
+}
+
 func (p Plan) claims(r *engine.Run) (cs []reports.Claim) {
 	loads, _ := p.loads(r.Plan.Kind) // the steps report it
-	if p.App != nil {
-		cs = p.App.Claims(r, Window())
-	} else if p.LacksApp {
-		cs = append(cs, app.WorkClaim("The application"))
-		r.NotExamined("Your application: " + app.ProjectNotSimulated + ".")
-	}
+	cs = p.AppClaims(r, Window())
 	if !p.Checks.AllowLoss {
 		r.TestEachObject(p.Checks.Unjudged...)
 	}

@@ -47,8 +47,5 @@ func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Ste
 func justWait(_ context.Context, _ *engine.Run, wait func()) { wait() }
 
 func appClaims(p plan.Plan, r *engine.Run) []reports.Claim {
-	if p.App == nil {
-		return nil
-	}
-	return plan.Numbered(p.App.Claims(r, engine.Window(faultsMark, recoveredMark)))
+	return plan.Numbered(p.AppClaims(r, engine.Window(faultsMark, recoveredMark)))
 }
