@@ -92,9 +92,7 @@ func (f *initFlags) writeExperiment(cmd *cobra.Command, path string) error {
 	if err = f.readSources(cmd, d); err == nil {
 		report, err = d.Write()
 	}
-	if err == nil && cmd.Context().Err() != nil { // the draft was not checked to its end
-		err = cmp.Or(os.Remove(path), cmd.Context().Err())
-	}
+	err = cmp.Or(err, cmd.Context().Err()) // an interrupted draft was not checked to its end
 	switch {
 	case err != nil:
 		d.Discard()

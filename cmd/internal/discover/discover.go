@@ -66,6 +66,7 @@ type Draft struct {
 	Check func(path string) error
 
 	path        string // of the experiment
+	written     bool   // this draft has created that file
 	side        sideFolder
 	secrets     secrets
 	sites       []*site // the first is the main cluster
@@ -85,7 +86,12 @@ func New(path string) (*Draft, error) {
 }
 
 // Discard removes what the draft has written.
-func (d *Draft) Discard() { d.side.remove() }
+func (d *Draft) Discard() {
+	if d.written {
+		_ = os.Remove(d.path) // the next attempt names a file that is left
+	}
+	d.side.remove()
+}
 
 func (d *Draft) note(o Outcome, format string, args ...any) {
 	text := fmt.Sprintf(format, args...)

@@ -24,6 +24,7 @@ func (d *Draft) Write() (Report, error) {
 	}
 	f, err := os.OpenFile(d.path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	if err == nil {
+		d.written = true
 		err = errors.Join(experiment.Template(f, yours), f.Close())
 	}
 	if err != nil {
