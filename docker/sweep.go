@@ -150,17 +150,22 @@ func (s *sweeper) volumes(ctx context.Context) {
 	}
 }
 
-// images removes the cached images, except for those in use.
+// images removes the cached images with their layers, except for those in use.
 func (s *sweeper) images(ctx context.Context) error {
-	r, err := s.cli.ImageList(ctx, client.ImageListOptions{Filters: projectFilter()})
+	before, err := s.cli.ImageList(ctx, client.ImageListOptions{Filters: projectFilter()})
 	if err != nil {
 		return fmt.Errorf("list images: %w", err)
 	}
-	for _, i := range r.Items {
-		for _, tag := range i.RepoTags[min(1, len(i.RepoTags)):] { // Docker removes no image that has two names
-			_, _ = s.cli.ImageRemove(ctx, tag, client.ImageRemoveOptions{}) // or else the image stays
-		}
-		if _, err := s.cli.ImageRemove(ctx, i.ID, client.ImageRemoveOptions{}); err == nil {
+	pruned, err := s.cli.ImagePrune(ctx, client.ImagePruneOptions{Filters: projectFilter().Add("dangling", "false")})
+	if err != nil {
+		return fmt.Errorf("remove images: %w", err)
+	}
+	deleted := map[string]bool{} // layers, too
+	for _, gone := range pruned.Report.ImagesDeleted {
+		deleted[gone.Deleted] = true
+	}
+	for _, i := range before.Items {
+		if deleted[i.ID] {
 			s.rep.Images++
 		}
 	}
