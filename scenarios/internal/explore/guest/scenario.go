@@ -20,11 +20,11 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/leak"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/plan"
+	"github.com/unibus/unibus/scenarios/internal/replicas"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/observe"
 )
 
 const (
@@ -158,47 +158,23 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	clients = append(clients, observers...)
 	record, start := recordFaults(), slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
 	// The audit writes, which can make replicas equal again. Each client may wait in vain.
-	salvage := []engine.Step{record, recordReplicas(),
+	salvage := []engine.Step{record, replicas.Record(),
 		engine.ReadBackWithin(readWithin / time.Duration(max(1, len(clients))))}
 	if x.OneDown {
 		before = append(withOneDown(parts), before...)
 	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
-		engine.PauseLoad(), orElse(converge(x, "after the faults"), salvage), record, restSometimes(),
-		orElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(readWithin),
+		engine.PauseLoad(), replicas.OrElse(converge(x, "after the faults"), salvage), record, restSometimes(),
+		replicas.OrElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(readWithin),
 	}, after, last, []engine.Step{
 		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
 }
 
-// orElse takes some last steps if the cluster fails a step. One that does not converge may have lost messages too.
-// The checker of [leaveLogins] sees the cluster before these steps.
-func orElse(step engine.Step, last []engine.Step) engine.Step {
-	do := step.Do
-	step.Do = func(ctx context.Context, r *engine.Run) error {
-		err := do(ctx, r)
-		if errors.Is(err, engine.ErrClusterFailed) {
-			return cmp.Or(r.Play(ctx, slices.Concat(r.Scenario.Finally, last)...), err)
-		}
-		return err
-	}
-	return step
-}
-
-// converge is [engine.Converge], with more time if consumers remove generated messages. A replica that
-// has missed an ack finds that out at its next periodic check.
 func converge(x simulated.Exploration, when string) engine.Step {
-	step := engine.Converge(when)
-	consumed := []string{"interest", "workqueue", "consumed_origin"}
-	if slices.ContainsFunc(x.Features, func(name string) bool { return slices.Contains(consumed, name) }) {
-		step.Do = func(ctx context.Context, r *engine.Run) error {
-			waiting, cancel := context.WithTimeout(ctx, check.LateRemoval)
-			defer cancel()
-			observe.WaitConverged(waiting, r.Cluster, observe.Want{Every: 3 * time.Second})
-			return r.Converge(ctx, when)
-		}
-	}
-	return step
+	return replicas.Converge(when, slices.ContainsFunc(x.Features, func(name string) bool {
+		return name == "interest" || name == "workqueue" || name == "consumed_origin"
+	}))
 }
 
 // untilHealed are the steps until the faults are over and the clients work.
