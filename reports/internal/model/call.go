@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/semantics"
@@ -120,31 +119,8 @@ func byInvocation(a, b *call) int {
 }
 
 func (c *call) decodeSubject() {
-	t := strings.Split(c.Key, ".")
-	switch {
-	case len(t) < 3 || t[0] != "$JS":
-		c.api = apiPublish
-		return
-	case t[1] == apiAck && len(t) >= 11: // with a domain and the hash of an account
-		c.api, t = apiAck, t[4:]
-	case t[1]+"."+t[2] == apiRestored:
-		c.api, t = apiRestored, t[3:]
-	case t[1] != "API":
-		c.api, t = t[1], t[2:]
-	default:
-		n := min(4, len(t))
-		if n < len(t) && slices.Contains([]string{"MSG", "LEADER", "PEER", "DURABLE"}, t[3]) {
-			n++
-		}
-		c.api, t = strings.Join(t[2:n], "."), t[n:]
-	}
-	if len(t) > 0 {
-		c.stream, t = t[0], t[1:]
-	}
-	if len(t) > 0 && (c.api == apiAck || strings.HasPrefix(c.api, "CONSUMER.")) {
-		c.consumer, t = t[0], t[1:]
-	}
-	c.rest = strings.Join(t, ".")
+	named := history.ParseAPICall(c.Key)
+	c.api, c.stream, c.consumer, c.rest = named.API, named.Stream, named.Consumer, named.Rest
 	if c.api == apiCreate || c.api == apiUpdate {
 		c.config = semantics.ParseConfig([]byte(c.Wire.Data))
 	}
