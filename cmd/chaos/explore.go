@@ -312,20 +312,24 @@ func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
 	if f, err = renew(ctx, setup, f, out); err != nil {
 		return err
 	}
+	var last string
 	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
-		_, _ = fmt.Fprintf(out, "try %d: %d workloads, %d features, %d settings and %d faults are left\n", tries,
-			len(left.Workloads), len(left.Features), len(left.Settings), len(left.Steps))
+		if size := left.Size(); size != last || tries%100 == 0 {
+			last = size
+			_, _ = fmt.Fprintf(out, "try %d: %s are left\n", tries, size)
+		}
 	})
 	if errors.Is(err, explore.ErrPasses) {
 		return reports.StatusInconclusive.Errorf("%w", err)
 	}
-	if err != nil {
+	if err != nil && ctx.Err() == nil { // after Ctrl-C the smallest run so far is written
 		return err
 	}
 	to := strings.TrimSuffix(path, ".json") + ".small.json"
 	printFinding(out, small)
+	printOutcome(out, small)
 	_, _ = fmt.Fprintln(out, "written to "+to)
-	return small.Write(to)
+	return cmp.Or(small.Write(to), err)
 }
 
 func whyCmd() *cobra.Command {

@@ -119,9 +119,23 @@ func printKnown(out io.Writer, known []explore.Cause) {
 	}
 }
 
+// printOutcome says what was expected of a finding's run, and what came.
+func printOutcome(out io.Writer, f explore.Finding) {
+	for _, line := range [][2]string{{"expected:", f.Promise}, {"came:", f.Detail}, {"known:", f.Known},
+		{"repeats:", f.Repeats}} {
+		if line[1] != "" {
+			_, _ = fmt.Fprintf(printable(out), "%-9s %s\n", line[0], line[1])
+		}
+	}
+}
+
 func printFinding(out io.Writer, f explore.Finding) {
-	_, _ = fmt.Fprintf(out, "%s on %s (%s), with %d faults:\n", f.Claim, f.Build, strings.Join(f.Circumstances(), ", "),
-		len(f.Steps))
+	out = printable(out)
+	size := fmt.Sprintf("%d faults", len(f.Steps))
+	if f.IsScript() {
+		size = f.Size()
+	}
+	_, _ = fmt.Fprintf(out, "%s on %s (%s), with %s:\n", f.Claim, f.Build, strings.Join(f.Circumstances(), ", "), size)
 	for _, line := range f.Lines() {
 		_, _ = fmt.Fprintln(out, "  "+line)
 	}

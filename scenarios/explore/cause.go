@@ -15,11 +15,12 @@ import (
 
 // A symptom is one way in which a claim has failed.
 type symptom struct {
-	detail  string // as it was seen
-	cause   string // without what differs between two runs that show the same bug
-	promise string // that is broken
-	fix     string // that usually mends an application
-	at      int64  // in the history; 0 for its end
+	detail  string  // as it was seen
+	cause   string  // without what differs between two runs that show the same bug
+	promise string  // that is broken
+	fix     string  // that usually mends an application
+	at      int64   // in the history; 0 for its end
+	ops     []int64 // that a violation names
 
 	// [Result.fail] adds these.
 	errors []string // see [Finding.Errors]
@@ -67,9 +68,21 @@ func violations(res check.Result) []symptom {
 
 func perWitness(res check.Result, prefix string, cause func(string) string) (all []symptom) {
 	for _, w := range res.Witnesses {
-		all = append(all, symptom{detail: prefix + w.Text, cause: cause(w.Text), promise: res.Promise, at: w.At})
+		all = append(all, symptom{detail: prefix + w.Text, cause: cause(w.Text), promise: res.Promise, at: w.At,
+			ops: w.Ops})
 	}
 	return all
+}
+
+const lastErrors = "; last errors: "
+
+// sameCause compares the causes of runs with different faults. Those add errors of their own to the logs, so one
+// common error is enough.
+func sameCause(a, b string) bool {
+	a, errorsOfA, _ := strings.Cut(drawnName.ReplaceAllString(a, "${1}N"), lastErrors)
+	b, errorsOfB, _ := strings.Cut(drawnName.ReplaceAllString(b, "${1}N"), lastErrors)
+	return a == b && (errorsOfA == "" || errorsOfB == "" ||
+		len(among(strings.Split(errorsOfA, "; "), strings.Split(errorsOfB, "; "))) > 0)
 }
 
 // with adds to the cause what the nodes have logged. A stall looks the same from outside, whatever
@@ -80,7 +93,7 @@ func (s symptom) with(lines []logLine) symptom {
 		causes = append(causes, l.general())
 	}
 	if slices.Sort(causes); len(causes) > 0 {
-		s.cause += "; last errors: " + strings.Join(slices.Compact(causes), "; ")
+		s.cause += lastErrors + strings.Join(slices.Compact(causes), "; ")
 	}
 	return s
 }

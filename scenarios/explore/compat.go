@@ -29,7 +29,7 @@ var earlierKinds = map[string]string{"power-off": PowerOff, "clock": ClockJump}
 // translate gives a finding of an earlier format today's. Its faults stay, and [Run.withSteps] makes
 // steps of them. Its exact run is lost.
 func (f *Finding) translate() {
-	if f.Format == "unibus-finding/3" {
+	if f.Format == "unibus-finding/3" || f.Format == scriptFormat {
 		f.Format = FindingFormat
 	}
 	old, ok := earlierFormats[f.Format]

@@ -25,6 +25,9 @@ import (
 // FindingFormat names the layout of a finding.
 const FindingFormat = "unibus-finding/4"
 
+// scriptFormat is that of a finding whose plan has a script.
+const scriptFormat = "unibus-finding/5"
+
 // A Finding is a run that fails, small enough for an issue. It gives the same run on every machine,
 // as long as the build and the toolchain are the same.
 type Finding struct {
@@ -43,6 +46,8 @@ type Finding struct {
 	Fix    string   `json:"fix,omitempty"`   // that usually mends an application
 	// App is a digest of the applications, with their arguments and variables; "" for none.
 	App string `json:"app,omitempty"`
+	// Repeats is how often a shrunk finding fails with other random events: "7 of 10".
+	Repeats string `json:"repeats,omitempty"`
 	Run
 }
 
@@ -67,6 +72,9 @@ func (f Finding) encode() ([]byte, error) {
 		p.Withheld = append(p.Withheld, "the streams, consumers and clients of "+filepath.Base(f.Experiment))
 	}
 	f.Format, f.Steps, f.Faults = FindingFormat, nil, nil
+	if f.script != nil {
+		f.Format = scriptFormat
+	}
 	b, err := json.MarshalIndent(stored{f, &p}, "", " ")
 	return append(b, '\n'), err
 }
@@ -77,6 +85,9 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
 		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Fix: seen.fix, App: s.appDigest,
 		Run: r.Run}
+	if r.Run.script != nil && r.history != nil {
+		found.script = new(r.Run.script.Answered(r.history, seen.ops))
+	}
 	if r.build != s.Build {
 		found.Server = r.build
 	}
@@ -176,6 +187,7 @@ func (s stored) decode() (f Finding, err error) {
 	}
 	p, unread := f.plan()
 	if s.Plan != nil {
+		f.script = s.Plan.Script
 		for _, step := range oneByOne(respelled(s.Plan.Steps, inPlan, inRun)) {
 			if step.At == nil && (!planner.IsFault(step) || isPrepared(step)) {
 				continue

@@ -54,6 +54,10 @@ func (f Finding) plan() (plan.Plan, error) {
 // restarts all nodes by chance, the plan always does.
 func (f Finding) planOn(p plan.Plan) plan.Plan {
 	p.Format, p.Name, p.Seed, p.FaultsFirst = plan.Format, f.Name(), &f.Seed, f.Stage == FirstStart
+	if f.script != nil {
+		p.Script = f.script
+		return p
+	}
 	p.Workloads = slices.Concat(p.Workloads, guest.LightSpecs(f.Workloads, f.Variant, p.ServerKind()))
 	p.Checks.LongestWriteGap = faults.Duration(time.Duration(f.FaultsFor) + writesReturn)
 	work := engine.StepSpec{Verb: verb.Wait, Label: "no fault", For: faults.Duration(guest.TrafficFor)}
@@ -84,16 +88,26 @@ const oneDown = "one-down"
 // isPrepared reports whether a fault of a plan follows from the start, and was not drawn.
 func isPrepared(step engine.StepSpec) bool { return step.Label == Lagging || step.Label == oneDown }
 
-// ShownBy returns the claims of a run of [Finding.Plan] that fail as the finding does: its own claim, one
-// with its code, or one about recovery if the explored cluster did not recover either.
+// ShownBy returns the claims of a run of [Finding.Plan] that fail as the finding does. A script, and any
+// violation of the model, must have the same cause. Otherwise the same code is enough, or any claim about
+// recovery if the explored cluster did not recover either.
 func (f Finding) ShownBy(p reports.Proof) (claims []string) {
 	stalls := []string{check.CodeNotConverged, check.CodeOutOfBounds}
 	for _, c := range p.Claims {
 		if c.Claim.Expect != check.Pass || c.Result.Verdict != check.Fail {
 			continue
 		}
-		stalled := slices.Contains(stalls, f.Code) && slices.Contains(stalls, c.Result.Code)
-		if c.Claim.ID == f.Claim || c.Result.Code == f.Code || stalled {
+		same := c.Result.Code == f.Code
+		alike := func(s symptom) bool { return f.Cause == "" || sameCause(f.Cause, s.cause) }
+		switch {
+		case c.Claim.Spec.Checker == check.JetStream{}.Name():
+			same = same && slices.ContainsFunc(violations(c.Result), alike)
+		case f.script == nil:
+			same = same || slices.Contains(stalls, f.Code) && slices.Contains(stalls, c.Result.Code)
+		case c.Claim.ID != engine.ExitsClaim:
+			same = same && slices.ContainsFunc(symptoms(c.Result, nodeLogs{}), alike)
+		}
+		if same {
 			claims = append(claims, c.Claim.ID)
 		}
 	}

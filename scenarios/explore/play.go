@@ -109,8 +109,14 @@ func (p *player) continueFrom(ctx context.Context, m moment, seed uint64, more [
 		return Result{}, err
 	}
 	run := Run{Start: m.run.Start, Reseeds: append(slices.Clone(m.run.Reseeds), Reseed{m.at, seed}),
-		Steps: slices.Concat(m.run.Steps, more)}
+		Steps: slices.Concat(m.run.Steps, more), script: m.run.script}
 	return p.play(ctx, w, m.injector.clone(m.at, more), run, nil, obs)
+}
+
+// vary plays the steps or the script of a run from its start, with other random events.
+func (p *player) vary(ctx context.Context, run Run, seed uint64) (Result, error) {
+	return p.repeat(ctx, Run{Start: p.root.run.Start, Reseeds: []Reseed{{0, seed}}, Steps: run.Steps, script: run.script},
+		observer{})
 }
 
 // repeat plays a run exactly as before.
@@ -141,6 +147,9 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		p.watch(w, in, obs.line)
 	}
 	hooks()
+	if err := handOverScript(harness, run.script); err != nil {
+		return Result{}, err
+	}
 	now := func() Offset { return Offset(w.Now() - p.begin) }
 	if obs.tactic != nil {
 		in.raft.OnMoment = func(m raft.Moment) { obs.tactic.see(m, now()) }
@@ -186,7 +195,8 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 			obs.pause(w, in, now(), func() moment { return momentOf(w, in, run, now()) })
 		}
 	}
-	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: time.Duration(now())}
+	res := Result{Run: run.withFaults(p.job.Topology), Hash: w.Hash(), Virtual: time.Duration(now()),
+		began: simulation.Epoch.Add(p.begin)}
 	if err := output.Check(harness, maxRun); err != nil {
 		return res, err
 	}
@@ -197,7 +207,10 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 	}
 	inspect()
 	err := res.judge(w)
-	if res.judgeRaft(in.raft); run.Corrupts {
+	if run.script == nil { // the monitor knows nothing of a script's faults
+		res.judgeRaft(in.raft)
+	}
+	if run.Corrupts {
 		res.keepPanicsAndHangs()
 	}
 	if err == nil && end.snapshot != nil {
@@ -237,7 +250,7 @@ func busyLoop(w *simulation.World) []Failure {
 }
 
 func momentOf(w *simulation.World, in *injector, run Run, at Offset) moment {
-	run = Run{Start: run.Start, Reseeds: run.Reseeds, Steps: between(run.Steps, 0, at)}
+	run = Run{Start: run.Start, Reseeds: run.Reseeds, Steps: between(run.Steps, 0, at), script: run.script}
 	return moment{w.Snapshot(), at, run, in.clone(at, nil)}
 }
 

@@ -15,7 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/checkup"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -41,6 +41,8 @@ type Result struct {
 	notExamined []string // as in the evidence
 	warnings    []string // what the traffic of an application suggests
 	notTaken    []string // the verb of each step that the harness could not take
+	history     *history.History
+	began       time.Time // the time of the faults
 }
 
 // A Failure is a claim that does not hold.
@@ -72,7 +74,8 @@ func (r Result) Cause(f Failure) string { return r.symptoms[f].cause }
 // has any.
 func (r Result) Same(f Finding) *Failure {
 	for i, o := range r.Failed {
-		if o.Name() == f.Name() && (f.Cause == "" || f.Cause == r.Cause(o)) {
+		if o.Name() == f.Name() && (f.Cause == "" || f.Cause == r.Cause(o) ||
+			r.Run.script != nil && sameCause(f.Cause, r.Cause(o))) {
 			return &r.Failed[i]
 		}
 	}
@@ -129,7 +132,7 @@ func (r *Result) judge(w *simulation.World) error {
 }
 
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
-	r.notExamined, r.build, r.logs = ev.NotExamined, buildOf(ev.Build), logs
+	r.notExamined, r.build, r.logs, r.history = ev.NotExamined, buildOf(ev.Build), logs, h
 	r.options, r.states = check.Modelled(h)
 	exited := false
 	for _, c := range ev.Claims {
@@ -171,7 +174,7 @@ func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeL
 		r.fail(HarnessClaim, "error", symptom{detail: ev.Errors[0], cause: general(ev.Errors[0])})
 	}
 	for _, e := range h.Events {
-		if verb, ok := e.Data[guest.DataNotTaken].(string); ok {
+		if verb, ok := e.Data[plan.DataNotTaken].(string); ok {
 			r.notTaken = append(r.notTaken, verb)
 		}
 		if len(r.Open) > 0 && e.Kind == "note" && e.Name == "scenario stopped early" {

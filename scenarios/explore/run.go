@@ -13,7 +13,9 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
+	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
@@ -38,7 +40,8 @@ type Run struct {
 	// replace these steps. New code should use Steps.
 	Faults []Fault `json:"faults,omitempty"`
 
-	shown []Fault // Faults, as the caller got them
+	shown  []Fault        // Faults, as the caller got them
+	script *script.Script // takes the place of workloads and steps; nil for none
 }
 
 // A Start is a cluster at the moment when the faults begin.
@@ -89,6 +92,9 @@ func between(steps []engine.StepSpec, from, until Offset) []engine.StepSpec {
 
 // Lines describes each step in one line.
 func (r Run) Lines() (lines []string) {
+	if r.script != nil {
+		return r.script.Lines()
+	}
 	for _, step := range r.Steps {
 		line := fmt.Sprintf("%7.3fs  %s on %s", time.Duration(*step.At).Seconds(), describe(step),
 			cmp.Or(step.Target.String(), "meta"))
@@ -127,7 +133,14 @@ func (r Run) check(t cluster.Topology) error {
 			return fmt.Errorf("step %d (%s): %w", i+1, step.Verb, err)
 		}
 	}
-	return r.Start.check()
+	if r.script == nil {
+		return r.Start.check()
+	}
+	if r.Stage != guest.Scripted || len(r.Steps)+len(r.Workloads) > 0 {
+		return fmt.Errorf("a run with a script has the stage %q, and no other steps or workloads", guest.Scripted)
+	}
+	r.Stage = Running
+	return cmp.Or(r.script.Check(t), r.Start.check())
 }
 
 func (s Start) check() error {

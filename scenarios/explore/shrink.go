@@ -18,11 +18,12 @@ const (
 	// variations is how many runs may show that a part of the start is not needed. Without it the whole
 	// run is another one.
 	variations = 9
+	ratedRuns  = 10 // for [Finding.Repeats]
 )
 
-// Shrink looks for a smaller run that fails with the same cause: a simpler start, fewer steps, then
-// simpler ones. Each try is exact, so a step that remains is needed. Report is called after each try
-// with the smallest run so far.
+// Shrink looks for a smaller run that fails with the same cause. If the recorded requests repeat the failure,
+// that is a script of a few of them. Otherwise the run keeps its workloads and seeds, and gets a simpler start
+// and fewer, simpler faults. Report is called after each try with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {
 	var err error
 	if f.Run, err = f.withSteps(setup.layout(f.Start)); err != nil {
@@ -38,17 +39,41 @@ func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, 
 	} else if !ok {
 		return f, ErrPasses
 	}
-	for _, step := range []func(context.Context) error{s.simplifyStart, s.shrinkSteps} {
+	// A run with fewer faults may give a script where the whole one has not.
+	for _, step := range []func(context.Context) error{s.shrinkScript, s.shrinkSteps, s.shrinkScript, s.simplifyStart,
+		s.shrinkSteps} {
 		if err := step(ctx); err != nil {
 			return s.best, fmt.Errorf("try %d: %w", s.tries+1, err)
 		}
+		if s.best.script != nil {
+			break
+		}
 	}
-	return s.best, nil
+	failed, err := setup.failures(ctx, s.best, ratedRuns)
+	if err == nil {
+		s.best.Repeats = fmt.Sprintf("%d of %d", failed, ratedRuns)
+	}
+	return s.best, err
+}
+
+// failures counts those of n variations that fail as a finding does. Each has a cluster of its own.
+func (s Setup) failures(ctx context.Context, f Finding, n int) (failed int, _ error) {
+	f.Seed += clusters // the shrinker has chosen the finding for failing on these
+	for res, err := range s.variations(ctx, f.Run, n, 1) {
+		if err != nil {
+			return failed, err
+		}
+		if res.Same(f) != nil {
+			failed++
+		}
+	}
+	return failed, nil
 }
 
 type shrinker struct {
 	*player // of best
 	best    Finding
+	shown   Result // of best
 	tries   int
 	report  func(int, Run)
 }
@@ -62,7 +87,7 @@ func (s *shrinker) try(ctx context.Context, run Run) (bool, error) {
 func (s *shrinker) keep(res Result) bool {
 	same := res.Same(s.best)
 	if same != nil {
-		s.best = s.Finding(res, *same)
+		s.best, s.shown = s.Finding(res, *same), res
 	}
 	s.tries++
 	s.report(s.tries, s.best.Run)

@@ -46,6 +46,7 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 	if res.Same(f) == nil {
 		return ErrPasses
 	}
+	p.root.run.script = f.script
 	taken = append([]moment{p.root}, taken...)
 	for i, m := range taken {
 		c, err := p.chance(ctx, f, m, branches)
@@ -64,6 +65,10 @@ func Why(ctx context.Context, s Setup, f Finding, moments, branches int, report 
 // runs it forms another cluster, because it may matter which node leads. It ends after an error.
 func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, error] {
 	const sameCluster = 3
+	return s.variations(ctx, run, n, sameCluster)
+}
+
+func (s Setup) variations(ctx context.Context, run Run, n int, sameCluster uint64) iter.Seq2[Result, error] {
 	return func(yield func(Result, error) bool) {
 		run, err := run.withSteps(s.layout(run.Start))
 		if err != nil {
@@ -78,7 +83,7 @@ func Variations(ctx context.Context, s Setup, run Run, n int) iter.Seq2[Result, 
 				p, err = newPlayer(ctx, s, start, Output{})
 			}
 			if err == nil {
-				res, err = p.continueFrom(ctx, p.root, i+1, run.Steps, observer{})
+				res, err = p.vary(ctx, run, i+1)
 			}
 			if !yield(res, err) || err != nil {
 				return

@@ -25,6 +25,7 @@ type actor struct {
 	client *workload.Client
 	rand   *rand.Rand
 	focus  *focus // nil outside a collision
+	step   uint64 // of a script, from 1; 0 outside of one
 }
 
 // connect returns one more actor, at the i-th node of a scope. It does only what its caller asks for.
@@ -50,7 +51,7 @@ func (a *actor) conn() *nats.Conn { return a.client.JS.Conn() }
 
 // op begins the record of an operation.
 func (a *actor) op(kind history.Kind, m *nats.Msg) *history.Op {
-	return &history.Op{Kind: kind, Target: Target, Key: m.Subject,
+	return &history.Op{Kind: kind, Target: Target, Key: m.Subject, Prev: a.step,
 		Wire: &history.Wire{Account: a.env.Scope().Account, Message: content(m)}}
 }
 

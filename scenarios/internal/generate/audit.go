@@ -8,6 +8,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/await"
 )
 
 const (
@@ -18,6 +20,12 @@ const (
 	// repeated is how many ids of messages the audit publishes again to a stream.
 	repeated = 10
 )
+
+func (w *world) beginAudit(ctx context.Context) {
+	await.Sleep(ctx, inFlight)
+	w.env.Recorder.Mark("audit")
+	w.gaveUp.Store(false)
+}
 
 // auditStreams reads back every stream that may exist.
 func auditStreams(ctx context.Context, a *actor) error {
@@ -45,7 +53,7 @@ func (a *actor) auditStream(ctx context.Context, name string) {
 		_, _ = a.getPatiently(ctx, name, query{LastFor: subjects[i]})
 	}
 	s, known := a.stream(name)
-	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck {
+	if s.StreamConfig = info.Config; known && s.plain() && !s.NoAck && !a.scripted {
 		a.writeTo(ctx, s)
 	}
 	_ = a.insist(ctx, describe) // it shows that no marker or copy has displaced a message since the first

@@ -34,21 +34,26 @@ func backupOperations() []operation {
 	}
 }
 
-// snapshot reports whether the backup is complete. The record does not have the chunks.
+type snapshotRequest struct {
+	To          string `json:"deliver_subject"`
+	NoConsumers bool   `json:"no_consumers,omitempty"`
+	ChunkSize   int    `json:"chunk_size,omitempty"`
+	Check       bool   `json:"jsck,omitempty"`
+}
+
 func (a *actor) snapshot(ctx context.Context, s stream) (backup, bool) {
-	type request struct {
-		To          string `json:"deliver_subject"`
-		NoConsumers bool   `json:"no_consumers,omitempty"`
-		ChunkSize   int    `json:"chunk_size,omitempty"`
-		Check       bool   `json:"jsck,omitempty"`
-	}
+	return a.download(ctx, s.Name, snapshotRequest{"", a.oneIn(3), among(a, 0, 1024), a.oneIn(2)})
+}
+
+// download reports whether the backup is complete. The record does not have the chunks.
+func (a *actor) download(ctx context.Context, name string, r snapshotRequest) (backup, bool) {
 	sub, err := a.conn().SubscribeSync(a.conn().NewInbox())
 	if err != nil {
 		return backup{}, false
 	}
 	defer func() { _ = sub.Unsubscribe() }() // it fails only without a connection
-	b, err := call[backup](ctx, a, "STREAM.SNAPSHOT."+s.Name,
-		encode(request{sub.Subject, a.oneIn(3), among(a, 0, 1024), a.oneIn(2)}))
+	r.To = sub.Subject
+	b, err := call[backup](ctx, a, "STREAM.SNAPSHOT."+name, encode(r))
 	for err == nil {
 		var m *nats.Msg
 		if m, err = sub.NextMsg(answerWithin); err != nil {

@@ -118,15 +118,20 @@ func (a *actor) fastBatch(ctx context.Context, s stream) {
 		}
 		m := a.message(s)
 		m.Reply = fmt.Sprintf("%s.%d.fail.%d.%d.$FI", prefix, flow, i, step)
-		op := a.op(history.Sent, m)
-		op.Wire.Reply = strings.TrimPrefix(m.Reply, prefix[:strings.LastIndex(prefix, ".")])
-		a.client.Do(ctx, op, answerWithin, func(ctx context.Context) error {
-			if err := a.conn().PublishMsg(m); err != nil || step != commit {
-				return err
-			}
-			return a.awaitFinalAck(ctx, control, op)
-		})
+		a.sendFast(ctx, m, m.Reply[strings.LastIndex(prefix, "."):], control, step == commit)
 	}
+}
+
+// sendFast publishes one message of a fast batch. reply is what follows the inbox in its reply subject.
+func (a *actor) sendFast(ctx context.Context, m *nats.Msg, reply string, control *nats.Subscription, commits bool) {
+	op := a.op(history.Sent, m)
+	op.Wire.Reply = reply
+	a.client.Do(ctx, op, answerWithin, func(ctx context.Context) error {
+		if err := a.conn().PublishMsg(m); err != nil || !commits {
+			return err
+		}
+		return a.awaitFinalAck(ctx, control, op)
+	})
 }
 
 func (a *actor) awaitFinalAck(ctx context.Context, control *nats.Subscription, op *history.Op) error {

@@ -37,10 +37,10 @@ func (cs *consumers) audit(ctx context.Context, a *actor) error {
 			continue
 		}
 		_ = a.insist(ctx, func() error { return a.api(ctx, "CONSUMER.NAMES."+s.Name, nil) })
-		if s.Retention == jetstream.LimitsPolicy {
-			a.readAfresh(ctx, s)
-		} else {
+		if s.Retention != jetstream.LimitsPolicy {
 			a.awaitRemovals(ctx, s)
+		} else if !a.scripted {
+			a.readAfresh(ctx, s)
 		}
 	}
 	return ctx.Err()

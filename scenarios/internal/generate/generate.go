@@ -20,7 +20,6 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload"
-	"github.com/unibus/unibus/sut/await"
 )
 
 // Target is that of all recorded operations.
@@ -108,10 +107,8 @@ func (g *Generator) Run(ctx context.Context, e *workload.Env) error {
 }
 
 // Drain implements workload.Workload.
-func (g *Generator) Drain(ctx context.Context, e *workload.Env) (err error) {
-	await.Sleep(ctx, inFlight)
-	e.Recorder.Mark("audit")
-	g.world.gaveUp.Store(false)
+func (g *Generator) Drain(ctx context.Context, _ *workload.Env) (err error) {
+	g.world.beginAudit(ctx)
 	for _, a := range slices.Backward(g.world.areas) {
 		if a.audit != nil {
 			err = errors.Join(err, a.audit(ctx, g.world.actors[0]))

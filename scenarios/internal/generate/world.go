@@ -22,6 +22,7 @@ type world struct {
 	guests   []*actor // see connect
 	operator *actor   // in the system account; nil for none
 	initial  int      // the number of streams at the start
+	scripted bool     // the audit draws no writes and no consumers
 
 	serial      atomic.Uint64 // of the last id
 	gaveUp      atomic.Bool   // see insist

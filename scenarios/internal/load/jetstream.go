@@ -36,15 +36,20 @@ func jetStream() Definition {
 		g := &generate.Generator{Features: o.Features, Clients: o.Clients, Streams: o.Streams, Rate: o.Rate,
 			Vary: c.Context.Brief}
 		return Load{Clients: clients(g), claims: func(r *engine.Run) []reports.Claim {
-			model := check.JetStream{Version: r.Settings.Build.Version}
-			if r.Cluster != nil {
-				model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
-				model.Quotas = quota.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
-			}
-			return []reports.Claim{engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
-				"every delivery and the final state.", model)}
+			return []reports.Claim{ModelAllows(r)}
 		}}, nil
 	})
+}
+
+// ModelAllows is the claim on all that package generate records.
+func ModelAllows(r *engine.Run) reports.Claim {
+	model := check.JetStream{Version: r.Settings.Build.Version}
+	if r.Cluster != nil {
+		model.Unsynced, model.SyncSeconds = periodicSync(launch.SyncPolicy(r.Cluster.Spec()))
+		model.Quotas = quota.MatchString(fmt.Sprint(r.Cluster.Spec().Settings))
+	}
+	return engine.Claim("model-allows", "A model of JetStream and core NATS allows every answer, "+
+		"every delivery and the final state.", model)
 }
 
 // periodicSync reports whether a sync policy has an interval. 0 seconds stand for that of the release.

@@ -106,6 +106,9 @@ func (p Plan) Check() error {
 	if err := p.checkTopology(); err != nil {
 		return append(ms, Mistake{InTopology, 0, err}) // all else depends on it
 	}
+	if p.Script != nil {
+		return cmp.Or(ms.err(), p.checkScript())
+	}
 	if p.App != nil {
 		ms.add(InName, 0, p.App.Check(p.Layout()))
 	}

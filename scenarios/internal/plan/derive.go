@@ -43,6 +43,9 @@ func (r *Random) verbs() []string {
 
 // possible lists the steps, and then one of each verb that may be drawn.
 func (p Plan) possible() []engine.StepSpec {
+	if p.Script != nil {
+		return p.Script.Faults()
+	}
 	all := slices.Clone(p.Steps)
 	for _, verb := range p.Random.verbs() {
 		all = append(all, engine.StepSpec{Verb: verb})
@@ -111,6 +114,11 @@ func (p Plan) accounts(loads load.Set) (all []string) {
 	}
 	for _, l := range loads {
 		all = append(append(all, l.Account), l.Accounts...)
+	}
+	if p.Script != nil {
+		for _, s := range p.Script.Steps {
+			all = append(all, s.Account)
+		}
 	}
 	return slices.DeleteFunc(distinct(all), func(name string) bool { return name == p.account() })
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -45,6 +46,8 @@ type Plan struct {
 	Workloads []load.Spec       `json:"workloads"`
 	Steps     []engine.StepSpec `json:"steps"`
 	Random    *Random           `json:"random,omitempty"`
+	// Script takes the place of objects, workloads and steps.
+	Script *script.Script `json:"script,omitempty"`
 	// FaultsFirst begins the steps at the first start: no cluster has formed, and no client runs.
 	FaultsFirst bool   `json:"faults_first,omitempty"`
 	Checks      Checks `json:"checks,omitzero"`

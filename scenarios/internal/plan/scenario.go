@@ -61,6 +61,10 @@ func (p Plan) Scenario() engine.Scenario {
 	if p.Command != "" {
 		s.Command = p.command
 	}
+	if p.Script != nil {
+		s.Replicas = min(s.Size, cluster.DefaultSize)
+		return Scripted(s, p.Script)
+	}
 	return s
 }
 
@@ -126,6 +130,9 @@ func (p Plan) Shape() string {
 
 // Story describes the steps: "kill on leader of ORDERS, random faults for 1m0s".
 func (p Plan) Story() string {
+	if p.Script != nil {
+		return fmt.Sprintf("a script of %d steps", len(p.Script.Steps))
+	}
 	var what []string
 	if p.aims() {
 		what = append(what, "faults at the application's weak moments")

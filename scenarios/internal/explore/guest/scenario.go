@@ -76,6 +76,12 @@ func Scenario(x simulated.Exploration) engine.Scenario {
 	if x.Topology != "" {
 		s.Topology, s.Size = top, len(top.Members())
 	}
+	if x.Stage == Scripted {
+		if slices.Contains(x.Settings, variant.SecondAccount) {
+			s.Accounts = append(s.Accounts, "PEER")
+		}
+		return scripted(s)
+	}
 	all, _ := makeParts(x, engine.DefaultKind, top) // the steps report it
 	for _, p := range all {
 		for _, l := range p.loads {

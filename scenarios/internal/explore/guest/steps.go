@@ -9,19 +9,14 @@ import (
 	"sync"
 	"time"
 
-	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/sut/await"
 )
 
 const (
 	// stepPoll is how often the harness looks for a step from the explorer.
 	stepPoll = 50 * time.Millisecond
-	// watchMove is how long the harness watches a move. The clients' traffic meanwhile is expensive, and
-	// the wait for convergence sees a move that never ends.
-	watchMove = 15 * time.Second
-	// DataNotTaken has the verb of a step that was not taken, in a note of the history.
-	DataNotTaken = "not_taken"
 )
 
 // StepFile is where the explorer writes the n-th step for the harness, when its time has come.
@@ -47,7 +42,7 @@ func takeSteps(d time.Duration, finish func(ctx context.Context, r *engine.Run, 
 				return fmt.Errorf("read the explorer's step: %w", err)
 			}
 			spec.Label, spec.At = fmt.Sprintf("step-%d-%s", n, spec.Verb), nil
-			running.Go(func() { take(ctx, r, spec) })
+			running.Go(func() { _ = plan.TryStep(ctx, r, spec) })
 			n++
 		}
 	}
@@ -57,30 +52,9 @@ func takeSteps(d time.Duration, finish func(ctx context.Context, r *engine.Run, 
 // pauseIfLong pauses the clients if a step lasts long. Minutes of their traffic would be too much to read
 // back.
 func pauseIfLong(ctx context.Context, r *engine.Run, wait func()) {
-	if done, inTime := await.AtMost(watchMove, wait); !inTime {
+	if done, inTime := await.AtMost(plan.WatchMove, wait); !inTime {
 		_ = engine.PauseLoad().Do(ctx, r) // neither step can fail
 		<-done
 		_ = engine.ResumeLoad().Do(ctx, r)
-	}
-}
-
-// take takes one step. Other faults may keep the cluster from taking it, or a probe from seeing it.
-// That is no failure: the history has it, and the totals count it.
-func take(ctx context.Context, r *engine.Run, spec engine.StepSpec) {
-	if spec.Verb == "move-stream" || spec.Verb == "peer-remove" && spec.Target.Stream != "" {
-		var cancel context.CancelFunc
-		ctx, cancel = context.WithTimeout(ctx, watchMove)
-		defer cancel()
-	}
-	steps, err := engine.Compile([]engine.StepSpec{spec})
-	for i := 0; i < len(steps) && err == nil; i++ {
-		if err = steps[i].Do(ctx, r); err != nil && i > 0 {
-			r.Note("a fault did not end as planned", err.Error())
-			return
-		}
-	}
-	if err != nil {
-		r.Rec.Event(history.Event{Kind: "note", Name: "a step was not taken", Detail: spec.String() + ": " + err.Error(),
-			Data: map[string]any{DataNotTaken: spec.Verb}})
 	}
 }

@@ -1,0 +1,189 @@
+package plan
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/generate"
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/replicas"
+	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// auditWithin is the time to read a script's streams back.
+const auditWithin = 2*time.Minute + check.LateRemoval
+
+// Scripted makes a scenario play a script on its cluster, in the place of its own steps and claims. The steps
+// first follow the start, and may fill in the script.
+func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
+	s.Recovery, s.Teardown = 0, nil
+	s.Steps = func(*engine.Plan) []engine.Step {
+		play := engine.Do("play the script", func(ctx context.Context, r *engine.Run) error {
+			return (&performance{Script: *sc, r: r, inForce: map[string]faults.Fault{}}).play(ctx)
+		})
+		return slices.Concat([]engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start")}, first,
+			[]engine.Step{play})
+	}
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		if len(sc.Faults()) > 0 {
+			r.NotExamined("Whether the faults were in force: a script has no time for probes.")
+		}
+		return append([]reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r), load.ModelAllows(r)},
+			replicas.Files{Generated: true}.Claims(r)...)
+	}
+	return s
+}
+
+func (p Plan) checkScript() error {
+	if len(p.Objects)+len(p.Workloads)+len(p.Steps) > 0 || p.Random != nil || p.App != nil {
+		return errors.New("a plan with a script has no objects, workloads, steps or application besides it")
+	}
+	return p.Script.Check(p.Layout())
+}
+
+// A performance is one run of a script.
+type performance struct {
+	script.Script
+
+	r       *engine.Run
+	clients *generate.Player
+	inForce map[string]faults.Fault // by label
+	actions sync.WaitGroup
+
+	once  sync.Once
+	short error // why the first step was not taken
+}
+
+// missed keeps a run from passing without one of its steps. An explorer counts such steps itself.
+func (p *performance) missed(err error) {
+	if err != nil && !p.r.Scenario.OutsideFaults {
+		p.once.Do(func() { p.short = fmt.Errorf("a step was not taken: %w", err) })
+	}
+}
+
+func (p *performance) play(ctx context.Context) (err error) {
+	p.clients, err = generate.NewPlayer(ctx, p.r.Env, p.Script)
+	defer p.clients.Close()
+	if err != nil {
+		return err
+	}
+	audit := engine.Do("read everything back", func(ctx context.Context, _ *engine.Run) error {
+		limited, cancel := context.WithTimeout(ctx, auditWithin)
+		defer cancel()
+		return engine.ClusterFailed(p.clients.Audit(limited))
+	})
+	steps := replicas.OrElse(engine.Do("take the steps", p.takeAll), []engine.Step{replicas.Record(), audit})
+	err = p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.Consumed()))
+	return cmp.Or(err, p.short)
+}
+
+func (p *performance) takeAll(ctx context.Context, _ *engine.Run) (err error) {
+	for i := 0; i < len(p.Steps) && err == nil; i++ {
+		err = cmp.Or(p.take(ctx, i+1, p.Steps[i]), ctx.Err())
+	}
+	p.clients.Pause(ctx)
+	p.actions.Wait()
+	for _, label := range slices.Sorted(maps.Keys(p.inForce)) { // only after an error
+		err = errors.Join(err, p.heal(context.WithoutCancel(ctx), label))
+	}
+	if err != nil {
+		return err
+	}
+	return p.converge(ctx)
+}
+
+func (p *performance) take(ctx context.Context, n int, s script.Step) error {
+	switch s.Do {
+	case script.Wait:
+		await.Sleep(ctx, time.Duration(s.For))
+	case script.Converge:
+		return p.converge(ctx)
+	case script.Heal:
+		return p.heal(ctx, s.Fault.Label)
+	case script.Fault:
+		return p.fault(ctx, s)
+	default:
+		p.clients.Play(ctx, n, s)
+	}
+	return nil
+}
+
+func (p *performance) converge(ctx context.Context) error {
+	if len(p.inForce) > 0 {
+		return nil
+	}
+	defer p.clients.AwaitClients(ctx)
+	return replicas.Converge("after the faults", p.Consumed()).Do(ctx, p.r)
+}
+
+// fault goes on without one that the cluster cannot take, such as the kill of a node that is down.
+func (p *performance) fault(ctx context.Context, s script.Step) error {
+	d, _ := faults.Lookup(s.Fault.Verb)
+	if d.Has(faults.Instant) {
+		p.actions.Go(func() { p.missed(TryStep(ctx, p.r, s.Fault)) })
+		if s.Async {
+			return nil
+		}
+		p.actions.Wait()
+	} else {
+		p.missed(notTaken(p.r, s.Fault, p.inject(ctx, d, s.Fault)))
+	}
+	if p.Lasts(s.Fault.Label) {
+		return nil
+	}
+	if err := p.heal(ctx, s.Fault.Label); err != nil {
+		return err
+	}
+	return p.converge(ctx)
+}
+
+func (p *performance) inject(ctx context.Context, d faults.Definition, s engine.StepSpec) (err error) {
+	call := faults.Call{Target: s.Target, Args: s.Args, Seed: p.r.Env.Seed, Victims: s.Target.Nodes}
+	if call.Target.Stream != "" {
+		call.Target.Account = cmp.Or(s.Target.Account, p.r.Env.Account())
+	}
+	if d.On == faults.OnNodes && len(call.Victims) == 0 {
+		if call.Victims, err = p.r.Select(ctx, call.Target.Selector()); err != nil {
+			return err
+		}
+	}
+	f, err := d.Make(call)
+	if err != nil {
+		return err
+	}
+	p.inForce[s.Label] = f // after an error a part of it may be
+	p.record(s.Label, history.StageDecided)
+	defer p.record(s.Label, history.StageInForce)
+	return f.Inject(ctx, p.r.Cluster)
+}
+
+func (p *performance) heal(ctx context.Context, label string) error {
+	f := p.inForce[label]
+	if f == nil {
+		return nil
+	}
+	p.record(label, history.StageHealing)
+	err := f.Heal(ctx, p.r.Cluster)
+	p.record(label, history.StageHealed)
+	delete(p.inForce, label)
+	return err
+}
+
+func (p *performance) record(label string, stage history.Stage) {
+	f := p.inForce[label]
+	p.r.Rec.Event(history.Event{Name: label + " " + f.Name(), Stage: stage, Nodes: cluster.Names(f.Victims()),
+		Data: map[string]any{history.DataUnprobed: f.Name()}}.OfFault(faults.Recorded(f)))
+}

@@ -1,0 +1,83 @@
+package script
+
+import (
+	"cmp"
+	_ "embed" // for Wire
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+)
+
+// Wire is the source of [Message], [Awaits] and [Gist], for exported tests.
+//
+//go:embed wire.go
+var Wire string
+
+// Lines has one line for each step, and for each request of the audit that shows the failure.
+func (s Script) Lines() (lines []string) {
+	for i, step := range s.Steps {
+		lines = append(lines, fmt.Sprintf("%4d  %s", i+1, s.Describe(step)))
+	}
+	for _, step := range s.Audit {
+		if step.Witness {
+			lines = append(lines, "then  "+s.Describe(step))
+		}
+	}
+	return lines
+}
+
+// Describe returns the line of one of the script's steps.
+func (s Script) Describe(step Step) string {
+	f := step.Fault
+	words := []string{string(step.Do), step.Subject, step.Queue}
+	switch step.Do {
+	case Wait:
+		words = append(words, step.For.String())
+	case Fault:
+		words = []string{f.Verb, parse(string(f.Args)).plain(), "on", cmp.Or(f.Target.String(), "meta"),
+			labelIf(!s.Lasts(f.Label) && !step.Async, "and recover")}
+	case Heal:
+		for _, begun := range s.Faults() {
+			words = append(words, labelIf(begun.Label == f.Label, begun.String()))
+		}
+	case Request, Send:
+		words = step.request()
+	case Converge, Subscribe, Unsubscribe:
+	}
+	words = append(words, labelIf(step.Account != "", "in "+step.Account), labelIf(step.Node != "", "at "+step.Node),
+		labelIf(step.Async, "&"))
+	if plain := step.config() != nil && !step.Witness; step.Got != "" && step.Got != "ok" &&
+		(!plain || strings.HasPrefix(step.Got, "error")) {
+		words = append(words, "->", step.Got)
+	}
+	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")
+}
+
+func (s Step) request() []string {
+	call := s.Call()
+	name := strings.TrimSuffix(call.Stream+"/"+call.Consumer, "/")
+	switch {
+	case call.API == Ack:
+		return []string{cmp.Or(s.Data, "+ACK"), name, fmt.Sprint("message ", s.Seq)}
+	case s.config() != nil:
+		return []string{call.API, name, s.config().without("name", "description").plain()}
+	case call.API != Publish:
+		return []string{call.API, name, call.Rest, cmp.Or(parse(s.Data).plain(), strings.TrimPrefix(s.Data, "{}"))}
+	}
+	words := []string{"publish", s.Subject, labelIf(s.Padding > 0, fmt.Sprint(s.Padding+len(s.Data), " bytes")),
+		labelIf(s.Reply != "", "in a fast batch")}
+	for _, key := range slices.Sorted(maps.Keys(s.Header)) {
+		words = append(words, "["+key+":", strings.Join(s.Header[key], ", ")+"]")
+	}
+	return words
+}
+
+// plain is "(max_msgs: 1, storage: file)", or "" for an empty object.
+func (o object) plain() string {
+	var parts []string
+	for _, key := range slices.Sorted(maps.Keys(o)) {
+		parts = append(parts, key+": "+strings.NewReplacer(`"`, "", `\u003e`, ">").Replace(string(o[key])))
+	}
+	return labelIf(len(o) > 0, "("+strings.Join(parts, ", ")+")")
+}

@@ -1,0 +1,140 @@
+package script
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats.go"
+)
+
+// This file also goes into exported tests, so it imports only nats.go.
+
+// AnswerWithin is how long a client waits for an answer, beyond the expiry of a pull.
+const AnswerWithin = 2 * time.Second
+
+var relativeTime = regexp.MustCompile(`\{now([+-][^{}]+)\}`)
+
+// Message builds one. It replaces each "{now+2s}" by that time, and puts dots before the data.
+func Message(subject string, header nats.Header, data string, padding int) *nats.Msg {
+	expand := func(text string) string {
+		return relativeTime.ReplaceAllStringFunc(text, func(match string) string {
+			d, err := time.ParseDuration(relativeTime.FindStringSubmatch(match)[1])
+			if err != nil {
+				return match
+			}
+			return time.Now().Add(d).UTC().Format(time.RFC3339Nano)
+		})
+	}
+	m := nats.NewMsg(subject)
+	m.Data = []byte(strings.Repeat(".", padding) + expand(data))
+	for key, values := range header {
+		for _, value := range values {
+			m.Header.Add(key, expand(value))
+		}
+	}
+	return m
+}
+
+// Awaits returns how long a request may take, and a function that tells whether more answers follow one.
+func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
+	var r struct {
+		Batch   int
+		Expires time.Duration
+		Last    []string `json:"multi_last"`
+	}
+	_ = json.Unmarshal(m.Data, &r) // any other request has one answer
+	endsWithStatus := strings.Contains(m.Subject, ".DIRECT.GET.") && (r.Batch > 0 || len(r.Last) > 0)
+	return AnswerWithin + r.Expires, func(answer *nats.Msg) bool {
+		if status := answer.Header.Get("Status"); status != "" {
+			return status == "100"
+		}
+		r.Batch--
+		return r.Batch > 0 || endsWithStatus
+	}
+}
+
+// A Delivery is what the reply subject of a consumer's message says.
+type Delivery struct {
+	Consumer string // $JS.ACK.STREAM.CONSUMER
+	Seq      uint64 // in the stream
+}
+
+// ParseDelivery returns the zero value for any other subject.
+func ParseDelivery(reply string) Delivery {
+	meta, err := (&nats.Msg{Reply: reply, Sub: &nats.Subscription{}}).Metadata()
+	if err != nil {
+		return Delivery{}
+	}
+	return Delivery{"$JS.ACK." + meta.Stream + "." + meta.Consumer, meta.Sequence.Stream}
+}
+
+// NoAnswer is the Gist of none.
+const NoAnswer = "no answer"
+
+// Gist is what answers say, without times and names of nodes.
+func Gist(answers ...*nats.Msg) string {
+	var parts []string
+	for _, m := range answers {
+		switch status, seq := m.Header.Get("Status"), ParseDelivery(m.Reply).Seq; {
+		case status == "100": // a heartbeat
+		case status != "":
+			parts = append(parts, "status "+status)
+		case seq > 0:
+			parts = append(parts, fmt.Sprint("message ", seq, " on ", m.Subject))
+		case m.Header.Get("Nats-Sequence") != "":
+			parts = append(parts, "message "+m.Header.Get("Nats-Sequence")+" on "+m.Header.Get("Nats-Subject"))
+		default:
+			parts = append(parts, gistOfJSON(m.Data))
+		}
+	}
+	return cmp.Or(strings.Join(parts, ", "), NoAnswer)
+}
+
+func gistOfJSON(data []byte) string {
+	type position struct {
+		Seq uint64 `json:"stream_seq"`
+	}
+	var a struct {
+		nats.PubAck
+		Value   string `json:"val"`
+		Error   *nats.APIError
+		State   *nats.StreamState
+		Total   *int
+		Created bool `json:"did_create"`
+		Message *struct {
+			Seq     uint64
+			Subject string
+			Data    []byte
+		}
+		Delivered   *position
+		Floor       position `json:"ack_floor"`
+		Pending     int      `json:"num_pending"`
+		Unacked     int      `json:"num_ack_pending"`
+		Redelivered int      `json:"num_redelivered"`
+	}
+	_ = json.Unmarshal(data, &a) // an ack's answer is empty
+	switch s := a.State; {
+	case a.Error != nil:
+		return fmt.Sprint("error ", a.Error.ErrorCode)
+	case a.Message != nil:
+		return fmt.Sprintf("message %d on %s: %.40q", a.Message.Seq, a.Message.Subject, bytes.TrimLeft(a.Message.Data, "."))
+	case s != nil && !a.Created:
+		return fmt.Sprintf("%d messages from %d to %d, %d deleted, %d subjects", s.Msgs, s.FirstSeq, s.LastSeq,
+			s.NumDeleted, s.NumSubjects)
+	case a.Delivered != nil:
+		return fmt.Sprintf("delivered %d, ack floor %d, %d unacked, %d redelivered, %d pending", a.Delivered.Seq,
+			a.Floor.Seq, a.Unacked, a.Redelivered, a.Pending)
+	case a.Duplicate:
+		return fmt.Sprint("duplicate of ", a.Sequence)
+	case a.Sequence > 0:
+		return strings.TrimSuffix(fmt.Sprint("stored as ", a.Sequence, ", value ", a.Value), ", value ")
+	case a.Total != nil && s == nil:
+		return fmt.Sprint(*a.Total, " in all")
+	}
+	return "ok"
+}
