@@ -1,10 +1,8 @@
 package main
 
 import (
-	"errors"
 	"fmt"
 	"io"
-	"os"
 	"regexp"
 
 	"github.com/spf13/cobra"
@@ -16,8 +14,9 @@ import (
 
 func exportCmd() *cobra.Command {
 	return &cobra.Command{
-		Use: "export BUNDLE [DIR] | FINDING [FILE]", Short: "Make a reproduction for people without this program",
-		Args: cobra.RangeArgs(1, 2),
+		Use:   "export BUNDLE [DIR] | FINDING [FILE | DIR/]",
+		Short: "Make a reproduction for people without this program",
+		Args:  cobra.RangeArgs(1, 2),
 		Long: `export turns a recorded run on nats-server into a folder (default reproduce-SCENARIO) that needs
 nothing but Go: the servers' configuration, a test that starts the release and repeats the steps,
 and a README with the steps and what the run has shown. It fits into an issue.
@@ -26,37 +25,20 @@ A plain test cannot make every fault, and no report contains your configuration.
 is missing.
 
 A finding of 'chaos explore' becomes a report in the form of nats-server's issue template, in FILE or
-on standard output. Shrink it first.`,
+on standard output. Shrink it first. If that has made a script of it, export also writes a Go test
+with the report, to DIR/ or to reproduce-NAME. A finding of membershipd is first tried on plain
+nats-server, to tell whose bug it is.`,
 		Example: `  chaos export proofs/track-record/6888-v2.10.22/track-6888
   cd reproduce-track-6888 && go test -mod=mod -v -count=5 -failfast .
-  chaos export findings/model-allows-acked-missing.small.json issue.md`,
+  chaos export findings/model-allows-acked-missing.small.json issue/`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			stopOnSignal()
 			if explore.IsFinding(args[0]) {
-				return exportFinding(cmd.OutOrStdout(), args)
+				return exportFinding(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), args)
 			}
 			return runExport(cmd, args)
 		},
 	}
-}
-
-func exportFinding(out io.Writer, args []string) (err error) {
-	f, err := explore.ReadFinding(args[0])
-	if err != nil {
-		return err
-	}
-	defect, err := f.Defect()
-	if err != nil {
-		return err
-	}
-	if len(args) == 1 {
-		return defect.Write(out)
-	}
-	file, err := os.OpenFile(args[1], os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)
-	if err != nil {
-		return fmt.Errorf("write the report: %w", err)
-	}
-	return errors.Join(defect.Write(file), file.Close())
 }
 
 // notInFolder matches what would lead to another folder, or what a shell reads.
@@ -82,11 +64,15 @@ func runExport(cmd *cobra.Command, args []string) error {
 	if err := r.Write(dir); err != nil {
 		return fmt.Errorf("write the reproduction: %w", err)
 	}
-	out := printable(cmd.OutOrStdout())
-	for _, m := range r.Missing {
+	return printExported(cmd.OutOrStdout(), dir, r.Missing)
+}
+
+func printExported(out io.Writer, dir string, missing []string) (err error) {
+	out = printable(out)
+	for _, m := range missing {
 		_, _ = fmt.Fprintf(out, "missing: %s\n", m)
 	}
-	if len(r.Missing) > 0 {
+	if len(missing) > 0 {
 		_, _ = fmt.Fprintln(out, "Steps that a plain test cannot do are marked in reproduce_test.go: '// by hand'")
 	}
 	_, err = fmt.Fprintf(out, "wrote %s; now run: cd %s && go test -mod=mod -v -count=5 -failfast .\n", dir, dir)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -22,7 +23,7 @@ func TestExportOfAFinding(t *testing.T) {
 	f.Detail = "lost\n```\n# \x1b[1m@all"
 	file := filepath.Join(t.TempDir(), "finding.json")
 	var out strings.Builder
-	if err := errors.Join(f.Write(file), exportFinding(&out, []string{file})); err != nil {
+	if err := errors.Join(f.Write(file), exportFinding(t.Context(), &out, io.Discard, []string{file})); err != nil {
 		t.Fatal(err)
 	}
 	for _, want := range []string{"### Observed behavior\n\n````text\nlost\n```\n#  [1m@all\n````\n", "n3: no space",
@@ -31,10 +32,12 @@ func TestExportOfAFinding(t *testing.T) {
 			t.Fatalf("want %q, and no path, in:\n%s", want, &out)
 		}
 	}
-	if err := exportFinding(&out, []string{file, file}); !errors.Is(err, os.ErrExist) {
+	if err := exportFinding(t.Context(), &out, io.Discard, []string{file, file}); !errors.Is(err, os.ErrExist) {
 		t.Errorf("over a file: %v", err)
 	}
-	if err := exportFinding(&out, []string{keptFindings + "torn-logs.json"}); !errors.Is(err, export.ErrNotServer) {
+	f.Build, f.Server, f.Workloads = "membershipd", "", []string{"users"}
+	err = errors.Join(f.Write(file), exportFinding(t.Context(), &out, io.Discard, []string{file}))
+	if !errors.Is(err, export.ErrNotServer) {
 		t.Errorf("a finding of membershipd: %v", err)
 	}
 }

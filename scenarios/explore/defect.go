@@ -3,10 +3,13 @@ package explore
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"path/filepath"
 	"runtime/debug"
 	"strings"
 
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/export"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
@@ -19,7 +22,7 @@ func (f Finding) Defect() (export.Defect, error) {
 		return export.Defect{}, export.ErrNotServer
 	}
 	d := export.Defect{Observed: f.Detail, Errors: f.Errors, Steps: f.Lines(), Configuration: f.configuration(),
-		Expected: cmp.Or(f.Promise, "The claim "+f.Claim+" holds."), Known: DescribeBug(f.Known)}
+		Expected: cmp.Or(f.Promise, "The claim "+f.Claim+" holds."), Known: DescribeBug(f.Known), Script: f.IsScript()}
 	if filepath.IsAbs(f.Build) {
 		f.Build = "./" + filepath.Base(f.Build)
 	}
@@ -33,6 +36,20 @@ func (f Finding) Defect() (export.Defect, error) {
 	file, err := f.encode()
 	d.Finding = string(file)
 	return d, err
+}
+
+// Test returns a finding that is a script as a test for the same maintainers.
+func (f Finding) Test() (t export.ScriptTest, err error) {
+	if f.script == nil {
+		return t, errors.New("only a script can become a test")
+	}
+	if t.Defect, err = f.Defect(); err != nil {
+		return t, err
+	}
+	_, t.Release, _ = strings.Cut(cmp.Or(f.Server, f.Build), "@")
+	t.Stalls = f.Code == check.CodeNotConverged || f.Claim == engine.ExitsClaim
+	t.Plan, err = f.Plan()
+	return t, err
 }
 
 func (f Finding) configuration() []string {

@@ -20,6 +20,7 @@ type Defect struct {
 	Versions           []string // of the server, the client and this program
 	Configuration      []string
 	Steps              []string
+	Script             bool     // the steps have all requests too
 	Errors             []string // the nodes' last ones
 	Known              string   // the known bug that it shows; "" for none
 	Finding            string   // the content of its file

@@ -132,23 +132,22 @@ func (r *Reproduction) config(i int) config {
 	return c
 }
 
-// Write writes the files into a new folder.
-func (r *Reproduction) Write(dir string) error {
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		return err
-	}
+// render executes one of the templates.
+func render[T any](name string, data T) ([]byte, error) {
 	funcs := template.FuncMap{"add": func(a, b int) int { return a + b }, "text": markdown}
 	t, err := template.New("").Funcs(funcs).Parse(files)
 	if err != nil {
-		return fmt.Errorf("parse the templates: %w", err)
+		return nil, fmt.Errorf("parse the templates: %w", err)
 	}
-	render := func(name string, data any) ([]byte, error) {
-		var b bytes.Buffer
-		if err := t.ExecuteTemplate(&b, name, data); err != nil {
-			return nil, fmt.Errorf("write %s: %w", name, err)
-		}
-		return b.Bytes(), nil
+	var b bytes.Buffer
+	if err := t.ExecuteTemplate(&b, name, data); err != nil {
+		return nil, fmt.Errorf("write %s: %w", name, err)
 	}
+	return b.Bytes(), nil
+}
+
+// Write writes the files into a new folder.
+func (r *Reproduction) Write(dir string) (err error) {
 	all := map[string][]byte{"cluster_test.go": helpers}
 	if r.operates {
 		all["operator_test.go"] = operatorHelpers
@@ -165,6 +164,13 @@ func (r *Reproduction) Write(dir string) error {
 		if all[n+".conf"], err = render("nats.conf", r.config(i)); err != nil {
 			return err
 		}
+	}
+	return writeAll(dir, all)
+}
+
+func writeAll(dir string, all map[string][]byte) error {
+	if err := os.Mkdir(dir, 0o755); err != nil {
+		return err
 	}
 	for name, content := range all {
 		if err := os.WriteFile(filepath.Join(dir, name), content, 0o644); err != nil {

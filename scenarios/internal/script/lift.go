@@ -189,12 +189,12 @@ func (s Script) Answered(h *history.History, witnesses []int64) Script {
 	for i := range steps {
 		steps[i].Got, steps[i].Witness = "", false
 	}
-	var last int64
+	last, unseen := int64(0), false
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		named := slices.Contains(witnesses, op.ID)
 		if named {
-			last = max(last, op.Invoke)
+			last, unseen = max(last, op.Invoke), unseen || op.Kind == history.Received
 		}
 		if n := int(op.Prev); op.Kind == history.Sent && n > 0 && n <= len(steps) {
 			steps[n-1] = steps[n-1].answered(op)
@@ -207,7 +207,7 @@ func (s Script) Answered(h *history.History, witnesses []int64) Script {
 	for i := range audit {
 		audit[i].Node = ""
 	}
-	return Script{Steps: steps, Audit: each(inOrder(audit), func(s *Step) { s.Async = false })}
+	return Script{Steps: steps, Unseen: unseen, Audit: each(inOrder(audit), func(s *Step) { s.Async = false })}
 }
 
 // Unanswered returns only what a player needs.

@@ -28,6 +28,8 @@ type Script struct {
 	Steps []Step `json:"steps"`
 	// Audit is what the reading back did until the failure showed. It is a record, and is not played.
 	Audit []Step `json:"audit,omitempty"`
+	// Unseen says that the failure shows in messages to a subscription, which no step has.
+	Unseen bool `json:"unseen,omitempty"`
 }
 
 // A Kind is what a step does.

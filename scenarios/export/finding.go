@@ -1,0 +1,215 @@
+package export
+
+import (
+	"bytes"
+	"cmp"
+	_ "embed" // for the files of a test
+	"encoding/json"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+	steps "github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+//go:embed script_test.go.txt
+var scriptHelpers []byte
+
+// A ScriptTest is a finding whose plan has a script, as a Go test that needs only nats.go.
+type ScriptTest struct {
+	Defect  Defect
+	Plan    plan.Plan
+	Release string // of nats-server
+	Stalls  bool   // the failure is that the cluster does not converge, or that a node ends
+}
+
+// Write writes the test into a new folder. It returns what the test lacks. Such a test never passes.
+func (t ScriptTest) Write(dir string) (missing []string, err error) {
+	top := t.Plan.Layout()
+	if err := t.Plan.Script.Check(top); err != nil {
+		return nil, err
+	}
+	w := &testWriter{ScriptTest: t, script: script{heals: map[string]string{}}}
+	w.lay(top)
+	w.translate()
+	var readme bytes.Buffer
+	_, _ = fmt.Fprintf(&readme, "```\n%s\n```\n\nThis installs the release of nats-server below, and starts it on this "+
+		"machine. `NATS_SERVER=/path/to/nats-server`\ntests another build. A failure that begins with `BUG` is a "+
+		"reproduction.\n\n", "go test -mod=mod -v -count=5 -failfast .")
+	nodes := cluster.Site{Nodes: top.Nodes()}.IDs()
+	code, err := format.Source(fmt.Appendf(nil, "package reproduce\n\nimport (\n\"testing\"\n\"time\"\n)\n\n"+
+		"const violation = %q\n\nfunc Test(t *testing.T) {\nc := &clients{cluster: newCluster(t, %q, %s)}\n%s\n}\n",
+		t.Defect.Observed+"\nExpected: "+t.Defect.Expected, t.Release, literals(nodes), strings.Join(w.lines, "\n")))
+	if err := cmp.Or(err, t.Defect.Write(&readme)); err != nil {
+		return nil, err
+	}
+	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
+		"clients_test.go": scriptHelpers,
+		"wire_test.go":    []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
+	if all["go.mod"], err = render("go.mod", t); err != nil {
+		return nil, err
+	}
+	for i, id := range nodes {
+		if all[string(id)+".conf"], err = json.MarshalIndent(t.config(id, i, len(top.Members())), "", "  "); err != nil {
+			return nil, err
+		}
+		all[string(id)+".conf"] = bytes.ReplaceAll(all[string(id)+".conf"], []byte(`\u003e`), []byte(">"))
+	}
+	return w.missing, writeAll(dir, all)
+}
+
+// config gives each account one user, whose name and password are the account's name.
+func (t ScriptTest) config(id cluster.NodeID, i, members int) cluster.Settings {
+	type s = cluster.Settings
+	address := func(base, i int) string { return fmt.Sprint("127.0.0.1:", base+i) }
+	accounts := s{}
+	for _, step := range append([]steps.Step{{}}, t.Plan.Script.Steps...) {
+		name := cmp.Or(step.Account, cluster.DefaultAccount)
+		accounts[name] = s{"users": []s{{"user": name, "password": name}}}
+	}
+	c := s{"server_name": id, "listen": address(14221, i), "http": address(18221, i), "accounts": accounts,
+		"no_auth_user": cluster.DefaultAccount, "jetstream": s{"sync_interval": cmp.Or(t.Plan.Sync, "always")}}
+	c = cluster.Merged(c, s{"accounts": s{cluster.DefaultAccount: s{"jetstream": "enabled"}}})
+	if members > 1 {
+		var routes []string
+		for k := range members {
+			routes = append(routes, "nats://"+address(16221, k))
+		}
+		c["cluster"] = s{"name": "reproduce", "listen": address(16221, i), "routes": routes}
+	}
+	return cluster.Merged(c, t.Plan.Settings)
+}
+
+// A testWriter makes the body of the test. All text of a finding goes into it quoted.
+type testWriter struct {
+	ScriptTest
+	script
+}
+
+func (w *testWriter) translate() {
+	s := w.Plan.Script
+	w.add("c.begin()\n")
+	for i, step := range s.Steps {
+		w.step(i+1, step)
+	}
+	w.add("")
+	w.recover()
+	w.add("c.rest(time.Second)")
+	for _, step := range s.Audit {
+		w.step(0, step)
+	}
+	judged := slices.ContainsFunc(slices.Concat(s.Steps, s.Audit), func(step steps.Step) bool {
+		return step.Witness && step.Do == steps.Request
+	})
+	switch {
+	case w.Stalls:
+		w.recover()
+	case judged && !s.Unseen:
+		w.add("c.judge(violation)")
+	default:
+		w.lack("the check: the failure shows in no answer to a request")
+	}
+	if len(w.missing) > 0 {
+		w.add("t.Skip(%q)", "undecided: this test lacks "+strings.Join(w.missing, "; "))
+	}
+}
+
+func (w *testWriter) recover() {
+	switch {
+	case len(w.heals) > 0:
+	case w.Stalls:
+		w.add("c.recover(violation)")
+	default:
+		w.add(`c.recover("")`)
+	}
+}
+
+func (w *testWriter) step(n int, s steps.Step) {
+	switch s.Do {
+	case steps.Wait:
+		if ms := time.Duration(s.For).Milliseconds(); ms > 0 {
+			w.add("time.Sleep(%d * time.Millisecond)", ms)
+		}
+	case steps.Converge:
+		w.recover()
+	case steps.Fault:
+		w.inject(n, s)
+	case steps.Heal:
+		w.add("%s", w.heals[s.Fault.Label])
+		delete(w.heals, s.Fault.Label)
+	case steps.Subscribe:
+		w.add("c.subscribe(%q, %q, %q, %q)", s.Node, s.Account, s.Subject, s.Queue)
+	case steps.Unsubscribe:
+		w.add("c.unsubscribe(%q)", s.Subject)
+	case steps.Request, steps.Send:
+		w.request(s)
+	}
+}
+
+func (w *testWriter) inject(n int, s steps.Step) {
+	f, victims := s.Fault, fmt.Sprint("victims", n)
+	code, plain := signals[f.Verb]
+	group := strings.TrimSuffix(f.Target.Stream+"/"+f.Target.Consumer, "/")
+	switch role := f.Target.Role; {
+	case plain && len(f.Target.Nodes) > 0:
+		victims = literals(f.Target.Nodes)
+	case plain && role == faults.RoleAll:
+		victims = "c.nodes..."
+	case plain && (role == faults.RoleLeader || role == faults.RoleFollower):
+		w.add("%s := c.%s(%q)", victims, role, group)
+	default:
+		w.lack(w.Plan.Script.Describe(s))
+		return
+	}
+	w.add(code[0], victims)
+	w.heals[f.Label] = strings.ReplaceAll(code[1], "%s", victims)
+	if !w.Plan.Script.Lasts(f.Label) {
+		w.step(n, steps.Step{Do: steps.Heal, Fault: f})
+		w.recover()
+	}
+}
+
+func (w *testWriter) request(s steps.Step) {
+	switch call := s.Call(); call.API {
+	case steps.Snapshot:
+		w.add("c.snapshot(%q, %#q)", call.Stream, s.Data)
+		return
+	case steps.Restore:
+		w.add("c.restore(%q)", call.Stream)
+		return
+	case steps.Publish:
+		s.Seq = 0
+	}
+	if s.Do == steps.Request {
+		s.Got = cmp.Or(s.Got, steps.NoAnswer)
+	}
+	var header string
+	if len(s.Header) > 0 {
+		header = strings.ReplaceAll(fmt.Sprintf("header: %#v, ", s.Header), ":[]string{", ":{")
+	}
+	w.add("c.do(request{%s})", field("subject: %q", s.Subject)+field("seq: %d", s.Seq)+header+field("data: %#q", s.Data)+
+		field("padding: %d", s.Padding)+field("reply: %q", s.Reply)+field("node: %q", s.Node)+
+		field("account: %q", s.Account)+field("noReply: %t", s.Do == steps.Send)+field("async: %t", s.Async)+
+		field("\ngot: %#q", s.Got)+field("witness: %t", s.Witness))
+}
+
+// field returns "" for a zero value.
+func field[T comparable](format string, value T) string {
+	if value == *new(T) {
+		return ""
+	}
+	return fmt.Sprintf(format+", ", value)
+}
+
+func literals(ids []cluster.NodeID) string {
+	var all []string
+	for _, id := range ids {
+		all = append(all, strconv.Quote(string(id)))
+	}
+	return strings.Join(all, ", ")
+}
