@@ -26,12 +26,13 @@ import (
 
 // exploreFlags are common to the commands that use exact simulated runs.
 type exploreFlags struct {
-	target explore.Target
-	shard  string
-	opts   explore.Options
-	out    string
-	corpus string
-	json   bool
+	target  explore.Target
+	shard   string
+	opts    explore.Options
+	out     string
+	corpus  string
+	against string
+	json    bool
 }
 
 const checkUsage = "run 'chaos check' at the end of each run, and compare it with the claims"
@@ -56,10 +57,11 @@ OUT/exploration.json has the totals, and the functions that no run has reached.
 			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
 			titled("Features:", explore.Features()) + `
 It needs neither Docker nor privileges. Exit codes: 0 no finding or only known bugs, 1 findings,
-2 bad input, 3 no run has ended, or every run was inconclusive.`,
+2 bad input, 3 no run has ended, every run was inconclusive, or --against could not decide.`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
+  chaos explore --sut ../nats-server --against nats-server@v2.15.3   exit code 1 means your change
   chaos explore -f chaos.yaml                   your configuration, streams and Go application
   chaos explore --faults kill,pause,partition   leave out what you know to fail
   chaos explore --faults kill,edit-stream,purge operator actions, too
@@ -69,13 +71,15 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
   chaos explore --for 1h --shard 2/4            one of four jobs; 'chaos merge' joins them
   chaos replay findings/stream-intact-acked-missing.json   the same run again, with logs and a report
   chaos run -f findings/stream-intact-acked-missing.json   the same plan on containers: is it real?
-  chaos shrink findings/stream-intact-acked-missing.json   the fewest faults that fail in the same way
+  chaos shrink findings/stream-intact-acked-missing.json   the few requests and faults that it needs
   chaos why findings/stream-intact-acked-missing.json      when the failure became likely`,
 		RunE: func(cmd *cobra.Command, _ []string) error { return f.explore(cmd.Context(), cmd.OutOrStdout()) },
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
+	fl.StringVar(&f.against, "against", "",
+		"baseline `build`: only failures that it lacks are findings; with -f it replaces the file's server")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
 	fl.Var(&f.target.FileSystem, "file-system", fileSystemUsage)
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",
@@ -139,6 +143,9 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 		_, _ = fmt.Fprintln(out, "note:", note)
 	}
 	setup, err := prepare(ctx, f.target, out)
+	if err == nil && f.against != "" {
+		setup, err = setup.Against(ctx, f.against, out)
+	}
 	if err != nil {
 		return err
 	}

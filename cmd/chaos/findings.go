@@ -22,16 +22,19 @@ type findings struct {
 func (fs *findings) save(f explore.Finding) error {
 	path, err := f.Save(fs.dir)
 	out := printable(fs.out)
-	if f.Known != "" {
+	switch {
+	case f.Known != "":
 		_, _ = fmt.Fprintf(out, "known   %s: %s\n", f.Known, f.Detail)
-	} else {
+	case f.SetAside():
+		_, _ = fmt.Fprintf(out, "aside   baseline %s: %s\n", f.Baseline, f.Detail)
+	default:
 		_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n", f.Claim, f.Code, f.Detail)
 		printIndented(out, f.Explanation()...)
 	}
 	if err != nil {
 		return err
 	}
-	if f.Known == "" {
+	if !f.SetAside() {
 		printIndented(out, explore.ReplayCommand(path), explore.RunCommand(path))
 	}
 	if fs.saved == nil {
@@ -73,6 +76,9 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	switch {
 	case s.Findings() > 0:
 		return reports.StatusFail.Errorf("%d findings; see %s", s.Findings(), dir)
+	case s.Undecided() > 0:
+		return reports.StatusInconclusive.Errorf("%d failures are too rare to tell whether %s has them too; see %s",
+			s.Undecided(), s.Against, dir)
 	case s.Inconclusive == s.Runs:
 		return reports.StatusInconclusive.Errorf("no run had enough evidence for all its claims")
 	}
@@ -98,6 +104,9 @@ func printCounts(out io.Writer, s explore.Summary) {
 				_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
 			}
 		}
+	}
+	for _, c := range s.Aside {
+		_, _ = fmt.Fprintf(out, "set aside in %d runs (baseline %s): %s\n", c.Runs, c.Baseline, cmp.Or(c.File, c.Name))
 	}
 	printKnown(out, s.Known)
 	if s.Checkup {

@@ -145,6 +145,9 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
 			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
+	if s.baseline != nil {
+		e.summary.Against = s.baseline.Build
+	}
 	workers, running := errgroup.WithContext(ctx)
 	for range max(1, opts.Workers) {
 		workers.Go(func() (err error) {
@@ -337,6 +340,12 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	if err != nil {
 		return 0, err
 	}
+	if e.opts.AllNew {
+		res.forgetKnown()
+	}
+	if err := e.compare(ctx, &res, e.blamed); err != nil {
+		return 0, err
+	}
 	for _, state := range res.states {
 		v.addState(state)
 	}
@@ -391,9 +400,6 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	s.NotTried = without(s.NotTried, varietyOf(r.Run.Variant)...)
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.corpus.unreached(functions)
-	if e.opts.AllNew {
-		r.forgetKnown()
-	}
 	for _, f := range s.Count(r) {
 		if e.opts.Found != nil {
 			if err := e.opts.Found(e.Finding(r, f)); err != nil {

@@ -46,7 +46,9 @@ type Finding struct {
 	Fix    string   `json:"fix,omitempty"`   // that usually mends an application
 	// App is a digest of the applications, with their arguments and variables; "" for none.
 	App string `json:"app,omitempty"`
-	// Repeats is how often a shrunk finding fails with other random events: "7 of 10".
+	// Baseline is what the build of [Setup.Against] does: "passes", "fails too" or "undecided".
+	Baseline string `json:"baseline,omitempty"`
+	// Repeats is how often a shrunk or compared finding fails with other random events: "7 of 10".
 	Repeats string `json:"repeats,omitempty"`
 	Run
 }
@@ -84,7 +86,7 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 	seen := r.symptoms[f]
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
 		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Fix: seen.fix, App: s.appDigest,
-		Run: r.Run}
+		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String()}
 	if r.Run.script != nil && r.history != nil {
 		found.script = new(r.Run.script.Answered(r.history, seen.ops))
 	}
@@ -99,6 +101,9 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 func (f Finding) Explanation() (lines []string) {
 	if f.Promise != "" {
 		lines = append(lines, "promise: "+f.Promise)
+	}
+	if f.Repeats != "" {
+		lines = append(lines, "repeats: "+f.Repeats)
 	}
 	if f.Fix != "" {
 		lines = append(lines, "fix:     "+f.Fix)
@@ -128,7 +133,8 @@ func (f Finding) Write(file string) error {
 }
 
 // Save writes the finding to a new file in a folder, and returns its path: NAME.json, NAME-2.json
-// and so on, or known-BUG.json. A file that has this very finding is not written again.
+// and so on, known-BUG.json, or aside-NAME.json.
+// A file that has this very finding is not written again.
 func (f Finding) Save(dir string) (string, error) {
 	b, err := f.encode()
 	if err := cmp.Or(err, os.MkdirAll(dir, 0o755)); err != nil {
@@ -137,6 +143,8 @@ func (f Finding) Save(dir string) (string, error) {
 	name := f.Name()
 	if f.Known != "" {
 		name = "known-" + f.Known
+	} else if f.SetAside() {
+		name = "aside-" + name
 	}
 	for n, path := 2, FindingFile(dir, name); ; n, path = n+1, FindingFile(dir, fmt.Sprintf("%s-%d", name, n)) {
 		file, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o644)

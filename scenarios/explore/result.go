@@ -38,9 +38,10 @@ type Result struct {
 	options     map[string]string // see [check.Modelled]
 	states      []string
 	symptoms    map[Failure]symptom
-	notExamined []string // as in the evidence
-	warnings    []string // what the traffic of an application suggests
-	notTaken    []string // the verb of each step that the harness could not take
+	notExamined []string               // as in the evidence
+	warnings    []string               // what the traffic of an application suggests
+	notTaken    []string               // the verb of each step that the harness could not take
+	compared    map[Failure]comparison // with the baseline
 	history     *history.History
 	began       time.Time // the time of the faults
 }

@@ -46,6 +46,7 @@ type Setup struct {
 	notes   []string
 	file    plan.Plan // of the experiment, without its steps
 
+	baseline  *Setup // see [Setup.Against]; nil for none
 	appDigest string // see [Finding.App]
 }
 

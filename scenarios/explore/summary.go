@@ -32,6 +32,9 @@ type Summary struct {
 	Causes []Cause `json:"causes,omitempty"`
 	// Known has the findings that show known bugs. Causes and Failed leave them out.
 	Known []Cause `json:"known,omitempty"`
+	// Against is the baseline. Aside has the failures that were not shown to be new; Causes and Failed leave them out.
+	Against string  `json:"against,omitempty"`
+	Aside   []Cause `json:"aside,omitempty"`
 	// Inconclusive counts the other runs with too little evidence for some claim.
 	Inconclusive int `json:"inconclusive"`
 	// NotJudged counts these by claim and reason.
@@ -56,6 +59,8 @@ type Cause struct {
 	Runs int    `json:"runs"`
 	File string `json:"file,omitempty"` // in the folder of the summary; "" means [FindingFile]
 	Bug  string `json:"bug,omitempty"`  // see [Result.Known]
+
+	Baseline string `json:"baseline,omitempty"` // why it is in [Summary.Aside]: "fails too" or "undecided"
 }
 
 // Findings is the number of causes that are no known bugs.
@@ -79,11 +84,12 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	}
 	counted := map[string]bool{}
 	for _, f := range r.Failed {
-		if r.Known(f) == "" && !counted[f.Name()] {
+		c := Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f), Baseline: aside(r.compared[f].verdict)}
+		if c.Bug == "" && c.Baseline == "" && !counted[f.Name()] {
 			counted[f.Name()] = true
 			s.Failed[f.Name()]++
 		}
-		if s.addCause(Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f)}) {
+		if s.addCause(c) {
 			found = append(found, f)
 		}
 	}
@@ -154,6 +160,8 @@ func (s *Summary) addCause(c Cause) bool {
 		return false
 	case c.Bug != "":
 		s.Known = append(s.Known, c)
+	case c.Baseline != "":
+		s.Aside = append(s.Aside, c)
 	default:
 		s.Causes = append(s.Causes, c)
 	}
@@ -162,7 +170,7 @@ func (s *Summary) addCause(c Cause) bool {
 
 // Saved notes the file of a finding that the summary has counted.
 func (s Summary) Saved(f Finding, file string) {
-	if c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known}); c != nil {
+	if c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline)}); c != nil {
 		c.File = filepath.Base(file)
 	}
 }
@@ -171,9 +179,9 @@ func (s Summary) Saved(f Finding, file string) {
 func (s Summary) CauseOf(name, text string) *Cause { return s.cause(Cause{Name: name, Text: text}) }
 
 func (s Summary) cause(like Cause) *Cause {
-	for _, list := range [][]Cause{s.Causes, s.Known} {
+	for _, list := range [][]Cause{s.Causes, s.Known, s.Aside} {
 		for i, c := range list {
-			if c.Name == like.Name && c.Text == like.Text && c.Bug == like.Bug {
+			if c.Name == like.Name && c.Text == like.Text && c.Bug == like.Bug && c.Baseline == like.Baseline {
 				return &list[i]
 			}
 		}
@@ -189,6 +197,9 @@ func (s Summary) String() string {
 		s.Functions-len(s.Unreached), s.Functions, s.Findings())
 	if len(s.Known) > 0 {
 		line += fmt.Sprintf(" and %d of known bugs", len(s.Known))
+	}
+	if len(s.Aside) > 0 {
+		line += fmt.Sprintf(", %d set aside", len(s.Aside))
 	}
 	if s.Inconclusive > 0 {
 		line += fmt.Sprintf(", %d runs inconclusive", s.Inconclusive)
@@ -208,7 +219,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 	}
 	first, smallest := shards[0], map[string]Finding{}
 	whole := Summary{Target: first.Target, Digest: first.Digest, Seed: first.Seed, Shard: 1, Shards: 1,
-		Failed: map[string]int{}, NotJudged: map[string]int{}, Functions: first.Functions,
+		Failed: map[string]int{}, NotJudged: map[string]int{}, Functions: first.Functions, Against: first.Against,
 		Unreached: slices.Clone(first.Unreached), NotTried: slices.Clone(first.NotTried)}
 	for i, s := range shards {
 		whole.add(s)
@@ -217,7 +228,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 			if err != nil {
 				return Summary{}, nil, err
 			}
-			name := f.Name() + " " + f.Cause + " " + f.Known
+			name := f.Name() + " " + f.Cause + " " + f.Known + " " + f.Baseline
 			if have, ok := smallest[name]; !ok || len(f.Steps) < len(have.Steps) {
 				smallest[name] = f
 			}
@@ -247,7 +258,7 @@ func ReadExploration(dir string) (s Summary, found []Finding, err error) {
 
 // files lists the findings in the folder of the summary. Older summaries have no causes.
 func (s Summary) files(dir string) (files []string) {
-	for _, c := range slices.Concat(s.Causes, s.Known) {
+	for _, c := range slices.Concat(s.Causes, s.Known, s.Aside) {
 		files = append(files, FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name)))
 	}
 	if len(s.Causes) == 0 {
@@ -269,7 +280,8 @@ func readShards(dirs []string) ([]Summary, error) {
 		switch err := readJSON(filepath.Join(dir, SummaryFile), s); {
 		case err != nil:
 			return nil, err
-		case s.Target != first.Target || s.Digest != first.Digest || s.Seed != first.Seed || s.Shards != first.Shards:
+		case s.Target != first.Target || s.Digest != first.Digest || s.Seed != first.Seed || s.Shards != first.Shards,
+			s.Against != first.Against:
 			return nil, fmt.Errorf("%s and %s differ in their build, settings, seed or number of shards", dirs[0], dir)
 		case folder[s.Shard] != "":
 			return nil, fmt.Errorf("%s and %s are both shard %d", folder[s.Shard], dir, s.Shard)
@@ -292,8 +304,8 @@ func (s *Summary) add(shard Summary) {
 	for name, n := range shard.Failed {
 		s.Failed[name] += n
 	}
-	for _, c := range slices.Concat(shard.Causes, shard.Known) {
-		s.addCause(Cause{Name: c.Name, Text: c.Text, Runs: c.Runs, Bug: c.Bug})
+	for _, c := range slices.Concat(shard.Causes, shard.Known, shard.Aside) {
+		s.addCause(Cause{Name: c.Name, Text: c.Text, Runs: c.Runs, Bug: c.Bug, Baseline: c.Baseline})
 	}
 	s.addNotes(shard.Notes)
 	s.Inconclusive += shard.Inconclusive

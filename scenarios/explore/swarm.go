@@ -140,7 +140,7 @@ func (s Setup) settings(opts Options) []variant.Setting {
 		return nil
 	}
 	return slices.DeleteFunc(variant.Settings(), func(x variant.Setting) bool {
-		return !generate.Feature{Since: x.Since}.In(s.job.Build.Version) ||
+		return !generate.Feature{Since: x.Since}.In(s.release()) ||
 			x.Group == variant.PeriodicSync && s.Sync != "" ||
 			len(opts.Settings) > 0 && !slices.Contains(opts.Settings, x.Name)
 	})
@@ -163,7 +163,7 @@ func (s *swarm) drawSettings(rng *rand.Rand, r *recipe) {
 // features are those that the target has, and that the options allow.
 func (s Setup) features(opts Options) (names []string) {
 	for _, f := range generate.Features() {
-		if f.In(s.job.Build.Version) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
+		if f.In(s.release()) && (len(opts.Features) == 0 || slices.Contains(opts.Features, f.Name)) {
 			names = append(names, f.Name)
 		}
 	}
@@ -179,7 +179,7 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 	if r.Features = all; len(s.opts.Features) > 0 || len(all) == 0 {
 		return
 	}
-	drawn := generate.Draw(rng, s.job.Build.Version)
+	drawn := generate.Draw(rng, s.release())
 	if t := s.layout(r.Start); len(t.Clusters) > 1 {
 		drawn = append(drawn, "core", "queue_groups")
 	} else if len(t.Members()) > cluster.DefaultSize && draws(rng, 50) {
