@@ -73,7 +73,12 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
   chaos run -f findings/stream-intact-acked-missing.json   the same plan on containers: is it real?
   chaos shrink findings/stream-intact-acked-missing.json   the few requests and faults that it needs
   chaos why findings/stream-intact-acked-missing.json      when the failure became likely`,
-		RunE: func(cmd *cobra.Command, _ []string) error { return f.explore(cmd.Context(), cmd.OutOrStdout()) },
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			if f.opts.Runs > 0 && !cmd.Flags().Changed("for") {
+				f.opts.For = 0
+			}
+			return f.explore(cmd.Context(), cmd.OutOrStdout())
+		},
 	}
 	fl := cmd.Flags()
 	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
@@ -106,7 +111,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.BoolVar(&f.json, "json", false, "print only the totals, as JSON")
 	fl.Uint64Var(&f.opts.Seed, "seed", 1, "seed of the first run; the next ones follow")
 	fl.Var(spelling.Flag(&f.opts.For, 10*time.Minute), "for", "`duration` of the search; 0 for no limit")
-	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs; 0 for no limit")
+	fl.IntVar(&f.opts.Runs, "runs", 0, "`number` of runs, in place of the default of --for; 0 for no limit")
 	fl.IntVar(&f.opts.Stale, "stale", 0, "end after this `number` of runs without anything new; 0 for no such limit")
 	fl.StringSliceVar(&f.opts.Verbs, "faults", nil, "`kinds` of faults and operator actions, comma separated; see above")
 	fl.StringVar(&f.shard, "shard", "", "only every n-th seed, such as 2/4; /4 takes the `part` from JOB_COMPLETION_INDEX")

@@ -66,9 +66,7 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	for _, note := range s.Notes {
 		_, _ = fmt.Fprintln(printable(out), "note:", note)
 	}
-	if len(s.NotTried) > 0 {
-		_, _ = fmt.Fprintln(out, "in no run:", strings.Join(s.NotTried, ", "))
-	}
+	printNotTried(out, s.NotTried)
 	printCounts(out, s)
 	if err := s.Write(dir); err != nil {
 		return err
@@ -83,6 +81,23 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 		return reports.StatusInconclusive.Errorf("no run had enough evidence for all its claims")
 	}
 	return nil
+}
+
+// printNotTried names a few of each kind. The summary's file has all.
+func printNotTried(out io.Writer, all []string) {
+	const shown = 3
+	byKind := map[string][]string{}
+	for _, one := range all {
+		kind, name, _ := strings.Cut(one, " ")
+		byKind[kind] = append(byKind[kind], name)
+	}
+	for _, kind := range slices.Sorted(maps.Keys(byKind)) {
+		names, more := byKind[kind], ""
+		if len(names) > shown {
+			names, more = names[:shown], fmt.Sprintf(", and %d more in %s", len(names)-shown, explore.SummaryFile)
+		}
+		_, _ = fmt.Fprintf(out, "in no run: %s %s%s\n", kind, strings.Join(names, ", "), more)
+	}
 }
 
 // printCounts says how often claims were not judged, and how often they failed for each cause.

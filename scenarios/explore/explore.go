@@ -160,6 +160,9 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	if err := workers.Wait(); err != nil && ctx.Err() == nil {
 		return e.summary, err
 	}
+	if runs := e.summary.Runs; runs < opts.Runs && opts.For > 0 && time.Since(e.began) >= opts.For {
+		e.summary.addNotes([]string{fmt.Sprintf("the %v were over after %d of %d runs", opts.For, runs, opts.Runs)})
+	}
 	return e.summary, e.save()
 }
 
