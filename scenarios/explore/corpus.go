@@ -35,6 +35,7 @@ type corpus struct {
 	First   usual    `json:"first"`
 	Later   usual    `json:"later"`
 	Samples []sample `json:"samples"`
+	Themes  []string `json:"themes,omitempty"` // that have not had their turn
 	reached
 }
 
@@ -143,6 +144,10 @@ func MergeCorpora(dirs []string, out string) (notes []string, err error) {
 		if c.Format == "" {
 			continue
 		}
+		if whole.Format != "" {
+			c.Themes = among(c.Themes, whole.Themes)
+		}
+		whole.Themes = c.Themes
 		whole.useNumbering(c.Numbering)
 		whole.Format, whole.Seeds = c.Format, max(whole.Seeds, c.Seeds)
 		whole.First, whole.Later = max(whole.First, c.First), max(whole.Later, c.Later)

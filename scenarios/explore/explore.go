@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"strings"
 	"sync"
@@ -141,7 +142,8 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 		notes = append(notes, fmt.Sprintf("the exploration went on from its corpus, with the seed %d", opts.Seed+c.Seeds))
 	}
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
-		swarm: swarm{Setup: s, opts: opts}, corpus: c,
+		swarm: swarm{Setup: s, opts: opts, themes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
+			among(c.Themes, s.features(opts)))}, corpus: c,
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
 			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
@@ -388,7 +390,7 @@ func (e *explorer) save() error {
 	if e.opts.Corpus == "" || e.summary.Runs == 0 {
 		return nil
 	}
-	e.corpus.Seeds = e.next - e.opts.Seed
+	e.corpus.Seeds, e.corpus.Themes = e.next-e.opts.Seed, e.swarm.themes
 	return e.corpus.write(e.opts.Corpus)
 }
 
@@ -400,7 +402,7 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 		e.stale = 0
 	}
 	s, functions := &e.summary, e.runner.Functions(e.job.Build)
-	s.NotTried = without(s.NotTried, varietyOf(r.Run.Variant)...)
+	s.NotTried = without(s.NotTried, append(varietyOf(r.Run.Variant), "theme "+r.Run.Theme)...)
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.corpus.unreached(functions)
 	for _, f := range s.Count(r) {

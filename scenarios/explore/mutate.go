@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 
+	"github.com/unibus/unibus/scenarios/internal/generate"
 	"github.com/unibus/unibus/scenarios/internal/planner"
 )
 
@@ -13,7 +14,7 @@ const mutatedPercent = 40
 // next returns a new recipe, or one that is made from a sample. If that has the sample's very start, it
 // also has its steps.
 func (s *swarm) next(c *corpus, seed uint64) sample {
-	rng, deck := rand.New(rand.NewPCG(seed, 2)), s.deck
+	rng, deck, themes := rand.New(rand.NewPCG(seed, 2)), s.deck, s.themes
 	fresh := s.draw(seed)
 	if !draws(rng, mutatedPercent) {
 		return sample{recipe: fresh}
@@ -23,7 +24,7 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 	if !ok {
 		return sample{recipe: fresh}
 	}
-	s.deck = deck
+	s.deck, s.themes = deck, themes
 	r := old.recipe
 	switch r.Seed = seed; rng.IntN(4) {
 	case 0:
@@ -49,6 +50,10 @@ func (s *swarm) next(c *corpus, seed uint64) sample {
 func (s *swarm) crossFeatures(rng *rand.Rand, r *recipe, others []string) {
 	some := func(names []string, percent int) []string {
 		return slices.DeleteFunc(slices.Clone(names), func(string) bool { return !draws(rng, percent) })
+	}
+	if slices.Contains(r.Features, r.Theme) && len(s.opts.Features) == 0 {
+		r.Features = among(s.features(s.opts), append(some(r.Features, 50), generate.Theme(rng, r.Theme, s.release())...))
+		return
 	}
 	crossed := among(s.features(s.opts), append(some(r.Features, 70), some(others, 30)...))
 	if len(crossed) > 0 && len(s.opts.Features) == 0 {

@@ -54,7 +54,8 @@ type Start struct {
 	LockPauses simulation.PauseStrategy `json:"lock_pauses,omitempty"`
 	// Corrupts allows damage to the files of a server that does not promise to repair them. The run then
 	// fails only if a node panics or hangs.
-	Corrupts bool `json:"corrupts,omitempty"`
+	Corrupts bool   `json:"corrupts,omitempty"`
+	Theme    string `json:"theme,omitempty"` // the feature around which the others were drawn; "" for none
 	simulated.Variant
 }
 

@@ -54,7 +54,7 @@ func (s Setup) lifted(r Result, f Failure) (Run, bool) {
 		return run, run.script != nil
 	}
 	lifted := script.Lift(r.history, respelled(joined(run.Steps), inRun, inPlan), int64(r.began.Sub(r.history.Start)))
-	run.Workloads, run.Stage, run.FaultsFor = nil, guest.Scripted, Offset(maxFaultsFor)
+	run.Workloads, run.Theme, run.Stage, run.FaultsFor = nil, "", guest.Scripted, Offset(maxFaultsFor)
 	run.Variant = simulated.Variant{Topology: run.Topology, Settings: run.Settings}
 	return Run{Start: run.Start, script: &lifted}, lifted.Check(s.layout(run.Start)) == nil
 }

@@ -37,6 +37,7 @@ const (
 	corruptsPercent = 5 // of the clusters that can have [Start.Corrupts]
 
 	lockPausesPercent = 50 // of the clusters
+	themePercent      = 60 // of the generator's clusters
 
 	// A cluster has only a few workloads. Runs are faster then, and a crash at the n-th write hits
 	// each of them more often.
@@ -64,8 +65,9 @@ type recipe struct {
 // would hide what is rare.
 type swarm struct {
 	Setup
-	opts Options
-	deck []string // workloads that have not had their turn
+	opts   Options
+	deck   []string // workloads that have not had their turn
+	themes []string // the same for the features that lead a theme
 
 	drawable []string // see [swarm.admits]
 }
@@ -180,9 +182,16 @@ func (s *swarm) drawFeatures(rng *rand.Rand, r *recipe) {
 		return
 	}
 	drawn := generate.Draw(rng, s.release())
+	if draws(rng, themePercent) {
+		if len(s.themes) == 0 {
+			s.themes = shuffled(rng, all)
+		}
+		r.Theme, s.themes, r.Streams = s.themes[0], s.themes[1:], 1+rng.IntN(2)
+		drawn = generate.Theme(rng, r.Theme, s.release())
+	}
 	if t := s.layout(r.Start); len(t.Clusters) > 1 {
 		drawn = append(drawn, "core", "queue_groups")
-	} else if len(t.Members()) > cluster.DefaultSize && draws(rng, 50) {
+	} else if len(t.Members()) > cluster.DefaultSize && r.Theme == "" && draws(rng, 50) {
 		drawn = without(drawn, singleCopies...) // so that a node can be removed
 	}
 	if slices.Contains(r.Settings, variant.SecondAccount) {
@@ -348,6 +357,9 @@ func (s Setup) variety(opts Options) (names []string) {
 	}
 	if slices.Contains(opts.Workloads, load.JetStream) {
 		v.Features = s.features(opts)
+		for i := 0; i < len(v.Features) && len(opts.Features) == 0; i++ {
+			names = append(names, "theme "+v.Features[i])
+		}
 	}
 	return append(names, varietyOf(v)[1:]...)
 }

@@ -1,0 +1,66 @@
+package generate
+
+import (
+	"cmp"
+	"math/rand/v2"
+	"slices"
+	"strings"
+)
+
+// states groups the features by the state of the server that they touch. A feature may be in several groups.
+var states = []struct{ name, features string }{
+	{"blocks", `blocks prefill bulk compression first_seq purge purge_keep delete_msg delete_ahead rollup max_msgs
+		max_bytes max_age max_msgs_per_subject persist_async edit seal snapshot restore`},
+	{"index of subjects", `many_subjects max_msgs_per_subject discard_new_per_subject rollup purge purge_keep delete_msg kv
+		objects subject_transform subjects expected_subject expected_filter allow_direct direct_batch filter_subject
+		filter_subjects deliver_policy blocks memory`},
+	{"timers", `max_age msg_ttl delete_markers kv_ttl schedules schedule_repeats rollup purge max_msgs_per_subject edit
+		stepdown memory`},
+	{"proposals", `msg_id duplicate_window expected expected_msg_id expected_subject expected_filter bursts discard_new
+		discard_new_per_subject max_msg_size atomic atomic_conditions atomic_broken atomic_eob atomic_large batched counter
+		no_ack trace stepdown scale interest workqueue`},
+	{"peers", `scale move peer_remove stepdown meta_stepdown replicas placement memory prefill bulk bursts restore purge
+		consumers consumer_scale consumer_evacuate consumer_replicas consumer_step_down mem_storage`},
+	{"assignments", `delete_stream recreate edit restore invalid lists many_streams meta_stepdown metadata deny monitoring
+		scale consumer_delete consumer_recreate consumer_update consumer_invalid consumer_metadata max_consumers
+		consumer_limits ephemeral inactive_threshold`},
+	{"pending acks", `ack_all ack_none ack_flow_control max_deliver backoff max_ack_pending no_answer nak term purge
+		delete_msg consumer_reset consumer_update consumer_step_down consumer_scale mem_storage interest workqueue`},
+	{"interest", `interest workqueue filter_subject filter_subjects consumer_refilter consumer_delete consumer_recreate
+		ack_all ack_none max_deliver term no_answer consumed_origin discard_new edit scale stepdown`},
+	{"deliveries", `pull_limits pull_max_bytes overflow pinned_client prioritized push deliver_group flow_control pause
+		headers_only replay_original deliver_policy max_ack_pending no_answer consumer_step_down`},
+	{"copies", `mirror sources source_filter source_transforms source_start sparse_mirror source_edits late_copies
+		consumed_origin counter_sources republish purge delete_msg recreate first_seq msg_ttl msg_id stepdown scale`},
+	{"subscriptions", `core queue_groups imports republish push deliver_group`},
+}
+
+// tightLimits are hit in most runs that have them.
+var tightLimits = []string{"max_msgs", "max_bytes", "max_age", "max_msgs_per_subject"}
+
+// Theme draws the features of a run that is all about one of them: one to four that touch the same state, and
+// often a limit and collisions.
+func Theme(rng *rand.Rand, lead, version string) []string {
+	var groups [][]string
+	for _, s := range states {
+		if group := strings.Fields(s.features); slices.Contains(group, lead) || lead == "collisions" {
+			groups = append(groups, group)
+		}
+	}
+	group, names, all := pick(rng, groups), []string{lead}, Features()
+	size := 2 + rng.IntN(4)
+	for _, i := range rng.Perm(len(all)) {
+		f := all[i]
+		if len(names) < size && f.Name != lead && f.In(version) && slices.Contains(group, f.Name) &&
+			rng.Float64() < cmp.Or(f.Weight, 1) {
+			names = append(names, f.Name)
+		}
+	}
+	for _, extra := range [][]string{tightLimits, {"collisions"}} {
+		has := slices.ContainsFunc(names, func(name string) bool { return slices.Contains(extra, name) })
+		if !has && rng.IntN(2) == 0 {
+			names = append(names, pick(rng, extra))
+		}
+	}
+	return names
+}
