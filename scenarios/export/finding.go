@@ -6,6 +6,7 @@ import (
 	_ "embed" // for the files of a test
 	"encoding/json"
 	"fmt"
+	"go/format"
 	"slices"
 	"strconv"
 	"strings"
