@@ -141,6 +141,9 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 			continue // the node reports other streams, but no longer this one
 		}
 		present++
+		if set.hasSoundTwin(r) { // so its empty blocks have lost nothing
+			r.Damaged -= r.EmptyBlocks
+		}
 		switch {
 		case r.Err != "":
 			a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnreadable, "%s's replica of %s (%s) could not be read: %s", node,
@@ -164,6 +167,16 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		a.missing.count += lack - 1
 	}
 	compareReplicas(readable, a.differ)
+}
+
+// hasSoundTwin reports whether a replica without any damage has the same messages.
+func (set replicaSet) hasSoundTwin(r history.Replica) bool {
+	for _, other := range set.last[r.Target] {
+		if other.Err == "" && other.Damaged == 0 && contentOf(other) == contentOf(r) {
+			return true
+		}
+	}
+	return false
 }
 
 // content must be the same in every replica.

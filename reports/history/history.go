@@ -224,6 +224,8 @@ type Replica struct {
 	Err      string `json:"err,omitempty"` // the copy could not be read; nothing else is meaningful
 
 	Members int `json:"members,omitempty"` // of the node's cluster, where they can change; else 0
+	// EmptyBlocks of the Damaged are empty files. A server also leaves one when it compacts a block without messages.
+	EmptyBlocks int `json:"empty_blocks,omitempty"`
 }
 
 // Conn is a change of a client's connection.

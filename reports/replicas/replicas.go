@@ -49,5 +49,10 @@ func Record(nodeID string, s store.Stream, c store.Copy, err error) history.Repl
 	if i := slices.IndexFunc(c.Damaged, func(d store.Damage) bool { return !d.Crash }); i >= 0 {
 		r.Damage = fmt.Sprintf("block %d: %s", c.Damaged[i].Block, c.Damaged[i].Why)
 	}
+	for _, d := range c.Damaged {
+		if d.Kind == store.EmptyBlock && !d.Crash {
+			r.EmptyBlocks++
+		}
+	}
 	return r
 }
