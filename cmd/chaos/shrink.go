@@ -23,7 +23,7 @@ func shrinkCmd() *cobra.Command {
 		Long: `shrink repeats a failing plan with fewer and simpler steps, until every step that is left is
 needed for the failure.
 
-  a finding of 'chaos explore'   its tries are simulated and exact; writes NAME.small.json
+  a finding of 'chaos explore'   becomes a script of a few requests and faults, in NAME.small.json
   an experiment, or a plan       runs on --backend; writes NAME.small.json for 'chaos run -f'
   no file                        the scenario random-faults with --seed; prints a command
 

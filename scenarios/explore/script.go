@@ -28,6 +28,11 @@ var errEnoughTries = errors.New("enough tries")
 // IsScript reports whether the run is a list of requests and faults, and draws none.
 func (r Run) IsScript() bool { return r.script != nil }
 
+// SameScript reports whether two findings are one: their scripts differ only in names, numbers and waits.
+func (f Finding) SameScript(o Finding) bool {
+	return f.script != nil && o.script != nil && f.Name() == o.Name() && f.script.Shape() == o.script.Shape()
+}
+
 // Size counts what a run consists of.
 func (r Run) Size() string {
 	if r.script != nil {

@@ -81,3 +81,22 @@ func (o object) plain() string {
 	}
 	return labelIf(len(o) > 0, "("+strings.Join(parts, ", ")+")")
 }
+
+// Shape is the same for scripts that differ only in names, numbers and waits.
+func (s Script) Shape() string {
+	var shape strings.Builder
+	for _, step := range s.Steps {
+		body := step.config()
+		if body == nil {
+			body = parse(step.Data)
+		}
+		for _, key := range []string{"storage", "retention", "ack_policy", "deliver_policy"} {
+			shape.Write(body[key])
+		}
+		if step.Do != Wait && step.Do != Converge {
+			_, _ = fmt.Fprintln(&shape, step.Do, step.Call().API, step.Fault.Verb, labelIf(step.Call().API == Ack, step.Data),
+				slices.Sorted(maps.Keys(body)), slices.Sorted(maps.Keys(step.Header)))
+		}
+	}
+	return shape.String()
+}

@@ -1,0 +1,219 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"os"
+	"path/filepath"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/explore"
+)
+
+func replayCmd() *cobra.Command {
+	var log, sut string
+	var out explore.Output
+	runs, check := 0, false
+	cmd := &cobra.Command{
+		Use: "replay FINDING", Short: "Repeat the run of a finding exactly, with logs and a report", Args: cobra.ExactArgs(1),
+		Long: `replay repeats the run of a finding of 'chaos explore'. Another chaos, build or Go release
+makes another run. If that does not fail in the same way, replay tries the same faults with other
+random events, up to 40 times, and says which run it shows. --runs counts how many such runs fail.
+
+Exit codes: 0 it fails again with the same cause, 3 it does not.`,
+		Example: `  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --out proofs
+  chaos replay findings/stream-intact-acked-missing.json --log nodes.log --traffic
+  chaos replay findings/stream-intact-acked-missing.json --runs 20 --sut ../nats-server`,
+		RunE: func(cmd *cobra.Command, args []string) (err error) {
+			if out.Traffic && log == "" {
+				return errors.New("--traffic needs --log FILE")
+			}
+			f, err := explore.ReadFinding(args[0])
+			if err != nil {
+				return err
+			}
+			if sut != "" {
+				if f.Experiment != "" {
+					return fmt.Errorf("--sut: the build of this finding is the 'server' in %s; change it there", f.Experiment)
+				}
+				f.Build, f.Mutant = sut, ""
+			}
+			f.Checkup = f.Checkup || check
+			setup, err := prepareFor(cmd.Context(), f, cmd.OutOrStdout())
+			if err != nil {
+				return err
+			}
+			if runs > 0 {
+				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
+			}
+			recorded := f
+			f, gone := renew(cmd.Context(), setup, f, cmd.OutOrStdout())
+			// A run that no longer fails still has a log and a report.
+			if gone != nil && (!errors.Is(gone, explore.ErrPasses) || log == "" && out.Dir == "") {
+				return gone
+			}
+			if log != "" {
+				file, err := os.Create(log)
+				if err != nil {
+					return err
+				}
+				defer func() { err = errors.Join(err, file.Close()) }()
+				out.Log = file
+			}
+			printFinding(cmd.OutOrStdout(), f)
+			res, err := explore.Replay(cmd.Context(), setup, f, out)
+			if err != nil && !errors.Is(err, explore.ErrPasses) {
+				return err
+			}
+			printFailures(cmd.OutOrStdout(), setup, res)
+			if gone != nil {
+				return gone
+			}
+			return replayed(cmd.OutOrStdout(), recorded, res)
+		},
+	}
+	cmd.Flags().StringVar(&out.Dir, "out", "", "`directory` for a bundle with a report")
+	cmd.Flags().StringVar(&sut, "sut", "", "another `build` than that of the finding")
+	cmd.Flags().StringVar(&log, "log", "", "`file` for the output of all nodes and applications")
+	cmd.Flags().BoolVar(&out.Traffic, "traffic", false, "also write all that nodes and clients send each other to --log")
+	cmd.Flags().BoolVar(&check, "check", false, checkUsage)
+	cmd.Flags().IntVar(&runs, "runs", 0,
+		"`number` of runs with the same faults and other random events, instead of the same run")
+	return cmd
+}
+
+func replayOften(ctx context.Context, s explore.Setup, f explore.Finding, runs int, out io.Writer) error {
+	printFinding(out, f)
+	sum := explore.Summary{Target: s.Target}
+	same := false
+	for res, err := range explore.Variations(ctx, s, f.Run, runs) {
+		if err != nil {
+			return err
+		}
+		sum.Count(res)
+		same = same || res.Same(f) != nil
+	}
+	printCounts(out, sum)
+	switch others := sum.Failed[f.Name()]; {
+	case same:
+		return nil
+	case others > 0:
+		return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way, but %d fail the same claim "+
+			"with another cause", runs, others)
+	}
+	return reports.StatusInconclusive.Errorf("none of %d runs fails in the same way", runs)
+}
+
+// renewRuns is how many runs may show the failure of a finding whose own run does not.
+const renewRuns = 40
+
+// renew replaces the run of such a finding, and says so.
+func renew(ctx context.Context, s explore.Setup, f explore.Finding, out io.Writer) (explore.Finding, error) {
+	f, err := explore.Renew(ctx, s, f, renewRuns, out)
+	if errors.Is(err, explore.ErrPasses) {
+		err = reports.StatusInconclusive.Errorf("%w", err)
+	}
+	return f, err
+}
+
+func replayed(out io.Writer, f explore.Finding, res explore.Result) error {
+	if res.Same(f) == nil {
+		return reports.StatusInconclusive.Errorf("%w when it is repeated", explore.ErrPasses)
+	}
+	same := "the run is the same, byte for byte"
+	if res.Hash != f.Hash {
+		same = "the run differs from the recorded one, and fails in the same way"
+	}
+	_, err := fmt.Fprintf(out, "%s (%s)\n", same, res.Hash)
+	return err
+}
+
+// shrinkFinding writes the smallest run beside the finding.
+func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
+	f, err := explore.ReadFinding(path)
+	if err != nil {
+		return err
+	}
+	setup, err := prepareFor(ctx, f, out)
+	if err != nil {
+		return err
+	}
+	if f, err = renew(ctx, setup, f, out); err != nil {
+		return err
+	}
+	var last string
+	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
+		if size := left.Size(); size != last || tries%100 == 0 {
+			last = size
+			_, _ = fmt.Fprintf(out, "try %d: %s are left\n", tries, size)
+		}
+	})
+	if errors.Is(err, explore.ErrPasses) {
+		return reports.StatusInconclusive.Errorf("%w", err)
+	}
+	if err != nil && ctx.Err() == nil { // after Ctrl-C the smallest run so far is written
+		return err
+	}
+	to := strings.TrimSuffix(path, ".json") + ".small.json"
+	printFinding(out, small)
+	printOutcome(out, small)
+	others, _ := os.ReadDir(filepath.Dir(to)) // the finding was read from there
+	for _, entry := range others {
+		file := filepath.Join(filepath.Dir(to), entry.Name())
+		if filepath.Ext(file) != ".json" || file == filepath.Clean(to) || file == filepath.Clean(path) {
+			continue
+		}
+		if other, err := explore.ReadFinding(file); err == nil && small.SameScript(other) {
+			_, _ = fmt.Fprintln(printable(out), "it is the same finding as "+file)
+		}
+	}
+	if !small.IsScript() && err == nil {
+		_, _ = fmt.Fprintln(out, "it is no script: recorded requests alone do not repeat it, so it keeps its seeds")
+	}
+	_, _ = fmt.Fprintln(out, "written to "+to)
+	return cmp.Or(small.Write(to), err)
+}
+
+func whyCmd() *cobra.Command {
+	moments, branches := 8, 8
+	cmd := &cobra.Command{
+		Use: "why FINDING", Short: "Show when the failure of a finding became likely", Args: cobra.ExactArgs(1),
+		Long: `why stops the failing run at several moments. From each it continues many times with the same
+faults and other random events. Where the share of failing runs jumps, something happened that
+made the failure likely.`,
+		Example: "  chaos why findings/stream-intact-acked-missing.json --moments 16 --branches 20",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			f, err := explore.ReadFinding(args[0])
+			if err != nil {
+				return err
+			}
+			if moments < 1 || branches < 1 {
+				return errors.New("--moments and --branches must be at least 1")
+			}
+			out := cmd.OutOrStdout()
+			setup, err := prepareFor(cmd.Context(), f, out)
+			if err != nil {
+				return err
+			}
+			if f, err = renew(cmd.Context(), setup, f, out); err != nil {
+				return err
+			}
+			err = explore.Why(cmd.Context(), setup, f, moments, branches, func(c explore.Chance) {
+				_, _ = fmt.Fprintf(out, "%8v  %3d %% fail  %s\n", c.At, 100*c.Failed/c.Runs, strings.Join(c.Since, "; "))
+			})
+			if errors.Is(err, explore.ErrPasses) {
+				return reports.StatusInconclusive.Errorf("%w", err)
+			}
+			return err
+		},
+	}
+	cmd.Flags().IntVar(&moments, "moments", moments, "`number` of moments")
+	cmd.Flags().IntVar(&branches, "branches", branches, "`number` of runs from each")
+	return cmd
+}
