@@ -58,8 +58,8 @@ simulate: OUT = proofs-simulated
 simulate: bin/chaos ## the same scenarios on simulated machines, in a few minutes: before each commit
 	@$(CHAOS) run $(RUN_FLAGS)
 
-explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m)
-	@$(CHAOS) explore --sut $(SUT) $(if $(FOR),--for $(FOR)) $(if $(SEED),--seed $(SEED))
+explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m AGAINST=../baseline)
+	@$(CHAOS) explore --sut $(SUT) $(if $(AGAINST),--against $(AGAINST)) $(if $(FOR),--for $(FOR)) $(if $(SEED),--seed $(SEED))
 
 # The slowest packages come first, and most tests wait more than they compute. 'make lint' runs vet.
 # GOGC trades memory for about a tenth of the processor time.

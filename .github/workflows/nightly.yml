@@ -53,22 +53,29 @@ jobs:
           overwrite: true
           retention-days: 30
   # Random faults on simulated clusters. A finding is a small file that repeats the run. Each night goes on
-  # from the corpus of the last one. These two jobs report, and do not fail the night.
+  # from the corpus of the last one. A failure that the daemon of a week before lacks fails the night.
   explore:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
-    continue-on-error: true
     strategy:
       fail-fast: false
       matrix: { shard: [1, 2] }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { fetch-depth: 0 }
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - run: make bin/chaos
       - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: findings/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
-      - run: bin/chaos explore --for 1h --seed ${{ github.run_number }}000000 --shard ${{ matrix.shard }}/2
+      - name: check out the baseline
+        run: |
+          earlier=$(git rev-list -1 --first-parent --min-age=$(($(git log -1 --format=%ct) - 7 * 86400)) HEAD)
+          git worktree add --detach ../baseline "${earlier:-HEAD^}"
+      - name: explore # exit code 3 is for a failure that is too rare to compare; the job findings warns of it
+        run: >-
+          bin/chaos explore --against ../baseline --for 1h --seed ${{ github.run_number }}000000
+          --shard ${{ matrix.shard }}/2 || [ $? = 3 ]
       - if: always() && matrix.shard == 1
         run: go test -timeout 20m ./scenarios/regress -older
       - if: always()
@@ -79,14 +86,16 @@ jobs:
     if: always()
     runs-on: ubuntu-24.04
     timeout-minutes: 15
-    continue-on-error: true
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { pattern: explored-*, path: parts }
-      - run: make bin/chaos && bin/chaos merge --out findings parts/explored-* >> "$GITHUB_STEP_SUMMARY"
+      - run: make bin/chaos
+      - run: >-
+          bin/chaos merge --out findings parts/explored-* >> "$GITHUB_STEP_SUMMARY" ||
+          { [ $? = 3 ] && echo "::warning::the exploration is inconclusive; see its summary"; }
       - if: always()
         uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: findings/corpus.json, key: "corpus-${{ github.run_id }}" }
@@ -94,7 +103,7 @@ jobs:
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: findings, path: findings, overwrite: true, retention-days: 90 }
   report:
-    needs: [shard, matrix]
+    needs: [shard, matrix, explore, findings]
     # A job that takes too long is cancelled.
     if: >-
       always() && github.event_name == 'schedule' &&

@@ -1,0 +1,58 @@
+package explore
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/sut/cluster/program"
+)
+
+func TestComparison(t *testing.T) {
+	for want, all := range map[string][][2]int{
+		baselinePasses: {{7, 0}, {10, 1}, {40, 15}},
+		baselineFails:  {{0, 1}, {2, 1}, {40, 40}},
+		undecided:      {{0, 0}, {6, 0}, {8, 1}},
+	} {
+		for _, failed := range all {
+			if got := (comparison{own: failed[0], baseline: failed[1]}).decide(); got != want {
+				t.Errorf("%v: %s, want %s", failed, got, want)
+			}
+		}
+	}
+}
+
+// The server under test loses messages when its power fails.
+func TestOnlyWhatTheBaselineLacksIsAFinding(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds nats-server")
+	}
+	target := Target{Build: "nats-server@" + program.LatestServer, Nodes: 1, Sync: "2m"}
+	s := must(must(Prepare(t.Context(), target, nil))(t).Against(t.Context(), target.Build, nil))(t)
+	opts := Options{Runs: 4, Workloads: []string{"publish"}, Stages: []string{Running}, Verbs: []string{"power-failure"},
+		AllNew: true}
+	if sum := must(Explore(t.Context(), s, opts))(t); sum.Findings()+sum.Undecided() > 0 || len(sum.Aside) == 0 {
+		t.Errorf("against itself: %v, %+v", sum, sum.Aside)
+	}
+	s.baseline.Sync, opts.Findings = "always", 1
+	if sum := must(Explore(t.Context(), s, opts))(t); sum.Findings() == 0 {
+		t.Errorf("against a server that syncs: %v, %+v", sum, sum.Aside)
+	}
+}
+
+func TestThemesAreDealt(t *testing.T) {
+	s, led := &swarm{}, map[string]int{}
+	rng := rand.New(rand.NewPCG(1, 1))
+	for dealt := 0; dealt < len(Features()); {
+		r := recipe{Start: Start{Workloads: []string{load.JetStream}}}
+		s.drawFeatures(rng, &r)
+		if slices.Contains(r.Features, r.Theme) {
+			led[r.Theme]++
+			dealt++
+		}
+	}
+	if len(led) != len(Features()) {
+		t.Errorf("one round has these themes: %v", led)
+	}
+}
