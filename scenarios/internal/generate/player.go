@@ -102,6 +102,7 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step) {
 		<-sent
 	default:
 		p.request(ctx, a, s, m, func() {})
+		await.Sleep(ctx, script.Settles(m))
 	}
 }
 

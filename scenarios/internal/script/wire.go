@@ -58,6 +58,15 @@ func Awaits(m *nats.Msg) (within time.Duration, more func(*nats.Msg) bool) {
 	}
 }
 
+// Settles is how long the step after a request waits. Other nodes learn the subjects of a new stream or consumer
+// only after its creation is answered.
+func Settles(m *nats.Msg) time.Duration {
+	if strings.Contains(m.Subject, ".CREATE.") {
+		return 50 * time.Millisecond
+	}
+	return 0
+}
+
 // A Delivery is what the reply subject of a consumer's message says.
 type Delivery struct {
 	Consumer string // $JS.ACK.STREAM.CONSUMER
