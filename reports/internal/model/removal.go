@@ -258,6 +258,12 @@ func (s *stream) mustDisplace(entries []*entry, l limit) {
 	}
 }
 
+// leftBy reports whether an entry takes no room any more at a time.
+func (e *entry) leftBy(t int64) bool {
+	gone := min(e.removed.To, e.expires.To)
+	return gone < t && e.held <= gone
+}
+
 // mayDisplace notes which entries a limit may remove when each one is stored, or when an edit
 // lowers the limit before the next one.
 func (s *stream) mayDisplace(entries []*entry, l limit) {
@@ -266,10 +272,7 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 	}
 	var present []*entry
 	for i, last := range entries {
-		present = append(slices.DeleteFunc(present, func(e *entry) bool {
-			gone := min(e.removed.To, e.expires.To)
-			return gone < last.stored.From && e.held <= gone
-		}), last)
+		present = append(slices.DeleteFunc(present, func(e *entry) bool { return e.leftBy(last.stored.From) }), last)
 		newest := since(last.stored.From)
 		if i+1 < len(entries) {
 			newest.To = entries[i+1].stored.To
@@ -286,6 +289,9 @@ func (s *stream) mayDisplace(entries []*entry, l limit) {
 			}
 			overdue := int64(0) // the weight of the newer ones that should have expired
 			for _, e := range slices.Backward(present) {
+				if edited && e.leftBy(window.From) {
+					continue
+				}
 				if room -= weight(l, e).Most; room < 0 {
 					e.mayDisplace(window, last.seq)
 					e.crowded = e.crowded || room+overdue < 0

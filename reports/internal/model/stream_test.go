@@ -170,6 +170,14 @@ func publishExamples() []example {
 			s.send("a", either(broken, "", refused(errTooLarge, "")))
 			s.send("b", acked(2))
 		}),
+		told("a limit after a purge", ackedMissing, "", func(s story, broken bool) {
+			s.fill("a", "junk:b", "junk:c")
+			if broken {
+				s.api(apiPurge+".S", `{"filter":"s.junk"}`, `{}`)
+			}
+			s.configure(apiUpdate, `"max_msgs":2,`)
+			s.finds(1, "")
+		}),
 		told("first_seq", sequenceGap, `"first_seq":4000000000,`, func(s story, broken bool) {
 			s.send("a", acked(either(broken, 4000000000, 8000000000)))
 			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS("")})
