@@ -97,10 +97,14 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 		return nil, nil //nolint:nilnil // no script
 	}
 	scripts := &scriptShrinker{shrinker: s, start: run.Start}
-	if failed, err := scripts.failsOnce(ctx, run.script.Steps, liftTries); !failed {
-		return nil, err
+	for _, steps := range run.script.Guesses(s.shown.symptoms[s.best.Failure].stream) {
+		// Each further fault adds ways in which leaders and victims can meet.
+		tries := min(liftTries, 1+2*len(script.Script{Steps: steps}.Faults()))
+		if failed, err := scripts.failsOnce(ctx, steps, tries); failed || err != nil {
+			return scripts, err
+		}
 	}
-	return scripts, nil
+	return nil, nil //nolint:nilnil // no script
 }
 
 func (s *scriptShrinker) pass(ctx context.Context) error {
@@ -145,9 +149,6 @@ func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
 // fails reports whether steps fail as the best run does, and no less reliably. They are then the best.
 func (s *scriptShrinker) fails(ctx context.Context, steps []script.Step) (bool, error) {
 	const unreliableTries = 2
-	if (script.Script{Steps: steps}).Check(s.layout(s.start)) != nil {
-		return false, nil //nolint:nilerr // such steps cannot fail
-	}
 	if !s.reliable {
 		return s.failsOnce(ctx, steps, unreliableTries)
 	}
@@ -181,11 +182,14 @@ func (s *scriptShrinker) failsAlways(ctx context.Context, steps []script.Step, t
 	return true, nil
 }
 
-// run makes the n-th run of some steps. It returns nil unless that fails as the best one does. A known bug with
-// the same words is another failure.
+// run makes the n-th run of some steps. It returns nil unless that fails as the best one does: with its known bug,
+// or with its cause and no other known bug.
 func (s *scriptShrinker) run(ctx context.Context, steps []script.Step, n int) (found *Finding, err error) {
 	if s.tries >= scriptTries {
 		return nil, errEnoughTries
+	}
+	if (script.Script{Steps: steps}).Check(s.layout(s.start)) != nil {
+		return nil, nil //nolint:nilerr,nilnil // such steps cannot fail
 	}
 	p := &s.players[n%clusters]
 	if *p == nil {
@@ -198,9 +202,14 @@ func (s *scriptShrinker) run(ctx context.Context, steps []script.Step, n int) (f
 	res, err := (*p).vary(ctx, Run{script: &script.Script{Steps: steps}}, uint64(n+1))
 	s.tries++
 	s.report(s.tries, s.best.Run)
-	if same := res.Same(s.best); err == nil && same != nil && cmp.Or(res.Known(*same), s.best.Known) == s.best.Known {
-		found = new(s.Finding(res, *same))
-		found.Known = s.best.Known // a signature may need features, which a script lacks
+	for _, f := range res.Failed {
+		known := res.Known(f)
+		if f.Name() == s.best.Name() && (known != "" && known == s.best.Known ||
+			known == "" && (s.best.Cause == "" || sameCause(s.best.Cause, res.Cause(f)))) {
+			found = new(s.Finding(res, f))
+			found.Known = s.best.Known // a signature may need features, which a script lacks
+			break
+		}
 	}
 	return found, err
 }

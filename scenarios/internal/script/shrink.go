@@ -1,11 +1,15 @@
 package script
 
 import (
+	"cmp"
+	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
 	"strconv"
 	"time"
+
+	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -33,6 +37,27 @@ func Shrink(steps []Step, try Try) ([]Step, error) {
 	s.removeOptions()
 	s.simplifyEach()
 	return s.steps, s.err
+}
+
+// Guesses returns steps that may fail as the whole script does, the simplest first. Most failures need only their
+// own stream, if that is known, and many need no fault but a restart at the end.
+func (s Script) Guesses(stream string) [][]Step {
+	needed := map[string]bool{"": true, stream: true}
+	for _, step := range s.Steps {
+		var copies nats.StreamConfig
+		if step.Stream == stream && step.config() != nil && json.Unmarshal([]byte(step.Data), &copies) == nil {
+			for _, origin := range append(copies.Sources, cmp.Or(copies.Mirror, &nats.StreamSource{})) {
+				needed[origin.Name] = true
+			}
+		}
+	}
+	own := tidy(without(s.Steps, func(i int) bool { return stream != "" && !needed[s.Steps[i].Stream] }))
+	calm := tidy(without(own, func(i int) bool { return own[i].Do == Fault || own[i].Do == Converge }))
+	kill := func(t faults.Target) []Step {
+		return append(slices.Clone(calm), Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: "f1", Target: t}})
+	}
+	return [][]Step{calm, kill(faults.Target{Role: faults.RoleAll}),
+		kill(faults.Target{Role: faults.RoleFollower, Stream: stream}), own, s.Steps}
 }
 
 type shrinker struct {
@@ -91,7 +116,7 @@ func (s *shrinker) removeGroups(group func(int, Step) string) {
 }
 
 // essential are the options that name an object, or whose default differs between clients and the server.
-var essential = []string{"name", "durable_name", "description", "subjects", "storage", "ack_policy"}
+var essential = []string{"name", "durable_name", "description", "subjects", "storage", "ack_policy", "deliver_policy"}
 
 // removeOptions removes an option or a header from all steps at once.
 func (s *shrinker) removeOptions() {
