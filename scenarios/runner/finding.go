@@ -36,6 +36,8 @@ func verdictOn(f explore.Finding, p reports.Proof, path string) string {
 		return fmt.Sprintf("%s REPRODUCED by %s.", what, strings.Join(claims, ", "))
 	case p.Status == reports.StatusPass:
 		return what + " NOT REPRODUCED. One run does not refute it: it may need a timing that is rare."
+	case f.IsScript():
+		return what + " UNDECIDED, for the reason above."
 	}
 	return fmt.Sprintf("%s UNDECIDED, for the reason above. Faults that overlap may hide each other from their "+
 		"probes: 'chaos shrink %s' removes those that are not needed.", what, plan.Quoted(path))

@@ -37,12 +37,14 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 		return slices.Concat([]engine.Step{engine.StartAll(), engine.Supervise(), engine.Converge("first start")}, first,
 			[]engine.Step{play})
 	}
-	s.Claims = func(r *engine.Run) []reports.Claim {
+	s.Claims = func(r *engine.Run) (cs []reports.Claim) {
+		if r.Scenario.OutsideFaults { // otherwise the engine adds it
+			cs = append(cs, engine.NoUnplannedExit(r))
+		}
 		if len(sc.Faults()) > 0 {
 			r.NotExamined("Whether the faults were in force: a script has no time for probes.")
 		}
-		return append([]reports.Claim{engine.NoUnplannedExit(r), engine.Converged(r), load.ModelAllows(r)},
-			replicas.Files{Generated: true}.Claims(r)...)
+		return append(append(cs, engine.Converged(r), load.ModelAllows(r)), replicas.Files{Generated: true}.Claims(r)...)
 	}
 	return s
 }
