@@ -202,7 +202,9 @@ func (s Script) Answered(h *history.History, witnesses []int64) Script {
 		}
 	}
 	began, audited := h.Mark(auditMark)
-	audit := requests(h, witnesses, func(op *history.Op) bool { return audited && op.Invoke >= began && op.Invoke <= last })
+	audit := requests(h, witnesses, func(op *history.Op) bool {
+		return audited && op.Invoke >= began && op.Invoke <= last
+	})
 	audit = slices.DeleteFunc(audit, func(t timed) bool { return t.reads() && !t.Witness })
 	for i := range audit {
 		audit[i].Node = ""

@@ -46,8 +46,8 @@ func (s Script) Guesses(stream string) [][]Step {
 	for _, step := range s.Steps {
 		var copies nats.StreamConfig
 		if step.Stream == stream && step.config() != nil && json.Unmarshal([]byte(step.Data), &copies) == nil {
-			for _, origin := range append(copies.Sources, cmp.Or(copies.Mirror, &nats.StreamSource{})) {
-				needed[origin.Name] = true
+			for _, origin := range append(copies.Sources, copies.Mirror) {
+				needed[cmp.Or(origin, &nats.StreamSource{}).Name] = true
 			}
 		}
 	}
