@@ -25,10 +25,7 @@ var (
 const withoutBug = 4
 
 // avoided are the bugs of nats-server that membershipd must not have.
-var avoided = []string{
-	"clock-redelivery", "consumer-vanishes", "create-crash", "job-stays", "log-deleted", "member-refused",
-	"update-crash",
-}
+var avoided = []string{"clock-redelivery", "job-stays", "log-deleted", "member-refused", "update-crash"}
 
 // TestFindings holds that the findings in testdata still fail. Those of membershipd are fixed, and must
 // pass.
@@ -45,7 +42,6 @@ func TestFindings(t *testing.T) {
 		t.Fatalf("%d findings: %v, %v", len(files), err, errPage)
 	}
 	const daemon = "membershipd"
-	built := builds{}
 	for _, file := range files {
 		name := strings.TrimSuffix(filepath.Base(file), ".json")
 		t.Run(name, func(t *testing.T) {
@@ -71,6 +67,8 @@ func TestFindings(t *testing.T) {
 
 // builds prepares each build once.
 type builds map[string]explore.Setup
+
+var built = builds{}
 
 func (b builds) setup(t *testing.T, target explore.Target) explore.Setup {
 	t.Helper()

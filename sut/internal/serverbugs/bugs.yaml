@@ -2158,17 +2158,17 @@ bugs:
 
 - id: update-crash
   what: a stream is unknown after a crash between the writes of meta.inf and meta.sum
-  link: scenarios/regress/testdata/update-crash.json
+  link: scenarios/regress/testdata/scripts/update-crash.json
   releases: [v2.15.3..]
 
 - id: create-crash
   what: /healthz keeps failing after a crash before a new stream has its meta.sum
-  link: scenarios/regress/testdata/create-crash.json
+  link: scenarios/regress/testdata/scripts/create-crash.json
   releases: [v2.15.3..]
 
 - id: consumer-vanishes
   what: a consumer that is created again after a crash before its meta.sum is gone at the next start
-  link: scenarios/regress/testdata/consumer-vanishes.json
+  link: scenarios/regress/testdata/scripts/consumer-vanishes.json
   releases: [v2.15.3..]
 
 - id: purged-return
@@ -2238,42 +2238,62 @@ bugs:
 
 - id: limit-change
   what: a replica applies its Raft log with the limits of now, not with those at the time of each entry
-  link: scenarios/regress/testdata/limit-change.json
+  link: scenarios/regress/testdata/scripts/limit-change.json
   releases: [v2.15.3..]
 
 - id: transform-change
   what: a replica applies its Raft log with the subject transform of now, and changes the subjects of messages
-  link: scenarios/regress/testdata/generated/transform-change.json
+  link: scenarios/regress/testdata/scripts/transform-change.json
   releases: [v2.15.3..]
 
 - id: delete-ahead
   what: a refused deletion of a future sequence removes that message when a replica replays its Raft log
-  link: scenarios/regress/testdata/generated/delete-ahead.json
+  link: scenarios/regress/testdata/scripts/delete-ahead.json
   releases: [v2.15.3..]
 
 - id: expired-replayed
   what: a replica stores expired messages again from its Raft log, and keeps them for another max_age
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  link: scenarios/regress/testdata/scripts/expired-replayed.json
   releases: [v2.15.3..]
 
 - id: purge-keep
   what: a replica that replays its Raft log skips a purge with keep, and keeps those messages
-  link: scenarios/regress/testdata/generated/purge-keep.json
+  link: scenarios/regress/testdata/scripts/purge-keep.json
   releases: [v2.15.3..]
 
 - id: interest-race
   what: each replica of an interest stream decides by its consumers of the moment whether it stores a message
-  link: scenarios/regress/testdata/generated/interest-race.json
+  link: scenarios/regress/testdata/scripts/interest-race.json
   releases: [v2.15.3..]
 
 - id: limit-forgotten
   what: a limit writes no tombstones, so its messages are back after a crash if there is room for them
-  link: scenarios/regress/testdata/generated/limit-forgotten.json
+  link: scenarios/regress/testdata/scripts/limit-forgotten.json
+  releases: [v2.15.3..]
+
+- id: ttl-evicts
+  what: a replica stores expired messages again from its Raft log, and they push others out of a full subject
+  link: scenarios/regress/testdata/scripts/ttl-evicts.json
+  releases: [v2.15.3..]
+
+- id: sealed-purge
+  what: a replica replays its Raft log after a seal, refuses an earlier purge, and has those messages again
+  link: scenarios/regress/testdata/scripts/sealed-purge.json
+  releases: [v2.15.3..]
+
+- id: purged-counted
+  what: a purge up to an erased message leaves a stream that counts purged messages again
+  link: scenarios/regress/testdata/scripts/purged-counted.json
+  releases: [v2.15.3..v2.15.4]
+
+- id: rollup-crash
+  what: a single replica that crashes within a roll-up keeps the messages that it replaces
+  link: scenarios/regress/testdata/scripts/rollup-crash.json
   releases: [v2.15.3..]
 
 - id: never-expires
   what: a server that starts applies max_age to messages with the TTL never
-  link: scenarios/regress/testdata/generated/never-expires.json
+  link: scenarios/regress/testdata/scripts/never-expires.json
   releases: [v2.15.3..]
 
 - id: schedule-crash
@@ -2283,17 +2303,17 @@ bugs:
 
 - id: expected-wildcard
   what: a replicated stream ignores publishes in flight when it checks the last sequence of a wildcard filter
-  link: scenarios/regress/testdata/generated/expected-wildcard.json
+  link: scenarios/regress/testdata/scripts/expected-wildcard.json
   releases: [v2.15.3..]
 
 - id: mirror-start
   what: only the leader of an empty mirror moves its first sequence, and the next gap stops the followers
-  link: scenarios/regress/testdata/generated/mirror-start.json
+  link: scenarios/regress/testdata/scripts/mirror-start.json
   releases: [v2.15.3..]
 
 - id: mirror-unlimited
   what: a replicated mirror that discards new messages ignores its limits
-  link: scenarios/regress/testdata/generated/mirror-unlimited.json
+  link: scenarios/regress/testdata/scripts/mirror-unlimited.json
   releases: [v2.15.3..]
 
 - id: emptied-store
@@ -2313,7 +2333,7 @@ bugs:
 
 - id: compressed-block
   what: a block of a compressed stream becomes unreadable after a restart or a failed write
-  link: scenarios/regress/testdata/generated/compressed-block.json
+  link: scenarios/regress/testdata/scripts/compressed-block.json
   releases: [v2.15.0..v2.15.4]
   estimated: true
   severity: critical
@@ -2321,12 +2341,12 @@ bugs:
 
 - id: sealed-invalid
   what: "a sealed stream with schedules or delete markers does not start again: its configuration is invalid"
-  link: scenarios/regress/testdata/generated/sealed-invalid.json
+  link: scenarios/regress/testdata/scripts/sealed-invalid.json
   releases: [v2.15.3..]
 
 - id: batch-at-limit
   what: a single replica stores only a part of an atomic batch when the server's storage limit is reached
-  link: scenarios/regress/testdata/generated/batch-at-limit.json
+  link: scenarios/regress/testdata/scripts/batch-at-limit.json
   releases: [v2.15.3..]
 
 - id: async-metadata
@@ -2341,12 +2361,12 @@ bugs:
 
 - id: restored-peer
   what: a node that joins a restored stream does not create its replica
-  link: scenarios/regress/testdata/generated/restored-peer.json
+  link: scenarios/regress/testdata/scripts/restored-peer.json
   releases: [v2.15.3..]
 
 - id: filter-ignored
   what: last_per_subject ignores a filter that covers the stream's subjects, although the stream holds others
-  link: scenarios/regress/testdata/generated/filter-ignored.json
+  link: scenarios/regress/testdata/scripts/filter-ignored.json
   releases: [v2.15.3..]
 
 - id: last-deleted
@@ -2356,8 +2376,8 @@ bugs:
 
 - id: queue-refiltered
   what: a cluster accepts an edit that makes the filters of two consumers of a work queue overlap
-  link: scenarios/regress/testdata/generated/queue-refiltered.json
-  releases: [v2.15.3..]
+  link: scenarios/regress/testdata/scripts/queue-refiltered.json
+  releases: [v2.15.3..v2.15.4]
 
 - id: pending-replayed
   what: num_pending counts delivered messages again when the stream's replica catches up with its consumer
@@ -2366,7 +2386,7 @@ bugs:
 
 - id: pending-refiltered
   what: num_pending does not follow the stream after an edit has removed the consumer's filter
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
+  link: scenarios/regress/testdata/scripts/pending-refiltered.json
   releases: [v2.15.3..]
 
 - id: queue-bounce
@@ -2386,8 +2406,8 @@ bugs:
 
 - id: purge-floor
   what: a filtered purge moves the ack floor of a consumer past messages of other subjects
-  link: scenarios/regress/FINDINGS.md#findings-of-the-generator
-  releases: [v2.15.3..]
+  link: scenarios/regress/testdata/scripts/purge-floor.json
+  releases: [v2.15.3..v2.15.4]
 
 - id: redelivered-stays
   what: with the ack policy all, a replica of a consumer goes on counting an acknowledged message as redelivered
