@@ -33,7 +33,7 @@ func TestTheSwarmDrawsEverything(t *testing.T) {
 		opts := Options{Workloads: []string{load.JetStream, load.Publish, load.Append}}
 		s, file := swarmOf(t, kind, program.LatestServer, opts), t.TempDir()+"/f.json"
 		left := slices.Concat(Stages(), s.opts.Workloads, slices.DeleteFunc(s.variety(s.opts), func(name string) bool {
-			return strings.HasPrefix(name, "feature ") // the generator tests how they are drawn
+			return strings.HasPrefix(name, "feature ") || strings.HasPrefix(name, "theme ") // other tests draw these
 		}))
 		for seed := uint64(0); len(left) > 0 && seed < 1000; seed++ {
 			r := s.draw(seed)
