@@ -44,7 +44,7 @@ func TestVerdictOnAFinding(t *testing.T) {
 	f := explore.Finding{Failure: explore.Failure{Claim: "stream-intact", Code: check.CodeAckedMissing}}
 	for want, p := range map[string]reports.Proof{
 		": REPRODUCED by stream-intact": failing("stream-intact", check.CodeAckedMissing),
-		"REPRODUCED by stream-intact.":  failing("stream-intact", check.CodeSequenceGap),
+		"UNDECIDED, for the reason":     failing("stream-intact", check.CodeSequenceGap),
 		": NOT REPRODUCED":              failing("", ""),
 		": UNDECIDED":                   failing("recovery", check.CodeNotConverged),
 	} {
