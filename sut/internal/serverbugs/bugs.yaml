@@ -2159,7 +2159,7 @@ bugs:
 - id: update-crash
   what: a stream is unknown after a crash between the writes of meta.inf and meta.sum
   link: scenarios/regress/testdata/scripts/update-crash.json
-  releases: [v2.15.3..]
+  releases: [v2.15.3..v2.15.4]
 
 - id: create-crash
   what: /healthz keeps failing after a crash before a new stream has its meta.sum
@@ -2169,7 +2169,7 @@ bugs:
 - id: consumer-vanishes
   what: a consumer that is created again after a crash before its meta.sum is gone at the next start
   link: scenarios/regress/testdata/scripts/consumer-vanishes.json
-  releases: [v2.15.3..]
+  releases: [v2.15.3..v2.15.4]
 
 - id: purged-return
   what: messages that a limit or a purge removed are back after a crash while index.db is written
