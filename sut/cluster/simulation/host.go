@@ -3,6 +3,7 @@ package simulation
 import (
 	"fmt"
 	"math"
+	"slices"
 )
 
 // network is what the overlay's packages net and runtime import. Addresses are ip<<16 | port.
@@ -98,7 +99,7 @@ var network = []hostFunc{
 }
 
 // hostModules has the functions that programs can import, by their module.
-var hostModules = map[string][]hostFunc{"wasi_snapshot_preview1": wasi, "sim": network}
+var hostModules = map[string][]hostFunc{"wasi_snapshot_preview1": wasi, "sim": slices.Concat(network, signatures)}
 
 // serve answers a call of m's program. A panic ends the program.
 func (h *hostFunc) serve(m *Machine, args []uint64) errno {

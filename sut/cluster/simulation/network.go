@@ -32,6 +32,7 @@ type endpoint struct {
 	generation int // of the machine, when it opened this side
 	local      uint64
 	remote     uint64
+	name       string // see [Segment]; "" until it is needed
 	state      endState
 	err        errno
 	in         []byte // arrived, not read yet
@@ -247,6 +248,8 @@ func (w *World) arrive(id int) {
 			return
 		case s.kind == segmentFin:
 			e.eof = true
+		case len(e.in) == 0:
+			e.in = slices.Clip(s.data) // nothing changes a segment
 		default:
 			e.in = append(e.in, s.data...)
 		}

@@ -7,7 +7,6 @@ package simulation
 
 import (
 	"cmp"
-	"container/heap"
 	"crypto/sha256"
 	"encoding/binary"
 	"fmt"
@@ -175,40 +174,6 @@ type Clock struct {
 
 func (c Clock) ahead(now int64) int64 { return int64(c.Ahead(time.Duration(now) - c.Since)) }
 
-type eventKind uint8
-
-const (
-	eventWake eventKind = iota
-	eventSyn
-	eventOpen
-	eventReset
-	eventArrive
-	eventRoom
-)
-
-type event struct {
-	at         int64
-	seq        uint64
-	kind       eventKind
-	id         int // of a machine for eventWake, of an endpoint otherwise
-	generation int
-}
-
-type eventQueue []event
-
-func (q eventQueue) Len() int { return len(q) }
-func (q eventQueue) Less(i, j int) bool {
-	return q[i].at < q[j].at || q[i].at == q[j].at && q[i].seq < q[j].seq
-}
-func (q eventQueue) Swap(i, j int) { q[i], q[j] = q[j], q[i] }
-func (q *eventQueue) Push(x any)   { *q = append(*q, x.(event)) }
-func (q *eventQueue) Pop() any {
-	old := *q
-	x := old[len(old)-1]
-	*q = old[:len(old)-1]
-	return x
-}
-
 // New makes a world of machines m0, m1, ... that run p. All links are like l. No program runs yet:
 // see Machine.Start.
 func New(p *Program, seed uint64, machines int, l Link) *World {
@@ -246,7 +211,7 @@ func (w *World) schedule(at int64, kind eventKind, id int) {
 	if kind == eventWake {
 		e.generation = w.Machines[id].generation
 	}
-	heap.Push(&w.queue, e)
+	w.queue.push(e)
 }
 
 // wake resumes m's program at t, or as soon after t as it is done with its present work.
@@ -266,7 +231,7 @@ func (w *World) Run(d time.Duration) { w.RunUntil(d, func() bool { return false 
 func (w *World) RunUntil(d time.Duration, done func() bool) bool {
 	end := w.now + int64(d)
 	for len(w.queue) > 0 && w.queue[0].at <= end {
-		e := heap.Pop(&w.queue).(event)
+		e := w.queue.pop()
 		w.now = e.at
 		w.handle(e)
 		if done() {
@@ -496,7 +461,10 @@ func (w *World) trace(id int, s segment) {
 
 func (w *World) endName(id int) string {
 	e := w.ends[id]
-	return fmt.Sprintf("%s:%d", w.Machines[e.machine].Name, uint16(e.local))
+	if e.name == "" {
+		e.name = fmt.Sprintf("%s:%d", w.Machines[e.machine].Name, uint16(e.local))
+	}
+	return e.name
 }
 
 // Hash identifies the run so far: all network traffic with its times, and the present contents of

@@ -157,20 +157,22 @@ var speedups = []patch{
 	inline("Xadd"), inline("Xadd64"), inline("Xaddint32"), inline("Xaddint64"), inline("Xchg"), inline("Cas"),
 	inline("CasRel"), inline("Cas64"), inline("Casuintptr"),
 	{"stacks that seldom grow", "runtime/stack.go", "\tstackMin = 2048\n", "\tstackMin = 8192\n"},
-	// nats-server makes one key when it starts. The table for that takes as long as 30 keys without it.
-	{"first keys without a table", "crypto/internal/fips140/edwards25519/scalarmult.go",
-		"func (v *Point) ScalarBaseMult(x *Scalar) *Point {\n", `func (v *Point) ScalarBaseMult(x *Scalar) *Point {
-	if simKeys++; simKeys < 30 {
-		return v.ScalarMult(x, NewGeneratorPoint())
+	after("keys on the host", ed25519, "func newKeyFromSeed(privateKey, seed []byte) {\n",
+		"\tif len(seed) == SeedSize && simKey(&privateKey[0], &seed[0]) {\n\t\treturn\n\t}\n"),
+	after("signatures on the host", ed25519, "func sign(signature []byte, privateKey PrivateKey, message []byte) {\n",
+		`	if len(privateKey) == PrivateKeySize && len(message) > 0 &&
+		simSign(&signature[0], &privateKey[0], &message[0], uint32(len(message))) {
+		return
 	}
-	return v.usualScalarBaseMult(x)
+`),
+	after("verification on the host", ed25519, "func Verify(publicKey PublicKey, message, sig []byte) bool {\n",
+		`	if len(publicKey) == PublicKeySize && len(sig) == SignatureSize && len(message) > 0 {
+		return simVerify(&sig[0], &publicKey[0], &message[0], uint32(len(message)))
+	}
+`),
 }
 
-var simKeys int
-
-func (v *Point) usualScalarBaseMult(x *Scalar) *Point {
-`},
-}
+const ed25519 = "crypto/ed25519/ed25519.go"
 
 func after(name, file, anchor, text string) patch { return patch{name, file, anchor, anchor + text} }
 
@@ -208,7 +210,7 @@ func New(goroot string) (*Overlay, error) {
 		}
 		o.files[p.file] = strings.Replace(text, p.anchor, p.text, 1)
 	}
-	for _, pkg := range []string{"net", "runtime", "sync", "syscall"} {
+	for _, pkg := range []string{"crypto/ed25519", "net", "runtime", "sync", "syscall"} {
 		dir := path.Join("add", pkg)
 		entries, err := added.ReadDir(dir)
 		if err != nil {

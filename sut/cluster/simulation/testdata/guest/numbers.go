@@ -2,6 +2,8 @@ package main
 
 import (
 	"bytes"
+	"crypto"
+	"crypto/ed25519"
 	"crypto/sha256"
 	"fmt"
 	"io"
@@ -22,6 +24,7 @@ func numbers() []byte {
 		}
 	}
 	ranges(sum)
+	signatures()
 	return sum.Sum(nil)
 }
 
@@ -55,6 +58,20 @@ func ranges(w io.Writer) {
 			other := bytes.Clone(b)
 			other[at] += byte(n)
 			fmt.Fprint(w, bytes.Equal(b[:n], other[:n]), bytes.Compare(b[:n], other[:n]), bytes.IndexByte(b[:n], b[at]))
+		}
+	}
+}
+
+// signatures compares what the host computes with the functions that the program still computes itself.
+func signatures() {
+	key := ed25519.NewKeyFromSeed(bytes.Repeat([]byte{7}, ed25519.SeedSize))
+	public := key.Public().(ed25519.PublicKey)
+	for _, message := range [][]byte{nil, []byte("nonce")} {
+		signature := ed25519.Sign(key, message)
+		own, _ := key.Sign(nil, message, crypto.Hash(0))
+		if !bytes.Equal(signature, own) || ed25519.VerifyWithOptions(public, message, signature, &ed25519.Options{}) != nil ||
+			!ed25519.Verify(public, message, signature) || ed25519.Verify(public, []byte("other"), signature) {
+			panic("a signature is wrong")
 		}
 	}
 }
