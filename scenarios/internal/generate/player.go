@@ -24,6 +24,7 @@ import (
 // A Player sends the requests of a script, and records them as the [Generator] does. Its audit reads back the
 // streams and consumers that they have created.
 type Player struct {
+	steps     []script.Step
 	world     *world
 	consumers consumers
 	clients   map[script.Client]*actor
@@ -41,7 +42,7 @@ type Player struct {
 func NewPlayer(ctx context.Context, e *workload.Env, s script.Script) (*Player, error) {
 	p := &Player{world: newWorld(e, &Generator{Features: []string{"consumers"}}), clients: map[script.Client]*actor{},
 		subscriptions: map[string][]func(context.Context){}, fastBatches: map[string]*nats.Subscription{},
-		deliveries: map[script.Delivery]string{}, backups: map[string]backup{}}
+		deliveries: map[script.Delivery]string{}, backups: map[string]backup{}, steps: s.Steps}
 	p.world.scripted = true
 	for _, step := range append([]script.Step{{}}, s.Steps...) {
 		if p.clients[step.Client] != nil {
@@ -102,7 +103,9 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step) {
 		<-sent
 	default:
 		p.request(ctx, a, s, m, func() {})
-		await.Sleep(ctx, script.Settles(m))
+		if n == len(p.steps) || p.steps[n].Do != script.Wait { // or the script sets the pace
+			await.Sleep(ctx, script.Settles(m))
+		}
 	}
 }
 

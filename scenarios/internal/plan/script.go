@@ -23,8 +23,9 @@ import (
 	"github.com/unibus/unibus/sut/cluster"
 )
 
-// auditWithin is the time to read a script's streams back.
-const auditWithin = 2*time.Minute + check.LateRemoval
+// ReadWithin is the time to read everything back. A mirror may wait 40 s for its origin, and a work
+// queue minutes for the removal of jobs.
+const ReadWithin = 2*time.Minute + check.LateRemoval
 
 // Scripted makes a scenario play a script on its cluster, in the place of its own steps and claims. The steps
 // first follow the start, and may fill in the script.
@@ -83,7 +84,7 @@ func (p *performance) play(ctx context.Context) (err error) {
 		return err
 	}
 	audit := engine.Do("read everything back", func(ctx context.Context, _ *engine.Run) error {
-		limited, cancel := context.WithTimeout(ctx, auditWithin)
+		limited, cancel := context.WithTimeout(ctx, ReadWithin)
 		defer cancel()
 		return engine.ClusterFailed(p.clients.Audit(limited))
 	})
@@ -166,7 +167,7 @@ func (p *performance) inject(ctx context.Context, d faults.Definition, s engine.
 	if err != nil {
 		return err
 	}
-	p.inForce[s.Label] = f // after an error a part of it may be
+	p.inForce[s.Label] = f // also after an error: it may have hit some victims, and the checkers must know
 	p.record(s.Label, history.StageDecided)
 	defer p.record(s.Label, history.StageInForce)
 	return f.Inject(ctx, p.r.Cluster)

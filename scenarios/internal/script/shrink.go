@@ -200,7 +200,7 @@ func (s *shrinker) roles() []faults.Target {
 
 // simplifyEach aims at small messages, and at round waits.
 func (s *shrinker) simplifyEach() {
-	const most = 40 // of more steps, nobody reads the details
+	const most = 40 // a longer script is not worth these tries
 	s.keep(each(s.steps, func(step *Step) { step.Padding = 0 }))
 	for i := 0; i < len(s.steps) && len(s.steps) <= most; i++ {
 		change := func(edit func(*Step)) bool {

@@ -40,7 +40,7 @@ func appSteps(guest *app.Guest, load part, x simulated.Exploration) []engine.Ste
 			engine.StartLoad(slices.Insert(clients, 0, workload.Workload(guest))...)}, load.loads.Begin(), connected,
 		steps{engine.Mark(faultsMark), takeSteps(x.FaultsFor, justWait), record, engine.Converge("after the faults")},
 		watch, steps{engine.Hold("the application recovers", appRest), record}, recovered, served,
-		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(readWithin)}, after,
+		steps{engine.Mark(recoveredMark), engine.PauseLoad(), engine.ReadBackWithin(plan.ReadWithin)}, after,
 		steps{engine.Converge("at the end")})
 }
 

@@ -13,7 +13,6 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
@@ -47,9 +46,6 @@ const (
 	// maxIdle is the period of slow timers in the servers. A cluster is idle for a random part of it,
 	// or the faults would always meet these timers at the same point.
 	maxIdle = 10 * time.Second
-	// readWithin is the time to read a workload back. A mirror may wait 40 s for its origin, and a work
-	// queue minutes for the removal of jobs.
-	readWithin = 2*time.Minute + check.LateRemoval
 )
 
 // The values of [simulated.Exploration.Stage], which package explore describes.
@@ -165,13 +161,13 @@ func steps(parts []part, x simulated.Exploration, first []engine.Step, last ...e
 	record, start := recordFaults(), slices.Concat(first, []engine.Step{engine.StartLoad(clients...)}, begin)
 	// The audit writes, which can make replicas equal again. Each client may wait in vain.
 	salvage := []engine.Step{record, replicas.Record(),
-		engine.ReadBackWithin(readWithin / time.Duration(max(1, len(clients))))}
+		engine.ReadBackWithin(plan.ReadWithin / time.Duration(max(1, len(clients))))}
 	if x.OneDown {
 		before = append(withOneDown(parts), before...)
 	}
 	return slices.Concat(untilHealed(x, start, record), before, []engine.Step{
 		engine.PauseLoad(), replicas.OrElse(converge(x, "after the faults"), salvage), record, restSometimes(),
-		replicas.OrElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(readWithin),
+		replicas.OrElse(restartSometimes(x, parts), salvage), engine.ReadBackWithin(plan.ReadWithin),
 	}, after, last, []engine.Step{
 		converge(x, "at the end"), // a node that ended because its clock was wrong may still be catching up
 	})
