@@ -7,7 +7,7 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"slices"
+	"math/bits"
 
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/spelling"
@@ -23,8 +23,10 @@ const (
 const (
 	// comparedRuns is how many variations each build gets at most.
 	comparedRuns = 40
-	// byChance is how likely equal builds may be to show a difference that counts: seven failures against none.
+	// byChance is how likely equal builds are, at most, to show a difference that counts.
 	byChance = 1. / 128
+	// ownShare is the part of the one-sided failures that a bad build is expected to have.
+	ownShare = .95
 )
 
 // Against returns a Setup whose explorations also try each failure on another build of the same program. Only
@@ -54,10 +56,10 @@ func (s Setup) release() string {
 	return own
 }
 
-// A comparison counts the variations of a run that fail on each build.
+// A comparison counts the variations of a run that fail on each build, and on both.
 type comparison struct {
-	verdict             string
-	runs, own, baseline int
+	verdict                   string
+	runs, own, baseline, both int
 }
 
 func (c comparison) String() string {
@@ -67,15 +69,19 @@ func (c comparison) String() string {
 	return fmt.Sprintf("%d of %d, and %d on the baseline", c.own, c.runs, c.baseline)
 }
 
-// decide is a sign test.
+// with adds a variation. Each build has failed in it once, or never.
+func (c comparison) with(own, baseline int) comparison {
+	c.runs, c.own, c.baseline, c.both = c.runs+1, c.own+own, c.baseline+baseline, c.both+min(own, baseline)
+	c.verdict = c.decide()
+	return c
+}
+
+// decide is a sequential probability ratio test, so it may be asked after each variation. Only those count that
+// fail on one build alone: eight against none are enough.
 func (c comparison) decide() string {
-	n := c.own + c.baseline
-	chance, term := 0., math.Pow(.5, float64(n))
-	for k := 0; k <= c.baseline; k++ {
-		chance, term = chance+term, term*float64(n-k)/float64(k+1)
-	}
+	ratio := math.Pow(2*ownShare, float64(c.own-c.both)) * math.Pow(2*(1-ownShare), float64(c.baseline-c.both))
 	switch {
-	case chance <= byChance:
+	case ratio*byChance >= 1:
 		return baselinePasses
 	case c.baseline > 0 && c.own <= 2*c.baseline:
 		return baselineFails
@@ -83,30 +89,43 @@ func (c comparison) decide() string {
 	return undecided
 }
 
+// settled reports whether more variations are unlikely to change the verdict.
+func (c comparison) settled() bool {
+	hopeless := c.runs >= comparedRuns/2 && c.own == 0
+	return c.verdict == baselinePasses || c.verdict == baselineFails && c.baseline > 2 || hopeless ||
+		c.runs == comparedRuns
+}
+
 // compare repeats a failing run on the baseline. Builds that differ little mostly run in step. Once they have
-// parted, a pass there proves little, so variations on both decide.
-func (s Setup) compare(ctx context.Context, r *Result, blamed func(Finding) bool) error {
-	news := slices.DeleteFunc(slices.Clone(r.Failed), func(f Failure) bool { return r.Known(f) != "" })
-	if s.baseline == nil || len(news) == 0 {
+// parted, a pass there proves little, so variations on both decide. A signature can fit a new bug, so known
+// failures are compared too.
+func (e *explorer) compare(ctx context.Context, r *Result) error {
+	if e.baseline == nil || len(r.Failed) == 0 {
 		return nil
 	}
-	there, err := Replay(ctx, *s.baseline, s.Finding(*r, news[0]), Output{})
+	there, err := Replay(ctx, *e.baseline, e.Finding(*r, r.Failed[0]), Output{})
 	if err != nil && !errors.Is(err, ErrPasses) {
 		return fmt.Errorf("repeat a run on the baseline: %w", err)
 	}
-	r.compared = map[Failure]comparison{}
-	for _, f := range news {
-		switch found := s.Finding(*r, f); {
-		case there.resembles(found):
-			r.compared[f] = comparison{verdict: baselineFails}
-		case blamed(found):
-			r.compared[f] = comparison{verdict: baselinePasses}
-		default:
-			if r.compared[f], err = s.confirm(ctx, *r, f); err != nil {
+	compared := map[Failure]comparison{}
+	for _, f := range r.Failed {
+		var c comparison
+		found := e.Finding(*r, f)
+		switch {
+		case there.resembling(found) != nil:
+			c.verdict = baselineFails
+		case e.blamed(found):
+			c.verdict = baselinePasses
+		case found.Known == "" || e.doubts(found.Known):
+			if c, err = e.confirm(ctx, *r, f); err != nil {
 				return fmt.Errorf("compare a run with the baseline: %w", err)
 			}
 		}
+		if found.Known == "" || c.verdict == baselinePasses {
+			compared[f] = c
+		}
 	}
+	r.compared = compared
 	return nil
 }
 
@@ -117,19 +136,21 @@ func (e *explorer) blamed(f Finding) bool {
 	return e.summary.CauseOf(f.Name(), f.Cause) != nil
 }
 
+// doubts counts a known bug that a repetition on the baseline lacks. It reports whether that gets variations: the
+// first, second, fourth time and so on. Known bugs are too frequent for more.
+func (e *explorer) doubts(bug string) bool {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.oneSided[bug]++
+	return bits.OnesCount(e.oneSided[bug]) == 1
+}
+
 // aside is the [Cause.Baseline] of a verdict.
 func aside(verdict string) string {
 	if verdict == baselinePasses {
 		return ""
 	}
 	return verdict
-}
-
-// resembles reports whether a run fails as a finding does, whatever else its nodes have logged.
-func (r Result) resembles(f Finding) bool {
-	return slices.ContainsFunc(r.Failed, func(o Failure) bool {
-		return o.Name() == f.Name() && sameCause(f.Cause, r.Cause(o))
-	})
 }
 
 // confirm prefers variations of the failure's script: those of the run itself draw other requests.
@@ -139,19 +160,14 @@ func (s Setup) confirm(ctx context.Context, r Result, f Failure) (c comparison, 
 		return c, err
 	}
 	variation := found.best
-	for c.verdict = undecided; c.runs < comparedRuns; {
+	for !c.settled() {
 		variation.Seed++
 		own, errOwn := s.failures(ctx, variation, 1)
 		there, err := s.baseline.failures(ctx, variation, 1)
 		if err := cmp.Or(errOwn, err); err != nil {
 			return c, err
 		}
-		c.own, c.baseline = c.own+own, c.baseline+there
-		c.runs++
-		c.verdict = c.decide()
-		if c.verdict == baselinePasses || c.verdict == baselineFails && c.baseline > 2 {
-			break
-		}
+		c = c.with(own, there)
 	}
 	return c, nil
 }
@@ -164,7 +180,7 @@ func (f Finding) SetAside() bool {
 // Undecided counts the failures that were too rare for a comparison with the baseline.
 func (s Summary) Undecided() (n int) {
 	for _, c := range s.Aside {
-		if c.Baseline == undecided && s.cause(Cause{Name: c.Name, Text: c.Text, Baseline: baselineFails}) == nil {
+		if c.Baseline == undecided {
 			n++
 		}
 	}

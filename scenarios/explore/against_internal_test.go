@@ -10,16 +10,51 @@ import (
 )
 
 func TestComparison(t *testing.T) {
-	for want, all := range map[string][][2]int{
-		baselinePasses: {{7, 0}, {10, 1}, {40, 15}},
-		baselineFails:  {{0, 1}, {2, 1}, {40, 40}},
-		undecided:      {{0, 0}, {6, 0}, {8, 1}},
+	for want, all := range map[string][][3]int{
+		baselinePasses: {{8, 0}, {12, 1}, {40, 15, 15}},
+		baselineFails:  {{0, 1}, {2, 1}, {40, 40, 40}},
+		undecided:      {{0, 0}, {7, 0}, {8, 1}},
 	} {
 		for _, failed := range all {
-			if got := (comparison{own: failed[0], baseline: failed[1]}).decide(); got != want {
+			if got := (comparison{own: failed[0], baseline: failed[1], both: failed[2]}).decide(); got != want {
 				t.Errorf("%v: %s, want %s", failed, got, want)
 			}
 		}
+	}
+}
+
+func TestEqualBuildsAreSeldomBlamed(t *testing.T) {
+	const trials = 20_000
+	rng := rand.New(rand.NewPCG(1, 1))
+	for _, oneIn := range []int{2, 4, 10} {
+		blamed := 0
+		for range trials {
+			var c comparison
+			for !c.settled() {
+				c = c.with(rng.IntN(oneIn)/(oneIn-1), rng.IntN(oneIn)/(oneIn-1))
+			}
+			if c.verdict == baselinePasses {
+				blamed++
+			}
+		}
+		if float64(blamed) > trials*byChance {
+			t.Errorf("one in %d runs fails on each build: %d of %d comparisons blame one", oneIn, blamed, trials)
+		}
+	}
+}
+
+func TestNeitherASignatureNorAnotherRunExcusesAFailure(t *testing.T) {
+	f := Failure{"converged", "not-converged", "a stall"}
+	var s Summary
+	count := func(known, verdict string) {
+		s.Count(Result{Failed: []Failure{f}, symptoms: map[Failure]symptom{f: {known: known}},
+			compared: map[Failure]comparison{f: {verdict: verdict}}})
+	}
+	count("limit-change", baselinePasses)
+	count("", baselineFails)
+	count("", undecided)
+	if s.Findings() != 1 || s.Undecided() != 1 || len(s.Known) > 0 {
+		t.Errorf("%v, %d undecided", s, s.Undecided())
 	}
 }
 

@@ -123,6 +123,8 @@ type explorer struct {
 	begun   int // runs
 	stale   int
 	summary Summary
+
+	oneSided map[string]uint // see [explorer.doubts]
 }
 
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
@@ -143,7 +145,7 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	}
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
 		swarm: swarm{Setup: s, opts: opts, themes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
-			among(c.Themes, s.features(opts)))}, corpus: c,
+			among(c.Themes, s.features(opts)))}, corpus: c, oneSided: map[string]uint{},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
 			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
@@ -324,17 +326,23 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	}
 	var kept *moment
 	var blocks []int
+	addCode := func(w *simulation.World) {
+		for _, m := range simulated.NodesOf(w) {
+			if m.Program == w.Programs[simulated.Program(e.job.Build)] { // others number their code otherwise
+				blocks = m.TakeBlocks(blocks[:0])
+				v.addCode(m.Program.Numbering(), blocks, m.Coverage())
+			}
+		}
+	}
 	obs := observer{
-		line: v.addLine,
+		line:  v.addLine,
+		ended: func(w *simulation.World) error { addCode(w); return nil },
 		pause: func(w *simulation.World, in *injector, at Offset, take func() moment) {
 			for _, state := range append(in.raft.States(), in.state()) {
 				v.addState(state)
 			}
-			for _, m := range simulated.NodesOf(w) {
-				if m.Program == w.Programs[simulated.Program(e.job.Build)] { // others number their code otherwise
-					blocks = m.TakeBlocks(blocks[:0])
-					v.addCode(m.Program.Numbering(), blocks, m.Coverage())
-				}
+			if at < c.best.FaultsFor { // no run branches later
+				addCode(w)
 			}
 			if v.news > 0 && kept == nil && c.runs > 0 && at < c.best.FaultsFor-Offset(time.Second) {
 				kept = new(take())
@@ -348,7 +356,7 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	if e.opts.AllNew {
 		res.forgetKnown()
 	}
-	if err := e.compare(ctx, &res, e.blamed); err != nil {
+	if err := e.compare(ctx, &res); err != nil {
 		return 0, err
 	}
 	for _, state := range res.states {

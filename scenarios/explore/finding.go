@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 	"github.com/unibus/unibus/sut/spelling"
@@ -262,7 +263,7 @@ func (o Output) logSegment(s simulation.Segment) {
 func Replay(ctx context.Context, s Setup, f Finding, out Output) (Result, error) {
 	began, obs := time.Now(), observer{}
 	if out.Dir != "" {
-		obs.ended = func(harness *simulation.Machine) error { return s.writeBundle(harness, f, out.Dir, began) }
+		obs.ended = func(w *simulation.World) error { return s.writeBundle(simulated.HarnessOf(w), f, out.Dir, began) }
 	}
 	run, err := f.withSteps(s.layout(f.Start))
 	if err != nil {

@@ -13,8 +13,12 @@ import (
 )
 
 // Known returns the name of the known bug that a failure of the run shows, or "". Once a known bug has
-// damaged a stream, it also explains its stalls and wrong counts in the run, but no loss.
+// damaged a stream, it also explains its stalls and wrong counts in the run, but no loss. A failure that the
+// baseline lacks is never known.
 func (r Result) Known(f Failure) string {
+	if r.compared[f].verdict == baselinePasses {
+		return ""
+	}
 	s := r.symptoms[f]
 	for _, other := range r.Failed {
 		if o := r.symptoms[other]; s.stream != "" && o.stream == s.stream && bugs.Entails(o.known, f.Name()) {

@@ -3,7 +3,9 @@ package explore
 import (
 	"hash/fnv"
 	"regexp"
+	"strings"
 	"sync"
+	"unicode"
 
 	"github.com/unibus/unibus/sut/cluster/simulation/rewrite"
 )
@@ -63,7 +65,8 @@ func (r *reached) unreached(names []string) (left []string) {
 // gain by repeating each other.
 type visit struct {
 	all            *reached
-	blocks, states tally // 1 for what it has reached
+	blocks, states tally           // 1 for what it has reached
+	lines          map[string]bool // that it has seen, with 0 for each digit; [particulars] is slow
 
 	// Of the current run:
 
@@ -107,4 +110,18 @@ func (v *visit) addState(state string) {
 // digits or in capitals.
 var particulars = regexp.MustCompile(`'[^']*'|\[[^\]]*\]|[\w$.+/:-]*([0-9]|[A-Z]\w*[A-Z])[\w$.+/:µ-]*`)
 
-func (v *visit) addLine(line string) { v.addState(particulars.ReplaceAllString(line, "")) }
+func (v *visit) addLine(line string) {
+	plain := strings.Map(func(r rune) rune {
+		if unicode.IsDigit(r) {
+			return '0'
+		}
+		return r
+	}, line)
+	if v.lines == nil {
+		v.lines = map[string]bool{}
+	}
+	if !v.lines[plain] {
+		v.lines[plain] = true
+		v.addState(particulars.ReplaceAllString(plain, ""))
+	}
+}

@@ -93,9 +93,9 @@ func newPlayer(ctx context.Context, s Setup, start Start, out Output) (*player, 
 
 // An observer looks at a run while it is played. Everything in it may be nil.
 type observer struct {
-	tactic *tactic                                 // adds steps to the run
-	line   func(line string)                       // a node has written a line
-	ended  func(harness *simulation.Machine) error // the harness has ended, and its files can be read
+	tactic *tactic                       // adds steps to the run
+	line   func(line string)             // a node has written a line
+	ended  func(*simulation.World) error // the harness has ended, and its files can be read
 	// pause is called at the end of each slice; take makes a snapshot.
 	pause func(w *simulation.World, in *injector, at Offset, take func() moment)
 }
@@ -201,7 +201,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		return res, err
 	}
 	if obs.ended != nil {
-		if err := obs.ended(harness); err != nil {
+		if err := obs.ended(w); err != nil {
 			return res, err
 		}
 	}

@@ -57,9 +57,12 @@ type Failure struct {
 func (f Failure) Name() string { return f.Claim + "-" + f.Code }
 
 // Like returns the failure with the same name as f, or nil.
-func (r Result) Like(f Failure) *Failure {
-	for i := range r.Failed {
-		if r.Failed[i].Name() == f.Name() {
+func (r Result) Like(f Failure) *Failure { return r.find(f, func(Failure) bool { return true }) }
+
+// find returns the first failure with the name of like that fits, or nil.
+func (r Result) find(like Failure, fits func(Failure) bool) *Failure {
+	for i, f := range r.Failed {
+		if f.Name() == like.Name() && fits(f) {
 			return &r.Failed[i]
 		}
 	}
@@ -74,13 +77,15 @@ func (r Result) Cause(f Failure) string { return r.symptoms[f].cause }
 // Same returns the failure with the name and the cause of a finding, or nil. A finding without a cause
 // has any.
 func (r Result) Same(f Finding) *Failure {
-	for i, o := range r.Failed {
-		if o.Name() == f.Name() && (f.Cause == "" || f.Cause == r.Cause(o) ||
-			r.Run.script != nil && sameCause(f.Cause, r.Cause(o))) {
-			return &r.Failed[i]
-		}
+	if r.Run.script != nil {
+		return r.resembling(f)
 	}
-	return nil
+	return r.find(f.Failure, func(o Failure) bool { return f.Cause == "" || f.Cause == r.Cause(o) })
+}
+
+// resembling is [Result.Same] for a run with other faults or of another build: see [sameCause].
+func (r Result) resembling(f Finding) *Failure {
+	return r.find(f.Failure, func(o Failure) bool { return f.Cause == "" || sameCause(f.Cause, r.Cause(o)) })
 }
 
 // fail adds a failure for each cause that is new to the run. A known bug hides no other failure

@@ -182,8 +182,7 @@ func (s *scriptShrinker) failsAlways(ctx context.Context, steps []script.Step, t
 	return true, nil
 }
 
-// run makes the n-th run of some steps. It returns nil unless that fails as the best one does: with its known bug,
-// or with its cause and no other known bug.
+// run makes the n-th run of some steps. It returns nil unless that fails as the best one does.
 func (s *scriptShrinker) run(ctx context.Context, steps []script.Step, n int) (found *Finding, err error) {
 	if s.tries >= scriptTries {
 		return nil, errEnoughTries
@@ -202,14 +201,18 @@ func (s *scriptShrinker) run(ctx context.Context, steps []script.Step, n int) (f
 	res, err := (*p).vary(ctx, Run{script: &script.Script{Steps: steps}}, uint64(n+1))
 	s.tries++
 	s.report(s.tries, s.best.Run)
-	for _, f := range res.Failed {
-		known := res.Known(f)
-		if f.Name() == s.best.Name() && (known != "" && known == s.best.Known ||
-			known == "" && (s.best.Cause == "" || sameCause(s.best.Cause, res.Cause(f)))) {
-			found = new(s.Finding(res, f))
-			found.Known = s.best.Known // a signature may need features, which a script lacks
-			break
-		}
+	if same := res.sameBug(s.best); same != nil {
+		found = new(s.Finding(res, *same))
+		found.Known = s.best.Known // a signature may need features, which a script lacks
 	}
 	return found, err
+}
+
+// sameBug returns the failure with the known bug of a finding, or else with its cause and no other known bug.
+func (r Result) sameBug(f Finding) *Failure {
+	same := r.resembling(f)
+	if same != nil && r.Known(*same) == "" {
+		return same
+	}
+	return r.find(f.Failure, func(o Failure) bool { return f.Known != "" && r.Known(o) == f.Known })
 }

@@ -63,7 +63,7 @@ func (s Setup) failures(ctx context.Context, f Finding, n int) (failed int, _ er
 		if err != nil {
 			return failed, err
 		}
-		if res.resembles(f) {
+		if res.resembling(f) != nil {
 			failed++
 		}
 	}
