@@ -96,11 +96,20 @@ func each(steps []Step, change func(*Step)) []Step {
 }
 
 // without leaves out some steps. The others go on naming the same messages, whose sequences are now lower.
+// The requests to a stream or consumer go with its creation: each would wait for an answer in vain.
 func without(steps []Step, gone func(i int) bool) (left []Step) {
 	removed := map[string][]uint64{} // by stream
+	type asset struct{ stream, consumer string }
+	created, lacking := map[asset]bool{}, map[asset]bool{}
 	for i, s := range steps {
-		switch api := s.Call().API; {
-		case gone(i):
+		call := s.Call()
+		own := asset{s.Stream, call.Consumer}
+		if s.creates() {
+			created[own] = created[own] || !gone(i)
+			lacking[own] = !created[own]
+		}
+		switch api := call.API; {
+		case gone(i), lacking[own], lacking[asset{stream: s.Stream}]:
 			if api == Publish && s.Seq > 0 {
 				removed[s.Stream] = append(removed[s.Stream], s.Seq)
 			}

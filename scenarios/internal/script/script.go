@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -101,6 +102,14 @@ func (s Step) Call() history.APICall {
 func (s Step) reads() bool {
 	return slices.Contains([]string{"INFO", "STREAM.INFO", "STREAM.NAMES", "STREAM.LIST", "STREAM.MSG.GET", "DIRECT.GET",
 		"CONSUMER.INFO", "CONSUMER.NAMES", "CONSUMER.LIST"}, s.Call().API)
+}
+
+// refused reports whether the server has answered with an error.
+func (s Step) refused() bool { return strings.HasPrefix(s.Got, refusal) }
+
+// creates reports whether a step may make a stream or a consumer.
+func (s Step) creates() bool {
+	return slices.Contains([]string{CreateStream, CreateConsumer, Restore}, s.Call().API)
 }
 
 // Lasts reports whether a later step heals a fault.

@@ -1,68 +1,67 @@
 package script
 
 import (
-	"cmp"
-	"encoding/json"
 	"maps"
 	"reflect"
 	"slices"
 	"strconv"
 	"time"
 
-	"github.com/nats-io/nats.go"
-
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/planner"
 )
 
-// A Try runs steps. If they fail as wanted, it returns them as [Script.Answered] does, and otherwise nil.
-type Try func(steps []Step) ([]Step, error)
+// Ahead limits the runs that begin before their turn. Each needs memory, and may be in vain.
+const Ahead = 3
+
+// A Try runs steps. If they fail as wanted, it returns them as [Script.Answered] does, and otherwise nil. Then
+// the next steps are likely to follow.
+type Try func(steps []Step, next ...[]Step) ([]Step, error)
 
 // Shrink makes one pass over failing steps. It removes streams, kinds of requests, single steps and options,
-// and simplifies the rest. After an error it returns the smallest steps so far.
-func Shrink(steps []Step, try Try) ([]Step, error) {
-	s := &shrinker{steps: steps, try: try}
+// and simplifies the rest. With more effort, from 1 on, it removes smaller parts of a long script. After an
+// error it returns the smallest steps so far.
+func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
+	const fewParts, detailed = 8, 40
+	s := &shrinker{steps: steps, try: try, parts: fewParts * effort}
+	s.removeGroups(func(_ int, step Step) string { return step.idle() })
 	s.removeGroups(func(_ int, step Step) string { return step.Stream })
-	s.removeGroups(func(_ int, step Step) string { return labelIf(step.reads(), "reads") })
 	s.removeGroups(func(_ int, step Step) string { return step.Fault.Label })
-	s.simplifyFaults()
-	s.simplifyPace()
 	s.removeGroups(func(_ int, step Step) string { return step.Call().Consumer })
-	s.removeGroups(func(_ int, step Step) string { return labelIf(step.Call().API != CreateStream, step.Call().API) })
-	s.removeGroups(func(i int, step Step) string { return labelIf(step.Do != Wait, strconv.Itoa(i)) })
+	s.removeEach(func(step Step) bool { return step.Subject != "" && !step.creates() })
 	s.simplifyPace()
-	s.removeGroups(func(i int, step Step) string { return labelIf(step.Do == Wait, strconv.Itoa(i)) })
+	s.removeGroups(func(_ int, step Step) string { return labelIf(!step.creates(), step.Call().API) })
+	s.simplifyFaults()
+	if len(s.steps) > detailed*effort {
+		return s.steps, s.err
+	}
+	s.parts = maxSteps
+	s.removeEach(func(step Step) bool { return step.Do != Wait })
+	s.simplifyPace()
+	s.removeEach(func(step Step) bool { return step.Do == Wait })
 	s.foldUpdates()
 	s.removeOptions()
 	s.simplifyEach()
 	return s.steps, s.err
 }
 
-// Guesses returns steps that may fail as the whole script does, the simplest first. Most failures need only their
-// own stream, if that is known, and many need no fault but a restart at the end.
-func (s Script) Guesses(stream string) [][]Step {
-	needed := map[string]bool{"": true, stream: true}
-	for _, step := range s.Steps {
-		var copies nats.StreamConfig
-		if step.Stream == stream && step.config() != nil && json.Unmarshal([]byte(step.Data), &copies) == nil {
-			for _, origin := range append(copies.Sources, copies.Mirror) {
-				needed[cmp.Or(origin, &nats.StreamSource{}).Name] = true
-			}
-		}
+// idle says why a step has probably changed no stream, or is "".
+func (s Step) idle() string {
+	switch {
+	case s.Witness || s.Do != Request && s.Do != Send:
+		return ""
+	case s.reads():
+		return "reads"
+	case s.refused():
+		return "is refused"
 	}
-	own := tidy(without(s.Steps, func(i int) bool { return stream != "" && !needed[s.Steps[i].Stream] }))
-	calm := tidy(without(own, func(i int) bool { return own[i].Do == Fault || own[i].Do == Converge }))
-	kill := func(t faults.Target) []Step {
-		return append(slices.Clone(calm), Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: "f1", Target: t}})
-	}
-	return [][]Step{calm, kill(faults.Target{Role: faults.RoleAll}),
-		kill(faults.Target{Role: faults.RoleFollower, Stream: stream}), own, s.Steps}
+	return labelIf(s.Stream == "" && s.Call().API == Publish, "is core NATS")
 }
 
 type shrinker struct {
 	steps []Step
 	try   Try
+	parts int   // into which a list is split at most
 	err   error // ends all tries
 }
 
@@ -74,12 +73,12 @@ func labelIf(condition bool, label string) string {
 }
 
 // keep goes on with other steps, if they fail too.
-func (s *shrinker) keep(steps []Step) bool {
+func (s *shrinker) keep(steps []Step, next ...[]Step) bool {
 	steps = tidy(steps)
 	if s.err != nil || len(steps) == 0 || reflect.DeepEqual(steps, s.steps) {
 		return false
 	}
-	steps, s.err = s.try(steps)
+	steps, s.err = s.try(steps, next...)
 	if steps != nil {
 		s.steps = steps
 	}
@@ -95,13 +94,31 @@ func (s *shrinker) reduce(names []string, with func(kept map[string]bool) []Step
 			distinct, seen[name] = append(distinct, name), true
 		}
 	}
-	_, _ = planner.Reduce(distinct, func(some []string) (bool, error) { // s has the result
+	lacking := func(from, size int) []Step {
 		kept := map[string]bool{"": true}
-		for _, name := range some {
-			kept[name] = true
+		for i, name := range distinct {
+			kept[name] = i < from || i >= from+size
 		}
-		return s.keep(with(kept)), s.err
-	})
+		return tidy(with(kept))
+	}
+	for size := len(distinct); size > 0 && len(distinct) <= size*s.parts; size = min(size-1, (size+1)/2) {
+		for from := 0; from < len(distinct) && s.err == nil; {
+			var next [][]Step
+			for at := from + size; at < len(distinct) && len(next) < Ahead; at += size {
+				next = append(next, lacking(at, size))
+			}
+			if s.keep(lacking(from, size), next...) {
+				distinct = slices.Delete(distinct, from, min(from+size, len(distinct)))
+			} else {
+				from += size
+			}
+		}
+	}
+}
+
+// removeEach removes ranges of the steps that may go.
+func (s *shrinker) removeEach(may func(Step) bool) {
+	s.removeGroups(func(i int, step Step) string { return labelIf(may(step), strconv.Itoa(i)) })
 }
 
 // removeGroups removes the steps of a group together. Those of the group "" stay.
@@ -157,6 +174,7 @@ func (s *shrinker) simplifyPace() {
 			break
 		}
 	}
+	s.keep(each(s.steps, func(step *Step) { step.For = min(step.For, faults.Duration(3*time.Second)) }))
 }
 
 // simplifyFaults aims at faults that any test can make, and that do not depend on which node leads.
@@ -200,9 +218,8 @@ func (s *shrinker) roles() []faults.Target {
 
 // simplifyEach aims at small messages, and at round waits.
 func (s *shrinker) simplifyEach() {
-	const most = 40 // a longer script is not worth these tries
 	s.keep(each(s.steps, func(step *Step) { step.Padding = 0 }))
-	for i := 0; i < len(s.steps) && len(s.steps) <= most; i++ {
+	for i := 0; i < len(s.steps); i++ {
 		change := func(edit func(*Step)) bool {
 			steps := slices.Clone(s.steps)
 			edit(&steps[i])

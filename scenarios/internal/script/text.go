@@ -48,7 +48,7 @@ func (s Script) Describe(step Step) string {
 	words = append(words, labelIf(step.Account != "", "in "+step.Account), labelIf(step.Node != "", "at "+step.Node),
 		labelIf(step.Async, "&"))
 	if plain := step.config() != nil && !step.Witness; step.Got != "" && step.Got != "ok" &&
-		(!plain || strings.HasPrefix(step.Got, "error")) {
+		(!plain || step.refused()) {
 		words = append(words, "->", step.Got)
 	}
 	return strings.Join(strings.Fields(strings.Join(words, " ")), " ")

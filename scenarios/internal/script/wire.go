@@ -85,6 +85,9 @@ func ParseDelivery(reply string) Delivery {
 // NoAnswer is the Gist of none.
 const NoAnswer = "no answer"
 
+// refusal begins the Gist of an error.
+const refusal = "error "
+
 // Gist is what answers say, without times and names of nodes.
 func Gist(answers ...*nats.Msg) string {
 	var parts []string
@@ -129,7 +132,7 @@ func gistOfJSON(data []byte) string {
 	_ = json.Unmarshal(data, &a) // an ack's answer is empty
 	switch s := a.State; {
 	case a.Error != nil:
-		return fmt.Sprint("error ", a.Error.ErrorCode)
+		return fmt.Sprint(refusal, a.Error.ErrorCode)
 	case a.Message != nil:
 		return fmt.Sprintf("message %d on %s: %.40q", a.Message.Seq, a.Message.Subject, bytes.TrimLeft(a.Message.Data, "."))
 	case s != nil && !a.Created:

@@ -1,0 +1,189 @@
+package explore
+
+import (
+	"context"
+	"errors"
+	"runtime"
+	"sync"
+
+	"github.com/unibus/unibus/scenarios/internal/script"
+)
+
+const (
+	// liftTries is how many runs each guess at a script gets to fail.
+	liftTries = 6
+	// scriptTries ends the shrinking of a script whose failure is rare.
+	scriptTries = 1200
+	// shortScript is a number of steps that is worth no further effort.
+	shortScript = 12
+	maxEffort   = 4
+)
+
+var errEnoughTries = errors.New("enough tries")
+
+// A scriptShrinker decides which attempts a script gets. Its result does not depend on the number of processors.
+type scriptShrinker struct {
+	*shrinker
+
+	trial    *trial
+	lucky    int  // the number of the best script's attempt
+	effort   int  // attempts for each candidate
+	reliable bool // the best script has failed on all clusters, and a smaller one must fail on two
+}
+
+// shrinkScript changes nothing if no script of the best run fails.
+func (s *shrinker) shrinkScript(ctx context.Context) error {
+	scripts, err := s.lift(ctx)
+	if scripts != nil && err == nil {
+		err = scripts.shrink(ctx)
+	}
+	if errors.Is(err, errEnoughTries) {
+		return nil
+	}
+	return err
+}
+
+// lift makes a script the best run, or returns nil.
+func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
+	run, ok := s.lifted(s.shown, s.best.Failure)
+	if !ok {
+		return nil, nil //nolint:nilnil // no script
+	}
+	guesses := run.script.Guesses(s.shown.symptoms[s.best.Failure].stream)
+	var attempts []attempt
+	for n := range liftTries {
+		for _, steps := range guesses {
+			attempts = append(attempts, attempt{steps, n})
+		}
+	}
+	scripts := &scriptShrinker{shrinker: s, trial: newTrial(ctx, s.Setup, run.Start, s.best), effort: 1}
+	if failed, err := scripts.keepFirst(ctx, attempts, nil); !failed {
+		return nil, err
+	}
+	return scripts, nil
+}
+
+// shrink makes passes, with more effort after each that gains little.
+func (s *scriptShrinker) shrink(ctx context.Context) error {
+	for s.effort <= maxEffort {
+		before := len(s.best.script.Steps)
+		if err := s.pass(ctx); err != nil {
+			return err
+		}
+		switch left := len(s.best.script.Steps); {
+		case left > shortScript && left > before*3/4:
+			s.effort++
+		case left == before:
+			return nil
+		}
+	}
+	return nil
+}
+
+func (s *scriptShrinker) pass(ctx context.Context) (err error) {
+	s.reliable = false
+	if s.effort < maxEffort { // a short script that fails at times is better than a long one
+		if s.reliable, err = s.failsAlways(ctx, s.attempts(s.best.script.Steps, clusters+1)[1:]); err != nil {
+			return err
+		}
+	}
+	if err := s.simplifyStart(ctx); err != nil {
+		return err
+	}
+	_, err = script.Shrink(s.best.script.Steps, s.effort, func(steps []script.Step, next ...[]script.Step) (
+		[]script.Step, error) {
+		var ahead []attempt
+		for _, steps := range next {
+			ahead = append(ahead, attempt{steps, s.lucky})
+		}
+		if failed, err := s.keepFirst(ctx, s.attempts(steps, s.effort), ahead); !failed {
+			return nil, err
+		}
+		return s.best.script.Steps, nil
+	})
+	return err
+}
+
+// simplifyStart leaves out the settings and the nodes that the script does not need.
+func (s *scriptShrinker) simplifyStart(ctx context.Context) error {
+	changes := []func(*Start) bool{
+		func(s *Start) bool { return replace(&s.Topology, "one") },
+		func(s *Start) bool { return s.Topology != "one" && replace(&s.Topology, "") },
+		func(s *Start) bool { return replace(&s.LockPauses, "") },
+	}
+	for _, name := range s.trial.start.Settings {
+		changes = append(changes, func(s *Start) bool { s.Settings = without(s.Settings, name); return true })
+	}
+	for _, change := range changes {
+		start, other := s.trial.start, *s
+		if !change(&start) || !s.fits(Run{Start: start}) {
+			continue
+		}
+		other.trial = newTrial(ctx, s.Setup, start, s.trial.wanted)
+		failed, err := other.keepFirst(ctx, s.attempts(s.best.script.On(s.layout(start)), s.effort+1), nil)
+		if err != nil {
+			return err
+		}
+		if failed {
+			*s = other
+		}
+	}
+	return nil
+}
+
+// attempts begins with the lucky one, in which the same nodes are likely to lead. Steps that must fail
+// reliably get no second chance.
+func (s *scriptShrinker) attempts(steps []script.Step, n int) (all []attempt) {
+	if s.reliable {
+		n = 1
+	}
+	for i := range n {
+		all = append(all, attempt{steps, s.lucky + i})
+	}
+	return all
+}
+
+// keepFirst makes the first attempt that fails the best run. ahead are likely to be asked for next.
+func (s *scriptShrinker) keepFirst(ctx context.Context, attempts, ahead []attempt) (bool, error) {
+	for i, a := range attempts {
+		found, err := s.try(ctx, a, append(attempts[i+1:], ahead...))
+		failed := found != nil
+		if failed && s.reliable {
+			failed, err = s.failsAlways(ctx, []attempt{{a.steps, a.n + 1}})
+		}
+		if err != nil {
+			return false, err
+		}
+		if failed {
+			s.best, s.lucky = *found, a.n
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func (s *scriptShrinker) failsAlways(ctx context.Context, attempts []attempt) (bool, error) {
+	for i, a := range attempts {
+		if found, err := s.try(ctx, a, attempts[i+1:]); found == nil {
+			return false, err
+		}
+	}
+	return true, nil
+}
+
+// try returns the outcome of an attempt. Idle processors begin with those ahead meanwhile.
+func (s *scriptShrinker) try(ctx context.Context, a attempt, ahead []attempt) (*Finding, error) {
+	if s.tries >= scriptTries {
+		return nil, errEnoughTries
+	}
+	s.tries++
+	s.report(s.tries, s.best.Run)
+	own, fresh := s.trial.outcome(ctx, a)
+	var running sync.WaitGroup
+	defer running.Wait()
+	for i := 0; fresh && i < min(len(ahead), script.Ahead, runtime.GOMAXPROCS(0)-1); i++ {
+		early, _ := s.trial.outcome(ctx, ahead[i])
+		running.Go(func() { _, _ = early() }) // it keeps its results
+	}
+	return own()
+}
