@@ -38,8 +38,9 @@ var states = []struct{ name, features string }{
 // tightLimits are hit in most runs that have them.
 var tightLimits = []string{"max_msgs", "max_bytes", "max_age", "max_msgs_per_subject"}
 
-// Theme draws the features of a run that is all about one of them: one to four that touch the same state, and
-// often a limit and collisions.
+// Theme draws the features of a run that is all about one of them: others that touch the same state, and often
+// a limit and collisions. Half of the themes have up to four others. The rest have half of their group, or three
+// given features would hardly ever meet.
 func Theme(rng *rand.Rand, lead, version string) []string {
 	var groups [][]string
 	for _, s := range states {
@@ -48,7 +49,7 @@ func Theme(rng *rand.Rand, lead, version string) []string {
 		}
 	}
 	group, names, all := pick(rng, groups), []string{lead}, Features()
-	size := 2 + rng.IntN(4)
+	size := pick(rng, []int{2 + rng.IntN(4), len(group)/2 + 1})
 	for _, i := range rng.Perm(len(all)) {
 		f := all[i]
 		if len(names) < size && f.Name != lead && f.In(version) && slices.Contains(group, f.Name) &&

@@ -22,7 +22,7 @@ func TestEachFeatureLeadsATheme(t *testing.T) {
 				continue
 			}
 			names := Theme(rng, f.Name, version)
-			if err := Check(names, version); err != nil || names[0] != f.Name || len(names) < 2 || len(names) > 7 {
+			if err := Check(names, version); err != nil || names[0] != f.Name || len(names) < 2 || len(names) > 14 {
 				t.Errorf("the theme of %s on %q has %v: %v", f.Name, version, names, err)
 			}
 		}
