@@ -85,7 +85,11 @@ func (r Result) Same(f Finding) *Failure {
 
 // resembling is [Result.Same] for a run with other faults or of another build: see [sameCause].
 func (r Result) resembling(f Finding) *Failure {
-	return r.find(f.Failure, func(o Failure) bool { return f.Cause == "" || sameCause(f.Cause, r.Cause(o)) })
+	return r.find(f.Failure, func(o Failure) bool { return r.resembles(o, f) })
+}
+
+func (r Result) resembles(own Failure, f Finding) bool {
+	return f.Cause == "" || sameCause(f.Cause, r.Cause(own))
 }
 
 // fail adds a failure for each cause that is new to the run. A known bug hides no other failure

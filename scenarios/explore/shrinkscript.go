@@ -10,8 +10,6 @@ import (
 )
 
 const (
-	// liftTries is how many runs each guess at a script gets to fail.
-	liftTries = 6
 	// scriptTries ends the shrinking of a script whose failure is rare.
 	scriptTries = 1200
 	// shortScript is a number of steps that is worth no further effort.
@@ -49,10 +47,9 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 	if !ok {
 		return nil, nil //nolint:nilnil // no script
 	}
-	guesses := run.script.Guesses(s.shown.symptoms[s.best.Failure].stream)
 	var attempts []attempt
-	for n := range liftTries {
-		for _, steps := range guesses {
+	for n := range script.Rounds {
+		for _, steps := range run.script.Guesses(s.shown.symptoms[s.best.Failure].stream, n) {
 			attempts = append(attempts, attempt{steps, n})
 		}
 	}

@@ -71,11 +71,12 @@ func (t *trial) run(ctx context.Context, a attempt) (found *Finding, _ error) {
 	return found, err
 }
 
-// sameBug returns the failure with the cause of a finding and no known bug, or else the one with its known bug.
+// sameBug returns the failure with the known bug of a finding, or with its cause and no known bug.
 func (r Result) sameBug(f Finding) *Failure {
-	same := r.resembling(f)
-	if same != nil && r.Known(*same) == "" {
-		return same
-	}
-	return r.find(f.Failure, func(o Failure) bool { return f.Known != "" && r.Known(o) == f.Known })
+	return r.find(f.Failure, func(o Failure) bool {
+		if known := r.Known(o); known != "" {
+			return known == f.Known
+		}
+		return r.resembles(o, f)
+	})
 }

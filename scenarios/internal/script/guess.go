@@ -3,23 +3,35 @@ package script
 import (
 	"encoding/json"
 	"slices"
+	"time"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
+// Rounds is how many different [Script.Guesses] there are.
+const Rounds = 6
+
 // Guesses returns steps that may fail as the whole script does, the simplest first. Most failures need only their
-// own stream, if that is known, and many need no fault but a restart.
-func (s Script) Guesses(stream string) [][]Step {
+// own stream, if that is known, and many need no fault but a restart. Later requests or a snapshot may hide the
+// damage, so each of the [Rounds] has that restart at another point.
+func (s Script) Guesses(stream string, round int) [][]Step {
 	own := s.about(stream)
 	// Without the faults, requests would take effect that had none.
 	served := tidy(without(own, func(i int) bool {
 		return own[i].Got == NoAnswer && !own[i].creates() || own[i].refused() && !own[i].reads()
 	}))
 	calm := tidy(without(served, func(i int) bool { return served[i].Do == Fault || served[i].Do == Converge }))
-	all, follower := faults.Target{Role: faults.RoleAll}, faults.Target{Role: faults.RoleFollower, Stream: stream}
-	return [][]Step{append(slices.Clip(calm), kill(all, "f1")), append(slices.Clip(calm), kill(follower, "f1")),
-		restartingAll(served), own, s.Steps}
+	if round > 0 {
+		calm = brisk(calm[:len(calm)*(Rounds-round)/(Rounds-1)])
+	}
+	victims := []faults.Target{{Role: faults.RoleAll}, {Role: faults.RoleFollower, Stream: stream},
+		{Role: faults.RoleLeader, Stream: stream}}
+	killing := func(t faults.Target) []Step {
+		return append(slices.Clip(calm), Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: "f1", Target: t}})
+	}
+	return [][]Step{killing(victims[0]), killing(victims[1]), restarting(served, victims[round%len(victims)]), own,
+		s.Steps}
 }
 
 // about leaves out the streams that one does not copy from. With "" all stay.
@@ -39,17 +51,17 @@ func (s Script) about(stream string) []Step {
 	return tidy(without(s.Steps, func(i int) bool { return stream != "" && !needed[s.Steps[i].Stream] }))
 }
 
-// restartingAll replaces each fault that ends processes by a restart of all nodes, and leaves out the others.
+// restarting replaces each fault that ends processes by a restart of some role, and leaves out the others.
 // It then does not matter which node leads.
-func restartingAll(steps []Step) (left []Step) {
+func restarting(steps []Step, victims faults.Target) (left []Step) {
 	for _, step := range steps {
-		switch d, _ := faults.Lookup(step.Fault.Verb); {
-		case step.Do == Fault && d.Has(faults.EndsProcess):
-			restart := kill(faults.Target{Role: faults.RoleAll}, step.Fault.Label)
-			if step.Fault.Verb == "stop" {
-				restart.Fault.Verb = "stop"
+		switch f := &step.Fault; {
+		case step.Do == Fault && endsProcess(*f):
+			if f.Verb != "stop" && f.Verb != "power-failure" {
+				f.Verb, f.Args = "kill", nil
 			}
-			left = append(left, restart)
+			f.Target, step.Async = victims, false
+			left = append(left, step)
 		case step.Do != Fault && step.Do != Heal:
 			left = append(left, step)
 		}
@@ -57,6 +69,12 @@ func restartingAll(steps []Step) (left []Step) {
 	return tidy(left)
 }
 
-func kill(t faults.Target, label string) Step {
-	return Step{Do: Fault, Fault: engine.StepSpec{Verb: "kill", Label: label, Target: t}}
+func endsProcess(f engine.StepSpec) bool {
+	d, _ := faults.Lookup(f.Verb)
+	return d.Has(faults.EndsProcess)
+}
+
+// brisk shortens long waits.
+func brisk(steps []Step) []Step {
+	return each(steps, func(step *Step) { step.For = min(step.For, faults.Duration(3*time.Second)) })
 }

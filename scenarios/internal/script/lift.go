@@ -36,7 +36,7 @@ func Lift(h *history.History, injected []engine.StepSpec, since int64) Script {
 		return Script{}
 	}
 	first := all[0].From
-	for i, f := range slices.Concat(injected, restarts(h, since)) {
+	for i, f := range slices.Concat(inTurn(injected), restarts(h, since)) {
 		from, to := since+int64(*f.At), since+int64(*f.At+f.For)
 		f.Label, f.At, f.For, first = fmt.Sprint("f", i+1), nil, 0, min(first, from)
 		d, _ := faults.Lookup(f.Verb)
@@ -55,6 +55,24 @@ func Lift(h *history.History, injected []engine.StepSpec, since int64) Script {
 		}
 	}
 	return Script{Steps: tidy(inOrder(all))}
+}
+
+// inTurn ends a fault that holds a process when the next such fault hits it. An explorer lets them overlap, but
+// the catalogue stops only a daemon that runs.
+func inTurn(all []engine.StepSpec) []engine.StepSpec {
+	holds := func(f engine.StepSpec) bool { return endsProcess(f) || f.Verb == "pause" }
+	all = slices.Clone(all)
+	slices.SortStableFunc(all, func(a, b engine.StepSpec) int { return cmp.Compare(*a.At, *b.At) })
+	for i, f := range all {
+		hit := func(id cluster.NodeID) bool { return slices.Contains(f.Target.Nodes, id) }
+		for k, earlier := range all[:i] {
+			left := *earlier.At + earlier.For - *f.At
+			if left > 0 && holds(earlier) && holds(f) && slices.ContainsFunc(earlier.Target.Nodes, hit) {
+				all[k].For -= left
+			}
+		}
+	}
+	return all
 }
 
 // inOrder keeps the pace of steps, and lets those overlap that did.

@@ -61,6 +61,24 @@ func TestLift(t *testing.T) {
 	}
 }
 
+func TestLiftEndsAPauseBeforeAStop(t *testing.T) {
+	both := append(pause(0), pause(time.Second/4)...)
+	both[1].Verb = "stop"
+	wantLines(t, script.Lift(record("s", "", ""), both, int64(time.Second)), "publish s", "pause on n2", "wait 250ms",
+		"heal pause on n2", "stop on n2", "wait 1s", "heal stop on n2")
+}
+
+func TestGuessesKeepOriginsAndDropRefusals(t *testing.T) {
+	const create = "$JS.API.STREAM.CREATE."
+	s := script.Lift(record(create+"OTHER", `{}`, `{}`, create+"A", `{}`, `{}`,
+		create+"B", `{"sources":[{"name":"A"}]}`, `{}`,
+		create+"C", `{"mirror":{"name":"B","opt_start_time":"2026-01-01T00:00:05Z"}}`, `{}`,
+		"$JS.API.STREAM.PURGE.C", ``, `{"error":{"err_code":10008}}`), nil, 0)
+	wantLines(t, script.Script{Steps: s.Guesses("C", 0)[0]}, "STREAM.CREATE A", "wait 1s",
+		"STREAM.CREATE B (sources: [{name:A}])", "wait 1s", "STREAM.CREATE C (mirror: {name:B,opt_start_time:{now+1s}})",
+		"wait 1s", "kill on all and recover")
+}
+
 // The made-up bug: a compressed stream fails when its message "m17" is deleted.
 func TestShrinkFollowsSequences(t *testing.T) {
 	words := []string{"$JS.API.STREAM.CREATE.T", `{"subjects":["t"]}`, `{}`,
@@ -69,8 +87,8 @@ func TestShrinkFollowsSequences(t *testing.T) {
 		ack := fmt.Sprintf(`{"seq":%d}`, seq)
 		words = append(words, "t", "other", ack, "s", fmt.Sprint("m", seq), ack, "$JS.API.STREAM.MSG.DELETE.S", ack, `{}`)
 	}
-	small, err := script.Shrink(script.Lift(record(words...), pause(time.Minute), 0).Steps,
-		func(steps []script.Step) ([]script.Step, error) {
+	small, err := script.Shrink(script.Lift(record(words...), pause(time.Minute), 0).Steps, 1,
+		func(steps []script.Step, _ ...[]script.Step) ([]script.Step, error) {
 			var stored []string
 			compressed := false
 			for _, s := range steps {

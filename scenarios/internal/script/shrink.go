@@ -174,7 +174,7 @@ func (s *shrinker) simplifyPace() {
 			break
 		}
 	}
-	s.keep(each(s.steps, func(step *Step) { step.For = min(step.For, faults.Duration(3*time.Second)) }))
+	s.keep(brisk(s.steps))
 }
 
 // simplifyFaults aims at faults that any test can make, and that do not depend on which node leads.
