@@ -330,13 +330,19 @@ func (s *stream) findUnplaced() {
 	if s.open = forever; s.generates() {
 		s.open = end
 	}
+	// TCP delivers what a client wrote before an outage up to as long after it, also on a closed connection.
+	// The replicas tell how many publishes came after the last read.
+	late := s.reportedBeyond(last)
 	for _, c := range s.all() {
 		if c.api != apiPublish || placed[c.Op] || c.effect == no || c.effect == yes && c.ack.Seq != 0 {
 			continue
 		}
-		if c.latest >= end {
+		switch {
+		case c.latest >= end:
 			s.open = min(s.open, max(c.From, end))
-		} else if !slices.ContainsFunc(holes, func(e *entry) bool { return e.stored.Overlaps(c.window()) }) {
+		case late > 0 && c.answered == forever:
+			s.open, late = min(s.open, end), late-1
+		case !slices.ContainsFunc(holes, func(e *entry) bool { return e.stored.Overlaps(c.window()) }):
 			continue
 		}
 		s.unplaced = append(s.unplaced, c)

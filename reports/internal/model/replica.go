@@ -14,10 +14,7 @@ func (s *stream) judgeReplicas() {
 	if s.audit == forever || !s.exists(span(s.audit, forever-1)) || slices.ContainsFunc(s.streams, namesake) {
 		return // a node may report another stream of this name
 	}
-	for _, r := range s.h.Replicas {
-		if _, name, _ := strings.Cut(r.Target, "/"); name != s.name || r.Source != history.SourceJsz {
-			continue
-		}
+	for _, r := range s.replicas() {
 		var firm []*entry
 		reported := map[string]bool{}
 		for _, e := range s.between(0, r.Last) {
@@ -44,4 +41,24 @@ func (s *stream) judgeReplicas() {
 		s.demand(ackedMissing, false, nil, "%v has a replica on %s with %d of the %d messages that nothing removed.%s", s,
 			r.Node, r.Msgs, len(firm), strings.Join(slices.Compact(pasts), ""))
 	}
+}
+
+// replicas returns what the nodes have reported about streams of this name.
+func (s *stream) replicas() (all []history.Replica) {
+	for _, r := range s.h.Replicas {
+		if _, name, _ := strings.Cut(r.Target, "/"); name == s.name && r.Source == history.SourceJsz {
+			all = append(all, r)
+		}
+	}
+	return all
+}
+
+// reportedBeyond counts the sequences after one that a replica has at the end.
+func (s *stream) reportedBeyond(seq uint64) (n uint64) {
+	for _, r := range s.replicas() {
+		if s.alive.To == forever && r.At >= s.audit && r.Last > seq {
+			n = max(n, r.Last-seq)
+		}
+	}
+	return n
 }
