@@ -74,7 +74,8 @@ func perWitness(res check.Result, prefix string, cause func(string) string) (all
 	return all
 }
 
-const lastErrors = "; last errors: "
+// Parts of the cause of a stall.
+const notReady, lastErrors = "nodes are ready", "; last errors: "
 
 // sameCause compares the causes of runs with different faults. Those add errors of their own to the logs, so one
 // common error is enough.
@@ -116,7 +117,7 @@ func (s symptom) stalled(w check.Witness, logs nodeLogs) symptom {
 	wait, seconds, complaint, ready, why := m[1], m[2], m[3], m[4], m[5]
 	last := logs.lastErrors(w.At, strings.Split(ready, ", "))
 	s.cause = general(inParentheses.ReplaceAllString(why, ""))
-	if strings.HasSuffix(why, "nodes are ready") && complaint == "" && len(last) > 0 { // the log names the object
+	if strings.HasSuffix(why, notReady) && complaint == "" && len(last) > 0 { // the log names the object
 		l := last[max(0, slices.IndexFunc(last, func(l logLine) bool { return unhealthy.MatchString(l.text) }))]
 		why += ", and " + l.node + " says: " + l.text
 	}

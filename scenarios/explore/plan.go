@@ -2,7 +2,9 @@ package explore
 
 import (
 	"bytes"
+	"io/fs"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -112,6 +114,25 @@ func (f Finding) ShownBy(p reports.Proof) (claims []string) {
 		}
 	}
 	return claims
+}
+
+// LoggedIn reports whether a node of a bundle has logged one of the errors in the finding's cause. It is true for
+// any finding that needs none. Nodes that are not ready look alike from outside, so [Finding.ShownBy] cannot tell.
+func (f Finding) LoggedIn(bundle fs.FS) bool {
+	what, errs, _ := strings.Cut(drawnName.ReplaceAllString(f.Cause, "${1}N"), lastErrors)
+	if errs == "" || !strings.HasSuffix(what, notReady) {
+		return true
+	}
+	files, _ := fs.Glob(bundle, "logs/*/daemon.log") // the pattern is valid
+	for _, file := range files {
+		log, _ := fs.ReadFile(bundle, file) // or it shows nothing
+		for _, m := range complaint.FindAllStringSubmatch(string(log), -1) {
+			if sameCause(f.Cause, what+lastErrors+logLine{text: m[5]}.general()) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // perNode reports whether a step on several nodes is the same as one step on each.

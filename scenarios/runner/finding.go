@@ -4,6 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"io/fs"
+	"os"
+	"path/filepath"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
@@ -24,14 +27,16 @@ func runFinding(ctx context.Context, o *Options, out io.Writer, path string) err
 	p.Command = explore.RunCommand(path)
 	proofs, err := RunPlan(ctx, o, out, p)
 	if len(proofs) > 0 && !o.JSON {
-		say(out, "", verdictOn(f, proofs[0], path))
+		say(out, "", verdictOn(f, proofs[0], os.DirFS(filepath.Join(o.Out, proofs[0].Evidence.Scenario)), path))
 	}
 	return err
 }
 
-func verdictOn(f explore.Finding, p reports.Proof, path string) string {
+func verdictOn(f explore.Finding, p reports.Proof, bundle fs.FS, path string) string {
 	what := fmt.Sprintf("The finding %s, on the backend %s:", f.Name(), p.Evidence.Env.Backend)
 	switch claims := f.ShownBy(p); {
+	case len(claims) > 0 && !f.LoggedIn(bundle):
+		return what + " UNDECIDED. The cluster does not recover, but no node logs the error of the finding."
 	case len(claims) > 0:
 		return fmt.Sprintf("%s REPRODUCED by %s.", what, strings.Join(claims, ", "))
 	case p.Status == reports.StatusPass:

@@ -4,6 +4,7 @@ import (
 	"io"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
@@ -48,7 +49,20 @@ func TestVerdictOnAFinding(t *testing.T) {
 		": NOT REPRODUCED":              failing("", ""),
 		": UNDECIDED":                   failing("recovery", check.CodeNotConverged),
 	} {
-		if got := verdictOn(f, p, "f.json"); !strings.Contains(got, want) {
+		if got := verdictOn(f, p, nil, "f.json"); !strings.Contains(got, want) {
+			t.Errorf("got %q, want %q", got, want)
+		}
+	}
+}
+
+func TestAStallIsReproducedOnlyWithItsError(t *testing.T) {
+	f := explore.Finding{Failure: explore.Failure{Claim: "converged", Code: check.CodeNotConverged},
+		Cause: "N of N nodes are ready; last errors: stream could not be recovered"}
+	for want, line := range map[string]string{
+		": REPRODUCED": "stream 'BUS > S1' could not be recovered", ": UNDECIDED": "stream 'BUS > S1' is catching up",
+	} {
+		bundle := fstest.MapFS{"logs/n2/daemon.log": {Data: []byte("[1] 2030/01/01 00:00:01.5 [WRN] " + line + "\n")}}
+		if got := verdictOn(f, failing("converged", f.Code), bundle, "f.json"); !strings.Contains(got, want) {
 			t.Errorf("got %q, want %q", got, want)
 		}
 	}
