@@ -49,7 +49,11 @@ func (s *shrinker) lift(ctx context.Context) (*scriptShrinker, error) {
 	}
 	var attempts []attempt
 	for n := range script.Rounds {
-		for _, steps := range run.script.Guesses(s.shown.symptoms[s.best.Failure].stream, n) {
+		guesses := [][]script.Step{run.script.Steps}
+		if !s.best.IsScript() {
+			guesses = run.script.Guesses(s.shown.symptoms[s.best.Failure].stream, n)
+		}
+		for _, steps := range guesses {
 			attempts = append(attempts, attempt{steps, n})
 		}
 	}
