@@ -66,6 +66,12 @@ func ofReplay() []Bug {
 				Text: []string{replicated + `purge with keep` + then + `restart`, `after a purge with keep|` + cameBack}},
 		},
 	}, {
+		ID: "sealed-purge",
+		Signatures: []Signature{
+			{Name: `model-allows-not-removed`, Text: []string{replicated + `edit of sealed` + then + `restart`, `after a purge`},
+				Logs: []string{`failed to purge stream "STREAM" .*: sealed stream`}},
+		},
+	}, {
 		ID: "interest-race", Damages: true,
 		Signatures: []Signature{
 			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},

@@ -2276,6 +2276,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/ttl-evicts.json
   releases: [v2.15.3..]
 
+- id: batch-evicts
+  what: with max_msgs or max_bytes, an atomic batch passes discard_new_per_subject, and evicts stored messages
+  link: scenarios/regress/testdata/scripts/batch-evicts.json
+  releases: [v2.15.3..]
+
 - id: sealed-purge
   what: a replica replays its Raft log after a seal, refuses an earlier purge, and has those messages again
   link: scenarios/regress/testdata/scripts/sealed-purge.json
