@@ -47,7 +47,8 @@ func (f Finding) Test() (t export.ScriptTest, err error) {
 		return t, err
 	}
 	_, t.Release, _ = strings.Cut(cmp.Or(f.Server, f.Build), "@")
-	t.Stalls = f.Code == check.CodeNotConverged || f.Claim == engine.ExitsClaim
+	t.Consumers = f.Code == "consumer-diverged"
+	t.Stalls = t.Consumers || f.Code == check.CodeNotConverged || f.Claim == engine.ExitsClaim
 	t.Plan, err = f.Plan()
 	return t, err
 }

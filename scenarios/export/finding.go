@@ -23,10 +23,11 @@ var scriptHelpers []byte
 
 // A ScriptTest is a finding whose plan has a script, as a Go test that needs only nats.go.
 type ScriptTest struct {
-	Defect  Defect
-	Plan    plan.Plan
-	Release string // of nats-server
-	Stalls  bool   // the failure is that the cluster does not converge, or that a node ends
+	Defect    Defect
+	Plan      plan.Plan
+	Release   string // of nats-server
+	Stalls    bool   // the failure is that the cluster does not converge, or that a node ends
+	Consumers bool   // to converge, the replicas of consumers must agree too
 }
 
 // Write writes the test into a new folder. It returns what the test lacks. Such a test never passes.
@@ -109,6 +110,9 @@ func (w *testWriter) translate() {
 	})
 	switch {
 	case w.Stalls:
+		if w.Consumers {
+			w.add("c.compareConsumers = true")
+		}
 		w.recover()
 	case judged && !s.Unseen:
 		w.add("c.judge(violation)")
