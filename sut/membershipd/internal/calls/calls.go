@@ -8,6 +8,7 @@
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	consumer.go      only a client's ack moves an ack floor past a message
 //	ackwait.go       an ack wait outlasts an election
+//	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
 //	duplicates.go    a jump of the clock empties no duplicate window
 //	timers.go        a delete marker or a schedule removes no later write

@@ -29,6 +29,7 @@ type leader struct {
 	shared  int64 // the stores know the ack waits that began until then
 	parked  map[uint64]*server.Pending
 	scanned bool // for removals before this term
+	counted bool // see recount
 	due     bool // a call of release is on its way
 }
 

@@ -25,6 +25,8 @@ type stream struct {
 	acksRemovals bool
 	leaders      sync.Map // unexported.Ledger -> *leader
 
+	size [2]uint64 // see atRest
+
 	// After open, only keepFailedJobs uses these.
 	checksInterest  bool
 	interestChecked time.Time
@@ -75,9 +77,13 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	s.ids.Delay(keepIDsFor)
 	s.shareStart()
 	s.orderTimes()
+	rests := s.atRest()
 	s.ledgers.Each("", func(c unexported.Ledger) {
 		if l := s.leaderOf(c); l != nil {
 			l.tend(s)
+			if rests {
+				l.recount()
+			}
 		}
 	})
 	for key, l := range s.leaders.Range {

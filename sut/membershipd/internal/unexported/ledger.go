@@ -123,6 +123,9 @@ func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l
 // Overdue reports whether a pending message only waits for a client to take it again.
 func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 
+// Recount takes num_pending from the stream's store. After an error the count stays.
+func (l Ledger) Recount() { _, _ = streamNumPending(l.c) }
+
 // Floor points to the leader's ack floor.
 func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
 
@@ -224,3 +227,6 @@ func updateDelivered(consumer unsafe.Pointer, delivery, seq, count uint64, at in
 
 //go:linkname checkPending github.com/nats-io/nats-server/v2/server.(*consumer).checkPending
 func checkPending(consumer unsafe.Pointer)
+
+//go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
+func streamNumPending(consumer unsafe.Pointer) (uint64, error)
