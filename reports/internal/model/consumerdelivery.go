@@ -173,13 +173,26 @@ func (c *consumer) judgeSelection(d *delivery) {
 		e.Get("Nats-Msg-Size") != "", evidence, "%v did not keep to headers_only with sequence %d.", c, d.seq)
 }
 
+// heldBack returns a hint if an ack came while the replay policy delayed this very delivery.
+func (c *consumer) heldBack(d *delivery, acked *call) string {
+	if acked == nil || !c.always((*consumerConfig).Paced) || c.troubled(span(acked.Invoke, d.sent.To)) {
+		return ""
+	}
+	for _, before := range c.deliveries {
+		if before.number+1 == d.number && d.sent.From-(d.time-before.time) <= acked.To {
+			return " It was holding the message back by then."
+		}
+	}
+	return ""
+}
+
 func (c *consumer) judgeRedelivery(d *delivery) {
 	if !c.always((*consumerConfig).AwaitsAcks) {
 		return
 	}
 	acked := c.confirmed(d.seq, d.sent)
 	c.demand(ackedRedelivered, acked == nil, append(ops(acked), d.op),
-		"%v delivered sequence %d again, after it had confirmed its ack.", c, d.seq)
+		"%v delivered sequence %d again, after it had confirmed its ack.%s", c, d.seq, c.heldBack(d, acked))
 
 	times, from := map[uint64]bool{d.number: true}, d.sent.From
 	for _, o := range c.bySeq[d.seq] {

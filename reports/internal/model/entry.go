@@ -189,7 +189,7 @@ func (s *stream) makeEntries() {
 		}
 		near := s.generates() || seq < s.skipped()
 		for _, v := range s.configs { // an uncertain creation may have another first_seq
-			near = near || seq-max(v.value.FirstSeq, 1) < mostEntries
+			near = near || seq+1-max(v.value.FirstSeq, 1) <= mostEntries // an empty stream ends just before it
 		}
 		if s.demand(sequenceGap, near, []*history.Op{op}, "%v has sequence %d, far more than was published.", s, seq) {
 			last = max(last, seq)

@@ -1,10 +1,13 @@
 package model
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/unibus/unibus/reports/history"
 )
 
 // Exploration tells known bugs from new ones by these words.
@@ -22,6 +25,23 @@ func TestViolationsSayWhatSetsThemApart(t *testing.T) {
 			s.api(apiMsgDelete+".S", `{"seq":2}`, refused(errMsgDelete, "EOF"))
 			s.fill("a", "b")
 			s.describes("", either(marked, 1, 0), either(marked, 2, 3), 2)
+		},
+		"holding the message back": func(s story, marked bool) {
+			s.configure(apiCreate, "")
+			s.makes("C", `,"replay_policy":"original"`)
+			s.fill("a", "b")
+			second := func(count, number int) string { // it is three seconds younger than the first
+				reply := fmt.Sprintf("$JS.ACK.S.C.%d.2.%d.1767225603000000000.0", count, number)
+				s.request("$JS.API."+apiPull+".S.C", history.Message{}, history.Message{Subject: "s.a", Data: "b", Reply: reply})
+				return reply
+			}
+			s.pulls(1, 1, 1)
+			reply := second(1, 2)
+			s.wait(time.Minute)
+			s.pulls(2, 1, 3)
+			s.answers(reply, "+ACK")
+			s.wait(either(marked, 4*time.Second, 2*time.Second))
+			second(2, 4)
 		},
 		"has outlived its expiry": func(s story, marked bool) {
 			s.configure(apiCreate, `"max_age":`+either(marked, "60000000000,", "1000000000,"))

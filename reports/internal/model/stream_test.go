@@ -179,6 +179,7 @@ func publishExamples() []example {
 			s.finds(1, "")
 		}),
 		told("first_seq", sequenceGap, `"first_seq":4000000000,`, func(s story, broken bool) {
+			s.describes(`"first_seq":4000000000,`, 0, 4000000000, 3999999999)
 			s.send("a", acked(either(broken, 4000000000, 8000000000)))
 			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS("")})
 		}),
