@@ -51,6 +51,11 @@ func ofConsumers() []Bug {
 				Text: []string{consumer + `replay_original` + then + `fault`, `delivered 0 times`}},
 		},
 	}, {
+		ID: "paced-redelivery", Membershipd: true,
+		Signatures: []Signature{
+			{Name: `model-allows-acked-redelivered`, Text: []string{consumer + `replay_original`, `holding the message back`}},
+		},
+	}, {
 		ID: "recreated-consumer",
 		Signatures: []Signature{
 			{Name: stall, Text: []string{`nodes are ready`}, Features: []string{`^consumer_recreate$`},

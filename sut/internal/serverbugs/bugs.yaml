@@ -2281,6 +2281,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/batch-evicts.json
   releases: [v2.15.3..]
 
+- id: paced-redelivery
+  what: a consumer with the replay policy original redelivers a message that was acknowledged while it held it back
+  link: scenarios/regress/testdata/scripts/paced-redelivery.json
+  releases: [v2.15.3..]
+
 - id: sealed-purge
   what: a replica replays its Raft log after a seal, refuses an earlier purge, and has those messages again
   link: scenarios/regress/testdata/scripts/sealed-purge.json
