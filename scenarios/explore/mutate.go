@@ -9,7 +9,7 @@ import (
 )
 
 // mutatedPercent of the clusters are made from a sample, as long as the corpus has good ones.
-const mutatedPercent = 40
+const mutatedPercent = 25
 
 // next returns a new recipe, or one that is made from a sample. If that has the sample's very start, it
 // also has its steps.
