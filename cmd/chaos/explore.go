@@ -164,7 +164,7 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 		}
 	}
 	saved := &findings{dir: f.out, out: out}
-	f.opts.Found = saved.save
+	f.opts.Found, f.opts.Example = saved.save, saved.saveExample
 	s, err := explore.Explore(ctx, setup, f.opts)
 	saved.nameFiles(s)
 	if err == nil && f.json {

@@ -16,7 +16,13 @@ import (
 type findings struct {
 	dir   string
 	out   io.Writer
-	saved map[string]explore.Finding // by file
+	saved []savedFinding
+}
+
+type savedFinding struct {
+	explore.Finding
+
+	file string
 }
 
 func (fs *findings) save(f explore.Finding) error {
@@ -37,11 +43,15 @@ func (fs *findings) save(f explore.Finding) error {
 	if !f.SetAside() {
 		printIndented(out, explore.ReplayCommand(path), explore.RunCommand(path))
 	}
-	if fs.saved == nil {
-		fs.saved = map[string]explore.Finding{}
-	}
-	fs.saved[path] = f
+	fs.saved = append(fs.saved, savedFinding{f, path})
 	return nil
+}
+
+// saveExample prints nothing: the totals name the file.
+func (fs *findings) saveExample(f explore.Finding) error {
+	path, err := f.Save(fs.dir)
+	fs.saved = append(fs.saved, savedFinding{f, path})
+	return err
 }
 
 func printIndented(out io.Writer, lines ...string) {
@@ -52,8 +62,8 @@ func printIndented(out io.Writer, lines ...string) {
 
 // nameFiles tells the summary where its findings are.
 func (fs *findings) nameFiles(s explore.Summary) {
-	for file, f := range fs.saved {
-		s.Saved(f, file)
+	for _, f := range fs.saved {
+		s.Saved(f.Finding, f.file)
 	}
 }
 
@@ -117,6 +127,9 @@ func printCounts(out io.Writer, s explore.Summary) {
 		for _, c := range s.Causes {
 			if c.Name == name {
 				_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
+			}
+			if c.Name == name && c.Examples != "" {
+				printIndented(out, "with other options: "+c.Examples)
 			}
 		}
 	}

@@ -26,7 +26,7 @@ const (
 	maxFaultsFor = 30 * time.Second // the clients' timeouts allow no more
 
 	// A cluster gets minRuns, and moreRuns for each that gains more than is usual.
-	minRuns, moreRuns, maxRuns = 3, 2, 9
+	minRuns, moreRuns, maxRuns = 2, 1, 6
 	// maxFailed runs end a cluster. More would mostly repeat their findings.
 	maxFailed = 2
 
@@ -59,6 +59,8 @@ type Options struct {
 
 	Report func(Summary)       // after each run
 	Found  func(Finding) error // a run in which a claim does not hold, the first for each cause
+	// Example gets a few more runs of a cause, whose streams have other options. They may show other bugs.
+	Example func(Finding) error
 
 	fixed      map[string]planner.Args // see [Options.withVerbs]
 	namesVerbs bool                    // every run then has some of them
@@ -124,7 +126,8 @@ type explorer struct {
 	stale   int
 	summary Summary
 
-	oneSided map[string]uint // see [explorer.doubts]
+	oneSided map[string]uint     // see [explorer.doubts]
+	examples map[string]examples // by name and cause
 }
 
 // Explore runs random plans of faults until a limit is reached or ctx ends. Each run is exact: see
@@ -145,7 +148,8 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	}
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
 		swarm: swarm{Setup: s, opts: opts, themes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
-			among(c.Themes, s.features(opts)))}, corpus: c, oneSided: map[string]uint{},
+			among(c.Themes, s.features(opts)))}, corpus: c,
+		oneSided: map[string]uint{}, examples: map[string]examples{},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
 			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
 			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
@@ -413,12 +417,8 @@ func (e *explorer) count(r Result, from Offset, news int) error {
 	s.NotTried = without(s.NotTried, append(varietyOf(r.Run.Variant), "theme "+r.Run.Theme)...)
 	s.Virtual += Offset(r.Virtual) - from
 	s.Elapsed, s.Functions, s.Unreached = Offset(time.Since(e.began)), len(functions), e.corpus.unreached(functions)
-	for _, f := range s.Count(r) {
-		if e.opts.Found != nil {
-			if err := e.opts.Found(e.Finding(r, f)); err != nil {
-				return err
-			}
-		}
+	if err := e.handOn(r, s.Count(r)); err != nil {
+		return err
 	}
 	if e.opts.Report != nil {
 		e.opts.Report(*s)

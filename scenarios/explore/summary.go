@@ -61,6 +61,8 @@ type Cause struct {
 	Bug  string `json:"bug,omitempty"`  // see [Result.Known]
 
 	Baseline string `json:"baseline,omitempty"` // why it is in [Summary.Aside]: "fails too" or "undecided"
+	// Examples are the files of [Options.Example], with spaces between them: callers compare causes with ==.
+	Examples string `json:"examples,omitempty"`
 }
 
 // Findings is the number of causes that are no known bugs.
@@ -168,10 +170,16 @@ func (s *Summary) addCause(c Cause) bool {
 	return true
 }
 
-// Saved notes the file of a finding that the summary has counted.
+// Saved notes the file of a finding that the summary has counted. Further files of a cause are its examples.
 func (s Summary) Saved(f Finding, file string) {
-	if c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline)}); c != nil {
-		c.File = filepath.Base(file)
+	name := filepath.Base(file)
+	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline)})
+	switch {
+	case c == nil:
+	case c.File == "" || c.File == name:
+		c.File = name
+	default:
+		c.Examples = strings.TrimSpace(c.Examples + " " + name)
 	}
 }
 
@@ -260,6 +268,9 @@ func ReadExploration(dir string) (s Summary, found []Finding, err error) {
 func (s Summary) files(dir string) (files []string) {
 	for _, c := range slices.Concat(s.Causes, s.Known, s.Aside) {
 		files = append(files, FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name)))
+		for name := range strings.FieldsSeq(c.Examples) {
+			files = append(files, filepath.Join(dir, filepath.Base(name)))
+		}
 	}
 	if len(s.Causes) == 0 {
 		for name := range s.Failed {

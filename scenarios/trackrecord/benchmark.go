@@ -108,17 +108,19 @@ func (b Benchmark) explore(ctx context.Context, release string) error {
 		return err
 	}
 	dir, saved := filepath.Join(b.Dir, release), map[string]explore.Finding{}
+	var files []string
+	save := func(f explore.Finding) error {
+		file, err := f.Save(dir)
+		saved[file], files = f, append(files, file)
+		return err
+	}
 	sum, err := explore.Explore(ctx, setup, explore.Options{Seed: b.Seed, Runs: b.Runs, Workers: b.Workers,
-		Found: func(f explore.Finding) error {
-			file, err := f.Save(dir)
-			saved[file] = f
-			return err
-		}})
+		Found: save, Example: save})
 	if err := errors.Join(err, ctx.Err(), setup.Close(ctx)); err != nil {
 		return err
 	}
-	for file, f := range saved {
-		sum.Saved(f, file)
+	for _, file := range files {
+		sum.Saved(saved[file], file)
 	}
 	_, _ = fmt.Fprintln(b.Log, release, sum)
 	return sum.Write(dir)
