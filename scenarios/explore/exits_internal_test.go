@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -89,8 +90,8 @@ func TestDocumentedExitsNeedTheirFault(t *testing.T) {
 	p := must(newPlayer(ctx, s, Start{Seed: 1, Workloads: []string{"stream"}, FaultsFor: 5 * second}, Output{}))(t)
 	for _, kind := range []string{ClockJump, SyncError, WrongDisk} {
 		var h *history.History
-		keep := func(harness *simulation.Machine) (err error) {
-			_, h, err = evidence(harness)
+		keep := func(w *simulation.World) (err error) {
+			_, h, err = evidence(simulated.HarnessOf(w))
 			return err
 		}
 		fault := steps3(Fault{Kind: kind, Node: 2, For: 5 * second, Ahead: Offset(time.Hour)})
