@@ -109,6 +109,28 @@ func TestShrinkFollowsSequences(t *testing.T) {
 		"STREAM.MSG.DELETE S (seq: 1)")
 }
 
+// The made-up bug: a stream fails beyond its limit.
+func TestShrinkLowersALimit(t *testing.T) {
+	words := append([]string{"$JS.API.STREAM.CREATE.S", `{"subjects":["s"],"max_msgs":20}`, `{}`},
+		slices.Repeat([]string{"s", "", ""}, 30)...)
+	small, err := script.Shrink(script.Lift(record(words...), nil, 0).Steps, 1,
+		func(steps []script.Step, _ ...[]script.Step) ([]script.Step, error) {
+			var stream struct {
+				Limit int `json:"max_msgs"`
+			}
+			_ = json.Unmarshal([]byte(steps[0].Data), &stream) // or it has none
+			published := slices.DeleteFunc(slices.Clone(steps), func(s script.Step) bool { return s.Subject != "s" })
+			if stream.Limit == 0 || len(published) <= stream.Limit {
+				return nil, nil
+			}
+			return steps, nil
+		})
+	if err != nil {
+		t.Fatal(err)
+	}
+	wantLines(t, script.Script{Steps: small}, "STREAM.CREATE S (max_msgs: 1, subjects: [s])", "publish s", "publish s")
+}
+
 func TestShapeIgnoresNamesAndValues(t *testing.T) {
 	shape := func(stream, config string) string {
 		return script.Lift(record("$JS.API.STREAM.CREATE."+stream, config, `{}`), pause(time.Minute), 0).Shape()

@@ -32,6 +32,7 @@ func Shrink(steps []Step, effort int, try Try) ([]Step, error) {
 	s.simplifyPace()
 	s.removeGroups(func(_ int, step Step) string { return labelIf(!step.creates(), step.Call().API) })
 	s.simplifyFaults()
+	s.lowerLimits()
 	if len(s.steps) > detailed*effort {
 		return s.steps, s.err
 	}
@@ -150,6 +151,21 @@ func (s *shrinker) removeOptions() {
 			step.Header = mapValues(step.Header, func(key, value string) string { return labelIf(kept[key], value) })
 		})
 	})
+}
+
+// lowerLimits lets fewer messages fill a stream.
+func (s *shrinker) lowerLimits() {
+	for _, limit := range []string{"max_msgs", "max_bytes", "max_msgs_per_subject"} {
+		halve := func(o object) object {
+			if n, _ := strconv.Atoi(string(o[limit])); n > 1 {
+				o[limit] = []byte(strconv.Itoa(n / 2))
+			}
+			return o
+		}
+		for lowered := true; lowered; {
+			lowered = s.keep(each(s.steps, func(step *Step) { *step = step.withConfig(halve) }))
+		}
+	}
 }
 
 // foldUpdates creates a stream with the options that it got later.
