@@ -169,6 +169,9 @@ func (r *Reproduction) Write(dir string) (err error) {
 }
 
 func writeAll(dir string, all map[string][]byte) error {
+	if err := os.MkdirAll(filepath.Dir(filepath.Clean(dir)), 0o755); err != nil {
+		return err
+	}
 	if err := os.Mkdir(dir, 0o755); err != nil {
 		return err
 	}
