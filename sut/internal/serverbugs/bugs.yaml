@@ -2203,8 +2203,8 @@ bugs:
 
 - id: filter-not-unique
   what: "a refused consumer of a work queue keeps its assignment: it comes back, or its nodes stay unhealthy"
-  link: scenarios/regress/testdata/generated/filter-not-unique.json
-  releases: [v2.15.3..]
+  link: scenarios/regress/testdata/scripts/filter-not-unique.json
+  releases: [v2.15.3..v2.15.4]
 
 - id: condition-disk-full
   what: a leader whose last write has failed lets a client create a key that exists
