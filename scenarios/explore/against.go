@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -69,9 +68,17 @@ func (c comparison) String() string {
 	return fmt.Sprintf("%d of %d, and %d on the baseline", c.own, c.runs, c.baseline)
 }
 
-// with adds a variation. Each build has failed in it once, or never.
-func (c comparison) with(own, baseline int) comparison {
-	c.runs, c.own, c.baseline, c.both = c.runs+1, c.own+own, c.baseline+baseline, c.both+min(own, baseline)
+// with adds a variation, given on which builds it has failed.
+func (c comparison) with(own, baseline bool) comparison {
+	c.runs++
+	switch {
+	case own && baseline:
+		c.own, c.baseline, c.both = c.own+1, c.baseline+1, c.both+1
+	case own:
+		c.own++
+	case baseline:
+		c.baseline++
+	}
 	c.verdict = c.decide()
 	return c
 }
@@ -107,7 +114,7 @@ func (e *explorer) compare(ctx context.Context, r *Result) error {
 	if err != nil && !errors.Is(err, ErrPasses) {
 		return fmt.Errorf("repeat a run on the baseline: %w", err)
 	}
-	compared := map[Failure]comparison{}
+	compared, varied := map[Failure]comparison{}, &pairs{run: r.Run}
 	for _, f := range r.Failed {
 		var c comparison
 		found := e.Finding(*r, f)
@@ -117,7 +124,7 @@ func (e *explorer) compare(ctx context.Context, r *Result) error {
 		case e.blamed(found):
 			c.verdict = baselinePasses
 		case found.Known == "" || e.doubts(found.Known):
-			if c, err = e.confirm(ctx, *r, f); err != nil {
+			if c, err = e.confirm(ctx, *r, f, varied); err != nil {
 				return fmt.Errorf("compare a run with the baseline: %w", err)
 			}
 		}
@@ -153,21 +160,46 @@ func aside(verdict string) string {
 	return verdict
 }
 
+// pairs are the variations of a run on the build under test and on the baseline. All its failures share them.
+type pairs struct {
+	run  Run
+	done [][]Result
+}
+
+// pair returns the n-th, which is the next one at most.
+func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ error) {
+	if n < len(p.done) {
+		return p.done[n], nil
+	}
+	run := p.run
+	run.Seed += uint64(clusters + n) // a script was chosen for failing on the first ones
+	for _, build := range []Setup{s, *s.baseline} {
+		for res, err := range Variations(ctx, build, run, 1) {
+			if err != nil {
+				return nil, err
+			}
+			both = append(both, Result{Failed: res.Failed, symptoms: res.symptoms})
+		}
+	}
+	p.done = append(p.done, both)
+	return both, nil
+}
+
 // confirm prefers variations of the failure's script: those of the run itself draw other requests.
-func (s Setup) confirm(ctx context.Context, r Result, f Failure) (c comparison, err error) {
+func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs) (c comparison, _ error) {
 	found := &shrinker{player: &player{Setup: s}, best: s.Finding(r, f), shown: r, report: func(int, Run) {}}
 	if _, err := found.lift(ctx); err != nil {
 		return c, err
 	}
-	variation := found.best
+	if found.best.IsScript() {
+		varied = &pairs{run: found.best.Run}
+	}
 	for !c.settled() {
-		variation.Seed++
-		own, errOwn := s.failures(ctx, variation, 1)
-		there, err := s.baseline.failures(ctx, variation, 1)
-		if err := cmp.Or(errOwn, err); err != nil {
+		both, err := s.pair(ctx, varied, c.runs)
+		if err != nil {
 			return c, err
 		}
-		c = c.with(own, there)
+		c = c.with(both[0].resembling(found.best) != nil, both[1].resembling(found.best) != nil)
 	}
 	return c, nil
 }

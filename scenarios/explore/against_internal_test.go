@@ -31,7 +31,7 @@ func TestEqualBuildsAreSeldomBlamed(t *testing.T) {
 		for range trials {
 			var c comparison
 			for !c.settled() {
-				c = c.with(rng.IntN(oneIn)/(oneIn-1), rng.IntN(oneIn)/(oneIn-1))
+				c = c.with(rng.IntN(oneIn) == 0, rng.IntN(oneIn) == 0)
 			}
 			if c.verdict == baselinePasses {
 				blamed++
