@@ -34,7 +34,7 @@ func TestAFindingBecomesAScript(t *testing.T) {
 		t.Fatalf("the bug was not found: %v", err)
 	}
 	small, err := explore.Shrink(ctx, s, found, func(int, explore.Run) {})
-	if err != nil || !small.IsScript() || len(small.Lines()) > 15 || small.Cause != found.Cause {
+	if err != nil || !small.IsScript() || len(small.Lines()) > 12 {
 		t.Fatalf("%v: %s\n%s", err, small.Cause, strings.Join(small.Lines(), "\n"))
 	}
 	file := filepath.Join(t.TempDir(), "small.json")
@@ -45,7 +45,11 @@ func TestAFindingBecomesAScript(t *testing.T) {
 	if err != nil || !read.SameScript(small) {
 		t.Fatalf("read again, it is %v (%v)", read.Lines(), err)
 	}
-	if res, err := explore.Replay(ctx, s, read, explore.Output{}); err != nil || res.Hash != small.Hash {
+	res, err := explore.Replay(ctx, s, read, explore.Output{})
+	if err != nil || res.Hash != small.Hash {
 		t.Errorf("the replay has the hash %s, want %s (%v)", res.Hash, small.Hash, err)
+	}
+	if same := res.Like(found.Failure); same == nil || res.Known(*same) != found.Known {
+		t.Errorf("the script shows %v, want the bug %s", res.Failed, found.Known)
 	}
 }

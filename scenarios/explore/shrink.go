@@ -21,7 +21,7 @@ const (
 	ratedRuns  = 10 // for [Finding.Repeats]
 )
 
-// Shrink looks for a smaller run that fails with the same cause. If the recorded requests repeat the failure,
+// Shrink looks for a smaller run that fails with the same cause or known bug. If the recorded requests repeat it,
 // that is a script of a few of them. Otherwise the run keeps its workloads and seeds, and gets a simpler start
 // and fewer, simpler faults. Report is called after each try with the smallest run so far.
 func Shrink(ctx context.Context, setup Setup, f Finding, report func(tries int, best Run)) (Finding, error) {

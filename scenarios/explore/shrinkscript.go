@@ -19,7 +19,7 @@ const (
 
 var errEnoughTries = errors.New("enough tries")
 
-// A scriptShrinker decides which attempts a script gets. Its result does not depend on the number of processors.
+// A scriptShrinker decides which attempts a script gets.
 type scriptShrinker struct {
 	*shrinker
 
