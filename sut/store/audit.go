@@ -37,6 +37,12 @@ func (a Audited) OnlyEndDamaged() bool {
 	})
 }
 
+// TornWrite reports whether the only damage is a last record of which some sectors never reached the disk. A
+// power failure leaves that of a write that was not synced yet.
+func (a Audited) TornWrite() bool {
+	return len(a.Damaged) == 1 && a.Damaged[0].Last && a.Damaged[0].unwritten
+}
+
 // Audit verifies the checksum of every record of a stopped stream or Raft log. It compares each
 // block with a current index.db, and verifies a log's snapshots. It keeps one block in memory at a
 // time. Damage is no error; the errors are ErrEncrypted, those of the file system and that of ctx.
@@ -132,6 +138,7 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 	}
 	r.collectDamage()
 	for _, d := range r.damage {
+		d.unwritten = d.unwritten && (x == nil || x.last <= found.last) // the index follows the sync
 		if d.Crash {
 			out.IndexAhead = out.IndexAhead || d.Kind == BehindIndex
 			continue

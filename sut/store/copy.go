@@ -42,7 +42,8 @@ type Damage struct {
 	// lost.
 	Crash bool `json:"crash,omitempty"`
 
-	zeros bool // it begins like a page that never reached the disk
+	zeros     bool // it begins like a page that never reached the disk
+	unwritten bool // see lacksSectors
 }
 
 // Copy is one node's replica of a stream.

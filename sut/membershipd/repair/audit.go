@@ -37,8 +37,11 @@ func (d *damage) String() string {
 	}
 	first := d.found.Damaged[0]
 	why := fmt.Sprintf("%s: block %d at offset %d: %s", d.name(), first.Block, first.Offset, first.Why)
-	if first.Kind == store.Metadata {
+	switch {
+	case first.Kind == store.Metadata:
 		why = d.name() + ": " + first.Why
+	case d.found.TornWrite():
+		why += fmt.Sprintf(", as after a power failure in the last write of %d bytes", first.Length)
 	}
 	if more := len(d.found.Damaged) - 1; more > 0 {
 		why += fmt.Sprintf(", and %d more", more)

@@ -115,7 +115,7 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 		}
 		if h.Before == 0 { // at least one message followed; the server fetches all that did if there are replicas
 			h.Before = h.After + 1
-			if replicas == 1 {
+			if replicas == 1 && !d.found.TornWrite() {
 				h.Before++
 			}
 		}
