@@ -170,6 +170,16 @@ func excuseExamples() []example {
 			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
 				First: either[uint64](broken, 2, 3), Last: 3, Msgs: either[uint64](broken, 2, 1)}}
 		}),
+		told("one late publish of two", ackedMissing, `"max_msgs":2,`, func(s story, broken bool) {
+			s.send("long ago", "")
+			s.wait(time.Minute)
+			s.fill("a", "b")
+			s.audits()
+			s.finds(1, "a")
+			s.send("late", "")
+			s.Replicas = []history.Replica{{Node: "n2", Target: "BUS/S", Source: history.SourceJsz, At: s.now,
+				First: either[uint64](broken, 2, 3), Last: 3, Msgs: either[uint64](broken, 2, 1)}}
+		}),
 		told("the count of a follower", ackedMissing, threeReplicas, func(s story, broken bool) {
 			s.fill("a", "b", "c")
 			s.audits()

@@ -332,11 +332,16 @@ func (s *stream) findUnplaced() {
 	}
 	// TCP delivers what a client wrote before an outage up to as long after it, also on a closed connection.
 	// The replicas tell how many publishes came after the last read.
+	candidates := slices.DeleteFunc(s.all(), func(c *call) bool {
+		return c.api != apiPublish || placed[c.Op] || c.effect == no || c.effect == yes && c.ack.Seq != 0
+	})
 	late := s.reportedBeyond(last)
-	for _, c := range s.all() {
-		if c.api != apiPublish || placed[c.Op] || c.effect == no || c.effect == yes && c.ack.Seq != 0 {
-			continue
+	for _, c := range candidates {
+		if c.latest >= end && late > 0 { // it explains one of them without a delay
+			late--
 		}
+	}
+	for _, c := range candidates {
 		switch {
 		case c.latest >= end:
 			s.open = min(s.open, max(c.From, end))
