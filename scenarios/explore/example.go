@@ -37,7 +37,7 @@ func (e *explorer) handOn(r Result, first []Failure) error {
 		if !found.SetAside() && kept.add(r, f) {
 			e.examples[cause], to = kept, e.opts.Example
 		}
-		if slices.Contains(first, f) {
+		if found.example = !slices.Contains(first, f); !found.example {
 			to = e.opts.Found
 		}
 		if to == nil {

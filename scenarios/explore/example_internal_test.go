@@ -30,3 +30,13 @@ func TestOtherOptionsGiveAnotherExample(t *testing.T) {
 		t.Errorf("%d findings, with the examples %q", e.summary.Findings(), kept)
 	}
 }
+
+func TestSavedAgainReplacesTheFile(t *testing.T) {
+	f := Finding{Failure: Failure{Claim: "model-allows", Code: "acked-missing"}, Cause: "lost"}
+	s := Summary{Causes: []Cause{{Name: f.Name(), Text: f.Cause}}}
+	s.Saved(f, "first.json")
+	s.Saved(f, "second.json")
+	if c := s.Causes[0]; c.File != "second.json" || c.Examples != "" {
+		t.Errorf("the cause is %+v", c)
+	}
+}

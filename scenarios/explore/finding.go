@@ -52,6 +52,8 @@ type Finding struct {
 	// Repeats is how often a shrunk or compared finding fails with other random events: "7 of 10".
 	Repeats string `json:"repeats,omitempty"`
 	Run
+
+	example bool // it is a further one of its cause
 }
 
 // stored is a finding as its file has it: the steps are in a plan. Earlier formats have faults instead.

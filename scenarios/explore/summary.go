@@ -170,16 +170,16 @@ func (s *Summary) addCause(c Cause) bool {
 	return true
 }
 
-// Saved notes the file of a finding that the summary has counted. Further files of a cause are its examples.
+// Saved notes the file of a finding that the summary has counted, or that of an [Options.Example].
 func (s Summary) Saved(f Finding, file string) {
 	name := filepath.Base(file)
 	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline)})
 	switch {
 	case c == nil:
-	case c.File == "" || c.File == name:
-		c.File = name
-	default:
+	case f.example:
 		c.Examples = strings.TrimSpace(c.Examples + " " + name)
+	default:
+		c.File = name
 	}
 }
 
