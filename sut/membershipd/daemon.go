@@ -622,6 +622,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(d.clocks.CorrectDeliveries(ctx, srv)) })
 	context.AfterFunc(ctx, func() { _ = errors.Join(asked.Unsubscribe(), timed.Unsubscribe()) })
 	tasks.Go(func() {
+		d.failOn(d.guard.ConfirmLosses(ctx))
 		n.audit.RecordRepairs(ctx, api.Repairs{Node: d.cfg.Name, Key: s.publicKey, Started: d.started,
 			What: append(printables(d.guard.Status().Repaired), printables(d.guard.Status().Lost)...)})
 	})

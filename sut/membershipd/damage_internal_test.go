@@ -182,6 +182,52 @@ func TestStreamIsRecreatedWhileMetaLogIsDamaged(t *testing.T) {
 	}
 }
 
+// TestNoLossInADeletedStream damages copies that no other node has. Only that of the stream which still exists
+// is a loss.
+func TestNoLossInADeletedStream(t *testing.T) {
+	t.Parallel()
+	if testing.Short() {
+		t.Skip("runs a cluster")
+	}
+	c := newInProcess(t, nil)
+	c.startAll()
+	names := []string{"GONE", "AGAIN", "KEPT"}
+	for _, name := range names {
+		c.fillStreamWith(name, 5)
+		untilTrue(t, "n2 has the messages", func() bool { return c.holds(1, name) == 5 })
+	}
+	c.stop(1)
+	dir := func(node int, name string) string {
+		return filepath.Join(c.confs[node].DataDir, "jetstream", streams.AccountControl, "streams", name)
+	}
+	for _, name := range names {
+		flipIn(t, filepath.Join(dir(1, name), "msgs", "1.blk"))
+	}
+	c.ready(0, 2)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	for _, name := range names[:2] {
+		untilTrue(t, "the stream is deleted", func() bool { // no node answers the first request if n2 led it
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			return errors.Is(js.DeleteStream(ctx, name), jetstream.ErrStreamNotFound)
+		})
+	}
+	c.fillStreamWith("AGAIN", 1)
+	for _, node := range []int{0, 2} { // the nodes answer from their files
+		if err := os.Rename(dir(node, "KEPT"), filepath.Join(t.TempDir(), "KEPT")); err != nil {
+			t.Fatal(err)
+		}
+	}
+	c.start(1)
+	untilTrue(t, "n2 keeps only what is lost", func() bool {
+		kept, _ := filepath.Glob(filepath.Join(c.confs[1].DataDir, "damaged/*/jetstream/*/streams/*"))
+		return len(kept) == 1 && len(c.nodes[1].status().Store.Lost) > 0
+	})
+	if lost := c.nodes[1].status().Store.Lost; len(lost) != 1 || !strings.Contains(lost[0], "CONTROL/KEPT: message 2") {
+		t.Errorf("the status lists the losses %q", lost)
+	}
+}
+
 // copyAtRest copies the data of a running node in a moment in which nothing changes it. The node writes
 // about once a second, and half of such a change is nothing that a disk can have.
 func copyAtRest(t *testing.T, to, from string) {

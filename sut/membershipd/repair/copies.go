@@ -98,7 +98,7 @@ func (g *Guard) testify(q question) answer {
 	if !ok || !q.Created.IsZero() && !q.Created.Equal(s.Config.Created) {
 		return a
 	}
-	a.Holds = true
+	a.Holds, a.Created = true, s.Config.Created
 	ctx, cancel := context.WithTimeout(context.Background(), askWithin)
 	defer cancel()
 	if q.wholeLog() {

@@ -10,7 +10,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -53,7 +52,6 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 	}
 	g.setHoles(d.target(), nil) // a loss does not count as a repair
 	g.reportLoss(*d.kept)
-	g.updateStatus(func(s *health.Store) { s.Kept = d.kept.root })
 	return g.note(d.kept)
 }
 
@@ -210,6 +208,9 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 	}
 	if do == merge && !d.removed { // the loss must be known after a crash
 		d.kept.Lost = append(d.kept.Lost, gap{h.After, h.Before})
+		if e.suggestsDeletion(d.Config.Created) {
+			d.kept.Unconfirmed = d.Config.Created
+		}
 		if err := g.note(d.kept); err != nil {
 			return err
 		}

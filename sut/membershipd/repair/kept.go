@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/antithesishq/antithesis-sdk-go/assert"
 
@@ -34,6 +35,8 @@ type kept struct {
 	Cut    bool   `json:"cut,omitempty"`   // the server has yet to replay the end of it
 	// Dropped counts the messages of Lost that the running server gave up. Other nodes may have them.
 	Dropped int `json:"dropped,omitempty"`
+	// Unconfirmed is when the stream was created, while a deletion may explain the loss. See [Guard.ConfirmLosses].
+	Unconfirmed time.Time `json:"unconfirmed,omitzero"`
 
 	dir  string
 	root string // the part of dir that stands for the data directory; "" if an earlier start made it
@@ -120,9 +123,15 @@ func removeKept(dir string) error {
 
 // reportLoss tells a person. Its note has later starts tell it again.
 func (g *Guard) reportLoss(k kept) {
+	if !k.Unconfirmed.IsZero() {
+		g.log.Warn("messages are missing in a stream that no other node has: it may be deleted", "what", k.What)
+		return
+	}
 	assert.Unreachable("A damaged copy could not be repaired in full", map[string]any{"what": k.loss()})
 	g.log.Error("acknowledged messages are lost, or are on no other node", "what", k.loss())
-	g.updateStatus(func(s *health.Store) { s.Lost = append(slices.Clone(s.Lost), k.loss()) })
+	g.updateStatus(func(s *health.Store) {
+		s.Lost, s.Kept = append(slices.Clone(s.Lost), k.loss()), cmp.Or(k.root, s.Kept)
+	})
 }
 
 func (g *Guard) remember(k kept) {

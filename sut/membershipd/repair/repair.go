@@ -26,7 +26,10 @@
 // the directory.
 package repair
 
-import "slices"
+import (
+	"slices"
+	"time"
+)
 
 // An action is what a node does about one hole.
 type action string
@@ -43,6 +46,8 @@ type testimony struct {
 	Node  string `json:"node"`
 	Holds bool   `json:"holds"` // it has a copy
 	Whole bool   `json:"whole"` // its copy has everything that can be missing in the hole
+	// Created is that of its copy of a stream; zero from an earlier release.
+	Created time.Time `json:"created,omitzero"`
 }
 
 // evidence is all that a decision rests on.
