@@ -59,6 +59,8 @@ func TestLinknamesMatchTheirTargets(t *testing.T) {
 		{"const generated = `func x(unsafe.Pointer, int)`", sendErr, differs},
 		{"func y(unsafe.Pointer, string)", sendErr, "no declaration"},
 		{"func x(unsafe.Pointer) error", "validateOptions", differs},
+		{"func x(unsafe.Pointer) []struct{ seq uint64; ts int64 }", "(*msgBlock).tombs", ""},
+		{"func x(unsafe.Pointer) []struct{ seq uint64 }", "(*msgBlock).tombs", differs},
 		{"var x time.Duration", "hbInterval", ""},
 		{"var x int32", "hbInterval", differs},
 		{"var x time.Duration", "hbIntervalDefault", "no function or variable"},
@@ -73,6 +75,7 @@ func TestLinknamesMatchTheirTargets(t *testing.T) {
 // linkTargets are the functions, methods and variables of nats-server.
 type linkTargets struct {
 	symbols map[string]string // their types, by the linker's names
+	fields  *strings.Replacer // spells out the private structs in slices
 	imports *types.Package    // has the packages that a declaration may name
 }
 
@@ -103,7 +106,13 @@ func loadServer(t *testing.T) linkTargets {
 	for _, p := range append(server.Imports(), server, types.Unsafe) {
 		imports.Scope().Insert(types.NewPkgName(token.NoPos, imports, p.Name(), p))
 	}
-	return linkTargets{symbolsOf(server), imports}
+	var fields []string
+	for _, name := range server.Scope().Names() {
+		if o, ok := server.Scope().Lookup(name).(*types.TypeName); ok && !o.Exported() {
+			fields = append(fields, "([]"+spell(o.Type())+")", "([]"+spell(o.Type().Underlying())+")")
+		}
+	}
+	return linkTargets{symbolsOf(server), strings.NewReplacer(fields...), imports}
 }
 
 func symbolsOf(p *types.Package) map[string]string {
@@ -145,7 +154,7 @@ func (l linkTargets) compare(source, name, target string) error {
 		if err != nil {
 			return fmt.Errorf("%s may only use types of nats-server and of its imports: %w", name, err)
 		}
-		if is := d.prefix + spell(have.Type); is != privatePointer.ReplaceAllString(want, opaque) {
+		if is := d.prefix + spell(have.Type); is != privatePointer.ReplaceAllString(l.fields.Replace(want), opaque) {
 			return fmt.Errorf("%s is %s, but its target is %s", name, is, want)
 		}
 	}

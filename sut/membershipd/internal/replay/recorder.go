@@ -32,14 +32,15 @@ type recorder struct {
 	active    bool // since the last sweep
 }
 
-func newRecorder(store server.StreamStore) (*recorder, error) {
+func newRecorder(store server.StreamStore, warn func(error)) (*recorder, error) {
 	end, err := unexported.OpenAppender(store)
 	if err != nil {
 		return nil, err
 	}
 	now := end.Extent()
 	return &recorder{store: store, end: end, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
-		unmarked: true, caughtUp: now.Msgs == 0}, end.KeepSubjectsCurrent(store)
+			unmarked: true, caughtUp: now.Msgs == 0},
+		errors.Join(end.KeepSubjectsCurrent(store), end.GuardPeriodicSync(store, warn))
 }
 
 // changed takes the store's report that it has so many more messages. seq is 0 for several.
@@ -120,7 +121,7 @@ func (r *recorder) moveMark(sync bool) error {
 		next.Block = r.seen.Last
 	}
 	if next.Block < r.mark.Block || next.Block > r.mark.Block && r.seen.Previous >= max(r.mark.Block, 1) {
-		if err := r.store.FlushAllPending(); err != nil {
+		if err := r.end.Sync(r.store); err != nil {
 			return err
 		}
 	}
@@ -180,6 +181,14 @@ func (r *recorder) flush() error {
 	}
 	r.seen, r.unflushed = r.end.Extent(), false
 	return r.moveMark(true)
+}
+
+// sync also takes a store in memory.
+func (r *recorder) sync(store server.StreamStore) error {
+	if r == nil {
+		return store.FlushAllPending()
+	}
+	return r.end.Sync(store)
 }
 
 // flushIfIdle writes the tombstones that no message has followed. They keep a block's cache in memory.

@@ -20,7 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
-var seeds = flag.Uint64("seeds", 4, "of TestRecordingKeepsTheStoreWhole")
+var seeds = flag.Uint64("seeds", 4, "of the tests that draw calls")
 
 func must(t *testing.T, err error) {
 	t.Helper()
@@ -40,10 +40,7 @@ func recorded(t *testing.T, settings string) server.StreamStore {
 // logged returns a store that relies on a Raft log, as that of a replicated stream does.
 func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	must(t, err)
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
+	srv := serve(t, t.TempDir())
 	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
 	must(t, err)
 	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), time.Minute)
@@ -53,6 +50,15 @@ func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) 
 	must(t, err)
 	replicated.Store(true)
 	return srv, m.Store()
+}
+
+func serve(t *testing.T, dir string) *server.Server {
+	t.Helper()
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: dir, NoSigs: true})
+	must(t, err)
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	return srv
 }
 
 // TestRoomMovesTheMark has an eviction whose tombstone a power failure could take, while the deletion lasts.

@@ -154,8 +154,13 @@ func (k *Keeper) follow(m unexported.Machine, late *expirer) (files *recorder, e
 		return files, nil
 	}
 	messages, log := m.Store(), k.log.With("stream", m.Config().Name)
+	warn := func(err error) {
+		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
+			log.Warn("cannot record a change of a stream", "error", err)
+		}
+	}
 	if messages.Type() == server.FileStorage {
-		if files, err = newRecorder(messages); err != nil {
+		if files, err = newRecorder(messages, warn); err != nil {
 			return nil, err
 		}
 	}
@@ -164,9 +169,7 @@ func (k *Keeper) follow(m unexported.Machine, late *expirer) (files *recorder, e
 		if err == nil && msgs > 0 {
 			err = late.stored(m, messages, seq)
 		}
-		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
-			log.Warn("cannot record a change of a stream", "error", err)
-		}
+		warn(err)
 	})
 	if err != nil {
 		return nil, err
@@ -188,16 +191,16 @@ func (k *Keeper) Checkpoint(m unexported.Machine) error {
 	}
 	node := m.Node()
 	if node == nil {
-		return m.Store().FlushAllPending()
+		return files.sync(m.Store())
 	}
 	_, _, applied := node.Progress()
 	snapshot, err := node.CreateSnapshotCheckpoint(false)
 	if err != nil { // there is no new entry, or a snapshot or catch-up runs
-		return m.Store().FlushAllPending()
+		return files.sync(m.Store())
 	}
 	state := m.State()
 	_, committed, _ := node.Progress()
-	if err := m.Store().FlushAllPending(); err != nil || committed != applied || state == nil {
+	if err := files.sync(m.Store()); err != nil || committed != applied || state == nil {
 		snapshot.Abort()
 		return err
 	}

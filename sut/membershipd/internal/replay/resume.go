@@ -30,7 +30,7 @@ func (t *tail) coverLocalWrites(messages server.StreamStore, files *unexported.A
 		return nil
 	}
 	encoded, err := messages.EncodedStreamState(t.snapshot.Failed, false)
-	if err := errors.Join(err, messages.FlushAllPending(), store.Stream{Dir: files.Dir()}.SyncEnd()); err != nil {
+	if err := errors.Join(err, files.Sync(messages), store.Stream{Dir: files.Dir()}.SyncEnd()); err != nil {
 		return err
 	}
 	state, err := server.DecodeStreamState(encoded)
@@ -70,7 +70,7 @@ func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gap
 	}
 	end := applied[len(applied)-1]
 	state, err := m.Store().EncodedStreamState(end.failed, false)
-	if err := errors.Join(err, m.Store().FlushAllPending()); err != nil {
+	if err := errors.Join(err, files.Sync(m.Store())); err != nil {
 		return 0, err
 	}
 	if err := t.log.InstallSnapshot(end.entry, state); err != nil {

@@ -30,6 +30,7 @@ type blockLayout struct {
 	config              offset[server.FileStoreConfig]
 	closed, syncOnFlush offset[atomic.Bool]
 	flushInPlace        offset[bool]
+	firstMoved          offset[bool] // since the last sync
 	disk                offset[unsafe.Pointer]
 	diskType            reflect.Type
 
@@ -37,6 +38,8 @@ type blockLayout struct {
 	blockLock                    offset[sync.RWMutex]
 	number                       offset[uint32]
 	first, last, bytes, fileSize offset[uint64]
+	compacted                    offset[uint64] // bytes, after the last compaction
+	noCompact                    offset[bool]
 	lastTime                     offset[int64]
 	path                         offset[string]
 	file                         offset[*os.File]
@@ -91,12 +94,14 @@ func findBlockLayout(store reflect.Type) (*blockLayout, error) {
 		lost: find[*server.LostStreamData](files, "ld"), state: find[server.StreamState](files, "state"),
 		closed: find[atomic.Bool](files, "closed"), syncOnFlush: find[atomic.Bool](files, "syncOnFlush"),
 		flushInPlace: find[bool](files, "fip"), disk: files.pointer("dios"), diskType: files.follow("dios").t,
+		firstMoved: find[bool](files, "firstMoved"),
 
 		blockLock: find[sync.RWMutex](block, "mu"), number: find[uint32](block, "index"),
 		first: sequence("first"), last: sequence("last"), bytes: find[uint64](block, "bytes"),
 		lastTime: offset[int64](start("last")) + find[int64](block.follow("last"), "ts"),
 		fileSize: find[uint64](block, "rbytes"), path: find[string](block, "mfn"), file: find[*os.File](block, "mfd"),
 		cache: block.pointer("cache"), flusher: find[bool](block, "flusher"), blockClosed: find[bool](block, "closed"),
+		compacted: find[uint64](block, "cbytes"), noCompact: find[bool](block, "noCompact"),
 		writeErr: find[error](block, "werr"), quitFlusher: find[chan struct{}](block, "qch"),
 	}, errors.Join(errs...)
 }

@@ -1,0 +1,129 @@
+package replay_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"reflect"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/replay"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// TestFilesRecordEveryRemoval draws calls on small blocks, and opens copies of the files as after a kill.
+func TestFilesRecordEveryRemoval(t *testing.T) {
+	t.Parallel()
+	for seed := range *seeds {
+		t.Run(fmt.Sprint("S", seed), func(t *testing.T) {
+			rng := rand.New(rand.NewPCG(seed, 0))
+			srv, store := logged(t, `"max_msgs_per_subject":1,"max_bytes":127000`)
+			must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+			var calls []string
+			for range 8 {
+				for range 20 {
+					calls = append(calls, drawCall(t, store, rng))
+				}
+				if got, want := reopened(t, srv, store), sequences(store); !slices.Equal(got, want) {
+					t.Fatalf("the files have %d, want %d, after %q", got, want, calls)
+				}
+			}
+		})
+	}
+}
+
+// TestPeriodicSyncKeepsADeletion has the tombstone of a block's first message in a block that the timer compacts.
+func TestPeriodicSyncKeepsADeletion(t *testing.T) {
+	t.Parallel()
+	srv, store := logged(t, `"max_bytes":127000`)
+	config, err := unexported.Field[server.FileStoreConfig](reflect.ValueOf(store).Elem(), "fcfg")
+	must(t, err)
+	config.SyncInterval = 50 * time.Millisecond
+	write := func(count int) {
+		for range count {
+			_, _, err := store.StoreMsg("S", nil, make([]byte, 15_000), 0) // two fill a block
+			must(t, err)
+		}
+	}
+	remove := func(seq uint64) { _, err := store.RemoveMsg(seq); must(t, err) }
+	write(6)
+	remove(3)
+	write(1)
+	remove(5)
+	must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	if !await.Until(ctx, 10*time.Millisecond, func() bool {
+		info, err := os.Stat(filepath.Join(srv.StoreDir(), "$G/streams/S/msgs/3.blk"))
+		return err == nil && info.Size() < 20_000
+	}) {
+		t.Fatal("no sync compacts the third block")
+	}
+	if got := reopened(t, srv, store); !slices.Equal(got, []uint64{1, 2, 4, 6, 7}) {
+		t.Errorf("the files have %d", got)
+	}
+}
+
+// drawCall prefers to remove the latest messages, which empties blocks with tombstones.
+func drawCall(t *testing.T, store server.StreamStore, rng *rand.Rand) (call string) {
+	subject, live := fmt.Sprint(rng.IntN(16)), sequences(store)
+	var err error
+	switch x := rng.IntN(40); {
+	case x < 13 && len(live) > 0:
+		seq := live[max(len(live)-1-rng.IntN(3), 0)]
+		if call = fmt.Sprint("delete ", seq); x == 0 {
+			_, err = store.EraseMsg(seq)
+			call += " securely"
+		} else {
+			_, err = store.RemoveMsg(seq)
+		}
+	case x > 36:
+		call, err = "sync", appender(t, store).Sync(store)
+	case x == 13:
+		call = "purge " + subject
+		_, err = store.PurgeEx(subject, 0, 0)
+	default:
+		size := []int{9, 9, 6000, 11000}[x%4]
+		var seq uint64
+		seq, _, err = store.StoreMsg(subject, nil, make([]byte, size), 0)
+		call = fmt.Sprint(seq, " on ", subject, " with ", size)
+	}
+	must(t, err)
+	return call
+}
+
+// reopened returns the messages that a starting node finds in a copy of the store.
+func reopened(t *testing.T, srv *server.Server, store server.StreamStore) []uint64 {
+	must(t, appender(t, store).Flush())
+	dir := t.TempDir()
+	must(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(srv.StoreDir())))
+	must(t, os.RemoveAll(filepath.Join(dir, "jetstream/$G/streams/S/msgs/index.db")))
+	next := serve(t, dir)
+	defer next.Shutdown()
+	must(t, replay.New(next, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	m, _ := unexported.MachineOf(next, "$G", "S")
+	return sequences(m.Store())
+}
+
+func appender(t *testing.T, store server.StreamStore) *unexported.Appender {
+	files, err := unexported.OpenAppender(store)
+	must(t, err)
+	return files
+}
+
+func sequences(store server.StreamStore) (live []uint64) {
+	for seq := range store.State().LastSeq {
+		if _, err := store.LoadMsg(seq+1, nil); err == nil {
+			live = append(live, seq+1)
+		}
+	}
+	return live
+}
