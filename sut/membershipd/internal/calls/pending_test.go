@@ -22,3 +22,26 @@ func TestPendingIsCountedAgainAfterAnElection(t *testing.T) {
 	})
 	c.leads(name, "counts again", counts)
 }
+
+// After its first messages such a consumer delivers all. nats-server's next leader counts one for each subject.
+func TestLastPerSubjectCountsAllLaterMessages(t *testing.T) {
+	const name = "last"
+	c := newCluster(t, true)
+	c.create(name, "")
+	c.publish(name, "aa")
+	c.check(c.consumer(name, "c", `,"deliver_policy":"last_per_subject","filter_subject":"last.>"`))
+	if _, seq := c.next(name); seq != 2 {
+		t.Fatalf("the consumer begins at %d", seq)
+	}
+	c.publish(name, "aaab")
+	c.holds(name, 6, 6)
+	var before uint64
+	c.leads(name, "is elected", func(consumer reflect.Value) bool {
+		before = consumer.FieldByName("term").Uint()
+		return true
+	})
+	c.check(c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", ""))
+	c.leads(name, "counts four messages", func(consumer reflect.Value) bool {
+		return consumer.FieldByName("term").Uint() > before && consumer.FieldByName("npc").Int() == 4
+	})
+}

@@ -123,8 +123,19 @@ func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l
 // Overdue reports whether a pending message only waits for a client to take it again.
 func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 
-// Recount takes num_pending from the stream's store. After an error the count stays.
-func (l Ledger) Recount() { _, _ = streamNumPending(l.c) }
+// Recount takes num_pending from the stream's store. It returns false, and leaves the count, while a consumer with
+// the policy last_per_subject is at its first messages. After those it delivers all, which the server does not count.
+func (l Ledger) Recount() bool {
+	if hasSkipList(l.c) {
+		return false
+	}
+	policy := &l.Config().DeliverPolicy
+	own := *policy
+	*policy = server.DeliverAll
+	_, _ = streamNumPending(l.c) // after an error the count stays
+	*policy = own
+	return true
+}
 
 // Floor points to the leader's ack floor.
 func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
@@ -230,3 +241,6 @@ func checkPending(consumer unsafe.Pointer)
 
 //go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
 func streamNumPending(consumer unsafe.Pointer) (uint64, error)
+
+//go:linkname hasSkipList github.com/nats-io/nats-server/v2/server.(*consumer).hasSkipListPending
+func hasSkipList(consumer unsafe.Pointer) bool
