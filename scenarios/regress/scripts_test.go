@@ -55,11 +55,7 @@ func TestScripts(t *testing.T) {
 			f.Topology, f.Settings = "", nil
 			daemon := built.setup(t, explore.Target{Build: "membershipd"})
 			for res, err := range explore.Variations(t.Context(), daemon, f.Run, 1) {
-				if id == "batch-evicts" && err == nil { // without its stream there is nothing to judge
-					if first := daemon.Finding(res, f.Failure).Lines()[0]; !strings.HasSuffix(first, "-> error 10052") {
-						t.Errorf("membershipd must refuse the stream: %s", first)
-					}
-				} else if err != nil || len(res.Failed)+len(res.Open) > 0 {
+				if err != nil || len(res.Failed)+len(res.Open) > 0 {
 					t.Errorf("membershipd fails %+v, and leaves %v open (%v)", res.Failed, res.Open, err)
 				}
 			}

@@ -65,16 +65,14 @@ func startsByTime(c *unexported.Call) bool {
 	return json.Unmarshal(c.Body, &request) == nil && request.Config.OptStartTime != nil
 }
 
-// stream refuses settings with which this stream, or a copy of it, would not start again or lose messages.
+// stream refuses settings with which this stream, or a copy of it, would not start again.
 func (a *admission) stream(c *unexported.Call, name string) *server.ApiError {
 	var config server.StreamConfig
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
 		return nil //nolint:nilerr // the server answers it
 	}
-	err := cmp.Or(checkSeal(&config), checkSources(&config), a.checkCopies(c.Account.Name, &config),
-		a.checkBatches(c.Account.Name, &config))
-	if err != nil {
+	if err := cmp.Or(checkSeal(&config), checkSources(&config), a.checkCopies(c.Account.Name, &config)); err != nil {
 		return server.NewJSStreamInvalidConfigError(err)
 	}
 	if sealsMarkers(&config) {
@@ -105,31 +103,6 @@ func checkSources(c *server.StreamConfig) error {
 		}
 	}
 	return nil
-}
-
-var errBatchEvicts = errors.New("with allow_atomic, discard_new_per_subject and max_msgs or max_bytes, a batch can " +
-	"push stored messages out of a full subject; leave out one of the three")
-
-// batchEvicts reports settings with which the server counts a batch's messages for the wrong subject.
-func batchEvicts(c *server.StreamConfig) bool {
-	return c.AllowAtomicPublish && c.DiscardNewPer && (c.MaxMsgs > 0 || c.MaxBytes > 0)
-}
-
-// checkBatches lets a stream of an earlier release keep its settings: its application declares it at each start.
-func (a *admission) checkBatches(account string, c *server.StreamConfig) error {
-	if !batchEvicts(c) {
-		return nil
-	}
-	err := errBatchEvicts
-	a.js.With(account, c.Name, func(s unexported.Assignment) {
-		if batchEvicts(s.Config) {
-			err = nil
-		}
-	})
-	if err == nil {
-		a.log.Warn("a stream has unsafe settings", "account", account, "stream", c.Name, "why", errBatchEvicts)
-	}
-	return err
 }
 
 func (a *admission) checkCopies(account string, origin *server.StreamConfig) error {

@@ -11,6 +11,7 @@
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
 //	duplicates.go    a jump of the clock empties no duplicate window
+//	batches.go       an atomic batch evicts nothing from a subject that discards new messages
 //	timers.go        a delete marker or a schedule removes no later write
 package calls
 

@@ -18,7 +18,6 @@ import (
 const (
 	schedules = `,"allow_msg_schedules":true,"max_age":3600000000000`
 	markers   = `,"subject_delete_marker_ttl":60000000000`
-	batches   = `,"allow_atomic":true,"discard":"new","discard_new_per_subject":true,"max_msgs_per_subject":2`
 	sealed    = `,"sealed":true`
 )
 
@@ -38,11 +37,9 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 		}
 	}
 	c.all(map[string]func(*cluster, string){
-		"schedules":   refused(schedules, sealed, "seal that one"),
-		"counters":    refused(`,"allow_msg_counter":true`, sealed, "seal that one"),
-		"filter":      refused("", `,"sources":[{"name":"FIRST","filter_subject":"a..b"}]`, "not a valid subject"),
-		"batches":     refused(batches, `,"max_msgs":9`, "one of the three"),
-		"batch-bytes": refused(`,"max_bytes":9000`, batches, "one of the three"),
+		"schedules": refused(schedules, sealed, "seal that one"),
+		"counters":  refused(`,"allow_msg_counter":true`, sealed, "seal that one"),
+		"filter":    refused("", `,"sources":[{"name":"FIRST","filter_subject":"a..b"}]`, "not a valid subject"),
 		"markers": func(c *cluster, name string) {
 			c.create(name, markers)
 			c.check(c.edit(name, markers+sealed))
@@ -76,15 +73,6 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 	c.stop()
 	c.start(true)
 	c.healthy()
-}
-
-func TestAnEarlierStreamKeepsItsBatches(t *testing.T) {
-	c := newCluster(t, false)
-	c.create("earlier", batches+`,"max_msgs":9`)
-	c.stop()
-	c.start(true)
-	c.healthy()
-	c.check(c.edit("earlier", batches+`,"max_msgs":10`))
 }
 
 func isSealed(m unexported.Machine) bool {

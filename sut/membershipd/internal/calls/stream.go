@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -48,7 +49,7 @@ func (s *stream) open() (err error) {
 			return err
 		}
 	}
-	if err := s.orderTimers(); err != nil {
+	if err := errors.Join(s.orderTimers(), s.countBatches()); err != nil {
 		return err
 	}
 	s.opened.Store(true)

@@ -20,7 +20,8 @@ func (s *stream) orderTimers() error {
 		return nil //nolint:nilerr // nats-server 2.15.0, which only tests of upgrades embed
 	}
 	return s.replica.OnTimers(func(t unexported.Timers, m unexported.Timed) {
-		if m.Schedule == 0 && s.transforms(m.Subject) { // the marker would empty another subject
+		// Such a marker would empty another subject.
+		if m.Schedule == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
 			if last := s.last(m.Subject); last.Expired(new(s.replica.Config()), time.Now()) {
 				t.Remove(last.Seq)
 			}
@@ -69,16 +70,18 @@ func (s *stream) last(subject string) *unexported.Message {
 	return m
 }
 
-// transforms reports whether the stream stores a message for this subject under another one.
-func (s *stream) transforms(subject string) bool {
-	rule := s.replica.Config().SubjectTransform
+// storedSubject returns the subject under which a stream with this rule stores a message.
+func storedSubject(rule *server.SubjectTransformConfig, subject string) string {
 	if rule == nil || rule.Destination == "" {
-		return false
+		return subject
 	}
 	transform, err := server.NewSubjectTransform(rule.Source, rule.Destination)
 	if err != nil {
-		return false
+		return subject
 	}
 	stored, err := transform.Match(subject)
-	return err == nil && stored != subject
+	if err != nil {
+		return subject
+	}
+	return stored
 }

@@ -1,0 +1,96 @@
+package unexported
+
+import (
+	"encoding/json"
+	"errors"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// An Arrival is a client's message that is about to enter the queue of a stream.
+type Arrival struct {
+	Subject string
+	Header  []byte
+	Ahead   int // messages in the queue, and those that the stream may still be working on
+
+	inbox *inbox
+	msg   unsafe.Pointer
+}
+
+type inbox struct {
+	replica Machine
+	store   server.StreamStore
+
+	subject, reply offset[string]
+	header         offset[[]byte]
+	answers        unsafe.Pointer
+
+	proposals *sync.Mutex
+	inFlight  reflect.Value // a map by subject
+	count     offset[uint64]
+}
+
+// OnArrivals calls f for one message at a time, in the order of the queue. f holds up the publisher's connection.
+func (m Machine) OnArrivals(f func(Arrival)) error {
+	var errs []error
+	stream := structure{m.fields().Type(), &errs}
+	queue, answers := stream.follow("msgs"), stream.pointer("outq")
+	at, waiting := stream.pointer("msgs"), queue.container("elts", reflect.Slice)
+	lock, taken, busy := find[sync.Mutex](queue, "Mutex"), find[int](queue, "pos"), find[int64](queue, "inprogress")
+	size, embedded := find[uint64](queue, "sz"), queue.container("ipQueueOpts", reflect.Struct).field
+	options, inFlight := structure{embedded.Type, &errs}, stream.container("inflight", reflect.Map)
+	most, sizeOf := find[uint64](options, "msz"), options.container("calc", reflect.Func)
+	in := &inbox{replica: m, store: m.Store(), count: find[uint64](stream.follow("inflight"), "ops"),
+		proposals: find[sync.Mutex](stream, "clMu").of(m.stream)}
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	msg := structure{waiting.field.Type.Elem().Elem(), &errs}
+	in.subject, in.reply, in.header = find[string](msg, "subj"), find[string](msg, "rply"), find[[]byte](msg, "hdr")
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	in.inFlight, in.answers = inFlight.in(m.stream), *answers.of(m.stream)
+	q := *at.of(m.stream)
+	limits, queued := unsafe.Add(q, embedded.Offset), waiting.in(q)
+	hook := offset[func(unsafe.Pointer) uint64](sizeOf.field.Offset).of(limits)
+	lock.of(q).Lock()
+	defer lock.of(q).Unlock()
+	own := *hook
+	*hook = func(p unsafe.Pointer) uint64 { // the queue is locked
+		if limit := *most.of(limits); limit == 0 || *size.of(q)+own(p) <= limit { // else the queue refuses it
+			ahead := queued.Len() - *taken.of(q) + int(atomic.LoadInt64(busy.of(q)))
+			f(Arrival{*in.subject.of(p), *in.header.of(p), ahead, in, p})
+		}
+		return own(p)
+	}
+	return nil
+}
+
+// Count returns how many messages of a subject are stored or proposed. It can count one twice, but misses none.
+func (a Arrival) Count(subject string) (n uint64) {
+	a.inbox.proposals.Lock()
+	if total := a.inbox.inFlight.MapIndex(reflect.ValueOf(subject)); total.IsValid() {
+		n = *a.inbox.count.of(total.UnsafePointer())
+	}
+	a.inbox.proposals.Unlock()
+	return n + a.inbox.store.SubjectsTotals(subject)[subject]
+}
+
+// RefuseBatch answers the commit of an atomic batch with an error. The stream then drops the batch.
+func (a Arrival) RefuseBatch(why *server.ApiError) {
+	config, reply := a.inbox.replica.Config(), a.inbox.reply.of(a.msg)
+	if *reply != "" && !config.NoAck {
+		answer, _ := json.Marshal(server.JSPubAckResponse{PubAck: &server.PubAck{Stream: config.Name}, Error: why})
+		sendAnswer(a.inbox.answers, *reply, answer)
+	}
+	*reply = ""
+	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // no valid value begins so
+}
+
+//go:linkname sendAnswer github.com/nats-io/nats-server/v2/server.(*jsOutQ).sendMsg
+func sendAnswer(queue unsafe.Pointer, subject string, body []byte)
