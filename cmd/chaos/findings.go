@@ -129,7 +129,7 @@ func printCounts(out io.Writer, s explore.Summary) {
 				_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, strings.TrimPrefix(c.File+": "+c.Text, ": "))
 			}
 			if c.Name == name && c.Examples != "" {
-				printIndented(out, "with other options: "+c.Examples)
+				printIndented(out, "also: "+c.Examples)
 			}
 		}
 	}

@@ -49,7 +49,7 @@ Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused.`,
 }
 
 func merge(w io.Writer, out string, shards []string) error {
-	if _, err := os.Stat(filepath.Join(shards[0], explore.SummaryFile)); err == nil {
+	if isExploration(shards[0]) {
 		return mergeFindings(w, out, shards)
 	}
 	whole, err := reports.Join(shards, scenarios.SetsSync)

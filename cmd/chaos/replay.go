@@ -1,13 +1,11 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"os"
-	"path/filepath"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -132,52 +130,6 @@ func replayed(out io.Writer, f explore.Finding, res explore.Result) error {
 	}
 	_, err := fmt.Fprintf(out, "%s (%s)\n", same, res.Hash)
 	return err
-}
-
-// shrinkFinding writes the smallest run beside the finding.
-func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
-	f, err := explore.ReadFinding(path)
-	if err != nil {
-		return err
-	}
-	setup, err := prepareFor(ctx, f, out)
-	if err != nil {
-		return err
-	}
-	if f, err = renew(ctx, setup, f, out); err != nil {
-		return err
-	}
-	var last string
-	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
-		if size := left.Size(); size != last || tries%100 == 0 {
-			last = size
-			_, _ = fmt.Fprintf(out, "try %d: %s are left\n", tries, size)
-		}
-	})
-	if errors.Is(err, explore.ErrPasses) {
-		return reports.StatusInconclusive.Errorf("%w", err)
-	}
-	if err != nil && ctx.Err() == nil { // after Ctrl-C the smallest run so far is written
-		return err
-	}
-	to := strings.TrimSuffix(path, ".json") + ".small.json"
-	printFinding(out, small)
-	printOutcome(out, small)
-	others, _ := os.ReadDir(filepath.Dir(to)) // the finding was read from there
-	for _, entry := range others {
-		file := filepath.Join(filepath.Dir(to), entry.Name())
-		if filepath.Ext(file) != ".json" || file == filepath.Clean(to) || file == filepath.Clean(path) {
-			continue
-		}
-		if other, err := explore.ReadFinding(file); err == nil && small.SameScript(other) {
-			_, _ = fmt.Fprintln(printable(out), "it is the same finding as "+file)
-		}
-	}
-	if !small.IsScript() && err == nil {
-		_, _ = fmt.Fprintln(out, "it is no script: recorded requests alone do not repeat it, so it keeps its seeds")
-	}
-	_, _ = fmt.Fprintln(out, "written to "+to)
-	return cmp.Or(small.Write(to), err)
 }
 
 func whyCmd() *cobra.Command {

@@ -18,12 +18,13 @@ func shrinkCmd() *cobra.Command {
 	f := newOptions()
 	var tries int
 	cmd := &cobra.Command{
-		Use: "shrink [FILE]", Short: "Make a failing finding, experiment or random plan smaller",
+		Use: "shrink [FILE | FOLDER]", Short: "Make a failing finding, experiment or random plan smaller",
 		Args: cobra.MaximumNArgs(1),
 		Long: `shrink repeats a failing plan with fewer and simpler steps, until every step that is left is
 needed for the failure.
 
   a finding of 'chaos explore'   becomes a script of a few requests and faults, in NAME.small.json
+  its folder                     does so for each finding; those with the same script become one
   an experiment, or a plan       runs on --backend; writes NAME.small.json for 'chaos run -f'
   no file                        the scenario random-faults with --seed; prints a command
 
@@ -32,12 +33,16 @@ failing if one of the same claims fails in one of --tries runs.
 
 Exit codes: 0 a smallest plan was found, 3 the whole plan passed, so there is nothing to reduce.`,
 		Example: `  chaos shrink findings/stream-intact-acked-missing.json
+  chaos shrink findings
   chaos shrink chaos.yaml --seed 7 --backend simulation --tries 1
   chaos shrink --seed 7 --for 1m --sut nats-server@v2.10.17`,
 		RunE: func(cmd *cobra.Command, args []string) error {
 			file := cmp.Or(args...)
 			if explore.IsFinding(file) {
 				return shrinkFinding(cmd.Context(), file, cmd.OutOrStdout())
+			}
+			if file != "" && isExploration(file) {
+				return shrinkExploration(cmd.Context(), file, cmd.OutOrStdout())
 			}
 			changed := cmd.Flags().Changed
 			if i := slices.IndexFunc(onlyForSeeds, changed); i >= 0 && file != "" {

@@ -1,7 +1,6 @@
 package explore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -61,7 +60,8 @@ type Cause struct {
 	Bug  string `json:"bug,omitempty"`  // see [Result.Known]
 
 	Baseline string `json:"baseline,omitempty"` // why it is in [Summary.Aside]: "fails too" or "undecided"
-	// Examples are the files of [Options.Example], with spaces between them: callers compare causes with ==.
+	// Examples are the files of [Options.Example] and [Summary.JoinScripts], with spaces between them: callers
+	// compare causes with ==.
 	Examples string `json:"examples,omitempty"`
 }
 
@@ -264,17 +264,29 @@ func ReadExploration(dir string) (s Summary, found []Finding, err error) {
 	return s, found, nil
 }
 
-// files lists the findings in the folder of the summary. Older summaries have no causes.
-func (s Summary) files(dir string) (files []string) {
-	for _, c := range slices.Concat(s.Causes, s.Known, s.Aside) {
-		files = append(files, FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name)))
-		for name := range strings.FieldsSeq(c.Examples) {
-			files = append(files, filepath.Join(dir, filepath.Base(name)))
-		}
+// Files lists the findings that count, in the folder of the summary: one for each cause. Older summaries have no
+// causes.
+func (s Summary) Files(dir string) (files []string) {
+	for _, c := range s.Causes {
+		files = append(files, c.path(dir))
 	}
 	if len(s.Causes) == 0 {
-		for name := range s.Failed {
+		for _, name := range slices.Sorted(maps.Keys(s.Failed)) {
 			files = append(files, FindingFile(dir, name))
+		}
+	}
+	return files
+}
+
+// files also lists the examples, and the findings that do not count.
+func (s Summary) files(dir string) []string {
+	files := s.Files(dir)
+	for _, c := range slices.Concat(s.Known, s.Aside) {
+		files = append(files, c.path(dir))
+	}
+	for _, c := range s.Causes {
+		for name := range strings.FieldsSeq(c.Examples) {
+			files = append(files, filepath.Join(dir, filepath.Base(name)))
 		}
 	}
 	return files

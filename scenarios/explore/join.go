@@ -1,0 +1,39 @@
+package explore
+
+import (
+	"cmp"
+	"errors"
+	"io/fs"
+	"path/filepath"
+	"slices"
+	"strings"
+)
+
+// SmallFile is where the shrunk form of a finding is kept.
+func SmallFile(finding string) string { return strings.TrimSuffix(finding, ".json") + ".small.json" }
+
+func (c Cause) path(dir string) string {
+	return FindingFile(dir, cmp.Or(strings.TrimSuffix(c.File, ".json"), c.Name))
+}
+
+// JoinScripts makes one cause of those that were shrunk to the same script; see [SmallFile]. The files of the
+// later ones become examples of the first.
+func (s *Summary) JoinScripts(dir string) error {
+	var joined []Cause
+	var scripts []Finding // of joined; zero for a cause that was not shrunk
+	for _, c := range s.Causes {
+		small, err := ReadFinding(SmallFile(c.path(dir)))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return err
+		}
+		i := slices.IndexFunc(scripts, small.SameScript)
+		if i < 0 {
+			joined, scripts = append(joined, c), append(scripts, small)
+			continue
+		}
+		examples := strings.Fields(joined[i].Examples + " " + filepath.Base(c.path(dir)) + " " + c.Examples)
+		joined[i].Runs, joined[i].Examples = joined[i].Runs+c.Runs, strings.Join(examples, " ")
+	}
+	s.Causes = joined
+	return nil
+}
