@@ -2271,6 +2271,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/limit-forgotten.json
   releases: [v2.15.3..]
 
+- id: tombstone-dropped
+  what: a periodic sync drops the tombstone of a block's first message, which is back after a crash
+  link: scenarios/regress/testdata/scripts/tombstone-dropped.json
+  releases: [v2.15.3..]
+
 - id: ttl-evicts
   what: a replica stores expired messages again from its Raft log, and they push others out of a full subject
   link: scenarios/regress/testdata/scripts/ttl-evicts.json
