@@ -130,8 +130,8 @@ func (l *leader) tend(s *stream) {
 	l.shareAckWaits()
 	if paced(l.Ledger) {
 		l.keepHeld(s)
-		lowerFloor(l.Ledger)
-		l.BeforeAckWait(lowerFloor)
+		mendPending(l.Ledger)
+		l.BeforeAckWait(mendPending)
 	}
 }
 
@@ -189,6 +189,29 @@ func (l *leader) keepHeld(s *stream) {
 		}
 	}
 	l.stored = state.Delivered
+}
+
+func mendPending(c unexported.Ledger) {
+	keepAcks(c)
+	lowerFloor(c)
+}
+
+// keepAcks ends the wait for a message that was acknowledged while a paced consumer held its redelivery back. That
+// delivery makes it pending again, for the leader alone and as if it were the first.
+func keepAcks(c unexported.Ledger) {
+	state, err := c.Store().State()
+	if err != nil {
+		return
+	}
+	for _, seq := range slices.Sorted(maps.Keys(state.Redelivered)) {
+		if state.Pending[seq] != nil || c.Pending()[seq] == nil || c.Redelivered(seq) {
+			continue
+		}
+		forgotten := c.Forget(seq)
+		if unexported.AcksRemovals() { // the stores count it as redelivered
+			c.Ack(forgotten.ConsumerSeq, seq)
+		}
+	}
 }
 
 // lowerFloor puts the ack floor before all pending messages. While a paced consumer holds a message back,

@@ -126,6 +126,42 @@ func paced(c *cluster, name string) {
 	}
 }
 
+// TestAnAckOutlastsAHeldRedelivery acknowledges the second message while the consumer holds its redelivery back.
+func TestAnAckOutlastsAHeldRedelivery(t *testing.T) {
+	const name = "late"
+	c := newCluster(t, true)
+	c.create(name, "")
+	c.publish(name, "a")
+	await.Sleep(c.Context(), 2*time.Second) // the pace
+	c.publish(name, "aa")
+	c.holds(name, 3, 3)
+	c.check(c.consumer(name, "c",
+		`,"replay_policy":"original","ack_wait":500000000,"max_ack_pending":2,"deliver_subject":"late"`))
+	sub, err := c.js.Conn().SubscribeSync(name)
+	c.check(err)
+	next := func(seq uint64) *nats.Msg {
+		var msg *nats.Msg
+		c.until(fmt.Sprint("message ", seq, " comes"), func() bool {
+			msg, err = sub.NextMsg(*patience)
+			c.check(err)
+			meta, err := msg.Metadata()
+			c.check(err)
+			return meta.Sequence.Stream == seq
+		})
+		return msg
+	}
+	msg := next(2)
+	c.leads(name, "holds the redelivery back", func(consumer reflect.Value) bool {
+		return consumer.FieldByName("rdc").MapIndex(reflect.ValueOf(uint64(2))).IsValid()
+	})
+	c.check(msg.AckSync(nats.AckWait(*patience)))
+	next(3) // it needs the room of the second one
+	c.leads(name, "waits for two other acks", func(consumer reflect.Value) bool {
+		pending := consumer.FieldByName("pending")
+		return pending.Len() == 2 && !pending.MapIndex(reflect.ValueOf(uint64(2))).IsValid()
+	})
+}
+
 // held purges a later message while the rate limit holds the second one back, for hours.
 func held(c *cluster, name string) {
 	c.create(name, `,"num_replicas":1,"max_msg_size":10000`)

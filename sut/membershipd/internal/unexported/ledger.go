@@ -123,6 +123,9 @@ func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l
 // Overdue reports whether a pending message only waits for a client to take it again.
 func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 
+// Redelivered reports whether the leader has counted a second delivery of a message, and no ack since.
+func (l Ledger) Redelivered(seq uint64) bool { return (*l.at.redelivered.of(l.c))[seq] > 0 }
+
 // Recount takes num_pending from the stream's store. It returns false, and leaves the count, while a consumer with
 // the policy last_per_subject is at its first messages. After those it delivers all, which the server does not count.
 func (l Ledger) Recount() bool {
