@@ -1,10 +1,7 @@
 package unexported
 
 import (
-	"cmp"
-	"errors"
 	"reflect"
-	"slices"
 	"sync"
 	"unsafe"
 
@@ -83,42 +80,6 @@ func Drained(node server.RaftNode) bool {
 	return drained || err != nil // it no longer leads
 }
 
-// A MsgID is an entry of the window for duplicates, in the server's layout.
-type MsgID struct {
-	ID   string
-	Seq  uint64
-	Time int64
-}
-
-// Remember adds to the window for duplicates. Later entries must come later in ids.
-func (m Machine) Remember(ids []MsgID) error {
-	var errs []error
-	stream := structure{m.fields().Type(), &errs}
-	lock, next := find[sync.Mutex](stream, "ddMu"), find[int](stream, "ddindex")
-	window := offset[[]*MsgID](stream.field("ddarr", func(t reflect.Type) bool {
-		return t.Kind() == reflect.Slice && sameLayout(t.Elem().Elem(), reflect.TypeFor[MsgID]())
-	}).Offset)
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	defer purgeMsgIDs(m.stream)
-	lock.of(m.stream).Lock()
-	defer lock.of(m.stream).Unlock()
-	for _, id := range slices.Backward(ids) {
-		if checkMsgID(m.stream, id.ID) == nil {
-			storeMsgID(m.stream, unsafe.Pointer(&id))
-		}
-	}
-	byTime := func(a, b *MsgID) int { return cmp.Compare(a.Time, b.Time) }
-	slices.SortStableFunc((*window.of(m.stream))[*next.of(m.stream):], byTime)
-	return nil
-}
-
-func sameLayout(a, b reflect.Type) bool {
-	return slices.EqualFunc(reflect.VisibleFields(a), reflect.VisibleFields(b),
-		func(x, y reflect.StructField) bool { return x.Type == y.Type })
-}
-
 //go:linkname machineConfig github.com/nats-io/nats-server/v2/server.(*stream).config
 func machineConfig(stream unsafe.Pointer) server.StreamConfig
 
@@ -127,15 +88,6 @@ func machineIsClustered(stream unsafe.Pointer) bool
 
 //go:linkname machineState github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshot
 func machineState(stream unsafe.Pointer) []byte
-
-//go:linkname checkMsgID github.com/nats-io/nats-server/v2/server.(*stream).checkMsgId
-func checkMsgID(stream unsafe.Pointer, id string) unsafe.Pointer
-
-//go:linkname storeMsgID github.com/nats-io/nats-server/v2/server.(*stream).storeMsgIdLocked
-func storeMsgID(stream, entry unsafe.Pointer)
-
-//go:linkname purgeMsgIDs github.com/nats-io/nats-server/v2/server.(*stream).purgeMsgIds
-func purgeMsgIDs(stream unsafe.Pointer)
 
 //go:linkname clusterStreamConfig github.com/nats-io/nats-server/v2/server.(*jetStream).clusterStreamConfig
 func clusterStreamConfig(js unsafe.Pointer, account, stream string) (server.StreamConfig, bool)
