@@ -42,7 +42,7 @@ func TestSilentDamage(t *testing.T) {
 
 // The catalogue gives pick another meaning than findings always had.
 func TestThePlanOfAFindingDamagesTheSameBit(t *testing.T) {
-	f, err := explore.ReadFinding("../regress/testdata/open/lost-but-deleted.json")
+	f, err := explore.ReadFinding("testdata/lost-but-deleted.json")
 	file := explore.FindingFile(t.TempDir(), "again")
 	p, errPlan := f.Plan()
 	if err := errors.Join(err, errPlan, f.Write(file)); err != nil {
