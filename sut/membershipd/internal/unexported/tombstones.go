@@ -55,16 +55,18 @@ func (a *Appender) compactHeads() (err error) {
 	blocks, first := slices.Clone(*a.list.of(a.store)), a.state.of(a.store).FirstSeq
 	a.lock.of(a.store).RUnlock()
 	for i := 1; i < len(blocks)-1; i++ { // the last block is never compacted
-		var due []tombstone
+		var due []uint64
 		a.withBlock(blocks[i], func(block unsafe.Pointer) {
 			idle := *a.noCompact.of(block) && !*a.firstMoved.of(a.store)
 			if !idle && sizeBlock(block) == nil && *a.bytes.of(block)*2 < *a.fileSize.of(block) {
-				due = tombstones(block)
+				for _, t := range tombstones(block) {
+					due = append(due, t.seq)
+				}
 			}
 		})
-		for _, t := range due {
-			next := sort.Search(i, func(j int) bool { return atomic.LoadUint64(a.first.of(blocks[j])) > t.seq })
-			if t.seq < first || next == 0 || next == i || atomic.LoadUint64(a.last.of(blocks[next-1])) >= t.seq {
+		for _, seq := range due {
+			next := sort.Search(i, func(j int) bool { return atomic.LoadUint64(a.first.of(blocks[j])) > seq })
+			if seq < first || next == 0 || next == i || atomic.LoadUint64(a.last.of(blocks[next-1])) >= seq {
 				continue
 			}
 			a.withBlock(blocks[next], func(block unsafe.Pointer) {
@@ -84,14 +86,9 @@ func (a *Appender) withBlock(block unsafe.Pointer, f func(block unsafe.Pointer))
 	defer a.lock.of(a.store).RUnlock()
 	a.blockLock.of(block).Lock()
 	defer a.blockLock.of(block).Unlock()
-	if a.writable() && !*a.blockClosed.of(block) {
+	if listed, _ := a.numbered(*a.number.of(block)); listed == block && a.writable() && !*a.blockClosed.of(block) {
 		f(block)
 	}
-}
-
-type tombstone = struct {
-	seq uint64
-	ts  int64
 }
 
 //go:linkname tombstones github.com/nats-io/nats-server/v2/server.(*msgBlock).tombsLocked
