@@ -30,6 +30,7 @@ type leader struct {
 	parked  map[uint64]*server.Pending
 	scanned bool // for removals before this term
 	counted bool // see recount
+	listed  bool // see passRemoved
 	due     bool // a call of release is on its way
 }
 
@@ -127,6 +128,7 @@ func (l *leader) tend(s *stream) {
 		s.removed(l.Ledger, 0)
 	}
 	l.release()
+	l.passRemoved(s)
 	l.shareAckWaits()
 	if paced(l.Ledger) {
 		l.keepHeld(s)

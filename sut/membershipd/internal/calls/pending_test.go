@@ -45,3 +45,22 @@ func TestLastPerSubjectCountsAllLaterMessages(t *testing.T) {
 		return consumer.FieldByName("term").Uint() > before && consumer.FieldByName("npc").Int() == 4
 	})
 }
+
+func TestLastPerSubjectOutlastsAPurge(t *testing.T) {
+	const name = "purged"
+	c := newCluster(t, true)
+	c.create(name, "")
+	c.publish(name, "abcdefgh")
+	c.holds(name, 8, 8)
+	c.check(c.consumer(name, "c", `,"deliver_policy":"last_per_subject","filter_subject":">","deliver_subject":"purged"`))
+	c.check(c.api("STREAM.PURGE."+name, ""))
+	c.publish(name, "a")
+	c.holds(name, 1, 9)
+	sub, err := c.js.Conn().SubscribeSync(name)
+	c.check(err)
+	msg, err := sub.NextMsg(*patience)
+	c.check(err)
+	if meta, err := msg.Metadata(); err != nil || meta.Sequence.Stream != 9 {
+		t.Errorf("the consumer delivers %+v (%v)", meta, err)
+	}
+}

@@ -39,6 +39,8 @@ type ledgerLayout struct {
 	redelivered    offset[map[uint64]uint64]
 	timer          offset[*time.Timer]
 	due            offset[time.Time]
+	skipList       offset[unsafe.Pointer]
+	listed         offset[[]uint64] // of a skip list
 }
 
 var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
@@ -54,6 +56,7 @@ var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
 		floor: find[uint64](c, "asflr"), term: find[uint64](c, "term"), checked: find[uint64](c, "chkflr"),
 		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
 		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"),
+		skipList: c.pointer("lss"), listed: find[[]uint64](c.follow("lss"), "seqs"),
 	}, errors.Join(errs...)
 })
 
@@ -126,10 +129,30 @@ func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 // Redelivered reports whether the leader has counted a second delivery of a message, and no ack since.
 func (l Ledger) Redelivered(seq uint64) bool { return (*l.at.redelivered.of(l.c))[seq] > 0 }
 
-// Recount takes num_pending from the stream's store. It returns false, and leaves the count, while a consumer with
-// the policy last_per_subject is at its first messages. After those it delivers all, which the server does not count.
+// Listing reports whether a consumer with the policy last_per_subject is still at its first messages.
+func (l Ledger) Listing() bool { return len(*l.skipList()) > 0 }
+
+func (l Ledger) skipList() *[]uint64 {
+	if list := *l.at.skipList.of(l.c); list != nil {
+		return l.at.listed.of(list)
+	}
+	return new([]uint64)
+}
+
+// PassListed drops the next of those messages while they are gone. The last one stays: it ends the list.
+func (l Ledger) PassListed(gone func(seq uint64) bool) {
+	for list := l.skipList(); len(*list) > 1 && gone((*list)[0]); {
+		*list = (*list)[1:]
+	}
+}
+
+// Wake has the leader look for messages to deliver.
+func (l Ledger) Wake() { signalNewMessages(l.c) }
+
+// Recount takes num_pending from the stream's store. It returns false, and leaves the count, while [Ledger.Listing].
+// After that the consumer delivers all messages, but the server would count one for each subject.
 func (l Ledger) Recount() bool {
-	if hasSkipList(l.c) {
+	if l.Listing() {
 		return false
 	}
 	policy := &l.Config().DeliverPolicy
@@ -244,6 +267,3 @@ func checkPending(consumer unsafe.Pointer)
 
 //go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
 func streamNumPending(consumer unsafe.Pointer) (uint64, error)
-
-//go:linkname hasSkipList github.com/nats-io/nats-server/v2/server.(*consumer).hasSkipListPending
-func hasSkipList(consumer unsafe.Pointer) bool
