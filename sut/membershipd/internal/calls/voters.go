@@ -42,7 +42,7 @@ func (m *mender) evict(ctx context.Context, a unexported.Asset, voters []string)
 	}
 	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,
 		"consumer", a.ConsumerName)
-	return node.CampaignImmediately()
+	return node.Campaign() // after CampaignImmediately it would count the votes of empty logs for good
 }
 
 func (m *mender) hasLeft(group string) bool {
