@@ -70,7 +70,8 @@ func (b *batches) stage(id, subject string, m unexported.Arrival, limit uint64) 
 	staged, commit := b.open[id], unexported.Header(m.Header, server.JSBatchCommit)
 	if staged != nil && commit != "eob" { // that one is not stored
 		staged.adds[subject]++
-		if staged.touched = time.Now(); unexported.Header(m.Header, server.JSMsgRollup) == "" {
+		staged.touched = time.Now()
+		if unexported.Header(m.Header, server.JSMsgRollup) == "" {
 			staged.limited[subject] = staged.adds[subject]
 		}
 	}
