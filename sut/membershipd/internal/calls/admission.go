@@ -30,6 +30,7 @@ func (a *admission) intercept() error {
 		a.before(server.JSApiStreamCreate, a.stream), a.before(server.JSApiStreamUpdate, a.stream),
 		a.before(server.JSApiConsumerCreate, a.consumer), a.before(server.JSApiConsumerCreateEx, a.consumer),
 		a.before(server.JSApiDurableCreate, a.consumer),
+		unexported.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeleted),
 		unexported.Intercept(a.srv, server.JSApiStreamRestore, func(c *unexported.Call) {
 			a.hurry.Store(2 * idleTicks)
 			if name := (streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]}); a.watch(name) == nil {
