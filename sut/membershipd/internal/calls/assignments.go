@@ -92,6 +92,7 @@ func (m *mender) idle(a unexported.Asset) bool {
 	if _, restoring := m.restoring.Load(name); restoring && a.Consumer == nil {
 		if r.Running {
 			m.restoring.Delete(name)
+			m.releaseLog(name)
 		}
 		return false // the server applies the log of a restore, but notes that only at its end
 	}

@@ -6,6 +6,8 @@
 //	voters.go        a scale-down leaves no voter without a replica
 //	restore.go       a node keeps no part of a backup that it has not received in full
 //	mirror.go        all replicas of a mirror begin at the same sequence
+//	sources.go       a new leader copies no message of a source twice
+//	deleted.go       no request lists more deleted messages than an answer can hold
 //	consumer.go      only a client's ack moves an ack floor past a message
 //	ackwait.go       an ack wait outlasts an election
 //	pending.go       num_pending is right after an election
@@ -54,6 +56,7 @@ type Guard struct {
 	assigner   atomic.Pointer[unexported.Assigner]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
+	held       sync.Map     // streamName -> server.RaftNode that applies no other leader's entries
 	marks      sync.Map     // streamName -> file that marks its restore as unfinished
 	hurry      atomic.Int64 // ticks for which it looks at the assignments in any case
 }
@@ -87,9 +90,11 @@ func (n notices) Noticef(format string, v ...any) {
 	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next
 		n.guard.completeRestore(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])})
 	case format == "JetStream cluster new stream leader for '%s > %s'":
-		n.guard.endRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
-		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil {
-			n.guard.failOn(s.elected())
+		name := streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}
+		n.guard.endRestore(name)
+		n.guard.releaseLog(name)
+		if s := n.guard.watch(name); s != nil {
+			n.guard.failOn(errors.Join(s.elected(), s.startSources()))
 		}
 	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
 		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {

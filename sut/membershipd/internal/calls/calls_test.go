@@ -196,6 +196,23 @@ func TestRestores(t *testing.T) {
 			c.publish(name, "a")
 			c.holds(name, 1, 1)
 		},
+		"deposed": func(c *cluster, name string) {
+			chunks := c.backup(name, "")
+			c.restore(name, "", chunks[:len(chunks)-1])
+			for _, srv := range c.servers {
+				js, err := unexported.OpenAssigner(srv)
+				c.check(err)
+				var node server.RaftNode
+				js.With("BUS", name, func(a unexported.Assignment) { node = a.Node() })
+				if node != nil && node.State() == server.Leader {
+					_ = node.StepDown() // on a slow machine the restore has failed by now
+					break
+				}
+			}
+			c.until("the stream exists", func() bool { return c.api("STREAM.CREATE."+name, settings(name, "")) == nil })
+			c.publish(name, "a")
+			c.holds(name, 1, 1)
+		},
 		"snapshot": func(c *cluster, name string) {
 			c.restore(name, "", c.backup(name, ""))
 			c.holds(name, 2, 2)

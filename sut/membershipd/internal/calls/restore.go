@@ -20,6 +20,7 @@ const marksDir = "__snapshots__/unfinished"
 // beginRestore marks a stream before the server writes the first part of a backup into it.
 func (g *Guard) beginRestore(name streamName) {
 	g.restoring.Store(name, true)
+	g.holdLog(name)
 	if g.hasFiles(name) {
 		return // they are not of this restore
 	}
@@ -30,17 +31,40 @@ func (g *Guard) beginRestore(name streamName) {
 	g.marks.Store(name, mark)
 }
 
+// holdLog keeps the entries of a later leader from a node that receives a restore. It has no stream for them until
+// the end, and would panic. Its restore then fails.
+func (g *Guard) holdLog(name streamName) {
+	if node := g.nodeOf(name); node != nil {
+		g.held.Store(name, node)
+		g.failOn(unexported.HoldFollower(node))
+	}
+}
+
+// releaseLog may be called once the server applies the log to the stream.
+func (g *Guard) releaseLog(name streamName) {
+	if node, held := g.held.LoadAndDelete(name); held && node.(server.RaftNode).State() != server.Closed {
+		node.(server.RaftNode).ResumeApply()
+	}
+}
+
+// nodeOf returns this server's member of a stream's Raft group, or nil. The stream need not exist.
+func (g *Guard) nodeOf(name streamName) (node server.RaftNode) {
+	if js, err := unexported.OpenAssigner(g.srv); js != nil && err == nil { // Start may come later
+		js.With(name.Account, name.Stream, func(a unexported.Assignment) { node = a.Node() })
+	}
+	return node
+}
+
 // completeRestore secures a backup that so far only this node has.
 func (g *Guard) completeRestore(name streamName) {
 	g.endRestore(name)
-	s, js := g.watch(name), g.assigner.Load()
-	if s == nil || !s.opened.Load() || js == nil {
+	s := g.watch(name)
+	if s == nil || !s.opened.Load() {
 		return
 	}
 	// Followers get the consumers one by one, and an interest stream keeps only what those so far need.
 	s.ledgers.SortByAckFloor()
-	var node server.RaftNode
-	js.With(name.Account, name.Stream, func(a unexported.Assignment) { node = a.Node() })
+	node := g.nodeOf(name)
 	if node == nil || s.blocks == nil {
 		return
 	}

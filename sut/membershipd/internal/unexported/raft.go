@@ -203,6 +203,21 @@ func (r *Raft) ForgetProgress(node server.RaftNode, was RaftStatus, follower str
 	})
 }
 
+// HoldFollower is RaftNode.PauseApply for a leader. It goes on until it loses the lead. From then on it applies
+// nothing and does not campaign, until ResumeApply.
+func HoldFollower(node server.RaftNode) error {
+	fields := reflect.ValueOf(node).Elem()
+	lock, noLock := Field[sync.RWMutex](fields, "RWMutex")
+	paused, noFlag := Field[bool](fields, "paused")
+	if err := errors.Join(noLock, noFlag); err != nil {
+		return err
+	}
+	lock.Lock()
+	defer lock.Unlock()
+	*paused = true
+	return nil
+}
+
 //go:linkname resetElect github.com/nats-io/nats-server/v2/server.(*raft).resetElect
 func resetElect(raft unsafe.Pointer, after time.Duration)
 
