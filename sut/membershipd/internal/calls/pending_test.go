@@ -64,3 +64,19 @@ func TestLastPerSubjectOutlastsAPurge(t *testing.T) {
 		t.Errorf("the consumer delivers %+v (%v)", meta, err)
 	}
 }
+
+// The stream goes on after the last message that the consumer lists.
+func TestLastPerSubjectAwaitsTheAckOfItsLastMessage(t *testing.T) {
+	const name = "listed"
+	c := newCluster(t, true)
+	c.create(name, "")
+	c.publish(name, "aabb")
+	c.holds(name, 4, 4)
+	c.check(c.consumer(name, "c", `,"deliver_policy":"last_per_subject","filter_subject":"listed.a","ack_wait":1000000000`))
+	for range 2 {
+		if _, seq := c.next(name); seq != 2 {
+			t.Fatalf("the consumer delivers %d", seq)
+		}
+		c.until("the leader steps down", func() bool { return c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", "") == nil })
+	}
+}
