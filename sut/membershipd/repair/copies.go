@@ -113,6 +113,7 @@ func (g *Guard) testify(q question) answer {
 	}
 	// A log lacks no entry. A stream may: its messages can be deleted.
 	a.Whole = records == q.Before-q.After-1 || certain && !q.Log && !g.lacks(q) && g.vouches(s, q)
+	a.Replays = !a.Whole && !certain && !q.Log && a.Size == 0 && g.replays(ctx, s, q)
 	return a
 }
 

@@ -29,12 +29,18 @@ func (n *nodes) empty(i int, block []byte) {
 // addLog gives the stream a Raft log with a snapshot that counts all messages, and returns its directory.
 func (n *nodes) addLog(i int, group string) string {
 	n.t.Helper()
+	return n.addLogFrom(i, group, messages)
+}
+
+// addLogFrom is addLog with a snapshot that ends at the message last.
+func (n *nodes) addLogFrom(i int, group string, last uint64) string {
+	n.t.Helper()
 	key := sha256.Sum256([]byte(group))
 	sum := func(b []byte) []byte { return binary.LittleEndian.AppendUint64(nil, highwayhash.Sum64(b, key[:])) }
 	meta := []byte(`{"name":"` + group + `","metadata":{"type":"stream","account":"$G","stream":"` + stream + `"}}`)
 	// Term 1, index 1, no members, and the magic number and version of a stream's state.
 	snapshot := []byte{0: 1, 8: 1, 20: 42, 21: 1}
-	for _, v := range []uint64{messages, 1, 1, messages, 0, 0} { // count, bytes, first, last, failed, deleted
+	for _, v := range []uint64{last, 1, 1, last, 0, 0} { // count, bytes, first, last, failed, deleted
 		snapshot = binary.AppendUvarint(snapshot, v)
 	}
 	log := filepath.Join(n.dirs[i], "jetstream", "$SYS", "_js_", group)
@@ -151,5 +157,32 @@ func TestDamageRightAfterTheSnapshot(t *testing.T) {
 	_, done := n.start(0, repair.PolicyRepair)
 	if n.await(done); n.digest(0) != n.digest(1) {
 		t.Error("n1 does not end at its snapshot")
+	}
+}
+
+// One node has a flipped bit. After a power failure the others have that message only in their Raft logs.
+func TestMessageThatIsOnlyInOtherLogs(t *testing.T) {
+	t.Parallel()
+	const flipped = messages - 5
+	n := newNodes(t, jetstream.StreamConfig{})
+	whole := n.digest(0)
+	n.flip(0, flipped)
+	n.addLog(0, "S-R3F-test")
+	var tail []byte
+	for i := 1; i < len(n.dirs); i++ {
+		n.edit(i, flipped-1, func(b []byte, off int) []byte {
+			tail = slices.Clone(b)
+			return b[:off]
+		})
+		must(t, os.Remove(filepath.Join(n.copyOf(i).Dir, "msgs", "index.db")))
+		n.addLogFrom(i, "S-R3F-test", flipped-10)
+		_, done := n.start(i, repair.PolicyRepair)
+		n.await(done)
+	}
+	g, done := n.start(0, repair.PolicyRepair)
+	n.waits(g, done, "may have the missing messages in its Raft log")
+	n.edit(1, flipped-2, func([]byte, int) []byte { return tail }) // its server has replayed them
+	if n.await(done); n.digest(0) != whole || len(g.Status().Lost) > 0 {
+		t.Errorf("n1 is not whole again, and reports as lost: %v", g.Status().Lost)
 	}
 }

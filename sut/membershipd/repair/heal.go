@@ -196,7 +196,7 @@ func (g *Guard) healHole(ctx context.Context, peers *others, d *damage, h store.
 			return err
 		}
 	}
-	e.nodes = g.expected(peers)
+	e.nodes, e.patient = g.expected(peers), g.cfg.Policy != PolicySalvage && !d.removed
 	do, with := decide(e)
 	g.log.Info("a hole in a stream", "stream", d.Target(), "after", h.After, "before", h.Before, "action",
 		do, "with", with)
@@ -262,6 +262,10 @@ func (g *Guard) expected(peers *others) int {
 
 // missing says whom the node waits for.
 func (e evidence) missing() error {
+	if node := e.replaying(); node != "" {
+		return fmt.Errorf("%s may have the missing messages in its Raft log; this node waits until it has applied them, "+
+			"unless it runs with --on-corruption=%s", node, PolicySalvage)
+	}
 	return fmt.Errorf("%d of %d other nodes answer, and none of them has all that is missing here; this node waits for "+
 		"the rest, unless it runs with --on-corruption=%s",
 		len(e.others), e.nodes-1, PolicySalvage)

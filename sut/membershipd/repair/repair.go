@@ -14,7 +14,8 @@
 //	no              no             yes              Merge: takes what any copy has, and reports what is lost
 //	no              no             no               Wait: asks again, and says for whom it waits
 //
-// [decide] is this table. A stream with one replica waits for no other copy, and Merge keeps all
+// [decide] is this table. A copy has not answered while its node has yet to apply the messages from its
+// Raft log. A stream with one replica waits for no other copy, and Merge keeps all
 // that verifies. A damaged Raft log is replaced as a whole where no node has the single entries any
 // more: by one that goes at least as far, or by the longest if all nodes have answered. Where its end
 // is damaged, nothing tells how far it went, and all must answer.
@@ -46,6 +47,8 @@ type testimony struct {
 	Node  string `json:"node"`
 	Holds bool   `json:"holds"` // it has a copy
 	Whole bool   `json:"whole"` // its copy has everything that can be missing in the hole
+	// Replays means that its Raft log may still bring what its copy lacks.
+	Replays bool `json:"replays,omitempty"`
 	// Created is that of its copy of a stream; zero from an earlier release.
 	Created time.Time `json:"created,omitzero"`
 }
@@ -53,6 +56,7 @@ type testimony struct {
 // evidence is all that a decision rests on.
 type evidence struct {
 	logged   bool // this node's own Raft log has everything from the hole on
+	patient  bool // it waits for nodes that replay their logs
 	replicas int  // of the stream; 0 where that is not known
 	nodes    int  // in the cluster
 	others   []testimony
@@ -73,9 +77,19 @@ func decide(e evidence) (do action, with []string) {
 		return replay, nil
 	case whole >= 0:
 		return fetch, []string{e.others[whole].Node}
+	case e.replaying() != "":
+		return wait, nil
 	case e.replicas > 0 && holders >= e.replicas-1, len(e.others) >= e.nodes-1:
 		return merge, with
 	default:
 		return wait, nil
 	}
+}
+
+// replaying returns a node whose Raft log is worth the wait, or "".
+func (e evidence) replaying() string {
+	if i := slices.IndexFunc(e.others, func(t testimony) bool { return t.Replays }); i >= 0 && e.patient {
+		return e.others[i].Node
+	}
+	return ""
 }

@@ -1,7 +1,9 @@
 package repair
 
 import (
+	"context"
 	"slices"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -84,6 +86,35 @@ func (g *Guard) vouches(s store.Stream, q question) bool {
 		}
 	}
 	return !slices.ContainsFunc(g.dropped(s, used), func(seq uint64) bool { return seq > q.After && seq < q.Before })
+}
+
+// electionWithin is how long a replica that has started may wait for a leader, before others stop waiting for it.
+const electionWithin = time.Minute
+
+// replays reports whether this node has yet to apply entries of its Raft log that may hold the messages asked for.
+// After a power failure, the log can be all that has them.
+func (g *Guard) replays(ctx context.Context, s store.Stream, q question) bool {
+	if logged, err := g.ownLog(ctx, s); err == nil && (logged == nil || *logged >= q.Before-1) {
+		return false
+	}
+	srv := g.server.Load()
+	if srv == nil || g.frozen.Load() {
+		return true
+	}
+	replica, runs := unexported.MachineOf(srv, s.Account, s.Name)
+	if !runs {
+		return true
+	}
+	node := replica.Group()
+	if node == nil {
+		return true
+	}
+	index, commit, applied := node.Progress()
+	needsUs := node.Leaderless() && time.Since(node.Created()) > electionWithin
+	if applied < commit || applied < index && !needsUs {
+		return true
+	}
+	return replica.Store().FlushAllPending() != nil // who asks reads the files next
 }
 
 // verifyInUse sets what a block must have, unless used is nil, and verifies it.
