@@ -220,6 +220,8 @@ func (r *removal) remove(ctx context.Context, client *control.Client, name strin
 		case err == nil:
 			accepted, stopping = true, stopping || resp.Stopping
 			tell(resp.Waits)
+		case stopping && refused != nil && refused.Code == control.Conflict: // it has stopped, and is still a member
+			tell(err.Error())
 		case !accepted || refused != nil && refused.Code != control.Unknown && refused.Code != control.Unavailable:
 			return err
 		case refused == nil:

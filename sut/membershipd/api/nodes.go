@@ -83,7 +83,11 @@ func removable(s health.Snapshot, name string) (up bool, err error) {
 	up = name == s.Facts.Node || slices.ContainsFunc(s.Peers, func(p health.Peer) bool {
 		return p.Name == name && p.Current
 	})
-	if others, need := s.Quorum.Have, (len(members)-1)/2+1; up && others-1 < need || others < need {
+	others := s.Quorum.Have
+	if up {
+		others--
+	}
+	if others < (len(members)-1)/2+1 {
 		return up, control.Errorf(control.Conflict, "without %s only %d of %d nodes run: start the others first", name,
 			others, len(members)-1)
 	}
