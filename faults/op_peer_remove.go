@@ -128,6 +128,7 @@ func (r *removeServer) askToLeave(ctx context.Context, n cluster.Node) error {
 		}
 	}
 	var asked time.Time
+	var begun bool
 	var answer struct {
 		Removed bool
 		Waits   string
@@ -141,6 +142,10 @@ func (r *removeServer) askToLeave(ctx context.Context, n cluster.Node) error {
 			asked = time.Now()
 			err = r.ask(ctx, request{as: Login{At: r.user().At}, subject: "unibus.v1.nodes.remove", answer: &answer,
 				body: map[string]any{"name": n.ID(), "down": !s.Running || s.Paused}})
+			if begun && errors.Is(err, ErrRefused) { // the node may have stopped for good, so the removal must be finished
+				return Observation{Detail: err.Error()}, nil
+			}
+			begun = begun || err == nil
 		}
 		return Observation{InForce: answer.Removed, Detail: answer.Waits}, err
 	})
