@@ -141,7 +141,15 @@ const stagedPrefix = ".new."
 
 // Adopt replaces the damaged Raft log of a stopped server by that of another member, as Raft does
 // for a member that is far behind. It moves the old log to aside.
+//
+// If the log is whole up to the other member's snapshot, it keeps that part. After a power failure these
+// entries can be all that this member has of their messages.
 func (s Stream) Adopt(ctx context.Context, snap Snapshot, from Source, aside string) error {
+	if compacted, ok := snapshotPosition(snap.Name); ok {
+		if own, whole := s.wholeUpTo(ctx, compacted); whole {
+			snap, from = own, Source(s.Excerpt).then(compacted.Index, from)
+		}
+	}
 	staged := filepath.Join(filepath.Dir(s.Dir), stagedPrefix+s.Name)
 	if err := s.stage(ctx, snap, from, staged); err != nil {
 		return errors.Join(fmt.Errorf("copy the Raft log %s: %w", s.Name, err), os.RemoveAll(staged))
@@ -157,6 +165,33 @@ func (s Stream) Adopt(ctx context.Context, snap Snapshot, from Source, aside str
 		return err
 	}
 	return errors.Join(syncDir(filepath.Dir(aside)), finishAdoption(filepath.Dir(s.Dir)))
+}
+
+// wholeUpTo returns the snapshot of a Raft log, and whether it verifies and has entries that lead up to end.
+func (s Stream) wholeUpTo(ctx context.Context, end Position) (Snapshot, bool) {
+	var found Audited
+	snap, err := s.Snapshot()
+	if err != nil || s.auditSnapshots(ctx, &found) != nil || len(found.Damaged) > 0 || snap.Index >= end.Index {
+		return snap, false
+	}
+	last := snap.Position
+	err = s.entries(ctx, s.Excerpt, last.Index, func(x raw) error {
+		if e, ok := entryOf(x); ok && e.follows(last) && e.Index <= end.Index {
+			last = e.Position
+		}
+		return nil
+	})
+	return snap, err == nil && last == end
+}
+
+// then reads up to the sequence last from s, and goes on with rest.
+func (s Source) then(last uint64, rest Source) Source {
+	return func(ctx context.Context, after, before uint64) (Excerpt, error) {
+		if after < last {
+			return s(ctx, after, min(before, last+1))
+		}
+		return rest(ctx, after, before)
+	}
 }
 
 func (s Stream) stage(ctx context.Context, snap Snapshot, from Source, dir string) error {

@@ -188,6 +188,7 @@ func TestRaftLogs(t *testing.T) {
 			snap.Name != "" && !strings.HasSuffix(snap.Name, ".1") {
 			t.Fatalf("n%d: holes %+v, the log has the snapshot %q", i+1, a.Holes, snap.Name)
 		}
+		adoptCompacted(ctx, t, root)
 		must(t, r.Cut(ctx, a.Holes[0], filepath.Join(t.TempDir(), "aside")))
 		must(t, r.DropCaches())
 		got := readCopy(t, root, "R") //nolint:contextcheck // tests only
@@ -247,6 +248,24 @@ func adopt(t *testing.T, g store.Stream, from string) {
 	}
 	if err := g.Adopt(ctx, store.Snapshot{}, gap, aside+"2"); !errors.Is(err, store.ErrLog) {
 		t.Errorf("a log without its beginning: %v", err)
+	}
+}
+
+// adoptCompacted gives copies of a node the same log, with a snapshot just before its end.
+func adoptCompacted(ctx context.Context, t *testing.T, root string) {
+	t.Helper()
+	other := logOf(t, root, "R")
+	end, err := other.End(ctx)
+	must(t, err)
+	all, _, err := other.Count(ctx, 1, end.Index+1)
+	must(t, err)
+	for term, want := range map[uint64]uint64{end.Term: all, end.Term + 1: 1} { // the second is of another leader
+		g := logOf(t, cloned(t, root), "R")
+		snap := store.Snapshot{Name: fmt.Sprintf("snap.%d.%d", term, end.Index-1)}
+		must(t, g.Adopt(ctx, snap, other.Excerpt, filepath.Join(t.TempDir(), "aside")))
+		if kept, _, err := g.Count(ctx, 1, end.Index+1); err != nil || kept != want || all < 2 {
+			t.Errorf("with %s the log has %d of %d entries, want %d: %v", snap.Name, kept, all, want, err)
+		}
 	}
 }
 

@@ -72,17 +72,22 @@ type snapshot struct {
 func (s Stream) snapshot() (newest snapshot, err error) {
 	files, err := s.snapshotFiles()
 	for _, f := range files {
-		part := strings.Split(filepath.Base(f), ".")
-		if len(part) != 3 {
-			continue
-		}
-		term, errTerm := strconv.ParseUint(part[1], 10, 64)
-		index, errIndex := strconv.ParseUint(part[2], 10, 64)
-		if p := (Position{term, index}); errTerm == nil && errIndex == nil && p.Covers(newest.Position) {
+		if p, ok := snapshotPosition(f); ok && p.Covers(newest.Position) {
 			newest = snapshot{p, f}
 		}
 	}
 	return newest, err
+}
+
+// snapshotPosition reads the name of a snapshot's file.
+func snapshotPosition(path string) (Position, bool) {
+	part := strings.Split(filepath.Base(path), ".")
+	if len(part) != 3 {
+		return Position{}, false
+	}
+	term, errTerm := strconv.ParseUint(part[1], 10, 64)
+	index, errIndex := strconv.ParseUint(part[2], 10, 64)
+	return Position{term, index}, errTerm == nil && errIndex == nil
 }
 
 // auditSnapshots verifies the checksums of a Raft log's snapshots.
