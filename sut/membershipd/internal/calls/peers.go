@@ -82,6 +82,10 @@ func (m *mender) amend(ctx context.Context, change amendment) error {
 		return server.NewJSClusterNotAvailError()
 	}
 	proposed, err := ask[bool](ctx, m.sys, amendSubject+meta.GroupLeader(), change)
+	if !proposed && err == nil && change.To == nil { // a leader that caught up by a snapshot knows of no restore
+		change.To = change.From
+		return m.amend(ctx, change)
+	}
 	if proposed {
 		m.log.Warn("a failed assignment is mended", "account", change.Account, "stream", change.Stream,
 			"consumer", change.Consumer, "withdrawn", change.To == nil, "same_settings", sameSettings(change.From, change.To))

@@ -1,0 +1,53 @@
+package calls_test
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// A snapshot of the meta group does not say which call has made an assignment.
+func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
+	const name, single = "missed", `,"num_replicas":1`
+	c := newCluster(t, false)
+	c.restore(name, single, nil)
+	assignment := reflect.TypeFor[server.Account]()
+	for _, field := range []string{"js", "js", "cluster", "streams"} {
+		f, _ := assignment.FieldByName(field)
+		for assignment = f.Type; assignment.Kind() != reflect.Struct; {
+			assignment = assignment.Elem()
+		}
+	}
+	var receiver *server.Server
+	for _, srv := range c.servers {
+		js, err := unexported.OpenAssigner(srv)
+		c.check(err)
+		c.until("the node has the assignment", func() (has bool) {
+			js.With("BUS", name, func(a unexported.Assignment) {
+				has = true
+				if slices.Contains(a.Peers, srv.NodeName()) {
+					receiver = srv
+					return
+				}
+				sa := reflect.ValueOf(a).FieldByName("sa").UnsafePointer()
+				reflect.NewAt(assignment, sa).Elem().FieldByName("Subject").SetString("")
+			})
+			return has
+		})
+	}
+	c.until("another node leads the meta group", func() bool {
+		_ = unexported.MetaNode(receiver).StepDown() // it fails on a follower
+		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool { return srv != receiver && srv.JetStreamIsLeader() })
+	})
+	if !*plain {
+		for _, guard := range c.guard {
+			guard()
+		}
+	}
+	c.holds(name, 0, 0)
+	c.healthy()
+}
