@@ -48,6 +48,9 @@ Exit codes: 0 it fails again with the same cause, 3 it does not.`,
 				return err
 			}
 			if runs > 0 {
+				if log != "" || out.Dir != "" {
+					cmd.PrintErrln("--runs only counts: --log and --out are not written; leave it out to get them")
+				}
 				return replayOften(cmd.Context(), setup, f, runs, cmd.OutOrStdout())
 			}
 			recorded := f
