@@ -19,6 +19,7 @@ func isExploration(dir string) bool {
 }
 
 // shrinkExploration shrinks the findings in a folder that are not shrunk yet, and joins those with the same script.
+// After Ctrl-C the finding at hand stays as it was, so that the next call takes it again.
 func shrinkExploration(ctx context.Context, dir string, out io.Writer) error {
 	s, _, err := explore.ReadExploration(dir)
 	if err != nil {
@@ -31,7 +32,11 @@ func shrinkExploration(ctx context.Context, dir string, out io.Writer) error {
 			continue
 		}
 		_, _ = fmt.Fprintf(printable(out), "finding %d of %d: %s\n", i+1, len(files), file)
-		switch err := shrinkFinding(ctx, file, out); {
+		small, err := shrunk(ctx, file, out)
+		if err == nil {
+			err = writeSmall(file, small, out)
+		}
+		switch {
 		case errors.Is(err, explore.ErrPasses):
 			passing = append(passing, fmt.Errorf("%s: %w", file, err))
 		case err != nil:
@@ -46,48 +51,60 @@ func shrinkExploration(ctx context.Context, dir string, out io.Writer) error {
 	return cmp.Or(s.Write(dir), errors.Join(passing...))
 }
 
-// shrinkFinding writes the smallest run beside the finding.
+// shrinkFinding writes the smallest run beside the finding; after Ctrl-C, the smallest so far.
 func shrinkFinding(ctx context.Context, path string, out io.Writer) error {
-	f, err := explore.ReadFinding(path)
-	if err != nil {
+	small, err := shrunk(ctx, path, out)
+	if err != nil && (ctx.Err() == nil || small.Claim == "") {
 		return err
 	}
-	setup, err := prepareFor(ctx, f, out)
-	if err != nil {
-		return err
-	}
-	if f, err = renew(ctx, setup, f, out); err != nil {
-		return err
-	}
-	var last string
-	small, err := explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
-		if size := left.Size(); size != last || tries%100 == 0 {
-			last = size
-			_, _ = fmt.Fprintf(out, "try %d: %s are left\n", tries, size)
-		}
-	})
-	if errors.Is(err, explore.ErrPasses) {
-		return reports.StatusInconclusive.Errorf("%w", err)
-	}
-	if err != nil && ctx.Err() == nil { // after Ctrl-C the smallest run so far is written
-		return err
-	}
-	to := explore.SmallFile(path)
-	printFinding(out, small)
-	printOutcome(out, small)
-	others, _ := os.ReadDir(filepath.Dir(to)) // the finding was read from there
+	others, _ := os.ReadDir(filepath.Dir(path)) // the finding was read from there
 	for _, entry := range others {
-		file := filepath.Join(filepath.Dir(to), entry.Name())
-		if filepath.Ext(file) != ".json" || file == filepath.Clean(to) || file == filepath.Clean(path) {
+		file := filepath.Join(filepath.Dir(path), entry.Name())
+		if filepath.Ext(file) != ".json" || file == filepath.Clean(explore.SmallFile(path)) || file == filepath.Clean(path) {
 			continue
 		}
 		if other, err := explore.ReadFinding(file); err == nil && small.SameScript(other) {
 			_, _ = fmt.Fprintln(printable(out), "it is the same finding as "+file)
 		}
 	}
+	return cmp.Or(writeSmall(path, small, out), err)
+}
+
+func writeSmall(path string, small explore.Finding, out io.Writer) error {
+	_, _ = fmt.Fprintln(printable(out), "written to "+explore.SmallFile(path))
+	return small.Write(explore.SmallFile(path))
+}
+
+// shrunk returns and prints the smallest run of a finding. After Ctrl-C it may return one beside its error.
+func shrunk(ctx context.Context, path string, out io.Writer) (small explore.Finding, err error) {
+	f, err := explore.ReadFinding(path)
+	if err != nil {
+		return small, err
+	}
+	setup, err := prepareFor(ctx, f, out)
+	if err != nil {
+		return small, err
+	}
+	if f, err = renew(ctx, setup, f, out); err != nil {
+		return small, err
+	}
+	var last string
+	small, err = explore.Shrink(ctx, setup, f, func(tries int, left explore.Run) {
+		if size := left.Size(); size != last || tries%100 == 0 {
+			last = size
+			_, _ = fmt.Fprintf(out, "try %d: %s are left\n", tries, size)
+		}
+	})
+	if errors.Is(err, explore.ErrPasses) {
+		return small, reports.StatusInconclusive.Errorf("%w", err)
+	}
+	if err != nil && ctx.Err() == nil {
+		return small, err
+	}
+	printFinding(out, small)
+	printOutcome(out, small)
 	if !small.IsScript() && err == nil {
 		_, _ = fmt.Fprintln(out, "it is no script: recorded requests alone do not repeat it, so it keeps its seeds")
 	}
-	_, _ = fmt.Fprintln(out, "written to "+to)
-	return cmp.Or(small.Write(to), err)
+	return small, err
 }
