@@ -81,6 +81,17 @@ func consumerExamples() []example {
 			s.pulls(1, 2, 2)
 			s.reports("", 2, either(broken, 1, 2), 1, 1)
 		}),
+		told("unacknowledged, from a start that is open", consumerSkipped, "", func(s story, broken bool) {
+			const last = `,"deliver_policy":"last_per_subject"`
+			s.fill("a")
+			s.makes("C", last)
+			s.api(apiConsumerCreate+".S.C", `{"action":"update","config":`+consumerJSON(last+`,"description":"new"`)+`}`, `{}`)
+			if ack := s.pulls(1, 1, 1); !broken {
+				s.answers(ack, "")
+			}
+			s.audits()
+			s.reports(last+`,"description":"new"`, 1, either(broken, 1, 0), 0, 0)
+		}),
 		consumed("forgotten delivery", consumerRewound, "", "", func(s story, broken bool) {
 			s.pulls(1, 1, 1)
 			s.audits()

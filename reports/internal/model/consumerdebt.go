@@ -89,7 +89,8 @@ func (c *consumer) owes(e *entry, until int64) bool { return until < c.excused(e
 // excused returns the earliest time from which the consumer may pass over an entry.
 func (c *consumer) excused(e *entry, until int64) int64 {
 	t := int64(forever)
-	if c.vague || slices.ContainsFunc(c.starts, func(s *start) bool { return c.includes(s, e, until) != yes }) {
+	unsure := slices.ContainsFunc(c.starts, func(s *start) bool { return c.includes(s, e, until) != yes })
+	if c.vague || unsure && !c.took(e, until) {
 		return 0
 	}
 	for _, v := range c.configs {
@@ -103,6 +104,13 @@ func (c *consumer) excused(e *entry, until int64) int64 {
 		}
 	}
 	return t
+}
+
+// took reports whether the consumer has delivered an entry, and must still know that at a time. Its start then
+// lies before the entry, whatever left it open.
+func (c *consumer) took(e *entry, until int64) bool {
+	return len(c.starts) == 1 && c.counts(span(c.starts[0].Invoke, until)) &&
+		slices.ContainsFunc(c.bySeq[e.seq], func(d *delivery) bool { return d.sent.To < until })
 }
 
 // mayWant reports whether the consumer can have delivered or counted an entry during a span.
