@@ -2271,6 +2271,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/limit-forgotten.json
   releases: [v2.15.3..]
 
+- id: listed-unacked
+  what: after an election, last_per_subject awaits no ack for the last of its first messages, and never sends it again
+  link: scenarios/regress/testdata/scripts/listed-unacked.json
+  releases: [v2.15.3..]
+
 - id: tombstone-dropped
   what: a periodic sync drops the tombstone of a block's first message, which is back after a crash
   link: scenarios/regress/testdata/scripts/tombstone-dropped.json
