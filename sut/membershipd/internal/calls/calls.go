@@ -4,6 +4,7 @@
 //	admission.go     the meta leader assigns nothing that replicas cannot run
 //	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
 //	voters.go        a scale-down leaves no voter without a replica
+//	preferred.go     a node that hears late of a new group does not act as its first leader
 //	restore.go       a node keeps no part of a backup that it has not received in full
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	sources.go       a new leader copies no message of a source twice
@@ -85,6 +86,8 @@ func (n notices) Noticef(format string, v ...any) {
 		if s := n.guard.watch(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])}); s != nil {
 			s.orderTimes() // before a replay, the server finds the window for duplicates by time
 		}
+	case format == "Listening for route connections on %s": // the meta group runs, and has heard from no other node
+		n.guard.failOn(n.guard.declineLateLead())
 	case format == "Starting restore for stream '%s > %s'":
 		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
 	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next

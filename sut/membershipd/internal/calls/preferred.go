@@ -1,0 +1,36 @@
+package calls
+
+import (
+	"bytes"
+	"encoding/json"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// declineLateLead keeps this node from acting as the first leader of a group that has begun without it.
+//
+// A preferred leader counts the votes of empty logs, so it could win with that of a restarted member in memory
+// against the only replica that still has the messages.
+func (g *Guard) declineLateLead() error {
+	meta := unexported.MetaNode(g.srv)
+	if meta == nil {
+		return nil // the server stops
+	}
+	self := meta.ID()
+	return unexported.OnLateAssignments(g.srv, func(assignment []byte) []byte { return withoutPreferred(assignment, self) })
+}
+
+// withoutPreferred leaves a group alone that has one member, or that waits for the data of its preferred one: in a
+// restore or a scale-up.
+func withoutPreferred(assignment []byte, id string) []byte {
+	var fields, group map[string]json.RawMessage
+	var peers []string
+	if json.Unmarshal(assignment, &fields) != nil || json.Unmarshal(fields["group"], &group) != nil ||
+		json.Unmarshal(group["peers"], &peers) != nil || len(peers) == 1 || group["desired"] != nil ||
+		group["scale_up"] != nil || !bytes.Equal(group["preferred"], encode(id)) {
+		return assignment
+	}
+	delete(group, "preferred")
+	fields["group"] = encode(group)
+	return encode(fields)
+}
