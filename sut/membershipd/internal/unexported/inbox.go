@@ -28,10 +28,7 @@ type inbox struct {
 	subject, reply offset[string]
 	header         offset[[]byte]
 	answers        unsafe.Pointer
-
-	proposals *sync.Mutex
-	inFlight  reflect.Value // a map by subject
-	count     offset[uint64]
+	proposed       proposals
 }
 
 // OnArrivals calls f for one message at a time, in the order of the queue. f holds up the publisher's connection.
@@ -42,10 +39,9 @@ func (m Machine) OnArrivals(f func(Arrival)) error {
 	at, waiting := stream.pointer("msgs"), queue.container("elts", reflect.Slice)
 	lock, taken, busy := find[sync.Mutex](queue, "Mutex"), find[int](queue, "pos"), find[int64](queue, "inprogress")
 	size, embedded := find[uint64](queue, "sz"), queue.container("ipQueueOpts", reflect.Struct).field
-	options, inFlight := structure{embedded.Type, &errs}, stream.container("inflight", reflect.Map)
+	options := structure{embedded.Type, &errs}
 	most, sizeOf := find[uint64](options, "msz"), options.container("calc", reflect.Func)
-	in := &inbox{replica: m, store: m.Store(), count: find[uint64](stream.follow("inflight"), "ops"),
-		proposals: find[sync.Mutex](stream, "clMu").of(m.stream)}
+	in := &inbox{replica: m, store: m.Store(), proposed: m.proposals(&errs)}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
@@ -54,7 +50,7 @@ func (m Machine) OnArrivals(f func(Arrival)) error {
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	in.inFlight, in.answers = inFlight.in(m.stream), *answers.of(m.stream)
+	in.answers = *answers.of(m.stream)
 	q := *at.of(m.stream)
 	limits, queued := unsafe.Add(q, embedded.Offset), waiting.in(q)
 	hook := offset[func(unsafe.Pointer) uint64](sizeOf.field.Offset).of(limits)
@@ -62,23 +58,20 @@ func (m Machine) OnArrivals(f func(Arrival)) error {
 	defer lock.of(q).Unlock()
 	own := *hook
 	*hook = func(p unsafe.Pointer) uint64 { // the queue is locked
-		if limit := *most.of(limits); limit == 0 || *size.of(q)+own(p) <= limit { // else the queue refuses it
+		adds := own(p)
+		if limit := *most.of(limits); limit == 0 || *size.of(q)+adds <= limit { // else the queue refuses it
 			ahead := queued.Len() - *taken.of(q) + int(atomic.LoadInt64(busy.of(q)))
 			f(Arrival{*in.subject.of(p), *in.header.of(p), ahead, in, p})
 		}
-		return own(p)
+		return adds
 	}
 	return nil
 }
 
 // Count returns how many messages of a subject are stored or proposed. It can count one twice, but misses none.
-func (a Arrival) Count(subject string) (n uint64) {
-	a.inbox.proposals.Lock()
-	if total := a.inbox.inFlight.MapIndex(reflect.ValueOf(subject)); total.IsValid() {
-		n = *a.inbox.count.of(total.UnsafePointer())
-	}
-	a.inbox.proposals.Unlock()
-	return n + a.inbox.store.SubjectsTotals(subject)[subject]
+func (a Arrival) Count(subject string) uint64 {
+	proposed := a.inbox.proposed.count(subject) // first, because messages go from there to the store
+	return proposed + a.inbox.store.SubjectsTotals(subject)[subject]
 }
 
 // RefuseBatch answers the commit of an atomic batch with an error. The stream then drops the batch.

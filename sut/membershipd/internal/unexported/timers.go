@@ -18,10 +18,8 @@ type Timed struct {
 
 // Timers is the way of [Timed] messages into a stream.
 type Timers struct {
-	stream unsafe.Pointer
-
-	proposals *sync.Mutex
-	inFlight  reflect.Value // a map by subject
+	stream   unsafe.Pointer
+	proposed proposals
 
 	// Remove deletes a message on all replicas. The caller must not hold [Machine.Writes].
 	Remove server.StorageRemoveMsgHandler
@@ -31,23 +29,20 @@ type Timers struct {
 func (m Machine) OnTimers(f func(Timers, Timed)) error {
 	var errs []error
 	store := reflect.ValueOf(m.Store())
-	stream, fields := structure{m.fields().Type(), &errs}, structure{store.Type().Elem(), &errs}
+	fields := structure{store.Type().Elem(), &errs}
 	handler := reflect.TypeFor[server.ProcessJetStreamMsgHandler]()
 	msg := structure{handler.In(0).Elem(), &errs}
 	subject, header, body := find[string](msg, "subj"), find[[]byte](msg, "hdr"), find[[]byte](msg, "msg")
-	seq, proposals := find[uint64](msg, "seq"), find[sync.Mutex](stream, "clMu")
+	seq, proposed := find[uint64](msg, "seq"), m.proposals(&errs)
 	lock, remove := find[sync.RWMutex](fields, "mu"), find[server.StorageRemoveMsgHandler](fields, "rmcb")
 	publish := find[server.ProcessJetStreamMsgHandler](fields, "pmsgcb")
-	inFlight := stream.field("inflight", func(t reflect.Type) bool {
-		return t.Kind() == reflect.Map && t.Key() == reflect.TypeFor[string]()
-	})
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	at := store.UnsafePointer()
 	lock.of(at).Lock()
 	defer lock.of(at).Unlock()
-	t := Timers{m.stream, proposals.of(m.stream), m.fields().FieldByIndex(inFlight.Index), *remove.of(at)}
+	t := Timers{m.stream, proposed, *remove.of(at)}
 	*(*func(unsafe.Pointer))(unsafe.Pointer(publish.of(at))) = func(p unsafe.Pointer) {
 		f(t, Timed{*subject.of(p), *header.of(p), *body.of(p), *seq.of(p)})
 	}
@@ -58,11 +53,7 @@ func (m Machine) OnTimers(f func(Timers, Timed)) error {
 func (t Timers) Leads() bool { return !machineIsClustered(t.stream) || machineLeads(t.stream) }
 
 // InFlight reports whether a message of a subject is proposed, and may not be stored yet.
-func (t Timers) InFlight(subject string) bool {
-	t.proposals.Lock()
-	defer t.proposals.Unlock()
-	return t.inFlight.MapIndex(reflect.ValueOf(subject)).IsValid()
-}
+func (t Timers) InFlight(subject string) bool { return t.proposed.count(subject) > 0 }
 
 // Publish proposes or stores a message. The caller holds [Machine.Writes]. As the server does, it ignores a refusal.
 func (t Timers) Publish(m Timed) {
