@@ -25,6 +25,8 @@ import (
 const (
 	foundInterval = time.Second     // between two surveys; a campaign begins within 0.8 s
 	foundPatience = 2 * time.Second // for a connection or an answer; allows for one lost packet
+	// expectInterval is well below the 100 ms after which a new meta group campaigns at the earliest.
+	expectInterval = 20 * time.Millisecond
 	// vacancyMemory limits how long a node insists on the size that it saw last. After that it accepts
 	// a smaller one: an administrator may have removed nodes while this one was away.
 	vacancyMemory = 10 * time.Second
@@ -37,8 +39,11 @@ const (
 //	a majority answers, and all are empty ------------------> let the vote count, and campaign
 func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats.Conn) error {
 	meta := unexported.RaftNode(srv, streams.MetaGroup)
-	if !d.cfg.NewCluster || meta == nil {
+	if meta == nil {
 		return nil
+	}
+	if !d.cfg.NewCluster {
+		return expectMembers(ctx, srv, meta)
 	}
 	var founders []string
 	for {
@@ -63,6 +68,35 @@ func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats
 			_ = meta.Campaign() // fails only if this node has just won
 		}
 		if !await.Sleep(ctx, foundInterval) {
+			return nil
+		}
+	}
+}
+
+// expectMembers names all members of the meta group before its first election. The first leader would otherwise
+// begin as the only one, and the size of the group would follow. If it failed then, it could later lead alone.
+func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode) error {
+	var expected []string
+	for {
+		if last, _, _ := meta.Progress(); last > 0 {
+			return nil
+		}
+		var others []string
+		if size := meta.ClusterSize(); srv.NumRemotes()+1 >= size {
+			for _, name := range slices.Sorted(maps.Keys(streams.NewestRoutes(streams.Routes(srv)))) {
+				others = append(others, store.PeerID(name))
+			}
+			if len(others)+1 != size {
+				others = nil
+			}
+		}
+		if !slices.Equal(others, expected) {
+			expected = others
+			if err := unexported.ExpectMembers(meta, others); err != nil {
+				return err
+			}
+		}
+		if !await.Sleep(ctx, expectInterval) {
 			return nil
 		}
 	}

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"sync"
 	"unsafe"
 
@@ -19,28 +20,51 @@ func RaftNode(srv *server.Server, group string) server.RaftNode { return lookupR
 // The founders, given by Raft ID, become members at once. If the first leader added them one by
 // one, it would shrink the group to their number.
 func SetFounders(node server.RaftNode, founders []string) error {
+	counts, err := Field[bool](reflect.ValueOf(node).Elem(), "initializing")
+	if err != nil {
+		return err
+	}
+	return withMembers(node, func(members reflect.Value, emptyLog bool) {
+		*counts = len(founders) > 0 && emptyLog
+		if *counts {
+			addMembers(members, founders)
+		}
+	})
+}
+
+// ExpectMembers replaces the other members of a group, as long as the node's log is empty. All of them must
+// still vote for its first leader.
+func ExpectMembers(node server.RaftNode, others []string) error {
+	return withMembers(node, func(members reflect.Value, emptyLog bool) {
+		if emptyLog {
+			members.Clear()
+			addMembers(members, append(slices.Clip(others), node.ID()))
+		}
+	})
+}
+
+// withMembers calls f under the node's lock, with its map of peers.
+func withMembers(node server.RaftNode, f func(members reflect.Value, emptyLog bool)) error {
 	fields := reflect.ValueOf(node).Elem()
 	lock, noLock := Field[sync.RWMutex](fields, "RWMutex")
-	counts, noFlag := Field[bool](fields, "initializing")
 	last, noIndex := Field[uint64](fields, "pindex")
-	if err := errors.Join(noLock, noFlag, noIndex); err != nil {
+	if err := errors.Join(noLock, noIndex); err != nil {
 		return err
 	}
 	peers := fields.FieldByName("peers")
 	if peers.Kind() != reflect.Map || peers.Type().Elem().Kind() != reflect.Pointer {
 		return fmt.Errorf("%w: %s has no map of peers", ErrServer, server.VERSION)
 	}
-	peers = reflect.NewAt(peers.Type(), unsafe.Pointer(peers.UnsafeAddr())).Elem()
 	lock.Lock()
 	defer lock.Unlock()
-	*counts = len(founders) > 0 && *last == 0
-	if !*counts {
-		return nil
-	}
-	for _, id := range founders {
-		if key := reflect.ValueOf(id); !peers.MapIndex(key).IsValid() {
-			peers.SetMapIndex(key, reflect.New(peers.Type().Elem().Elem()))
+	f(reflect.NewAt(peers.Type(), unsafe.Pointer(peers.UnsafeAddr())).Elem(), *last == 0)
+	return nil
+}
+
+func addMembers(members reflect.Value, ids []string) {
+	for _, id := range ids {
+		if key := reflect.ValueOf(id); !members.MapIndex(key).IsValid() {
+			members.SetMapIndex(key, reflect.New(members.Type().Elem().Elem()))
 		}
 	}
-	return nil
 }
