@@ -3,6 +3,7 @@
 //
 //	admission.go     the meta leader assigns nothing that replicas cannot run
 //	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
+//	orphans.go       a node that starts keeps no deleted consumer
 //	voters.go        a scale-down leaves no voter without a replica
 //	preferred.go     a node that hears late of a new group does not act as its first leader
 //	restore.go       a node keeps no part of a backup that it has not received in full
@@ -167,6 +168,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	m := &mender{Guard: g, js: assigner, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, interval); n++ {
+			m.dropOrphans()
 			if g.hurry.Add(-1) >= 0 || n%idleTicks == 0 || !whole() {
 				m.look(ctx)
 			}

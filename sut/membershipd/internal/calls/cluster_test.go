@@ -43,12 +43,13 @@ type cluster struct {
 	syncAlways     bool
 	firstSnapshots *sync.Map // by Raft group: the last sequence in the snapshot of its first leader
 	onElection     *sync.Map // by stream: a func(server.RaftNode) that its next leader calls
+	warnings       *sync.Map // the formats that the servers have logged
 	js             jetstream.JetStream
 }
 
 func newCluster(t *testing.T, guarded bool) *cluster {
 	t.Parallel()
-	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map)}
+	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), warnings: new(sync.Map)}
 	ports, err := loopback.ReserveAll(3)
 	c.check(err)
 	for _, p := range ports {
@@ -83,7 +84,8 @@ func (c *cluster) all(cases map[string]func(c *cluster, name string)) {
 type logger struct {
 	*slog.Logger
 
-	elected func(stream string)
+	elected  func(stream string)
+	warnings *sync.Map
 }
 
 func (l logger) Noticef(f string, v ...any) {
@@ -92,7 +94,11 @@ func (l logger) Noticef(f string, v ...any) {
 	}
 }
 
-func (l logger) Warnf(f string, v ...any)  { l.Warn(fmt.Sprintf(f, v...)) }
+func (l logger) Warnf(f string, v ...any) {
+	l.warnings.Store(f, true)
+	l.Warn(fmt.Sprintf(f, v...))
+}
+
 func (l logger) Errorf(f string, v ...any) { l.Warnf(f, v...) }
 func (l logger) Fatalf(f string, v ...any) { l.Warnf(f, v...) }
 func (logger) Debugf(string, ...any)       {}
@@ -118,12 +124,12 @@ func (c *cluster) start(guarded bool) {
 			}
 		})
 		elected := func(stream string) { c.noteElection(srv, stream) }
-		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(logger{log, elected}), false, false) })
+		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(logger{log, elected, c.warnings}), false, false) })
 		if guarded {
 			c.check(calls.DropUnfinished(dir, "BUS", log))
 			c.overhear[i]()
 		} else if *plain {
-			srv.SetLogger(logger{log, elected}, false, false)
+			srv.SetLogger(logger{log, elected, c.warnings}, false, false)
 		}
 		srv.Start()
 		var tasks sync.WaitGroup
