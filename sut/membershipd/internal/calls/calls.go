@@ -14,6 +14,7 @@
 //	ackwait.go       an ack wait outlasts an election
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
+//	redelivered.go   a restart turns no acknowledged message into one of those
 //	duplicates.go    a jump of the clock empties no duplicate window
 //	batches.go       an atomic batch evicts nothing from a subject that discards new messages
 //	timers.go        a delete marker or a schedule removes no later write
@@ -104,6 +105,7 @@ func (n notices) Noticef(format string, v ...any) {
 		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {
 			n.guard.failOn(s.replica.SelectStart(fmt.Sprint(v[2])))
 			s.ledgers.Named(fmt.Sprint(v[2]), s.beginAckWaits)
+			s.ledgers.Named(fmt.Sprint(v[2]), forgetRedeliveries)
 		}
 	}
 }

@@ -16,6 +16,7 @@ func (s *stream) keepFailedJobs() (err error) {
 	if !s.opened.Load() || s.replica.Config().Retention != server.InterestPolicy {
 		return nil
 	}
+	s.ledgers.Each("", forgetRedeliveries)
 	switch {
 	case !s.checksInterest && s.givesUp():
 		s.checksInterest, err = s.replica.EndInterestChecks()

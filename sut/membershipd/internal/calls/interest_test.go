@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"reflect"
 	"sync/atomic"
+	"testing"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -80,3 +81,37 @@ func restoredLaggard(c *cluster, name string) {
 
 //go:linkname checkInterestState github.com/nats-io/nats-server/v2/server.(*stream).checkInterestState
 func checkInterestState(stream unsafe.Pointer)
+
+// Each store gets a redelivery again after the ack that covered it, as when it replays its Raft log.
+func TestAReplayedRedeliveryIsNoFailedJob(t *testing.T) {
+	const name = "replayed"
+	c := newCluster(t, true)
+	c.create(name, `,"retention":"interest"`)
+	c.check(c.consumer(name, "c", `,"ack_policy":"all","max_deliver":3,"ack_wait":3600000000000`))
+	c.check(c.consumer(name, "slow", ""))
+	c.everywhere(name, "has its consumers", func(m unexported.Machine) bool { return m.Store().State().Consumers == 2 })
+	c.publish(name, "abc")
+	c.next(name)
+	second, _ := c.next(name)
+	c.next(name)
+	c.check(second.AckSync())
+	stores := func(what string, good func(server.ConsumerStore, *server.ConsumerState) bool) {
+		c.everywhere(name, what, func(m unexported.Machine) (ok bool) {
+			ledgers, err := m.Ledgers()
+			c.check(err)
+			ledgers.Named("c", func(l unexported.Ledger) {
+				state, err := l.Store().State()
+				ok = err == nil && good(l.Store(), state)
+			})
+			return ok
+		})
+	}
+	stores("replays", func(store server.ConsumerStore, state *server.ConsumerState) bool {
+		return state.AckFloor.Stream == 2 && store.UpdateDelivered(4, 1, 2, 1) == nil
+	})
+	stores("counts no redelivery", func(_ server.ConsumerStore, state *server.ConsumerState) bool {
+		return len(state.Redelivered) == 0
+	})
+	c.check(c.api("CONSUMER.DELETE."+name+".slow", ""))
+	c.holds(name, 1, 3)
+}
