@@ -123,13 +123,13 @@ func (c *cluster) start(guarded bool) {
 				c.Error(err)
 			}
 		})
-		elected := func(stream string) { c.noteElection(srv, stream) }
-		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(logger{log, elected, c.warnings}), false, false) })
+		own := logger{log, func(stream string) { c.noteElection(srv, stream) }, c.warnings}
+		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(own), false, false) })
 		if guarded {
 			c.check(calls.DropUnfinished(dir, "BUS", log))
 			c.overhear[i]()
 		} else if *plain {
-			srv.SetLogger(logger{log, elected, c.warnings}, false, false)
+			srv.SetLogger(own, false, false)
 		}
 		srv.Start()
 		var tasks sync.WaitGroup

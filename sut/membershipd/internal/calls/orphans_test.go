@@ -13,7 +13,7 @@ func TestAnOrphanIsDroppedAtTheStart(t *testing.T) {
 	const name = "orphan"
 	c := newCluster(t, true)
 	consumers := func(want int) {
-		c.everywhere(name, "has its consumers", func(m unexported.Machine) bool { return m.Store().State().Consumers == want })
+		c.everywhere(name, "has consumers", func(m unexported.Machine) bool { return m.Store().State().Consumers == want })
 	}
 	c.create(name, "")
 	c.check(c.consumer(name, "kept", ""))

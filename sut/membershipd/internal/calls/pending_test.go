@@ -72,7 +72,8 @@ func TestLastPerSubjectAwaitsTheAckOfItsLastMessage(t *testing.T) {
 	c.create(name, "")
 	c.publish(name, "aabb")
 	c.holds(name, 4, 4)
-	c.check(c.consumer(name, "c", `,"deliver_policy":"last_per_subject","filter_subject":"listed.a","ack_wait":1000000000`))
+	c.check(c.consumer(name, "c",
+		`,"deliver_policy":"last_per_subject","filter_subject":"listed.a","ack_wait":1000000000`))
 	for range 2 {
 		if _, seq := c.next(name); seq != 2 {
 			t.Fatalf("the consumer delivers %d", seq)

@@ -17,7 +17,7 @@ func (g *Guard) declineLateLead() error {
 		return nil // the server stops
 	}
 	self := meta.ID()
-	return unexported.OnLateAssignments(g.srv, func(assignment []byte) []byte { return withoutPreferred(assignment, self) })
+	return unexported.OnLateAssignments(g.srv, func(late []byte) []byte { return withoutPreferred(late, self) })
 }
 
 // withoutPreferred leaves a group alone that has one member, or that waits for the data of its preferred one: in a

@@ -41,7 +41,9 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 	}
 	c.until("another node leads the meta group", func() bool {
 		_ = unexported.MetaNode(receiver).StepDown() // it fails on a follower
-		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool { return srv != receiver && srv.JetStreamIsLeader() })
+		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
+			return srv != receiver && srv.JetStreamIsLeader()
+		})
 	})
 	if !*plain {
 		for _, guard := range c.guard {

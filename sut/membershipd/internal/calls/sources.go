@@ -1,10 +1,15 @@
 package calls
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+)
 
 const (
-	sourcesPoll  = 5 * time.Millisecond
-	sourcesPolls = 120 // the server's own delay is 600 ms at most
+	sourcesPoll = 5 * time.Millisecond
+	sourcesWait = 600 * time.Millisecond // the server's own delay, at most
 )
 
 // startSources ends the delay after which a new leader reads from its store how far it has copied each source.
@@ -21,9 +26,9 @@ func (s *stream) startSources() error {
 		return err
 	}
 	go func() { // the server sets its timer after this call
-		for n := 0; n < sourcesPolls && !delay.End(); n++ {
-			time.Sleep(sourcesPoll)
-		}
+		ctx, cancel := context.WithTimeout(context.Background(), sourcesWait)
+		defer cancel()
+		await.Until(ctx, sourcesPoll, delay.End)
 	}()
 	return nil
 }

@@ -27,7 +27,9 @@ func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 
 	var leader int
 	c.until("the copy has a leader", func() bool {
-		leader = slices.IndexFunc(c.servers, func(srv *server.Server) bool { return srv.JetStreamIsStreamLeader("BUS", name) })
+		leader = slices.IndexFunc(c.servers, func(srv *server.Server) bool {
+			return srv.JetStreamIsStreamLeader("BUS", name)
+		})
 		return leader >= 0
 	})
 	m, _ := unexported.MachineOf(c.servers[leader], "BUS", name)

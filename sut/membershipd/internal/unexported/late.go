@@ -38,7 +38,8 @@ func OnLateAssignments(srv *server.Server, f func(assignment []byte) []byte) err
 			return 0 // this queue has no limit
 		}
 		for _, e := range committed.Entries {
-			if e.Type == server.EntryNormal && len(e.Data) > 0 && (e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
+			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
+				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
 				e.Data = append([]byte{e.Data[0]}, f(e.Data[1:])...)
 			}
 		}

@@ -17,7 +17,8 @@ func (m Machine) proposals(errs *[]error) proposals {
 	inFlight := stream.field("inflight", func(t reflect.Type) bool {
 		return t.Kind() == reflect.Map && t.Key() == reflect.TypeFor[string]()
 	})
-	p := proposals{lock: find[sync.Mutex](stream, "clMu").of(m.stream), total: find[uint64](stream.follow("inflight"), "ops")}
+	p := proposals{lock: find[sync.Mutex](stream, "clMu").of(m.stream),
+		total: find[uint64](stream.follow("inflight"), "ops")}
 	if len(*errs) == 0 {
 		p.bySubject = container{inFlight}.in(m.stream)
 	}
