@@ -5,10 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 )
 
@@ -81,6 +83,10 @@ func TestUnmodifiedClient(t *testing.T) {
 			nc = plain()
 			legacy, err = nc.JetStream()
 			must("JetStream", err)
+			await.Until(ctx, 10*time.Millisecond, func() bool { // the server notices the close a moment later
+				info, err := legacy.ConsumerInfo("ORDERS", "push")
+				return err != nil || !info.PushBound
+			})
 			continue
 		}
 		must("unsubscribe", sub.Unsubscribe())
