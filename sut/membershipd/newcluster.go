@@ -53,6 +53,9 @@ func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats
 				d.log.Warn("--new-cluster is ignored: the cluster exists; remove the flag", "has_data", s.withData)
 			}
 			d.founding.Store("--new-cluster is ignored, because " + s.withData + " has data")
+			if founders != nil {
+				return errors.Join(unexported.SetFounders(meta, nil), unexported.SaveMembers(meta))
+			}
 			return unexported.SetFounders(meta, nil)
 		}
 		now, obstacle := s.founders(len(d.cfg.Routes))
@@ -78,7 +81,10 @@ func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats
 func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode) error {
 	var expected []string
 	for {
-		if last, _, _ := meta.Progress(); last > 0 {
+		switch last, _, _ := meta.Progress(); {
+		case last > 0 && expected != nil:
+			return unexported.SaveMembers(meta)
+		case last > 0:
 			return nil
 		}
 		var others []string

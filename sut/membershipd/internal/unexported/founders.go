@@ -43,6 +43,15 @@ func ExpectMembers(node server.RaftNode, others []string) error {
 	})
 }
 
+// SaveMembers writes a node's members to its disk. A first leader does not, unless it has to add one.
+func SaveMembers(node server.RaftNode) error {
+	return withMembers(node, func(reflect.Value, bool) {
+		if n := reflect.ValueOf(node).UnsafePointer(); node.State() != server.Closed {
+			writePeerState(n, currentPeerState(n))
+		}
+	})
+}
+
 // withMembers calls f under the node's lock, with its map of peers.
 func withMembers(node server.RaftNode, f func(members reflect.Value, emptyLog bool)) error {
 	fields := reflect.ValueOf(node).Elem()
@@ -68,3 +77,9 @@ func addMembers(members reflect.Value, ids []string) {
 		}
 	}
 }
+
+//go:linkname currentPeerState github.com/nats-io/nats-server/v2/server.(*raft).currentPeerStateLocked
+func currentPeerState(raft unsafe.Pointer) unsafe.Pointer
+
+//go:linkname writePeerState github.com/nats-io/nats-server/v2/server.(*raft).writePeerState
+func writePeerState(raft, state unsafe.Pointer)
