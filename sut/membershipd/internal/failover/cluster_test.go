@@ -88,21 +88,26 @@ func (c *cluster) start(o *server.Options) {
 	c.check(err)
 	srv.Start()
 	c.t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	c.servers = append(c.servers, srv)
-	sys := c.connect(len(c.servers)-1, "SYS")
-	_, err = sys.Subscribe("beat", func(m *nats.Msg) { _ = m.Respond(nil) })
+	c.servers, c.stop = append(c.servers, srv), append(c.stop, nil)
+	c.activate(len(c.servers) - 1)
+}
+
+// activate runs the failover of a node.
+func (c *cluster) activate(node int) {
+	srv, sys := c.servers[node], c.connect(node, "SYS")
+	_, err := sys.Subscribe("beat", func(m *nats.Msg) { _ = m.Respond(nil) })
 	c.check(err)
 	ctx, stop := context.WithCancel(c.t.Context())
 	var running sync.WaitGroup
 	running.Go(func() {
 		err := failover.Run(ctx, failover.Config{Server: srv, System: sys, Wake: failover.NewSignal(),
-			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", o.ServerName),
+			Log:  slog.New(slog.NewTextHandler(c.t.Output(), nil)).With("node", srv.Name()),
 			Beat: func(bool) { _ = sys.PublishRequest("beat", "beat", nil) }, Campaigned: func() {}, SteppedDown: func() {}})
 		if err != nil {
 			c.t.Error(err)
 		}
 	})
-	c.stop = append(c.stop, func() { stop(); running.Wait() })
+	c.stop[node] = func() { stop(); running.Wait() }
 	c.t.Cleanup(running.Wait)
 }
 

@@ -27,6 +27,7 @@ type elector struct {
 
 	elections map[server.RaftNode]*election
 	catchups  catchups
+	conflicts Signal    // a follower's log may conflict with that of its leader
 	event     time.Time // the latest reason to hurry
 }
 
@@ -123,6 +124,9 @@ func (e *elector) survey(v view) (open []*election, err error) {
 			}
 		case s.State == server.Closed:
 		case v.follows(s):
+			if mayConflict(s) {
+				e.conflicts.Send()
+			}
 			if e.catchups.due(node.Group(), e.self, s, v) && e.raft.ExpireCatchup(node, s) {
 				e.catchups[node.Group()] = s.LastIndex
 			}

@@ -10,6 +10,8 @@
 //
 // A group without any leader takes the same way, as after a cold start. Wherever a pre-vote cannot
 // decide, nats-server's timer runs on.
+//
+// A deposed leader drops its uncommitted entries at once, so that it counts for a quorum again: conflict.go.
 package failover
 
 import (
@@ -63,19 +65,26 @@ func Run(ctx context.Context, cfg Config) error {
 		return err
 	}
 	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
-	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{}}
+	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
+		conflicts: NewSignal()}
 	sub, err := cfg.System.Subscribe(subjectPrevote+e.self, e.answer)
 	if err != nil {
 		return fmt.Errorf("listen for pre-votes: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
+	bounds, err := cfg.System.Subscribe(subjectBound+e.self, e.answerBound)
+	if err != nil {
+		return fmt.Errorf("listen for followers: %w", err)
+	}
+	defer bounds.Unsubscribe() //nolint:errcheck // as above
 
 	ctx, cancel := context.WithCancel(ctx)
-	var ticker sync.WaitGroup
-	defer ticker.Wait()
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
 	defer cancel()
 	ticks := NewSignal()
-	ticker.Go(func() { // on its own, because a pre-vote waits for answers
+	tasks.Go(func() { e.dropConflicts(ctx) })
+	tasks.Go(func() { // on its own, because a pre-vote waits for answers
 		for tick.Wait(ctx, tickInterval) {
 			silent := d.tick()
 			ticks.Send()

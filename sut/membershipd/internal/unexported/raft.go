@@ -32,6 +32,7 @@ type raftLayout struct {
 	peers                     container
 	peerHeard                 offset[time.Time]
 	peerIndex                 offset[uint64]
+	previousTerm              offset[uint64] // of an entry
 }
 
 // OpenRaft returns nil if the meta group does not run.
@@ -53,6 +54,7 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 		quorumLost: find[time.Time](n, "llqrt"), catchup: n.pointer("catchup"), peers: n.container("peers", reflect.Map),
 		catchupIndex: find[uint64](catchup, "pindex"), catchupActive: find[time.Time](catchup, "active"),
 		peerHeard: find[time.Time](peer, "ts"), peerIndex: find[uint64](peer, "li"),
+		previousTerm: find[uint64](n.follow("pae"), "pterm"),
 	}
 	return &Raft{srv, at}, errors.Join(errs...)
 }
@@ -78,7 +80,8 @@ type RaftStatus struct {
 	State               server.RaftState
 	Term                uint64
 	Vote                string
-	LastTerm, LastIndex uint64    // of its log
+	LastTerm, LastIndex uint64 // of its log
+	Commit              uint64
 	Leader              string    // "" for none
 	Heard               time.Time // from Leader
 	Members             []string  // fewer than Size before the first election of the meta group
@@ -97,7 +100,7 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 	s := RaftStatus{
 		Account: *at.account.of(n), State: node.State(), Term: *at.term.of(n), Vote: *at.vote.of(n),
 		LastTerm: *at.lastTerm.of(n), LastIndex: *at.lastIndex.of(n), Leader: *at.leader.of(n), Heard: r.heard(n),
-		Size: *at.size.of(n), Quorum: *at.quorum.of(n),
+		Commit: *at.commit.of(n), Size: *at.size.of(n), Quorum: *at.quorum.of(n),
 		Eligible: !*at.observer.of(n) && !*at.scaleUp.of(n) && !*at.paused.of(n) && *at.processed.of(n) >= *at.commit.of(n),
 	}
 	if c := *at.catchup.of(n); c != nil && *at.catchupIndex.of(c) == s.LastIndex {

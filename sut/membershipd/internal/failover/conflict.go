@@ -1,0 +1,81 @@
+package failover
+
+import (
+	"context"
+	"encoding/json"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// subjectBound is followed by the node id of a leader.
+const subjectBound = "unibus.internal.bound."
+
+type boundRequest struct {
+	Group string              `json:"group"`
+	Term  uint64              `json:"term"`
+	Last  unexported.Position `json:"last"`
+}
+
+// mayConflict reports whether a follower has several uncommitted entries, and none of its leader's term.
+func mayConflict(s unexported.RaftStatus) bool {
+	return s.State == server.Follower && s.LastTerm < s.Term && s.LastIndex > s.Commit+1
+}
+
+// dropConflicts lets followers drop the entries that their leaders do not have, a term at a time.
+//
+// A leader that was cut off has a tail that no quorum has stored. nats-server drops one entry of it in each
+// catch-up, and begins one every two seconds.
+func (e *elector) dropConflicts(ctx context.Context) {
+	for tick.Wait(ctx, tickInterval) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-e.conflicts:
+		}
+		nodes, _ := e.raft.Groups() // a round returns the error
+		for _, node := range nodes {
+			if s, ok := e.raft.Status(node); ok && mayConflict(s) {
+				e.dropConflict(ctx, node, s)
+			}
+		}
+	}
+}
+
+func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s unexported.RaftStatus) {
+	leader, heard := e.detector.latest()[s.Leader]
+	if !heard {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, leader.timeout)
+	defer cancel()
+	bound, err := sysreq.JSON[*unexported.Position](ctx, e.System, subjectBound+s.Leader,
+		boundRequest{node.Group(), s.Term, s.Last()})
+	if err != nil || bound == nil {
+		return
+	}
+	if removed := e.raft.Truncate(node, s, *bound); removed > 0 {
+		e.Log.Info("failover: uncommitted entries of an earlier leader are dropped", "group", node.Group(),
+			"entries", removed)
+	}
+}
+
+// answerBound answers null unless this node leads the group in that term.
+func (e *elector) answerBound(m *nats.Msg) {
+	var req boundRequest
+	if json.Unmarshal(m.Data, &req) != nil {
+		return
+	}
+	var answer *unexported.Position
+	if node := unexported.RaftNode(e.Server, req.Group); node != nil {
+		if bound, leads := e.raft.Bound(node, req.Term, req.Last); leads {
+			answer = &bound
+		}
+	}
+	body, _ := json.Marshal(answer) // numbers
+	_ = m.Respond(body)             // the follower asks again
+}

@@ -1,0 +1,79 @@
+package unexported
+
+import (
+	"reflect"
+	"sort"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Position names an entry of a Raft log.
+type Position struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+// Last is the position of the member's last entry.
+func (s RaftStatus) Last() Position { return Position{s.LastTerm, s.LastIndex} }
+
+// Bound tells a follower whose log ends at last where it may still match that of the leader of a term: at no later
+// index, and in no later term. It returns false if the member is locked, or is not that leader.
+func (r *Raft) Bound(node server.RaftNode, term uint64, last Position) (Position, bool) {
+	n := reflect.ValueOf(node).UnsafePointer()
+	if !r.at.lock.of(n).TryRLock() {
+		return Position{}, false
+	}
+	defer r.at.lock.of(n).RUnlock()
+	if node.State() != server.Leader || *r.at.term.of(n) != term {
+		return Position{}, false
+	}
+	bound, _ := r.lastWithin(n, last)
+	return bound, true
+}
+
+// Truncate removes a follower's entries beyond the Bound of its leader, and returns their number. It removes none
+// if the status is outdated.
+func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (removed uint64) {
+	n := reflect.ValueOf(node).UnsafePointer()
+	if !r.at.lock.of(n).TryLock() {
+		return 0
+	}
+	defer r.at.lock.of(n).Unlock()
+	if node.State() != server.Follower || *r.at.term.of(n) != was.Term ||
+		(Position{*r.at.lastTerm.of(n), *r.at.lastIndex.of(n)}) != was.Last() {
+		return 0
+	}
+	keep, inLog := r.lastWithin(n, bound)
+	if !inLog || keep.Index < *r.at.commit.of(n) || keep == was.Last() {
+		return 0
+	}
+	truncateWAL(n, keep.Term, keep.Index)
+	cancelCatchup(n)
+	return was.LastIndex - keep.Index
+}
+
+// lastWithin returns the last position with no greater index and term than the limit. If that part of the log is
+// compacted, it returns false, and a position that the true one cannot exceed.
+func (r *Raft) lastWithin(n unsafe.Pointer, limit Position) (Position, bool) {
+	last := *r.at.lastIndex.of(n)
+	termAt := func(index uint64) (uint64, bool) {
+		if index == last {
+			return *r.at.lastTerm.of(n), true
+		}
+		next, err := loadEntry(n, index+1)
+		if err != nil {
+			return limit.Term, false
+		}
+		return *r.at.previousTerm.of(next), true
+	}
+	index := uint64(sort.Search(int(min(limit.Index, last)), func(i int) bool {
+		term, _ := termAt(uint64(i) + 1)
+		return term > limit.Term
+	}))
+	term, inLog := termAt(index)
+	return Position{term, index}, inLog
+}
+
+//go:linkname truncateWAL github.com/nats-io/nats-server/v2/server.(*raft).truncateWAL
+func truncateWAL(raft unsafe.Pointer, term, index uint64)
