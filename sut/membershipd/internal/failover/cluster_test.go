@@ -179,6 +179,22 @@ func (c *cluster) groups(node int) []server.RaftNode {
 	return groups
 }
 
+// member returns a node's member of a stream's group.
+func (c *cluster) member(stream string, node int) server.RaftNode {
+	replica, _ := unexported.MachineOf(c.servers[node], "BUS", stream)
+	return replica.Node()
+}
+
+// leaderOf waits until one of the nodes leads a stream.
+func (c *cluster) leaderOf(stream string, nodes ...int) int {
+	var i int
+	c.until("the stream has a leader", func() bool {
+		i = slices.IndexFunc(nodes, func(n int) bool { return c.servers[n].JetStreamIsStreamLeader("BUS", stream) })
+		return i >= 0
+	})
+	return nodes[i]
+}
+
 func (c *cluster) until(what string, done func() bool) {
 	c.t.Helper()
 	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)

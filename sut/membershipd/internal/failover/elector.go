@@ -123,6 +123,10 @@ func (e *elector) survey(v view) (open []*election, err error) {
 				resigned++
 			}
 		case s.State == server.Closed:
+		case v.follows(s) && !s.Eligible && !s.Catching && s.LeaderSilent():
+			// The leader's node is up, but may have left the group. Without an election timer, this member would
+			// wait for it for ever, and refuse every pre-vote.
+			e.raft.Postpone(node, s, 0)
 		case v.follows(s):
 			if mayConflict(s) {
 				e.conflicts.Send()

@@ -125,6 +125,16 @@ func TestCutLinkDeposesNoLeader(t *testing.T) {
 	}
 }
 
+func TestPausedFollowerForgetsALeaderThatHasLeft(t *testing.T) {
+	c := newCluster(t, 3)
+	c.populate()
+	leader := c.leaderOf("S0", 0, 1, 2)
+	follower := c.member("S0", c.except(leader)[0])
+	c.check(follower.PauseApply()) // as while it copies the messages of a snapshot
+	c.member("S0", leader).Stop()
+	c.until("the follower admits that it has no leader", follower.Leaderless)
+}
+
 func TestLoneNodeReportsItsLostQuorum(t *testing.T) {
 	c := newCluster(t, 3)
 	c.populate()

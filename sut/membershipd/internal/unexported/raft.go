@@ -87,6 +87,7 @@ type RaftStatus struct {
 	Members             []string  // fewer than Size before the first election of the meta group
 	Size, Quorum        int
 	Eligible            bool          // it has applied its log, and is no observer
+	Catching            bool          // it fetches entries of the log, and does not note the leader's heartbeats
 	CatchupStalled      time.Duration // for how long its catch-up has brought no entry; 0 without one
 }
 
@@ -101,6 +102,7 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 		Account: *at.account.of(n), State: node.State(), Term: *at.term.of(n), Vote: *at.vote.of(n),
 		LastTerm: *at.lastTerm.of(n), LastIndex: *at.lastIndex.of(n), Leader: *at.leader.of(n), Heard: r.heard(n),
 		Commit: *at.commit.of(n), Size: *at.size.of(n), Quorum: *at.quorum.of(n),
+		Catching: *at.catchup.of(n) != nil,
 		Eligible: !*at.observer.of(n) && !*at.scaleUp.of(n) && !*at.paused.of(n) && *at.processed.of(n) >= *at.commit.of(n),
 	}
 	if c := *at.catchup.of(n); c != nil && *at.catchupIndex.of(c) == s.LastIndex {
@@ -160,13 +162,18 @@ const (
 	quorumLostSignal = 20 * time.Second // between two advisories
 )
 
+// LeaderSilent reports whether a follower has not heard its leader for an election timeout.
+func (s RaftStatus) LeaderSilent() bool {
+	return s.Leader != "" && time.Since(s.Heard) > leaderForgotten
+}
+
 // Postpone starts a follower's election timer again. Like the candidate that it would have become,
 // the follower forgets a silent leader, and publishes the advisory QUORUM_LOST after some time in a
 // minority.
 func (r *Raft) Postpone(node server.RaftNode, was RaftStatus, inMinority time.Duration) {
 	r.ifStill(node, was, func(n unsafe.Pointer) {
 		resetElectionTimeout(n)
-		if was.Leader != "" && time.Since(was.Heard) > leaderForgotten {
+		if was.LeaderSilent() {
 			updateLeader(n, "")
 		}
 		if inMinority > quorumLostAfter && time.Since(*r.at.quorumLost.of(n)) > quorumLostSignal {
