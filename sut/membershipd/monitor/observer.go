@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -54,7 +55,8 @@ func (o *Observer) meta() health.Group {
 	for _, byName := range *groups {
 		if g, ok := byName[streams.MetaGroup]; ok {
 			out := o.group(streams.MetaGroup, g)
-			out.Current = o.recentlyCurrent(streams.MetaGroup, o.srv.JetStreamIsCurrent())
+			meta := unexported.MetaNode(o.srv) // Server.JetStreamIsCurrent can panic in a shutdown
+			out.Current = o.recentlyCurrent(streams.MetaGroup, meta != nil && meta.Current())
 			return out
 		}
 	}

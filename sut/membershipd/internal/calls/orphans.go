@@ -1,11 +1,13 @@
 package calls
 
+import "github.com/unibus/unibus/sut/membershipd/internal/unexported"
+
 // dropOrphans deletes the consumers that clients have deleted while this node was away, once after its start.
 //
 // The node misses a deletion if it gets a log of the meta group in which that is compacted. The server would keep
 // the consumer for 30 s, and an interest stream the messages for it.
 func (m *mender) dropOrphans() {
-	if m.swept || !m.current() || !m.js.Meta().Node.Healthy() {
+	if meta := unexported.MetaNode(m.srv); m.swept || meta == nil || !m.current() || !meta.Healthy() {
 		return
 	}
 	m.swept = true

@@ -19,10 +19,10 @@ const (
 // from it. f runs under the lock of the meta group, and must not change its argument.
 func OnLateAssignments(srv *server.Server, f func(assignment []byte) []byte) error {
 	js, err := OpenJetStream(srv)
-	if js == nil || js.at.goal == nil {
+	meta := MetaNode(srv)
+	if js == nil || meta == nil || js.at.goal == nil {
 		return err
 	}
-	meta := MetaNode(srv)
 	var errs []error
 	queue := structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs}
 	lock, options := find[sync.Mutex](queue, "Mutex"), queue.container("ipQueueOpts", reflect.Struct)
