@@ -248,6 +248,10 @@ func (a *actor) readAll(ctx context.Context, s stream) {
 		info, err = call[jetstream.StreamInfo](ctx, a, "STREAM.INFO."+s.Name, []byte(`{"deleted_details":true}`))
 		return err
 	})
+	if code(err) == jetstream.JSErrCodeBadRequest { // a gap of a mirror can be too long to list
+		a.readOldest(ctx, s, most)
+		return
+	}
 	state := info.State
 	for seq, n := state.LastSeq, min(state.Msgs, most); !transient(err) && n > 0 && seq >= state.FirstSeq; seq-- {
 		if _, deleted := slices.BinarySearch(state.Deleted, seq); !deleted {
@@ -256,5 +260,17 @@ func (a *actor) readAll(ctx context.Context, s stream) {
 			})
 			n--
 		}
+	}
+}
+
+// readOldest reads messages without knowing their sequences.
+func (a *actor) readOldest(ctx context.Context, s stream, most int) {
+	err := a.insist(ctx, func() error { return a.api(ctx, "STREAM.INFO."+s.Name, nil) })
+	for seq := uint64(0); err == nil && most > 0; most-- {
+		next := query{Seq: seq + 1, NextFor: ">"}
+		err = a.insist(ctx, func() (err error) {
+			seq, err = a.get(ctx, s.Name, next)
+			return err
+		})
 	}
 }
