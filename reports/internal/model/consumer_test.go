@@ -48,6 +48,8 @@ func (s story) audits() {
 	s.event("mark", Audit)
 }
 
+const longWait = `,"ack_wait":30000000000`
+
 // consumed is an example that begins with the consumer C, and three messages.
 func consumed(name string, rule *Rule, stream, options string, tell func(s story, broken bool)) example {
 	return told(name, rule, stream, func(s story, broken bool) {
@@ -146,6 +148,15 @@ func consumerExamples() []example {
 			s.reports("", 0, 0, 0, 3)
 			s.wait(either(broken, time.Second, time.Minute))
 			s.reports("", 0, 0, 0, 3)
+		}),
+		consumed("no redelivery", consumerStalled, "", longWait, func(s story, broken bool) {
+			for seq := 1; seq <= 3; seq++ {
+				s.pulls(1, seq, seq)
+			}
+			s.audits()
+			s.reports(longWait, 3, 0, 3, 0)
+			s.wait(either(broken, 20*time.Second, time.Minute))
+			s.reports(longWait, 3, 0, 3, 0)
 		}),
 		consumed("replicas", consumerDiverged, "", "", func(s story, broken bool) {
 			s.audits()

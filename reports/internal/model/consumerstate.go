@@ -2,6 +2,7 @@ package model
 
 import (
 	"cmp"
+	"fmt"
 	"slices"
 	"time"
 
@@ -252,9 +253,15 @@ func (c *consumer) judgeProgress() {
 	c.demand(consumerStalled, last.Pending == 0 || last.Invoke-quiet < stall, ops(last.call),
 		"%v delivers nothing more, although it has %d messages pending.", c, last.Pending)
 	// Flow control leaves redelivery to the client. A stream that began anew lacks the messages.
-	redelivers := last.Config.AwaitsAcks() && !c.stream.inherits
-	c.demand(consumerStalled, !redelivers || last.AckPending == 0 || last.Pending > 0 || last.Invoke-quiet < stall,
-		ops(last.call), "%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
+	overdue := last.Config.AwaitsAcks() && !c.stream.inherits && last.AckPending > 0 && last.Pending == 0 &&
+		last.Invoke-quiet >= stall
+	if _, wait := last.Config.Waits(); overdue && last.Invoke-quiet < wait+stall/2 {
+		c.report.NotExamined = append(c.report.NotExamined,
+			fmt.Sprintf("Whether %s redelivers: its ack wait is longer than the audit.", c.name))
+		return
+	}
+	c.demand(consumerStalled, !overdue, ops(last.call),
+		"%v awaits %d acks, but does not deliver their messages again.", c, last.AckPending)
 }
 
 // judgePartition compares the filters of two consumers of a work queue.
