@@ -3,8 +3,6 @@ package unexported
 import (
 	"encoding/json"
 	"errors"
-	"reflect"
-	"sync"
 	"sync/atomic"
 	"unsafe"
 
@@ -35,36 +33,24 @@ type inbox struct {
 func (m Machine) OnArrivals(f func(Arrival)) error {
 	var errs []error
 	stream := structure{m.fields().Type(), &errs}
-	queue, answers := stream.follow("msgs"), stream.pointer("outq")
-	at, waiting := stream.pointer("msgs"), queue.container("elts", reflect.Slice)
-	lock, taken, busy := find[sync.Mutex](queue, "Mutex"), find[int](queue, "pos"), find[int64](queue, "inprogress")
-	size, embedded := find[uint64](queue, "sz"), queue.container("ipQueueOpts", reflect.Struct).field
-	options := structure{embedded.Type, &errs}
-	most, sizeOf := find[uint64](options, "msz"), options.container("calc", reflect.Func)
-	in := &inbox{replica: m, store: m.Store(), proposed: m.proposals(&errs)}
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	msg := structure{waiting.field.Type.Elem().Elem(), &errs}
-	in.subject, in.reply, in.header = find[string](msg, "subj"), find[string](msg, "rply"), find[[]byte](msg, "hdr")
+	msgs, at, answers := stream.follow("msgs"), stream.pointer("msgs"), stream.pointer("outq")
+	queue := findQueue(msgs)
+	taken, busy, size := find[int](msgs, "pos"), find[int64](msgs, "inprogress"), find[uint64](msgs, "sz")
+	in := &inbox{replica: m, store: m.Store(), proposed: m.proposals(&errs),
+		subject: find[string](queue.item, "subj"), reply: find[string](queue.item, "rply"),
+		header: find[[]byte](queue.item, "hdr")}
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
 	in.answers = *answers.of(m.stream)
 	q := *at.of(m.stream)
-	limits, queued := unsafe.Add(q, embedded.Offset), waiting.in(q)
-	hook := offset[func(unsafe.Pointer) uint64](sizeOf.field.Offset).of(limits)
-	lock.of(q).Lock()
-	defer lock.of(q).Unlock()
-	own := *hook
-	*hook = func(p unsafe.Pointer) uint64 { // the queue is locked
-		adds := own(p)
-		if limit := *most.of(limits); limit == 0 || *size.of(q)+adds <= limit { // else the queue refuses it
+	queued := queue.waiting.in(q)
+	queue.onPush(q, func(p unsafe.Pointer, adds uint64) {
+		if limit := *queue.limit.of(q); limit == 0 || *size.of(q)+adds <= limit { // else the queue refuses it
 			ahead := queued.Len() - *taken.of(q) + int(atomic.LoadInt64(busy.of(q)))
 			f(Arrival{*in.subject.of(p), *in.header.of(p), ahead, in, p})
 		}
-		return adds
-	}
+	})
 	return nil
 }
 

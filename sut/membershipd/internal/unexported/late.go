@@ -3,7 +3,6 @@ package unexported
 import (
 	"errors"
 	"reflect"
-	"sync"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -24,18 +23,15 @@ func OnLateAssignments(srv *server.Server, f func(assignment []byte) []byte) err
 		return err
 	}
 	var errs []error
-	queue := structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs}
-	lock, options := find[sync.Mutex](queue, "Mutex"), queue.container("ipQueueOpts", reflect.Struct)
-	measure := find[func(*server.CommittedEntry) uint64](queue.follow("ipQueueOpts"), "calc")
+	queue := findQueue(structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs})
 	if err := errors.Join(errs...); err != nil {
 		return err
 	}
-	q, goal := unsafe.Pointer(meta.ApplyQ()), js.at.goal.of(reflect.ValueOf(meta).UnsafePointer())
-	lock.of(q).Lock()
-	defer lock.of(q).Unlock()
-	*measure.of(unsafe.Add(q, options.field.Offset)) = func(committed *server.CommittedEntry) uint64 {
+	goal := js.at.goal.of(reflect.ValueOf(meta).UnsafePointer())
+	queue.onPush(unsafe.Pointer(meta.ApplyQ()), func(item unsafe.Pointer, _ uint64) {
+		committed := (*server.CommittedEntry)(item)
 		if committed == nil || committed.Index > *goal {
-			return 0 // this queue has no limit
+			return
 		}
 		for _, e := range committed.Entries {
 			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
@@ -43,7 +39,6 @@ func OnLateAssignments(srv *server.Server, f func(assignment []byte) []byte) err
 				e.Data = append([]byte{e.Data[0]}, f(e.Data[1:])...)
 			}
 		}
-		return 0
-	}
+	})
 	return nil
 }

@@ -3,7 +3,6 @@ package unexported
 import (
 	"errors"
 	"reflect"
-	"sync"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -22,39 +21,23 @@ func ProposeSkip(node server.RaftNode, last uint64) error {
 func SkipBefore(node server.RaftNode, last func() uint64) error {
 	var errs []error
 	raft := structure{reflect.TypeOf(node).Elem(), &errs}
-	queue := raft.follow("prop")
-	proposals, lock := raft.pointer("prop"), find[sync.Mutex](queue, "Mutex")
-	options := queue.container("ipQueueOpts", reflect.Struct)
-	calc := queue.follow("ipQueueOpts").container("calc", reflect.Func)
-	waiting := queue.container("elts", reflect.Slice)
-	if len(errs) > 0 {
-		return errors.Join(errs...)
-	}
-	proposed := structure{waiting.field.Type.Elem().Elem(), &errs}
-	entry := find[*server.Entry](proposed, "Entry")
-	if len(errs) > 0 {
-		return errs[0]
+	proposals, queue := raft.pointer("prop"), findQueue(raft.follow("prop"))
+	entry := find[*server.Entry](queue.item, "Entry")
+	if err := errors.Join(errs...); err != nil {
+		return err
 	}
 	q := *proposals.of(reflect.ValueOf(node).UnsafePointer())
-	lock.of(q).Lock()
-	defer lock.of(q).Unlock()
-	// The queue measures each proposal before it takes it.
-	measure := offset[func(unsafe.Pointer) uint64](options.field.Offset + calc.field.Offset).of(q)
-	own := *measure
-	*measure = func(proposal unsafe.Pointer) uint64 {
-		if takesSequences(*entry.of(proposal)) {
-			if seq := last(); seq > 0 {
-				skip := reflect.New(proposed.t)
-				skip.Elem().Set(reflect.NewAt(proposed.t, proposal).Elem()) // with its term
-				*entry.of(skip.UnsafePointer()) = &server.Entry{Type: server.EntryNormal, Data: skipUpTo(seq)}
-				waiting.in(q).Set(reflect.Append(waiting.in(q), skip))
-			}
+	queue.onPush(q, func(proposal unsafe.Pointer, _ uint64) {
+		if !takesSequences(*entry.of(proposal)) {
+			return
 		}
-		if own == nil {
-			return 0
+		if seq := last(); seq > 0 {
+			skip := reflect.New(queue.item.t)
+			skip.Elem().Set(reflect.NewAt(queue.item.t, proposal).Elem()) // with its term
+			*entry.of(skip.UnsafePointer()) = &server.Entry{Type: server.EntryNormal, Data: skipUpTo(seq)}
+			queue.waiting.in(q).Set(reflect.Append(queue.waiting.in(q), skip))
 		}
-		return own(proposal)
-	}
+	})
 	return nil
 }
 
