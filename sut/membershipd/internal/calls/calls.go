@@ -6,7 +6,7 @@
 //	orphans.go       a node that starts keeps no deleted consumer
 //	voters.go        a scale-down leaves no voter without a replica
 //	preferred.go     a node that hears late of a new group does not act as its first leader
-//	restore.go       a node keeps no part of a backup that it has not received in full
+//	restore.go       a restore succeeds once its group has committed it, or leaves no part of the backup
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	sources.go       a new leader copies no message of a source twice
 //	deleted.go       no request lists more deleted messages than an answer can hold
@@ -61,6 +61,7 @@ type Guard struct {
 	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
 	held       sync.Map     // streamName -> server.RaftNode that applies no other leader's entries
 	marks      sync.Map     // streamName -> file that marks its restore as unfinished
+	unanswered sync.Map     // streamName -> func that sends the last answer of its restore
 	hurry      atomic.Int64 // ticks for which it looks at the assignments in any case
 }
 

@@ -199,16 +199,7 @@ func TestRestores(t *testing.T) {
 		"deposed": func(c *cluster, name string) {
 			chunks := c.backup(name, "")
 			c.restore(name, "", chunks[:len(chunks)-1])
-			for _, srv := range c.servers {
-				js, err := unexported.OpenAssigner(srv)
-				c.check(err)
-				var node server.RaftNode
-				js.With("BUS", name, func(a unexported.Assignment) { node = a.Node() })
-				if node != nil && node.State() == server.Leader {
-					_ = node.StepDown() // on a slow machine the restore has failed by now
-					break
-				}
-			}
+			c.depose(name)
 			c.until("the stream exists", func() bool { return c.api("STREAM.CREATE."+name, settings(name, "")) == nil })
 			c.publish(name, "a")
 			c.holds(name, 1, 1)
@@ -305,7 +296,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 	return chunks
 }
 
-func (c *cluster) restore(name, more string, chunks [][]byte) {
+func (c *cluster) restore(name, more string, chunks [][]byte) (subject string) {
 	request := []byte(`{"config":` + settings(name, more) + `}`)
 	msg, err := c.js.Conn().Request("$JS.API.STREAM.RESTORE."+name, request, *patience)
 	c.check(err)
@@ -314,7 +305,35 @@ func (c *cluster) restore(name, more string, chunks [][]byte) {
 	c.check(answer.ToError())
 	c.everyNodeKnows(answer.DeliverSubject)
 	for _, chunk := range chunks {
-		_, err := c.js.Conn().Request(answer.DeliverSubject, chunk, *patience)
-		c.check(err)
+		c.check(c.upload(answer.DeliverSubject, chunk))
 	}
+	return answer.DeliverSubject
+}
+
+func (c *cluster) upload(subject string, chunk []byte) error {
+	msg, err := c.js.Conn().Request(subject, chunk, *patience)
+	if err != nil || len(msg.Data) == 0 {
+		return err
+	}
+	var answer server.ApiResponse
+	c.check(json.Unmarshal(msg.Data, &answer))
+	return answer.ToError()
+}
+
+// depose makes the node that receives a restore step down.
+func (c *cluster) depose(name string) {
+	for _, srv := range c.servers {
+		if _, node := c.assignment(srv, name); node != nil && node.State() == server.Leader {
+			_ = node.StepDown() // on a slow machine the restore has failed by now
+			return
+		}
+	}
+}
+
+// assignment returns zero values if a server has not heard of the stream.
+func (c *cluster) assignment(srv *server.Server, name string) (assigned unexported.Assignment, node server.RaftNode) {
+	js, err := unexported.OpenAssigner(srv)
+	c.check(err)
+	js.With("BUS", name, func(a unexported.Assignment) { assigned, node = a, a.Node() })
+	return assigned, node
 }

@@ -53,3 +53,14 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 	c.holds(name, 0, 0)
 	c.healthy()
 }
+
+func TestADeposedNodeConfirmsNoRestore(t *testing.T) {
+	const name = "deposed"
+	c := newCluster(t, true)
+	chunks := c.backup(name, "")
+	subject := c.restore(name, "", chunks[:len(chunks)-1])
+	c.depose(name)
+	if c.upload(subject, nil) == nil {
+		t.Error("the client hears of a success, and the server deletes the messages")
+	}
+}
