@@ -118,6 +118,9 @@ func (n notices) Warnf(format string, v ...any) {
 	if format == "Stream create failed for '%s > %s': %v" {
 		n.guard.keepLog(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
 	}
+	if format == "Consumer assignment for '%s > %s > %s' has not been assigned, retrying" {
+		n.guard.endStaleRetry(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}, fmt.Sprint(v[2]))
+	}
 	if js := n.guard.assigner.Load(); js != nil && format == "Stream restore failed for '%s > %s': %v" {
 		go js.With(fmt.Sprint(v[0]), fmt.Sprint(v[1]), func(a unexported.Assignment) {
 			if a.LogDeleted() {

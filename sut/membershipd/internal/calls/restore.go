@@ -8,6 +8,7 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
+	"runtime"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -117,6 +118,18 @@ func (g *Guard) withhold(answer unexported.Answer) bool {
 		go send.(func(unexported.Answer))(answer)
 	}
 	return restored
+}
+
+// endStaleRetry ends the calling goroutine of the server, unless a restored consumer still waits here for its
+// assignment. The server asks for one again if there is none five seconds after the restore. That would bring back a
+// deleted consumer, even in a later stream of the same name.
+func (g *Guard) endStaleRetry(name streamName, consumer string) {
+	_, nextRestore := g.marks.Load(name)
+	if s := g.watch(name); s == nil || nextRestore || !s.replica.Unassigned(consumer) {
+		g.log.Info("a restored consumer has been deleted, and is not assigned again", "account", name.Account,
+			"stream", name.Stream, "consumer", consumer)
+		runtime.Goexit()
+	}
 }
 
 // endRestore removes the mark of a stream that is complete, or that a client has created in its place.

@@ -4,6 +4,7 @@ import (
 	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -62,5 +63,32 @@ func TestADeposedNodeConfirmsNoRestore(t *testing.T) {
 	c.depose(name)
 	if c.upload(subject, nil) == nil {
 		t.Error("the client hears of a success, and the server deletes the messages")
+	}
+}
+
+func TestARestoredConsumerStaysDeleted(t *testing.T) {
+	const name, serverRetry = "deleted", 5 * time.Second
+	c := newCluster(t, true)
+	c.create(name, "")
+	c.check(c.consumer(name, "c", ""))
+	chunks := c.saveAndDelete(name)
+	began := time.Now()
+	c.restore(name, "", chunks)
+	c.until("the consumer has a leader", func() bool {
+		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
+			return srv.JetStreamIsConsumerLeader("BUS", name, "c")
+		})
+	})
+	c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
+	if time.Since(began) > serverRetry/2 {
+		t.Skip("the server may have seen the assignment")
+	}
+	c.until("the server misses the assignment", func() bool {
+		_, missed := c.warnings.Load("Consumer assignment for '%s > %s > %s' has not been assigned, retrying")
+		return missed
+	})
+	c.check(c.consumer(name, "later", ""))
+	if c.api("CONSUMER.INFO."+name+".c", "") == nil {
+		t.Error("the consumer is back")
 	}
 }
