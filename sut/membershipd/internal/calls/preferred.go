@@ -17,7 +17,12 @@ func (g *Guard) declineLateLead() error {
 		return nil // the server stops
 	}
 	self := meta.ID()
-	return unexported.OnLateAssignments(g.srv, func(late []byte) []byte { return withoutPreferred(late, self) })
+	return unexported.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
+		if late {
+			return withoutPreferred(assignment, self)
+		}
+		return assignment
+	})
 }
 
 // withoutPreferred leaves a group alone that has one member, or that waits for the data of its preferred one: in a

@@ -14,9 +14,10 @@ const (
 	opAssignConsumer = 1
 )
 
-// OnLateAssignments lets f replace the JSON of each assignment that the meta leader had before this server heard
-// from it. f runs under the lock of the meta group, and must not change its argument.
-func OnLateAssignments(srv *server.Server, f func(assignment []byte) []byte) error {
+// OnAssignments lets f replace the JSON of each assignment before this server applies it. One is late if the meta
+// leader had it before this server heard from it. f runs under the lock of the meta group, and must not change its
+// argument.
+func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []byte) error {
 	js, err := OpenJetStream(srv)
 	meta := MetaNode(srv)
 	if js == nil || meta == nil || js.at.goal == nil {
@@ -30,13 +31,13 @@ func OnLateAssignments(srv *server.Server, f func(assignment []byte) []byte) err
 	goal := js.at.goal.of(reflect.ValueOf(meta).UnsafePointer())
 	queue.onPush(unsafe.Pointer(meta.ApplyQ()), func(item unsafe.Pointer, _ uint64) {
 		committed := (*server.CommittedEntry)(item)
-		if committed == nil || committed.Index > *goal {
+		if committed == nil {
 			return
 		}
 		for _, e := range committed.Entries {
 			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
 				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
-				e.Data = append([]byte{e.Data[0]}, f(e.Data[1:])...)
+				e.Data = append([]byte{e.Data[0]}, f(e.Data[1:], committed.Index <= *goal)...)
 			}
 		}
 	})
