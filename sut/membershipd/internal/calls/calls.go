@@ -7,6 +7,7 @@
 //	voters.go        a scale-down leaves no voter without a replica
 //	preferred.go     a node that hears late of a new group does not act as its first leader
 //	restore.go       a restore succeeds once its group has committed it, or leaves no part of the backup
+//	receiver.go      a node that was to receive a restore, and does not get the lead, becomes a plain replica
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	sources.go       a new leader copies no message of a source twice
 //	deleted.go       no request lists more deleted messages than an answer can hold
@@ -58,6 +59,7 @@ type Guard struct {
 
 	assigner   atomic.Pointer[unexported.Assigner]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
+	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
 	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
 	held       sync.Map     // streamName -> server.RaftNode that applies no other leader's entries
 	marks      sync.Map     // streamName -> file that marks its restore as unfinished

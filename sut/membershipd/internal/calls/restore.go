@@ -45,6 +45,7 @@ func (g *Guard) beginRestore(name streamName) {
 // the end, and would panic. Its restore then fails.
 func (g *Guard) holdLog(name streamName) {
 	if node := g.nodeOf(name); node != nil {
+		g.endWait(node.Group())
 		g.held.Store(name, node)
 		g.failOn(unexported.HoldFollower(node))
 	}

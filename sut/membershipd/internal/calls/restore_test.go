@@ -1,6 +1,7 @@
 package calls_test
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"testing"
@@ -91,4 +92,32 @@ func TestARestoredConsumerStaysDeleted(t *testing.T) {
 	if c.api("CONSUMER.INFO."+name+".c", "") == nil {
 		t.Error("the consumer is back")
 	}
+}
+
+func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
+	c := newCluster(t, true)
+	i := slices.IndexFunc(c.servers[1:], func(srv *server.Server) bool { return !srv.JetStreamIsLeader() })
+	receiver, other := c.servers[1+i], c.servers[0]
+	meta := unexported.MetaNode(receiver)
+	c.check(meta.PauseApply())
+	var name string
+	var assigned unexported.Assignment
+	var node server.RaftNode
+	for n := 0; assigned.Preferred != receiver.NodeName(); n++ { // the meta leader draws it
+		name = fmt.Sprint("missed", n)
+		request := []byte(`{"config":` + settings(name, "") + `}`)
+		c.check(c.js.Conn().PublishRequest("$JS.API.STREAM.RESTORE."+name, "nobody", request))
+		c.until("the group starts", func() bool {
+			assigned, node = c.assignment(other, name)
+			return node != nil
+		})
+	}
+	node.SetScaleUp(false)
+	c.check(node.CampaignImmediately())
+	c.publish(name, "a")
+	m, _ := unexported.MachineOf(other, "BUS", name)
+	c.check(node.SendSnapshot(node.Term(), m.State())) // without a stream, the server panics at it
+	meta.ResumeApply()
+	c.publish(name, "b")
+	c.holds(name, 2, 2)
 }

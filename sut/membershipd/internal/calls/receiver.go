@@ -1,0 +1,90 @@
+package calls
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"encoding/json"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// applyWait is how long the server may take from the commit of an assignment to the start of its Raft group.
+const applyWait = 10 * time.Second
+
+// expectRestore notes an assignment by which this node is to receive a replicated restore. It does not block.
+//
+// The server begins that restore once it leads the group, and until then applies the log to no stream. If another
+// node leads first, it waits for ever, or panics at an entry.
+func (g *Guard) expectRestore(assignment []byte, self string) {
+	var a struct {
+		Client server.ClientInfo     `json:"client"`
+		Config struct{ Name string } `json:"stream"`
+		Group  struct {
+			Name, Preferred string
+			Peers           []string
+		} `json:"group"`
+	}
+	if !bytes.Contains(assignment, []byte(`"restore_state":`)) || json.Unmarshal(assignment, &a) != nil ||
+		a.Group.Preferred != self || len(a.Group.Peers) == 1 {
+		return
+	}
+	waits := new(atomic.Bool)
+	waits.Store(true)
+	if _, known := g.receives.LoadOrStore(a.Group.Name, waits); !known {
+		go g.leadOrStop(streamName{cmp.Or(a.Client.Service, a.Client.Account), a.Config.Name}, a.Group.Name, waits)
+	}
+}
+
+// leadOrStop makes the member of a group stop at the first entry of another leader, as long as it waits.
+func (g *Guard) leadOrStop(name streamName, group string, waits *atomic.Bool) {
+	js, err := unexported.OpenAssigner(g.srv)
+	if js == nil || err != nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(context.Background(), applyWait)
+	defer cancel()
+	await.Until(ctx, restorePoll, func() (started bool) {
+		js.With(name.Account, name.Stream, func(a unexported.Assignment) {
+			started = a.Group == group && a.Node() != nil
+			if started && a.Restores() {
+				g.failOn(unexported.StopAsFollower(a.Node(), waits))
+			}
+		})
+		return started
+	})
+}
+
+// endWait takes a group whose restore begins here, or whose replica runs.
+func (g *Guard) endWait(group string) {
+	if waits, ok := g.receives.Load(group); ok {
+		waits.(*atomic.Bool).Store(false)
+	}
+}
+
+// missedRestore reports whether this node waits in vain to lead a stream, and to receive its restore.
+func (m *mender) missedRestore(a unexported.Asset) bool {
+	waits, ok := m.receives.Load(a.Group)
+	if !ok || !waits.(*atomic.Bool).Load() || a.Err != nil || len(a.Peers) == 1 {
+		return false
+	}
+	if m.js.Replica(a).Running {
+		m.endWait(a.Group)
+		return false
+	}
+	node := m.nodeOf(streamName{a.Account, a.Stream})
+	return node == nil || node.State() == server.Closed || node.State() == server.Follower && !node.Leaderless()
+}
+
+// stopGroup keeps the log, which has counted towards the commits of the leader.
+func (m *mender) stopGroup(a unexported.Asset) {
+	if node := m.js.Detach(a); node != nil {
+		node.Stop()
+		node.WaitForStop()
+	}
+}
