@@ -77,7 +77,7 @@ func (m *mender) look(ctx context.Context) {
 // hasFailed takes nil for a stream that this node does not run.
 func (m *mender) hasFailed(a unexported.Asset, s *stream) bool {
 	switch {
-	case m.idle(a), len(m.strayVoters(a)) > 0:
+	case m.missedRestore(a), m.idle(a), len(m.strayVoters(a)) > 0:
 		return true
 	case a.Consumer == nil:
 		return a.Err != nil || m.restoreFailed(a) || s != nil && m.missedStart(a, s)
@@ -129,6 +129,9 @@ func (m *mender) mend(ctx context.Context, a unexported.Asset, s *stream) error 
 	switch {
 	case assigned.Config == nil, a.Consumer == nil && (a.Group != assigned.Group || !errors.Is(assigned.Err, a.Err)):
 		return nil // it has changed meanwhile
+	case m.missedRestore(a):
+		m.stopGroup(a)
+		change.To, err = m.afterRestore(ctx, assigned, nil)
 	case m.idle(a):
 		m.js.Detach(a)
 	case len(m.strayVoters(a)) > 0:

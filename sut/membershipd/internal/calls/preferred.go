@@ -18,6 +18,7 @@ func (g *Guard) declineLateLead() error {
 	}
 	self := meta.ID()
 	return unexported.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
+		g.expectRestore(assignment, self)
 		if late {
 			return withoutPreferred(assignment, self)
 		}
