@@ -43,3 +43,17 @@ func (l queueLayout) onPush(queue unsafe.Pointer, f func(item unsafe.Pointer, me
 		return measure
 	}
 }
+
+// sieve makes a queue refuse the items for which drop is true. The queue is locked then. It must have no limit, and
+// its reader must take all items at once.
+func (l queueLayout) sieve(queue unsafe.Pointer, drop func(item unsafe.Pointer) bool) {
+	l.lock.of(queue).Lock()
+	defer l.lock.of(queue).Unlock()
+	*l.limit.of(queue) = 1
+	*l.measure.of(queue) = func(item unsafe.Pointer) uint64 {
+		if drop(item) {
+			return 2
+		}
+		return 0
+	}
+}

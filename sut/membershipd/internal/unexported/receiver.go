@@ -1,6 +1,7 @@
 package unexported
 
 import (
+	"errors"
 	"reflect"
 	"sync/atomic"
 	"unsafe"
@@ -14,12 +15,18 @@ func (a Assignment) Restores() bool { return *a.g.restore.of(a.sa) != nil }
 // StopAsFollower stops a member of a group before it applies an entry as a follower, as long as armed is true. Its
 // log stays.
 func StopAsFollower(node server.RaftNode, armed *atomic.Bool) error {
+	var errs []error
+	queue := findQueue(structure{reflect.TypeOf(node.ApplyQ()).Elem(), &errs})
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
 	var stopped bool
-	return sieve(reflect.ValueOf(node.ApplyQ()), func(committed unsafe.Pointer) bool {
+	queue.sieve(unsafe.Pointer(node.ApplyQ()), func(committed unsafe.Pointer) bool {
 		if !stopped && committed != nil && armed.Load() && node.State() != server.Leader {
 			stopped = true
 			go node.Stop()
 		}
 		return stopped
 	})
+	return nil
 }
