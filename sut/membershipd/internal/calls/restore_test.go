@@ -68,22 +68,24 @@ func TestADeposedNodeConfirmsNoRestore(t *testing.T) {
 }
 
 func TestARestoredConsumerStaysDeleted(t *testing.T) {
-	const name, serverRetry = "deleted", 5 * time.Second
+	const serverRetry = 5 * time.Second
 	c := newCluster(t, true)
-	c.create(name, "")
-	c.check(c.consumer(name, "c", ""))
-	chunks := c.saveAndDelete(name)
-	began := time.Now()
-	c.restore(name, "", chunks)
-	c.until("the consumer has a leader", func() bool {
-		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			return srv.JetStreamIsConsumerLeader("BUS", name, "c")
+	var name string
+	c.until("a consumer is deleted before the server looks for its assignment", func() bool {
+		name += "d"
+		c.create(name, "")
+		c.check(c.consumer(name, "c", ""))
+		chunks := c.saveAndDelete(name)
+		began := time.Now()
+		c.restore(name, "", chunks)
+		c.until("the consumer has a leader", func() bool {
+			return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
+				return srv.JetStreamIsConsumerLeader("BUS", name, "c")
+			})
 		})
+		c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
+		return time.Since(began) < serverRetry/2
 	})
-	c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
-	if time.Since(began) > serverRetry/2 {
-		t.Skip("the server may have seen the assignment")
-	}
 	c.until("the server misses the assignment", func() bool {
 		_, missed := c.warnings.Load("Consumer assignment for '%s > %s > %s' has not been assigned, retrying")
 		return missed
