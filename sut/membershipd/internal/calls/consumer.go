@@ -123,12 +123,15 @@ func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64
 }
 
 func (l *leader) tend(s *stream) {
+	l.passRemoved(s)
+	if l.Config().AckPolicy == server.AckNone {
+		return
+	}
 	if !l.scanned && len(l.Pending()) > 0 {
 		l.scanned = true
 		s.removed(l.Ledger, 0)
 	}
 	l.release()
-	l.passRemoved(s)
 	l.shareAckWaits()
 	if paced(l.Ledger) {
 		l.keepHeld(s)

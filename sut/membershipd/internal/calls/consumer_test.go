@@ -194,7 +194,7 @@ func (c *cluster) leads(name, what string, good func(consumer reflect.Value) boo
 			if m, exists := unexported.MachineOf(srv, "BUS", name); exists {
 				ledgers, err := m.Ledgers()
 				c.check(err)
-				ledgers.Each("", func(l unexported.Ledger) {
+				ledgers.All(func(l unexported.Ledger) {
 					consumer := reflect.NewAt(consumers.Type.Elem().Elem(), reflect.ValueOf(l).Field(0).UnsafePointer())
 					ok = ok || l.Term() != 0 && good(consumer.Elem())
 				})

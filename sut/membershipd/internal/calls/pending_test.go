@@ -1,18 +1,22 @@
 package calls_test
 
 import (
+	"fmt"
 	"reflect"
 	"testing"
 )
 
 // The race is too rare for a test, so this one begins a term with its result.
 func TestPendingIsCountedAgainAfterAnElection(t *testing.T) {
-	const name = "recount"
-	c := newCluster(t, true)
+	newCluster(t, true).all(map[string]func(*cluster, string){"explicit": recount, "none": recount})
+}
+
+// recount takes its name for the ack policy.
+func recount(c *cluster, name string) {
 	c.create(name, "")
 	c.publish(name, "abc")
 	c.holds(name, 3, 3)
-	c.check(c.consumer(name, "c", ""))
+	c.check(c.consumer(name, "c", `,"ack_policy":"`+name+`"`))
 	counts := func(consumer reflect.Value) bool { return consumer.FieldByName("npc").Int() == 3 }
 	c.leads(name, "counts", counts)
 	c.leads(name, "miscounts", func(consumer reflect.Value) bool {
@@ -47,12 +51,16 @@ func TestLastPerSubjectCountsAllLaterMessages(t *testing.T) {
 }
 
 func TestLastPerSubjectOutlastsAPurge(t *testing.T) {
-	const name = "purged"
-	c := newCluster(t, true)
+	newCluster(t, true).all(map[string]func(*cluster, string){"explicit": purgeListed, "none": purgeListed})
+}
+
+// purgeListed takes its name for the ack policy.
+func purgeListed(c *cluster, name string) {
 	c.create(name, "")
 	c.publish(name, "abcdefgh")
 	c.holds(name, 8, 8)
-	c.check(c.consumer(name, "c", `,"deliver_policy":"last_per_subject","filter_subject":">","deliver_subject":"purged"`))
+	c.check(c.consumer(name, "c", fmt.Sprintf(
+		`,"deliver_policy":"last_per_subject","filter_subject":">","deliver_subject":%q,"ack_policy":%[1]q`, name)))
 	c.check(c.api("STREAM.PURGE."+name, ""))
 	c.publish(name, "a")
 	c.holds(name, 1, 9)
@@ -61,7 +69,7 @@ func TestLastPerSubjectOutlastsAPurge(t *testing.T) {
 	msg, err := sub.NextMsg(*patience)
 	c.check(err)
 	if meta, err := msg.Metadata(); err != nil || meta.Sequence.Stream != 9 {
-		t.Errorf("the consumer delivers %+v (%v)", meta, err)
+		c.Errorf("the consumer delivers %+v (%v)", meta, err)
 	}
 }
 

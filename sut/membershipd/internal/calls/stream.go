@@ -79,7 +79,7 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	s.shareStart()
 	s.orderTimes()
 	rests := s.atRest()
-	s.ledgers.Each("", func(c unexported.Ledger) {
+	s.ledgers.All(func(c unexported.Ledger) {
 		if l := s.leaderOf(c); l != nil {
 			l.tend(s)
 			if rests {

@@ -66,16 +66,26 @@ func (m Machine) Ledgers() (Ledgers, error) {
 	return Ledgers{m.stream, at}, err
 }
 
-// Each calls f under the lock of each consumer that selects a subject. Without a literal subject it
-// takes all consumers.
+// All calls f under the lock of each consumer.
+func (l Ledgers) All(f func(Ledger)) {
+	for _, consumer := range consumersOf(l.stream) {
+		Ledger{consumer, l.at}.Locked(f)
+	}
+}
+
+// Each calls f under the lock of each consumer that expects acks and selects a subject. Without a literal subject
+// it takes all that expect acks.
 func (l Ledgers) Each(subject string, f func(Ledger)) {
-	visit := func(consumer unsafe.Pointer) { Ledger{consumer, l.at}.Locked(f) }
-	if subject == "" || !server.IsValidLiteralSubject(subject) {
-		for _, consumer := range consumersOf(l.stream) {
-			visit(consumer)
+	ifAcked := func(c Ledger) {
+		if c.Config().AckPolicy != server.AckNone {
+			f(c)
 		}
+	}
+	if subject == "" || !server.IsValidLiteralSubject(subject) {
+		l.All(ifAcked)
 		return
 	}
+	visit := func(consumer unsafe.Pointer) { Ledger{consumer, l.at}.Locked(ifAcked) }
 	l.at.listLock.of(l.stream).RLock()
 	defer l.at.listLock.of(l.stream).RUnlock()
 	if list := *l.at.byFilter.of(l.stream); list != nil {
@@ -97,11 +107,11 @@ type Ledger struct {
 	at *ledgerLayout
 }
 
-// Locked calls f under the lock, if the consumer runs and expects acks.
+// Locked calls f under the lock, if the consumer runs and has a store.
 func (l Ledger) Locked(f func(Ledger)) {
 	l.at.lock.of(l.c).Lock()
 	defer l.at.lock.of(l.c).Unlock()
-	if !*l.at.closed.of(l.c) && l.Store() != nil && l.Config().AckPolicy != server.AckNone {
+	if !*l.at.closed.of(l.c) && l.Store() != nil {
 		f(l)
 	}
 }
