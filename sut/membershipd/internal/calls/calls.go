@@ -12,6 +12,7 @@
 //	sources.go       a new leader copies no message of a source twice
 //	deleted.go       no request lists more deleted messages than an answer can hold
 //	consumer.go      only a client's ack moves an ack floor past a message
+//	start.go         a consumer with several filters begins at its start time
 //	ackwait.go       an ack wait outlasts an election
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
@@ -57,6 +58,7 @@ type Guard struct {
 	mu      sync.Mutex
 	streams map[streamName]*stream
 
+	starts     unexported.Starts
 	assigner   atomic.Pointer[unexported.Assigner]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
@@ -92,7 +94,7 @@ func (n notices) Noticef(format string, v ...any) {
 			s.orderTimes() // before a replay, the server finds the window for duplicates by time
 		}
 	case format == "Listening for route connections on %s": // the meta group runs, and has heard from no other node
-		n.guard.failOn(n.guard.declineLateLead())
+		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.chooseStarts()))
 	case format == "Starting restore for stream '%s > %s'":
 		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
 	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next

@@ -1,0 +1,55 @@
+package calls
+
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// skipsFirst reports a consumer that the server would begin at the first match of a filter that has none before the
+// start time.
+func skipsFirst(c server.ConsumerConfig) bool {
+	return c.DeliverPolicy == server.DeliverByStartTime && c.OptStartTime != nil && len(c.FilterSubjects) > 1
+}
+
+// chooseStarts serves the ephemeral consumers with one replica. The server logs no election for them, so they miss
+// [unexported.Machine.SelectStart].
+func (g *Guard) chooseStarts() error {
+	meta := unexported.MetaNode(g.srv)
+	if meta == nil {
+		return nil // the server stops
+	}
+	self := []string{meta.ID()}
+	return g.starts.Choose(g.srv, meta, func(c unexported.NewConsumer) bool {
+		return skipsFirst(c.Config) && c.Config.Durable == "" && slices.Equal(c.Group.Peers, self)
+	}, func(c unexported.NewConsumer) uint64 {
+		s := g.watch(streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream})
+		if s == nil || !s.opened.Load() {
+			return 0
+		}
+		var exists bool
+		s.ledgers.Named(c.Name, func(unexported.Ledger) { exists = true })
+		if exists {
+			return 0
+		}
+		return s.firstAt(*c.Config.OptStartTime)
+	})
+}
+
+// Debugf implements server.Logger.
+func (n notices) Debugf(format string, v ...any) {
+	if n.guard.starts.Hear(format, v...) {
+		n.Logger.Debugf(format, v...)
+	}
+}
+
+// firstAt returns the sequence at which a consumer without filters begins.
+func (s *stream) firstAt(start time.Time) uint64 {
+	s.orderTimes()
+	last := s.state().LastSeq
+	return min(s.store.GetSeqFromTime(start), last+1)
+}
