@@ -46,8 +46,8 @@ func (a *admission) before(subject string, refusal check) error {
 		stream, _, _ := strings.Cut(c.Subject[nameAt:], ".")
 		if s := a.watch(streamName{c.Account.Name, stream}); s != nil && subject == server.JSApiStreamUpdate {
 			s.replica.AllowGroup()
-		} else if s != nil && startsByTime(c) {
-			s.orderTimes()
+		} else if s != nil {
+			s.prepareStart(c)
 		}
 		if a.srv.JetStreamIsLeader() {
 			a.turn.Lock()
@@ -59,11 +59,6 @@ func (a *admission) before(subject string, refusal check) error {
 		}
 		c.Proceed()
 	})
-}
-
-func startsByTime(c *unexported.Call) bool {
-	var request server.CreateConsumerRequest
-	return json.Unmarshal(c.Body, &request) == nil && request.Config.OptStartTime != nil
 }
 
 // stream refuses settings with which this stream, or a copy of it, would not start again.

@@ -2,6 +2,7 @@ package calls
 
 import (
 	"cmp"
+	"encoding/json"
 	"slices"
 	"time"
 
@@ -47,7 +48,26 @@ func (n notices) Debugf(format string, v ...any) {
 	}
 }
 
-// firstAt returns the sequence at which a consumer without filters begins.
+// prepareStart gets the request for a consumer. That of a mirror or source has no assignment, and no client reads its
+// settings. So it gets a start sequence in place of a time that would make it skip messages.
+func (s *stream) prepareStart(c *unexported.Call) {
+	var request server.CreateConsumerRequest
+	if json.Unmarshal(c.Body, &request) != nil || request.Config.OptStartTime == nil {
+		return
+	}
+	s.orderTimes()
+	config := &request.Config
+	if !config.Direct || !config.Sourcing || !skipsFirst(*config) || !s.opened.Load() ||
+		s.replica.Config().Retention != server.LimitsPolicy { // other streams make it durable
+		return
+	}
+	if first := s.firstAt(*config.OptStartTime); first > 0 {
+		config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = server.DeliverByStartSequence, first, nil
+		c.Body = encode(request)
+	}
+}
+
+// firstAt returns the sequence at which a consumer without filters begins; 0 if the store is closed.
 func (s *stream) firstAt(start time.Time) uint64 {
 	s.orderTimes()
 	last := s.state().LastSeq

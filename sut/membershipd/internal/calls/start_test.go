@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"testing"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // straddled creates the messages a, a, b, b, and returns the time between the first two.
@@ -67,4 +69,18 @@ func TestEphemeralConsumersBeginAtTheirStartTime(t *testing.T) {
 			}
 		},
 	})
+}
+
+func TestCopiesBeginAtTheirStartTime(t *testing.T) {
+	copies := func(field string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			origin := name + "-origin"
+			c.create(name, `,"subjects":null,`+fmt.Sprintf(field, fmt.Sprintf(
+				`{"name":%q,"opt_start_time":%q,"subject_transforms":[{"src":"%[1]s.a"},{"src":"%[1]s.b"}]}`,
+				origin, c.straddled(origin, ""))))
+			c.everywhere(name, "has three messages", func(m unexported.Machine) bool { return m.Store().State().Msgs == 3 })
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"mirror": copies(`"mirror":%s`), "source": copies(`"sources":[%s]`)})
 }
