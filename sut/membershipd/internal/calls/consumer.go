@@ -28,10 +28,11 @@ type leader struct {
 	term    uint64
 	shared  int64 // the stores know the ack waits that began until then
 	parked  map[uint64]*server.Pending
-	scanned bool // for removals before this term
-	counted bool // see recount
-	listed  bool // see passRemoved
-	due     bool // a call of release is on its way
+	gone    uint64 // from the stream, at the last recount
+	scanned bool   // for removals before this term
+	counted bool   // see recount
+	listed  bool   // see passRemoved
+	due     bool   // a call of release is on its way
 }
 
 // leaderOf returns nil for a follower.

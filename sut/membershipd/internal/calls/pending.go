@@ -1,11 +1,26 @@
 package calls
 
-import "github.com/unibus/unibus/sut/membershipd/internal/unexported"
+import (
+	"time"
 
-// recount corrects num_pending, once in a term. The server counts at the election, and then follows the store's
-// reports. These repeat what it has counted if the stream's replica is still applying its log. With the policy
-// last_per_subject it also leaves out messages that it will deliver.
-func (l *leader) recount() { l.counted = l.counted || l.Recount() }
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// recountPause is how many times longer a stream waits for its next recounts than the last ones took.
+const recountPause = 100
+
+// recount corrects num_pending while the stream rests: in each term, and after removals. The server follows the
+// store's reports. These repeat what it has counted at an election, or for a client's request, if the store changed
+// in that moment. With the policy last_per_subject it also leaves out messages that it will deliver.
+func (l *leader) recount(s *stream) {
+	msgs, last := s.size[0], s.size[1]
+	if l.counted && (l.gone == last-msgs || time.Now().Before(s.recountAt)) {
+		return
+	}
+	began := time.Now()
+	l.counted, l.gone = l.Recount(), last-msgs
+	s.counting += time.Since(began)
+}
 
 // atRest reports whether the stream has a leader, and its replica has not changed since the last call.
 func (s *stream) atRest() bool {

@@ -6,8 +6,8 @@ import (
 	"testing"
 )
 
-// The race is too rare for a test, so this one begins a term with its result.
-func TestPendingIsCountedAgainAfterAnElection(t *testing.T) {
+// The races are too rare for a test, so this one sets their results.
+func TestPendingIsCountedAgain(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){"explicit": recount, "none": recount})
 }
 
@@ -25,6 +25,16 @@ func recount(c *cluster, name string) {
 		return true
 	})
 	c.leads(name, "counts again", counts)
+
+	c.leads(name, "takes a removal off twice", func(consumer reflect.Value) bool {
+		*(*int64)(consumer.FieldByName("npc").Addr().UnsafePointer()) = 2
+		return true
+	})
+	c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":2}`))
+	c.holds(name, 2, 3)
+	c.publish(name, "d")
+	c.holds(name, 3, 4)
+	c.leads(name, "counts after the removal", counts)
 }
 
 // After its first messages such a consumer delivers all. nats-server's next leader counts one for each subject.

@@ -26,7 +26,9 @@ type stream struct {
 	acksRemovals bool
 	leaders      sync.Map // unexported.Ledger -> *leader
 
-	size [2]uint64 // see atRest
+	size      [2]uint64     // see atRest
+	counting  time.Duration // for the recounts of this tick
+	recountAt time.Time
 
 	// After open, only keepFailedJobs uses these.
 	checksInterest  bool
@@ -83,10 +85,13 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 		if l := s.leaderOf(c); l != nil {
 			l.tend(s)
 			if rests {
-				l.recount()
+				l.recount(s)
 			}
 		}
 	})
+	if s.counting > 0 {
+		s.counting, s.recountAt = 0, time.Now().Add(recountPause*s.counting)
+	}
 	for key, l := range s.leaders.Range {
 		var leads bool
 		key.(unexported.Ledger).Locked(func(c unexported.Ledger) { leads = c.Term() != 0 })
