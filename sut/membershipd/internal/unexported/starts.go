@@ -45,14 +45,12 @@ type Starts struct {
 	waiting map[string]func() // by the stream of the copy
 }
 
-// Choose begins to look at the assignments that have a start time. Call it after [OnLateAssignments]. wanted runs
-// under the lock of the meta group. first runs just before an assignment is applied, and may return 0 to leave it.
+// Choose begins to look at the assignments that have a start time. wanted runs under the lock of the meta group.
+// first runs just before an assignment is applied, and may return 0 to leave it.
 func (s *Starts) Choose(srv *server.Server, meta server.RaftNode, wanted func(NewConsumer) bool,
 	first func(NewConsumer) uint64) error {
 	var errs []error
-	queue := structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs}
-	lock, options := find[sync.Mutex](queue, "Mutex"), queue.container("ipQueueOpts", reflect.Struct)
-	calc := find[func(*server.CommittedEntry) uint64](queue.follow("ipQueueOpts"), "calc")
+	queue := findQueue(structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs})
 	fields := structure{reflect.TypeFor[server.Server](), &errs}
 	logging, debug := fields.container("logging", reflect.Struct), find[int32](fields.follow("logging"), "debug")
 	if err := errors.Join(errs...); err != nil {
@@ -62,20 +60,11 @@ func (s *Starts) Choose(srv *server.Server, meta server.RaftNode, wanted func(Ne
 	s.debug, s.waiting = debug.of(unsafe.Add(unsafe.Pointer(srv), logging.field.Offset)), map[string]func(){}
 	s.mu.Unlock()
 
-	q := unsafe.Pointer(meta.ApplyQ())
-	lock.of(q).Lock()
-	defer lock.of(q).Unlock()
-	measure := calc.of(unsafe.Add(q, options.field.Offset))
-	before := *measure
-	*measure = func(committed *server.CommittedEntry) uint64 {
-		if before != nil {
-			before(committed)
-		}
+	queue.onPush(unsafe.Pointer(meta.ApplyQ()), func(committed unsafe.Pointer, _ uint64) {
 		if committed != nil {
-			s.prepare(committed, wanted, first)
+			s.prepare((*server.CommittedEntry)(committed), wanted, first)
 		}
-		return 0 // this queue has no limit
-	}
+	})
 	return nil
 }
 
