@@ -22,6 +22,7 @@ type mender struct {
 	*Guard
 
 	js     *unexported.Assigner
+	raft   *unexported.Raft
 	sys    *nats.Conn
 	self   string
 	failed map[string]uint // by Raft group: in how many looks in a row
@@ -50,6 +51,9 @@ func (m *mender) look(ctx context.Context) {
 					now.ForgetRestore()
 				}
 			})
+		}
+		if member {
+			m.admit(ctx, a)
 		}
 		if !member || !m.hasFailed(a, s) {
 			continue

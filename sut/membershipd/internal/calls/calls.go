@@ -4,8 +4,9 @@
 //	admission.go     the meta leader assigns nothing that replicas cannot run
 //	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
 //	orphans.go       a node that starts keeps no deleted consumer
-//	voters.go        a scale-down leaves no voter without a replica
+//	voters.go        a scale-down leaves no voter without a replica, and a scale-up none that cannot campaign
 //	preferred.go     a node that hears late of a new group does not act as its first leader
+//	unstarted.go     a consumer starts while its stream shrinks, and keeps its Raft log if it does not start
 //	restore.go       a restore succeeds once its group has committed it, or leaves no part of the backup
 //	receiver.go      a node that was to receive a restore, and does not get the lead, becomes a plain replica
 //	mirror.go        all replicas of a mirror begin at the same sequence
@@ -120,18 +121,23 @@ func (n notices) Noticef(format string, v ...any) {
 // client may have replaced by creating or editing the stream.
 func (n notices) Warnf(format string, v ...any) {
 	n.Logger.Warnf(format, v...)
-	if format == "Stream create failed for '%s > %s': %v" {
-		n.guard.keepLog(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
-	}
-	if format == "Consumer assignment for '%s > %s > %s' has not been assigned, retrying" {
-		n.guard.endStaleRetry(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}, fmt.Sprint(v[2]))
-	}
-	if js := n.guard.assigner.Load(); js != nil && format == "Stream restore failed for '%s > %s': %v" {
-		go js.With(fmt.Sprint(v[0]), fmt.Sprint(v[1]), func(a unexported.Assignment) {
-			if a.LogDeleted() {
-				n.guard.unrestored.Store(a.Group, true)
-			}
-		})
+	stream := func() streamName { return streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])} }
+	switch format {
+	case "Stream create failed for '%s > %s': %v":
+		n.guard.keepLog(stream())
+	case "Consumer create failed for '%s > %s > %s': %v":
+		err, _ := v[3].(error)
+		n.guard.saveConsumer(stream(), fmt.Sprint(v[2]), err)
+	case "Consumer assignment for '%s > %s > %s' has not been assigned, retrying":
+		n.guard.endStaleRetry(stream(), fmt.Sprint(v[2]))
+	case "Stream restore failed for '%s > %s': %v":
+		if js, name := n.guard.assigner.Load(), stream(); js != nil {
+			go js.With(name.Account, name.Stream, func(a unexported.Assignment) {
+				if a.LogDeleted() {
+					n.guard.unrestored.Store(a.Group, true)
+				}
+			})
+		}
 	}
 }
 
@@ -175,8 +181,12 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	if assigner == nil || err != nil {
 		return err // without an error the server stops
 	}
+	raft, err := unexported.OpenRaft(g.srv)
+	if raft == nil || err != nil {
+		return err
+	}
 	g.assigner.Store(assigner)
-	m := &mender{Guard: g, js: assigner, sys: sys, self: g.srv.NodeName()}
+	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, interval); n++ {
 			m.dropOrphans()

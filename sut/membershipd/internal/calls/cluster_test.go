@@ -41,9 +41,10 @@ type cluster struct {
 	overhear       []func() // the two steps that give each server its Guard
 	guard          []func()
 	syncAlways     bool
-	firstSnapshots *sync.Map // by Raft group: the last sequence in the snapshot of its first leader
-	onElection     *sync.Map // by stream: a func(server.RaftNode) that its next leader calls
-	warnings       *sync.Map // the formats that the servers have logged
+	onStart        func(*server.Server) // nil, or called before the next server starts
+	firstSnapshots *sync.Map            // by Raft group: the last sequence in the snapshot of its first leader
+	onElection     *sync.Map            // by stream: a func(server.RaftNode) that its next leader calls
+	warnings       *sync.Map            // the formats that the servers have logged
 	js             jetstream.JetStream
 }
 
@@ -146,6 +147,9 @@ func (c *cluster) start(guarded bool) {
 		})
 		if guarded {
 			c.guard[i]()
+		}
+		if c.onStart != nil {
+			c.onStart(srv)
 		}
 	}
 	var err error

@@ -1,14 +1,20 @@
 package calls
 
 import (
+	"cmp"
 	"context"
 	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
-// leftSubject asks a node whether it has left a Raft group. Its id follows.
-const leftSubject = "unibus.assignment.left."
+// Questions about a Raft group. The id of a node follows.
+const (
+	leftSubject = "unibus.assignment.left." // whether the node has left it
+	logSubject  = "unibus.assignment.log."  // where its log ends
+)
 
 // strayVoters returns the other voters in the Raft group of an asset that is assigned to this node alone.
 //
@@ -49,4 +55,48 @@ func (m *mender) hasLeft(group string) bool {
 	return m.current() && slices.ContainsFunc(m.js.Assets(), func(a unexported.Asset) bool {
 		return a.Group == group && !slices.Contains(a.Peers, m.self) && m.js.Replica(a).Node == nil
 	})
+}
+
+// logEnd is a node's last entry in the log of a Raft group.
+type logEnd struct {
+	Term, Index uint64
+	Leads       bool
+}
+
+// yields reports whether a node leaves the lead to a member. A nil end is unknown.
+func (e *logEnd) yields(to unexported.RaftStatus) bool {
+	return e != nil && !e.Leads && cmp.Or(cmp.Compare(e.Term, to.LastTerm), cmp.Compare(e.Index, to.LastIndex)) <= 0
+}
+
+func (m *mender) endOfLog(group string) *logEnd {
+	if node := unexported.RaftNode(m.srv, group); node != nil {
+		if s, ok := m.raft.Status(node); ok && s.State != server.Closed {
+			return &logEnd{s.LastTerm, s.LastIndex, s.State == server.Leader}
+		}
+	}
+	return nil
+}
+
+// admit lets a new member campaign if no assigned node leads, or has a newer log.
+//
+// The server waits for a leader to confirm a new member, and can forget that in a restart. If the leader is lost
+// then, a member with the newest log neither campaigns nor votes for another.
+func (m *mender) admit(ctx context.Context, a unexported.Asset) {
+	node := unexported.RaftNode(m.srv, a.Group)
+	if node == nil {
+		return
+	}
+	own, _ := m.raft.Status(node)
+	if !own.Joining || own.LastIndex == 0 {
+		return
+	}
+	for _, id := range a.Peers {
+		if end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group); err != nil || !end.yields(own) {
+			return
+		}
+	}
+	if m.raft.Admit(node, own) {
+		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
+			"stream", a.Stream, "consumer", a.ConsumerName)
+	}
 }

@@ -1,7 +1,9 @@
 package calls_test
 
 import (
+	"reflect"
 	"slices"
+	"sync"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -38,4 +40,54 @@ func TestScaleDownOvertakesANewVoter(t *testing.T) {
 	c.check(c.edit(name, ""))
 	c.holds(name, 3, 3)
 	c.healthy()
+}
+
+// TestNewMembersElectALeader puts all members into a state in which they wait for a leader to confirm them.
+func TestNewMembersElectALeader(t *testing.T) {
+	leaderless := func(bar func(c *cluster, node server.RaftNode, fields reflect.Value)) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, "")
+			c.publish(name, "a")
+			c.holds(name, 1, 1)
+			for _, node := range c.dismissLeader(name) {
+				fields := reflect.ValueOf(node).Elem()
+				lock, err := unexported.Field[sync.RWMutex](fields, "RWMutex")
+				c.check(err)
+				lock.Lock()
+				bar(c, node, fields)
+				lock.Unlock()
+				node.SetObserver(false)
+			}
+			c.publish(name, "b")
+			c.holds(name, 2, 2)
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"restarted": leaderless(func(c *cluster, _ server.RaftNode, fields reflect.Value) {
+			scaleUp, err := unexported.Field[bool](fields, "scaleUp")
+			c.check(err)
+			*scaleUp = true
+		}),
+		"uncommitted": leaderless(func(c *cluster, node server.RaftNode, fields reflect.Value) {
+			field := fields.FieldByName("membChange")
+			change := reflect.New(field.Type().Elem())
+			peer, err := unexported.Field[string](change.Elem(), "peer")
+			c.check(err)
+			*peer = node.ID()
+			reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(change)
+		}),
+	})
+}
+
+// dismissLeader makes observers of all members of a stream's group, and returns them.
+func (c *cluster) dismissLeader(name string) (nodes []server.RaftNode) {
+	for _, srv := range c.servers {
+		m, _ := unexported.MachineOf(srv, "BUS", name)
+		nodes = append(nodes, m.Group())
+		m.Group().SetObserver(true)
+	}
+	c.until("no member leads", func() bool {
+		return !slices.ContainsFunc(nodes, func(node server.RaftNode) bool { return node.StepDown() == nil })
+	})
+	return nodes
 }

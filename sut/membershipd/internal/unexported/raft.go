@@ -32,7 +32,9 @@ type raftLayout struct {
 	peers                     container
 	peerHeard                 offset[time.Time]
 	peerIndex                 offset[uint64]
-	previousTerm              offset[uint64] // of an entry
+	previousTerm              offset[uint64]         // of an entry
+	change                    offset[unsafe.Pointer] // of the members, until it is committed
+	changedPeer               offset[string]
 }
 
 // OpenRaft returns nil if the meta group does not run.
@@ -55,6 +57,7 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 		catchupIndex: find[uint64](catchup, "pindex"), catchupActive: find[time.Time](catchup, "active"),
 		peerHeard: find[time.Time](peer, "ts"), peerIndex: find[uint64](peer, "li"),
 		previousTerm: find[uint64](n.follow("pae"), "pterm"),
+		change:       n.pointer("membChange"), changedPeer: find[string](n.follow("membChange"), "peer"),
 	}
 	return &Raft{srv, at}, errors.Join(errs...)
 }
@@ -88,6 +91,7 @@ type RaftStatus struct {
 	Size, Quorum        int
 	Eligible            bool          // it has applied its log, and is no observer
 	Catching            bool          // it fetches entries of the log, and does not note the leader's heartbeats
+	Joining             bool          // its log makes it a member, but only a leader would let it campaign
 	CatchupStalled      time.Duration // for how long its catch-up has brought no entry; 0 without one
 }
 
@@ -103,8 +107,10 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 		LastTerm: *at.lastTerm.of(n), LastIndex: *at.lastIndex.of(n), Leader: *at.leader.of(n), Heard: r.heard(n),
 		Commit: *at.commit.of(n), Size: *at.size.of(n), Quorum: *at.quorum.of(n),
 		Catching: *at.catchup.of(n) != nil,
-		Eligible: !*at.observer.of(n) && !*at.scaleUp.of(n) && !*at.paused.of(n) && *at.processed.of(n) >= *at.commit.of(n),
+		Joining:  (*at.scaleUp.of(n) || r.changes(n, node.ID())) && r.peer(n, node.ID()) != nil,
 	}
+	s.Eligible = !*at.observer.of(n) && !*at.scaleUp.of(n) && !s.Joining && !*at.paused.of(n) &&
+		*at.processed.of(n) >= *at.commit.of(n)
 	if c := *at.catchup.of(n); c != nil && *at.catchupIndex.of(c) == s.LastIndex {
 		s.CatchupStalled = time.Since(*at.catchupActive.of(c))
 	}
@@ -119,6 +125,12 @@ func (r *Raft) peer(n unsafe.Pointer, id string) unsafe.Pointer {
 		return p.UnsafePointer()
 	}
 	return nil
+}
+
+// changes reports whether an entry that adds or removes a peer is not known to be committed.
+func (r *Raft) changes(n unsafe.Pointer, id string) bool {
+	change := *r.at.change.of(n)
+	return change != nil && *r.at.changedPeer.of(change) == id
 }
 
 func (r *Raft) heard(n unsafe.Pointer) time.Time {
@@ -152,6 +164,18 @@ func (r *Raft) Campaign(node server.RaftNode, was RaftStatus) bool {
 			cancelCatchup(n)
 		}
 		resetElect(n, 0)
+	})
+}
+
+// Admit lets a member campaign that is Joining. No other node may have a newer log: a catch-up can end at an
+// earlier membership. It returns false if the status is outdated.
+func (r *Raft) Admit(node server.RaftNode, was RaftStatus) bool {
+	return r.ifStill(node, was, func(n unsafe.Pointer) {
+		*r.at.scaleUp.of(n) = false
+		if r.changes(n, node.ID()) {
+			*r.at.change.of(n) = nil
+		}
+		resetElectionTimeout(n)
 	})
 }
 
