@@ -43,7 +43,8 @@ func (m *mender) evict(ctx context.Context, a unexported.Asset, voters []string)
 		return nil
 	}
 	_ = node.StepDown() // it fails unless this node leads; the server evicts only without a leader
-	if _, err := node.EvictPeers(voters); err != nil {
+	m.raft.Rejoin(node) // a move may have replaced this node with one that an operator has removed since
+	if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
 		return err
 	}
 	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,

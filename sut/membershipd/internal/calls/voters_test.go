@@ -5,6 +5,7 @@ import (
 	"slices"
 	"sync"
 	"testing"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -12,8 +13,32 @@ import (
 )
 
 func TestScaleDownOvertakesANewVoter(t *testing.T) {
-	const name, single = "overtaken", `,"num_replicas":1`
-	c := newCluster(t, true)
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"overtaken": func(c *cluster, name string) { c.overtakeVoter(name, func(server.RaftNode) {}) },
+		"replaced": func(c *cluster, name string) {
+			c.overtakeVoter(name, func(node server.RaftNode) {
+				c.check(node.StepDown())
+				c.locked(node, func(fields reflect.Value) { removePeer(fields.Addr().UnsafePointer(), node.ID()) })
+			})
+		},
+	})
+}
+
+//go:linkname removePeer github.com/nats-io/nats-server/v2/server.(*raft).removePeer
+func removePeer(raft unsafe.Pointer, id string)
+
+func (c *cluster) locked(node server.RaftNode, f func(fields reflect.Value)) {
+	fields := reflect.ValueOf(node).Elem()
+	lock, err := unexported.Field[sync.RWMutex](fields, "RWMutex")
+	c.check(err)
+	lock.Lock()
+	defer lock.Unlock()
+	f(fields)
+}
+
+// overtakeVoter scales a stream up, and down again once a peer votes. Then it calls f with the first member.
+func (c *cluster) overtakeVoter(name string, f func(server.RaftNode)) {
+	const single = `,"num_replicas":1`
 	c.create(name, single)
 	c.publish(name, "ab")
 	// The leader of a new group takes no step towards its peers before this function returns.
@@ -34,6 +59,7 @@ func TestScaleDownOvertakesANewVoter(t *testing.T) {
 		c.check(node.ProposeAddPeer(c.servers[other].NodeName()))
 		c.until("the peer votes", node.MembershipChangeInProgress)
 		edit(single)
+		f(node)
 	}()
 	c.everywhere(name, "runs without Raft", func(m unexported.Machine) bool { return m.Group() == nil })
 	c.publish(name, "c")
@@ -50,12 +76,7 @@ func TestNewMembersElectALeader(t *testing.T) {
 			c.publish(name, "a")
 			c.holds(name, 1, 1)
 			for _, node := range c.dismissLeader(name) {
-				fields := reflect.ValueOf(node).Elem()
-				lock, err := unexported.Field[sync.RWMutex](fields, "RWMutex")
-				c.check(err)
-				lock.Lock()
-				bar(c, node, fields)
-				lock.Unlock()
+				c.locked(node, func(fields reflect.Value) { bar(c, node, fields) })
 				node.SetObserver(false)
 			}
 			c.publish(name, "b")

@@ -23,6 +23,7 @@ type raftLayout struct {
 	account, leader, vote     offset[string]
 	term, lastTerm, lastIndex offset[uint64]
 	commit, processed         offset[uint64]
+	snapshot                  offset[uint64] // its index
 	size, quorum              offset[int]
 	observer, scaleUp, paused offset[bool]
 	quorumLost                offset[time.Time]
@@ -51,7 +52,8 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 		account: find[string](n, "accName"), leader: find[string](n, "leader"), vote: find[string](n, "vote"),
 		term: find[uint64](n, "term"), lastTerm: find[uint64](n, "pterm"), lastIndex: find[uint64](n, "pindex"),
 		commit: find[uint64](n, "commit"), processed: find[uint64](n, "processed"),
-		size: find[int](n, "csz"), quorum: find[int](n, "qn"),
+		snapshot: find[uint64](n, "papplied"),
+		size:     find[int](n, "csz"), quorum: find[int](n, "qn"),
 		observer: find[bool](n, "observer"), scaleUp: find[bool](n, "scaleUp"), paused: find[bool](n, "paused"),
 		quorumLost: find[time.Time](n, "llqrt"), catchup: n.pointer("catchup"), peers: n.container("peers", reflect.Map),
 		catchupIndex: find[uint64](catchup, "pindex"), catchupActive: find[time.Time](catchup, "active"),
@@ -179,6 +181,17 @@ func (r *Raft) Admit(node server.RaftNode, was RaftStatus) bool {
 	})
 }
 
+// Rejoin makes a node a member of its group again, without an entry in the log. All other members must have left.
+// It passes over a node that has not applied its snapshot, which it would not do as a leader.
+func (r *Raft) Rejoin(node server.RaftNode) {
+	n := reflect.ValueOf(node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	if r.peer(n, node.ID()) == nil && *r.at.commit.of(n) >= *r.at.snapshot.of(n) {
+		addPeer(n, node.ID())
+	}
+}
+
 // Times of nats-server.
 const (
 	leaderForgotten  = 4 * time.Second // the shortest election timeout
@@ -251,6 +264,9 @@ func HoldFollower(node server.RaftNode) error {
 	*paused = true
 	return nil
 }
+
+//go:linkname addPeer github.com/nats-io/nats-server/v2/server.(*raft).addPeer
+func addPeer(raft unsafe.Pointer, id string)
 
 //go:linkname resetElect github.com/nats-io/nats-server/v2/server.(*raft).resetElect
 func resetElect(raft unsafe.Pointer, after time.Duration)
