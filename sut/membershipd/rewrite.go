@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 )
 
 // Linux keeps the pages of a failed fsync in its cache, and never writes them. The next start reads
@@ -43,7 +44,7 @@ func (d *Daemon) rewriteAfterFailure() error {
 		d.log.Info("the server has failed before: writing its latest files again")
 		d.guard.SetReason("writing the latest files again after a failure")
 		defer d.guard.SetReason("")
-		err = durable.Rewrite(storeDir(d.cfg.DataDir), failed.ModTime().Add(-rewriteWithin))
+		err = opening.Rewrite(storeDir(d.cfg.DataDir), failed.ModTime().Add(-rewriteWithin))
 	}
 	if err != nil {
 		return fmt.Errorf("write the latest files again: %w", err)

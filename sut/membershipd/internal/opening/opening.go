@@ -7,11 +7,14 @@ package opening
 import (
 	"errors"
 	"fmt"
+	"io/fs"
 	"os"
 	"path/filepath"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -72,4 +75,21 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 		return fmt.Errorf("open the stream %s: %w", s.Target(), err)
 	}
 	return nil
+}
+
+// Rewrite is [durable.Rewrite] for the directory of JetStream. The metadata of streams keep their times, which
+// tell [Streams.Finish] of the last edit.
+func Rewrite(dir string, since time.Time) error {
+	files, edited := os.DirFS(dir), map[string]time.Time{}
+	names, _ := fs.Glob(files, "*/streams/*/"+server.JetStreamMetaFile) // the pattern is valid
+	for _, name := range names {
+		if info, err := fs.Stat(files, name); err == nil {
+			edited[name] = info.ModTime()
+		}
+	}
+	err := durable.Rewrite(dir, since)
+	for name, at := range edited {
+		err = errors.Join(err, os.Chtimes(filepath.Join(dir, name), at, at))
+	}
+	return err
 }

@@ -149,6 +149,7 @@ func TestAStartKeepsTheMessages(t *testing.T) {
 				if plain.start(); reflect.DeepEqual(plain.info().State.Subjects, want.State.Subjects) {
 					t.Errorf("nats-server %s needs no help with this", server.VERSION)
 				}
+				n.must(nil, opening.Rewrite(filepath.Join(next.dir, server.JetStreamStoreDir), time.Time{}))
 				for range 2 { // the first start ends in a crash
 					var err error
 					n.must(nil, store.FinishRepairs(next.dir))
