@@ -13,6 +13,8 @@ import (
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -88,6 +90,12 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 			return nil, fmt.Errorf("%s: %w", s.Target(), s.Err)
 		}
 	}
+	logOf := byOwner(logs)
+	for i, s := range found {
+		if s.Config.Replicas == 1 && len(logOf[s.Target()]) > 0 { // it moves or shrinks, and is still replicated
+			found[i].Config.Replicas = server.StreamMaxReplicas
+		}
+	}
 	g.SetReason("the store is being audited")
 	defer g.SetReason("")
 	if g.cfg.Keys.MustConvert(g.cfg.DataDir) { // that opens every block
@@ -105,7 +113,6 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	if g.held.Bytes() == 0 {
 		g.endPass()
 	}
-	logOf := byOwner(logs)
 	size, took := int64(0), time.Since(began)
 	for _, d := range all {
 		size += d.found.Bytes

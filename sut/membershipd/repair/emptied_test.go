@@ -98,6 +98,24 @@ func TestEmptiedEverywhere(t *testing.T) {
 	}
 }
 
+// A scale-down lowers num_replicas first. The stream has its Raft log, and syncs none of its writes, until later.
+func TestEmptiedInAScaleDown(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{})
+	index := filepath.Join(n.copyOf(0).Dir, "msgs", "index.db")
+	outdated, err := os.ReadFile(index)
+	must(t, err)
+	n.empty(0, nil)
+	must(t, os.WriteFile(index, outdated, 0o600))
+	n.setReplicas(0, 1)
+	g, done := n.start(0, repair.PolicyRepair)
+	n.waits(g, done, "0 of 2 other nodes answer")
+	n.start(1, repair.PolicyRepair)
+	if n.await(done); len(g.Status().Lost) > 0 {
+		t.Errorf("n1 reports as lost: %v", g.Status().Lost)
+	}
+}
+
 // A replica that was killed before it caught up looks the same. Its messages are not deleted.
 func TestEmptyReplicaGetsItsMessages(t *testing.T) {
 	t.Parallel()
