@@ -129,10 +129,12 @@ func disturbs(a, b engine.StepSpec) bool {
 	if (a.Verb == "add-node" || a.Verb == "peer-remove") && b.Verb == a.Verb {
 		return true // a cluster has one spare node, and two removals can destroy a majority
 	}
+	d, _ := faults.Lookup(b.Verb)
+	if a.Verb == "peer-remove" && d.Has(faults.LosesData) {
+		return true // so can a removal and a lost disk
+	}
 	if retires(a) { // the end of a fault would start the node again
-		d, _ := faults.Lookup(b.Verb)
-		return d.Has(faults.LosesData) || b.Verb == "wrong-disk" ||
-			d.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
+		return b.Verb == "wrong-disk" || d.Group != "network" && slices.Contains(b.Target.Nodes, a.Target.Nodes[0])
 	}
 	if isDirect(a) || len(a.Target.Nodes) == 0 || !planner.Overlap(a, b) {
 		return false
