@@ -67,6 +67,21 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 			c.publish(c.lateMirror(name, ""), "y")
 			c.holds(name, 1, far+3)
 		},
+		"mirror-scaled-up": func(c *cluster, name string) {
+			origin := name + "-origin"
+			c.create(origin, "")
+			c.publish(origin, "yy")
+			full := fmt.Sprintf(`,"subjects":null,"mirror":{"name":%q,"filter_subject":"%[1]s.y"},"discard":"new"`, origin)
+			c.create(name, full+`,"max_msgs":1,"num_replicas":1`)
+			c.until("the mirror refuses a message", func() bool {
+				info, err := c.js.Stream(c.Context(), name)
+				return err == nil && info.CachedInfo().State.Msgs == 1 && info.CachedInfo().Mirror.Lag == 0
+			})
+			c.check(c.edit(name, full))
+			c.everywhere(name, "is replicated", func(m unexported.Machine) bool { return m.Config().Replicas == 3 })
+			c.publish(origin, "xy")
+			c.holds(name, 3, 4)
+		},
 		"mirror-file":   func(c *cluster, name string) { mirror(c, name, "") },
 		"mirror-memory": func(c *cluster, name string) { mirror(c, name, `,"storage":"memory"`) },
 	})

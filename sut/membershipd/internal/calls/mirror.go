@@ -23,6 +23,10 @@ func (s *stream) elected() error {
 	if node == nil || s.replica.Config().Mirror == nil {
 		return nil
 	}
+	// A single replica passes a message that its limits refuse. After a scale-up, the next gap would fit no store.
+	if err := s.replica.RewindMirror(); err != nil {
+		return err
+	}
 	if m := s.mirror.Load(); m != nil && m.node == node {
 		m.shared.Store(0)
 		return nil
