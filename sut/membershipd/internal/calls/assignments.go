@@ -134,7 +134,7 @@ func (m *mender) mend(ctx context.Context, a unexported.Asset, s *stream) error 
 	case assigned.Config == nil, a.Consumer == nil && (a.Group != assigned.Group || !errors.Is(assigned.Err, a.Err)):
 		return nil // it has changed meanwhile
 	case m.missedRestore(a):
-		m.stopGroup(a)
+		stopGroup(m.js, a)
 		change.To, err = m.afterRestore(ctx, assigned, nil)
 	case m.idle(a):
 		m.js.Detach(a)

@@ -6,7 +6,7 @@
 //	orphans.go       a node that starts keeps no deleted consumer
 //	voters.go        a scale-down leaves no voter without a replica, and a scale-up none that cannot campaign
 //	preferred.go     a node that hears late of a new group does not act as its first leader
-//	unstarted.go     a consumer starts while its stream shrinks, and keeps its Raft log if it does not start
+//	unstarted.go     a replica that does not start keeps its Raft log; a consumer starts while its stream shrinks
 //	restore.go       a restore succeeds once its group has committed it, or leaves no part of the backup
 //	receiver.go      a node that was to receive a restore, and does not get the lead, becomes a plain replica
 //	mirror.go        all replicas of a mirror begin at the same sequence
@@ -29,8 +29,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"os"
-	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -141,20 +139,16 @@ func (n notices) Warnf(format string, v ...any) {
 	}
 }
 
-// keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
-// may have acknowledged messages that the store lacks.
-func (g *Guard) keepLog(name streamName) {
-	if js, err := unexported.OpenAssigner(g.srv); js != nil && err == nil && g.hasFiles(name) { // Start may come later
-		if node := js.Detach(unexported.Asset{Account: name.Account, Stream: name.Stream}); node != nil {
-			node.Stop()
-			node.WaitForStop()
-		}
+// assignments returns nil while the meta group does not run. The server's notices can come before Start.
+func (g *Guard) assignments() *unexported.Assigner {
+	if js := g.assigner.Load(); js != nil {
+		return js
 	}
-}
-
-func (g *Guard) hasFiles(name streamName) bool {
-	_, err := os.Stat(filepath.Join(g.srv.StoreDir(), name.Account, "streams", name.Stream))
-	return !errors.Is(err, os.ErrNotExist)
+	js, err := unexported.OpenAssigner(g.srv)
+	if err != nil {
+		return nil // Start returns it
+	}
+	return js
 }
 
 // watch returns nil if the server has no replica.

@@ -43,8 +43,8 @@ func (g *Guard) expectRestore(assignment []byte, self string) {
 
 // leadOrStop makes the member of a group stop at the first entry of another leader, as long as it waits.
 func (g *Guard) leadOrStop(name streamName, group string, waits *atomic.Bool) {
-	js, err := unexported.OpenAssigner(g.srv)
-	if js == nil || err != nil {
+	js := g.assignments()
+	if js == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), applyWait)
@@ -79,12 +79,4 @@ func (m *mender) missedRestore(a unexported.Asset) bool {
 	}
 	node := m.nodeOf(streamName{a.Account, a.Stream})
 	return node == nil || node.State() == server.Closed || node.State() == server.Follower && !node.Leaderless()
-}
-
-// stopGroup keeps the log, which has counted towards the commits of the leader.
-func (m *mender) stopGroup(a unexported.Asset) {
-	if node := m.js.Detach(a); node != nil {
-		node.Stop()
-		node.WaitForStop()
-	}
 }

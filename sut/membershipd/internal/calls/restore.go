@@ -60,7 +60,7 @@ func (g *Guard) releaseLog(name streamName) {
 
 // nodeOf returns this server's member of a stream's Raft group, or nil. The stream need not exist.
 func (g *Guard) nodeOf(name streamName) (node server.RaftNode) {
-	if js, err := unexported.OpenAssigner(g.srv); js != nil && err == nil { // Start may come later
+	if js := g.assignments(); js != nil {
 		js.With(name.Account, name.Stream, func(a unexported.Assignment) { node = a.Node() })
 	}
 	return node

@@ -1,10 +1,27 @@
 package calls
 
 import (
+	"errors"
+	"os"
+	"path/filepath"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
+
+// keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
+// may have acknowledged messages that the store lacks.
+func (g *Guard) keepLog(name streamName) {
+	if js := g.assignments(); js != nil && g.hasFiles(name) {
+		stopGroup(js, unexported.Asset{Account: name.Account, Stream: name.Stream})
+	}
+}
+
+func (g *Guard) hasFiles(name streamName) bool {
+	_, err := os.Stat(filepath.Join(g.srv.StoreDir(), name.Account, "streams", name.Stream))
+	return !errors.Is(err, os.ErrNotExist)
+}
 
 // saveConsumer runs before the server deletes the Raft log of a consumer that does not start, and with it this
 // node's votes and acks.
@@ -12,16 +29,23 @@ import (
 // A scale-down lowers num_replicas of a stream before that of its consumers. A node that restarts in between
 // refuses them, so they start with the stream's number.
 func (g *Guard) saveConsumer(stream streamName, name string, why error) {
-	js, err := unexported.OpenAssigner(g.srv) // Start may come later
-	if js == nil || err != nil {
+	js := g.assignments()
+	if js == nil {
 		return
 	}
 	a := unexported.Asset{Account: stream.Account, Stream: stream.Stream, Consumer: new(server.ConsumerConfig),
 		ConsumerName: name}
-	node := js.Detach(a)
-	if server.IsNatsErr(why, server.JSConsumerReplicasExceedsStream) && !js.Meta().Running {
-		js.StartWithStreamReplicas(a)
-	} else if node != nil {
+	if !server.IsNatsErr(why, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
+		stopGroup(js, a)
+		return
+	}
+	js.Detach(a)
+	js.StartWithStreamReplicas(a)
+}
+
+// stopGroup keeps the log of this node's member, which has counted towards commits.
+func stopGroup(js *unexported.Assigner, a unexported.Asset) {
+	if node := js.Detach(a); node != nil {
 		node.Stop()
 		node.WaitForStop()
 	}
