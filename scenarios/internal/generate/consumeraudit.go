@@ -3,6 +3,7 @@ package generate
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"math"
 	"slices"
 	"time"
@@ -17,6 +18,7 @@ import (
 const (
 	auditPull  = 200 * time.Millisecond // the expiry of a pull
 	auditBatch = 100
+	auditLost  = 2 * time.Second  // without a delivery: none is on its way, and flow control has been answered
 	auditStall = 12 * time.Second // without a delivery: longer than any wait that the actors draw
 	auditLimit = 40 * time.Second // for a consumer that never runs dry
 )
@@ -74,8 +76,21 @@ func (a *actor) drainConsumer(ctx context.Context, c *consumer) {
 		if over || !transient(err) && info.NumPending == 0 && info.NumAckPending == 0 {
 			return
 		}
+		if err == nil && time.Since(progress) > auditLost && c.needsReset(info) {
+			_ = a.api(ctx, c.subject("RESET"), nil) // the next round tries again
+		}
 		await.Sleep(ctx, auditPull+time.Since(progress)/4)
 	}
+}
+
+// needsReset reports whether the actors have missed the last delivery of a consumer with the ack policy
+// flow_control. It never redelivers: its client must move it back to its ack floor, as a source does.
+func (c *consumer) needsReset(info jetstream.ConsumerInfo) (missed bool) {
+	c.change(func() {
+		inStream, inConsumer, _ := sequences(c.latest)
+		missed = inStream != fmt.Sprint(info.Delivered.Stream) || inConsumer != fmt.Sprint(info.Delivered.Consumer)
+	})
+	return missed && info.NumAckPending > 0 && info.Config.AckPolicy == jetstream.AckFlowControlPolicy
 }
 
 // takeMore acknowledges what is held or comes at once, and reports whether anything came.
