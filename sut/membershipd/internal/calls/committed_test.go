@@ -36,8 +36,26 @@ func TestARedeliveryWaitsForItsOwnEntry(t *testing.T) {
 	c.publish(name, "a")
 	first := next()
 
-	var leader unexported.Ledger
-	var node server.RaftNode
+	leader, node, resume := c.stopProposing(name)
+	c.check(first.Nak())
+	c.leads(name, "queues a redelivery", func(l reflect.Value) bool { return l.FieldByName("dseq").Uint() == 3 })
+	c.check(node.Propose(node.Term(), binary.AppendVarint([]byte{opDelivered, 1, 1, 1}, marked)))
+	c.stores(name, "has that entry", func(s *server.ConsumerState) bool { return s.Pending[1].Timestamp == marked })
+
+	leader.Locked(func(l unexported.Ledger) { // the advisory takes the way of the deliveries
+		l.Announce(server.JSConsumerDeliveryTerminatedAdvisory{Stream: name, Consumer: "c"})
+		resume()
+	})
+	if msg := next(); msg.Subject != advisory {
+		t.Fatalf("%s comes before its entry is committed", msg.Reply)
+	}
+	if meta, err := next().Metadata(); err != nil || meta.Sequence.Consumer != 2 {
+		t.Errorf("the redelivery is %+v (%v)", meta, err)
+	}
+}
+
+// stopProposing has the leader of a stream's only consumer keep its proposals back. resume needs its lock.
+func (c *cluster) stopProposing(name string) (leader unexported.Ledger, node server.RaftNode, resume func()) {
 	var kick *chan struct{}
 	var own chan struct{}
 	c.leads(name, "stops proposing", func(consumer reflect.Value) bool {
@@ -59,20 +77,8 @@ func TestARedeliveryWaitsForItsOwnEntry(t *testing.T) {
 		})
 		return true
 	})
-	c.check(first.Nak())
-	c.leads(name, "queues a redelivery", func(l reflect.Value) bool { return l.FieldByName("dseq").Uint() == 3 })
-	c.check(node.Propose(node.Term(), binary.AppendVarint([]byte{opDelivered, 1, 1, 1}, marked)))
-	c.stores(name, "has that entry", func(s *server.ConsumerState) bool { return s.Pending[1].Timestamp == marked })
-
-	leader.Locked(func(l unexported.Ledger) { // the advisory takes the way of the deliveries
-		l.Announce(server.JSConsumerDeliveryTerminatedAdvisory{Stream: name, Consumer: "c"})
+	return leader, node, func() {
 		*kick = own
 		own <- struct{}{}
-	})
-	if msg := next(); msg.Subject != advisory {
-		t.Fatalf("%s comes before its entry is committed", msg.Reply)
-	}
-	if meta, err := next().Metadata(); err != nil || meta.Sequence.Consumer != 2 {
-		t.Errorf("the redelivery is %+v (%v)", meta, err)
 	}
 }
