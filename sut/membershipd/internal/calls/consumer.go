@@ -3,6 +3,7 @@ package calls
 import (
 	"maps"
 	"math"
+	"reflect"
 	"slices"
 	"time"
 
@@ -28,11 +29,12 @@ type leader struct {
 	term    uint64
 	shared  int64 // the stores know the ack waits that began until then
 	parked  map[uint64]*server.Pending
-	gone    uint64 // from the stream, at the last recount
-	scanned bool   // for removals before this term
-	counted bool   // see recount
-	listed  bool   // see passRemoved
-	due     bool   // a call of release is on its way
+	from    map[uint64]*server.Pending // the server's map that had them; see renewed
+	gone    uint64                     // from the stream, at the last recount
+	scanned bool                       // for removals before this term
+	counted bool                       // see recount
+	listed  bool                       // see passRemoved
+	due     bool                       // a call of release is on its way
 }
 
 // leaderOf returns nil for a follower.
@@ -71,6 +73,10 @@ func (s *stream) removed(c unexported.Ledger, only uint64) {
 	if l == nil {
 		return
 	}
+	if l.renewed() {
+		l.release()
+	}
+	l.from = c.Pending()
 	for _, seq := range holes {
 		a := c.Forget(seq)
 		if cumulative {
@@ -141,13 +147,18 @@ func (l *leader) tend(s *stream) {
 	}
 }
 
-// release acknowledges the parked messages that have no pending one before them.
+// release acknowledges the parked messages that have no pending one before them. After a reset it drops the
+// others: the stores no longer have them, and deliveries are numbered anew.
 func (l *leader) release() {
 	l.due = false
 	if len(l.parked) == 0 || l.Term() != l.term {
 		return
 	}
-	l.storeParked()
+	if l.renewed() {
+		defer clear(l.parked)
+	} else {
+		l.storeParked()
+	}
 	first := firstPending(l.Ledger)
 	for _, seq := range slices.Sorted(maps.Keys(l.parked)) {
 		if seq < first {
@@ -155,6 +166,12 @@ func (l *leader) release() {
 			delete(l.parked, seq)
 		}
 	}
+}
+
+// renewed reports whether the server has replaced its map of pending messages since the last one was parked. It
+// does so at a reset, and may when none is left.
+func (l *leader) renewed() bool {
+	return reflect.ValueOf(l.from).UnsafePointer() != reflect.ValueOf(l.Pending()).UnsafePointer()
 }
 
 // storeParked makes the leader's store equal to the others again. A purge overwrites it from memory.

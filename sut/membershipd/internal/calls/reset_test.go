@@ -1,0 +1,56 @@
+package calls_test
+
+import (
+	"reflect"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+func TestAResetLeavesNoEarlierDelivery(t *testing.T) {
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"parked-R1": func(c *cluster, name string) { resetParked(c, name, `,"num_replicas":1`) },
+		"parked-R3": func(c *cluster, name string) { resetParked(c, name, "") },
+	})
+}
+
+// resetParked resets a consumer with the ack policy flow_control while the third of its messages is removed.
+func resetParked(c *cluster, name, more string) {
+	c.create(name, more)
+	sub, err := c.js.Conn().SubscribeSync(name)
+	c.check(err)
+	c.everyNodeKnows(name)
+	c.check(c.consumer(name, "c", `,"ack_policy":"flow_control","deliver_subject":"`+name+`"`))
+	ack := func(delivery, seq string) {
+		c.until("flow control asks", func() bool {
+			msg, err := sub.NextMsg(*patience)
+			c.check(err)
+			if msg.Header.Get("Status") == "" || msg.Reply == "" {
+				return false
+			}
+			c.check(msg.RespondMsg(&nats.Msg{
+				Header: nats.Header{server.JSLastConsumerSeq: {delivery}, server.JSLastStreamSeq: {seq}}}))
+			return true
+		})
+	}
+	c.publish(name, "aaba")
+	c.pending(name, 1, 2, 3, 4)
+	c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":3}`))
+	c.leads(name, "drops the message", func(l reflect.Value) bool { return l.FieldByName("pending").Len() == 3 })
+	ack("1", "1")
+	c.stores(name, "has the ack, and no other", func(s *server.ConsumerState) bool { return s.AckFloor.Stream == 1 })
+
+	before := time.Now().UnixNano()
+	c.check(c.api("CONSUMER.RESET."+name+".c", ""))
+	c.stores(name, "has delivered again", func(s *server.ConsumerState) bool { return s.Delivered.Consumer == 2 })
+	c.stores(name, "knows when", func(s *server.ConsumerState) bool { // so the Guard has looked at it since
+		return *plain || s.Pending[4] != nil && s.Pending[4].Timestamp > before
+	})
+	c.pending(name, 2, 4)
+	ack("1", "2")
+	c.stores(name, "has its floor at the first delivery", func(s *server.ConsumerState) bool {
+		return s.AckFloor == server.SequencePair{Consumer: 1, Stream: 2}
+	})
+}
