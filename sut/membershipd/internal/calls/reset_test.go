@@ -7,12 +7,15 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 func TestAResetLeavesNoEarlierDelivery(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"parked-R1": func(c *cluster, name string) { resetParked(c, name, `,"num_replicas":1`) },
 		"parked-R3": func(c *cluster, name string) { resetParked(c, name, "") },
+		"postponed": resetPostponed,
 	})
 }
 
@@ -53,4 +56,24 @@ func resetParked(c *cluster, name, more string) {
 	c.stores(name, "has its floor at the first delivery", func(s *server.ConsumerState) bool {
 		return s.AckFloor == server.SequencePair{Consumer: 1, Stream: 2}
 	})
+}
+
+// resetPostponed shares an ack wait while a reset waits for its quorum.
+func resetPostponed(c *cluster, name string) {
+	c.deliver(name, "", "", "aa")
+	c.pending(name, 1, 2)
+	leader, _, resume := c.stopProposing(name)
+	answers, err := c.js.Conn().SubscribeSync(nats.NewInbox())
+	c.check(err)
+	c.everyNodeKnows(answers.Subject)
+	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.RESET."+name+".c", answers.Subject, nil))
+	c.leads(name, "has the reset", func(l reflect.Value) bool { return l.FieldByName("rsm").Len() > 0 })
+	leader.Locked(func(l unexported.Ledger) {
+		l.Postpone(2, 2, l.Pending()[2].Timestamp)
+		resume()
+	})
+	_, err = answers.NextMsg(*patience)
+	c.check(err)
+	c.next(name)
+	c.pending(name, 1)
 }

@@ -41,6 +41,7 @@ type ledgerLayout struct {
 	due            offset[time.Time]
 	skipList       offset[unsafe.Pointer]
 	listed         offset[[]uint64] // of a skip list
+	resets         container        // that are proposed, and not yet applied
 }
 
 var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
@@ -57,6 +58,7 @@ var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
 		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
 		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"),
 		skipList: c.pointer("lss"), listed: find[[]uint64](c.follow("lss"), "seqs"),
+		resets: c.container("rsm", reflect.Map),
 	}, errors.Join(errs...)
 })
 
@@ -214,9 +216,12 @@ func (l Ledger) Ack(delivery, seq uint64) {
 	}
 }
 
-// Postpone tells the stores of all replicas when the ack wait of a pending message begins.
+// Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while
+// a reset is on its way: after that, the stores would take it for a delivery, and pass the messages before it.
 func (l Ledger) Postpone(delivery, seq uint64, until int64) {
-	updateDelivered(l.c, delivery, seq, 1, until)
+	if l.at.resets.in(l.c).Len() == 0 {
+		updateDelivered(l.c, delivery, seq, 1, until)
+	}
 }
 
 // BeforeAckWait has the leader call f before it looks for overdue acks, until its term ends.
