@@ -207,7 +207,7 @@ func AcksRemovals() bool {
 	return reflect.TypeFor[server.ConsumerStore]().Implements(reflect.TypeFor[cumulativeStore]())
 }
 
-// Ack writes an ack to the stores of all replicas. It needs AcksRemovals.
+// Ack writes an ack to the stores of all replicas. With a single replica it needs AcksRemovals.
 func (l Ledger) Ack(delivery, seq uint64) {
 	if *l.at.node.of(l.c) != nil && (l.at.local == nil || !*l.at.local.of(l.c)) {
 		proposeToConsumer(l.c, binary.AppendUvarint(binary.AppendUvarint([]byte{opAck}, delivery), seq))
