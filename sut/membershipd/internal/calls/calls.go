@@ -110,7 +110,9 @@ func (n notices) Noticef(format string, v ...any) {
 			n.guard.failOn(s.replica.SelectStart(fmt.Sprint(v[2])))
 			s.ledgers.Named(fmt.Sprint(v[2]), s.beginAckWaits)
 			s.ledgers.Named(fmt.Sprint(v[2]), forgetRedeliveries)
-			s.ledgers.Named(fmt.Sprint(v[2]), func(c unexported.Ledger) { n.guard.failOn(c.SendCommitted()) })
+			s.ledgers.Named(fmt.Sprint(v[2]), func(c unexported.Ledger) {
+				n.guard.failOn(errors.Join(c.SendCommitted(), c.VetAcks()))
+			})
 		}
 	}
 }

@@ -1,0 +1,46 @@
+package calls_test
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/nats-io/nats.go"
+)
+
+func TestAnAckOfAMessageThatIsNotPending(t *testing.T) {
+	const cumulative = `,"ack_policy":"all"`
+	// The consumer waits for the acks of 1, 3 and 5. The answer names 2, and a delivery that it has not made.
+	stray := func(stream, body string, left ...uint64) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, stream)
+			c.check(c.consumer(name, "c", cumulative+`,"ack_wait":3600000000000,"filter_subject":"`+name+`.a"`))
+			c.pending(name)
+			c.publish(name, "ababa")
+			c.next(name)
+			third, _ := c.next(name)
+			c.next(name)
+			c.pending(name, 1, 3, 5)
+			_, err := c.js.Conn().Request(fmt.Sprintf("$JS.ACK.%s.c.1.2.20.1.0", name), []byte(body), *patience)
+			c.check(err)
+			c.pending(name, left...)
+			c.check(third.AckSync(nats.AckWait(*patience)))
+			c.pending(name, 5)
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"R3":       stray("", "+ACK", 3, 5),
+		"R1":       stray(`,"num_replicas":1`, "", 3, 5),
+		"term":     stray("", "+TERM", 3, 5),
+		"progress": stray("", "+WPI", 1, 3, 5),
+		"removed": func(c *cluster, name string) {
+			msgs := c.deliver(name, "", cumulative, "abcd")
+			c.check(msgs[1].Nak(nats.AckWait(*patience)))
+			again, _ := c.next(name)
+			c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":2}`))
+			c.holds(name, 3, 4)
+			c.check(again.AckSync(nats.AckWait(*patience)))
+			c.check(msgs[2].AckSync(nats.AckWait(*patience)))
+			c.pending(name, 4)
+		},
+	})
+}
