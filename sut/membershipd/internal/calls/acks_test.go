@@ -2,6 +2,7 @@ package calls_test
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 
 	"github.com/nats-io/nats.go"
@@ -32,6 +33,14 @@ func TestAnAckOfAMessageThatIsNotPending(t *testing.T) {
 		"R1":       stray(`,"num_replicas":1`, "", 3, 5),
 		"term":     stray("", "+TERM", 3, 5),
 		"progress": stray("", "+WPI", 1, 3, 5),
+		"ephemeral": func(c *cluster, name string) {
+			c.create(name, `,"num_replicas":1`)
+			c.check(c.api("CONSUMER.CREATE."+name+".c",
+				`{"stream_name":"ephemeral","config":{"name":"c","inactive_threshold":3600000000000`+cumulative+`}}`))
+			c.leads(name, "vets its acks", func(consumer reflect.Value) bool {
+				return consumer.FieldByName("ackMsgs").Elem().FieldByName("msz").Uint() > 0
+			})
+		},
 		"removed": func(c *cluster, name string) {
 			msgs := c.deliver(name, "", cumulative, "abcd")
 			c.check(msgs[1].Nak(nats.AckWait(*patience)))

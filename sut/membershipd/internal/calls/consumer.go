@@ -134,6 +134,7 @@ func (l *leader) tend(s *stream) {
 	if l.Config().AckPolicy == server.AckNone {
 		return
 	}
+	_ = l.VetAcks() // for an ephemeral consumer, whose election has no hook; any other election reports the error
 	if !l.scanned && len(l.Pending()) > 0 {
 		l.scanned = true
 		s.removed(l.Ledger, 0)
