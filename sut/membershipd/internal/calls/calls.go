@@ -103,7 +103,7 @@ func (n notices) Noticef(format string, v ...any) {
 		n.guard.endRestore(name)
 		n.guard.releaseLog(name)
 		if s := n.guard.watch(name); s != nil {
-			n.guard.failOn(errors.Join(s.elected(), s.startSources()))
+			n.guard.failOn(errors.Join(s.elected(), s.startSources(), s.awaitLoops()))
 		}
 	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
 		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {
