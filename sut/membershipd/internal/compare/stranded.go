@@ -67,7 +67,7 @@ func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index 
 			return fmt.Errorf("%s is down", name)
 		}
 		a, err := c.ask(ctx, node, request{Verb: fetch, Group: group, Spans: rest[:min(len(rest), maxSpans)],
-			After: moment{Commits: map[string]uint64{group: index}}})
+			After: moment{Commits: map[string]uint64{group: index}}, Snapshot: c.raft.SnapshotAt(r.Node)})
 		if err != nil || a.End == 0 {
 			return err
 		}
@@ -90,7 +90,9 @@ func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
 	if now := c.js.Replica(r.asset); differs || now.Node != r.Node || now.Err != nil || !now.Running {
 		return a, errNotCurrent
 	}
+	informed := c.raft.CommitUpTo(r.Node, q.Snapshot)
 	logged, committed, _ := r.Node.Progress()
+	applies := c.js.Replica(r.asset).Processed < committed
 	load := r.Loader()
 	for seq := range q.Spans.without(spans{{r.state().LastSeq + 1, endless}}).all {
 		m, err := load(seq)
@@ -109,7 +111,9 @@ func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
 	switch {
 	case r.state().LastSeq < a.End: // it was cut back meanwhile
 		return a, errNotCurrent
-	case a.End == 0 && committed < min(logged, q.After.Commits[q.Group]):
+	case a.End == 0 && informed && applies:
+		return a, errors.New("it is still applying its log")
+	case a.End == 0 && !informed && committed < min(logged, q.After.Commits[q.Group]):
 		return a, errors.New("its log has entries that it cannot apply without a leader")
 	}
 	return a, nil

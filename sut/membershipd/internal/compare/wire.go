@@ -38,6 +38,8 @@ type request struct {
 	After  moment `json:"after"`
 	Spans  spans  `json:"spans,omitempty"`
 	Gently bool   `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
+
+	Snapshot unexported.Position `json:"snapshot,omitzero"` // of the replica that fetches
 }
 
 type answer struct {

@@ -10,25 +10,12 @@ func TestDeposedLeaderDropsItsTail(t *testing.T) {
 	const entries = 150 // nats-server needs minutes for them
 	c := newCluster(t, 3)
 	c.populate()
-	publish := func(node int, payload string) (last uint64) {
-		nc := c.connect(node, "BUS")
-		for range entries {
-			before, _, _ := c.member("S0", node).Progress()
-			c.check(nc.Publish("S0", []byte(payload)))
-			c.until("the log has the message", func() bool {
-				last, _, _ = c.member("S0", node).Progress()
-				return last > before
-			})
-		}
-		return last
-	}
-
 	deposed := c.leaderOf("S0", 0, 1, 2)
 	c.stop[deposed]() // or it would step down
 	c.set(closed, deposed, c.except(deposed)...)
-	publish(deposed, "dropped")
+	c.propose(deposed, entries, "dropped")
 	c.activate(deposed)
-	last := publish(c.leaderOf("S0", c.except(deposed)...), "kept")
+	last := c.propose(c.leaderOf("S0", c.except(deposed)...), entries, "kept")
 	c.set(open, deposed, c.except(deposed)...)
 	c.until("the deposed leader has applied the other log", func() bool {
 		_, _, applied := c.member("S0", deposed).Progress()
@@ -43,4 +30,43 @@ func TestDeposedLeaderDropsItsTail(t *testing.T) {
 			t.Fatalf("message %d is %q", seq, m.Body)
 		}
 	}
+}
+
+func TestAMemberAppliesWhatAnotherKnowsToBeCommitted(t *testing.T) {
+	c := newCluster(t, 3)
+	c.populate()
+	node := c.leaderOf("S0", 0, 1, 2)
+	c.stop[node]()
+	c.set(closed, node, c.except(node)...)
+	member := c.member("S0", node)
+	term, last := member.Term(), c.propose(node, 3, "")
+	raft, err := unexported.OpenRaft(c.servers[node])
+	c.check(err)
+	c.until("it steps down", func() bool { s, ok := raft.Status(member); return ok && raft.StepDown(member, s) })
+	for _, tc := range []struct {
+		known unexported.Position
+		want  uint64
+	}{
+		{unexported.Position{Term: term + 1, Index: last + 9}, last - 3}, // that leader may have replaced them
+		{unexported.Position{Term: term, Index: last - 1}, last - 1},
+		{unexported.Position{Term: term, Index: last + 9}, last},
+	} {
+		raft.CommitUpTo(member, tc.known)
+		if _, commit, _ := member.Progress(); commit != tc.want {
+			t.Fatalf("after %+v it has committed %d, want %d", tc.known, commit, tc.want)
+		}
+	}
+	replica, _ := unexported.MachineOf(c.servers[node], "BUS", "S0")
+	c.until("the store has the messages", func() bool { return replica.Store().State().Msgs == 3 })
+}
+
+// propose has the leader of S0 append one entry for each message, and returns the last index.
+func (c *cluster) propose(node, messages int, payload string) (last uint64) {
+	nc, member := c.connect(node, "BUS"), c.member("S0", node)
+	for range messages {
+		before, _, _ := member.Progress()
+		c.check(nc.Publish("S0", []byte(payload)))
+		c.until("the log has the message", func() bool { last, _, _ = member.Progress(); return last > before })
+	}
+	return last
 }

@@ -53,6 +53,36 @@ func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (r
 	return was.LastIndex - keep.Index
 }
 
+// SnapshotAt returns the position of a member's snapshot, which is committed; zero without one.
+func (r *Raft) SnapshotAt(node server.RaftNode) Position {
+	n := reflect.ValueOf(node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	snapshot, err := readRaftSnapshot(n)
+	if err != nil {
+		return Position{}
+	}
+	return Position{(*RaftSnapshot)(snapshot).Term, (*RaftSnapshot)(snapshot).Index}
+}
+
+// CommitUpTo lets a member without a leader apply what another knows to be committed. A log that has an entry of that
+// term is equal to the other up to there. It returns false if the member applies nothing now.
+func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
+	n := reflect.ValueOf(node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	if committed.Index == 0 || *r.at.paused.of(n) || node.State() == server.Leader {
+		return false
+	}
+	shared, inLog := r.lastWithin(n, committed)
+	for index := *r.at.commit.of(n) + 1; inLog && shared.Term == committed.Term && index <= shared.Index; index++ {
+		if applyCommit(n, index) != nil {
+			return false
+		}
+	}
+	return true
+}
+
 // lastWithin returns the last position with no greater index and term than the limit. If that part of the log is
 // compacted, it returns false, and a position that the true one cannot exceed.
 func (r *Raft) lastWithin(n unsafe.Pointer, limit Position) (Position, bool) {
@@ -77,3 +107,6 @@ func (r *Raft) lastWithin(n unsafe.Pointer, limit Position) (Position, bool) {
 
 //go:linkname truncateWAL github.com/nats-io/nats-server/v2/server.(*raft).truncateWAL
 func truncateWAL(raft unsafe.Pointer, term, index uint64)
+
+//go:linkname applyCommit github.com/nats-io/nats-server/v2/server.(*raft).applyCommit
+func applyCommit(raft unsafe.Pointer, index uint64) error
