@@ -5,6 +5,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"encoding/hex"
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -35,18 +36,24 @@ func (n *nodes) addLog(i int, group string) string {
 // addLogFrom is addLog with a snapshot that ends at the message last.
 func (n *nodes) addLogFrom(i int, group string, last uint64) string {
 	n.t.Helper()
+	return n.addLogAt(i, group, last, 1)
+}
+
+// addLogAt is addLogFrom with the index of the snapshot.
+func (n *nodes) addLogAt(i int, group string, last uint64, index byte) string {
+	n.t.Helper()
 	key := sha256.Sum256([]byte(group))
 	sum := func(b []byte) []byte { return binary.LittleEndian.AppendUint64(nil, highwayhash.Sum64(b, key[:])) }
 	meta := []byte(`{"name":"` + group + `","metadata":{"type":"stream","account":"$G","stream":"` + stream + `"}}`)
-	// Term 1, index 1, no members, and the magic number and version of a stream's state.
-	snapshot := []byte{0: 1, 8: 1, 20: 42, 21: 1}
+	// Term 1, the index, no members, and the magic number and version of a stream's state.
+	snapshot := []byte{0: 1, 8: index, 20: 42, 21: 1}
 	for _, v := range []uint64{last, 1, 1, last, 0, 0} { // count, bytes, first, last, failed, deleted
 		snapshot = binary.AppendUvarint(snapshot, v)
 	}
 	log := filepath.Join(n.dirs[i], "jetstream", "$SYS", "_js_", group)
 	for path, content := range map[string][]byte{
 		log + "/meta.inf": meta, log + "/meta.sum": hex.AppendEncode(nil, sum(meta)),
-		log + "/snapshots/snap.1.1": append(snapshot, sum(snapshot)...),
+		fmt.Sprint(log, "/snapshots/snap.1.", index): append(snapshot, sum(snapshot)...),
 	} {
 		must(n.t, os.MkdirAll(filepath.Dir(path), 0o700))
 		must(n.t, os.WriteFile(path, content, 0o600))

@@ -277,7 +277,7 @@ func (g *Guard) healLog(ctx context.Context, peers *others, d *damage) error {
 	if filled, err := g.fillLog(ctx, peers, d); filled || err != nil {
 		return err
 	}
-	_, err := g.adoptLog(ctx, peers, d.Stream, d.found, filepath.Join(g.aside(d), "log"))
+	_, err := g.adoptLog(ctx, peers, d.Stream, d.found, 0, filepath.Join(g.aside(d), "log"))
 	if !errors.Is(err, errKeepOwn) {
 		return err
 	}
@@ -310,7 +310,10 @@ var errKeepOwn = errors.New("no other node has a better Raft log")
 //
 // A power failure can damage the end on several nodes at once. The only whole log may then be far
 // behind. So the node with the most readable entries cuts off its end, and the others wait for it.
-func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, found store.Audited,
+//
+// For a whole log, members is the size of its group, and else 0. That log stays if it is the longest and a member has
+// lost its own: the two may have been a quorum. from is still the node with the best other log.
+func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, found store.Audited, members int,
 	aside string) (from string, err error) {
 	own, err := log.End(ctx)
 	if err != nil {
@@ -324,7 +327,11 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 	}
 	e := evidence{nodes: g.expected(peers)}
 	var best, longest answer // of the whole logs, and of all
+	holders := 0
 	for _, a := range said {
+		if a.Holds {
+			holders++
+		}
 		if a.Whole && a.End.Covers(best.End) {
 			best = a
 		}
@@ -338,8 +345,10 @@ func (g *Guard) adoptLog(ctx context.Context, peers *others, log store.Stream, f
 	case do == wait:
 		return "", e.missing()
 	case do == fetch, best.Whole && best.End.Covers(own) && best.End.Covers(longest.End): // adopt the best
-	case !slices.ContainsFunc(said, func(a answer) bool { return a.Holds }):
+	case holders == 0:
 		return "", errKeepOwn
+	case holders < members-1 && best.Whole && !best.End.Covers(own):
+		return best.Node, nil
 	case !own.Covers(longest.End) && !best.End.Covers(longest.End) && g.cfg.Policy != PolicySalvage:
 		return "", fmt.Errorf("%s has the longest Raft log, and must repair it first", longest.Node)
 	case found.OnlyEndDamaged() && own.Covers(best.End):

@@ -79,7 +79,8 @@ func (g *Guard) resync(ctx context.Context, peers *others, d *damage) (err error
 	if i < 0 {
 		return errors.New("its Raft log is not known")
 	}
-	from, err := g.adoptLog(ctx, peers, logs[i], store.Audited{}, filepath.Join(g.aside(d), "log"))
+	from, err := g.adoptLog(ctx, peers, logs[i], store.Audited{}, d.Config.Replicas,
+		filepath.Join(g.aside(d), "log"))
 	if errors.Is(err, errKeepOwn) {
 		return g.settle(d) // there is nothing to compare with
 	}
