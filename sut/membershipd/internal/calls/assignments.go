@@ -45,7 +45,7 @@ func (m *mender) look(ctx context.Context) {
 		name, member := streamName{a.Account, a.Stream}, slices.Contains(a.Peers, m.self)
 		s := m.watch(name)
 		here[name] = here[name] || member
-		if a.Consumer == nil && (!member || len(a.Peers) == 1 && s != nil && !s.replica.Unassigned("")) {
+		if a.Consumer == nil && (!member || s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")) {
 			m.js.With(a.Account, a.Stream, func(now unexported.Assignment) {
 				if now.Group == a.Group {
 					now.ForgetRestore()
@@ -84,7 +84,7 @@ func (m *mender) hasFailed(a unexported.Asset, s *stream) bool {
 	case m.missedRestore(a), m.idle(a), len(m.strayVoters(a)) > 0:
 		return true
 	case a.Consumer == nil:
-		return a.Err != nil || m.restoreFailed(a) || s != nil && m.missedStart(a, s)
+		return a.Err != nil || m.restoreFailed(a) || m.awaitsRestoreAgain(a) || s != nil && m.missedStart(a, s)
 	case s == nil, a.Err != nil && !server.IsNatsErr(a.Err, server.JSStreamNotFoundErr):
 		return false
 	}
@@ -147,6 +147,7 @@ func (m *mender) mend(ctx context.Context, a unexported.Asset, s *stream) error 
 	case m.restoreFailed(a),
 		a.Err != nil && byRestore(assigned) && assigned.Preferred == m.self && (s == nil || s.replica.Unassigned("")):
 		change.To, err = m.afterRestore(ctx, assigned, s)
+	case m.awaitsRestoreAgain(a): // the next assignment has none
 	case a.Err == nil:
 		if s != nil && m.missedStart(a, s) {
 			s.replica.DiscardLog(server.ErrSequenceMismatch)

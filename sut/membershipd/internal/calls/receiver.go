@@ -67,6 +67,13 @@ func (g *Guard) endWait(group string) {
 	}
 }
 
+// awaitsRestoreAgain reports whether this node has ignored an assignment of a stream that it has restored. A meta
+// leader without a replica copies the restore into the next one, such as that which replaces a peer.
+func (m *mender) awaitsRestoreAgain(a unexported.Asset) (restores bool) {
+	m.js.With(a.Account, a.Stream, func(now unexported.Assignment) { restores = now.Restores() })
+	return restores && m.js.Replica(a).Running
+}
+
 // missedRestore reports whether this node waits in vain to lead a stream, and to receive its restore.
 func (m *mender) missedRestore(a unexported.Asset) bool {
 	waits, ok := m.receives.Load(a.Group)

@@ -123,3 +123,29 @@ func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
 	c.publish(name, "b")
 	c.holds(name, 2, 2)
 }
+
+// A meta leader without a replica copies the restore into the stream's next assignment.
+func TestAPeerIsReplacedJustAfterARestore(t *testing.T) {
+	const two = `,"num_replicas":2`
+	c := newCluster(t, true)
+	var name string
+	var assigned unexported.Assignment
+	c.until("a restore leaves out the meta leader", func() bool {
+		name += "r"
+		c.restore(name, two, c.backup(name, two))
+		leader := c.servers[slices.IndexFunc(c.servers, (*server.Server).JetStreamIsLeader)]
+		assigned, _ = c.assignment(leader, name)
+		return !slices.Contains(assigned.Peers, leader.NodeName())
+	})
+	removed := c.servers[slices.IndexFunc(c.servers, func(srv *server.Server) bool {
+		return slices.Contains(assigned.Peers, srv.NodeName()) && srv.NodeName() != assigned.Preferred
+	})]
+	c.check(c.api("STREAM.PEER.REMOVE."+name, fmt.Sprintf(`{"peer":%q}`, removed.Name())))
+	c.until("the third node has a replica", func() bool {
+		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
+			_, has := unexported.MachineOf(srv, "BUS", name)
+			return has == (srv == removed)
+		})
+	})
+	c.publish(name, "a")
+}
