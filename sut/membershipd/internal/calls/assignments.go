@@ -54,6 +54,7 @@ func (m *mender) look(ctx context.Context) {
 		}
 		if member {
 			m.admit(ctx, a)
+			m.startAfresh(ctx, a)
 		}
 		if !member || !m.hasFailed(a, s) {
 			continue

@@ -5,6 +5,7 @@
 //	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
 //	orphans.go       a node that starts keeps no deleted consumer
 //	voters.go        a scale-down leaves no voter without a replica, and a scale-up none that cannot campaign
+//	afresh.go        a replica in memory that cannot lead keeps no log that all other members have lost
 //	preferred.go     a node that hears late of a new group does not act as its first leader
 //	unstarted.go     a replica that does not start keeps its Raft log; a consumer starts while its stream shrinks
 //	restore.go       a restore succeeds once its group has committed it, or leaves no part of the backup

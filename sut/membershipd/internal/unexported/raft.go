@@ -36,6 +36,7 @@ type raftLayout struct {
 	previousTerm              offset[uint64]         // of an entry
 	change                    offset[unsafe.Pointer] // of the members, until it is committed
 	changedPeer               offset[string]
+	storage                   offset[server.StorageType]
 }
 
 // OpenRaft returns nil if the meta group does not run.
@@ -60,6 +61,7 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 		peerHeard: find[time.Time](peer, "ts"), peerIndex: find[uint64](peer, "li"),
 		previousTerm: find[uint64](n.follow("pae"), "pterm"),
 		change:       n.pointer("membChange"), changedPeer: find[string](n.follow("membChange"), "peer"),
+		storage: find[server.StorageType](n, "wtype"),
 	}
 	return &Raft{srv, at}, errors.Join(errs...)
 }
@@ -87,6 +89,7 @@ type RaftStatus struct {
 	Vote                string
 	LastTerm, LastIndex uint64 // of its log
 	Commit              uint64
+	InMemory            bool      // its log is
 	Leader              string    // "" for none
 	Heard               time.Time // from Leader
 	Members             []string  // fewer than Size before the first election of the meta group
@@ -108,8 +111,8 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 		Account: *at.account.of(n), State: node.State(), Term: *at.term.of(n), Vote: *at.vote.of(n),
 		LastTerm: *at.lastTerm.of(n), LastIndex: *at.lastIndex.of(n), Leader: *at.leader.of(n), Heard: r.heard(n),
 		Commit: *at.commit.of(n), Size: *at.size.of(n), Quorum: *at.quorum.of(n),
-		Catching: *at.catchup.of(n) != nil,
-		Joining:  (*at.scaleUp.of(n) || r.changes(n, node.ID())) && r.peer(n, node.ID()) != nil,
+		Catching: *at.catchup.of(n) != nil, InMemory: *at.storage.of(n) == server.MemoryStorage,
+		Joining: (*at.scaleUp.of(n) || r.changes(n, node.ID())) && r.peer(n, node.ID()) != nil,
 	}
 	s.Eligible = !*at.observer.of(n) && !*at.scaleUp.of(n) && !s.Joining && !*at.paused.of(n) &&
 		*at.processed.of(n) >= *at.commit.of(n)

@@ -1,0 +1,80 @@
+package calls
+
+import (
+	"context"
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// boundSubject asks a leader how far a follower's log may match its own. The id of a node follows.
+const boundSubject = "unibus.assignment.bound."
+
+type boundQuestion struct {
+	Group string
+	Term  uint64
+	Last  unexported.Position
+}
+
+// bound returns nil unless this node leads the group in that term.
+func (m *mender) bound(q boundQuestion) *unexported.Position {
+	if node := unexported.RaftNode(m.srv, q.Group); node != nil {
+		if bound, leads := m.raft.Bound(node, q.Term, q.Last); leads {
+			return &bound
+		}
+	}
+	return nil
+}
+
+// startAfresh empties a replica in memory that has outlived the logs of all other members, and cannot lead.
+func (m *mender) startAfresh(ctx context.Context, a unexported.Asset) {
+	node := unexported.RaftNode(m.srv, a.Group)
+	if node == nil {
+		return
+	}
+	own, _ := m.raft.Status(node)
+	if !own.InMemory || own.State != server.Follower || !m.overruled(ctx, a, own) && !m.neverAdded(ctx, a, own) {
+		return
+	}
+	member, err := m.js.Member(a)
+	m.failOn(err)
+	if member.Node != node {
+		return
+	}
+	log := m.log.With("account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)
+	switch done, err := m.raft.StartAfresh(member, own); {
+	case err != nil:
+		log.Warn("cannot empty a replica in memory yet", "error", err)
+	case done:
+		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
+			"last_index", own.LastIndex, "committed", own.Commit)
+	}
+}
+
+// overruled reports whether a follower has committed entries that its leader lacks. The server never removes those,
+// so the follower would not catch up. Empty members elect such a leader if they do not know of the follower.
+func (m *mender) overruled(ctx context.Context, a unexported.Asset, own unexported.RaftStatus) bool {
+	if own.Leader == "" || own.Commit == 0 || own.LastTerm >= own.Term {
+		return false
+	}
+	bound, err := ask[*unexported.Position](ctx, m.sys, boundSubject+own.Leader,
+		boundQuestion{a.Group, own.Term, own.Last()})
+	return err == nil && bound != nil && bound.Index < own.Commit
+}
+
+// neverAdded reports whether a node that is no member yet has the only log. It has applied none of it and cannot
+// campaign, but refuses its vote to a member that had begun to add it.
+func (m *mender) neverAdded(ctx context.Context, a unexported.Asset, own unexported.RaftStatus) bool {
+	if own.LastIndex == 0 || own.Commit > 0 || slices.Contains(own.Members, m.self) || len(a.Peers) == 1 {
+		return false
+	}
+	return !slices.ContainsFunc(a.Peers, func(id string) bool {
+		if id == m.self {
+			return false
+		}
+		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group)
+		return err != nil || !end.yields(unexported.RaftStatus{})
+	})
+}

@@ -1,0 +1,115 @@
+package calls_test
+
+import (
+	"reflect"
+	"slices"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+const inMemory = `,"storage":"memory"`
+
+func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"stream": func(c *cluster, name string) {
+			c.create(name, inMemory)
+			c.publish(name, "abcde")
+			c.holds(name, 5, 5)
+			c.overrule(c.outlive(name, ""))
+			c.publish(name, "f")
+			c.holds(name, 1, 1)
+		},
+		"numbered": func(c *cluster, name string) {
+			c.create(name, inMemory+`,"first_seq":101,"max_msgs":2`)
+			c.publish(name, "abcde")
+			c.holds(name, 2, 105)
+			c.overrule(c.outlive(name, ""))
+			c.publish(name, "f")
+			c.holds(name, 1, 101)
+		},
+		"consumer": func(c *cluster, name string) {
+			c.create(name, "")
+			c.publish(name, "abc")
+			c.check(c.consumer(name, "c", `,"mem_storage":true`))
+			for range 3 {
+				c.next(name)
+			}
+			members := c.outlive(name, "c")
+			c.overrule(members)
+			c.next(name)
+			c.until("each replica has only that delivery", func() bool {
+				return !slices.ContainsFunc(members, func(m unexported.Member) bool {
+					state, _, err := m.ConsumerState()
+					return err != nil || state.Delivered.Consumer != 1
+				})
+			})
+		},
+		"learner": func(c *cluster, name string) {
+			c.create(name, inMemory)
+			c.publish(name, "ab")
+			c.holds(name, 2, 2)
+			members := c.outlive(name, "")
+			learner := members[0]
+			c.check(learner.Discard(unexported.RaftSnapshot{}))
+			c.locked(learner.Node, func(fields reflect.Value) {
+				removePeer(fields.Addr().UnsafePointer(), learner.Node.ID())
+				for _, name := range []string{"commit", "processed", "applied"} {
+					index, err := unexported.Field[uint64](fields, name)
+					c.check(err)
+					*index = 0
+				}
+			})
+			for _, m := range members {
+				m.Node.SetObserver(false)
+			}
+			c.until("a member leads", func() bool { return members[1].Node.Leader() || members[2].Node.Leader() })
+			c.publish(name, "c")
+			c.holds(name, 1, 1)
+		},
+	})
+}
+
+// outlive makes observers of the members of a group, and empties all but the first.
+func (c *cluster) outlive(stream, consumer string) (members []unexported.Member) {
+	for _, srv := range c.servers {
+		js, err := unexported.OpenJetStream(srv)
+		c.check(err)
+		var m unexported.Member
+		c.until("the member has applied entries", func() bool {
+			for _, a := range js.Assets() {
+				if a.Stream == stream && a.ConsumerName == consumer {
+					m, err = js.Member(a)
+					c.check(err)
+				}
+			}
+			return m.Node != nil && js.Log(m).Processed > 1
+		})
+		m.Node.SetObserver(true)
+		members = append(members, m)
+	}
+	c.until("no member leads", func() bool {
+		return !slices.ContainsFunc(members, func(m unexported.Member) bool { return m.Node.StepDown() == nil })
+	})
+	for i, m := range members[1:] {
+		raft, err := unexported.OpenRaft(c.servers[i+1])
+		c.check(err)
+		c.until("the member is empty", func() bool {
+			s, _ := raft.Status(m.Node)
+			done, err := raft.StartAfresh(m, s)
+			c.check(err)
+			return done
+		})
+	}
+	return members
+}
+
+// overrule elects the second member with the empty vote of the third.
+func (c *cluster) overrule(members []unexported.Member) {
+	node := members[1].Node
+	node.SetObserver(false)
+	c.check(node.CampaignImmediately())
+	c.until("an empty member leads", func() bool { return node.State() == server.Leader })
+}
