@@ -15,6 +15,9 @@ const (
 	// maxPostponed ends the protection of a leader behind a cut link. Routes forward nothing, so this
 	// node's clients cannot reach that leader. nats-server's own elections then find one that they can.
 	maxPostponed = time.Minute
+	// maxYielded is how long empty members that could elect each other wait for an outsider. That one may never win:
+	// it needs the votes of all members that it knows.
+	maxYielded = 30 * time.Second
 )
 
 // election follows a group from the moment at which this node misses its leader.
@@ -23,6 +26,7 @@ type election struct {
 	status unexported.RaftStatus
 	began  time.Time
 	quorum time.Time // when a quorum last answered
+	able   time.Time // since when this member could win, but for an outsider
 
 	terms    [2]uint64 // this member's, and the highest
 	waiting  time.Time // since when the pre-vote succeeds in these terms
@@ -36,6 +40,7 @@ type action int
 const (
 	wait action = iota
 	postpone
+	yield // postpone, whatever the other members say
 	campaign
 )
 
@@ -45,6 +50,10 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 		e.quorum = now
 	}
 	outcome, turns := p.decide(self)
+	if e.yields(now, p, outcome) {
+		e.waiting = time.Time{}
+		return yield
+	}
 	if outcome == refused || outcome == abstain {
 		e.waiting = time.Time{}
 		// A short timer, as after a transfer of the leadership, expires within the first tick.
@@ -69,6 +78,18 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 		return wait
 	}
 	return campaign
+}
+
+// yields reports whether an empty member leaves the election to an outsider. The votes of all empty members would
+// elect it against the only log.
+func (e *election) yields(now time.Time, p prevote, o outcome) bool {
+	switch {
+	case len(p.ballots) < p.size:
+		e.able = time.Time{}
+	case p.outsider && o == stand && e.able.IsZero():
+		e.able = now
+	}
+	return p.outsider && (e.able.IsZero() || now.Sub(e.able) < maxYielded)
 }
 
 func (e *election) campaigned(now time.Time) {

@@ -81,6 +81,8 @@ func (e *elector) round(ctx context.Context, v view) error {
 			if complete && el.status.State == server.Follower && el.status.LastIndex > 0 {
 				e.raft.Postpone(el.node, el.status, now.Sub(el.quorum))
 			}
+		case yield:
+			e.raft.Postpone(el.node, el.status, now.Sub(el.quorum))
 		case wait:
 		}
 	}
@@ -184,10 +186,11 @@ func (e *elector) tally(el *election, v view, answers map[string]ballots) (p pre
 		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}
 	complete = true
 	for id, answer := range answers {
+		b, runs := answer[p.group]
 		if !isMember(id, el.status) {
+			p.outsider = p.outsider || mayMissMembers(p.group, el.status) && (b.Holds || b.Busy || answer == nil)
 			continue
 		}
-		b, runs := answer[p.group]
 		if !runs {
 			b = ballot{Busy: true}
 		}

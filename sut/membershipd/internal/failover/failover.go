@@ -9,7 +9,7 @@
 //	  └─ this node leads, and the lost nodes are a quorum ──> step down      elector.go
 //
 // A group without any leader takes the same way, as after a cold start. Wherever a pre-vote cannot
-// decide, nats-server's timer runs on.
+// decide, nats-server's timer runs on. Members with empty logs ask all nodes, and wait for one that has a log.
 //
 // A deposed leader drops its uncommitted entries at once, so that it counts for a quorum again: conflict.go.
 package failover

@@ -55,7 +55,7 @@ func (e *elector) answer(m *nats.Msg) {
 	_ = m.Respond(body)           // the other node asks again
 }
 
-// poll asks each node of the view about all groups that it shares with this one. It returns the
+// poll asks each node of the view about all groups that it may share with this one. It returns the
 // answers by node id; nil is the answer of a node that gave none, although it is not lost.
 func (e *elector) poll(ctx context.Context, v view, open []*election) map[string]ballots {
 	ctx, cancel := context.WithCancel(ctx)
@@ -68,7 +68,7 @@ func (e *elector) poll(ctx context.Context, v view, open []*election) map[string
 	for id, p := range v {
 		accounts := map[string]string{}
 		for _, el := range open {
-			if isMember(id, el.status) {
+			if isMember(id, el.status) || mayMissMembers(el.node.Group(), el.status) {
 				accounts[el.node.Group()] = el.status.Account
 			}
 		}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // ballot is a member's answer in a pre-vote. Nodes of different releases exchange it: only add fields.
@@ -21,13 +22,14 @@ type ballot struct {
 	LastTerm  uint64 `json:"last_term,omitempty"`
 	LastIndex uint64 `json:"last_index,omitempty"`
 	Eligible  bool   `json:"eligible,omitempty"` // it campaigns when its turn comes
+	Holds     bool   `json:"holds,omitempty"`    // its log has entries, and makes it a member
 
 	passive bool // its node takes no part in pre-votes, see askPassive
 }
 
 func newBallot(self string, s unexported.RaftStatus, v view) ballot {
 	b := ballot{Term: s.Term, Vote: s.Vote, Candidate: s.State == server.Candidate, LastTerm: s.LastTerm,
-		LastIndex: s.LastIndex, Eligible: s.Eligible && isMember(self, s)}
+		LastIndex: s.LastIndex, Eligible: s.Eligible && isMember(self, s), Holds: s.LastIndex > 0 && isMember(self, s)}
 	if s.State == server.Leader || v.follows(s) {
 		b.Leader = s.Leader
 	}
@@ -37,6 +39,12 @@ func newBallot(self string, s unexported.RaftStatus, v view) ballot {
 // isMember reports whether a node's vote counts. A new meta group knows only its size.
 func isMember(id string, s unexported.RaftStatus) bool {
 	return len(s.Members) < s.Size || slices.Contains(s.Members, id)
+}
+
+// mayMissMembers reports whether members can have been added without a member's knowledge, and without any other
+// member's log to show it. A replica in memory that restarts keeps its list of members, but not its log.
+func mayMissMembers(group string, s unexported.RaftStatus) bool {
+	return s.LastIndex == 0 && group != streams.MetaGroup
 }
 
 // compareLogs is positive if a has the more up-to-date log.
@@ -49,6 +57,7 @@ type prevote struct {
 	group        string
 	size, quorum int
 	ballots      map[string]ballot // by node id, with this node's own
+	outsider     bool              // this member's log is empty, and a node that it does not count may hold one
 }
 
 type outcome int

@@ -145,6 +145,21 @@ func TestTimerIsPostponedForAMinute(t *testing.T) {
 	}
 }
 
+func TestEmptyMembersYieldForAWhile(t *testing.T) {
+	var e election
+	for _, c := range []struct {
+		second int64
+		up     int
+		yields bool
+	}{{0, 3, true}, {10, 2, true}, {100, 2, true}, {101, 3, true}, {130, 3, true}, {131, 3, false}} {
+		p := among(3, slices.Repeat([]ballot{{Eligible: true}}, c.up)...)
+		p.outsider = true
+		if got := e.next(time.Unix(c.second, 0), "a", p, minTurn); (got == yield) != c.yields {
+			t.Errorf("after %d s: action %d", c.second, got)
+		}
+	}
+}
+
 func TestOutvoted(t *testing.T) {
 	for _, c := range []struct {
 		members, quorum, lost int
