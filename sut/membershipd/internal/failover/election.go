@@ -15,8 +15,8 @@ const (
 	// maxPostponed ends the protection of a leader behind a cut link. Routes forward nothing, so this
 	// node's clients cannot reach that leader. nats-server's own elections then find one that they can.
 	maxPostponed = time.Minute
-	// maxYielded is how long empty members that could elect each other wait for an outsider. That one may never win:
-	// it needs the votes of all members that it knows.
+	// maxYielded is how long members that could elect a leader wait for an outsider. That one may never win: it
+	// can need the votes of all members that it knows.
 	maxYielded = 30 * time.Second
 )
 
@@ -80,8 +80,8 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 	return campaign
 }
 
-// yields reports whether an empty member leaves the election to an outsider. The votes of all empty members would
-// elect it against the only log.
+// yields reports whether a member leaves the election to an outsider. Members that have lost their logs would elect
+// it against the only complete one.
 func (e *election) yields(now time.Time, p prevote, o outcome) bool {
 	switch {
 	case len(p.ballots) < p.size:

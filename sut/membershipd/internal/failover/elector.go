@@ -186,15 +186,20 @@ func (e *elector) tally(el *election, v view, answers map[string]ballots) (p pre
 		ballots: map[string]ballot{e.self: newBallot(e.self, el.status, v)}}
 	complete = true
 	for id, answer := range answers {
-		b, runs := answer[p.group]
 		if !isMember(id, el.status) {
-			p.outsider = p.outsider || mayMissMembers(p.group, el.status) && (b.Holds || b.Busy || answer == nil)
 			continue
 		}
+		b, runs := answer[p.group]
 		if !runs {
 			b = ballot{Busy: true}
 		}
 		p.ballots[id], complete = b, complete && answer != nil
+	}
+	for id, answer := range answers {
+		if !isMember(id, el.status) && mayMissMembers(p.group, el.status) {
+			p.outsider = p.outsider || p.precedes(id, answer[p.group], e.self) ||
+				answer == nil && el.status.LastIndex == 0
+		}
 	}
 	return p, complete
 }

@@ -9,7 +9,8 @@
 //	  └─ this node leads, and the lost nodes are a quorum ──> step down      elector.go
 //
 // A group without any leader takes the same way, as after a cold start. Wherever a pre-vote cannot
-// decide, nats-server's timer runs on. Members with empty logs ask all nodes, and wait for one that has a log.
+// decide, nats-server's timer runs on. Members in memory or with empty logs ask all nodes, and wait for one
+// that has a newer log.
 //
 // A deposed leader drops its uncommitted entries at once, so that it counts for a quorum again: conflict.go.
 package failover

@@ -43,8 +43,9 @@ func isMember(id string, s unexported.RaftStatus) bool {
 
 // mayMissMembers reports whether members can have been added without a member's knowledge, and without any other
 // member's log to show it. A replica in memory that restarts keeps its list of members, but not its log.
+// While it catches up, it goes through the earlier lists.
 func mayMissMembers(group string, s unexported.RaftStatus) bool {
-	return s.LastIndex == 0 && group != streams.MetaGroup
+	return (s.InMemory || s.LastIndex == 0) && group != streams.MetaGroup
 }
 
 // compareLogs is positive if a has the more up-to-date log.
@@ -57,7 +58,7 @@ type prevote struct {
 	group        string
 	size, quorum int
 	ballots      map[string]ballot // by node id, with this node's own
-	outsider     bool              // this member's log is empty, and a node that it does not count may hold one
+	outsider     bool              // a node that this member does not count has precedence, see precedes
 }
 
 type outcome int
@@ -92,6 +93,14 @@ func (p prevote) decide(self string) (o outcome, turn int) {
 		}
 	}
 	return o, p.turn(self, voters)
+}
+
+// precedes reports whether a member leaves the election to a node that it does not count. A member with a log does
+// not while another is lost, unless that node leads: a new member cannot campaign before its addition is committed.
+func (p prevote) precedes(id string, b ballot, self string) bool {
+	own := p.ballots[self]
+	newer := b.Holds && compareLogs(b, own) > 0
+	return newer && b.Leader == id || (newer || b.Busy) && (own.LastIndex == 0 || len(p.ballots) == p.size)
 }
 
 // term returns the highest term.

@@ -160,6 +160,28 @@ func TestEmptyMembersYieldForAWhile(t *testing.T) {
 	}
 }
 
+func TestPrecedenceOfAnOutsider(t *testing.T) {
+	empty, holder := ballot{Eligible: true}, orphan(9)
+	holder.Holds = true
+	for _, c := range []struct {
+		name     string
+		p        prevote
+		outsider ballot
+		want     bool
+	}{
+		{"the only log", among(3, empty, empty), holder, true},
+		{"a learner", among(2, empty, empty), orphan(9), false},
+		{"a catch-up is at an earlier list", among(2, orphan(4), empty), holder, true},
+		{"no newer log", among(2, orphan(9), empty), holder, false},
+		{"the leader that added it is lost", among(3, orphan(8), orphan(8)), holder, false},
+		{"it leads", among(3, orphan(4), orphan(4)), holder.hearing("x"), true},
+	} {
+		if got := c.p.precedes("x", c.outsider, "a"); got != c.want {
+			t.Errorf("%s: %v", c.name, got)
+		}
+	}
+}
+
 func TestOutvoted(t *testing.T) {
 	for _, c := range []struct {
 		members, quorum, lost int
