@@ -12,22 +12,6 @@ import (
 // boundSubject asks a leader how far a follower's log may match its own. The id of a node follows.
 const boundSubject = "unibus.assignment.bound."
 
-type boundQuestion struct {
-	Group string
-	Term  uint64
-	Last  unexported.Position
-}
-
-// bound returns nil unless this node leads the group in that term.
-func (m *mender) bound(q boundQuestion) *unexported.Position {
-	if node := unexported.RaftNode(m.srv, q.Group); node != nil {
-		if bound, leads := m.raft.Bound(node, q.Term, q.Last); leads {
-			return &bound
-		}
-	}
-	return nil
-}
-
 // startAfresh empties a replica in memory that has outlived the logs of all other members, and cannot lead.
 func (m *mender) startAfresh(ctx context.Context, a unexported.Asset) {
 	node := unexported.RaftNode(m.srv, a.Group)
@@ -60,7 +44,7 @@ func (m *mender) overruled(ctx context.Context, a unexported.Asset, own unexport
 		return false
 	}
 	bound, err := ask[*unexported.Position](ctx, m.sys, boundSubject+own.Leader,
-		boundQuestion{a.Group, own.Term, own.Last()})
+		unexported.Follower{Group: a.Group, Term: own.Term, Last: own.Last()})
 	return err == nil && bound != nil && bound.Index < own.Commit
 }
 

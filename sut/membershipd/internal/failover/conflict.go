@@ -15,12 +15,6 @@ import (
 // subjectBound is followed by the node id of a leader.
 const subjectBound = "unibus.internal.bound."
 
-type boundRequest struct {
-	Group string              `json:"group"`
-	Term  uint64              `json:"term"`
-	Last  unexported.Position `json:"last"`
-}
-
 // mayConflict reports whether a follower has several uncommitted entries, and none of its leader's term.
 func mayConflict(s unexported.RaftStatus) bool {
 	return s.State == server.Follower && s.LastTerm < s.Term && s.LastIndex > s.Commit+1
@@ -54,7 +48,7 @@ func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s unex
 	ctx, cancel := context.WithTimeout(ctx, leader.timeout)
 	defer cancel()
 	bound, err := sysreq.JSON[*unexported.Position](ctx, e.System, subjectBound+s.Leader,
-		boundRequest{node.Group(), s.Term, s.Last()})
+		unexported.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()})
 	if err != nil || bound == nil {
 		return
 	}
@@ -64,18 +58,10 @@ func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s unex
 	}
 }
 
-// answerBound answers null unless this node leads the group in that term.
 func (e *elector) answerBound(m *nats.Msg) {
-	var req boundRequest
-	if json.Unmarshal(m.Data, &req) != nil {
-		return
+	var follower unexported.Follower
+	if json.Unmarshal(m.Data, &follower) == nil {
+		body, _ := json.Marshal(e.raft.Bound(follower)) // numbers
+		_ = m.Respond(body)                             // the follower asks again
 	}
-	var answer *unexported.Position
-	if node := unexported.RaftNode(e.Server, req.Group); node != nil {
-		if bound, leads := e.raft.Bound(node, req.Term, req.Last); leads {
-			answer = &bound
-		}
-	}
-	body, _ := json.Marshal(answer) // numbers
-	_ = m.Respond(body)             // the follower asks again
 }

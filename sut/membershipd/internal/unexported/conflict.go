@@ -17,19 +17,30 @@ type Position struct {
 // Last is the position of the member's last entry.
 func (s RaftStatus) Last() Position { return Position{s.LastTerm, s.LastIndex} }
 
-// Bound tells a follower whose log ends at last where it may still match that of the leader of a term: at no later
-// index, and in no later term. It returns false if the member is locked, or is not that leader.
-func (r *Raft) Bound(node server.RaftNode, term uint64, last Position) (Position, bool) {
+// Follower is a member's question to its leader. Nodes of different releases exchange it: only add fields.
+type Follower struct {
+	Group string   `json:"group"`
+	Term  uint64   `json:"term"`
+	Last  Position `json:"last"`
+}
+
+// Bound tells a follower where its log may still match that of its leader: at no later index, and in no later term.
+// It returns nil if this server's member is locked, or does not lead in the follower's term.
+func (r *Raft) Bound(f Follower) *Position {
+	node := lookupRaftNode(r.srv, f.Group)
+	if node == nil {
+		return nil
+	}
 	n := reflect.ValueOf(node).UnsafePointer()
 	if !r.at.lock.of(n).TryRLock() {
-		return Position{}, false
+		return nil
 	}
 	defer r.at.lock.of(n).RUnlock()
-	if node.State() != server.Leader || *r.at.term.of(n) != term {
-		return Position{}, false
+	if node.State() != server.Leader || *r.at.term.of(n) != f.Term {
+		return nil
 	}
-	bound, _ := r.lastWithin(n, last)
-	return bound, true
+	bound, _ := r.lastWithin(n, f.Last)
+	return &bound
 }
 
 // Truncate removes a follower's entries beyond the Bound of its leader, and returns their number. It removes none
