@@ -92,9 +92,11 @@ func (n *node) crash(unwritten int64) *node {
 	s, _ := n.keys.Find(next.dir, "$G/S", false)
 	n.must(nil, s.DropCaches())
 	n.must(nil, os.Chtimes(filepath.Join(s.Dir, "meta.inf"), time.Time{}, s.Config.Created))
-	info, err := os.Stat(s.Block(1).Path)
-	n.must(nil, err)
-	n.must(nil, os.Truncate(s.Block(1).Path, info.Size()-unwritten))
+	if unwritten > 0 {
+		info, err := os.Stat(s.Block(1).Path)
+		n.must(nil, err)
+		n.must(nil, os.Truncate(s.Block(1).Path, info.Size()-unwritten))
+	}
 	return next
 }
 
@@ -226,4 +228,68 @@ func (n *node) reserved() uint64 {
 func (n *node) meta() string {
 	s, _ := n.keys.Find(n.dir, "$G/S", false)
 	return fmt.Sprint(s.Config, s.Err)
+}
+
+// TestEmptiedBlock empties the second block, which stays for its tombstone of a message in the first. The server
+// restarts, and crashes later.
+func TestEmptiedBlock(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		deleted []uint64 // after the restart
+		want    uint64
+	}{"its tombstone counts": {nil, 6}, "its messages stay deleted": {[]uint64{1, 3, 7, 8, 9}, 1}} {
+		for _, key := range []string{"", "encrypted"} {
+			t.Run(name+" "+key, func(t *testing.T) {
+				n := &node{t: t, dir: t.TempDir(), keys: store.Keys{Key: key}}
+				publish := func(messages int) {
+					for range messages {
+						n.must(n.js.Publish("a", make([]byte, 10_000)))
+					}
+				}
+				remove := func(seqs ...uint64) {
+					for _, seq := range seqs {
+						n.must(nil, n.js.DeleteMsg("S", seq))
+					}
+				}
+				n.start()
+				n.create(`"max_bytes":127000`) // three messages in a block
+				publish(5)
+				remove(2)
+				publish(4)
+				remove(4, 5, 6)
+				m, _ := unexported.MachineOf(n.srv, "$G", "S")
+				end, err := unexported.OpenAppender(m.Store())
+				n.must(nil, err)
+				n.must(nil, end.Tombstone(6)) // as package replay does, for the last message of a block
+				n.srv.Shutdown()
+				n.streams, err = opening.Prepare(n.keys, n.dir)
+				n.must(nil, err)
+				n.start()
+				publish(1)
+				remove(tc.deleted...)
+				n.srv.Shutdown()
+				next := n.crash(0)
+				if next.start(); next.info().State.Msgs != tc.want {
+					t.Errorf("got %+v, want %d messages", next.info().State, tc.want)
+				}
+			})
+		}
+	}
+}
+
+// The server numbers its blocks from 1 again if all messages have expired at a start.
+func TestABlockAfterAllOthersIsRemoved(t *testing.T) {
+	t.Parallel()
+	n := &node{t: t, dir: t.TempDir()}
+	n.start()
+	n.create(`"max_bytes":127000`)
+	n.put("a")
+	stored, _ := n.keys.Find(n.dir, "$G/S", false)
+	n.must(nil, os.WriteFile(stored.Block(60).Path, nil, 0o600))
+	opened, err := unexported.FindOpened(n.srv, "$G", "S")
+	n.must(nil, err)
+	n.must(nil, opened.AdoptBlocks([]uint32{1, 60}))
+	if left, err := stored.BlockNumbers(); err != nil || !reflect.DeepEqual(left, []uint32{1}) {
+		t.Errorf("the blocks are %v (%v)", left, err)
+	}
 }
