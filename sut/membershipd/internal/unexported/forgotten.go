@@ -3,6 +3,7 @@ package unexported
 import (
 	"cmp"
 	"errors"
+	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -39,6 +40,9 @@ func (o Opened) AdoptBlocks(numbers []uint32) error {
 			continue
 		}
 		block := initBlock(b.store, number)
+		if _, gone := os.Stat(*b.path.of(block)); gone != nil { // its messages have just expired
+			continue
+		}
 		if i == 0 || i == len(*list) {
 			*key.of(block) = strings.TrimSuffix(*b.path.of(block), "blk") + "key"
 			err = errors.Join(err, closeAndRemoveBlock(block, true))
