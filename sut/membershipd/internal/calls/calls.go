@@ -188,6 +188,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 		for n := 0; tick.Wait(ctx, interval); n++ {
 			m.dropOrphans()
 			if g.hurry.Add(-1) >= 0 || n%idleTicks == 0 || !whole() {
+				m.endPreferences()
 				m.look(ctx)
 			}
 		}

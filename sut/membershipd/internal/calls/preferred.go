@@ -3,6 +3,7 @@ package calls
 import (
 	"bytes"
 	"encoding/json"
+	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
@@ -24,6 +25,23 @@ func (g *Guard) declineLateLead() error {
 		}
 		return assignment
 	})
+}
+
+// endPreferences does the same for a group in memory that this node has not come to lead within a second. It may be
+// cut off, and the others go on without it. The first member of a scale-up stays preferred: it has the data.
+func (m *mender) endPreferences() {
+	for _, a := range m.js.Assets() {
+		node := unexported.RaftNode(m.srv, a.Group)
+		if node == nil || time.Since(node.Created()) < interval {
+			continue
+		}
+		if s, _ := m.raft.Status(node); !s.InMemory || s.LastIndex > 0 {
+			continue
+		}
+		if member, err := m.js.Member(a); err == nil && member.Node == node && !member.Migrating() {
+			m.raft.EndPreference(node)
+		}
+	}
 }
 
 // withoutPreferred leaves a group alone that has one member, or that waits for the data of its preferred one: in a

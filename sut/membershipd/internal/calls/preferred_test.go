@@ -2,6 +2,7 @@ package calls_test
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -41,6 +42,36 @@ func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
 	meta.ResumeApply()
 	if preferredOn(late, name) != "" {
 		t.Error("the late node takes itself for the first leader")
+	}
+	c.publish(name, "a")
+	c.holds(name, 1, 1)
+}
+
+func TestAPreferredLeaderThatWaitsCountsNoEmptyVotes(t *testing.T) {
+	const memory = `,"storage":"memory"`
+	c := newCluster(t, true)
+	alone := c.servers[slices.IndexFunc(c.servers, (*server.Server).JetStreamIsLeader)]
+	others := slices.DeleteFunc(slices.Clone(c.servers), func(srv *server.Server) bool { return srv == alone })
+	for _, srv := range others {
+		c.check(unexported.MetaNode(srv).PauseApply())
+	}
+	var name string
+	var assigned unexported.Assignment
+	var node server.RaftNode
+	for n := 0; assigned.Preferred != alone.NodeName(); n++ { // the meta leader draws it
+		name = fmt.Sprint("alone", n)
+		c.check(c.js.Conn().PublishRequest("$JS.API.STREAM.CREATE."+name, "nobody", []byte(settings(name, memory))))
+		c.until("it campaigns or waits", func() bool {
+			assigned, node = c.assignment(alone, name)
+			return node != nil && (assigned.Preferred != alone.NodeName() || node.Term() > 0)
+		})
+	}
+	c.until("it is no longer preferred", func() (ended bool) {
+		c.locked(node, func(fields reflect.Value) { ended = !fields.FieldByName("maybeLeader").Bool() })
+		return ended
+	})
+	for _, srv := range others {
+		unexported.MetaNode(srv).ResumeApply()
 	}
 	c.publish(name, "a")
 	c.holds(name, 1, 1)

@@ -30,6 +30,14 @@ func (r *Raft) Rejoin(node server.RaftNode) {
 	}
 }
 
+// EndPreference makes the preferred leader of a new group count votes as the other members do.
+func (r *Raft) EndPreference(node server.RaftNode) {
+	n := reflect.ValueOf(node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	*r.at.preferred.of(n) = false
+}
+
 // changes reports whether an entry that adds or removes a peer is not known to be committed.
 func (r *Raft) changes(n unsafe.Pointer, id string) bool {
 	change := *r.at.change.of(n)

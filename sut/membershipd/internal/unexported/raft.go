@@ -26,6 +26,7 @@ type raftLayout struct {
 	snapshot                  offset[uint64] // its index
 	size, quorum              offset[int]
 	observer, scaleUp, paused offset[bool]
+	preferred                 offset[bool]
 	quorumLost                offset[time.Time]
 	catchup                   offset[unsafe.Pointer]
 	catchupIndex              offset[uint64]
@@ -61,7 +62,7 @@ func OpenRaft(srv *server.Server) (*Raft, error) {
 		peerHeard: find[time.Time](peer, "ts"), peerIndex: find[uint64](peer, "li"),
 		previousTerm: find[uint64](n.follow("pae"), "pterm"),
 		change:       n.pointer("membChange"), changedPeer: find[string](n.follow("membChange"), "peer"),
-		storage: find[server.StorageType](n, "wtype"),
+		storage: find[server.StorageType](n, "wtype"), preferred: find[bool](n, "maybeLeader"),
 	}
 	return &Raft{srv, at}, errors.Join(errs...)
 }
