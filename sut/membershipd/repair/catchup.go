@@ -30,8 +30,8 @@ const (
 // such entries stayed behind for three minutes, on data that clients had been told is replicated
 // three times. A snapshot taken by the stream's leader makes the next catch-up begin with it, which
 // replaces the tail at once. It is what the leader does by itself every few minutes, and refuses by
-// itself where it is unsafe. Raft groups of consumers have no such call; they wait for their own
-// snapshots.
+// itself where it is unsafe. A replica with fast failover drops such a tail by itself, in every
+// Raft group.
 type Catchup struct {
 	srv    *server.Server
 	log    *slog.Logger
