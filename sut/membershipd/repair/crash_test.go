@@ -2,6 +2,8 @@ package repair_test
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"os"
 	"path/filepath"
 	"slices"
@@ -87,4 +89,22 @@ func (n *nodes) lastBlock(i int) string {
 	numbers, err := n.copyOf(i).BlockNumbers()
 	must(n.t, err)
 	return n.copyOf(i).Block(slices.Max(numbers)).Path
+}
+
+// TestUnsyncedStopIsNotClean puts a directory in the place of a last block, so that its sync fails.
+func TestUnsyncedStopIsNotClean(t *testing.T) {
+	t.Parallel()
+	n := newNodes(t, jetstream.StreamConfig{AllowMsgTTL: true})
+	g, done := n.start(0, repair.PolicyRepair)
+	n.await(done)
+	g.Close()
+	end := n.lastBlock(0)
+	must(t, os.Remove(end))
+	must(t, os.Symlink(filepath.Dir(end), end))
+	if err := g.NoteCleanStop(); err == nil {
+		t.Error("the stop counts as clean")
+	}
+	if _, err := os.Stat(filepath.Join(n.dirs[0], "clean-stop.json")); !errors.Is(err, fs.ErrNotExist) {
+		t.Errorf("the note of a clean stop: %v, want none", err)
+	}
 }

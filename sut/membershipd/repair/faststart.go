@@ -29,11 +29,19 @@ type cleanStop struct {
 	Scrubbed position  `json:"scrubbed"`
 }
 
-// NoteCleanStop lets the next start be fast, unless damage is known. The server must have stopped.
+// NoteCleanStop lets the next start be fast, unless damage is known. The server must have stopped. It syncs the
+// streams first: the server does not, and a power failure could undo their last expiries, but not the note.
 func (g *Guard) NoteCleanStop() error {
 	status := g.Status()
 	if len(status.Damaged) > 0 || g.cfg.Policy == PolicyIgnore {
 		return nil
+	}
+	_, streams, err := g.listStore()
+	for _, s := range streams {
+		err = errors.Join(err, s.SyncEnd())
+	}
+	if err != nil {
+		return err
 	}
 	b, err := json.Marshal(cleanStop{status.Scrub.LastPass, *g.scrubbed.Load()})
 	if err != nil {
