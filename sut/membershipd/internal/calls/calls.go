@@ -58,6 +58,7 @@ type Guard struct {
 	mu      sync.Mutex
 	streams map[streamName]*stream
 
+	debug      unexported.Debug
 	starts     unexported.Starts
 	assigner   atomic.Pointer[unexported.Assigner]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
@@ -73,7 +74,9 @@ type streamName struct{ Account, Stream string }
 
 // New takes a server that has not started. failOn gets nil, or an error about unknown internals.
 func New(srv *server.Server, log *slog.Logger, failOn func(error)) *Guard {
-	return &Guard{srv: srv, log: log, failOn: failOn, streams: map[streamName]*stream{}}
+	debug, err := unexported.DebugOf(srv)
+	failOn(err)
+	return &Guard{srv: srv, log: log, failOn: failOn, debug: debug, streams: map[streamName]*stream{}}
 }
 
 // Overhear returns the logger for the server, which has no other hook before a stream starts or leads.
@@ -88,6 +91,7 @@ type notices struct {
 // Noticef implements server.Logger.
 func (n notices) Noticef(format string, v ...any) {
 	n.Logger.Noticef(format, v...)
+	n.guard.debug.Overhear()
 	switch {
 	case strings.Contains(format, "Restored %s messages for stream '%s > %s'"):
 		if s := n.guard.watch(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])}); s != nil {
@@ -139,6 +143,16 @@ func (n notices) Warnf(format string, v ...any) {
 				}
 			})
 		}
+	}
+}
+
+// Debugf implements server.Logger.
+func (n notices) Debugf(format string, v ...any) {
+	if format == unexported.NoStreamFormat && n.guard.starts.Cue(fmt.Sprint(v[1])) {
+		return
+	}
+	if n.guard.debug.Logged() {
+		n.Logger.Debugf(format, v...)
 	}
 }
 

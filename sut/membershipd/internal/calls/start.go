@@ -25,7 +25,7 @@ func (g *Guard) chooseStarts() error {
 		return nil // the server stops
 	}
 	self := []string{meta.ID()}
-	return g.starts.Choose(g.srv, meta, func(c unexported.NewConsumer) bool {
+	return g.starts.Choose(meta, func(c unexported.NewConsumer) bool {
 		return skipsFirst(c.Config) && c.Config.Durable == "" && slices.Equal(c.Group.Peers, self)
 	}, func(c unexported.NewConsumer) uint64 {
 		s := g.watch(streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream})
@@ -39,13 +39,6 @@ func (g *Guard) chooseStarts() error {
 		}
 		return s.firstAt(*c.Config.OptStartTime)
 	})
-}
-
-// Debugf implements server.Logger.
-func (n notices) Debugf(format string, v ...any) {
-	if n.guard.starts.Hear(format, v...) {
-		n.Logger.Debugf(format, v...)
-	}
 }
 
 // prepareStart gets the request for a consumer. That of a mirror or source has no assignment, and no client reads its

@@ -1,8 +1,11 @@
 package unexported
 
 import (
+	"bytes"
+	"encoding/json"
 	"errors"
 	"reflect"
+	"slices"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -23,17 +26,8 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 	if js == nil || meta == nil || js.at.goal == nil {
 		return err
 	}
-	var errs []error
-	queue := findQueue(structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs})
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
 	goal := js.at.goal.of(reflect.ValueOf(meta).UnsafePointer())
-	queue.onPush(unsafe.Pointer(meta.ApplyQ()), func(item unsafe.Pointer, _ uint64) {
-		committed := (*server.CommittedEntry)(item)
-		if committed == nil {
-			return
-		}
+	return onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
 			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
 				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
@@ -41,5 +35,28 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 			}
 		}
 	})
+}
+
+// onCommitted lets f change entries before this server applies them. It runs under the lock of the group.
+func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) error {
+	var errs []error
+	queue := findQueue(structure{reflect.TypeOf(node.ApplyQ()).Elem(), &errs})
+	if err := errors.Join(errs...); err != nil {
+		return err
+	}
+	queue.onPush(unsafe.Pointer(node.ApplyQ()), func(committed unsafe.Pointer, _ uint64) {
+		if committed != nil {
+			f((*server.CommittedEntry)(committed))
+		}
+	})
 	return nil
+}
+
+// cue copies the assignment of a consumer to a stream that cannot exist. The server answers it with a debug line of
+// [NoStreamFormat], and holds no lock then.
+func cue(assignment *server.Entry, stream string) *server.Entry {
+	name, _ := json.Marshal(stream) // cannot fail
+	open := assignment.Data[:bytes.LastIndexByte(assignment.Data, '}')]
+	// The last of two fields counts.
+	return &server.Entry{Type: assignment.Type, Data: slices.Concat(open, []byte(`,"stream":`), name, []byte("}"))}
 }

@@ -3,25 +3,15 @@ package unexported
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"fmt"
-	"reflect"
 	"slices"
 	"sync"
-	"sync/atomic"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-const (
-	// noStreamFormat is the debug line for the assignment of a consumer whose stream does not exist.
-	noStreamFormat = "Consumer create failed, could not locate stream '%s > %s'"
-	// quietDebug has the server call its logger's Debugf. Raft groups prepare their lines only above 0.
-	quietDebug = -1
-	// stateRoom holds the JSON of a state that has two sequences.
-	stateRoom = 200
-)
+// stateRoom holds the JSON of a state that has two sequences.
+const stateRoom = 200
 
 // NewConsumer is the assignment of a consumer in the log of the meta group.
 type NewConsumer struct {
@@ -40,32 +30,13 @@ type NewConsumer struct {
 //
 // A server that starts or catches up decodes all entries first. Its consumers choose their own start.
 type Starts struct {
-	mu      sync.Mutex
-	debug   *int32            // the server's setting
-	waiting map[string]func() // by the stream of the copy
+	waiting sync.Map // the stream of a copy -> func()
 }
 
 // Choose begins to look at the assignments that have a start time. wanted runs under the lock of the meta group.
 // first runs just before an assignment is applied, and may return 0 to leave it.
-func (s *Starts) Choose(srv *server.Server, meta server.RaftNode, wanted func(NewConsumer) bool,
-	first func(NewConsumer) uint64) error {
-	var errs []error
-	queue := findQueue(structure{reflect.TypeOf(meta.ApplyQ()).Elem(), &errs})
-	fields := structure{reflect.TypeFor[server.Server](), &errs}
-	logging, debug := fields.container("logging", reflect.Struct), find[int32](fields.follow("logging"), "debug")
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	s.mu.Lock()
-	s.debug, s.waiting = debug.of(unsafe.Add(unsafe.Pointer(srv), logging.field.Offset)), map[string]func(){}
-	s.mu.Unlock()
-
-	queue.onPush(unsafe.Pointer(meta.ApplyQ()), func(committed unsafe.Pointer, _ uint64) {
-		if committed != nil {
-			s.prepare((*server.CommittedEntry)(committed), wanted, first)
-		}
-	})
-	return nil
+func (s *Starts) Choose(meta server.RaftNode, wanted func(NewConsumer) bool, first func(NewConsumer) uint64) error {
+	return onCommitted(meta, func(c *server.CommittedEntry) { s.prepare(c, wanted, first) })
 }
 
 func (s *Starts) prepare(c *server.CommittedEntry, wanted func(NewConsumer) bool, first func(NewConsumer) uint64) {
@@ -76,44 +47,25 @@ func (s *Starts) prepare(c *server.CommittedEntry, wanted func(NewConsumer) bool
 			!wanted(consumer) {
 			continue
 		}
-		stream, open := fmt.Sprint("*.", c.Index, ".", i), e.Data[:bytes.LastIndexByte(e.Data, '}')]
-		ahead := slices.Concat(open, fmt.Appendf(nil, `,"stream":%q}`, stream)) // the last of two fields counts
+		stream := fmt.Sprint("*.", c.Index, ".", i)
 		own := slices.Concat(e.Data[:2], bytes.Repeat([]byte(" "), stateRoom), e.Data[2:])
-		s.await(stream, func() {
+		s.waiting.Store(stream, func() {
 			if seq := first(consumer); seq > 0 {
 				at := server.SequencePair{Stream: seq - 1}
 				state, _ := json.Marshal(server.ConsumerState{Delivered: at, AckFloor: at}) // cannot fail
 				copy(own[2:], fmt.Sprintf(`"state":%s,`, state))
 			}
 		})
-		c.Entries = slices.Concat(c.Entries[:i],
-			[]*server.Entry{{Type: e.Type, Data: ahead}, {Type: e.Type, Data: own}}, c.Entries[i+1:])
+		c.Entries = slices.Concat(c.Entries[:i], []*server.Entry{cue(e, stream), {Type: e.Type, Data: own}},
+			c.Entries[i+1:])
 	}
 }
 
-func (s *Starts) await(stream string, fill func()) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.waiting[stream] = fill
-	atomic.CompareAndSwapInt32(s.debug, 0, quietDebug)
-}
-
-// Hear must get all calls of the Debugf of the server's logger. It reports whether the line belongs in the log.
-func (s *Starts) Hear(format string, v ...any) (logged bool) {
-	var fill func()
-	s.mu.Lock()
-	if format == noStreamFormat {
-		stream := fmt.Sprint(v[1])
-		fill = s.waiting[stream]
-		delete(s.waiting, stream)
+// Cue takes the stream of a line with [NoStreamFormat]. It reports whether that was one of the copies.
+func (s *Starts) Cue(stream string) bool {
+	fill, waited := s.waiting.LoadAndDelete(stream)
+	if waited {
+		fill.(func())()
 	}
-	if fill != nil && len(s.waiting) == 0 {
-		atomic.CompareAndSwapInt32(s.debug, quietDebug, 0)
-	}
-	logged = fill == nil && (s.debug == nil || atomic.LoadInt32(s.debug) > 0)
-	s.mu.Unlock()
-	if fill != nil {
-		fill()
-	}
-	return logged
+	return waited
 }
