@@ -148,10 +148,14 @@ func (a *admission) consumer(c *unexported.Call, stream string) *server.ApiError
 
 // jobsOf returns the subjects that a consumer of a work queue must have to itself.
 func jobsOf(c server.ConsumerConfig) []string {
-	switch {
-	case c.Direct || c.Sourcing:
+	if c.Direct || c.Sourcing {
 		return nil
-	case len(c.FilterSubjects) > 0:
+	}
+	return filtersOf(c)
+}
+
+func filtersOf(c server.ConsumerConfig) []string {
+	if len(c.FilterSubjects) > 0 {
 		return c.FilterSubjects
 	}
 	return []string{cmp.Or(c.FilterSubject, ">")}

@@ -52,6 +52,9 @@ func (m *mender) look(ctx context.Context) {
 				}
 			})
 		}
+		if a.Consumer != nil && !member && s != nil {
+			m.followConsumer(m.js, name, s, a.ConsumerName)
+		}
 		if member {
 			m.admit(ctx, a)
 			m.startAfresh(ctx, a)

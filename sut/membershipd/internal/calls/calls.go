@@ -18,6 +18,7 @@
 //	ackwait.go       an ack wait outlasts an election
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
+//	migration.go     an interest stream keeps its messages while it moves or scales
 //	redelivered.go   a restart turns no acknowledged message into one of those
 //	duplicates.go    a jump of the clock empties no duplicate window
 //	batches.go       an atomic batch evicts nothing from a subject that discards new messages
@@ -30,7 +31,6 @@ import (
 	"fmt"
 	"log/slog"
 	"maps"
-	"slices"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -98,7 +98,7 @@ func (n notices) Noticef(format string, v ...any) {
 			s.orderTimes() // before a replay, the server finds the window for duplicates by time
 		}
 	case format == "Listening for route connections on %s": // the meta group runs, and has heard from no other node
-		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.chooseStarts()))
+		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.chooseStarts(), n.guard.cueForeign()))
 	case format == "Starting restore for stream '%s > %s'":
 		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
 	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next
@@ -148,8 +148,21 @@ func (n notices) Warnf(format string, v ...any) {
 
 // Debugf implements server.Logger.
 func (n notices) Debugf(format string, v ...any) {
-	if format == unexported.NoStreamFormat && n.guard.starts.Cue(fmt.Sprint(v[1])) {
-		return
+	stream := func() streamName { return streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])} }
+	switch format {
+	case unexported.NoStreamFormat:
+		if n.guard.starts.Cue(stream().Stream) {
+			return
+		}
+		if name, consumer, ok := unexported.ForeignCue(stream().Stream); ok {
+			n.guard.standIn(streamName{stream().Account, name}, consumer)
+			return
+		}
+	case "Waiting for consumers for interest based stream '%s > %s'": // it applies its log next
+		n.guard.standIn(stream())
+	case "JetStream removing consumer '%s > %s > %s' from this server",
+		"Starting consumer monitor for '%s > %s > %s' [%s]":
+		n.guard.standIn(stream(), fmt.Sprint(v[2]))
 	}
 	if n.guard.debug.Logged() {
 		n.Logger.Debugf(format, v...)
@@ -177,7 +190,7 @@ func (g *Guard) watch(name streamName) *stream {
 	g.mu.Lock()
 	s := g.streams[name]
 	if s == nil || s.replica != replica {
-		s = &stream{name: name.Stream, replica: replica}
+		s = &stream{name: name.Stream, replica: replica, standIns: standIns{of: map[string]standIn{}}}
 		g.streams[name] = s
 	}
 	g.mu.Unlock()
@@ -217,9 +230,10 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 				}
 			}
 			g.mu.Lock()
-			all := slices.Collect(maps.Values(g.streams))
+			all := maps.Clone(g.streams)
 			g.mu.Unlock()
-			for _, s := range all {
+			for name, s := range all {
+				g.tendStandIns(assigner, name, s)
 				s.tend(clock.distrust)
 				g.failOn(s.keepFailedJobs())
 			}

@@ -25,6 +25,7 @@ type stream struct {
 	ids          *unexported.IDTimer
 	acksRemovals bool
 	leaders      sync.Map // unexported.Ledger -> *leader
+	standIns     standIns
 
 	size      [2]uint64     // see atRest
 	counting  time.Duration // for the recounts of this tick

@@ -1,0 +1,92 @@
+package calls
+
+import (
+	"maps"
+	"slices"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// standIns keep the messages of an interest stream for its consumers on other nodes.
+//
+// A replica keeps only what its own consumers need. But while a stream moves or scales, its consumers reach a new
+// node after it, and leave an old node before it.
+type standIns struct {
+	mu sync.Mutex
+	of map[string]standIn // by consumer
+}
+
+type standIn struct {
+	unexported.StandIn
+
+	filters []string
+}
+
+// standIn gives consumers of a stream a stand-in while they are assigned to other nodes only, and ends it once they
+// run here or are deleted. Without names it takes all consumers.
+func (g *Guard) standIn(name streamName, consumers ...string) {
+	js := g.assignments()
+	replica, here := unexported.MachineOf(g.srv, name.Account, name.Stream)
+	if js == nil || !here || replica.Config().Retention != server.InterestPolicy {
+		return
+	}
+	s := g.watch(name)
+	if s == nil {
+		return
+	}
+	if len(consumers) == 0 {
+		consumers = js.ConsumerNames(name.Account, name.Stream)
+	}
+	for _, consumer := range consumers {
+		g.followConsumer(js, name, s, consumer)
+	}
+}
+
+func (g *Guard) cueForeign() error {
+	if meta := unexported.MetaNode(g.srv); meta != nil {
+		return unexported.CueForeign(meta)
+	}
+	return nil // the server stops
+}
+
+// tendStandIns ends those whose consumers were deleted.
+func (g *Guard) tendStandIns(js *unexported.Assigner, name streamName, s *stream) {
+	s.standIns.mu.Lock()
+	consumers := slices.Sorted(maps.Keys(s.standIns.of))
+	s.standIns.mu.Unlock()
+	for _, consumer := range consumers {
+		g.followConsumer(js, name, s, consumer)
+	}
+}
+
+func (g *Guard) followConsumer(js *unexported.Assigner, name streamName, s *stream, consumer string) {
+	s.standIns.mu.Lock()
+	defer s.standIns.mu.Unlock()
+	a, assigned := js.Consumer(name.Account, name.Stream, consumer)
+	old, had := s.standIns.of[consumer]
+	switch {
+	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
+		delete(s.standIns.of, consumer)
+	case slices.Contains(a.Peers, g.srv.NodeName()):
+		if !js.Replica(a).Exists {
+			return
+		}
+		delete(s.standIns.of, consumer)
+	case had && slices.Equal(old.filters, filtersOf(*a.Consumer)):
+		return
+	default:
+		added, err := s.replica.AddStandIn(filtersOf(*a.Consumer))
+		if err != nil {
+			g.log.Warn("a replica cannot keep the messages of a consumer on other nodes", "account", name.Account,
+				"stream", name.Stream, "consumer", consumer, "error", err)
+			return
+		}
+		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer)}
+	}
+	if had {
+		_ = old.Delete() // it has no store that could fail
+	}
+}

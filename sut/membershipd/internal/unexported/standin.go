@@ -1,0 +1,83 @@
+package unexported
+
+import (
+	"encoding/json"
+	"math"
+	"slices"
+	"strings"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nuid"
+)
+
+// StandIn is a consumer of one replica alone, in memory. It delivers nothing, so an interest stream keeps what its
+// filters match. Clients do not see it.
+type StandIn struct{ consumer unsafe.Pointer }
+
+// AddStandIn begins at the stream's first message.
+func (m Machine) AddStandIn(filters []string) (StandIn, error) {
+	secret := nuid.Next() // only a member of the queue group would get messages
+	c, err := addConsumer(m.stream, &server.ConsumerConfig{
+		Direct: true, DeliverSubject: "$JS.STANDIN." + secret, DeliverGroup: secret, AckPolicy: server.AckNone,
+		FilterSubjects: filters, InactiveThreshold: math.MaxInt64 / 2,
+	})
+	return StandIn{c}, err
+}
+
+// Delete also removes the messages that no other consumer here needs.
+func (s StandIn) Delete() error { return deleteWithoutAdvisory(s.consumer) }
+
+// Consumer returns false if the meta group has not assigned that consumer to any node.
+func (j *JetStream) Consumer(account, stream, name string) (Asset, bool) {
+	j.at.lock.of(j.js).RLock()
+	defer j.at.lock.of(j.js).RUnlock()
+	ca := appliedConsumer(j.js, account, stream, name)
+	if ca == nil || *j.at.consumerConfig.of(ca) == nil {
+		return Asset{}, false
+	}
+	a := Asset{Account: account, Stream: stream, ConsumerName: name, Consumer: *j.at.consumerConfig.of(ca)}
+	return j.assigned(a, j.at.consumer, ca), true
+}
+
+// ConsumerNames lists the consumers of a stream on all nodes.
+func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
+	j.at.lock.of(j.js).RLock()
+	defer j.at.lock.of(j.js).RUnlock()
+	if sa := appliedStream(j.js, account, stream); sa != nil {
+		for name := range j.at.consumers.in(sa).Seq() {
+			names = append(names, name.String())
+		}
+	}
+	slices.Sort(names)
+	return names
+}
+
+// CueForeign makes the server log a debug line of [NoStreamFormat] after it has applied the assignment of a consumer
+// to other nodes. [ForeignCue] reads that line. A server that starts or catches up may log it earlier, or not at all.
+func CueForeign(meta server.RaftNode) error {
+	self := meta.ID()
+	return onCommitted(meta, func(c *server.CommittedEntry) {
+		var cues []*server.Entry
+		for _, e := range c.Entries {
+			var to NewConsumer
+			if e.Type == server.EntryNormal && len(e.Data) > 0 && e.Data[0] == opAssignConsumer &&
+				json.Unmarshal(e.Data[1:], &to) == nil && !slices.Contains(to.Group.Peers, self) {
+				cues = append(cues, cue(e, to.Stream+cueSeparator+to.Name))
+			}
+		}
+		c.Entries = append(c.Entries, cues...)
+	})
+}
+
+// cueSeparator is in the name of no stream.
+const cueSeparator = ">"
+
+// ForeignCue takes the stream of a line of [NoStreamFormat].
+func ForeignCue(cue string) (stream, consumer string, ok bool) { return strings.Cut(cue, cueSeparator) }
+
+//go:linkname addConsumer github.com/nats-io/nats-server/v2/server.(*stream).addConsumer
+func addConsumer(stream unsafe.Pointer, config *server.ConsumerConfig) (unsafe.Pointer, error)
+
+//go:linkname deleteWithoutAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).deleteWithoutAdvisory
+func deleteWithoutAdvisory(consumer unsafe.Pointer) error
