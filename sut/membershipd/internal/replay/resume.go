@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"slices"
 	"sort"
 	"time"
@@ -54,7 +56,7 @@ func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gap
 	if !gapless {
 		return 0, errUnmarked
 	}
-	applied, err := t.applied(m, last)
+	applied, err := t.applied(m.Store(), last, t.removes(m.Config()) || t.editedSince(files.Dir()))
 	if err != nil {
 		return 0, err
 	}
@@ -81,18 +83,18 @@ func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gap
 
 // applied returns the steps up to the last one whose messages the store has got; at least one. The store may
 // have a part of the next step: the server skips messages that it has.
-func (t *tail) applied(m unexported.Machine, last uint64) (applied []step, err error) {
+func (t *tail) applied(messages server.StreamStore, last uint64, mayLack bool) (applied []step, err error) {
 	if t.last < last {
 		return nil, errUnproven
 	}
-	mayLack, before := t.removes(m.Config()), t.snapshot.LastSeq
+	before := t.snapshot.LastSeq
 	for i, s := range t.steps {
 		if s.last > last {
 			break
 		}
 		var msg *unexported.Message
 		if s.time != 0 {
-			if msg, err = load(m.Store(), s.last); err != nil {
+			if msg, err = load(messages, s.last); err != nil {
 				return nil, err
 			}
 			if msg == nil && !mayLack || msg != nil && msg.Time != s.time {
@@ -115,6 +117,14 @@ func (t *tail) applied(m unexported.Machine, last uint64) (applied []step, err e
 func (t *tail) removes(cfg server.StreamConfig) bool {
 	return evicts(cfg) || cfg.MaxAge > 0 || cfg.AllowMsgTTL || cfg.AllowRollup || cfg.Retention != server.LimitsPolicy ||
 		slices.ContainsFunc(t.steps, func(s step) bool { return len(s.removals) > 0 })
+}
+
+// editedSince reports whether a message of the tail may have come under other settings. A replica that is busy
+// during an edit syncs its store, but takes no snapshot.
+func (t *tail) editedSince(dir string) bool {
+	meta, err := os.Stat(filepath.Join(dir, server.JetStreamMetaFile))
+	return err == nil &&
+		slices.ContainsFunc(t.steps, func(s step) bool { return s.time != 0 && s.time <= meta.ModTime().UnixNano() })
 }
 
 // purgeInReplay makes the purges with keep, which the server leaves out of a replay. Each is due when the

@@ -1,0 +1,52 @@
+package replay
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// TestAnEditExplainsAMissingMessage has a stream without limits that lacks the first message of its log.
+func TestAnEditExplainsAMissingMessage(t *testing.T) {
+	t.Parallel()
+	check := func(errs ...error) {
+		t.Helper()
+		if err := errors.Join(errs...); err != nil {
+			t.Fatal(err)
+		}
+	}
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
+	check(err)
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
+	check(err)
+	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), time.Minute)
+	check(err)
+	m, _ := unexported.MachineOf(srv, "$G", "S")
+	log := &tail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, last: 2, committed: 2}
+	for range log.last {
+		seq, at, err := m.Store().StoreMsg("S", nil, nil, 0)
+		check(err)
+		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}}, last: seq, time: at})
+	}
+	_, err = m.Store().RemoveMsg(1)
+	files, errFiles := newRecorder(m.Store(), func(err error) { check(err) })
+	check(err, errFiles, os.Mkdir(filepath.Join(log.log.Dir, "snapshots"), 0o700))
+
+	for edited, want := range map[time.Duration]int{-time.Hour: 0, time.Hour: 2} {
+		at := time.Now().Add(edited)
+		check(os.Chtimes(filepath.Join(files.end.Dir(), server.JetStreamMetaFile), at, at))
+		if skipped, err := log.skipApplied(m, files.end, true); skipped != want {
+			t.Errorf("edited %v after the messages: %d entries are skipped, want %d: %v", edited, skipped, want, err)
+		}
+	}
+}
