@@ -18,6 +18,22 @@ func failedJob(c *cluster, name string) {
 	c.keepsFirstJob(name)
 }
 
+// TestALateAckEndsAFailedJob sends that ack when the floor has passed its message.
+func TestALateAckEndsAFailedJob(t *testing.T) {
+	const name = "late"
+	c := newCluster(t, true)
+	msgs := c.deliver(name, `,"retention":"interest"`, `,"ack_policy":"all","max_deliver":1`, "ab")
+	c.check(msgs[0].Nak())
+	c.check(msgs[1].Nak())
+	c.publish(name, "c")
+	later, _ := c.next(name)
+	c.pending(name, 3)
+	c.check(later.AckSync(nats.AckWait(*patience)))
+	c.holds(name, 2, 3)
+	c.check(c.js.Conn().Publish(msgs[1].Reply, server.AckAck))
+	c.holds(name, 1, 3)
+}
+
 // failFirstJob lets the first of three messages use up its deliveries.
 func (c *cluster) failFirstJob(name string) {
 	msgs := c.deliver(name, "", `,"max_deliver":1`, "ab")

@@ -98,7 +98,14 @@ func (d *ackDetour) pass(l Ledger) {
 func (d *ackDetour) vet(l Ledger, ack unsafe.Pointer) {
 	subject := d.at.subject.of(ack)
 	seq, delivery, _, _, _ := ackReplyInfo(*subject)
-	if seq <= *l.Floor() || l.Pending()[seq] != nil || !settles((*d.at.msg.of(ack))[max(*d.at.header.of(ack), 0):]) {
+	if l.Pending()[seq] != nil || !settles((*d.at.msg.of(ack))[max(*d.at.header.of(ack), 0):]) {
+		return
+	}
+	if l.Redelivered(seq) { // it has used up max_deliver, and an interest stream keeps it until this ack
+		delete(*l.at.redelivered.of(l.c), seq)
+		defer l.Ack(delivery, seq) // last: the server confirms the ack once a replica has applied this
+	}
+	if seq <= *l.Floor() {
 		return
 	}
 	var covered uint64
