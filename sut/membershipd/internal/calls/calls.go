@@ -113,9 +113,10 @@ func (n notices) Noticef(format string, v ...any) {
 	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
 		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {
 			n.guard.failOn(s.replica.SelectStart(fmt.Sprint(v[2])))
-			s.ledgers.Named(fmt.Sprint(v[2]), s.beginAckWaits)
-			s.ledgers.Named(fmt.Sprint(v[2]), forgetRedeliveries)
 			s.ledgers.Named(fmt.Sprint(v[2]), func(c unexported.Ledger) {
+				s.beginAckWaits(c)
+				forgetRedeliveries(c)
+				s.countSoon(c)
 				n.guard.failOn(errors.Join(c.SendCommitted(), c.VetAcks()))
 			})
 		}

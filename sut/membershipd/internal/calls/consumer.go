@@ -33,6 +33,7 @@ type leader struct {
 	gone    uint64                     // from the stream, at the last recount
 	scanned bool                       // for removals before this term
 	counted bool                       // see recount
+	checked bool                       // see countBetweenWrites
 	listed  bool                       // see passRemoved
 	due     bool                       // a call of release is on its way
 }

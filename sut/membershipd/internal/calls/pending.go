@@ -6,8 +6,32 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
-// recountPause is how many times longer a stream waits for its next recounts than the last ones took.
-const recountPause = 100
+const (
+	// recountPause is how many times longer a stream waits for its next recounts than the last ones took.
+	recountPause = 100
+	takeOffice   = 50 * time.Millisecond // from the notice of an election until the server has counted
+)
+
+// countSoon takes a consumer that is just being elected.
+func (s *stream) countSoon(c unexported.Ledger) {
+	before := s.state()
+	time.AfterFunc(takeOffice, func() {
+		if now := s.state(); now.Msgs != before.Msgs || now.LastSeq != before.LastSeq {
+			s.countBetweenWrites(c)
+		}
+	})
+}
+
+// countBetweenWrites corrects num_pending once in a term, for a stream that may never rest.
+func (s *stream) countBetweenWrites(c unexported.Ledger) {
+	s.isolation.RLock()
+	defer s.isolation.RUnlock()
+	c.Locked(func(c unexported.Ledger) {
+		if l := s.leaderOf(c); l != nil && !l.checked {
+			l.checked = l.Recount()
+		}
+	})
+}
 
 // recount corrects num_pending while the stream rests: in each term, and after removals. The server follows the
 // store's reports. These repeat what it has counted at an election, or for a client's request, if the store changed

@@ -1,9 +1,15 @@
 package calls_test
 
 import (
+	"context"
 	"fmt"
 	"reflect"
+	"sync"
 	"testing"
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // The races are too rare for a test, so this one sets their results.
@@ -35,6 +41,32 @@ func recount(c *cluster, name string) {
 	c.publish(name, "d")
 	c.holds(name, 3, 4)
 	c.leads(name, "counts after the removal", counts)
+}
+
+func TestPendingIsCountedAgainInABusyStream(t *testing.T) {
+	const name = "busy"
+	c := newCluster(t, true)
+	c.create(name, "")
+	c.publish(name, "aaa")
+	c.check(c.consumer(name, "c", onlyA))
+	counts := func(consumer reflect.Value) bool { return consumer.FieldByName("npc").Int() == 3 }
+	c.leads(name, "counts", counts)
+	ctx, cancel := context.WithCancel(t.Context())
+	var busy sync.WaitGroup
+	defer busy.Wait()
+	defer cancel()
+	busy.Go(func() {
+		for await.Sleep(ctx, 20*time.Millisecond) {
+			_, _ = c.js.Publish(ctx, name+".b", nil)
+		}
+	})
+	c.everywhere(name, "is busy", func(m unexported.Machine) bool { return m.Store().State().Msgs > 3 })
+	c.leads(name, "miscounts", func(consumer reflect.Value) bool {
+		*(*int64)(consumer.FieldByName("npc").Addr().UnsafePointer()) = 1
+		*(*uint64)(consumer.FieldByName("term").Addr().UnsafePointer())++
+		return true
+	})
+	c.leads(name, "counts again", counts)
 }
 
 // After its first messages such a consumer delivers all. nats-server's next leader counts one for each subject.

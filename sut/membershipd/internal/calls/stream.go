@@ -23,6 +23,7 @@ type stream struct {
 	blocks       *unexported.Blocks // nil in memory
 	ledgers      unexported.Ledgers
 	ids          *unexported.IDTimer
+	isolation    *sync.RWMutex
 	acksRemovals bool
 	leaders      sync.Map // unexported.Ledger -> *leader
 	standIns     standIns
@@ -42,6 +43,9 @@ func (s *stream) open() (err error) {
 		return err
 	}
 	if s.ids, err = s.replica.IDTimer(); err != nil {
+		return err
+	}
+	if s.isolation, err = s.replica.Isolation(); err != nil {
 		return err
 	}
 	if s.blocks, err = s.replica.Blocks(); err != nil {
@@ -82,14 +86,20 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	s.shareStart()
 	s.orderTimes()
 	rests := s.atRest()
+	var uncounted []unexported.Ledger
 	s.ledgers.All(func(c unexported.Ledger) {
 		if l := s.leaderOf(c); l != nil {
 			l.tend(s)
 			if rests {
 				l.recount(s)
+			} else if !l.counted && !l.checked {
+				uncounted = append(uncounted, c)
 			}
 		}
 	})
+	for _, c := range uncounted {
+		s.countBetweenWrites(c)
+	}
 	if s.counting > 0 {
 		s.counting, s.recountAt = 0, time.Now().Add(recountPause*s.counting)
 	}

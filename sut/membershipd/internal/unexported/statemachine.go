@@ -64,6 +64,11 @@ func (m Machine) fields() reflect.Value {
 // Writes returns the lock that holds back all proposals. nats-server 2.15.0 has none.
 func (m Machine) Writes() (*sync.RWMutex, error) { return Field[sync.RWMutex](m.fields(), "writeMu") }
 
+// Isolation returns the lock that each publish, deletion and purge holds until the consumers have heard of it.
+func (m Machine) Isolation() (*sync.RWMutex, error) {
+	return Field[sync.RWMutex](m.fields(), "isolateMu")
+}
+
 // MetaNode returns nil while the meta group does not run.
 func MetaNode(srv *server.Server) server.RaftNode { return lookupRaftNode(srv, metaGroup) }
 
