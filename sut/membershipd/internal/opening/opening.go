@@ -61,7 +61,9 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 		return nil
 	}
 	opened, err := unexported.FindOpened(srv, account, name)
-	if numbers, errList := s.BlockNumbers(); errors.Join(err, errList) == nil {
+	numbers, errList := s.BlockNumbers()
+	err = errors.Join(err, errList)
+	if err == nil {
 		err = opened.AdoptBlocks(numbers)
 	}
 	if err == nil {
