@@ -236,8 +236,9 @@ func (s *stream) findConfigs() bool {
 			s.configs = append(s.configs, before.configs...)
 		}
 	}
+	shown := s.shownConfig()
 	for _, c := range s.all() {
-		if c.config == nil || c.effect == no {
+		if c.config == nil || c.effect == no || c.effect == maybe && shown != nil && queues(c.config) != queues(shown) {
 			continue
 		}
 		config := c.config
@@ -248,3 +249,19 @@ func (s *stream) findConfigs() bool {
 	}
 	return len(s.configs) > 0
 }
+
+// shownConfig returns a configuration that this life has certainly had, or nil.
+func (s *stream) shownConfig() *streamConfig {
+	for _, c := range s.calls {
+		if c.api != apiInfo || c.effect != yes || s.inherits || !s.exists(c.window()) {
+			continue
+		}
+		if info, ok := answer[struct{ Config json.RawMessage }](c); ok {
+			return semantics.ParseConfig(info.Config)
+		}
+	}
+	return nil
+}
+
+// queues reports a work queue. No edit makes one, or ends it.
+func queues(c *streamConfig) bool { return c.Retention == semantics.WorkQueue }

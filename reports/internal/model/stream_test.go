@@ -239,6 +239,16 @@ func streamExamples() []example {
 				history.Message{Data: configOfS(`"max_msgs":1,` + either(broken, "", `"num_replicas":-1,`))})
 			s.finds(1, "")
 		}),
+		told("a work queue that was not created", ackedMissing, "", func(s story, broken bool) {
+			retention := either(broken, `"retention":"interest",`, "")
+			s.api(apiDelete+".S", "", `{}`)
+			s.wait(time.Minute)
+			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS(`"retention":"workqueue",`)})
+			s.configure(apiCreate, retention)
+			s.describes(retention, 0, 0, 0)
+			s.fill("a")
+			s.finds(1, "")
+		}),
 		told("last of a subject", ackedMissing, "", func(s story, broken bool) {
 			s.fill("a", "b")
 			s.gets(`{"last_by_subj":"s.a"}`, either(broken, 2, 1), either(broken, "b", "a"))
