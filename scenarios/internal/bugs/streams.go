@@ -77,6 +77,11 @@ func ofReplay() []Bug {
 			{Name: differ, Text: []string{replicated + `interest` + then + `change of consumers`, removedElsewhere}},
 			{Name: differ, Text: []string{replicated + `edit of retention`, removedElsewhere}},
 		},
+	}, {
+		ID: "interest-moved", Damages: true,
+		Signatures: []Signature{
+			{Name: differ, Text: []string{`interest.* lacks`}, Logs: []string{`All consumers not online for .*> STREAM'`}},
+		},
 	}}
 }
 

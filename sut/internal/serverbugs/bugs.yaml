@@ -2266,6 +2266,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/interest-race.json
   releases: [v2.15.3..]
 
+- id: interest-moved
+  what: while an interest stream moves or scales up, its new replicas drop messages until the consumers have followed
+  link: scenarios/regress/testdata/scripts/interest-moved.json
+  releases: [v2.15.3..]
+
 - id: limit-forgotten
   what: a limit writes no tombstones, so its messages are back after a crash if there is room for them
   link: scenarios/regress/testdata/scripts/limit-forgotten.json
