@@ -8,7 +8,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
-const interestInterval = 10 * time.Second
+const interestInterval = 3 * time.Second
 
 // keepFailedJobs takes the place of the server's periodic check of an interest stream, once a consumer has
 // max_deliver. That check removes everything below the ack floors, also messages that nobody has acknowledged.

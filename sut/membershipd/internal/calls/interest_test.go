@@ -18,20 +18,28 @@ func failedJob(c *cluster, name string) {
 	c.keepsFirstJob(name)
 }
 
-// TestALateAckEndsAFailedJob sends that ack when the floor has passed its message.
-func TestALateAckEndsAFailedJob(t *testing.T) {
-	const name = "late"
-	c := newCluster(t, true)
-	msgs := c.deliver(name, `,"retention":"interest"`, `,"ack_policy":"all","max_deliver":1`, "ab")
-	c.check(msgs[0].Nak())
-	c.check(msgs[1].Nak())
-	c.publish(name, "c")
-	later, _ := c.next(name)
-	c.pending(name, 3)
-	c.check(later.AckSync(nats.AckWait(*patience)))
-	c.holds(name, 2, 3)
-	c.check(c.js.Conn().Publish(msgs[1].Reply, server.AckAck))
-	c.holds(name, 1, 3)
+// TestALateAckEndsFailedJobs lets the second and the third message fail. Then it acknowledges all but the third.
+func TestALateAckEndsFailedJobs(t *testing.T) {
+	late := func(stream string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			msgs := c.deliver(name, stream, `,"ack_policy":"all","max_deliver":1`, "abc")
+			c.check(msgs[1].Nak())
+			c.check(msgs[2].Nak())
+			_, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".c", []byte(`{"batch":1,"expires":100000000}`),
+				*patience) // the leader gives them up when it looks for a message
+			c.check(err)
+			c.pending(name, 1)
+			c.check(msgs[0].Ack())
+			c.holds(name, 2, 3)
+			c.check(c.js.Conn().Publish(msgs[1].Reply, server.AckAck))
+			c.holds(name, 1, 3)
+			c.publish(name, "d")
+			later, _ := c.next(name)
+			c.check(later.Ack())
+			c.holds(name, 0, 4)
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){"replicated": late(interestR3), "single": late(interestR1)})
 }
 
 // failFirstJob lets the first of three messages use up its deliveries.

@@ -3,6 +3,7 @@ package unexported
 import (
 	"errors"
 	"reflect"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -20,7 +21,7 @@ const (
 type acksLayout struct {
 	queueLayout
 
-	queue                 offset[unsafe.Pointer]
+	queue, stream         offset[unsafe.Pointer]
 	wake                  offset[chan struct{}]
 	subject               offset[string]
 	header                offset[int]
@@ -35,6 +36,7 @@ var findAcksLayout = sync.OnceValues(func() (*acksLayout, error) {
 	q := findQueue(c.follow("ackMsgs"))
 	return &acksLayout{
 		queueLayout: q, queue: c.pointer("ackMsgs"), wake: find[chan struct{}](c.follow("ackMsgs"), "ch"),
+		stream:  c.pointer("mset"),
 		subject: find[string](q.item, "subject"), header: find[int](q.item, "hdr"), msg: find[[]byte](q.item, "msg"),
 		nextSeq: find[uint64](c, "sseq"), nextDelivery: find[uint64](c, "dseq"), deliveryFloor: find[uint64](c, "adflr"),
 	}, errors.Join(errs...)
@@ -98,14 +100,11 @@ func (d *ackDetour) pass(l Ledger) {
 func (d *ackDetour) vet(l Ledger, ack unsafe.Pointer) {
 	subject := d.at.subject.of(ack)
 	seq, delivery, _, _, _ := ackReplyInfo(*subject)
-	if l.Pending()[seq] != nil || !settles((*d.at.msg.of(ack))[max(*d.at.header.of(ack), 0):]) {
+	if !settles((*d.at.msg.of(ack))[max(*d.at.header.of(ack), 0):]) {
 		return
 	}
-	if l.Redelivered(seq) { // it has used up max_deliver, and an interest stream keeps it until this ack
-		delete(*l.at.redelivered.of(l.c), seq)
-		defer l.Ack(delivery, seq) // last: the server confirms the ack once a replica has applied this
-	}
-	if seq <= *l.Floor() {
+	defer d.endFailedJobs(l, seq) // last: the server confirms an ack once a replica has applied one of its sequence
+	if seq <= *l.Floor() || l.Pending()[seq] != nil {
 		return
 	}
 	var covered uint64
@@ -121,6 +120,32 @@ func (d *ackDetour) vet(l Ledger, ack unsafe.Pointer) {
 	taken := delivery > *d.at.deliveryFloor.of(l.c) && (seq < *d.at.nextSeq.of(l.c) || l.Config().FlowControl)
 	if taken && covered > 0 {
 		l.Ack(l.Pending()[covered].Sequence, covered)
+	}
+}
+
+// endFailedJobs lets an ack cover the messages that have used up max_deliver. An interest stream would keep them.
+func (d *ackDetour) endFailedJobs(l Ledger, upTo uint64) {
+	if l.Config().MaxDeliver <= 0 || upTo >= *d.at.nextSeq.of(l.c) {
+		return
+	}
+	redelivered := *l.at.redelivered.of(l.c)
+	var failed []uint64
+	for seq := range redelivered {
+		if seq <= upTo && l.Pending()[seq] == nil {
+			failed = append(failed, seq)
+		}
+	}
+	slices.Sort(failed)
+	for _, seq := range failed {
+		delete(redelivered, seq)
+		l.Ack(*d.at.deliveryFloor.of(l.c), seq)
+	}
+	if stream := *d.at.stream.of(l.c); len(failed) > 0 && !l.replicated() {
+		go func() { // the stream's lock comes before the consumer's
+			for _, seq := range failed {
+				ackInStream(stream, l.c, seq)
+			}
+		}()
 	}
 }
 
@@ -143,3 +168,6 @@ func withDelivery(subject string, delivery uint64) string {
 
 //go:linkname ackReplyInfo github.com/nats-io/nats-server/v2/server.ackReplyInfo
 func ackReplyInfo(subject string) (seq, delivery, count uint64, at int64, pending uint64)
+
+//go:linkname ackInStream github.com/nats-io/nats-server/v2/server.(*stream).ackMsg
+func ackInStream(stream, consumer unsafe.Pointer, seq uint64) bool

@@ -209,11 +209,15 @@ func AcksRemovals() bool {
 
 // Ack writes an ack to the stores of all replicas. With a single replica it needs AcksRemovals.
 func (l Ledger) Ack(delivery, seq uint64) {
-	if *l.at.node.of(l.c) != nil && (l.at.local == nil || !*l.at.local.of(l.c)) {
+	if l.replicated() {
 		proposeToConsumer(l.c, binary.AppendUvarint(binary.AppendUvarint([]byte{opAck}, delivery), seq))
 	} else if store, ok := any(l.Store()).(cumulativeStore); ok {
 		_ = store.UpdateAcks(delivery, seq) // it is no longer pending
 	}
+}
+
+func (l Ledger) replicated() bool {
+	return *l.at.node.of(l.c) != nil && (l.at.local == nil || !*l.at.local.of(l.c))
 }
 
 // Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while
