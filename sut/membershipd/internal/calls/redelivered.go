@@ -22,7 +22,7 @@ func forgetRedeliveries(c unexported.Ledger) {
 	for seq, again := range state.Redelivered {
 		failed := config.MaxDeliver > 0 && again >= uint64(config.MaxDeliver)
 		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !failed {
-			_ = c.Store().UpdateAcks(0, seq) // below the floor it cannot fail
+			c.AckHere(0, seq)
 		}
 	}
 }

@@ -202,17 +202,32 @@ type cumulativeStore interface {
 	UpdateAcks(delivery, seq uint64) error
 }
 
+// selectiveStore is that of later servers.
+type selectiveStore interface {
+	UpdateAcks(delivery, seq uint64, onlyThis bool) error
+}
+
 // AcksRemovals reports whether the server takes the removal of a pending message for a client's ack.
 func AcksRemovals() bool {
 	return reflect.TypeFor[server.ConsumerStore]().Implements(reflect.TypeFor[cumulativeStore]())
 }
 
-// Ack writes an ack to the stores of all replicas. With a single replica it needs AcksRemovals.
+// Ack writes an ack to the stores of all replicas.
 func (l Ledger) Ack(delivery, seq uint64) {
 	if l.replicated() {
 		proposeToConsumer(l.c, binary.AppendUvarint(binary.AppendUvarint([]byte{opAck}, delivery), seq))
-	} else if store, ok := any(l.Store()).(cumulativeStore); ok {
-		_ = store.UpdateAcks(delivery, seq) // it is no longer pending
+	} else {
+		l.AckHere(delivery, seq)
+	}
+}
+
+// AckHere writes an ack to this replica's store. For a message that is not pending it ends the count of redeliveries.
+func (l Ledger) AckHere(delivery, seq uint64) {
+	switch store := any(l.Store()).(type) {
+	case cumulativeStore:
+		_ = store.UpdateAcks(delivery, seq)
+	case selectiveStore:
+		_ = store.UpdateAcks(delivery, seq, false)
 	}
 }
 
