@@ -19,7 +19,7 @@
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
 //	migration.go     an interest stream keeps its messages while it moves or scales
-//	redelivered.go   a restart turns no acknowledged message into one of those
+//	redelivered.go   a replica keeps no message in its books that is acknowledged or gone
 //	duplicates.go    a jump of the clock empties no duplicate window
 //	batches.go       an atomic batch evicts nothing from a subject that discards new messages
 //	timers.go        a delete marker or a schedule removes no later write

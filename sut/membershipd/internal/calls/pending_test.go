@@ -131,3 +131,22 @@ func TestLastPerSubjectAwaitsTheAckOfItsLastMessage(t *testing.T) {
 		c.until("the leader steps down", func() bool { return c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", "") == nil })
 	}
 }
+
+func TestFollowersForgetAMessageThatLeftTheFilter(t *testing.T) {
+	const name, wait = "refiltered", `,"ack_wait":2000000000`
+	c := newCluster(t, true)
+	c.create(name, `,"max_msgs":1`)
+	c.check(c.consumer(name, "c", wait))
+	c.publish(name, "b")
+	c.next(name)
+	c.pending(name, 1)
+	c.check(c.consumer(name, "c", wait+onlyA))
+	c.everywhere(name, "has the new filter", func(m unexported.Machine) (filtered bool) {
+		ledgers, err := m.Ledgers()
+		c.check(err)
+		ledgers.Named("c", func(l unexported.Ledger) { filtered = l.Config().FilterSubject != "" })
+		return filtered
+	})
+	c.publish(name, "c")
+	c.pending(name)
+}

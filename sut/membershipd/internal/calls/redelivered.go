@@ -1,6 +1,9 @@
 package calls
 
 import (
+	"maps"
+	"slices"
+
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
@@ -23,6 +26,21 @@ func forgetRedeliveries(c unexported.Ledger) {
 		failed := config.MaxDeliver > 0 && again >= uint64(config.MaxDeliver)
 		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !failed {
 			c.AckHere(0, seq)
+		}
+	}
+}
+
+// forgetGone ends a follower's wait for the acks of messages before the stream's first one. The leader replicates
+// that only if the consumer's filters still match them.
+func (s *stream) forgetGone(c unexported.Ledger) {
+	first := s.state().FirstSeq
+	state, err := c.Store().BorrowState()
+	if err != nil || state == nil || len(state.Pending) == 0 || state.AckFloor.Stream+1 >= first {
+		return
+	}
+	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) {
+		if p := state.Pending[seq]; seq < first && p != nil {
+			c.AckHere(p.Sequence, seq)
 		}
 	}
 }

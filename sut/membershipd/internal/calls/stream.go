@@ -95,6 +95,8 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 			} else if !l.counted && !l.checked {
 				uncounted = append(uncounted, c)
 			}
+		} else if rests {
+			s.forgetGone(c)
 		}
 	})
 	for _, c := range uncounted {
