@@ -52,7 +52,7 @@ func (m *mender) look(ctx context.Context) {
 				}
 			})
 		}
-		if a.Consumer != nil && !member && s != nil {
+		if a.Consumer != nil && s != nil && (!member || paces(a.Consumer)) {
 			m.followConsumer(m.js, name, s, a.ConsumerName)
 		}
 		if member {

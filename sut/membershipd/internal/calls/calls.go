@@ -18,7 +18,7 @@
 //	ackwait.go       an ack wait outlasts an election
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
-//	migration.go     an interest stream keeps its messages while it moves or scales
+//	standin.go       an interest stream keeps its messages while it moves or scales, or a consumer holds them back
 //	redelivered.go   a replica keeps no message in its books that is acknowledged or gone
 //	duplicates.go    a jump of the clock empties no duplicate window
 //	batches.go       an atomic batch evicts nothing from a subject that discards new messages
@@ -98,7 +98,7 @@ func (n notices) Noticef(format string, v ...any) {
 			s.orderTimes() // before a replay, the server finds the window for duplicates by time
 		}
 	case format == "Listening for route connections on %s": // the meta group runs, and has heard from no other node
-		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.chooseStarts(), n.guard.cueForeign()))
+		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.chooseStarts(), n.guard.cueStandIns()))
 	case format == "Starting restore for stream '%s > %s'":
 		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
 	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next
@@ -113,6 +113,7 @@ func (n notices) Noticef(format string, v ...any) {
 	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
 		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {
 			n.guard.failOn(s.replica.SelectStart(fmt.Sprint(v[2])))
+			n.guard.standIn(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}, fmt.Sprint(v[2]))
 			s.ledgers.Named(fmt.Sprint(v[2]), func(c unexported.Ledger) {
 				s.beginAckWaits(c)
 				forgetRedeliveries(c)
@@ -155,7 +156,7 @@ func (n notices) Debugf(format string, v ...any) {
 		if n.guard.starts.Cue(stream().Stream) {
 			return
 		}
-		if name, consumer, ok := unexported.ForeignCue(stream().Stream); ok {
+		if name, consumer, ok := unexported.ConsumerCue(stream().Stream); ok {
 			n.guard.standIn(streamName{stream().Account, name}, consumer)
 			return
 		}
@@ -234,8 +235,8 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 			all := maps.Clone(g.streams)
 			g.mu.Unlock()
 			for name, s := range all {
-				g.tendStandIns(assigner, name, s)
 				s.tend(clock.distrust)
+				g.tendStandIns(assigner, name, s)
 				g.failOn(s.keepFailedJobs())
 			}
 		}

@@ -193,8 +193,10 @@ func (l *leader) storeParked() {
 	}
 }
 
-func paced(c unexported.Ledger) bool {
-	return c.Config().ReplayPolicy == server.ReplayOriginal || c.Config().RateLimit > 0
+func paced(c unexported.Ledger) bool { return paces(c.Config()) }
+
+func paces(c *server.ConsumerConfig) bool {
+	return c.ReplayPolicy == server.ReplayOriginal || c.RateLimit > 0
 }
 
 // keepHeld corrects the store of a paced leader, in which a purge notes the message held back as delivered.

@@ -11,10 +11,11 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// The first byte of an assignment in the log of the meta group.
+// The first byte of an entry in the log of the meta group.
 const (
 	opAssignStream   = 0
 	opAssignConsumer = 1
+	opRemoveConsumer = 3
 )
 
 // OnAssignments lets f replace the JSON of each assignment before this server applies it. One is late if the meta
@@ -52,11 +53,11 @@ func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) error {
 	return nil
 }
 
-// cue copies the assignment of a consumer to a stream that cannot exist. The server answers it with a debug line of
+// cue assigns the consumer of an entry to a stream that cannot exist. The server answers that with a debug line of
 // [NoStreamFormat], and holds no lock then.
-func cue(assignment *server.Entry, stream string) *server.Entry {
+func cue(e *server.Entry, stream string) *server.Entry {
 	name, _ := json.Marshal(stream) // cannot fail
-	open := assignment.Data[:bytes.LastIndexByte(assignment.Data, '}')]
-	// The last of two fields counts.
-	return &server.Entry{Type: assignment.Type, Data: slices.Concat(open, []byte(`,"stream":`), name, []byte("}"))}
+	open := e.Data[1:bytes.LastIndexByte(e.Data, '}')]
+	data := slices.Concat([]byte{opAssignConsumer}, open, []byte(`,"stream":`), name, []byte("}")) // the last one counts
+	return &server.Entry{Type: e.Type, Data: data}
 }

@@ -25,6 +25,20 @@ func (m Machine) AddStandIn(filters []string) (StandIn, error) {
 	return StandIn{c}, err
 }
 
+// Release lets a stand-in give up the messages that its consumer has delivered, and removes those that are
+// acknowledged by now.
+func (s StandIn) Release(of Ledger, delivered uint64, state *server.StreamState) {
+	at := of.at
+	at.lock.of(s.consumer).Lock()
+	before := *at.floor.of(s.consumer)
+	*at.floor.of(s.consumer), *at.checked.of(s.consumer) = delivered, delivered+1
+	at.lock.of(s.consumer).Unlock()
+	if before < delivered {
+		of.Locked(func(l Ledger) { *at.checked.of(l.c) = min(*at.checked.of(l.c), before+1) })
+		_ = checkStateForInterest(of.c, state) // the periodic check tries again
+	}
+}
+
 // Delete also removes the messages that no other consumer here needs.
 func (s StandIn) Delete() error { return deleteWithoutAdvisory(s.consumer) }
 
@@ -53,17 +67,20 @@ func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
 	return names
 }
 
-// CueForeign makes the server log a debug line of [NoStreamFormat] after it has applied the assignment of a consumer
-// to other nodes. [ForeignCue] reads that line. A server that starts or catches up may log it earlier, or not at all.
-func CueForeign(meta server.RaftNode) error {
-	self := meta.ID()
+// CueConsumers makes the server log a debug line of [NoStreamFormat] after it has assigned or removed one of the
+// wanted consumers. [ConsumerCue] reads that line. A server that starts or catches up may log it earlier, or not at
+// all. wanted runs under the lock of the meta group.
+func CueConsumers(meta server.RaftNode, wanted func(NewConsumer) bool) error {
 	return onCommitted(meta, func(c *server.CommittedEntry) {
 		var cues []*server.Entry
 		for _, e := range c.Entries {
-			var to NewConsumer
-			if e.Type == server.EntryNormal && len(e.Data) > 0 && e.Data[0] == opAssignConsumer &&
-				json.Unmarshal(e.Data[1:], &to) == nil && !slices.Contains(to.Group.Peers, self) {
-				cues = append(cues, cue(e, to.Stream+cueSeparator+to.Name))
+			if e.Type != server.EntryNormal || len(e.Data) == 0 ||
+				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer {
+				continue
+			}
+			var consumer NewConsumer
+			if json.Unmarshal(e.Data[1:], &consumer) == nil && wanted(consumer) {
+				cues = append(cues, cue(e, consumer.Stream+cueSeparator+consumer.Name))
 			}
 		}
 		c.Entries = append(c.Entries, cues...)
@@ -73,8 +90,10 @@ func CueForeign(meta server.RaftNode) error {
 // cueSeparator is in the name of no stream.
 const cueSeparator = ">"
 
-// ForeignCue takes the stream of a line of [NoStreamFormat].
-func ForeignCue(cue string) (stream, consumer string, ok bool) { return strings.Cut(cue, cueSeparator) }
+// ConsumerCue takes the stream of a line of [NoStreamFormat].
+func ConsumerCue(cue string) (stream, consumer string, ok bool) {
+	return strings.Cut(cue, cueSeparator)
+}
 
 //go:linkname addConsumer github.com/nats-io/nats-server/v2/server.(*stream).addConsumer
 func addConsumer(stream unsafe.Pointer, config *server.ConsumerConfig) (unsafe.Pointer, error)

@@ -10,10 +10,10 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
-// standIns keep the messages of an interest stream for its consumers on other nodes.
+// standIns keep the messages of an interest stream for consumers whose interest the server overlooks.
 //
 // A replica keeps only what its own consumers need. But while a stream moves or scales, its consumers reach a new
-// node after it, and leave an old node before it.
+// node after it, and leave an old node before it. And a paced consumer takes the message that it holds back for done.
 type standIns struct {
 	mu sync.Mutex
 	of map[string]standIn // by consumer
@@ -25,8 +25,7 @@ type standIn struct {
 	filters []string
 }
 
-// standIn gives consumers of a stream a stand-in while they are assigned to other nodes only, and ends it once they
-// run here or are deleted. Without names it takes all consumers.
+// standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all.
 func (g *Guard) standIn(name streamName, consumers ...string) {
 	js := g.assignments()
 	replica, here := unexported.MachineOf(g.srv, name.Account, name.Stream)
@@ -45,20 +44,44 @@ func (g *Guard) standIn(name streamName, consumers ...string) {
 	}
 }
 
-func (g *Guard) cueForeign() error {
-	if meta := unexported.MetaNode(g.srv); meta != nil {
-		return unexported.CueForeign(meta)
+func (g *Guard) cueStandIns() error {
+	meta := unexported.MetaNode(g.srv)
+	if meta == nil {
+		return nil // the server stops
 	}
-	return nil // the server stops
+	self := meta.ID()
+	return unexported.CueConsumers(meta, func(c unexported.NewConsumer) bool {
+		return !slices.Contains(c.Group.Peers, self) || paces(&c.Config)
+	})
 }
 
-// tendStandIns ends those whose consumers were deleted.
+// tendStandIns makes up for missed cues, and follows the deliveries of paced consumers.
 func (g *Guard) tendStandIns(js *unexported.Assigner, name streamName, s *stream) {
 	s.standIns.mu.Lock()
 	consumers := slices.Sorted(maps.Keys(s.standIns.of))
 	s.standIns.mu.Unlock()
 	for _, consumer := range consumers {
 		g.followConsumer(js, name, s, consumer)
+		s.releaseDelivered(consumer)
+	}
+}
+
+func (s *stream) releaseDelivered(consumer string) {
+	s.standIns.mu.Lock()
+	defer s.standIns.mu.Unlock()
+	keeper, has := s.standIns.of[consumer]
+	if !has || !s.opened.Load() {
+		return
+	}
+	var ledger unexported.Ledger
+	var stored *server.ConsumerState
+	s.ledgers.Named(consumer, func(c unexported.Ledger) {
+		lowerFloor(c) // from now on that must keep the pending messages
+		ledger = c
+		stored, _ = c.Store().State() // it fails only if the consumer stops
+	})
+	if stored != nil {
+		keeper.Release(ledger, stored.Delivered.Stream, new(s.state()))
 	}
 }
 
@@ -70,7 +93,7 @@ func (g *Guard) followConsumer(js *unexported.Assigner, name streamName, s *stre
 	switch {
 	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
 		delete(s.standIns.of, consumer)
-	case slices.Contains(a.Peers, g.srv.NodeName()):
+	case slices.Contains(a.Peers, g.srv.NodeName()) && !paces(a.Consumer):
 		if !js.Replica(a).Exists {
 			return
 		}

@@ -3,10 +3,13 @@ package calls_test
 import (
 	"encoding/json"
 	"fmt"
+	"reflect"
 	"slices"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
@@ -95,4 +98,35 @@ func (c *cluster) publishUntil(stream string, done func() bool) {
 	first, _ := c.next(stream)
 	c.check(first.AckSync())
 	c.holds(stream, pairs-1, 2*pairs)
+}
+
+// The second message comes an hour after the first, by its timestamp.
+func TestAnInterestStreamKeepsAMessageThatIsHeldBack(t *testing.T) {
+	const name = "held"
+	c := newCluster(t, true)
+	c.create(name, interestR1)
+	c.check(c.consumer(name, "quick", ""))
+	c.publish(name, "a")
+	c.everywhere(name, "takes a later message", func(m unexported.Machine) bool {
+		return m.Store().StoreRawMsg(name+".a", nil, nil, 2, time.Now().Add(time.Hour).UnixNano(), 0, false) == nil
+	})
+	c.check(c.consumer(name, "c", `,"replay_policy":"original"`))
+	paced, err := c.js.Conn().SubscribeSync(nats.NewInbox())
+	c.check(err)
+	c.everyNodeKnows(paced.Subject)
+	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+name+".c", paced.Subject, []byte("2")))
+	first, err := paced.NextMsg(*patience)
+	c.check(err)
+	c.leads(name, "holds the second message", func(consumer reflect.Value) bool {
+		return consumer.FieldByName("sseq").Uint() == 3
+	})
+	for range 2 {
+		msg, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".quick", nil, *patience)
+		c.check(err)
+		c.check(msg.AckSync(nats.AckWait(*patience)))
+	}
+	c.check(first.AckSync(nats.AckWait(*patience)))
+	c.holds(name, 1, 2)
+	c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
+	c.holds(name, 0, 2)
 }
