@@ -2,11 +2,14 @@ package calls
 
 import (
 	"cmp"
+	"context"
+	"errors"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -22,31 +25,56 @@ func (s *stream) orderTimers() error {
 	return s.replica.OnTimers(func(t unexported.Timers, m unexported.Timed) {
 		// Such a marker would empty another subject.
 		if m.Schedule == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
-			if last := s.last(m.Subject); last.Expired(new(s.replica.Config()), time.Now()) {
-				t.Remove(last.Seq)
-			}
+			s.expireLast(t, m.Subject)
 			return
 		}
-		for poll := time.Tick(commitPoll); t.Leads() && !s.fire(writes, t, m); {
-			<-poll
+		// The server ignores any refusal. Then nothing in a full stream would ever expire.
+		err := s.fireInOrder(writes, t, m, 0)
+		if m.Schedule == 0 && (errors.Is(err, server.ErrMaxMsgs) || errors.Is(err, server.ErrMaxBytes)) {
+			_ = s.fireInOrder(writes, t, m, s.expireLast(t, m.Subject))
 		}
 	})
 }
 
-// fire publishes a message, or drops one that is outdated. It returns false while a proposal leaves that open.
-func (s *stream) fire(writes sync.Locker, t unexported.Timers, m unexported.Timed) bool {
+// expireLast begins to remove the last message of a subject if it has expired, and returns its sequence or 0.
+func (s *stream) expireLast(t unexported.Timers, subject string) uint64 {
+	last := s.last(subject)
+	if !last.Expired(new(s.replica.Config()), time.Now()) {
+		return 0
+	}
+	t.Remove(last.Seq)
+	return last.Seq
+}
+
+// fireInOrder publishes a message, or drops one that is outdated. It takes the room of the sequence leaving, or 0.
+func (s *stream) fireInOrder(writes sync.Locker, t unexported.Timers, m unexported.Timed, leaving uint64) error {
+	for poll := time.Tick(commitPoll); t.Leads(); <-poll {
+		if decided, err := s.fire(writes, t, m, leaving); decided {
+			return err
+		}
+	}
+	return nil
+}
+
+// fire returns false while a proposal leaves open whether the message is outdated.
+func (s *stream) fire(writes sync.Locker, t unexported.Timers, m unexported.Timed, leaving uint64) (bool, error) {
 	subject := cmp.Or(unexported.Header(m.Header, server.JSScheduler), m.Subject)
 	writes.Lock()
 	defer writes.Unlock()
+	if leaving > 0 {
+		ctx, cancel := context.WithTimeout(context.Background(), interval)
+		defer cancel()
+		await.Until(ctx, commitPoll, func() bool { _, err := s.store.LoadMsg(leaving, nil); return err != nil })
+	}
 	node := s.replica.Node()
 	undecided := node != nil && t.InFlight(subject) && !unexported.Drained(node) // before the store is read
-	if s.outdates(s.last(subject), m) {
-		return true
+	switch {
+	case s.outdates(s.last(subject), m):
+		return true, nil
+	case undecided:
+		return false, nil
 	}
-	if !undecided {
-		t.Publish(m)
-	}
-	return !undecided
+	return true, t.Publish(m)
 }
 
 // outdates takes the last message of the subject that m would empty.

@@ -94,3 +94,18 @@ func TestTimersKeepLaterWrites(t *testing.T) {
 	}
 	newCluster(t, true).all(cases)
 }
+
+func TestAFullStreamWithMarkersExpires(t *testing.T) {
+	const full = `,"discard":"new","max_msgs":1,"max_age":1000000000,"subject_delete_marker_ttl":3600000000000`
+	marked := func(replicas string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, full+replicas)
+			c.publish(name, "a")
+			c.everywhere(name, "has had the marker", func(m unexported.Machine) bool {
+				state := m.Store().State()
+				return state.FirstSeq >= 2 && state.LastSeq == 2
+			})
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){"three": marked(""), "one": marked(`,"num_replicas":1`)})
+}

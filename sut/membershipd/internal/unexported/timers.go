@@ -55,13 +55,12 @@ func (t Timers) Leads() bool { return !machineIsClustered(t.stream) || machineLe
 // InFlight reports whether a message of a subject is proposed, and may not be stored yet.
 func (t Timers) InFlight(subject string) bool { return t.proposed.count(subject) > 0 }
 
-// Publish proposes or stores a message. The caller holds [Machine.Writes]. As the server does, it ignores a refusal.
-func (t Timers) Publish(m Timed) {
+// Publish proposes or stores a message. The caller holds [Machine.Writes].
+func (t Timers) Publish(m Timed) error {
 	if machineIsClustered(t.stream) {
-		_ = proposeMsg(t.stream, m.Subject, "", m.Header, m.Body, nil, true)
-		return
+		return proposeMsg(t.stream, m.Subject, "", m.Header, m.Body, nil, true)
 	}
-	_ = processMsg(t.stream, m.Subject, "", m.Header, m.Body, 0, 0, nil, true, true)
+	return processMsg(t.stream, m.Subject, "", m.Header, m.Body, 0, 0, nil, true, true)
 }
 
 //go:linkname machineLeads github.com/nats-io/nats-server/v2/server.(*stream).IsLeader
