@@ -65,8 +65,8 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 	stale := r.seen.Last != before.Last || r.seen.Blocks != before.Blocks || room && r.unmarked ||
 		r.vouches() && r.seen.Last != r.mark.Block
 	// The server removes or rewrites an old block at once. That can outlast the unsynced messages before it,
-	// whose replay would then find room, and evict less.
-	ahead := room && r.evicted && r.vouches() && (seq == 0 || seq > r.seen.FirstSeq)
+	// whose replay would then find room, and evict less. It also drops the tombstones of evictions with a block.
+	ahead := room && r.evicted && (seq == 0 || seq > r.seen.FirstSeq)
 	if err != nil || !stale && !ahead {
 		return err
 	}
