@@ -46,10 +46,15 @@ func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) 
 	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), time.Minute)
 	must(t, err)
 	m, _ := unexported.MachineOf(srv, "$G", "S")
-	replicated, err := unexported.Field[atomic.Bool](reflect.ValueOf(m.Store()).Elem(), "syncOnFlush")
-	must(t, err)
-	replicated.Store(true)
+	reliesOnLog(t, m.Store()).Store(true)
 	return srv, m.Store()
+}
+
+func reliesOnLog(t *testing.T, store server.StreamStore) *atomic.Bool {
+	t.Helper()
+	replicated, err := unexported.Field[atomic.Bool](reflect.ValueOf(store).Elem(), "syncOnFlush")
+	must(t, err)
+	return replicated
 }
 
 func serve(t *testing.T, dir string) *server.Server {
@@ -64,17 +69,18 @@ func serve(t *testing.T, dir string) *server.Server {
 // TestRoomMovesTheMark has an eviction whose tombstone a power failure could take, while the deletion lasts.
 func TestRoomMovesTheMark(t *testing.T) {
 	t.Parallel()
-	store := recorded(t, `"max_msgs":3`)
-	for range 4 {
-		_, _, err := store.StoreMsg("S", nil, nil, 0)
+	for _, replicated := range []bool{true, false} {
+		store := recorded(t, `"max_msgs":3`)
+		reliesOnLog(t, store).Store(replicated)
+		for range 4 {
+			_, _, err := store.StoreMsg("S", nil, nil, 0)
+			must(t, err)
+		}
+		_, err := store.EraseMsg(3)
 		must(t, err)
-	}
-	_, err := store.EraseMsg(3)
-	must(t, err)
-	files, err := unexported.OpenAppender(store)
-	must(t, err)
-	if got := mark.Read(files.Dir()).First; got != 2 {
-		t.Errorf("the mark begins at %d, want 2", got)
+		if got := mark.Read(appender(t, store).Dir()).First; got != 2 {
+			t.Errorf("replicated %t: the mark begins at %d, want 2", replicated, got)
+		}
 	}
 }
 
