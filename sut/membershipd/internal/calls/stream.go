@@ -61,6 +61,9 @@ func (s *stream) open() (err error) {
 	}
 	s.opened.Store(true)
 	return unexported.BeforeRemovals(s.store, func(seq uint64, subject string) {
+		if seq == 0 {
+			s.orderTimes() // after it has cut the store back, the server finds the window for duplicates by time
+		}
 		s.ledgers.Each(subject, func(c unexported.Ledger) { s.removed(c, seq) })
 	})
 }
