@@ -53,5 +53,19 @@ func TestGuardActsBeforeItsStart(t *testing.T) {
 	})
 }
 
+func TestAStoreThatIsCutBackToADeletedMessageKeepsItsTimes(t *testing.T) {
+	c := newCluster(t, true)
+	c.create("S", `,"num_replicas":1`)
+	c.publish("S", "abc")
+	c.check(c.api("STREAM.MSG.DELETE.S", `{"seq":2,"no_erase":true}`))
+	c.everywhere("S", "is cut back", func(m unexported.Machine) bool {
+		c.check(m.Store().Truncate(2))
+		if first := m.Store().GetSeqFromTime(time.Now().Add(-time.Hour)); first != 1 {
+			c.Errorf("the last hour begins at %d, want 1", first)
+		}
+		return true
+	})
+}
+
 //go:linkname syncBlocks github.com/nats-io/nats-server/v2/server.(*fileStore).syncBlocks
 func syncBlocks(store unsafe.Pointer)
