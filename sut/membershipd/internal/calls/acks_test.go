@@ -53,3 +53,16 @@ func TestAnAckOfAMessageThatIsNotPending(t *testing.T) {
 		},
 	})
 }
+
+// A paced consumer's floor passes the message that it holds back. The test puts it there just before the ack.
+func TestAnAckBelowAPassedFloorCounts(t *testing.T) {
+	const name = "passed"
+	c := newCluster(t, true)
+	msgs := c.deliver(name, "", `,"ack_policy":"all"`, "a")
+	c.leads(name, "has passed the message", func(consumer reflect.Value) bool {
+		*(*uint64)(consumer.FieldByName("asflr").Addr().UnsafePointer()) = 1
+		return true
+	})
+	c.check(msgs[0].AckSync())
+	c.pending(name)
+}

@@ -2,7 +2,6 @@ package calls
 
 import (
 	"maps"
-	"math"
 	"reflect"
 	"slices"
 	"time"
@@ -161,7 +160,7 @@ func (l *leader) release() {
 	} else {
 		l.storeParked()
 	}
-	first := firstPending(l.Ledger)
+	first := l.FirstPending()
 	for _, seq := range slices.Sorted(maps.Keys(l.parked)) {
 		if seq < first {
 			l.Ack(l.parked[seq].Sequence, seq)
@@ -220,7 +219,7 @@ func (l *leader) keepHeld(s *stream) {
 
 func mendPending(c unexported.Ledger) {
 	keepAcks(c)
-	lowerFloor(c)
+	c.LowerFloor()
 }
 
 // keepAcks ends the wait for a message that was acknowledged while a paced consumer held its redelivery back. That
@@ -239,19 +238,4 @@ func keepAcks(c unexported.Ledger) {
 			c.Ack(forgotten.ConsumerSeq, seq)
 		}
 	}
-}
-
-// lowerFloor puts the ack floor before all pending messages. While a paced consumer holds a message back,
-// the last ack moves the floor past that one too. The server would never deliver it a second time.
-func lowerFloor(c unexported.Ledger) {
-	floor := c.Floor()
-	*floor = min(*floor, firstPending(c)-1)
-}
-
-func firstPending(c unexported.Ledger) uint64 {
-	first := uint64(math.MaxUint64)
-	for seq := range c.Pending() {
-		first = min(first, seq)
-	}
-	return first
 }

@@ -76,7 +76,7 @@ func (s *stream) releaseDelivered(consumer string) {
 	var ledger unexported.Ledger
 	var stored *server.ConsumerState
 	s.ledgers.Named(consumer, func(c unexported.Ledger) {
-		lowerFloor(c) // from now on that must keep the pending messages
+		c.LowerFloor() // from now on that must keep the pending messages
 		ledger = c
 		stored, _ = c.Store().State() // it fails only if the consumer stops
 	})

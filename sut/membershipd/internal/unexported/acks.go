@@ -104,6 +104,9 @@ func (d *ackDetour) vet(l Ledger, ack unsafe.Pointer) {
 		return
 	}
 	defer d.endFailedJobs(l, seq) // last: the server confirms an ack once a replica has applied one of its sequence
+	if seq <= *l.Floor() && l.Pending()[seq] != nil {
+		l.LowerFloor()
+	}
 	if seq <= *l.Floor() || l.Pending()[seq] != nil {
 		return
 	}

@@ -3,6 +3,7 @@ package unexported
 import (
 	"encoding/binary"
 	"errors"
+	"math"
 	"reflect"
 	"sync"
 	"sync/atomic"
@@ -177,6 +178,19 @@ func (l Ledger) Recount() bool {
 
 // Floor points to the leader's ack floor.
 func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
+
+// FirstPending returns the highest number if nothing is pending.
+func (l Ledger) FirstPending() uint64 {
+	first := uint64(math.MaxUint64)
+	for seq := range l.Pending() {
+		first = min(first, seq)
+	}
+	return first
+}
+
+// LowerFloor puts the ack floor before all pending messages. While a paced consumer holds a message back, the last
+// ack moves the floor past that one too. The server would never deliver it again, and ignore its ack of the policy all.
+func (l Ledger) LowerFloor() { *l.Floor() = min(*l.Floor(), l.FirstPending()-1) }
 
 // Forget takes a pending message out of the leader's memory, and leaves the stores alone. It returns
 // the consumer's part of the advisory.
