@@ -18,7 +18,7 @@ import (
 
 // inherited are the bugs with a script that membershipd has too.
 var inherited = []string{"batch-at-limit", "expected-wildcard", "filter-ignored", "mirror-unlimited",
-	"paced-redelivery", "pending-refiltered"}
+	"paced-redelivery"}
 
 // scripts yields them by the id of their bug.
 func scripts(t *testing.T) iter.Seq2[string, explore.Finding] {

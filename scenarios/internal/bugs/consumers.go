@@ -28,7 +28,7 @@ func ofConsumers() []Bug {
 				Text: []string{consumer + `fault`, `stream \w+ ` + replicated, `num_pending of \d+, but at most`}},
 		},
 	}, {
-		ID: "pending-refiltered", Membershipd: true,
+		ID: "pending-refiltered",
 		Signatures: []Signature{
 			{Name: `model-allows-consumer-miscounted`, Text: []string{consumer + `edit of filter`, `has a num_pending`}},
 		},

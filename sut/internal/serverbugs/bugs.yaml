@@ -2410,7 +2410,7 @@ bugs:
   releases: [v2.15.3..]
 
 - id: pending-refiltered
-  what: num_pending does not follow the stream after an edit has removed the consumer's filter
+  what: after an edit has removed a consumer's filter, num_pending stands still, and an interest stream drops its messages
   link: scenarios/regress/testdata/scripts/pending-refiltered.json
   releases: [v2.15.3..]
 

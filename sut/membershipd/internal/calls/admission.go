@@ -129,10 +129,9 @@ func (a *admission) consumer(c *unexported.Call, stream string) *server.ApiError
 	name, wanted := cmp.Or(request.Config.Name, request.Config.Durable), jobsOf(request.Config)
 	others := a.js.Consumers(c.Account.Name, stream)
 	present, exists := others[name]
-	unfiltered := request.Config.FilterSubject == "" && len(request.Config.FilterSubjects) == 0
 	switch {
 	case exists && (request.Action == server.ActionCreate || slices.Equal(jobsOf(present), wanted)),
-		!exists && (request.Action == server.ActionUpdate || unfiltered):
+		!exists && (request.Action == server.ActionUpdate || unfiltered(&request.Config)):
 		return nil // the server's own answer is right
 	}
 	delete(others, name)

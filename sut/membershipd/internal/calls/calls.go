@@ -15,6 +15,8 @@
 //	deleted.go       no request lists more deleted messages than an answer can hold
 //	consumer.go      only a client's ack moves an ack floor past a message
 //	start.go         a consumer with several filters begins at its start time
+//	unfiltered.go    a consumer whose filters are removed hears of all messages
+//	cues.go          when these act on the assignment of a consumer
 //	ackwait.go       an ack wait outlasts an election
 //	pending.go       num_pending is right after an election
 //	interest.go      an interest stream keeps the messages that have used up max_deliver
@@ -59,7 +61,7 @@ type Guard struct {
 	streams map[streamName]*stream
 
 	debug      unexported.Debug
-	starts     unexported.Starts
+	cues       unexported.Cues
 	assigner   atomic.Pointer[unexported.Assigner]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
@@ -98,7 +100,7 @@ func (n notices) Noticef(format string, v ...any) {
 			s.orderTimes() // before a replay, the server finds the window for duplicates by time
 		}
 	case format == "Listening for route connections on %s": // the meta group runs, and has heard from no other node
-		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.chooseStarts(), n.guard.cueStandIns()))
+		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.cueConsumers()))
 	case format == "Starting restore for stream '%s > %s'":
 		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
 	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next
@@ -153,11 +155,7 @@ func (n notices) Debugf(format string, v ...any) {
 	stream := func() streamName { return streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])} }
 	switch format {
 	case unexported.NoStreamFormat:
-		if n.guard.starts.Cue(stream().Stream) {
-			return
-		}
-		if name, consumer, ok := unexported.ConsumerCue(stream().Stream); ok {
-			n.guard.standIn(streamName{stream().Account, name}, consumer)
+		if n.guard.cues.Hear(stream().Stream) {
 			return
 		}
 	case "Waiting for consumers for interest based stream '%s > %s'": // it applies its log next
@@ -235,7 +233,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 			all := maps.Clone(g.streams)
 			g.mu.Unlock()
 			for name, s := range all {
-				s.tend(clock.distrust)
+				g.failOn(s.tend(clock.distrust))
 				g.tendStandIns(assigner, name, s)
 				g.failOn(s.keepFailedJobs())
 			}

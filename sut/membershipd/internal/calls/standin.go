@@ -44,17 +44,6 @@ func (g *Guard) standIn(name streamName, consumers ...string) {
 	}
 }
 
-func (g *Guard) cueStandIns() error {
-	meta := unexported.MetaNode(g.srv)
-	if meta == nil {
-		return nil // the server stops
-	}
-	self := meta.ID()
-	return unexported.CueConsumers(meta, func(c unexported.NewConsumer) bool {
-		return !slices.Contains(c.Group.Peers, self) || paces(&c.Config)
-	})
-}
-
 // tendStandIns makes up for missed cues, and follows the deliveries of paced consumers.
 func (g *Guard) tendStandIns(js *unexported.Assigner, name streamName, s *stream) {
 	s.standIns.mu.Lock()

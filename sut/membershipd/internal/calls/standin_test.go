@@ -130,3 +130,29 @@ func TestAnInterestStreamKeepsAMessageThatIsHeldBack(t *testing.T) {
 	c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
 	c.holds(name, 0, 2)
 }
+
+func TestAnInterestStreamKeepsMessagesAfterAFilterIsRemoved(t *testing.T) {
+	removed := func(stream string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			edit := func(filter string) {
+				c.check(c.consumer(name, "c", filter))
+				c.everywhere(name, "has the edit", func(m unexported.Machine) (ok bool) {
+					ledgers, err := m.Ledgers()
+					c.check(err)
+					ledgers.Named("c", func(l unexported.Ledger) { ok = (l.Config().FilterSubject == "") == (filter == "") })
+					return ok
+				})
+			}
+			c.create(name, stream)
+			edit(onlyA)
+			edit("")
+			c.publish(name, "ab")
+			c.holds(name, 2, 2)
+			edit(onlyA)
+			c.holds(name, 1, 2)
+			c.publish(name, "ba")
+			c.holds(name, 2, 4)
+		}
+	}
+	newCluster(t, true).all(map[string]func(*cluster, string){"three": removed(interestR3), "one": removed(interestR1)})
+}

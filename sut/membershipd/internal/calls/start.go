@@ -1,9 +1,7 @@
 package calls
 
 import (
-	"cmp"
 	"encoding/json"
-	"slices"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -17,28 +15,14 @@ func skipsFirst(c server.ConsumerConfig) bool {
 	return c.DeliverPolicy == server.DeliverByStartTime && c.OptStartTime != nil && len(c.FilterSubjects) > 1
 }
 
-// chooseStarts serves the ephemeral consumers with one replica. The server logs no election for them, so they miss
+// chooseStart serves the ephemeral consumers with one replica. The server logs no election for them, so they miss
 // [unexported.Machine.SelectStart].
-func (g *Guard) chooseStarts() error {
-	meta := unexported.MetaNode(g.srv)
-	if meta == nil {
-		return nil // the server stops
+func (s *stream) chooseStart(c unexported.NewConsumer, begin func(first uint64)) {
+	var exists bool
+	s.ledgers.Named(c.Name, func(unexported.Ledger) { exists = true })
+	if first := s.firstAt(*c.Config.OptStartTime); first > 0 && !exists {
+		begin(first)
 	}
-	self := []string{meta.ID()}
-	return g.starts.Choose(meta, func(c unexported.NewConsumer) bool {
-		return skipsFirst(c.Config) && c.Config.Durable == "" && slices.Equal(c.Group.Peers, self)
-	}, func(c unexported.NewConsumer) uint64 {
-		s := g.watch(streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream})
-		if s == nil || !s.opened.Load() {
-			return 0
-		}
-		var exists bool
-		s.ledgers.Named(c.Name, func(unexported.Ledger) { exists = true })
-		if exists {
-			return 0
-		}
-		return s.firstAt(*c.Config.OptStartTime)
-	})
 }
 
 // prepareStart gets the request for a consumer. That of a mirror or source has no assignment, and no client reads its

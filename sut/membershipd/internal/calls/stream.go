@@ -27,6 +27,7 @@ type stream struct {
 	acksRemovals bool
 	leaders      sync.Map // unexported.Ledger -> *leader
 	standIns     standIns
+	listening    sync.Mutex // see listen
 
 	size      [2]uint64     // see atRest
 	counting  time.Duration // for the recounts of this tick
@@ -81,16 +82,20 @@ func (s *stream) orderTimes() {
 }
 
 // tend looks after the duplicate window, and the mirror and the consumers that this node leads.
-func (s *stream) tend(keepIDsFor func() time.Duration) {
+func (s *stream) tend(keepIDsFor func() time.Duration) (err error) {
 	if !s.opened.Load() {
-		return
+		return nil
 	}
 	s.ids.Delay(keepIDsFor)
 	s.shareStart()
 	s.orderTimes()
 	rests := s.atRest()
+	var deaf []string
 	var uncounted []unexported.Ledger
 	s.ledgers.All(func(c unexported.Ledger) {
+		if len(c.Signals()) == 0 {
+			deaf = append(deaf, c.Name())
+		}
 		if l := s.leaderOf(c); l != nil {
 			l.tend(s)
 			if rests {
@@ -102,6 +107,9 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 			s.forgetGone(c)
 		}
 	})
+	for _, name := range deaf {
+		err = errors.Join(err, s.listen(name))
+	}
 	for _, c := range uncounted {
 		s.countBetweenWrites(c)
 	}
@@ -115,6 +123,7 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 			s.leaders.CompareAndDelete(key, l)
 		}
 	}
+	return err
 }
 
 // awaitLoops holds up the assignments after that of a single replica, which may delete it. The server itself waits

@@ -9,9 +9,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// NoStreamFormat is the debug line for the assignment of a consumer whose stream does not exist.
-const NoStreamFormat = "Consumer create failed, could not locate stream '%s > %s'"
-
 // quietDebug has the server call its logger's Debugf. Raft groups prepare their lines only above 0.
 const quietDebug = -1
 

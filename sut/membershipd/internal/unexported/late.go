@@ -1,11 +1,8 @@
 package unexported
 
 import (
-	"bytes"
-	"encoding/json"
 	"errors"
 	"reflect"
-	"slices"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -51,13 +48,4 @@ func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) error {
 		}
 	})
 	return nil
-}
-
-// cue assigns the consumer of an entry to a stream that cannot exist. The server answers that with a debug line of
-// [NoStreamFormat], and holds no lock then.
-func cue(e *server.Entry, stream string) *server.Entry {
-	name, _ := json.Marshal(stream) // cannot fail
-	open := e.Data[1:bytes.LastIndexByte(e.Data, '}')]
-	data := slices.Concat([]byte{opAssignConsumer}, open, []byte(`,"stream":`), name, []byte("}")) // the last one counts
-	return &server.Entry{Type: e.Type, Data: data}
 }

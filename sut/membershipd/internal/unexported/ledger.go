@@ -119,6 +119,9 @@ func (l Ledger) Locked(f func(Ledger)) {
 	}
 }
 
+// Name is that of the consumer.
+func (l Ledger) Name() string { return *l.at.name.of(l.c) }
+
 // Config must not be changed.
 func (l Ledger) Config() *server.ConsumerConfig { return l.at.config.of(l.c) }
 

@@ -1,10 +1,8 @@
 package unexported
 
 import (
-	"encoding/json"
 	"math"
 	"slices"
-	"strings"
 	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -65,34 +63,6 @@ func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
 	}
 	slices.Sort(names)
 	return names
-}
-
-// CueConsumers makes the server log a debug line of [NoStreamFormat] after it has assigned or removed one of the
-// wanted consumers. [ConsumerCue] reads that line. A server that starts or catches up may log it earlier, or not at
-// all. wanted runs under the lock of the meta group.
-func CueConsumers(meta server.RaftNode, wanted func(NewConsumer) bool) error {
-	return onCommitted(meta, func(c *server.CommittedEntry) {
-		var cues []*server.Entry
-		for _, e := range c.Entries {
-			if e.Type != server.EntryNormal || len(e.Data) == 0 ||
-				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer {
-				continue
-			}
-			var consumer NewConsumer
-			if json.Unmarshal(e.Data[1:], &consumer) == nil && wanted(consumer) {
-				cues = append(cues, cue(e, consumer.Stream+cueSeparator+consumer.Name))
-			}
-		}
-		c.Entries = append(c.Entries, cues...)
-	})
-}
-
-// cueSeparator is in the name of no stream.
-const cueSeparator = ">"
-
-// ConsumerCue takes the stream of a line of [NoStreamFormat].
-func ConsumerCue(cue string) (stream, consumer string, ok bool) {
-	return strings.Cut(cue, cueSeparator)
 }
 
 //go:linkname addConsumer github.com/nats-io/nats-server/v2/server.(*stream).addConsumer

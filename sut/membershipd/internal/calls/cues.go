@@ -1,0 +1,42 @@
+package calls
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// cueConsumers has the Guard act around the assignments and removals of consumers.
+func (g *Guard) cueConsumers() error {
+	meta := unexported.MetaNode(g.srv)
+	if meta == nil {
+		return nil // the server stops
+	}
+	self := meta.ID()
+	return g.cues.Around(meta, func(c unexported.NewConsumer) (before, after func()) {
+		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
+		here := slices.Contains(c.Group.Peers, self)
+		ifOpen := func(f func(*stream)) {
+			if s := g.watch(name); s != nil && s.opened.Load() {
+				f(s)
+			}
+		}
+		switch {
+		case !here || !c.Assigned():
+		case skipsFirst(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1:
+			begin := c.ReserveStart()
+			before = func() { ifOpen(func(s *stream) { s.chooseStart(c, begin) }) }
+		case unfiltered(&c.Config):
+			before = func() { ifOpen(func(s *stream) { g.failOn(s.dropFilters(c.Name)) }) }
+			return before, func() {
+				ifOpen(func(s *stream) { g.failOn(s.listen(c.Name)) })
+				g.standIn(name, c.Name)
+			}
+		}
+		if !here || paces(&c.Config) {
+			after = func() { g.standIn(name, c.Name) }
+		}
+		return before, after
+	})
+}

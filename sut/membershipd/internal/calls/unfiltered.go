@@ -1,0 +1,53 @@
+package calls
+
+import (
+	"slices"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+func unfiltered(c *server.ConsumerConfig) bool {
+	return c.FilterSubject == "" && len(c.FilterSubjects) == 0
+}
+
+// dropFilters comes just before an edit removes the filters of a consumer. The server then subscribes it to no
+// subject at all. It is not woken any more, and an interest stream drops its messages.
+func (s *stream) dropFilters(consumer string) error {
+	var filtered *unexported.Ledger
+	s.ledgers.Named(consumer, func(c unexported.Ledger) {
+		if !unfiltered(c.Config()) {
+			filtered = &c
+		}
+	})
+	if filtered == nil {
+		return nil
+	}
+	return filtered.HearAll()
+}
+
+// listen subscribes a consumer to its filters after that edit, also if dropFilters has missed it.
+func (s *stream) listen(consumer string) error {
+	s.listening.Lock()
+	defer s.listening.Unlock()
+	var deaf *unexported.Ledger
+	var filters []string
+	s.ledgers.Named(consumer, func(c unexported.Ledger) {
+		filters = filtersOf(*c.Config())
+		if !slices.Equal(c.Signals(), filters) {
+			deaf = &c
+		}
+	})
+	if deaf == nil {
+		return nil
+	}
+	err := deaf.Hear(filters)
+	deaf.Locked(func(c unexported.Ledger) {
+		if c.Term() != 0 {
+			c.Recount()
+			c.Wake()
+		}
+	})
+	return err
+}

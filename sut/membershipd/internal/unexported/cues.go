@@ -1,0 +1,73 @@
+package unexported
+
+import (
+	"encoding/json"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// NoStreamFormat is the debug line for the assignment of a consumer whose stream does not exist.
+const NoStreamFormat = "Consumer create failed, could not locate stream '%s > %s'"
+
+// NewConsumer is the assignment or the removal of a consumer in the log of the meta group.
+type NewConsumer struct {
+	Client       server.ClientInfo
+	Stream, Name string
+	Config       server.ConsumerConfig `json:"consumer"`
+	Group        struct{ Peers []string }
+
+	entry *server.Entry
+}
+
+// Assigned is false for a removal.
+func (c NewConsumer) Assigned() bool { return c.entry.Data[0] == opAssignConsumer }
+
+// Cues runs functions just before and after the server assigns or removes a consumer.
+//
+// The server has no hook there. So the queue of committed entries gets assignments to streams that cannot exist. The
+// server answers each with a debug line, and holds no lock then. The log on disk has none of them.
+//
+// A server that starts or catches up decodes all entries first. Its cues come in any order, or not at all.
+type Cues struct {
+	count   atomic.Uint64
+	waiting sync.Map // the stream of a cue -> func()
+}
+
+// Around asks plan for the functions of each entry; either may be nil. plan runs under the lock of the meta group.
+func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, after func())) error {
+	return onCommitted(meta, func(c *server.CommittedEntry) {
+		for i, e := range slices.Backward(c.Entries) {
+			consumer := NewConsumer{entry: e}
+			if e.Type != server.EntryNormal || len(e.Data) == 0 ||
+				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer ||
+				json.Unmarshal(e.Data[1:], &consumer) != nil {
+				continue
+			}
+			before, after := plan(consumer)
+			c.Entries = slices.Concat(c.Entries[:i], q.cue(before), c.Entries[i:i+1], q.cue(after), c.Entries[i+1:])
+		}
+	})
+}
+
+func (q *Cues) cue(f func()) []*server.Entry {
+	if f == nil {
+		return nil
+	}
+	stream := "*" + strconv.FormatUint(q.count.Add(1), 10)
+	q.waiting.Store(stream, f)
+	data := append([]byte{opAssignConsumer}, `{"client":{},"group":{},"consumer":{},"stream":"`+stream+`"}`...)
+	return []*server.Entry{{Type: server.EntryNormal, Data: data}}
+}
+
+// Hear takes the stream of a line of [NoStreamFormat]. It reports whether that was a cue.
+func (q *Cues) Hear(stream string) bool {
+	f, waited := q.waiting.LoadAndDelete(stream)
+	if waited {
+		f.(func())()
+	}
+	return waited
+}
