@@ -72,6 +72,11 @@ func (s *stream) nameConsumers() {
 		c := s.consumer(x.consumer)
 		if c == nil {
 			c = &consumer{model: s.model, stream: s, name: x.consumer, calls: map[string][]*call{}, vague: s.inherits}
+			for _, earlier := range s.continued() {
+				if same := earlier.consumer(c.name); same != nil {
+					c.configs = append(c.configs, same.configs...)
+				}
+			}
 			s.consumers = append(s.consumers, c)
 		}
 		c.add(x)

@@ -245,6 +245,19 @@ func deliveryExamples() []example {
 			s.answers(s.pulls(1, 1, 1), "-NAK")
 			s.pulls(1, either(broken, 2, 1), 2)
 		}),
+		consumed("an unanswered creation", deliveredTooOften, "", `,"max_deliver":5`, func(s story, broken bool) {
+			s.request("$JS.API."+apiDelete+".S", history.Message{})
+			s.request("$JS.API."+apiCreate+".S", history.Message{Data: configOfS("")})
+			s.wait(time.Minute)
+			create := history.Message{Data: `{"action":"create","config":` + consumerJSON(`,"max_deliver":1`) + `}`}
+			if broken {
+				s.request("$JS.API."+apiConsumerCreate+".S.C", create, history.Message{Data: `{}`})
+			} else {
+				s.request("$JS.API."+apiConsumerCreate+".S.C", create)
+			}
+			s.wait(time.Minute)
+			s.pulls(2, 1, 2)
+		}),
 		consumed("delayed nak", deliveredTooSoon, "", "", func(s story, broken bool) {
 			s.answers(s.pulls(1, 1, 1), `-NAK {"delay":500000000}`)
 			s.wait(either(broken, 500*time.Millisecond, 0))

@@ -228,13 +228,18 @@ func (s *stream) all() []*call {
 	return all
 }
 
+// continued returns the lives that this one may go on with.
+func (s *stream) continued() []*stream {
+	if !s.inherits {
+		return nil
+	}
+	return s.lives(s.account, s.name, span(s.alive.From-1, s.alive.From-1))
+}
+
 // findConfigs makes the timeline of configurations, and reports whether it has any.
 func (s *stream) findConfigs() bool {
-	if s.inherits {
-		earlier := s.lives(s.account, s.name, span(s.alive.From-1, s.alive.From-1))
-		for _, before := range earlier {
-			s.configs = append(s.configs, before.configs...)
-		}
+	for _, before := range s.continued() {
+		s.configs = append(s.configs, before.configs...)
 	}
 	shown := s.shownConfig()
 	for _, c := range s.all() {
