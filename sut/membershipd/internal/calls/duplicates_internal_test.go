@@ -67,7 +67,9 @@ func TestIDsOutlastAJump(t *testing.T) {
 	window(time.Hour)
 	stored()
 	s := New(srv, slog.New(slog.DiscardHandler), must).watch(streamName{"$G", "S"})
-	s.tend(func() time.Duration { return time.Duration(delay.Load()) })
+	if err := s.tend(func() time.Duration { return time.Duration(delay.Load()) }); err != nil {
+		t.Fatal(err)
+	}
 	window(short)
 	await.Sleep(t.Context(), 3*short)
 	if stored() {

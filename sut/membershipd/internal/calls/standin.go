@@ -23,6 +23,7 @@ type standIn struct {
 	unexported.StandIn
 
 	filters []string
+	away    bool // the consumer is assigned to other nodes only
 }
 
 // standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all.
@@ -57,9 +58,9 @@ func (g *Guard) tendStandIns(js *unexported.Assigner, name streamName, s *stream
 
 func (s *stream) releaseDelivered(consumer string) {
 	s.standIns.mu.Lock()
-	defer s.standIns.mu.Unlock()
 	keeper, has := s.standIns.of[consumer]
-	if !has || !s.opened.Load() {
+	s.standIns.mu.Unlock() // a removal waits for an edit, and that for its cues
+	if !has || keeper.away || !s.opened.Load() {
 		return
 	}
 	var ledger unexported.Ledger
@@ -79,24 +80,25 @@ func (g *Guard) followConsumer(js *unexported.Assigner, name streamName, s *stre
 	defer s.standIns.mu.Unlock()
 	a, assigned := js.Consumer(name.Account, name.Stream, consumer)
 	old, had := s.standIns.of[consumer]
+	away := !slices.Contains(a.Peers, g.srv.NodeName())
 	switch {
 	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
 		delete(s.standIns.of, consumer)
-	case slices.Contains(a.Peers, g.srv.NodeName()) && !paces(a.Consumer):
+	case !away && !paces(a.Consumer):
 		if !js.Replica(a).Exists {
 			return
 		}
 		delete(s.standIns.of, consumer)
-	case had && slices.Equal(old.filters, filtersOf(*a.Consumer)):
+	case had && old.away == away && slices.Equal(old.filters, filtersOf(*a.Consumer)):
 		return
 	default:
 		added, err := s.replica.AddStandIn(filtersOf(*a.Consumer))
 		if err != nil {
-			g.log.Warn("a replica cannot keep the messages of a consumer on other nodes", "account", name.Account,
+			g.log.Warn("an interest stream may drop messages that a consumer needs", "account", name.Account,
 				"stream", name.Stream, "consumer", consumer, "error", err)
 			return
 		}
-		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer)}
+		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer), away}
 	}
 	if had {
 		_ = old.Delete() // it has no store that could fail

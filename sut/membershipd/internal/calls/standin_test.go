@@ -37,7 +37,9 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 		"shrunk": func(c *cluster, name string) { // any replica may lead until it has left
 			c.create(name, interestR3)
 			c.check(c.consumer(name, "c", onlyA))
-			c.publishUntil(name, func() bool { return c.consumerReplicas(name) == len(c.servers) })
+			c.until("the consumer runs", func() bool { return c.consumerReplicas(name) == len(c.servers) })
+			c.publish(name, "aa")
+			c.holds(name, 2, 2)
 			for _, srv := range c.servers {
 				m, _ := unexported.MachineOf(srv, "BUS", name)
 				c.check(unexported.BeforeRemovals(m.Store(), func(seq uint64, _ string) {

@@ -2,14 +2,12 @@ package calls
 
 import (
 	"cmp"
-	"context"
 	"errors"
 	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -62,9 +60,7 @@ func (s *stream) fire(writes sync.Locker, t unexported.Timers, m unexported.Time
 	writes.Lock()
 	defer writes.Unlock()
 	if leaving > 0 {
-		ctx, cancel := context.WithTimeout(context.Background(), interval)
-		defer cancel()
-		await.Until(ctx, commitPoll, func() bool { _, err := s.store.LoadMsg(leaving, nil); return err != nil })
+		s.awaitRemoval(leaving)
 	}
 	node := s.replica.Node()
 	undecided := node != nil && t.InFlight(subject) && !unexported.Drained(node) // before the store is read
@@ -75,6 +71,15 @@ func (s *stream) fire(writes sync.Locker, t unexported.Timers, m unexported.Time
 		return false, nil
 	}
 	return true, t.Publish(m)
+}
+
+// awaitRemoval gives up after a second.
+func (s *stream) awaitRemoval(seq uint64) {
+	for began, poll := time.Now(), time.Tick(commitPoll); time.Since(began) < interval; <-poll {
+		if _, err := s.store.LoadMsg(seq, nil); err != nil {
+			return
+		}
+	}
 }
 
 // outdates takes the last message of the subject that m would empty.
