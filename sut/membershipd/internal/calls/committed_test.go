@@ -40,7 +40,9 @@ func TestARedeliveryWaitsForItsOwnEntry(t *testing.T) {
 	c.check(first.Nak())
 	c.leads(name, "queues a redelivery", func(l reflect.Value) bool { return l.FieldByName("dseq").Uint() == 3 })
 	c.check(node.Propose(node.Term(), binary.AppendVarint([]byte{opDelivered, 1, 1, 1}, marked)))
-	c.stores(name, "has that entry", func(s *server.ConsumerState) bool { return s.Pending[1].Timestamp == marked })
+	c.stores(name, "has that entry", func(s *server.ConsumerState) bool {
+		return s.Pending[1] != nil && s.Pending[1].Timestamp == marked // a follower may lack the first delivery
+	})
 
 	leader.Locked(func(l unexported.Ledger) { // the advisory takes the way of the deliveries
 		l.Announce(server.JSConsumerDeliveryTerminatedAdvisory{Stream: name, Consumer: "c"})
