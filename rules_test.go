@@ -79,6 +79,18 @@ func TestNodesComeFromTheTopology(t *testing.T) {
 	}, nil)
 }
 
+func TestOneFunctionOpensAStore(t *testing.T) {
+	holdRuleIn(t, []string{"sut/membershipd", "cmd/membershipd"},
+		"a server without the guards drops messages when it opens a store; use newEmbedded", func(n ast.Node) bool {
+			name, ok := n.(*ast.SelectorExpr)
+			return ok && (called(name.Sel, "", "NewServer", "NewServerFromConfig") || called(name, "server", "New"))
+		}, map[string]exception{
+			"sut/membershipd/embedded.go":     {1, "newEmbedded"},
+			"sut/membershipd/connector.go":    {1, "it runs without JetStream"},
+			"sut/membershipd/backup/trial.go": {1, "it begins with an empty directory, which nothing opens again"},
+		})
+}
+
 // compares returns whether a node is a comparison with, or a case for, an expression that matches.
 func compares(matches func(ast.Expr) bool) func(ast.Node) bool {
 	return func(n ast.Node) bool {

@@ -38,11 +38,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
@@ -81,8 +79,7 @@ type Daemon struct {
 	eval    *monitor.Evaluator
 	disk    *diskProber
 	guard   *repair.Guard
-	keeper  *replay.Keeper // set with the server
-	calls   *calls.Guard   // set with the server
+	server  *embedded // set before it starts
 	metrics *metrics
 	target  *streams.ReplicaTarget
 	beats   *monitor.Heartbeats
@@ -254,20 +251,8 @@ func (d *Daemon) run(ctx context.Context) error {
 	if right, err := d.clocks.WaitUntilRight(ctx, last, d.connector(secrets), d.guard.SetReason); !right {
 		return err
 	}
-	if err := calls.DropUnfinished(d.cfg.DataDir, streams.AccountBus, d.log); err != nil {
-		return fmt.Errorf("drop an unfinished restore: %w", err)
-	}
 	defer d.guard.Close()
-	if whole, err := d.guard.Repair(ctx, d.connector(secrets)); !whole {
-		return err
-	}
-	if there, err := d.resyncStreams(ctx, secrets); !there {
-		return err
-	}
-	if err := convertStore(ctx, d.cfg, d.guard, d.log); err != nil {
-		return err
-	}
-	if err := d.guard.ProtectCompressed(context.WithoutCancel(ctx)); err != nil {
+	if d.server, err = d.newServer(ctx, life, secrets); d.server == nil {
 		return err
 	}
 	if err = d.runServer(ctx, life, secrets); err != nil && !errors.Is(err, repair.ErrDamaged) {
@@ -393,7 +378,8 @@ func (d *Daemon) fail(err error) {
 	}
 }
 
-func (d *Daemon) newServer(ctx context.Context, s secrets) (*server.Server, error) {
+// newServer repairs the store, and builds its server. It returns nil if ctx ended first.
+func (d *Daemon) newServer(ctx, life context.Context, s secrets) (*embedded, error) {
 	opts, err := serverOptions(d.cfg, d.clusterSize(), s.routePass, d.tls)
 	if err != nil {
 		return nil, err
@@ -406,28 +392,19 @@ func (d *Daemon) newServer(ctx context.Context, s secrets) (*server.Server, erro
 		auth.AcceptTokens(d.tokenLogin)
 	}
 	opts.CustomClientAuthentication = auth
-	unexported.ShortenSourceWait()
-	srv, err := server.NewServer(opts)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errServer, err)
-	}
-	if err := d.firewall(opts).Install(srv); err != nil {
-		return nil, err
-	}
-	if d.clusterSize() == 1 {
-		if err := unexported.AllowAlone(srv); err != nil {
-			return nil, err
-		}
-	}
-	auth.Use(srv)
-	d.guard.Use(srv)
-	d.users.Use(connections{srv})
 	log := &serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused,
-		mayRebuild: d.guard.MayRebuild, routesChanged: d.routesChanged.Send, failed: sync.OnceFunc(d.noteFailure),
-		leaderless: func(stream string) { d.catchUp(ctx, stream) }}
-	d.calls = calls.New(srv, d.log, d.failOn)
-	srv.SetLoggerV2(d.calls.Overhear(log), opts.Debug, false, false)
-	return srv, d.guardRecovery(ctx, srv, log)
+		routesChanged: d.routesChanged.Send, failed: sync.OnceFunc(d.noteFailure),
+		leaderless: func(stream string) { d.catchUp(life, stream) }}
+	return newEmbedded(ctx, life, embedding{
+		cfg: d.cfg, opts: opts, alone: d.clusterSize() == 1, log: d.log, serverLog: log, guard: d.guard,
+		peers: d.connector(s), failOn: d.failOn,
+		resync: func() (bool, error) { return d.resyncStreams(ctx, s) },
+		admit: func(srv *server.Server) error {
+			auth.Use(srv)
+			d.users.Use(connections{srv})
+			return d.firewall(opts).Install(srv)
+		},
+	})
 }
 
 // connections are the clients of the embedded server.
@@ -441,10 +418,7 @@ func (c connections) Open(cid uint64) bool { return c.srv.GetClient(cid) != nil 
 
 // runServer starts the embedded server, which recovers the store, and stays until the end.
 func (d *Daemon) runServer(ctx, life context.Context, s secrets) error {
-	srv, err := d.newServer(life, s)
-	if err != nil {
-		return err
-	}
+	srv := d.server.srv
 	d.log.Info("start", "version", d.cfg.Version, "replicas", d.cfg.Replicas, "sync", d.cfg.Sync, "cluster_size",
 		d.clusterSize())
 	up := make(chan struct{})
@@ -578,7 +552,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	n.compare = d.compareReplicas(ctx, tasks, srv, sys)
 	d.running.Store(n)
 	d.eval.Kick()
-	if err := d.calls.Start(ctx, tasks, sys, func() bool { return d.eval.View().Ready }); err != nil {
+	if err := d.server.runGuards(ctx, tasks, sys, func() bool { return d.eval.View().Ready }, d.peersUp); err != nil {
 		return nil, err
 	}
 	if err := n.leave.listen(ctx, nc); err != nil {
@@ -589,8 +563,6 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(told.Run(ctx, func() []*server.RouteInfo { return streams.Routes(srv) })) })
 	tasks.Go(func() { d.failOn(n.boot.FollowSetting(ctx, nc)) })
 	tasks.Go(func() { remote.Run(ctx) })
-	tasks.Go(func() { d.failOn(d.keeper.Run(ctx, streams.AccountBus, streams.AccountControl)) })
-	tasks.Go(func() { d.failOn(d.orderEdits(ctx, srv, sys)) })
 	tasks.Go(func() { d.failOn(coalesceHeartbeats(ctx, srv)) })
 	tasks.Go(func() { d.failOn(n.data.Run(ctx)) })
 	tasks.Go(func() { d.failOn(n.space.Run(ctx)) })

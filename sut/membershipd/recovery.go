@@ -20,7 +20,6 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
@@ -109,7 +108,7 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 	solo := DefaultConfig()
 	solo.Name, solo.ClusterName, solo.DataDir, solo.MaxStore, solo.Log = own.Name, own.Cluster, r.staged, recoveryMax,
 		cfg.Log
-	solo.Encryption = cfg.Encryption
+	solo.Encryption, solo.MaxMemory = cfg.Encryption, recoveryMax
 	for {
 		if err := r.stage(ctx); err != nil {
 			return nil, fmt.Errorf("copy the store: %w", err)
@@ -167,7 +166,27 @@ func refuseWhileOthersAnswer(ctx context.Context, routes []string) error {
 }
 
 // run starts the embedded server on the copy, without listeners, and removes the other members.
+// It fails as soon as the server or a guard does, and does not wait for a server that hangs then.
 func (r *Recovery) run(ctx context.Context, solo Config, members []string) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	fatal, done := make(chan error, 1), make(chan error, 1)
+	go func() { done <- r.takeOver(ctx, solo, members, fatal) }()
+	select {
+	case err := <-fatal:
+		cancel()
+		await.AtMost(stopGrace, func() { <-done })
+		return err
+	case err := <-done:
+		if len(fatal) > 0 {
+			return <-fatal
+		}
+		return err
+	}
+}
+
+// takeOver does the work of run. The server and its guards send their first error to fatal.
+func (r *Recovery) takeOver(ctx context.Context, solo Config, members []string, fatal chan<- error) error {
 	identity, err := nkeys.CreateUser() // of this run only
 	if err != nil {
 		return err
@@ -176,26 +195,20 @@ func (r *Recovery) run(ctx context.Context, solo Config, members []string) error
 	if s.publicKey, err = identity.PublicKey(); err != nil {
 		return err
 	}
-	log := solo.logger()
-	guard := repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
-		Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }}, log)
-	alone := func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") }
-	if whole, err := guard.Repair(ctx, alone); !whole {
-		return errors.Join(ctx.Err(), err)
-	}
-	if err := convertStore(ctx, solo, guard, log); err != nil {
-		return err
-	}
 	incomplete := &incompleteStreams{}
-	srv, err := startAlone(solo, len(members), s.publicKey, &serverLog{log: log, fatal: make(chan error, 1),
+	e, err := newAlone(ctx, solo, len(members), s.publicKey, &serverLog{log: solo.logger(), fatal: fatal,
 		leaderless: incomplete.add})
-	if err != nil {
-		return err
+	if e == nil {
+		return cmp.Or(err, ctx.Err())
 	}
+	srv := e.srv
 	defer func() {
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	}()
+	if srv.Start(); !srv.JetStreamEnabled() {
+		return fmt.Errorf("%w: JetStream does not start on the copy of the store", errServer)
+	}
 	var clients [3]streams.Client
 	for i, name := range []string{users.SystemName, users.InternalName, users.BusName} {
 		nc, err := connectInternal(srv, s, name)
@@ -204,6 +217,14 @@ func (r *Recovery) run(ctx context.Context, solo Config, members []string) error
 		}
 		defer nc.Close()
 		clients[i] = streams.Client{NC: nc}
+	}
+	var guards sync.WaitGroup
+	defer guards.Wait()
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	unhealthy, noPeers := func() bool { return false }, func() map[string]bool { return nil }
+	if err := e.runGuards(ctx, &guards, clients[0].NC, unhealthy, noPeers); err != nil {
+		return err
 	}
 	if err := leaveOthers(ctx, srv, clients[0], members); err != nil {
 		return err
@@ -268,8 +289,8 @@ func (i *incompleteStreams) groups(srv *server.Server) (all []string, err error)
 	return all, nil
 }
 
-// startAlone starts the embedded server. Only this process can log in.
-func startAlone(solo Config, members int, publicKey string, log *serverLog) (*server.Server, error) {
+// newAlone salvages the store, and builds its server. Only this process can log in.
+func newAlone(ctx context.Context, solo Config, members int, publicKey string, log *serverLog) (*embedded, error) {
 	opts, err := serverOptions(solo, members, rand.Text(), nil) // no other node has the password
 	if err != nil {
 		return nil, err
@@ -279,20 +300,18 @@ func startAlone(solo Config, members int, publicKey string, log *serverLog) (*se
 	opts.Routes = []*url.URL{{Scheme: "nats", Host: "127.0.0.1:1"}} // without a route there is no meta group
 	auth := users.NewInternalAuthenticator(publicKey, log.log)
 	opts.CustomClientAuthentication = auth
-	srv, err := server.NewServer(opts)
-	if err != nil {
-		return nil, fmt.Errorf("%w: %w", errServer, err)
+	failOn := func(err error) {
+		if err != nil {
+			log.Fatalf("%v", err)
+		}
 	}
-	if err := unexported.AllowAlone(srv); err != nil {
-		return nil, err
-	}
-	auth.Use(srv)
-	srv.SetLoggerV2(log, false, false, false)
-	if srv.Start(); !srv.JetStreamEnabled() {
-		srv.Shutdown()
-		return nil, fmt.Errorf("%w: JetStream does not start on the copy of the store", errServer)
-	}
-	return srv, nil
+	return newEmbedded(ctx, ctx, embedding{
+		cfg: solo, opts: opts, alone: true, log: log.log, serverLog: log, failOn: failOn,
+		guard: repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
+			Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log.log),
+		peers: func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") },
+		admit: func(srv *server.Server) error { auth.Use(srv); return nil },
+	})
 }
 
 // leaveOthers makes this node the meta leader, and removes all other members.

@@ -185,7 +185,10 @@ func copyTree(ctx context.Context, to, from string) error {
 		case !info.Mode().IsRegular():
 			return fmt.Errorf("%s is neither a file nor a directory", path)
 		}
-		return copyFile(target, path, info.Mode().Perm())
+		if err := copyFile(target, path, info.Mode().Perm()); err != nil {
+			return err
+		}
+		return os.Chtimes(target, info.ModTime(), info.ModTime()) // a start reads the time of a stream's last edit
 	})
 }
 

@@ -9,7 +9,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd"
@@ -27,6 +29,15 @@ func (c *testCluster) testRecovery(t *testing.T) {
 		}
 		publish(ctx, t, js, 20)
 		ackFirst(ctx, t, js, 7)
+		// A server without the guards expires this message when it opens the store.
+		if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "NEVER", Replicas: 3, AllowMsgTTL: true,
+			MaxAge: 100 * time.Millisecond}); err != nil {
+			t.Fatal(err)
+		}
+		if _, err := js.PublishMsg(ctx, &nats.Msg{Subject: "NEVER",
+			Header: nats.Header{"Nats-TTL": {"never"}}}); err != nil {
+			t.Fatal(err)
+		}
 		lost := c.streamsElsewhere(ctx, t, js)
 
 		survivor := c.configs[0]
@@ -60,7 +71,8 @@ func (c *testCluster) testRecovery(t *testing.T) {
 			t.Fatal(err)
 		}
 		for _, s := range r.Streams {
-			if s.Lost != slices.Contains(lost, s.Name) || s.Name == "ORDERS" && s.Messages != 20 {
+			if s.Lost != slices.Contains(lost, s.Name) || s.Name == "ORDERS" && s.Messages != 20 ||
+				s.Name == "NEVER" && s.Messages == 0 {
 				t.Errorf("%v are lost, and %+v is reported", lost, s)
 			}
 		}

@@ -1,0 +1,131 @@
+package membershipd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/edits"
+	"github.com/unibus/unibus/sut/membershipd/internal/opening"
+	"github.com/unibus/unibus/sut/membershipd/internal/replay"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/repair"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// embedding is what differs between the users of a node's store: the daemon and Recover.
+type embedding struct {
+	cfg       Config
+	opts      *server.Options
+	alone     bool // the cluster has no other node
+	log       *slog.Logger
+	serverLog *serverLog // newEmbedded adds the hooks that concern the store
+	guard     *repair.Guard
+	peers     streams.Connector // reaches the nodes that help with a repair
+	failOn    func(error)       // gets nil, or an error after which the server must stop
+
+	// resync may fetch streams again after the repair. It reports whether the server may start. nil for none.
+	resync func() (bool, error)
+	// admit sets up who may connect to the new server.
+	admit func(*server.Server) error
+}
+
+// embedded is a server on a node's store, with the guards against its bugs.
+type embedded struct {
+	embedding
+
+	srv    *server.Server
+	keeper *replay.Keeper
+	calls  *calls.Guard
+}
+
+// newEmbedded is the only way to open a node's store: a bare nats-server drops messages when it does so. It prepares
+// the files, and builds a guarded server. The caller starts that, and then calls runGuards.
+//
+// It returns nil if ctx ends during a repair. life must last as long as the server.
+func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err error) {
+	if ready, err := with.prepareFiles(ctx); !ready {
+		return nil, err
+	}
+	e = &embedded{embedding: with}
+	unexported.ShortenSourceWait()
+	if e.srv, err = server.NewServer(e.opts); err != nil {
+		return nil, fmt.Errorf("%w: %w", errServer, err)
+	}
+	if err := e.admit(e.srv); err != nil {
+		return nil, err
+	}
+	if e.alone {
+		if err := unexported.AllowAlone(e.srv); err != nil {
+			return nil, err
+		}
+	}
+	e.guard.Use(e.srv)
+	e.serverLog.mayRebuild = e.guard.MayRebuild
+	e.calls = calls.New(e.srv, e.log, e.failOn)
+	e.srv.SetLoggerV2(e.calls.Overhear(e.serverLog), e.opts.Debug, false, false)
+	if err := e.guardOpening(life); err != nil {
+		return nil, err
+	}
+	return e, nil
+}
+
+// prepareFiles reports whether the server may start.
+func (e embedding) prepareFiles(ctx context.Context) (bool, error) {
+	if err := calls.DropUnfinished(e.cfg.DataDir, streams.AccountBus, e.log); err != nil {
+		return false, fmt.Errorf("drop an unfinished restore: %w", err)
+	}
+	if whole, err := e.guard.Repair(ctx, e.peers); !whole {
+		return false, err
+	}
+	if e.resync != nil {
+		if there, err := e.resync(); !there {
+			return false, err
+		}
+	}
+	if err := convertStore(ctx, e.cfg, e.guard, e.log); err != nil {
+		return false, err
+	}
+	err := e.guard.ProtectCompressed(context.WithoutCancel(ctx))
+	return err == nil, err
+}
+
+// guardOpening makes the last changes to the files, and sets the hooks for each stream that the server opens.
+func (e *embedded) guardOpening(ctx context.Context) error {
+	keys := e.cfg.Encryption.keys()
+	logs, err := keys.RaftGroups(e.cfg.DataDir)
+	if err != nil && !errors.Is(err, store.ErrNoStore) {
+		return fmt.Errorf("list the Raft logs: %w", err)
+	}
+	e.keeper = replay.New(e.srv, logs, e.log)
+	opened, err := opening.Prepare(keys, e.cfg.DataDir)
+	e.serverLog.recovers = func(account, stream string) { e.failOn(opened.Begin(account, stream)) }
+	e.serverLog.recovered = func(account, stream string) {
+		e.failOn(e.keeper.Recovered(ctx, account, stream)) // limits come back when no removed message counts
+		e.guard.Recovered(account, stream)
+		e.failOn(opened.Finish(e.srv, account, stream))
+	}
+	return err
+}
+
+// runGuards starts the guards of the running server. They end with ctx. sys is in the system account. healthy tells
+// of this node, and peersUp of the others.
+func (e *embedded) runGuards(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, healthy func() bool,
+	peersUp func() map[string]bool) error {
+	if err := e.calls.Start(ctx, tasks, sys, healthy); err != nil {
+		return err
+	}
+	tasks.Go(func() { e.failOn(e.keeper.Run(ctx, streams.AccountBus, streams.AccountControl)) })
+	tasks.Go(func() {
+		e.failOn(edits.Run(ctx, edits.Config{Server: e.srv, System: sys, Log: e.log, Peers: peersUp,
+			Checkpoint: e.keeper.Checkpoint}))
+	})
+	return nil
+}
