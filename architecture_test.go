@@ -285,8 +285,8 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/sysreq",
-	"internal/tick", "internal/unexported"}
+var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/logtext", "internal/mutant",
+	"internal/sysreq", "internal/tick", "internal/unexported"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"

@@ -81,8 +81,8 @@ func TestEndedRaftGroupIsFatal(t *testing.T) {
 	if len(fatal) != 0 {
 		t.Error("any error ends it")
 	}
-	l.Errorf("RAFT [%s - %s] Critical write error: %v", "n1", "g", syscall.EIO)
-	l.Errorf("RAFT [%s - %s] Critical write error: %v", "n1", "h", syscall.EIO)
+	l.Errorf("RAFT [n1 - g] Critical write error: %v", syscall.EIO)
+	l.Errorf("RAFT [n1 - h] Critical write error: %v", syscall.EIO)
 	select {
 	case err := <-fatal:
 		if !errors.Is(err, errServer) {

@@ -5,11 +5,10 @@ import (
 	"fmt"
 	"log/slog"
 	"runtime"
-	"strings"
 	"sync/atomic"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/logtext"
 )
 
 // errServer is wrapped by errors that the embedded server calls fatal.
@@ -38,105 +37,68 @@ type serverLog struct {
 	routesChanged func()
 }
 
+// routeRefusedFor is how long after the last refusal the health endpoint reports it. Routes are
+// tried again every second or so.
+const routeRefusedFor = 10 * time.Second
+
 // Noticef implements the embedded server's Logger.
 func (l *serverLog) Noticef(format string, v ...any) {
-	l.log.Info(fmt.Sprintf(format, v...))
-	if l.recovers != nil && format == streamRecovers {
-		l.recovers(fmt.Sprint(v[0]), fmt.Sprint(v[1]))
-	}
-	if l.recovered != nil && strings.Contains(format, streamRecovered) {
-		l.recovered(fmt.Sprint(v[1]), fmt.Sprint(v[2]))
-	}
-	if l.routesChanged != nil && (strings.Contains(format, routeOpens) || strings.Contains(format, routeCloses)) {
+	l.log.Info(logtext.Render(format, v))
+	switch e := logtext.Match(logtext.Notice, format, v); {
+	case e.Kind == logtext.StreamOpens && l.recovers != nil:
+		l.recovers(e.Account, e.Stream)
+	case e.Kind == logtext.StreamOpened && l.recovered != nil:
+		l.recovered(e.Account, e.Stream)
+	case e.Kind == logtext.RouteChanges && l.routesChanged != nil:
 		l.routesChanged()
 	}
 }
 
-// Parts of the lines that nats-server logs about routes, for which it has no other hook.
-const (
-	routeOpens  = "Route connection created"
-	routeCloses = "%s connection closed: %s"
-)
-
-// streamRecovers is the line that nats-server logs before it opens a stream's store.
-const streamRecovers = "  Starting restore for stream '%s > %s'"
-
-// streamRecovered is part of the line that nats-server logs before a stream's Raft group starts.
-const streamRecovered = "Restored %s messages for stream '%s > %s'"
-
 // Warnf implements the embedded server's Logger.
 func (l *serverLog) Warnf(format string, v ...any) {
-	if strings.HasPrefix(format, certs.UnverifiedRoutes) {
+	e := logtext.Match(logtext.Warn, format, v)
+	if e.Kind == logtext.RoutesUnverified {
 		return // the warning is wrong: see certs.UnverifiedRoutes
 	}
-	l.log.Warn(fmt.Sprintf(format, v...))
-	if l.mayRebuild != nil && strings.Contains(format, badRecord) && len(v) > 0 && !l.mayRebuild(fmt.Sprint(v[0])) {
+	l.log.Warn(logtext.Render(format, v))
+	if e.Kind == logtext.BadRecord && l.mayRebuild != nil && !l.mayRebuild(e.Path) {
 		select {} // the process ends before this goroutine can cut the block off
 	}
 }
 
-// badRecord is part of the line that nats-server logs before it rebuilds a block; the path follows.
-const badRecord = "indexCacheBuf corrupt record state in %s"
-
 // Errorf implements the embedded server's Logger.
 func (l *serverLog) Errorf(format string, v ...any) {
-	msg := fmt.Sprintf(format, v...)
-	// Lines about a client have its name, and that may be any text.
-	ofStore := strings.HasPrefix(format, "RAFT [") || strings.HasPrefix(format, "Filestore [")
-	if ofStore && strings.Contains(msg, groupEnded) {
+	msg := logtext.Render(format, v)
+	switch e := logtext.Match(logtext.Error, format, v); {
+	case e.Kind == logtext.WriteFailed:
 		l.end(msg)
 		return
-	}
-	if strings.HasPrefix(format, applyError) && strings.Contains(msg, diskFull) {
+	case e.Kind == logtext.DiskFull:
+		// After other disk errors a stream's goroutine returns. After a full disk it goes on to the next entry,
+		// finds a gap, and deletes the stream's Raft log. The server's shutdown comes too late to prevent that, so
+		// the goroutine ends here. Its deferred calls clean up.
 		l.end(msg)
-		runtime.Goexit() // see applyError
-	}
-	if l.routeRefused != nil && strings.Contains(msg, routeError) && strings.Contains(msg, "Authorization Violation") {
+		runtime.Goexit()
+	case e.Kind == logtext.RouteRefused && l.routeRefused != nil:
 		now := time.Now()
 		l.routeRefused.Store(&now)
-	}
-	if _, stream, ok := strings.Cut(msg, leaderlessError); ok && strings.HasPrefix(format, applyError) &&
-		l.leaderless != nil {
-		l.leaderless(strings.Replace(strings.TrimSuffix(stream, "'"), " > ", "/", 1))
+	case e.Kind == logtext.StreamLeaderless && l.leaderless != nil:
+		l.leaderless(e.Account + "/" + e.Stream)
 	}
 	l.log.Error(msg)
 }
 
-// leaderlessError is part of the line that nats-server logs every five seconds; the stream follows.
-const leaderlessError = "catchup aborted, no leader for stream '"
-
-const (
-	// routeError is part of the line that nats-server logs when another node closes a route.
-	routeError = "Route Error"
-	// routeRefusedFor is how long after the last refusal the health endpoint reports it. Routes are
-	// tried again every second or so.
-	routeRefusedFor = 10 * time.Second
-)
-
-// groupEnded is part of the line that nats-server logs when it stops a Raft group after a disk
-// error. It would run on without that group.
-const groupEnded = "Critical write error"
-
-// applyError begins the line that a stream's goroutine logs when it cannot store an entry. After other
-// disk errors that goroutine returns. After a full disk it goes on to the next entry, finds a gap, and
-// deletes the stream's Raft log. The server's shutdown comes too late to prevent that, so Errorf ends
-// the goroutine. Its deferred calls clean up.
-const (
-	applyError = "Error applying stream entries"
-	diskFull   = "no space left" // nats-server looks for the same words
-)
-
 // Debugf implements the embedded server's Logger. The server calls it only with the setting "debug".
 func (l *serverLog) Debugf(format string, v ...any) {
-	l.log.Info(fmt.Sprintf(format, v...), "debug", true)
+	l.log.Info(logtext.Render(format, v), "debug", true)
 }
 
 // Tracef implements the embedded server's Logger.
-func (l *serverLog) Tracef(format string, v ...any) { l.log.Debug(fmt.Sprintf(format, v...)) }
+func (l *serverLog) Tracef(format string, v ...any) { l.log.Debug(logtext.Render(format, v)) }
 
 // Fatalf implements the embedded server's Logger.
 func (l *serverLog) Fatalf(format string, v ...any) {
-	l.end(fmt.Sprintf(format, v...))
+	l.end(logtext.Render(format, v))
 }
 
 func (l *serverLog) end(msg string) {

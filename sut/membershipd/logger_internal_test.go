@@ -1,20 +1,58 @@
 package membershipd
 
 import (
+	"errors"
 	"log/slog"
+	"strings"
+	"syscall"
 	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 )
 
 // TestClientsWordsStopNoNode: nats-server puts the name of a client into the format of its errors.
 func TestClientsWordsStopNoNode(t *testing.T) {
 	for format, stops := range map[string]bool{
-		`192.0.2.1:5 - cid:9 - "v1:go:Critical write error" - authentication error%s`: false,
-		"Filestore [ORDERS] Critical write error: %s":                                 true,
+		`192.0.2.1:5 - cid:9 - "v1:go:Critical write error" - authentication error%v`: false,
+		"Filestore [ORDERS] Critical write error: %v":                                 true,
 	} {
 		fatal, noted := make(chan error, 1), false
-		(&serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal, failed: func() { noted = true }}).Errorf(format, "")
+		l := &serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal, failed: func() { noted = true }}
+		l.Errorf(format, syscall.EIO)
 		if (len(fatal) > 0) != stops || noted != stops {
 			t.Errorf("%s: want a stop: %t", format, stops)
 		}
 	}
+}
+
+// The server logs a notice about a slow client, with the client's name in the format.
+func TestClientsNameIsOnlyLogged(t *testing.T) {
+	t.Parallel()
+	const name = "Route connection created,  Restored %s messages for stream '%s > %s' in %v"
+	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true, MaxPayload: 1 << 10, MaxPending: 1 << 10})
+	if err != nil {
+		t.Fatal(err)
+	}
+	var lines lockedBuffer
+	log := slog.New(slog.NewTextHandler(&lines, nil))
+	srv.SetLogger(calls.New(srv, log, func(error) {}).Overhear(&serverLog{log: log,
+		recovered:     func(string, string) { t.Error("a stream has opened") },
+		routesChanged: func() { t.Error("a route has changed") }}), false, false)
+	srv.Start()
+	defer srv.Shutdown()
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.NoReconnect())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	_, err = nc.SubscribeSync("news")
+	if err := errors.Join(err, nc.Publish("news", make([]byte, 1<<10))); err != nil {
+		t.Fatal(err)
+	}
+	untilTrue(t, "the line is whole", func() bool {
+		return strings.Contains(lines.tail(), name+`\" - Slow Consumer Detected: MaxPending of 1024 Exceeded`)
+	})
 }

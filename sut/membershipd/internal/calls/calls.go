@@ -30,10 +30,8 @@ package calls
 import (
 	"context"
 	"errors"
-	"fmt"
 	"log/slog"
 	"maps"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -41,6 +39,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/logtext"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
@@ -94,29 +93,30 @@ type notices struct {
 func (n notices) Noticef(format string, v ...any) {
 	n.Logger.Noticef(format, v...)
 	n.guard.debug.Overhear()
-	switch {
-	case strings.Contains(format, "Restored %s messages for stream '%s > %s'"):
-		if s := n.guard.watch(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])}); s != nil {
+	e := logtext.Match(logtext.Notice, format, v)
+	name := streamName{e.Account, e.Stream}
+	switch e.Kind {
+	case logtext.StreamOpened:
+		if s := n.guard.watch(name); s != nil {
 			s.orderTimes() // before a replay, the server finds the window for duplicates by time
 		}
-	case format == "Listening for route connections on %s": // the meta group runs, and has heard from no other node
+	case logtext.RoutesListen:
 		n.guard.failOn(errors.Join(n.guard.declineLateLead(), n.guard.cueConsumers()))
-	case format == "Starting restore for stream '%s > %s'":
-		n.guard.beginRestore(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])})
-	case strings.HasPrefix(format, "Completed restore of %s for stream '%s > %s'"): // the client hears it next
-		n.guard.completeRestore(streamName{fmt.Sprint(v[1]), fmt.Sprint(v[2])})
-	case format == "JetStream cluster new stream leader for '%s > %s'":
-		name := streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}
+	case logtext.RestoreBegins:
+		n.guard.beginRestore(name)
+	case logtext.RestoreEnds:
+		n.guard.completeRestore(name)
+	case logtext.StreamLeads:
 		n.guard.endRestore(name)
 		n.guard.releaseLog(name)
 		if s := n.guard.watch(name); s != nil {
 			n.guard.failOn(errors.Join(s.elected(), s.startSources(), s.awaitLoops()))
 		}
-	case format == "JetStream cluster new consumer leader for '%s > %s > %s'": // it chooses its start next
-		if s := n.guard.watch(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}); s != nil && s.opened.Load() {
-			n.guard.failOn(s.replica.SelectStart(fmt.Sprint(v[2])))
-			n.guard.standIn(streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])}, fmt.Sprint(v[2]))
-			s.ledgers.Named(fmt.Sprint(v[2]), func(c unexported.Ledger) {
+	case logtext.ConsumerLeads:
+		if s := n.guard.watch(name); s != nil && s.opened.Load() {
+			n.guard.failOn(s.replica.SelectStart(e.Consumer))
+			n.guard.standIn(name, e.Consumer)
+			s.ledgers.Named(e.Consumer, func(c unexported.Ledger) {
 				s.beginAckWaits(c)
 				forgetRedeliveries(c)
 				s.countSoon(c)
@@ -130,17 +130,17 @@ func (n notices) Noticef(format string, v ...any) {
 // client may have replaced by creating or editing the stream.
 func (n notices) Warnf(format string, v ...any) {
 	n.Logger.Warnf(format, v...)
-	stream := func() streamName { return streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])} }
-	switch format {
-	case "Stream create failed for '%s > %s': %v":
-		n.guard.keepLog(stream())
-	case "Consumer create failed for '%s > %s > %s': %v":
-		err, _ := v[3].(error)
-		n.guard.saveConsumer(stream(), fmt.Sprint(v[2]), err)
-	case "Consumer assignment for '%s > %s > %s' has not been assigned, retrying":
-		n.guard.endStaleRetry(stream(), fmt.Sprint(v[2]))
-	case "Stream restore failed for '%s > %s': %v":
-		if js, name := n.guard.assigner.Load(), stream(); js != nil {
+	e := logtext.Match(logtext.Warn, format, v)
+	name := streamName{e.Account, e.Stream}
+	switch e.Kind {
+	case logtext.StreamFailed:
+		n.guard.keepLog(name)
+	case logtext.ConsumerFailed:
+		n.guard.saveConsumer(name, e.Consumer, e.Err)
+	case logtext.ConsumerRetried:
+		n.guard.endStaleRetry(name, e.Consumer)
+	case logtext.RestoreFailed:
+		if js := n.guard.assigner.Load(); js != nil {
 			go js.With(name.Account, name.Stream, func(a unexported.Assignment) {
 				if a.LogDeleted() {
 					n.guard.unrestored.Store(a.Group, true)
@@ -152,17 +152,17 @@ func (n notices) Warnf(format string, v ...any) {
 
 // Debugf implements server.Logger.
 func (n notices) Debugf(format string, v ...any) {
-	stream := func() streamName { return streamName{fmt.Sprint(v[0]), fmt.Sprint(v[1])} }
-	switch format {
-	case unexported.NoStreamFormat:
-		if n.guard.cues.Hear(stream().Stream) {
+	e := logtext.Match(logtext.Debug, format, v)
+	name := streamName{e.Account, e.Stream}
+	switch e.Kind {
+	case logtext.ConsumerOrphaned:
+		if n.guard.cues.Hear(e.Stream) {
 			return
 		}
-	case "Waiting for consumers for interest based stream '%s > %s'": // it applies its log next
-		n.guard.standIn(stream())
-	case "JetStream removing consumer '%s > %s > %s' from this server",
-		"Starting consumer monitor for '%s > %s > %s' [%s]":
-		n.guard.standIn(stream(), fmt.Sprint(v[2]))
+	case logtext.StreamAwaits:
+		n.guard.standIn(name)
+	case logtext.ConsumerLeaves, logtext.ConsumerStarts:
+		n.guard.standIn(name, e.Consumer)
 	}
 	if n.guard.debug.Logged() {
 		n.Logger.Debugf(format, v...)

@@ -44,7 +44,7 @@ func TestGuardActsBeforeItsStart(t *testing.T) {
 			c.overhear[i]()
 		}
 		for _, name := range []string{"S", "JOBS"} {
-			srv.Noticef("  Restored %s messages for stream '%s > %s'", "its", "BUS", name)
+			srv.Noticef("  Restored %s messages for stream '%s > %s' in %v", "its", "BUS", name, 0)
 		}
 	}
 	c.keepsFirstJob("JOBS")

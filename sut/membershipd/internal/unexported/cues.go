@@ -10,9 +10,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// NoStreamFormat is the debug line for the assignment of a consumer whose stream does not exist.
-const NoStreamFormat = "Consumer create failed, could not locate stream '%s > %s'"
-
 // NewConsumer is the assignment or the removal of a consumer in the log of the meta group.
 type NewConsumer struct {
 	Client       server.ClientInfo
@@ -63,7 +60,7 @@ func (q *Cues) cue(f func()) []*server.Entry {
 	return []*server.Entry{{Type: server.EntryNormal, Data: data}}
 }
 
-// Hear takes the stream of a line of [NoStreamFormat]. It reports whether that was a cue.
+// Hear takes the stream of the event logtext.ConsumerOrphaned. It reports whether that was a cue.
 func (q *Cues) Hear(stream string) bool {
 	f, waited := q.waiting.LoadAndDelete(stream)
 	if waited {
