@@ -10,12 +10,12 @@ import (
 
 // TestStoredExperimentOpens reads what 'chaos init' of a release wrote. The file is never rewritten.
 func TestStoredExperimentOpens(t *testing.T) {
-	for _, release := range []string{"a09a63c", "6e58a22c"} {
-		t.Run(release, func(t *testing.T) { checkStored(t, "testdata/"+release+"/chaos.yaml") })
+	for release, rate := range map[string]string{"a09a63c": "10", "6e58a22c": "10", "f3fc52bb": "0"} {
+		t.Run(release, func(t *testing.T) { checkStored(t, "testdata/"+release+"/chaos.yaml", rate) })
 	}
 }
 
-func checkStored(t *testing.T, file string) {
+func checkStored(t *testing.T, file, rate string) {
 	f, err := experiment.Read(file)
 	if err != nil {
 		t.Fatal(err)
@@ -29,8 +29,8 @@ func checkStored(t *testing.T, file string) {
 	}
 	got += fmt.Sprintf(" %d at %v; %s %v %v", f.Load[0].Clients, f.Load[0].Rate, f.Checks.LostMessages,
 		f.Checks.LongestWriteGap, f.Checks.Recovery)
-	const want = "3 of v2.15.3; publish to CHAOS; key-value to chaos-kv; kill leader of CHAOS for 5s; " +
-		"pause random for 10s; restart all for 1s; 6 at 10; 0 25s 1m0s"
+	want := "3 of v2.15.3; publish to CHAOS; key-value to chaos-kv; kill leader of CHAOS for 5s; " +
+		"pause random for 10s; restart all for 1s; 6 at " + rate + "; 0 25s 1m0s"
 	if got != want {
 		t.Errorf("the experiment is\n%s, want\n%s", got, want)
 	}

@@ -23,9 +23,10 @@ func TestStoredPlanIsReadWhole(t *testing.T) {
 }
 
 func TestStoredFindingIsReadWhole(t *testing.T) {
-	const file = "testdata/6e58a22c/finding.json"
-	f := must(ReadFinding(file))(t)
-	wantWhole(t, must(os.ReadFile(file))(t), must(f.encode())(t))
+	for _, file := range []string{"testdata/6e58a22c/finding.json", "testdata/f3fc52bb/finding.json"} {
+		f := must(ReadFinding(file))(t)
+		wantWhole(t, must(os.ReadFile(file))(t), must(f.encode())(t))
+	}
 }
 
 func TestStoredCorpusIsReadWhole(t *testing.T) {

@@ -1,0 +1,16 @@
+package clock
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+)
+
+func TestStoredNotesOpen(t *testing.T) {
+	shown := time.Date(2027, 1, 2, 12, 0, 0, 0, time.UTC)
+	c := New(Config{DataDir: "../testdata/f3fc52bb/notes", Now: func() time.Time { return shown }},
+		slog.New(slog.DiscardHandler))
+	if wrong := must(c.WasWrong()); !wrong || !c.unconfirmed.latest.Equal(shown) || !c.horizon.latest.Equal(shown) {
+		t.Errorf("wrong %t, unconfirmed %v, horizon %v", wrong, c.unconfirmed.latest, c.horizon.latest)
+	}
+}
