@@ -21,6 +21,8 @@ type Audited struct {
 	Last    uint64   // the highest sequence
 	// IndexAhead means that a crash has taken messages which index.db still counts.
 	IndexAhead bool
+	// FalseTombstones means that the stream needs [Stream.DropFalseTombstones].
+	FalseTombstones bool
 }
 
 // Emptied reports whether nothing is left of the messages up to a sequence, not even a damaged record.
@@ -148,7 +150,7 @@ func (r *recovery) auditBlocks(ctx context.Context, skip func(Block) bool, out *
 			found.damage(d)
 		}
 	}
-	out.Holes, out.Last = found.all, found.last
+	out.Holes, out.Last, out.FalseTombstones = found.all, found.last, len(r.undated.of) > 0
 	return nil
 }
 

@@ -49,6 +49,7 @@ type recovery struct {
 	subjects map[string]uint32
 	ttls     map[uint64]int64 // messages with a time to live of their own, in seconds; -1 for never
 	damage   []Damage
+	undated  falseTombstones
 
 	first, last uint64
 	msgs, bytes uint64
@@ -74,12 +75,16 @@ func recoverStream(ctx context.Context, s Stream, asOf time.Time) (*recovery, er
 			return nil, err
 		}
 	}
+	marked := mark.Read(s.Dir)
+	if marked == (mark.Mark{}) {
+		clear(r.undated.of) // only membershipd drops them
+	}
 	if err := r.loadState(); err != nil {
 		return nil, err
 	}
 	r.dropOverlaps()
 	r.setFirst()
-	r.applyMark(mark.Read(s.Dir))
+	r.applyMark(marked)
 	r.enforceLimits()
 	r.setFirst()
 	r.collectDamage()
@@ -118,6 +123,7 @@ func (r *recovery) readBlock(f blockFile) error {
 	b.reset(indexBlock{})
 	gaps := scan(l.buf, h, r.newest(), func(x raw) {
 		r.add(b, x)
+		r.undated.see(x)
 		if r.visit != nil {
 			r.visit(x)
 		}
@@ -390,7 +396,9 @@ func (r *recovery) rebuild() {
 		r.msgs, r.bytes = r.msgs+b.msgs, r.bytes+b.bytes
 	}
 	for _, seq := range tombs {
-		r.remove(seq)
+		if !r.undated.of[seq] {
+			r.remove(seq)
+		}
 	}
 }
 

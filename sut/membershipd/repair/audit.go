@@ -120,6 +120,7 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 			return nil, err
 		}
 		d.compareWithLog(ctx, logOf[d.Target()])
+		g.sound[d.Dir] = len(d.found.Damaged) == 0 && !d.found.FalseTombstones
 	}
 	if err := g.reviewKept(all); err != nil {
 		return nil, err

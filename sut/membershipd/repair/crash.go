@@ -98,8 +98,8 @@ func (g *Guard) resetTornConsumers(s store.Stream) error {
 	return err
 }
 
-// ProtectCompressed keeps the server from destroying compressed blocks when it recovers. Call it after all
-// other changes to the store.
+// ProtectCompressed keeps the server from destroying compressed blocks when it recovers, and from applying false
+// tombstones. Call it after all other changes to the store.
 func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	logs, streams, err := g.listStore()
 	if err != nil {
@@ -107,15 +107,29 @@ func (g *Guard) ProtectCompressed(ctx context.Context) error {
 	}
 	logsOf := byOwner(logs)
 	for _, s := range streams {
-		err := s.PrepareAppend(ctx)
-		for _, l := range logsOf[s.Target()] {
-			if seq := replaysAfter(ctx, l); seq > 0 {
-				err = errors.Join(err, s.PrepareTruncate(ctx, seq))
-			}
+		if err := decompressEnd(ctx, s, logsOf[s.Target()]); err != nil { // that may drop the index
+			return err
+		}
+		changed, err := g.dropFalseTombstones(ctx, s)
+		if changed { // another block may be the last one now
+			err = decompressEnd(ctx, s, logsOf[s.Target()])
 		}
 		if err != nil {
-			return fmt.Errorf("decompress the end of %s: %w", s.Target(), err)
+			return err
 		}
+	}
+	return nil
+}
+
+func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) error {
+	err := s.PrepareAppend(ctx)
+	for _, l := range logs {
+		if seq := replaysAfter(ctx, l); seq > 0 {
+			err = errors.Join(err, s.PrepareTruncate(ctx, seq))
+		}
+	}
+	if err != nil {
+		return fmt.Errorf("decompress the end of %s: %w", s.Target(), err)
 	}
 	return nil
 }

@@ -57,6 +57,7 @@ type Guard struct {
 	halts    chan struct{}            // closed at the first halt
 
 	superseded map[string]bool // directories that were moved out of the store, and need no repair
+	sound      map[string]bool // directories in which the audit found neither damage nor false tombstones
 
 	mu    sync.Mutex
 	notes map[string]kept  // by directory
@@ -83,7 +84,8 @@ type Config struct {
 // New returns a guard that has not looked at anything yet.
 func New(cfg Config, log *slog.Logger) *Guard {
 	g := &Guard{cfg: cfg, log: log, now: time.Now, notes: map[string]kept{}, holes: map[string][]gap{},
-		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, halts: make(chan struct{})}
+		superseded: map[string]bool{}, droppedAtStart: map[string][]uint64{}, halts: make(chan struct{}),
+		sound: map[string]bool{}}
 	status := health.Store{Policy: cfg.Policy}
 	if cfg.Policy != PolicyIgnore && cfg.ScrubRate > 0 {
 		status.Scrub = health.Scrub{Rate: cfg.ScrubRate, IntervalSeconds: cfg.ScrubInterval.Seconds()}

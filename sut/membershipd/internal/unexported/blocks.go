@@ -201,9 +201,21 @@ func (b *Blocks) OrderTimes() {
 	all := *b.list.of(b.store)
 	for i, block := range all {
 		if i > 0 && atomic.LoadUint64(b.first.of(block)) > atomic.LoadUint64(b.last.of(block)) {
-			b.raiseTime(block, b.raiseTime(all[i-1], 0))
+			before := b.raiseTime(all[i-1], 0)
+			b.blockLock.of(block).Lock()
+			if *b.lastTime.of(block) < before && (i == len(all)-1 || !b.vanishes(block)) {
+				*b.lastTime.of(block) = before
+			}
+			b.blockLock.of(block).Unlock()
 		}
 	}
+}
+
+// vanishes reports whether a sync has emptied the file of a locked block, and removes it next. It may write a false
+// tombstone with the block's time then, which a start recognizes only if that is zero.
+func (b *Blocks) vanishes(block unsafe.Pointer) bool {
+	info, err := os.Stat(*b.path.of(block))
+	return err == nil && info.Size() == 0
 }
 
 //go:linkname storeOf github.com/nats-io/nats-server/v2/server.(*stream).Store

@@ -1,0 +1,24 @@
+package repair
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/unibus/unibus/sut/store"
+)
+
+// dropFalseTombstones keeps the server from deleting a message that was the last one during a sync. It reports
+// whether it has changed the stream.
+func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, error) {
+	if g.sound[s.Dir] {
+		return false, nil
+	}
+	kept, err := s.DropFalseTombstones(ctx)
+	if err != nil {
+		return false, fmt.Errorf("drop the false tombstones of %s: %w", s.Target(), err)
+	}
+	if len(kept) > 0 {
+		g.log.Warn("messages are kept that a sync had marked as deleted", "stream", s.Target(), "sequences", kept)
+	}
+	return len(kept) > 0, nil
+}
