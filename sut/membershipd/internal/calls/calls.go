@@ -8,10 +8,11 @@
 //	afresh.go        a replica in memory that cannot lead keeps no log that all other members have lost
 //	preferred.go     a node that hears late of a new group does not act as its first leader
 //	unstarted.go     a replica that does not start keeps its Raft log; a consumer starts while its stream shrinks
-//	restore.go       a restore succeeds once its group has committed it, or leaves no part of the backup
+//	restore.go       a restore that fails leaves no part of the backup
+//	restored.go      a restore succeeds once a majority has its messages and consumers
 //	receiver.go      a node that was to receive a restore, and does not get the lead, becomes a plain replica
 //	mirror.go        all replicas of a mirror begin at the same sequence
-//	sources.go       a new leader copies no message of a source twice
+//	sources.go       a source skips no message, and a new leader copies none twice
 //	deleted.go       no request lists more deleted messages than an answer can hold
 //	consumer.go      only a client's ack moves an ack floor past a message
 //	start.go         a consumer with several filters begins at its start time
@@ -62,6 +63,7 @@ type Guard struct {
 	debug      unexported.Debug
 	cues       unexported.Cues
 	assigner   atomic.Pointer[unexported.Assigner]
+	system     atomic.Pointer[nats.Conn]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
 	restoring  sync.Map     // streamName, from the request for a restore until the replica runs
@@ -210,6 +212,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 		return err
 	}
 	g.assigner.Store(assigner)
+	g.system.Store(sys)
 	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, interval); n++ {

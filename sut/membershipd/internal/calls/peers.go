@@ -40,7 +40,7 @@ type amendment struct {
 func (m *mender) listen() error {
 	return errors.Join(serve(m.sys, reportSubject+m.self, m.report), serve(m.sys, amendSubject+m.self, m.propose),
 		serve(m.sys, leftSubject+m.self, m.hasLeft), serve(m.sys, logSubject+m.self, m.endOfLog),
-		serve(m.sys, boundSubject+m.self, m.raft.Bound))
+		serve(m.sys, boundSubject+m.self, m.raft.Bound), serve(m.sys, copySubject+m.self, m.copyState))
 }
 
 // poll returns the reports of the replicas that answer, this one included.

@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"context"
 	"encoding/json"
 	"errors"
 	"io/fs"
@@ -9,11 +8,9 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
@@ -21,11 +18,6 @@ import (
 // marksDir, in the folder of an account, has a file for each stream that this node is receiving. Every release
 // of the server deletes it at its start, so no mark outlives a rollback.
 const marksDir = "__snapshots__/unfinished"
-
-// restorePoll is the pause between two looks at a Raft group for which a client waits.
-const restorePoll = 2 * time.Millisecond
-
-var errDeposed = errors.New("the node that received the backup has lost the lead; delete the stream, and restore again")
 
 // beginRestore marks a stream before the server writes the first part of a backup into it.
 func (g *Guard) beginRestore(name streamName) {
@@ -69,14 +61,12 @@ func (g *Guard) nodeOf(name streamName) (node server.RaftNode) {
 // completeRestore secures a backup that so far only this node has.
 func (g *Guard) completeRestore(name streamName) {
 	g.endRestore(name)
-	node := g.nodeOf(name)
-	if node != nil {
-		g.answerOnceCommitted(name, node)
-	}
 	s := g.watch(name)
 	if s == nil || !s.opened.Load() {
 		return
 	}
+	node := g.nodeOf(name)
+	g.answerOnceDurable(name, s, node)
 	// Followers get the consumers one by one, and an interest stream keeps only what those so far need.
 	s.ledgers.SortByAckFloor()
 	if node == nil || s.blocks == nil {
@@ -87,27 +77,6 @@ func (g *Guard) completeRestore(name streamName) {
 		g.log.Warn("a crash would empty a restored stream until its followers have it", "account", name.Account,
 			"stream", name.Stream, "error", err)
 	}
-}
-
-// answerOnceCommitted withholds the server's next answer, that a restore has succeeded. Only after it does the server
-// check that it still leads, and tell the followers of the backup in the next entry of its log. Until that is
-// committed, they can elect a leader of an empty stream.
-func (g *Guard) answerOnceCommitted(name streamName, node server.RaftNode) {
-	term := node.Term()
-	last, _, _ := node.Progress()
-	g.unanswered.Store(name, func(answer unexported.Answer) {
-		await.Until(context.Background(), restorePoll, func() bool { // a server that stops does not lead
-			_, commit, _ := node.Progress()
-			if node.State() == server.Leader && node.Term() == term {
-				return commit > last
-			}
-			answer.Body = string(encode(server.ApiResponse{Type: server.JSApiStreamCreateResponseType,
-				Error: server.NewJSStreamRestoreError(errDeposed)}))
-			return true
-		})
-		_ = answer.Send(g.srv) // it fails only if the server stops
-	})
-	g.failOn(unexported.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withhold))
 }
 
 // withhold takes the answer that ends a restore. The answers to a creation come from the system account.
