@@ -56,6 +56,8 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 	}
 	e = &embedded{embedding: with}
 	unexported.ShortenSourceWait()
+	// Without this, a replica that catches up by a snapshot does not learn how far its sources are copied.
+	e.opts.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: true}
 	if e.srv, err = server.NewServer(e.opts); err != nil {
 		return nil, fmt.Errorf("%w: %w", errServer, err)
 	}

@@ -4,6 +4,8 @@ import (
 	"context"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/await"
 )
 
@@ -31,4 +33,25 @@ func (s *stream) startSources() error {
 		await.Until(ctx, sourcesPoll, delay.End)
 	}()
 	return nil
+}
+
+// resumeSource makes the consumer of a source begin right behind what the stream has copied, or else where the
+// source's settings say. It reports whether it has changed the consumer.
+//
+// If a stream has nothing of a source yet, the server begins at the time of its last message, which may be of another
+// source. A retry can also outlast its term, and then begins behind messages that were proposed but never committed.
+func resumeSource(c *server.ConsumerConfig, source *server.StreamSource, copied uint64) bool {
+	if c.OptStartTime == nil && c.OptStartSeq <= copied+1 {
+		return false
+	}
+	c.DeliverPolicy, c.OptStartSeq, c.OptStartTime = server.DeliverAll, 0, nil
+	switch {
+	case copied > 0:
+		c.DeliverPolicy, c.OptStartSeq = server.DeliverByStartSequence, copied+1
+	case source.OptStartSeq > 0:
+		c.DeliverPolicy, c.OptStartSeq = server.DeliverByStartSequence, source.OptStartSeq
+	case source.OptStartTime != nil:
+		c.DeliverPolicy, c.OptStartTime = server.DeliverByStartTime, source.OptStartTime
+	}
+	return true
 }

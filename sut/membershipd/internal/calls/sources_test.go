@@ -47,3 +47,28 @@ func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 	c.servers[leader].Noticef("JetStream cluster new stream leader for '%s > %s'", "BUS", name)
 	c.until("the delay ends", ended.Load)
 }
+
+// The origin's messages are older than the copy's last one when the source first reaches it, as after an outage.
+func TestASourceWithoutMessagesSkipsNone(t *testing.T) {
+	copies := func(want uint64, more string, start func() string) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			origin := name + "-origin"
+			c.create(origin, "")
+			c.publish(origin, "a")
+			source := `,"sources":[{"name":"` + origin + `"` + start() + `}]`
+			c.publish(origin, "bc")
+			c.create(name, more)
+			c.publish(name, "x")
+			c.check(c.api("STREAM.PURGE."+name, ""))
+			c.check(c.edit(name, more+source))
+			c.holds(name, want, 1+want)
+		}
+	}
+	first := func() string { return "" }
+	newCluster(t, true).all(map[string]func(*cluster, string){
+		"queue":    copies(3, `,"retention":"workqueue"`, first),
+		"single":   copies(3, `,"num_replicas":1,"storage":"memory"`, first),
+		"sequence": copies(1, "", func() string { return `,"opt_start_seq":3` }),
+		"time":     copies(2, "", func() string { return `,"opt_start_time":"` + time.Now().Format(time.RFC3339Nano) + `"` }),
+	})
+}

@@ -57,7 +57,7 @@ func (s *stream) open() (err error) {
 			return err
 		}
 	}
-	if err := errors.Join(s.orderTimers(), s.countBatches()); err != nil {
+	if err := errors.Join(s.orderTimers(), s.countBatches(), s.replica.AmendSourceRequests(resumeSource)); err != nil {
 		return err
 	}
 	s.opened.Store(true)

@@ -20,6 +20,8 @@ type recorder struct {
 	store server.StreamStore
 	end   *unexported.Appender
 
+	sources *positions
+
 	mu        sync.Mutex
 	mark      mark.Mark
 	appended  bool              // since the start: the server will not cut the store back any more
@@ -47,6 +49,9 @@ func newRecorder(store server.StreamStore, warn func(error)) (*recorder, error) 
 func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 	if r == nil || msgs == 0 {
 		return nil
+	}
+	if msgs < 0 {
+		r.sources.save(seq)
 	}
 	if seq == 0 {
 		if err := r.finishEmptying(); err != nil {
@@ -197,6 +202,7 @@ func (r *recorder) flushIfIdle() {
 		return
 	}
 	defer r.mu.Unlock()
+	r.sources.save(0) // a snapshot may have brought them
 	if r.unflushed && !r.active {
 		r.unflushed = r.end.Flush() != nil // the store keeps the error, and reports it
 	}

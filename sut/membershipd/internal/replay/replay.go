@@ -163,6 +163,7 @@ func (k *Keeper) follow(m unexported.Machine, late *expirer) (files *recorder, e
 		if files, err = newRecorder(messages, warn); err != nil {
 			return nil, err
 		}
+		files.sources = recallPositions(messages, files.end, m.Config().Replicas > 1, warn)
 	}
 	err = unexported.AfterUpdates(messages, func(msgs int64, seq uint64) {
 		err := files.changed(msgs, seq)

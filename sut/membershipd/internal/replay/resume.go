@@ -31,7 +31,7 @@ func (t *tail) coverLocalWrites(messages server.StreamStore, files *unexported.A
 	if !t.alone || t.last > t.snapshot.LastSeq || files.Extent().LastSeq <= t.last {
 		return nil
 	}
-	encoded, err := messages.EncodedStreamState(t.snapshot.Failed, false)
+	encoded, err := messages.EncodedStreamState(t.snapshot.Failed, true)
 	if err := errors.Join(err, files.Sync(messages), store.Stream{Dir: files.Dir()}.SyncEnd()); err != nil {
 		return err
 	}
@@ -71,7 +71,7 @@ func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gap
 		return 0, err
 	}
 	end := applied[len(applied)-1]
-	state, err := m.Store().EncodedStreamState(end.failed, false)
+	state, err := m.Store().EncodedStreamState(end.failed, true)
 	if err := errors.Join(err, files.Sync(m.Store())); err != nil {
 		return 0, err
 	}
