@@ -236,7 +236,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 			all := maps.Clone(g.streams)
 			g.mu.Unlock()
 			for name, s := range all {
-				g.failOn(s.tend(clock.distrust))
+				s.tend(clock.distrust)
 				g.tendStandIns(assigner, name, s)
 				g.failOn(s.keepFailedJobs())
 			}

@@ -22,20 +22,23 @@ func (g *Guard) cueConsumers() error {
 				f(s)
 			}
 		}
+		var listens bool
 		switch {
 		case !here || !c.Assigned():
 		case skipsFirst(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1:
 			begin := c.ReserveStart()
 			before = func() { ifOpen(func(s *stream) { s.chooseStart(c, begin) }) }
 		case unfiltered(&c.Config):
-			before = func() { ifOpen(func(s *stream) { g.failOn(s.dropFilters(c.Name)) }) }
-			return before, func() {
-				ifOpen(func(s *stream) { g.failOn(s.listen(c.Name)) })
+			listens = true
+			before = func() { ifOpen(func(s *stream) { s.dropFilters(c.Name) }) }
+		}
+		if listens || !here || paces(&c.Config) {
+			after = func() {
+				if listens {
+					ifOpen(func(s *stream) { s.listen(c.Name) })
+				}
 				g.standIn(name, c.Name)
 			}
-		}
-		if !here || paces(&c.Config) {
-			after = func() { g.standIn(name, c.Name) }
 		}
 		return before, after
 	})

@@ -67,9 +67,7 @@ func TestIDsOutlastAJump(t *testing.T) {
 	window(time.Hour)
 	stored()
 	s := New(srv, slog.New(slog.DiscardHandler), must).watch(streamName{"$G", "S"})
-	if err := s.tend(func() time.Duration { return time.Duration(delay.Load()) }); err != nil {
-		t.Fatal(err)
-	}
+	s.tend(func() time.Duration { return time.Duration(delay.Load()) })
 	window(short)
 	await.Sleep(t.Context(), 3*short)
 	if stored() {

@@ -82,9 +82,9 @@ func (s *stream) orderTimes() {
 }
 
 // tend looks after the duplicate window, and the mirror and the consumers that this node leads.
-func (s *stream) tend(keepIDsFor func() time.Duration) (err error) {
+func (s *stream) tend(keepIDsFor func() time.Duration) {
 	if !s.opened.Load() {
-		return nil
+		return
 	}
 	s.ids.Delay(keepIDsFor)
 	s.shareStart()
@@ -108,7 +108,7 @@ func (s *stream) tend(keepIDsFor func() time.Duration) (err error) {
 		}
 	})
 	for _, name := range deaf {
-		err = errors.Join(err, s.listen(name))
+		s.listen(name)
 	}
 	for _, c := range uncounted {
 		s.countBetweenWrites(c)
@@ -123,7 +123,6 @@ func (s *stream) tend(keepIDsFor func() time.Duration) (err error) {
 			s.leaders.CompareAndDelete(key, l)
 		}
 	}
-	return err
 }
 
 // awaitLoops holds up the assignments after that of a single replica, which may delete it. The server itself waits

@@ -14,21 +14,20 @@ func unfiltered(c *server.ConsumerConfig) bool {
 
 // dropFilters comes just before an edit removes the filters of a consumer. The server then subscribes it to no
 // subject at all. It is not woken any more, and an interest stream drops its messages.
-func (s *stream) dropFilters(consumer string) error {
+func (s *stream) dropFilters(consumer string) {
 	var filtered *unexported.Ledger
 	s.ledgers.Named(consumer, func(c unexported.Ledger) {
 		if !unfiltered(c.Config()) {
 			filtered = &c
 		}
 	})
-	if filtered == nil {
-		return nil
+	if filtered != nil {
+		filtered.HearAll()
 	}
-	return filtered.HearAll()
 }
 
 // listen subscribes a consumer to its filters after that edit, also if dropFilters has missed it.
-func (s *stream) listen(consumer string) error {
+func (s *stream) listen(consumer string) {
 	s.listening.Lock()
 	defer s.listening.Unlock()
 	var deaf *unexported.Ledger
@@ -40,14 +39,13 @@ func (s *stream) listen(consumer string) error {
 		}
 	})
 	if deaf == nil {
-		return nil
+		return
 	}
-	err := deaf.Hear(filters)
+	deaf.Hear(filters)
 	deaf.Locked(func(c unexported.Ledger) {
 		if c.Term() != 0 {
 			c.Recount()
 			c.Wake()
 		}
 	})
-	return err
 }

@@ -21,7 +21,7 @@ const (
 type acksLayout struct {
 	queueLayout
 
-	queue, stream         offset[unsafe.Pointer]
+	queue                 offset[unsafe.Pointer]
 	wake                  offset[chan struct{}]
 	subject               offset[string]
 	header                offset[int]
@@ -36,7 +36,6 @@ var findAcksLayout = sync.OnceValues(func() (*acksLayout, error) {
 	q := findQueue(c.follow("ackMsgs"))
 	return &acksLayout{
 		queueLayout: q, queue: c.pointer("ackMsgs"), wake: find[chan struct{}](c.follow("ackMsgs"), "ch"),
-		stream:  c.pointer("mset"),
 		subject: find[string](q.item, "subject"), header: find[int](q.item, "hdr"), msg: find[[]byte](q.item, "msg"),
 		nextSeq: find[uint64](c, "sseq"), nextDelivery: find[uint64](c, "dseq"), deliveryFloor: find[uint64](c, "adflr"),
 	}, errors.Join(errs...)
@@ -143,7 +142,7 @@ func (d *ackDetour) endFailedJobs(l Ledger, upTo uint64) {
 		delete(redelivered, seq)
 		l.Ack(*d.at.deliveryFloor.of(l.c), seq)
 	}
-	if stream := *d.at.stream.of(l.c); len(failed) > 0 && !l.replicated() {
+	if stream := *l.at.stream.of(l.c); len(failed) > 0 && !l.replicated() {
 		go func() { // the stream's lock comes before the consumer's
 			for _, seq := range failed {
 				ackInStream(stream, l.c, seq)

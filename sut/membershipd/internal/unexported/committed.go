@@ -3,8 +3,6 @@ package unexported
 import (
 	"errors"
 	"reflect"
-	"strconv"
-	"strings"
 	"sync"
 	"unsafe"
 
@@ -60,7 +58,7 @@ func (s *committedStore) UpdateDelivered(delivery, seq, count uint64, at int64) 
 		clear(s.early)
 	}
 	if msg := queued[seq]; msg != nil {
-		if own := deliveryOf(*s.reply.of(msg)); own > delivery {
+		if _, own, _, _, _ := ackReplyInfo(*s.reply.of(msg)); own > delivery {
 			s.early[server.SequencePair{Consumer: own, Stream: seq}] = msg
 			delete(queued, seq)
 		}
@@ -70,13 +68,4 @@ func (s *committedStore) UpdateDelivered(delivery, seq, count uint64, at int64) 
 		delete(s.early, key)
 	}
 	return s.ConsumerStore.UpdateDelivered(delivery, seq, count, at)
-}
-
-// deliveryOf returns the consumer sequence in an ack subject, which a time and a count follow; 0 if it has none.
-func deliveryOf(subject string) uint64 {
-	for range 2 {
-		subject = subject[:max(strings.LastIndexByte(subject, '.'), 0)]
-	}
-	delivery, _ := strconv.ParseUint(subject[strings.LastIndexByte(subject, '.')+1:], 10, 64)
-	return delivery
 }

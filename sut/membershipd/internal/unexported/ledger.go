@@ -26,6 +26,8 @@ type Ledgers struct {
 type ledgerLayout struct {
 	lock, listLock offset[sync.RWMutex]
 	byFilter       offset[unsafe.Pointer]
+	stream         offset[unsafe.Pointer]
+	signals        offset[[]string]
 	list           offset[[]unsafe.Pointer]
 	name           offset[string]
 	config         offset[server.ConsumerConfig]
@@ -59,7 +61,7 @@ var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
 		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
 		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"),
 		skipList: c.pointer("lss"), listed: find[[]uint64](c.follow("lss"), "seqs"),
-		resets: c.container("rsm", reflect.Map),
+		resets: c.container("rsm", reflect.Map), stream: c.pointer("mset"), signals: find[[]string](c, "sigSubs"),
 	}, errors.Join(errs...)
 })
 
