@@ -63,15 +63,16 @@ func (s *stream) releaseDelivered(consumer string) {
 	if !has || keeper.away || !s.opened.Load() {
 		return
 	}
-	var ledger unexported.Ledger
-	var stored *server.ConsumerState
+	var ledger *unexported.Ledger
+	var delivered uint64
 	s.ledgers.Named(consumer, func(c unexported.Ledger) {
 		c.LowerFloor() // from now on that must keep the pending messages
-		ledger = c
-		stored, _ = c.Store().State() // it fails only if the consumer stops
+		if stored, err := c.Store().BorrowState(); err == nil && stored != nil {
+			ledger, delivered = &c, stored.Delivered.Stream
+		}
 	})
-	if stored != nil {
-		keeper.Release(ledger, stored.Delivered.Stream, new(s.state()))
+	if ledger != nil {
+		keeper.Release(*ledger, delivered, new(s.state()))
 	}
 }
 

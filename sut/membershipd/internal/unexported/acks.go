@@ -3,7 +3,6 @@ package unexported
 import (
 	"errors"
 	"reflect"
-	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -62,6 +61,7 @@ type ackDetour struct {
 	at     *acksLayout
 	queue  unsafe.Pointer
 	held   []unsafe.Pointer // the queue's lock guards it
+	failed failedJobs       // the consumer's lock guards it
 }
 
 func (d *ackDetour) take(ack unsafe.Pointer) bool {
@@ -80,9 +80,16 @@ func (d *ackDetour) pass(l Ledger) {
 	if !l.at.leader.of(l.c).Load() {
 		return // the server has dropped its queue too
 	}
+	var highest uint64
 	for _, ack := range acks {
-		d.vet(l, ack)
+		if !settles((*d.at.msg.of(ack))[max(*d.at.header.of(ack), 0):]) {
+			continue
+		}
+		if seq := d.vet(l, d.at.subject.of(ack)); seq < *d.at.nextSeq.of(l.c) {
+			highest = max(highest, seq)
+		}
 	}
+	d.endFailedJobs(l, highest) // last: the server confirms an ack once a replica has applied one of its sequence
 	lock.Lock()
 	defer lock.Unlock()
 	waiting := d.at.waiting.in(d.queue)
@@ -96,18 +103,14 @@ func (d *ackDetour) pass(l Ledger) {
 }
 
 // vet keeps the consumer sequence of an ack below those of later messages, and tells the stores what it covers.
-func (d *ackDetour) vet(l Ledger, ack unsafe.Pointer) {
-	subject := d.at.subject.of(ack)
+// It returns the stream sequence.
+func (d *ackDetour) vet(l Ledger, subject *string) uint64 {
 	seq, delivery, _, _, _ := ackReplyInfo(*subject)
-	if !settles((*d.at.msg.of(ack))[max(*d.at.header.of(ack), 0):]) {
-		return
-	}
-	defer d.endFailedJobs(l, seq) // last: the server confirms an ack once a replica has applied one of its sequence
 	if seq <= *l.Floor() && l.Pending()[seq] != nil {
 		l.LowerFloor()
 	}
 	if seq <= *l.Floor() || l.Pending()[seq] != nil {
-		return
+		return seq
 	}
 	var covered uint64
 	delivery = min(delivery, *d.at.nextDelivery.of(l.c)-1)
@@ -123,23 +126,16 @@ func (d *ackDetour) vet(l Ledger, ack unsafe.Pointer) {
 	if taken && covered > 0 {
 		l.Ack(l.Pending()[covered].Sequence, covered)
 	}
+	return seq
 }
 
 // endFailedJobs lets an ack cover the messages that have used up max_deliver. An interest stream would keep them.
 func (d *ackDetour) endFailedJobs(l Ledger, upTo uint64) {
-	if l.Config().MaxDeliver <= 0 || upTo >= *d.at.nextSeq.of(l.c) {
+	if l.Config().MaxDeliver <= 0 {
 		return
 	}
-	redelivered := *l.at.redelivered.of(l.c)
-	var failed []uint64
-	for seq := range redelivered {
-		if seq <= upTo && l.Pending()[seq] == nil {
-			failed = append(failed, seq)
-		}
-	}
-	slices.Sort(failed)
+	failed := d.failed.take(*l.at.redelivered.of(l.c), l.Pending(), *l.Floor(), upTo)
 	for _, seq := range failed {
-		delete(redelivered, seq)
 		l.Ack(*d.at.deliveryFloor.of(l.c), seq)
 	}
 	if stream := *l.at.stream.of(l.c); len(failed) > 0 && !l.replicated() {

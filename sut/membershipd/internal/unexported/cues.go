@@ -2,7 +2,6 @@ package unexported
 
 import (
 	"encoding/json"
-	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
@@ -37,27 +36,36 @@ type Cues struct {
 // Around asks plan for the functions of each entry; either may be nil. plan runs under the lock of the meta group.
 func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, after func())) error {
 	return onCommitted(meta, func(c *server.CommittedEntry) {
-		for i, e := range slices.Backward(c.Entries) {
-			consumer := NewConsumer{entry: e}
+		var cued []*server.Entry
+		var copied int // so many of the server's entries are in there
+		for i, e := range c.Entries {
 			if e.Type != server.EntryNormal || len(e.Data) == 0 ||
-				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer ||
-				json.Unmarshal(e.Data[1:], &consumer) != nil {
+				e.Data[0] != opAssignConsumer && e.Data[0] != opRemoveConsumer {
 				continue
 			}
-			before, after := plan(consumer)
-			c.Entries = slices.Concat(c.Entries[:i], q.cue(before), c.Entries[i:i+1], q.cue(after), c.Entries[i+1:])
+			consumer := NewConsumer{entry: e}
+			if json.Unmarshal(e.Data[1:], &consumer) != nil {
+				continue
+			}
+			if before, after := plan(consumer); before != nil || after != nil {
+				cued = q.appendCue(append(cued, c.Entries[copied:i]...), before)
+				cued, copied = q.appendCue(append(cued, e), after), i+1
+			}
+		}
+		if cued != nil {
+			c.Entries = append(cued, c.Entries[copied:]...)
 		}
 	})
 }
 
-func (q *Cues) cue(f func()) []*server.Entry {
+func (q *Cues) appendCue(entries []*server.Entry, f func()) []*server.Entry {
 	if f == nil {
-		return nil
+		return entries
 	}
 	stream := "*" + strconv.FormatUint(q.count.Add(1), 10)
 	q.waiting.Store(stream, f)
 	data := append([]byte{opAssignConsumer}, `{"client":{},"group":{},"consumer":{},"stream":"`+stream+`"}`...)
-	return []*server.Entry{{Type: server.EntryNormal, Data: data}}
+	return append(entries, &server.Entry{Type: server.EntryNormal, Data: data})
 }
 
 // Hear takes the stream of the event logtext.ConsumerOrphaned. It reports whether that was a cue.

@@ -1,6 +1,7 @@
 package unexported
 
 import (
+	"bytes"
 	"errors"
 	"reflect"
 	"unsafe"
@@ -29,7 +30,9 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 		for _, e := range committed.Entries {
 			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
 				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
-				e.Data = append([]byte{e.Data[0]}, f(e.Data[1:], committed.Index <= *goal)...)
+				if next := f(e.Data[1:], committed.Index <= *goal); !bytes.Equal(next, e.Data[1:]) {
+					e.Data = append([]byte{e.Data[0]}, next...)
+				}
 			}
 		}
 	})
