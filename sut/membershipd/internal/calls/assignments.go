@@ -52,7 +52,7 @@ func (m *mender) look(ctx context.Context) {
 				}
 			})
 		}
-		if a.Consumer != nil && s != nil && (!member || paces(a.Consumer)) {
+		if a.Consumer != nil && s != nil && m.overlooked(a) {
 			m.followConsumer(m.js, name, s, a.ConsumerName)
 		}
 		if member {

@@ -14,6 +14,7 @@ import (
 //
 // A replica keeps only what its own consumers need. But while a stream moves or scales, its consumers reach a new
 // node after it, and leave an old node before it. And a paced consumer takes the message that it holds back for done.
+// A consumer may also fail to start on one node.
 type standIns struct {
 	mu sync.Mutex
 	of map[string]standIn // by consumer
@@ -26,7 +27,13 @@ type standIn struct {
 	away    bool // the consumer is assigned to other nodes only
 }
 
-// standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all.
+// overlooked reports whether a consumer needs a stand-in on this node.
+func (g *Guard) overlooked(a unexported.Asset) bool {
+	return !slices.Contains(a.Peers, g.srv.NodeName()) || paces(a.Consumer) || a.Err != nil
+}
+
+// standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all that are
+// overlooked.
 func (g *Guard) standIn(name streamName, consumers ...string) {
 	js := g.assignments()
 	replica, here := unexported.MachineOf(g.srv, name.Account, name.Stream)
@@ -38,7 +45,10 @@ func (g *Guard) standIn(name streamName, consumers ...string) {
 		return
 	}
 	if len(consumers) == 0 {
-		consumers = js.ConsumerNames(name.Account, name.Stream)
+		consumers = slices.DeleteFunc(js.ConsumerNames(name.Account, name.Stream), func(consumer string) bool {
+			a, assigned := js.Consumer(name.Account, name.Stream, consumer)
+			return !assigned || !g.overlooked(a)
+		})
 	}
 	for _, consumer := range consumers {
 		g.followConsumer(js, name, s, consumer)
@@ -85,18 +95,14 @@ func (g *Guard) followConsumer(js *unexported.Assigner, name streamName, s *stre
 	switch {
 	case !assigned, s.replica.Config().Retention != server.InterestPolicy:
 		delete(s.standIns.of, consumer)
-	case !away && !paces(a.Consumer):
-		if !js.Replica(a).Exists {
-			return
-		}
+	case !away && !paces(a.Consumer) && js.Replica(a).Exists:
 		delete(s.standIns.of, consumer)
 	case had && old.away == away && slices.Equal(old.filters, filtersOf(*a.Consumer)):
 		return
 	default:
 		added, err := s.replica.AddStandIn(filtersOf(*a.Consumer))
 		if err != nil {
-			g.log.Warn("an interest stream may drop messages that a consumer needs", "account", name.Account,
-				"stream", name.Stream, "consumer", consumer, "error", err)
+			g.failOn(err)
 			return
 		}
 		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer), away}

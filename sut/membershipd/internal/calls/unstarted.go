@@ -36,6 +36,7 @@ func (g *Guard) saveConsumer(stream streamName, name string, why error) {
 	a := unexported.Asset{Account: stream.Account, Stream: stream.Stream, Consumer: new(server.ConsumerConfig),
 		ConsumerName: name}
 	if !server.IsNatsErr(why, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
+		g.standIn(stream, name)
 		stopGroup(js, a)
 		return
 	}

@@ -90,9 +90,9 @@ func find[T any](s structure, name string) offset[T] {
 	return offset[T](s.field(name, func(t reflect.Type) bool { return t == reflect.TypeFor[T]() }).Offset)
 }
 
-// optional returns nil if the struct has no field of that name.
+// optional returns nil if the [OldServer] has no field of that name.
 func optional[T any](s structure, name string) *offset[T] {
-	if _, ok := s.t.FieldByName(name); !ok {
+	if _, ok := s.t.FieldByName(name); !ok && OldServer {
 		return nil
 	}
 	return new(find[T](s, name))

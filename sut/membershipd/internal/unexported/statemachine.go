@@ -72,11 +72,12 @@ func (m Machine) Isolation() (*sync.RWMutex, error) {
 // MetaNode returns nil while the meta group does not run.
 func MetaNode(srv *server.Server) server.RaftNode { return lookupRaftNode(srv, metaGroup) }
 
+type drainer interface {
+	LogDrained(term uint64) (bool, error)
+}
+
 // Drained reports whether a leader has applied all that it has proposed.
 func Drained(node server.RaftNode) bool {
-	type drainer interface {
-		LogDrained(term uint64) (bool, error)
-	}
 	d, ok := node.(drainer)
 	if !ok {
 		return true
