@@ -78,7 +78,7 @@ type streamName struct{ Account, Stream string }
 // New takes a server that has not started. failOn gets nil, or an error about unknown internals.
 func New(srv *server.Server, log *slog.Logger, failOn func(error)) *Guard {
 	debug, err := unexported.DebugOf(srv)
-	failOn(err)
+	failOn(errors.Join(err, unexported.Check()))
 	return &Guard{srv: srv, log: log, failOn: failOn, debug: debug, streams: map[streamName]*stream{}}
 }
 
@@ -192,7 +192,8 @@ func (g *Guard) watch(name streamName) *stream {
 	g.mu.Lock()
 	s := g.streams[name]
 	if s == nil || s.replica != replica {
-		s = &stream{name: name.Stream, replica: replica, standIns: standIns{of: map[string]standIn{}}}
+		s = &stream{name: name.Stream, replica: replica, standIns: standIns{of: map[string]standIn{}},
+			log: g.log.With("account", name.Account, "stream", name.Stream)}
 		g.streams[name] = s
 	}
 	g.mu.Unlock()

@@ -208,7 +208,8 @@ func (l *leader) keepHeld(s *stream) {
 	if at := &state.Delivered; at.Consumer > 0 && at.Consumer == l.stored.Consumer && at.Stream > l.stored.Stream {
 		held, err := unexported.Read(s.store.LoadMsg(at.Stream, nil))
 		selects := func(filter string) bool { return server.SubjectsCollide(filter, held.Subject) }
-		if err == nil && slices.ContainsFunc(jobsOf(*l.Config()), selects) {
+		unreadable := err != nil && !unexported.IsAbsent(err)
+		if unreadable || err == nil && slices.ContainsFunc(jobsOf(*l.Config()), selects) {
 			at.Stream--
 			state.AckFloor.Stream = min(state.AckFloor.Stream, at.Stream)
 			_ = l.Store().ForceUpdate(state) // it refuses if the message is pending

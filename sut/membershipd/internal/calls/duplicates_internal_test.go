@@ -35,6 +35,24 @@ func TestOnlyAJumpAheadIsDistrusted(t *testing.T) {
 	})
 }
 
+func startAlone(t *testing.T) (*server.Server, jetstream.JetStream) {
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
+	if err != nil {
+		t.Fatal(err)
+	}
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
+	if err != nil {
+		t.Fatal(err)
+	}
+	return srv, js
+}
+
 // TestIDsOutlastAJump ages an id by shortening the window.
 func TestIDsOutlastAJump(t *testing.T) {
 	must := func(err error) {
@@ -43,14 +61,7 @@ func TestIDsOutlastAJump(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	must(err)
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	must(err)
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
-	must(err)
+	srv, js := startAlone(t)
 	window := func(d time.Duration) {
 		_, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "S", Duplicates: d})
 		must(err)

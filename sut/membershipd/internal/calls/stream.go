@@ -2,6 +2,7 @@ package calls
 
 import (
 	"errors"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -14,6 +15,7 @@ import (
 // stream follows the removals from this node's replica of a stream.
 type stream struct {
 	name    string
+	log     *slog.Logger
 	replica unexported.Machine
 	mirror  atomic.Pointer[mirror]
 

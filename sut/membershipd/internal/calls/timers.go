@@ -16,9 +16,12 @@ const commitPoll = 2 * time.Millisecond
 // orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
 // empties a subject when it is stored, which a client may have written since the timer looked.
 func (s *stream) orderTimers() error {
+	if unexported.OldServer {
+		return nil
+	}
 	writes, err := s.replica.Writes()
 	if err != nil {
-		return nil //nolint:nilerr // nats-server 2.15.0, which only tests of upgrades embed
+		return err
 	}
 	return s.replica.OnTimers(func(t unexported.Timers, m unexported.Timed) {
 		// Such a marker would empty another subject.
@@ -36,8 +39,8 @@ func (s *stream) orderTimers() error {
 
 // expireLast begins to remove the last message of a subject if it has expired, and returns its sequence or 0.
 func (s *stream) expireLast(t unexported.Timers, subject string) uint64 {
-	last := s.last(subject)
-	if !last.Expired(new(s.replica.Config()), time.Now()) {
+	last, err := s.last(subject)
+	if err != nil || !last.Expired(new(s.replica.Config()), time.Now()) {
 		return 0
 	}
 	t.Remove(last.Seq)
@@ -64,8 +67,15 @@ func (s *stream) fire(writes sync.Locker, t unexported.Timers, m unexported.Time
 	}
 	node := s.replica.Node()
 	undecided := node != nil && t.InFlight(subject) && !unexported.Drained(node) // before the store is read
+	last, err := s.last(subject)
 	switch {
-	case s.outdates(s.last(subject), m):
+	case errors.Is(err, server.ErrStoreClosed):
+		return true, err
+	case err != nil:
+		s.log.Error("a delete marker or a schedule does not fire: cannot read the message that it would remove",
+			"subject", subject, "error", err)
+		return true, err
+	case s.outdates(last, m):
 		return true, nil
 	case undecided:
 		return false, nil
@@ -94,13 +104,13 @@ func (s *stream) outdates(last *unexported.Message, m unexported.Timed) bool {
 	return last.Seq > m.Schedule && unexported.Header(last.Header, server.JSScheduler) == ""
 }
 
-// last returns nil if the store gives no message of the subject.
-func (s *stream) last(subject string) *unexported.Message {
+// last returns nil if the subject has no message.
+func (s *stream) last(subject string) (*unexported.Message, error) {
 	m, err := unexported.Read(s.store.LoadLastMsg(subject, nil))
-	if err != nil {
-		return nil
+	if unexported.IsAbsent(err) {
+		return nil, nil //nolint:nilnil // no error
 	}
-	return m
+	return m, err
 }
 
 // storedSubject returns the subject under which a stream with this rule stores a message.

@@ -1,0 +1,34 @@
+package calls
+
+import (
+	"errors"
+	"io"
+	"log/slog"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+type unreadable struct{ server.StreamStore }
+
+func (unreadable) LoadLastMsg(string, *server.StoreMsg) (*server.StoreMsg, error) {
+	return nil, io.ErrUnexpectedEOF
+}
+
+func TestAMarkerRemovesNoUnreadableMessage(t *testing.T) {
+	t.Parallel()
+	srv, js := startAlone(t)
+	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}); err != nil {
+		t.Fatal(err)
+	}
+	replica, _ := unexported.MachineOf(srv, "$G", "S")
+	s := &stream{replica: replica, store: unreadable{}, log: slog.New(slog.DiscardHandler)}
+	_, err := s.fire(new(sync.Mutex), unexported.Timers{}, unexported.Timed{Subject: "S"}, 0)
+	if !errors.Is(err, io.ErrUnexpectedEOF) {
+		t.Errorf("got %v, want the error of the store", err)
+	}
+}
