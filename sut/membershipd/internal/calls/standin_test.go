@@ -2,7 +2,10 @@ package calls_test
 
 import (
 	"encoding/json"
+	"errors"
 	"fmt"
+	"os"
+	"path/filepath"
 	"reflect"
 	"slices"
 	"testing"
@@ -18,21 +21,33 @@ const (
 	interestR3 = `,"retention":"interest"`
 	interestR1 = interestR3 + `,"num_replicas":1`
 	onlyA      = `,"filter_subject":"*.a"`
+	// The server would refuse a stand-in for each of the consumer_limits.
+	strict = `,"max_consumers":1,"consumer_limits":{"inactive_threshold":3600000000000,"max_ack_pending":5}`
 )
 
 func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"moved": func(c *cluster, name string) {
-			c.create(name, interestR1)
+			c.create(name, interestR1+strict)
 			c.check(c.consumer(name, "c", onlyA))
 			old := c.move(name)
 			c.publishUntil(name, func() bool { return !hosts(old, name) })
 		},
 		"grown": func(c *cluster, name string) {
-			c.create(name, interestR1)
+			c.create(name, interestR1+strict)
 			c.check(c.consumer(name, "c", onlyA))
-			c.editSoon(name, interestR3)
+			c.editSoon(name, interestR3+strict)
 			c.publishUntil(name, func() bool { return c.consumerReplicas(name) == len(c.servers) })
+		},
+		"replaced": func(c *cluster, name string) {
+			c.create(name, interestR3+strict+`,"num_replicas":2`)
+			c.check(c.consumer(name, "c", onlyA))
+			c.until("the consumer runs", func() bool { return c.consumerReplicas(name) == 2 })
+			old := c.servers[slices.IndexFunc(c.servers, func(srv *server.Server) bool {
+				return hosts(srv, name) && !srv.JetStreamIsStreamLeader("BUS", name)
+			})]
+			c.check(c.api("STREAM.PEER.REMOVE."+name, fmt.Sprintf(`{"peer":%q}`, old.Name())))
+			c.publishUntil(name, func() bool { return !hosts(old, name) && c.consumerReplicas(name) == 2 })
 		},
 		"shrunk": func(c *cluster, name string) { // any replica may lead until it has left
 			c.create(name, interestR3)
@@ -52,6 +67,39 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 			c.everywhere(name, "runs without Raft", func(m unexported.Machine) bool { return m.Group() == nil })
 		},
 	})
+}
+
+func TestAConsumerThatIsCreatedDuringAMoveGetsItsMessages(t *testing.T) {
+	const name = "joined"
+	c := newCluster(t, true)
+	c.orderEdits()
+	c.create(name, interestR1+strict+`,"max_consumers":2`)
+	c.check(c.consumer(name, "early", `,"filter_subject":"*.z"`)) // the move waits for it
+	old := c.move(name)
+	c.until("the new replica exists", func() bool {
+		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool { return srv != old && hosts(srv, name) })
+	})
+	c.until("the consumer is created", func() bool { return c.consumer(name, "c", onlyA) == nil })
+	c.publishUntil(name, func() bool { return !hosts(old, name) })
+}
+
+// After a restart, a file is in the way of the consumer's directory on one node.
+func TestAnInterestStreamKeepsMessagesForAConsumerThatCannotStart(t *testing.T) {
+	const name = "unstarted"
+	c := newCluster(t, true)
+	c.create(name, interestR3)
+	c.check(c.consumer(name, "c", onlyA))
+	c.until("the consumer runs", func() bool { return c.consumerReplicas(name) == len(c.servers) })
+	dir := filepath.Join(c.servers[2].StoreDir(), "BUS", "streams", name, "obs", "c")
+	c.stop()
+	c.check(errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)))
+	c.start(true)
+	c.until("the consumer has failed", func() bool {
+		_, failed := c.warnings.Load("Consumer create failed for '%s > %s > %s': %v")
+		return failed
+	})
+	c.publish(name, "ab")
+	c.holds(name, 1, 2)
 }
 
 func hosts(srv *server.Server, stream string) bool {

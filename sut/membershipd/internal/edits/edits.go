@@ -9,8 +9,8 @@
 //	            (the edit is proposed)
 //	confirm:    each replica has the new settings; the leader then goes on
 //
-// Every step has a time limit, and the edit is made in any case. A replica that has missed a step may come to
-// differ, and is then healed.
+// Every step has a time limit. The edit is refused if the stream's leader misses one of the first two, or if a
+// checkpoint fails. A follower that misses a step is like one that is down: it may come to differ, and is then healed.
 package edits
 
 import (
@@ -27,8 +27,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -50,10 +48,11 @@ type Config struct {
 type barrier struct {
 	Config
 
+	js   *unexported.Assigner
 	held map[target]context.CancelFunc // only receive uses it
 
 	mu      sync.Mutex
-	waiting map[target][]*unexported.Call // has a key while a goroutine works on that stream
+	waiting map[target][]edit // has a key while a goroutine works on that stream
 }
 
 type target struct {
@@ -61,27 +60,44 @@ type target struct {
 	Stream  string `json:"stream"`
 }
 
+// A rule judges a request for a stream.
+type rule func(stream unexported.Assignment, request []byte) bool
+
+// edit is a call that waits for the barrier.
+type edit struct {
+	*unexported.Call
+
+	risky rule // whether it could lose messages without the barrier
+}
+
 // Run orders edits until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
-	b := &barrier{Config: cfg, waiting: map[target][]*unexported.Call{}, held: map[target]context.CancelFunc{}}
+	js, err := unexported.OpenAssigner(cfg.Server)
+	if js == nil || err != nil {
+		return err // without an error the server stops
+	}
+	b := &barrier{Config: cfg, js: js, waiting: map[target][]edit{}, held: map[target]context.CancelFunc{}}
+	err = errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesRules, changesRules),
+		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
+	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate} {
+		err = errors.Join(err, b.intercept(ctx, api, changesInterest, changesInterest))
+	}
+	if err != nil {
+		return err
+	}
 	sub, err := cfg.System.Subscribe(subject(cfg.Server.Name()), func(m *nats.Msg) { b.receive(ctx, m) })
 	if err != nil {
 		return err
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection closes next
-	err = b.intercept(ctx, server.JSApiStreamUpdate, changesRules)
-	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate,
-		server.JSApiConsumerDelete} {
-		err = errors.Join(err, b.intercept(ctx, api, changesInterest))
-	}
-	if err == nil {
-		<-ctx.Done()
-	}
-	return err
+	<-ctx.Done()
+	return nil
 }
 
+func never(unexported.Assignment, []byte) bool { return false }
+
 // changesRules reports whether an update changes what an entry of the stream's log does.
-func changesRules(old server.StreamConfig, request []byte) bool {
+func changesRules(old unexported.Assignment, request []byte) bool {
 	rules := func(c server.StreamConfig) server.StreamConfig {
 		return server.StreamConfig{
 			MaxMsgs: max(c.MaxMsgs, 0), MaxBytes: max(c.MaxBytes, 0), MaxMsgsPer: max(c.MaxMsgsPer, 0), MaxAge: c.MaxAge,
@@ -91,27 +107,38 @@ func changesRules(old server.StreamConfig, request []byte) bool {
 		}
 	}
 	var next server.StreamConfig
-	return json.Unmarshal(request, &next) == nil && !reflect.DeepEqual(rules(old), rules(next))
+	return json.Unmarshal(request, &next) == nil && !reflect.DeepEqual(rules(*old.Config), rules(next))
 }
 
-// changesInterest reports whether the stream's consumers decide which messages it stores.
-func changesInterest(stream server.StreamConfig, _ []byte) bool {
-	return stream.Retention == server.InterestPolicy && stream.Replicas > 1
+// changesInterest reports whether the stream's consumers decide which messages several replicas store. A stream
+// that moves or shrinks has more of those than its settings say.
+func changesInterest(stream unexported.Assignment, _ []byte) bool {
+	return stream.Config.Retention == server.InterestPolicy && max(stream.Config.Replicas, len(stream.Peers)) > 1
 }
 
-func (b *barrier) intercept(ctx context.Context, api string, matters func(server.StreamConfig, []byte) bool) error {
+// assignment has no Config if the stream does not exist.
+func (b *barrier) assignment(t target) (stream unexported.Assignment) {
+	b.js.With(t.Account, t.Stream, func(a unexported.Assignment) { stream = a })
+	return stream
+}
+
+func (b *barrier) applies(r rule, t target, c *unexported.Call) bool {
+	stream := b.assignment(t)
+	return stream.Config != nil && r(stream, c.Body)
+}
+
+func (b *barrier) intercept(ctx context.Context, api string, matters, risky rule) error {
 	streamToken := slices.Index(strings.Split(api, "."), "*")
 	return unexported.Intercept(b.Server, api, func(c *unexported.Call) {
 		t := target{c.Account.Name, strings.Split(c.Subject, ".")[streamToken]}
-		cfg, exists := unexported.AssignedConfig(b.Server, t.Account, t.Stream)
-		if !exists || !b.Server.JetStreamIsLeader() || !b.enqueue(ctx, t, c, matters(cfg, c.Body)) {
+		if !b.Server.JetStreamIsLeader() || !b.enqueue(ctx, t, edit{c, risky}, b.applies(matters, t, c)) {
 			c.Proceed()
 		}
 	})
 }
 
 // enqueue also takes a call that needs no barrier while earlier ones wait, so that it does not overtake them.
-func (b *barrier) enqueue(ctx context.Context, t target, c *unexported.Call, needed bool) bool {
+func (b *barrier) enqueue(ctx context.Context, t target, c edit, needed bool) bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	calls, busy := b.waiting[t]
@@ -129,7 +156,7 @@ func (b *barrier) enqueue(ctx context.Context, t target, c *unexported.Call, nee
 	return true
 }
 
-func (b *barrier) take(t target) []*unexported.Call {
+func (b *barrier) take(t target) []edit {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	calls := b.waiting[t]
@@ -138,60 +165,4 @@ func (b *barrier) take(t target) []*unexported.Call {
 		delete(b.waiting, t)
 	}
 	return calls
-}
-
-// order makes calls between two writes of a stream.
-func (b *barrier) order(ctx context.Context, t target, calls []*unexported.Call) {
-	nodes := []string{b.Server.Name()}
-	for name, up := range b.Peers() {
-		if up {
-			nodes = append(nodes, name)
-		}
-	}
-	slices.Sort(nodes)
-	replicas, index := b.ask(ctx, nodes, request{t, stepHold, 0})
-	replicas, _ = b.ask(ctx, replicas, request{t, stepCheckpoint, index})
-	for _, c := range calls {
-		c.Proceed()
-	}
-	if meta := unexported.MetaNode(b.Server); meta != nil {
-		limited, cancel := context.WithTimeout(ctx, stepLimit)
-		defer cancel()
-		b.ask(limited, replicas, request{t, stepConfirm, drain(limited, meta)})
-	}
-	release, _ := json.Marshal(request{t, stepRelease, 0}) // cannot fail
-	for _, node := range nodes {
-		_ = b.System.Publish(subject(node), release) // a hold also ends by itself
-	}
-}
-
-// ask returns the replicas that have taken a step, and the highest index that they tell.
-func (b *barrier) ask(ctx context.Context, nodes []string, r request) (replicas []string, index uint64) {
-	ctx, cancel := context.WithTimeout(ctx, stepLimit)
-	defer cancel()
-	answers := make([]response, len(nodes))
-	var all sync.WaitGroup
-	for i, node := range nodes {
-		all.Go(func() {
-			var err error
-			answers[i], err = sysreq.JSON[response](ctx, b.System, subject(node), r)
-			if err != nil && !errors.Is(err, nats.ErrNoResponders) { // it has stopped, or runs an earlier release
-				b.Log.Warn("an edit goes on without a node", "stream", r.Stream, "peer", node, "step", r.Step, "error", err)
-			}
-		})
-	}
-	all.Wait()
-	for i, a := range answers {
-		if a.Replica {
-			replicas, index = append(replicas, nodes[i]), max(index, a.Index)
-		}
-	}
-	return replicas, index
-}
-
-// drain waits until a leader has applied all its proposals. It returns the last committed index.
-func drain(ctx context.Context, node server.RaftNode) uint64 {
-	await.Until(ctx, poll, func() bool { return unexported.Drained(node) })
-	_, committed, _ := node.Progress()
-	return committed
 }

@@ -32,6 +32,10 @@ type request struct {
 type response struct {
 	Replica bool   `json:"replica"`
 	Index   uint64 `json:"index,omitempty"` // committed in the stream's log
+
+	// Earlier releases send neither.
+	Unheld bool `json:"unheld,omitempty"` // the replica does not lead, or has not applied all writes
+	Failed bool `json:"failed,omitempty"` // its checkpoint
 }
 
 // receive begins and ends holds in the order of the requests, and waits for nothing.
@@ -64,27 +68,44 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	case !ok:
 	case r.Step == stepHold:
 		if node := m.Node(); node != nil {
-			holdWrites(ctx, m, node)
-			resp.Index = drain(limited, node)
+			held := holdWrites(ctx, m, node)
+			index, drained := drain(limited, node)
+			resp.Index, resp.Unheld = index, !held || !drained
 		}
 	case r.Step == stepConfirm:
 		reach(limited, unexported.MetaNode(b.Server), r.Index)
 	default:
-		reach(limited, m.Node(), r.Index)
+		node := m.Node()
+		reach(limited, node, r.Index)
 		if err := b.Checkpoint(m); err != nil {
 			b.Log.Warn("cannot make a stream durable before its edit", "stream", r.Stream, "error", err)
+			resp.Failed = true
 		}
+		resp.Unheld = node != nil && !node.Leader()
 	}
 	body, _ := json.Marshal(resp) // cannot fail
 	_ = msg.Respond(body)         // the step has a time limit
 }
 
-// holdWrites keeps a leader from proposing until ctx ends.
-func holdWrites(ctx context.Context, m unexported.Machine, node server.RaftNode) {
-	if writes, err := m.Writes(); err == nil && node.Leader() {
-		writes.Lock()
-		context.AfterFunc(ctx, writes.Unlock)
+// holdWrites keeps a leader from proposing until ctx ends. It returns false for a follower.
+func holdWrites(ctx context.Context, m unexported.Machine, node server.RaftNode) bool {
+	if !node.Leader() {
+		return false
 	}
+	writes, err := m.Writes()
+	if err != nil {
+		return unexported.OldServer
+	}
+	writes.Lock()
+	context.AfterFunc(ctx, writes.Unlock)
+	return true
+}
+
+// drain waits until a leader has applied all its proposals. It returns the last committed index.
+func drain(ctx context.Context, node server.RaftNode) (committed uint64, drained bool) {
+	drained = await.Until(ctx, poll, func() bool { return unexported.Drained(node) })
+	_, committed, _ = node.Progress()
+	return committed, drained
 }
 
 func reach(ctx context.Context, node server.RaftNode, index uint64) {

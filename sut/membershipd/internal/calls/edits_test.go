@@ -1,0 +1,108 @@
+package calls_test
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/edits"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// orderEdits gives all servers the barrier of package edits. The map takes a checkpoint function for each stream.
+func (c *cluster) orderEdits() *sync.Map {
+	var checkpoints sync.Map
+	var running sync.WaitGroup
+	ctx, cancel := context.WithCancel(c.Context())
+	for _, srv := range c.servers {
+		cfg := edits.Config{Server: srv, System: c.connect(srv, "SYS"), Log: slog.New(slog.DiscardHandler),
+			Peers: func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
+			Checkpoint: func(m unexported.Machine) error {
+				if f, ok := checkpoints.Load(m.Config().Name); ok {
+					return f.(func(unexported.Machine) error)(m)
+				}
+				return nil
+			}}
+		running.Go(func() {
+			if err := edits.Run(ctx, cfg); err != nil {
+				c.Error(err)
+			}
+		})
+		for _, other := range c.servers {
+			c.until("the barrier runs", func() bool {
+				return other.SystemAccount().SubscriptionInterest("unibus.internal.edit." + srv.Name())
+			})
+		}
+	}
+	c.Cleanup(func() {
+		cancel()
+		running.Wait()
+	})
+	return &checkpoints
+}
+
+func (c *cluster) postponed(err error) {
+	c.Helper()
+	if !server.IsNatsErr(err, server.JSClusterNotAvailErr) || !strings.Contains(err.Error(), "nothing has changed") {
+		c.Fatalf("got %v, want a refusal", err)
+	}
+}
+
+func TestAnEditNeedsItsBarrier(t *testing.T) {
+	const limited = `,"max_msgs":1`
+	c := newCluster(t, true)
+	checkpoints := c.orderEdits()
+	broken := func(unexported.Machine) error { return errors.New("the disk fails") }
+	hangsIf := func(leads bool) func(unexported.Machine) error {
+		return func(m unexported.Machine) error {
+			if m.Node().Leader() == leads {
+				<-t.Context().Done()
+			}
+			return nil
+		}
+	}
+	refused := func(checkpoint func(unexported.Machine) error) func(*cluster, string) {
+		return func(c *cluster, name string) {
+			c.create(name, "")
+			c.publish(name, "aa")
+			checkpoints.Store(name, checkpoint)
+			c.postponed(c.edit(name, limited))
+			c.check(c.edit(name, `,"description":"needs no barrier"`))
+			c.publish(name, "a")
+			c.holds(name, 3, 3)
+			checkpoints.Delete(name)
+			c.until("the edit is made", func() bool { return c.edit(name, limited) == nil })
+			c.holds(name, 1, 3)
+		}
+	}
+	c.all(map[string]func(*cluster, string){
+		"broken":     refused(broken),
+		"hungLeader": refused(hangsIf(true)),
+		"hungFollowers": func(c *cluster, name string) {
+			c.create(name, "")
+			checkpoints.Store(name, hangsIf(false))
+			c.until("the edit is made", func() bool { return c.edit(name, limited) == nil })
+		},
+		"leaderless": func(c *cluster, name string) {
+			c.create(name, "")
+			c.everywhere(name, "has stopped its log", func(m unexported.Machine) bool {
+				m.Node().SetObserver(true)
+				_ = m.Node().StepDown() // fails unless it leads
+				return m.Node().PauseApply() == nil
+			})
+			c.postponed(c.edit(name, limited))
+		},
+		"consumer": func(c *cluster, name string) {
+			c.create(name, interestR3)
+			c.until("it has a consumer", func() bool { return c.consumer(name, "early", "") == nil })
+			checkpoints.Store(name, broken)
+			c.postponed(c.consumer(name, "c", ""))
+			c.check(c.api("CONSUMER.DELETE."+name+".early", ""))
+		},
+	})
+}
