@@ -566,6 +566,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	tasks.Go(func() { d.failOn(coalesceHeartbeats(ctx, srv)) })
 	tasks.Go(func() { d.failOn(n.data.Run(ctx)) })
 	tasks.Go(func() { d.failOn(n.space.Run(ctx)) })
+	tasks.Go(func() { d.failOn(d.guardPorts(ctx, srv)) })
 	tasks.Go(func() { d.followBackups(ctx, js) })
 	tasks.Go(func() { d.failOn(d.foundCluster(ctx, srv, sys)) })
 	tasks.Go(func() { n.boot.Run(ctx) })

@@ -13,6 +13,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 )
 
@@ -32,7 +33,7 @@ func (d *Daemon) listenHTTP(ctx context.Context) (stop func(), err error) {
 	srv := &http.Server{Handler: d.routes(), ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout,
 		IdleTimeout: httpIdleTimeout}
 	go func() {
-		if err := srv.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+		if err := srv.Serve(descriptors.Cluster.Listener(l)); !errors.Is(err, http.ErrServerClosed) {
 			d.fail(fmt.Errorf("serve HTTP: %w", err))
 		}
 	}()

@@ -13,9 +13,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/streams"
-	"github.com/unibus/unibus/sut/proc"
 )
 
 // Settings of the embedded server without a flag.
@@ -38,6 +38,8 @@ const (
 	minClientMove   = 200 * time.Millisecond
 	graceDivisor    = 10
 	connectAttempts = 30 // failed attempts to reach a route between two log lines
+
+	concurrentIO = 4096 // the default of nats-server
 )
 
 // accountsConfig defines the accounts. Only nats-server's own configuration language can enable
@@ -151,16 +153,12 @@ func usersStore(c Config, nodes int) int64 {
 	return int64(nodes) * (c.MaxStore - c.MaxStore/storeMargin - streams.ReservedBytes())
 }
 
-// connectionShare is the part of the descriptors that clients can take, one in so many. The rest is
-// for the store, routes and health checks.
-const connectionShare = 2
-
 // sourceShare is the part of a node's connections that one address can have, one in so many.
 const sourceShare = 2
 
 // maxConnections limits the clients of this node, including those that have not logged in.
 func (c Config) maxConnections() int {
-	return min(cmp.Or(c.settings().Options.MaxConn, server.DEFAULT_MAX_CONNECTIONS), proc.FileLimit()/connectionShare)
+	return min(cmp.Or(c.settings().Options.MaxConn, server.DEFAULT_MAX_CONNECTIONS), descriptors.MaxClients())
 }
 
 func setLameDuck(o *server.Options, d time.Duration) {
@@ -216,6 +214,7 @@ func setJetStream(o *server.Options, c Config) error {
 	o.StoreDir = c.DataDir // nats-server creates the directory "jetstream" in it
 	o.JetStreamMaxMemory, o.JetStreamMaxStore = c.MaxMemory, c.MaxStore
 	o.JetStreamKey, o.JetStreamOldKey, o.JetStreamCipher = c.Encryption.Key, c.Encryption.PrevKey, c.Encryption.Cipher
+	o.JetStreamConcurrentIOs = cmp.Or(o.JetStreamConcurrentIOs, min(concurrentIO, descriptors.MaxIO()))
 	o.SyncAlways, o.SyncInterval = interval == 0, interval
 	if mutant.Planted == mutant.SyncNotAlways {
 		o.SyncAlways, o.SyncInterval = false, 10*time.Second

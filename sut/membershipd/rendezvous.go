@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -77,7 +78,7 @@ func (r *rendezvous) wait(ctx context.Context) (met bool, err error) {
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
-	tasks.Go(func() { r.answer(&tasks, l) })
+	tasks.Go(func() { r.answer(&tasks, descriptors.Cluster.Listener(l)) })
 	for _, route := range r.cfg.Routes {
 		tasks.Go(func() { r.callAgain(ctx, route) })
 	}

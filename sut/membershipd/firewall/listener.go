@@ -74,10 +74,10 @@ type arrival struct {
 // Addr implements net.Listener. The server's accept loop calls it first.
 func (l *listener) Addr() net.Addr {
 	l.once.Do(func() {
-		l.open(l.Address, l.serveClients, func(c net.Conn) { tell(c, errCrowded) })
+		l.open(l.Address, l.serveClients, tell)
 		if w := l.Websocket; w != nil {
-			l.open(net.JoinHostPort(w.Host, strconv.Itoa(w.Port)), l.serveWebsocket, func(c net.Conn) {
-				_, _ = fmt.Fprintf(c, "HTTP/1.1 429 %s\r\n\r\n", errCrowded) // with TLS, the handshake fails
+			l.open(net.JoinHostPort(w.Host, strconv.Itoa(w.Port)), l.serveWebsocket, func(c net.Conn, why error) {
+				_, _ = fmt.Fprintf(c, "HTTP/1.1 429 %s\r\n\r\n", why) // with TLS, the handshake fails
 			})
 		}
 	})
@@ -87,7 +87,7 @@ func (l *listener) Addr() net.Addr {
 	return l.ports[0].Addr()
 }
 
-func (l *listener) open(address string, serve func(net.Listener), refuse func(net.Conn)) {
+func (l *listener) open(address string, serve func(net.Listener), refuse func(net.Conn, error)) {
 	listen := net.ListenConfig{KeepAlive: -1} // nats-server has pings of its own
 	in, err := listen.Listen(context.Background(), "tcp", address)
 	if err != nil {

@@ -32,6 +32,7 @@ const (
 	errSecondLogin violation = "Parser Error: a connection can send CONNECT only once"
 	errPlainText   violation = "Secure Connection - TLS Required"
 	errCrowded     violation = "maximum connections exceeded for this address"
+	errNoFiles     violation = "maximum connections exceeded: the node is near its limit of open files"
 )
 
 // tooLong refuses a line. Before the login that is CONNECT.

@@ -3,6 +3,8 @@ package firewall
 import (
 	"net"
 	"sync"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 )
 
 // sources counts the open connections by address.
@@ -46,11 +48,11 @@ func (c *sourced) Close() error {
 	return c.TCPConn.Close()
 }
 
-// port accepts the connections that its sources admit.
+// port accepts the connections that its sources and the budget of descriptors admit.
 type port struct {
 	*net.TCPListener
 	sources *sources
-	refuse  func(net.Conn) // has the last word to any other
+	refuse  func(net.Conn, error) // has the last word to any other
 }
 
 // Accept implements net.Listener.
@@ -60,10 +62,13 @@ func (p port) Accept() (net.Conn, error) {
 		if err != nil {
 			return nil, err
 		}
-		if c := p.sources.admit(raw); c != nil {
+		if !descriptors.Clients.Fits() {
+			p.refuse(raw, errNoFiles)
+		} else if c := p.sources.admit(raw); c != nil {
 			return c, nil
+		} else {
+			p.refuse(raw, errCrowded)
 		}
-		p.refuse(raw)
 		_ = raw.Close() // at once: it must not take a descriptor
 	}
 }

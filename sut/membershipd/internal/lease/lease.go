@@ -14,12 +14,14 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 )
 
 // sweepInterval is how long a removed file may keep its space. Removing does not break a lease.
 const sweepInterval = 5 * time.Second
 
-var errTooMany = errors.New("half of the limit of open files is in use for blocks")
+var errTooMany = errors.New("the limit of open files leaves no more for blocks")
 
 // A Set holds files. The zero value is empty, and an empty set runs no goroutine.
 type Set struct {
@@ -67,7 +69,7 @@ func (s *Set) Hold(path string, check func() bool) error {
 	return nil
 }
 
-// Room fails if the held files and so many others take half of the file descriptors.
+// Room fails if the held files and so many others use up the file descriptors for blocks.
 func (s *Set) Room(others int) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -75,7 +77,7 @@ func (s *Set) Room(others int) error {
 }
 
 func roomBeside(open int) error {
-	if open >= openLimit()/2 {
+	if !supported || open >= descriptors.MaxBlocks() || !descriptors.Blocks.Fits() {
 		return errTooMany
 	}
 	return nil

@@ -2,7 +2,6 @@ package lease
 
 import (
 	"errors"
-	"math"
 	"os"
 	"os/signal"
 	"syscall"
@@ -48,8 +47,4 @@ func duplicate(f *os.File) (*os.File, error) {
 
 func notify(wanted chan<- os.Signal) { signal.Notify(wanted, syscall.SIGIO) }
 
-func openLimit() int {
-	var limit syscall.Rlimit
-	_ = syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit) // zero allows no lease
-	return int(min(limit.Cur, math.MaxInt32))
-}
+const supported = true

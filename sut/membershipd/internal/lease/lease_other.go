@@ -12,4 +12,5 @@ func drop(*os.File)                        {}
 func isWanted(*os.File) bool               { return false }
 func duplicate(*os.File) (*os.File, error) { return nil, errors.ErrUnsupported }
 func notify(chan<- os.Signal)              {}
-func openLimit() int                       { return 0 }
+
+const supported = false

@@ -74,4 +74,4 @@ func notify(wanted chan<- os.Signal) {
 	}
 }
 
-func openLimit() int { return 1024 }
+const supported = true
