@@ -57,6 +57,6 @@ func hintFor(err error) string {
 
 var codeHints = map[control.Code]string{
 	control.Denied:      "log in as a user whose role allows this",
-	control.Unavailable: "nothing was changed; try again once \"membershipd status\" shows a quorum",
+	control.Unavailable: "nothing was changed; try again once \"membershipd status\" shows a quorum and space",
 	control.Unknown:     "it may have been done, or may still be: check before you try again",
 }

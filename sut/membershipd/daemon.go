@@ -41,6 +41,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
@@ -75,6 +76,7 @@ type Daemon struct {
 	log     *slog.Logger
 	started time.Time
 	now     func() time.Time // the clock to compare with other nodes
+	volume  func(dir string) space.Volume
 
 	eval    *monitor.Evaluator
 	disk    *diskProber
@@ -137,7 +139,7 @@ func New(cfg Config) (*Daemon, error) {
 }
 
 func newDaemon(cfg Config, reloads chan struct{}) *Daemon {
-	d := &Daemon{cfg: cfg, now: time.Now, log: cfg.logger().With("node", cfg.Name),
+	d := &Daemon{cfg: cfg, now: time.Now, volume: space.Measure, log: cfg.logger().With("node", cfg.Name),
 		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: reloads,
 		beats: monitor.NewHeartbeats(cfg.Name), routesChanged: failover.NewSignal()}
 	d.foreign, _ = foreignStreams(cfg.DataDir)
@@ -197,6 +199,9 @@ func (d *Daemon) run(ctx context.Context) error {
 	defer func() { d.release(release) }()
 	if err := d.cfg.Encryption.keys().Unlock(d.cfg.DataDir); err != nil {
 		return adviseOnKeys(err)
+	}
+	if err := d.checkVolume(); err != nil {
+		return err
 	}
 	if err := d.findSize(); err != nil {
 		return err
@@ -555,6 +560,11 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 	if err := d.server.runGuards(ctx, tasks, sys, func() bool { return d.eval.View().Ready }, d.peersUp); err != nil {
 		return nil, err
 	}
+	budget := d.newBudget(srv)
+	if err := d.server.calls.Spend(streams.AccountBus, budget); err != nil {
+		return nil, err
+	}
+	tasks.Go(func() { d.failOn(budget.Run(ctx, nc)) })
 	if err := n.leave.listen(ctx, nc); err != nil {
 		return nil, err
 	}
@@ -608,7 +618,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 		Node: d.cfg.Name, ClusterSize: d.clusterSize, JS: js, Sys: streams.Client{NC: sys}, Log: d.log,
 		Users: d.users, Identities: known, Trail: n.audit,
 		Replicas: d.target, Scale: func(r int) { d.scaleTo(n, r) }, Health: d.eval.View, Status: d.freshStatus,
-		Count: d.metrics.count,
+		Count: d.metrics.count, TakeDisk: budget.TakeRecord,
 	})
 	seed := api.NewSeeder(a, d.cfg.DataDir, s.seed)
 	d.seed.Store(seed)

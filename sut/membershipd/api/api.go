@@ -81,6 +81,7 @@ type Server struct {
 	trail      *Trail
 	keys       keySlots // by setting
 	fills      fills
+	takeDisk   func(bytes int, isNew bool) error
 }
 
 // Config holds what the API needs of its node.
@@ -98,6 +99,7 @@ type Config struct {
 	Health      func() health.Snapshot
 	Status      func() health.Status
 	Count       func(endpoint, code string, took time.Duration)
+	TakeDisk    func(bytes int, isNew bool) error // fails if the disks have no room for a record; may be nil
 }
 
 // New returns a Server for this node.
@@ -106,7 +108,7 @@ func New(c Config) *Server {
 		js: c.JS, sys: c.Sys, log: c.Log, node: c.Node, size: c.ClusterSize, identities: c.Identities, users: c.Users,
 		health: c.Health, status: c.Status,
 		target: c.Replicas, scaled: c.Scale, changed: c.Trail.ask, count: c.Count, trail: c.Trail,
-		slots: newRequestSlots(c.Node),
+		slots: newRequestSlots(c.Node), takeDisk: c.TakeDisk,
 	}
 	for b := range a.writing {
 		a.writing[b] = make(chan struct{}, 1)

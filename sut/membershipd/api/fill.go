@@ -76,11 +76,16 @@ func (f *fills) reserve(now time.Time, bucket string, look time.Time, bytes, lim
 	return fits
 }
 
-// checkSpace refuses a change if the bucket is too full for it. This node's own replica tells how
-// full it is.
+// checkSpace refuses a change if the bucket or a disk is too full for it. This node's own replica tells
+// how full the bucket is.
 func (a *Server) checkSpace(bucket string, m *nats.Msg, r room) error {
 	if r == roomToRevoke {
 		return nil
+	}
+	if a.takeDisk != nil {
+		if err := a.takeDisk(m.Size()+storeOverhead, r == roomToAdd); err != nil {
+			return control.Errorf(control.Unavailable, "%v", err)
+		}
 	}
 	s := a.health()
 	for _, b := range s.Facts.Buckets {

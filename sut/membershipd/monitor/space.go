@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -79,7 +80,10 @@ func (s *Space) measure() (limits []health.Limit, err error) {
 	store, memory := js.Used()
 	add(health.LimitStore, store, config.MaxStore)
 	add(health.LimitMemory, memory, config.MaxMemory)
-	used, free := diskSpace(s.dir)
-	add(health.LimitDisk, used, used+free)
+	if v := space.Measure(s.dir); v.Size > 0 {
+		l := health.JudgeLimit(health.LimitDisk, uint64(v.Size-v.Free+v.Reserve()), uint64(v.Size))
+		l.Bytes = uint64(v.Size - v.Free) // the reserve counts only for the state
+		limits = append(limits, l)
+	}
 	return limits, nil
 }

@@ -25,6 +25,7 @@
 //	redelivered.go   a replica keeps no message in its books that is acknowledged or gone
 //	duplicates.go    a jump of the clock empties no duplicate window
 //	batches.go       an atomic batch evicts nothing from a subject that discards new messages
+//	space.go         no write or new replica takes the last disk space or descriptors of a node
 //	timers.go        a delete marker or a schedule removes no later write
 package calls
 
@@ -62,6 +63,7 @@ type Guard struct {
 
 	debug      unexported.Debug
 	cues       unexported.Cues
+	spending   atomic.Pointer[spending]
 	assigner   atomic.Pointer[unexported.Assigner]
 	system     atomic.Pointer[nats.Conn]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
@@ -197,7 +199,7 @@ func (g *Guard) watch(name streamName) *stream {
 		g.streams[name] = s
 	}
 	g.mu.Unlock()
-	s.once.Do(func() { g.failOn(s.open()) })
+	s.once.Do(func() { g.failOn(errors.Join(g.takeMessages(name.Account, s), s.open())) })
 	return s
 }
 

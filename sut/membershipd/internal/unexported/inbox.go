@@ -13,7 +13,8 @@ import (
 type Arrival struct {
 	Subject string
 	Header  []byte
-	Ahead   int // messages in the queue, and those that the stream may still be working on
+	Size    int64 // with subjects and header
+	Ahead   int   // messages in the queue, and those that the stream may still be working on
 
 	inbox *inbox
 	msg   unsafe.Pointer
@@ -48,7 +49,7 @@ func (m Machine) OnArrivals(f func(Arrival)) error {
 	queue.onPush(q, func(p unsafe.Pointer, adds uint64) {
 		if limit := *queue.limit.of(q); limit == 0 || *size.of(q)+adds <= limit { // else the queue refuses it
 			ahead := queued.Len() - *taken.of(q) + int(atomic.LoadInt64(busy.of(q)))
-			f(Arrival{*in.subject.of(p), *in.header.of(p), ahead, in, p})
+			f(Arrival{*in.subject.of(p), *in.header.of(p), int64(adds), ahead, in, p})
 		}
 	})
 	return nil
@@ -62,13 +63,24 @@ func (a Arrival) Count(subject string) uint64 {
 
 // RefuseBatch answers the commit of an atomic batch with an error. The stream then drops the batch.
 func (a Arrival) RefuseBatch(why *server.ApiError) {
+	a.answer(why)
+	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // no valid value begins so
+}
+
+// Refuse answers any message with an error. The stream then drops it, because it expects a name that none can have.
+func (a Arrival) Refuse(why *server.ApiError) {
+	a.answer(why)
+	*a.inbox.header.of(a.msg) = []byte("NATS/1.0\r\n" + server.JSExpectedStream + ": *\r\n\r\n")
+}
+
+// answer takes the place of the stream's own.
+func (a Arrival) answer(why *server.ApiError) {
 	config, reply := a.inbox.replica.Config(), a.inbox.reply.of(a.msg)
 	if *reply != "" && !config.NoAck {
 		answer, _ := json.Marshal(server.JSPubAckResponse{PubAck: &server.PubAck{Stream: config.Name}, Error: why})
 		sendAnswer(a.inbox.answers, *reply, answer)
 	}
 	*reply = ""
-	copy(sliceHeader(server.JSBatchCommit, a.Header), "0") // no valid value begins so
 }
 
 //go:linkname sendAnswer github.com/nats-io/nats-server/v2/server.(*jsOutQ).sendMsg
