@@ -88,6 +88,29 @@ func TestASyncDeletesNoLastMessage(t *testing.T) {
 	}
 }
 
+// A sync empties the file of a block, and takes the block's time for the tombstone a moment later.
+func TestAVanishingBlockGetsNoTime(t *testing.T) {
+	t.Parallel()
+	srv := startServer(t, t.TempDir())
+	js, err := jetstream.New(dial(t, srv))
+	must(t, err)
+	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", MaxBytes: 127_000})
+	must(t, err)
+	_, err = js.Publish(t.Context(), "Q", nil)
+	must(t, err)
+	end, err := unexported.OpenAppender(queueOf(srv))
+	must(t, err)
+	for end.Extent().Last < 3 {
+		must(t, end.Tombstone(1))
+	}
+	must(t, os.Truncate(filepath.Join(end.Dir(), "msgs", "2.blk"), 0))
+	end.OrderTimes()
+	block := reflect.ValueOf(queueOf(srv)).Elem().FieldByName("blks").Index(1).Elem()
+	if at := block.FieldByName("last").FieldByName("ts").Int(); at != 0 {
+		t.Errorf("the block has the time %d", at)
+	}
+}
+
 func queueOf(srv *server.Server) server.StreamStore {
 	m, _ := unexported.MachineOf(srv, "$G", "Q")
 	return m.Store()
