@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -36,7 +37,7 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 		a, err = c.read(r, q)
 	case suspect:
 		c.update(func() {
-			r.suspected, r.due = union(r.suspected, q.Spans).sample(), true
+			r.suspected, r.due = seqset.Union(r.suspected, q.Spans).Sample(), true
 			if r.finding == nil {
 				r.notBefore = time.Time{}
 			}
@@ -129,17 +130,17 @@ func (r *replica) survey() (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	owed := spans{{s.Delivered.Stream + 1, endless}}
+	owed := seqset.Range(s.Delivered.Stream+1, seqset.Endless)
 	for seq := range s.Pending {
 		if s.owes(seq) {
-			owed = append(owed, span{seq, seq})
+			owed = append(owed, seqset.Span{First: seq, Last: seq})
 		}
 	}
-	return answer{End: s.Delivered.Consumer, Owed: union(owed)}, nil
+	return answer{End: s.Delivered.Consumer, Owed: seqset.Union(owed)}, nil
 }
 
 // sequences decodes the answer to a survey.
-func (a answer) sequences() (spans, error) {
+func (a answer) sequences() (seqset.Set, error) {
 	if a.State == nil {
 		return a.Owed, nil
 	}
@@ -147,19 +148,5 @@ func (a answer) sequences() (spans, error) {
 	if err != nil {
 		return nil, err
 	}
-	return sequencesOf(s), nil
-}
-
-func sequencesOf(s *server.StreamReplicatedState) spans {
-	var deleted spans
-	for _, block := range s.Deleted {
-		var part spans
-		if first, last, n := block.State(); n == last-first+1 {
-			part.add(first, last)
-		} else {
-			block.Range(func(seq uint64) bool { part.add(seq, seq); return true })
-		}
-		deleted = append(deleted, part...)
-	}
-	return spans{{max(s.FirstSeq, 1), s.LastSeq}}.without(union(deleted))
+	return seqset.Held(s), nil
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 const (
@@ -53,7 +54,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 }
 
 func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
-	var suspected spans
+	var suspected seqset.Set
 	var known *finding
 	var first bool
 	c.update(func() { suspected, known, first = r.suspected, r.finding, !r.checked })
@@ -65,18 +66,18 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 	at, _ := o.outvoted(o.own)
 	if len(at) > 0 && known == nil {
 		await.Sleep(ctx, confirmAfter)
-		if o, err = c.compare(ctx, r, at.sample(), false); err != nil {
+		if o, err = c.compare(ctx, r, at.Sample(), false); err != nil {
 			return nil, err
 		}
 		again, _ := o.outvoted(o.own)
-		at = at.without(at.without(again))
+		at = at.Within(again)
 	}
 	if len(at) == 0 {
 		o.tell(ctx)
 		c.clear(r, o, suspected)
 		return o, nil
 	}
-	c.update(func() { r.suspected = at.sample() })
+	c.update(func() { r.suspected = at.Sample() })
 	if known == nil || !known.decided || !o.decided() { // else keep the verdict on all messages
 		c.note(r, o)
 	}
@@ -85,7 +86,7 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 }
 
 // compare examines these sequences and a sample of the uneven ones, or else the whole stream.
-func (c *Comparer) compare(ctx context.Context, r *replica, at spans, whole bool) (*round, error) {
+func (c *Comparer) compare(ctx context.Context, r *replica, at seqset.Set, whole bool) (*round, error) {
 	o, err := c.begin(ctx, r)
 	if err != nil {
 		return nil, err
@@ -97,7 +98,7 @@ func (c *Comparer) compare(ctx context.Context, r *replica, at spans, whole bool
 	if whole {
 		at = all
 	}
-	return o, o.examine(ctx, union(at, uneven))
+	return o, o.examine(ctx, seqset.Union(at, uneven))
 }
 
 // note records that a round has outvoted this node's replica.
@@ -105,7 +106,7 @@ func (c *Comparer) note(r *replica, o *round) {
 	at, _ := o.outvoted(o.own)
 	f := &finding{what: "in its last sequence", waits: "it is being healed", fenced: !slices.Contains(o.best(), o.own),
 		decided: o.decided(), tolerated: o.upgrading && !o.decided()}
-	if at = at.without(spans{{}}); len(at) > 0 {
+	if at = at.Without(seqset.Range(0, 0)); len(at) > 0 {
 		f.what = fmt.Sprintf("in messages from %d to %d", at[0].First, at[len(at)-1].Last)
 	}
 	c.update(func() {
@@ -119,20 +120,20 @@ func (c *Comparer) note(r *replica, o *round) {
 }
 
 // clear acts on a round that has found nothing wrong with this node's replica.
-func (c *Comparer) clear(r *replica, o *round, examined spans) {
+func (c *Comparer) clear(r *replica, o *round, examined seqset.Set) {
 	if !o.decided() && len(o.disputes) == 0 {
 		return
 	}
 	if c.Heal && r.stream == nil {
-		for seq := range o.leftovers.all {
+		for seq := range o.leftovers.All {
 			_, _ = r.Store().RemoveMsg(seq) // it may be gone by now
 		}
 	} else if c.Heal && !r.Node.Leader() {
-		_ = r.DropRemoved(slices.Collect(o.leftovers.all)) // the next check tries again
+		_ = r.DropRemoved(slices.Collect(o.leftovers.All)) // the next check tries again
 	}
 	var was *finding
 	c.update(func() {
-		was, r.finding, r.suspected = r.finding, nil, r.suspected.without(examined)
+		was, r.finding, r.suspected = r.finding, nil, r.suspected.Without(examined)
 		if r.replaced {
 			c.healed.Add(func() string { return r.name + ": differed " + was.what })
 		}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 )
 
@@ -110,7 +111,7 @@ func (c *Comparer) turn(ctx context.Context, r *replica, k *cursor) (wait time.D
 	if err != nil {
 		return maxRetry, err
 	}
-	at = at.without(spans{{0, k.done}, {k.goal + 1, endless}})
+	at = at.Within(seqset.Range(k.done+1, k.goal))
 	for pages := 0; len(at) > 0; pages++ {
 		k.done = at[0].First - 1
 		if pages == pagesInTurn {

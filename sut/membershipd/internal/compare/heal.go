@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -47,7 +48,7 @@ func (c *Comparer) tryHeal(ctx context.Context, r *replica, o *round) {
 // leader's copy is the best one and can be read.
 func (c *Comparer) heal(ctx context.Context, r *replica) error {
 	began := time.Now()
-	var suspected spans
+	var suspected seqset.Set
 	c.update(func() { suspected = r.suspected })
 	soon(ctx, func() bool { return c.current(r) }) // it may have just stepped down
 	o, err := c.compare(ctx, r, suspected, r.stream == nil)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 const (
@@ -23,7 +24,7 @@ const (
 )
 
 // keep writes messages into a new directory, and returns that or "". Of a consumer it logs the state.
-func (c *Comparer) keep(r *replica, at spans) (string, error) {
+func (c *Comparer) keep(r *replica, at seqset.Set) (string, error) {
 	if r.stream != nil {
 		a, err := r.survey()
 		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", a.End,
@@ -40,7 +41,7 @@ func (c *Comparer) keep(r *replica, at spans) (string, error) {
 	return root, nil
 }
 
-func (c *Comparer) writeFile(dir string, r *replica, at spans) error {
+func (c *Comparer) writeFile(dir string, r *replica, at seqset.Set) error {
 	if err := durable.MkdirAll(dir); err != nil {
 		return err
 	}
@@ -56,7 +57,7 @@ func (c *Comparer) writeFile(dir string, r *replica, at spans) error {
 	return errors.Join(write(w, r, at), w.Flush(), f.Sync(), f.Close(), durable.SyncDir(dir))
 }
 
-func (c *Comparer) writeEncrypted(w io.Writer, r *replica, at spans) error {
+func (c *Comparer) writeEncrypted(w io.Writer, r *replica, at seqset.Set) error {
 	to, err := age.NewScryptRecipient(c.Keys.Key)
 	if err != nil {
 		return err
@@ -69,9 +70,9 @@ func (c *Comparer) writeEncrypted(w io.Writer, r *replica, at spans) error {
 	return errors.Join(writeMessages(sealed, r, at), sealed.Close())
 }
 
-func writeMessages(w io.Writer, r *replica, at spans) error {
+func writeMessages(w io.Writer, r *replica, at seqset.Set) error {
 	load, lines := r.Loader(), json.NewEncoder(w)
-	for seq := range at.all {
+	for seq := range at.All {
 		m, err := load(seq)
 		if m != nil {
 			err = lines.Encode(server.StoredMsg{Subject: m.Subject, Sequence: seq, Header: m.Header, Data: m.Body,

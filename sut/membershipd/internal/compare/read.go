@@ -9,6 +9,7 @@ import (
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -39,12 +40,12 @@ func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	verified := span{0, endless}
+	verified := seqset.Span{Last: seqset.Endless}
 	if q.Gently {
 		c.update(func() { verified = r.verified })
 		defer c.update(func() { r.verified = verified })
 	}
-	for seq := range q.Spans.all {
+	for seq := range q.Spans.All {
 		if seq < verified.First || seq > verified.Last {
 			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
 			if err != nil {

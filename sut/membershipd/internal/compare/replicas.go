@@ -8,6 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -37,9 +38,9 @@ type replica struct {
 	seen                progress // at the last periodic look
 	sure                uint64   // the last sequence at the look before that
 	unsureAfter         *uint64  // see contents.recent
-	suspected           spans
+	suspected           seqset.Set
 	finding             *finding
-	verified            span // ahead of the last read of contents
+	verified            seqset.Span // ahead of the last read of contents
 }
 
 type progress struct{ index, messages, last uint64 }

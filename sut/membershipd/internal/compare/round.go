@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 // round is one comparison of a group's replicas. It pauses none of them.
@@ -28,7 +29,7 @@ type round struct {
 	after     moment
 	surveys   []answer
 	end       uint64       // that all must reach; 0 once that is known
-	leftovers spans        // messages of this replica that await a removal which will not come
+	leftovers seqset.Set   // messages of this replica that await a removal which will not come
 	keepers   map[int]bool // other replicas with such messages, which this one lacks
 }
 
@@ -87,8 +88,8 @@ func (o *round) askAll(ctx context.Context, q request) ([]answer, []error) {
 }
 
 // sequences returns those that any replica has, and a sample of those that each one lacks.
-func (o *round) sequences() (all, uneven spans, err error) {
-	var sets []spans
+func (o *round) sequences() (all, uneven seqset.Set, err error) {
+	var sets []seqset.Set
 	for i, a := range o.surveys {
 		if i > 0 && a.State != nil && bytes.Equal(a.State, o.surveys[0].State) {
 			continue
@@ -99,28 +100,28 @@ func (o *round) sequences() (all, uneven spans, err error) {
 		}
 		sets = append(sets, set)
 	}
-	all = union(sets...)
+	all = seqset.Union(sets...)
 	for _, set := range sets {
-		uneven = union(uneven, all.without(set).sample())
+		uneven = seqset.Union(uneven, all.Without(set).Sample())
 	}
 	return all, uneven, nil
 }
 
 // examine compares the replicas at all these sequences.
-func (o *round) examine(ctx context.Context, at spans) (err error) {
-	for at = at.without(spans{{}}); err == nil && (len(at) > 0 || o.end > 0); {
+func (o *round) examine(ctx context.Context, at seqset.Set) (err error) {
+	for at = at.Without(seqset.Range(0, 0)); err == nil && (len(at) > 0 || o.end > 0); {
 		_, err = o.page(ctx, &at)
 	}
 	return err
 }
 
 // page compares the first sequences, and removes them from the set.
-func (o *round) page(ctx context.Context, at *spans) (cost int64, err error) {
-	var again spans
+func (o *round) page(ctx context.Context, at *seqset.Set) (cost int64, err error) {
+	var again seqset.Set
 	first := map[uint64][]uint64{}
 	cost, err = o.read(ctx, at, func(seq uint64, sums []uint64) {
 		if slices.Min(sums) != slices.Max(sums) {
-			again.add(seq, seq)
+			again.Add(seq, seq)
 			first[seq] = slices.Clone(sums)
 		}
 	})
@@ -141,7 +142,7 @@ func (o *round) count(seq uint64, sums []uint64) {
 		o.vote(seq, sums)
 	case !o.mayGo(sums):
 	case o.awaitsRemoval(sums[o.own]):
-		o.leftovers.add(seq, seq)
+		o.leftovers.Add(seq, seq)
 	case sums[o.own] == absent && o.c.Heal: // or two nodes that do not heal would keep telling each other
 		for i, sum := range sums {
 			o.keepers[i] = o.keepers[i] || sum == acked
@@ -162,7 +163,7 @@ func (o *round) mayGo(sums []uint64) bool {
 		o.voters > o.size/2 && slices.Sorted(slices.Values(sums))[o.size/2] == absent
 }
 
-func (o *round) read(ctx context.Context, at *spans, each func(seq uint64, sums []uint64)) (cost int64, err error) {
+func (o *round) read(ctx context.Context, at *seqset.Set, each func(seq uint64, sums []uint64)) (cost int64, err error) {
 	answers, errs := o.askAll(ctx, request{Verb: read, Spans: (*at)[:min(len(*at), maxSpans)]})
 	if err := errors.Join(errs...); err != nil {
 		return 0, err
@@ -180,7 +181,7 @@ func (o *round) read(ctx context.Context, at *spans, each func(seq uint64, sums 
 		for i, a := range answers {
 			sums[i] = a.sum(k)
 		}
-		each(at.pop(), sums)
+		each(at.Pop(), sums)
 	}
 	return cost, ctx.Err()
 }
@@ -189,7 +190,7 @@ func (o *round) read(ctx context.Context, at *spans, each func(seq uint64, sums 
 func (o *round) tell(ctx context.Context) {
 	for i, node := range o.nodes {
 		if at, n := o.outvoted(i); n > 0 || o.keepers[i] {
-			_, _ = o.c.ask(ctx, node, request{Verb: suspect, Group: o.r.asset.Group, Spans: at.sample()}) // or next time
+			_, _ = o.c.ask(ctx, node, request{Verb: suspect, Group: o.r.asset.Group, Spans: at.Sample()}) // or next time
 		}
 	}
 }

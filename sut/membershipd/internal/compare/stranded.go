@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 const fetchBytes = 1 << 20 // of one answer, plus a message
@@ -40,8 +42,8 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 	if err != nil {
 		return err
 	}
-	wanted := sequencesOf(goal)
-	missing := func() spans { return wanted.without(spans{{0, r.state().LastSeq}}) }
+	wanted := seqset.Held(goal)
+	missing := func() seqset.Set { return wanted.Without(seqset.Range(0, r.state().LastSeq)) }
 	var doubts error
 	for _, node := range slices.Sorted(slices.Values(r.Node.PeerNames())) {
 		if node != c.self {
@@ -60,7 +62,7 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 }
 
 // copyFrom returns nil when the node has no more to give for the snapshot at index.
-func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64, missing func() spans) error {
+func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64, missing func() seqset.Set) error {
 	group := r.asset.Group
 	for rest := missing(); len(rest) > 0; rest = missing() {
 		if name := c.js.NodeName(node); !c.Up()[name] {
@@ -94,7 +96,7 @@ func (c *Comparer) fetch(r *replica, q request) (a answer, err error) {
 	logged, committed, _ := r.Node.Progress()
 	applies := c.js.Replica(r.asset).Processed < committed
 	load := r.Loader()
-	for seq := range q.Spans.without(spans{{r.state().LastSeq + 1, endless}}).all {
+	for seq := range q.Spans.Without(seqset.Range(r.state().LastSeq+1, seqset.Endless)).All {
 		m, err := load(seq)
 		if err != nil {
 			return a, err

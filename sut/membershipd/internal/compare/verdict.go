@@ -3,6 +3,8 @@ package compare
 import (
 	"bytes"
 	"slices"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 // tally collects where the replicas of a group disagree. They have numbers, and the leader is first.
@@ -15,7 +17,7 @@ type tally struct {
 // dispute is all sequences at which the replicas split in the same way.
 type dispute struct {
 	sides []byte // by replica: 0 if it lacks the message; equal numbers for equal messages
-	at    spans
+	at    seqset.Set
 	count int
 }
 
@@ -34,7 +36,7 @@ func (t *tally) vote(seq uint64, sums []uint64) {
 	if i < 0 {
 		i, t.disputes = len(t.disputes), append(t.disputes, &dispute{sides: sides})
 	}
-	t.disputes[i].at.add(seq, seq)
+	t.disputes[i].at.Add(seq, seq)
 	t.disputes[i].count++
 }
 
@@ -44,24 +46,24 @@ func (d *dispute) winner() byte {
 	return slices.MaxFunc(d.sides, func(a, b byte) int { return weight(a) - weight(b) })
 }
 
-func (t *tally) where(wanted func(*dispute) bool) (at spans, count int) {
+func (t *tally) where(wanted func(*dispute) bool) (at seqset.Set, count int) {
 	for _, d := range t.disputes {
 		if wanted(d) {
-			at, count = union(at, d.at), count+d.count
+			at, count = seqset.Union(at, d.at), count+d.count
 		}
 	}
 	return at, count
 }
 
 // outvoted returns where a replica is not on the winning side.
-func (t *tally) outvoted(i int) (spans, int) {
+func (t *tally) outvoted(i int) (seqset.Set, int) {
 	return t.where(func(d *dispute) bool { return d.sides[i] != d.winner() })
 }
 
 // only returns the messages that one replica has and another has not.
-func (t *tally) only(i, other int) spans {
+func (t *tally) only(i, other int) seqset.Set {
 	at, _ := t.where(func(d *dispute) bool { return d.sides[i] != 0 && d.sides[i] != d.sides[other] })
-	return at.without(spans{{}})
+	return at.Without(seqset.Range(0, 0))
 }
 
 // best returns the replica that is outvoted least often, and those that equal it. So it is never empty.

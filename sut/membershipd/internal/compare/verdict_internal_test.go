@@ -1,7 +1,6 @@
 package compare
 
 import (
-	"math/rand/v2"
 	"slices"
 	"testing"
 )
@@ -35,24 +34,6 @@ func TestVerdict(t *testing.T) {
 		}
 		if !slices.Equal(v.best(), c.best) || v.decided() != c.decided {
 			t.Errorf("%s: the best are %v, decided %t", name, v.best(), v.decided())
-		}
-	}
-}
-
-func TestSpansAreSets(t *testing.T) {
-	of := func(bits uint64) (s spans) {
-		for seq := range uint64(64) {
-			if bits>>seq&1 == 1 {
-				s.add(seq, seq)
-			}
-		}
-		return s
-	}
-	random := rand.New(rand.NewPCG(1, 2))
-	for range 1000 {
-		a, b := random.Uint64(), random.Uint64()
-		if !slices.Equal(union(of(a), of(b)), of(a|b)) || !slices.Equal(of(a).without(of(b)), of(a&^b)) {
-			t.Fatalf("wrong for %v and %v", of(a), of(b))
 		}
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -33,11 +34,11 @@ const (
 
 // Nodes of different releases exchange requests and answers: only add fields.
 type request struct {
-	Verb   verb   `json:"verb"`
-	Group  string `json:"group"` // a stream that is created again has another one
-	After  moment `json:"after"`
-	Spans  spans  `json:"spans,omitempty"`
-	Gently bool   `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
+	Verb   verb       `json:"verb"`
+	Group  string     `json:"group"` // a stream that is created again has another one
+	After  moment     `json:"after"`
+	Spans  seqset.Set `json:"spans,omitempty"`
+	Gently bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
 
 	Snapshot unexported.Position `json:"snapshot,omitzero"` // of the replica that fetches
 }
@@ -47,7 +48,7 @@ type answer struct {
 	At       moment                  `json:"at"`              // no earlier than all that the answer tells
 	End      uint64                  `json:"end"`             // a stream's last sequence, a consumer's deliveries
 	State    []byte                  `json:"state,omitempty"` // of a stream, as in a Raft snapshot
-	Owed     spans                   `json:"owed,omitempty"`  // by a consumer
+	Owed     seqset.Set              `json:"owed,omitempty"`  // by a consumer
 	Sums     []byte                  `json:"sums,omitempty"`  // for the first sequences of the request
 	Cost     int64                   `json:"cost,omitempty"`  // in bytes
 	Snapshot unexported.RaftSnapshot `json:"snapshot,omitzero"`

@@ -1,0 +1,27 @@
+package seqset_test
+
+import (
+	"math/rand/v2"
+	"slices"
+	"testing"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+)
+
+func TestSpansAreSets(t *testing.T) {
+	of := func(bits uint64) (s seqset.Set) {
+		for seq := range uint64(64) {
+			if bits>>seq&1 == 1 {
+				s.Add(seq, seq)
+			}
+		}
+		return s
+	}
+	random := rand.New(rand.NewPCG(1, 2))
+	for range 1000 {
+		a, b := random.Uint64(), random.Uint64()
+		if !slices.Equal(seqset.Union(of(a), of(b)), of(a|b)) || !slices.Equal(of(a).Without(of(b)), of(a&^b)) {
+			t.Fatalf("wrong for %v and %v", of(a), of(b))
+		}
+	}
+}
