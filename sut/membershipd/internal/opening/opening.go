@@ -53,6 +53,14 @@ func (all Streams) Begin(account, name string) error {
 	return nil
 }
 
+// Limits adds the lifted limits to the settings with which the server has opened a stream.
+func (all Streams) Limits(account string, c server.StreamConfig) server.StreamConfig {
+	if s := all[account+"/"+c.Name]; s.lifted {
+		c.MaxMsgs, c.MaxBytes, c.MaxAge = s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge
+	}
+	return c
+}
+
 // Finish must be called when the server has read the messages of a stream. It also completes a roll-up that
 // a crash has interrupted, where no Raft log does.
 func (all Streams) Finish(srv *server.Server, account, name string) error {

@@ -18,6 +18,7 @@ const shortestLife = 100 * time.Millisecond
 type expirer struct {
 	overdue []expiry // by the node's clock; the earliest first
 	log     unexported.Lookahead
+	reached uint64 // the last sequence that the start does not apply again
 }
 
 type expiry struct {
@@ -37,8 +38,8 @@ func (e *expirer) resume(m unexported.Machine, files *unexported.Appender, repla
 	if !expiresUnlogged(m.Config()) {
 		return nil
 	}
-	err := files.Overdue(m.Store(), func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
-	slices.SortFunc(e.overdue, byTime)
+	e.reached = reached
+	err := e.collect(m, files)
 	var next int64
 	for _, s := range replayed {
 		if s.last > reached || slices.ContainsFunc(s.removals, removal.keeps) {
@@ -47,6 +48,24 @@ func (e *expirer) resume(m unexported.Machine, files *unexported.Appender, repla
 		}
 	}
 	return cmp.Or(err, e.expire(m.Store(), m.Config(), next))
+}
+
+// begin takes over from a timer that is held, just before the stream applies its log.
+func (e *expirer) begin(m unexported.Machine, files *unexported.Appender) error {
+	node := m.Group()
+	if node == nil || !expiresUnlogged(m.Config()) || !evicts(m.Config()) {
+		return nil
+	}
+	err := e.collect(m, files)
+	next, errLog := unexported.FirstTime(node, e.reached)
+	return cmp.Or(err, errLog, e.expire(m.Store(), m.Config(), next))
+}
+
+func (e *expirer) collect(m unexported.Machine, files *unexported.Appender) error {
+	e.overdue = nil
+	err := files.Overdue(m.Store(), func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
+	slices.SortFunc(e.overdue, byTime)
+	return err
 }
 
 // stored follows each new message.

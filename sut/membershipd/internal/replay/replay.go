@@ -18,6 +18,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/internal/mark"
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/store"
@@ -28,17 +30,28 @@ const sweepEvery = time.Second
 
 // Keeper looks after all streams of a server.
 type Keeper struct {
+	// Limits adds those limits to the settings of a stream that are lifted while the server opens it.
+	Limits func(account string, opened server.StreamConfig) server.StreamConfig
+
 	srv  *server.Server
 	log  *slog.Logger
 	logs map[string][]store.Stream // at the start, by stream
 
 	mu       sync.Mutex
-	followed map[unexported.Machine]*recorder // nil for a stream in memory
+	followed map[unexported.Machine]*followed
+}
+
+// followed is what hooks into the store of one stream.
+type followed struct {
+	files    *recorder // nil for a stream in memory
+	late     expirer
+	absences *absence.Record
 }
 
 // New takes a server that has not started, and its Raft logs.
 func New(srv *server.Server, logs []store.Stream, log *slog.Logger) *Keeper {
-	k := &Keeper{srv: srv, log: log, logs: map[string][]store.Stream{}, followed: map[unexported.Machine]*recorder{}}
+	k := &Keeper{srv: srv, log: log, logs: map[string][]store.Stream{}, followed: map[unexported.Machine]*followed{}}
+	k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
 	for _, l := range logs {
 		k.logs[l.Owner()] = append(k.logs[l.Owner()], l)
 	}
@@ -51,13 +64,14 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	if !ok {
 		return nil
 	}
-	late := new(expirer)
-	files, err := k.follow(m, late)
-	if files == nil {
+	f, err := k.follow(m, true)
+	if err != nil || f.files == nil {
 		return err
 	}
+	files, late := f.files, &f.late
 	log, logs := k.log.With("account", account, "stream", stream), k.logs[account+"/"+stream]
-	gapless := files.gapless()
+	gapless, marked := files.gapless(), mark.Read(files.end.Dir()).First
+	defer f.absences.Repeat()()
 	if err := files.dropReturned(); err != nil || len(logs) == 0 {
 		return err
 	}
@@ -66,11 +80,14 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	}
 	t, err := readTail(ctx, logs[0], m.Config().FirstSeq)
 	if err == nil {
+		err = f.noteMissing(t, k.Limits(account, m.Config()), marked, log)
+	}
+	if err == nil {
 		err = t.coverLocalWrites(m.Store(), files.end)
 	}
 	skipped := 0
 	if err == nil {
-		skipped, err = t.skipApplied(m, files.end, gapless)
+		skipped, err = t.skipApplied(m, k.Limits(account, m.Config()), files.end, gapless)
 	}
 	failed := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
 	reached := files.end.Extent().LastSeq
@@ -97,6 +114,16 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 	return errors.Join(err, late.resume(m, files.end, replayed, reached), t.purgeInReplay(m, replayed, reached, failed))
 }
 
+// Applies must be called before a replica whose expiry is held begins to apply its log.
+func (k *Keeper) Applies(m unexported.Machine) {
+	k.ConfineLoss(m)
+	if f := k.find(m); f != nil && f.files != nil {
+		if err := f.late.begin(m, f.files.end); err != nil {
+			k.log.Warn("cannot expire messages by the times of the Raft log", "stream", m.Config().Name, "error", err)
+		}
+	}
+}
+
 // Run follows new streams in the accounts, until ctx ends.
 func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 	err := unexported.Intercept(k.srv, server.JSApiStreamCreate, func(c *unexported.Call) {
@@ -113,7 +140,7 @@ func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 func (k *Keeper) expect(ctx context.Context, account, stream string) {
 	for pause := time.Millisecond; pause < sweepEvery/4 && await.Sleep(ctx, pause); pause += pause / 4 {
 		if m, ok := unexported.MachineOf(k.srv, account, stream); ok {
-			_, _ = k.follow(m, new(expirer)) // the sweep reports it
+			_, _ = k.follow(m, false) // the sweep reports it
 			return
 		}
 	}
@@ -130,11 +157,12 @@ func (k *Keeper) sweep(accounts []string) error {
 		}
 		for _, m := range unexported.Machines(account) {
 			delete(gone, m)
-			files, err := k.follow(m, new(expirer))
+			f, err := k.follow(m, false)
 			if err != nil {
 				return err
 			}
-			files.flushIfIdle()
+			f.files.flushIfIdle()
+			k.ConfineLoss(m)
 		}
 	}
 	k.mu.Lock()
@@ -145,14 +173,20 @@ func (k *Keeper) sweep(accounts []string) error {
 	return nil
 }
 
-// follow hooks into the store of a stream, once.
-func (k *Keeper) follow(m unexported.Machine, late *expirer) (files *recorder, err error) {
+func (k *Keeper) find(m unexported.Machine) *followed {
 	k.mu.Lock()
 	defer k.mu.Unlock()
-	files, ok := k.followed[m]
-	if ok {
-		return files, nil
+	return k.followed[m]
+}
+
+// follow hooks into the store of a stream, once. opened means that the starting server has just read it.
+func (k *Keeper) follow(m unexported.Machine, opened bool) (_ *followed, err error) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	if f := k.followed[m]; f != nil {
+		return f, nil
 	}
+	f, dir := new(followed), ""
 	messages, log := m.Store(), k.log.With("stream", m.Config().Name)
 	warn := func(err error) {
 		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
@@ -160,33 +194,39 @@ func (k *Keeper) follow(m unexported.Machine, late *expirer) (files *recorder, e
 		}
 	}
 	if messages.Type() == server.FileStorage {
-		if files, err = newRecorder(messages, warn); err != nil {
+		if f.files, err = newRecorder(messages, warn); err != nil {
 			return nil, err
 		}
-		files.sources = recallPositions(messages, files.end, m.Config().Replicas > 1, warn)
+		f.files.sources = recallPositions(messages, f.files.end, m.Config().Replicas > 1, warn)
+		dir = f.files.end.Dir()
 	}
-	err = unexported.AfterUpdates(messages, func(msgs int64, seq uint64) {
-		err := files.changed(msgs, seq)
+	if f.absences, err = absence.Follow(m, dir, opened); err != nil {
+		return nil, err
+	}
+	err = unexported.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
+		err := f.files.changed(msgs, seq)
 		if err == nil && msgs > 0 {
-			err = late.stored(m, messages, seq)
+			err = f.late.stored(m, messages, seq)
 		}
 		warn(err)
 	})
 	if err != nil {
 		return nil, err
 	}
-	k.followed[m] = files
-	return files, nil
+	k.followed[m] = f
+	return f, nil
 }
 
 // Checkpoint makes all that a replica has applied durable in its store, so that no restart applies it again.
 // It also takes a Raft snapshot if the replica is at rest: one that is behind then copies messages from this
 // one, and not entries.
 func (k *Keeper) Checkpoint(m unexported.Machine) error {
-	files, err := k.follow(m, new(expirer))
+	f, err := k.follow(m, false)
 	if err != nil {
 		return err
 	}
+	defer k.ConfineLoss(m)
+	files := f.files
 	if err := files.flush(); err != nil {
 		return err
 	}

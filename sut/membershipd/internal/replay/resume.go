@@ -48,7 +48,8 @@ func (t *tail) coverLocalWrites(messages server.StreamStore, files *unexported.A
 
 // skipApplied moves the snapshot behind the entries that the store has applied, and returns their number.
 // After an error the log is as it was.
-func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gapless bool) (int, error) {
+func (t *tail) skipApplied(m unexported.Machine, limits server.StreamConfig, files *unexported.Appender,
+	gapless bool) (int, error) {
 	last := files.Extent().LastSeq
 	if len(t.steps) == 0 || last <= t.snapshot.LastSeq {
 		return 0, nil
@@ -56,7 +57,7 @@ func (t *tail) skipApplied(m unexported.Machine, files *unexported.Appender, gap
 	if !gapless {
 		return 0, errUnmarked
 	}
-	applied, err := t.applied(m.Store(), last, t.removes(m.Config()) || t.editedSince(files.Dir()))
+	applied, err := t.applied(m.Store(), last, t.removes(limits) || t.editedSince(files.Dir()))
 	if err != nil {
 		return 0, err
 	}
@@ -142,7 +143,7 @@ func (t *tail) purgeInReplay(m unexported.Machine, replayed []step, reached uint
 	// What a purge keeps depends on the removals before it.
 	due = slices.Insert(due, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
 	messages := m.Store()
-	stored := func(msgs int64, seq uint64) {
+	stored := func(msgs int64, seq uint64, _ string) {
 		if msgs <= 0 || len(due) == 0 || due[0].upTo > seq {
 			return
 		}
@@ -152,7 +153,7 @@ func (t *tail) purgeInReplay(m unexported.Machine, replayed []step, reached uint
 		}
 		due = due[n:]
 	}
-	stored(1, reached)
+	stored(1, reached, "")
 	return unexported.AfterUpdates(messages, stored)
 }
 

@@ -45,7 +45,7 @@ func TestAnEditExplainsAMissingMessage(t *testing.T) {
 	for edited, want := range map[time.Duration]int{-time.Hour: 0, time.Hour: 2} {
 		at := time.Now().Add(edited)
 		check(os.Chtimes(filepath.Join(files.end.Dir(), server.JetStreamMetaFile), at, at))
-		if skipped, err := log.skipApplied(m, files.end, true); skipped != want {
+		if skipped, err := log.skipApplied(m, m.Config(), files.end, true); skipped != want {
 			t.Errorf("edited %v after the messages: %d entries are skipped, want %d: %v", edited, skipped, want, err)
 		}
 	}

@@ -18,6 +18,7 @@ type tail struct {
 	alone     bool        // the group had one member then
 	steps     []step
 	committed uint64 // the last index that the log itself shows to be committed
+	rolledUp  uint64 // the last message that replaces others
 
 	// What the server counts while it applies entries:
 	last   uint64             // sequence
@@ -111,6 +112,9 @@ func (t *tail) publish(p *unexported.Publish, s *step) error {
 		return fmt.Errorf("message %d does not follow %d", seq, t.last)
 	}
 	t.batch = append(t.batch, unexported.MsgID{ID: unexported.Header(p.Header, server.JSMsgId), Seq: seq, Time: p.Time})
+	if unexported.Header(p.Header, server.JSMsgRollup) != "" || unexported.Header(p.Header, server.JSScheduler) != "" {
+		t.rolledUp = seq
+	}
 	if p.Staged {
 		return nil
 	}

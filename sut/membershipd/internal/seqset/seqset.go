@@ -4,6 +4,7 @@ package seqset
 import (
 	"cmp"
 	"slices"
+	"sort"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -35,6 +36,35 @@ func (s *Set) Add(first, last uint64) {
 	default:
 		*s = append(*s, Span{first, last})
 	}
+}
+
+// Insert takes a span at any place.
+func (s *Set) Insert(x Span) {
+	from := s.search(max(x.First, 1) - 1)
+	to := from
+	for ; to < len(*s) && (*s)[to].First <= x.Last+1; to++ {
+		x = Span{min(x.First, (*s)[to].First), max(x.Last, (*s)[to].Last)}
+	}
+	*s = slices.Replace(*s, from, to, x)
+}
+
+// search returns the first span that reaches a sequence.
+func (s Set) search(seq uint64) int {
+	return sort.Search(len(s), func(i int) bool { return s[i].Last >= seq })
+}
+
+// Has reports whether a sequence is in the set.
+func (s Set) Has(seq uint64) bool {
+	i := s.search(seq)
+	return i < len(s) && s[i].First <= seq
+}
+
+// Len counts the sequences.
+func (s Set) Len() (n uint64) {
+	for _, x := range s {
+		n += x.Last - x.First + 1
+	}
+	return n
 }
 
 // Union also takes spans in any order.
@@ -111,4 +141,17 @@ func Held(s *server.StreamReplicatedState) Set {
 		deleted = append(deleted, part...)
 	}
 	return Set{{max(s.FirstSeq, 1), s.LastSeq}}.Without(Union(deleted))
+}
+
+// InStore is Held for a store as it is now.
+func InStore(store server.StreamStore) (Set, error) {
+	encoded, err := store.EncodedStreamState(0, false)
+	if err != nil {
+		return nil, err
+	}
+	state, err := server.DecodeStreamState(encoded)
+	if err != nil {
+		return nil, err
+	}
+	return Held(state), nil
 }

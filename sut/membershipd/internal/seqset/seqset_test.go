@@ -20,7 +20,13 @@ func TestSpansAreSets(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for range 1000 {
 		a, b := random.Uint64(), random.Uint64()
-		if !slices.Equal(seqset.Union(of(a), of(b)), of(a|b)) || !slices.Equal(of(a).Without(of(b)), of(a&^b)) {
+		inserted := of(a)
+		for _, x := range slices.Backward(of(b)) {
+			inserted.Insert(x)
+		}
+		if !slices.Equal(inserted, of(a|b)) || !slices.Equal(of(a).Within(of(b)), of(a&b)) ||
+			of(a).Has(b%64) != (a>>(b%64)&1 == 1) ||
+			!slices.Equal(seqset.Union(of(a), of(b)), of(a|b)) || !slices.Equal(of(a).Without(of(b)), of(a&^b)) {
 			t.Fatalf("wrong for %v and %v", of(a), of(b))
 		}
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// StartAfresh empties a follower in memory, and its log. As in a restart, it keeps its term, its vote and its list of
+// StartAfresh empties a follower, and its log. It keeps its term, its vote and its list of
 // members. It returns false if the follower is not idle, or if its term or its log differs from the status.
 func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 	n := reflect.ValueOf(m.Node).UnsafePointer()
@@ -21,7 +21,7 @@ func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
 		}
 		return idle
 	}
-	if !was.InMemory || !ifIdle(func() {}) {
+	if !ifIdle(func() {}) {
 		return false, nil
 	}
 	if was.Commit > 0 { // the server takes the lock of a replica before that of its log

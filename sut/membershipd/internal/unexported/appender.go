@@ -12,11 +12,11 @@ import (
 
 // AfterUpdates has a store call f after each change, in the goroutine that made it, and before any
 // client hears of it. The store is not locked then, but its stream may be.
-func AfterUpdates(store server.StreamStore, f func(msgs int64, seq uint64)) error {
+func AfterUpdates(store server.StreamStore, f func(msgs int64, seq uint64, subject string)) error {
 	return wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
 		return func(msgs, bytes int64, seq uint64, subject string) {
 			own(msgs, bytes, seq, subject)
-			f(msgs, seq)
+			f(msgs, seq, subject)
 		}
 	})
 }

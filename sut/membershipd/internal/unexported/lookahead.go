@@ -19,16 +19,28 @@ type Lookahead struct {
 // NextTime returns the timestamp of the message after seq, or now if the log does not have it. Only the
 // store's callback for seq may call it: the stream is locked then, unless it copies messages.
 func (l *Lookahead) NextTime(m Machine, seq uint64) (int64, error) {
-	now := time.Now().UnixNano()
 	node, err := Field[server.RaftNode](m.fields(), "node")
 	if err != nil || streamCopies(m.stream) || *node == nil {
-		return now, err
+		return time.Now().UnixNano(), err
 	}
 	if l.node != *node {
 		*l = Lookahead{node: *node}
 	}
+	return l.timeAfter(seq + failedPublishes(m.stream))
+}
+
+// FirstTime is NextTime for a stream that has yet to apply the log of its group.
+func FirstTime(node server.RaftNode, seq uint64) (int64, error) {
+	index, encoded, _ := node.LoadLastSnapshot() // without one, the log begins at the first entry
+	if state, err := server.DecodeStreamState(encoded); err == nil {
+		seq += state.Failed
+	}
+	return (&Lookahead{node: node, index: index}).timeAfter(seq)
+}
+
+func (l *Lookahead) timeAfter(after uint64) (_ int64, err error) {
 	_, committed, applied := l.node.Progress()
-	for after := seq + failedPublishes(m.stream); err == nil; err = l.read(max(l.index, applied) + 1) {
+	for ; err == nil; err = l.read(max(l.index, applied) + 1) {
 		for ; len(l.publishes) > 0; l.publishes = l.publishes[1:] {
 			if p := l.publishes[0]; p != nil && !p.Staged && p.After >= after { // a batch may be abandoned
 				return p.Time, nil
@@ -38,7 +50,7 @@ func (l *Lookahead) NextTime(m Machine, seq uint64) (int64, error) {
 			break
 		}
 	}
-	return now, err
+	return time.Now().UnixNano(), err
 }
 
 func (l *Lookahead) read(index uint64) error {

@@ -60,6 +60,15 @@ func (j *JetStream) Member(a Asset) (Member, error) {
 	return m, nil
 }
 
+// Member has no Node.
+func (m Machine) Member() (Member, error) {
+	at, err := findMemberLayout()
+	return Member{stream: m.stream, at: at}, err
+}
+
+// Machine returns the stream, or the consumer's stream.
+func (m Member) Machine() Machine { return Machine{m.stream} }
+
 // Log returns how far a member is in its Raft log, and nothing else.
 func (j *JetStream) Log(m Member) Replica { return j.withLog(Replica{Node: m.Node}) }
 

@@ -47,17 +47,28 @@ type pauseUntil struct{ own, imposed *time.Time }
 // backup may copy it: repeat the call.
 func (p Pauses) Set(m Member, pause bool) {
 	for _, c := range consumersOf(m.stream) {
-		wanted := pause && consumerNode(c) == nil
-		m.at.consumerLock.of(c).Lock()
-		cfg := m.at.consumerConfig.of(c)
-		if was, paused := p[c]; paused && cfg.PauseUntil == was.imposed {
-			cfg.PauseUntil = was.own
-			wakeConsumer(c)
-		}
-		if until := time.Now().Add(time.Minute).UTC(); wanted && (cfg.PauseUntil == nil || cfg.PauseUntil.Before(until)) {
-			p[c], cfg.PauseUntil = pauseUntil{cfg.PauseUntil, &until}, &until
-		}
-		m.at.consumerLock.of(c).Unlock()
+		p.set(m, c, pause)
+	}
+}
+
+// Begin pauses a single consumer, if it has one replica.
+func (p Pauses) Begin(m Member, consumer string) {
+	if c := lookupConsumer(m.stream, consumer); c != nil {
+		p.set(m, c, true)
+	}
+}
+
+func (p Pauses) set(m Member, c unsafe.Pointer, pause bool) {
+	wanted := pause && consumerNode(c) == nil
+	m.at.consumerLock.of(c).Lock()
+	defer m.at.consumerLock.of(c).Unlock()
+	cfg := m.at.consumerConfig.of(c)
+	if was, paused := p[c]; paused && cfg.PauseUntil == was.imposed {
+		cfg.PauseUntil = was.own
+		wakeConsumer(c)
+	}
+	if until := time.Now().Add(time.Minute).UTC(); wanted && (cfg.PauseUntil == nil || cfg.PauseUntil.Before(until)) {
+		p[c], cfg.PauseUntil = pauseUntil{cfg.PauseUntil, &until}, &until
 	}
 }
 

@@ -77,7 +77,7 @@ func (r *Raft) Resumed(m Member) bool {
 // Discard drops a member's own state, after InstallSnapshot. A stream is empty then.
 func (m Member) Discard(s RaftSnapshot) error {
 	if m.consumer == nil {
-		return cutStreamTo(m.stream, &server.StreamReplicatedState{})
+		return m.Empty(0)
 	}
 	state, err := consumerStateOf(s.State)
 	m.lock().Lock()
@@ -90,6 +90,11 @@ func (m Member) Discard(s RaftSnapshot) error {
 	default:
 		return store.ForceUpdate(state)
 	}
+}
+
+// Empty drops all messages of a paused stream. failed is its count of publishes that got no sequence.
+func (m Member) Empty(failed uint64) error {
+	return cutStreamTo(m.stream, &server.StreamReplicatedState{Failed: failed})
 }
 
 // Command encodes a message for Append.

@@ -1,6 +1,8 @@
 package unexported
 
 import (
+	"cmp"
+	"errors"
 	"reflect"
 	"sync"
 	"unsafe"
@@ -67,6 +69,20 @@ func (m Machine) Writes() (*sync.RWMutex, error) { return Field[sync.RWMutex](m.
 // Isolation returns the lock that each publish, deletion and purge holds until the consumers have heard of it.
 func (m Machine) Isolation() (*sync.RWMutex, error) {
 	return Field[sync.RWMutex](m.fields(), "isolateMu")
+}
+
+// MonitorQuit returns a channel that closes when the server waits for the end of the goroutine that applies the log.
+func (m Machine) MonitorQuit() (<-chan struct{}, error) {
+	lock, errLock := Field[sync.RWMutex](m.fields(), "mu")
+	quit, err := Field[chan struct{}](m.fields(), "mqch")
+	if err := errors.Join(errLock, err); err != nil {
+		return nil, err
+	}
+	closed := make(chan struct{})
+	close(closed)
+	lock.RLock()
+	defer lock.RUnlock()
+	return cmp.Or(*quit, closed), nil
 }
 
 // MetaNode returns nil while the meta group does not run.

@@ -1,0 +1,107 @@
+package absence
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// Repeat announces removals that a crash has undone, until done is called.
+func (r *Record) Repeat() (done func()) {
+	r.repeats.Store(true)
+	return func() { r.repeats.Store(false) }
+}
+
+// changed takes the store's report that it has so many more messages. seq is 0 for several.
+func (r *Record) changed(msgs int64, seq uint64, subject string) {
+	switch {
+	case msgs > 0:
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		r.skipTo(seq - 1)
+		r.stored = max(r.stored, seq)
+	case r.repeats.Load():
+	case seq > 0:
+		r.removedOne(seq, subject)
+	default:
+		r.removedSeveral(msgs < 0)
+	}
+}
+
+func (r *Record) removedOne(seq uint64, subject string) {
+	explained := r.applies()
+	if !explained {
+		cfg := r.config()
+		explained = cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0 || TrimsFront(cfg) && seq < r.state().FirstSeq ||
+			cfg.MaxMsgsPer > 0 && r.superseded(seq, subject)
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !explained {
+		r.addUnseen(seqset.Range(seq, seq))
+	} else if r.gaps.Unseen.Has(seq) { // spans have merged across it
+		r.gaps.Unseen = r.gaps.Unseen.Without(seqset.Range(seq, seq))
+	}
+}
+
+// superseded reports whether a subject has a later message.
+func (r *Record) superseded(seq uint64, subject string) bool {
+	last, err := unexported.Read(r.store.LoadLastMsg(subject, nil))
+	return err == nil && last.Seq > seq
+}
+
+// removedSeveral follows a purge, a lower limit, a leader's snapshot or a truncation. The store does not say which
+// messages are gone.
+func (r *Record) removedSeveral(some bool) {
+	var unseen seqset.Set
+	state, applies := r.state(), r.applies()
+	if !applies && some {
+		unseen = r.absent()
+		if TrimsFront(r.config()) {
+			unseen = unseen.Within(seqset.Range(state.FirstSeq, state.LastSeq))
+		}
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	switch {
+	case r.state().LastSeq < r.stored:
+		r.stored, r.gaps = state.LastSeq, r.gaps.without(seqset.Range(state.LastSeq+1, seqset.Endless))
+	case applies: // a purge may cover what is lost
+		r.addUnseen(r.gaps.Lost)
+		r.gaps.Lost = nil
+	default:
+		r.addUnseen(unseen)
+	}
+}
+
+// applies reports whether the stream is applying a publish, a deletion or a purge.
+func (r *Record) applies() bool {
+	idle := r.isolation.TryRLock()
+	if idle {
+		r.isolation.RUnlock()
+	}
+	return !idle
+}
+
+// TrimsFront reports whether a stream's limits remove its oldest messages.
+func TrimsFront(cfg server.StreamConfig) bool {
+	return cfg.MaxAge > 0 || cfg.Discard == server.DiscardOld && (cfg.MaxMsgs > 0 || cfg.MaxBytes > 0)
+}
+
+func (r *Record) skipTo(seq uint64) {
+	if seq > r.stored {
+		r.addUnseen(seqset.Range(r.stored+1, seq))
+		r.stored = seq
+	}
+}
+
+func (r *Record) addUnseen(more seqset.Set) {
+	for _, x := range more {
+		r.gaps.Unseen.Insert(x)
+		if all := r.gaps.Unseen; len(all) > maxSpans {
+			all[maxSpans/2].First = all[0].First
+			r.gaps.Unseen = all[maxSpans/2:]
+		}
+	}
+}
