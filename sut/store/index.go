@@ -105,6 +105,7 @@ func (b indexBlock) msgs() uint64 {
 type indexState struct {
 	msgs, bytes uint64
 	first, last uint64
+	firstTime   int64
 	blocks      []indexBlock
 	lastBlock   uint32
 	lastSum     [sumLen]byte
@@ -126,13 +127,14 @@ func (r *reader) uvarint() uint64 {
 	return v
 }
 
-func (r *reader) varint() {
-	_, n := binary.Varint(r.b)
+func (r *reader) varint() int64 {
+	v, n := binary.Varint(r.b)
 	if r.bad || n <= 0 {
 		r.bad = true
-		return
+		return 0
 	}
 	r.b = r.b[n:]
+	return v
 }
 
 func (r *reader) bytes(n uint64) []byte {
@@ -181,7 +183,7 @@ func decodeIndex(b []byte) (*indexState, error) {
 	version := b[1]
 	r := &reader{b: b[2:]}
 	x := &indexState{msgs: r.uvarint(), bytes: r.uvarint(), first: r.uvarint()}
-	r.varint() // time of the first message
+	x.firstTime = r.varint()
 	x.last = r.uvarint()
 	r.varint() // time of the last one
 	skipSubjects(r, version)

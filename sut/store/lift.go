@@ -19,7 +19,8 @@ const ownSuffix = ".own"
 func (s Stream) LiftLimits() (bool, error) {
 	c := s.Config
 	// The server applies max_age to messages with the TTL never, too, and to whole blocks by their last record.
-	age := c.MaxAge > 0 && c.MarkerTTL == 0 && (c.AllowMsgTTL || s.oldBlockEndsErased())
+	// A replica may also have missed an edit that has raised it.
+	age := c.MaxAge > 0 && c.MarkerTTL == 0 && (c.AllowMsgTTL || c.Replicas > 1 && s.mayExpire() || s.oldBlockEndsErased())
 	// Without an index it counts replaced messages, which are still in the blocks.
 	size := c.MaxMsgsPer > 0 && c.Discard != "new" && (c.MaxMsgs > 0 || c.MaxBytes > 0)
 	if s.Err != nil || !age && (!size || s.indexIsCurrent()) {
@@ -68,10 +69,21 @@ func (s Stream) metaContent() (stored, plain []byte, err error) {
 	return stored, plain, err
 }
 
+// longestStart is the time until the server has opened all streams.
+const longestStart = 10 * time.Minute
+
+// mayExpire reports whether a message can reach max_age during a start. An outdated index errs towards yes.
+func (s Stream) mayExpire() bool {
+	oldest := s.Config.Created
+	if x, err := s.readIndex(blockDir(s.Dir)); err == nil && x.msgs > 0 {
+		oldest = time.Unix(0, x.firstTime)
+	}
+	return time.Since(oldest) > s.Config.MaxAge-longestStart
+}
+
 // oldBlockEndsErased reports whether the server would date an expiring block by an erased record, which has
 // no time.
 func (s Stream) oldBlockEndsErased() bool {
-	const longestStart = 10 * time.Minute
 	if s.indexIsCurrent() {
 		return false
 	}

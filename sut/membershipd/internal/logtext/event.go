@@ -9,6 +9,7 @@ import (
 type Event struct {
 	Kind                      Kind
 	Account, Stream, Consumer string
+	Group                     string // of Raft
 	Path                      string // of a block
 	Err                       error
 }
@@ -41,6 +42,7 @@ const (
 	account
 	stream
 	consumer
+	group
 	path
 	cause    // any error
 	refusal  // the other side's protocol error for a failed login
@@ -59,6 +61,8 @@ func (e *Event) take(a arg, value any) (ok bool) {
 		e.Stream, ok = value.(string)
 	case consumer:
 		e.Consumer, ok = value.(string)
+	case group:
+		e.Group, ok = value.(string)
 	case path:
 		e.Path, ok = value.(string)
 	case cause:

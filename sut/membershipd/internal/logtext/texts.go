@@ -30,6 +30,7 @@ const (
 
 	StreamOpens      // the starting server has read a stream's metadata, and opens its store next
 	StreamOpened     // it has read the store, and starts the Raft group next
+	StreamStarts     // its Raft group runs, and this goroutine applies the log next
 	StreamLeads      // this node has won a stream's election
 	StreamFailed     // a replica did not start; the server deletes its Raft log next
 	StreamAwaits     // an interest stream waits for its consumers, and applies its log next
@@ -75,6 +76,7 @@ var texts = []text{
 	{StreamOpens, Notice, ofServer, "  Starting restore for stream '%s > %s'", []arg{account, stream}},
 	{StreamOpened, Notice, ofServer, "  Restored %s messages for stream '%s > %s' in %v",
 		[]arg{unused, account, stream, unused}},
+	{StreamStarts, Debug, ofServer, "Starting stream monitor for '%s > %s' [%s]", []arg{account, stream, group}},
 	{StreamLeads, Notice, ofServer, "JetStream cluster new stream leader for '%s > %s'", []arg{account, stream}},
 	{StreamFailed, Warn, ofServer, "Stream create failed for '%s > %s': %v", []arg{account, stream, cause}},
 	{StreamAwaits, Debug, ofServer, "Waiting for consumers for interest based stream '%s > %s'", []arg{account, stream}},
@@ -86,7 +88,7 @@ var texts = []text{
 	{RestoreFailed, Warn, ofServer, "Stream restore failed for '%s > %s': %v", []arg{account, stream, cause}},
 
 	{ConsumerStarts, Debug, ofServer, "Starting consumer monitor for '%s > %s > %s' [%s]",
-		[]arg{account, stream, consumer, unused}},
+		[]arg{account, stream, consumer, group}},
 	{ConsumerLeads, Notice, ofServer, "JetStream cluster new consumer leader for '%s > %s > %s'",
 		[]arg{account, stream, consumer}},
 	{ConsumerLeaves, Debug, ofServer, "JetStream removing consumer '%s > %s > %s' from this server",

@@ -1,0 +1,118 @@
+package probation
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// contact tells whether a running node may have missed an edit: it was cut off, or frozen.
+type contact struct {
+	mu     sync.Mutex
+	looked time.Time
+	heard  time.Time // the meta leader
+}
+
+// watchContact puts replicas on probation again, until ctx ends.
+func (w *Watch) watchContact(ctx context.Context) {
+	timers := map[unexported.Machine]*unexported.Expiry{}
+	for n := 0; tick.Wait(ctx, idlePause); n++ {
+		w.checkContact()
+		if n%2 == 0 {
+			timers = w.precedeTimers(ctx, timers)
+		}
+	}
+}
+
+// precedeTimers has each expiry by max_age check the contact first. After a freeze all timers fire at once.
+func (w *Watch) precedeTimers(ctx context.Context,
+	known map[unexported.Machine]*unexported.Expiry) map[unexported.Machine]*unexported.Expiry {
+	timers := map[unexported.Machine]*unexported.Expiry{}
+	for _, m := range w.exposed {
+		if m.Config().MaxAge == 0 {
+			continue
+		}
+		timer := known[m]
+		if timer == nil {
+			var err error
+			if timer, err = m.Expiry(); err != nil {
+				w.FailOn(err)
+				break
+			}
+		}
+		timers[m] = timer
+		timer.Before(func() {
+			if ctx.Err() == nil {
+				w.checkContact()
+			}
+		})
+	}
+	return timers
+}
+
+func (w *Watch) checkContact() {
+	w.contact.mu.Lock()
+	defer w.contact.mu.Unlock()
+	gap := time.Since(w.contact.looked)
+	if gap < idlePause/2 {
+		return
+	}
+	frozen := !w.contact.looked.IsZero() && gap > silence
+	defer func() { w.contact.looked = time.Now() }()
+	if !w.metaSilent() && !frozen {
+		return
+	}
+	for account, m := range w.exposed {
+		if w.Holds(m) || !frozen && w.follows(m.Group()) {
+			continue
+		}
+		// Only max_age removes messages while no entry comes. Other replicas may go on with stale reads.
+		if r := w.hold(account, m, m.Config().MaxAge > 0); r != nil {
+			for _, consumer := range r.reads.Consumers() {
+				r.keepFromLeading(consumer.Node)
+			}
+		}
+	}
+}
+
+// metaSilent is false during a quick election.
+func (w *Watch) metaSilent() bool {
+	meta := unexported.MetaNode(w.Server)
+	if meta == nil {
+		return false
+	}
+	if s, known := w.raft.Status(meta); !known || meta.Leader() {
+		w.contact.heard = time.Now()
+	} else if s.Heard.After(w.contact.heard) {
+		w.contact.heard = s.Heard
+	}
+	return time.Since(w.contact.heard) > silence
+}
+
+// follows reports whether a stream is in touch with its own group.
+func (w *Watch) follows(node server.RaftNode) bool {
+	if node == nil {
+		return true
+	}
+	s, known := w.raft.Status(node)
+	return !known || node.Leader() && node.Quorum() || s.State == server.Follower && time.Since(s.Heard) < silence
+}
+
+// exposed yields the replicas that a missed edit can harm, with their accounts.
+func (w *Watch) exposed(yield func(string, unexported.Machine) bool) {
+	account, err := w.Server.LookupAccount(streams.AccountBus)
+	if err != nil {
+		return // the server is stopping
+	}
+	for _, m := range unexported.Machines(account) {
+		if cfg := m.Config(); cfg.Replicas > 1 && editsMatter(account.Name, cfg) && !yield(account.Name, m) {
+			return
+		}
+	}
+}

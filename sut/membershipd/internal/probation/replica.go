@@ -1,0 +1,208 @@
+package probation
+
+import (
+	"cmp"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+)
+
+// Result is that of a comparison.
+type Result int32
+
+// The results.
+const (
+	Pending    Result = iota
+	Unanswered        // too few replicas took part
+	Differs           // another replica is better
+	Agrees
+)
+
+// replica is a stream on probation.
+type replica struct {
+	machine unexported.Machine
+	asset   unexported.Asset
+	reads   unexported.Member
+	expiry  *unexported.Expiry
+	since   time.Time
+	mute    bool          // it answers no read
+	apply   chan struct{} // closed when it may apply its log
+	serves  chan struct{} // closed when its probation ends
+	verdict atomic.Int32
+
+	// Only Run uses these.
+	applies, leaving, expires bool
+	current, asked            time.Time // since when it has caught up; when it asked for a comparison
+	term                      uint64    // see spread
+
+	mu        sync.Mutex
+	released  bool
+	observers []server.RaftNode // of its consumers
+	pauses    unexported.Pauses
+}
+
+func (r *replica) result() Result { return Result(r.verdict.Load()) }
+
+// hold begins a probation, or returns the one that runs. It returns nil after a fatal error.
+func (w *Watch) hold(account string, m unexported.Machine, mute bool) *replica {
+	if r := w.find(m); r != nil {
+		return r
+	}
+	reads, errReads := m.Member()
+	expiry, err := m.Expiry()
+	if err := errors.Join(errReads, err); err != nil {
+		w.FailOn(err)
+		return nil
+	}
+	r := &replica{machine: m, asset: unexported.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
+		expiry: expiry, since: time.Now(), mute: mute, apply: make(chan struct{}), serves: make(chan struct{}),
+		pauses: unexported.Pauses{}}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	w.mu.Lock()
+	first := cmp.Or(w.held[m], r)
+	w.held[m] = first
+	w.mu.Unlock()
+	if first == r && mute {
+		expiry.Hold()
+		reads.StopDirectGets()
+	}
+	w.wakeUp()
+	return first
+}
+
+// whileHeld calls f unless the probation has ended.
+func (r *replica) whileHeld(f func()) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if !r.released {
+		f()
+	}
+}
+
+// keepFromLeading takes the member of a consumer. One that leads goes on.
+func (r *replica) keepFromLeading(node server.RaftNode) {
+	r.whileHeld(func() {
+		node.SetObserver(true)
+		r.observers = append(r.observers, node)
+	})
+}
+
+// advance reports once that a probation is over.
+func (w *Watch) advance(r *replica, v *view) bool {
+	if r.leaving || !v.assigned {
+		return false
+	}
+	node := r.machine.Group()
+	if now, _ := unexported.MachineOf(w.Server, r.asset.Account, r.asset.Stream); now != r.machine || node == nil {
+		r.leaving = now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
+		return r.leaving
+	}
+	if r.mute {
+		r.whileHeld(func() { r.pauses.Set(r.reads, true) })
+	}
+	led := w.hears(node)
+	log := w.js.Replica(r.asset)
+	if !r.applies && (v.informed && r.foresees(log, v) || time.Since(v.led) > settingsLimit) {
+		r.applies = true
+		close(r.apply)
+	}
+	spread(log, &r.term)
+	switch {
+	case node.Leaderless() || log.Copying || !caughtUp(log):
+		r.current = time.Time{}
+	case !led:
+	case r.current.IsZero():
+		r.current, v.changed = time.Now(), time.Now()
+		fallthrough
+	default:
+		uninformed := min(time.Since(r.current), time.Since(v.led))
+		r.leaving = (v.informed || uninformed > settingsLimit) && w.compared(r, node.Group())
+	}
+	return r.leaving
+}
+
+// foresees reports whether a replica knows the next write, if it needs to: a message with a TTL counts against a
+// limit only if it was still alive then. A leader that has such a write is heard within two heartbeats. A node that
+// has helped to elect the meta leader expects none.
+func (r *replica) foresees(log unexported.Replica, v *view) bool {
+	if log.Goal > 0 && log.Commit >= log.Goal || !r.machine.Config().AllowMsgTTL {
+		return true
+	}
+	return v.voted && log.Goal == 0 || time.Since(v.informedAt) > 2*unexported.RaftHeartbeat
+}
+
+// compared takes a replica that has caught up. It reports whether that may serve.
+func (w *Watch) compared(r *replica, group string) bool {
+	result, waited := r.result(), time.Since(r.current)
+	switch {
+	case result == Agrees:
+		return true
+	case result == Differs:
+		if !r.expires { // it may wait long for a person, and must not fill the disk
+			r.expires = true
+			r.machine.Store().Ready()
+		}
+		return false
+	case result == Unanswered && waited > answerLimit || waited > compareLimit:
+		w.Log.Info("a replica serves without a comparison: the others do not answer", "account", r.asset.Account,
+			"stream", r.asset.Stream)
+		return true
+	case r.asked.Before(r.current) || time.Since(r.asked) > 2*minPause+waited/4:
+		r.asked = time.Now()
+		if ask := w.compare.Load(); ask == nil || !(*ask)(group) {
+			r.verdict.CompareAndSwap(int32(Pending), int32(Unanswered))
+		}
+	}
+	return false
+}
+
+func (w *Watch) release(r *replica) {
+	if r.mute {
+		r.expiry.Resume()
+	}
+	r.whileHeld(func() {
+		r.released = true
+		for _, node := range r.observers {
+			node.SetObserver(node.GetWriteErr() != nil)
+			if w.Campaigns && node.Leaderless() {
+				_ = node.Campaign() // or its timer expires
+			}
+		}
+		if !r.mute {
+			return
+		}
+		r.pauses.Set(r.reads, false)
+		if err := r.reads.ResumeDirectGets(); err != nil {
+			w.Log.Debug("a replica that has closed answers no direct gets", "stream", r.asset.Stream, "error", err)
+		}
+	})
+	w.mu.Lock()
+	delete(w.held, r.machine)
+	w.mu.Unlock()
+	close(r.serves)
+	w.Released()
+}
+
+// CompareWith sets how a replica asks for its comparison. ask returns false if there will be none.
+func (w *Watch) CompareWith(ask func(group string) bool) {
+	w.compare.Store(&ask)
+}
+
+// Compared takes the result of a comparison, and when that began.
+func (w *Watch) Compared(m unexported.Machine, began time.Time, result Result) {
+	r := w.find(m)
+	switch {
+	case r == nil || began.Before(r.since):
+	case result == Unanswered:
+		r.verdict.CompareAndSwap(int32(Pending), int32(result))
+	default:
+		r.verdict.Store(int32(result))
+		w.wakeUp()
+	}
+}

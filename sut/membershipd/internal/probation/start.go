@@ -1,0 +1,110 @@
+package probation
+
+import (
+	"context"
+	"strings"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/logtext"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// Opened must be called when the starting server has opened a stream, before that gets its max_age.
+func (w *Watch) Opened(account, stream string) {
+	w.starting(logtext.Event{Account: account, Stream: stream})
+}
+
+// Overhear returns the logger for the server, which has no other hook before a replica runs.
+func (w *Watch) Overhear(next server.Logger) server.Logger { return events{next, w} }
+
+type events struct {
+	server.Logger
+
+	watch *Watch
+}
+
+// Debugf implements server.Logger.
+func (l events) Debugf(format string, v ...any) {
+	l.Logger.Debugf(format, v...)
+	switch e := logtext.Match(logtext.Debug, format, v); e.Kind {
+	case logtext.StreamStarts:
+		if r := l.watch.starting(e); r != nil {
+			l.watch.awaitSettings(r)
+		}
+	case logtext.ConsumerStarts:
+		if r, node := l.watch.starting(e), unexported.RaftNode(l.watch.Server, e.Group); r != nil && node != nil {
+			r.keepFromLeading(node)
+			_ = node.StepDown() // the preferred leader of a new group may have won already
+		}
+	}
+}
+
+// Noticef implements server.Logger.
+func (l events) Noticef(format string, v ...any) {
+	l.Logger.Noticef(format, v...)
+	if e := logtext.Match(logtext.Notice, format, v); e.Kind == logtext.ConsumerLeads {
+		if r := l.watch.starting(e); r != nil && r.mute {
+			r.whileHeld(func() { r.pauses.Begin(r.reads, e.Consumer) })
+		}
+	}
+}
+
+// starting returns nil unless an event's stream is on probation. That includes the replicas which a node creates
+// while it returns: they were in memory, or on a disk that is gone.
+func (w *Watch) starting(e logtext.Event) *replica {
+	m, ok := unexported.MachineOf(w.Server, e.Account, e.Stream)
+	if !ok || w.returned.Load() || m.Config().Replicas < 2 {
+		return w.find(m)
+	}
+	return w.hold(e.Account, m, true)
+}
+
+// awaitSettings holds up the goroutine that applies a stream's log, if outdated settings could remove messages.
+func (w *Watch) awaitSettings(r *replica) {
+	quit, err := r.machine.MonitorQuit()
+	w.FailOn(err)
+	if node := r.machine.Group(); node != nil && err == nil && editsMatter(r.asset.Account, r.machine.Config()) {
+		select {
+		case <-r.apply:
+		case <-r.serves:
+		case <-quit:
+		case <-node.QuitC():
+		}
+	}
+	w.Applies(r.machine)
+}
+
+// editsMatter reports whether a replica that has missed an edit can remove or rename what the others keep. The
+// limits of the control plane never change.
+func editsMatter(account string, c server.StreamConfig) bool {
+	return account != streams.AccountControl && (c.MaxAge > 0 || c.MaxMsgs > 0 || c.MaxBytes > 0 || c.MaxMsgsPer > 0 ||
+		c.Retention == server.InterestPolicy || c.SubjectTransform != nil)
+}
+
+// holdGets delays the gets that a stream's leader answers. It drops one that has waited for longer than clients do.
+func (w *Watch) holdGets(ctx context.Context) error {
+	return unexported.Intercept(w.Server, server.JSApiMsgGet, func(c *unexported.Call) {
+		m, _ := unexported.MachineOf(w.Server, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
+		r := w.find(m)
+		if r == nil || !r.mute || !r.leads() {
+			c.Proceed()
+			return
+		}
+		go func() {
+			select {
+			case <-r.serves:
+				c.Proceed()
+			case <-time.After(2 * answerLimit):
+			case <-ctx.Done():
+			}
+		}()
+	})
+}
+
+func (r *replica) leads() bool {
+	node := r.machine.Group()
+	return node != nil && node.State() == server.Leader
+}
