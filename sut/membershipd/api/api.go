@@ -77,6 +77,7 @@ type Server struct {
 	scaled     func(n int) // called with a new cluster-wide number of replicas
 	changed    func()      // called after a change, for the audit trail
 	count      func(endpoint, code string, took time.Duration)
+	resolver   resolver
 	slots      *requestSlots
 	trail      *Trail
 	keys       keySlots // by setting
@@ -100,6 +101,8 @@ type Config struct {
 	Status      func() health.Status
 	Count       func(endpoint, code string, took time.Duration)
 	TakeDisk    func(bytes int, isNew bool) error // fails if the disks have no room for a record; may be nil
+	// Resolve declares one copy of a stream right. It calls record before that takes effect. nil refuses.
+	Resolve func(ctx context.Context, req control.ResolveRequest, record func() error) error
 }
 
 // New returns a Server for this node.
@@ -108,7 +111,7 @@ func New(c Config) *Server {
 		js: c.JS, sys: c.Sys, log: c.Log, node: c.Node, size: c.ClusterSize, identities: c.Identities, users: c.Users,
 		health: c.Health, status: c.Status,
 		target: c.Replicas, scaled: c.Scale, changed: c.Trail.ask, count: c.Count, trail: c.Trail,
-		slots: newRequestSlots(c.Node), takeDisk: c.TakeDisk,
+		slots: newRequestSlots(c.Node), takeDisk: c.TakeDisk, resolver: c.Resolve,
 	}
 	for b := range a.writing {
 		a.writing[b] = make(chan struct{}, 1)
@@ -172,6 +175,7 @@ func (a *Server) endpoints() []endpoint {
 		{control.SubjectSettingsList, needRead, a.list},
 		{control.SubjectScale, needWrite, a.scale},
 		{control.SubjectNodesRemove, needWrite, a.removeNode},
+		{control.SubjectResolve, needWrite, a.resolve},
 		{control.SubjectStatus, needNothing, a.showStatus},
 		{control.SubjectAudit, needRead, a.auditList},
 	}, a.userEndpoints()...)

@@ -146,6 +146,11 @@ func (c *Client) Scale(ctx context.Context, replicas int) (int, error) {
 	return resp.Replicas, err
 }
 
+// Resolve has the nodes make all replicas of a stream equal to one. It returns before they are.
+func (c *Client) Resolve(ctx context.Context, req ResolveRequest) error {
+	return c.call(ctx, SubjectResolve, req, &ResolveRequest{})
+}
+
 // RemoveNode does the next step of taking a node out of the cluster.
 func (c *Client) RemoveNode(ctx context.Context, req NodeRequest) (NodeRemoveResponse, error) {
 	var resp NodeRemoveResponse

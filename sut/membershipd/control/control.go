@@ -15,6 +15,7 @@ const (
 	SubjectSettingsList = "unibus.v1.settings.list"
 	SubjectScale        = "unibus.v1.cluster.scale"
 	SubjectStatus       = "unibus.v1.cluster.status"
+	SubjectResolve      = "unibus.v1.cluster.resolve"
 	SubjectNodesRemove  = "unibus.v1.nodes.remove"
 )
 
@@ -25,7 +26,7 @@ func At(subject, node string) string { return subject + "." + node }
 // may also publish to the last two.
 func WriteSubjects() (all []string) {
 	for _, s := range []string{
-		SubjectSettingsPut, SubjectScale, SubjectNodesRemove,
+		SubjectSettingsPut, SubjectScale, SubjectResolve, SubjectNodesRemove,
 		SubjectUsersAdd, SubjectUsersImport, SubjectUsersDisable, SubjectUsersEnable,
 		SubjectUsersDelete, SubjectUsersRotate, SubjectUsersSetRole, SubjectUsersSetExpiry, SubjectRolesPut,
 		SubjectRolesDelete, SubjectUsersBind, SubjectUsersUnbind,
@@ -108,6 +109,12 @@ type ListResponse struct {
 // ScaleRequest sets the number of replicas of every control-plane bucket. It is also the answer.
 type ScaleRequest struct {
 	Replicas int `json:"replicas"`
+}
+
+// ResolveRequest says which copy of a stream is right, where the nodes cannot tell. It is also the answer.
+type ResolveRequest struct {
+	Stream string `json:"stream"` // ACCOUNT/NAME
+	Keep   string `json:"keep"`   // the name of a node
 }
 
 // NodeRequest names a node.

@@ -30,6 +30,7 @@ var types = map[string]func() any{
 	"GetRequest":           func() any { return new(control.GetRequest) },
 	"ListResponse":         func() any { return new(control.ListResponse) },
 	"NodeRequest":          func() any { return new(control.NodeRequest) },
+	"ResolveRequest":       func() any { return new(control.ResolveRequest) },
 	"NodeRemoveResponse":   func() any { return new(control.NodeRemoveResponse) },
 	"PageRequest":          func() any { return new(control.PageRequest) },
 	"PutRequest":           func() any { return new(control.PutRequest) },

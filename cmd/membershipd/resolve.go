@@ -1,0 +1,46 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+func newResolve(getenv func(string) string) *cobra.Command {
+	var t target
+	var req control.ResolveRequest
+	c := &cobra.Command{
+		Use: "resolve STREAM --keep NODE", Short: "Say which replica of a stream is right", Args: exactly(1),
+		Long: `Say which replica of a stream is right, when "membershipd status" asks for that. The nodes ask if a
+stream has two histories, or if they cannot tell whether messages were deleted or lost. The node
+that reports it has written the messages in question to diverged/ in its data directory.
+
+The other replicas become copies of the one on NODE. Each first writes what it gives up to
+diverged/. "membershipd status" shows when they are healed.`,
+		Example: "  membershipd resolve BUS/ORDERS --keep n2 --nkey-file admin.nk",
+		RunE: func(c *cobra.Command, args []string) error {
+			if req.Keep == "" {
+				return errors.New("--keep is required: the node whose replica is right")
+			}
+			req.Stream = args[0]
+			if !strings.Contains(req.Stream, "/") {
+				req.Stream = streams.AccountBus + "/" + req.Stream
+			}
+			return t.call(c, getenv, func(ctx context.Context, client *control.Client) error {
+				if err := client.Resolve(ctx, req); err != nil {
+					return err
+				}
+				return t.print(c, req, fmt.Sprintf("the other replicas of %s become copies of the one on %s", req.Stream, req.Keep))
+			})
+		},
+	}
+	t.flags(c)
+	c.Flags().StringVar(&req.Keep, "keep", "", "the node whose replica is right")
+	return c
+}
