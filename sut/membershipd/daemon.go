@@ -403,7 +403,8 @@ func (d *Daemon) newServer(ctx, life context.Context, s secrets) (*embedded, err
 	return newEmbedded(ctx, life, embedding{
 		cfg: d.cfg, opts: opts, alone: d.clusterSize() == 1, log: d.log, serverLog: log, guard: d.guard,
 		peers: d.connector(s), failOn: d.failOn,
-		resync: func() (bool, error) { return d.resyncStreams(ctx, s) },
+		released: func() { d.routesChanged.Send(); d.eval.Kick() },
+		resync:   func() (bool, error) { return d.resyncStreams(ctx, s) },
 		admit: func(srv *server.Server) error {
 			auth.Use(srv)
 			d.users.Use(connections{srv})
@@ -618,7 +619,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 		Node: d.cfg.Name, ClusterSize: d.clusterSize, JS: js, Sys: streams.Client{NC: sys}, Log: d.log,
 		Users: d.users, Identities: known, Trail: n.audit,
 		Replicas: d.target, Scale: func(r int) { d.scaleTo(n, r) }, Health: d.eval.View, Status: d.freshStatus,
-		Count: d.metrics.count, TakeDisk: budget.TakeRecord,
+		Count: d.metrics.count, TakeDisk: budget.TakeRecord, Resolve: n.compare.Resolve,
 	})
 	seed := api.NewSeeder(a, d.cfg.DataDir, s.seed)
 	d.seed.Store(seed)
@@ -759,6 +760,7 @@ func (d *Daemon) collect() health.Facts {
 	n.obs.Observe(&f)
 	f.Data = n.data.Facts()
 	n.compare.Amend(&f.Data.Data)
+	d.server.probation.Amend(&f.Data.Data)
 	if mutant.Planted == mutant.HealthzIgnoresStreams {
 		f.Data = &health.DataFacts{Data: health.Data{Examined: true}}
 	}

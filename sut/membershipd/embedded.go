@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
+	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/repair"
@@ -33,6 +34,8 @@ type embedding struct {
 
 	// resync may fetch streams again after the repair. It reports whether the server may start. nil for none.
 	resync func() (bool, error)
+	// released is called when replicas that were on probation begin to serve.
+	released func()
 	// admit sets up who may connect to the new server.
 	admit func(*server.Server) error
 }
@@ -41,9 +44,10 @@ type embedding struct {
 type embedded struct {
 	embedding
 
-	srv    *server.Server
-	keeper *replay.Keeper
-	calls  *calls.Guard
+	srv       *server.Server
+	keeper    *replay.Keeper
+	calls     *calls.Guard
+	probation *probation.Watch
 }
 
 // newEmbedded is the only way to open a node's store: a bare nats-server drops messages when it does so. It prepares
@@ -72,7 +76,9 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 	e.guard.Use(e.srv)
 	e.serverLog.mayRebuild = e.guard.MayRebuild
 	e.calls = calls.New(e.srv, e.log, e.failOn)
-	e.srv.SetLoggerV2(e.calls.Overhear(e.serverLog), e.opts.Debug, false, false)
+	e.probation = probation.New(probation.Config{Server: e.srv, Log: e.log, FailOn: e.failOn, Released: e.released,
+		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Applies: func(m unexported.Machine) { e.keeper.Applies(m) }})
+	e.srv.SetLoggerV2(e.probation.Overhear(e.calls.Overhear(e.serverLog)), e.opts.Debug, false, false)
 	if err := e.guardOpening(life); err != nil {
 		return nil, err
 	}
@@ -108,8 +114,10 @@ func (e *embedded) guardOpening(ctx context.Context) error {
 	}
 	e.keeper = replay.New(e.srv, logs, e.log)
 	opened, err := opening.Prepare(keys, e.cfg.DataDir)
+	e.keeper.Limits = opened.Limits
 	e.serverLog.recovers = func(account, stream string) { e.failOn(opened.Begin(account, stream)) }
 	e.serverLog.recovered = func(account, stream string) {
+		e.probation.Opened(account, stream)
 		e.failOn(e.keeper.Recovered(ctx, account, stream)) // limits come back when no removed message counts
 		e.guard.Recovered(account, stream)
 		e.failOn(opened.Finish(e.srv, account, stream))
@@ -124,6 +132,7 @@ func (e *embedded) runGuards(ctx context.Context, tasks *sync.WaitGroup, sys *na
 	if err := e.calls.Start(ctx, tasks, sys, healthy); err != nil {
 		return err
 	}
+	tasks.Go(func() { e.failOn(e.probation.Run(ctx)) })
 	tasks.Go(func() { e.failOn(e.keeper.Run(ctx, streams.AccountBus, streams.AccountControl)) })
 	tasks.Go(func() {
 		e.failOn(edits.Run(ctx, edits.Config{Server: e.srv, System: sys, Log: e.log, Peers: peersUp,

@@ -309,8 +309,9 @@ func newAlone(ctx context.Context, solo Config, members int, publicKey string, l
 		cfg: solo, opts: opts, alone: true, log: log.log, serverLog: log, failOn: failOn,
 		guard: repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
 			Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log.log),
-		peers: func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") },
-		admit: func(srv *server.Server) error { auth.Use(srv); return nil },
+		peers:    func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") },
+		released: func() {},
+		admit:    func(srv *server.Server) error { auth.Use(srv); return nil },
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -27,6 +28,8 @@ func (d *Daemon) compareReplicas(ctx context.Context, tasks *sync.WaitGroup, srv
 		Server: srv, System: sys, Log: d.log, DataDir: d.cfg.DataDir, Keys: d.cfg.Encryption.keys(),
 		Heal: d.cfg.OnCorruption != repair.PolicyHalt, Rate: d.cfg.ScrubRate, Interval: d.cfg.ScrubInterval,
 		Up: d.peersUp, VerifyAhead: d.guard.VerifyAhead, Changed: d.eval.Kick,
+		Absences: d.server.keeper.Absences, Probation: d.server.probation,
+		Volume: func() space.Volume { return d.volume(d.cfg.DataDir) },
 	})
 	tasks.Go(func() { d.failOn(c.Run(ctx)) })
 	return c

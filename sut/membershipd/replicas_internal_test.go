@@ -20,6 +20,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
@@ -80,6 +81,7 @@ type comparedStream struct {
 	stream   jetstream.Stream
 	consumer jetstream.Consumer
 	sent     int
+	padding  int // of each message
 }
 
 func newComparedStream(t *testing.T, c *inProcess, cfg jetstream.StreamConfig) *comparedStream {
@@ -110,10 +112,11 @@ func (s *comparedStream) publish() {
 	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
 	defer cancel()
 	opts := []jetstream.PublishOpt{jetstream.WithMsgID(fmt.Sprint(s.sent))}
-	if s.cfg.AllowMsgTTL {
+	if s.cfg.AllowMsgTTL && s.cfg.MaxMsgs == 0 {
 		opts = append(opts, jetstream.WithMsgTTL(time.Second))
 	}
-	if _, err := s.js.Publish(ctx, fmt.Sprint(s.cfg.Name, ".", s.sent%3), []byte("data"), opts...); err == nil {
+	data := []byte("data" + strings.Repeat(" ", s.padding))
+	if _, err := s.js.Publish(ctx, fmt.Sprint(s.cfg.Name, ".", s.sent%3), data, opts...); err == nil {
 		s.sent++
 	}
 }
@@ -166,8 +169,28 @@ func (s *comparedStream) remove(seq uint64, nodes ...int) {
 	}
 }
 
+// deleteOn is remove as a part of the log: the other replicas have missed a deletion.
+func (s *comparedStream) deleteOn(seq uint64, nodes ...int) {
+	for _, node := range nodes {
+		s.absences(node)
+		applying, err := s.member(node, "").Machine().Isolation()
+		s.must(err)
+		applying.Lock()
+		s.remove(seq, node)
+		applying.Unlock()
+	}
+}
+
+func (s *comparedStream) absences(node int) (r *absence.Record) {
+	untilTrue(s, "the replica is followed", func() bool {
+		r = s.c.nodes[node].server.keeper.Absences(s.member(node, "").Machine())
+		return r != nil
+	})
+	return r
+}
+
 func (s *comparedStream) checkSoon() {
-	s.cfg.Description = "an edit brings the next check forward"
+	s.cfg.Description += "an edit brings the next check forward"
 	_, err := insist(s.Context(), func(ctx context.Context) (jetstream.Stream, error) {
 		return s.js.UpdateStream(ctx, s.cfg)
 	})
@@ -245,7 +268,7 @@ func (s *comparedStream) healsContents() {
 }
 
 func (s *comparedStream) keepsWhatOnlyItHas() {
-	s.remove(5, haltingNode, 0)
+	s.deleteOn(5, haltingNode, 0)
 	s.wantKept(5, "extra.1")
 }
 

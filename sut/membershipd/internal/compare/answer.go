@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
@@ -23,18 +24,30 @@ var errNotCurrent = errors.New("the replica is not current")
 
 // answer tells about one of this node's replicas.
 func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) {
-	r := c.find(q.Group)
-	if r != nil && q.Verb == fetch {
-		return c.fetch(r, q)
+	if q.Verb == bound {
+		return answer{Bound: c.raft.Bound(q.Follower)}, nil
 	}
-	if r == nil || !c.current(r) || !c.reach(ctx, r, q.After) {
+	r := c.find(q.Group)
+	switch {
+	case r == nil:
+		return a, errNotCurrent
+	case q.Verb == fetch:
+		return c.fetch(r, q)
+	case q.Verb == choose:
+		return c.choose(r, q.Chosen), nil
+	case !c.current(r) || !c.reach(ctx, r, q.After):
 		return a, errNotCurrent
 	}
 	switch q.Verb {
 	case survey:
 		a, err = r.survey()
+		c.update(func() { a.Chosen, a.Differs = r.chosen, r.finding != nil || len(r.suspected) > 0 })
 	case read:
+		behind := slices.ContainsFunc(c.logs(r), q.After.isAhead)
 		a, err = c.read(r, q)
+		a.AcksBehind = behind
+	case lend:
+		a, err = r.lend(q.Spans)
 	case suspect:
 		c.update(func() {
 			r.suspected, r.due = seqset.Union(r.suspected, q.Spans).Sample(), true
@@ -66,7 +79,7 @@ func (c *Comparer) answer(ctx context.Context, q request) (a answer, err error) 
 func (c *Comparer) current(r *replica) bool {
 	now := c.js.Replica(r.asset)
 	return now.Node == r.Node && now.Err == nil && now.Running && !now.Copying && follows(now) && !r.healing.Load() &&
-		!r.Migrating() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
+		!r.lineage.forked.Load() && !r.Migrating() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
 }
 
 func follows(l unexported.Replica) bool {
@@ -75,7 +88,10 @@ func follows(l unexported.Replica) bool {
 
 // logs lists the Raft logs whose entries change a replica.
 func (c *Comparer) logs(r *replica) []unexported.Replica {
-	logs := []unexported.Replica{c.js.Meta(), c.js.Log(r.Member)}
+	logs := []unexported.Replica{c.js.Log(r.Member)}
+	if !c.meta.forked.Load() {
+		logs = append(logs, c.js.Meta())
+	}
 	if r.stream != nil {
 		logs = append(logs, c.js.Log(r.stream.Member))
 	}
@@ -93,7 +109,8 @@ func (r *replica) removers() []unexported.Member {
 	return r.Consumers()
 }
 
-// reach waits until the replica has applied all entries up to a moment.
+// reach waits until the replica has applied all entries up to a moment. A stream does not wait for consumers without
+// a leader: after a start they elect one only when it has been compared.
 func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
 	if len(m.Commits) == 0 {
 		return true
@@ -103,10 +120,13 @@ func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
 	}
 	return soon(ctx, func() bool {
 		return !slices.ContainsFunc(c.logs(r), func(l unexported.Replica) bool {
-			return l.Processed < m.Commits[l.Node.Group()]
+			electing := r.stream == nil && l.Node != r.Node && l.Node.Group() != streams.MetaGroup && l.Node.Leaderless()
+			return m.isAhead(l) && !electing
 		})
 	})
 }
+
+func (m moment) isAhead(l unexported.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
 
 func soon(ctx context.Context, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, applyLimit)

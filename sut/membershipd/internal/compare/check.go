@@ -23,12 +23,15 @@ type finding struct {
 	waits     string // why it is not healed yet
 	fenced    bool   // another replica is better
 	decided   bool
+	doubt     doubt
 	tolerated bool // by /healthz, because only the rest of an upgrade can decide it
 }
 
 // check compares which sequences the replicas have, and acts if this node's replica is outvoted.
 func (c *Comparer) check(ctx context.Context, r *replica) {
+	began := time.Now()
 	o, err := c.judge(ctx, r)
+	c.report(ctx, r, o, began)
 	if err != nil {
 		c.Log.Debug("replicas were not compared", "what", r.name, "error", err)
 	}
@@ -37,7 +40,7 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 		r.busy, r.checked = false, r.checked || err == nil && o.decided() || errors.Is(err, errAlone)
 		c.checks--
 		r.periodic = time.Now().Add(checkInterval)
-		if err == nil && o.voters == o.size && r.finding == nil {
+		if err == nil && o.voters == o.size && !o.partial && !r.chosen && r.finding == nil {
 			r.retry, r.notBefore = 0, time.Now().Add(confirmAfter)
 			return
 		}
@@ -54,31 +57,36 @@ func (c *Comparer) check(ctx context.Context, r *replica) {
 }
 
 func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
+	if c.trace(ctx, r.Node, &r.lineage) {
+		return nil, c.rejoin(ctx, r)
+	}
 	var suspected seqset.Set
 	var known *finding
-	var first bool
-	c.update(func() { suspected, known, first = r.suspected, r.finding, !r.checked })
+	var first, chosen bool
+	c.update(func() { suspected, known, first, chosen = r.suspected, r.finding, !r.checked, r.chosen })
 	whole := first && c.Rate > 0 && r.stream == nil && r.state().Bytes <= smallStream
 	o, err := c.compare(ctx, r, suspected, whole)
 	if err != nil {
 		return nil, err
 	}
-	at, _ := o.outvoted(o.own)
+	if chosen && len(o.disputes) == 0 && !slices.ContainsFunc(o.surveys, func(a answer) bool { return a.Differs }) {
+		c.update(func() { r.chosen = false })
+	}
+	at := o.outvoted(o.own)
 	if len(at) > 0 && known == nil {
 		await.Sleep(ctx, confirmAfter)
 		if o, err = c.compare(ctx, r, at.Sample(), false); err != nil {
 			return nil, err
 		}
-		again, _ := o.outvoted(o.own)
-		at = at.Within(again)
+		at = at.Within(o.outvoted(o.own))
 	}
 	if len(at) == 0 {
 		o.tell(ctx)
 		c.clear(r, o, suspected)
 		return o, nil
 	}
-	c.update(func() { r.suspected = at.Sample() })
-	if known == nil || !known.decided || !o.decided() { // else keep the verdict on all messages
+	c.suspect(r, o, at)
+	if doubt, _ := o.doubt(); known == nil || !known.decided || !o.decided() || doubt != known.doubt { // else keep the verdict on all messages
 		c.note(r, o)
 	}
 	c.tryHeal(ctx, r, o)
@@ -101,14 +109,30 @@ func (c *Comparer) compare(ctx context.Context, r *replica, at seqset.Set, whole
 	return o, o.examine(ctx, seqset.Union(at, uneven))
 }
 
+// suspect sets what the next check reads. That must meet a doubt again.
+func (c *Comparer) suspect(r *replica, o *round, at seqset.Set) {
+	_, doubted := o.doubt()
+	c.update(func() { r.suspected = seqset.Union(at.Sample(), doubted.Sample()) })
+}
+
 // note records that a round has outvoted this node's replica.
 func (c *Comparer) note(r *replica, o *round) {
-	at, _ := o.outvoted(o.own)
 	f := &finding{what: "in its last sequence", waits: "it is being healed", fenced: !slices.Contains(o.best(), o.own),
 		decided: o.decided(), tolerated: o.upgrading && !o.decided()}
-	if at = at.Without(seqset.Range(0, 0)); len(at) > 0 {
-		f.what = fmt.Sprintf("in messages from %d to %d", at[0].First, at[len(at)-1].Last)
+	if at := messages(o.outvoted(o.own)); len(at) > 0 {
+		f.what = inMessages(at)
 	}
+	if f.doubt, _ = o.doubt(); f.doubt != certain {
+		f.waits, f.tolerated = r.advice(f.doubt), f.tolerated || o.untold && f.doubt == unexplained
+	}
+	c.setFinding(r, f)
+}
+
+func inMessages(at seqset.Set) string {
+	return fmt.Sprintf("in messages from %d to %d", at[0].First, at[len(at)-1].Last)
+}
+
+func (c *Comparer) setFinding(r *replica, f *finding) {
 	c.update(func() {
 		if r.finding == nil {
 			c.Log.Error("this node's replica differs from the others", "what", r.name, "where", f.what)
@@ -124,12 +148,8 @@ func (c *Comparer) clear(r *replica, o *round, examined seqset.Set) {
 	if !o.decided() && len(o.disputes) == 0 {
 		return
 	}
-	if c.Heal && r.stream == nil {
-		for seq := range o.leftovers.All {
-			_, _ = r.Store().RemoveMsg(seq) // it may be gone by now
-		}
-	} else if c.Heal && !r.Node.Leader() {
-		_ = r.DropRemoved(slices.Collect(o.leftovers.All)) // the next check tries again
+	if err := errors.Join(c.dropLeftovers(r, o), c.Absences(r.Machine()).Settle(o.settled)); err != nil {
+		c.Log.Debug("the next check tidies up", "what", r.name, "error", err)
 	}
 	var was *finding
 	c.update(func() {
@@ -137,11 +157,28 @@ func (c *Comparer) clear(r *replica, o *round, examined seqset.Set) {
 		if r.replaced {
 			c.healed.Add(func() string { return r.name + ": differed " + was.what })
 		}
-		r.replaced = false
+		r.replaced, r.overruled, r.keptInDoubt, r.aside = false, false, false, nil
 	})
 	if was != nil {
 		c.Log.Warn("this node's replica agrees with the others again", "what", r.name)
 		c.fenceAll()
 		c.Changed()
 	}
+}
+
+// dropLeftovers makes up for the removals that a replica has missed.
+func (c *Comparer) dropLeftovers(r *replica, o *round) error {
+	switch {
+	case !c.Heal || r.stream != nil && r.Node.Leader():
+		return nil
+	case r.stream != nil:
+		return r.DropRemoved(slices.Collect(o.leftovers.All))
+	}
+	if _, err := c.keep(r, o.skipped); err != nil {
+		return err
+	}
+	for seq := range o.leftovers.All {
+		_, _ = r.Store().RemoveMsg(seq) // it may be gone by now
+	}
+	return nil
 }

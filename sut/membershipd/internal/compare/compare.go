@@ -6,6 +6,9 @@
 //
 //	this node's replica is outvoted twice ──> it neither leads nor answers reads     fence.go
 //	  ──> what only it has is kept aside ──> it is copied from the leader            keep.go, heal.go
+//	  no replica is complete ──> a follower collects the messages of all             merge.go
+//	  nothing explains why a message must go ──> the operator decides                resolve.go
+//	its log has committed entries that its leader lacks                              fork.go
 //
 //	its leader is lost during a catch-up ──> it copies from the followers            stranded.go
 package compare
@@ -17,6 +20,7 @@ import (
 	"log/slog"
 	"slices"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -25,6 +29,9 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
+	"github.com/unibus/unibus/sut/membershipd/internal/probation"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/store"
@@ -52,7 +59,10 @@ type Config struct {
 	Interval    time.Duration          // between two passes over all contents
 	Up          func() map[string]bool // the other nodes, by name
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
-	Changed     func() // the result of Amend
+	Absences    func(unexported.Machine) *absence.Record
+	Probation   *probation.Watch
+	Volume      func() space.Volume // of DataDir
+	Changed     func()              // the result of Amend
 }
 
 // Comparer looks after the replicas of one node.
@@ -65,7 +75,9 @@ type Comparer struct {
 	wake  chan struct{}
 
 	currentAt  atomic.Pointer[time.Time] // when the node was first current
-	started    atomic.Bool               // the first checks are over
+	runs       atomic.Bool
+	meta       lineage
+	started    atomic.Bool // the first checks are over
 	readBytes  atomic.Int64
 	uncompared atomic.Uint64
 
@@ -106,6 +118,9 @@ func (c *Comparer) Run(ctx context.Context) error {
 		return fmt.Errorf("listen for comparisons: %w", err)
 	}
 	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
+	c.runs.Store(true)
+	c.Probation.CompareWith(c.hurry)
+	tasks.Go(func() { c.traceMeta(ctx) })
 	if c.Rate > 0 {
 		tasks.Go(func() { c.walk(ctx) })
 	}
@@ -194,10 +209,13 @@ func (c *Comparer) describe(l *health.List, tolerated bool) {
 			l.Add(func() string { return r.name + ": differs from other replicas " + f.what + "; " + escape(f.waits) })
 		}
 	}
+	if c.meta.forked.Load() {
+		l.Add(func() string { return metaForked })
+	}
 }
 
 // escape keeps names that users chose from controlling a terminal.
 func escape(s string) string {
 	q := strconv.Quote(s)
-	return q[1 : len(q)-1]
+	return strings.ReplaceAll(q[1:len(q)-1], `\"`, `"`) // a command keeps its quotes
 }

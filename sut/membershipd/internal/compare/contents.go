@@ -121,7 +121,7 @@ func (c *Comparer) turn(ctx context.Context, r *replica, k *cursor) (wait time.D
 		cost, err := o.page(ctx, &at)
 		o.tell(ctx)
 		await.Sleep(ctx, time.Duration(cost)*time.Second/time.Duration(c.Rate)-time.Since(began))
-		if err != nil || len(o.disputes) > 0 {
+		if err != nil || len(o.disputes) > 0 || o.partial {
 			return maxRetry, err
 		}
 	}

@@ -37,7 +37,7 @@ func (c *Comparer) fenceAll() {
 		}
 	})
 	for r, f := range c.fences {
-		if _, stays := wanted[r]; !stays {
+		if _, stays := wanted[r]; !stays && !c.Probation.Holds(r.Machine()) {
 			delete(c.fences, r)
 			c.free(r, f)
 		}
@@ -48,7 +48,7 @@ func (c *Comparer) fenceAll() {
 		}
 		if r.stream == nil {
 			r.StopDirectGets()
-			c.fences[r].pauses.Set(r.Member, decided)
+			c.fences[r].pauses.Set(r.Member, decided && !c.Probation.Mutes(r.Machine()))
 		}
 		c.keepFromLeading(r, c.fences[r])
 	}

@@ -23,13 +23,22 @@ const (
 	copyPoll       = 100 * time.Millisecond
 )
 
+const halted = "it is not healed, because of --on-corruption=halt"
+
 // tryHeal heals one replica at a time, or notes why it does not.
 func (c *Comparer) tryHeal(ctx context.Context, r *replica, o *round) {
-	waits := func(why string) { c.update(func() { r.finding.waits = why }) }
-	switch {
-	case !c.Heal:
-		waits("it is not healed, because of --on-corruption=halt")
-	case !o.decided():
+	waits := func(why string) {
+		c.update(func() {
+			if r.finding.doubt == certain { // else it names the command
+				r.finding.waits = why
+			}
+		})
+	}
+	switch doubt, _ := o.doubt(); {
+	case doubt != certain && r.keptInDoubt:
+	case doubt == certain && !c.Heal:
+		waits(halted)
+	case doubt == certain && !o.decided():
 		waits(fmt.Sprintf("%d of %d replicas answer, too few to tell which is right", o.voters, o.size))
 	case time.Now().Before(r.nextHeal):
 		if r.replaced {
@@ -56,35 +65,52 @@ func (c *Comparer) heal(ctx context.Context, r *replica) error {
 	if err != nil {
 		return err
 	}
-	if _, n := o.outvoted(o.own); n == 0 || !o.decided() {
+	at := o.outvoted(o.own)
+	if len(at) == 0 {
 		return nil // the next check tells
 	}
+	c.suspect(r, o, at)
 	c.note(r, o)
-	leader := slices.Index(o.nodes, r.Node.GroupLeader())
-	if best := o.best(); slices.Contains(best, o.own) || !slices.Contains(best, leader) {
+	if doubt, _ := o.doubt(); doubt != certain {
+		return c.keepInDoubt(r, o.surplus(o.own))
+	}
+	switch best, leader := o.best(), slices.Index(o.nodes, r.Node.GroupLeader()); {
+	case !o.decided() || !c.Heal:
+		return nil
+	case !slices.Contains(best, leader) || leader == o.own || r.stream != nil && slices.Contains(best, o.own):
 		o.tell(ctx)
 		return errors.New("it waits for other replicas that differ")
+	case r.stream == nil && len(messages(o.outvoted(leader))) > 0:
+		return c.merge(ctx, r, o)
+	default:
+		return c.copyLeader(ctx, r, o, o.nodes[leader])
 	}
-	kept, err := c.keep(r, o.only(o.own, leader))
+}
+
+func (c *Comparer) copyLeader(ctx context.Context, r *replica, o *round, leader string) error {
+	kept, err := c.keep(r, o.surplus(o.own))
 	if err != nil {
-		return fmt.Errorf("keep aside what only this replica has: %w", err)
+		return err
 	}
-	defer c.listKept()
 	r.healing.Store(true)
 	defer r.healing.Store(false)
-	s, err := c.adoptSnapshot(ctx, r, o.nodes[leader])
+	s, err := c.adoptSnapshot(ctx, r, leader)
 	if err != nil {
-		return errors.Join(err, os.RemoveAll(kept))
+		return errors.Join(err, kept.remove())
 	}
-	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", kept)
-	err = c.replace(ctx, r, s)
+	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", kept.path)
+	defer c.noteReplaced(r)
+	return c.replace(ctx, r, s)
+}
+
+func (c *Comparer) noteReplaced(r *replica) {
 	if time.Since(r.lastHeal) > 2*maxHealPause {
 		r.healPause = 0
 	}
 	r.healPause = min(max(healPauseGrows*r.healPause, firstHealPause), maxHealPause)
 	r.lastHeal, r.nextHeal = time.Now(), time.Now().Add(r.healPause)
 	c.update(func() { r.replaced, r.retry = true, 0 })
-	return err
+	c.listKept()
 }
 
 // adoptSnapshot leaves the replica paused, unless it fails. A paused replica cannot lead, so two never

@@ -2,13 +2,18 @@ package compare
 
 import (
 	"bufio"
+	"cmp"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
+	"strings"
 	"time"
+	"unicode/utf8"
 
 	"filippo.io/age"
 	"github.com/nats-io/nats-server/v2/server"
@@ -16,6 +21,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
+	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -23,41 +30,124 @@ const (
 	scryptCost = 14         // 16 MiB; the store's own files are no harder to attack
 )
 
-// keep writes messages into a new directory, and returns that or "". Of a consumer it logs the state.
-func (c *Comparer) keep(r *replica, at seqset.Set) (string, error) {
+// A source calls each for messages in order, until that fails. A message is valid only during the call.
+type source func(each func(*unexported.Message) error) error
+
+func (r *replica) stored(at seqset.Set) source {
+	return func(each func(*unexported.Message) error) error {
+		load := r.Loader()
+		for seq := range at.All {
+			m, err := load(seq)
+			if m != nil {
+				err = each(m)
+			}
+			if err != nil {
+				return err
+			}
+		}
+		return nil
+	}
+}
+
+// line is a message in a file.
+type line struct {
+	server.StoredMsg
+
+	RawSubject []byte `json:"raw_subject,omitempty"` // if it is not UTF-8, which JSON would change
+}
+
+func lineOf(m *unexported.Message) line {
+	l := line{StoredMsg: server.StoredMsg{Subject: strings.Clone(m.Subject), Sequence: m.Seq,
+		Header: slices.Clone(m.Header), Data: slices.Clone(m.Body), Time: time.Unix(0, m.Time).UTC()}}
+	if !utf8.ValidString(m.Subject) {
+		l.RawSubject = []byte(m.Subject)
+	}
+	return l
+}
+
+func (l line) message() *unexported.Message {
+	return &unexported.Message{Subject: cmp.Or(string(l.RawSubject), l.Subject), Header: l.Header, Body: l.Data,
+		Seq: l.Sequence, Time: l.Time.UnixNano()}
+}
+
+// keptFile is alone below its root. It is zero for none.
+type keptFile struct{ root, path string }
+
+func (f keptFile) remove() error { return os.RemoveAll(f.root) }
+
+// keep writes a replica's messages aside. Of a consumer it logs the state.
+func (c *Comparer) keep(r *replica, at seqset.Set) (keptFile, error) {
 	if r.stream != nil {
 		a, err := r.survey()
 		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", a.End,
 			"unacknowledged", a.Owed[:min(len(a.Owed), maxSpans)])
-		return "", err
+		return keptFile{}, err
 	}
-	if len(at) == 0 {
-		return "", nil
+	if at = at.Without(r.aside); len(at) == 0 {
+		return keptFile{}, nil
 	}
-	root := filepath.Join(c.DataDir, keptDir, time.Now().UTC().Format("20060102T150405.000000Z"))
-	if err := c.writeFile(filepath.Join(root, r.asset.Account, r.asset.Stream), r, at); err != nil {
-		return "", errors.Join(err, os.RemoveAll(root))
+	defer c.listKept()
+	f, err := c.write(r, r.stored(at))
+	if err != nil {
+		return f, fmt.Errorf("keep aside what only this replica has: %w", err)
 	}
-	return root, nil
+	return f, nil
 }
 
-func (c *Comparer) writeFile(dir string, r *replica, at seqset.Set) error {
-	if err := durable.MkdirAll(dir); err != nil {
+// keepInDoubt lets the operator read the messages in question. It also saves them from the leader's log, which goes
+// on and may delete their sequences.
+func (c *Comparer) keepInDoubt(r *replica, at seqset.Set) error {
+	_, err := c.keep(r, at)
+	if err == nil {
+		r.keptInDoubt, r.aside = true, seqset.Union(r.aside, at)
+	}
+	return err
+}
+
+func (c *Comparer) write(r *replica, from source) (keptFile, error) {
+	root := filepath.Join(c.DataDir, keptDir, time.Now().UTC().Format("20060102T150405.000000Z"))
+	f, write := keptFile{root, filepath.Join(root, r.asset.Account, r.asset.Stream, "messages.jsonl")}, writeMessages
+	if c.Keys.Key != "" {
+		f.path, write = f.path+".age", c.writeEncrypted
+	}
+	if err := errors.Join(durable.MkdirAll(filepath.Dir(root)), os.Mkdir(root, 0o700)); err != nil {
+		return keptFile{}, err // another check may own that root
+	}
+	err := cmp.Or(durable.SyncDir(filepath.Dir(root)),
+		c.create(f.path, func(w io.Writer) error { return write(w, from) }))
+	if err != nil {
+		return keptFile{}, errors.Join(err, f.remove())
+	}
+	return f, nil
+}
+
+// spare keeps a file out of the disk's reserve.
+type spare struct {
+	io.Writer
+
+	volume func() space.Volume
+}
+
+func (s spare) Write(b []byte) (int, error) {
+	if v := s.volume(); v.Size > 0 && v.Free-int64(len(b)) < v.Reserve() {
+		return 0, errors.New("the disk is too full")
+	}
+	return s.Writer.Write(b)
+}
+
+func (c *Comparer) create(path string, write func(io.Writer) error) error {
+	if err := durable.MkdirAll(filepath.Dir(path)); err != nil {
 		return err
 	}
-	name, write := "messages.jsonl", writeMessages
-	if c.Keys.Key != "" {
-		name, write = name+".age", c.writeEncrypted
-	}
-	f, err := os.OpenFile(filepath.Join(dir, name), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
+	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err
 	}
-	w := bufio.NewWriter(f)
-	return errors.Join(write(w, r, at), w.Flush(), f.Sync(), f.Close(), durable.SyncDir(dir))
+	w := bufio.NewWriterSize(spare{f, c.Volume}, fetchBytes)
+	return errors.Join(write(w), w.Flush(), f.Sync(), f.Close(), durable.SyncDir(filepath.Dir(path)))
 }
 
-func (c *Comparer) writeEncrypted(w io.Writer, r *replica, at seqset.Set) error {
+func (c *Comparer) writeEncrypted(w io.Writer, from source) error {
 	to, err := age.NewScryptRecipient(c.Keys.Key)
 	if err != nil {
 		return err
@@ -67,22 +157,41 @@ func (c *Comparer) writeEncrypted(w io.Writer, r *replica, at seqset.Set) error 
 	if err != nil {
 		return err
 	}
-	return errors.Join(writeMessages(sealed, r, at), sealed.Close())
+	return errors.Join(writeMessages(sealed, from), sealed.Close())
 }
 
-func writeMessages(w io.Writer, r *replica, at seqset.Set) error {
-	load, lines := r.Loader(), json.NewEncoder(w)
-	for seq := range at.All {
-		m, err := load(seq)
-		if m != nil {
-			err = lines.Encode(server.StoredMsg{Subject: m.Subject, Sequence: seq, Header: m.Header, Data: m.Body,
-				Time: time.Unix(0, m.Time).UTC()})
-		}
-		if err != nil {
-			return err
+func writeMessages(w io.Writer, from source) error {
+	lines := json.NewEncoder(w)
+	return from(func(m *unexported.Message) error { return lines.Encode(lineOf(m)) })
+}
+
+func (c *Comparer) readFile(file keptFile, each func(*unexported.Message) error) error {
+	f, err := os.Open(file.path)
+	if err != nil {
+		return err
+	}
+	defer f.Close() //nolint:errcheck // only read
+	plain, err := c.decrypt(bufio.NewReader(f))
+	for lines := json.NewDecoder(plain); err == nil; {
+		var l line
+		if err = lines.Decode(&l); errors.Is(err, io.EOF) {
+			return nil
+		} else if err == nil {
+			err = each(l.message())
 		}
 	}
-	return nil
+	return err
+}
+
+func (c *Comparer) decrypt(stored io.Reader) (io.Reader, error) {
+	if c.Keys.Key == "" {
+		return stored, nil
+	}
+	key, err := age.NewScryptIdentity(c.Keys.Key)
+	if err != nil {
+		return nil, err
+	}
+	return age.Decrypt(stored, key)
 }
 
 // listKept finds the files that no person has removed yet.

@@ -9,6 +9,7 @@ import (
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
@@ -64,7 +65,41 @@ func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 			break
 		}
 	}
-	return a, nil
+	if q.Testify {
+		a.Testimonies, err = c.testify(r, q.Spans, len(a.Sums)/sumSize)
+	}
+	return a, err
+}
+
+// testify speaks of the first n sequences. The replica will say the same after a restart.
+func (c *Comparer) testify(r *replica, at seqset.Set, n int) (all testimonies, _ error) {
+	blocks, err := r.Machine().Blocks()
+	if err != nil {
+		return nil, err
+	}
+	var unreadable []uint64
+	if blocks != nil {
+		unreadable = blocks.Dropped()
+	}
+	record, load := c.Absences(r.Machine()), r.Loader()
+	for seq := range at.All {
+		if len(all) == n {
+			break
+		}
+		m, err := load(seq)
+		_, dropped := slices.BinarySearch(unreadable, seq)
+		switch {
+		case err != nil:
+			return nil, err
+		case m != nil:
+			all = append(all, testimony{Time: m.Time})
+		case dropped:
+			all = append(all, testimony{Absent: absence.Lost})
+		default:
+			all = append(all, testimony{Absent: record.Why(seq)})
+		}
+	}
+	return all, record.Save()
 }
 
 func (r *replica) streamSummer(now time.Time) (_ summer, end uint64, err error) {

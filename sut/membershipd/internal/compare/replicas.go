@@ -23,6 +23,7 @@ type replica struct {
 	name    string
 	stream  *replica // of a consumer
 	healing atomic.Bool
+	lineage lineage
 	config  server.StreamConfig // under Comparer.lister
 	contents
 
@@ -30,9 +31,12 @@ type replica struct {
 	lastHeal, nextHeal time.Time
 	healPause          time.Duration
 	replaced           bool
+	keptInDoubt        bool
+	aside              seqset.Set // what it has kept in doubt
 
 	// Comparer.mu guards the rest.
 	due, busy, checked  bool
+	chosen, overruled   bool // by an operator; the second while its log has forked
 	retry               time.Duration
 	notBefore, periodic time.Time
 	seen                progress // at the last periodic look

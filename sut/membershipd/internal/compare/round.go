@@ -2,14 +2,17 @@ package compare
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"slices"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
@@ -25,11 +28,15 @@ type round struct {
 	nodes     []string // that answer, by number
 	own       int
 	upgrading bool // a node runs a release that does not compare
+	untold    bool // a node runs one that gives no testimonies
 	gently    bool
 	after     moment
 	surveys   []answer
 	end       uint64       // that all must reach; 0 once that is known
 	leftovers seqset.Set   // messages of this replica that await a removal which will not come
+	skipped   seqset.Set   // those of them that another replica has lost: a consumer may have passed over them
+	settled   seqset.Set   // what all replicas have reached, and lack
+	partial   bool         // some replica has not applied all acks
 	keepers   map[int]bool // other replicas with such messages, which this one lacks
 }
 
@@ -64,7 +71,10 @@ func (c *Comparer) begin(ctx context.Context, r *replica) (*round, error) {
 		return nil, errAlone
 	}
 	mirror := r.stream == nil && r.StreamConfig().Mirror != nil // its leader alone skips to the origin's start
-	for _, a := range o.surveys {
+	for i, a := range o.surveys {
+		if a.Chosen {
+			o.chosen = &i
+		}
 		if a.End != o.surveys[0].End && !mirror {
 			o.end = max(o.end, a.End, o.surveys[0].End)
 		}
@@ -104,12 +114,16 @@ func (o *round) sequences() (all, uneven seqset.Set, err error) {
 	for _, set := range sets {
 		uneven = seqset.Union(uneven, all.Without(set).Sample())
 	}
+	if o.voters == o.size && o.r.stream == nil {
+		shortest := slices.MinFunc(o.surveys, func(a, b answer) int { return cmp.Compare(a.End, b.End) })
+		o.settled = seqset.Range(1, shortest.End).Without(all)
+	}
 	return all, uneven, nil
 }
 
 // examine compares the replicas at all these sequences.
 func (o *round) examine(ctx context.Context, at seqset.Set) (err error) {
-	for at = at.Without(seqset.Range(0, 0)); err == nil && (len(at) > 0 || o.end > 0); {
+	for at = messages(at); err == nil && (len(at) > 0 || o.end > 0); {
 		_, err = o.page(ctx, &at)
 	}
 	return err
@@ -119,16 +133,17 @@ func (o *round) examine(ctx context.Context, at seqset.Set) (err error) {
 func (o *round) page(ctx context.Context, at *seqset.Set) (cost int64, err error) {
 	var again seqset.Set
 	first := map[uint64][]uint64{}
-	cost, err = o.read(ctx, at, func(seq uint64, sums []uint64) {
+	cost, err = o.read(ctx, at, false, func(seq uint64, sums []uint64, _ testimonies) {
 		if slices.Min(sums) != slices.Max(sums) {
 			again.Add(seq, seq)
 			first[seq] = slices.Clone(sums)
 		}
 	})
+	testify := o.r.stream == nil && !o.r.expendable()
 	for err == nil && len(again) > 0 {
-		_, err = o.read(ctx, &again, func(seq uint64, sums []uint64) {
+		_, err = o.read(ctx, &again, testify, func(seq uint64, sums []uint64, said testimonies) {
 			if slices.Equal(sums, first[seq]) {
-				o.count(seq, sums)
+				o.count(seq, sums, said)
 			}
 		})
 	}
@@ -136,13 +151,18 @@ func (o *round) page(ctx context.Context, at *seqset.Set) (cost int64, err error
 }
 
 // count takes a difference that two reads have shown.
-func (o *round) count(seq uint64, sums []uint64) {
+func (o *round) count(seq uint64, sums []uint64, said testimonies) {
+	lost := said.give(absence.Lost)
 	switch {
+	case o.partial && !lost: // an ack may explain it
 	case !slices.Contains(sums, moot) && !slices.Contains(sums, acked):
-		o.vote(seq, sums)
+		o.vote(seq, sums, said)
 	case !o.mayGo(sums):
 	case o.awaitsRemoval(sums[o.own]):
 		o.leftovers.Add(seq, seq)
+		if lost && sums[o.own] == acked {
+			o.skipped.Add(seq, seq)
+		}
 	case sums[o.own] == absent && o.c.Heal: // or two nodes that do not heal would keep telling each other
 		for i, sum := range sums {
 			o.keepers[i] = o.keepers[i] || sum == acked
@@ -163,25 +183,35 @@ func (o *round) mayGo(sums []uint64) bool {
 		o.voters > o.size/2 && slices.Sorted(slices.Values(sums))[o.size/2] == absent
 }
 
-func (o *round) read(ctx context.Context, at *seqset.Set, each func(seq uint64, sums []uint64)) (cost int64, err error) {
-	answers, errs := o.askAll(ctx, request{Verb: read, Spans: (*at)[:min(len(*at), maxSpans)]})
+func (o *round) read(ctx context.Context, at *seqset.Set, testify bool,
+	each func(seq uint64, sums []uint64, said testimonies)) (cost int64, err error) {
+	answers, errs := o.askAll(ctx, request{Verb: read, Spans: (*at)[:min(len(*at), maxSpans)], Testify: testify})
 	if err := errors.Join(errs...); err != nil {
 		return 0, err
 	}
 	n, sums := pageCost, make([]uint64, o.voters)
 	for i, a := range answers {
 		n, cost = min(n, len(a.Sums)/sumSize), max(cost, a.Cost)
+		o.untold = o.untold || testify && len(a.Testimonies) == 0
+		o.partial = o.partial || a.AcksBehind && o.r.StreamConfig().Retention == server.InterestPolicy
 		if a.End >= o.end {
 			sums[i] = present
 		}
 	}
-	o.vote(0, sums)
+	o.vote(0, sums, nil)
 	o.end = 0
+	var said testimonies
+	if testify {
+		said = make(testimonies, o.voters)
+	}
 	for k := 0; k < n && len(*at) > 0; k++ {
 		for i, a := range answers {
 			sums[i] = a.sum(k)
+			if k < len(a.Testimonies) {
+				said[i] = a.Testimonies[k]
+			}
 		}
-		each(at.Pop(), sums)
+		each(at.Pop(), sums, said)
 	}
 	return cost, ctx.Err()
 }
@@ -189,7 +219,7 @@ func (o *round) read(ctx context.Context, at *seqset.Set, each func(seq uint64, 
 // tell makes the replicas that were outvoted, or have leftovers, look for themselves. A node heals only its own.
 func (o *round) tell(ctx context.Context) {
 	for i, node := range o.nodes {
-		if at, n := o.outvoted(i); n > 0 || o.keepers[i] {
+		if at := o.outvoted(i); len(at) > 0 || o.keepers[i] {
 			_, _ = o.c.ask(ctx, node, request{Verb: suspect, Group: o.r.asset.Group, Spans: at.Sample()}) // or next time
 		}
 	}

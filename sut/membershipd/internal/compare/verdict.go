@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"slices"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
@@ -11,66 +12,145 @@ import (
 type tally struct {
 	size     int // of the group, with the replicas that did not answer
 	voters   int
+	chosen   *int // the replica that an operator has declared right
 	disputes []*dispute
 }
 
 // dispute is all sequences at which the replicas split in the same way.
 type dispute struct {
-	sides []byte // by replica: 0 if it lacks the message; equal numbers for equal messages
-	at    seqset.Set
-	count int
+	sides  []byte // by replica: lacks, or equal numbers for equal messages
+	winner byte
+	doubt  doubt
+	at     seqset.Set
 }
 
-// vote takes what each replica has at a sequence. The sequence 0 stands for their ends.
-func (t *tally) vote(seq uint64, sums []uint64) {
+const lacks = 0
+
+// A doubt keeps the nodes from healing: a message would go, and nothing explains that. The winner serves meanwhile.
+type doubt int
+
+const (
+	certain doubt = iota
+	unexplained
+	forked
+)
+
+func (d doubt) String() string {
+	if d == forked {
+		return "the stream has two histories"
+	}
+	return "the nodes cannot tell whether these were deleted"
+}
+
+// testimony is what a replica of a stream adds to its sum, about a disputed sequence.
+type testimony struct {
+	Time   int64          `json:"t,omitempty"` // of its message
+	Absent absence.Reason `json:"a,omitempty"`
+}
+
+type testimonies []testimony
+
+func (all testimonies) give(reason absence.Reason) bool {
+	return slices.Contains(all, testimony{Absent: reason})
+}
+
+// vote takes what each replica has at a sequence. The sequence 0 stands for their ends. That has no testimonies, nor
+// has a consumer.
+func (t *tally) vote(seq uint64, sums []uint64, said testimonies) {
 	if slices.Min(sums) == slices.Max(sums) {
 		return
 	}
-	sides := make([]byte, len(sums))
+	d := &dispute{sides: make([]byte, len(sums))}
 	for i, sum := range sums {
 		if sum != absent {
-			sides[i] = byte(slices.Index(sums, sum) + 1)
+			d.sides[i] = byte(slices.Index(sums, sum) + 1)
 		}
 	}
-	i := slices.IndexFunc(t.disputes, func(d *dispute) bool { return bytes.Equal(d.sides, sides) })
+	d.winner = plurality(d.sides)
+	switch {
+	case t.chosen != nil:
+		d.winner = d.sides[*t.chosen]
+	case said != nil:
+		d.hear(said)
+	}
+	i := slices.IndexFunc(t.disputes, func(x *dispute) bool {
+		return bytes.Equal(x.sides, d.sides) && x.winner == d.winner && x.doubt == d.doubt
+	})
 	if i < 0 {
-		i, t.disputes = len(t.disputes), append(t.disputes, &dispute{sides: sides})
+		i, t.disputes = len(t.disputes), append(t.disputes, d)
 	}
 	t.disputes[i].at.Add(seq, seq)
-	t.disputes[i].count++
 }
 
-// winner is the side with most replicas. In a tie a message beats its absence, and then the leader wins.
-func (d *dispute) winner() byte {
-	weight := func(side byte) int { return 2*bytes.Count(d.sides, []byte{side}) + int(min(side, 1)) }
-	return slices.MaxFunc(d.sides, func(a, b byte) int { return weight(a) - weight(b) })
+// plurality is the side with most replicas. In a tie a message beats its absence, and then the leader wins.
+func plurality(sides []byte) byte {
+	weight := func(side byte) int { return 2*bytes.Count(sides, []byte{side}) + int(min(side, 1)) }
+	return slices.MaxFunc(sides, func(a, b byte) int { return weight(a) - weight(b) })
 }
 
-func (t *tally) where(wanted func(*dispute) bool) (at seqset.Set, count int) {
-	for _, d := range t.disputes {
-		if wanted(d) {
-			at, count = seqset.Union(at, d.at), count+d.count
+// hear corrects the vote: a message loses only to a removal that a replica has applied, or to another form of itself.
+func (d *dispute) hear(said testimonies) {
+	var holders []byte
+	var times []int64
+	var lackers testimonies
+	for i, side := range d.sides {
+		if side == lacks {
+			lackers = append(lackers, said[i])
+			continue
+		}
+		holders = append(holders, side)
+		if said[i].Time != 0 { // an earlier release does not tell
+			times = append(times, said[i].Time)
 		}
 	}
-	return at, count
+	switch removed := lackers.give(absence.Removed); {
+	case len(slices.Compact(times)) > 1:
+		d.doubt = forked
+	case d.winner != lacks:
+	case lackers.give(absence.Unreached): // their next message takes this sequence
+		d.doubt = forked
+	case removed && lackers.give(absence.Lost), !removed && lackers.give(absence.Unknown):
+		d.doubt = unexplained
+	case !removed:
+		d.winner = plurality(holders)
+	}
+}
+
+func (t *tally) where(wanted func(*dispute) bool) (at seqset.Set) {
+	for _, d := range t.disputes {
+		if wanted(d) {
+			at = seqset.Union(at, d.at)
+		}
+	}
+	return at
 }
 
 // outvoted returns where a replica is not on the winning side.
-func (t *tally) outvoted(i int) (seqset.Set, int) {
-	return t.where(func(d *dispute) bool { return d.sides[i] != d.winner() })
+func (t *tally) outvoted(i int) seqset.Set {
+	return t.where(func(d *dispute) bool { return d.sides[i] != d.winner })
 }
 
-// only returns the messages that one replica has and another has not.
-func (t *tally) only(i, other int) seqset.Set {
-	at, _ := t.where(func(d *dispute) bool { return d.sides[i] != 0 && d.sides[i] != d.sides[other] })
-	return at.Without(seqset.Range(0, 0))
+// surplus returns the messages that healing takes from a replica.
+func (t *tally) surplus(i int) seqset.Set {
+	return messages(t.where(func(d *dispute) bool { return d.sides[i] != lacks && d.sides[i] != d.winner }))
+}
+
+// messages leaves out the sequence that stands for the ends.
+func messages(at seqset.Set) seqset.Set { return at.Without(seqset.Range(0, 0)) }
+
+// doubt returns the gravest one, and where there are any.
+func (t *tally) doubt() (gravest doubt, at seqset.Set) {
+	for _, d := range t.disputes {
+		gravest = max(gravest, d.doubt)
+	}
+	return gravest, t.where(func(d *dispute) bool { return d.doubt != certain })
 }
 
 // best returns the replica that is outvoted least often, and those that equal it. So it is never empty.
 func (t *tally) best() (all []int) {
-	counts := make([]int, t.voters)
+	counts := make([]uint64, t.voters)
 	for i := range counts {
-		_, counts[i] = t.outvoted(i)
+		counts[i] = t.outvoted(i).Len()
 	}
 	first := slices.Index(counts, slices.Min(counts))
 	for i := range counts {
@@ -82,4 +162,6 @@ func (t *tally) best() (all []int) {
 }
 
 // decided reports whether no replica that is silent could change the result.
-func (t *tally) decided() bool { return t.voters == t.size || len(t.best()) > t.size/2 }
+func (t *tally) decided() bool {
+	return t.voters == t.size || t.chosen != nil || len(t.best()) > t.size/2
+}

@@ -3,6 +3,8 @@ package compare
 import (
 	"slices"
 	"testing"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 )
 
 func TestVerdict(t *testing.T) {
@@ -30,10 +32,39 @@ func TestVerdict(t *testing.T) {
 			for _, r := range c.replicas {
 				sums = append(sums, uint64(r[seq]-'-'))
 			}
-			v.vote(uint64(seq+1), sums)
+			v.vote(uint64(seq+1), sums, nil)
 		}
 		if !slices.Equal(v.best(), c.best) || v.decided() != c.decided {
 			t.Errorf("%s: the best are %v, decided %t", name, v.best(), v.decided())
+		}
+	}
+}
+
+func TestOnlyARemovalOutvotesAMessage(t *testing.T) {
+	// a and b are two forms of one message, and x is another message. The rest lack it.
+	words := map[rune]testimony{'a': {Time: 1}, 'b': {Time: 1}, 'x': {Time: 2}, 'R': {Absent: absence.Removed},
+		'U': {Absent: absence.Unseen}, 'L': {Absent: absence.Lost}, 'E': {Absent: absence.Unreached}, '?': {}}
+	for replicas, want := range map[string]struct {
+		winner int
+		doubt  doubt
+	}{
+		"RRa": {0, certain}, "RUa": {0, certain}, "R?a": {0, certain}, "RUUaa": {0, certain},
+		"LLa": {2, certain}, "LUa": {2, certain}, "UUa": {2, certain}, "LLLLa": {4, certain},
+		"Raa": {1, certain}, "Eaa": {1, certain}, "Ra": {1, certain}, "baa": {1, certain},
+		"RLa": {0, unexplained}, "??a": {0, unexplained}, "L?a": {0, unexplained},
+		"EEa": {0, forked}, "xaa": {1, forked}, "xRa": {0, forked},
+	} {
+		sums, said := make([]uint64, len(replicas)), make(testimonies, len(replicas))
+		for i, r := range replicas {
+			said[i] = words[r]
+			if said[i].Time != 0 {
+				sums[i] = uint64(r)
+			}
+		}
+		v := tally{size: len(sums), voters: len(sums)}
+		v.vote(1, sums, said)
+		if doubt, _ := v.doubt(); v.best()[0] != want.winner || doubt != want.doubt {
+			t.Errorf("%s: the best are %v with the doubt %d, want %+v", replicas, v.best(), doubt, want)
 		}
 	}
 }

@@ -30,6 +30,9 @@ const (
 	suspect  verb = "suspect"  // compare yourself at these sequences
 	snapshot verb = "snapshot" // to the leader
 	fetch    verb = "fetch"    // send the messages at these sequences
+	lend     verb = "lend"     // the same, for a merge
+	bound    verb = "bound"    // to the leader: how far can this log match yours?
+	choose   verb = "choose"   // an operator has chosen a replica
 )
 
 // Nodes of different releases exchange requests and answers: only add fields.
@@ -41,6 +44,9 @@ type request struct {
 	Gently bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
 
 	Snapshot unexported.Position `json:"snapshot,omitzero"` // of the replica that fetches
+	Follower unexported.Follower `json:"follower,omitzero"`
+	Testify  bool                `json:"testify,omitempty"`
+	Chosen   string              `json:"chosen,omitempty"` // the id of a node
 }
 
 type answer struct {
@@ -53,6 +59,15 @@ type answer struct {
 	Cost     int64                   `json:"cost,omitempty"`  // in bytes
 	Snapshot unexported.RaftSnapshot `json:"snapshot,omitzero"`
 	Messages []copied                `json:"messages,omitempty"`
+
+	Testimonies testimonies          `json:"testimonies,omitempty"` // one for each sum
+	Lent        []line               `json:"lent,omitempty"`
+	Bound       *unexported.Position `json:"bound,omitempty"`
+	AcksBehind  bool                 `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
+	Chosen      bool                 `json:"chosen,omitempty"`      // by an operator
+	Differs     bool                 `json:"differs,omitempty"`
+	Doubts      bool                 `json:"doubts,omitempty"` // it waits for an operator
+	Forked      bool                 `json:"forked,omitempty"`
 }
 
 const sumSize = 8

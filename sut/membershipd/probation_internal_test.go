@@ -1,0 +1,127 @@
+package membershipd
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/probation"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/repair"
+)
+
+// TestAReplicaThatReturnsIsNotTrusted edits streams while n3 is down. It must catch up without any healing.
+func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
+	const life = 8 * time.Second
+	c := startedCluster(t, nil)
+	counted := newComparedStream(t, c, jetstream.StreamConfig{Name: "counted", MaxMsgs: 10})
+	ttl := newComparedStream(t, c, jetstream.StreamConfig{Name: "ttl", MaxMsgs: 12, AllowMsgTTL: true})
+	aged := newComparedStream(t, c, jetstream.StreamConfig{Name: "aged", MaxAge: time.Hour, AllowDirect: true,
+		Retention: jetstream.WorkQueuePolicy})
+	for id := range 2 {
+		_, err := insist(t.Context(), func(ctx context.Context) (*jetstream.PubAck, error) {
+			return ttl.js.Publish(ctx, "ttl.x", nil, jetstream.WithMsgTTL(life), jetstream.WithMsgID(fmt.Sprint("x", id)))
+		})
+		ttl.must(err)
+	}
+	ttl.awaitHeld(seqset.Range(1, 12), 2)
+	aged.outdate(2)
+	c.stop(2)
+	ttl.connect(0)
+	ttl.fill(12) // evicts two, unless the machine is very slow
+	counted.connect(0)
+	counted.cfg.MaxMsgs = 100
+	counted.checkSoon()
+	counted.fill(30)
+	untilTrue(t, "the TTLs have passed", func() bool { return !ttl.held(0).Has(12) && !ttl.held(1).Has(12) })
+	c.start(2)
+	c.ready(2)
+	counted.awaitHeld(seqset.Range(1, 30), 2)
+	aged.awaitHeld(seqset.Range(1, 10), 2)
+	ttl.awaitHeld(ttl.held(0), 2)
+	if s := aged.status(2); s.Healed.Count+s.Differ.Count > 0 {
+		t.Errorf("n3 has come to differ: %+v", s)
+	}
+
+	// A node that has lost the others may miss an edit too.
+	c.stop(0)
+	c.stop(1)
+	aged.connect(2)
+	untilTrue(t, "n3 neither reads nor campaigns", func() bool {
+		return !aged.answersDirect() && aged.member(2, "c").Node.IsObserver()
+	})
+	replica := aged.member(2, "")
+	cfg, outdated := replica.StreamConfig(), replica.StreamConfig()
+	outdated.MaxAge = time.Millisecond
+	aged.must(errors.Join(replica.Store().UpdateConfig(&outdated), replica.Store().UpdateConfig(&cfg)))
+	if held := aged.held(2); held.Len() != 10 {
+		t.Errorf("n3 has expired messages on its own, and keeps %v", held)
+	}
+
+	// Two that return are a quorum. n1 takes no part in comparisons, and waits for one.
+	c.stop(2)
+	c.confs[0].OnCorruption = repair.PolicyIgnore
+	c.start(0)
+	aged.connect(0)
+	c.nodes[0].server.probation.CompareWith(func(string) bool { return true })
+	c.start(1)
+	untilTrue(t, "n1 does not campaign", aged.member(0, "c").Node.IsObserver)
+	c.nodes[0].server.probation.Compared(aged.member(0, "").Machine(), time.Now(), probation.Agrees)
+	untilTrue(t, "a direct get is answered", aged.answersDirect)
+	untilTrue(t, "a job is delivered", func() bool {
+		m, err := aged.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.aged.c", []byte(`{"no_wait":true}`), time.Second)
+		return err == nil && len(m.Data) > 0
+	})
+	aged.cfg.MaxAge = time.Second
+	aged.checkSoon()
+	aged.awaitHeld(nil, 0, 1)
+}
+
+// TestALossDoesNotSpread has the only complete replica catch up from a snapshot of the others.
+func TestALossDoesNotSpread(t *testing.T) {
+	c := startedCluster(t, nil)
+	s := newComparedStream(t, c, jetstream.StreamConfig{Name: "log", MaxBytes: smallBlocks})
+	s.fill(35)
+	s.awaitEqual()
+	c.stop(0)
+	s.fill(38)
+	s.request("MSG.DELETE", `{"seq":2}`)
+	s.fill(39)
+	want := seqset.Range(1, 39).Without(seqset.Range(2, 2))
+	s.awaitHeld(want, 1, 2)
+	c.stopAll()
+	s.loseBlock(2, 1, 2)
+	for range 2 { // a stop takes a snapshot
+		c.stopAll()
+		c.start(1)
+		c.start(2)
+		s.connect(2)
+		s.connect(1)
+		s.fill(s.sent + 1)
+		want.Add(uint64(s.sent), uint64(s.sent))
+	}
+	c.start(0)
+	s.connect(0)
+	s.awaitHeld(want, 1, 2, 0)
+}
+
+func (s *comparedStream) answersDirect() bool {
+	_, err := s.js.Conn().Request("$JS.API.DIRECT.GET."+s.cfg.Name, []byte(`{"seq":5}`), time.Second)
+	return err == nil
+}
+
+// outdate gives a node's files a max_age that has passed, as if it had missed an edit. A real one would race with
+// the clock.
+func (s *comparedStream) outdate(node int) {
+	replica := s.member(node, "")
+	expiry, err := replica.Machine().Expiry()
+	s.must(err)
+	expiry.Hold()
+	cfg := replica.StreamConfig()
+	cfg.MaxAge, cfg.Duplicates = time.Second, time.Second
+	s.must(replica.Store().UpdateConfig(&cfg))
+}
