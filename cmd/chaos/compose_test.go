@@ -44,11 +44,13 @@ drive: {http: POST http://localhost:8080/orders, body: '{"id": "${ID}"}'}
 verify:
   - {in: db, run: psql -Atc 'select id from orders'}
   - {in: db, expect: exit-0, run: 'set -e; for f in /files/note /single; do test -s $f; echo test >$f; done'}
+  - {expect: exit-0, run: ': ${PORT_API_8080}; docker-compose -p $OWN exec -T db psql -c "select id from orders"'}
 aim: false
 faults: [{fault: deliver-twice, target: worker}]
 END`)
 	r := executeWithin(t, runBound, dir, binary(t), env, "run", "chaos.yaml", "--backend", "process")
-	for _, want := range []string{"effect-repeated", "is there 2 times", "fault: deliver-twice", "PASS app-effects-2"} {
+	for _, want := range []string{"effect-repeated", "is there 2 times", "fault: deliver-twice", "PASS app-effects-2",
+		"PASS app-effects-3"} {
 		if r.code != exitFail || !strings.Contains(strings.Join(strings.Fields(r.out), " "), want) {
 			t.Fatalf("exit %d, want %q:\n%s%s", r.code, want, r.out, r.err)
 		}

@@ -33,6 +33,7 @@ type driver struct {
 	Headers map[string]string `yaml:"headers" doc:"of HTTP or NATS; ${NAME} comes from your environment"`
 	Rate    float64           `yaml:"rate" doc:"requests a second; default: 5"`
 	In      string            `yaml:"in" doc:"the service in which 'run' runs; default: this machine"`
+	Outside bool              `yaml:"outside" doc:"'http' is sent from this machine, even if it reaches your own stack"`
 	Name    string            `yaml:"name" words:"name" doc:"in reports"`
 }
 
@@ -76,7 +77,7 @@ func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
 	}
 	for i, d := range f.Drive {
 		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, numbered("drive", i)), HTTP: d.HTTP, Publish: d.Publish,
-			Request: d.Request, Run: d.Run, In: d.In, Body: d.Body, Headers: d.Headers, Rate: d.Rate})
+			Request: d.Request, Run: d.Run, In: d.In, Body: d.Body, Headers: d.Headers, Rate: d.Rate, Outside: d.Outside})
 		if d.Run != "" {
 			c.Dir = f.path("")
 		}

@@ -109,6 +109,9 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	if err != nil {
 		return nil, err
 	}
+	if project != nil {
+		notes = append(notes, p.App.HostNotes()...)
+	}
 	if !own.Seeded && p.Seed != nil {
 		own.Seed, own.Seeded = *p.Seed, true
 	}

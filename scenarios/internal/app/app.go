@@ -51,11 +51,13 @@ type Guest struct {
 	started   atomic.Bool // the faults have begun
 
 	// Of a Compose project.
-	stack     Stack
-	removal   sync.Once
-	up        chan struct{} // is closed when it has started, or if there is none
-	listeners []net.Listener
-	ports     []string // variables, each followed by its port
+	stack      Stack
+	removal    sync.Once
+	up         chan struct{} // is closed when it has started, or if there is none
+	listeners  []net.Listener
+	ports      []string // variables, each followed by its port
+	wrappers   string   // see [Stack.WrapCompose]
+	composeEnv []string // the same
 }
 
 var _ workload.Workload = (*Guest)(nil)
@@ -86,11 +88,19 @@ func (g *Guest) Setup(ctx context.Context, e *workload.Env) (err error) {
 		close(g.up)
 		return err
 	}
+	if err := g.checkVacant(ctx); err != nil {
+		return err
+	}
 	if err := g.publish(ctx); err != nil {
 		return err
 	}
-	g.stack, err = g.Compose.Project.Create(ctx, g.accept)
-	return err
+	if g.stack, err = g.Compose.Project.Create(ctx, g.accept); err != nil || g.onHost() == "" {
+		return err
+	}
+	if g.wrappers, g.composeEnv, err = g.stack.WrapCompose(); err != nil {
+		return fmt.Errorf("point Compose at the test's copy: %w", err)
+	}
+	return nil
 }
 
 func (g *Guest) setUpInstances() error {

@@ -18,9 +18,10 @@ type Compose struct {
 
 	// The rest is known once the files are read.
 
-	Routes    []Route `json:"-"`
-	Published []Port  `json:"-"`
-	Project   Project `json:"-"`
+	Routes    []Route           `json:"-"`
+	Published []Port            `json:"-"`
+	Hosts     map[string]string `json:"-"` // services by each of their names, in lower case
+	Project   Project           `json:"-"`
 }
 
 // Route is an address in the project's network that leads to a node.
@@ -57,8 +58,10 @@ type Stack interface {
 	// Signal takes SIGTERM for a stop as the service asks for it, and those of [process].
 	Signal(ctx context.Context, instance string, sig syscall.Signal) error
 	Exec(ctx context.Context, instance, line string, stdout, stderr io.Writer) (int, error)
-	// Dial connects within the project's networks, once Up has returned.
+	// Dial connects to SERVICE:PORT in this copy, once Up has returned.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
+	// WrapCompose returns a folder for the head of PATH, and variables. With them Compose means this copy.
+	WrapCompose() (dir string, environ []string, err error)
 	Remove(ctx context.Context) error
 }
 

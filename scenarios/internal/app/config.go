@@ -145,7 +145,7 @@ func (c Config) checkWork(taken map[string]bool) error {
 		return nil
 	}
 	for _, d := range c.Drive {
-		if err := cmp.Or(check(d.Name, d.In), d.Check()); err != nil {
+		if err := cmp.Or(check(d.Name, d.In), d.Check(), c.checkDestination(d)); err != nil {
 			return err
 		}
 	}

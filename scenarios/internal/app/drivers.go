@@ -36,8 +36,8 @@ func newDrivers() drivers {
 func (g *Guest) setUpDrivers() error {
 	for _, spec := range g.Drive {
 		if !spec.IsProgram() {
-			g.drivers.requests = append(g.drivers.requests,
-				&drive.Driver{Spec: spec, Values: g.drivers.values, Dial: g.dial, Exec: g.request, Published: g.tap.Driven})
+			g.drivers.requests = append(g.drivers.requests, &drive.Driver{Spec: spec, Values: g.drivers.values,
+				Dial: g.dialer(spec), Exec: g.request, Published: g.tap.Driven})
 			continue
 		}
 		in, err := g.newInstance(Spec{Name: spec.Name, Run: spec.Run, Dir: g.Dir, Restart: "always"}, 0)

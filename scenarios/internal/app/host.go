@@ -1,9 +1,11 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"maps"
 	"net"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -89,6 +91,10 @@ func (in *instance) command() (command, error) {
 	}
 	env := map[string]string{"NATS_URL": urls}
 	maps.Copy(env, c.Env)
+	if g := in.guest; g.wrappers != "" {
+		env["PATH"] = g.wrappers + string(os.PathListSeparator) + cmp.Or(env["PATH"], os.Getenv("PATH"))
+		c.environ = slices.Clone(g.composeEnv)
+	}
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		c.environ = append(c.environ, name+"="+expand(env[name]))
 	}

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"context"
 	"io"
 	"net"
 	"slices"
@@ -10,7 +9,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/tap"
 )
 
-// This file joins the networks of a Compose project to the tap and to drivers.
+// This file joins the networks of a Compose project to the tap.
 
 // addresses returns where services find each node.
 func (c *Compose) addresses() map[string]string {
@@ -53,20 +52,4 @@ func join(client, server net.Conn) {
 		_ = server.Close()
 	}()
 	_, _ = io.Copy(client, server)
-}
-
-// dial connects a driver. A published port of the project leads to the test's copy, never to the user's.
-func (g *Guest) dial(ctx context.Context, network, addr string) (net.Conn, error) {
-	host, port, _ := net.SplitHostPort(addr)
-	if g.stack != nil {
-		if ip := net.ParseIP(host); host != "localhost" && !ip.IsLoopback() && !ip.IsUnspecified() {
-			return g.stack.Dial(ctx, addr)
-		}
-		for _, p := range g.Compose.Published {
-			if p.Published == port {
-				return g.stack.Dial(ctx, p.address())
-			}
-		}
-	}
-	return new(net.Dialer).DialContext(ctx, network, addr)
 }

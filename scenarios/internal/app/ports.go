@@ -44,6 +44,15 @@ func (c Config) onHost() string {
 	return strings.TrimSpace(strings.Join(texts, " "))
 }
 
+// HostNotes warn that programs and commands on this machine are not confined to the copy of a project.
+func (c Config) HostNotes() []string {
+	if c.onHost() == "" {
+		return nil
+	}
+	return []string{"in the file's commands on this machine, Compose means the test's copy, also with -f or -p. " +
+		"They can still reach your own files, containers and other ports; 'in: SERVICE' runs one inside the copy"}
+}
+
 func (c Config) checkPorts() error {
 	if c.Compose == nil || c.Compose.unread() {
 		return nil

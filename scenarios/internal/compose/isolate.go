@@ -79,7 +79,7 @@ func (p *Project) standIn(server types.ServiceConfig) types.ServiceConfig {
 func (p *Project) isolateService(s *types.ServiceConfig, images map[string]string) {
 	for name, n := range s.Networks {
 		n = cmp.Or(n, &types.ServiceNetworkConfig{})
-		alias := cmp.Or(s.ContainerName, fmt.Sprintf("%s-%s-1", p.model.Name, s.Name))
+		alias := p.containerName(*s)
 		if !slices.Contains(n.Aliases, alias) {
 			n.Aliases = append(n.Aliases, alias)
 		}
@@ -106,6 +106,11 @@ func (p *Project) isolateService(s *types.ServiceConfig, images map[string]strin
 		s.Image, s.PullPolicy, s.Build.Tags, s.Build.CacheTo = imageName(*s), "", nil, nil
 		s.Build.Labels = s.Build.Labels.Add(docker.LabelProject, "1")
 	}
+}
+
+// containerName is that of a service in the user's own stack.
+func (p *Project) containerName(s types.ServiceConfig) string {
+	return cmp.Or(s.ContainerName, fmt.Sprintf("%s-%s-1", p.model.Name, s.Name))
 }
 
 // imageName is the test's own tag for what a service builds.

@@ -51,7 +51,7 @@ func (s *Source) ForTest(c app.Config, nodes []cluster.NodeID) (*app.Config, *Pr
 		return nil, nil, err
 	}
 	settings := *c.Compose
-	settings.Routes, settings.Project = p.routes, p
+	settings.Routes, settings.Hosts, settings.Project = p.routes, p.hosts(), p
 	for _, name := range p.model.ServiceNames() {
 		service := p.model.Services[name]
 		if !p.isNATS(name) && service.GetScale() > 0 {

@@ -107,8 +107,8 @@ func (s *stack) Dial(_ context.Context, addr string) (net.Conn, error) {
 	if err != nil {
 		return nil, err
 	}
-	_, _ = fmt.Fprintln(stream, addr) // the read fails too
-	refusal, err := readLine(stream)  // the relay has a timeout
+	_, _ = fmt.Fprintln(stream, s.ownAddress(addr)) // the read fails too
+	refusal, err := readLine(stream)                // the relay has a timeout
 	if refusal != "" {
 		err = errors.New(refusal)
 	}

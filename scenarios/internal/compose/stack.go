@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"slices"
 	"strconv"
 	"strings"
@@ -48,6 +49,7 @@ type stack struct {
 	instances map[string]string   // the same
 	ended     map[string]*string  // when the last life of an instance did
 	relays    map[string]*yamux.Session
+	wrappers  string // their folder; "" for none
 }
 
 // Create implements app.Project.
@@ -67,6 +69,7 @@ func (p *Project) Create(ctx context.Context, accept func(app.Arrival)) (app.Sta
 
 func (s *stack) create(ctx context.Context, accept func(app.Arrival)) (err error) {
 	model, copies := s.isolate(s.engine.Labels(cluster.Spec{RunID: s.name, Name: s.name}, "", "service"))
+	s.addOwnNames(model)
 	if s.file, err = render(model); err != nil {
 		return err
 	}
@@ -157,7 +160,7 @@ func (s *stack) Remove(ctx context.Context) error {
 		_ = session.Close() // its container is removed anyway
 	}
 	_, err := docker.Sweep(ctx, docker.SweepOptions{RunID: s.name})
-	return errors.Join(err, s.engine.Close())
+	return errors.Join(err, s.engine.Close(), os.RemoveAll(s.wrappers))
 }
 
 // Restart implements app.Stack.

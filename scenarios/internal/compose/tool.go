@@ -25,7 +25,7 @@ func findTool(ctx context.Context) ([]string, error) {
 	return []string{"docker-compose"}, nil
 }
 
-// compose runs the user's Compose on a file. That may have secrets, so it is never stored.
+// compose runs the user's Compose on a file. That may have secrets, so it goes through a pipe.
 func (p *Project) compose(ctx context.Context, name string, file []byte, args ...string) error {
 	const shownLines = 12
 	cmd := exec.CommandContext(ctx, p.tool[0], slices.Concat(p.tool[1:],

@@ -3,9 +3,11 @@
 package drive
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -31,7 +33,8 @@ type Spec struct {
 	In      string            `json:"in,omitempty"`      // the service in which that runs
 	Body    string            `json:"body,omitempty"`
 	Headers map[string]string `json:"headers,omitempty"`
-	Rate    float64           `json:"rate,omitempty"` // requests a second
+	Rate    float64           `json:"rate,omitempty"`    // requests a second
+	Outside bool              `json:"outside,omitempty"` // HTTP goes past the copy of a Compose project
 }
 
 // The two forms of a unique value.
@@ -94,6 +97,16 @@ func (s Spec) methodAndURL() (method, target string) {
 	return http.MethodGet, s.HTTP
 }
 
+// Address returns the HOST:PORT of the HTTP requests; "" if the URL is not valid.
+func (s Spec) Address() string {
+	_, target := s.with("1").methodAndURL()
+	u, err := url.Parse(target)
+	if err != nil {
+		return ""
+	}
+	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
+}
+
 var urlPath = regexp.MustCompile(`://[^/]*(/[^?#]*)`)
 
 // String names the requests in reports. It has no login, query or command line, which may be secret.
@@ -132,6 +145,8 @@ func (s Spec) Check() error {
 		return errors.New("a command has no body and no headers: write them into 'run'")
 	case s.Run == "" && s.In != "":
 		return errors.New("'in' is for 'run'")
+	case s.HTTP == "" && s.Outside:
+		return errors.New("'outside' is for 'http'")
 	case !(s.Rate >= 0 && s.Rate <= maxRate):
 		return fmt.Errorf("rate is %g, and the limit is %d a second", s.Rate, maxRate)
 	}
