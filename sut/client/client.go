@@ -28,13 +28,14 @@ import (
 const (
 	// DialTimeout bounds one attempt to reach one node, the TLS handshake included.
 	DialTimeout = time.Second
-	// PingInterval and MaxPings: a node has PingInterval*MaxPings to answer a ping. The client pings
-	// four times in each interval, unless [Options.NATS] sets one of the two.
+	// PingInterval and MaxPings: a node has PingInterval*MaxPings to answer a ping, or to send anything
+	// else. The client pings four times in each interval. If [Options.NATS] sets one of the two, only a pong counts.
 	PingInterval = time.Second
 	// MaxPings is how many intervals a ping may stay unanswered.
 	MaxPings = 2
 	// pingsPerInterval shortens the time between a freeze and the first unanswered ping.
 	pingsPerInterval = 4
+	pingEvery        = PingInterval / pingsPerInterval
 	// ReconnectWait is the pause after a pass over all nodes; ReconnectJitter is added at random.
 	ReconnectWait = 100 * time.Millisecond
 	// ReconnectJitter spreads the clients of a node that died.
@@ -192,7 +193,10 @@ func withPings(program []nats.Option) []nats.Option {
 	return append(append(before, program...), func(n *nats.Options) error {
 		switch {
 		case n.PingInterval == unset && n.MaxPingsOut == unset:
-			n.PingInterval, n.MaxPingsOut = PingInterval/pingsPerInterval, MaxPings*pingsPerInterval
+			n.PingInterval, n.MaxPingsOut = pingEvery, MaxPings*pingsPerInterval
+			if n.InProcessServer == nil { // the connection judges in the place of nats.go
+				n.CustomDialer, n.MaxPingsOut = watching(n), math.MaxInt32
+			}
 		case n.PingInterval == unset:
 			n.PingInterval = PingInterval
 		case n.MaxPingsOut == unset:

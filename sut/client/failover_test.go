@@ -1,6 +1,7 @@
 package client_test
 
 import (
+	"math"
 	"testing"
 	"time"
 
@@ -16,7 +17,7 @@ func TestPingOptions(t *testing.T) {
 		interval time.Duration
 		count    int
 	}{
-		"none":     {nil, 250 * time.Millisecond, 8},
+		"none":     {nil, 250 * time.Millisecond, math.MaxInt32}, // see TestOnlySilenceEndsAConnection
 		"interval": {[]nats.Option{nats.PingInterval(time.Minute)}, time.Minute, 2},
 		"no pings": {[]nats.Option{nats.PingInterval(0)}, 0, 2},
 		"count":    {[]nats.Option{nats.MaxPingsOutstanding(8)}, time.Second, 8},
