@@ -91,7 +91,7 @@ func Save(ctx context.Context, c *control.Client, path string, r Request, progre
 	w := &writer{f: tmp, manifest: manifest{Format: manifestFormat, Created: time.Now().UTC().Truncate(time.Second),
 		SHA256: map[string]string{}, Messages: map[string]uint64{}}}
 	saved := checked{streams: map[string]Stream{}, digests: map[string]string{}}
-	err = saving{w, c, r, progress, saved}.run(ctx)
+	err = saving{w, c, peerOf(c), r, progress, saved}.run(ctx)
 	if missing := w.manifest.Missing; err == nil && len(missing) > 0 {
 		if path = incompletePath(path); r.whole {
 			err = errors.New(join(missing))

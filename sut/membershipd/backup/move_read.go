@@ -126,7 +126,7 @@ func (s *spool) scan(ctx context.Context, c peer, name string, tell func(int64),
 	if before.config.inMemory() && !c.runs(sinceArchive) || before.State.Messages == 0 {
 		err = fetch(ctx, c.Client, name, s.state.First, s.state.Last, keep)
 	} else {
-		err = s.fromSnapshot(ctx, c.Client, name, keep)
+		err = s.fromSnapshot(ctx, c, name, keep)
 	}
 	if err != nil {
 		return err
@@ -141,17 +141,13 @@ func (s *spool) scan(ctx context.Context, c peer, name string, tell func(int64),
 	return nil
 }
 
-func (s *spool) fromSnapshot(ctx context.Context, c *control.Client, name string, add func(entry) error) error {
-	sub, err := c.Conn().SubscribeSync(c.Conn().NewInbox())
+func (s *spool) fromSnapshot(ctx context.Context, c peer, name string, add func(entry) error) error {
+	snap, err := openSnapshot(ctx, c,
+		order{stream: name, size: s.state.Bytes, window: scanWindow, consumers: true, within: grace})
 	if err != nil {
 		return err
 	}
-	snap := &snapshot{sub: sub}
 	defer snap.close()
-	if err := callWithin(ctx, grace, c, "STREAM.SNAPSHOT."+name, // 2.12 refuses a request with a window
-		fields{"deliver_subject": sub.Subject, "chunk_size": chunkSize}, nil); err != nil {
-		return err
-	}
 	return piped(func(w io.Writer) error { return snap.copy(ctx, w, func(int64) {}) },
 		func(in io.Reader) error { return s.unpack(ctx, in, name, add) })
 }
@@ -222,7 +218,15 @@ func entryOf(m store.Message) entry {
 
 // getMessage returns a message with the sequence 0 if the stream has none that fits.
 func getMessage(ctx context.Context, c *control.Client, stream string, which fields) (m server.StoredMsg, _ error) {
-	err := request(ctx, c, "STREAM.MSG.GET."+stream, which, &server.JSApiMsgGetResponse{Message: &m})
+	limit := glance
+	err := insistFor(ctx, 2*silence, func() error {
+		asked := time.Now()
+		err := callWithin(ctx, limit, c, "STREAM.MSG.GET."+stream, which, &server.JSApiMsgGetResponse{Message: &m})
+		if time.Since(asked) >= limit { // a large message may need longer on a slow link
+			limit = silence
+		}
+		return err
+	})
 	if hasCode(err, server.JSNoMessageFoundErr) {
 		err = nil
 	}

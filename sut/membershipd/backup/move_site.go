@@ -28,13 +28,14 @@ const (
 type peer struct {
 	*control.Client
 	version string // of the server that was connected first
+	link    *downlink
 }
 
 func peerOf(c *control.Client) peer {
 	if c == nil {
 		return peer{}
 	}
-	return peer{c, c.Conn().ConnectedServerVersion()}
+	return peer{c, c.Conn().ConnectedServerVersion(), &downlink{}}
 }
 
 func (c peer) runs(line string) bool { return release.AtLeast(c.version, line) }

@@ -227,8 +227,9 @@ func insistFor(ctx context.Context, limit time.Duration, step func() error) erro
 func (s Stream) settle(ctx context.Context, c *control.Client) error {
 	for start := time.Now(); ; {
 		var info jetstream.StreamInfo
+		asked := time.Now()
 		err := callWithin(ctx, glance, c, "STREAM.INFO."+s.Name, nil, &info)
-		if err == nil && info.State.LastSeq >= s.Last && led(info.Cluster) && s.consumersLed(ctx, c) {
+		if err == nil && info.State.LastSeq >= s.Last && led(info.Cluster) && s.consumersLed(ctx, c, time.Since(asked)) {
 			return nil
 		}
 		if time.Since(start) > silence || !await.Sleep(ctx, settlePoll) {
@@ -239,12 +240,10 @@ func (s Stream) settle(ctx context.Context, c *control.Client) error {
 
 func led(c *jetstream.ClusterInfo) bool { return c == nil || c.Leader != "" }
 
-func (s Stream) consumersLed(ctx context.Context, c *control.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
+func (s Stream) consumersLed(ctx context.Context, c *control.Client, rtt time.Duration) bool {
 	return !slices.ContainsFunc(s.Consumers, func(name string) bool {
 		var info jetstream.ConsumerInfo
-		err := call(ctx, c, "CONSUMER.INFO."+s.Name+"."+name, nil, &info)
+		err := callWithin(ctx, time.Second+rtt, c, "CONSUMER.INFO."+s.Name+"."+name, nil, &info)
 		return err != nil && !hasCode(err, server.JSConsumerNotFoundErr) || !led(info.Cluster) // it may have expired
 	})
 }

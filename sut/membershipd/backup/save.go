@@ -33,6 +33,7 @@ const (
 type saving struct {
 	*writer
 	c        *control.Client
+	from     peer // c, for snapshots
 	request  Request
 	progress Progress
 	saved    checked
@@ -161,7 +162,8 @@ func (s saving) gone(ctx context.Context, name string) bool {
 // stream saves one stream, and reads it again. nats-server gives up a snapshot at the first consumer
 // that does not answer. With ownConsumers, the consumers are therefore asked from here.
 func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass Progress) error {
-	if _, err := s.look(ctx, name); err != nil { // the streams before it may have taken long
+	size, err := s.look(ctx, name) // the streams before it may have taken long
+	if err != nil {
 		return err
 	}
 	facts := askFacts(ctx, s.c, name)
@@ -170,7 +172,8 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass
 	if ownConsumers {
 		consumers, missing = askConsumers(ctx, s.c, name)
 	}
-	snap, err := openSnapshot(ctx, s.c, name, !ownConsumers)
+	snap, err := openSnapshot(ctx, s.from,
+		order{stream: name, size: size, window: backupWindow, consumers: !ownConsumers, within: silence})
 	if err != nil {
 		return err
 	}

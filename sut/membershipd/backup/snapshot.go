@@ -8,6 +8,7 @@ import (
 	"io"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
@@ -16,9 +17,15 @@ import (
 
 const (
 	chunkSize = 128 << 10
-	// window is what nats-server sends ahead. It shares a queue with the acknowledgements to the
+	// backupWindow is the most that nats-server sends ahead. It shares a queue with the acknowledgements to the
 	// stream's clients, so a large one delays them.
-	window = 1 << 20
+	backupWindow = 1 << 20
+	// scanWindow is that for a stream that is moved or was just restored.
+	scanWindow = 8 << 20
+	// distant is the round trip from which on a small window slows a snapshot down.
+	distant = 2 * time.Millisecond
+	// worthGauging is how long a snapshot must take with the smallest window.
+	worthGauging = 10 * time.Second
 	// stall is how long nats-server waits for the next part of a stream that it restores.
 	stall = 5 * time.Second
 )
@@ -32,26 +39,89 @@ type meta struct {
 
 // snapshot is a stream that nats-server sends.
 type snapshot struct {
-	meta meta
-	sub  *nats.Subscription
+	meta    meta
+	sub     *nats.Subscription
+	link    *downlink
+	release func()
 }
 
-func openSnapshot(ctx context.Context, c *control.Client, stream string, consumers bool) (*snapshot, error) {
-	sub, err := c.Conn().SubscribeSync(c.Conn().NewInbox())
+// order is a request for a snapshot.
+type order struct {
+	stream    string
+	size      int64 // of the stream
+	window    int64 // at most
+	consumers bool
+	within    time.Duration // for the answer
+}
+
+func openSnapshot(ctx context.Context, c peer, o order) (*snapshot, error) {
+	gauge(ctx, c, o)
+	return o.place(ctx, c)
+}
+
+// gauge measures the link to a distant server with the beginning of a large stream. A snapshot keeps its first window,
+// and the smallest one would leave a fast link idle for most of each round trip.
+func gauge(ctx context.Context, c peer, o order) {
+	if o.size <= leastWindow || c.link.window() >= o.window || !c.runs(sinceArchive) {
+		return // earlier releases refuse a snapshot until they have noticed the end of the last one
+	}
+	if rtt := roundTrip(ctx, c); rtt < distant || time.Duration(o.size/leastWindow)*rtt < worthGauging {
+		return
+	}
+	o.consumers = false
+	s, err := o.place(ctx, c)
+	if err != nil {
+		return // the real snapshot reports that
+	}
+	defer s.close()
+	brief, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = s.copy(brief, io.Discard, func(int64) {}) // the same
+	roundTrip(ctx, c)                             // waits for what is still under way
+}
+
+// roundTrip returns 0 if the server does not answer.
+func roundTrip(ctx context.Context, c peer) time.Duration {
+	ctx, cancel := context.WithTimeout(ctx, glance)
+	defer cancel()
+	began := time.Now()
+	if c.Conn().FlushWithContext(ctx) != nil {
+		return 0
+	}
+	return time.Since(began)
+}
+
+func (o order) place(ctx context.Context, c peer) (*snapshot, error) {
+	window, release, err := c.link.reserve(ctx, o.size, o.window)
 	if err != nil {
 		return nil, err
 	}
-	s := &snapshot{sub: sub}
-	request := map[string]any{"deliver_subject": sub.Subject, "chunk_size": chunkSize, "window_size": window,
-		"no_consumers": !consumers}
-	if err := call(ctx, c, "STREAM.SNAPSHOT."+stream, request, &s.meta); err != nil {
+	sub, err := c.Conn().SubscribeSync(c.Conn().NewInbox())
+	if err != nil {
+		release()
+		return nil, err
+	}
+	s := &snapshot{sub: sub, link: c.link, release: release}
+	request := fields{"deliver_subject": sub.Subject, "chunk_size": min(chunkSize, window/4), "window_size": window,
+		"no_consumers": !o.consumers}
+	ask := func() error {
+		return callWithin(ctx, o.within, c.Client, "STREAM.SNAPSHOT."+o.stream, request, &s.meta)
+	}
+	if err = ask(); hasCode(err, server.JSInvalidJSONErr) { // 2.12 refuses a request with a window
+		delete(request, "window_size")
+		err = ask()
+	}
+	if err != nil {
 		s.close()
 		return nil, err
 	}
 	return s, nil
 }
 
-func (s *snapshot) close() { _ = s.sub.Unsubscribe() } // fails only with the connection
+func (s *snapshot) close() {
+	_ = s.sub.Unsubscribe() // fails only with the connection
+	s.release()
+}
 
 // copy writes the stream to out. It acknowledges what it has written, so that nats-server sends no
 // faster.
@@ -67,6 +137,7 @@ func (s *snapshot) copy(ctx context.Context, out io.Writer, progress func(copied
 			}
 			return nil
 		}
+		s.link.arrived(len(msg.Data))
 		if _, err := out.Write(msg.Data); err != nil {
 			return err
 		}
@@ -141,12 +212,13 @@ func end(ctx context.Context, c *control.Client, subject string) {
 
 func upload(ctx context.Context, c *control.Client, subject string, data io.Reader, progress func(copied int64)) error {
 	buf := make([]byte, min(chunkSize, c.Conn().MaxPayload()))
-	start := time.Now()
+	start, size := time.Now(), leastChunk
 	for copied := int64(0); ; {
-		n, err := io.ReadAtLeast(data, buf, 1)
+		n, err := io.ReadAtLeast(data, buf[:min(size, len(buf))], 1)
 		if err != nil && err != io.EOF { //nolint:errorlint // a wrapped EOF is a copy that is cut short
 			return err
 		}
+		sent := time.Now()
 		err = send(ctx, c, subject, buf[:n], nil)
 		for copied == 0 && errors.Is(err, nats.ErrNoResponders) && time.Since(start) < stall &&
 			await.Sleep(ctx, settlePoll) { // the connected node does not know the subject yet, so no node has the chunk
@@ -158,7 +230,7 @@ func upload(ctx context.Context, c *control.Client, subject string, data io.Read
 		if err != nil || n == 0 { // an empty chunk is the end
 			return err
 		}
-		copied += int64(n)
+		copied, size = copied+int64(n), nextChunk(size, time.Since(sent))
 		progress(copied)
 	}
 }

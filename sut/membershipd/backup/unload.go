@@ -86,9 +86,9 @@ func (s Stream) content(w io.Writer) error {
 
 // verify reads the restored streams back. Clients can already use them.
 func (r *restoration) verify(ctx context.Context, all []*cargo) error {
-	spreading := time.Now().Add(spreadSoon)
+	to, spreading := peerOf(r.c), time.Now().Add(spreadSoon)
 	err := abreast(all, func(c *cargo) error {
-		if _, err := c.verify(ctx, peerOf(r.c), spreading, func(int64) {}); err != nil {
+		if _, err := c.verify(ctx, to, spreading, func(int64) {}); err != nil {
 			return fmt.Errorf("stream %s: %w", c.config.Name, err)
 		}
 		return nil
