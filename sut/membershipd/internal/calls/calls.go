@@ -10,6 +10,7 @@
 //	unstarted.go     a replica that does not start keeps its Raft log; a consumer starts while its stream shrinks
 //	restore.go       a restore that fails leaves no part of the backup
 //	restored.go      a restore succeeds once a majority has its messages and consumers
+//	catchups.go      the followers of a restored stream do not wait five seconds for its messages
 //	receiver.go      a node that was to receive a restore, and does not get the lead, becomes a plain replica
 //	mirror.go        all replicas of a mirror begin at the same sequence
 //	sources.go       a source skips no message, and a new leader copies none twice

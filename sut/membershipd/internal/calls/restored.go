@@ -25,9 +25,9 @@ const (
 	restoreStall = time.Minute
 	// copyGrace is how long a majority waits for the other replicas that answer.
 	copyGrace = 2 * time.Second
-	// copyPatience limits the wait for copies of a stream in files, because clients give up. Such a stream survives
-	// crashes without them, but needs the node that has received it.
-	copyPatience = 10 * time.Second
+	// copyPatience limits the wait for copies of a stream in files, because many clients give up after five seconds.
+	// Such a stream survives crashes without them, but needs the node that has received it.
+	copyPatience = 3 * time.Second
 )
 
 var (
@@ -50,14 +50,17 @@ type restored struct {
 // answerOnceDurable withholds the server's next answer, that a restore has succeeded, until no crash can undo it.
 func (g *Guard) answerOnceDurable(name streamName, s *stream, node server.RaftNode) {
 	r := restored{Guard: g, name: name, stream: s, last: s.state().LastSeq, node: node}
+	repeating, stop := context.WithTimeout(context.Background(), restoreStall)
 	var err error
 	if node == nil {
 		err = s.saveConsumers()
 	} else {
 		r.term = node.Term()
 		r.index, _, _ = node.Progress()
+		r.repeatCatchUps(repeating)
 	}
 	g.unanswered.Store(name, func(answer unexported.Answer) {
+		defer stop()
 		for _, step := range []func() error{r.awaitCommit, r.awaitConsumers, r.awaitCopies} {
 			if err == nil {
 				err = step()

@@ -3,7 +3,11 @@ package calls_test
 import (
 	"fmt"
 	"testing"
+	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
@@ -40,4 +44,30 @@ func TestARestoreSucceedsOnceItIsDurable(t *testing.T) {
 		"memory": restoredOn(2, `,"storage":"memory"`),
 		"single": restoredOn(1, `,"num_replicas":1`),
 	})
+}
+
+func TestADroppedCatchUpOfARestoreIsRepeated(t *testing.T) {
+	const name = "dropped"
+	c := newCluster(t, true)
+	chunks := c.backup(name, `,"storage":"memory"`)
+	sys := c.connect(c.servers[0], "SYS")
+	requests, err := sys.SubscribeSync("$JSC.SYNC.*")
+	c.check(err)
+	c.check(sys.Flush())
+	subject := c.restore(name, `,"storage":"memory"`, chunks[:len(chunks)-1])
+	c.onElection.Store(name, func(server.RaftNode) { // the leader listens only after this
+		await.Until(c.Context(), time.Millisecond, func() bool { n, _, _ := requests.Pending(); return n >= 2 })
+	})
+	c.check(c.upload(subject, nil))
+	c.check(sys.Flush())
+	seen := map[string]bool{}
+	for n, _, _ := requests.Pending(); n > 0; n-- { // a follower's own retry has another reply subject
+		msg, err := requests.NextMsg(*patience)
+		c.check(err)
+		if seen[msg.Reply] {
+			return
+		}
+		seen[msg.Reply] = true
+	}
+	c.Error("no request was repeated")
 }

@@ -20,7 +20,7 @@ type Assigner struct {
 	restore              offset[*server.StreamState]
 	subject, name        offset[string]
 	reply, consumerReply offset[string]
-	preferred            offset[string]
+	preferred, catchUp   offset[string]
 	node                 offset[server.RaftNode]
 	consumerLock         offset[sync.RWMutex]
 	consumerStore        offset[server.ConsumerStore]
@@ -42,6 +42,7 @@ func OpenAssigner(srv *server.Server) (*Assigner, error) {
 		name: find[string](ca, "Name"), reply: find[string](sa, "Reply"), consumerReply: find[string](ca, "Reply"),
 		preferred: find[string](group, "Preferred"), node: find[server.RaftNode](group, "node"),
 		consumerLock: find[sync.RWMutex](consumer, "mu"), consumerStore: find[server.ConsumerStore](consumer, "store"),
+		catchUp: find[string](sa, "Sync"),
 	}, errors.Join(errs...)
 }
 
@@ -93,6 +94,9 @@ func (a Assignment) ForgetRestore() { *a.g.restore.of(a.sa) = nil }
 
 // Node returns this server's member of the stream's Raft group, or nil.
 func (a Assignment) Node() server.RaftNode { return *a.g.node.of(*a.g.at.stream.group.of(a.sa)) }
+
+// CatchUpSubject is where followers ask the leader for messages, in the system account.
+func (a Assignment) CatchUpSubject() string { return *a.g.catchUp.of(a.sa) }
 
 // LogDeleted reports whether this server has deleted its Raft log of the stream, and has no new one.
 func (a Assignment) LogDeleted() bool { return a.Node() != nil && a.Node().IsDeleted() }
