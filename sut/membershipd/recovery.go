@@ -175,7 +175,7 @@ func (r *Recovery) run(ctx context.Context, solo Config, members []string) error
 	select {
 	case err := <-fatal:
 		cancel()
-		await.AtMost(stopGrace, func() { <-done })
+		_, _ = await.AtMost(stopGrace, func() { <-done }) //nolint:errcheck // the first error counts
 		return err
 	case err := <-done:
 		if len(fatal) > 0 {

@@ -86,7 +86,8 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 		return o, nil
 	}
 	c.suspect(r, o, at)
-	if doubt, _ := o.doubt(); known == nil || !known.decided || !o.decided() || doubt != known.doubt { // else keep the verdict on all messages
+	// A decided verdict stays: it may be on all messages, and this round has read a sample.
+	if doubt, _ := o.doubt(); known == nil || !known.decided || !o.decided() || doubt != known.doubt {
 		c.note(r, o)
 	}
 	c.tryHeal(ctx, r, o)

@@ -62,7 +62,8 @@ func (c *Comparer) catchUp(ctx context.Context, r *replica) error {
 }
 
 // copyFrom returns nil when the node has no more to give for the snapshot at index.
-func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64, missing func() seqset.Set) error {
+func (c *Comparer) copyFrom(ctx context.Context, node string, r *replica, index uint64,
+	missing func() seqset.Set) error {
 	group := r.asset.Group
 	for rest := missing(); len(rest) > 0; rest = missing() {
 		if name := c.js.NodeName(node); !c.Up()[name] {
