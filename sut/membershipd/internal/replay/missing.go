@@ -36,7 +36,12 @@ func (t *tail) missing(messages server.StreamStore, files *unexported.Appender, 
 	if absence.TrimsFront(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
 		traceless = seqset.Union(traceless, seqset.Range(1, now.FirstSeq))
 	}
-	return gone.Without(traceless), gone.Within(traceless), nil
+	// Each publish can replace one message of its subject, and a crash can take that tombstone.
+	lost = gone.Without(traceless)
+	if cfg.MaxMsgsPer > 0 && lost.Len() <= published.Len() {
+		lost = nil
+	}
+	return lost, gone.Without(lost), nil
 }
 
 // removed returns what the tail has removed by sequence, and up to where it has removed by subject or by count.

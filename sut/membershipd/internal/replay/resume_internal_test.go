@@ -17,6 +17,28 @@ import (
 // TestAnEditExplainsAMissingMessage has a stream without limits that lacks the first message of its log.
 func TestAnEditExplainsAMissingMessage(t *testing.T) {
 	t.Parallel()
+	m, check := newMachine(t)
+	log := &tail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, last: 2, committed: 2}
+	for range log.last {
+		seq, at, err := m.Store().StoreMsg("S", nil, nil, 0)
+		check(err)
+		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}}, last: seq, time: at})
+	}
+	_, err := m.Store().RemoveMsg(1)
+	files, errFiles := newRecorder(m.Store(), func(err error) { check(err) })
+	check(err, errFiles, os.Mkdir(filepath.Join(log.log.Dir, "snapshots"), 0o700))
+
+	for edited, want := range map[time.Duration]int{-time.Hour: 0, time.Hour: 2} {
+		at := time.Now().Add(edited)
+		check(os.Chtimes(filepath.Join(files.end.Dir(), server.JetStreamMetaFile), at, at))
+		if skipped, err := log.skipApplied(m, m.Config(), files.end, true); skipped != want {
+			t.Errorf("edited %v after the messages: %d entries are skipped, want %d: %v", edited, skipped, want, err)
+		}
+	}
+}
+
+// newMachine returns an empty stream, and a function that ends the test at an error.
+func newMachine(t *testing.T) (unexported.Machine, func(...error)) {
 	check := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
@@ -32,21 +54,5 @@ func TestAnEditExplainsAMissingMessage(t *testing.T) {
 	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), time.Minute)
 	check(err)
 	m, _ := unexported.MachineOf(srv, "$G", "S")
-	log := &tail{log: store.Stream{Name: "S-R3F", Dir: t.TempDir()}, last: 2, committed: 2}
-	for range log.last {
-		seq, at, err := m.Store().StoreMsg("S", nil, nil, 0)
-		check(err)
-		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}}, last: seq, time: at})
-	}
-	_, err = m.Store().RemoveMsg(1)
-	files, errFiles := newRecorder(m.Store(), func(err error) { check(err) })
-	check(err, errFiles, os.Mkdir(filepath.Join(log.log.Dir, "snapshots"), 0o700))
-
-	for edited, want := range map[time.Duration]int{-time.Hour: 0, time.Hour: 2} {
-		at := time.Now().Add(edited)
-		check(os.Chtimes(filepath.Join(files.end.Dir(), server.JetStreamMetaFile), at, at))
-		if skipped, err := log.skipApplied(m, m.Config(), files.end, true); skipped != want {
-			t.Errorf("edited %v after the messages: %d entries are skipped, want %d: %v", edited, skipped, want, err)
-		}
-	}
+	return m, check
 }
