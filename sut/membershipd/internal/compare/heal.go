@@ -109,6 +109,7 @@ func (c *Comparer) noteReplaced(r *replica) {
 	}
 	r.healPause = min(max(healPauseGrows*r.healPause, firstHealPause), maxHealPause)
 	r.lastHeal, r.nextHeal = time.Now(), time.Now().Add(r.healPause)
+	r.keptInDoubt, r.aside = false, nil
 	c.update(func() { r.replaced, r.retry = true, 0 })
 	c.listKept()
 }
