@@ -269,10 +269,19 @@ var daemonImports = []struct{ from, to, why string }{
 	{"control", "internal/rules", "an access file is checked as the nodes would"},
 	{"firewall", "internal/descriptors", "whether another client fits"},
 	{"internal/calls", "internal/space", "whether a write fits on the disks"},
+	{"internal/compare", "control", "the operator's choice of a replica, and why it is refused"},
 	{"internal/compare", "health", "replicas that differ are not current"},
+	{"internal/compare", "internal/absence", "why a replica lacks a message"},
+	{"internal/compare", "internal/probation", "a replica that returns waits for its result"},
+	{"internal/compare", "internal/space", "whether messages can be kept aside"},
+	{"internal/compare", "streams", "the meta group, and the bucket whose records are expendable"},
 	{"internal/failover", "streams", "routes, and the accounts whose groups go first"},
 	{"internal/lease", "internal/descriptors", "whether another block fits"},
+	{"internal/probation", "health", "replicas that do not serve yet are not current"},
+	{"internal/probation", "streams", "the account whose streams can be edited"},
+	{"internal/replay", "internal/absence", "what a start finds missing"},
 	{"internal/rules", "access", "the index that a change must fit"},
+	{"internal/unexported", "internal/seqset", "the messages of a snapshot"},
 	{"mirror", "access", "the subjects that another site receives"},
 	{"monitor", "health", "the facts that it collects, and their judgement"},
 	{"monitor", "internal/space", "the size and the reserve of the disk"},
@@ -290,7 +299,7 @@ var daemonImports = []struct{ from, to, why string }{
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
 var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/logtext", "internal/mutant",
-	"internal/sysreq", "internal/tick", "internal/unexported"}
+	"internal/seqset", "internal/sysreq", "internal/tick", "internal/unexported"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"

@@ -22,6 +22,8 @@ func (x text) example(name string) (format string, v []any, want Event) {
 			want.Stream = name
 		case consumer:
 			want.Consumer = name
+		case group:
+			want.Group = name
 		case path:
 			want.Path = name
 		case refusal:

@@ -90,6 +90,7 @@ var expressions = map[arg]string{
 	account:  `(a|acc|o\.acc)\.Name|account|accName|.*\.(accName|serviceAccount)\(\)`,
 	stream:   `name|stream|streamName|mset\.name\(\)|.*Config\.Name|n?ca\.Stream`,
 	consumer: `name|consumerName|n?ca\.Name`,
+	group:    `n\.Group\(\)`,
 	path:     `mb\.mfn`,
 	refusal:  `errStr`, cause: `err`, noLeader: `err`, noSpace: `err`,
 }
