@@ -75,7 +75,7 @@ var callers = map[Kind]string{
 	RouteChanges: "createRoute markConnAsClosed", RouteRefused: "processErr",
 	StreamOpens: "EnableJetStream", StreamOpened: "EnableJetStream", StreamLeads: "processStreamLeaderChange",
 	StreamFailed: "processClusterCreateStream", StreamAwaits: "waitOnConsumerAssignments",
-	StreamLeaderless: "monitorStream", DiskFull: "monitorStream",
+	StreamLeaderless: "monitorStream", DiskFull: "monitorStream", StreamStarts: "monitorStream",
 	RestoreBegins: "processStreamRestore", RestoreEnds: "processStreamRestore",
 	RestoreFailed:  "monitorStream processClusterCreateStream",
 	ConsumerStarts: "monitorConsumer", ConsumerLeads: "processConsumerLeaderChangeWithAssignment",
