@@ -5,11 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
+	"path/filepath"
 	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
@@ -55,6 +58,7 @@ type embedded struct {
 //
 // It returns nil if ctx ends during a repair. life must last as long as the server.
 func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err error) {
+	_, errStop := os.Stat(filepath.Join(with.cfg.DataDir, mark.CleanStopFile)) // the repair removes it
 	if ready, err := with.prepareFiles(ctx); !ready {
 		return nil, err
 	}
@@ -79,7 +83,7 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 	e.probation = probation.New(probation.Config{Server: e.srv, Log: e.log, FailOn: e.failOn, Released: e.released,
 		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Applies: func(m unexported.Machine) { e.keeper.Applies(m) }})
 	e.srv.SetLoggerV2(e.probation.Overhear(e.calls.Overhear(e.serverLog)), e.opts.Debug, false, false)
-	if err := e.guardOpening(life); err != nil {
+	if err := e.guardOpening(life, errStop != nil); err != nil {
 		return nil, err
 	}
 	return e, nil
@@ -106,7 +110,7 @@ func (e embedding) prepareFiles(ctx context.Context) (bool, error) {
 }
 
 // guardOpening makes the last changes to the files, and sets the hooks for each stream that the server opens.
-func (e *embedded) guardOpening(ctx context.Context) error {
+func (e *embedded) guardOpening(ctx context.Context, crashed bool) error {
 	keys := e.cfg.Encryption.keys()
 	logs, err := keys.RaftGroups(e.cfg.DataDir)
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
@@ -114,7 +118,7 @@ func (e *embedded) guardOpening(ctx context.Context) error {
 	}
 	e.keeper = replay.New(e.srv, logs, e.log)
 	opened, err := opening.Prepare(keys, e.cfg.DataDir)
-	e.keeper.Limits = opened.Limits
+	e.keeper.Limits, e.keeper.Crashed = opened.Limits, crashed
 	e.serverLog.recovers = func(account, stream string) { e.failOn(opened.Begin(account, stream)) }
 	e.serverLog.recovered = func(account, stream string) {
 		e.probation.Opened(account, stream)

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,6 +88,13 @@ func TestALossDoesNotSpread(t *testing.T) {
 	s := newComparedStream(t, c, jetstream.StreamConfig{Name: "log", MaxBytes: smallBlocks})
 	s.fill(35)
 	s.awaitEqual()
+	var queues [2]*comparedStream
+	for i, name := range []string{"awaited", "abandoned"} {
+		queues[i] = newComparedStream(t, c, jetstream.StreamConfig{Name: name, MaxBytes: smallBlocks,
+			Retention: jetstream.WorkQueuePolicy})
+		queues[i].fill(35)
+		queues[i].awaitEqual()
+	}
 	c.stop(0)
 	s.fill(38)
 	s.request("MSG.DELETE", `{"seq":2}`)
@@ -94,7 +102,9 @@ func TestALossDoesNotSpread(t *testing.T) {
 	want := seqset.Range(1, 39).Without(seqset.Range(2, 2))
 	s.awaitHeld(want, 1, 2)
 	c.stopAll()
-	s.loseBlock(2, 1, 2)
+	for _, s := range append(queues[:], s) {
+		s.loseBlock(2, 1, 2)
+	}
 	for range 2 { // a stop takes a snapshot
 		c.stopAll()
 		c.start(1)
@@ -104,9 +114,18 @@ func TestALossDoesNotSpread(t *testing.T) {
 		s.fill(s.sent + 1)
 		want.Add(uint64(s.sent), uint64(s.sent))
 	}
+	for _, q := range queues {
+		untilTrue(t, "the consumers wait for n1", func() bool {
+			return strings.Contains(q.in(q.status(1).Differ), "consumers wait") && q.in(q.status(2).Differ) != "" &&
+				q.member(1, "c").Node.IsObserver()
+		})
+	}
+	s.must(queues[1].resolve("n2"))
+	untilTrue(t, "the consumer goes on", func() bool { return !queues[1].member(1, "c").Node.Leaderless() })
 	c.start(0)
 	s.connect(0)
 	s.awaitHeld(want, 1, 2, 0)
+	queues[0].awaitHeld(seqset.Range(1, 35), 1, 2, 0)
 }
 
 func (s *comparedStream) answersDirect() bool {

@@ -1,4 +1,4 @@
-// Package mark has the file that membershipd adds to the blocks of a stream.
+// Package mark has the files in which membershipd states what the blocks of a store do not show.
 package mark
 
 import (
@@ -20,6 +20,9 @@ type Mark struct {
 	// records.
 	First uint64
 }
+
+// CleanStopFile is in the data directory from a clean stop until the next start.
+const CleanStopFile = "clean-stop.json"
 
 const body = 12
 

@@ -10,14 +10,14 @@ import (
 	"slices"
 	"time"
 
+	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/store"
 )
 
-// cleanStopFile is in the data directory from a clean stop until the next start.
-const cleanStopFile = "clean-stop.json"
+const cleanStopFile = mark.CleanStopFile
 
 // ErrDamaged stops a running node whose store is damaged. The next start repairs it. That must be in a
 // new process, and this one must end at once: one of its threads may be waiting for the damaged block.

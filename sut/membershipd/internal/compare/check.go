@@ -82,7 +82,14 @@ func (c *Comparer) judge(ctx context.Context, r *replica) (*round, error) {
 	}
 	if len(at) == 0 {
 		o.tell(ctx)
-		c.clear(r, o, suspected)
+		switch jobs, err := c.lostJobs(ctx, r, o); {
+		case err != nil:
+			return nil, err
+		case len(jobs) > 0:
+			c.setFinding(r, &finding{what: inMessages(jobs), doubt: awaited, waits: r.advice(awaited)})
+		default:
+			c.clear(r, o, suspected)
+		}
 		return o, nil
 	}
 	c.suspect(r, o, at)

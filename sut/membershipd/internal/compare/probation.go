@@ -3,9 +3,12 @@ package compare
 import (
 	"cmp"
 	"context"
+	"slices"
 	"time"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -32,7 +35,7 @@ func (c *Comparer) report(ctx context.Context, r *replica, o *round, began time.
 	c.update(func() { f = *cmp.Or(r.finding, &f) })
 	result := probation.Agrees
 	switch {
-	case f.fenced:
+	case f.fenced || f.doubt == awaited:
 		result = probation.Differs
 	case f.decided && f.doubt == certain && c.Heal: // it is the best one until another has merged
 		result = probation.Pending
@@ -47,4 +50,31 @@ func (c *Comparer) report(ctx context.Context, r *replica, o *round, began time.
 // reachMeta waits for the settings that the other replicas had. A node that thaws first hears old heartbeats.
 func (c *Comparer) reachMeta(ctx context.Context, m moment) bool {
 	return soon(ctx, func() bool { return c.js.Meta().Processed >= m.Commits[streams.MetaGroup] })
+}
+
+// lostJobs returns what a queue on probation must wait for: jobs that all replicas which answer have lost, while
+// another is silent. A consumer would pass over them, and the server would then remove the last copy as acknowledged.
+func (c *Comparer) lostJobs(ctx context.Context, r *replica, o *round) (jobs seqset.Set, err error) {
+	var abandons bool
+	c.update(func() { abandons = r.abandons })
+	age := r.StreamConfig().MaxAge
+	if o.voters == o.size || abandons || !c.Probation.Holds(r.Machine()) || age > 0 && time.Since(c.since) > age {
+		return nil, nil
+	}
+	var at seqset.Set
+	for _, consumer := range r.removers() {
+		d, err := deliveriesOf(consumer)
+		if err != nil {
+			return nil, err
+		}
+		at = seqset.Union(at, c.Absences(r.Machine()).Lost().Without(seqset.Range(0, d.AckFloor.Stream)).Sample())
+	}
+	for err == nil && len(at) > 0 {
+		_, err = o.read(ctx, &at, true, func(seq uint64, sums []uint64, said testimonies) {
+			if slices.Max(sums) == absent && !said.give(absence.Removed) {
+				jobs.Add(seq, seq)
+			}
+		})
+	}
+	return jobs, err
 }

@@ -37,6 +37,7 @@ type replica struct {
 	// Comparer.mu guards the rest.
 	due, busy, checked  bool
 	chosen, overruled   bool // by an operator; the second while its log has forked
+	abandons            bool // an operator has given up its lost jobs
 	retry               time.Duration
 	notBefore, periodic time.Time
 	seen                progress // at the last periodic look

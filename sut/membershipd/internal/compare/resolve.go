@@ -78,6 +78,7 @@ func (c *Comparer) choose(r *replica, node string) (a answer) {
 		a.Forked, a.Doubts = r.lineage.forked.Load(), r.finding != nil && r.finding.doubt != certain
 		if node != "" {
 			r.chosen, r.overruled = node == c.self, a.Forked
+			r.abandons = r.abandons || a.Doubts && r.finding.doubt == awaited
 			r.doubt()
 		}
 	})

@@ -31,12 +31,16 @@ type doubt int
 
 const (
 	certain doubt = iota
+	awaited       // see lostJobs
 	unexplained
 	forked
 )
 
 func (d doubt) String() string {
-	if d == forked {
+	switch d {
+	case awaited:
+		return "only a replica that is away may have these jobs, so the consumers wait for it"
+	case forked:
 		return "the stream has two histories"
 	}
 	return "the nodes cannot tell whether these were deleted"

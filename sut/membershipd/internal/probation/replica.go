@@ -196,12 +196,7 @@ func (w *Watch) CompareWith(ask func(group string) bool) {
 
 // Compared takes the result of a comparison, and when that began.
 func (w *Watch) Compared(m unexported.Machine, began time.Time, result Result) {
-	r := w.find(m)
-	switch {
-	case r == nil || began.Before(r.since):
-	case result == Unanswered:
-		r.verdict.CompareAndSwap(int32(Pending), int32(result))
-	default:
+	if r := w.find(m); r != nil && !began.Before(r.since) {
 		r.verdict.Store(int32(result))
 		w.wakeUp()
 	}

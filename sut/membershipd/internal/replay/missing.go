@@ -25,14 +25,16 @@ func (t *tail) missing(messages server.StreamStore, files *unexported.Appender, 
 	removed, purged := t.removed()
 	gone := seqset.Union(seqset.Held(&t.snapshot), published).Within(seqset.Range(marked, now.LastSeq)).
 		Without(held).Without(removed)
-	if len(gone) > 0 && (len(t.steps) > 0 || gone[len(gone)-1].Last > now.FirstSeq) {
+	if len(gone) > 0 && (t.crashed || len(t.steps) > 0 || gone[len(gone)-1].Last > now.FirstSeq) {
 		gone = gone.Without(files.TombstonesSince(t.snapshot.LastSeq))
 	}
 	traceless := seqset.Range(1, purged)
 	if cfg.Retention == server.InterestPolicy || cfg.Mirror != nil { // these skip sequences
 		traceless = seqset.Union(traceless, published)
 	}
-	// The mark lags behind the first sequence.
+	if marked > 0 && t.crashed { // a crash brings back what has expired since the mark
+		cfg.MaxAge = 0
+	}
 	if absence.TrimsFront(cfg) || cfg.AllowMsgTTL || cfg.Retention == server.InterestPolicy {
 		traceless = seqset.Union(traceless, seqset.Range(1, now.FirstSeq))
 	}

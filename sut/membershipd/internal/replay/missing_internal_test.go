@@ -38,18 +38,19 @@ func TestOnlyWhatNothingExplainsIsLost(t *testing.T) {
 		removals       []removal
 		want           string // lost, unseen
 	}{
-		"no cause":         {want: "[1 4 5] []"},
-		"no snapshot":      {logged: 10, want: "[1 4 5] []"},
-		"the mark":         {marked: 2, want: "[4 5] []"},
-		"a deletion":       {removals: deletion, want: "[1 5] []"},
-		"a purge":          {removals: purge(""), want: "[5] []"},
-		"a filtered purge": {removals: purge("S"), want: "[] [1 4 5]"},
-		"max_age":          {cfg: server.StreamConfig{MaxAge: time.Hour}, want: "[4 5] [1]"},
-		"no interest":      {cfg: server.StreamConfig{Retention: server.InterestPolicy}, logged: 6, want: "[4] [1 5]"},
-		"few new values":   {cfg: server.StreamConfig{MaxMsgsPer: 1}, logged: 2, want: "[1 4 5] []"},
-		"many new values":  {cfg: server.StreamConfig{MaxMsgsPer: 1}, logged: 3, want: "[] [1 4 5]"},
+		"no cause":           {want: "[1 4 5] []"},
+		"no snapshot":        {logged: 10, want: "[1 4 5] []"},
+		"the mark":           {marked: 2, want: "[4 5] []"},
+		"a deletion":         {removals: deletion, want: "[1 5] []"},
+		"a purge":            {removals: purge(""), want: "[5] []"},
+		"a filtered purge":   {removals: purge("S"), want: "[] [1 4 5]"},
+		"max_age":            {cfg: server.StreamConfig{MaxAge: time.Hour}, want: "[4 5] [1]"},
+		"max_age and a mark": {cfg: server.StreamConfig{MaxAge: time.Hour}, marked: 1, want: "[1 4 5] []"},
+		"no interest":        {cfg: server.StreamConfig{Retention: server.InterestPolicy}, logged: 6, want: "[4] [1 5]"},
+		"few new values":     {cfg: server.StreamConfig{MaxMsgsPer: 1}, logged: 2, want: "[1 4 5] []"},
+		"many new values":    {cfg: server.StreamConfig{MaxMsgsPer: 1}, logged: 3, want: "[] [1 4 5]"},
 	} {
-		log := tail{snapshot: server.StreamReplicatedState{FirstSeq: 1, LastSeq: 10 - c.logged}, last: 10,
+		log := tail{snapshot: server.StreamReplicatedState{FirstSeq: 1, LastSeq: 10 - c.logged}, last: 10, crashed: true,
 			steps: []step{{removals: c.removals}}}
 		lost, unseen, err := log.missing(messages, files, c.cfg, c.marked)
 		if got := fmt.Sprint(slices.Collect(lost.All), slices.Collect(unseen.All)); got != c.want || err != nil {

@@ -206,5 +206,8 @@ func (r *recorder) flushIfIdle() {
 	if r.unflushed && !r.active {
 		r.unflushed = r.end.Flush() != nil // the store keeps the error, and reports it
 	}
+	if r.unmarked && r.seen.FirstSeq > r.mark.First && r.seen.FirstSeq > 1 {
+		_ = r.moveMark(false) // or a start takes what has expired for lost, and asks the other replicas
+	}
 	r.active = false
 }

@@ -31,7 +31,8 @@ const sweepEvery = time.Second
 // Keeper looks after all streams of a server.
 type Keeper struct {
 	// Limits adds those limits to the settings of a stream that are lifted while the server opens it.
-	Limits func(account string, opened server.StreamConfig) server.StreamConfig
+	Limits  func(account string, opened server.StreamConfig) server.StreamConfig
+	Crashed bool // the node, before this start
 
 	srv  *server.Server
 	log  *slog.Logger
@@ -79,6 +80,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		return files.forget()
 	}
 	t, err := readTail(ctx, logs[0], m.Config().FirstSeq)
+	t.crashed = k.Crashed
 	if err == nil {
 		err = f.noteMissing(t, k.Limits(account, m.Config()), marked, log)
 	}

@@ -18,6 +18,7 @@ type tail struct {
 	alone     bool        // the group had one member then
 	steps     []step
 	committed uint64 // the last index that the log itself shows to be committed
+	crashed   bool   // the node
 	rolledUp  uint64 // the last message that replaces others
 
 	// What the server counts while it applies entries:
