@@ -160,7 +160,7 @@ func (o *round) count(seq uint64, sums []uint64, said testimonies) {
 	case !o.mayGo(sums):
 	case o.awaitsRemoval(sums[o.own]):
 		o.leftovers.Add(seq, seq)
-		if lost && sums[o.own] == acked {
+		if lost && sums[o.own] == acked && o.c.Probation.Holds(o.r.Machine()) { // else it has served them
 			o.skipped.Add(seq, seq)
 		}
 	case sums[o.own] == absent && o.c.Heal: // or two nodes that do not heal would keep telling each other
