@@ -23,6 +23,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/sut/internal/child"
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -171,7 +172,7 @@ func (c *testCluster) start(t *testing.T, i int) *testNode {
 	n := &testNode{cmd: exec.Command(os.Args[0]), log: &bytes.Buffer{}, done: make(chan struct{})}
 	n.cmd.Env = append(os.Environ(), childEnv+"="+string(settings))
 	n.cmd.Stderr, n.cmd.Stdout = n.log, n.log
-	n.cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
+	n.cmd.SysProcAttr = child.DiesWithParent()
 	if err := n.cmd.Start(); err != nil {
 		t.Fatal(err)
 	}

@@ -1,3 +1,5 @@
+//go:build linux
+
 // Package fusemount forwards the names of release 5da7d72 to their present place.
 //
 // Deprecated: use sut/cluster/powerfs/fusemount.

@@ -1,0 +1,2 @@
+// Package child keeps the servers of a test from outliving a test binary that crashes.
+package child
