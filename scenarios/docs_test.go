@@ -104,6 +104,33 @@ func TestReadmeIsComplete(t *testing.T) {
 	}
 }
 
+// In each table of GUARANTEES.md that ends with the column "scenario", a row names scenarios or families
+// that exist, or says that it has none.
+func TestGuaranteesNameScenarios(t *testing.T) {
+	exists := map[string]bool{}
+	for _, s := range scenarios.All() {
+		exists[s.Name], exists[s.Family] = true, true
+	}
+	tables := regexp.MustCompile(`\| scenario \|\n.*\n((?:\|.*\n)+)`).
+		FindAllStringSubmatch(read(t, "../GUARANTEES.md"), -1)
+	if len(tables) == 0 {
+		t.Fatal("GUARANTEES.md has no table with scenarios")
+	}
+	for _, table := range tables {
+		for row := range strings.Lines(table[1]) {
+			cell := strings.Trim(row[strings.LastIndex(row, " | ")+1:], " |\n")
+			if strings.HasPrefix(cell, "none") {
+				continue
+			}
+			for name := range strings.SplitSeq(cell, ", ") {
+				if !exists[strings.Trim(name, "`")] {
+					t.Errorf("GUARANTEES.md names %q, which is no scenario", name)
+				}
+			}
+		}
+	}
+}
+
 var quoted = regexp.MustCompile("`([a-z0-9-]+)`")
 
 // namesIn returns the names in backticks. A line lists variants by the end of their names:

@@ -3,12 +3,12 @@
 # Scrape /metrics of all nodes of a cluster with one job whose name begins with "unibus". A second
 # cluster needs a second job. The annotation "summary" says what is wrong, "runbook" what to do.
 # sut/deploy/cluster/README.md leads to the scripts and sections that the texts name.
-# If your routes and silences use the names of release 5da7d72, load the file in former-names/ instead.
+# If your routes and silences use the names of release 0.1.0, load the file in former-names/ instead.
 groups:
   - name: unibus-cluster
     rules:
       - alert: UnibusNoNodeHealthy
-        # Nodes that serve and only wait for a stream do not count. Earlier releases lack unibus_serves.
+        # Nodes that serve and only wait for a stream do not count. Releases before 0.3.0 lack unibus_serves.
         expr: max by (job) (unibus_serves or unibus_ready) == 0 or sum by (job) (up{job=~"unibus.*"}) == 0
         for: 30s
         labels:

@@ -1,4 +1,4 @@
-# All rules of ../unibus.rules.yml, ten of them under the names that they had in release 5da7d72.
+# All rules of ../unibus.rules.yml, ten of them under the names that they had in release 0.1.0.
 #
 # Load this file instead of that one if your routes and silences use those names. Do not load both:
 # every alert would fire twice.
@@ -6,7 +6,7 @@ groups:
   - name: unibus-cluster
     rules:
       - alert: UnibusNoNodeReady
-        # Nodes that serve and only wait for a stream do not count. Earlier releases lack unibus_serves.
+        # Nodes that serve and only wait for a stream do not count. Releases before 0.3.0 lack unibus_serves.
         expr: max by (job) (unibus_serves or unibus_ready) == 0 or sum by (job) (up{job=~"unibus.*"}) == 0
         for: 30s
         labels:
