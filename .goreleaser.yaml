@@ -9,6 +9,7 @@ before:
     - sut/deploy/packages/licenses.sh bin/licenses/membershipd.txt ./cmd/membershipd
     - sut/deploy/packages/licenses.sh bin/licenses/chaos.txt ./cmd/...
     - sut/deploy/packages/rootfs.sh bin/rootfs.tar
+    - sh -c 'cmd/membershipd/version.sh > bin/membershipd.version'
 
 builds:
   - id: membershipd
@@ -18,7 +19,8 @@ builds:
     goos: &os [linux]
     goarch: &arch [amd64, arm64]
     flags: &flags [-trimpath, -buildvcs=false]
-    ldflags: &ldflags ["-s -w -X main.version={{ .Version }}"]
+    # The version of "make build", so that the binary has the digest that its proofs name.
+    ldflags: ['-s -w -X main.version={{ mustReadFile "bin/membershipd.version" }}']
     mod_timestamp: &time "{{ .CommitTimestamp }}"
   - id: chaos
     main: ./cmd/chaos
@@ -28,7 +30,11 @@ builds:
     goarch: *arch
     flags: *flags
     tags: [packed] # contains the programs that it starts
-    ldflags: *ldflags
+    ldflags:
+      - >-
+        -s -w -X main.version={{ if .IsSnapshot -}}
+        {{ mustReadFile "cmd/internal/buildinfo/release.txt" }}-dev+{{ printf "%.12s" .FullCommit }}
+        {{- if .IsGitDirty }}-dirty{{ end }}{{ else }}{{ .Version }}{{ end }}
     mod_timestamp: *time
 
 archives:
@@ -160,8 +166,10 @@ sboms:
 checksum:
   name_template: "checksums.txt"
 
+# Names files, packages and images. The commit's time orders the packages; an image's tag cannot have a "+".
 snapshot:
-  version_template: "{{ .Version }}-{{ .ShortCommit }}"
+  version_template: >-
+    {{ mustReadFile "cmd/internal/buildinfo/release.txt" }}-dev.{{ .CommitTimestamp }}.g{{ .ShortCommit }}
 
 changelog:
   disable: true

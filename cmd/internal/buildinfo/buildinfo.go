@@ -2,31 +2,60 @@
 package buildinfo
 
 import (
-	"cmp"
+	_ "embed"
 	"encoding/json"
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 
 	"github.com/spf13/cobra"
+	"golang.org/x/mod/module"
+	"golang.org/x/mod/semver"
 )
 
-// Version returns linked, which the linker sets in releases, or what the toolchain recorded.
+// release is the number of the release that this source leads to. cmd/membershipd/version.sh and
+// .goreleaser.yaml read the same file.
+//
+//go:embed release.txt
+var release string
+
+// Version returns linked if the linker has set it. Otherwise a tagged build has the number of its tag, and
+// any other build has RELEASE-dev+COMMIT.
 func Version(linked string) string {
+	if linked != "" {
+		return linked
+	}
 	info, ok := debug.ReadBuildInfo()
-	if linked != "" || !ok {
-		return cmp.Or(linked, "devel")
+	if !ok {
+		info = &debug.BuildInfo{}
 	}
-	if v := info.Main.Version; v != "" && v != "(devel)" {
-		return v
+	return recorded(info)
+}
+
+// recorded spells what the toolchain knows of a build as version.sh does.
+func recorded(info *debug.BuildInfo) string {
+	v := info.Main.Version
+	if semver.IsValid(v) && !module.IsPseudoVersion(v) && semver.Build(v) == "" {
+		return strings.TrimPrefix(v, "v")
 	}
-	v := "devel"
+	var commit, dirty string
+	if rev, err := module.PseudoVersionRev(v); err == nil { // "go install ...@COMMIT" records nothing else
+		commit = rev
+	}
 	for _, s := range info.Settings {
-		if s.Key == "vcs.revision" {
-			v += "+" + s.Value[:min(12, len(s.Value))]
+		switch {
+		case s.Key == "vcs.revision":
+			commit = s.Value
+		case s.Key == "vcs.modified" && s.Value == "true":
+			dirty = "-dirty"
 		}
 	}
-	return v
+	dev := strings.TrimSpace(release) + "-dev"
+	if commit == "" {
+		return dev
+	}
+	return fmt.Sprintf("%s+%.12s%s", dev, commit, dirty)
 }
 
 // natsServer returns the version of the embedded nats-server, or "".
