@@ -51,15 +51,15 @@ type plan struct {
 // node has applied.
 func (a *Server) commit(ctx context.Context, who caller, what string, b access.Bucket,
 	decide func(who caller) (plan, error)) (control.Change, error) {
-	release, err := a.lockBucket(ctx, b)
-	if err != nil {
+	turn := &writeTurn{server: a, bucket: b}
+	if err := turn.take(ctx); err != nil {
 		return control.Change{}, err
 	}
-	p, seq, err := a.decideAndWrite(ctx, who, what, b, decide)
+	p, seq, err := a.decideAndWrite(ctx, who, what, turn, decide)
 	if err == nil && !p.unchanged {
 		a.announce(ctx, b, seq)
 	}
-	release()
+	turn.release()
 	if err != nil {
 		return control.Change{}, err
 	}
@@ -95,23 +95,42 @@ func (a *Server) announce(ctx context.Context, b access.Bucket, seq uint64) {
 	_ = a.users.WaitApplied(ctx, b, seq) // the answer says which nodes have applied it
 }
 
-// lockBucket makes this node's writes to a bucket take turns.
-func (a *Server) lockBucket(ctx context.Context, b access.Bucket) (release func(), err error) {
+// writeTurn is one request's turn to write to a bucket. This node's writes would otherwise race with each other.
+type writeTurn struct {
+	server *Server
+	bucket access.Bucket
+	held   bool
+}
+
+func (t *writeTurn) take(ctx context.Context) error {
+	a, b := t.server, t.bucket
 	if why := a.bucketDown(users.BucketNames[b], b.String()); why != "" {
-		return nil, control.Errorf(control.Unavailable, "%s", why)
+		return control.Errorf(control.Unavailable, "%s", why)
 	}
 	select {
 	case a.writing[b] <- struct{}{}:
-		return func() { <-a.writing[b] }, nil
+		t.held = true
+		return nil
 	case <-ctx.Done():
-		return nil, control.Errorf(control.Unavailable, "too many other changes of %s", b)
+		return control.Errorf(control.Unavailable, "too many other changes of %s", b)
+	}
+}
+
+func (t *writeTurn) release() {
+	if t.held {
+		t.held = false
+		<-t.server.writing[t.bucket]
 	}
 }
 
 // decideAndWrite repeats until the write succeeds or the decision is final.
-func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b access.Bucket,
+//
+// Before it refuses a request or finds nothing to change, it asks the leader whether the index is up to date. It
+// releases the turn for that. Otherwise a request would spend its time on the round trips of all those before it.
+func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, turn *writeTurn,
 	decide func(who caller) (plan, error)) (plan, uint64, error) {
 	who.change = nuid.Next()
+	b := turn.bucket
 	var tried plan
 	var before attempt
 	for {
@@ -125,7 +144,14 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b 
 		who = now
 		p, err := decide(who)
 		if err != nil || p.unchanged {
-			fresh, errFresh := a.upToDate(ctx, b, revisions[b])
+			// Without the turn, the index has caught up already. It only must not have changed during the decision.
+			after, _ := a.users.Index().Revisions()
+			fresh := after[b] == revisions[b]
+			var errFresh error
+			if turn.held {
+				turn.release()
+				fresh, errFresh = a.upToDate(ctx, b, revisions[b])
+			}
 			switch {
 			case errFresh != nil:
 				return p, 0, errFresh
@@ -133,6 +159,12 @@ func (a *Server) decideAndWrite(ctx context.Context, who caller, what string, b 
 				return tried, before.revision + 1, nil
 			case fresh:
 				return p, p.revision, err
+			}
+			continue
+		}
+		if !turn.held {
+			if err := turn.take(ctx); err != nil {
+				return p, 0, err
 			}
 			continue
 		}

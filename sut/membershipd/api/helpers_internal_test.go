@@ -60,8 +60,13 @@ func emptyServer(t *testing.T) streams.Client {
 		t.Fatal(err)
 	}
 	t.Cleanup(func() { _ = os.RemoveAll(dir) })
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: dir, NoSigs: true,
-		NoLog: true})
+	return startServer(t, &server.Options{JetStream: true, StoreDir: dir})
+}
+
+func startServer(t *testing.T, o *server.Options) streams.Client {
+	t.Helper()
+	o.DontListen, o.NoSigs, o.NoLog = true, true, true
+	srv, err := server.NewServer(o)
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -211,11 +211,11 @@ func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, 
 // [Server.commit] does. It returns how many exist now.
 func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
 	resp *control.UserImportResponse) (int, error) {
-	release, err := a.lockBucket(ctx, access.Users) // for a part only: a revocation may be waiting
-	if err != nil {
+	turn := writeTurn{server: a, bucket: access.Users} // for a part only: a revocation may be waiting
+	if err := turn.take(ctx); err != nil {
 		return 0, err
 	}
-	defer release()
+	defer turn.release()
 	who.change = nuid.Next()
 	var before attempt
 	var tried []*nats.Msg // in that attempt
