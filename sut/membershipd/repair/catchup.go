@@ -39,8 +39,12 @@ type Catchup struct {
 	looks  map[laggard]int // looks in a row at which it lagged; below zero while it rests after a snapshot
 }
 
-// laggard is one replica of one stream.
-type laggard struct{ account, stream, peer string }
+// laggard is one replica of one stream, at one index of its Raft log. While clients write, a healthy replica can be
+// behind at every look. Its index moves on, so its count of looks begins anew.
+type laggard struct {
+	account, stream, peer string
+	index                 uint64
+}
 
 // NewCatchup watches the replicas of a server. It counts those that it helped.
 func NewCatchup(srv *server.Server, log *slog.Logger, helped prometheus.Counter) *Catchup {
@@ -60,7 +64,7 @@ func (c *Catchup) help() {
 	if err != nil {
 		return // JetStream is starting or ending: others say so
 	}
-	for _, l := range c.stuck(lagging(c.srv.Name(), j.AccountDetails, streams.Routes(c.srv))) {
+	for _, l := range c.stuck(lagging(c.srv.Name(), j.AccountDetails, streams.Routes(c.srv), c.srv.Raftz)) {
 		err := c.srv.JetStreamSnapshotStream(l.account, l.stream)
 		c.log.Warn("a replica is there and does not catch up: a snapshot of the stream was taken for it", "account",
 			l.account, "stream", l.stream, "replica", l.peer, "error", err)
@@ -73,7 +77,8 @@ func (c *Catchup) help() {
 // lagging lists the replicas of streams that this node leads which are behind although they are
 // connected and were heard of just now. A new leader reports peers that it never heard of as just
 // heard of, so that the route decides.
-func lagging(self string, accounts []*server.AccountDetail, routes []*server.RouteInfo) []laggard {
+func lagging(self string, accounts []*server.AccountDetail, routes []*server.RouteInfo,
+	raftz func(*server.RaftzOptions) *server.RaftzStatus) []laggard {
 	linked := func(name string) bool {
 		return slices.ContainsFunc(routes, func(r *server.RouteInfo) bool { return r.RemoteName == name })
 	}
@@ -84,8 +89,12 @@ func lagging(self string, accounts []*server.AccountDetail, routes []*server.Rou
 				continue
 			}
 			for _, p := range s.Cluster.Replicas {
-				if !p.Current && !p.Offline && p.Active <= catchupActive && linked(p.Name) {
-					ls = append(ls, laggard{a.Name, s.Name, p.Name})
+				if p.Current || p.Offline || p.Active > catchupActive || !linked(p.Name) {
+					continue
+				}
+				group := s.Cluster.RaftGroup
+				if z := raftz(&server.RaftzOptions{AccountFilter: a.Name, GroupFilter: group}); z != nil {
+					ls = append(ls, laggard{a.Name, s.Name, p.Name, (*z)[a.Name][group].Peers[p.Peer].LastReplicatedIndex})
 				}
 			}
 		}

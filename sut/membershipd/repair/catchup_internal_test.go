@@ -30,16 +30,38 @@ func TestLaggingReplicas(t *testing.T) {
 			Streams: []server.StreamDetail{{Name: "S"}}}}, route, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := lagging("n1", c.accounts, c.routes); len(got) != c.want {
+			if got := lagging("n1", c.accounts, c.routes, replicatedTo(7)); len(got) != c.want {
 				t.Errorf("lagging: %v, want %d", got, c.want)
 			}
 		})
 	}
 }
 
+// replicatedTo stands for Raftz on the leader of the group "G", whose peer "id2" has the log up to an index.
+func replicatedTo(index uint64) func(*server.RaftzOptions) *server.RaftzStatus {
+	return func(*server.RaftzOptions) *server.RaftzStatus {
+		return &server.RaftzStatus{"BUS": {"G": {
+			Peers: map[string]server.RaftzGroupPeer{"id2": {LastReplicatedIndex: index}}}}}
+	}
+}
+
+func TestAReplicaThatMovesOnIsNotStuck(t *testing.T) {
+	behind := []*server.AccountDetail{{Name: "BUS", Streams: []server.StreamDetail{{Name: "ORDERS",
+		Cluster: &server.ClusterInfo{Leader: "n1", RaftGroup: "G",
+			Replicas: []*server.PeerInfo{{Name: "n2", Peer: "id2", Lag: 1}}}}}}}
+	c := NewCatchup(nil, nil, nil)
+	const stopsAt = 2 * catchupPatience
+	for look := range uint64(stopsAt + catchupPatience) {
+		got := c.stuck(lagging("n1", behind, []*server.RouteInfo{{RemoteName: "n2"}}, replicatedTo(min(look, stopsAt))))
+		if want := look == stopsAt+catchupPatience-1; len(got) > 0 != want {
+			t.Errorf("look %d: stuck are %v, want one: %t", look, got, want)
+		}
+	}
+}
+
 func TestStuckAfterPatienceAndThenRests(t *testing.T) {
 	c := NewCatchup(nil, slog.New(slog.DiscardHandler), prometheus.NewCounter(prometheus.CounterOpts{Name: "x"}))
-	l := laggard{"BUS", "ORDERS", "n2"}
+	l := laggard{"BUS", "ORDERS", "n2", 7}
 	var at []int
 	for look := 1; look <= 2*(catchupPatience+catchupRest); look++ {
 		if len(c.stuck([]laggard{l})) > 0 {
