@@ -106,10 +106,18 @@ func (c *cluster) outlive(stream, consumer string) (members []unexported.Member)
 	return members
 }
 
-// overrule elects the second member with the empty vote of the third.
+// overrule elects the second member with the empty vote of the third. The two vote as the members of a new group do.
+// A preferred leader would count that vote too, but the Guard ends a preference at any moment.
 func (c *cluster) overrule(members []unexported.Member) {
+	for _, m := range members[1:] {
+		c.locked(m.Node, func(fields reflect.Value) {
+			isNew, err := unexported.Field[bool](fields, "initializing")
+			c.check(err)
+			*isNew = true
+		})
+	}
 	node := members[1].Node
 	node.SetObserver(false)
-	c.check(node.CampaignImmediately())
+	c.check(node.Campaign())
 	c.until("an empty member leads", func() bool { return node.State() == server.Leader })
 }
