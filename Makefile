@@ -70,10 +70,10 @@ GO_TEST = GOGC=400 $(NO_SKIP) $(GO) test -vet=off -timeout 20m -p 4 -parallel 4 
 SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./scenarios/regress ./scenarios/natstest \
 	./sut/store ./sut/membershipd/repair ./sut/membershipd/users ./sut/membershipd/firewall
 
-test: NO_SKIP = $(if $(call on,$(CI)),$(GO) run -trimpath ./cmd/internal/noskip .ci/skips)
+test: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
 # The programs that the tests start are built with the same flags: each package is compiled once.
-test: ## the tests; with CI=true, one that skips for lack of Docker, root or a tool fails
-	CGO_ENABLED=0 $(GO_TEST) -trimpath $(if $(NO_SKIP),-json) $(SLOWEST) ./...
+test: ## the tests, and what they skipped for lack of Docker, root or a tool; with CI=true such a skip fails
+	CGO_ENABLED=0 $(GO_TEST) -trimpath -json $(SLOWEST) ./...
 
 # GORACE saves a second that each program otherwise sleeps at its end.
 # The daemon's clusters miss their deadlines if other packages share two cores with them.

@@ -1,14 +1,14 @@
-// Noskip runs "go test -json", prints what "go test" would, and fails if a test skips for a reason
-// that a file does not allow.
+// Noskip runs "go test -json", prints what "go test" would, and ends with the reasons for which tests skipped.
 //
-//	noskip ALLOWED go test -json ./...
+//	noskip [-allowed FILE] go test -json ./...
 //
-// Each line of ALLOWED is a part of a message with which a test may skip. A # starts a comment.
+// With -allowed, a test that skips fails, unless its message contains a line of FILE. A # starts a comment there.
 package main
 
 import (
 	"encoding/json"
 	"errors"
+	"flag"
 	"fmt"
 	"io"
 	"maps"
@@ -20,21 +20,27 @@ import (
 )
 
 func main() {
-	if err := run(os.Args[1:]); err != nil {
+	allowed := flag.String("allowed", "", "a `file` with the only messages with which a test may skip")
+	flag.Parse()
+	if err := run(*allowed, flag.Args()); err != nil {
 		fmt.Fprintln(os.Stderr, "noskip:", err)
 		os.Exit(1)
 	}
 }
 
-func run(args []string) error {
-	if len(args) < 2 {
-		return errors.New("usage: noskip ALLOWED go test -json ARGUMENTS")
+func run(allowedFile string, args []string) error {
+	if len(args) == 0 {
+		return errors.New("usage: noskip [-allowed FILE] go test -json ARGUMENTS")
 	}
-	allowed, err := os.ReadFile(args[0])
-	if err != nil {
-		return err
+	maySkip := func(string) bool { return true }
+	if allowedFile != "" {
+		allowed, err := os.ReadFile(allowedFile)
+		if err != nil {
+			return err
+		}
+		maySkip = func(output string) bool { return allows(string(allowed), output) }
 	}
-	cmd := exec.Command(args[1], args[2:]...)
+	cmd := exec.Command(args[0], args[1:]...)
 	cmd.Stderr = os.Stderr
 	events, err := cmd.StdoutPipe()
 	if err != nil {
@@ -43,7 +49,7 @@ func run(args []string) error {
 	if err := cmd.Start(); err != nil {
 		return err
 	}
-	err = report(os.Stdout, events, string(allowed))
+	err = report(os.Stdout, events, maySkip)
 	_, _ = io.Copy(os.Stdout, events) // what is left after a line that is no event
 	return errors.Join(err, cmd.Wait())
 }
@@ -53,11 +59,12 @@ type event struct{ Action, Package, Test, Output string }
 
 var errSkipped = errors.New("tests skipped, although this machine should have what they need")
 
-// report prints each package's result, and the output of tests that failed or must not skip.
-func report(w io.Writer, events io.Reader, allowed string) error {
+// report prints each package's result, the output of tests that failed or must not skip, and why others skipped.
+func report(w io.Writer, events io.Reader, maySkip func(output string) bool) error {
 	running := map[string]map[string][]string{} // output by package and test
 	ended, refused := map[string]int{}, 0
 	var recap []string
+	skipped := skips{}
 	show := func(lines ...string) { _, _ = io.WriteString(w, strings.Join(lines, "")) }
 	for d := json.NewDecoder(events); d.More(); {
 		var e event
@@ -78,9 +85,11 @@ func report(w io.Writer, events io.Reader, allowed string) error {
 		case e.Action == "output":
 			tests[e.Test] = append(tests[e.Test], e.Output)
 		case e.Action == "pass" || e.Action == "fail" || e.Action == "skip":
-			forbidden := e.Action == "skip" && !allows(allowed, strings.Join(tests[e.Test], ""))
+			forbidden := e.Action == "skip" && !maySkip(strings.Join(tests[e.Test], ""))
 			if forbidden {
 				refused++
+			} else if e.Action == "skip" {
+				skipped.add(e, tests[e.Test])
 			}
 			if forbidden || e.Action == "fail" {
 				show(tests[e.Test]...)
@@ -90,6 +99,7 @@ func report(w io.Writer, events io.Reader, allowed string) error {
 			delete(tests, e.Test)
 		}
 	}
+	show(skipped.lines()...)
 	show(recap...)
 	show(fmt.Sprintf("%d passed, %d failed, %d skipped\n", ended["pass"], ended["fail"]+refused, ended["skip"]-refused))
 	if refused > 0 {

@@ -18,7 +18,11 @@ func TestReport(t *testing.T) {
 	}{
 		"a pass": {[]event{said("a log line"), end("pass"), {"output", "p", "", "PASS\n"}, {"output", "p", "", "ok p\n"}},
 			"ok p\n1 passed, 0 failed, 0 skipped\n", nil},
-		"an allowed skip": {[]event{said("it needs packages"), end("skip")}, "0 passed, 0 failed, 1 skipped\n", nil},
+		"an allowed skip": {[]event{said("  a_test.go:6: a log line"), said("  a_test.go:7: it needs packages"), end("skip")},
+			"skipped p.TestA: it needs packages\n0 passed, 0 failed, 1 skipped\n", nil},
+		"skips for one reason": {[]event{said("  a_test.go:7: needs packages: no deb"), end("skip"),
+			said("  b_test.go:9: needs packages: no rpm"), end("skip")},
+			"skipped p.TestA and 1 more: needs packages: no deb\n0 passed, 0 failed, 2 skipped\n", nil},
 		"another skip": {[]event{said("no Docker"), end("skip")}, "no Docker\n0 passed, 1 failed, 0 skipped\n",
 			errSkipped},
 		"a failure": {[]event{said("wrong"), end("fail")}, "wrong\n0 passed, 1 failed, 0 skipped\n", nil},
@@ -33,12 +37,12 @@ func TestReport(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		err := report(&out, &in, "# a comment\n\nneeds packages # why\n")
+		err := report(&out, &in, func(output string) bool { return allows("# a comment\n\nneeds packages # why\n", output) })
 		if out.String() != c.want || !errors.Is(err, c.err) {
 			t.Errorf("%s: got %q and %v, want %q and %v", name, out.String(), err, c.want, c.err)
 		}
 	}
-	if err := report(&bytes.Buffer{}, strings.NewReader("no event"), ""); err == nil {
+	if err := report(&bytes.Buffer{}, strings.NewReader("no event"), nil); err == nil {
 		t.Error("output that cannot be read is no error")
 	}
 }
