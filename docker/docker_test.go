@@ -38,7 +38,7 @@ func backend(t *testing.T) (*docker.Backend, cluster.Build) {
 	t.Helper()
 	ctx := t.Context()
 	if err := docker.Available(ctx); err != nil {
-		t.Skipf("these tests need a Docker engine: %v", err)
+		t.Skipf("needs containers: %v", err)
 	}
 	sub, err := program.Resolve(ctx, plainServer, program.Options{GOOS: "linux"})
 	if err != nil {
@@ -64,7 +64,7 @@ func backend(t *testing.T) (*docker.Backend, cluster.Build) {
 // once.
 func TestBackendsAtOnce(t *testing.T) {
 	if err := docker.Available(t.Context()); err != nil {
-		t.Skipf("this test needs a Docker engine: %v", err)
+		t.Skipf("needs containers: %v", err)
 	}
 	var all sync.WaitGroup
 	for range 32 {

@@ -17,7 +17,7 @@ import (
 
 func TestExample(t *testing.T) {
 	if err := docker.Available(t.Context()); err != nil {
-		t.Skipf("the example needs a Docker engine: %v", err)
+		t.Skipf("needs containers: %v", err)
 	}
 	Example()
 }

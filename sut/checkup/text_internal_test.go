@@ -74,6 +74,9 @@ func TestJSONIsStable(t *testing.T) {
 }
 
 func TestShellReadsQuotedNames(t *testing.T) {
+	if _, err := exec.LookPath("bash"); err != nil {
+		t.Skip("bash is not installed")
+	}
 	for _, name := range []string{"ORDERS", "$G", "it's", "a;echo", "$(echo)", "`echo`", "a\x1b7\n", "größe", "a  b"} {
 		printed := strings.ReplaceAll(wrap("`printf %s "+quoted(name)+"`", ""), "`", "")
 		if got, err := exec.Command("bash", "-c", printed).Output(); err != nil || string(got) != name {

@@ -9,8 +9,16 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
+func needGit(t *testing.T) {
+	t.Helper()
+	if _, err := exec.LookPath("git"); err != nil {
+		t.Skip("git is not installed")
+	}
+}
+
 // TestHistory: a bisection tests a merged branch first, and then its commits.
 func TestHistory(t *testing.T) {
+	needGit(t)
 	repo := t.TempDir()
 	for key, value := range map[string]string{
 		"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": "url." + repo + ".insteadOf", "GIT_CONFIG_VALUE_0": program.Repository,

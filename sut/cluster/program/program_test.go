@@ -71,6 +71,7 @@ func TestFindSource(t *testing.T) {
 }
 
 func TestCheckout(t *testing.T) {
+	needGit(t)
 	tree, err := program.FindSource(".")
 	if err != nil {
 		t.Fatal(err)

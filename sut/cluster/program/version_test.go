@@ -13,6 +13,7 @@ import (
 // TestVersionFollowsTheSources: a proof is about a binary, so a commit that changes no source of
 // the daemon must not change the version that is linked into it.
 func TestVersionFollowsTheSources(t *testing.T) {
+	needGit(t)
 	tree, err := program.FindSource(".")
 	if err != nil {
 		t.Fatal(err)

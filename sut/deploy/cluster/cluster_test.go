@@ -60,11 +60,22 @@ type desk struct {
 	sent              string // the input of all ssh
 }
 
+// needScripts skips the test on a machine that cannot run the scripts.
+func needScripts(t *testing.T) {
+	t.Helper()
+	if runtime.GOOS != "linux" {
+		t.Skip("the scripts are for Linux")
+	}
+	for _, program := range []string{"bash", "openssl", "tar", "gzip", "iconv"} {
+		if _, err := exec.LookPath(program); err != nil {
+			t.Skip(program, "is not installed")
+		}
+	}
+}
+
 func newDesk(t *testing.T, nodes string) desk {
 	t.Helper()
-	if _, err := exec.LookPath("bash"); err != nil || runtime.GOOS != "linux" {
-		t.Skip("the scripts are for Linux with bash")
-	}
+	needScripts(t)
 	d := desk{t: t, dir: t.TempDir()}
 	d.nodes, d.certs = filepath.Join(d.dir, "nodes.env"), filepath.Join(d.dir, "secrets")
 	d.calls, d.sent = filepath.Join(d.dir, "calls"), filepath.Join(d.dir, "sent")
@@ -148,7 +159,7 @@ var made = sync.OnceValues(func() (string, error) {
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if dir, err := made(); err == nil {
+	if dir, _ := made(); dir != "" {
 		_ = os.RemoveAll(dir) // only a leftover
 	}
 	os.Exit(code)
@@ -157,9 +168,6 @@ func TestMain(m *testing.M) {
 // giveCerts copies them to the desk.
 func (d desk) giveCerts() {
 	d.t.Helper()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		d.t.Skip("openssl is not installed")
-	}
 	dir, err := made()
 	if err != nil {
 		d.t.Fatal(err)
@@ -171,9 +179,6 @@ func (d desk) giveCerts() {
 
 func (d desk) makeCerts(args ...string) string {
 	d.t.Helper()
-	if _, err := exec.LookPath("openssl"); err != nil {
-		d.t.Skip("openssl is not installed")
-	}
 	return d.must("generate-cluster-certs.sh", append([]string{"--nodes", d.nodes, "--out", d.certs}, args...)...)
 }
 

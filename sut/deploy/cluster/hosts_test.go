@@ -79,6 +79,7 @@ exec /usr/bin/install "${args[@]}"`,
 
 func newSite(t *testing.T) site {
 	t.Helper()
+	needScripts(t)
 	s := site{hosts: []string{"127.0.0.2", "127.0.0.3", "127.0.0.4"}}
 	listeners, port := listenOnAll(t, s.hosts)
 	nodes := strings.Replace(filled, "HTTP_PORT=8080", "HTTP_PORT="+port, 1)
