@@ -9,14 +9,13 @@ import (
 	"encoding/hex"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path"
 	"path/filepath"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
-	"github.com/testcontainers/testcontainers-go"
+	"github.com/moby/moby/client/pkg/jsonmessage"
 )
 
 // dockerfile is the recipe of every image: one static binary and two empty folders, FROM scratch.
@@ -51,13 +50,12 @@ func (b *Backend) image(ctx context.Context, binary string) (image, error) {
 	h := sha256.New()
 	h.Write(dockerfile)
 	h.Write(rootfs)
-	repo, tag := "unibus-chaos/"+name, hex.EncodeToString(h.Sum(nil))[:16]
-	i := image{tag: repo + ":" + tag}
+	i := image{tag: "unibus-chaos/" + name + ":" + hex.EncodeToString(h.Sum(nil))[:16]}
 	if i.id, err = b.imageID(ctx, i.tag); err != nil {
 		return image{}, fmt.Errorf("build image of %s: %w", name, err)
 	}
 	if i.id == "" {
-		if err := b.buildImage(ctx, repo, tag, name, rootfs); err != nil {
+		if err := b.buildImage(ctx, i.tag, rootfs); err != nil {
 			return image{}, fmt.Errorf("build image of %s: %w", name, Explain(err))
 		}
 		if i.id, err = b.imageID(ctx, i.tag); err != nil || i.id == "" {
@@ -79,7 +77,9 @@ func (b *Backend) imageID(ctx context.Context, tag string) (string, error) {
 	return r.ID, nil
 }
 
-func (b *Backend) buildImage(ctx context.Context, repo, tag, name string, rootfs []byte) error {
+// buildImage asks the engine directly. testcontainers would first run each of the user's credential
+// helpers, and give up if one fails.
+func (b *Backend) buildImage(ctx context.Context, tag string, rootfs []byte) error {
 	archive, err := Archive(
 		File{"Dockerfile", dockerfile, 0o644, 0},
 		File{"rootfs.tar", rootfs, 0o644, 0},
@@ -87,17 +87,16 @@ func (b *Backend) buildImage(ctx context.Context, repo, tag, name string, rootfs
 	if err != nil {
 		return err
 	}
-	program := "/" + name
-	_, err = b.provider.BuildImage(ctx, &testcontainers.ContainerRequest{FromDockerfile: testcontainers.FromDockerfile{
-		ContextArchive: bytes.NewReader(archive), Repo: repo, Tag: tag, KeepImage: true, BuildLogWriter: io.Discard,
-		BuildOptionsModifier: func(o *client.ImageBuildOptions) {
-			if o.Labels == nil {
-				o.Labels = map[string]string{}
-			}
-			maps.Copy(o.Labels, map[string]string{LabelProject: "1", labelRole: program})
-		},
-	}})
-	return err
+	r, err := b.cli.ImageBuild(ctx, bytes.NewReader(archive), client.ImageBuildOptions{
+		Tags: []string{tag}, Remove: true, ForceRemove: true,
+		Labels: map[string]string{LabelProject: "1"}, // each label costs a step of the build, with a container
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = r.Body.Close() }() // read-only
+	// The engine reports a failed step in the stream.
+	return jsonmessage.DisplayStream(r.Body, io.Discard)
 }
 
 // File is an entry of an archive. Without content it is a folder.
