@@ -21,6 +21,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/loopback"
 )
 
 // bound is far above what anything here takes on a loaded machine.
@@ -332,7 +333,12 @@ func TestNoEngineIsOneSentence(t *testing.T) {
 		return
 	}
 	// The place of the engine is looked up once per process.
-	runAgain(t, "^TestNoEngineIsOneSentence$", noEngineEnv+"=1", "DOCKER_HOST=tcp://192.0.2.1:2375", "HOME="+t.TempDir())
+	closed, err := loopback.Reserve()
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = closed.Release() }()
+	runAgain(t, "^TestNoEngineIsOneSentence$", noEngineEnv+"=1", "DOCKER_HOST=tcp://"+closed.Addr, "HOME="+t.TempDir())
 	runAgain(t, "^TestNoEngineIsOneSentence$", noEngineEnv+"=1", "DOCKER_HOST=unix:///nonexistent/docker.sock",
 		"HOME="+t.TempDir())
 }

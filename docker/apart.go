@@ -16,10 +16,11 @@ var lastInfo atomic.Pointer[system.Info]
 
 // apart returns why containers do not share this host's mounts and control groups, or "".
 func apart() string {
-	return whyApart(runtime.GOOS, os.Getenv(client.EnvOverrideHost), lastInfo.Load())
+	kernel, _ := os.ReadFile("/proc/sys/kernel/osrelease") // only Linux has it
+	return whyApart(runtime.GOOS, strings.TrimSpace(string(kernel)), os.Getenv(client.EnvOverrideHost), lastInfo.Load())
 }
 
-func whyApart(goos, address string, info *system.Info) string {
+func whyApart(goos, kernel, address string, info *system.Info) string {
 	switch {
 	case goos != "linux" || address != "" && !strings.HasPrefix(address, "unix://"):
 		return "the engine does not run on this host"
@@ -27,6 +28,8 @@ func whyApart(goos, address string, info *system.Info) string {
 		return ""
 	case info.OperatingSystem == "Docker Desktop":
 		return "Docker Desktop runs in a virtual machine"
+	case kernel != "" && info.KernelVersion != "" && info.KernelVersion != kernel: // as with Colima
+		return "the engine runs on another kernel"
 	case slices.Contains(info.SecurityOptions, "name=rootless"): // Podman says so too
 		return "the engine is rootless"
 	}

@@ -8,11 +8,13 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"log"
+	"log/slog"
 	"net"
 	"os"
 	"runtime"
@@ -50,7 +52,8 @@ type Options struct {
 	Publish bool
 }
 
-// Backend makes clusters on the engine at DOCKER_HOST, or at the default socket.
+// Backend makes clusters on the engine that the docker command uses. The first connection sets
+// DOCKER_HOST to that engine, so that child processes use the same one.
 type Backend struct {
 	opts     Options
 	provider *testcontainers.DockerProvider
@@ -117,10 +120,7 @@ func Engine(ctx context.Context) (string, error) {
 }
 
 func engine(ctx context.Context) (string, error) {
-	if err := pingNamed(ctx); err != nil {
-		return "", err
-	}
-	p, err := newProvider()
+	p, err := findEngine(ctx)
 	if err != nil {
 		return "", err
 	}
@@ -137,6 +137,36 @@ func engine(ctx context.Context) (string, error) {
 	return fmt.Sprintf("Docker Engine %s, API %s", v.Version, v.APIVersion), nil
 }
 
+// finding keeps one findEngine from reading the variables while another sets them.
+var finding sync.Mutex
+
+// findEngine connects to the engine, and names it in the environment. A current context often
+// outlives its engine. If it cannot be used, an engine at a usual socket serves, with a warning.
+// An engine that a variable names has no substitute.
+func findEngine(ctx context.Context) (*testcontainers.DockerProvider, error) {
+	finding.Lock()
+	defer finding.Unlock()
+	chosen, unusable := engineVariables()
+	if unusable != nil {
+		unusable = fmt.Errorf("%w: %w", ErrNoEngine, unusable)
+		if os.Getenv(envContext) != "" {
+			return nil, unusable
+		}
+	}
+	if err := cmp.Or(chosen.export(), pingNamed(ctx)); err != nil {
+		return nil, err
+	}
+	p, err := newProvider()
+	if err != nil {
+		return nil, cmp.Or(unusable, err)
+	}
+	host := p.Client().DaemonHost()
+	if unusable != nil {
+		slog.Warn("using another engine than the docker command", "engine", host, "reason", unusable)
+	}
+	return p, variables{client.EnvOverrideHost: host, envContext: ""}.export()
+}
+
 // pingNamed checks the engine at DOCKER_HOST, if that is set. testcontainers would silently use
 // another engine instead.
 func pingNamed(ctx context.Context) error {
@@ -149,13 +179,9 @@ func pingNamed(ctx context.Context) error {
 		return fmt.Errorf("%w at %s: %w", ErrNoEngine, host, err)
 	}
 	defer func() { _ = cli.Close() }() // read-only
-	dialling, cancel := context.WithTimeout(ctx, connectTimeout)
-	defer cancel()
-	conn, err := cli.Dialer()(dialling)
-	if err != nil {
+	if err := listens(host); err != nil {
 		return fmt.Errorf("%w at %s: %w", ErrNoEngine, host, err)
 	}
-	_ = conn.Close() // nothing was sent
 	if _, err := cli.Ping(ctx, client.PingOptions{}); err != nil {
 		return fmt.Errorf("%w at %s: %w", engineError(ctx), host, err)
 	}

@@ -53,6 +53,10 @@ func (p *Project) Build(ctx context.Context, pause string) (err error) {
 		return fmt.Errorf("the experiment has 'compose': %w", err)
 	}
 	defer func() { _ = engine.Close() }() // all requests have ended
+	// Only now does DOCKER_HOST name the engine's socket, which no service may mount.
+	if err := errors.Join(p.refusals()...); err != nil {
+		return err
+	}
 	if p.relayImage, err = engine.PauseImage(ctx); err != nil {
 		return err
 	}
