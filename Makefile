@@ -175,8 +175,9 @@ LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 # With the flags of the tests, so that no package is compiled twice.
 lint: export CGO_ENABLED = 0
 lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
-lint: ## go vet, and golangci-lint on new code; the first call builds the linter
+lint: ## go vet, a type check for macOS and arm64, and golangci-lint on new code; the first call builds the linter
 	$(GO) vet ./...
+	$(GO) run ./cmd/internal/typecheck darwin/arm64 linux/arm64
 	$(GO) run $(LINTER) run $$(git cat-file -e $(LINT_SINCE) 2>/dev/null && echo --new-from-rev $(LINT_SINCE)) ./...
 
 fmt: ## gofmt
