@@ -27,6 +27,8 @@ import (
 var (
 	//go:embed cluster_test.go.txt
 	helpers []byte
+	//go:embed ports_test.go.txt
+	portHelpers []byte
 	//go:embed operator_test.go.txt
 	operatorHelpers []byte
 	//go:embed files.tmpl
@@ -148,7 +150,7 @@ func render[T any](name string, data T) ([]byte, error) {
 
 // Write writes the files into a new folder.
 func (r *Reproduction) Write(dir string) (err error) {
-	all := map[string][]byte{"cluster_test.go": helpers}
+	all := map[string][]byte{"cluster_test.go": helpers, "ports_test.go": portHelpers}
 	if r.operates {
 		all["operator_test.go"] = operatorHelpers
 	}

@@ -51,8 +51,8 @@ func (t ScriptTest) Write(dir string) (missing []string, err error) {
 		return nil, err
 	}
 	all := map[string][]byte{"README.md": readme.Bytes(), "reproduce_test.go": code, "cluster_test.go": helpers,
-		"clients_test.go": scriptHelpers,
-		"wire_test.go":    []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
+		"clients_test.go": scriptHelpers, "ports_test.go": portHelpers,
+		"wire_test.go": []byte(strings.Replace(steps.Wire, "package script", "package reproduce", 1))}
 	if all["go.mod"], err = render("go.mod", t); err != nil {
 		return nil, err
 	}
