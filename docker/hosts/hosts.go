@@ -51,11 +51,19 @@ func New(ctx context.Context) (*Backend, error) {
 	return b, nil
 }
 
-func open(ctx context.Context) (*Backend, error) {
+// lackingProgram says which program for the administration of hosts is missing, or returns "".
+func lackingProgram() string {
 	for _, p := range []string{"ssh", "ssh-keygen", "bash", "tar"} {
 		if _, err := exec.LookPath(p); err != nil {
-			return nil, fmt.Errorf("the program %s is not on PATH", p)
+			return fmt.Sprintf("the program %s is not on PATH", p)
 		}
+	}
+	return ""
+}
+
+func open(ctx context.Context) (*Backend, error) {
+	if why := lackingProgram(); why != "" {
+		return nil, errors.New(why)
 	}
 	d, err := docker.New(ctx, docker.Options{})
 	if err != nil {

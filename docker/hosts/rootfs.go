@@ -10,6 +10,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 
@@ -123,10 +124,13 @@ func system(ctx context.Context) (string, error) {
 	return path, bootstrap(ctx, dir, path)
 }
 
-// Unavailable returns why this user cannot build the system of a host, or "".
+// Unavailable returns why this user cannot build or administer a host, or "".
 func Unavailable() string {
 	if Cached() || commands("", "") != nil {
-		return ""
+		return lackingProgram()
+	}
+	if runtime.GOOS != "linux" {
+		return "the system of a host can be built on Linux only"
 	}
 	return "the system of a host is built from Debian's packages; for that: sudo apt-get install mmdebstrap uidmap"
 }

@@ -125,6 +125,8 @@ func Cannot(name string, sc engine.Scenario) string {
 		return fmt.Sprintf("no backend is called %q", name)
 	case sc.Hosts && b.OpenHosts == nil:
 		return "needs hosts with systemd, which run in containers"
+	case sc.Hosts && b.NoHosts() != "":
+		return b.NoHosts()
 	}
 	return sc.Applies(cmp.Or(sc.Only, engine.DefaultKind), b.Missing())
 }
@@ -139,9 +141,6 @@ func (s *session) meetNeeds() {
 	byNote := map[string][]string{}
 	for _, sc := range s.list {
 		why, fate := Cannot(b.Name, sc), "cannot run"
-		if sc.Hosts {
-			why = b.NoHosts()
-		}
 		if why == "" {
 			continue
 		}
