@@ -43,7 +43,7 @@ from night to night: the page then shows what is new.
 With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
 
 Exit code 0: every result is the expected one. 1: one is not. 2: bad input, or shards that are not
-one run. 3: a scenario was not run, or is inconclusive.`,
+one run. 3: a scenario is inconclusive, or was not run although the plan does not skip it.`,
 		Example: `  chaos nightly
   chaos nightly --seed 7 --shard 2/3      on one of three machines
   chaos nightly --report                  with all three in proofs-nightly/shards
@@ -103,6 +103,7 @@ func (n *night) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	n.announce(ctx)
 	var surprises, troubles []error
 	for i, c := range n.plan {
 		_, _ = fmt.Fprintf(n.text(), "\n%s\n", c.Build)
@@ -129,8 +130,11 @@ func (n *night) run(ctx context.Context) error {
 func (n *night) runs(dir string) (all []runner.Options, err error) {
 	o := *n.opts
 	for _, c := range n.plan {
-		names, _ := c.Scenarios() // Parse has checked them
-		o.SUT, o.Full, o.Scenarios, o.RunID = c.Build, c.Full, strings.Join(names, ","), ""
+		run, _ := c.On(thisPlatform)
+		if len(run) == 0 {
+			return nil, fmt.Errorf("%s: the plan skips all its scenarios on %s", c.Build, thisPlatform)
+		}
+		o.SUT, o.Full, o.Scenarios, o.RunID = c.Build, c.Full, strings.Join(nightly.Names(run), ","), ""
 		o.Out = filepath.Join(dir, columnFolder.Replace(c.Build))
 		if err := o.Check(); err != nil { // it draws the seed of all
 			return nil, fmt.Errorf("%s: %w", c.Build, err)

@@ -19,7 +19,7 @@ func TestNights(t *testing.T) {
 		known = plan + "  fails: {lone-node-leader: [never-ready-alone]}\n"
 	)
 	dir := t.TempDir()
-	night := func(plan, args string, code int, onPage ...string) {
+	night := func(plan, args string, code int, onPage ...string) (out string) {
 		t.Helper()
 		file := filepath.Join(dir, "plan.yaml")
 		if err := os.WriteFile(file, []byte(plan), 0o600); err != nil {
@@ -36,16 +36,28 @@ func TestNights(t *testing.T) {
 				t.Errorf("%s: the page lacks %q", args, want)
 			}
 		}
+		return r.out
 	}
 	night(known, "--report", exitUsage)
 	night(known, "--shard 1/2", exitUsage)
 	night(plan, "--seed 1 --shard 1/2", exitFail)
 	night(known, "--report", exitUsage, "1 of 2 proofs are missing", "no earlier night")
 
+	more := known + "  also: [threads, disk-full]\n"
+	skips := more + "  gate: true\n  skip_on: {" + thisPlatform + ": [threads, disk-full]}\n"
 	night(known, "--seed 2 --shard 2/2", exitOK)
-	night(known, "--seed 2 --shard 1/2", exitOK)
+	first, _, _ := strings.Cut(night(skips, "--seed 2 --shard 1/2", exitOK), "\n")
+	if !strings.Contains(first, "the plan skips threads, disk-full; the deploy gate is not applied") {
+		t.Errorf("the night begins with %q", first)
+	}
+	night(skips, "--report", exitOK, "NOT RUN", "plan skips it on "+thisPlatform, "gate is not applied")
+	night(more+"  skip_on: {plan9/*: [threads, disk-full]}\n", "--report", exitInconclusive, "2 of 4 proofs are missing")
 	night(known, "--report", exitOK, "FAIL, known", "1 earlier night", ">NEW<",
 		"dataplane-kill on nats-server 2.15.3: PASS; was not in the matrix")
 	night(plan, "--report", exitFail, "never-ready-alone failed")
 	night(known+"  gate: true\n", "--report", exitInconclusive, "gate: inconclusive") // it takes no simulation
+
+	if out := night(build+"[threads]", "", exitInconclusive); !strings.HasPrefix(out, "CANNOT RUN  threads: needs") {
+		t.Errorf("the night does not begin with what it lacks:\n%s", out)
+	}
 }

@@ -36,6 +36,7 @@ func (n *night) report(shards []string, problems []error) error {
 	for _, c := range n.plan {
 		proofs, errs := n.join(c, shards)
 		problems = slices.Concat(problems, judgeColumn(c, proofs), errs)
+		proofs = append(proofs, skippedCells(c, proofs)...)
 		m.Columns = append(m.Columns, reports.MatrixColumn{Build: c.Build, Proofs: proofs})
 		for _, p := range proofs {
 			tonight.Seed, tonight.Outcomes = p.Evidence.Seed, append(tonight.Outcomes, reports.OutcomeOf(c.Build, p))
@@ -69,9 +70,10 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 			}
 		}
 	}
-	if lacking := len(names) - len(proofs); lacking > 0 {
-		errs = append(errs, reports.StatusInconclusive.Errorf("%s: %d of %d proofs are missing", c.Build, lacking,
-			len(names)))
+	platform := platformOf(proofs)
+	if due := len(names) - len(skippedCells(c, proofs)); len(proofs) < due {
+		errs = append(errs, reports.StatusInconclusive.Errorf("%s: %d of %d proofs are missing", c.Build,
+			due-len(proofs), due))
 	}
 	_, _ = fmt.Fprintf(n.text(), "\n%s: verifying %d bundles\n", c.Build, len(proofs))
 	whole := filepath.Join(n.opts.Out, folder)
@@ -79,7 +81,7 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 	if err == nil {
 		err = merge(printable(n.text()), whole, parts)
 	}
-	if err == nil && c.Gate {
+	if err == nil && c.Gate && withoutGate(c, platform) == "" {
 		err = runGate(printable(n.text()), gateFlags{}, scenarios.Expected, []string{whole})
 	}
 	if err != nil {
@@ -116,6 +118,9 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night) error {
 	w := printable(n.out)
 	drawMatrix(w, m)
 	_, _ = fmt.Fprintln(w)
+	for i, c := range n.plan {
+		n.saySkips(c, platformOf(m.Columns[i].Proofs))
+	}
 	for _, problem := range m.Night.Problems {
 		_, _ = fmt.Fprintln(w, "NOT AS EXPECTED ", problem)
 	}

@@ -36,11 +36,13 @@ func TestBuiltInPlanRunsEveryScenario(t *testing.T) {
 func TestBadPlans(t *testing.T) {
 	for text, want := range map[string]string{
 		`[]`: "no build",
-		`[{build: membershipd}, {build: membershipd}]`:  "twice",
-		`[{build: membershipd, fail: {}}]`:              "fail not found",
-		`[{build: membershipd, also: [node-kil]}]`:      "did you mean",
-		`[{build: membershipd, fails: {copies: [a]}}]`:  "does not run",
-		`[{build: "nats-server@v2.15.3", only: [acl]}]`: "applies",
+		`[{build: membershipd, skip_on: {arm64: [acl]}}]`:     "want a platform",
+		`[{build: membershipd, skip_on: {a/b: [lone-node]}}]`: "none of its scenarios",
+		`[{build: membershipd}, {build: membershipd}]`:        "twice",
+		`[{build: membershipd, fail: {}}]`:                    "fail not found",
+		`[{build: membershipd, also: [node-kil]}]`:            "did you mean",
+		`[{build: membershipd, fails: {copies: [a]}}]`:        "does not run",
+		`[{build: "nats-server@v2.15.3", only: [acl]}]`:       "applies",
 	} {
 		if _, err := nightly.Parse([]byte(text)); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("%s: got %v, want %q", text, err, want)

@@ -30,6 +30,9 @@ type Column struct {
 	Also  []string `yaml:"also"` // the same, in addition
 	Gate  bool     `yaml:"gate"` // the deploy gate must pass
 
+	// SkipOn lists the scenarios that a platform cannot run, by a pattern of GOOS/GOARCH.
+	SkipOn map[string][]string `yaml:"skip_on"`
+
 	// Patterns of claim IDs, by scenario.
 	Fails    map[string][]string `yaml:"fails"`
 	MayFail  map[string][]string `yaml:"may_fail"`
@@ -69,7 +72,7 @@ func (c Column) check() error {
 			}
 		}
 	}
-	return nil
+	return c.checkSkips(names)
 }
 
 // Scenarios lists the names of those that run on this build.

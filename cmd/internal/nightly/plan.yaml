@@ -3,13 +3,22 @@
 #   fails:     a known weakness. The night is also red if no such claim fails: then update this file.
 #   may_fail:  the same, where timing decides whether it shows.
 #   unjudged:  claims without a verdict, because such a failure ends the run.
+# Every scenario must run, unless skip_on lists it for the platform, which is GOOS/GOARCH.
 - build: membershipd
   full: true
   gate: true
+  skip_on:
+    # Clock faults work on amd64 only.
+    "*/arm64": [clock-jump, clock-strobe, clock-drift, clock-age, clock-running, every-fault]
+    # Power and disk faults, limits, and hosts with systemd need chaos and the engine on one Linux kernel.
+    "darwin/*": [power-failure, power-failure-control, power-failure-one, power-failure-one-control, user-add-power,
+      restart-power, disk-full, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
+      rebuild-in-turn, deploy-rehearsal]
 
 - &release
   build: nats-server@v2.15.3
   also: [operations, topologies]
+  skip_on: &skip-on {"darwin/*": [disk-full]}
   fails: &fails
     lone-node-leader: [never-ready-alone] # /healthz stays 200 without peers
     disk-full: [converged] # the node does not return when its disk has room again
@@ -33,6 +42,7 @@
 - build: nats-server@v2.12.1
   only: [noop-faults, lone-node-leader, quorum-loss, node-kill, dataplane-kill, dataplane-pause, cold-start,
     graceful-stop, leader-hunt, partition, partition-bridge, partition-one-way, flapping-link, disk-full, cert-rotation]
+  skip_on: *skip-on
   fails: *fails
   may_fail:
     <<: *may-fail
