@@ -112,10 +112,15 @@ func (h *host) boot(ctx context.Context) error {
 	return h.locate(ctx, c.ID, key)
 }
 
+// startSystemd is a host's first process. With cgroup v2 the engine mounts the container's control
+// groups read-only, and systemd would exit. With v1, systemd mounts a tree of its own.
+const startSystemd = `if [ -e /sys/fs/cgroup/cgroup.controllers ]; then mount -o remount,bind,rw /sys/fs/cgroup; fi
+exec /sbin/init`
+
 func (h *host) config() *container.Config {
 	return &container.Config{
-		Image: h.f.b.image, Hostname: string(h.id), Env: []string{"container=docker"}, Cmd: []string{"/sbin/init"},
-		Labels: h.f.b.docker.Labels(h.f.spec, h.id, "host"),
+		Image: h.f.b.image, Hostname: string(h.id), Env: []string{"container=docker"},
+		Cmd: []string{"/bin/sh", "-ec", startSystemd}, Labels: h.f.b.docker.Labels(h.f.spec, h.id, "host"),
 	}
 }
 
