@@ -117,14 +117,19 @@ func leadsToHost(v types.ServiceVolumeConfig) bool {
 	if info, err := os.Stat(v.Source); err == nil && info.Mode()&(fs.ModeSocket|fs.ModeDevice|fs.ModeNamedPipe) != 0 {
 		return v.Source != os.DevNull
 	}
-	source, err := filepath.EvalSymlinks(v.Source)
-	if err != nil {
-		source = v.Source
-	}
+	source := resolved(v.Source)
 	engine := strings.TrimPrefix(os.Getenv("DOCKER_HOST"), "unix://")
-	return slices.ContainsFunc([]string{"/run", "/var/run"}, func(run string) bool {
+	return slices.ContainsFunc([]string{"/run", "/var/run", resolved("/var/run")}, func(run string) bool {
 		return within(source, run) || within(run, source) && !isFile(source) && !within(run+"/media", source)
-	}) || within(source, engine)
+	}) || within(source, engine) || within(source, resolved(engine))
+}
+
+// resolved follows the links in a path, if it exists. On macOS, /var and /tmp are links.
+func resolved(path string) string {
+	if target, err := filepath.EvalSymlinks(path); err == nil {
+		return target
+	}
+	return path
 }
 
 // within reports whether path is dir, or below it.
