@@ -11,12 +11,15 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/shirou/gopsutil/v4/process"
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
@@ -83,7 +86,12 @@ type child struct {
 // it when the test is over. With phases the run prints what it does, which atWork needs.
 func aRun(t *testing.T, e *containerEngine, phases bool, env ...string) *child {
 	t.Helper()
-	c := &child{t: t, e: e, proofs: t.TempDir(), tmp: t.TempDir(), ended: make(chan struct{})}
+	tmp, err := os.MkdirTemp("", "run-") // on macOS, a test's own folder is too long a path for the run's socket
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = os.RemoveAll(tmp) })
+	c := &child{t: t, e: e, proofs: t.TempDir(), tmp: tmp, ended: make(chan struct{})}
 	c.cmd = exec.Command(binary(t), "run", "noop-faults", "--seed", "7", "--backend", "docker", "--out", c.proofs)
 	if phases {
 		c.cmd.Args = append(c.cmd.Args, "--json")
@@ -175,22 +183,14 @@ func (c *child) end(within time.Duration) {
 // descendants lists the processes below one, itself excluded, from what the kernel says now.
 func descendants(t *testing.T, root int) (pids []int) {
 	t.Helper()
-	stats, err := filepath.Glob("/proc/[0-9]*/stat")
+	all, err := process.Processes()
 	if err != nil {
 		t.Fatal(err)
 	}
 	children := map[int][]int{}
-	for _, path := range stats {
-		b, err := os.ReadFile(path)
-		if err != nil {
-			continue // it has ended
-		}
-		s := string(b)
-		f := strings.Fields(s[strings.LastIndexByte(s, ')')+1:])
-		pid, err1 := strconv.Atoi(filepath.Base(filepath.Dir(path)))
-		parent, err2 := strconv.Atoi(f[1])
-		if err1 == nil && err2 == nil && f[0] != "Z" {
-			children[parent] = append(children[parent], pid)
+	for _, p := range all {
+		if parent, err := p.Ppid(); err == nil { // or it has ended
+			children[int(parent)] = append(children[int(parent)], int(p.Pid))
 		}
 	}
 	for todo := children[root]; len(todo) > 0; {
@@ -203,8 +203,8 @@ func descendants(t *testing.T, root int) (pids []int) {
 
 // alive tells whether a process runs; a zombie does not.
 func alive(pid int) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	return err == nil && !strings.HasPrefix(string(b[bytes.LastIndexByte(b, ')')+1:]), " Z")
+	status, err := (&process.Process{Pid: int32(pid)}).Status()
+	return err == nil && !slices.Contains(status, process.Zombie)
 }
 
 // killAll ends the command and everything that it started, with SIGKILL: as a machine does that

@@ -31,10 +31,7 @@ func anEngine(t *testing.T) *containerEngine {
 	if err := docker.Available(t.Context()); err != nil {
 		t.Skipf("needs containers: %v", err)
 	}
-	host := os.Getenv("DOCKER_HOST")
-	if host == "" {
-		host = "unix:///var/run/docker.sock"
-	}
+	host := os.Getenv("DOCKER_HOST") // Available has set it
 	u, err := url.Parse(host)
 	if err != nil || u.Scheme != "unix" && u.Scheme != "tcp" {
 		t.Skipf("the engine is at %q, which this test cannot ask", host)

@@ -2,6 +2,7 @@ package loopback_test
 
 import (
 	"net"
+	"runtime"
 	"testing"
 
 	"github.com/unibus/unibus/sut/loopback"
@@ -34,6 +35,9 @@ func TestReserved(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
+	}
+	if runtime.GOOS != "linux" {
+		return // only Linux can hold a port for another program
 	}
 	for range 2000 {
 		l, err := net.Listen("tcp4", "127.0.0.1:0")
