@@ -68,6 +68,8 @@ type highlights struct {
 	Messages, Keys bool    // which kinds of writes these are
 	Gap            float64 // longest time without an acked write, in seconds; 0 if it was not measured
 	GapIn          string  // the scenario that it was measured in
+	Return         float64 // longest time until the first ack, once writes were possible again
+	Recovery       float64 // longest wait for convergence
 	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
 	DeliveryGap    float64 // longest time without a delivery while messages waited
 	Faults         int     // that were measured in force
@@ -115,6 +117,15 @@ func highlightsOf(p Proof) highlights {
 		if r.Claim.Information {
 			continue
 		}
+		if c, ok := paramsOf[check.Availability](r.Claim); ok && c.WithinSeconds > 0 && c.MaxGapSeconds == 0 && r.Satisfied {
+			// Its window begins within an outage, so it has not measured the whole gap.
+			first, _ := r.Result.Figure("first_ok_s")
+			h.Return, own.Gap = max(h.Return, first), 0
+		}
+		if r.Claim.Spec.Checker == (check.Converged{}).Name() && r.Satisfied {
+			longest, _ := r.Result.Figure("max_s")
+			h.Recovery = max(h.Recovery, longest)
+		}
 		acked[own.Target], lost[own.Target] = max(acked[own.Target], own.Acked), max(lost[own.Target], own.Lost)
 		h.Gap, h.AppGap = max(h.Gap, own.Gap), max(h.AppGap, own.AppGap)
 		if own.Acked > 0 {
@@ -127,7 +138,7 @@ func highlightsOf(p Proof) highlights {
 	return h
 }
 
-// add sums up scenarios.
+// add sums up scenarios. Return and Recovery are only shown for one.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
 	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
@@ -172,6 +183,9 @@ func (h highlights) Rest() string {
 	}
 	if h.Gap > 0 {
 		parts = append(parts, "longest write gap "+text.Number(h.Gap)+" s")
+	}
+	if h.Return > 0 {
+		parts = append(parts, "writes resumed within "+text.Number(h.Return)+" s")
 	}
 	if h.App && len(parts) > 0 {
 		parts[0] = "test clients: " + parts[0]

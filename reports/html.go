@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/reports/chart"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/overview"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -132,6 +133,8 @@ type reportPage struct {
 	SelfTests          []SelfTest
 	Skipped            []SelfTest
 	Faults             []faultView
+	Overview           overview.Overview
+	Refused            int // operations, as their workloads expect
 	Chart              *chart.Chart
 	Gaps               []chart.GapChart
 	Tally              string // of the self-tests
@@ -192,7 +195,7 @@ func reportHTML(p Proof, s *Sealed) ([]byte, error) {
 	if r.Record, err = encodeMoments(s, append(p.Failures(), p.Warnings()...)); err != nil {
 		return nil, fmt.Errorf("draw report: %w", err)
 	}
-	r.Chart, r.Gaps = chart.Draw(h, p.Faults), drawGaps(p.Claims, h)
+	r.draw(h)
 	return execute("report.html.tmpl", r)
 }
 
@@ -370,17 +373,30 @@ func overall(proofs []Proof) string {
 	return statusClass(worst)
 }
 
-// drawGaps draws the gaps for each claim about them.
-func drawGaps(claims []ClaimResult, h *history.History) []chart.GapChart {
-	var cs []chart.GapChart
-	for _, j := range claims {
-		var p check.ClientGaps
-		if j.Claim.Spec.Checker != p.Name() || json.Unmarshal(j.Claim.Spec.Params, &p) != nil {
-			continue // the checker itself refuses bad parameters
+// draw makes the pictures.
+func (r *reportPage) draw(h *history.History) {
+	var writes []check.Availability
+	var clients []check.ClientGaps
+	for _, j := range r.Claims {
+		if p, ok := paramsOf[check.Availability](j.Claim); ok {
+			writes = append(writes, p)
 		}
-		if c, ok := chart.Gaps(j.Claim.ID, p, h); ok {
-			cs = append(cs, c)
+		if p, ok := paramsOf[check.ClientGaps](j.Claim); ok {
+			clients = append(clients, p)
+			if c, ok := chart.Gaps(j.Claim.ID, p, h); ok {
+				r.Gaps = append(r.Gaps, c)
+			}
 		}
 	}
-	return cs
+	r.Overview = overview.Of(h, writes, clients)
+	r.Chart = chart.Draw(h, history.Faults(h)) // the faults of a proof lack their kinds
+	if c := r.Chart; c != nil {
+		r.Refused = len(h.Ops) - c.NOK - c.NFailed - c.NUnknown
+	}
+}
+
+// paramsOf returns the parameters of a claim, if it has that checker. The checker itself reports bad ones.
+func paramsOf[C check.Checker](c Claim) (params C, ok bool) {
+	ok = c.Spec.Checker == params.Name() && json.Unmarshal(c.Spec.Params, &params) == nil
+	return params, ok
 }

@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/refusal"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -100,7 +101,7 @@ func (m *moments) addOps(ops []history.Op) {
 	others := len(ops) - acked
 	everyOther := 1 + others/(maxPageOps/2)
 	everyAcked := 1 + acked/(maxPageOps-others/everyOther)
-	for i := range ops {
+	for i, expected := range refusal.Expected(ops) {
 		op := &ops[i]
 		if op.Outcome == history.OK && i%everyAcked != 0 || op.Outcome != history.OK && i%everyOther != 0 {
 			continue
@@ -109,13 +110,16 @@ func (m *moments) addOps(ops []history.Op) {
 		if op.Complete != 0 {
 			took = float64((op.Complete-op.Invoke)/1e4) / 100
 		}
-		why := op.Err
+		outcome, why := op.Outcome.String(), op.Err
+		if expected {
+			outcome += " (expected)"
+		}
 		if op.Answer != "" {
 			why += ": " + op.Answer
 		}
 		m.Ops = append(m.Ops, pageOp{op.ID, float64(op.Invoke/1e4) / 100, took, op.Client, op.Node, op.Kind, op.Target,
 			op.Key,
-			text.Ellipsis(op.Value, 80), op.Outcome, op.Seq, why})
+			text.Ellipsis(op.Value, 80), outcome, op.Seq, why})
 	}
 }
 

@@ -53,6 +53,18 @@ func TestPagesInChromium(t *testing.T) {
 		b.want(t, `location.hash`, "#t=29.000")
 	})
 
+	t.Run("faults and gaps are on the first screen", func(t *testing.T) {
+		dir := seal(t, sampleHistory(7), sampleEvidence("node-kill", intact()))
+		finish(t, dir)
+		for _, width := range []int{phone, desktop} {
+			b.open(t, dir+"/report.html", width)
+			for _, labels := range []string{"text.o-kill", "text.o-gap"} {
+				b.want(t, `$$("`+labels+`").map(e => e.getBoundingClientRect()).filter(r =>
+					r.height > 10 && r.left > 0 && r.right < innerWidth && r.bottom < innerHeight).length`, "5")
+			}
+		}
+	})
+
 	t.Run("the index filters and searches", func(t *testing.T) {
 		const shown = `$$(".scenario a").filter(e => e.checkVisibility()).map(e => e.innerText)`
 		b.open(t, out+"/index.html#verdict=pass", desktop)

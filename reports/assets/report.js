@@ -61,7 +61,7 @@
       var took = o[2] < 0 ? "no answer" : o[2] + " ms";
       var cells = [stamp(o[1]), o[3] + (o[4] ? " at " + o[4] : ""), o[5] + " " + (chosen ? o[8] : o[7]),
         o[9] + (o[11] ? ": " + o[11] : "") + (o[10] ? " #" + o[10] : ""), took];
-      var tr = row($("ops"), cells, function () { key(o); }, (o[9] === "ok" ? "" : o[9]) + (o === chosen ? " chosen" : ""));
+      var tr = row($("ops"), cells, function () { key(o); }, (o[9] === "failed" || o[9] === "unknown" ? o[9] : "") + (o === chosen ? " chosen" : ""));
       if (o === chosen) setTimeout(function () { tr.scrollIntoView({ block: "center" }); $("moment").scrollIntoView({ block: "nearest" }); });
     });
     if (!ops.length) row($("ops"), ["none"]);

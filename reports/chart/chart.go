@@ -10,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/overview"
+	"github.com/unibus/unibus/reports/internal/refusal"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -150,8 +152,9 @@ func draw(h *history.History, fs []history.FaultRun) *Chart {
 	c.Top = y
 	y = c.applications(a, instances, y)
 	y = c.leaders(a, h, y)
-	y = c.latency(a, h, y+42)
-	y = c.rates(a, h, y+panelGap)
+	expected := refusal.Expected(h.Ops)
+	y = c.latency(a, h, expected, y+42)
+	y = c.rates(a, h, expected, y+panelGap)
 	y = c.health(a, h, y+panelGap)
 	c.Bottom, c.AxisY = y+4, y+18
 	c.Height = c.marks(a, h, y+28) + 6
@@ -261,7 +264,7 @@ func faultBars(a axis, f history.FaultRun, end int64, y float64) []bar {
 		b.Label = short
 		return []bar{b}
 	}
-	in := mk(f.InForce, cmp.Or(f.Healing, end), "inforce")
+	in := mk(f.InForce, cmp.Or(f.Healing, end), "inforce o-"+string(overview.ClassOf(f)))
 	in.Label = short
 	bars := []bar{mk(f.Decided, f.InForce, "decided"), in}
 	if f.Healing > 0 {
@@ -398,7 +401,7 @@ func (c *Chart) marks(a axis, h *history.History, y float64) float64 {
 		}
 		m := mark{X: r1(a.x(e.At)), Title: strings.TrimSpace(fmt.Sprintf("%s %s %s %s %s", text.Stamp(e.At), e.Kind, e.Name,
 			strings.Join(e.Nodes, " "), e.Detail)), Class: e.Kind}
-		if e.Kind == "mark" || e.Kind == "phase" || e.Kind == "converged" {
+		if e.Kind == "mark" || e.Kind == "converged" {
 			label := e.Name
 			for r := range free {
 				if m.X >= free[r] && m.X+width(label) < chartWidth {

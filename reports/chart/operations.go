@@ -17,15 +17,19 @@ type dot struct {
 	never    bool // there was no answer
 }
 
-func (c *Chart) latency(a axis, h *history.History, y float64) float64 {
+// latency draws an expected refusal like an ack: the cluster served that operation.
+func (c *Chart) latency(a axis, h *history.History, expected []bool, y float64) float64 {
 	var kinds [3][]dot // by outcome
+	var refused []dot
 	for i := range h.Ops {
 		op := &h.Ops[i]
 		d := dot{at: op.Invoke, took: op.Complete - op.Invoke}
 		if op.Complete == 0 {
 			d.never, d.took = true, 0
 		}
-		if int(op.Outcome) < len(kinds) {
+		if expected[i] {
+			refused = append(refused, d)
+		} else if int(op.Outcome) < len(kinds) {
 			kinds[op.Outcome] = append(kinds[op.Outcome], d)
 		}
 	}
@@ -35,7 +39,7 @@ func (c *Chart) latency(a axis, h *history.History, y float64) float64 {
 	}
 	ok, failed, unknown := kinds[history.OK], kinds[history.Failed], kinds[history.Unknown]
 	c.NOK, c.NFailed, c.NUnknown = len(ok), len(failed), len(unknown)
-	all := [3][]dot{ok, failed, unknown}
+	all := [3][]dot{append(ok, refused...), failed, unknown}
 	c.sample(&all)
 	lo, hi := decades(all)
 	c.LatLow, c.LatHigh = lo, hi
@@ -163,7 +167,7 @@ func decadeLabel(e float64) string {
 	if e >= 3 {
 		return text.Number(math.Pow(10, e-3)) + " s"
 	}
-	return text.Number(math.Pow(10, e)) + " ms"
+	return fmt.Sprintf("%.3g ms", math.Pow(10, e))
 }
 
 func dots(ds []dot, place func(dot) (float64, float64), format string) string {
@@ -175,8 +179,8 @@ func dots(ds []dot, place func(dot) (float64, float64), format string) string {
 	return b.String()
 }
 
-// rates draws acked and other operations per second, or per longer bin in a long run.
-func (c *Chart) rates(a axis, h *history.History, y float64) float64 {
+// rates draws acked operations and failures per second, or per longer bin in a long run.
+func (c *Chart) rates(a axis, h *history.History, expected []bool, y float64) float64 {
 	if len(h.Ops) == 0 {
 		return y - panelGap
 	}
@@ -192,7 +196,7 @@ func (c *Chart) rates(a axis, h *history.History, y float64) float64 {
 		k := min(n-1, max(0, int(float64(at)/1e9/bin)))
 		if op.Outcome == history.OK {
 			ok[k]++
-		} else {
+		} else if !expected[i] {
 			bad[k]++
 		}
 	}
