@@ -77,7 +77,7 @@ func encodeMoments(s *Sealed, diagnoses []Diagnosis) (string, error) {
 		return "", fmt.Errorf("encode the moments: %w", err)
 	}
 	var packed bytes.Buffer
-	w, err := flate.NewWriter(&packed, flate.DefaultCompression)
+	w, err := flate.NewWriter(&packed, flate.BestSpeed)
 	if err == nil {
 		_, err = w.Write(b)
 		err = errors.Join(err, w.Close())

@@ -147,7 +147,10 @@ func (c Audited) isConfirmed(h *history.History) func(it *history.Item) bool {
 		}
 	}
 	return func(it *history.Item) bool {
+		if it.Target != TargetAudit {
+			return false
+		}
 		r, err := decodeAudit(it.Value)
-		return it.Target == TargetAudit && err == nil && slices.Contains(confirmed[it.Key], r.Revision)
+		return err == nil && slices.Contains(confirmed[it.Key], r.Revision)
 	}
 }

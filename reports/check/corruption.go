@@ -123,6 +123,15 @@ func pick[T any](rng *rand.Rand, s []T, fits func(x *T) bool) int {
 	return is[rng.IntN(len(is))]
 }
 
+// among returns a test for being one of some elements.
+func among[T any](some []*T) func(x *T) bool {
+	set := make(map[*T]bool, len(some))
+	for _, x := range some {
+		set[x] = true
+	}
+	return func(x *T) bool { return set[x] }
+}
+
 // change corrupts a random element that fits, in a copy of *s. It returns what f says, or "" if no
 // element fits.
 func change[T any](rng *rand.Rand, s *[]T, fits func(x *T) bool, f func(x *T) string) string {

@@ -130,8 +130,7 @@ func (c NoAck) corruptions() []Corruption {
 
 func (c NoAck) ackInOutage(h *history.History, rng *rand.Rand) string {
 	w, _ := c.Window.Span(h)
-	judged := c.judged(h, w)
-	return change(rng, &h.Ops, func(op *history.Op) bool { return slices.Contains(judged, op) },
+	return change(rng, &h.Ops, among(c.judged(h, w)),
 		func(op *history.Op) string {
 			op.Outcome, op.Err, op.Seq, op.Dup = history.OK, "", max(op.Seq, 1), false
 			op.Complete = min(cmp.Or(op.Complete, w.To), w.To)
@@ -141,9 +140,9 @@ func (c NoAck) ackInOutage(h *history.History, rng *rand.Rand) string {
 
 func (c NoAck) silence(h *history.History, rng *rand.Rand) string {
 	w, _ := c.Window.Span(h)
-	judged := c.judged(h, w)
+	judged := among(c.judged(h, w))
 	return change(rng, &h.Ops,
-		func(op *history.Op) bool { return op.Outcome != history.OK && slices.Contains(judged, op) },
+		func(op *history.Op) bool { return op.Outcome != history.OK && judged(op) },
 		func(op *history.Op) string {
 			op.Outcome, op.Complete = history.Unknown, op.Invoke+nanos(c.MaxSilenceSeconds)+1
 			return fmt.Sprintf("made operation %d wait %g s for its answer", op.ID, c.MaxSilenceSeconds)

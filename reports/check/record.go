@@ -238,7 +238,10 @@ func (s Span) length() int64 { return s.To - s.From }
 
 // Span returns the window's times. A missing mark is an error, and so is an empty window.
 func (w Window) Span(h *history.History) (Span, error) {
-	s := Span{To: h.End()}
+	var s Span
+	if w.To == "" {
+		s.To = h.End()
+	}
 	for _, end := range []struct {
 		mark string
 		at   *int64

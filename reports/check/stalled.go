@@ -112,6 +112,9 @@ func agreedAtEnd(h *history.History) bool {
 // excuseStalls makes a doubt of each violation whose occurrences the stalls all explain. Any other
 // violation still fails the claim.
 func (j judgement) excuseStalls(c Checker, h *history.History) judgement {
+	if j.doubt == nil && !slices.ContainsFunc(j.broken, func(v *violation) bool { return len(v.delays) > 0 }) {
+		return j // there is nothing to excuse, and the stalls take long to decode
+	}
 	stalls, measured := h.Stalls()
 	if !measured {
 		return j

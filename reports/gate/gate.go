@@ -10,6 +10,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"reflect"
 	"slices"
 	"strings"
 	"time"
@@ -186,7 +187,11 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 	if err != nil {
 		return nil, "", fmt.Errorf("it cannot be judged: %w", err)
 	}
-	own, err := v.Sealed.JudgeBy(want.Claims)
+	// Verify has just judged the history by the bundle's claims. They are usually those of the catalogue.
+	own := *v.Proof
+	if len(v.NotConfirmed) > 0 || !reflect.DeepEqual(ev.Claims, want.Claims) {
+		own, err = v.Sealed.JudgeBy(want.Claims)
+	}
 	own.Evidence.Family = want.Family
 	return &own, v.Manifest, err
 }

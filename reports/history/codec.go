@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -281,7 +282,7 @@ func Read(rd io.Reader) (*History, error) { return read(rd, MaxRecords) }
 
 func read(rd io.Reader, most int) (*History, error) {
 	br := bufio.NewReaderSize(rd, maxLine)
-	h := &History{}
+	h, d := &History{}, newDecoder()
 	reasons, first := map[string]string{}, false
 	for n := 1; ; n++ {
 		line, err := br.ReadSlice('\n')
@@ -314,13 +315,13 @@ func read(rd io.Reader, most int) (*History, error) {
 		if n > most+1 {
 			return nil, fmt.Errorf("%w: it has more than %d records", ErrCorrupt, most)
 		}
-		if err := h.decode(line, reasons); err != nil {
+		if err := h.decode(d, line, reasons); err != nil {
 			return nil, fmt.Errorf("%w: line %d: %w", ErrCorrupt, n, err)
 		}
 	}
 }
 
-func (h *History) decode(line []byte, reasons map[string]string) error {
+func (h *History) decode(d *decoder, line []byte, reasons map[string]string) error {
 	rest, ok := bytes.CutPrefix(line, []byte(`["`))
 	if !ok {
 		return errors.New("not a record")
@@ -335,15 +336,15 @@ func (h *History) decode(line []byte, reasons map[string]string) error {
 	}
 	switch string(t) {
 	case tOp:
-		return push(&h.Ops, body)
+		return push(d, &h.Ops, body)
 	case tItem:
-		return push(&h.Items, body)
+		return push(d, &h.Items, body)
 	case tDrain:
-		return push(&h.Drains, body)
+		return push(d, &h.Drains, body)
 	case tDelivery:
-		return push(&h.Deliveries, body)
+		return push(d, &h.Deliveries, body)
 	case tHealth:
-		if err := push(&h.Health, body); err != nil {
+		if err := push(d, &h.Health, body); err != nil {
 			return err
 		}
 		x := &h.Health[len(h.Health)-1]
@@ -358,38 +359,54 @@ func (h *History) decode(line []byte, reasons map[string]string) error {
 		}
 		return nil
 	case tReplica:
-		return push(&h.Replicas, body)
+		return push(d, &h.Replicas, body)
 	case tConn:
-		return push(&h.Conns, body)
+		return push(d, &h.Conns, body)
 	case tEvent:
-		return push(&h.Events, body)
+		return push(d, &h.Events, body)
 	case tTraffic:
-		return push(&h.Traffic, body)
+		return push(d, &h.Traffic, body)
 	}
 	return fmt.Errorf("unknown record type %q", t)
 }
 
-func push[T any](s *[]T, body []byte) error {
-	var x T
+func push[T any](d *decoder, s *[]T, body []byte) error {
 	if len(body) == 0 || body[0] != '{' { // null would decode, to a record of zeros
 		return errors.New("not a record")
 	}
-	if err := DecodeJSON(body, &x); err != nil {
-		return err
+	n := len(*s)
+	if n == cap(*s) { // append grows a long slice by a quarter, and would copy each record five times
+		*s = slices.Grow(*s, n/2+1)
 	}
-	*s = append(*s, x)
-	return nil
+	*s = (*s)[:n+1]
+	return d.decode(body, &(*s)[n])
 }
 
 // DecodeJSON decodes exactly one JSON value. Unknown fields and anything after the value are
 // errors.
-func DecodeJSON(b []byte, into any) error {
-	d := json.NewDecoder(bytes.NewReader(b))
-	d.DisallowUnknownFields()
-	if err := d.Decode(into); err != nil {
+func DecodeJSON(b []byte, into any) error { return newDecoder().decode(b, into) }
+
+// decoder is [DecodeJSON] for many objects: it keeps its buffers. It is of no use after an error.
+type decoder struct {
+	input bytes.Reader
+	json  *json.Decoder
+}
+
+func newDecoder() *decoder {
+	d := &decoder{}
+	d.json = json.NewDecoder(&d.input)
+	d.json.DisallowUnknownFields()
+	return d
+}
+
+func (d *decoder) decode(b []byte, into any) error {
+	b = bytes.TrimRight(b, " \t\r\n")
+	end := d.json.InputOffset() + int64(len(b))
+	d.input.Reset(b)
+	if err := d.json.Decode(into); err != nil {
 		return fmt.Errorf("decode: %w", err)
 	}
-	if d.InputOffset() != int64(len(bytes.TrimRight(b, " \t\r\n"))) {
+	if d.json.InputOffset() != end {
 		return errors.New("decode: something follows the value")
 	}
 	return nil
