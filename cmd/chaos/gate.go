@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"crypto/ed25519"
 	"fmt"
 	"io"
@@ -20,6 +21,7 @@ type gateFlags struct {
 	keys            []string // public: one of them must have signed each bundle
 	sign, statement string   // secret key and file of the statement that the gate passed
 	asJSON, print   bool
+	progress        io.Writer // nil for none
 }
 
 func gateCmd(claims gate.Catalogue) *cobra.Command {
@@ -52,6 +54,7 @@ judged.`,
 				_, err := cmd.OutOrStdout().Write(gate.DefaultYAML())
 				return err
 			}
+			f.progress = cmd.ErrOrStderr()
 			return runGate(printable(cmd.OutOrStdout()), f, claims, args)
 		},
 	}
@@ -88,7 +91,8 @@ func runGate(w io.Writer, f gateFlags, claims gate.Catalogue, args []string) err
 	}
 	now := time.Now()
 	d := gate.Gate{Policy: in.policy, Catalogue: claims, SetsSync: scenarios.SetsSync, Keys: in.trusted,
-		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName}.Decide(dirs)
+		Baseline: in.baseline, Now: now, CurrentName: scenarios.CurrentName,
+		Progress: newVerifyProgress(cmp.Or(f.progress, io.Discard), len(dirs)).begin}.Decide(dirs)
 	if err := printDecision(w, d, f.asJSON); err != nil {
 		return err
 	}

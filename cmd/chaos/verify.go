@@ -46,7 +46,7 @@ Exit code 0: all are valid. 2: at least one is not, or is missing.`,
 			if err != nil {
 				return fmt.Errorf("verify: %w", err)
 			}
-			return verifyBundles(printable(cmd.OutOrStdout()), dirs, trusted, asJSON)
+			return verifyBundles(printable(cmd.OutOrStdout()), cmd.ErrOrStderr(), dirs, trusted, asJSON)
 		},
 	}
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print one JSON document")
@@ -71,12 +71,14 @@ func (p printableWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func verifyBundles(w io.Writer, dirs []string, trusted []ed25519.PublicKey, asJSON bool) error {
+func verifyBundles(w, stderr io.Writer, dirs []string, trusted []ed25519.PublicKey, asJSON bool) error {
 	stopOnSignal()
 	var all []reports.Verification
-	bad := 0
+	bad, progress := 0, newVerifyProgress(stderr, len(dirs))
 	for _, dir := range dirs {
+		done := progress.begin(dir)
 		v, err := attest.Verify(dir, trusted...)
+		done()
 		if err != nil {
 			bad++
 		}

@@ -106,6 +106,8 @@ type Gate struct {
 	Now      time.Time
 	// CurrentName gives the present name of a scenario or family that was renamed; nil for none.
 	CurrentName func(name string) string
+	// Progress is called before each bundle is verified, and done after that; nil for none.
+	Progress func(dir string) (done func())
 }
 
 // Decide verifies every bundle and applies the policy.
@@ -171,6 +173,9 @@ func (g Gate) Decide(dirs []string) Decision {
 // verify checks the signature, then the bundle. The returned proof is this harness's own judgement:
 // by the claims of its catalogue, whatever the bundle claims.
 func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) {
+	if g.Progress != nil {
+		defer g.Progress(dir)()
+	}
 	v, err := attest.Verify(dir, g.Keys...)
 	if err != nil {
 		return nil, "", errors.New(strings.Join(v.Problems, "; "))
