@@ -69,6 +69,7 @@ type highlights struct {
 	Gap            float64 // longest time without an acked write, in seconds; 0 if it was not measured
 	GapIn          string  // the scenario that it was measured in
 	Return         float64 // longest time until the first ack, once writes were possible again
+	ClientGap      float64 // longest time that one test client was not served
 	Recovery       float64 // longest wait for convergence
 	AppGap         float64 // longest time without a success of the user's application; 0 if there is none
 	DeliveryGap    float64 // longest time without a delivery while messages waited
@@ -122,6 +123,10 @@ func highlightsOf(p Proof) highlights {
 			first, _ := r.Result.Figure("first_ok_s")
 			h.Return, own.Gap = max(h.Return, first), 0
 		}
+		if r.Claim.Spec.Checker == (check.ClientGaps{}).Name() {
+			longest, _ := r.Result.Figure("longest_gap_s")
+			h.ClientGap = max(h.ClientGap, longest)
+		}
 		if r.Claim.Spec.Checker == (check.Converged{}).Name() && r.Satisfied {
 			longest, _ := r.Result.Figure("max_s")
 			h.Recovery = max(h.Recovery, longest)
@@ -138,7 +143,7 @@ func highlightsOf(p Proof) highlights {
 	return h
 }
 
-// add sums up scenarios. Return and Recovery are only shown for one.
+// add sums up scenarios. Return, ClientGap and Recovery are only shown for one.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
 	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
@@ -203,6 +208,18 @@ func (h highlights) Rest() string {
 		parts = append(parts, plural(h.Actions, "operator action"))
 	}
 	return strings.Join(parts, ", ")
+}
+
+// Times is Rest with the further times that the pages show for one scenario.
+func (h highlights) Times() string {
+	parts := []string{h.Rest()}
+	if h.ClientGap > 0 {
+		parts = append(parts, "slowest client waited "+text.Number(h.ClientGap)+" s")
+	}
+	if h.Recovery > 0 {
+		parts = append(parts, "converged within "+text.Number(h.Recovery)+" s")
+	}
+	return joinSome(", ", parts...)
 }
 
 // String has all figures on one line.

@@ -3,6 +3,7 @@ package overview
 import (
 	"cmp"
 	"maps"
+	"math"
 	"slices"
 	"sort"
 	"time"
@@ -50,30 +51,32 @@ func writeRows(h *history.History, claims []check.Availability, faults []fault) 
 		{"other writes", writeSpans(others, nil)}}
 }
 
-// writeSpans shows when writes were acknowledged, every outage, and the longest gap of each fault.
-// The time until the next fault counts too, because a node that returns may cause a gap.
+// writeSpans shows when writes were acknowledged, and every outage. Of the shorter gaps it shows the
+// longest during each fault, and the longest since the first fault.
 func writeSpans(writes []*history.Op, faults []fault) []Span {
 	resting := func(g Span) bool { return g.Class == Pace && g.length() >= outage }
 	gaps := slices.DeleteFunc(gapsOf(writes), resting)
-	longest := map[int]bool{}
-	for i, f := range faults {
-		first, last := firstAfter(gaps, f.From), len(gaps)
-		if i+1 < len(faults) {
-			last = max(firstAfter(gaps, faults[i+1].From), min(last, firstAfter(gaps, f.To)+1))
-		}
-		if first < last && gaps[first].From <= f.To {
-			worst := slices.MinFunc(gaps[first:last], longestFirst)
-			longest[first+slices.Index(gaps[first:last], worst)] = true
-		}
+	longest := map[Span]bool{}
+	for _, f := range faults {
+		longest[longestIn(gaps, f.From, f.To)] = true
+	}
+	if len(faults) > 0 {
+		longest[longestIn(gaps, faults[0].From, math.MaxInt64)] = true
 	}
 	var acked, shown []Span
 	for i, g := range gaps {
-		if longest[i] || g.Class == Gap && (g.length() >= outage || len(gaps) == 1) {
-			g.Label, g.Title = text.Duration(g.length()), "no write was acknowledged"
-			shown = append(shown, g)
-		} else {
+		endless := i == len(gaps)-1 && !slices.ContainsFunc(writes, func(op *history.Op) bool {
+			return op.Outcome == history.OK && op.Complete == g.To
+		})
+		if !longest[g] && !endless && g.length() < outage {
 			acked = extend(acked, Span{Span: g.Span, Class: Acked, Title: "writes were acknowledged"}, 0)
+			continue
 		}
+		g.Label, g.Title = text.Duration(g.length()), "no write was acknowledged"
+		if endless {
+			g.Label = "over " + g.Label
+		}
+		shown = append(shown, g)
 	}
 	return append(acked, shown...)
 }
@@ -114,9 +117,15 @@ func gapsOf(writes []*history.Op) (gaps []Span) {
 	return gaps
 }
 
-// firstAfter is the index of the first gap that ends after a time.
-func firstAfter(gaps []Span, at int64) int {
-	return sort.Search(len(gaps), func(i int) bool { return gaps[i].To > at })
+// longestIn returns the longest gap that reaches into a time, if there is one.
+func longestIn(gaps []Span, from, to int64) (longest Span) {
+	first := sort.Search(len(gaps), func(i int) bool { return gaps[i].To > from })
+	for i := first; i < len(gaps) && gaps[i].From <= to; i++ {
+		if gaps[i].length() > longest.length() {
+			longest = gaps[i]
+		}
+	}
+	return longest
 }
 
 // slowestClients shows the longest time that a client was not served, in each window of the claims.

@@ -73,3 +73,11 @@ func TestFaultsGapsAndRecoveriesAreLabeled(t *testing.T) {
 		}
 	}
 }
+
+func TestGapWithoutAnEndSaysSo(t *testing.T) {
+	h := &history.History{Ops: []history.Op{{Kind: history.Put, Invoke: ms, Complete: 501 * ms, Err: "timeout"}}}
+	spans := overview.Of(h, nil, nil).Rows[0].Spans
+	if len(spans) != 1 || spans[0].Class != overview.Gap || spans[0].Label != "over 500 ms" {
+		t.Errorf("got %+v", spans)
+	}
+}
