@@ -143,7 +143,8 @@ func runCells(cmd *cobra.Command, f *runner.Options, suts []string) error {
 		return worstOf(results)
 	}
 	m.Command = strings.Join(slices.Concat([]string{"chaos matrix"}, splitList(f.Scenarios),
-		[]string{"--suts", strings.Join(suts, ","), "--seed", strconv.FormatUint(f.Seed, 10)}), " ")
+		[]string{"--suts", strings.Join(suts, ","), "--seed", strconv.FormatUint(f.Seed, 10),
+			"--backend", usedBackend(m, f.Backend)}), " ")
 	page, err := m.HTML()
 	if err != nil {
 		return err
@@ -213,4 +214,18 @@ func matrixWord(p *reports.Proof) string {
 		w += fmt.Sprintf(", %d not examined", n)
 	}
 	return w
+}
+
+// usedBackend is the backend of all proofs. If they differ, only the same request repeats the choice.
+func usedBackend(m reports.Matrix, requested string) string {
+	var used []string
+	for _, c := range m.Columns {
+		for _, p := range c.Proofs {
+			used = append(used, p.Evidence.Env.Backend)
+		}
+	}
+	if used = slices.Compact(used); len(used) == 1 {
+		return used[0]
+	}
+	return requested
 }

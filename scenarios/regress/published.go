@@ -92,7 +92,8 @@ func PublishedBugs() []PublishedBug {
 	for i, b := range bugs {
 		bugs[i].describe()
 		command := func(set engine.Settings) string {
-			return fmt.Sprintf("chaos track-record --bug %s --version %s --seed %d", b.ID, set.Build.Version, set.Seed)
+			return fmt.Sprintf("chaos track-record --bug %s --version %s --seed %d --backend %s", b.ID, set.Build.Version,
+				set.Seed, set.Env.Backend)
 		}
 		// How an old release stops says nothing about the bug.
 		bugs[i].Scenario.Command, bugs[i].Scenario.KillAtEnd = command, true

@@ -103,7 +103,7 @@ func (r trackRow) command() string {
 	if r.Version == seededBuild {
 		c = fmt.Sprintf("chaos mutants --mutant %s --seed %d", r.Bug, r.Seed)
 	}
-	if r.simulated() {
+	if r.Backend != "" {
 		c += " --backend " + r.Backend
 	}
 	return c

@@ -26,7 +26,7 @@ func (p Plan) command(set engine.Settings) string {
 	if set.Build.Race {
 		c += " --race"
 	}
-	if set.Env.Simulated() { // only there does the seed repeat the run, and not just the plan
+	if set.Env.Backend != "" {
 		c += " --backend " + set.Env.Backend
 	}
 	return c
