@@ -82,9 +82,7 @@ func (c *Comparer) current(r *replica) bool {
 		!r.lineage.forked.Load() && !r.Migrating() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
 }
 
-func follows(l unexported.Replica) bool {
-	return !l.Catching && !l.Node.Leaderless() && (l.Processed >= l.Goal || l.Node.Leader())
-}
+func follows(l unexported.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }
 
 // logs lists the Raft logs whose entries change a replica.
 func (c *Comparer) logs(r *replica) []unexported.Replica {

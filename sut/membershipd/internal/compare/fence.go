@@ -9,11 +9,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
-const (
-	leaderSilence = 3 * unexported.RaftHeartbeat
-	// lastResort is longer than an election. Only the fenced replica's log may be long enough to win one.
-	lastResort = 10 * time.Second
-)
+// lastResort is longer than an election. Only the fenced replica's log may be long enough to win one.
+const lastResort = 10 * time.Second
 
 // fence keeps a replica from leading and from answering reads. It still votes, and stores its log.
 type fence struct {
@@ -65,7 +62,7 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		relieved := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
 			return p.ID != c.self && p.Current
 		})
-		if relieved || nodes < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < leaderSilence {
+		if relieved || nodes < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < unexported.LeaderSilence {
 			f.hopeful = time.Now()
 		}
 		waived := time.Since(f.hopeful) > lastResort

@@ -34,7 +34,7 @@ func (w *Watch) watchContact(ctx context.Context) {
 func (w *Watch) precedeTimers(ctx context.Context,
 	known map[unexported.Machine]*unexported.Expiry) map[unexported.Machine]*unexported.Expiry {
 	timers := map[unexported.Machine]*unexported.Expiry{}
-	for _, m := range w.exposed {
+	for m := range w.exposed {
 		if m.Config().MaxAge == 0 {
 			continue
 		}
@@ -68,12 +68,12 @@ func (w *Watch) checkContact() {
 	if !w.metaSilent() && !frozen {
 		return
 	}
-	for account, m := range w.exposed {
+	for m := range w.exposed {
 		if w.Holds(m) || !frozen && w.follows(m.Group()) {
 			continue
 		}
 		// Only max_age removes messages while no entry comes. Other replicas may go on with stale reads.
-		if r := w.hold(account, m, m.Config().MaxAge > 0); r != nil {
+		if r := w.hold(streams.AccountBus, m, m.Config().MaxAge > 0); r != nil {
 			for _, consumer := range r.reads.Consumers() {
 				r.keepFromLeading(consumer.Node)
 			}
@@ -104,14 +104,14 @@ func (w *Watch) follows(node server.RaftNode) bool {
 	return !known || node.Leader() && node.Quorum() || s.State == server.Follower && time.Since(s.Heard) < silence
 }
 
-// exposed yields the replicas that a missed edit can harm, with their accounts.
-func (w *Watch) exposed(yield func(string, unexported.Machine) bool) {
+// exposed yields the replicas that a missed edit can harm.
+func (w *Watch) exposed(yield func(unexported.Machine) bool) {
 	account, err := w.Server.LookupAccount(streams.AccountBus)
 	if err != nil {
 		return // the server is stopping
 	}
 	for _, m := range unexported.Machines(account) {
-		if cfg := m.Config(); cfg.Replicas > 1 && editsMatter(account.Name, cfg) && !yield(account.Name, m) {
+		if cfg := m.Config(); cfg.Replicas > 1 && editsMatter(account.Name, cfg) && !yield(m) {
 			return
 		}
 	}

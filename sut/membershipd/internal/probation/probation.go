@@ -28,8 +28,8 @@ import (
 )
 
 const (
-	// silence is longer than an idle leader's. A node that has heard none for so long may have missed an edit.
-	silence = 3 * unexported.RaftHeartbeat
+	// A node that has heard no leader for so long may have missed an edit.
+	silence = unexported.LeaderSilence
 	// A stream can have a quorum while the meta group has none. It then goes on with the settings that it has.
 	settingsLimit = 10 * time.Second
 	// A replica that has caught up waits so long for another to answer, and so long for any result.
@@ -130,7 +130,7 @@ func (w *Watch) observe(v *view) {
 		return
 	}
 	led, log := w.hears(meta), w.js.Meta()
-	informed := led && log.Running && caughtUp(log)
+	informed := led && log.Running && log.CaughtUp()
 	if led {
 		v.led = time.Now()
 		spread(log, &v.metaTerm)
@@ -153,11 +153,6 @@ func (w *Watch) hears(node server.RaftNode) bool {
 }
 
 func stalled(s unexported.RaftStatus) bool { return s.CatchupStalled > silence }
-
-// caughtUp takes a log that was read after its leader was heard.
-func caughtUp(l unexported.Replica) bool {
-	return l.Node != nil && !l.Catching && (l.Node.Leader() || l.Processed >= l.Goal)
-}
 
 // spread has a new leader tell its commit once. Its followers would wait a second for that.
 func spread(l unexported.Replica, told *uint64) {

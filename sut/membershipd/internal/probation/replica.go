@@ -114,7 +114,7 @@ func (w *Watch) advance(r *replica, v *view) bool {
 	}
 	spread(log, &r.term)
 	switch {
-	case node.Leaderless() || log.Copying || !caughtUp(log):
+	case node.Leaderless() || log.Copying || !log.CaughtUp():
 		r.current = time.Time{}
 	case !led:
 	case r.current.IsZero():

@@ -143,7 +143,7 @@ func Held(s *server.StreamReplicatedState) Set {
 	return Set{{max(s.FirstSeq, 1), s.LastSeq}}.Without(Union(deleted))
 }
 
-// InStore is Held for a store as it is now.
+// InStore returns the sequences of the messages that a store has now.
 func InStore(store server.StreamStore) (Set, error) {
 	encoded, err := store.EncodedStreamState(0, false)
 	if err != nil {

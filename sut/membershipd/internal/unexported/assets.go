@@ -101,6 +101,11 @@ type Replica struct {
 	stream unsafe.Pointer
 }
 
+// CaughtUp reports whether the replica leads, or has applied all that it knows its leader to have.
+func (r Replica) CaughtUp() bool {
+	return r.Node != nil && !r.Catching && (r.Node.Leader() || r.Processed >= r.Goal)
+}
+
 // Meta returns this server's copy of the assignments.
 func (j *JetStream) Meta() Replica {
 	node := lookupRaftNode(j.srv, metaGroup)

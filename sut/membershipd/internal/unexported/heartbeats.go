@@ -15,6 +15,8 @@ import (
 const (
 	// RaftHeartbeat is the time between two heartbeats of an idle Raft leader in nats-server.
 	RaftHeartbeat = time.Second
+	// LeaderSilence is longer than an idle leader is silent. After it, a follower has lost touch.
+	LeaderSilence = 3 * RaftHeartbeat
 	// maxCoalesced keeps the burst short for clients. Further groups use their own timers.
 	maxCoalesced = 128
 )
