@@ -227,7 +227,6 @@ func (k *Keeper) Checkpoint(m unexported.Machine) error {
 	if err != nil {
 		return err
 	}
-	defer k.ConfineLoss(m)
 	files := f.files
 	if err := files.flush(); err != nil {
 		return err
@@ -241,9 +240,9 @@ func (k *Keeper) Checkpoint(m unexported.Machine) error {
 	if err != nil { // there is no new entry, or a snapshot or catch-up runs
 		return files.sync(m.Store())
 	}
-	state := m.State()
+	state, err := unexported.Undeleted(m.State(), f.absences.Lost()) // see ConfineLoss
 	_, committed, _ := node.Progress()
-	if err := files.sync(m.Store()); err != nil || committed != applied || state == nil {
+	if err := errors.Join(err, files.sync(m.Store())); err != nil || committed != applied || state == nil {
 		snapshot.Abort()
 		return err
 	}

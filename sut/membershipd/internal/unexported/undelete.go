@@ -1,6 +1,7 @@
 package unexported
 
 import (
+	"bytes"
 	"encoding/binary"
 	"reflect"
 	"slices"
@@ -25,17 +26,29 @@ func (r *Raft) Undelete(node server.RaftNode, present seqset.Set) error {
 		return err
 	}
 	snapshot := (*RaftSnapshot)(last)
-	state, err := server.DecodeStreamState(snapshot.State)
-	if err != nil {
+	state, err := Undeleted(snapshot.State, present)
+	if err != nil || bytes.Equal(state, snapshot.State) {
 		return err
+	}
+	snapshot.State = state
+	return writeRaftSnapshot(n, last)
+}
+
+// Undeleted returns the encoded state of a stream, with these sequences listed as present.
+func Undeleted(encoded []byte, present seqset.Set) ([]byte, error) {
+	if len(present) == 0 {
+		return encoded, nil
+	}
+	state, err := server.DecodeStreamState(encoded)
+	if err != nil {
+		return nil, err
 	}
 	held := seqset.Held(state)
 	more := present.Within(seqset.Range(1, state.LastSeq)).Without(held)
 	if len(more) == 0 {
-		return nil
+		return encoded, nil
 	}
-	snapshot.State = encodeState(state, seqset.Union(held, more))
-	return writeRaftSnapshot(n, last)
+	return encodeState(state, seqset.Union(held, more)), nil
 }
 
 // encodeState is the inverse of server.DecodeStreamState, for a state with at least one message.
