@@ -69,14 +69,26 @@ func (w *Watch) checkContact() {
 		return
 	}
 	for m := range w.exposed {
-		if w.Holds(m) || !frozen && w.follows(m.Group()) {
-			continue
+		if frozen || !w.follows(m.Group()) {
+			w.lostTouch(m)
 		}
-		// Only max_age removes messages while no entry comes. Other replicas may go on with stale reads.
-		if r := w.hold(streams.AccountBus, m, m.Config().MaxAge > 0); r != nil {
-			for _, consumer := range r.reads.Consumers() {
-				r.keepFromLeading(consumer.Node)
-			}
+	}
+}
+
+// lostTouch may be called again during a probation, in which the replica can have got a max_age.
+func (w *Watch) lostTouch(m unexported.Machine) {
+	begins := !w.Holds(m)
+	r := w.hold(streams.AccountBus, m)
+	if r == nil {
+		return
+	}
+	// Only max_age removes messages while no entry comes. Other replicas may go on with stale reads.
+	if m.Config().MaxAge > 0 {
+		r.mute()
+	}
+	if begins {
+		for _, consumer := range r.reads.Consumers() {
+			r.keepFromLeading(consumer.Node)
 		}
 	}
 }

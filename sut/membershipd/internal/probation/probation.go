@@ -187,7 +187,7 @@ func (w *Watch) Holds(m unexported.Machine) bool { return w.find(m) != nil }
 // Mutes reports whether a probation pauses the consumers that read from a replica.
 func (w *Watch) Mutes(m unexported.Machine) bool {
 	r := w.find(m)
-	return r != nil && r.mute
+	return r != nil && r.muted.Load()
 }
 
 // Amend keeps a node from being healthy while a replica does not serve.

@@ -30,7 +30,7 @@ type replica struct {
 	reads   unexported.Member
 	expiry  *unexported.Expiry
 	since   time.Time
-	mute    bool          // it answers no read
+	muted   atomic.Bool   // it answers no read, and expires nothing
 	apply   chan struct{} // closed when it may apply its log
 	serves  chan struct{} // closed when its probation ends
 	verdict atomic.Int32
@@ -41,6 +41,7 @@ type replica struct {
 	term                      uint64    // see spread
 
 	mu        sync.Mutex
+	ending    bool // its release has begun
 	released  bool
 	observers []server.RaftNode // of its consumers
 	pauses    unexported.Pauses
@@ -49,7 +50,7 @@ type replica struct {
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
 
 // hold begins a probation, or returns the one that runs. It returns nil after a fatal error.
-func (w *Watch) hold(account string, m unexported.Machine, mute bool) *replica {
+func (w *Watch) hold(account string, m unexported.Machine) *replica {
 	if r := w.find(m); r != nil {
 		return r
 	}
@@ -60,20 +61,24 @@ func (w *Watch) hold(account string, m unexported.Machine, mute bool) *replica {
 		return nil
 	}
 	r := &replica{machine: m, asset: unexported.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
-		expiry: expiry, since: time.Now(), mute: mute, apply: make(chan struct{}), serves: make(chan struct{}),
+		expiry: expiry, since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
 		pauses: unexported.Pauses{}}
-	r.mu.Lock()
-	defer r.mu.Unlock()
 	w.mu.Lock()
 	first := cmp.Or(w.held[m], r)
 	w.held[m] = first
 	w.mu.Unlock()
-	if first == r && mute {
-		expiry.Hold()
-		reads.StopDirectGets()
-	}
 	w.wakeUp()
 	return first
+}
+
+// mute stops reads and expiry for the rest of the probation.
+func (r *replica) mute() {
+	r.whileHeld(func() {
+		if !r.ending && !r.muted.Swap(true) {
+			r.expiry.Hold()
+			r.reads.StopDirectGets()
+		}
+	})
 }
 
 // whileHeld calls f unless the probation has ended.
@@ -103,7 +108,7 @@ func (w *Watch) advance(r *replica, v *view) bool {
 		r.leaving = now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
 		return r.leaving
 	}
-	if r.mute {
+	if r.muted.Load() {
 		r.whileHeld(func() { r.pauses.Set(r.reads, true) })
 	}
 	led := w.hears(node)
@@ -163,7 +168,8 @@ func (w *Watch) compared(r *replica, group string) bool {
 }
 
 func (w *Watch) release(r *replica) {
-	if r.mute {
+	r.whileHeld(func() { r.ending = true })
+	if r.muted.Load() {
 		r.expiry.Resume()
 	}
 	r.whileHeld(func() {
@@ -174,7 +180,7 @@ func (w *Watch) release(r *replica) {
 				_ = node.Campaign() // or its timer expires
 			}
 		}
-		if !r.mute {
+		if !r.muted.Load() {
 			return
 		}
 		r.pauses.Set(r.reads, false)

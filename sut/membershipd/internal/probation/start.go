@@ -46,7 +46,7 @@ func (l events) Debugf(format string, v ...any) {
 func (l events) Noticef(format string, v ...any) {
 	l.Logger.Noticef(format, v...)
 	if e := logtext.Match(logtext.Notice, format, v); e.Kind == logtext.ConsumerLeads {
-		if r := l.watch.starting(e); r != nil && r.mute {
+		if r := l.watch.starting(e); r != nil && r.muted.Load() {
 			r.whileHeld(func() { r.pauses.Begin(r.reads, e.Consumer) })
 		}
 	}
@@ -59,7 +59,11 @@ func (w *Watch) starting(e logtext.Event) *replica {
 	if !ok || w.returned.Load() || m.Config().Replicas < 2 {
 		return w.find(m)
 	}
-	return w.hold(e.Account, m, true)
+	r := w.hold(e.Account, m)
+	if r != nil {
+		r.mute()
+	}
+	return r
 }
 
 // awaitSettings holds up the goroutine that applies a stream's log, if outdated settings could remove messages.
@@ -89,7 +93,7 @@ func (w *Watch) holdGets(ctx context.Context) error {
 	return unexported.Intercept(w.Server, server.JSApiMsgGet, func(c *unexported.Call) {
 		m, _ := unexported.MachineOf(w.Server, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
 		r := w.find(m)
-		if r == nil || !r.mute || !r.leads() {
+		if r == nil || !r.muted.Load() || !r.leads() {
 			c.Proceed()
 			return
 		}
