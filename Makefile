@@ -40,6 +40,7 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 help: ## this list
 	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 	@echo
+	@echo "  make chaos SCENARIO=founding              the quick first run: six families of scenarios"
 	@echo "  make chaos SCENARIO=node-kill SEED=7      one scenario again"
 	@echo "  make chaos SUT=nats-server@v2.15.3        the same faults on plain nats-server"
 	@echo "  make chaos FULL=1 PROCS=1                 the whole product, timing figures comparable"

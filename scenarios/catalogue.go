@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/operations"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/selftest"
+	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/scenarios/rehearsal"
 	"github.com/unibus/unibus/scenarios/restore"
 	"github.com/unibus/unibus/scenarios/secondsite"
@@ -27,10 +28,7 @@ import (
 )
 
 // RequiredFamilies must run before a default run can show anything.
-var RequiredFamilies = []string{
-	"lone-node", "quorum-loss", "node-kill", "r1-spof", "dataplane-failover", "cold-start",
-	"noop-faults",
-}
+var RequiredFamilies = slices.Concat(label.FoundingFamilies, []string{"noop-faults"})
 
 // All lists every scenario.
 func All() []engine.Scenario {

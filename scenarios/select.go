@@ -7,19 +7,24 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-// Select picks scenarios by name or family from a comma-separated list. A name wins over a family
-// of the same name. "" picks all scenarios that are not nightly, or every scenario if full.
+// Select picks scenarios from a comma-separated list of names, families and other labels of the suite,
+// such as "founding". A name wins over a family of the same name. "" picks all scenarios.
+// Unless full is set, "" and labels leave out the nightly scenarios, if they have others.
 func Select(all []engine.Scenario, words string, full bool) ([]engine.Scenario, error) {
 	if strings.TrimSpace(words) == "" {
-		return slices.DeleteFunc(slices.Clone(all), func(s engine.Scenario) bool { return s.Nightly && !full }), nil
+		return unlessNightly(all, full), nil
 	}
 	var selected []engine.Scenario
 	for word := range strings.SplitSeq(words, ",") {
 		found := named(all, CurrentName(strings.TrimSpace(word)))
+		if len(found) == 0 {
+			found = labelled(all, strings.TrimSpace(word), full)
+		}
 		if len(found) == 0 {
 			return nil, unknown(strings.TrimSpace(word), all)
 		}
@@ -44,9 +49,23 @@ func named(all []engine.Scenario, word string) (found []engine.Scenario) {
 	return found
 }
 
+func labelled(all []engine.Scenario, word string, full bool) []engine.Scenario {
+	found := slices.DeleteFunc(slices.Clone(all), func(s engine.Scenario) bool {
+		return word != label.Verdict && !slices.Contains(label.Of(s), word)
+	})
+	if daily := unlessNightly(found, full); len(daily) > 0 {
+		return daily
+	}
+	return found
+}
+
+func unlessNightly(all []engine.Scenario, full bool) []engine.Scenario {
+	return slices.DeleteFunc(slices.Clone(all), func(s engine.Scenario) bool { return s.Nightly && !full })
+}
+
 // unknown is the error about a word that names nothing. It suggests similar names.
 func unknown(word string, all []engine.Scenario) error {
-	var names []string
+	names := []string{label.Founding, label.Nightly, label.ClientFailover}
 	for _, s := range all {
 		names = append(names, s.Family, s.Name)
 	}

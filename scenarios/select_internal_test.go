@@ -23,6 +23,11 @@ func TestSelect(t *testing.T) {
 		"partition":                          {"partition"}, // a name wins over the family
 		"dataplane-pause,dataplane-failover": {"dataplane-pause", "dataplane-kill"},
 		"node-kill,node-kill , node-kill ":   {"node-kill"},
+		"client-failover":                    {"dataplane-kill", "dataplane-pause"},
+		"scenario:flood":                     {"flood"},
+
+		"founding": {"lone-node-n1", "lone-node-n2", "lone-node-n3", "lone-node-leader", "quorum-loss", "node-kill",
+			"r1-spof", "r1-to-r3", "dataplane-kill", "dataplane-pause", "cold-start"},
 	} {
 		if got, err := Select(All(), words, false); err != nil || !slices.Equal(namesOf(got), want) {
 			t.Errorf("%q selects %v (%v), want %v", words, namesOf(got), err, want)

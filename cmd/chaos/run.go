@@ -35,13 +35,15 @@ simulated machine: everything runs in this process, in virtual time, and one
 seed gives one run. --backend chooses otherwise; child processes on 127.0.0.1
 are the third choice. The first line says which it is, and what is left out.
 
-A scenario is named by its own name or by its family, see 'chaos list'. Without
-one, all run that are not nightly.
+A scenario is named by its own name or by its family, see 'chaos list'. Any
+other label of the Ginkgo suite works too: "founding" is the six families that
+make a quick first run, and "nightly" is what a run without a name leaves out.
 
 A FILE that ends in .yaml or .json is an experiment (see 'chaos init'), a plan
 as --dry-run --json prints it, or a finding of 'chaos explore'. --server
 replaces its server.`,
-		Example: `  chaos run
+		Example: `  chaos run founding
+  chaos run
   chaos run node-kill --seed 7
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
@@ -144,6 +146,9 @@ func completeScenarios(_ *cobra.Command, given []string, _ string) ([]cobra.Comp
 		}) {
 			names = append(names, cobra.CompletionWithDesc(family, fmt.Sprintf("%d scenarios", n)))
 		}
+	}
+	if !slices.Contains(given, "founding") {
+		names = append(names, cobra.CompletionWithDesc("founding", "the six families of a quick first run"))
 	}
 	slices.Sort(names)
 	return names, cobra.ShellCompDirectiveNoFileComp

@@ -10,11 +10,12 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/internal/label"
 )
 
 var _ = Describe("The rest of the catalogue", func() {
 	for _, s := range scenarios.All() {
-		if !slices.Contains(founding, s.Family) {
+		if !label.IsFounding(s) {
 			Describe(s.Name+": "+s.Doc, scenario(s.Name), func() { run() })
 		}
 	}
@@ -41,9 +42,20 @@ var _ = Describe("a cluster of three", func() {
 func TestEachScenarioRunsOnce(t *testing.T) {
 	var names []string
 	for _, spec := range PreviewSpecs(title).SpecReports {
-		if s, ok := scenarioOf(spec); ok && slices.Contains(spec.LeafNodeLabels, verdictLabel) {
+		if s, ok := scenarioOf(spec); ok && slices.Contains(spec.LeafNodeLabels, label.Verdict) {
 			names = append(names, s.Name)
 		}
 	}
 	NewWithT(t).Expect(names).To(ConsistOf(slices.Collect(maps.Keys(catalogue))))
+}
+
+func TestEachLabelSelectsInTheCommandToo(t *testing.T) {
+	all := scenarios.All()
+	for _, spec := range PreviewSpecs(title).SpecReports {
+		for _, l := range spec.Labels() {
+			if _, err := scenarios.Select(all, l, false); err != nil {
+				t.Error(err)
+			}
+		}
+	}
 }

@@ -5,7 +5,7 @@ import (
 	. "github.com/onsi/gomega"
 )
 
-var _ = Describe("A client", Label("client-failover"), func() {
+var _ = Describe("A client", func() {
 	promise := func() {
 		proof := run()
 

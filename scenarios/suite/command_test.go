@@ -17,6 +17,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/scenarios/suite"
 )
 
@@ -40,7 +41,7 @@ func writeJUnit(report Report, cfg *suite.Config) error {
 		switch {
 		case ofScenario && !slices.Contains(cfg.Scenarios, s.Name), spec.LeafNodeType != types.NodeTypeIt && !spec.Failed():
 			continue
-		case slices.Contains(spec.LeafNodeLabels, verdictLabel):
+		case slices.Contains(spec.LeafNodeLabels, label.Verdict):
 			spec.ContainerHierarchyTexts, spec.ContainerHierarchyLabels = []string{container}, nil
 			spec.LeafNodeText, spec.LeafNodeLabels = s.Name+": "+s.Doc, []string{s.Family}
 		}

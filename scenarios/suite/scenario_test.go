@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -24,14 +25,6 @@ const (
 	gracePeriod  = 3 * time.Minute
 )
 
-const (
-	scenarioLabel = "scenario:" // and its name
-	verdictLabel  = "verdict"   // of the spec that passes if the whole proof does
-)
-
-// founding has the families whose promises are written out.
-var founding = []string{"lone-node", "quorum-loss", "node-kill", "r1-spof", "dataplane-failover", "cold-start"}
-
 var catalogue = func() map[string]engine.Scenario {
 	all := map[string]engine.Scenario{}
 	for _, s := range scenarios.All() {
@@ -40,22 +33,14 @@ var catalogue = func() map[string]engine.Scenario {
 	return all
 }()
 
-// scenario has the decorators of a container whose specs all read one run. Its labels are the scenario's name
-// and family.
+// scenario has the decorators of a container whose specs all read one run.
 func scenario(name string) []any {
 	s := catalogue[name]
-	labels := Label(name, s.Family, scenarioLabel+name)
-	if s.Nightly {
-		labels = append(labels, "nightly")
-	}
-	if slices.Contains(founding, s.Family) {
-		labels = append(labels, "founding")
-	}
 	priority := s.Seconds // the longest start first
 	if cfg, _ := underCommand(); cfg != nil {
 		priority = len(cfg.Scenarios) - slices.Index(cfg.Scenarios, name)
 	}
-	decorators := []any{Ordered, ContinueOnFailure, labels, SpecPriority(priority)}
+	decorators := []any{Ordered, ContinueOnFailure, Label(label.Of(s)...), SpecPriority(priority)}
 	if s.Alone {
 		return append(decorators, Serial)
 	}
@@ -63,8 +48,8 @@ func scenario(name string) []any {
 }
 
 func scenarioOf(spec SpecReport) (engine.Scenario, bool) {
-	for _, label := range spec.Labels() {
-		if name, ok := strings.CutPrefix(label, scenarioLabel); ok {
+	for _, l := range spec.Labels() {
+		if name, ok := strings.CutPrefix(l, label.Scenario); ok {
 			return catalogue[name], true
 		}
 	}
@@ -95,7 +80,7 @@ func run() *reports.Proof {
 			Skip("NOT RUN: " + proof.Why)
 		}
 	}, NodeTimeout(timeout()), GracePeriod(gracePeriod), Offset(1))
-	It("proves every claim", Label(verdictLabel), Offset(1), func() { Expect(proof).To(Pass()) })
+	It("proves every claim", Label(label.Verdict), Offset(1), func() { Expect(proof).To(Pass()) })
 	return proof
 }
 
