@@ -39,7 +39,7 @@ func loneNodes() []engine.Scenario {
 func loneNode(id cluster.NodeID) engine.Scenario {
 	var peers []cluster.NodeID // in the order in which they start
 	return engine.Scenario{
-		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75,
+		Name: "lone-node-" + string(id), Family: "lone-node", Only: cluster.Membershipd, Seconds: 75, MostlyIdle: true,
 		Doc: fmt.Sprintf("%s is alone on an empty store, then after the cluster had run, then after its peers were killed: "+
 			"it is never ready and acknowledges no write", id),
 		Needs: []cluster.Capability{cluster.CapLifecycle},
@@ -151,7 +151,7 @@ func refusesWrites(id, text string, w check.Window) reports.Claim {
 // LoneLeader kills the two nodes that do not lead the meta group.
 func LoneLeader() engine.Scenario {
 	return engine.Scenario{
-		Name: "lone-node-leader", Family: "lone-node", Seconds: 30,
+		Name: "lone-node-leader", Family: "lone-node", Seconds: 30, MostlyIdle: true,
 		Doc:   "both peers of the meta leader are killed: it is not ready until one of them is back",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {

@@ -20,7 +20,7 @@ const noQuorumFor = 12 * time.Second
 func quorumLoss() engine.Scenario {
 	var pairs [][2]cluster.NodeID // in the order in which they are killed
 	return engine.Scenario{
-		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55,
+		Name: "quorum-loss", Family: "quorum-loss", Seconds: 55, MostlyIdle: true,
 		Doc: "each pair of nodes is killed and returns node by node: no write is acknowledged without a quorum, writes " +
 			"return with one node, and no acknowledged write is lost",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -34,7 +34,7 @@ func settingsHolder() faults.Selector { return faults.ReplicaOf(traffic.Settings
 // must fail.
 func r1SPOF() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 55,
+		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 55, MostlyIdle: true,
 		Doc: "negative control: with the buckets at R1, the loss of one node stops the control plane, and the loss of its " +
 			"disk loses the data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},

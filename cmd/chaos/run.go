@@ -109,7 +109,7 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl.StringVar(&f.Out, "out", "proofs",
 		"folder for the bundles, of one run at a time; bundles of the same scenarios in it are replaced")
 	fl.IntVar(&f.Procs, "procs", runner.MachineProcs(),
-		"most clusters at once, by default two a core; they queue for CPU. Timing figures are comparable only with 1")
+		"most clusters at once; they also queue for the cores, unless UNIBUS_CHAOS_QUEUE is off or a number of clusters")
 	fl.BoolVar(&f.Full, "full", false,
 		"the whole product of cases where the default is a sample, and the nightly scenarios where none is named")
 	fl.StringVar(&f.Backend, "backend", "auto",

@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/sut/await"
 )
 
@@ -39,8 +40,8 @@ func (q Queue) watch(ctx context.Context) {
 
 // lowerCapacity admits a quarter fewer clusters than run now. After an error only the pressure counts.
 func (q Queue) lowerCapacity() {
-	all, _ := filepath.Glob(filepath.Join(q.Dir, running+"*"))
-	_ = os.WriteFile(filepath.Join(q.Dir, capacityFile), []byte(strconv.Itoa(max(len(all)*3/4, 1))), fileMode)
+	most := max(queue.Admitted(q.Dir)*3/4, 1)
+	_ = os.WriteFile(filepath.Join(q.Dir, capacityFile), []byte(strconv.Itoa(most)), fileMode)
 }
 
 // capacity returns how many clusters may run at a time, and false if none has starved.

@@ -3,14 +3,18 @@ package admission
 import (
 	"context"
 	"errors"
+	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/unibus/unibus/scenarios/internal/queue"
 )
 
 func testQueue(t *testing.T, pressure *atomic.Int64) Queue {
@@ -61,9 +65,9 @@ func TestPressureQueues(t *testing.T) {
 	first, second := enter(t, q), enter(t, q)
 	defer second()
 	p.Store(80)
-	full(t, q, "running clusters: 2")
+	full(t, q, "stalls 80 % of the time; waiting for a cluster")
 	first()
-	full(t, q, "running clusters: 1")
+	full(t, q, "stalls 80 %")
 	done := make(chan func())
 	go func() {
 		leave, err := q.Enter(context.Background(), func(string) { p.Store(10) })
@@ -130,7 +134,7 @@ func TestKilledProcessesLeave(t *testing.T) {
 		t.Fatal(err)
 	}
 	p.Store(100)
-	full(t, q, "running clusters: 1")
+	full(t, q, fmt.Sprintf("waiting for a cluster (process %d)", cmd.Process.Pid))
 	if err := cmd.Process.Signal(syscall.SIGKILL); err != nil {
 		t.Fatal(err)
 	}
@@ -138,8 +142,8 @@ func TestKilledProcessesLeave(t *testing.T) {
 		t.Fatal("it ended by itself")
 	}
 	enter(t, q)()
-	if left, err := filepath.Glob(filepath.Join(q.Dir, running+"*")); err != nil || len(left) > 0 {
-		t.Errorf("left: %q, %v", left, err)
+	if n := queue.Admitted(q.Dir); n > 0 {
+		t.Errorf("%d tickets are left", n)
 	}
 }
 
@@ -176,7 +180,69 @@ func TestAlone(t *testing.T) {
 	full(t, alone, "it must run alone")
 	leave()
 	leave = enter(t, alone)
-	full(t, q, "other clusters")
+	full(t, q, "another cluster must run alone")
 	leave()
 	enter(t, q)()
+}
+
+// Later clusters poll more often here, and need less room.
+func TestFirstComeFirstServed(t *testing.T) {
+	q := testQueue(t, new(atomic.Int64))
+	q.setting.Clusters = 1
+	leave := enter(t, q)
+	const n = 12
+	started := make(chan int)
+	for i := range n {
+		own, queued := q, make(chan struct{})
+		own.Name, own.Alone, own.Poll = fmt.Sprint("c", i), i == 0, time.Duration(n-i)*time.Millisecond
+		tell := sync.OnceFunc(func() { close(queued) })
+		go func() {
+			if leave, err := own.Enter(t.Context(), func(string) { tell() }); err == nil {
+				started <- i
+				leave()
+			}
+		}()
+		<-queued
+	}
+	full(t, q, "number 13 in line, behind c11 (process ")
+	leave()
+	for want := range n {
+		if got := <-started; got != want {
+			t.Errorf("cluster %d started in place %d", got, want)
+		}
+	}
+}
+
+func TestIdleClustersShareAPlace(t *testing.T) {
+	q := testQueue(t, new(atomic.Int64))
+	q.room = 1
+	idle := q
+	idle.MostlyIdle = true
+	defer enter(t, idle)()
+	full(t, q, "all cores are taken")
+	defer enter(t, idle)()
+}
+
+func TestTheSetting(t *testing.T) {
+	dir := t.TempDir()
+	machine := func(setting string) Queue {
+		t.Setenv(queue.Variable, setting)
+		q, err := Machine()
+		if err != nil {
+			t.Fatal(err)
+		}
+		q.Dir, q.Pressure = dir, func() (float64, error) { return 100, nil }
+		return q
+	}
+	defer enter(t, machine("auto"))()
+	full(t, machine(""), "the machine stalls")
+	defer enter(t, machine("off"))()
+	defer enter(t, machine("2"))()
+	full(t, machine("2"), "UNIBUS_CHAOS_QUEUE allows 2")
+	for _, bad := range []string{"0", "-1", "many", "1.5"} {
+		t.Setenv(queue.Variable, bad)
+		if _, err := Machine(); err == nil {
+			t.Errorf("%q is accepted", bad)
+		}
+	}
 }

@@ -48,6 +48,8 @@ type Scenario struct {
 	Only    cluster.Kind         // the one kind of build that it applies to; "" for all
 	Nightly bool                 // it runs only when it is named, and in full runs
 	Alone   bool                 // its load takes a whole machine, so no other real cluster runs beside it
+	// MostlyIdle says that its cluster takes few writes for most of the time, so more clusters fit beside it.
+	MostlyIdle bool
 
 	// Control makes it a negative control: it runs against plain nats-server, of the version that
 	// membershipd embeds.

@@ -16,11 +16,11 @@ import (
 // DefaultProcs is how many simulated clusters may run at once. For real ones see [MachineProcs].
 const DefaultProcs = 6
 
-// MachineProcs is how many clusters may run at once on this machine. One under load takes about half
-// a core. Package admission queues them while the machine is busy.
+// MachineProcs is how many clusters may run at once on this machine, if all are mostly idle. One under
+// load takes about half a core. Package admission queues those that do not fit.
 func MachineProcs() int {
 	const most = 16 // each has a network, and Docker's default address pools have about 30
-	return min(2*runtime.GOMAXPROCS(0), most)
+	return min(4*runtime.GOMAXPROCS(0), most)
 }
 
 // Options of a run.

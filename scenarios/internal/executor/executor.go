@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/admit"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
@@ -55,17 +56,19 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if backend.Named(x.Config.Backend).Simulated {
 		return x.Simulator.Run(ctx, s, x.job(s), x.Config.OutDir, progress)
 	}
-	if !x.OldRelease {
-		enter := suite.Enter
-		if s.Alone {
-			enter = suite.EnterAlone
-		}
-		leave, err := enter(ctx, s.Name, progress)
-		if err != nil {
-			return reports.Proof{}, err
-		}
-		defer leave()
+	if x.OldRelease {
+		return x.execute(ctx, s, progress)
 	}
+	ctx, leave, err := admit.Enter(ctx, s, progress)
+	if err != nil {
+		return reports.Proof{}, err
+	}
+	defer leave()
+	return x.execute(ctx, s, progress)
+}
+
+func (x Executor) execute(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (reports.Proof,
+	error) {
 	set, err := x.open(ctx, &s, progress)
 	if err != nil {
 		return reports.Proof{}, err
