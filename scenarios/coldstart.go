@@ -132,9 +132,8 @@ func startCases(rng *rand.Rand, full bool) (empty, later []startCase) {
 func startMark(n int) string { return fmt.Sprintf("start-%d", n) }
 
 func (c startCase) start(n int) []engine.Step {
-	return []engine.Step{
-		engine.Mark(startMark(n)), engine.Start(c.pause, c.order...), engine.Converge(fmt.Sprintf("start %d, %v", n, c)),
-	}
+	return catalogue.Starting(engine.Mark(startMark(n)), engine.Start(c.pause, c.order...),
+		engine.Converge(fmt.Sprintf("start %d, %v", n, c)))
 }
 
 // stop stops the cluster. A disk is wiped only while all replicas are identical: an empty replica

@@ -3,6 +3,7 @@ package scenarios
 import (
 	"context"
 	"fmt"
+	"slices"
 	"syscall"
 	"time"
 
@@ -46,30 +47,44 @@ func loneNode(id cluster.NodeID) engine.Scenario {
 		Steps: func(p *engine.Plan) []engine.Step {
 			peers = p.Others(id)
 			p.Rand.Shuffle(len(peers), func(i, j int) { peers[i], peers[j] = peers[j], peers[i] })
-			second, third := peers[0], peers[1]
-			settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
-			return []engine.Step{
-				engine.Mark("empty-alone"), engine.Start(0, id), untilLive(id, "empty-alone"), engine.StartLoad(settings),
-				engine.Hold("alone on an empty store", startedFor), hold.Evidence("empty-second"),
-				engine.Mark("empty-second"), engine.Start(0, second), untilLive(second, "empty-second"),
-				engine.Hold("two of three on empty stores", startedFor), hold.Evidence("empty-third"),
-				engine.Mark("empty-third"), engine.Start(0, third), engine.Converge("third node on empty stores"),
-				engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1),
-
-				engine.StopAll(syscall.SIGTERM),
-				engine.Mark("ran-alone"), engine.Start(0, id), untilLive(id, "ran-alone"),
-				engine.Hold("alone after the cluster had run", startedFor), hold.Evidence("ran-second"),
-				engine.Mark("ran-second"), engine.Start(0, second), hold.Evidence("ran-third"),
-				engine.Mark("ran-third"), engine.Start(0, third), engine.Converge("third node after the cluster had run"),
-
-				engine.Inject("peers-killed", faults.Kill(), faults.Nodes(peers...)),
-				engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end"),
-				engine.Heal("peers-killed"), engine.Converge("the peers are back"),
-				engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
-			}
+			return loneNodeSteps(id, peers[0], peers[1])
 		},
 		Claims: func(r *engine.Run) []reports.Claim { return loneNodeClaims(r, string(id), string(peers[0])) },
 	}
+}
+
+func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
+	type steps = []engine.Step
+	start := func(mark string, id cluster.NodeID, until engine.Step) steps {
+		return catalogue.Starting(engine.Mark(mark), engine.Start(0, id), until)
+	}
+	settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
+	return slices.Concat(
+		start("empty-alone", id, untilLive(id, "empty-alone")),
+		steps{engine.StartLoad(settings), engine.Hold("alone on an empty store", startedFor), hold.Evidence("empty-second")},
+		start("empty-second", second, untilLive(second, "empty-second")),
+		steps{engine.Hold("two of three on empty stores", startedFor), hold.Evidence("empty-third")},
+		start("empty-third", third, engine.Converge("third node on empty stores")),
+		steps{engine.StartLoad(traffic.Orders()), engine.MoreOps(150), engine.MoreWrites(traffic.Settings, 1)},
+
+		steps{engine.StopAll(syscall.SIGTERM)},
+		start("ran-alone", id, untilLive(id, "ran-alone")),
+		steps{engine.Hold("alone after the cluster had run", startedFor), hold.Evidence("ran-second")},
+		start("ran-second", second, hold.Evidence("ran-third")),
+		start("ran-third", third, engine.Converge("third node after the cluster had run")),
+
+		leftAlone(faults.Nodes(second, third)),
+	)
+}
+
+// leftAlone kills both peers of a node, brings them back, and ends the scenario.
+func leftAlone(peers faults.Selector) []engine.Step {
+	return slices.Concat(
+		[]engine.Step{engine.Inject("peers-killed", faults.Kill(), peers),
+			engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end")},
+		catalogue.Starting(engine.Heal("peers-killed"), engine.Converge("the peers are back")),
+		[]engine.Step{engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end")},
+	)
 }
 
 func liveMark(started string) string { return started + "-live" }
@@ -155,15 +170,11 @@ func LoneLeader() engine.Scenario {
 		Doc:   "both peers of the meta leader are killed: it is not ready until one of them is back",
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		Steps: func(*engine.Plan) []engine.Step {
-			return []engine.Step{
+			return append([]engine.Step{
 				engine.StartAll(), engine.Converge("first start"), engine.StartLoad(traffic.Orders()), engine.MoreOps(100),
 				engine.Choose("survivor", faults.MetaLeader()),
 				traffic.MakeLeaderOf("survivor", traffic.OrdersStream), // a follower would notice that its leader is gone
-				engine.Inject("peers-killed", faults.Kill(), engine.NotChosen("survivor")),
-				engine.Mark("left"), engine.Hold("alone after both peers were killed", loneFor), engine.Mark("left-end"),
-				engine.Heal("peers-killed"), engine.Converge("the peers are back"),
-				engine.MoreOps(60), hold.Traffic(), engine.StopLoad(), engine.Converge("at the end"),
-			}
+			}, leftAlone(engine.NotChosen("survivor"))...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			var reason []string

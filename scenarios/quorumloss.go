@@ -2,6 +2,7 @@ package scenarios
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -51,14 +52,15 @@ func secondMark(n int) string { return fmt.Sprintf("second-back-%d", n) }
 
 func losePair(n int, pair [2]cluster.NodeID) []engine.Step {
 	first, second := fmt.Sprintf("kill-%d-first", n), fmt.Sprintf("kill-%d-second", n)
-	return []engine.Step{
+	return slices.Concat([]engine.Step{
 		engine.Inject(first, faults.Kill(), faults.Nodes(pair[0])),
 		engine.Inject(second, faults.Kill(), faults.Nodes(pair[1])),
 		engine.Mark(lostMark(n)), engine.Hold("no quorum", noQuorumFor),
+	}, catalogue.Starting(
 		engine.Mark(firstMark(n)), engine.Heal(first), hold.Evidence(secondMark(n)),
 		engine.Mark(secondMark(n)), engine.Heal(second),
-		engine.Converge(fmt.Sprintf("after the loss of %s and %s", pair[0], pair[1])), engine.MoreOps(traffic.OpsBetween),
-	}
+		engine.Converge(fmt.Sprintf("after the loss of %s and %s", pair[0], pair[1])),
+	), []engine.Step{engine.MoreOps(traffic.OpsBetween)})
 }
 
 func lostPairClaims(r *engine.Run, n int, pair [2]cluster.NodeID) []reports.Claim {

@@ -6,13 +6,23 @@ import (
 	"sync"
 	"time"
 
+	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/sut/await"
 )
 
 // allSteps reports whether every step ran.
 func (r *Run) allSteps(ctx context.Context) bool {
-	for rest := r.Steps; len(rest) > 0; {
+	firstStart := prefix(r.Steps, func(s Step) bool {
+		return s.Spec.At == nil && (s.Spec.Verb == verb.Start || s.Kind == KindMark || s.Kind == KindConverge)
+	})
+	ok := r.inOrder(ctx, r.Steps[:firstStart])
+	queue.EndTurn(ctx)
+	return ok && r.inOrder(ctx, r.Steps[firstStart:])
+}
+
+func (r *Run) inOrder(ctx context.Context, rest []Step) bool {
+	for len(rest) > 0 {
 		timed := prefix(rest, func(s Step) bool { return s.Spec.At != nil })
 		if timed > 0 && !r.timeLine(ctx, rest[:timed]) || timed == 0 && !r.step(ctx, rest[0]) {
 			return false
