@@ -48,8 +48,9 @@ help: ## this list
 	@echo "  make soak N=100 FOR=20s                   the same on 100 clusters, one seed after the other"
 
 # Scenarios and tests build programs with the same flags, so that each package is compiled once.
+# GOGC trades memory for the compiler's time.
 bin/chaos:
-	@CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o $@ ./cmd/chaos
+	@CGO_ENABLED=0 GOGC=400 GOMEMLIMIT=1500MiB sh cmd/chaos/build.sh $(GO) build -v -trimpath -ldflags "-s -w" -o $@ ./cmd/chaos
 
 chaos: bin/chaos ## run the scenarios, write proofs to OUT (default proofs/), print the table
 	@$(CHAOS) run $(RUN_FLAGS)

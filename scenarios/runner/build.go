@@ -18,11 +18,7 @@ import (
 
 // buildOptions are those for programs of the backend.
 func (s *session) buildOptions() program.Options {
-	opts := program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS, Race: s.opts.Race}
-	if s.backend().Simulated {
-		opts.Log = lines(s.note)
-	}
-	return opts
+	return program.Options{Source: s.cfg.Source, GOOS: s.backend().GOOS, Race: s.opts.Race, Log: lines(s.note)}
 }
 
 // server builds a server as an experiment or --sut names it.
@@ -36,7 +32,6 @@ func server(ctx context.Context, name string, opts program.Options) (cluster.Bui
 // buildNamed makes the builds that nodes and steps of the scenarios name.
 func (s *session) buildNamed(ctx context.Context) error {
 	opts := s.buildOptions()
-	opts.Log = lines(s.note)
 	s.cfg.Builds = map[string]suite.Binary{}
 	for _, sc := range s.list {
 		for _, name := range sc.Builds {
@@ -60,12 +55,15 @@ func (s *session) build(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	plain, err := program.Resolve(ctx, string(cluster.NATSServer)+"@"+program.LatestServer, opts)
-	if err != nil {
-		return err
+	// The founding scenarios need neither plain nats-server nor disks that fail.
+	plain, more := sub, !s.quickStart || countFounding(s.list) < len(s.list)
+	if more {
+		if plain, err = program.Resolve(ctx, string(cluster.NATSServer)+"@"+program.LatestServer, opts); err != nil {
+			return err
+		}
 	}
 	s.cfg.Build, s.cfg.NATSServer = suite.Binary{Build: sub, File: sub.Path}, suite.Binary{Build: plain, File: plain.Path}
-	if err := s.buildHelpers(ctx, opts, !s.backend().Simulated); err != nil {
+	if err := s.buildHelpers(ctx, opts, more && !s.backend().Simulated); err != nil {
 		return err
 	}
 	if err := s.buildEarlier(ctx, opts, sub, plain); err != nil {
@@ -97,6 +95,9 @@ func (s *session) buildHelpers(ctx context.Context, opts program.Options, powerF
 // buildEarlier builds the previous versions that upgrades begin with. If one cannot be built, the
 // scenario is not run. A bad file of the user is an error.
 func (s *session) buildEarlier(ctx context.Context, opts program.Options, sub, plain cluster.Build) error {
+	if s.quickStart && s.opts.Previous == "" && !s.backend().Simulated {
+		return nil // the executor builds it when an upgrade is due
+	}
 	targets := map[cluster.Kind]cluster.Build{}
 	for _, sc := range s.list {
 		switch {
@@ -161,7 +162,7 @@ func (s *session) describe(ctx context.Context) error {
 	if s.backend().Prepare == nil {
 		return nil
 	}
-	began := time.Now()
+	s.note("building the images")
 	paths := []string{s.cfg.Build.File, s.cfg.NATSServer.File}
 	for _, e := range slices.AppendSeq(slices.Clip(s.cfg.Previous), maps.Values(s.cfg.Builds)) {
 		paths = append(paths, e.File)
@@ -171,7 +172,6 @@ func (s *session) describe(ctx context.Context) error {
 		return err
 	}
 	s.cfg.Env.Engine, s.cfg.Env.Images = p.Engine, p.Images
-	s.note("built the images (%v)", time.Since(began).Round(100*time.Millisecond))
 	return nil
 }
 

@@ -8,6 +8,7 @@ import (
 	"math"
 	"net"
 	"os"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -16,11 +17,14 @@ import (
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/scenarios/suite"
 )
 
 const (
 	redrawEvery = 200 * time.Millisecond
+	// longestSilence is for a log, which does not show the running scenarios.
+	longestSilence = 30 * time.Second
 	// estimateAfter is when the first scenarios have shown how fast this machine is.
 	estimateAfter = 10 * time.Second
 )
@@ -34,17 +38,20 @@ type display struct {
 	start  time.Time               // of the command: finished scenarios are shown with the time since then
 	size   func() (cols, rows int) // of the terminal; nil if there is none
 
+	printFounding func() // nil for no early summary
+
 	mu       sync.Mutex
 	expected map[string]time.Duration // of the scenarios that have not finished
 	doubtful map[string]time.Duration // the same of inconclusive ones, which may run again
 	total    int
-	verdict  *firstVerdict
-	first    time.Time // when the first scenario began
+	founding map[string]bool // those that have no result yet
+	first    time.Time       // when the first scenario began
 	running  []*runningScenario
 	worked   time.Duration // expected durations of the finished scenarios
 	drawn    int           // lines below the output
 	drawnAt  time.Time
-	waited   bool // a line has said that the only scenario is queued
+	printed  time.Time // the last line
+	waited   bool      // a line has said that the only scenario is queued
 }
 
 type runningScenario struct {
@@ -55,9 +62,12 @@ type runningScenario struct {
 // newDisplay makes the display of one run. Its caller closes it.
 func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenario) *display {
 	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list),
-		doubtful: map[string]time.Duration{}, verdict: newFirstVerdict(list)}
+		doubtful: map[string]time.Duration{}, founding: map[string]bool{}, printed: time.Now()}
 	for _, s := range list {
 		d.expected[s.Name] = time.Duration(s.Seconds) * time.Second
+		if label.IsFounding(s) {
+			d.founding[s.Name] = true
+		}
 	}
 	if f, ok := w.(*os.File); ok && !asJSON && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb" {
 		d.size = func() (int, int) {
@@ -98,9 +108,8 @@ func (d *display) show(p engine.Progress) {
 		return
 	}
 	if p.Done == "" {
-		if d.size == nil && !d.waited && strings.HasPrefix(p.Phase, suite.Queued) && d.total == 1 {
-			d.waited = true // or a log would be silent for minutes
-			d.print("%-19s %s", p.Scenario, p.Phase)
+		if d.size == nil {
+			d.logWait(p)
 		}
 		if time.Since(d.drawnAt) >= redrawEvery {
 			d.draw("")
@@ -114,12 +123,30 @@ func (d *display) show(p engine.Progress) {
 		p.Why = strings.SplitAfter(p.Why, ". ")[0]
 	}
 	d.print("%-19s %s  %s", p.Scenario, reports.Status(p.Done).Word(), p.Why)
-	if verdict := d.verdict.add(p.Scenario, reports.Status(p.Done)); verdict != "" && len(d.expected) > 0 {
-		d.print("first verdict: %s. %d more follow.", verdict, len(d.expected))
+	last := len(d.founding) == 1 && d.founding[p.Scenario]
+	delete(d.founding, p.Scenario)
+	if last && len(d.expected) > 0 && d.printFounding != nil {
+		_, _ = io.WriteString(d.w, d.erase())
+		d.printFounding()
+		d.draw("\n")
+		d.print("that is the first verdict; %s to go", countScenarios(len(d.expected)))
+	}
+}
+
+// logWait keeps a log from being silent for minutes.
+func (d *display) logWait(p engine.Progress) {
+	works := func(r *runningScenario) bool { return !strings.HasPrefix(r.Phase, suite.Queued) }
+	switch due := time.Since(d.printed) >= longestSilence; {
+	case !slices.ContainsFunc(d.running, works) && (due || !d.waited && d.total == 1):
+		d.waited = true
+		d.print("%-19s %s", p.Scenario, p.Phase)
+	case due:
+		d.print("%s", d.summary())
 	}
 }
 
 func (d *display) print(format string, a ...any) {
+	d.printed = time.Now()
 	d.draw(wrapped(d.w, since(d.start)+"  ", reports.OneLine(fmt.Sprintf(format, a...))))
 }
 
@@ -160,11 +187,8 @@ func (d *display) draw(line string) {
 		return
 	}
 	var b strings.Builder
-	if d.drawn > 0 {
-		fmt.Fprintf(&b, "\r\x1b[%dA\x1b[J", d.drawn) // up to the first of these lines, then clear what is below
-	}
-	b.WriteString(line)
-	d.drawn, d.drawnAt = 0, time.Now()
+	b.WriteString(d.erase() + line)
+	d.drawnAt = time.Now()
 	if len(d.expected) > 0 {
 		cols, rows := d.size()
 		lines := []string{d.summary()}
@@ -178,6 +202,16 @@ func (d *display) draw(line string) {
 		d.drawn = len(lines)
 	}
 	_, _ = io.WriteString(d.w, b.String())
+}
+
+// erase returns what removes the running scenarios from the terminal.
+func (d *display) erase() string {
+	lines := d.drawn
+	if lines == 0 {
+		return ""
+	}
+	d.drawn = 0
+	return fmt.Sprintf("\r\x1b[%dA\x1b[J", lines) // up to the first of these lines, then clear what is below
 }
 
 // summary is such as "12 of 32 finished, about 4 min left".

@@ -51,6 +51,20 @@ func TestLogSaysOnceThatTheRunWaits(t *testing.T) {
 	}
 }
 
+func TestLogIsNeverSilentForLong(t *testing.T) {
+	for phase, want := range map[string]string{"hold": "0 of 2 finished\n", "queued: busy": "queued: busy\n"} {
+		var out text
+		d := newDisplay(&out, false, time.Now(), exampleList)
+		d.printed = time.Now().Add(-longestSilence)
+		for range 2 {
+			d.show(engine.Progress{Scenario: "node-kill", Phase: phase})
+		}
+		if got := out.String(); !strings.HasSuffix(got, want) || strings.Count(got, "\n") != 1 {
+			t.Errorf("got %q, want one line with %q", got, want)
+		}
+	}
+}
+
 // TestDisplayOnTerminal reads the screen at each step: finished scenarios above, running ones
 // below.
 func TestDisplayOnTerminal(t *testing.T) {

@@ -23,7 +23,7 @@ func (s *session) execute(ctx context.Context) error {
 		s.note("the simulation is ready (%v)", time.Since(began).Round(100*time.Millisecond))
 		procs = min(procs, runtime.GOMAXPROCS(0))
 	}
-	display := newDisplay(s.out, s.opts.JSON, s.began, s.list)
+	display := s.display()
 	defer display.close()
 	x := s.executor(simulator)
 	x.Command = s.commandWithoutMake

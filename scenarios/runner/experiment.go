@@ -111,7 +111,6 @@ func (s *session) prepareExperiment(ctx context.Context, x Experiment) error {
 // buildExperiment makes the server, and the harness's helpers that the backend needs.
 func (s *session) buildExperiment(ctx context.Context, x Experiment) error {
 	opts := s.buildOptions()
-	opts.Log = lines(s.note)
 	if err := s.buildApps(ctx, opts); err != nil {
 		return err
 	}

@@ -9,12 +9,13 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 )
 
-func TestRequiredFamiliesRunAndReportFirst(t *testing.T) {
+func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
 	list := []engine.Scenario{{Name: "long", Family: "acl", Seconds: 900}, {Name: "kill", Family: "node-kill", Seconds: 1},
 		{Name: "cold", Family: "cold-start", Seconds: 2}, {Name: "short", Family: "acl", Seconds: 3}}
 	sortByStart(list)
 	var out strings.Builder
 	d := newDisplay(&out, false, time.Now(), list)
+	d.printFounding = func() { out.WriteString("the families") }
 	for _, s := range list {
 		status := reports.StatusPass
 		if s.Name == "cold" {
@@ -26,8 +27,7 @@ func TestRequiredFamiliesRunAndReportFirst(t *testing.T) {
 	for line := range strings.Lines(strings.ReplaceAll(out.String(), "\n         ", " ")) {
 		got = append(got, strings.Join(strings.Fields(line)[1:], " "))
 	}
-	want := "cold FAIL|kill PASS|first verdict: 1 of 2 scenarios pass in cold-start, node-kill; cold FAIL." +
-		" 2 more follow.|long PASS|short PASS"
+	want := "cold FAIL|kill PASS|families|that is the first verdict; 2 scenarios to go|long PASS|short PASS"
 	if strings.Join(got, "|") != want {
 		t.Errorf("got\n%s\nwant %s", &out, want)
 	}

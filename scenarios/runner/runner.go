@@ -40,6 +40,8 @@ type session struct {
 	lock    *os.File // of the output folder; nil before it is locked
 	// experiment is what runs instead of scenarios of the catalogue.
 	experiment Experiment
+	// quickStart means that founding scenarios come first, and wait for no build that they do not need.
+	quickStart bool
 	// sweepErr is why containers of this run may be left.
 	sweepErr error
 }
@@ -116,6 +118,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 	if s.opts.DryRun {
 		return nil, s.printPlans()
 	}
+	s.quickStart = countFounding(s.list) > 0
 	if err := s.prepare(ctx); err != nil {
 		return nil, err
 	}

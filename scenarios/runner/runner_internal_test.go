@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/label"
 	"github.com/unibus/unibus/scenarios/suite"
 )
 
@@ -127,13 +128,13 @@ func daily(t *testing.T) []engine.Scenario {
 	return list
 }
 
-func TestRequiredAndThenLongestFirst(t *testing.T) {
+func TestFoundingAndThenLongestFirst(t *testing.T) {
 	list := sessionOf(t, "").list
-	n := slices.IndexFunc(list, func(s engine.Scenario) bool { return !required(s) })
+	n := slices.IndexFunc(list, func(s engine.Scenario) bool { return !label.IsFounding(s) })
 	longer := func(a, b engine.Scenario) int { return b.Seconds - a.Seconds }
-	if n < 1 || slices.ContainsFunc(list[n:], required) || !slices.IsSortedFunc(list[:n], longer) ||
+	if n < 1 || slices.ContainsFunc(list[n:], label.IsFounding) || !slices.IsSortedFunc(list[:n], longer) ||
 		!slices.IsSortedFunc(list[n:], longer) || len(list) != len(daily(t)) {
-		t.Errorf("%d scenarios, of which %d required ones are first, or not the longest first", len(list), n)
+		t.Errorf("%d scenarios, of which %d founding ones are first, or not the longest first", len(list), n)
 	}
 }
 

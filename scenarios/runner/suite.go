@@ -41,7 +41,7 @@ func (s *session) suite(ctx context.Context) error {
 		return fmt.Errorf("write the run's configuration: %w", err)
 	}
 	socket := filepath.Join(dir.Path, "progress")
-	display := newDisplay(s.out, s.opts.JSON, s.began, s.list)
+	display := s.display()
 	defer display.close()
 	stop, err := display.listen(socket)
 	if err != nil {
@@ -52,11 +52,12 @@ func (s *session) suite(ctx context.Context) error {
 }
 
 func (s *session) ginkgo(ctx context.Context, dir *Scratch, cfg, socket string) error {
-	tests, err := program.Tests(ctx, suitePackage, program.Options{Source: s.cfg.Source})
+	opts := program.Options{Source: s.cfg.Source, Log: lines(s.note)}
+	tests, err := program.Tests(ctx, suitePackage, opts)
 	if err != nil {
 		return err
 	}
-	ginkgo, err := program.Ginkgo(ctx, program.Options{Source: s.cfg.Source})
+	ginkgo, err := program.Ginkgo(ctx, opts)
 	if err != nil {
 		return err
 	}

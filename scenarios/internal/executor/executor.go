@@ -104,7 +104,10 @@ func (x Executor) open(ctx context.Context, s *engine.Scenario, progress func(en
 	if s.Command == nil && x.Command != nil {
 		s.Command = func(engine.Settings) string { return x.Command(s.Name) }
 	}
-	cfg := x.Config
+	cfg, err := withPrevious(ctx, x.Config, *s, progress)
+	if err != nil {
+		return engine.Settings{}, err
+	}
 	if slices.Contains(cfg.OnProcesses, s.Name) {
 		cfg.Backend = backend.Processes().Name
 		cfg.Env.Backend, cfg.Env.Engine, cfg.Env.Images = cfg.Backend, "", nil

@@ -387,6 +387,7 @@ func (b *builder) env() []string {
 	env := []string{"GOOS=" + b.goos(), "GOARCH=" + b.goarch()}
 	if !b.foreign {
 		env = append(env, "GOFLAGS=", "GOWORK=off", "GO111MODULE=on")
+		env = append(env, "GOGC=400", "GOMEMLIMIT=1500MiB") // trades memory for the compiler's time
 	}
 	switch {
 	case b.cgo, b.Race && runtime.GOOS != "darwin":
@@ -435,7 +436,7 @@ func lastLine(text string) string {
 }
 
 // treeVersion returns the version of the daemon's sources. Commits that do not change them keep the
-// version, and so the digest of the program. A tree without git history has the version "devel".
+// version, and so the digest of the program. It is "devel" if the tree's script fails.
 func treeVersion(ctx context.Context, tree string) string {
 	out, err := exec.CommandContext(ctx, "sh", filepath.Join(tree, "cmd/membershipd/version.sh")).Output()
 	if v := strings.TrimSpace(string(out)); err == nil && v != "" && !strings.ContainsAny(v, " '\"") {
