@@ -55,8 +55,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fastGap floa
 		Needs: []cluster.Capability{cluster.CapLifecycle},
 		// With fewer operations, the pauses between them are longer than a failover.
 		MinDensity: 1,
-		Steps: func(*engine.Plan) []engine.Step {
-			return catalogue.UnderLoad(dataplaneClients(), slices.Concat(
+		Steps: func(p *engine.Plan) []engine.Step {
+			return catalogue.UnderLoad(failingOverQuickly(p, dataplaneClients()), slices.Concat(
 				catalogue.Timed(follower.StepsFromInjection(catalogue.LastAnswers())...),
 				catalogue.Timed(leader.StepsFromInjection(catalogue.LastAnswers())...),
 				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)})...)
@@ -85,7 +85,7 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fastGap floa
 
 func dataplaneClients() []workload.Workload {
 	kv := traffic.KV()
-	kv.Timeout = 600 * time.Millisecond // see sut/client/README.md
+	kv.Timeout = 600 * time.Millisecond
 	return []workload.Workload{
 		traffic.Orders(), kv, traffic.PullConsumer(),
 		&workload.OrderedConsumer{Target: traffic.OrdersStream, Clients: eachKind},
@@ -94,6 +94,26 @@ func dataplaneClients() []workload.Workload {
 		&workload.Responders{Clients: eachKind},
 		&workload.Requesters{Clients: eachKind, Rate: catalogue.CoreRate, Timeout: time.Second},
 	}
+}
+
+// failingOverQuickly sets clients of membershipd up as sut/client/README.md recommends. Those of plain
+// nats-server would gain nothing: its elections take seconds.
+func failingOverQuickly(p *engine.Plan, clients []workload.Workload) []workload.Workload {
+	if !p.Server().Promises(cluster.ServesDuringElections) {
+		return clients
+	}
+	const heartbeat = 150 * time.Millisecond
+	for _, w := range clients {
+		switch w := w.(type) {
+		case *workload.KV:
+			w.Repeat = true
+		case *workload.OrderedConsumer:
+			w.Heartbeat = heartbeat
+		case *workload.Watcher:
+			w.Heartbeat = heartbeat
+		}
+	}
+	return clients
 }
 
 // failoverClaims are about all clients, and about those that were connected to the lost node.

@@ -43,6 +43,8 @@ type Client struct {
 	nc    *nats.Conn
 	first chan struct{} // closed at the first connection
 	once  sync.Once
+	// repeats makes a publish or a get one call of package client, which may send it several times.
+	repeats bool
 
 	mu        sync.Mutex
 	node      string             // the node that it is connected to; "" for none
@@ -226,7 +228,7 @@ func (c *Client) whileConnected(ctx context.Context) (context.Context, context.C
 	}
 }
 
-// Do records one operation. f makes exactly one attempt.
+// Do records one operation. f makes exactly one attempt, or several that take effect once at most.
 func (c *Client) Do(ctx context.Context, op *history.Op, timeout time.Duration,
 	f func(ctx context.Context) error) history.Outcome {
 	op.Client, op.Node = c.Name, c.nc.ConnectedServerName()

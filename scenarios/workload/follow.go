@@ -32,6 +32,7 @@ type follower struct {
 	kind   string // of the deliveries
 	target string
 	first  jetstream.ConsumerConfig // of the first consumer; later ones begin after the last message
+	beat   time.Duration
 	item   func(m jetstream.Msg) (key, value string)
 
 	received []atomic.Uint64 // the last sequence of each client
@@ -69,7 +70,7 @@ func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.D
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
-	heartbeat := max(pullHeartbeat, time.Since(asked)) // a distant or busy cluster gets more time
+	heartbeat := max(cmp.Or(w.beat, pullHeartbeat), time.Since(asked)) // a distant or busy cluster gets more time
 	if w.received[i].Load() == 0 {
 		w.began[i] = c.env.Recorder.Now()
 	}
@@ -132,8 +133,9 @@ func (w *follower) missing(_ context.Context, _ *Client, last uint64) error {
 
 // OrderedConsumer is clients that each read a whole stream in order.
 type OrderedConsumer struct {
-	Target  string // the stream; "" means "ORDERS"
-	Clients int    // 0 means 3
+	Target    string        // the stream; "" means "ORDERS"
+	Clients   int           // 0 means 3
+	Heartbeat time.Duration // after two missed ones a client replaces its consumer; 0 means 400 ms
 
 	follower
 }
@@ -145,7 +147,7 @@ func (w *OrderedConsumer) Name() string { return "ordered consumer of " + cmp.Or
 
 // Setup implements Workload: the stream must exist by the time Run is called.
 func (w *OrderedConsumer) Setup(ctx context.Context, e *Env) error {
-	w.kind, w.target = "ordered", cmp.Or(w.Target, "ORDERS")
+	w.kind, w.target, w.beat = "ordered", cmp.Or(w.Target, "ORDERS"), w.Heartbeat
 	w.item = func(m jetstream.Msg) (string, string) { return m.Subject(), idOf(m.Data()) }
 	return w.setup(ctx, e, w.target, w.Clients)
 }
@@ -163,8 +165,9 @@ func (w *OrderedConsumer) Drain(ctx context.Context, e *Env) error {
 // Watcher is clients that each watch all keys of a bucket: first the last revision of every key,
 // then every change.
 type Watcher struct {
-	Target  string // the bucket; "" means "kv-orders"
-	Clients int    // 0 means 3
+	Target    string        // the bucket; "" means "kv-orders"
+	Clients   int           // 0 means 3
+	Heartbeat time.Duration // after two missed ones a client replaces its consumer; 0 means 400 ms
 
 	follower
 }
@@ -176,7 +179,7 @@ func (w *Watcher) Name() string { return "watcher of " + cmp.Or(w.Target, "kv-or
 
 // Setup implements Workload: the bucket must exist by the time Run is called.
 func (w *Watcher) Setup(ctx context.Context, e *Env) error {
-	w.kind, w.target = "watch", cmp.Or(w.Target, "kv-orders")
+	w.kind, w.target, w.beat = "watch", cmp.Or(w.Target, "kv-orders"), w.Heartbeat
 	prefix := bucketSubject(w.target, "")
 	w.first = jetstream.ConsumerConfig{DeliverPolicy: jetstream.DeliverLastPerSubjectPolicy,
 		FilterSubjects: []string{prefix + ">"}}

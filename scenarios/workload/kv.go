@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload/pace"
+	unibus "github.com/unibus/unibus/sut/client"
 )
 
 // KVHistory is how many revisions of a key a bucket keeps. It is the maximum, so that a watcher
@@ -57,6 +58,9 @@ type KV struct {
 	// Timeout is for one operation; 0 means 2 s. A request to a lost leader stops its client for so
 	// long.
 	Timeout time.Duration
+	// Repeat makes writes and reads from the leader go through Publish and Repeat of package client. The
+	// history has one operation for each call, so a write that took effect twice would show.
+	Repeat bool
 
 	Group
 }
@@ -74,6 +78,9 @@ func (w *KV) Setup(ctx context.Context, e *Env) error {
 	w.Target = cmp.Or(w.Target, "kv-orders")
 	if err := w.Connect(ctx, e, "kv", cmp.Or(w.Clients, 6)); err != nil {
 		return err
+	}
+	for _, c := range w.Members {
+		c.repeats = w.Repeat
 	}
 	return w.Members[0].ensureBucket(ctx, jetstream.KeyValueConfig{Bucket: w.Target, Replicas: e.replicas(),
 		History: KVHistory})
@@ -181,7 +188,7 @@ func (c *Client) kvOp(ctx context.Context, bucket string, op *history.Op) error 
 // leaderGet reads the last revision of a key from the stream's leader. A missing key is a valid
 // answer.
 func (c *Client) leaderGet(ctx context.Context, op *history.Op, subject, stream string) error {
-	m, err := c.get(ctx, stream, msgGet{LastBy: subject})
+	m, err := c.getLast(ctx, stream, subject)
 	if errors.Is(err, errNone) {
 		return nil
 	}
@@ -195,6 +202,14 @@ func (c *Client) leaderGet(ctx context.Context, op *history.Op, subject, stream 
 		op.Value, op.Seq = string(m.Data), m.Seq
 	}
 	return nil
+}
+
+func (c *Client) getLast(ctx context.Context, stream, subject string) (*message, error) {
+	get := func(ctx context.Context) (*message, error) { return c.get(ctx, stream, msgGet{LastBy: subject}) }
+	if c.repeats {
+		return unibus.Repeat(ctx, get)
+	}
+	return get(ctx)
 }
 
 // directGet reads the last revision from any replica.

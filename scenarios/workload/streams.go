@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/workload/pace"
 	"github.com/unibus/unibus/sut/await"
+	unibus "github.com/unibus/unibus/sut/client"
 )
 
 const (
@@ -233,15 +234,22 @@ func (c *Client) publish(ctx context.Context, op *history.Op, timeout time.Durat
 // a sequence.
 func (c *Client) store(ctx context.Context, op *history.Op, stream string, m *nats.Msg,
 	opts ...jetstream.PublishOpt) error {
-	ack, err := c.JS.PublishMsg(ctx, m, append(opts, jetstream.WithRetryAttempts(0))...)
+	ack, err := c.publishMsg(ctx, m, opts)
 	if err != nil {
 		return err
 	}
 	if ack.Stream != stream || ack.Sequence == 0 {
 		return fmt.Errorf("%w: ack of %q at %d", ErrBadAnswer, ack.Stream, ack.Sequence)
 	}
-	op.Seq, op.Dup = ack.Sequence, ack.Duplicate
+	op.Seq, op.Dup = ack.Sequence, ack.Duplicate && !c.repeats // its own attempts are one operation
 	return nil
+}
+
+func (c *Client) publishMsg(ctx context.Context, m *nats.Msg, opts []jetstream.PublishOpt) (*jetstream.PubAck, error) {
+	if c.repeats {
+		return unibus.Publish(ctx, c.JS, m, opts...)
+	}
+	return c.JS.PublishMsg(ctx, m, append(opts, jetstream.WithRetryAttempts(0))...)
 }
 
 // Drain implements Workload.

@@ -3,8 +3,8 @@
 //
 //	Setup ──> Run (until its context ends) ──> Drain ──> Close
 //
-// A recorded operation is exactly one attempt. The table in outcome.go defines what its outcome
-// proves.
+// A recorded operation is exactly one attempt, except with [KV.Repeat]. The table in outcome.go defines
+// what its outcome proves.
 package workload
 
 import (
