@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// leadingFamilies are those that sum up a run, each with the figures of its scenarios if all passed.
+// leadingFamilies are those that sum up a run, each with sentences about its scenarios if all passed.
 var leadingFamilies = []struct {
 	name, title string
 	figures     func(family) []string
@@ -18,20 +18,24 @@ var leadingFamilies = []struct {
 	{"lone-node", "lone node", family.withoutQuorum},
 	{"quorum-loss", "quorum loss", family.withoutQuorum},
 	{"node-kill", "node kill", func(f family) []string {
-		return []string{f.lost(), f.longest("longest gap %s s", check.Availability{}, "longest_gap_s")}
+		return []string{f.lost("%s of %s acknowledged writes were lost."),
+			f.longest("Writes paused for at most %s s.", check.Availability{}, "longest_gap_s")}
 	}},
 	{"r1-spof", "R1", family.singleReplica},
 	{"dataplane-failover", "client failover", func(f family) []string {
-		return []string{f.longest("every client served again within %s s", check.ClientGaps{}, "longest_gap_s")}
+		return []string{f.clientsWaited("dataplane-kill", "a kill"), f.clientsWaited("dataplane-pause", "a freeze")}
 	}},
 	{"cold-start", "cold start", func(f family) []string {
-		return []string{f.total("converged %s times", check.Converged{}, "converged"),
-			f.longest("within %s s", check.Converged{}, "max_s")}
+		return []string{f.total("The cluster converged by itself, all %s times.", check.Converged{}, "converged"),
+			f.longest("That took at most %s s.", check.Converged{}, "max_s")}
 	}},
 }
 
-// familyLine is the verdict of a family, with its figure.
-type familyLine struct{ Word, Class, Title, Figure string }
+// familyLine is the verdict of a family, with its figures.
+type familyLine struct {
+	Word, Class, Title, Figure string
+	sentences                  []string // of Figure
+}
 
 // familyLines has a line for each leading family that the run had.
 func familyLines(proofs []Proof) (lines []familyLine) {
@@ -43,23 +47,24 @@ func familyLines(proofs []Proof) (lines []familyLine) {
 			continue
 		}
 		worst := slices.MinFunc(own, worseProof)
-		status, figure := worst.Status, joinSome(", ", lead.figures(own)...)
+		status, sentences := worst.Status, slices.DeleteFunc(lead.figures(own), func(s string) bool { return s == "" })
 		switch {
 		case status != StatusPass:
-			figure = joinSome(": ", worst.Evidence.Name(), worst.gravestFigure())
+			sentences = []string{joinSome(": ", worst.Evidence.Name(), worst.gravestFigure())}
 		case missing:
-			status, figure = StatusInconclusive, "the run is incomplete; so far "+figure
+			status, sentences = StatusInconclusive, slices.Insert(sentences, 0, "The run is incomplete. So far:")
 		}
-		lines = append(lines, familyLine{status.Word(), statusClass(status), lead.title, figure})
+		lines = append(lines,
+			familyLine{status.Word(), statusClass(status), lead.title, strings.Join(sentences, " "), sentences})
 	}
 	return lines
 }
 
-// PrintFamilies writes a line each for lone node, quorum loss, node kill, R1, client failover and
+// PrintFamilies writes a verdict each for lone node, quorum loss, node kill, R1, client failover and
 // cold start. It leaves out a family without a proof.
 func PrintFamilies(w io.Writer, proofs []Proof) error {
 	rows := converted(familyLines(proofs), func(l familyLine) row {
-		return row{word: l.Word, tone: l.Class, name: l.Title, lines: []string{l.Figure}}
+		return row{word: l.Word, tone: l.Class, name: l.Title, lines: l.sentences}
 	})
 	if len(rows) == 0 {
 		return nil
@@ -124,28 +129,32 @@ func sumText(format string, values []float64) string {
 	return fmt.Sprintf(format, text.Thousands(sum))
 }
 
-func (f family) lost() string {
+func (f family) lost(format string) string {
 	h := highlightsOfAll(f)
 	if h.Acked == 0 {
 		return ""
 	}
-	return text.Thousands(h.Lost) + " of " + text.Thousands(h.Acked) + " writes lost"
+	return fmt.Sprintf(format, text.Thousands(h.Lost), text.Thousands(h.Acked))
+}
+
+func (f family) clientsWaited(scenario, fault string) string {
+	one := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return p.Evidence.Scenario != scenario })
+	return one.longest("After "+fault+", no client waited longer than %s s.", check.ClientGaps{}, "longest_gap_s")
 }
 
 func (f family) withoutQuorum() []string {
 	return []string{
-		f.total("%s of ", check.NoAck{}, "acked_without_quorum") +
-			f.total("%s writes acked alone", check.NoAck{}, "attempts"),
-		f.longest("back in %s s", check.Availability{}, "first_ok_s"),
+		f.total("Without a quorum, %s of ", check.NoAck{}, "acked_without_quorum") +
+			f.total("%s writes were acknowledged.", check.NoAck{}, "attempts"),
+		f.longest("Writes resumed within %s s of a second node's start.", check.Availability{}, "first_ok_s"),
 	}
 }
 
 // singleReplica contrasts the negative control at R1 with the scenarios that have none.
 func (f family) singleReplica() []string {
-	down := sumText("R1 fails all %s writes", f.values(check.Fail, check.Availability{}, "attempts"))
 	scaled := slices.DeleteFunc(slices.Clone(f), func(p Proof) bool { return count(p).controls > 0 })
-	if lost := scaled.lost(); lost != "" {
-		return []string{down, "at R3 " + lost}
+	return []string{
+		sumText("With the only replica down, all %s writes failed.", f.values(check.Fail, check.Availability{}, "attempts")),
+		scaled.lost("With three replicas, %s of %s writes were lost."),
 	}
-	return []string{down}
 }

@@ -27,11 +27,18 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 	must(t, reports.PrintFamilies(&b, proofs))
 	const want = `
 FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
-PASS  node kill        longest gap 18 s
+PASS  node kill        Writes paused for at most 18 s.
 FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 `
 	if b.String() != want {
 		t.Errorf("got %s\nwant %s", &b, want)
+	}
+	b.Reset()
+	freeze := proof("dataplane-failover", check.ClientGaps{EndSeconds: 30})
+	freeze.Evidence.Scenario = "dataplane-pause"
+	must(t, reports.PrintFamilies(&b, []reports.Proof{freeze}))
+	if b.String() != "\nPASS  client failover  After a freeze, no client waited longer than 18 s.\n" {
+		t.Errorf("a freeze without a kill: %s", &b)
 	}
 	table := reports.Table(proofs, reports.Claims)
 	if strings.Contains(table, "at most 30 s") || !strings.Contains(table, "1 of 1 verified, 1 expected failure") {
