@@ -265,6 +265,10 @@ type Group struct{ Members []*Client }
 // Connect connects n clients called label-0, label-1 and so on, and waits a moment for their
 // connections.
 func (g *Group) Connect(ctx context.Context, e *Env, label string, n int) error {
+	return g.connect(ctx, e, label, n, connectWait)
+}
+
+func (g *Group) connect(ctx context.Context, e *Env, label string, n int, wait time.Duration) error {
 	label = e.Label(label)
 	for i := range n {
 		c, err := e.Connect(ctx, fmt.Sprintf("%s-%d", label, i), i)
@@ -273,6 +277,8 @@ func (g *Group) Connect(ctx context.Context, e *Env, label string, n int) error 
 		}
 		g.Members = append(g.Members, c)
 	}
+	ctx, cancel := context.WithTimeout(ctx, wait)
+	defer cancel()
 	waitConnected(ctx, g.Members...)
 	return nil
 }

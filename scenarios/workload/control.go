@@ -89,9 +89,9 @@ var _ Workload = (*Control)(nil)
 // Name implements Workload.
 func (w *Control) Name() string { return "control settings" }
 
-// Setup implements Workload. The daemon has created the buckets.
+// Setup implements Workload. The daemon has created the buckets, so it needs no connection.
 func (w *Control) Setup(ctx context.Context, e *Env) error {
-	return w.Connect(ctx, e, "ctl", cmp.Or(w.Clients, 3))
+	return w.connect(ctx, e, "ctl", cmp.Or(w.Clients, 3), time.Second)
 }
 
 // Run implements Workload.
