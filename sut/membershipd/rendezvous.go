@@ -22,6 +22,7 @@ import (
 const (
 	gatherInterval = 40 * time.Millisecond  // between two calls to an absent node
 	gatherIdle     = 250 * time.Millisecond // the same after a while; an arriving node calls first
+	gatherPresent  = 500 * time.Millisecond // the same to a node that waits too: each call is a TLS handshake
 	gatherEager    = 50                     // calls with the short interval
 	gatherPatience = 500 * time.Millisecond
 	gatherSeen     = 2 * time.Second // how long a node counts as present after its last sign
@@ -125,10 +126,12 @@ func (r *rendezvous) callAgain(ctx context.Context, route string) {
 	t := time.NewTicker(gatherInterval)
 	defer t.Stop()
 	for n := 0; ; n++ {
-		if n == gatherEager {
+		switch {
+		case r.call(ctx, route):
+			t.Reset(gatherPresent)
+		case n >= gatherEager:
 			t.Reset(gatherIdle)
 		}
-		r.call(ctx, route)
 		select {
 		case <-ctx.Done():
 			return
@@ -137,17 +140,17 @@ func (r *rendezvous) callAgain(ctx context.Context, route string) {
 	}
 }
 
-// call asks one address, which may be this node's own.
-func (r *rendezvous) call(ctx context.Context, route string) {
+// call asks one address, which may be this node's own. It reports whether a node waits there.
+func (r *rendezvous) call(ctx context.Context, route string) bool {
 	ctx, cancel := context.WithTimeout(ctx, gatherPatience)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", route)
 	if err != nil {
-		return
+		return false
 	}
 	defer conn.Close() //nolint:errcheck // nothing depends on it
 	if conn.SetDeadline(time.Now().Add(gatherPatience)) != nil {
-		return
+		return false
 	}
 	raw := conn // the callback may run while conn is replaced
 	stop := context.AfterFunc(ctx, func() { _ = raw.SetDeadline(time.Now()) })
@@ -158,15 +161,16 @@ func (r *rendezvous) call(ctx context.Context, route string) {
 	line := readLine(conn)
 	if strings.HasPrefix(line, "INFO ") {
 		r.finish()
-		return
+		return false
 	}
 	if !strings.HasPrefix(line, "UNIBUS WAIT ") {
-		return
+		return false
 	}
 	// Greet first: hear may end the rendezvous, and this connection with it.
 	if _, err := fmt.Fprintf(conn, "UNIBUS HELLO %s %s\n", r.cfg.ClusterName, r.cfg.Name); err == nil {
 		r.hear(line, "UNIBUS WAIT ")
 	}
+	return true
 }
 
 // dialConfig expects a certificate for the called host.
