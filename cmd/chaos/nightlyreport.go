@@ -98,6 +98,7 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night) error {
 		return err
 	}
 	m.Night.Earlier, m.Command = record.Add(tonight), fmt.Sprintf("chaos nightly --seed %d", tonight.Seed)
+	m.Command += " --backend " + n.opts.Backend
 	if n.planFile != "" {
 		m.Command += fmt.Sprintf(" --plan %q", n.planFile)
 	}

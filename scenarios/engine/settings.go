@@ -54,10 +54,10 @@ type Settings struct {
 // Command is what a reader types to run a scenario with the same plan. Only a clone has make.
 func (set Settings) Command(scenario string) string {
 	c := fmt.Sprintf("make chaos SCENARIO=%s SEED=%d", scenario, set.Seed)
-	sut, full, simulated := " SUT=", " FULL=1", " BACKEND=simulation"
+	sut, full, backend := " SUT=", " FULL=1", " BACKEND="
 	if set.Source == "" || set.Build.Race || set.FileSystem != "" {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
-		sut, full, simulated = " --sut ", " --full", " --backend simulation"
+		sut, full, backend = " --sut ", " --full", " --backend "
 	}
 	if name := set.Build.Name(); name != string(DefaultKind) {
 		c += sut + name
@@ -71,8 +71,8 @@ func (set Settings) Command(scenario string) string {
 	if set.Full {
 		c += full
 	}
-	if set.Env.Simulated() { // only there does the seed repeat the run, and not just the plan
-		c += simulated
+	if set.Env.Backend != "" {
+		c += backend + set.Env.Backend
 	}
 	return c
 }

@@ -85,10 +85,15 @@ func (s *session) command() string {
 	if s.opts.Full {
 		c += " FULL=1"
 	}
-	if s.backend().Simulated {
-		c += " BACKEND=simulation"
+	return c + " BACKEND=" + s.usedBackend()
+}
+
+// usedBackend is the backend that repeats the run. Only "auto" moves some scenarios to processes again.
+func (s *session) usedBackend() string {
+	if len(s.cfg.OnProcesses) > 0 {
+		return s.opts.Backend
 	}
-	return c
+	return s.cfg.Backend
 }
 
 // commandWithoutMake repeats scenarios, comma separated, where there is no source tree.
@@ -110,10 +115,7 @@ func (s *session) commandWithoutMake(names string) string {
 	if s.opts.Race {
 		c += " --race"
 	}
-	if s.opts.Backend != "auto" {
-		c += " --backend " + s.opts.Backend
-	}
-	return c
+	return c + " --backend " + s.usedBackend()
 }
 
 func (s *session) readProofs() (proofs []reports.Proof, missing []string) {

@@ -169,15 +169,19 @@ func TestOutKeepsWhatIsNotOurs(t *testing.T) {
 
 func TestAgain(t *testing.T) {
 	s := sessionOf(t, "node-kill")
-	s.cfg.Seed = 7
+	s.cfg.Seed, s.opts.Backend, s.cfg.Backend = 7, "auto", "process"
 	s.opts.Full, s.opts.SUT = true, "nats-server@v2.15.3"
 	for tree, want := range map[string]string{
-		"/a/clone": "make chaos SEED=7 SCENARIO=node-kill SUT=nats-server@v2.15.3 FULL=1",
+		"/a/clone": "make chaos SEED=7 SCENARIO=node-kill SUT=nats-server@v2.15.3 FULL=1 BACKEND=process",
 		"":         "chaos run node-kill --sut nats-server@v2.15.3 --seed 7 --full --backend process",
 	} {
 		if s.cfg.Source = tree; s.command() != want {
 			t.Errorf("%q, want %q", s.command(), want)
 		}
+	}
+	one := engine.Settings{Source: "/a/clone", Env: reports.Environment{Backend: "docker"}}
+	if got := one.Command("node-kill"); !strings.HasSuffix(got, " BACKEND=docker") {
+		t.Errorf("%q does not name the backend", got)
 	}
 }
 

@@ -77,6 +77,7 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 		if small.Random.OnlyFaults, err = planner.Reduce(all, fails); err != nil {
 			return err
 		}
+		small.Backend = o.Backend
 		return s.report(len(all), scenarios.PlanRandomFaults(kind, o.Seed, small.Random).Lines(), small.randomCommand())
 	})
 }
@@ -210,6 +211,7 @@ func (s *shrinker) fails(ctx context.Context, what string, run func(*Options) ([
 			return false, err
 		}
 		p := proofs[0]
+		s.opts.Backend = p.Evidence.Env.Backend // for the later tries, and the command at the end
 		_, _ = fmt.Fprintf(s.out, "       %s %s\n", p.Status, reports.Printable(p.Why))
 		if p.Status != reports.StatusFail {
 			continue
