@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
@@ -23,6 +24,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
@@ -181,7 +183,7 @@ func (c *inProcess) startAll() {
 		untilTrue(c.t, "each node can place streams on all others", func() bool {
 			s := node.eval.View()
 			return s.Ready && len(s.Peers) == len(c.nodes)-1 &&
-				!slices.ContainsFunc(s.Peers, func(p health.Peer) bool { return !p.Placeable })
+				!slices.ContainsFunc(s.Peers, func(p health.Peer) bool { return !fullyLinked(node, p) })
 		})
 	}
 }
@@ -194,11 +196,23 @@ func (c *inProcess) ready(nodes ...int) {
 		untilTrue(c.t, c.confs[i].Name+" is ready", func() bool {
 			s := c.nodes[i].eval.View()
 			return s.Ready && !slices.ContainsFunc(s.Peers, func(p health.Peer) bool {
-				return p.Connected &&
-					!p.Placeable
+				return p.Connected && !fullyLinked(c.nodes[i], p)
 			})
 		})
 	}
+}
+
+// fullyLinked reports whether a ready node can place streams on a peer, and has all routes to it. The route of the
+// system account is enough for the first. Each other account reaches the peer only through its own route of the pool.
+func fullyLinked(node *Daemon, p health.Peer) bool {
+	running := node.running.Load()
+	if running == nil || !p.Placeable {
+		return false
+	}
+	routes := slices.DeleteFunc(streams.Routes(running.srv), func(r *server.RouteInfo) bool {
+		return r.RemoteName != p.Name
+	})
+	return len(routes) > server.DEFAULT_ROUTE_POOL_SIZE
 }
 
 // untilTrue waits for a condition.
