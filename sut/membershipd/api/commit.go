@@ -295,8 +295,12 @@ func (a *Server) upToDate(ctx context.Context, b access.Bucket, revision uint64)
 
 // unreadableBucket is the error of a request without any effect.
 func unreadableBucket(b access.Bucket, err error) error {
-	if streams.NotSent(err) || errors.Is(err, context.DeadlineExceeded) {
+	switch {
+	case streams.NotSent(err):
 		return control.Errorf(control.Unavailable, "the %s have no leader", b)
+	case errors.Is(err, context.DeadlineExceeded):
+		return control.Errorf(control.Unavailable, "the %s have no leader, or it did not answer within %s", b,
+			requestTimeout)
 	}
 	return control.Errorf(control.Unavailable, "the %s cannot be read: %v", b, err)
 }
