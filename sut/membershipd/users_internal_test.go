@@ -42,7 +42,6 @@ func TestUsers(t *testing.T) {
 		run  func(t *testing.T, admin *control.Client)
 	}{
 		{"add", c.testAdd},
-		{"races", c.testRaces},
 		{"import", c.testImport},
 		{"import against adds", c.testImportAgainstAdds},
 		{"disable", c.testDisable},
@@ -183,9 +182,15 @@ func (c *inProcess) testAdd(t *testing.T, admin *control.Client) {
 	}
 }
 
-// testRaces lets many clients on all nodes add the same names and keys.
-func (c *inProcess) testRaces(t *testing.T, admin *control.Client) {
+// TestUsersRace lets many clients on all nodes add the same names and keys.
+//
+// It is not parallel. Its 36 requests share the two seconds that a node gives each of them, and on a small machine
+// the clusters of other tests in this process would take most of that time.
+func TestUsersRace(t *testing.T) {
 	const each = 6
+	c := newInProcess(t, nil)
+	c.startAll()
+	admin := c.api(c.admin, 0, 1, 2)
 	_, shared := userKey(t)
 	var wg sync.WaitGroup
 	var mu sync.Mutex
