@@ -118,11 +118,15 @@ func newInProcess(t testing.TB, change func(*Config)) *inProcess {
 		c.confs = append(c.confs, m)
 	}
 	t.Cleanup(func() {
+		failed, tail := t.Failed(), logs.tail() // the lines of the shutdown would displace those of the failure
 		for i := range c.nodes {
 			c.stop(i)
 		}
+		if !failed {
+			tail = logs.tail()
+		}
 		if t.Failed() {
-			t.Logf("the daemons' logs:\n%s", logs.tail())
+			t.Logf("the daemons' logs:\n%s", tail)
 		}
 	})
 	return c
