@@ -78,10 +78,11 @@ test: ## the tests, and what they skipped for lack of Docker, root or a tool; wi
 	CGO_ENABLED=0 $(GO_TEST) -trimpath -json $(SLOWEST) ./...
 
 # GORACE saves a second that each program otherwise sleeps at its end.
-# The daemon's clusters miss their deadlines if other packages share two cores with them.
+# The daemon's clusters miss their deadlines if other packages, or more than one other cluster, share two
+# cores with them.
 race: export GORACE = atexit_sleep_ms=0
 race: ## the tests with the race detector, in about three times as long
-	$(GO_TEST) -race ./sut/membershipd; daemon=$$?; \
+	$(GO_TEST) -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
 	$(GO_TEST) -race $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
