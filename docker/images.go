@@ -43,19 +43,16 @@ func (b *Backend) image(ctx context.Context, binary string) (image, error) {
 		return i, nil
 	}
 	name := filepath.Base(binary)
-	rootfs, err := rootfs(binary)
+	digest, err := contentDigest(binary)
 	if err != nil {
 		return image{}, fmt.Errorf("build image of %s: %w", name, err)
 	}
-	h := sha256.New()
-	h.Write(dockerfile)
-	h.Write(rootfs)
-	i := image{tag: "unibus-chaos/" + name + ":" + hex.EncodeToString(h.Sum(nil))[:16]}
+	i := image{tag: "unibus-chaos/" + name + ":" + digest[:16]}
 	if i.id, err = b.imageID(ctx, i.tag); err != nil {
 		return image{}, fmt.Errorf("build image of %s: %w", name, err)
 	}
 	if i.id == "" {
-		if err := b.buildImage(ctx, i.tag, rootfs); err != nil {
+		if err := b.buildImage(ctx, i.tag, binary); err != nil {
 			return image{}, fmt.Errorf("build image of %s: %w", name, Explain(err))
 		}
 		if i.id, err = b.imageID(ctx, i.tag); err != nil || i.id == "" {
@@ -64,6 +61,22 @@ func (b *Backend) image(ctx context.Context, binary string) (image, error) {
 	}
 	b.images[binary] = i
 	return i, nil
+}
+
+// contentDigest covers all that goes into an image. Each cluster needs it, so it does not load the binary.
+func contentDigest(binary string) (string, error) {
+	layout, err := rootfs(filepath.Base(binary), []byte{})
+	if err != nil {
+		return "", err
+	}
+	f, err := os.Open(binary)
+	if err != nil {
+		return "", err
+	}
+	defer func() { _ = f.Close() }() // read-only
+	h := sha256.New()
+	_, err = io.Copy(h, io.MultiReader(bytes.NewReader(dockerfile), bytes.NewReader(layout), f))
+	return hex.EncodeToString(h.Sum(nil)), err
 }
 
 func (b *Backend) imageID(ctx context.Context, tag string) (string, error) {
@@ -79,7 +92,15 @@ func (b *Backend) imageID(ctx context.Context, tag string) (string, error) {
 
 // buildImage asks the engine directly. testcontainers would first run each of the user's credential
 // helpers, and give up if one fails.
-func (b *Backend) buildImage(ctx context.Context, tag string, rootfs []byte) error {
+func (b *Backend) buildImage(ctx context.Context, tag, binary string) error {
+	content, err := os.ReadFile(binary)
+	if err != nil {
+		return err
+	}
+	rootfs, err := rootfs(filepath.Base(binary), content)
+	if err != nil {
+		return err
+	}
 	archive, err := Archive(
 		File{"Dockerfile", dockerfile, 0o644, 0},
 		File{"rootfs.tar", rootfs, 0o644, 0},
@@ -132,16 +153,12 @@ func Archive(files ...File) ([]byte, error) {
 
 // rootfs returns the files of an image: the binary, and the folders of the volume, owned by the
 // daemon's user.
-func rootfs(binary string) ([]byte, error) {
-	b, err := os.ReadFile(binary)
-	if err != nil {
-		return nil, err
-	}
+func rootfs(name string, binary []byte) ([]byte, error) {
 	rel := func(p string) string { return path.Clean(p)[1:] }
 	return Archive(
 		File{rel(home), nil, 0o755, userID}, File{rel(dataDir), nil, 0o700, userID}, File{rel(confDir), nil, 0o700, userID},
 		File{"tmp", nil, 0o1777, 0},
-		File{filepath.Base(binary), b, 0o755, 0},
+		File{name, binary, 0o755, 0},
 	)
 }
 
