@@ -18,8 +18,7 @@ var leadingFamilies = []struct {
 	{"lone-node", "lone node", family.withoutQuorum},
 	{"quorum-loss", "quorum loss", family.withoutQuorum},
 	{"node-kill", "node kill", func(f family) []string {
-		return []string{f.lost("%s of %s acknowledged writes were lost."),
-			f.longest("Writes paused for at most %s s.", check.Availability{}, "longest_gap_s")}
+		return []string{f.lost("%s of %s acknowledged writes were lost."), f.writeGaps()}
 	}},
 	{"r1-spof", "R1", family.singleReplica},
 	{"dataplane-failover", "client failover", func(f family) []string {
@@ -135,6 +134,21 @@ func (f family) lost(format string) string {
 		return ""
 	}
 	return fmt.Sprintf(format, text.Thousands(h.Lost), text.Thousands(h.Acked))
+}
+
+// writeGaps tells a plain failover from one whose quorum needs a node that is still catching up.
+func (f family) writeGaps() string {
+	gap := func(f family) string { return f.longest("%s s", check.Availability{}, "longest_gap_s") }
+	plain := converted(f, func(p Proof) Proof {
+		p.Claims = slices.DeleteFunc(slices.Clone(p.Claims), func(c ClaimResult) bool {
+			return c.Claim.ID == "write-gap-with-catch-up"
+		})
+		return p
+	})
+	if gap(plain) != gap(f) {
+		return "Writes paused up to " + gap(plain) + ", in a catch-up " + gap(f) + "."
+	}
+	return f.longest("Writes paused up to %s s.", check.Availability{}, "longest_gap_s")
 }
 
 func (f family) clientsWaited(scenario, fault string) string {

@@ -27,7 +27,7 @@ func TestFamiliesShowTheFigureThatCounts(t *testing.T) {
 	must(t, reports.PrintFamilies(&b, proofs))
 	const want = `
 FAIL  lone node        lone-node: acked without quorum 1 (at most 0)
-PASS  node kill        Writes paused for at most 18 s.
+PASS  node kill        Writes paused up to 18 s.
 FAIL  client failover  dataplane-failover: stranded for 18 s (at most 5 s)
 `
 	if b.String() != want {
