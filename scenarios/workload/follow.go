@@ -49,12 +49,13 @@ func (w *follower) setup(ctx context.Context, e *Env, stream string, clients int
 
 // follow reads until ctx ends.
 func (w *follower) follow(ctx context.Context, c *Client, i int) {
-	for patience := createConsumer; ctx.Err() == nil; {
+	usual := cmp.Or(2*w.beat, createConsumer)
+	for patience := usual; ctx.Err() == nil; {
 		err := w.readOn(ctx, c, i, patience)
 		c.env.Logger().Debug("ordered consumer", "client", c.Name, "err", err)
-		patience = createConsumer
+		patience = usual
 		if errors.Is(err, context.DeadlineExceeded) {
-			patience = createConsumerAgain
+			patience = max(usual, createConsumerAgain)
 		}
 		c.pauseAfter(ctx, err)
 	}
