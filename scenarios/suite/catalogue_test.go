@@ -53,7 +53,7 @@ func TestEachLabelSelectsInTheCommandToo(t *testing.T) {
 	all := scenarios.All()
 	for _, spec := range PreviewSpecs(title).SpecReports {
 		for _, l := range spec.Labels() {
-			if _, err := scenarios.Select(all, l, false); err != nil {
+			if _, err := scenarios.Select(all, l, false); err != nil && l != "Serial" { // Ginkgo adds that one
 				t.Error(err)
 			}
 		}
