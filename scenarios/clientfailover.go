@@ -57,8 +57,8 @@ func dataplaneFailover(name, what string, fault faults.Constructor, fastGap floa
 		MinDensity: 1,
 		Steps: func(p *engine.Plan) []engine.Step {
 			return catalogue.UnderLoad(failingOverQuickly(p, dataplaneClients()), slices.Concat(
-				catalogue.Timed(follower.StepsFromInjection(catalogue.LastAnswers())...),
-				catalogue.Timed(leader.StepsFromInjection(catalogue.LastAnswers())...),
+				follower.StepsFromInjection(catalogue.LastAnswers()),
+				leader.StepsFromInjection(catalogue.LastAnswers()),
 				[]engine.Step{engine.Hold("last deliveries", 2*time.Second)})...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {

@@ -60,7 +60,7 @@ func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
 	}
 	settings := &workload.Control{Clients: traffic.ControlClients, Keys: traffic.ControlKeys, Rate: 4}
 	return slices.Concat(
-		start("empty-alone", id, untilLive(id, "empty-alone")),
+		steps{engine.Mark("empty-alone"), engine.Start(0, id), untilLive(id, "empty-alone")},
 		steps{engine.StartLoad(settings), engine.Hold("alone on an empty store", startedFor), hold.Evidence("empty-second")},
 		start("empty-second", second, untilLive(second, "empty-second")),
 		steps{engine.Hold("two of three on empty stores", startedFor), hold.Evidence("empty-third")},
@@ -70,8 +70,8 @@ func loneNodeSteps(id, second, third cluster.NodeID) []engine.Step {
 		steps{engine.StopAll(syscall.SIGTERM)},
 		start("ran-alone", id, untilLive(id, "ran-alone")),
 		steps{engine.Hold("alone after the cluster had run", startedFor), hold.Evidence("ran-second")},
-		start("ran-second", second, hold.Evidence("ran-third")),
-		start("ran-third", third, engine.Converge("third node after the cluster had run")),
+		catalogue.Starting(engine.Mark("ran-second"), engine.Start(0, second), hold.Evidence("ran-third"),
+			engine.Mark("ran-third"), engine.Start(0, third), engine.Converge("third node after the cluster had run")),
 
 		leftAlone(faults.Nodes(second, third)),
 	)

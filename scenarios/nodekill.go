@@ -42,7 +42,7 @@ func nodeKill() engine.Scenario {
 					engine.Hold("one node down", catalogue.NodeDownFor), engine.Heal(name), catalogue.UntilRejoined(name))
 			}
 			steps = append(steps, engine.Converge("after the last kill"), hold.Evidence("kills-end"), engine.Mark("kills-end"))
-			return catalogue.UnderLoad(failingOverQuickly(p, traffic.Standard(p)), catalogue.Timed(steps...)...)
+			return catalogue.UnderLoad(failingOverQuickly(p, traffic.Standard(p)), steps...)
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
 			kills := engine.Window("kills", "kills-end")

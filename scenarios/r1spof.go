@@ -34,7 +34,7 @@ func settingsHolder() faults.Selector { return faults.ReplicaOf(traffic.Settings
 // must fail.
 func r1SPOF() engine.Scenario {
 	return engine.Scenario{
-		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 55, MostlyIdle: true,
+		Name: "r1-spof", Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 45, MostlyIdle: true,
 		Doc: "negative control: with the buckets at R1, the loss of one node stops the control plane, and the loss of its " +
 			"disk loses the data",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapStorage},
@@ -49,7 +49,8 @@ func r1SPOF() engine.Scenario {
 				engine.Mark("down"), engine.Hold("the node with the settings is down", r1DownFor), engine.Mark("returns"),
 				engine.Heal("kill"), engine.MoreOps(r1Ops), hold.Evidence("returned"), engine.Mark("returned"),
 				engine.Inject("wipe", faults.KillAndWipe(), settingsHolder()), engine.Hold("its disk is lost", r1WipedFor),
-				engine.Heal("wipe"), engine.Hold("the node is back with an empty disk", r1WipedFor), engine.StopLoad(),
+				engine.Heal("wipe"), engine.Hold("the node is back with an empty disk", r1WipedFor),
+				engine.PauseLoad(), engine.ReadBack(), // StopLoad would wait longer for the audit records that are lost
 			}
 		},
 		Claims: func(r *engine.Run) []reports.Claim {
@@ -82,6 +83,7 @@ func r1SPOF() engine.Scenario {
 func r1ToR3() engine.Scenario {
 	return engine.Scenario{
 		Name: "r1-to-r3", MinDensity: 0.25, Family: "r1-spof", Only: cluster.Membershipd, Replicas: 1, Seconds: 30,
+		MostlyIdle: true,
 		Doc: "the six buckets are scaled from R1 to R3 under load, and all nodes are killed: nothing is lost, and the kill " +
 			"that stops the control plane at R1 no longer does",
 		Needs: []cluster.Capability{cluster.CapLifecycle},

@@ -51,7 +51,7 @@ const (
 	poll      = 200 * time.Millisecond
 
 	perCore  = 2 // clusters with the usual traffic
-	idleLoad = 0.5
+	idleLoad = 0.65 // its starts cost as much as those of any other
 )
 
 // Machine is the queue of this machine and user, as UNIBUS_CHAOS_QUEUE sets it.
@@ -172,7 +172,7 @@ func (q Queue) full(running []queue.Entry) string {
 	for _, e := range running {
 		load += e.Load
 	}
-	most, starved := q.capacity(time.Now())
+	most, lowered := q.capacity(time.Now())
 	switch chosen := q.setting.Clusters; {
 	case q.Alone:
 		return "it must run alone"
@@ -182,13 +182,14 @@ func (q Queue) full(running []queue.Entry) string {
 		return ""
 	case chosen > 0:
 		return fmt.Sprintf("%s allows %d at a time", queue.Variable, chosen)
-	case starved && len(running) >= most:
+	case lowered && len(running) >= most:
 		return fmt.Sprintf("clusters have starved on this machine, so at most %d run at a time", most)
 	case q.room > 0 && load > q.room:
 		return "all cores are taken"
 	}
 	switch p, err := q.Pressure(); {
 	case err != nil: // without a figure no cluster waits
+	case q.MostlyIdle && p < starved: // it adds little, and its starts take turns with those of the others
 	case p >= q.Limit:
 		return fmt.Sprintf("the machine stalls %.0f %% of the time", p)
 	case time.Since(newest.Admitted) < time.Duration(p/q.Limit*float64(q.Spacing)):

@@ -215,7 +215,7 @@ func TestFirstComeFirstServed(t *testing.T) {
 
 func TestIdleClustersShareAPlace(t *testing.T) {
 	q := testQueue(t, new(atomic.Int64))
-	q.room = 1
+	q.room = 1.5
 	idle := q
 	idle.MostlyIdle = true
 	defer enter(t, idle)()

@@ -29,7 +29,7 @@ const (
 // finish heals all faults, stops the clients and collects the evidence. It has its own time limit,
 // so that an interrupted run keeps its evidence.
 func (r *Run) finish(ctx context.Context, teardown ...Step) {
-	queue.TakeTurn(ctx, queue.Busy) // until the run is judged
+	queue.LastTurn(ctx)
 	r.collect(ctx)
 	r.tearDown(ctx, teardown)
 	r.endDaemons(ctx, ctx.Err() != nil)

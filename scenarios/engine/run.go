@@ -18,7 +18,6 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/internal/stall"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/sampler"
@@ -269,7 +268,6 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	stopTicker := r.tick()
 	defer stopTicker()
 	r.Steps = r.Scenario.Steps(r.Plan) // before the cluster: claims need the plan even when none can be created
-	queue.TakeTurn(ctx, queue.Busy)    // until the first start is over, see allSteps
 	if p := r.Settings.Prepared; p != nil {
 		r.takeOver(p)
 	} else if err := r.createCluster(ctx, first); err != nil {

@@ -17,7 +17,7 @@ func (r *Run) allSteps(ctx context.Context) bool {
 		return s.Spec.At == nil && (s.Spec.Verb == verb.Start || s.Kind == KindMark || s.Kind == KindConverge)
 	})
 	ok := r.inOrder(ctx, r.Steps[:firstStart])
-	queue.EndTurn(ctx)
+	queue.EndTurn(ctx) // the one in which the cluster was created
 	return ok && r.inOrder(ctx, r.Steps[firstStart:])
 }
 

@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/unibus/unibus/reports"
@@ -17,18 +18,20 @@ func countFounding(list []engine.Scenario) (n int) {
 	return n
 }
 
-// sortByStart puts the founding families first, so that their verdict is known early. Otherwise the
-// longest scenario is first: the last one to end decides how long the run takes.
+// sortByStart puts the founding families first, so that their verdict is known early. Of these, the timed
+// ones lead: they have ended before any other family adds its traffic. Otherwise the longest scenario is
+// first: the last one to end decides how long the run takes.
 func sortByStart(list []engine.Scenario) {
-	slices.SortStableFunc(list, func(a, b engine.Scenario) int {
+	rank := func(s engine.Scenario) int {
 		switch {
-		case label.IsFounding(a) == label.IsFounding(b):
-			return b.Seconds - a.Seconds
-		case label.IsFounding(a):
-			return -1
+		case label.IsTimed(s):
+			return 0
+		case label.IsFounding(s):
+			return 1
 		}
-		return 1
-	})
+		return 2
+	}
+	slices.SortStableFunc(list, func(a, b engine.Scenario) int { return cmp.Or(rank(a)-rank(b), b.Seconds-a.Seconds) })
 }
 
 // display returns the display of the run. It sums up the founding families as soon as they have finished.

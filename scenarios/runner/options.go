@@ -20,7 +20,7 @@ const DefaultProcs = 6
 // load takes about half a core. Package admission queues those that do not fit.
 func MachineProcs() int {
 	const most = 16 // each has a network, and Docker's default address pools have about 30
-	return min(4*runtime.GOMAXPROCS(0), most)
+	return min(3*runtime.GOMAXPROCS(0), most)
 }
 
 // Options of a run.

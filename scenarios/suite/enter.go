@@ -22,6 +22,5 @@ func EnterAlone(ctx context.Context, scenario string, progress func(engine.Progr
 }
 
 func enter(ctx context.Context, scenario string, progress func(engine.Progress), alone bool) (leave func(), err error) {
-	_, leave, err = admit.Enter(ctx, engine.Scenario{Name: scenario, Alone: alone}, progress)
-	return leave, err
+	return admit.Enter(ctx, engine.Scenario{Name: scenario, Alone: alone}, progress)
 }

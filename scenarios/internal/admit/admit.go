@@ -8,6 +8,7 @@ import (
 	"github.com/unibus/unibus/scenarios/admission"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/queue"
+	"github.com/unibus/unibus/scenarios/internal/label"
 )
 
 // Queued begins the phase of a scenario that waits.
@@ -15,37 +16,36 @@ const Queued = "queued: "
 
 const reportEvery = 5 * time.Second
 
-// Enter waits until the scenario's cluster may start. Under the returned context it takes turns with other
-// clusters. Without a folder for the queue it does not wait. The only error is that ctx ended.
-func Enter(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (
-	_ context.Context, leave func(), err error) {
-	report := func(phase string) {
-		if progress != nil {
-			progress(engine.Progress{Scenario: s.Name, Phase: phase})
-		}
-	}
-	var release func()
+// Enter waits until the machine has room for the scenario's cluster. Without a folder for the queue it does
+// not wait. The only error is that ctx ended.
+func Enter(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (leave func(), err error) {
 	machine, err := admission.Machine()
 	if err == nil {
 		machine.Name, machine.Alone, machine.MostlyIdle = s.Name, s.Alone, s.MostlyIdle
-		var last time.Time
-		release, err = machine.Enter(ctx, func(why string) {
-			if time.Since(last) >= reportEvery {
-				last = time.Now()
-				report(Queued + why)
-			}
-		})
+		leave, err = machine.Enter(ctx, reporter(s, Queued, progress))
 	}
-	switch {
-	case err != nil && ctx.Err() != nil:
-		return nil, nil, err
-	case err != nil:
-		report("not queued: " + err.Error())
-		return ctx, func() {}, nil
+	if err != nil && ctx.Err() == nil {
+		reporter(s, "not queued: ", progress)(err.Error())
+		return func() {}, nil
 	}
-	ctx = queue.WithTurns(ctx, machine.Dir, s.Name)
-	return ctx, func() {
-		queue.EndTurn(ctx)
-		release()
-	}, nil
+	return leave, err
+}
+
+// FirstTurn is [queue.FirstTurn] for a scenario that has entered.
+func FirstTurn(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (_ context.Context, end func()) {
+	machine, err := admission.Machine()
+	if err != nil {
+		return ctx, func() {} // Enter has reported it
+	}
+	return queue.FirstTurn(ctx, machine.Dir, s.Name, label.IsTimed(s), reporter(s, Queued, progress))
+}
+
+func reporter(s engine.Scenario, prefix string, progress func(engine.Progress)) func(why string) {
+	var last time.Time
+	return func(why string) {
+		if progress != nil && time.Since(last) >= reportEvery {
+			last = time.Now()
+			progress(engine.Progress{Scenario: s.Name, Phase: prefix + why})
+		}
+	}
 }

@@ -10,6 +10,7 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/engine"
@@ -17,9 +18,13 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/scenarios/suite"
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
+
+// stagger keeps the first scenarios of a run in their order. They all come to the queue at the same moment.
+const stagger = 100 * time.Millisecond
 
 // Executor needs a Config, and for the simulation a Simulator.
 type Executor struct {
@@ -59,11 +64,19 @@ func (x Executor) Run(ctx context.Context, s engine.Scenario, progress func(engi
 	if x.OldRelease {
 		return x.execute(ctx, s, progress)
 	}
-	ctx, leave, err := admit.Enter(ctx, s, progress)
+	if place := slices.Index(x.Config.Scenarios, s.Name); place < x.Config.Env.Clusters {
+		await.Sleep(ctx, time.Duration(place)*stagger)
+	}
+	leave, err := admit.Enter(ctx, s, progress)
 	if err != nil {
 		return reports.Proof{}, err
 	}
 	defer leave()
+	ctx, end := admit.FirstTurn(ctx, s, progress)
+	defer end()
+	if ctx.Err() != nil {
+		return reports.Proof{}, context.Cause(ctx)
+	}
 	return x.execute(ctx, s, progress)
 }
 

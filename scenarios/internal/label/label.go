@@ -16,13 +16,19 @@ const (
 	Verdict        = "verdict"   // of the one spec in each scenario that passes if the whole proof does
 )
 
-const failoverFamily = "dataplane-failover"
+const (
+	killFamily     = "node-kill"
+	failoverFamily = "dataplane-failover"
+)
 
 // FoundingFamilies are the six that sum up a run.
-var FoundingFamilies = []string{"lone-node", "quorum-loss", "node-kill", "r1-spof", failoverFamily, "cold-start"}
+var FoundingFamilies = []string{"lone-node", "quorum-loss", killFamily, "r1-spof", failoverFamily, "cold-start"}
 
 // IsFounding reports whether a scenario is of one of the [FoundingFamilies].
 func IsFounding(s engine.Scenario) bool { return slices.Contains(FoundingFamilies, s.Family) }
+
+// IsTimed reports whether a scenario is of a founding family that measures a failover.
+func IsTimed(s engine.Scenario) bool { return s.Family == killFamily || s.Family == failoverFamily }
 
 // Of returns the labels that all specs of a scenario have.
 func Of(s engine.Scenario) []string {

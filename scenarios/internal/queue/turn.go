@@ -4,75 +4,109 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"runtime"
 	"slices"
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
 )
 
-// A Turn is a short phase of a running cluster. Clusters take turns so that the figure of a timed fault
-// measures its cluster, and not the start of another one.
-type Turn int
-
-// The turns. Steady traffic and idle holds need none, and go on beside both.
-const (
-	// Busy takes much processor time: containers are made or removed, daemons start, or evidence is
-	// judged. Several clusters may be busy at once.
-	Busy Turn = iota
-	// Timed is a fault whose failover is measured. No other cluster has a turn meanwhile.
-	Timed
-)
+// Most of a cluster's processor time goes into short busy phases: containers are made or removed, daemons
+// start, evidence is judged. Admitted clusters take turns for these, one for each core. Steady traffic and
+// idle holds need no turn.
+//
+// A timed cluster measures a failover. It has one turn from its creation to its last step, and no other
+// cluster has one meanwhile.
+//
+//	timed  [ create ── faults ── ] remove
+//	other   ... hold ───────────── [ start ] ── hold ── [ remove ]
 
 const (
-	turnPoll = 50 * time.Millisecond
+	turnPoll = 100 * time.Millisecond
 	// longestTurn is how long others respect a turn. Its cluster may hang, or its process be suspended.
-	longestTurn = 20 * time.Second
+	longestTurn = time.Minute
 )
 
 type turnsKey struct{}
 
 type turns struct {
-	dir, name string
-	held      *Ticket // nil between turns
+	dir   string
+	entry Entry
+	held  *Ticket // nil between turns
 }
 
-// WithTurns lets the cluster that runs under the context take turns with the others of a queue's folder.
-// The caller calls [EndTurn] when the cluster is gone.
-func WithTurns(ctx context.Context, dir, name string) context.Context {
-	if setting, _ := ReadSetting(); setting.Off {
-		return ctx
+// FirstTurn waits for the turn in which a cluster is created. It calls queued while it waits. Under the
+// returned context the cluster can take further turns, until end is called.
+//
+// Turns only make figures more exact, so the cluster goes on without them if the folder cannot be used.
+func FirstTurn(ctx context.Context, dir, name string, timed bool, queued func(why string)) (
+	_ context.Context, end func()) {
+	t := &turns{dir: filepath.Join(dir, "turns"), entry: Entry{Name: name, Alone: timed}}
+	if setting, _ := ReadSetting(); setting.Off || os.MkdirAll(t.dir, 0o700) != nil {
+		return ctx, func() {}
 	}
-	return context.WithValue(ctx, turnsKey{}, &turns{dir: filepath.Join(dir, "turns"), name: name})
+	t.take(ctx, queued)
+	return context.WithValue(ctx, turnsKey{}, t), t.end
 }
 
-// TakeTurn ends the cluster's turn, and waits for the next. It does nothing without [WithTurns]. Turns only
-// make figures more exact, so the cluster goes on without one if the folder cannot be used.
-func TakeTurn(ctx context.Context, turn Turn) {
-	EndTurn(ctx)
-	t, ok := ctx.Value(turnsKey{}).(*turns)
-	if !ok || os.MkdirAll(t.dir, 0o700) != nil {
+// TakeTurn waits until the cluster may be busy. It does nothing without [FirstTurn].
+func TakeTurn(ctx context.Context) {
+	if t, ok := ctx.Value(turnsKey{}).(*turns); ok && t.held == nil {
+		t.take(ctx, func(string) {})
+	}
+}
+
+// EndTurn ends a busy phase.
+func EndTurn(ctx context.Context) {
+	if t, ok := ctx.Value(turnsKey{}).(*turns); ok && !t.entry.Alone {
+		t.end()
+	}
+}
+
+// LastTurn waits until the cluster may be removed and judged. A timed cluster does that while the next one
+// is created, so its turn ends here.
+func LastTurn(ctx context.Context) {
+	if t, ok := ctx.Value(turnsKey{}).(*turns); ok && t.entry.Alone {
+		t.end()
 		return
 	}
-	ctx, cancel := context.WithTimeout(ctx, longestTurn)
+	TakeTurn(ctx)
+}
+
+func (t *turns) take(ctx context.Context, queued func(why string)) {
+	ctx, cancel := context.WithTimeout(ctx, 3*longestTurn) // a process can also be suspended while it waits
 	defer cancel()
-	ticket, err := Join(ctx, t.dir, Entry{Name: t.name, Alone: turn == Timed})
+	ticket, err := Join(ctx, t.dir, t.entry)
 	if err != nil {
 		return
 	}
 	t.held = ticket
 	await.Until(ctx, turnPoll, func() bool {
 		ahead, _ := ticket.Ahead()
-		return !slices.ContainsFunc(ahead, func(e Entry) bool { return (e.Alone || turn == Timed) && !e.overdue() })
+		why := t.obstacle(slices.DeleteFunc(ahead, Entry.overdue))
+		if why != "" {
+			queued(why)
+		}
+		return why == ""
 	})
 	_ = ticket.Admit()
 }
 
-func (e Entry) overdue() bool { return !e.Admitted.IsZero() && time.Since(e.Admitted) > longestTurn }
+func (t *turns) obstacle(ahead []Entry) string {
+	switch timed := slices.IndexFunc(ahead, func(e Entry) bool { return e.Alone }); {
+	case timed >= 0:
+		return ahead[timed].String() + " times a failover"
+	case len(ahead) >= max(2, runtime.NumCPU()), len(ahead) > 0 && t.entry.Alone:
+		return ahead[0].String() + " starts or removes nodes"
+	}
+	return ""
+}
 
-// EndTurn ends the cluster's turn, if it has one.
-func EndTurn(ctx context.Context) {
-	if t, ok := ctx.Value(turnsKey{}).(*turns); ok && t.held != nil {
+func (t *turns) end() {
+	if t.held != nil {
 		t.held.Leave()
 		t.held = nil
 	}
 }
+
+func (e Entry) overdue() bool { return !e.Admitted.IsZero() && time.Since(e.Admitted) > longestTurn }

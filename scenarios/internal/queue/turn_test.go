@@ -10,67 +10,67 @@ import (
 	"github.com/unibus/unibus/sut/await"
 )
 
-// asker is a cluster that has asked for a turn.
-type asker struct {
-	ctx context.Context
-	got chan struct{}
-}
-
-func ask(t *testing.T, dir string, turn queue.Turn) asker {
-	a := asker{queue.WithTurns(t.Context(), dir, "a cluster"), make(chan struct{})}
+// goesOn starts f. The returned function reports whether f returns within a second of virtual time.
+func goesOn(f func()) func() bool {
+	done := make(chan struct{})
 	go func() {
-		queue.TakeTurn(a.ctx, turn)
-		close(a.got)
+		f()
+		close(done)
 	}()
-	t.Cleanup(a.end)
 	synctest.Wait()
-	return a
-}
-
-func (a asker) end() {
-	<-a.got
-	queue.EndTurn(a.ctx)
-}
-
-func (a asker) hasTurn() bool {
-	select {
-	case <-a.got:
-		return true
-	case <-time.After(time.Second):
-		return false
+	return func() bool {
+		select {
+		case <-done:
+			return true
+		case <-time.After(time.Second):
+			return false
+		}
 	}
 }
 
-func TestATimedFaultHasTheMachineToItself(t *testing.T) {
+func create(t *testing.T, dir string, timed bool) context.Context {
+	ctx, end := queue.FirstTurn(t.Context(), dir, "a cluster", timed, func(string) {})
+	t.Cleanup(end)
+	return ctx
+}
+
+func TestNoClusterStartsBesideATimedOne(t *testing.T) {
+	t.Setenv(queue.Variable, "")
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		first, second := ask(t, dir, queue.Busy), ask(t, dir, queue.Busy)
-		timed, later := ask(t, dir, queue.Timed), ask(t, dir, queue.Busy)
-		if !first.hasTurn() || !second.hasTurn() {
+		var first, second, timed context.Context
+		if !goesOn(func() { first, second = create(t, dir, false), create(t, dir, false) })() {
 			t.Fatal("two clusters cannot start at once")
 		}
-		first.end()
-		if timed.hasTurn() || later.hasTurn() {
-			t.Fatal("the fault did not wait for a start, or a later start has passed it")
+		timedBegins := goesOn(func() { timed = create(t, dir, true) })
+		queue.EndTurn(first)
+		firstRestarts := goesOn(func() { queue.TakeTurn(first) })
+		if timedBegins() || firstRestarts() {
+			t.Fatal("the timed cluster did not wait for a start, or a later start has passed it")
 		}
-		second.end()
-		if !timed.hasTurn() || later.hasTurn() {
-			t.Fatal("the fault does not have the machine to itself")
+		queue.EndTurn(second)
+		if !timedBegins() {
+			t.Fatal("the timed cluster waits for idle ones")
 		}
-		timed.end()
-		if !later.hasTurn() {
-			t.Fatal("a start still waits after the fault")
+		queue.EndTurn(timed) // its first start is over
+		if firstRestarts() {
+			t.Fatal("a node starts during the timed faults")
+		}
+		queue.LastTurn(timed)
+		if !firstRestarts() {
+			t.Fatal("a start still waits after the timed faults")
 		}
 	})
 }
 
 func TestAClusterThatHangsHoldsUpNoOther(t *testing.T) {
+	t.Setenv(queue.Variable, "")
 	synctest.Test(t, func(t *testing.T) {
 		dir := t.TempDir()
-		ask(t, dir, queue.Timed)
-		await.Sleep(t.Context(), time.Minute)
-		if !ask(t, dir, queue.Busy).hasTurn() {
-			t.Fatal("a start waits for a turn that began a minute ago")
+		create(t, dir, true)
+		await.Sleep(t.Context(), 2*time.Minute)
+		if !goesOn(func() { create(t, dir, false) })() {
+			t.Fatal("a start waits for a turn that began two minutes ago")
 		}
 	})
 }
