@@ -11,8 +11,8 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// verifyProgress says which bundle is being verified. A log gets a line for each. A terminal has one
-// line, which is erased before any result is printed.
+// verifyProgress says which bundle is being verified. A log gets a line for each of several. A terminal has
+// one line, which is erased before any result is printed.
 type verifyProgress struct {
 	w            io.Writer
 	columns      int
@@ -30,7 +30,9 @@ func (p *verifyProgress) begin(dir string) (done func()) {
 	p.begun++
 	line := fmt.Sprintf("verifying %d of %d: %s", p.begun, p.total, reports.OneLine(filepath.Base(dir)))
 	if !p.erase {
-		_, _ = fmt.Fprintln(p.w, line)
+		if p.total > 1 {
+			_, _ = fmt.Fprintln(p.w, line)
+		}
 		return func() {}
 	}
 	line = text.Ellipsis(line, p.columns-1)
