@@ -50,7 +50,7 @@ const (
 	minSample = 250 * time.Millisecond
 	poll      = 200 * time.Millisecond
 
-	perCore  = 2 // clusters with the usual traffic
+	perCore  = 2    // clusters with the usual traffic
 	idleLoad = 0.65 // its starts cost as much as those of any other
 )
 

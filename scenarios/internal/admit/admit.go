@@ -7,8 +7,8 @@ import (
 
 	"github.com/unibus/unibus/scenarios/admission"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/internal/label"
+	"github.com/unibus/unibus/scenarios/internal/queue"
 )
 
 // Queued begins the phase of a scenario that waits.
@@ -19,7 +19,7 @@ const reportEvery = 5 * time.Second
 // Enter waits until the machine has room for the scenario's cluster. Without a folder for the queue it does
 // not wait. The only error is that ctx ended.
 func Enter(ctx context.Context, s engine.Scenario, progress func(engine.Progress)) (leave func(), err error) {
-	machine, err := admission.Machine()
+	machine, err := admission.Machine() //nolint:contextcheck // its samples of the pressure are short
 	if err == nil {
 		machine.Name, machine.Alone, machine.MostlyIdle = s.Name, s.Alone, s.MostlyIdle
 		leave, err = machine.Enter(ctx, reporter(s, Queued, progress))
