@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
 	"math"
 	"net"
 	"os"
@@ -44,8 +45,8 @@ type display struct {
 	expected map[string]time.Duration // of the scenarios that have not finished
 	doubtful map[string]time.Duration // the same of inconclusive ones, which may run again
 	total    int
-	founding map[string]bool // those that have no result yet
-	first    time.Time       // when the first scenario began
+	founding map[string]engine.Scenario // those that have no result yet
+	first    time.Time                  // when the first scenario began
 	running  []*runningScenario
 	worked   time.Duration // expected durations of the finished scenarios
 	drawn    int           // lines below the output
@@ -62,11 +63,11 @@ type runningScenario struct {
 // newDisplay makes the display of one run. Its caller closes it.
 func newDisplay(w io.Writer, asJSON bool, start time.Time, list []engine.Scenario) *display {
 	d := &display{w: w, asJSON: asJSON, start: start, expected: map[string]time.Duration{}, total: len(list),
-		doubtful: map[string]time.Duration{}, founding: map[string]bool{}, printed: time.Now()}
+		doubtful: map[string]time.Duration{}, founding: map[string]engine.Scenario{}, printed: time.Now()}
 	for _, s := range list {
 		d.expected[s.Name] = time.Duration(s.Seconds) * time.Second
 		if label.IsFounding(s) {
-			d.founding[s.Name] = true
+			d.founding[s.Name] = s
 		}
 	}
 	if f, ok := w.(*os.File); ok && !asJSON && term.IsTerminal(int(f.Fd())) && os.Getenv("TERM") != "dumb" {
@@ -123,9 +124,12 @@ func (d *display) show(p engine.Progress) {
 		p.Why = strings.SplitAfter(p.Why, ". ")[0]
 	}
 	d.print("%-19s %s  %s", p.Scenario, reports.Status(p.Done).Word(), p.Why)
-	last := len(d.founding) == 1 && d.founding[p.Scenario]
+	s, founding := d.founding[p.Scenario]
 	delete(d.founding, p.Scenario)
-	if last && len(d.expected) > 0 && d.printFounding != nil {
+	if label.IsTimed(s) { // see left
+		d.first, d.worked = time.Now(), 0
+	}
+	if founding && len(d.founding) == 0 && len(d.expected) > 0 && d.printFounding != nil {
 		_, _ = io.WriteString(d.w, d.erase())
 		d.printFounding()
 		d.draw("\n")
@@ -226,8 +230,12 @@ func (d *display) summary() string {
 	return s
 }
 
-// left estimates the remaining time from the work that was done so far; 0 means unknown.
+// left estimates the remaining time from the work that was done so far; 0 means unknown. Timed scenarios
+// run one at a time, so their pace says nothing about the others.
 func (d *display) left() time.Duration {
+	if d.total > 1 && slices.ContainsFunc(slices.Collect(maps.Values(d.founding)), label.IsTimed) {
+		return 0
+	}
 	done, remaining := d.worked, time.Duration(0)
 	for _, expected := range d.expected {
 		remaining += expected

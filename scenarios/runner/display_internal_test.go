@@ -118,6 +118,18 @@ func TestTimeLeft(t *testing.T) {
 	}
 }
 
+func TestTimedScenariosGiveNoEstimate(t *testing.T) {
+	d := newDisplay(&text{}, false, time.Now(),
+		[]engine.Scenario{{Name: "node-kill", Family: "node-kill", Seconds: 60}, exampleList[1]})
+	d.first = time.Now().Add(-time.Minute)
+	for _, p := range []engine.Progress{example[0], example[3]} {
+		d.show(p)
+		if left := d.left(); left != 0 {
+			t.Errorf("an estimate of %v after %+v", left, p)
+		}
+	}
+}
+
 // TestListen: several processes write at once, one of them rubbish, and one goes away in the middle
 // of a line.
 func TestListen(t *testing.T) {
