@@ -464,12 +464,14 @@ func TestDoctorJSON(t *testing.T) {
 			t.Errorf("nothing is said of %s: %+v", want, fs)
 		}
 	}
+	backend, _ := runner.AutoBackend(t.Context())
 	for _, e := range faults.Catalogue() {
 		rows := 0
 		for _, f := range fs {
 			if f.What == "fault "+e.Name {
 				rows++
-				if f.OK != (f.How != "") || f.OK == strings.HasPrefix(f.Note, "NOT RUN here: ") {
+				hasMechanism := f.OK && !runner.Simulated(backend) // without Docker, faults are simulated
+				if hasMechanism != (f.How != "") || f.OK == strings.HasPrefix(f.Note, "NOT RUN here: ") {
 					t.Errorf("%s can be injected here, or not, but not both: %+v", e.Name, f)
 				}
 			}
