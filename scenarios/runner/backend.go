@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
@@ -46,7 +47,8 @@ func (o *Options) checkBackend() error {
 	if all := append([]string{backend.Auto}, Backends()...); !slices.Contains(all, o.Backend) {
 		return fmt.Errorf("--backend %q is none of %s", o.Backend, strings.Join(all, ", "))
 	}
-	return nil
+	_, err := queue.ReadSetting() // how the backend's clusters share the machine
+	return err
 }
 
 // chooseBackend chooses the backend of the options, and removes what dead runs have left.

@@ -17,7 +17,6 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
-	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
@@ -136,9 +135,6 @@ func (s *session) check() error {
 	}
 	if o.Procs < 1 || o.Procs > 64 {
 		return fmt.Errorf("--procs is %d; it must be from 1 to 64", o.Procs)
-	}
-	if _, err := queue.ReadSetting(); err != nil {
-		return err
 	}
 	if o.Sync != "" && o.Sync != "always" {
 		if d, err := spelling.ParseDuration(o.Sync); err != nil || d <= 0 {
