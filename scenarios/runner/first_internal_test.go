@@ -6,7 +6,9 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/label"
 )
 
 func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
@@ -30,5 +32,13 @@ func TestFoundingFamiliesRunAndReportFirst(t *testing.T) {
 	want := "kill PASS|cold FAIL|families|that is the first verdict; 2 scenarios to go|long PASS|short PASS"
 	if strings.Join(got, "|") != want {
 		t.Errorf("got\n%s\nwant %s", &out, want)
+	}
+}
+
+func TestFoundingScenariosNeedOnlyTheBuildUnderTest(t *testing.T) {
+	for _, s := range scenarios.All() {
+		if label.IsFounding(s) && (s.Control || s.PowerFS || s.Upgrade) {
+			t.Errorf("%s needs a program that a run of the founding families does not build", s.Name)
+		}
 	}
 }
