@@ -12,7 +12,6 @@ import (
 
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/replicas"
-	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/store"
@@ -29,7 +28,6 @@ const (
 // finish heals all faults, stops the clients and collects the evidence. It has its own time limit,
 // so that an interrupted run keeps its evidence.
 func (r *Run) finish(ctx context.Context, teardown ...Step) {
-	queue.LastTurn(ctx)
 	r.collect(ctx)
 	r.tearDown(ctx, teardown)
 	r.endDaemons(ctx, ctx.Err() != nil)

@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/queue"
 	"github.com/unibus/unibus/scenarios/internal/stall"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/scenarios/workload/sampler"
@@ -289,6 +290,7 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	if ctx.Err() == nil {
 		r.blameExits()
 	}
+	queue.LastTurn(ctx) // not earlier: while the cluster waits, replicas could heal or messages expire
 }
 
 // step reports whether the next step may follow. An interrupted run is the harness's failure,

@@ -15,7 +15,7 @@ import (
 // start, evidence is judged. Admitted clusters take turns for these, one for each core. Steady traffic and
 // idle holds need no turn.
 //
-// A timed cluster measures a failover. It has one turn from its creation to its last step, and no other
+// A timed cluster measures a failover. It has one turn from its creation to its removal, and no other
 // cluster has one meanwhile.
 //
 //	timed  [ create ── faults ── ] remove
