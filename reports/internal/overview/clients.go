@@ -10,7 +10,6 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
-	"github.com/unibus/unibus/reports/internal/refusal"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -24,10 +23,10 @@ var writeKinds = []history.Kind{history.Publish, history.Append, history.Put, hi
 
 // writeRows has a row for the target that the claims measure, or else for the busiest one. The
 // others share a second row, so that their acks cannot hide its gaps.
-func writeRows(h *history.History, claims []check.Availability, faults []fault) []Row {
+func writeRows(h *history.History, expected []bool, claims []check.Availability, faults []fault) []Row {
 	byTarget := map[string][]*history.Op{}
-	for i, expected := range refusal.Expected(h.Ops) {
-		if op := &h.Ops[i]; !expected && slices.Contains(writeKinds, op.Kind) {
+	for i := range h.Ops {
+		if op := &h.Ops[i]; !expected[i] && slices.Contains(writeKinds, op.Kind) {
 			byTarget[op.Target] = append(byTarget[op.Target], op)
 		}
 	}
@@ -149,10 +148,10 @@ func slowestClients(h *history.History, claims []check.ClientGaps) Row {
 }
 
 // errorRow shows when the operations were invoked that failed, or got no answer.
-func errorRow(h *history.History, end int64) Row {
+func errorRow(h *history.History, expected []bool, end int64) Row {
 	var times []int64
-	for i, expected := range refusal.Expected(h.Ops) {
-		if h.Ops[i].Outcome != history.OK && !expected {
+	for i := range h.Ops {
+		if h.Ops[i].Outcome != history.OK && !expected[i] {
 			times = append(times, h.Ops[i].Invoke)
 		}
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/refusal"
 )
 
 // Class says what a span shows. The stylesheet has a rule for each.
@@ -54,9 +55,9 @@ func Of(h *history.History, writes []check.Availability, clients []check.ClientG
 		return o
 	}
 	faults := faultsOf(h, o.End)
-	recovery := recoveries(h, faults)
-	o.Rows = slices.Concat(nodeRows(h, faults), writeRows(h, writes, faults),
-		[]Row{slowestClients(h, clients), errorRow(h, o.End), recovery})
+	recovery, expected := recoveries(h, faults), refusal.Expected(h.Ops)
+	o.Rows = slices.Concat(nodeRows(h, faults), writeRows(h, expected, writes, faults),
+		[]Row{slowestClients(h, clients), errorRow(h, expected, o.End), recovery})
 	o.Rows = slices.DeleteFunc(o.Rows, func(r Row) bool { return len(r.Spans) == 0 })
 	return o
 }
