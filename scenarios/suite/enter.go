@@ -13,14 +13,10 @@ const Queued = admit.Queued
 // Enter waits until the machine has enough CPU for one more cluster. Without a folder for the queue
 // it does not wait. Its only error is that ctx ended.
 func Enter(ctx context.Context, scenario string, progress func(engine.Progress)) (leave func(), err error) {
-	return enter(ctx, scenario, progress, false)
+	return admit.Enter(ctx, engine.Scenario{Name: scenario}, progress)
 }
 
 // EnterAlone is [Enter] for a cluster beside which no other may run.
 func EnterAlone(ctx context.Context, scenario string, progress func(engine.Progress)) (leave func(), err error) {
-	return enter(ctx, scenario, progress, true)
-}
-
-func enter(ctx context.Context, scenario string, progress func(engine.Progress), alone bool) (leave func(), err error) {
-	return admit.Enter(ctx, engine.Scenario{Name: scenario, Alone: alone}, progress)
+	return admit.Enter(ctx, engine.Scenario{Name: scenario, Alone: true}, progress)
 }

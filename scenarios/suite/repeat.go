@@ -18,7 +18,7 @@ func Repeat(ctx context.Context, s engine.Scenario, set engine.Settings) (*repor
 	if err != nil || !first.Stalled() || first.Evidence.Repeats != "" || ctx.Err() != nil {
 		return nil, nil //nolint:nilerr // the report names a missing proof, and an interrupt
 	}
-	leave, err := enter(ctx, s.Name, set.Progress, true)
+	leave, err := EnterAlone(ctx, s.Name, set.Progress)
 	if err != nil {
 		return nil, err
 	}
