@@ -77,8 +77,7 @@ func (w *Watch) checkContact() {
 
 // lostTouch may be called again during a probation, in which the replica can have got a max_age.
 func (w *Watch) lostTouch(m unexported.Machine) {
-	begins := !w.Holds(m)
-	r := w.hold(streams.AccountBus, m)
+	r, began := w.hold(streams.AccountBus, m)
 	if r == nil {
 		return
 	}
@@ -86,7 +85,7 @@ func (w *Watch) lostTouch(m unexported.Machine) {
 	if m.Config().MaxAge > 0 {
 		r.mute()
 	}
-	if begins {
+	if began {
 		for _, consumer := range r.reads.Consumers() {
 			r.keepFromLeading(consumer.Node)
 		}

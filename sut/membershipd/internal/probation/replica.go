@@ -50,17 +50,17 @@ type replica struct {
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
 
 // hold begins a probation, or returns the one that runs. It returns nil after a fatal error.
-func (w *Watch) hold(account string, m unexported.Machine) *replica {
+func (w *Watch) hold(account string, m unexported.Machine) (r *replica, began bool) {
 	if r := w.find(m); r != nil {
-		return r
+		return r, false
 	}
 	reads, errReads := m.Member()
 	expiry, err := m.Expiry()
 	if err := errors.Join(errReads, err); err != nil {
 		w.FailOn(err)
-		return nil
+		return nil, false
 	}
-	r := &replica{machine: m, asset: unexported.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
+	r = &replica{machine: m, asset: unexported.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
 		expiry: expiry, since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
 		pauses: unexported.Pauses{}}
 	w.mu.Lock()
@@ -68,7 +68,7 @@ func (w *Watch) hold(account string, m unexported.Machine) *replica {
 	w.held[m] = first
 	w.mu.Unlock()
 	w.wakeUp()
-	return first
+	return first, first == r
 }
 
 // mute stops reads and expiry for the rest of the probation.

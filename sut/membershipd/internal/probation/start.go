@@ -59,7 +59,7 @@ func (w *Watch) starting(e logtext.Event) *replica {
 	if !ok || w.returned.Load() || m.Config().Replicas < 2 {
 		return w.find(m)
 	}
-	r := w.hold(e.Account, m)
+	r, _ := w.hold(e.Account, m)
 	if r != nil {
 		r.mute()
 	}
