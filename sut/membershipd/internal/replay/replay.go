@@ -227,6 +227,7 @@ func (k *Keeper) Checkpoint(m unexported.Machine) error {
 	if err != nil {
 		return err
 	}
+	defer k.ConfineLoss(m) // the earlier snapshot may stay
 	files := f.files
 	if err := files.flush(); err != nil {
 		return err
