@@ -47,6 +47,8 @@ type Verification struct {
 	// Proof is this program's own judgement, or the recorded one of an earlier format; nil unless OK.
 	Proof  *Proof  `json:"-"`
 	Sealed *Sealed `json:"-"` // what was judged; nil unless OK
+	// Recorded is true if Proof is what the bundle says, and not this program's judgement.
+	Recorded bool `json:"-"`
 }
 
 // Verify compares a bundle with its manifest, judges its evidence again, and compares the results.
@@ -90,7 +92,7 @@ func verify(dir string, v *Verification) error {
 		v.Notes = append(v.Notes, "it repeats the stalled run with the evidence "+first)
 	}
 	if j.legacy {
-		v.Notes, v.NotConfirmed = j.notes, j.recorded
+		v.Notes, v.NotConfirmed, v.Recorded = j.notes, j.recorded, true
 		return err
 	}
 	if !j.sameJudge {

@@ -193,9 +193,8 @@ func (g Gate) verify(dir string) (p *reports.Proof, manifest string, err error) 
 		return nil, "", fmt.Errorf("it cannot be judged: %w", err)
 	}
 	// Verify has just judged the history by the bundle's claims. They are usually those of the catalogue.
-	// With a note, its proof may be the one that an earlier version has recorded.
 	own := *v.Proof
-	if len(v.Notes) > 0 || !reflect.DeepEqual(ev.Claims, want.Claims) {
+	if v.Recorded || !reflect.DeepEqual(ev.Claims, want.Claims) {
 		own, err = v.Sealed.JudgeBy(want.Claims)
 	}
 	own.Evidence.Family = want.Family
