@@ -284,7 +284,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/probation", "streams", "the account whose streams can be edited"},
 	{"internal/replay", "internal/absence", "what a start finds missing"},
 	{"internal/rules", "access", "the index that a change must fit"},
-	{"internal/unexported", "internal/seqset", "the messages of a snapshot"},
+	{"internal/seam", "internal/seqset", "the messages of a snapshot"},
 	{"mirror", "access", "the subjects that another site receives"},
 	{"monitor", "health", "the facts that it collects, and their judgement"},
 	{"monitor", "internal/space", "the size and the reserve of the disk"},
@@ -302,7 +302,7 @@ var daemonImports = []struct{ from, to, why string }{
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
 var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/logtext", "internal/mutant",
-	"internal/seqset", "internal/sysreq", "internal/tick", "internal/unexported"}
+	"internal/seqset", "internal/sysreq", "internal/tick", "internal/seam"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"

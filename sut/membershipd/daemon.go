@@ -41,9 +41,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/sso"
@@ -503,7 +503,7 @@ func (d *Daemon) runControlPlane(ctx, life context.Context, srv *server.Server, 
 	sys.Close()
 	bus.Close()
 	if errors.Is(err, clock.ErrWrong) {
-		unexported.StopRaft(srv) // snapshots would lack the messages that this node has deleted too early
+		seam.StopRaft(srv) // snapshots would lack the messages that this node has deleted too early
 	}
 	if err != nil && !errors.Is(err, errTurn) {
 		d.shutdownWithin(srv)
@@ -551,7 +551,7 @@ func (d *Daemon) startTasks(ctx context.Context, tasks *sync.WaitGroup, srv *ser
 		}
 	})
 	n.boot = streams.NewBootstrap(js, d.log, d.eval.Facts, d.expectedMembers(srv), d.target, d.eval.Kick,
-		func(peer string) error { return unexported.AddPeer(srv, streams.MetaGroup, peer) })
+		func(peer string) error { return seam.AddPeer(srv, streams.MetaGroup, peer) })
 	n.audit = api.NewTrail(js, d.log, func() bool { f, ok := d.eval.Facts(); return ok && streams.LeadsMeta(f) })
 	n.leave = &leaver{node: d.cfg.Name, dir: d.cfg.DataDir, srv: srv, sys: streams.Client{NC: sys},
 		done: make(chan struct{})}

@@ -18,7 +18,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -63,7 +63,7 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 		return nil, err
 	}
 	e = &embedded{embedding: with}
-	unexported.ShortenSourceWait()
+	seam.ShortenSourceWait()
 	// Without this, a replica that catches up by a snapshot does not learn how far its sources are copied.
 	e.opts.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: true}
 	if e.srv, err = server.NewServer(e.opts); err != nil {
@@ -73,7 +73,7 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 		return nil, err
 	}
 	if e.alone {
-		if err := unexported.AllowAlone(e.srv); err != nil {
+		if err := seam.AllowAlone(e.srv); err != nil {
 			return nil, err
 		}
 	}
@@ -81,7 +81,7 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 	e.serverLog.mayRebuild = e.guard.MayRebuild
 	e.calls = calls.New(e.srv, e.log, e.failOn)
 	e.probation = probation.New(probation.Config{Server: e.srv, Log: e.log, FailOn: e.failOn, Released: e.released,
-		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Applies: func(m unexported.Machine) { e.keeper.Applies(m) }})
+		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Applies: func(m seam.Machine) { e.keeper.Applies(m) }})
 	e.srv.SetLoggerV2(e.probation.Overhear(e.calls.Overhear(e.serverLog)), e.opts.Debug, false, false)
 	if err := e.guardOpening(life, errStop != nil); err != nil {
 		return nil, err

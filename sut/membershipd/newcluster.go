@@ -16,8 +16,8 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -38,7 +38,7 @@ const (
 //	a route address is open, but its node does not answer --> wait: it may have data
 //	a majority answers, and all are empty ------------------> let the vote count, and campaign
 func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats.Conn) error {
-	meta := unexported.RaftNode(srv, streams.MetaGroup)
+	meta := seam.RaftNode(srv, streams.MetaGroup)
 	if meta == nil {
 		return nil
 	}
@@ -54,9 +54,9 @@ func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats
 			}
 			d.founding.Store("--new-cluster is ignored, because " + s.withData + " has data")
 			if founders != nil {
-				return errors.Join(unexported.SetFounders(meta, nil), unexported.SaveMembers(meta))
+				return errors.Join(seam.SetFounders(meta, nil), seam.SaveMembers(meta))
 			}
-			return unexported.SetFounders(meta, nil)
+			return seam.SetFounders(meta, nil)
 		}
 		now, obstacle := s.founders(len(d.cfg.Routes))
 		if founders == nil && now != nil {
@@ -64,7 +64,7 @@ func (d *Daemon) foundCluster(ctx context.Context, srv *server.Server, sys *nats
 		}
 		founders = now
 		d.founding.Store(obstacle)
-		if err := unexported.SetFounders(meta, founders); err != nil {
+		if err := seam.SetFounders(meta, founders); err != nil {
 			return err
 		}
 		if founders != nil && meta.Leaderless() {
@@ -83,7 +83,7 @@ func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode
 	for {
 		switch last, _, _ := meta.Progress(); {
 		case last > 0 && expected != nil:
-			return unexported.SaveMembers(meta)
+			return seam.SaveMembers(meta)
 		case last > 0:
 			return nil
 		}
@@ -98,7 +98,7 @@ func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode
 		}
 		if !slices.Equal(others, expected) {
 			expected = others
-			if err := unexported.ExpectMembers(meta, others); err != nil {
+			if err := seam.ExpectMembers(meta, others); err != nil {
 				return err
 			}
 		}
@@ -233,7 +233,7 @@ func (d *Daemon) keepSize(srv *server.Server, s *health.Snapshot) {
 	if size == 0 {
 		return
 	}
-	if meta := unexported.RaftNode(srv, streams.MetaGroup); meta != nil && !meta.MembershipChangeInProgress() {
+	if meta := seam.RaftNode(srv, streams.MetaGroup); meta != nil && !meta.MembershipChangeInProgress() {
 		_ = meta.AdjustClusterSize(size) // fails on all nodes but the leader
 	}
 }

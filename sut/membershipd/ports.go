@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // guardPorts holds the server's own listeners to the budget of descriptors, until ctx ends.
@@ -19,7 +19,7 @@ func (d *Daemon) guardPorts(ctx context.Context, srv *server.Server) error {
 			return nil //nolint:nilerr // the node stops
 		}
 	}
-	ports, err := unexported.PortsOf(srv)
+	ports, err := seam.PortsOf(srv)
 	if err != nil {
 		return err
 	}

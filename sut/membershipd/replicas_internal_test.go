@@ -21,7 +21,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -121,8 +121,8 @@ func (s *comparedStream) publish() {
 	}
 }
 
-func (s *comparedStream) member(node int, consumer string) (m unexported.Member) {
-	js, err := unexported.OpenJetStream(s.c.nodes[node].running.Load().srv)
+func (s *comparedStream) member(node int, consumer string) (m seam.Member) {
+	js, err := seam.OpenJetStream(s.c.nodes[node].running.Load().srv)
 	s.must(err)
 	untilTrue(s, "the replica runs", func() bool {
 		for _, a := range js.Assets() {
@@ -365,7 +365,7 @@ func (s *comparedStream) strand(last [3]uint64) {
 		_ = s.member(node, "").Node.StepDown() // fails on a follower
 	}
 	for node, seq := range last {
-		raft, err := unexported.OpenRaft(s.c.nodes[node].running.Load().srv)
+		raft, err := seam.OpenRaft(s.c.nodes[node].running.Load().srv)
 		s.must(err)
 		replica := s.member(node, "")
 		_, err = raft.TakeSnapshot(replica)
@@ -378,7 +378,7 @@ func (s *comparedStream) strand(last [3]uint64) {
 	untilTrue(s, "the replicas have caught up", func() bool {
 		for node := range last {
 			replica := s.member(node, "")
-			knowsLeader, err := unexported.Field[atomic.Bool](reflect.ValueOf(replica.Node).Elem(), "hasleader")
+			knowsLeader, err := seam.Field[atomic.Bool](reflect.ValueOf(replica.Node).Elem(), "hasleader")
 			s.must(err)
 			knowsLeader.Store(false) // as after a request for a vote
 			last[node] = replica.Store().State().LastSeq

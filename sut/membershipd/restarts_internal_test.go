@@ -20,7 +20,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -143,7 +143,7 @@ func (c *inProcess) awaitExpiry(s *drawnStream) {
 		m, _ := c.machine(node, s.cfg.Name)
 		for seq := range s.last {
 			untilTrue(c.t, "a message expires", func() bool {
-				msg, err := unexported.Read(m.Store().LoadMsg(seq+1, nil))
+				msg, err := seam.Read(m.Store().LoadMsg(seq+1, nil))
 				return err != nil || msg.TTL() < 0 || msg.TTL() > time.Minute
 			})
 		}
@@ -256,8 +256,8 @@ func (s *drawnStream) publishOnce(again bool) {
 	s.call("MSG.DELETE", fmt.Sprintf(`{"seq":%d,"no_erase":true}`, ack.Sequence))
 }
 
-func (c *inProcess) machine(node int, stream string) (unexported.Machine, bool) {
-	return unexported.MachineOf(c.nodes[node].running.Load().srv, streams.AccountBus, stream)
+func (c *inProcess) machine(node int, stream string) (seam.Machine, bool) {
+	return seam.MachineOf(c.nodes[node].running.Load().srv, streams.AccountBus, stream)
 }
 
 // atRest reports whether each stream has a leader, and all its replicas have applied the same whole log.
@@ -286,7 +286,7 @@ func (c *inProcess) messagesOf(all []*drawnStream, node int) (lists []string) {
 		state := m.Store().State()
 		list := []string{fmt.Sprintf("%d up to %d:", state.Msgs, state.LastSeq)}
 		for seq := range state.LastSeq {
-			if msg, err := unexported.Read(m.Store().LoadMsg(seq+1, nil)); err == nil {
+			if msg, err := seam.Read(m.Store().LoadMsg(seq+1, nil)); err == nil {
 				list = append(list, fmt.Sprint(msg.Seq, ":", msg.Subject))
 			}
 		}

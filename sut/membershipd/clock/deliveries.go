@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -48,7 +48,7 @@ func (c *Monitor) correctOnce(srv *server.Server) error {
 	if account == nil || !c.correctUntil().After(c.now()) {
 		return nil
 	}
-	n, err := unexported.RestartAckWait(account, time.Now().Add(Tolerance))
+	n, err := seam.RestartAckWait(account, time.Now().Add(Tolerance))
 	if n > 0 {
 		c.log.Warn("messages were delivered while a clock was ahead: their ack wait begins again", "messages", n)
 	}

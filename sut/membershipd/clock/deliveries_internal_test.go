@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -44,7 +44,7 @@ func TestDeliveriesAreCorrectedOnlyAfterAWrongClock(t *testing.T) {
 			config, log := Config{DataDir: t.TempDir(), Now: time.Now}, slog.New(slog.DiscardHandler)
 			New(config, log).sawTime(time.Now().Add(ahead))
 			must(srv, New(config, log).correctOnce(srv)) // after a restart
-			if n := must(unexported.RestartAckWait(account, time.Now().Add(time.Minute))); n != wantDelayed {
+			if n := must(seam.RestartAckWait(account, time.Now().Add(time.Minute))); n != wantDelayed {
 				t.Errorf("%d messages are still delayed, want %d", n, wantDelayed)
 			}
 		})

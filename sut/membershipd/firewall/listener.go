@@ -14,7 +14,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // Install is [Options.Install] for the client port alone, with the default limits.
@@ -27,15 +27,15 @@ func Install(srv *server.Server, address string, config *tls.Config, perSource i
 //
 // nats-server has a field for a listener that exists already (getServerListener in server.go), and
 // no function that sets it. So Install writes to two unexported fields. It returns
-// unexported.ErrServer if one of them is missing. If a later version ignores them, Of returns false
+// seam.ErrServer if one of them is missing. If a later version ignores them, Of returns false
 // for every client, and the authenticator refuses them all.
 func (o Options) Install(srv *server.Server) error {
 	fields := reflect.ValueOf(srv).Elem()
-	place, err := unexported.Field[net.Listener](fields, "listener")
+	place, err := seam.Field[net.Listener](fields, "listener")
 	if err != nil {
 		return err
 	}
-	done, err := unexported.Field[chan bool](fields, "done")
+	done, err := seam.Field[chan bool](fields, "done")
 	if err != nil {
 		return err
 	}
@@ -43,7 +43,7 @@ func (o Options) Install(srv *server.Server) error {
 	l := &listener{Options: o, done: *done, arrivals: make(chan arrival), closed: make(chan struct{}),
 		sources: sources{max: o.PerSource, open: map[string]int{}}}
 	if o.Websocket != nil {
-		if l.websockets, err = unexported.AdvertiseWebsocket(srv, o.Websocket); err != nil {
+		if l.websockets, err = seam.AdvertiseWebsocket(srv, o.Websocket); err != nil {
 			return fmt.Errorf("advertise the websocket: %w", err)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"net"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // lingerTime is how long a refused client has to take its -ERR.
@@ -53,7 +53,7 @@ func (c *Conn) refuse(why error) error {
 	c.log.Warn("close a client's connection", "address", c.Client().String(), "reason", why)
 	switch client := c.client.Load(); {
 	case client != nil:
-		unexported.Dismiss(*client, why.Error())
+		seam.Dismiss(*client, why.Error())
 	case c.handshaken.Load():
 		tell(c.Conn, why)
 	default:

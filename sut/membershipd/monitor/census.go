@@ -14,8 +14,8 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -58,7 +58,7 @@ type look struct {
 // replicaKey tells a stream from an earlier one of the same name.
 type replicaKey struct{ account, stream, consumer, group string }
 
-func keyOf(a unexported.Asset) replicaKey {
+func keyOf(a seam.Asset) replicaKey {
 	return replicaKey{a.Account, a.Stream, a.ConsumerName, a.Group}
 }
 
@@ -101,7 +101,7 @@ func (c *Census) Fresh() health.Data {
 func (c *Census) Run(ctx context.Context) error {
 	for wasWhole := false; ; {
 		l := &look{began: time.Now()}
-		js, err := unexported.OpenJetStream(c.srv)
+		js, err := seam.OpenJetStream(c.srv)
 		if err != nil {
 			return fmt.Errorf("examine the streams: %w", err)
 		}
@@ -131,11 +131,11 @@ func (c *Census) Run(ctx context.Context) error {
 
 // source is what a Census needs of a server.
 type source interface {
-	Meta() unexported.Replica
-	Assets() []unexported.Asset
-	Replica(unexported.Asset) unexported.Replica
+	Meta() seam.Replica
+	Assets() []seam.Asset
+	Replica(seam.Asset) seam.Replica
 	NodeName(id string) string
-	Withdraw(unexported.Asset)
+	Withdraw(seam.Asset)
 }
 
 func (c *Census) take(js source, now time.Time) health.Data {
@@ -178,7 +178,7 @@ func (c *Census) take(js source, now time.Time) health.Data {
 
 // examine judges this node's copy of an asset. It returns how many replicas have a vote, which are
 // fewer than the assigned ones while new ones are filled.
-func (c *Census) examine(d *health.Data, t *track, a unexported.Asset, r unexported.Replica, p placement,
+func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica, p placement,
 	now time.Time) (voters int) {
 	if r.Err == nil && !r.Exists {
 		r.Err = a.Err
@@ -203,7 +203,7 @@ func (c *Census) examine(d *health.Data, t *track, a unexported.Asset, r unexpor
 }
 
 // count adds an asset to the totals. It returns false for an ephemeral consumer.
-func count(d *health.Data, a unexported.Asset) bool {
+func count(d *health.Data, a seam.Asset) bool {
 	switch c := a.Consumer; {
 	case c == nil:
 		d.Streams++
@@ -219,7 +219,7 @@ func count(d *health.Data, a unexported.Asset) bool {
 }
 
 // assetName escapes the names, which users chose, so that they cannot control a terminal.
-func assetName(a unexported.Asset) string {
+func assetName(a seam.Asset) string {
 	name := "stream " + a.Account + "/" + a.Stream
 	if a.Consumer != nil {
 		name = "consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // member is n1's member of a Raft group.
@@ -33,12 +33,12 @@ var (
 	start = time.Unix(1e9, 0)
 )
 
-func at(processed, commit uint64) unexported.Replica {
-	return unexported.Replica{Exists: true, Running: true, Node: member{voters: three}, Processed: processed,
+func at(processed, commit uint64) seam.Replica {
+	return seam.Replica{Exists: true, Running: true, Node: member{voters: three}, Processed: processed,
 		Commit: commit}
 }
 
-func in(m member) unexported.Replica {
+func in(m member) seam.Replica {
 	r := at(9, 9)
 	r.Node = m
 	return r
@@ -46,23 +46,23 @@ func in(m member) unexported.Replica {
 
 // world is a server whose assets all have the same replica.
 type world struct {
-	meta, replica unexported.Replica
-	assets        []unexported.Asset
+	meta, replica seam.Replica
+	assets        []seam.Asset
 	up            map[string]bool
 	withdrawals   int
 }
 
-func (w *world) Meta() unexported.Replica                    { return w.meta }
-func (w *world) Assets() []unexported.Asset                  { return w.assets }
-func (w *world) Replica(unexported.Asset) unexported.Replica { return w.replica }
-func (w *world) Withdraw(unexported.Asset)                   { w.withdrawals++ }
-func (*world) NodeName(id string) string                     { return id }
+func (w *world) Meta() seam.Replica              { return w.meta }
+func (w *world) Assets() []seam.Asset            { return w.assets }
+func (w *world) Replica(seam.Asset) seam.Replica { return w.replica }
+func (w *world) Withdraw(seam.Asset)             { w.withdrawals++ }
+func (*world) NodeName(id string) string         { return id }
 
-func stream(name string, peers ...string) unexported.Asset {
-	return unexported.Asset{Account: "BUS", Stream: name, Peers: peers}
+func stream(name string, peers ...string) seam.Asset {
+	return seam.Asset{Account: "BUS", Stream: name, Peers: peers}
 }
 
-func newWorld(assets ...unexported.Asset) (w *world, look func(second int) health.Data) {
+func newWorld(assets ...seam.Asset) (w *world, look func(second int) health.Data) {
 	w = &world{meta: at(9, 9), replica: at(9, 9), assets: assets, up: map[string]bool{"n2": true, "n3": true}}
 	c := &Census{self: "n1", started: start, log: slog.New(slog.DiscardHandler),
 		up: func() map[string]bool { return w.up }}
@@ -70,8 +70,8 @@ func newWorld(assets ...unexported.Asset) (w *world, look func(second int) healt
 }
 
 func TestCensusOfOneReplica(t *testing.T) {
-	type looks = []unexported.Replica // two seconds apart
-	var gone unexported.Replica
+	type looks = []seam.Replica // two seconds apart
+	var gone seam.Replica
 	good, orphan := at(9, 9), in(member{leaderless: true, voters: three})
 	copies, catches, short, broken := good, good, good, good
 	copies.Copying, catches.Catching, short.Goal, broken.Err = true, true, 50, errors.New("disk")

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -55,7 +55,7 @@ func (o *Observer) meta() health.Group {
 	for _, byName := range *groups {
 		if g, ok := byName[streams.MetaGroup]; ok {
 			out := o.group(streams.MetaGroup, g)
-			meta := unexported.MetaNode(o.srv) // Server.JetStreamIsCurrent can panic in a shutdown
+			meta := seam.MetaNode(o.srv) // Server.JetStreamIsCurrent can panic in a shutdown
 			out.Current = o.recentlyCurrent(streams.MetaGroup, meta != nil && meta.Current())
 			return out
 		}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // withdrawRefused asks the meta leader to forget the consumers that a work queue has just refused. It asks
@@ -17,7 +17,7 @@ import (
 // their next start it comes to life, and can displace the unfiltered consumer.
 //
 // Only a new consumer is withdrawn. An older one may have run on other nodes, and have acks to lose.
-func (c *Census) withdrawRefused(js source, assets []unexported.Asset, now time.Time) {
+func (c *Census) withdrawRefused(js source, assets []seam.Asset, now time.Time) {
 	known := c.refused
 	c.refused = map[replicaKey]bool{}
 	for _, a := range assets {
@@ -41,15 +41,15 @@ func (c *Census) withdrawRefused(js source, assets []unexported.Asset, now time.
 
 // wasRefused reports whether the creation of a consumer failed on a work queue's rule, or may have: the
 // meta leader replaces any error by "not assigned".
-func wasRefused(a unexported.Asset) bool {
+func wasRefused(a seam.Asset) bool {
 	return a.Consumer != nil &&
 		server.IsNatsErr(a.Err, server.JSConsumerWQConsumerNotUniqueErr, server.JSClusterNotAssignedErr)
 }
 
 // besideUnfiltered reports whether all replicas have the same reason to refuse a consumer. One alone may
 // still run a consumer that was deleted.
-func besideUnfiltered(a unexported.Asset, assets []unexported.Asset) bool {
-	return slices.ContainsFunc(assets, func(other unexported.Asset) bool {
+func besideUnfiltered(a seam.Asset, assets []seam.Asset) bool {
+	return slices.ContainsFunc(assets, func(other seam.Asset) bool {
 		c := other.Consumer
 		return c != nil && other.Account == a.Account && other.Stream == a.Stream &&
 			other.ConsumerName != a.ConsumerName && c.FilterSubject == "" && len(c.FilterSubjects) == 0 &&

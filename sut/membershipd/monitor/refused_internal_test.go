@@ -7,11 +7,11 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // refusal has a consumer that its work queue refused at second 10, and the unfiltered one on another node.
-func refusal() (refused, unfiltered unexported.Asset) {
+func refusal() (refused, unfiltered seam.Asset) {
 	refused, unfiltered = stream("JOBS", three...), stream("JOBS", "n2")
 	refused.ConsumerName, refused.Consumer = "mail", &server.ConsumerConfig{FilterSubject: "jobs.mail"}
 	refused.Created, refused.Err = start.Add(10*time.Second), server.NewJSConsumerWQConsumerNotUniqueError()
@@ -37,7 +37,7 @@ func TestOnlyANewRefusedConsumerIsWithdrawn(t *testing.T) {
 		"the other is elsewhere":    {func(w *world) { w.assets[1].Stream = "ORDERS" }, 0},
 	} {
 		w, look := newWorld(refusal())
-		w.replica = unexported.Replica{}
+		w.replica = seam.Replica{}
 		tc.change(w)
 		if look(11); w.withdrawals != tc.want {
 			t.Errorf("%s: %d withdrawals, want %d", name, w.withdrawals, tc.want)
@@ -47,7 +47,7 @@ func TestOnlyANewRefusedConsumerIsWithdrawn(t *testing.T) {
 
 func TestANodeThatHasJustStartedWithdrawsToo(t *testing.T) {
 	w, look := newWorld(refusal())
-	w.replica, w.assets[0].Created = unexported.Replica{}, start.Add(-time.Second)
+	w.replica, w.assets[0].Created = seam.Replica{}, start.Add(-time.Second)
 	if look(1); w.withdrawals != 1 {
 		t.Errorf("%d withdrawals", w.withdrawals)
 	}
@@ -55,7 +55,7 @@ func TestANodeThatHasJustStartedWithdrawsToo(t *testing.T) {
 
 func TestARefusedConsumerCountsOnlyIfItStays(t *testing.T) {
 	w, look := newWorld(refusal())
-	w.replica = unexported.Replica{}
+	w.replica = seam.Replica{}
 	if d := look(11); d.Behind.Count != 0 {
 		t.Errorf("a client's mistake makes the node unhealthy: %+v", d.Behind)
 	}

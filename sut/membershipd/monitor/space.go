@@ -11,9 +11,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -68,7 +68,7 @@ func (s *Space) measure() (limits []health.Limit, err error) {
 			limits = append(limits, health.JudgeLimit(name, uint64(max(used, 0)), uint64(most)))
 		}
 	}
-	js, err := unexported.OpenJetStream(s.srv)
+	js, err := seam.OpenJetStream(s.srv)
 	config := s.srv.JetStreamConfig()
 	if js == nil || config == nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -41,7 +41,7 @@ type track struct {
 }
 
 // judge gives no grace to a replica that was never seen whole.
-func (t *track) judge(r unexported.Replica, replicated bool, now time.Time) verdict {
+func (t *track) judge(r seam.Replica, replicated bool, now time.Time) verdict {
 	t.verdict = state(r, replicated)
 	if t.verdict == whole {
 		t.advance(r, now)
@@ -61,7 +61,7 @@ func (t *track) judge(r unexported.Replica, replicated bool, now time.Time) verd
 	return t.verdict
 }
 
-func (t *track) advance(r unexported.Replica, now time.Time) {
+func (t *track) advance(r seam.Replica, now time.Time) {
 	switch {
 	case r.Processed >= r.Commit:
 		t.wholeAt, t.markAt = now, time.Time{}
@@ -73,7 +73,7 @@ func (t *track) advance(r unexported.Replica, now time.Time) {
 }
 
 // state returns what one look shows, apart from the lag behind the commit index.
-func state(r unexported.Replica, replicated bool) verdict {
+func state(r seam.Replica, replicated bool) verdict {
 	switch {
 	case r.Err != nil:
 		return failed
@@ -96,7 +96,7 @@ func state(r unexported.Replica, replicated bool) verdict {
 }
 
 // describe says why a replica is not whole.
-func (t *track) describe(r unexported.Replica) string {
+func (t *track) describe(r seam.Replica) string {
 	switch t.verdict {
 	case failed:
 		return "this node's replica has failed: " + escape(r.Err.Error())

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -28,7 +28,7 @@ func RecheckAcks(ctx context.Context, srv *server.Server, ready func() bool) err
 	if err != nil {
 		return nil //nolint:nilerr // the server is stopping
 	}
-	if err := unexported.ForgetCheckedAcks(account); err != nil {
+	if err := seam.ForgetCheckedAcks(account); err != nil {
 		return fmt.Errorf("check acknowledged messages again: %w", err)
 	}
 	return nil

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -37,7 +37,7 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()
 	ready := await.Until(limited, confirmPoll, g.cfg.Ready)
-	js, err := unexported.OpenJetStream(g.server.Load())
+	js, err := seam.OpenJetStream(g.server.Load())
 	if js == nil || ctx.Err() != nil { // the next start decides
 		return err
 	}
@@ -59,8 +59,8 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 }
 
 // deleted does not go by the assignment's time alone: the files of a restored stream can have another one.
-func (g *Guard) deleted(k kept, assigned []unexported.Asset) bool {
-	i := slices.IndexFunc(assigned, func(a unexported.Asset) bool { return a.Account+"/"+a.Stream == k.Target })
+func (g *Guard) deleted(k kept, assigned []seam.Asset) bool {
+	i := slices.IndexFunc(assigned, func(a seam.Asset) bool { return a.Account+"/"+a.Stream == k.Target })
 	own, _ := g.find(k.Target, false)
 	return i < 0 || !assigned[i].Created.Equal(k.Unconfirmed) && !own.Config.Created.Equal(k.Unconfirmed)
 }

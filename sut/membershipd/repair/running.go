@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -18,8 +18,8 @@ import (
 func (g *Guard) Use(srv *server.Server) { g.server.Store(srv) }
 
 // inUse returns nil for a Raft log, and while the server does not have the stream.
-func (g *Guard) inUse(s store.Stream) (*unexported.Blocks, error) {
-	return unexported.OpenBlocks(g.server.Load(), s.Account, s.Name)
+func (g *Guard) inUse(s store.Stream) (*seam.Blocks, error) {
+	return seam.OpenBlocks(g.server.Load(), s.Account, s.Name)
 }
 
 // Recovered must be called as soon as the starting server has a stream.
@@ -40,7 +40,7 @@ func (g *Guard) Recovered(account, stream string) {
 
 // dropped lists the messages that the server has given up since it started, because it missed them in
 // their files.
-func (g *Guard) dropped(s store.Stream, used *unexported.Blocks) []uint64 {
+func (g *Guard) dropped(s store.Stream, used *seam.Blocks) []uint64 {
 	all := used.Dropped()
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -52,7 +52,7 @@ func (g *Guard) dropped(s store.Stream, used *unexported.Blocks) []uint64 {
 
 // reportDropped tells a person, also after a restart. The server takes such messages for deleted from
 // then on, so no audit finds them missing.
-func (g *Guard) reportDropped(s store.Stream, used *unexported.Blocks) error {
+func (g *Guard) reportDropped(s store.Stream, used *seam.Blocks) error {
 	seqs := slices.DeleteFunc(g.dropped(s, used), func(seq uint64) bool {
 		return g.lacks(question{Target: s.Target(), After: seq - 1, Before: seq + 1}) // reported already
 	})
@@ -101,7 +101,7 @@ func (g *Guard) replays(ctx context.Context, s store.Stream, q question) bool {
 	if srv == nil || g.frozen.Load() {
 		return true
 	}
-	replica, runs := unexported.MachineOf(srv, s.Account, s.Name)
+	replica, runs := seam.MachineOf(srv, s.Account, s.Name)
 	if !runs {
 		return true
 	}
@@ -118,7 +118,7 @@ func (g *Guard) replays(ctx context.Context, s store.Stream, q question) bool {
 }
 
 // verifyInUse sets what a block must have, unless used is nil, and verifies it.
-func verifyInUse(s store.Stream, b *store.Block, used *unexported.Blocks) (*store.Damage, error) {
+func verifyInUse(s store.Stream, b *store.Block, used *seam.Blocks) (*store.Damage, error) {
 	if used == nil {
 		return s.Verify(*b)
 	}

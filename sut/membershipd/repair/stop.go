@@ -11,7 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -46,7 +46,7 @@ func (w *watch) haltInTurn(s store.Stream, what string) {
 	defer cancel()
 	go func() {
 		for again := true; again; again = await.Sleep(ctx, askAgain) {
-			unexported.ResignStream(w.server.Load(), s.Account, s.Name)
+			seam.ResignStream(w.server.Load(), s.Account, s.Name)
 		}
 	}()
 	go func() {

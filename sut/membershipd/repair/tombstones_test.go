@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -59,12 +59,12 @@ func TestASyncDeletesNoLastMessage(t *testing.T) {
 				remove(seq)
 			}
 			remove(x.before)
-			end, err := unexported.OpenAppender(queue)
+			end, err := seam.OpenAppender(queue)
 			must(t, err)
 			for x.fullBlock && end.Extent().Size < perBlock*30 {
 				must(t, end.Tombstone(1))
 			}
-			syncs, err := unexported.Field[atomic.Bool](reflect.ValueOf(queue).Elem(), "syncOnFlush")
+			syncs, err := seam.Field[atomic.Bool](reflect.ValueOf(queue).Elem(), "syncOnFlush")
 			must(t, err)
 			syncs.Store(true)
 			must(t, queue.FlushAllPending())
@@ -98,7 +98,7 @@ func TestAVanishingBlockGetsNoTime(t *testing.T) {
 	must(t, err)
 	_, err = js.Publish(t.Context(), "Q", nil)
 	must(t, err)
-	end, err := unexported.OpenAppender(queueOf(srv))
+	end, err := seam.OpenAppender(queueOf(srv))
 	must(t, err)
 	for end.Extent().Last < 3 {
 		must(t, end.Tombstone(1))
@@ -112,6 +112,6 @@ func TestAVanishingBlockGetsNoTime(t *testing.T) {
 }
 
 func queueOf(srv *server.Server) server.StreamStore {
-	m, _ := unexported.MachineOf(srv, "$G", "Q")
+	m, _ := seam.MachineOf(srv, "$G", "Q")
 	return m.Store()
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/gate"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -38,14 +38,14 @@ type watch struct {
 	nc     *nats.Conn
 	serves func() bool
 	gates  gate.Set
-	known  map[unexported.Block]*watched // only search changes it, under Guard.mu
+	known  map[seam.Block]*watched // only search changes it, under Guard.mu
 	round  int
 	pinned uint64 // in this search
 	noGate sync.Once
 }
 
 type watched struct {
-	unexported.Block
+	seam.Block
 
 	path     string
 	gated    atomic.Bool
@@ -55,16 +55,16 @@ type watched struct {
 	round   int // of the last search that found it
 	size    uint64
 	written time.Time
-	pin     unexported.Cache
+	pin     seam.Cache
 }
 
 // Watch verifies each block in these accounts whenever the running server reads it from the disk,
 // until ctx ends. serves tells whether the node takes clients.
 func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, accounts ...string) error {
-	w := &watch{Guard: g, nc: nc, serves: serves, known: map[unexported.Block]*watched{}}
+	w := &watch{Guard: g, nc: nc, serves: serves, known: map[seam.Block]*watched{}}
 	g.watch.Store(w)
 	context.AfterFunc(ctx, func() { g.watch.Store(nil) })
-	disk, err := unexported.DiskOf(g.server.Load())
+	disk, err := seam.DiskOf(g.server.Load())
 	if err != nil || g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
 		return err
 	}
@@ -77,7 +77,7 @@ func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, ac
 }
 
 // poll finds the readers that wait at a gate. It rests while the disk does, and hurries after each reader.
-func (w *watch) poll(ctx context.Context, disk unexported.Disk) {
+func (w *watch) poll(ctx context.Context, disk seam.Disk) {
 	pause := pollAtMost
 	for await.Sleep(ctx, pause) {
 		pause = min(2*pause, pollAtMost+time.Duration(w.gates.Len())*pollPerGate)
@@ -98,17 +98,17 @@ func (w *watch) search(ctx context.Context, accounts []string) error {
 		if err != nil {
 			return nil //nolint:nilerr // the server is stopping
 		}
-		if err := unexported.EachBlock(account, func(b unexported.Block, last bool) { w.visit(ctx, b, last) }); err != nil {
+		if err := seam.EachBlock(account, func(b seam.Block, last bool) { w.visit(ctx, b, last) }); err != nil {
 			return err
 		}
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	maps.DeleteFunc(w.known, func(_ unexported.Block, b *watched) bool { return b.round != w.round })
+	maps.DeleteFunc(w.known, func(_ seam.Block, b *watched) bool { return b.round != w.round })
 	return nil
 }
 
-func (w *watch) visit(ctx context.Context, block unexported.Block, last bool) {
+func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	b := w.known[block]
 	if b == nil {
 		b = &watched{Block: block, path: block.Path()}

@@ -13,7 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // client is a connection whose rights can be set.
@@ -56,9 +56,9 @@ func (c client) permit(r firewall.Rules) {
 func fields(c server.ClientAuthentication) (reflect.Value, *sync.RWMutex, error) {
 	v := reflect.ValueOf(c)
 	if v.Kind() != reflect.Pointer || v.Elem().Kind() != reflect.Struct {
-		return v, nil, fmt.Errorf("%w: a client is a %T", unexported.ErrServer, c)
+		return v, nil, fmt.Errorf("%w: a client is a %T", seam.ErrServer, c)
 	}
-	mu, err := unexported.Field[sync.RWMutex](v.Elem(), "mu")
+	mu, err := seam.Field[sync.RWMutex](v.Elem(), "mu")
 	return v.Elem(), mu, err
 }
 
@@ -73,18 +73,18 @@ func setPermissions(c server.ClientAuthentication, p *server.Permissions) error 
 	}
 	next := reflect.New(live.Type())
 	mu.Lock()
-	err = unexported.Copy(next.Elem(), live, "srv")
+	err = seam.Copy(next.Elem(), live, "srv")
 	if err == nil {
 		next.Interface().(server.ClientAuthentication).RegisterUser(&server.User{Permissions: p})
-		err = unexported.Copy(live, next.Elem(), "perms", "darray")
+		err = seam.Copy(live, next.Elem(), "perms", "darray")
 	}
 	// what the client may still answer stays, unless it may not answer at all
 	if r := live.FieldByName("replies"); err == nil && (!r.IsValid() || r.IsNil() != (p.Response == nil)) {
-		err = unexported.Copy(live, next.Elem(), "replies")
+		err = seam.Copy(live, next.Elem(), "replies")
 	}
 	mu.Unlock()
 	if err == nil {
-		unexported.CheckSubscriptions(c)
+		seam.CheckSubscriptions(c)
 	}
 	return err
 }
@@ -96,13 +96,13 @@ func setLimits(c server.ClientAuthentication, l access.Limits) error {
 	if err != nil {
 		return err
 	}
-	subscriptions, err1 := unexported.Field[int32](v, "msubs")
-	payload, err2 := unexported.Field[int32](v, "mpay")
+	subscriptions, err1 := seam.Field[int32](v, "msubs")
+	payload, err2 := seam.Field[int32](v, "mpay")
 	out := v.FieldByName("out")
 	if !out.IsValid() || out.Kind() != reflect.Struct {
-		return fmt.Errorf("%w: a client has no queue of what it must read", unexported.ErrServer)
+		return fmt.Errorf("%w: a client has no queue of what it must read", seam.ErrServer)
 	}
-	pending, err3 := unexported.Field[int64](out, "mp")
+	pending, err3 := seam.Field[int64](out, "mp")
 	if err := errors.Join(err1, err2, err3); err != nil {
 		return err
 	}

@@ -19,8 +19,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // Reason is a replica's word on a message that it lacks. Nodes of different releases exchange it: only add values.
@@ -68,7 +68,7 @@ func (g gaps) empty() bool { return len(g.Lost)+len(g.Unseen) == 0 }
 
 // Follow records the changes of a replica from now on. dir is "" for a stream in memory. Unless the server has just
 // opened the stream from its files, what it lacks so far counts as unseen.
-func Follow(m unexported.Machine, dir string, opened bool) (*Record, error) {
+func Follow(m seam.Machine, dir string, opened bool) (*Record, error) {
 	isolation, err := m.Isolation()
 	if err != nil {
 		return nil, err
@@ -81,7 +81,7 @@ func Follow(m unexported.Machine, dir string, opened bool) (*Record, error) {
 	if !opened || r.load() != nil {
 		r.addUnseen(r.absent())
 	}
-	return r, unexported.AfterUpdates(r.store, r.changed)
+	return r, seam.AfterUpdates(r.store, r.changed)
 }
 
 func (r *Record) state() (s server.StreamState) {

@@ -3,8 +3,8 @@ package absence
 import (
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // Repeat announces removals that a crash has undone, until done is called.
@@ -47,7 +47,7 @@ func (r *Record) removedOne(seq uint64, subject string) {
 
 // superseded reports whether a subject has a later message.
 func (r *Record) superseded(seq uint64, subject string) bool {
-	last, err := unexported.Read(r.store.LoadLastMsg(subject, nil))
+	last, err := seam.Read(r.store.LoadLastMsg(subject, nil))
 	return err == nil && last.Seq > seq
 }
 

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // shareAfter is how long a message is pending before the stores learn when it was delivered. Most acks
@@ -25,7 +25,7 @@ func (l *leader) shareAckWaits() {
 }
 
 // beginAckWaits prepares the store of a new leader: an ack wait that was not shared in time begins now.
-func (s *stream) beginAckWaits(c unexported.Ledger) {
+func (s *stream) beginAckWaits(c seam.Ledger) {
 	state, err := c.Store().State()
 	if err != nil {
 		return // the server reads it next, and reports that
@@ -33,7 +33,7 @@ func (s *stream) beginAckWaits(c unexported.Ledger) {
 	now := time.Now().UnixNano()
 	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) { // each block is loaded once
 		p := state.Pending[seq]
-		if msg, err := unexported.Read(s.store.LoadMsg(seq, nil)); err == nil && msg.Time == p.Timestamp {
+		if msg, err := seam.Read(s.store.LoadMsg(seq, nil)); err == nil && msg.Time == p.Timestamp {
 			_ = c.Store().UpdateDelivered(p.Sequence, seq, 1, now) // cannot fail
 		}
 	}

@@ -11,27 +11,27 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // admission has the checks that the meta leader lacks. It leaves malformed requests to the server.
 type admission struct {
 	*Guard
 
-	js   *unexported.Assigner
+	js   *seam.Assigner
 	turn sync.Mutex // a check sees the proposals of all calls before it
 }
 
 // check returns why a call for a stream is refused, or nil.
-type check func(c *unexported.Call, stream string) *server.ApiError
+type check func(c *seam.Call, stream string) *server.ApiError
 
 func (a *admission) intercept() error {
 	return errors.Join(
 		a.before(server.JSApiStreamCreate, a.stream), a.before(server.JSApiStreamUpdate, a.stream),
 		a.before(server.JSApiConsumerCreate, a.consumer), a.before(server.JSApiConsumerCreateEx, a.consumer),
 		a.before(server.JSApiDurableCreate, a.consumer),
-		unexported.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeleted),
-		unexported.Intercept(a.srv, server.JSApiStreamRestore, func(c *unexported.Call) {
+		seam.Intercept(a.srv, server.JSApiStreamInfo, a.limitDeleted),
+		seam.Intercept(a.srv, server.JSApiStreamRestore, func(c *seam.Call) {
 			a.hurry.Store(2 * idleTicks)
 			if name := (streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]}); a.watch(name) == nil {
 				a.restoring.Store(name, true)
@@ -42,7 +42,7 @@ func (a *admission) intercept() error {
 
 func (a *admission) before(subject string, refusal check) error {
 	nameAt := strings.Index(subject, "*")
-	return unexported.Intercept(a.srv, subject, func(c *unexported.Call) {
+	return seam.Intercept(a.srv, subject, func(c *seam.Call) {
 		stream, _, _ := strings.Cut(c.Subject[nameAt:], ".")
 		if s := a.watch(streamName{c.Account.Name, stream}); s != nil && subject == server.JSApiStreamUpdate {
 			s.replica.AllowGroup()
@@ -62,7 +62,7 @@ func (a *admission) before(subject string, refusal check) error {
 }
 
 // stream refuses settings with which this stream, or a copy of it, would not start again.
-func (a *admission) stream(c *unexported.Call, name string) *server.ApiError {
+func (a *admission) stream(c *seam.Call, name string) *server.ApiError {
 	var config server.StreamConfig
 	var fields map[string]json.RawMessage
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
@@ -117,9 +117,9 @@ func (a *admission) checkCopies(account string, origin *server.StreamConfig) err
 }
 
 // consumer refuses a filter that shares jobs with another consumer of a work queue, as a single server does.
-func (a *admission) consumer(c *unexported.Call, stream string) *server.ApiError {
+func (a *admission) consumer(c *seam.Call, stream string) *server.ApiError {
 	var queue bool
-	a.js.With(c.Account.Name, stream, func(s unexported.Assignment) {
+	a.js.With(c.Account.Name, stream, func(s seam.Assignment) {
 		queue = s.Config.Retention == server.WorkQueuePolicy
 	})
 	var request server.CreateConsumerRequest

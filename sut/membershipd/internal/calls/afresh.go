@@ -6,15 +6,15 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // boundSubject asks a leader how far a follower's log may match its own. The id of a node follows.
 const boundSubject = "unibus.assignment.bound."
 
 // startAfresh empties a replica in memory that has outlived the logs of all other members, and cannot lead.
-func (m *mender) startAfresh(ctx context.Context, a unexported.Asset) {
-	node := unexported.RaftNode(m.srv, a.Group)
+func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
+	node := seam.RaftNode(m.srv, a.Group)
 	if node == nil {
 		return
 	}
@@ -39,18 +39,18 @@ func (m *mender) startAfresh(ctx context.Context, a unexported.Asset) {
 
 // overruled reports whether a follower has committed entries that its leader lacks. The server never removes those,
 // so the follower would not catch up. Empty members elect such a leader if they do not know of the follower.
-func (m *mender) overruled(ctx context.Context, a unexported.Asset, own unexported.RaftStatus) bool {
+func (m *mender) overruled(ctx context.Context, a seam.Asset, own seam.RaftStatus) bool {
 	if own.Leader == "" || own.Commit == 0 || own.LastTerm >= own.Term {
 		return false
 	}
-	bound, err := ask[*unexported.Position](ctx, m.sys, boundSubject+own.Leader,
-		unexported.Follower{Group: a.Group, Term: own.Term, Last: own.Last()})
+	bound, err := ask[*seam.Position](ctx, m.sys, boundSubject+own.Leader,
+		seam.Follower{Group: a.Group, Term: own.Term, Last: own.Last()})
 	return err == nil && bound != nil && bound.Index < own.Commit
 }
 
 // neverAdded reports whether a node that is no member yet has the only log. It has applied none of it and cannot
 // campaign, but refuses its vote to a member that had begun to add it.
-func (m *mender) neverAdded(ctx context.Context, a unexported.Asset, own unexported.RaftStatus) bool {
+func (m *mender) neverAdded(ctx context.Context, a seam.Asset, own seam.RaftStatus) bool {
 	if own.LastIndex == 0 || own.Commit > 0 || slices.Contains(own.Members, m.self) || len(a.Peers) == 1 {
 		return false
 	}
@@ -59,6 +59,6 @@ func (m *mender) neverAdded(ctx context.Context, a unexported.Asset, own unexpor
 			return false
 		}
 		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group)
-		return err != nil || !end.yields(unexported.RaftStatus{})
+		return err != nil || !end.yields(seam.RaftStatus{})
 	})
 }

@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const inMemory = `,"storage":"memory"`
@@ -41,7 +41,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.overrule(members)
 			c.next(name)
 			c.until("each replica has only that delivery", func() bool {
-				return !slices.ContainsFunc(members, func(m unexported.Member) bool {
+				return !slices.ContainsFunc(members, func(m seam.Member) bool {
 					state, _, err := m.ConsumerState()
 					return err != nil || state.Delivered.Consumer != 1
 				})
@@ -53,11 +53,11 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.holds(name, 2, 2)
 			members := c.outlive(name, "")
 			learner := members[0]
-			c.check(learner.Discard(unexported.RaftSnapshot{}))
+			c.check(learner.Discard(seam.RaftSnapshot{}))
 			c.locked(learner.Node, func(fields reflect.Value) {
 				removePeer(fields.Addr().UnsafePointer(), learner.Node.ID())
 				for _, name := range []string{"commit", "processed", "applied"} {
-					index, err := unexported.Field[uint64](fields, name)
+					index, err := seam.Field[uint64](fields, name)
 					c.check(err)
 					*index = 0
 				}
@@ -73,11 +73,11 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 }
 
 // outlive makes observers of the members of a group, and empties all but the first.
-func (c *cluster) outlive(stream, consumer string) (members []unexported.Member) {
+func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 	for _, srv := range c.servers {
-		js, err := unexported.OpenJetStream(srv)
+		js, err := seam.OpenJetStream(srv)
 		c.check(err)
-		var m unexported.Member
+		var m seam.Member
 		c.until("the member has applied entries", func() bool {
 			for _, a := range js.Assets() {
 				if a.Stream == stream && a.ConsumerName == consumer {
@@ -91,10 +91,10 @@ func (c *cluster) outlive(stream, consumer string) (members []unexported.Member)
 		members = append(members, m)
 	}
 	c.until("no member leads", func() bool {
-		return !slices.ContainsFunc(members, func(m unexported.Member) bool { return m.Node.StepDown() == nil })
+		return !slices.ContainsFunc(members, func(m seam.Member) bool { return m.Node.StepDown() == nil })
 	})
 	for i, m := range members[1:] {
-		raft, err := unexported.OpenRaft(c.servers[i+1])
+		raft, err := seam.OpenRaft(c.servers[i+1])
 		c.check(err)
 		c.until("the member is empty", func() bool {
 			s, _ := raft.Status(m.Node)
@@ -108,10 +108,10 @@ func (c *cluster) outlive(stream, consumer string) (members []unexported.Member)
 
 // overrule elects the second member with the empty vote of the third. The two vote as the members of a new group do.
 // A preferred leader would count that vote too, but the Guard ends a preference at any moment.
-func (c *cluster) overrule(members []unexported.Member) {
+func (c *cluster) overrule(members []seam.Member) {
 	for _, m := range members[1:] {
 		c.locked(m.Node, func(fields reflect.Value) {
-			isNew, err := unexported.Field[bool](fields, "initializing")
+			isNew, err := seam.Field[bool](fields, "initializing")
 			c.check(err)
 			*isNew = true
 		})

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // retryLooks is the longest pause between two attempts to mend an asset.
@@ -21,8 +21,8 @@ const retryLooks = 16
 type mender struct {
 	*Guard
 
-	js     *unexported.Assigner
-	raft   *unexported.Raft
+	js     *seam.Assigner
+	raft   *seam.Raft
 	sys    *nats.Conn
 	self   string
 	failed map[string]uint // by Raft group: in how many looks in a row
@@ -46,7 +46,7 @@ func (m *mender) look(ctx context.Context) {
 		s := m.watch(name)
 		here[name] = here[name] || member
 		if a.Consumer == nil && (!member || s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")) {
-			m.js.With(a.Account, a.Stream, func(now unexported.Assignment) {
+			m.js.With(a.Account, a.Stream, func(now seam.Assignment) {
 				if now.Group == a.Group {
 					now.ForgetRestore()
 				}
@@ -77,13 +77,13 @@ func (m *mender) look(ctx context.Context) {
 		if here[name] {
 			return false
 		}
-		_, exists := unexported.MachineOf(m.srv, name.Account, name.Stream)
+		_, exists := seam.MachineOf(m.srv, name.Account, name.Stream)
 		return !exists
 	})
 }
 
 // hasFailed takes nil for a stream that this node does not run.
-func (m *mender) hasFailed(a unexported.Asset, s *stream) bool {
+func (m *mender) hasFailed(a seam.Asset, s *stream) bool {
 	switch {
 	case m.missedRestore(a), m.idle(a), len(m.strayVoters(a)) > 0:
 		return true
@@ -96,7 +96,7 @@ func (m *mender) hasFailed(a unexported.Asset, s *stream) bool {
 }
 
 // idle reports whether a replica has a Raft log that the server does not apply, and no error that explains it.
-func (m *mender) idle(a unexported.Asset) bool {
+func (m *mender) idle(a seam.Asset) bool {
 	r, name := m.js.Replica(a), streamName{a.Account, a.Stream}
 	if _, restoring := m.restoring.Load(name); restoring && a.Consumer == nil {
 		if r.Running {
@@ -108,7 +108,7 @@ func (m *mender) idle(a unexported.Asset) bool {
 	return a.Err == nil && r.Err == nil && r.Node != nil && !r.Running && !r.Node.IsDeleted()
 }
 
-func (m *mender) restoreFailed(a unexported.Asset) bool {
+func (m *mender) restoreFailed(a seam.Asset) bool {
 	_, failed := m.unrestored.Load(a.Group)
 	if failed && m.js.Replica(a).Running {
 		m.unrestored.Delete(a.Group)
@@ -118,19 +118,19 @@ func (m *mender) restoreFailed(a unexported.Asset) bool {
 }
 
 // byRestore reports whether no other call has assigned the stream since its restore.
-func byRestore(a unexported.Assignment) bool {
+func byRestore(a seam.Assignment) bool {
 	return a.Subject == fmt.Sprintf(server.JSApiStreamRestoreT, a.Stream)
 }
 
 // missedStart reports whether a mirror has stopped at a gap from a leader of an earlier release.
-func (m *mender) missedStart(a unexported.Asset, s *stream) bool {
+func (m *mender) missedStart(a seam.Asset, s *stream) bool {
 	return s.replica.Config().Mirror != nil && errors.Is(m.js.Replica(a).Err, server.ErrSequenceMismatch) &&
 		s.state().Msgs == 0
 }
 
-func (m *mender) mend(ctx context.Context, a unexported.Asset, s *stream) error {
-	var assigned unexported.Assignment
-	m.js.With(a.Account, a.Stream, func(now unexported.Assignment) { assigned = now })
+func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream) error {
+	var assigned seam.Assignment
+	m.js.With(a.Account, a.Stream, func(now seam.Assignment) { assigned = now })
 	change := amendment{streamName: streamName{a.Account, a.Stream}, Group: assigned.Group, From: assigned.Config,
 		To: assigned.Config, Consumer: a.ConsumerName}
 	var err error
@@ -168,7 +168,7 @@ func (m *mender) mend(ctx context.Context, a unexported.Asset, s *stream) error 
 
 // afterRestore returns nil to withdraw the stream of a failed restore. But a client may have created it too,
 // or the other replicas may have elected a leader. Then the stream stays, without any of the backup.
-func (m *mender) afterRestore(ctx context.Context, a unexported.Assignment, s *stream) (*server.StreamConfig, error) {
+func (m *mender) afterRestore(ctx context.Context, a seam.Assignment, s *stream) (*server.StreamConfig, error) {
 	if s != nil {
 		if err := s.replica.Discard(); err != nil {
 			return nil, err
@@ -184,7 +184,7 @@ func (m *mender) afterRestore(ctx context.Context, a unexported.Assignment, s *s
 
 // afterEdit returns the settings with which a stream can run. It reverts only an edit that no replica has
 // accepted: the earlier limits would delete messages there.
-func afterEdit(a unexported.Assignment, reports []report, runs bool) (*server.StreamConfig, error) {
+func afterEdit(a seam.Assignment, reports []report, runs bool) (*server.StreamConfig, error) {
 	config, impossible := *a.Config, checkSeal(a.Config) != nil
 	if !impossible && sealsMarkers(&config) {
 		config.SubjectDeleteMarkerTTL = 0

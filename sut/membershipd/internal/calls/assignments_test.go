@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // TestIdleReplicasStart lets an assignment fail twice, and mends it before any Guard runs.
@@ -22,7 +22,7 @@ func TestIdleReplicasStart(t *testing.T) {
 		c.holds(name, 1, 1)
 		c.pending(name, 1)
 	}
-	good, _ := unexported.AssignedConfig(c.servers[0], "BUS", "idle")
+	good, _ := seam.AssignedConfig(c.servers[0], "BUS", "idle")
 	c.sealInVain("idle", schedules)
 	c.sealInVain("kept", schedules)
 	c.stop()
@@ -39,12 +39,12 @@ func TestIdleReplicasStart(t *testing.T) {
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
 			js := c.assigner(srv)
 			meta := js.Meta().Node
-			js.With("BUS", "idle", func(a unexported.Assignment) { _ = a.Propose(meta, &good) }) // only the leader can
-			_, exists := unexported.MachineOf(srv, "BUS", "idle")
+			js.With("BUS", "idle", func(a seam.Assignment) { _ = a.Propose(meta, &good) }) // only the leader can
+			_, exists := seam.MachineOf(srv, "BUS", "idle")
 			return exists
 		})
 	})
-	c.everywhere("idle", "has entries to apply", func(m unexported.Machine) bool {
+	c.everywhere("idle", "has entries to apply", func(m seam.Machine) bool {
 		_, commit, _ := m.Group().Progress()
 		return commit > 0
 	})
@@ -67,8 +67,8 @@ func TestIdleReplicasStart(t *testing.T) {
 	}
 }
 
-func (c *cluster) assigner(srv *server.Server) *unexported.Assigner {
-	js, err := unexported.OpenAssigner(srv)
+func (c *cluster) assigner(srv *server.Server) *seam.Assigner {
+	js, err := seam.OpenAssigner(srv)
 	c.check(err)
 	return js
 }
@@ -78,7 +78,7 @@ func (c *cluster) sealInVain(name, more string) {
 	c.refuses(c.edit(name, more+sealed), "discard new")
 	for _, srv := range c.servers {
 		c.until("the seal is assigned", func() bool {
-			config, _ := unexported.AssignedConfig(srv, "BUS", name)
+			config, _ := seam.AssignedConfig(srv, "BUS", name)
 			return config.Sealed
 		})
 	}
@@ -87,11 +87,11 @@ func (c *cluster) sealInVain(name, more string) {
 // failAgain applies a failed assignment again, as a snapshot of the meta group does.
 func (c *cluster) failAgain(srv *server.Server, name string) (group string) {
 	js := c.assigner(srv)
-	var failed unexported.Assignment
+	var failed seam.Assignment
 	c.until("the stream has failed", func() bool {
 		meta := js.Meta()
-		js.With("BUS", name, func(a unexported.Assignment) { failed = a })
-		_, exists := unexported.MachineOf(srv, "BUS", name)
+		js.With("BUS", name, func(a seam.Assignment) { failed = a })
+		_, exists := seam.MachineOf(srv, "BUS", name)
 		return meta.Running && meta.Node.Current() && meta.Processed >= meta.Commit && failed.Err != nil && !exists
 	})
 	processStreamAssignment(reflect.ValueOf(js).Elem().FieldByName("js").UnsafePointer(),

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -23,7 +23,7 @@ func miscountsBatches(c *server.StreamConfig) bool {
 
 // batches refuses the atomic batches of such a stream that a subject has no room for.
 type batches struct {
-	replica unexported.Machine
+	replica seam.Machine
 	active  bool // the stream has these settings
 	open    map[string]*batch
 	queued  []tally // what each message in the stream's queue may add, the latest last
@@ -43,8 +43,8 @@ func (s *stream) countBatches() error {
 	return s.replica.OnArrivals(b.arrive)
 }
 
-func (b *batches) arrive(m unexported.Arrival) {
-	id := unexported.Header(m.Header, server.JSBatchId)
+func (b *batches) arrive(m seam.Arrival) {
+	id := seam.Header(m.Header, server.JSBatchId)
 	if !b.active && id == "" {
 		return
 	}
@@ -63,15 +63,15 @@ func (b *batches) arrive(m unexported.Arrival) {
 }
 
 // stage returns what a message of a batch adds to the stream: nothing before the commit.
-func (b *batches) stage(id, subject string, m unexported.Arrival, limit uint64) tally {
-	if unexported.Header(m.Header, server.JSBatchSeq) == "1" {
+func (b *batches) stage(id, subject string, m seam.Arrival, limit uint64) tally {
+	if seam.Header(m.Header, server.JSBatchSeq) == "1" {
 		b.begin(id)
 	}
-	staged, commit := b.open[id], unexported.Header(m.Header, server.JSBatchCommit)
+	staged, commit := b.open[id], seam.Header(m.Header, server.JSBatchCommit)
 	if staged != nil && commit != "eob" { // that one is not stored
 		staged.adds[subject]++
 		staged.touched = time.Now()
-		if unexported.Header(m.Header, server.JSMsgRollup) == "" {
+		if seam.Header(m.Header, server.JSMsgRollup) == "" {
 			staged.limited[subject] = staged.adds[subject]
 		}
 	}
@@ -98,7 +98,7 @@ func (b *batches) begin(id string) {
 }
 
 // overfills leaves the subjects with one message to the server, which counts at least one.
-func (b *batches) overfills(staged *batch, commit unexported.Arrival, limit uint64) bool {
+func (b *batches) overfills(staged *batch, commit seam.Arrival, limit uint64) bool {
 	for subject, count := range staged.limited {
 		if count == 1 {
 			continue

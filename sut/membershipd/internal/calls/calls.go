@@ -43,8 +43,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/logtext"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -62,10 +62,10 @@ type Guard struct {
 	mu      sync.Mutex
 	streams map[streamName]*stream
 
-	debug      unexported.Debug
-	cues       unexported.Cues
+	debug      seam.Debug
+	cues       seam.Cues
 	spending   atomic.Pointer[spending]
-	assigner   atomic.Pointer[unexported.Assigner]
+	assigner   atomic.Pointer[seam.Assigner]
 	system     atomic.Pointer[nats.Conn]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
@@ -80,8 +80,8 @@ type streamName struct{ Account, Stream string }
 
 // New takes a server that has not started. failOn gets nil, or an error about unknown internals.
 func New(srv *server.Server, log *slog.Logger, failOn func(error)) *Guard {
-	debug, err := unexported.DebugOf(srv)
-	failOn(errors.Join(err, unexported.Check()))
+	debug, err := seam.DebugOf(srv)
+	failOn(errors.Join(err, seam.Check()))
 	return &Guard{srv: srv, log: log, failOn: failOn, debug: debug, streams: map[streamName]*stream{}}
 }
 
@@ -121,7 +121,7 @@ func (n notices) Noticef(format string, v ...any) {
 		if s := n.guard.watch(name); s != nil && s.opened.Load() {
 			n.guard.failOn(s.replica.SelectStart(e.Consumer))
 			n.guard.standIn(name, e.Consumer)
-			s.ledgers.Named(e.Consumer, func(c unexported.Ledger) {
+			s.ledgers.Named(e.Consumer, func(c seam.Ledger) {
 				s.beginAckWaits(c)
 				forgetRedeliveries(c)
 				s.countSoon(c)
@@ -146,7 +146,7 @@ func (n notices) Warnf(format string, v ...any) {
 		n.guard.endStaleRetry(name, e.Consumer)
 	case logtext.RestoreFailed:
 		if js := n.guard.assigner.Load(); js != nil {
-			go js.With(name.Account, name.Stream, func(a unexported.Assignment) {
+			go js.With(name.Account, name.Stream, func(a seam.Assignment) {
 				if a.LogDeleted() {
 					n.guard.unrestored.Store(a.Group, true)
 				}
@@ -175,11 +175,11 @@ func (n notices) Debugf(format string, v ...any) {
 }
 
 // assignments returns nil while the meta group does not run. The server's notices can come before Start.
-func (g *Guard) assignments() *unexported.Assigner {
+func (g *Guard) assignments() *seam.Assigner {
 	if js := g.assigner.Load(); js != nil {
 		return js
 	}
-	js, err := unexported.OpenAssigner(g.srv)
+	js, err := seam.OpenAssigner(g.srv)
 	if err != nil {
 		return nil // Start returns it
 	}
@@ -188,7 +188,7 @@ func (g *Guard) assignments() *unexported.Assigner {
 
 // watch returns nil if the server has no replica.
 func (g *Guard) watch(name streamName) *stream {
-	replica, ok := unexported.MachineOf(g.srv, name.Account, name.Stream)
+	replica, ok := seam.MachineOf(g.srv, name.Account, name.Stream)
 	if !ok {
 		return nil
 	}
@@ -205,13 +205,13 @@ func (g *Guard) watch(name streamName) *stream {
 }
 
 // Start guards a server that runs, until ctx ends. Its checks must come last, so call it before any other
-// use of unexported.Intercept. sys is in the system account. whole reports whether the node is healthy.
+// use of seam.Intercept. sys is in the system account. whole reports whether the node is healthy.
 func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, whole func() bool) error {
-	assigner, err := unexported.OpenAssigner(g.srv)
+	assigner, err := seam.OpenAssigner(g.srv)
 	if assigner == nil || err != nil {
 		return err // without an error the server stops
 	}
-	raft, err := unexported.OpenRaft(g.srv)
+	raft, err := seam.OpenRaft(g.srv)
 	if raft == nil || err != nil {
 		return err
 	}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -78,7 +78,7 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 				return err == nil && info.CachedInfo().State.Msgs == 1 && info.CachedInfo().Mirror.Lag == 0
 			})
 			c.check(c.edit(name, full))
-			c.everywhere(name, "is replicated", func(m unexported.Machine) bool { return m.Config().Replicas == 3 })
+			c.everywhere(name, "is replicated", func(m seam.Machine) bool { return m.Config().Replicas == 3 })
 			c.publish(origin, "xy")
 			c.holds(name, 3, 4)
 		},
@@ -90,7 +90,7 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 	c.healthy()
 }
 
-func isSealed(m unexported.Machine) bool {
+func isSealed(m seam.Machine) bool {
 	return m.Config().Sealed && m.Config().DenyPurge && m.Config().SubjectDeleteMarkerTTL == 0
 }
 
@@ -107,7 +107,7 @@ func (c *cluster) lateMirror(name, more string) (origin string) {
 
 func mirror(c *cluster, name, more string) {
 	origin := c.lateMirror(name, more)
-	c.everywhere(name, "begins late", func(m unexported.Machine) bool { return m.Store().State().LastSeq >= far })
+	c.everywhere(name, "begins late", func(m seam.Machine) bool { return m.Store().State().LastSeq >= far })
 	c.publish(origin, "xyxy")
 	c.holds(name, 2, far+6)
 }
@@ -130,7 +130,7 @@ func TestFailuresOfEarlierReleasesAreMended(t *testing.T) {
 	c.publish(origin, "y")
 	c.until("the mirror has copied", func() bool {
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			m, _ := unexported.MachineOf(srv, "BUS", "mirror")
+			m, _ := seam.MachineOf(srv, "BUS", "mirror")
 			return m.Store().State().Msgs == 1
 		})
 	})
@@ -143,7 +143,7 @@ func TestFailuresOfEarlierReleasesAreMended(t *testing.T) {
 		c.check(os.Link(filepath.Join(files, file), filepath.Join(kept, file)))
 	}
 	c.check(c.api("CONSUMER.DELETE.again.c", ""))
-	c.everywhere("again", "has no consumer", func(m unexported.Machine) bool { return m.Store().State().Consumers == 0 })
+	c.everywhere("again", "has no consumer", func(m seam.Machine) bool { return m.Store().State().Consumers == 0 })
 	c.check(c.consumer("again", "c", ""))
 	c.pending("again")
 	c.publish("again", "ab")
@@ -156,7 +156,7 @@ func TestFailuresOfEarlierReleasesAreMended(t *testing.T) {
 
 	c.start(true)
 	unsealed := func(c *cluster, name string) {
-		c.everywhere(name, "has its settings back", func(m unexported.Machine) bool {
+		c.everywhere(name, "has its settings back", func(m seam.Machine) bool {
 			return !m.Config().Sealed && !m.Config().DenyDelete && m.Config().MaxAge == time.Hour
 		})
 		c.pending(name, 1)
@@ -187,11 +187,11 @@ func TestRestores(t *testing.T) {
 			c.until("the stream is withdrawn, or serves", func() bool {
 				gone, running := 0, 0
 				for _, srv := range c.servers {
-					js, err := unexported.OpenJetStream(srv)
+					js, err := seam.OpenJetStream(srv)
 					c.check(err)
-					if !slices.ContainsFunc(js.Assets(), func(a unexported.Asset) bool { return a.Stream == name }) {
+					if !slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool { return a.Stream == name }) {
 						gone++
-					} else if js.Replica(unexported.Asset{Account: "BUS", Stream: name}).Running {
+					} else if js.Replica(seam.Asset{Account: "BUS", Stream: name}).Running {
 						running++
 					}
 				}
@@ -222,7 +222,7 @@ func TestRestores(t *testing.T) {
 		"snapshot": func(c *cluster, name string) {
 			c.restore(name, "", c.backup(name, ""))
 			c.holds(name, 2, 2)
-			m, _ := unexported.MachineOf(c.servers[0], "BUS", name)
+			m, _ := seam.MachineOf(c.servers[0], "BUS", name)
 			c.until("the first leader has begun with a Raft snapshot of the messages", func() bool {
 				last, _ := c.firstSnapshots.Load(m.Node().Group())
 				return last == uint64(2)
@@ -235,12 +235,12 @@ func TestRestores(t *testing.T) {
 			c.check(c.edit(name, `,"num_replicas":1`))
 			c.until("its Raft group has ended", func() bool {
 				return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-					js, err := unexported.OpenJetStream(srv)
-					return err != nil || js.Replica(unexported.Asset{Account: "BUS", Stream: name}).Node != nil
+					js, err := seam.OpenJetStream(srv)
+					return err != nil || js.Replica(seam.Asset{Account: "BUS", Stream: name}).Node != nil
 				})
 			})
 			c.check(c.edit(name, ""))
-			c.everywhere(name, "is one of three", func(m unexported.Machine) bool { return m.Config().Replicas == 3 })
+			c.everywhere(name, "is one of three", func(m seam.Machine) bool { return m.Config().Replicas == 3 })
 			c.holds(name, 2, 2)
 		},
 	})
@@ -264,7 +264,7 @@ func TestRestartDropsAnUnfinishedRestore(t *testing.T) {
 		c.restore(name, more, chunks[:len(chunks)-1])
 		c.until("a node has the messages", func() bool {
 			return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-				m, ok := unexported.MachineOf(srv, "BUS", name)
+				m, ok := seam.MachineOf(srv, "BUS", name)
 				return ok && m.Store().State().Msgs == 2
 			})
 		})
@@ -273,7 +273,7 @@ func TestRestartDropsAnUnfinishedRestore(t *testing.T) {
 	c.start(true)
 	for name := range unfinished {
 		for _, srv := range c.servers {
-			if m, ok := unexported.MachineOf(srv, "BUS", name); ok && m.Store().State().Msgs > 0 {
+			if m, ok := seam.MachineOf(srv, "BUS", name); ok && m.Store().State().Msgs > 0 {
 				c.Errorf("%s keeps a part of %s", srv.Name(), name)
 			}
 		}
@@ -304,7 +304,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 	c.check(c.api("STREAM.DELETE."+name, ""))
 	for _, srv := range c.servers {
 		c.until("the stream is deleted", func() bool {
-			_, exists := unexported.MachineOf(srv, "BUS", name)
+			_, exists := seam.MachineOf(srv, "BUS", name)
 			return !exists
 		})
 	}
@@ -346,9 +346,9 @@ func (c *cluster) depose(name string) {
 }
 
 // assignment returns zero values if a server has not heard of the stream.
-func (c *cluster) assignment(srv *server.Server, name string) (assigned unexported.Assignment, node server.RaftNode) {
-	js, err := unexported.OpenAssigner(srv)
+func (c *cluster) assignment(srv *server.Server, name string) (assigned seam.Assignment, node server.RaftNode) {
+	js, err := seam.OpenAssigner(srv)
 	c.check(err)
-	js.With("BUS", name, func(a unexported.Assignment) { assigned, node = a, a.Node() })
+	js.With("BUS", name, func(a seam.Assignment) { assigned, node = a, a.Node() })
 	return assigned, node
 }

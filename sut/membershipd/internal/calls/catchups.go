@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // firstCopyWithin is how soon a follower has the first message for which it asks a leader that is ready.
@@ -30,7 +30,7 @@ func (r restored) repeatCatchUps(ctx context.Context) {
 		return
 	}
 	var subject string
-	js.With(r.name.Account, r.name.Stream, func(a unexported.Assignment) { subject = a.CatchUpSubject() })
+	js.With(r.name.Account, r.name.Stream, func(a seam.Assignment) { subject = a.CatchUpSubject() })
 	var heard sync.Map
 	sub, err := sys.Subscribe(subject, func(msg *nats.Msg) {
 		var request catchUpRequest

@@ -20,7 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 var (
@@ -161,7 +161,7 @@ func (c *cluster) start(guarded bool) {
 }
 
 func (c *cluster) noteElection(srv *server.Server, stream string) {
-	m, ok := unexported.MachineOf(srv, "BUS", stream)
+	m, ok := seam.MachineOf(srv, "BUS", stream)
 	if !ok {
 		return
 	}
@@ -213,7 +213,7 @@ func settings(name, more string) string {
 func (c *cluster) create(name, more string) {
 	c.Helper()
 	c.check(c.api("STREAM.CREATE."+name, settings(name, more)))
-	c.everywhere(name, "exists", func(unexported.Machine) bool { return true })
+	c.everywhere(name, "exists", func(seam.Machine) bool { return true })
 }
 
 func (c *cluster) edit(name, more string) error {
@@ -268,12 +268,12 @@ func (c *cluster) everyNodeKnows(subject string) {
 }
 
 // everywhere waits until a stream has as many good replicas as it should have.
-func (c *cluster) everywhere(stream, what string, good func(unexported.Machine) bool) {
+func (c *cluster) everywhere(stream, what string, good func(seam.Machine) bool) {
 	c.Helper()
 	c.until("each replica of "+stream+" "+what, func() bool {
 		have, want := 0, 1
 		for _, srv := range c.servers {
-			if m, ok := unexported.MachineOf(srv, "BUS", stream); ok && !m.Unassigned("") && good(m) {
+			if m, ok := seam.MachineOf(srv, "BUS", stream); ok && !m.Unassigned("") && good(m) {
 				have, want = have+1, m.Config().Replicas
 			}
 		}
@@ -283,7 +283,7 @@ func (c *cluster) everywhere(stream, what string, good func(unexported.Machine) 
 
 func (c *cluster) holds(stream string, msgs, last uint64) {
 	c.Helper()
-	c.everywhere(stream, fmt.Sprintf("has %d messages up to %d", msgs, last), func(m unexported.Machine) bool {
+	c.everywhere(stream, fmt.Sprintf("has %d messages up to %d", msgs, last), func(m seam.Machine) bool {
 		state := m.Store().State()
 		return state.Msgs == msgs && state.LastSeq == last
 	})

@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // The leader keeps the proposal of a redelivery back, while the group commits an entry about the first delivery.
@@ -44,7 +44,7 @@ func TestARedeliveryWaitsForItsOwnEntry(t *testing.T) {
 		return s.Pending[1] != nil && s.Pending[1].Timestamp == marked // a follower may lack the first delivery
 	})
 
-	leader.Locked(func(l unexported.Ledger) { // the advisory takes the way of the deliveries
+	leader.Locked(func(l seam.Ledger) { // the advisory takes the way of the deliveries
 		l.Announce(server.JSConsumerDeliveryTerminatedAdvisory{Stream: name, Consumer: "c"})
 		resume()
 	})
@@ -57,7 +57,7 @@ func TestARedeliveryWaitsForItsOwnEntry(t *testing.T) {
 }
 
 // stopProposing has the leader of a stream's only consumer keep its proposals back. resume needs its lock.
-func (c *cluster) stopProposing(name string) (leader unexported.Ledger, node server.RaftNode, resume func()) {
+func (c *cluster) stopProposing(name string) (leader seam.Ledger, node server.RaftNode, resume func()) {
 	var kick *chan struct{}
 	var own chan struct{}
 	c.leads(name, "stops proposing", func(consumer reflect.Value) bool {
@@ -69,10 +69,10 @@ func (c *cluster) stopProposing(name string) (leader unexported.Ledger, node ser
 		own, *kick = *kick, nil
 		return true
 	})
-	c.everywhere(name, "has the consumer", func(m unexported.Machine) bool {
+	c.everywhere(name, "has the consumer", func(m seam.Machine) bool {
 		ledgers, err := m.Ledgers()
 		c.check(err)
-		ledgers.All(func(l unexported.Ledger) {
+		ledgers.All(func(l seam.Ledger) {
 			if l.Term() != 0 {
 				leader = l
 			}

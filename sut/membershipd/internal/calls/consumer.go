@@ -9,7 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nuid"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // parkFor postpones a redelivery for good.
@@ -22,7 +22,7 @@ const parkFor = 10 * 365 * 24 * time.Hour
 // lacks it, so that the server does not see the removal. The stores keep it, so that a client's ack of it
 // counts. Its ack wait never ends, because a failed redelivery is taken for an ack too.
 type leader struct {
-	unexported.Ledger
+	seam.Ledger
 
 	stored  server.SequencePair // as delivered, when keepHeld looked last
 	term    uint64
@@ -38,7 +38,7 @@ type leader struct {
 }
 
 // leaderOf returns nil for a follower.
-func (s *stream) leaderOf(c unexported.Ledger) *leader {
+func (s *stream) leaderOf(c seam.Ledger) *leader {
 	if c.Term() == 0 {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (s *stream) leaderOf(c unexported.Ledger) *leader {
 }
 
 // removed handles the removal of a message in place of the server; of any messages for 0.
-func (s *stream) removed(c unexported.Ledger, only uint64) {
+func (s *stream) removed(c seam.Ledger, only uint64) {
 	if paced(c) {
 		if l := s.leaderOf(c); l != nil {
 			l.keepHeld(s)
@@ -97,9 +97,9 @@ func (s *stream) removed(c unexported.Ledger, only uint64) {
 	}
 }
 
-func (s *stream) afterPurge(c unexported.Ledger, f func()) {
+func (s *stream) afterPurge(c seam.Ledger, f func()) {
 	s.replica.Node() // waits for the stream's lock
-	c.Locked(func(unexported.Ledger) { f() })
+	c.Locked(func(seam.Ledger) { f() })
 }
 
 // postpone prepares a replica for its election: the leader may fail before it has parked a message.
@@ -125,7 +125,7 @@ func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64
 			return true
 		}
 		_, err := s.store.LoadMsg(seq, nil)
-		return !unexported.IsAbsent(err)
+		return !seam.IsAbsent(err)
 	})
 }
 
@@ -192,7 +192,7 @@ func (l *leader) storeParked() {
 	}
 }
 
-func paced(c unexported.Ledger) bool { return paces(c.Config()) }
+func paced(c seam.Ledger) bool { return paces(c.Config()) }
 
 func paces(c *server.ConsumerConfig) bool {
 	return c.ReplayPolicy == server.ReplayOriginal || c.RateLimit > 0
@@ -206,9 +206,9 @@ func (l *leader) keepHeld(s *stream) {
 		return
 	}
 	if at := &state.Delivered; at.Consumer > 0 && at.Consumer == l.stored.Consumer && at.Stream > l.stored.Stream {
-		held, err := unexported.Read(s.store.LoadMsg(at.Stream, nil))
+		held, err := seam.Read(s.store.LoadMsg(at.Stream, nil))
 		selects := func(filter string) bool { return server.SubjectsCollide(filter, held.Subject) }
-		unreadable := err != nil && !unexported.IsAbsent(err)
+		unreadable := err != nil && !seam.IsAbsent(err)
 		if unreadable || err == nil && slices.ContainsFunc(jobsOf(*l.Config()), selects) {
 			at.Stream--
 			state.AckFloor.Stream = min(state.AckFloor.Stream, at.Stream)
@@ -218,14 +218,14 @@ func (l *leader) keepHeld(s *stream) {
 	l.stored = state.Delivered
 }
 
-func mendPending(c unexported.Ledger) {
+func mendPending(c seam.Ledger) {
 	keepAcks(c)
 	c.LowerFloor()
 }
 
 // keepAcks ends the wait for a message that was acknowledged while a paced consumer held its redelivery back. That
 // delivery makes it pending again, for the leader alone and as if it were the first.
-func keepAcks(c unexported.Ledger) {
+func keepAcks(c seam.Ledger) {
 	state, err := c.Store().State()
 	if err != nil {
 		return
@@ -235,7 +235,7 @@ func keepAcks(c unexported.Ledger) {
 			continue
 		}
 		forgotten := c.Forget(seq)
-		if unexported.AcksRemovals() { // the stores count it as redelivered
+		if seam.AcksRemovals() { // the stores count it as redelivered
 			c.Ack(forgotten.ConsumerSeq, seq)
 		}
 	}

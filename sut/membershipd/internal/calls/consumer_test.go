@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // removals take the second of the messages a, b, a.
@@ -80,7 +80,7 @@ func bulk(c *cluster, name string) {
 	removals["purge"](c, name)
 	c.holds(name, 2, 4)
 	c.comesAgain(name, msgs[0], 1)
-	if unexported.AcksRemovals() {
+	if seam.AcksRemovals() {
 		c.pending(name, 1, 2, 3, 4)
 		c.check(msgs[2].Ack())
 		c.pending(name, 4)
@@ -191,10 +191,10 @@ func (c *cluster) leads(name, what string, good func(consumer reflect.Value) boo
 	consumers, _ := streams.Type.Elem().Elem().FieldByName("consumers")
 	c.until("the leader "+what, func() (ok bool) {
 		for _, srv := range c.servers {
-			if m, exists := unexported.MachineOf(srv, "BUS", name); exists {
+			if m, exists := seam.MachineOf(srv, "BUS", name); exists {
 				ledgers, err := m.Ledgers()
 				c.check(err)
-				ledgers.All(func(l unexported.Ledger) {
+				ledgers.All(func(l seam.Ledger) {
 					consumer := reflect.NewAt(consumers.Type.Elem().Elem(), reflect.ValueOf(l).Field(0).UnsafePointer())
 					ok = ok || l.Term() != 0 && good(consumer.Elem())
 				})
@@ -221,7 +221,7 @@ func (c *cluster) comesAgain(name string, msg *nats.Msg, want uint64) {
 	// A purge empties the queue of redeliveries, until the ack wait ends. So it must come before the nak.
 	var committed uint64
 	for range 2 {
-		c.everywhere(name, "has applied the removal", func(m unexported.Machine) bool {
+		c.everywhere(name, "has applied the removal", func(m seam.Machine) bool {
 			if m.Node() == nil {
 				return true
 			}
@@ -246,10 +246,10 @@ func (c *cluster) pending(name string, want ...uint64) {
 // stores waits for the stores of a stream's only consumer.
 func (c *cluster) stores(name, what string, good func(*server.ConsumerState) bool) {
 	c.Helper()
-	c.everywhere(name, what, func(m unexported.Machine) (ok bool) {
+	c.everywhere(name, what, func(m seam.Machine) (ok bool) {
 		ledgers, err := m.Ledgers()
 		c.check(err)
-		ledgers.Each("", func(l unexported.Ledger) {
+		ledgers.Each("", func(l seam.Ledger) {
 			state, err := l.Store().State()
 			ok = err == nil && good(state)
 		})

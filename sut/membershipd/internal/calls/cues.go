@@ -4,17 +4,17 @@ import (
 	"cmp"
 	"slices"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // cueConsumers has the Guard act around the assignments and removals of consumers.
 func (g *Guard) cueConsumers() error {
-	meta := unexported.MetaNode(g.srv)
+	meta := seam.MetaNode(g.srv)
 	if meta == nil {
 		return nil // the server stops
 	}
 	self := meta.ID()
-	return g.cues.Around(meta, func(c unexported.NewConsumer) (before, after func()) {
+	return g.cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
 		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
 		here := slices.Contains(c.Group.Peers, self)
 		ifOpen := func(f func(*stream)) {

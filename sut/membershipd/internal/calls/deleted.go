@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // maxDeletedDetails is more than the server can send: with their commas, as many sequences exceed the 64 MiB that it
@@ -18,7 +18,7 @@ const maxDeletedDetails = 10_000_000
 
 // limitDeleted refuses to list the deleted messages of a stream that has too many. The server would ask for eight
 // bytes of memory for each, also in a gap of billions that a mirror has skipped.
-func (a *admission) limitDeleted(c *unexported.Call) {
+func (a *admission) limitDeleted(c *seam.Call) {
 	var s *stream
 	if asksForDeleted(c.Body) {
 		s = a.watch(streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]})

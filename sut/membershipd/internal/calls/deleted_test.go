@@ -4,7 +4,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestDeletedDetailsHaveALimit(t *testing.T) {
@@ -18,7 +18,7 @@ func TestDeletedDetailsHaveALimit(t *testing.T) {
 			c.holds(name, 2, 3)
 			c.check(c.api("STREAM.INFO."+name, details))
 			for _, srv := range c.servers { // as a mirror does
-				if m, ok := unexported.MachineOf(srv, "BUS", name); ok {
+				if m, ok := seam.MachineOf(srv, "BUS", name); ok {
 					c.check(m.Store().SkipMsgs(4, 10_000_000))
 				}
 			}

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // orderEdits gives all servers the barrier of package edits. The map takes a checkpoint function for each stream.
@@ -22,9 +22,9 @@ func (c *cluster) orderEdits() *sync.Map {
 	for _, srv := range c.servers {
 		cfg := edits.Config{Server: srv, System: c.connect(srv, "SYS"), Log: slog.New(slog.DiscardHandler),
 			Peers: func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
-			Checkpoint: func(m unexported.Machine) error {
+			Checkpoint: func(m seam.Machine) error {
 				if f, ok := checkpoints.Load(m.Config().Name); ok {
-					return f.(func(unexported.Machine) error)(m)
+					return f.(func(seam.Machine) error)(m)
 				}
 				return nil
 			}}
@@ -57,16 +57,16 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 	const limited = `,"max_msgs":1`
 	c := newCluster(t, true)
 	checkpoints := c.orderEdits()
-	broken := func(unexported.Machine) error { return errors.New("the disk fails") }
-	hangsIf := func(leads bool) func(unexported.Machine) error {
-		return func(m unexported.Machine) error {
+	broken := func(seam.Machine) error { return errors.New("the disk fails") }
+	hangsIf := func(leads bool) func(seam.Machine) error {
+		return func(m seam.Machine) error {
 			if m.Node().Leader() == leads {
 				<-t.Context().Done()
 			}
 			return nil
 		}
 	}
-	refused := func(checkpoint func(unexported.Machine) error) func(*cluster, string) {
+	refused := func(checkpoint func(seam.Machine) error) func(*cluster, string) {
 		return func(c *cluster, name string) {
 			c.create(name, "")
 			c.publish(name, "aa")
@@ -90,7 +90,7 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 		},
 		"leaderless": func(c *cluster, name string) {
 			c.create(name, "")
-			c.everywhere(name, "has stopped its log", func(m unexported.Machine) bool {
+			c.everywhere(name, "has stopped its log", func(m seam.Machine) bool {
 				m.Node().SetObserver(true)
 				_ = m.Node().StepDown() // fails unless it leads
 				return m.Node().PauseApply() == nil

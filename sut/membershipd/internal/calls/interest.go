@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const interestInterval = 3 * time.Second
@@ -32,7 +32,7 @@ func (s *stream) keepFailedJobs() (err error) {
 }
 
 func (s *stream) givesUp() (limited bool) {
-	s.ledgers.Each("", func(c unexported.Ledger) { limited = limited || c.Config().MaxDeliver > 0 })
+	s.ledgers.Each("", func(c seam.Ledger) { limited = limited || c.Config().MaxDeliver > 0 })
 	return limited
 }
 
@@ -40,7 +40,7 @@ func (s *stream) givesUp() (limited bool) {
 func (s *stream) removeAcknowledged() {
 	state := s.state()
 	floor, err := s.ledgers.CheckInterest(&state)
-	s.ledgers.Each("", func(c unexported.Ledger) {
+	s.ledgers.Each("", func(c seam.Ledger) {
 		stored, errState := c.Store().State()
 		if errState != nil {
 			err = errState

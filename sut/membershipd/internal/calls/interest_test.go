@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func failedJob(c *cluster, name string) {
@@ -53,7 +53,7 @@ func (c *cluster) failFirstJob(name string) {
 	c.check(later.Ack())
 	c.pending(name)
 	c.check(c.edit(name, `,"retention":"interest"`))
-	c.everywhere(name, "has the new retention", func(m unexported.Machine) bool {
+	c.everywhere(name, "has the new retention", func(m seam.Machine) bool {
 		return m.Config().Retention == server.InterestPolicy
 	})
 }
@@ -62,9 +62,9 @@ func (c *cluster) failFirstJob(name string) {
 func (c *cluster) keepsFirstJob(name string) {
 	js, _ := reflect.TypeFor[server.Account]().FieldByName("js")
 	streams, _ := js.Type.Elem().FieldByName("streams")
-	c.everywhere(name, "has only the failed message", func(m unexported.Machine) bool {
+	c.everywhere(name, "has only the failed message", func(m seam.Machine) bool {
 		stream := reflect.ValueOf(m).Field(0).UnsafePointer()
-		ended, err := unexported.Field[atomic.Bool](reflect.NewAt(streams.Type.Elem().Elem(), stream).Elem(), "cisrun")
+		ended, err := seam.Field[atomic.Bool](reflect.NewAt(streams.Type.Elem().Elem(), stream).Elem(), "cisrun")
 		if err != nil || !ended.Load() && !*plain {
 			return false
 		}
@@ -83,20 +83,20 @@ func restoredLaggard(c *cluster, name string) {
 		c.check(c.consumer(name, fmt.Sprint("a", i), ""))
 	}
 	c.check(c.consumer(name, "c", ""))
-	consumers := func(m unexported.Machine) (names []string) {
+	consumers := func(m seam.Machine) (names []string) {
 		all, err := m.Ledgers()
 		c.check(err)
-		all.Each("", func(l unexported.Ledger) { names = append(names, l.Config().Durable) })
+		all.Each("", func(l seam.Ledger) { names = append(names, l.Config().Durable) })
 		return names
 	}
-	c.everywhere(name, "has the consumers", func(m unexported.Machine) bool { return len(consumers(m)) > ahead })
+	c.everywhere(name, "has the consumers", func(m seam.Machine) bool { return len(consumers(m)) > ahead })
 	for i := range ahead {
 		c.until("a consumer is past the messages", func() bool {
 			return c.api(fmt.Sprint("CONSUMER.RESET.", name, ".a", i), `{"seq":3}`) == nil
 		})
 	}
 	c.restore(name, interest, c.saveAndDelete(name))
-	c.everywhere(name, "got the laggard first", func(m unexported.Machine) bool {
+	c.everywhere(name, "got the laggard first", func(m seam.Machine) bool {
 		got := consumers(m)
 		return len(got) > ahead && got[0] == "c"
 	})
@@ -113,17 +113,17 @@ func TestAReplayedRedeliveryIsNoFailedJob(t *testing.T) {
 	c.create(name, `,"retention":"interest"`)
 	c.check(c.consumer(name, "c", `,"ack_policy":"all","max_deliver":3,"ack_wait":3600000000000`))
 	c.check(c.consumer(name, "slow", ""))
-	c.everywhere(name, "has its consumers", func(m unexported.Machine) bool { return m.Store().State().Consumers == 2 })
+	c.everywhere(name, "has its consumers", func(m seam.Machine) bool { return m.Store().State().Consumers == 2 })
 	c.publish(name, "abc")
 	c.next(name)
 	second, _ := c.next(name)
 	c.next(name)
 	c.check(second.AckSync())
 	stores := func(what string, good func(server.ConsumerStore, *server.ConsumerState) bool) {
-		c.everywhere(name, what, func(m unexported.Machine) (ok bool) {
+		c.everywhere(name, what, func(m seam.Machine) (ok bool) {
 			ledgers, err := m.Ledgers()
 			c.check(err)
-			ledgers.Named("c", func(l unexported.Ledger) {
+			ledgers.Named("c", func(l seam.Ledger) {
 				state, err := l.Store().State()
 				ok = err == nil && good(l.Store(), state)
 			})

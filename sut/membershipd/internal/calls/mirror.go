@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // mirror is a replicated mirror that this node has led.
@@ -33,7 +33,7 @@ func (s *stream) elected() error {
 	}
 	m := &mirror{node: node}
 	s.mirror.Store(m)
-	return unexported.SkipBefore(node, func() uint64 {
+	return seam.SkipBefore(node, func() uint64 {
 		if state := s.state(); state.Msgs == 0 && m.shared.Swap(state.LastSeq) != state.LastSeq {
 			return state.LastSeq
 		}
@@ -48,6 +48,6 @@ func (s *stream) shareStart() {
 		return
 	}
 	if state := s.state(); state.Msgs == 0 && state.LastSeq > m.shared.Load() {
-		_ = unexported.ProposeSkip(m.node, state.LastSeq) // the next tick tries again
+		_ = seam.ProposeSkip(m.node, state.LastSeq) // the next tick tries again
 	}
 }

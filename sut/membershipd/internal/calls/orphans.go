@@ -1,13 +1,13 @@
 package calls
 
-import "github.com/unibus/unibus/sut/membershipd/internal/unexported"
+import "github.com/unibus/unibus/sut/membershipd/internal/seam"
 
 // dropOrphans deletes the consumers that clients have deleted while this node was away, once after its start.
 //
 // The node misses a deletion if it gets a log of the meta group in which that is compacted. The server would keep
 // the consumer for 30 s, and an interest stream the messages for it.
 func (m *mender) dropOrphans() {
-	if meta := unexported.MetaNode(m.srv); m.swept || meta == nil || !m.current() || !meta.Healthy() {
+	if meta := seam.MetaNode(m.srv); m.swept || meta == nil || !m.current() || !meta.Healthy() {
 		return
 	}
 	m.swept = true

@@ -5,7 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // The files of a deleted consumer return to one node, whose log of the meta group has compacted the deletion.
@@ -13,7 +13,7 @@ func TestAnOrphanIsDroppedAtTheStart(t *testing.T) {
 	const name = "orphan"
 	c := newCluster(t, true)
 	consumers := func(want int) {
-		c.everywhere(name, "has consumers", func(m unexported.Machine) bool { return m.Store().State().Consumers == want })
+		c.everywhere(name, "has consumers", func(m seam.Machine) bool { return m.Store().State().Consumers == want })
 	}
 	c.create(name, "")
 	c.check(c.consumer(name, "kept", ""))

@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // Subjects in the system account. The id of a node follows. Earlier releases do not answer.
@@ -44,7 +44,7 @@ func (m *mender) listen() error {
 }
 
 // poll returns the reports of the replicas that answer, this one included.
-func (m *mender) poll(ctx context.Context, a unexported.Asset) (all []report) {
+func (m *mender) poll(ctx context.Context, a seam.Asset) (all []report) {
 	for _, peer := range a.Peers {
 		if r, err := ask[report](ctx, m.sys, reportSubject+peer, streamName{a.Account, a.Stream}); err == nil {
 			all = append(all, r)
@@ -56,7 +56,7 @@ func (m *mender) poll(ctx context.Context, a unexported.Asset) (all []report) {
 // report also prepares a failed replica for the assignment that follows.
 func (m *mender) report(name streamName) (r report) {
 	runs := m.watch(name) != nil
-	m.js.With(name.Account, name.Stream, func(a unexported.Assignment) {
+	m.js.With(name.Account, name.Stream, func(a seam.Assignment) {
 		r.Failed = a.Err != nil
 		if !runs {
 			a.ForgetStoppedGroup()
@@ -99,7 +99,7 @@ func (m *mender) propose(change amendment) (proposed bool) {
 	if meta == nil || !m.srv.JetStreamIsLeader() {
 		return false
 	}
-	m.js.With(change.Account, change.Stream, func(a unexported.Assignment) {
+	m.js.With(change.Account, change.Stream, func(a seam.Assignment) {
 		proposed = a.Group == change.Group && sameSettings(a.Config, change.From) && (change.To != nil || byRestore(a)) &&
 			(change.Consumer != "" || a.Propose(meta, change.To) == nil) &&
 			(change.To == nil || a.ProposeConsumers(meta, change.Consumer) == nil)

@@ -3,7 +3,7 @@ package calls
 import (
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -13,7 +13,7 @@ const (
 )
 
 // countSoon takes a consumer that is just being elected.
-func (s *stream) countSoon(c unexported.Ledger) {
+func (s *stream) countSoon(c seam.Ledger) {
 	before := s.state()
 	time.AfterFunc(takeOffice, func() {
 		if now := s.state(); now.Msgs != before.Msgs || now.LastSeq != before.LastSeq {
@@ -23,10 +23,10 @@ func (s *stream) countSoon(c unexported.Ledger) {
 }
 
 // countBetweenWrites corrects num_pending once in a term, for a stream that may never rest.
-func (s *stream) countBetweenWrites(c unexported.Ledger) {
+func (s *stream) countBetweenWrites(c seam.Ledger) {
 	s.isolation.RLock()
 	defer s.isolation.RUnlock()
-	c.Locked(func(c unexported.Ledger) {
+	c.Locked(func(c seam.Ledger) {
 		if l := s.leaderOf(c); l != nil && !l.checked {
 			l.checked = l.Recount()
 		}
@@ -58,7 +58,7 @@ func (s *stream) atRest() bool {
 func (l *leader) passRemoved(s *stream) {
 	l.PassListed(func(seq uint64) bool {
 		_, err := s.store.LoadMsg(seq, nil)
-		return unexported.IsAbsent(err)
+		return seam.IsAbsent(err)
 	})
 	if l.listed || l.Listing() { // it waits after the last one, too
 		l.Wake()

@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // The races are too rare for a test, so this one sets their results.
@@ -60,7 +60,7 @@ func TestPendingIsCountedAgainInABusyStream(t *testing.T) {
 			_, _ = c.js.Publish(ctx, name+".b", nil)
 		}
 	})
-	c.everywhere(name, "is busy", func(m unexported.Machine) bool { return m.Store().State().Msgs > 3 })
+	c.everywhere(name, "is busy", func(m seam.Machine) bool { return m.Store().State().Msgs > 3 })
 	c.leads(name, "miscounts", func(consumer reflect.Value) bool {
 		*(*int64)(consumer.FieldByName("npc").Addr().UnsafePointer()) = 1
 		*(*uint64)(consumer.FieldByName("term").Addr().UnsafePointer())++
@@ -141,10 +141,10 @@ func TestFollowersForgetAMessageThatLeftTheFilter(t *testing.T) {
 	c.next(name)
 	c.pending(name, 1)
 	c.check(c.consumer(name, "c", wait+onlyA))
-	c.everywhere(name, "has the new filter", func(m unexported.Machine) (filtered bool) {
+	c.everywhere(name, "has the new filter", func(m seam.Machine) (filtered bool) {
 		ledgers, err := m.Ledgers()
 		c.check(err)
-		ledgers.Named("c", func(l unexported.Ledger) { filtered = l.Config().FilterSubject != "" })
+		ledgers.Named("c", func(l seam.Ledger) { filtered = l.Config().FilterSubject != "" })
 		return filtered
 	})
 	c.publish(name, "c")

@@ -5,7 +5,7 @@ import (
 	"encoding/json"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // declineLateLead keeps this node from acting as the first leader of a group that has begun without it.
@@ -13,12 +13,12 @@ import (
 // A preferred leader counts the votes of empty logs, so it could win with that of a restarted member in memory
 // against the only replica that still has the messages.
 func (g *Guard) declineLateLead() error {
-	meta := unexported.MetaNode(g.srv)
+	meta := seam.MetaNode(g.srv)
 	if meta == nil {
 		return nil // the server stops
 	}
 	self := meta.ID()
-	return unexported.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
+	return seam.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
 		g.expectRestore(assignment, self)
 		if late {
 			return withoutPreferred(assignment, self)
@@ -31,7 +31,7 @@ func (g *Guard) declineLateLead() error {
 // cut off, and the others go on without it. The first member of a scale-up stays preferred: it has the data.
 func (m *mender) endPreferences() {
 	for _, a := range m.js.Assets() {
-		node := unexported.RaftNode(m.srv, a.Group)
+		node := seam.RaftNode(m.srv, a.Group)
 		if node == nil || time.Since(node.Created()) < interval {
 			continue
 		}

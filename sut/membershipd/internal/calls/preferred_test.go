@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
@@ -21,15 +21,15 @@ func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
 	}
 	other, leader := others[0], others[1]
 	preferredOn := func(srv *server.Server, name string) (preferred string) {
-		js, err := unexported.OpenAssigner(srv)
+		js, err := seam.OpenAssigner(srv)
 		c.check(err)
 		c.until(srv.Name()+" has the assignment", func() (has bool) {
-			js.With("BUS", name, func(a unexported.Assignment) { has, preferred = true, a.Preferred })
+			js.With("BUS", name, func(a seam.Assignment) { has, preferred = true, a.Preferred })
 			return has
 		})
 		return preferred
 	}
-	meta := unexported.MetaNode(late)
+	meta := seam.MetaNode(late)
 	c.check(meta.PauseApply())
 	var name string
 	for n := 0; name == "" || preferredOn(other, name) != late.NodeName(); n++ { // the meta leader draws it
@@ -37,7 +37,7 @@ func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
 		c.check(c.js.Conn().PublishRequest("$JS.API.STREAM.CREATE."+name, "nobody", []byte(settings(name, ""))))
 	}
 	term := meta.Term()
-	c.check(unexported.MetaNode(leader).StepDown(other.NodeName()))
+	c.check(seam.MetaNode(leader).StepDown(other.NodeName()))
 	c.until("the late node hears from the next leader", func() bool { return meta.Term() > term && !meta.Leaderless() })
 	meta.ResumeApply()
 	if preferredOn(late, name) != "" {
@@ -53,10 +53,10 @@ func TestAPreferredLeaderThatWaitsCountsNoEmptyVotes(t *testing.T) {
 	alone := c.servers[slices.IndexFunc(c.servers, (*server.Server).JetStreamIsLeader)]
 	others := slices.DeleteFunc(slices.Clone(c.servers), func(srv *server.Server) bool { return srv == alone })
 	for _, srv := range others {
-		c.check(unexported.MetaNode(srv).PauseApply())
+		c.check(seam.MetaNode(srv).PauseApply())
 	}
 	var name string
-	var assigned unexported.Assignment
+	var assigned seam.Assignment
 	var node server.RaftNode
 	for n := 0; assigned.Preferred != alone.NodeName(); n++ { // the meta leader draws it
 		name = fmt.Sprint("alone", n)
@@ -71,7 +71,7 @@ func TestAPreferredLeaderThatWaitsCountsNoEmptyVotes(t *testing.T) {
 		return ended
 	})
 	for _, srv := range others {
-		unexported.MetaNode(srv).ResumeApply()
+		seam.MetaNode(srv).ResumeApply()
 	}
 	c.publish(name, "a")
 	c.holds(name, 1, 1)

@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // applyWait is how long the server may take from the commit of an assignment to the start of its Raft group.
@@ -50,10 +50,10 @@ func (g *Guard) leadOrStop(name streamName, group string, waits *atomic.Bool) {
 	ctx, cancel := context.WithTimeout(context.Background(), applyWait)
 	defer cancel()
 	await.Until(ctx, restorePoll, func() (started bool) {
-		js.With(name.Account, name.Stream, func(a unexported.Assignment) {
+		js.With(name.Account, name.Stream, func(a seam.Assignment) {
 			started = a.Group == group && a.Node() != nil
 			if started && a.Restores() {
-				g.failOn(unexported.StopAsFollower(a.Node(), waits))
+				g.failOn(seam.StopAsFollower(a.Node(), waits))
 			}
 		})
 		return started
@@ -69,13 +69,13 @@ func (g *Guard) endWait(group string) {
 
 // awaitsRestoreAgain reports whether this node has ignored an assignment of a stream that it has restored. A meta
 // leader without a replica copies the restore into the next one, such as that which replaces a peer.
-func (m *mender) awaitsRestoreAgain(a unexported.Asset) (restores bool) {
-	m.js.With(a.Account, a.Stream, func(now unexported.Assignment) { restores = now.Restores() })
+func (m *mender) awaitsRestoreAgain(a seam.Asset) (restores bool) {
+	m.js.With(a.Account, a.Stream, func(now seam.Assignment) { restores = now.Restores() })
 	return restores && m.js.Replica(a).Running
 }
 
 // missedRestore reports whether this node waits in vain to lead a stream, and to receive its restore.
-func (m *mender) missedRestore(a unexported.Asset) bool {
+func (m *mender) missedRestore(a seam.Asset) bool {
 	waits, ok := m.receives.Load(a.Group)
 	if !ok || !waits.(*atomic.Bool).Load() || a.Err != nil || len(a.Peers) == 1 {
 		return false

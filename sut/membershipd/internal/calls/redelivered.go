@@ -6,14 +6,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // forgetRedeliveries removes the acknowledged messages that a store of the ack policy all counts as redelivered.
 //
 // A replica that starts applies its Raft log to a store that has some of it already. It notes a redelivery again,
 // and ignores the later ack that covered it. An interest stream then keeps the message as a failed job.
-func forgetRedeliveries(c unexported.Ledger) {
+func forgetRedeliveries(c seam.Ledger) {
 	config := c.Config()
 	if config.AckPolicy != server.AckAll {
 		return
@@ -32,7 +32,7 @@ func forgetRedeliveries(c unexported.Ledger) {
 
 // forgetGone ends a follower's wait for the acks of messages before the stream's first one. The leader replicates
 // that only if the consumer's filters still match them.
-func (s *stream) forgetGone(c unexported.Ledger) {
+func (s *stream) forgetGone(c seam.Ledger) {
 	first := s.state().FirstSeq
 	state, err := c.Store().BorrowState()
 	if err != nil || state == nil || len(state.Pending) == 0 || state.AckFloor.Stream+1 >= first {

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestAResetLeavesNoEarlierDelivery(t *testing.T) {
@@ -68,7 +68,7 @@ func resetPostponed(c *cluster, name string) {
 	c.everyNodeKnows(answers.Subject)
 	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.RESET."+name+".c", answers.Subject, nil))
 	c.leads(name, "has the reset", func(l reflect.Value) bool { return l.FieldByName("rsm").Len() > 0 })
-	leader.Locked(func(l unexported.Ledger) {
+	leader.Locked(func(l seam.Ledger) {
 		l.Postpone(2, 2, l.Pending()[2].Timestamp)
 		resume()
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // marksDir, in the folder of an account, has a file for each stream that this node is receiving. Every release
@@ -39,7 +39,7 @@ func (g *Guard) holdLog(name streamName) {
 	if node := g.nodeOf(name); node != nil {
 		g.endWait(node.Group())
 		g.held.Store(name, node)
-		g.failOn(unexported.HoldFollower(node))
+		g.failOn(seam.HoldFollower(node))
 	}
 }
 
@@ -53,7 +53,7 @@ func (g *Guard) releaseLog(name streamName) {
 // nodeOf returns this server's member of a stream's Raft group, or nil. The stream need not exist.
 func (g *Guard) nodeOf(name streamName) (node server.RaftNode) {
 	if js := g.assignments(); js != nil {
-		js.With(name.Account, name.Stream, func(a unexported.Assignment) { node = a.Node() })
+		js.With(name.Account, name.Stream, func(a seam.Assignment) { node = a.Node() })
 	}
 	return node
 }
@@ -80,12 +80,12 @@ func (g *Guard) completeRestore(name streamName) {
 }
 
 // withhold takes the answer that ends a restore. The answers to a creation come from the system account.
-func (g *Guard) withhold(answer unexported.Answer) bool {
+func (g *Guard) withhold(answer seam.Answer) bool {
 	var info struct{ Config struct{ Name string } }
 	_ = json.Unmarshal([]byte(answer.Body), &info) // without a name it is of no restore
 	send, restored := g.unanswered.LoadAndDelete(streamName{answer.Account.Name, info.Config.Name})
 	if restored {
-		go send.(func(unexported.Answer))(answer)
+		go send.(func(seam.Answer))(answer)
 	}
 	return restored
 }

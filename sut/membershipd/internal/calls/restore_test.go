@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // A snapshot of the meta group does not say which call has made an assignment.
@@ -26,10 +26,10 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 	}
 	var receiver *server.Server
 	for _, srv := range c.servers {
-		js, err := unexported.OpenAssigner(srv)
+		js, err := seam.OpenAssigner(srv)
 		c.check(err)
 		c.until("the node has the assignment", func() (has bool) {
-			js.With("BUS", name, func(a unexported.Assignment) {
+			js.With("BUS", name, func(a seam.Assignment) {
 				has = true
 				if slices.Contains(a.Peers, srv.NodeName()) {
 					receiver = srv
@@ -42,7 +42,7 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 		})
 	}
 	c.until("another node leads the meta group", func() bool {
-		_ = unexported.MetaNode(receiver).StepDown() // it fails on a follower
+		_ = seam.MetaNode(receiver).StepDown() // it fails on a follower
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
 			return srv != receiver && srv.JetStreamIsLeader()
 		})
@@ -100,10 +100,10 @@ func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
 	c := newCluster(t, true)
 	i := slices.IndexFunc(c.servers[1:], func(srv *server.Server) bool { return !srv.JetStreamIsLeader() })
 	receiver, other := c.servers[1+i], c.servers[0]
-	meta := unexported.MetaNode(receiver)
+	meta := seam.MetaNode(receiver)
 	c.check(meta.PauseApply())
 	var name string
-	var assigned unexported.Assignment
+	var assigned seam.Assignment
 	var node server.RaftNode
 	for n := 0; assigned.Preferred != receiver.NodeName(); n++ { // the meta leader draws it
 		name = fmt.Sprint("missed", n)
@@ -117,7 +117,7 @@ func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
 	node.SetScaleUp(false)
 	c.check(node.CampaignImmediately())
 	c.publish(name, "a")
-	m, _ := unexported.MachineOf(other, "BUS", name)
+	m, _ := seam.MachineOf(other, "BUS", name)
 	c.check(node.SendSnapshot(node.Term(), m.State())) // without a stream, the server panics at it
 	meta.ResumeApply()
 	c.publish(name, "b")
@@ -129,7 +129,7 @@ func TestAPeerIsReplacedJustAfterARestore(t *testing.T) {
 	const two = `,"num_replicas":2`
 	c := newCluster(t, true)
 	var name string
-	var assigned unexported.Assignment
+	var assigned seam.Assignment
 	c.until("a restore leaves out the meta leader", func() bool {
 		name += "r"
 		c.restore(name, two, c.backup(name, two))
@@ -143,7 +143,7 @@ func TestAPeerIsReplacedJustAfterARestore(t *testing.T) {
 	c.check(c.api("STREAM.PEER.REMOVE."+name, fmt.Sprintf(`{"peer":%q}`, removed.Name())))
 	c.until("the third node has a replica", func() bool {
 		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			_, has := unexported.MachineOf(srv, "BUS", name)
+			_, has := seam.MachineOf(srv, "BUS", name)
 			return has == (srv == removed)
 		})
 	})

@@ -12,7 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -59,7 +59,7 @@ func (g *Guard) answerOnceDurable(name streamName, s *stream, node server.RaftNo
 		r.index, _, _ = node.Progress()
 		r.repeatCatchUps(repeating)
 	}
-	g.unanswered.Store(name, func(answer unexported.Answer) {
+	g.unanswered.Store(name, func(answer seam.Answer) {
 		defer stop()
 		for _, step := range []func() error{r.awaitCommit, r.awaitConsumers, r.awaitCopies} {
 			if err == nil {
@@ -72,12 +72,12 @@ func (g *Guard) answerOnceDurable(name streamName, s *stream, node server.RaftNo
 		}
 		_ = answer.Send(g.srv) // it fails only if the server stops
 	})
-	g.failOn(unexported.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withhold))
+	g.failOn(seam.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withhold))
 }
 
 // saveConsumers writes their states now. The server does that later, and for a single replica no assignment has them.
 func (s *stream) saveConsumers() (errs error) {
-	s.ledgers.All(func(c unexported.Ledger) {
+	s.ledgers.All(func(c seam.Ledger) {
 		if state, err := c.Store().State(); err == nil { // else the consumer has stopped
 			errs = errors.Join(errs, c.Store().ForceUpdate(state))
 		}
@@ -103,7 +103,7 @@ func (r restored) awaitCommit() error {
 // awaitConsumers waits until the meta group has committed all consumers. A start deletes those that it has not.
 func (r restored) awaitConsumers() error {
 	var left []string
-	r.stream.ledgers.All(func(c unexported.Ledger) {
+	r.stream.ledgers.All(func(c seam.Ledger) {
 		if !c.Config().Direct {
 			left = append(left, c.Name())
 		}
@@ -128,7 +128,7 @@ func (m *mender) copyState(name streamName) copyState {
 	c := copyState{Assignments: m.js.Meta().Processed, Copying: true}
 	if s := m.watch(name); s != nil && s.opened.Load() {
 		c.LastSeq = s.state().LastSeq
-		c.Copying = m.js.Replica(unexported.Asset{Account: name.Account, Stream: name.Stream}).Copying
+		c.Copying = m.js.Replica(seam.Asset{Account: name.Account, Stream: name.Stream}).Copying
 	}
 	return c
 }

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // A crash keeps what the nodes have in the moment of the answer, so this test waits for nothing after it.
@@ -25,7 +25,7 @@ func TestARestoreSucceedsOnceItIsDurable(t *testing.T) {
 			c.restore(name, more, c.saveAndDelete(name))
 			complete := 0
 			for _, srv := range c.servers {
-				m, has := unexported.MachineOf(srv, "BUS", name)
+				m, has := seam.MachineOf(srv, "BUS", name)
 				has = has && m.Store().State().Msgs == 2 && m.Store().State().Consumers >= consumers
 				for i := range consumers {
 					has = has && !m.Unassigned(fmt.Sprint("c", i))

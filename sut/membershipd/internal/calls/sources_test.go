@@ -10,7 +10,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // The duplicates need a race of milliseconds. So this test shows that the delay ends, with one that never would.
@@ -32,13 +32,13 @@ func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 		})
 		return leader >= 0
 	})
-	m, _ := unexported.MachineOf(c.servers[leader], "BUS", name)
+	m, _ := seam.MachineOf(c.servers[leader], "BUS", name)
 	js, _ := reflect.TypeFor[server.Account]().FieldByName("js")
 	streams, _ := js.Type.Elem().FieldByName("streams")
 	fields := reflect.NewAt(streams.Type.Elem().Elem(), reflect.ValueOf(m).Field(0).UnsafePointer()).Elem()
-	lock, err := unexported.Field[sync.RWMutex](fields, "mu")
+	lock, err := seam.Field[sync.RWMutex](fields, "mu")
 	c.check(err)
-	delay, err := unexported.Field[*time.Timer](fields, "sourcesConsumerSetup")
+	delay, err := seam.Field[*time.Timer](fields, "sourcesConsumerSetup")
 	c.check(err)
 	var ended atomic.Bool
 	lock.Lock()

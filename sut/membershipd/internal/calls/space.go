@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // Bytes on a disk.
@@ -35,8 +35,8 @@ func (g *Guard) Spend(account string, budget *space.Budget) error {
 		return nil // the server stops
 	}
 	a := &admission{Guard: g, js: js}
-	before := func(subject string, take func(c *unexported.Call, stream string) error) error {
-		return unexported.Intercept(g.srv, subject, func(c *unexported.Call) {
+	before := func(subject string, take func(c *seam.Call, stream string) error) error {
+		return seam.Intercept(g.srv, subject, func(c *seam.Call) {
 			budget.Kick() // a burst of new replicas can use up the descriptors between two reports
 			if c.Account.Name == account && g.srv.JetStreamIsLeader() {
 				stream, _, _ := strings.Cut(c.Subject[strings.Index(subject, "*"):], ".")
@@ -65,7 +65,7 @@ func (g *Guard) takeMessages(account string, s *stream) error {
 	if store := s.replica.Store(); store == nil || store.Type() != server.FileStorage {
 		return nil
 	}
-	return s.replica.OnArrivals(func(m unexported.Arrival) {
+	return s.replica.OnArrivals(func(m seam.Arrival) {
 		budget := g.spending.Load()
 		if budget == nil || budget.account != account {
 			return
@@ -82,14 +82,14 @@ func (g *Guard) takeMessages(account string, s *stream) error {
 
 // removes reports whether a message has a header with which clients delete keys and objects.
 func removes(header []byte) bool {
-	return unexported.Header(header, server.JSMsgRollup) != "" || unexported.Header(header, "KV-Operation") != ""
+	return seam.Header(header, server.JSMsgRollup) != "" || seam.Header(header, "KV-Operation") != ""
 }
 
 // takeStream also counts the streams on this node that the new one will copy in full.
-func (a *admission) takeStream(c *unexported.Call, name string) error {
+func (a *admission) takeStream(c *seam.Call, name string) error {
 	var config server.StreamConfig
 	var exists bool
-	a.js.With(c.Account.Name, name, func(unexported.Assignment) { exists = true })
+	a.js.With(c.Account.Name, name, func(seam.Assignment) { exists = true })
 	if exists || json.Unmarshal(c.Body, &config) != nil || config.Storage == server.MemoryStorage {
 		return nil //nolint:nilerr // the server answers it
 	}
@@ -108,7 +108,7 @@ func (a *admission) takeStream(c *unexported.Call, name string) error {
 	return a.spending.Load().TakeReplica(space.Add, sizeWith(&config, copied))
 }
 
-func (a *admission) takeRestore(c *unexported.Call, _ string) error {
+func (a *admission) takeRestore(c *seam.Call, _ string) error {
 	var request server.JSApiStreamRestoreRequest
 	if json.Unmarshal(c.Body, &request) != nil || request.Config.Storage == server.MemoryStorage {
 		return nil //nolint:nilerr // the server answers it
@@ -125,10 +125,10 @@ func sizeWith(config *server.StreamConfig, messages uint64) int64 {
 	return replicaSize + min(int64(min(messages, anyDisk)), cmp.Or(max(config.MaxBytes, 0), anyDisk))
 }
 
-func (a *admission) takeConsumer(c *unexported.Call, stream string) error {
+func (a *admission) takeConsumer(c *seam.Call, stream string) error {
 	var request server.CreateConsumerRequest
 	var onDisk bool
-	a.js.With(c.Account.Name, stream, func(s unexported.Assignment) { onDisk = s.Config.Storage == server.FileStorage })
+	a.js.With(c.Account.Name, stream, func(s seam.Assignment) { onDisk = s.Config.Storage == server.FileStorage })
 	if !onDisk || json.Unmarshal(c.Body, &request) != nil || request.Config.MemoryStorage || request.Config.Direct {
 		return nil //nolint:nilerr // the server answers it
 	}

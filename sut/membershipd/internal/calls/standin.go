@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // standIns keep the messages of an interest stream for consumers whose interest the server overlooks.
@@ -21,14 +21,14 @@ type standIns struct {
 }
 
 type standIn struct {
-	unexported.StandIn
+	seam.StandIn
 
 	filters []string
 	away    bool // the consumer is assigned to other nodes only
 }
 
 // overlooked reports whether a consumer needs a stand-in on this node.
-func (g *Guard) overlooked(a unexported.Asset) bool {
+func (g *Guard) overlooked(a seam.Asset) bool {
 	return !slices.Contains(a.Peers, g.srv.NodeName()) || paces(a.Consumer) || a.Err != nil
 }
 
@@ -36,7 +36,7 @@ func (g *Guard) overlooked(a unexported.Asset) bool {
 // overlooked.
 func (g *Guard) standIn(name streamName, consumers ...string) {
 	js := g.assignments()
-	replica, here := unexported.MachineOf(g.srv, name.Account, name.Stream)
+	replica, here := seam.MachineOf(g.srv, name.Account, name.Stream)
 	if js == nil || !here || replica.Config().Retention != server.InterestPolicy {
 		return
 	}
@@ -56,7 +56,7 @@ func (g *Guard) standIn(name streamName, consumers ...string) {
 }
 
 // tendStandIns makes up for missed cues, and follows the deliveries of paced consumers.
-func (g *Guard) tendStandIns(js *unexported.Assigner, name streamName, s *stream) {
+func (g *Guard) tendStandIns(js *seam.Assigner, name streamName, s *stream) {
 	s.standIns.mu.Lock()
 	consumers := slices.Sorted(maps.Keys(s.standIns.of))
 	s.standIns.mu.Unlock()
@@ -73,9 +73,9 @@ func (s *stream) releaseDelivered(consumer string) {
 	if !has || keeper.away || !s.opened.Load() {
 		return
 	}
-	var ledger *unexported.Ledger
+	var ledger *seam.Ledger
 	var delivered uint64
-	s.ledgers.Named(consumer, func(c unexported.Ledger) {
+	s.ledgers.Named(consumer, func(c seam.Ledger) {
 		c.LowerFloor() // from now on that must keep the pending messages
 		if stored, err := c.Store().BorrowState(); err == nil && stored != nil {
 			ledger, delivered = &c, stored.Delivered.Stream
@@ -86,7 +86,7 @@ func (s *stream) releaseDelivered(consumer string) {
 	}
 }
 
-func (g *Guard) followConsumer(js *unexported.Assigner, name streamName, s *stream, consumer string) {
+func (g *Guard) followConsumer(js *seam.Assigner, name streamName, s *stream, consumer string) {
 	s.standIns.mu.Lock()
 	defer s.standIns.mu.Unlock()
 	a, assigned := js.Consumer(name.Account, name.Stream, consumer)

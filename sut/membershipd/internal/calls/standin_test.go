@@ -14,7 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -56,15 +56,15 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 			c.publish(name, "aa")
 			c.holds(name, 2, 2)
 			for _, srv := range c.servers {
-				m, _ := unexported.MachineOf(srv, "BUS", name)
-				c.check(unexported.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
+				m, _ := seam.MachineOf(srv, "BUS", name)
+				c.check(seam.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
 					if hosts(srv, name) {
 						c.Errorf("%s has removed messages (sequence %d)", srv.Name(), seq)
 					}
 				}))
 			}
 			c.check(c.edit(name, interestR1))
-			c.everywhere(name, "runs without Raft", func(m unexported.Machine) bool { return m.Group() == nil })
+			c.everywhere(name, "runs without Raft", func(m seam.Machine) bool { return m.Group() == nil })
 		},
 	})
 }
@@ -103,16 +103,16 @@ func TestAnInterestStreamKeepsMessagesForAConsumerThatCannotStart(t *testing.T) 
 }
 
 func hosts(srv *server.Server, stream string) bool {
-	_, has := unexported.MachineOf(srv, "BUS", stream)
+	_, has := seam.MachineOf(srv, "BUS", stream)
 	return has
 }
 
 func (c *cluster) consumerReplicas(stream string) (n int) {
 	for _, srv := range c.servers {
-		if m, ok := unexported.MachineOf(srv, "BUS", stream); ok {
+		if m, ok := seam.MachineOf(srv, "BUS", stream); ok {
 			ledgers, err := m.Ledgers()
 			c.check(err)
-			ledgers.Named("c", func(unexported.Ledger) { n++ })
+			ledgers.Named("c", func(seam.Ledger) { n++ })
 		}
 	}
 	return n
@@ -157,7 +157,7 @@ func TestAnInterestStreamKeepsAMessageThatIsHeldBack(t *testing.T) {
 	c.create(name, interestR1)
 	c.check(c.consumer(name, "quick", ""))
 	c.publish(name, "a")
-	c.everywhere(name, "takes a later message", func(m unexported.Machine) bool {
+	c.everywhere(name, "takes a later message", func(m seam.Machine) bool {
 		return m.Store().StoreRawMsg(name+".a", nil, nil, 2, time.Now().Add(time.Hour).UnixNano(), 0, false) == nil
 	})
 	c.check(c.consumer(name, "c", `,"replay_policy":"original"`))
@@ -186,10 +186,10 @@ func TestAnInterestStreamKeepsMessagesAfterAFilterIsRemoved(t *testing.T) {
 		return func(c *cluster, name string) {
 			edit := func(filter string) {
 				c.check(c.consumer(name, "c", filter))
-				c.everywhere(name, "has the edit", func(m unexported.Machine) (ok bool) {
+				c.everywhere(name, "has the edit", func(m seam.Machine) (ok bool) {
 					ledgers, err := m.Ledgers()
 					c.check(err)
-					ledgers.Named("c", func(l unexported.Ledger) { ok = (l.Config().FilterSubject == "") == (filter == "") })
+					ledgers.Named("c", func(l seam.Ledger) { ok = (l.Config().FilterSubject == "") == (filter == "") })
 					return ok
 				})
 			}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // skipsFirst reports a consumer that the server would begin at the first match of a filter that has none before the
@@ -16,10 +16,10 @@ func skipsFirst(c server.ConsumerConfig) bool {
 }
 
 // chooseStart serves the ephemeral consumers with one replica. The server logs no election for them, so they miss
-// [unexported.Machine.SelectStart].
-func (s *stream) chooseStart(c unexported.NewConsumer, begin func(first uint64)) {
+// [seam.Machine.SelectStart].
+func (s *stream) chooseStart(c seam.NewConsumer, begin func(first uint64)) {
 	var exists bool
-	s.ledgers.Named(c.Name, func(unexported.Ledger) { exists = true })
+	s.ledgers.Named(c.Name, func(seam.Ledger) { exists = true })
 	if first := s.firstAt(*c.Config.OptStartTime); first > 0 && !exists {
 		begin(first)
 	}
@@ -27,7 +27,7 @@ func (s *stream) chooseStart(c unexported.NewConsumer, begin func(first uint64))
 
 // prepareStart gets the request for a consumer. That of a mirror or source has no assignment, and no client reads its
 // settings. So it gets a start sequence in place of a time that would make it skip messages.
-func (s *stream) prepareStart(c *unexported.Call) {
+func (s *stream) prepareStart(c *seam.Call) {
 	var request server.CreateConsumerRequest
 	if json.Unmarshal(c.Body, &request) != nil || request.Config.OptStartTime == nil {
 		return

@@ -5,7 +5,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // straddled creates the messages a, a, b, b, and returns the time between the first two.
@@ -78,7 +78,7 @@ func TestCopiesBeginAtTheirStartTime(t *testing.T) {
 			c.create(name, `,"subjects":null,`+fmt.Sprintf(field, fmt.Sprintf(
 				`{"name":%q,"opt_start_time":%q,"subject_transforms":[{"src":"%[1]s.a"},{"src":"%[1]s.b"}]}`,
 				origin, c.straddled(origin, ""))))
-			c.everywhere(name, "has copied", func(m unexported.Machine) bool { return m.Store().State().Msgs == 3 })
+			c.everywhere(name, "has copied", func(m seam.Machine) bool { return m.Store().State().Msgs == 3 })
 		}
 	}
 	newCluster(t, true).all(map[string]func(*cluster, string){

@@ -9,25 +9,25 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // stream follows the removals from this node's replica of a stream.
 type stream struct {
 	name    string
 	log     *slog.Logger
-	replica unexported.Machine
+	replica seam.Machine
 	mirror  atomic.Pointer[mirror]
 
 	once         sync.Once
 	opened       atomic.Bool
 	store        server.StreamStore
-	blocks       *unexported.Blocks // nil in memory
-	ledgers      unexported.Ledgers
-	ids          *unexported.IDTimer
+	blocks       *seam.Blocks // nil in memory
+	ledgers      seam.Ledgers
+	ids          *seam.IDTimer
 	isolation    *sync.RWMutex
 	acksRemovals bool
-	leaders      sync.Map // unexported.Ledger -> *leader
+	leaders      sync.Map // seam.Ledger -> *leader
 	standIns     standIns
 	listening    sync.Mutex // see listen
 
@@ -41,7 +41,7 @@ type stream struct {
 }
 
 func (s *stream) open() (err error) {
-	s.store, s.acksRemovals = s.replica.Store(), unexported.AcksRemovals()
+	s.store, s.acksRemovals = s.replica.Store(), seam.AcksRemovals()
 	if s.ledgers, err = s.replica.Ledgers(); err != nil || s.store == nil {
 		return err
 	}
@@ -63,11 +63,11 @@ func (s *stream) open() (err error) {
 		return err
 	}
 	s.opened.Store(true)
-	return unexported.BeforeRemovals(s.store, func(seq uint64, subject string) {
+	return seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
 		if seq == 0 {
 			s.orderTimes() // after it has cut the store back, the server finds the window for duplicates by time
 		}
-		s.ledgers.Each(subject, func(c unexported.Ledger) { s.removed(c, seq) })
+		s.ledgers.Each(subject, func(c seam.Ledger) { s.removed(c, seq) })
 	})
 }
 
@@ -93,8 +93,8 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	s.orderTimes()
 	rests := s.atRest()
 	var deaf []string
-	var uncounted []unexported.Ledger
-	s.ledgers.All(func(c unexported.Ledger) {
+	var uncounted []seam.Ledger
+	s.ledgers.All(func(c seam.Ledger) {
 		if len(c.Signals()) == 0 {
 			deaf = append(deaf, c.Name())
 		}
@@ -120,7 +120,7 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	}
 	for key, l := range s.leaders.Range {
 		var leads bool
-		key.(unexported.Ledger).Locked(func(c unexported.Ledger) { leads = c.Term() != 0 })
+		key.(seam.Ledger).Locked(func(c seam.Ledger) { leads = c.Term() != 0 })
 		if !leads {
 			s.leaders.CompareAndDelete(key, l)
 		}

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const commitPoll = 2 * time.Millisecond
@@ -16,14 +16,14 @@ const commitPoll = 2 * time.Millisecond
 // orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
 // empties a subject when it is stored, which a client may have written since the timer looked.
 func (s *stream) orderTimers() error {
-	if unexported.OldServer {
+	if seam.OldServer {
 		return nil
 	}
 	writes, err := s.replica.Writes()
 	if err != nil {
 		return err
 	}
-	return s.replica.OnTimers(func(t unexported.Timers, m unexported.Timed) {
+	return s.replica.OnTimers(func(t seam.Timers, m seam.Timed) {
 		// Such a marker would empty another subject.
 		if m.Schedule == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
 			s.expireLast(t, m.Subject)
@@ -38,7 +38,7 @@ func (s *stream) orderTimers() error {
 }
 
 // expireLast begins to remove the last message of a subject if it has expired, and returns its sequence or 0.
-func (s *stream) expireLast(t unexported.Timers, subject string) uint64 {
+func (s *stream) expireLast(t seam.Timers, subject string) uint64 {
 	last, err := s.last(subject)
 	if err != nil || !last.Expired(new(s.replica.Config()), time.Now()) {
 		return 0
@@ -48,7 +48,7 @@ func (s *stream) expireLast(t unexported.Timers, subject string) uint64 {
 }
 
 // fireInOrder publishes a message, or drops one that is outdated. It takes the room of the sequence leaving, or 0.
-func (s *stream) fireInOrder(writes sync.Locker, t unexported.Timers, m unexported.Timed, leaving uint64) error {
+func (s *stream) fireInOrder(writes sync.Locker, t seam.Timers, m seam.Timed, leaving uint64) error {
 	for poll := time.Tick(commitPoll); t.Leads(); <-poll {
 		if decided, err := s.fire(writes, t, m, leaving); decided {
 			return err
@@ -58,15 +58,15 @@ func (s *stream) fireInOrder(writes sync.Locker, t unexported.Timers, m unexport
 }
 
 // fire returns false while a proposal leaves open whether the message is outdated.
-func (s *stream) fire(writes sync.Locker, t unexported.Timers, m unexported.Timed, leaving uint64) (bool, error) {
-	subject := cmp.Or(unexported.Header(m.Header, server.JSScheduler), m.Subject)
+func (s *stream) fire(writes sync.Locker, t seam.Timers, m seam.Timed, leaving uint64) (bool, error) {
+	subject := cmp.Or(seam.Header(m.Header, server.JSScheduler), m.Subject)
 	writes.Lock()
 	defer writes.Unlock()
 	if leaving > 0 {
 		s.awaitRemoval(leaving)
 	}
 	node := s.replica.Node()
-	undecided := node != nil && t.InFlight(subject) && !unexported.Drained(node) // before the store is read
+	undecided := node != nil && t.InFlight(subject) && !seam.Drained(node) // before the store is read
 	last, err := s.last(subject)
 	switch {
 	case errors.Is(err, server.ErrStoreClosed):
@@ -93,7 +93,7 @@ func (s *stream) awaitRemoval(seq uint64) {
 }
 
 // outdates takes the last message of the subject that m would empty.
-func (s *stream) outdates(last *unexported.Message, m unexported.Timed) bool {
+func (s *stream) outdates(last *seam.Message, m seam.Timed) bool {
 	switch {
 	case last == nil:
 		return false
@@ -101,13 +101,13 @@ func (s *stream) outdates(last *unexported.Message, m unexported.Timed) bool {
 		return !last.Expired(new(s.replica.Config()), time.Now())
 	}
 	// The message of another schedule does not replace this one.
-	return last.Seq > m.Schedule && unexported.Header(last.Header, server.JSScheduler) == ""
+	return last.Seq > m.Schedule && seam.Header(last.Header, server.JSScheduler) == ""
 }
 
 // last returns nil if the subject has no message.
-func (s *stream) last(subject string) (*unexported.Message, error) {
-	m, err := unexported.Read(s.store.LoadLastMsg(subject, nil))
-	if unexported.IsAbsent(err) {
+func (s *stream) last(subject string) (*seam.Message, error) {
+	m, err := seam.Read(s.store.LoadLastMsg(subject, nil))
+	if seam.IsAbsent(err) {
 		return nil, nil //nolint:nilnil // no error
 	}
 	return m, err

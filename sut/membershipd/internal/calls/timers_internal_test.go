@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 type unreadable struct{ server.StreamStore }
@@ -25,9 +25,9 @@ func TestAMarkerRemovesNoUnreadableMessage(t *testing.T) {
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}); err != nil {
 		t.Fatal(err)
 	}
-	replica, _ := unexported.MachineOf(srv, "$G", "S")
+	replica, _ := seam.MachineOf(srv, "$G", "S")
 	s := &stream{replica: replica, store: unreadable{}, log: slog.New(slog.DiscardHandler)}
-	_, err := s.fire(new(sync.Mutex), unexported.Timers{}, unexported.Timed{Subject: "S"}, 0)
+	_, err := s.fire(new(sync.Mutex), seam.Timers{}, seam.Timed{Subject: "S"}, 0)
 	if !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("got %v, want the error of the store", err)
 	}

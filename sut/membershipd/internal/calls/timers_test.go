@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // overtake writes first, which starts a timer. When that fires, second gets ahead of the timer's message.
@@ -18,15 +18,15 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 	var once sync.Once
 	done := make(chan struct{})
 	for _, srv := range c.servers {
-		m, ok := unexported.MachineOf(srv, "BUS", stream)
+		m, ok := seam.MachineOf(srv, "BUS", stream)
 		if !ok || !srv.JetStreamIsStreamLeader("BUS", stream) {
 			continue
 		}
-		handler, err := unexported.Field[server.ProcessJetStreamMsgHandler](reflect.ValueOf(m.Store()).Elem(), "pmsgcb")
+		handler, err := seam.Field[server.ProcessJetStreamMsgHandler](reflect.ValueOf(m.Store()).Elem(), "pmsgcb")
 		c.check(err)
 		own := reflect.ValueOf(*handler)
 		proposed := func() bool {
-			return m.Store().State().LastSeq > 1 || m.Node() != nil && !unexported.Drained(m.Node())
+			return m.Store().State().LastSeq > 1 || m.Node() != nil && !seam.Drained(m.Node())
 		}
 		m.Store().RegisterProcessJetStreamMsg(reflect.MakeFunc(own.Type(), func(in []reflect.Value) []reflect.Value {
 			once.Do(func() {
@@ -101,7 +101,7 @@ func TestAFullStreamWithMarkersExpires(t *testing.T) {
 		return func(c *cluster, name string) {
 			c.create(name, full+replicas)
 			c.publish(name, "a")
-			c.everywhere(name, "has had the marker", func(m unexported.Machine) bool {
+			c.everywhere(name, "has had the marker", func(m seam.Machine) bool {
 				state := m.Store().State()
 				return state.FirstSeq >= 2 && state.LastSeq == 2
 			})

@@ -6,13 +6,13 @@ import (
 	"time"
 	"unsafe"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // emptyMiddle creates three blocks, of which a compaction leaves the second with only a tombstone.
 func (c *cluster) emptyMiddle(name string) {
 	c.create(name, `,"num_replicas":1,"max_bytes":127000`)
-	c.everywhere(name, "is filled", func(m unexported.Machine) bool {
+	c.everywhere(name, "is filled", func(m seam.Machine) bool {
 		for _, removed := range [][]uint64{nil, nil, {2}, nil, {3, 4}} {
 			_, _, err := m.Store().StoreMsg(name+".a", nil, make([]byte, 11_000), 0)
 			c.check(err)
@@ -48,7 +48,7 @@ func TestGuardActsBeforeItsStart(t *testing.T) {
 		}
 	}
 	c.keepsFirstJob("JOBS")
-	c.everywhere("S", "finds its first message by time", func(m unexported.Machine) bool {
+	c.everywhere("S", "finds its first message by time", func(m seam.Machine) bool {
 		return m.Store().GetSeqFromTime(time.Now().Add(-time.Hour)) == 1
 	})
 }
@@ -58,7 +58,7 @@ func TestAStoreThatIsCutBackToADeletedMessageKeepsItsTimes(t *testing.T) {
 	c.create("S", `,"num_replicas":1`)
 	c.publish("S", "abc")
 	c.check(c.api("STREAM.MSG.DELETE.S", `{"seq":2,"no_erase":true}`))
-	c.everywhere("S", "is cut back", func(m unexported.Machine) bool {
+	c.everywhere("S", "is cut back", func(m seam.Machine) bool {
 		c.check(m.Store().Truncate(2))
 		if first := m.Store().GetSeqFromTime(time.Now().Add(-time.Hour)); first != 1 {
 			c.Errorf("the last hour begins at %d, want 1", first)

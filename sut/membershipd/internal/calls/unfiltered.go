@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func unfiltered(c *server.ConsumerConfig) bool {
@@ -15,8 +15,8 @@ func unfiltered(c *server.ConsumerConfig) bool {
 // dropFilters comes just before an edit removes the filters of a consumer. The server then subscribes it to no
 // subject at all. It is not woken any more, and an interest stream drops its messages.
 func (s *stream) dropFilters(consumer string) {
-	var filtered *unexported.Ledger
-	s.ledgers.Named(consumer, func(c unexported.Ledger) {
+	var filtered *seam.Ledger
+	s.ledgers.Named(consumer, func(c seam.Ledger) {
 		if !unfiltered(c.Config()) {
 			filtered = &c
 		}
@@ -30,9 +30,9 @@ func (s *stream) dropFilters(consumer string) {
 func (s *stream) listen(consumer string) {
 	s.listening.Lock()
 	defer s.listening.Unlock()
-	var deaf *unexported.Ledger
+	var deaf *seam.Ledger
 	var filters []string
-	s.ledgers.Named(consumer, func(c unexported.Ledger) {
+	s.ledgers.Named(consumer, func(c seam.Ledger) {
 		filters = filtersOf(*c.Config())
 		if !slices.Equal(c.Signals(), filters) {
 			deaf = &c
@@ -42,7 +42,7 @@ func (s *stream) listen(consumer string) {
 		return
 	}
 	deaf.Hear(filters)
-	deaf.Locked(func(c unexported.Ledger) {
+	deaf.Locked(func(c seam.Ledger) {
 		if c.Term() != 0 {
 			c.Recount()
 			c.Wake()

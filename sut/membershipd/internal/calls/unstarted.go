@@ -7,14 +7,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
 // may have acknowledged messages that the store lacks.
 func (g *Guard) keepLog(name streamName) {
 	if js := g.assignments(); js != nil && g.hasFiles(name) {
-		stopGroup(js, unexported.Asset{Account: name.Account, Stream: name.Stream})
+		stopGroup(js, seam.Asset{Account: name.Account, Stream: name.Stream})
 	}
 }
 
@@ -33,7 +33,7 @@ func (g *Guard) saveConsumer(stream streamName, name string, why error) {
 	if js == nil {
 		return
 	}
-	a := unexported.Asset{Account: stream.Account, Stream: stream.Stream, Consumer: new(server.ConsumerConfig),
+	a := seam.Asset{Account: stream.Account, Stream: stream.Stream, Consumer: new(server.ConsumerConfig),
 		ConsumerName: name}
 	if !server.IsNatsErr(why, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
 		g.standIn(stream, name)
@@ -45,7 +45,7 @@ func (g *Guard) saveConsumer(stream streamName, name string, why error) {
 }
 
 // stopGroup keeps the log of this node's member, which has counted towards commits.
-func stopGroup(js *unexported.Assigner, a unexported.Asset) {
+func stopGroup(js *seam.Assigner, a seam.Asset) {
 	if node := js.Detach(a); node != nil {
 		node.Stop()
 		node.WaitForStop()

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // TestARestartKeepsTheLogsOfConsumers restarts all nodes while the settings of streams exclude their consumers.
@@ -58,7 +58,7 @@ func (c *cluster) beginScaleDown(name string) {
 	c.check(c.js.Conn().PublishRequest("$JS.API.STREAM.UPDATE."+name, "nobody", edit))
 	c.until("all replicas have the edit", func() bool {
 		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			m, _ := unexported.MachineOf(srv, "BUS", name)
+			m, _ := seam.MachineOf(srv, "BUS", name)
 			return m.Config().Replicas != 1
 		})
 	})
@@ -66,19 +66,19 @@ func (c *cluster) beginScaleDown(name string) {
 
 // limitAckPending assigns a stream with that limit, which an edit would refuse, and its consumers again.
 func (c *cluster) limitAckPending(name string, limit int) {
-	config, _ := unexported.AssignedConfig(c.servers[0], "BUS", name)
+	config, _ := seam.AssignedConfig(c.servers[0], "BUS", name)
 	config.ConsumerLimits.MaxAckPending = limit
 	c.until("the meta leader assigns the limit", func() (proposed bool) {
 		for _, srv := range c.servers {
 			js := c.assigner(srv)
 			meta := js.Meta().Node
-			js.With("BUS", name, func(a unexported.Assignment) {
+			js.With("BUS", name, func(a seam.Assignment) {
 				proposed = proposed || a.Propose(meta, &config) == nil && a.ProposeConsumers(meta, "") == nil
 			})
 		}
 		return proposed
 	})
-	c.everywhere(name, "has the limit", func(m unexported.Machine) bool {
+	c.everywhere(name, "has the limit", func(m seam.Machine) bool {
 		return m.Config().ConsumerLimits.MaxAckPending == limit
 	})
 }
@@ -86,14 +86,14 @@ func (c *cluster) limitAckPending(name string, limit int) {
 // restartWithoutMetaLeader calls f once the first server has applied the assignments that it had.
 func (c *cluster) restartWithoutMetaLeader(f func()) {
 	c.onStart = func(srv *server.Server) {
-		unexported.MetaNode(srv).SetObserver(true)
+		seam.MetaNode(srv).SetObserver(true)
 		if len(c.servers) < len(c.dirs) {
 			return
 		}
 		c.until("the assignments are applied", func() bool { return c.assigner(c.servers[0]).Meta().Running })
 		f()
 		for _, srv := range c.servers {
-			unexported.MetaNode(srv).SetObserver(false)
+			seam.MetaNode(srv).SetObserver(false)
 		}
 	}
 	c.start(true)

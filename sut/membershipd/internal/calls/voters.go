@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // Questions about a Raft group. The id of a node follows.
@@ -20,7 +20,7 @@ const (
 //
 // A scale-down can overtake a scale-up: the leader reports itself as the only member while its proposal to add
 // a peer is still queued. That peer deletes its replica, and then counts in a quorum of two.
-func (m *mender) strayVoters(a unexported.Asset) []string {
+func (m *mender) strayVoters(a seam.Asset) []string {
 	if len(a.Peers) != 1 {
 		return nil // a larger group keeps its quorum, and removes the peer itself
 	}
@@ -32,7 +32,7 @@ func (m *mender) strayVoters(a unexported.Asset) []string {
 }
 
 // evict removes voters without a quorum, once each has confirmed that it has no replica.
-func (m *mender) evict(ctx context.Context, a unexported.Asset, voters []string) error {
+func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error {
 	for _, id := range voters {
 		if left, err := ask[bool](ctx, m.sys, leftSubject+id, a.Group); !left {
 			return err
@@ -53,7 +53,7 @@ func (m *mender) evict(ctx context.Context, a unexported.Asset, voters []string)
 }
 
 func (m *mender) hasLeft(group string) bool {
-	return m.current() && slices.ContainsFunc(m.js.Assets(), func(a unexported.Asset) bool {
+	return m.current() && slices.ContainsFunc(m.js.Assets(), func(a seam.Asset) bool {
 		return a.Group == group && !slices.Contains(a.Peers, m.self) && m.js.Replica(a).Node == nil
 	})
 }
@@ -65,12 +65,12 @@ type logEnd struct {
 }
 
 // yields reports whether a node leaves the lead to a member. A nil end is unknown.
-func (e *logEnd) yields(to unexported.RaftStatus) bool {
+func (e *logEnd) yields(to seam.RaftStatus) bool {
 	return e != nil && !e.Leads && cmp.Or(cmp.Compare(e.Term, to.LastTerm), cmp.Compare(e.Index, to.LastIndex)) <= 0
 }
 
 func (m *mender) endOfLog(group string) *logEnd {
-	if node := unexported.RaftNode(m.srv, group); node != nil {
+	if node := seam.RaftNode(m.srv, group); node != nil {
 		if s, ok := m.raft.Status(node); ok && s.State != server.Closed {
 			return &logEnd{s.LastTerm, s.LastIndex, s.State == server.Leader}
 		}
@@ -82,8 +82,8 @@ func (m *mender) endOfLog(group string) *logEnd {
 //
 // The server waits for a leader to confirm a new member, and can forget that in a restart. If the leader is lost
 // then, a member with the newest log neither campaigns nor votes for another.
-func (m *mender) admit(ctx context.Context, a unexported.Asset) {
-	node := unexported.RaftNode(m.srv, a.Group)
+func (m *mender) admit(ctx context.Context, a seam.Asset) {
+	node := seam.RaftNode(m.srv, a.Group)
 	if node == nil {
 		return
 	}

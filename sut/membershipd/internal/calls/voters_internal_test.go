@@ -3,7 +3,7 @@ package calls
 import (
 	"testing"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestOnlyTheNewestLogIsAdmitted(t *testing.T) {
@@ -19,7 +19,7 @@ func TestOnlyTheNewestLogIsAdmitted(t *testing.T) {
 		"leader":       {&logEnd{Term: 2, Index: 5, Leads: true}, false},
 		"unknown":      {nil, false},
 	} {
-		if got := tc.other.yields(unexported.RaftStatus{LastTerm: 2, LastIndex: 5}); got != tc.want {
+		if got := tc.other.yields(seam.RaftStatus{LastTerm: 2, LastIndex: 5}); got != tc.want {
 			t.Errorf("%s: got %v, want %v", name, got, tc.want)
 		}
 	}

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestScaleDownOvertakesANewVoter(t *testing.T) {
@@ -29,7 +29,7 @@ func removePeer(raft unsafe.Pointer, id string)
 
 func (c *cluster) locked(node server.RaftNode, f func(fields reflect.Value)) {
 	fields := reflect.ValueOf(node).Elem()
-	lock, err := unexported.Field[sync.RWMutex](fields, "RWMutex")
+	lock, err := seam.Field[sync.RWMutex](fields, "RWMutex")
 	c.check(err)
 	lock.Lock()
 	defer lock.Unlock()
@@ -61,7 +61,7 @@ func (c *cluster) overtakeVoter(name string, f func(server.RaftNode)) {
 		edit(single)
 		f(node)
 	}()
-	c.everywhere(name, "runs without Raft", func(m unexported.Machine) bool { return m.Group() == nil })
+	c.everywhere(name, "runs without Raft", func(m seam.Machine) bool { return m.Group() == nil })
 	c.publish(name, "c")
 	c.check(c.edit(name, ""))
 	c.holds(name, 3, 3)
@@ -85,14 +85,14 @@ func TestNewMembersElectALeader(t *testing.T) {
 	}
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"restarted": leaderless(func(c *cluster, _ server.RaftNode, fields reflect.Value) {
-			scaleUp, err := unexported.Field[bool](fields, "scaleUp")
+			scaleUp, err := seam.Field[bool](fields, "scaleUp")
 			c.check(err)
 			*scaleUp = true
 		}),
 		"uncommitted": leaderless(func(c *cluster, node server.RaftNode, fields reflect.Value) {
 			field := fields.FieldByName("membChange")
 			change := reflect.New(field.Type().Elem())
-			peer, err := unexported.Field[string](change.Elem(), "peer")
+			peer, err := seam.Field[string](change.Elem(), "peer")
 			c.check(err)
 			*peer = node.ID()
 			reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(change)
@@ -103,7 +103,7 @@ func TestNewMembersElectALeader(t *testing.T) {
 // dismissLeader makes observers of all members of a stream's group, and returns them.
 func (c *cluster) dismissLeader(name string) (nodes []server.RaftNode) {
 	for _, srv := range c.servers {
-		m, _ := unexported.MachineOf(srv, "BUS", name)
+		m, _ := seam.MachineOf(srv, "BUS", name)
 		nodes = append(nodes, m.Group())
 		m.Group().SetObserver(true)
 	}

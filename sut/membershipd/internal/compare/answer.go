@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -82,11 +82,11 @@ func (c *Comparer) current(r *replica) bool {
 		!r.lineage.forked.Load() && !r.Migrating() && r.Node.Healthy() && slices.Contains(r.Node.VotingPeerNames(), c.self)
 }
 
-func follows(l unexported.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }
+func follows(l seam.Replica) bool { return l.CaughtUp() && !l.Node.Leaderless() }
 
 // logs lists the Raft logs whose entries change a replica.
-func (c *Comparer) logs(r *replica) []unexported.Replica {
-	logs := []unexported.Replica{c.js.Log(r.Member)}
+func (c *Comparer) logs(r *replica) []seam.Replica {
+	logs := []seam.Replica{c.js.Log(r.Member)}
 	if !c.meta.forked.Load() {
 		logs = append(logs, c.js.Meta())
 	}
@@ -96,11 +96,11 @@ func (c *Comparer) logs(r *replica) []unexported.Replica {
 	for _, consumer := range r.removers() {
 		logs = append(logs, c.js.Log(consumer))
 	}
-	return slices.DeleteFunc(logs, func(l unexported.Replica) bool { return l.Node == nil })
+	return slices.DeleteFunc(logs, func(l seam.Replica) bool { return l.Node == nil })
 }
 
 // removers are the consumers whose acks remove a stream's messages.
-func (r *replica) removers() []unexported.Member {
+func (r *replica) removers() []seam.Member {
 	if r.stream != nil || r.StreamConfig().Retention == server.LimitsPolicy {
 		return nil
 	}
@@ -117,14 +117,14 @@ func (c *Comparer) reach(ctx context.Context, r *replica, m moment) bool {
 		l.SpreadCommit()
 	}
 	return soon(ctx, func() bool {
-		return !slices.ContainsFunc(c.logs(r), func(l unexported.Replica) bool {
+		return !slices.ContainsFunc(c.logs(r), func(l seam.Replica) bool {
 			electing := r.stream == nil && l.Node != r.Node && l.Node.Group() != streams.MetaGroup && l.Node.Leaderless()
 			return m.isAhead(l) && !electing
 		})
 	})
 }
 
-func (m moment) isAhead(l unexported.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
+func (m moment) isAhead(l seam.Replica) bool { return l.Processed < m.Commits[l.Node.Group()] }
 
 func soon(ctx context.Context, done func() bool) bool {
 	ctx, cancel := context.WithTimeout(ctx, applyLimit)

@@ -31,9 +31,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -59,7 +59,7 @@ type Config struct {
 	Interval    time.Duration          // between two passes over all contents
 	Up          func() map[string]bool // the other nodes, by name
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
-	Absences    func(unexported.Machine) *absence.Record
+	Absences    func(seam.Machine) *absence.Record
 	Probation   *probation.Watch
 	Volume      func() space.Volume // of DataDir
 	Changed     func()              // the result of Amend
@@ -70,8 +70,8 @@ type Comparer struct {
 	Config
 	self  string
 	since time.Time
-	js    *unexported.JetStream
-	raft  *unexported.Raft
+	js    *seam.JetStream
+	raft  *seam.Raft
 	wake  chan struct{}
 
 	currentAt  atomic.Pointer[time.Time] // when the node was first current
@@ -102,8 +102,8 @@ func New(cfg Config) *Comparer {
 
 // Run compares until ctx ends.
 func (c *Comparer) Run(ctx context.Context) error {
-	js, errJS := unexported.OpenJetStream(c.Server)
-	raft, err := unexported.OpenRaft(c.Server)
+	js, errJS := seam.OpenJetStream(c.Server)
+	raft, err := seam.OpenRaft(c.Server)
 	if err := errors.Join(errJS, err); err != nil || js == nil || raft == nil {
 		return err
 	}

@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // lastResort is longer than an election. Only the fenced replica's log may be long enough to win one.
@@ -16,7 +16,7 @@ const lastResort = 10 * time.Second
 type fence struct {
 	hopeful time.Time // when the group last had a leader, or no quorum to elect one
 	waived  bool
-	pauses  unexported.Pauses
+	pauses  seam.Pauses
 }
 
 // fenceAll fences the replicas that differ and their consumers, and frees the others.
@@ -41,7 +41,7 @@ func (c *Comparer) fenceAll() {
 	}
 	for r, decided := range wanted {
 		if c.fences[r] == nil {
-			c.fences[r] = &fence{hopeful: time.Now(), pauses: unexported.Pauses{}}
+			c.fences[r] = &fence{hopeful: time.Now(), pauses: seam.Pauses{}}
 		}
 		if r.stream == nil {
 			r.StopDirectGets()
@@ -62,7 +62,7 @@ func (c *Comparer) keepFromLeading(r *replica, f *fence) {
 		relieved := r.Node.Leader() && slices.ContainsFunc(r.Node.Peers(), func(p *server.Peer) bool {
 			return p.ID != c.self && p.Current
 		})
-		if relieved || nodes < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < unexported.LeaderSilence {
+		if relieved || nodes < s.Quorum || s.State == server.Follower && time.Since(s.Heard) < seam.LeaderSilence {
 			f.hopeful = time.Now()
 		}
 		waived := time.Since(f.hopeful) > lastResort

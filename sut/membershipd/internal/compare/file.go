@@ -17,8 +17,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -33,7 +33,7 @@ type line struct {
 	RawSubject []byte `json:"raw_subject,omitempty"` // if it is not UTF-8, which JSON would change
 }
 
-func lineOf(m *unexported.Message) line {
+func lineOf(m *seam.Message) line {
 	l := line{StoredMsg: server.StoredMsg{Subject: strings.Clone(m.Subject), Sequence: m.Seq,
 		Header: slices.Clone(m.Header), Data: slices.Clone(m.Body), Time: time.Unix(0, m.Time).UTC()}}
 	if !utf8.ValidString(m.Subject) {
@@ -42,8 +42,8 @@ func lineOf(m *unexported.Message) line {
 	return l
 }
 
-func (l line) message() *unexported.Message {
-	return &unexported.Message{Subject: cmp.Or(string(l.RawSubject), l.Subject), Header: l.Header, Body: l.Data,
+func (l line) message() *seam.Message {
+	return &seam.Message{Subject: cmp.Or(string(l.RawSubject), l.Subject), Header: l.Header, Body: l.Data,
 		Seq: l.Sequence, Time: l.Time.UnixNano()}
 }
 
@@ -110,10 +110,10 @@ func (c *Comparer) writeEncrypted(w io.Writer, from source) error {
 
 func writeMessages(w io.Writer, from source) error {
 	lines := json.NewEncoder(w)
-	return from(func(m *unexported.Message) error { return lines.Encode(lineOf(m)) })
+	return from(func(m *seam.Message) error { return lines.Encode(lineOf(m)) })
 }
 
-func (c *Comparer) readFile(file keptFile, each func(*unexported.Message) error) error {
+func (c *Comparer) readFile(file keptFile, each func(*seam.Message) error) error {
 	f, err := os.Open(file.path)
 	if err != nil {
 		return err

@@ -9,9 +9,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -37,7 +37,7 @@ func (c *Comparer) trace(ctx context.Context, node server.RaftNode, l *lineage) 
 	ctx, cancel := context.WithTimeout(ctx, confirmAfter)
 	defer cancel()
 	a, err := c.ask(ctx, s.Leader, request{Verb: bound,
-		Follower: unexported.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()}})
+		Follower: seam.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()}})
 	if err == nil && a.Bound != nil {
 		l.forked.Store(a.Bound.Index < s.Commit || s.Commit == s.LastIndex && s.Commit > 0 && a.Bound.Term < s.LastTerm)
 		if !l.forked.Load() {
@@ -50,7 +50,7 @@ func (c *Comparer) trace(ctx context.Context, node server.RaftNode, l *lineage) 
 // traceMeta does that for the meta group, until ctx ends.
 func (c *Comparer) traceMeta(ctx context.Context) {
 	for tick.Wait(ctx, lookInterval) {
-		was, meta := c.meta.forked.Load(), unexported.MetaNode(c.Server)
+		was, meta := c.meta.forked.Load(), seam.MetaNode(c.Server)
 		if meta != nil && c.trace(ctx, meta, &c.meta) != was {
 			c.Changed()
 		}

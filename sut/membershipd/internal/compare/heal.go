@@ -11,8 +11,8 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -116,7 +116,7 @@ func (c *Comparer) noteReplaced(r *replica) {
 
 // adoptSnapshot leaves the replica paused, unless it fails. A paused replica cannot lead, so two never
 // copy from each other.
-func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string) (s unexported.RaftSnapshot, _ error) {
+func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string) (s seam.RaftSnapshot, _ error) {
 	if err := r.Node.PauseApply(); err != nil {
 		return s, err
 	}
@@ -138,7 +138,7 @@ func (c *Comparer) adoptSnapshot(ctx context.Context, r *replica, leader string)
 
 // replace makes the replica one that is behind its snapshot. The server then fills it from the leader,
 // also after a crash.
-func (c *Comparer) replace(ctx context.Context, r *replica, s unexported.RaftSnapshot) error {
+func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot) error {
 	err := c.dropIndex(r)
 	if err == nil {
 		err = r.Discard(s)
@@ -155,7 +155,7 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s unexported.RaftSna
 
 // dropIndex removes what would describe the old blocks. The new ones get the same numbers.
 func (c *Comparer) dropIndex(r *replica) error {
-	blocks, err := unexported.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
+	blocks, err := seam.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
 	files, found := c.Keys.Find(c.DataDir, r.asset.Account+"/"+r.asset.Stream, false)
 	if r.stream != nil || blocks == nil || !found {
 		return err

@@ -6,15 +6,15 @@ import (
 	"os"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // A source calls each for messages in order, until that fails. A message is valid only during the call.
-type source func(each func(*unexported.Message) error) error
+type source func(each func(*seam.Message) error) error
 
 func (r *replica) stored(at seqset.Set) source {
-	return func(each func(*unexported.Message) error) error {
+	return func(each func(*seam.Message) error) error {
 		load := r.Loader()
 		for seq := range at.All {
 			m, err := load(seq)

@@ -9,8 +9,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // merge heals a follower when no replica is complete. A store takes no message in its middle. So the follower
@@ -55,7 +55,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 }
 
 // snapshotAtRest makes the state of a paused follower its snapshot.
-func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s unexported.RaftSnapshot, err error) {
+func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s seam.RaftSnapshot, err error) {
 	if !soon(ctx, func() (done bool) {
 		if l := c.js.Log(r.Member); l.Processed != l.Commit {
 			return false
@@ -79,7 +79,7 @@ func (c *Comparer) refill(r *replica, state *server.StreamReplicatedState, from 
 		return err
 	}
 	defer r.Store().ApplySourcesState(state.Sources)
-	if err := c.readFile(from, func(m *unexported.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
+	if err := c.readFile(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
 		return err
 	}
 	return r.SkipTo(state.LastSeq)
@@ -107,7 +107,7 @@ func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) sour
 		}
 	}
 	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.First, b.First) })
-	return func(each func(*unexported.Message) error) error {
+	return func(each func(*seam.Message) error) error {
 		for _, p := range parts {
 			from := o.r.stored(seqset.Set{p.Span})
 			if p.node != o.c.self {
@@ -123,7 +123,7 @@ func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) sour
 
 func (o *round) borrowed(ctx context.Context, node string, at seqset.Span, index uint64) source {
 	group := o.r.asset.Group
-	return func(each func(*unexported.Message) error) error {
+	return func(each func(*seam.Message) error) error {
 		for at.First <= at.Last {
 			a, err := o.c.ask(ctx, node, request{Verb: lend, Group: group, Spans: seqset.Set{at},
 				After: moment{Commits: map[string]uint64{group: index}}})

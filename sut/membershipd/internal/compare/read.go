@@ -10,8 +10,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -140,7 +140,7 @@ func (r *replica) streamSummer(now time.Time) (_ summer, end uint64, err error) 
 
 // isAcked follows the server: a work queue keeps jobs without a consumer, and both kinds of stream keep
 // messages that have used up max_deliver.
-func isAcked(retention server.RetentionPolicy, consumers []deliveries, m *unexported.Message) bool {
+func isAcked(retention server.RetentionPolicy, consumers []deliveries, m *seam.Message) bool {
 	done := retention == server.InterestPolicy
 	for _, d := range consumers {
 		if !d.matches(m.Subject) {
@@ -180,7 +180,7 @@ type deliveries struct {
 	filters []string
 }
 
-func deliveriesOf(m unexported.Member) (d deliveries, err error) {
+func deliveriesOf(m seam.Member) (d deliveries, err error) {
 	d.ConsumerState, d.filters, err = m.ConsumerState()
 	return d, err
 }

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // startTail is how many bytes at the end of a stream a node compares after its start. It may have applied
@@ -18,8 +18,8 @@ const startTail = 16 << 20
 
 // replica is a stream or a consumer on this node.
 type replica struct {
-	unexported.Member
-	asset   unexported.Asset
+	seam.Member
+	asset   seam.Asset
 	name    string
 	stream  *replica // of a consumer
 	healing atomic.Bool
@@ -114,7 +114,7 @@ func (c *Comparer) list() error {
 	return nil
 }
 
-func newReplica(a unexported.Asset, m unexported.Member, stream *replica) *replica {
+func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
 	r := &replica{Member: m, asset: a, stream: stream, name: escape("stream " + a.Account + "/" + a.Stream), due: true}
 	if stream != nil {
 		r.name = escape("consumer " + a.Account + "/" + a.Stream + "/" + a.ConsumerName)

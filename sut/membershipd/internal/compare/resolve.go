@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -29,7 +29,7 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 		return control.Errorf(control.Unavailable, "this node compares no replicas: ask another one")
 	}
 	assets := c.js.Assets()
-	i := slices.IndexFunc(assets, func(a unexported.Asset) bool { return a.Account+"/"+a.Stream == req.Stream })
+	i := slices.IndexFunc(assets, func(a seam.Asset) bool { return a.Account+"/"+a.Stream == req.Stream })
 	if i < 0 {
 		return control.Errorf(control.NotFound, "there is no stream %q: name it as in the report, such as BUS/ORDERS",
 			req.Stream)

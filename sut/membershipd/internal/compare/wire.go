@@ -10,8 +10,8 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -43,31 +43,31 @@ type request struct {
 	Spans  seqset.Set `json:"spans,omitempty"`
 	Gently bool       `json:"gently,omitempty"` // read only what Config.VerifyAhead allows
 
-	Snapshot unexported.Position `json:"snapshot,omitzero"` // of the replica that fetches
-	Follower unexported.Follower `json:"follower,omitzero"`
-	Testify  bool                `json:"testify,omitempty"`
-	Chosen   string              `json:"chosen,omitempty"` // the id of a node
+	Snapshot seam.Position `json:"snapshot,omitzero"` // of the replica that fetches
+	Follower seam.Follower `json:"follower,omitzero"`
+	Testify  bool          `json:"testify,omitempty"`
+	Chosen   string        `json:"chosen,omitempty"` // the id of a node
 }
 
 type answer struct {
-	Error    string                  `json:"error,omitempty"`
-	At       moment                  `json:"at"`              // no earlier than all that the answer tells
-	End      uint64                  `json:"end"`             // a stream's last sequence, a consumer's deliveries
-	State    []byte                  `json:"state,omitempty"` // of a stream, as in a Raft snapshot
-	Owed     seqset.Set              `json:"owed,omitempty"`  // by a consumer
-	Sums     []byte                  `json:"sums,omitempty"`  // for the first sequences of the request
-	Cost     int64                   `json:"cost,omitempty"`  // in bytes
-	Snapshot unexported.RaftSnapshot `json:"snapshot,omitzero"`
-	Messages []copied                `json:"messages,omitempty"`
+	Error    string            `json:"error,omitempty"`
+	At       moment            `json:"at"`              // no earlier than all that the answer tells
+	End      uint64            `json:"end"`             // a stream's last sequence, a consumer's deliveries
+	State    []byte            `json:"state,omitempty"` // of a stream, as in a Raft snapshot
+	Owed     seqset.Set        `json:"owed,omitempty"`  // by a consumer
+	Sums     []byte            `json:"sums,omitempty"`  // for the first sequences of the request
+	Cost     int64             `json:"cost,omitempty"`  // in bytes
+	Snapshot seam.RaftSnapshot `json:"snapshot,omitzero"`
+	Messages []copied          `json:"messages,omitempty"`
 
-	Testimonies testimonies          `json:"testimonies,omitempty"` // one for each sum
-	Lent        []line               `json:"lent,omitempty"`
-	Bound       *unexported.Position `json:"bound,omitempty"`
-	AcksBehind  bool                 `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
-	Chosen      bool                 `json:"chosen,omitempty"`      // by an operator
-	Differs     bool                 `json:"differs,omitempty"`
-	Doubts      bool                 `json:"doubts,omitempty"` // it waits for an operator
-	Forked      bool                 `json:"forked,omitempty"`
+	Testimonies testimonies    `json:"testimonies,omitempty"` // one for each sum
+	Lent        []line         `json:"lent,omitempty"`
+	Bound       *seam.Position `json:"bound,omitempty"`
+	AcksBehind  bool           `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
+	Chosen      bool           `json:"chosen,omitempty"`      // by an operator
+	Differs     bool           `json:"differs,omitempty"`
+	Doubts      bool           `json:"doubts,omitempty"` // it waits for an operator
+	Forked      bool           `json:"forked,omitempty"`
 }
 
 const sumSize = 8

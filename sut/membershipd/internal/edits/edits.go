@@ -27,7 +27,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -42,13 +42,13 @@ type Config struct {
 	System     *nats.Conn
 	Log        *slog.Logger
 	Peers      func() map[string]bool // the other nodes, and whether each is up
-	Checkpoint func(unexported.Machine) error
+	Checkpoint func(seam.Machine) error
 }
 
 type barrier struct {
 	Config
 
-	js   *unexported.Assigner
+	js   *seam.Assigner
 	held map[target]context.CancelFunc // only receive uses it
 
 	mu      sync.Mutex
@@ -61,18 +61,18 @@ type target struct {
 }
 
 // A rule judges a request for a stream.
-type rule func(stream unexported.Assignment, request []byte) bool
+type rule func(stream seam.Assignment, request []byte) bool
 
 // edit is a call that waits for the barrier.
 type edit struct {
-	*unexported.Call
+	*seam.Call
 
 	risky rule // whether it could lose messages without the barrier
 }
 
 // Run orders edits until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
-	js, err := unexported.OpenAssigner(cfg.Server)
+	js, err := seam.OpenAssigner(cfg.Server)
 	if js == nil || err != nil {
 		return err // without an error the server stops
 	}
@@ -94,10 +94,10 @@ func Run(ctx context.Context, cfg Config) error {
 	return nil
 }
 
-func never(unexported.Assignment, []byte) bool { return false }
+func never(seam.Assignment, []byte) bool { return false }
 
 // changesRules reports whether an update changes what an entry of the stream's log does.
-func changesRules(old unexported.Assignment, request []byte) bool {
+func changesRules(old seam.Assignment, request []byte) bool {
 	rules := func(c server.StreamConfig) server.StreamConfig {
 		return server.StreamConfig{
 			MaxMsgs: max(c.MaxMsgs, 0), MaxBytes: max(c.MaxBytes, 0), MaxMsgsPer: max(c.MaxMsgsPer, 0), MaxAge: c.MaxAge,
@@ -112,24 +112,24 @@ func changesRules(old unexported.Assignment, request []byte) bool {
 
 // changesInterest reports whether the stream's consumers decide which messages several replicas store. A stream
 // that moves or shrinks has more of those than its settings say.
-func changesInterest(stream unexported.Assignment, _ []byte) bool {
+func changesInterest(stream seam.Assignment, _ []byte) bool {
 	return stream.Config.Retention == server.InterestPolicy && max(stream.Config.Replicas, len(stream.Peers)) > 1
 }
 
 // assignment has no Config if the stream does not exist.
-func (b *barrier) assignment(t target) (stream unexported.Assignment) {
-	b.js.With(t.Account, t.Stream, func(a unexported.Assignment) { stream = a })
+func (b *barrier) assignment(t target) (stream seam.Assignment) {
+	b.js.With(t.Account, t.Stream, func(a seam.Assignment) { stream = a })
 	return stream
 }
 
-func (b *barrier) applies(r rule, t target, c *unexported.Call) bool {
+func (b *barrier) applies(r rule, t target, c *seam.Call) bool {
 	stream := b.assignment(t)
 	return stream.Config != nil && r(stream, c.Body)
 }
 
 func (b *barrier) intercept(ctx context.Context, api string, matters, risky rule) error {
 	streamToken := slices.Index(strings.Split(api, "."), "*")
-	return unexported.Intercept(b.Server, api, func(c *unexported.Call) {
+	return seam.Intercept(b.Server, api, func(c *seam.Call) {
 		t := target{c.Account.Name, strings.Split(c.Subject, ".")[streamToken]}
 		if !b.Server.JetStreamIsLeader() || !b.enqueue(ctx, t, edit{c, risky}, b.applies(matters, t, c)) {
 			c.Proceed()

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func subject(node string) string { return "unibus.internal.edit." + node }
@@ -62,7 +62,7 @@ func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	limited, cancel := context.WithTimeout(ctx, stepLimit/2) // the rest is for the disk and the network
 	defer cancel()
-	m, ok := unexported.MachineOf(b.Server, r.Account, r.Stream)
+	m, ok := seam.MachineOf(b.Server, r.Account, r.Stream)
 	resp := response{Replica: ok}
 	switch {
 	case !ok:
@@ -73,7 +73,7 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 			resp.Index, resp.Unheld = index, !held || !drained
 		}
 	case r.Step == stepConfirm:
-		reach(limited, unexported.MetaNode(b.Server), r.Index)
+		reach(limited, seam.MetaNode(b.Server), r.Index)
 	default:
 		node := m.Node()
 		reach(limited, node, r.Index)
@@ -88,13 +88,13 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 }
 
 // holdWrites keeps a leader from proposing until ctx ends. It returns false for a follower.
-func holdWrites(ctx context.Context, m unexported.Machine, node server.RaftNode) bool {
+func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool {
 	if !node.Leader() {
 		return false
 	}
 	writes, err := m.Writes()
 	if err != nil {
-		return unexported.OldServer
+		return seam.OldServer
 	}
 	writes.Lock()
 	context.AfterFunc(ctx, writes.Unlock)
@@ -103,7 +103,7 @@ func holdWrites(ctx context.Context, m unexported.Machine, node server.RaftNode)
 
 // drain waits until a leader has applied all its proposals. It returns the last committed index.
 func drain(ctx context.Context, node server.RaftNode) (committed uint64, drained bool) {
-	drained = await.Until(ctx, poll, func() bool { return unexported.Drained(node) })
+	drained = await.Until(ctx, poll, func() bool { return seam.Drained(node) })
 	_, committed, _ = node.Progress()
 	return committed, drained
 }

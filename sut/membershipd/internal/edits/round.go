@@ -13,8 +13,8 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // An edit waits for an election or a backlog, but not until its client gives up.
@@ -61,7 +61,7 @@ func (b *barrier) order(ctx context.Context, t target, calls []edit) {
 		why.Description = fmt.Sprintf("cannot make this change safely: %v; nothing has changed, try again", err)
 		c.Refuse(&why)
 	}
-	if meta := unexported.MetaNode(b.Server); meta != nil {
+	if meta := seam.MetaNode(b.Server); meta != nil {
 		limited, cancel := context.WithTimeout(ctx, stepLimit)
 		defer cancel()
 		index, _ := drain(limited, meta)

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // maxRouteSilence is how long one route may bring nothing while its peer is heard on another.
@@ -16,7 +16,7 @@ const maxRouteSilence = 10 * time.Second
 
 // KeepRoutes is the part of [Run] that a node without fast failover needs too: a backlog closes no route.
 func KeepRoutes(ctx context.Context, srv *server.Server) error {
-	routes, err := unexported.OpenRoutes(srv)
+	routes, err := seam.OpenRoutes(srv)
 	if err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 package failover
 
-import "github.com/unibus/unibus/sut/membershipd/internal/unexported"
+import "github.com/unibus/unibus/sut/membershipd/internal/seam"
 
 // catchups has the index at which each group last repeated a catch-up early.
 //
@@ -11,7 +11,7 @@ type catchups map[string]uint64
 
 // due reports whether a follower shall ask again now, because the quorum may depend on it. It does so
 // once at each index: a slow leader needs its time.
-func (c catchups) due(group, self string, s unexported.RaftStatus, v view) bool {
+func (c catchups) due(group, self string, s seam.RaftStatus, v view) bool {
 	if index, repeated := c[group]; repeated && index == s.LastIndex {
 		return false
 	}

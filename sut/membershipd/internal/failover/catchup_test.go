@@ -4,11 +4,11 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestStalledCatchupIsRepeatedOnce(t *testing.T) {
-	s := unexported.RaftStatus{Leader: "b", Members: []string{"a", "b", "c"}, LastIndex: 7,
+	s := seam.RaftStatus{Leader: "b", Members: []string{"a", "b", "c"}, LastIndex: 7,
 		CatchupStalled: 500 * time.Millisecond}
 	for name, c := range map[string]struct {
 		repeated catchups

@@ -20,7 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 //go:linkname minElectionTimeout github.com/nats-io/nats-server/v2/server.minElectionTimeout
@@ -172,7 +172,7 @@ func (c *cluster) except(nodes ...int) (others []int) {
 }
 
 func (c *cluster) groups(node int) []server.RaftNode {
-	raft, err := unexported.OpenRaft(c.servers[node])
+	raft, err := seam.OpenRaft(c.servers[node])
 	c.check(err)
 	groups, err := raft.Groups()
 	c.check(err)
@@ -181,7 +181,7 @@ func (c *cluster) groups(node int) []server.RaftNode {
 
 // member returns a node's member of a stream's group.
 func (c *cluster) member(stream string, node int) server.RaftNode {
-	replica, _ := unexported.MachineOf(c.servers[node], "BUS", stream)
+	replica, _ := seam.MachineOf(c.servers[node], "BUS", stream)
 	return replica.Node()
 }
 

@@ -7,16 +7,16 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // subjectBound is followed by the node id of a leader.
 const subjectBound = "unibus.internal.bound."
 
 // mayConflict reports whether a follower has several uncommitted entries, and none of its leader's term.
-func mayConflict(s unexported.RaftStatus) bool {
+func mayConflict(s seam.RaftStatus) bool {
 	return s.State == server.Follower && s.LastTerm < s.Term && s.LastIndex > s.Commit+1
 }
 
@@ -40,15 +40,15 @@ func (e *elector) dropConflicts(ctx context.Context) {
 	}
 }
 
-func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s unexported.RaftStatus) {
+func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s seam.RaftStatus) {
 	leader, heard := e.detector.latest()[s.Leader]
 	if !heard {
 		return
 	}
 	ctx, cancel := context.WithTimeout(ctx, leader.timeout)
 	defer cancel()
-	bound, err := sysreq.JSON[*unexported.Position](ctx, e.System, subjectBound+s.Leader,
-		unexported.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()})
+	bound, err := sysreq.JSON[*seam.Position](ctx, e.System, subjectBound+s.Leader,
+		seam.Follower{Group: node.Group(), Term: s.Term, Last: s.Last()})
 	if err != nil || bound == nil {
 		return
 	}
@@ -59,7 +59,7 @@ func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s unex
 }
 
 func (e *elector) answerBound(m *nats.Msg) {
-	var follower unexported.Follower
+	var follower seam.Follower
 	if json.Unmarshal(m.Data, &follower) == nil {
 		body, _ := json.Marshal(e.raft.Bound(follower)) // numbers
 		_ = m.Respond(body)                             // the follower asks again

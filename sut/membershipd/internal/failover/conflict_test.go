@@ -3,7 +3,7 @@ package failover_test
 import (
 	"testing"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 func TestDeposedLeaderDropsItsTail(t *testing.T) {
@@ -22,9 +22,9 @@ func TestDeposedLeaderDropsItsTail(t *testing.T) {
 		return applied >= last
 	})
 
-	replica, _ := unexported.MachineOf(c.servers[deposed], "BUS", "S0")
+	replica, _ := seam.MachineOf(c.servers[deposed], "BUS", "S0")
 	for seq := uint64(1); seq <= entries; seq++ {
-		m, err := unexported.Read(replica.Store().LoadMsg(seq, nil))
+		m, err := seam.Read(replica.Store().LoadMsg(seq, nil))
 		c.check(err)
 		if string(m.Body) != "kept" {
 			t.Fatalf("message %d is %q", seq, m.Body)
@@ -40,23 +40,23 @@ func TestAMemberAppliesWhatAnotherKnowsToBeCommitted(t *testing.T) {
 	c.set(closed, node, c.except(node)...)
 	member := c.member("S0", node)
 	term, last := member.Term(), c.propose(node, 3, "")
-	raft, err := unexported.OpenRaft(c.servers[node])
+	raft, err := seam.OpenRaft(c.servers[node])
 	c.check(err)
 	c.until("it steps down", func() bool { s, ok := raft.Status(member); return ok && raft.StepDown(member, s) })
 	for _, tc := range []struct {
-		known unexported.Position
+		known seam.Position
 		want  uint64
 	}{
-		{unexported.Position{Term: term + 1, Index: last + 9}, last - 3}, // that leader may have replaced them
-		{unexported.Position{Term: term, Index: last - 1}, last - 1},
-		{unexported.Position{Term: term, Index: last + 9}, last},
+		{seam.Position{Term: term + 1, Index: last + 9}, last - 3}, // that leader may have replaced them
+		{seam.Position{Term: term, Index: last - 1}, last - 1},
+		{seam.Position{Term: term, Index: last + 9}, last},
 	} {
 		raft.CommitUpTo(member, tc.known)
 		if _, commit, _ := member.Progress(); commit != tc.want {
 			t.Fatalf("after %+v it has committed %d, want %d", tc.known, commit, tc.want)
 		}
 	}
-	replica, _ := unexported.MachineOf(c.servers[node], "BUS", "S0")
+	replica, _ := seam.MachineOf(c.servers[node], "BUS", "S0")
 	c.until("the store has the messages", func() bool { return replica.Store().State().Msgs == 3 })
 }
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -35,7 +35,7 @@ type view map[string]peer
 
 // follows reports whether a member has heard its leader since that node was last lost. A node that
 // is back may have restarted.
-func (v view) follows(s unexported.RaftStatus) bool {
+func (v view) follows(s seam.RaftStatus) bool {
 	leader, ok := v[s.Leader]
 	return ok && s.Heard.After(leader.since)
 }

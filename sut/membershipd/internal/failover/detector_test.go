@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -115,7 +115,7 @@ func TestClosingRouteIsNoSignOfLife(t *testing.T) {
 
 func TestRestartedLeaderIsNotFollowed(t *testing.T) {
 	s := newScript("1ms")
-	member := unexported.RaftStatus{Leader: n2, Heard: s.clock}
+	member := seam.RaftStatus{Leader: n2, Heard: s.clock}
 	if !s.look().follows(member) {
 		t.Fatal("a live leader is not followed")
 	}

@@ -5,7 +5,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
@@ -23,7 +23,7 @@ const (
 // election follows a group from the moment at which this node misses its leader.
 type election struct {
 	node   server.RaftNode
-	status unexported.RaftStatus
+	status seam.RaftStatus
 	began  time.Time
 	quorum time.Time // when a quorum last answered
 	able   time.Time // since when this member could win, but for an outsider

@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -22,7 +22,7 @@ const (
 type elector struct {
 	Config
 	self     string // node id
-	raft     *unexported.Raft
+	raft     *seam.Raft
 	detector *detector
 
 	elections map[server.RaftNode]*election
@@ -161,7 +161,7 @@ var urgency = map[string]int{streams.AccountSystem: 2, streams.AccountControl: 1
 
 // checkQuorum makes a leader step down if the members that it has lost can elect another one. It
 // would otherwise answer reads beside its successor for 10 to 20 s.
-func (e *elector) checkQuorum(node server.RaftNode, s unexported.RaftStatus, v view) (resigned bool) {
+func (e *elector) checkQuorum(node server.RaftNode, s seam.RaftStatus, v view) (resigned bool) {
 	lost := v.lost(e.self, s.Members)
 	if node.Group() == streams.MetaGroup { // it places new consumers on nodes that are not behind
 		for _, id := range lost {
@@ -176,7 +176,7 @@ func (e *elector) checkQuorum(node server.RaftNode, s unexported.RaftStatus, v v
 }
 
 // outvoted is false in a group of two, and while a rescue has lowered the quorum.
-func outvoted(s unexported.RaftStatus, lost int) bool {
+func outvoted(s seam.RaftStatus, lost int) bool {
 	return lost >= s.Quorum && len(s.Members)-lost < s.Quorum
 }
 

@@ -24,8 +24,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // Config is what [Run] needs.
@@ -57,11 +57,11 @@ func (s Signal) Send() {
 
 // Run watches the other nodes and all Raft groups of the server, until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
-	raft, err := unexported.OpenRaft(cfg.Server)
+	raft, err := seam.OpenRaft(cfg.Server)
 	if raft == nil || err != nil {
 		return err
 	}
-	routes, err := unexported.OpenRoutes(cfg.Server)
+	routes, err := seam.OpenRoutes(cfg.Server)
 	if err != nil {
 		return err
 	}

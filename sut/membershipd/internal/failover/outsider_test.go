@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // TestEmptyMembersWaitForAnOutsider has two members that have lost their logs, and have not heard of the third.
@@ -30,7 +30,7 @@ func TestEmptyMembersWaitForAnOutsider(t *testing.T) {
 	c.check(err)
 	everyReplicaHasIt := func() bool {
 		return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-			m, ok := unexported.MachineOf(srv, "BUS", "M")
+			m, ok := seam.MachineOf(srv, "BUS", "M")
 			return !ok || m.Store().State().Msgs != 1
 		})
 	}
@@ -68,12 +68,12 @@ func TestEmptyMembersWaitForAnOutsider(t *testing.T) {
 
 // empty makes a follower in memory what a restart would.
 func (c *cluster) empty(node int, group string) {
-	js, err := unexported.OpenJetStream(c.servers[node])
+	js, err := seam.OpenJetStream(c.servers[node])
 	c.check(err)
-	raft, err := unexported.OpenRaft(c.servers[node])
+	raft, err := seam.OpenRaft(c.servers[node])
 	c.check(err)
 	assets := js.Assets()
-	m, err := js.Member(assets[slices.IndexFunc(assets, func(a unexported.Asset) bool { return a.Group == group })])
+	m, err := js.Member(assets[slices.IndexFunc(assets, func(a seam.Asset) bool { return a.Group == group })])
 	c.check(err)
 	c.until("the member is empty", func() bool {
 		s, _ := raft.Status(m.Node)
@@ -85,7 +85,7 @@ func (c *cluster) empty(node int, group string) {
 
 func (c *cluster) forget(node server.RaftNode, member string) {
 	n := reflect.ValueOf(node)
-	lock, err := unexported.Field[sync.RWMutex](n.Elem(), "RWMutex")
+	lock, err := seam.Field[sync.RWMutex](n.Elem(), "RWMutex")
 	c.check(err)
 	lock.Lock()
 	defer lock.Unlock()

@@ -8,12 +8,12 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // passiveTimeout is longer than an idle leader's silence. It skips one heartbeat after a write.
-const passiveTimeout = 2*unexported.RaftHeartbeat + tickInterval
+const passiveTimeout = 2*seam.RaftHeartbeat + tickInterval
 
 // askPassive reads the ballots of a node that takes no part in pre-votes: it runs an older release,
 // or has fast failover switched off. It returns nil if the node does not answer.

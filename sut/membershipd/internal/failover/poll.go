@@ -11,8 +11,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 const (
@@ -42,7 +42,7 @@ func (e *elector) answer(m *nats.Msg) {
 	}
 	v, resp := e.detector.look(), prevoteResponse{ballots{}}
 	for _, name := range req.Groups {
-		node := unexported.RaftNode(e.Server, name)
+		node := seam.RaftNode(e.Server, name)
 		if node == nil || node.State() == server.Closed {
 			continue
 		}

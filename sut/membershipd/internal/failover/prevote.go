@@ -8,7 +8,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -27,7 +27,7 @@ type ballot struct {
 	passive bool // its node takes no part in pre-votes, see askPassive
 }
 
-func newBallot(self string, s unexported.RaftStatus, v view) ballot {
+func newBallot(self string, s seam.RaftStatus, v view) ballot {
 	b := ballot{Term: s.Term, Vote: s.Vote, Candidate: s.State == server.Candidate, LastTerm: s.LastTerm,
 		LastIndex: s.LastIndex, Eligible: s.Eligible && isMember(self, s), Holds: s.LastIndex > 0 && isMember(self, s)}
 	if s.State == server.Leader || v.follows(s) {
@@ -37,14 +37,14 @@ func newBallot(self string, s unexported.RaftStatus, v view) ballot {
 }
 
 // isMember reports whether a node's vote counts. A new meta group knows only its size.
-func isMember(id string, s unexported.RaftStatus) bool {
+func isMember(id string, s seam.RaftStatus) bool {
 	return len(s.Members) < s.Size || slices.Contains(s.Members, id)
 }
 
 // mayMissMembers reports whether members can have been added without a member's knowledge, and without any other
 // member's log to show it. A replica in memory that restarts keeps its list of members, but not its log.
 // While it catches up, it goes through the earlier lists.
-func mayMissMembers(group string, s unexported.RaftStatus) bool {
+func mayMissMembers(group string, s seam.RaftStatus) bool {
 	return (s.InMemory || s.LastIndex == 0) && group != streams.MetaGroup
 }
 

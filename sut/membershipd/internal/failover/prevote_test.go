@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // orphan has lost the leader of term 1.
@@ -187,7 +187,7 @@ func TestOutvoted(t *testing.T) {
 		members, quorum, lost int
 		want                  bool
 	}{{3, 2, 1, false}, {3, 2, 2, true}, {2, 2, 1, false}, {4, 3, 2, false}, {5, 3, 3, true}, {3, 1, 2, false}} {
-		if outvoted(unexported.RaftStatus{Members: make([]string, c.members), Quorum: c.quorum}, c.lost) != c.want {
+		if outvoted(seam.RaftStatus{Members: make([]string, c.members), Quorum: c.quorum}, c.lost) != c.want {
 			t.Errorf("wrong for %+v", c)
 		}
 	}

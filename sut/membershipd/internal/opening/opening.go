@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -68,7 +68,7 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 	if !known {
 		return nil
 	}
-	opened, err := unexported.FindOpened(srv, account, name)
+	opened, err := seam.FindOpened(srv, account, name)
 	numbers, errList := s.BlockNumbers()
 	err = errors.Join(err, errList)
 	if err == nil {

@@ -15,7 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -179,7 +179,7 @@ func TestErasedEndOfABlock(t *testing.T) {
 			n := &node{t: t, dir: t.TempDir()}
 			n.start()
 			n.create(`"max_bytes":127000,"duplicate_window":3600000000000` + fields)
-			m, _ := unexported.MachineOf(n.srv, "$G", "S")
+			m, _ := seam.MachineOf(n.srv, "$G", "S")
 			config := m.Config()
 			config.MaxAge = 0 // until the crash
 			stored, _ := n.keys.Find(n.dir, "$G/S", false)
@@ -257,8 +257,8 @@ func TestEmptiedBlock(t *testing.T) {
 				remove(2)
 				publish(4)
 				remove(4, 5, 6)
-				m, _ := unexported.MachineOf(n.srv, "$G", "S")
-				end, err := unexported.OpenAppender(m.Store())
+				m, _ := seam.MachineOf(n.srv, "$G", "S")
+				end, err := seam.OpenAppender(m.Store())
 				n.must(nil, err)
 				n.must(nil, end.Tombstone(6)) // as package replay does, for the last message of a block
 				n.srv.Shutdown()
@@ -286,7 +286,7 @@ func TestABlockAfterAllOthersIsRemoved(t *testing.T) {
 	n.put("a")
 	stored, _ := n.keys.Find(n.dir, "$G/S", false)
 	n.must(nil, os.WriteFile(stored.Block(60).Path, nil, 0o600))
-	opened, err := unexported.FindOpened(n.srv, "$G", "S")
+	opened, err := seam.FindOpened(n.srv, "$G", "S")
 	n.must(nil, err)
 	n.must(nil, opened.AdoptBlocks([]uint32{1, 60}))
 	if left, err := stored.BlockNumbers(); err != nil || !reflect.DeepEqual(left, []uint32{1}) {

@@ -7,8 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -21,7 +21,7 @@ type contact struct {
 
 // watchContact puts replicas on probation again, until ctx ends.
 func (w *Watch) watchContact(ctx context.Context) {
-	timers := map[unexported.Machine]*unexported.Expiry{}
+	timers := map[seam.Machine]*seam.Expiry{}
 	for n := 0; tick.Wait(ctx, idlePause); n++ {
 		w.checkContact()
 		if n%2 == 0 {
@@ -32,8 +32,8 @@ func (w *Watch) watchContact(ctx context.Context) {
 
 // precedeTimers has each expiry by max_age check the contact first. After a freeze all timers fire at once.
 func (w *Watch) precedeTimers(ctx context.Context,
-	known map[unexported.Machine]*unexported.Expiry) map[unexported.Machine]*unexported.Expiry {
-	timers := map[unexported.Machine]*unexported.Expiry{}
+	known map[seam.Machine]*seam.Expiry) map[seam.Machine]*seam.Expiry {
+	timers := map[seam.Machine]*seam.Expiry{}
 	for m := range w.exposed {
 		if m.Config().MaxAge == 0 {
 			continue
@@ -76,7 +76,7 @@ func (w *Watch) checkContact() {
 }
 
 // lostTouch may be called again during a probation, in which the replica can have got a max_age.
-func (w *Watch) lostTouch(m unexported.Machine) {
+func (w *Watch) lostTouch(m seam.Machine) {
 	r, began := w.hold(streams.AccountBus, m)
 	if r == nil {
 		return
@@ -94,7 +94,7 @@ func (w *Watch) lostTouch(m unexported.Machine) {
 
 // metaSilent is false during a quick election.
 func (w *Watch) metaSilent() bool {
-	meta := unexported.MetaNode(w.Server)
+	meta := seam.MetaNode(w.Server)
 	if meta == nil {
 		return false
 	}
@@ -116,12 +116,12 @@ func (w *Watch) follows(node server.RaftNode) bool {
 }
 
 // exposed yields the replicas that a missed edit can harm.
-func (w *Watch) exposed(yield func(unexported.Machine) bool) {
+func (w *Watch) exposed(yield func(seam.Machine) bool) {
 	account, err := w.Server.LookupAccount(streams.AccountBus)
 	if err != nil {
 		return // the server is stopping
 	}
-	for _, m := range unexported.Machines(account) {
+	for _, m := range seam.Machines(account) {
 		if cfg := m.Config(); cfg.Replicas > 1 && editsMatter(account.Name, cfg) && !yield(m) {
 			return
 		}

@@ -24,12 +24,12 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 const (
 	// A node that has heard no leader for so long may have missed an edit.
-	silence = unexported.LeaderSilence
+	silence = seam.LeaderSilence
 	// A stream can have a quorum while the meta group has none. It then goes on with the settings that it has.
 	settingsLimit = 10 * time.Second
 	// A replica that has caught up waits so long for another to answer, and so long for any result.
@@ -48,7 +48,7 @@ type Config struct {
 	Log       *slog.Logger
 	FailOn    func(error)
 	// Applies is called just before a replica on probation begins to apply its log.
-	Applies func(unexported.Machine)
+	Applies func(seam.Machine)
 	// Released is called when replicas have begun to serve, and may campaign.
 	Released func()
 }
@@ -56,8 +56,8 @@ type Config struct {
 // Watch looks after the replicated streams of one node.
 type Watch struct {
 	Config
-	js   *unexported.JetStream
-	raft *unexported.Raft
+	js   *seam.JetStream
+	raft *seam.Raft
 	wake chan struct{}
 
 	returned atomic.Bool // the node has had the current settings since its start
@@ -65,20 +65,20 @@ type Watch struct {
 	contact  contact
 
 	mu   sync.Mutex // never held while calling the server
-	held map[unexported.Machine]*replica
+	held map[seam.Machine]*replica
 }
 
 // New starts nothing.
 func New(cfg Config) *Watch {
-	w := &Watch{Config: cfg, wake: make(chan struct{}, 1), held: map[unexported.Machine]*replica{}}
+	w := &Watch{Config: cfg, wake: make(chan struct{}, 1), held: map[seam.Machine]*replica{}}
 	w.returned.Store(cfg.Alone)
 	return w
 }
 
 // Run releases replicas, until ctx ends.
 func (w *Watch) Run(ctx context.Context) error {
-	js, errJS := unexported.OpenJetStream(w.Server)
-	raft, err := unexported.OpenRaft(w.Server)
+	js, errJS := seam.OpenJetStream(w.Server)
+	raft, err := seam.OpenRaft(w.Server)
 	if err := errors.Join(errJS, err); err != nil || js == nil || raft == nil {
 		return err
 	}
@@ -125,7 +125,7 @@ type view struct {
 }
 
 func (w *Watch) observe(v *view) {
-	meta := unexported.MetaNode(w.Server)
+	meta := seam.MetaNode(w.Server)
 	if meta == nil {
 		return
 	}
@@ -152,10 +152,10 @@ func (w *Watch) hears(node server.RaftNode) bool {
 	return node.Leader() || s.State == server.Follower && (time.Since(s.Heard) < silence || s.Catching && !stalled(s))
 }
 
-func stalled(s unexported.RaftStatus) bool { return s.CatchupStalled > silence }
+func stalled(s seam.RaftStatus) bool { return s.CatchupStalled > silence }
 
 // spread has a new leader tell its commit once. Its followers would wait a second for that.
-func spread(l unexported.Replica, told *uint64) {
+func spread(l seam.Replica, told *uint64) {
 	if l.Node != nil && l.Node.Leader() && l.Node.Term() != *told {
 		*told = l.Node.Term()
 		l.SpreadCommit()
@@ -168,7 +168,7 @@ func (w *Watch) all() []*replica {
 	return slices.Collect(maps.Values(w.held))
 }
 
-func (w *Watch) find(m unexported.Machine) *replica {
+func (w *Watch) find(m seam.Machine) *replica {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	return w.held[m]
@@ -182,10 +182,10 @@ func (w *Watch) wakeUp() {
 }
 
 // Holds reports whether a replica is on probation.
-func (w *Watch) Holds(m unexported.Machine) bool { return w.find(m) != nil }
+func (w *Watch) Holds(m seam.Machine) bool { return w.find(m) != nil }
 
 // Mutes reports whether a probation pauses the consumers that read from a replica.
-func (w *Watch) Mutes(m unexported.Machine) bool {
+func (w *Watch) Mutes(m seam.Machine) bool {
 	r := w.find(m)
 	return r != nil && r.muted.Load()
 }

@@ -9,7 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // Result is that of a comparison.
@@ -25,10 +25,10 @@ const (
 
 // replica is a stream on probation.
 type replica struct {
-	machine unexported.Machine
-	asset   unexported.Asset
-	reads   unexported.Member
-	expiry  *unexported.Expiry
+	machine seam.Machine
+	asset   seam.Asset
+	reads   seam.Member
+	expiry  *seam.Expiry
 	since   time.Time
 	muted   atomic.Bool   // it answers no read, and expires nothing
 	apply   chan struct{} // closed when it may apply its log
@@ -44,13 +44,13 @@ type replica struct {
 	ending    bool // its release has begun
 	released  bool
 	observers []server.RaftNode // of its consumers
-	pauses    unexported.Pauses
+	pauses    seam.Pauses
 }
 
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
 
 // hold begins a probation, or returns the one that runs. It returns nil after a fatal error.
-func (w *Watch) hold(account string, m unexported.Machine) (r *replica, began bool) {
+func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	if r := w.find(m); r != nil {
 		return r, false
 	}
@@ -60,9 +60,9 @@ func (w *Watch) hold(account string, m unexported.Machine) (r *replica, began bo
 		w.FailOn(err)
 		return nil, false
 	}
-	r = &replica{machine: m, asset: unexported.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
+	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
 		expiry: expiry, since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
-		pauses: unexported.Pauses{}}
+		pauses: seam.Pauses{}}
 	w.mu.Lock()
 	first := cmp.Or(w.held[m], r)
 	w.held[m] = first
@@ -104,7 +104,7 @@ func (w *Watch) advance(r *replica, v *view) bool {
 		return false
 	}
 	node := r.machine.Group()
-	if now, _ := unexported.MachineOf(w.Server, r.asset.Account, r.asset.Stream); now != r.machine || node == nil {
+	if now, _ := seam.MachineOf(w.Server, r.asset.Account, r.asset.Stream); now != r.machine || node == nil {
 		r.leaving = now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
 		return r.leaving
 	}
@@ -135,11 +135,11 @@ func (w *Watch) advance(r *replica, v *view) bool {
 // foresees reports whether a replica knows the next write, if it needs to: a message with a TTL counts against a
 // limit only if it was still alive then. A leader that has such a write is heard within two heartbeats. A node that
 // has helped to elect the meta leader expects none.
-func (r *replica) foresees(log unexported.Replica, v *view) bool {
+func (r *replica) foresees(log seam.Replica, v *view) bool {
 	if log.Goal > 0 && log.Commit >= log.Goal || !r.machine.Config().AllowMsgTTL {
 		return true
 	}
-	return v.voted && log.Goal == 0 || time.Since(v.informedAt) > 2*unexported.RaftHeartbeat
+	return v.voted && log.Goal == 0 || time.Since(v.informedAt) > 2*seam.RaftHeartbeat
 }
 
 // compared takes a replica that has caught up. It reports whether that may serve.
@@ -201,7 +201,7 @@ func (w *Watch) CompareWith(ask func(group string) bool) {
 }
 
 // Compared takes the result of a comparison, and when that began.
-func (w *Watch) Compared(m unexported.Machine, began time.Time, result Result) {
+func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
 	if r := w.find(m); r != nil && !began.Before(r.since) {
 		r.verdict.Store(int32(result))
 		w.wakeUp()

@@ -8,7 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/logtext"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -35,7 +35,7 @@ func (l events) Debugf(format string, v ...any) {
 			l.watch.awaitSettings(r)
 		}
 	case logtext.ConsumerStarts:
-		if r, node := l.watch.starting(e), unexported.RaftNode(l.watch.Server, e.Group); r != nil && node != nil {
+		if r, node := l.watch.starting(e), seam.RaftNode(l.watch.Server, e.Group); r != nil && node != nil {
 			r.keepFromLeading(node)
 			_ = node.StepDown() // the preferred leader of a new group may have won already
 		}
@@ -55,7 +55,7 @@ func (l events) Noticef(format string, v ...any) {
 // starting returns nil unless an event's stream is on probation. That includes the replicas which a node creates
 // while it returns: they were in memory, or on a disk that is gone.
 func (w *Watch) starting(e logtext.Event) *replica {
-	m, ok := unexported.MachineOf(w.Server, e.Account, e.Stream)
+	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
 	if !ok || w.returned.Load() || m.Config().Replicas < 2 {
 		return w.find(m)
 	}
@@ -90,8 +90,8 @@ func editsMatter(account string, c server.StreamConfig) bool {
 
 // holdGets delays the gets that a stream's leader answers. It drops one that has waited for longer than clients do.
 func (w *Watch) holdGets(ctx context.Context) error {
-	return unexported.Intercept(w.Server, server.JSApiMsgGet, func(c *unexported.Call) {
-		m, _ := unexported.MachineOf(w.Server, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
+	return seam.Intercept(w.Server, server.JSApiMsgGet, func(c *seam.Call) {
+		m, _ := seam.MachineOf(w.Server, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
 		r := w.find(m)
 		if r == nil || !r.muted.Load() || !r.leads() {
 			c.Proceed()

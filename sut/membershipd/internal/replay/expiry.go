@@ -7,7 +7,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // shortestLife is the least max_age, which is less than the least TTL.
@@ -17,7 +17,7 @@ const shortestLife = 100 * time.Millisecond
 // stayed longer than in its time would evict a live one. One that went sooner would leave an evicted one.
 type expirer struct {
 	overdue []expiry // by the node's clock; the earliest first
-	log     unexported.Lookahead
+	log     seam.Lookahead
 	reached uint64 // the last sequence that the start does not apply again
 }
 
@@ -34,7 +34,7 @@ func expiresUnlogged(cfg server.StreamConfig) bool {
 }
 
 // resume takes over the overdue messages of a store, whose timer may fire only after the replay.
-func (e *expirer) resume(m unexported.Machine, files *unexported.Appender, replayed []step, reached uint64) error {
+func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, reached uint64) error {
 	if !expiresUnlogged(m.Config()) {
 		return nil
 	}
@@ -51,17 +51,17 @@ func (e *expirer) resume(m unexported.Machine, files *unexported.Appender, repla
 }
 
 // begin takes over from a timer that is held, just before the stream applies its log.
-func (e *expirer) begin(m unexported.Machine, files *unexported.Appender) error {
+func (e *expirer) begin(m seam.Machine, files *seam.Appender) error {
 	node := m.Group()
 	if node == nil || !expiresUnlogged(m.Config()) || !evicts(m.Config()) {
 		return nil
 	}
 	err := e.collect(m, files)
-	next, errLog := unexported.FirstTime(node, e.reached)
+	next, errLog := seam.FirstTime(node, e.reached)
 	return cmp.Or(err, errLog, e.expire(m.Store(), m.Config(), next))
 }
 
-func (e *expirer) collect(m unexported.Machine, files *unexported.Appender) error {
+func (e *expirer) collect(m seam.Machine, files *seam.Appender) error {
 	e.overdue = nil
 	err := files.Overdue(m.Store(), func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
 	slices.SortFunc(e.overdue, byTime)
@@ -69,7 +69,7 @@ func (e *expirer) collect(m unexported.Machine, files *unexported.Appender) erro
 }
 
 // stored follows each new message.
-func (e *expirer) stored(m unexported.Machine, store server.StreamStore, seq uint64) error {
+func (e *expirer) stored(m seam.Machine, store server.StreamStore, seq uint64) error {
 	var state server.StreamState
 	store.FastState(&state)
 	age := time.Since(state.LastTime)
@@ -78,7 +78,7 @@ func (e *expirer) stored(m unexported.Machine, store server.StreamStore, seq uin
 	}
 	cfg := m.Config()
 	if cfg.MaxAge > 0 && seq == state.FirstSeq {
-		unexported.ExpireSoon(store) // the server would count from now
+		seam.ExpireSoon(store) // the server would count from now
 	}
 	if !expiresUnlogged(cfg) {
 		e.overdue = nil
@@ -100,7 +100,7 @@ func (e *expirer) stored(m unexported.Machine, store server.StreamStore, seq uin
 
 func (e *expirer) expire(store server.StreamStore, cfg server.StreamConfig, upTo int64) (err error) {
 	for ; err == nil && len(e.overdue) > 0 && e.overdue[0].at <= upTo; e.overdue = e.overdue[1:] {
-		var msg *unexported.Message
+		var msg *seam.Message
 		msg, err = load(store, e.overdue[0].seq)
 		if msg.Expired(&cfg, time.Now()) { // an edit or a healing may have come
 			_, err = store.RemoveMsg(msg.Seq)
@@ -114,8 +114,8 @@ func evicts(cfg server.StreamConfig) bool {
 }
 
 // load returns nil for a message that the store does not have.
-func load(store server.StreamStore, seq uint64) (*unexported.Message, error) {
-	msg, err := unexported.Read(store.LoadMsg(seq, nil))
+func load(store server.StreamStore, seq uint64) (*seam.Message, error) {
+	msg, err := seam.Read(store.LoadMsg(seq, nil))
 	if err != nil {
 		return nil, ignoreAbsent(err)
 	}
@@ -123,7 +123,7 @@ func load(store server.StreamStore, seq uint64) (*unexported.Message, error) {
 }
 
 func ignoreAbsent(err error) error {
-	if unexported.IsAbsent(err) {
+	if seam.IsAbsent(err) {
 		return nil
 	}
 	return err

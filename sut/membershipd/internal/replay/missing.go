@@ -7,14 +7,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // missing returns the messages that the Raft log shows and the opened store lacks, although neither records their
 // removal. A block's file may be gone, or cut short. Those that are only unseen may have left without a trace: the
 // server drops tombstones with their block. marked is the first sequence by the store's mark.
-func (t *tail) missing(messages server.StreamStore, files *unexported.Appender, cfg server.StreamConfig,
+func (t *tail) missing(messages server.StreamStore, files *seam.Appender, cfg server.StreamConfig,
 	marked uint64) (lost, unseen seqset.Set, err error) {
 	held, err := seqset.InStore(messages)
 	if err != nil {
@@ -83,7 +83,7 @@ func (f *followed) noteMissing(t *tail, cfg server.StreamConfig, marked uint64, 
 }
 
 // Absences returns nil for a replica that is too new to be followed.
-func (k *Keeper) Absences(m unexported.Machine) *absence.Record {
+func (k *Keeper) Absences(m seam.Machine) *absence.Record {
 	if f := k.find(m); f != nil {
 		return f.absences
 	}
@@ -92,12 +92,12 @@ func (k *Keeper) Absences(m unexported.Machine) *absence.Record {
 
 // ConfineLoss keeps a replica's Raft snapshot from listing lost messages as deleted. A follower that got that
 // snapshot would delete them too, and may have the last copy.
-func (k *Keeper) ConfineLoss(m unexported.Machine) {
+func (k *Keeper) ConfineLoss(m seam.Machine) {
 	lost := k.Absences(m).Lost()
 	if len(lost) == 0 {
 		return
 	}
-	raft, err := unexported.OpenRaft(k.srv)
+	raft, err := seam.OpenRaft(k.srv)
 	if node := m.Group(); err == nil && raft != nil && node != nil {
 		err = raft.Undelete(node, lost)
 	}

@@ -8,8 +8,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 )
 
 // TestOnlyWhatNothingExplainsIsLost has a store that lacks 1, 4 and 5 without a trace, and has deleted 7.
@@ -25,11 +25,11 @@ func TestOnlyWhatNothingExplainsIsLost(t *testing.T) {
 		}
 	}
 	_, err := messages.RemoveMsg(7)
-	files, errFiles := unexported.OpenAppender(messages)
+	files, errFiles := seam.OpenAppender(messages)
 	check(err, errFiles)
 	purge := func(subject string) []removal {
 		request := server.JSApiStreamPurgeRequest{Subject: subject, Sequence: 5}
-		return []removal{{upTo: 10, purge: &unexported.Purge{Request: request}}}
+		return []removal{{upTo: 10, purge: &seam.Purge{Request: request}}}
 	}
 	deletion := []removal{{upTo: 10, delete: &server.JSApiMsgDeleteRequest{Seq: 4}}}
 	for name, c := range map[string]struct {

@@ -15,7 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // positionsFile, in a stream's directory, begins with a line of a CRC-32 and savedPositions. It is overwritten in
@@ -31,7 +31,7 @@ type savedPositions struct {
 // it from the messages. So after a kill, a drained queue would copy its finished jobs again.
 type positions struct {
 	store server.StreamStore
-	end   *unexported.Appender
+	end   *seam.Appender
 	warn  func(error)
 
 	mu     sync.Mutex
@@ -40,7 +40,7 @@ type positions struct {
 }
 
 // recallPositions gives a store the positions of its file.
-func recallPositions(store server.StreamStore, end *unexported.Appender, replicated bool, warn func(error)) *positions {
+func recallPositions(store server.StreamStore, end *seam.Appender, replicated bool, warn func(error)) *positions {
 	p := &positions{store: store, end: end, warn: warn}
 	content, _ := os.ReadFile(p.path()) // most streams have none
 	line, _, _ := bytes.Cut(content, []byte("\n"))

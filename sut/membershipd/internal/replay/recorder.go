@@ -7,7 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/internal/mark"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // eagerUpTo is the number of messages up to which a stream records each eviction at once. A larger one would
@@ -18,24 +18,24 @@ const eagerUpTo = 10_000
 // remove, and the mark. A nil recorder does nothing.
 type recorder struct {
 	store server.StreamStore
-	end   *unexported.Appender
+	end   *seam.Appender
 
 	sources *positions
 
 	mu        sync.Mutex
 	mark      mark.Mark
-	appended  bool              // since the start: the server will not cut the store back any more
-	stored    uint64            // the last message of which the store has told
-	seen      unexported.Extent // after the last change
-	unmarked  bool              // first messages were removed without tombstones
-	evicted   bool              // first messages, since the mark was synced
+	appended  bool        // since the start: the server will not cut the store back any more
+	stored    uint64      // the last message of which the store has told
+	seen      seam.Extent // after the last change
+	unmarked  bool        // first messages were removed without tombstones
+	evicted   bool        // first messages, since the mark was synced
 	unflushed bool
 	caughtUp  bool // see catchUp
 	active    bool // since the last sweep
 }
 
 func newRecorder(store server.StreamStore, warn func(error)) (*recorder, error) {
-	end, err := unexported.OpenAppender(store)
+	end, err := seam.OpenAppender(store)
 	if err != nil {
 		return nil, err
 	}

@@ -17,7 +17,7 @@ import (
 
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 var seeds = flag.Uint64("seeds", 4, "of the tests that draw calls")
@@ -45,14 +45,14 @@ func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) 
 	must(t, err)
 	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), time.Minute)
 	must(t, err)
-	m, _ := unexported.MachineOf(srv, "$G", "S")
+	m, _ := seam.MachineOf(srv, "$G", "S")
 	reliesOnLog(t, m.Store()).Store(true)
 	return srv, m.Store()
 }
 
 func reliesOnLog(t *testing.T, store server.StreamStore) *atomic.Bool {
 	t.Helper()
-	replicated, err := unexported.Field[atomic.Bool](reflect.ValueOf(store).Elem(), "syncOnFlush")
+	replicated, err := seam.Field[atomic.Bool](reflect.ValueOf(store).Elem(), "syncOnFlush")
 	must(t, err)
 	return replicated
 }

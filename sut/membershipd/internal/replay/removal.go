@@ -6,14 +6,14 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // A removal is bound to the messages that the stream had at its time. So it can be repeated on any later
 // state. One of its pointers is set.
 type removal struct {
 	upTo     uint64
-	purge    *unexported.Purge
+	purge    *seam.Purge
 	delete   *server.JSApiMsgDeleteRequest
 	snapshot *server.StreamReplicatedState // what it lacks
 }

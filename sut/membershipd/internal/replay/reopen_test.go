@@ -16,7 +16,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // TestFilesRecordEveryRemoval draws calls on small blocks, and opens copies of the files as after a kill.
@@ -44,7 +44,7 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	t.Parallel()
 	srv, store := logged(t, `"max_bytes":127000`)
-	config, err := unexported.Field[server.FileStoreConfig](reflect.ValueOf(store).Elem(), "fcfg")
+	config, err := seam.Field[server.FileStoreConfig](reflect.ValueOf(store).Elem(), "fcfg")
 	must(t, err)
 	config.SyncInterval = 50 * time.Millisecond
 	write := func(count int) {
@@ -109,12 +109,12 @@ func reopened(t *testing.T, srv *server.Server, store server.StreamStore) []uint
 	next := serve(t, dir)
 	defer next.Shutdown()
 	must(t, replay.New(next, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
-	m, _ := unexported.MachineOf(next, "$G", "S")
+	m, _ := seam.MachineOf(next, "$G", "S")
 	return sequences(m.Store())
 }
 
-func appender(t *testing.T, store server.StreamStore) *unexported.Appender {
-	files, err := unexported.OpenAppender(store)
+func appender(t *testing.T, store server.StreamStore) *seam.Appender {
+	files, err := seam.OpenAppender(store)
 	must(t, err)
 	return files
 }

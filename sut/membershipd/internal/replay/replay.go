@@ -20,8 +20,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -39,7 +39,7 @@ type Keeper struct {
 	logs map[string][]store.Stream // at the start, by stream
 
 	mu       sync.Mutex
-	followed map[unexported.Machine]*followed
+	followed map[seam.Machine]*followed
 }
 
 // followed is what hooks into the store of one stream.
@@ -51,7 +51,7 @@ type followed struct {
 
 // New takes a server that has not started, and its Raft logs.
 func New(srv *server.Server, logs []store.Stream, log *slog.Logger) *Keeper {
-	k := &Keeper{srv: srv, log: log, logs: map[string][]store.Stream{}, followed: map[unexported.Machine]*followed{}}
+	k := &Keeper{srv: srv, log: log, logs: map[string][]store.Stream{}, followed: map[seam.Machine]*followed{}}
 	k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
 	for _, l := range logs {
 		k.logs[l.Owner()] = append(k.logs[l.Owner()], l)
@@ -61,7 +61,7 @@ func New(srv *server.Server, logs []store.Stream, log *slog.Logger) *Keeper {
 
 // Recovered must be called when the starting server has opened a stream, and before its Raft group runs.
 func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
-	m, ok := unexported.MachineOf(k.srv, account, stream)
+	m, ok := seam.MachineOf(k.srv, account, stream)
 	if !ok {
 		return nil
 	}
@@ -105,7 +105,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		if err := files.flush(); err != nil { // what the limits removed at this start: a missed edit may raise them
 			failed(err)
 		}
-		exists := func() bool { now, _ := unexported.MachineOf(k.srv, account, stream); return now == m }
+		exists := func() bool { now, _ := seam.MachineOf(k.srv, account, stream); return now == m }
 		go func() {
 			if err := rememberIDs(ctx, m, t.steps[:skipped], exists); err != nil {
 				failed(err)
@@ -117,7 +117,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 }
 
 // Applies must be called before a replica whose expiry is held begins to apply its log.
-func (k *Keeper) Applies(m unexported.Machine) {
+func (k *Keeper) Applies(m seam.Machine) {
 	k.ConfineLoss(m)
 	if f := k.find(m); f != nil && f.files != nil {
 		if err := f.late.begin(m, f.files.end); err != nil {
@@ -128,7 +128,7 @@ func (k *Keeper) Applies(m unexported.Machine) {
 
 // Run follows new streams in the accounts, until ctx ends.
 func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
-	err := unexported.Intercept(k.srv, server.JSApiStreamCreate, func(c *unexported.Call) {
+	err := seam.Intercept(k.srv, server.JSApiStreamCreate, func(c *seam.Call) {
 		go k.expect(ctx, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
 		c.Proceed()
 	})
@@ -141,7 +141,7 @@ func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 // expect follows a stream as soon as this server has created it, if it does.
 func (k *Keeper) expect(ctx context.Context, account, stream string) {
 	for pause := time.Millisecond; pause < sweepEvery/4 && await.Sleep(ctx, pause); pause += pause / 4 {
-		if m, ok := unexported.MachineOf(k.srv, account, stream); ok {
+		if m, ok := seam.MachineOf(k.srv, account, stream); ok {
 			_, _ = k.follow(m, false) // the sweep reports it
 			return
 		}
@@ -157,7 +157,7 @@ func (k *Keeper) sweep(accounts []string) error {
 		if err != nil {
 			return nil //nolint:nilerr // the server is stopping
 		}
-		for _, m := range unexported.Machines(account) {
+		for _, m := range seam.Machines(account) {
 			delete(gone, m)
 			f, err := k.follow(m, false)
 			if err != nil {
@@ -175,14 +175,14 @@ func (k *Keeper) sweep(accounts []string) error {
 	return nil
 }
 
-func (k *Keeper) find(m unexported.Machine) *followed {
+func (k *Keeper) find(m seam.Machine) *followed {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	return k.followed[m]
 }
 
 // follow hooks into the store of a stream, once. opened means that the starting server has just read it.
-func (k *Keeper) follow(m unexported.Machine, opened bool) (_ *followed, err error) {
+func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	if f := k.followed[m]; f != nil {
@@ -205,7 +205,7 @@ func (k *Keeper) follow(m unexported.Machine, opened bool) (_ *followed, err err
 	if f.absences, err = absence.Follow(m, dir, opened); err != nil {
 		return nil, err
 	}
-	err = unexported.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
+	err = seam.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
 		err := f.files.changed(msgs, seq)
 		if err == nil && msgs > 0 {
 			err = f.late.stored(m, messages, seq)
@@ -222,7 +222,7 @@ func (k *Keeper) follow(m unexported.Machine, opened bool) (_ *followed, err err
 // Checkpoint makes all that a replica has applied durable in its store, so that no restart applies it again.
 // It also takes a Raft snapshot if the replica is at rest: one that is behind then copies messages from this
 // one, and not entries.
-func (k *Keeper) Checkpoint(m unexported.Machine) error {
+func (k *Keeper) Checkpoint(m seam.Machine) error {
 	f, err := k.follow(m, false)
 	if err != nil {
 		return err
@@ -241,7 +241,7 @@ func (k *Keeper) Checkpoint(m unexported.Machine) error {
 	if err != nil { // there is no new entry, or a snapshot or catch-up runs
 		return files.sync(m.Store())
 	}
-	state, err := unexported.Undeleted(m.State(), f.absences.Lost()) // see ConfineLoss
+	state, err := seam.Undeleted(m.State(), f.absences.Lost()) // see ConfineLoss
 	_, committed, _ := node.Progress()
 	if err := errors.Join(err, files.sync(m.Store())); err != nil || committed != applied || state == nil {
 		snapshot.Abort()

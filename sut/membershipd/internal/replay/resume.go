@@ -13,7 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -27,7 +27,7 @@ var (
 // coverLocalWrites puts the messages that have bypassed the log into its snapshot. A stream that is scaled from
 // or to one replica writes such messages. After a restart the server would log the next ones behind a gap, which
 // new replicas cannot cross, or cut the store back to the snapshot.
-func (t *tail) coverLocalWrites(messages server.StreamStore, files *unexported.Appender) error {
+func (t *tail) coverLocalWrites(messages server.StreamStore, files *seam.Appender) error {
 	if !t.alone || t.last > t.snapshot.LastSeq || files.Extent().LastSeq <= t.last {
 		return nil
 	}
@@ -48,7 +48,7 @@ func (t *tail) coverLocalWrites(messages server.StreamStore, files *unexported.A
 
 // skipApplied moves the snapshot behind the entries that the store has applied, and returns their number.
 // After an error the log is as it was.
-func (t *tail) skipApplied(m unexported.Machine, limits server.StreamConfig, files *unexported.Appender,
+func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *seam.Appender,
 	gapless bool) (int, error) {
 	last := files.Extent().LastSeq
 	if len(t.steps) == 0 || last <= t.snapshot.LastSeq {
@@ -93,7 +93,7 @@ func (t *tail) applied(messages server.StreamStore, last uint64, mayLack bool) (
 		if s.last > last {
 			break
 		}
-		var msg *unexported.Message
+		var msg *seam.Message
 		if s.time != 0 {
 			if msg, err = load(messages, s.last); err != nil {
 				return nil, err
@@ -130,7 +130,7 @@ func (t *tail) editedSince(dir string) bool {
 
 // purgeInReplay makes the purges with keep, which the server leaves out of a replay. Each is due when the
 // store has the message before it; the store has those up to reached.
-func (t *tail) purgeInReplay(m unexported.Machine, replayed []step, reached uint64, failed func(error)) error {
+func (t *tail) purgeInReplay(m seam.Machine, replayed []step, reached uint64, failed func(error)) error {
 	var due []removal
 	for _, s := range replayed {
 		if s.entry.Index <= t.committed { // the server applies the others as new ones
@@ -154,13 +154,13 @@ func (t *tail) purgeInReplay(m unexported.Machine, replayed []step, reached uint
 		due = due[n:]
 	}
 	stored(1, reached, "")
-	return unexported.AfterUpdates(messages, stored)
+	return seam.AfterUpdates(messages, stored)
 }
 
 // rememberIDs keeps the skipped messages in the window for duplicates. The server fills that window when the
 // Raft group starts, and only with messages that the store still has.
-func rememberIDs(ctx context.Context, m unexported.Machine, skipped []step, exists func() bool) error {
-	var ids []unexported.MsgID
+func rememberIDs(ctx context.Context, m seam.Machine, skipped []step, exists func() bool) error {
+	var ids []seam.MsgID
 	for _, s := range skipped {
 		ids = append(ids, s.ids...)
 	}
@@ -170,7 +170,7 @@ func rememberIDs(ctx context.Context, m unexported.Machine, skipped []step, exis
 	return m.Remember(ids)
 }
 
-func appliedIndex(m unexported.Machine) (index uint64) {
+func appliedIndex(m seam.Machine) (index uint64) {
 	if node := m.Node(); node != nil {
 		_, _, index = node.Progress()
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -38,7 +38,7 @@ func TestAnEditExplainsAMissingMessage(t *testing.T) {
 }
 
 // newMachine returns an empty stream, and a function that ends the test at an error.
-func newMachine(t *testing.T) (unexported.Machine, func(...error)) {
+func newMachine(t *testing.T) (seam.Machine, func(...error)) {
 	check := func(errs ...error) {
 		t.Helper()
 		if err := errors.Join(errs...); err != nil {
@@ -53,6 +53,6 @@ func newMachine(t *testing.T) (unexported.Machine, func(...error)) {
 	check(err)
 	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), time.Minute)
 	check(err)
-	m, _ := unexported.MachineOf(srv, "$G", "S")
+	m, _ := seam.MachineOf(srv, "$G", "S")
 	return m, check
 }

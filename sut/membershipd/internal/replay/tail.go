@@ -6,7 +6,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -22,9 +22,9 @@ type tail struct {
 	rolledUp  uint64 // the last message that replaces others
 
 	// What the server counts while it applies entries:
-	last   uint64             // sequence
-	failed uint64             // publishes that got no sequence
-	batch  []unexported.MsgID // an atomic one that is not complete
+	last   uint64       // sequence
+	failed uint64       // publishes that got no sequence
+	batch  []seam.MsgID // an atomic one that is not complete
 }
 
 // A step is an entry, and what it does to the stream.
@@ -33,7 +33,7 @@ type step struct {
 	last, failed uint64 // after it
 	inBatch      bool
 	time         int64 // of the message with the sequence last; 0 if this entry did not publish it
-	ids          []unexported.MsgID
+	ids          []seam.MsgID
 	removals     []removal
 }
 
@@ -70,7 +70,7 @@ func (t *tail) add(e store.Entry) error {
 		s.removals = append(s.removals, removal{upTo: t.last, snapshot: sent})
 	}
 	for _, encoded := range e.Commands {
-		c, err := unexported.DecodeCommand(encoded)
+		c, err := seam.DecodeCommand(encoded)
 		if err == nil {
 			err = t.apply(c, &s)
 		}
@@ -84,7 +84,7 @@ func (t *tail) add(e store.Entry) error {
 	return nil
 }
 
-func (t *tail) apply(c unexported.Command, s *step) error {
+func (t *tail) apply(c seam.Command, s *step) error {
 	if c.Publish == nil || c.Publish.BatchSeq <= 1 {
 		t.abandonBatch()
 	}
@@ -104,7 +104,7 @@ func (t *tail) apply(c unexported.Command, s *step) error {
 
 func (t *tail) abandonBatch() { t.failed, t.batch = t.failed+uint64(len(t.batch)), nil }
 
-func (t *tail) publish(p *unexported.Publish, s *step) error {
+func (t *tail) publish(p *seam.Publish, s *step) error {
 	seq, staged := p.After+1-t.failed, uint64(len(t.batch))
 	if p.BatchSeq > 1 && staged == 0 && seq <= t.last { // the snapshot has this batch
 		return nil
@@ -112,8 +112,8 @@ func (t *tail) publish(p *unexported.Publish, s *step) error {
 	if p.BatchSeq > 0 && p.BatchSeq != staged+1 || seq > t.last+staged+1 {
 		return fmt.Errorf("message %d does not follow %d", seq, t.last)
 	}
-	t.batch = append(t.batch, unexported.MsgID{ID: unexported.Header(p.Header, server.JSMsgId), Seq: seq, Time: p.Time})
-	if unexported.Header(p.Header, server.JSMsgRollup) != "" || unexported.Header(p.Header, server.JSScheduler) != "" {
+	t.batch = append(t.batch, seam.MsgID{ID: seam.Header(p.Header, server.JSMsgId), Seq: seq, Time: p.Time})
+	if seam.Header(p.Header, server.JSMsgRollup) != "" || seam.Header(p.Header, server.JSScheduler) != "" {
 		t.rolledUp = seq
 	}
 	if p.Staged {

@@ -21,7 +21,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/unexported"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -153,7 +153,7 @@ func validate(s setting) error {
 	err := (&File{taken: map[string]setting{s.name: s}}).set(o, s.use)
 	if err == nil {
 		o.MaxPending, o.Websocket.Port, o.Websocket.NoTLS = math.MaxInt64, 1, true // not what is asked
-		if err = unexported.ValidateOptions(o); err == nil {
+		if err = seam.ValidateOptions(o); err == nil {
 			return nil
 		}
 	}
@@ -183,7 +183,7 @@ func (f *File) set(o *server.Options, uses ...use) (err error) {
 		block[path[len(path)-1]] = s.token
 	}
 	for key, value := range top {
-		err = errors.Join(err, unexported.SetOption(o, key, value))
+		err = errors.Join(err, seam.SetOption(o, key, value))
 	}
 	return err
 }

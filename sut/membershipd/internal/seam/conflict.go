@@ -1,0 +1,123 @@
+package seam
+
+import (
+	"reflect"
+	"sort"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Position names an entry of a Raft log.
+type Position struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+}
+
+// Last is the position of the member's last entry.
+func (s RaftStatus) Last() Position { return Position{s.LastTerm, s.LastIndex} }
+
+// Follower is a member's question to its leader. Nodes of different releases exchange it: only add fields.
+type Follower struct {
+	Group string   `json:"group"`
+	Term  uint64   `json:"term"`
+	Last  Position `json:"last"`
+}
+
+// Bound tells a follower where its log may still match that of its leader: at no later index, and in no later term.
+// It returns nil if this server's member is locked, or does not lead in the follower's term.
+func (r *Raft) Bound(f Follower) *Position {
+	node := lookupRaftNode(r.srv, f.Group)
+	if node == nil {
+		return nil
+	}
+	n := reflect.ValueOf(node).UnsafePointer()
+	if !r.at.lock.of(n).TryRLock() {
+		return nil
+	}
+	defer r.at.lock.of(n).RUnlock()
+	if node.State() != server.Leader || *r.at.term.of(n) != f.Term {
+		return nil
+	}
+	bound, _ := r.lastWithin(n, f.Last)
+	return &bound
+}
+
+// Truncate removes a follower's entries beyond the Bound of its leader, and returns their number. It removes none
+// if the status is outdated.
+func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (removed uint64) {
+	n := reflect.ValueOf(node).UnsafePointer()
+	if !r.at.lock.of(n).TryLock() {
+		return 0
+	}
+	defer r.at.lock.of(n).Unlock()
+	if node.State() != server.Follower || *r.at.term.of(n) != was.Term ||
+		(Position{*r.at.lastTerm.of(n), *r.at.lastIndex.of(n)}) != was.Last() {
+		return 0
+	}
+	keep, inLog := r.lastWithin(n, bound)
+	if !inLog || keep.Index < *r.at.commit.of(n) || keep == was.Last() {
+		return 0
+	}
+	truncateWAL(n, keep.Term, keep.Index)
+	cancelCatchup(n)
+	return was.LastIndex - keep.Index
+}
+
+// SnapshotAt returns the position of a member's snapshot, which is committed; zero without one.
+func (r *Raft) SnapshotAt(node server.RaftNode) Position {
+	n := reflect.ValueOf(node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	snapshot, err := readRaftSnapshot(n)
+	if err != nil {
+		return Position{}
+	}
+	return Position{(*RaftSnapshot)(snapshot).Term, (*RaftSnapshot)(snapshot).Index}
+}
+
+// CommitUpTo lets a member without a leader apply what another knows to be committed. A log that has an entry of that
+// term is equal to the other up to there. It returns false if the member applies nothing now.
+func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
+	n := reflect.ValueOf(node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	if committed.Index == 0 || *r.at.paused.of(n) || node.State() == server.Leader {
+		return false
+	}
+	shared, inLog := r.lastWithin(n, committed)
+	for index := *r.at.commit.of(n) + 1; inLog && shared.Term == committed.Term && index <= shared.Index; index++ {
+		if applyCommit(n, index) != nil {
+			return false
+		}
+	}
+	return true
+}
+
+// lastWithin returns the last position with no greater index and term than the limit. If that part of the log is
+// compacted, it returns false, and a position that the true one cannot exceed.
+func (r *Raft) lastWithin(n unsafe.Pointer, limit Position) (Position, bool) {
+	last := *r.at.lastIndex.of(n)
+	termAt := func(index uint64) (uint64, bool) {
+		if index == last {
+			return *r.at.lastTerm.of(n), true
+		}
+		next, err := loadEntry(n, index+1)
+		if err != nil {
+			return limit.Term, false
+		}
+		return *r.at.previousTerm.of(next), true
+	}
+	index := uint64(sort.Search(int(min(limit.Index, last)), func(i int) bool {
+		term, _ := termAt(uint64(i) + 1)
+		return term > limit.Term
+	}))
+	term, inLog := termAt(index)
+	return Position{term, index}, inLog
+}
+
+//go:linkname truncateWAL github.com/nats-io/nats-server/v2/server.(*raft).truncateWAL
+func truncateWAL(raft unsafe.Pointer, term, index uint64)
+
+//go:linkname applyCommit github.com/nats-io/nats-server/v2/server.(*raft).applyCommit
+func applyCommit(raft unsafe.Pointer, index uint64) error

@@ -1,0 +1,47 @@
+package seam
+
+import (
+	"testing"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// A replica that applies its log late stores an id again that was used twice, an hour apart.
+func TestAnIDOutlastsItsEarlierUse(t *testing.T) {
+	t.Parallel()
+	check := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
+	check(err)
+	srv.Start()
+	t.Cleanup(srv.Shutdown)
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
+	check(err)
+	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), time.Minute)
+	check(err)
+	m, _ := MachineOf(srv, "$G", "S")
+	timer, err := m.IDTimer()
+	check(err)
+	long, now := time.Now().Add(-time.Hour).UnixNano(), time.Now().UnixNano()
+	timer.lock.Lock()
+	for _, id := range []MsgID{{"once", 1, long}, {"twice", 2, long}, {"twice", 3, now}} {
+		storeMsgID(m.stream, unsafe.Pointer(&id))
+	}
+	timer.lock.Unlock()
+
+	timer.fire(0)
+
+	timer.lock.Lock()
+	defer timer.lock.Unlock()
+	once, twice := (*MsgID)(checkMsgID(m.stream, "once")), (*MsgID)(checkMsgID(m.stream, "twice"))
+	if once != nil || twice == nil || twice.Seq != 3 {
+		t.Errorf("the window has %v and %v, want only sequence 3", once, twice)
+	}
+}

@@ -1,0 +1,93 @@
+package seam
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+const (
+	// RaftHeartbeat is the time between two heartbeats of an idle Raft leader in nats-server.
+	RaftHeartbeat = time.Second
+	// LeaderSilence is longer than an idle leader is silent. After it, a follower has lost touch.
+	LeaderSilence = 3 * RaftHeartbeat
+	// maxCoalesced keeps the burst short for clients. Further groups use their own timers.
+	maxCoalesced = 128
+)
+
+// Coalescer sends the heartbeats of idle Raft groups together. In nats-server each leader has its own
+// timer, so every group costs a packet and a wake-up on every node, each second.
+//
+// A leader skips its own heartbeat if it was active within [RaftHeartbeat]. The Coalescer sends the
+// same heartbeat and marks the leader as active. If it is late or leaves a group out, the group's
+// timer takes over, as it does after a write.
+type Coalescer struct {
+	Server *server.Server
+	last   time.Time // the mark of the previous round
+}
+
+// Beat sends one round, and returns for how many groups. Call it every [RaftHeartbeat].
+func (c *Coalescer) Beat(now time.Time) (groups int, err error) {
+	defer func() { c.last = now }()
+	leaders, err := raftLeaders(c.Server)
+	for _, n := range leaders[:min(len(leaders), maxCoalesced)] {
+		idle, err := c.markIfIdle(n, now)
+		if err != nil {
+			return groups, err
+		}
+		if idle {
+			sendHeartbeat(reflect.ValueOf(n).UnsafePointer())
+			groups++
+		}
+	}
+	return groups, err
+}
+
+// readsAnswers reports whether the leader's own loop has lately read an answer of a follower. A leader
+// that hangs must fall silent, so that the others elect a new one.
+func readsAnswers(n server.RaftNode, now time.Time) bool {
+	return slices.ContainsFunc(n.Peers(), func(p *server.Peer) bool {
+		return p.ID != n.ID() && now.Sub(p.Last) < RaftHeartbeat*3/2
+	})
+}
+
+func (c *Coalescer) markIfIdle(n server.RaftNode, now time.Time) (idle bool, err error) {
+	fields := reflect.ValueOf(n).Elem()
+	lock, noLock := Field[sync.RWMutex](fields, "RWMutex")
+	active, noTime := Field[time.Time](fields, "active")
+	if err := errors.Join(noLock, noTime); err != nil {
+		return false, err
+	}
+	if !lock.TryRLock() { // it may wait for the disk, and the other groups must not
+		return false, nil
+	}
+	lock.RUnlock()
+	if !readsAnswers(n, now) {
+		return false, nil
+	}
+	lock.Lock()
+	defer lock.Unlock()
+	if idle = !active.After(c.last); idle {
+		*active = now
+	}
+	return idle, nil
+}
+
+// raftLeaders returns the groups that the server leads, by name.
+func raftLeaders(srv *server.Server) ([]server.RaftNode, error) {
+	nodes, err := raftNodes(srv)
+	nodes = slices.DeleteFunc(nodes, func(n server.RaftNode) bool { return !n.Leader() })
+	slices.SortFunc(nodes, func(a, b server.RaftNode) int { return strings.Compare(a.Group(), b.Group()) })
+	return nodes, err
+}
+
+// sendHeartbeat does nothing unless the node leads. nats-server also calls it from other goroutines.
+//
+//go:linkname sendHeartbeat github.com/nats-io/nats-server/v2/server.(*raft).sendHeartbeat
+func sendHeartbeat(raft unsafe.Pointer)

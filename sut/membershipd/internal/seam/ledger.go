@@ -1,0 +1,322 @@
+package seam
+
+import (
+	"encoding/binary"
+	"errors"
+	"math"
+	"reflect"
+	"sync"
+	"sync/atomic"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/gsl"
+)
+
+// opAck is the first byte of an ack in the Raft log of a consumer.
+const opAck = 8
+
+// Ledgers reaches what the consumers of one stream have delivered.
+type Ledgers struct {
+	stream unsafe.Pointer
+	at     *ledgerLayout
+}
+
+type ledgerLayout struct {
+	lock, listLock offset[sync.RWMutex]
+	byFilter       offset[unsafe.Pointer]
+	stream         offset[unsafe.Pointer]
+	signals        offset[[]string]
+	list           offset[[]unsafe.Pointer]
+	name           offset[string]
+	config         offset[server.ConsumerConfig]
+	store          offset[server.ConsumerStore]
+	node           offset[server.RaftNode]
+	local          *offset[bool] // nil with nats-server 2.15.0
+	leader         offset[atomic.Bool]
+	closed         offset[bool]
+	floor, checked offset[uint64]
+	term           offset[uint64]
+	pending        offset[map[uint64]*server.Pending]
+	redelivered    offset[map[uint64]uint64]
+	timer          offset[*time.Timer]
+	due            offset[time.Time]
+	skipList       offset[unsafe.Pointer]
+	listed         offset[[]uint64] // of a skip list
+	resets         container        // that are proposed, and not yet applied
+}
+
+var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
+	var errs []error
+	s := structure{reflect.TypeFor[server.Account](), &errs}.follow("js").follow("streams")
+	c := s.follow("consumers")
+	return &ledgerLayout{
+		lock: find[sync.RWMutex](c, "mu"), listLock: find[sync.RWMutex](s, "clsMu"), byFilter: s.pointer("csl"),
+		list: offset[[]unsafe.Pointer](s.container("cList", reflect.Slice).field.Offset),
+		name: find[string](c, "name"), config: find[server.ConsumerConfig](c, "cfg"),
+		store: find[server.ConsumerStore](c, "store"), node: find[server.RaftNode](c, "node"),
+		local: optional[bool](c, "local"), leader: find[atomic.Bool](c, "leader"), closed: find[bool](c, "closed"),
+		floor: find[uint64](c, "asflr"), term: find[uint64](c, "term"), checked: find[uint64](c, "chkflr"),
+		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
+		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"),
+		skipList: c.pointer("lss"), listed: find[[]uint64](c.follow("lss"), "seqs"),
+		resets: c.container("rsm", reflect.Map), stream: c.pointer("mset"), signals: find[[]string](c, "sigSubs"),
+	}, errors.Join(errs...)
+})
+
+// Ledgers returns those of the stream's consumers, also of later ones.
+func (m Machine) Ledgers() (Ledgers, error) {
+	at, err := findLedgerLayout()
+	return Ledgers{m.stream, at}, err
+}
+
+// All calls f under the lock of each consumer.
+func (l Ledgers) All(f func(Ledger)) {
+	for _, consumer := range consumersOf(l.stream) {
+		Ledger{consumer, l.at}.Locked(f)
+	}
+}
+
+// Each calls f under the lock of each consumer that expects acks and selects a subject. Without a literal subject
+// it takes all that expect acks.
+func (l Ledgers) Each(subject string, f func(Ledger)) {
+	ifAcked := func(c Ledger) {
+		if c.Config().AckPolicy != server.AckNone {
+			f(c)
+		}
+	}
+	if subject == "" || !server.IsValidLiteralSubject(subject) {
+		l.All(ifAcked)
+		return
+	}
+	visit := func(consumer unsafe.Pointer) { Ledger{consumer, l.at}.Locked(ifAcked) }
+	l.at.listLock.of(l.stream).RLock()
+	defer l.at.listLock.of(l.stream).RUnlock()
+	if list := *l.at.byFilter.of(l.stream); list != nil {
+		(*gsl.GenericSublist[unsafe.Pointer])(list).Match(subject, visit)
+	}
+}
+
+// Named calls f under the lock of one consumer.
+func (l Ledgers) Named(name string, f func(Ledger)) {
+	if consumer := lookupConsumer(l.stream, name); consumer != nil {
+		Ledger{consumer, l.at}.Locked(f)
+	}
+}
+
+// Ledger is what one consumer has delivered. A leader has that in memory, ahead of its store. All methods
+// but Locked need the consumer's lock.
+type Ledger struct {
+	c  unsafe.Pointer
+	at *ledgerLayout
+}
+
+// Locked calls f under the lock, if the consumer runs and has a store.
+func (l Ledger) Locked(f func(Ledger)) {
+	l.at.lock.of(l.c).Lock()
+	defer l.at.lock.of(l.c).Unlock()
+	if !*l.at.closed.of(l.c) && l.Store() != nil {
+		f(l)
+	}
+}
+
+// Name is that of the consumer.
+func (l Ledger) Name() string { return *l.at.name.of(l.c) }
+
+// Config must not be changed.
+func (l Ledger) Config() *server.ConsumerConfig { return l.at.config.of(l.c) }
+
+// Store has the replicated state.
+func (l Ledger) Store() server.ConsumerStore { return *l.at.store.of(l.c) }
+
+// Term returns 0 unless this replica leads.
+func (l Ledger) Term() uint64 {
+	if !l.at.leader.of(l.c).Load() {
+		return 0
+	}
+	return *l.at.term.of(l.c)
+}
+
+// Pending returns the leader's unacknowledged messages.
+func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l.c) }
+
+// Overdue reports whether a pending message only waits for a client to take it again.
+func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
+
+// Redelivered reports whether the leader has counted a second delivery of a message, and no ack since.
+func (l Ledger) Redelivered(seq uint64) bool { return (*l.at.redelivered.of(l.c))[seq] > 0 }
+
+// Listing reports whether a consumer with the policy last_per_subject is still at its first messages.
+func (l Ledger) Listing() bool { return len(*l.skipList()) > 0 }
+
+func (l Ledger) skipList() *[]uint64 {
+	if list := *l.at.skipList.of(l.c); list != nil {
+		return l.at.listed.of(list)
+	}
+	return new([]uint64)
+}
+
+// PassListed drops the next of those messages while they are gone. The last one stays: it ends the list.
+func (l Ledger) PassListed(gone func(seq uint64) bool) {
+	for list := l.skipList(); len(*list) > 1 && gone((*list)[0]); {
+		*list = (*list)[1:]
+	}
+}
+
+// Wake has the leader look for messages to deliver.
+func (l Ledger) Wake() { signalNewMessages(l.c) }
+
+// Recount takes num_pending from the stream's store. It returns false, and leaves the count, while [Ledger.Listing].
+// After that the consumer delivers all messages, but the server would count one for each subject.
+func (l Ledger) Recount() bool {
+	if l.Listing() {
+		return false
+	}
+	policy := &l.Config().DeliverPolicy
+	own := *policy
+	*policy = server.DeliverAll
+	_, _ = streamNumPending(l.c) // after an error the count stays
+	*policy = own
+	return true
+}
+
+// Floor points to the leader's ack floor.
+func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
+
+// FirstPending returns the highest number if nothing is pending.
+func (l Ledger) FirstPending() uint64 {
+	first := uint64(math.MaxUint64)
+	for seq := range l.Pending() {
+		first = min(first, seq)
+	}
+	return first
+}
+
+// LowerFloor puts the ack floor before all pending messages. While a paced consumer holds a message back, the last
+// ack moves the floor past that one too. The server would never deliver it again, and ignore its ack of the policy all.
+func (l Ledger) LowerFloor() { *l.Floor() = min(*l.Floor(), l.FirstPending()-1) }
+
+// Forget takes a pending message out of the leader's memory, and leaves the stores alone. It returns
+// the consumer's part of the advisory.
+func (l Ledger) Forget(seq uint64) server.JSConsumerDeliveryTerminatedAdvisory {
+	redelivered := *l.at.redelivered.of(l.c)
+	a := server.JSConsumerDeliveryTerminatedAdvisory{Consumer: *l.at.name.of(l.c), StreamSeq: seq,
+		ConsumerSeq: l.Pending()[seq].Sequence, Deliveries: redelivered[seq] + 1}
+	delete(l.Pending(), seq)
+	delete(redelivered, seq)
+	removeFromRedeliverQueue(l.c, seq)
+	moveAckFloor(l.c, a.ConsumerSeq, seq)
+	signalNewMessages(l.c)
+	return a
+}
+
+// Announce publishes an advisory.
+func (l Ledger) Announce(a server.JSConsumerDeliveryTerminatedAdvisory) {
+	sendConsumerAdvisory(l.c, server.JSAdvisoryConsumerMsgTerminatedPre+"."+a.Stream+"."+a.Consumer, a)
+}
+
+// cumulativeStore is the store of a server before 2.15.4, which has only one kind of ack.
+type cumulativeStore interface {
+	UpdateAcks(delivery, seq uint64) error
+}
+
+// selectiveStore is that of later servers.
+type selectiveStore interface {
+	UpdateAcks(delivery, seq uint64, onlyThis bool) error
+}
+
+// AcksRemovals reports whether the server takes the removal of a pending message for a client's ack.
+func AcksRemovals() bool {
+	return reflect.TypeFor[server.ConsumerStore]().Implements(reflect.TypeFor[cumulativeStore]())
+}
+
+// Ack writes an ack to the stores of all replicas.
+func (l Ledger) Ack(delivery, seq uint64) {
+	if l.replicated() {
+		proposeToConsumer(l.c, binary.AppendUvarint(binary.AppendUvarint([]byte{opAck}, delivery), seq))
+	} else {
+		l.AckHere(delivery, seq)
+	}
+}
+
+// AckHere writes an ack to this replica's store. For a message that is not pending it ends the count of redeliveries.
+func (l Ledger) AckHere(delivery, seq uint64) {
+	switch store := any(l.Store()).(type) {
+	case cumulativeStore:
+		_ = store.UpdateAcks(delivery, seq)
+	case selectiveStore:
+		_ = store.UpdateAcks(delivery, seq, false)
+	}
+}
+
+func (l Ledger) replicated() bool {
+	return *l.at.node.of(l.c) != nil && (l.at.local == nil || !*l.at.local.of(l.c))
+}
+
+// Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while
+// a reset is on its way: after that, the stores would take it for a delivery, and pass the messages before it.
+func (l Ledger) Postpone(delivery, seq uint64, until int64) {
+	if l.at.resets.in(l.c).Len() == 0 {
+		updateDelivered(l.c, delivery, seq, 1, until)
+	}
+}
+
+// BeforeAckWait has the leader call f before it looks for overdue acks, until its term ends.
+func (l Ledger) BeforeAckWait(f func(Ledger)) {
+	timer, due, term := l.at.timer.of(l.c), l.at.due.of(l.c), l.Term()
+	if *timer == nil {
+		*due = time.Now().Add(time.Hour) // the next delivery brings it forward
+	} else {
+		(*timer).Stop()
+	}
+	*timer = time.AfterFunc(time.Until(*due), func() {
+		l.Locked(f)
+		checkPending(l.c) // it drops the timer if nothing is pending
+		l.Locked(func(l Ledger) {
+			if l.Term() == term {
+				l.BeforeAckWait(f)
+			}
+		})
+	})
+}
+
+// BeforeRemovals has a store call f when it has removed messages, before the consumers hear of it. seq is
+// 0 after a purge of any number but one. The store is not locked then, but its stream may be.
+func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) error {
+	return wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
+		return func(msgs, bytes int64, seq uint64, subject string) {
+			if msgs < 0 || msgs == 0 && bytes == 0 {
+				f(seq, subject)
+			}
+			own(msgs, bytes, seq, subject)
+		}
+	})
+}
+
+//go:linkname removeFromRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).removeFromRedeliverQueue
+func removeFromRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
+
+//go:linkname onRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
+func onRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
+
+//go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
+func moveAckFloor(consumer unsafe.Pointer, delivery, seq uint64)
+
+//go:linkname signalNewMessages github.com/nats-io/nats-server/v2/server.(*consumer).signalNewMessages
+func signalNewMessages(consumer unsafe.Pointer)
+
+//go:linkname sendConsumerAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).sendAdvisory
+func sendConsumerAdvisory(consumer unsafe.Pointer, subject string, advisory any)
+
+//go:linkname proposeToConsumer github.com/nats-io/nats-server/v2/server.(*consumer).propose
+func proposeToConsumer(consumer unsafe.Pointer, entry []byte)
+
+//go:linkname updateDelivered github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
+func updateDelivered(consumer unsafe.Pointer, delivery, seq, count uint64, at int64)
+
+//go:linkname checkPending github.com/nats-io/nats-server/v2/server.(*consumer).checkPending
+func checkPending(consumer unsafe.Pointer)
+
+//go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
+func streamNumPending(consumer unsafe.Pointer) (uint64, error)

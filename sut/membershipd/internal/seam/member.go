@@ -1,0 +1,187 @@
+package seam
+
+import (
+	"errors"
+	"reflect"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Member is this server's replica of a stream or a consumer that has a Raft group.
+type Member struct {
+	Node server.RaftNode
+
+	stream, consumer unsafe.Pointer // consumer is nil for a stream
+	at               *memberLayout
+}
+
+type memberLayout struct {
+	streamLock, consumerLock offset[sync.RWMutex]
+	consumerStore            offset[server.ConsumerStore]
+	consumerConfig           offset[server.ConsumerConfig]
+	direct                   []offset[unsafe.Pointer] // the subscriptions for direct gets
+	noSubscription           unsafe.Pointer
+}
+
+var findMemberLayout = sync.OnceValues(func() (*memberLayout, error) {
+	var errs []error
+	stream := structure{reflect.TypeFor[server.Account](), &errs}.follow("js").follow("streams")
+	consumer := stream.follow("consumers")
+	at := &memberLayout{
+		streamLock: find[sync.RWMutex](stream, "mu"), consumerLock: find[sync.RWMutex](consumer, "mu"),
+		consumerStore:  find[server.ConsumerStore](consumer, "store"),
+		consumerConfig: find[server.ConsumerConfig](consumer, "cfg"),
+		direct: []offset[unsafe.Pointer]{stream.pointer("directSub"), stream.pointer("lastBySub"),
+			stream.pointer("mirrorDirectSub"), stream.pointer("mirrorLastBySub")},
+	}
+	if len(errs) == 0 {
+		at.noSubscription = reflect.New(stream.follow("directSub").t).UnsafePointer()
+	}
+	return at, errors.Join(errs...)
+})
+
+// Member has no Node unless the server runs the asset's Raft group.
+func (j *JetStream) Member(a Asset) (Member, error) {
+	at, err := findMemberLayout()
+	r := j.Replica(Asset{Account: a.Account, Stream: a.Stream})
+	m := Member{Node: r.Node, stream: r.stream, at: at}
+	if r.Exists && a.Consumer != nil {
+		if m.consumer = lookupConsumer(m.stream, a.ConsumerName); m.consumer != nil {
+			m.Node = consumerNode(m.consumer)
+		}
+	}
+	if err != nil || m.Node == nil || m.Node.Group() != a.Group {
+		return Member{}, err
+	}
+	return m, nil
+}
+
+// Member has no Node.
+func (m Machine) Member() (Member, error) {
+	at, err := findMemberLayout()
+	return Member{stream: m.stream, at: at}, err
+}
+
+// Machine returns the stream, or the consumer's stream.
+func (m Member) Machine() Machine { return Machine{m.stream} }
+
+// Log returns how far a member is in its Raft log, and nothing else.
+func (j *JetStream) Log(m Member) Replica { return j.withLog(Replica{Node: m.Node}) }
+
+// SpreadCommit makes a leader tell its followers now what it has committed.
+func (r Replica) SpreadCommit() { sendHeartbeat(reflect.ValueOf(r.Node).UnsafePointer()) }
+
+// Migrating reports whether the group is being scaled or moved.
+func (m Member) Migrating() bool {
+	return memberStreamMigrates(m.stream) || m.consumer != nil && memberConsumerMigrates(m.consumer) ||
+		m.Node.MembershipChangeInProgress()
+}
+
+// Store returns the messages of the stream, or of the consumer's stream.
+func (m Member) Store() server.StreamStore { return storeOf(m.stream) }
+
+// StreamConfig returns the settings that are in force here.
+func (m Member) StreamConfig() server.StreamConfig { return machineConfig(m.stream) }
+
+// Consumers returns a stream's replicated consumers.
+func (m Member) Consumers() (all []Member) {
+	for _, c := range consumersOf(m.stream) {
+		if node := consumerNode(c); node != nil {
+			all = append(all, Member{node, m.stream, c, m.at})
+		}
+	}
+	return all
+}
+
+// ConsumerState returns a copy of what a consumer has stored, and its filters.
+func (m Member) ConsumerState() (state *server.ConsumerState, filters []string, err error) {
+	m.lock().RLock()
+	defer m.lock().RUnlock()
+	cfg, store := m.at.consumerConfig.of(m.consumer), *m.at.consumerStore.of(m.consumer)
+	if store == nil {
+		return nil, nil, server.ErrStoreClosed
+	}
+	filters = slices.Clone(cfg.FilterSubjects)
+	if cfg.FilterSubject != "" {
+		filters = append(filters, cfg.FilterSubject)
+	}
+	state, err = store.State()
+	return state, filters, err
+}
+
+// DropRemoved makes a consumer with explicit acks forget pending messages that its stream has removed: the settled
+// ones, and those below its ack floor. The server does that only on a leader.
+func (m Member) DropRemoved(settled []uint64) error {
+	load := m.Loader()
+	m.lock().Lock()
+	defer m.lock().Unlock()
+	store := *m.at.consumerStore.of(m.consumer)
+	if store == nil || m.at.consumerConfig.of(m.consumer).AckPolicy != server.AckExplicit {
+		return nil
+	}
+	state, err := store.State()
+	if err != nil {
+		return err
+	}
+	before := len(state.Pending)
+	for seq := range state.Pending {
+		if seq > state.AckFloor.Stream && !slices.Contains(settled, seq) {
+			continue
+		}
+		if msg, err := load(seq); msg == nil && err == nil {
+			delete(state.Pending, seq)
+			delete(state.Redelivered, seq)
+		}
+	}
+	switch len(state.Pending) {
+	case before:
+		return nil
+	case 0:
+		state.AckFloor = state.Delivered
+	}
+	return store.ForceUpdate(state)
+}
+
+// lock keeps the member from applying its log.
+func (m Member) lock() *sync.RWMutex {
+	if m.consumer != nil {
+		return m.at.consumerLock.of(m.consumer)
+	}
+	return m.at.streamLock.of(m.stream)
+}
+
+// Loader returns a function that reads a message, which is valid until the next call. It returns nil for
+// a sequence that the stream does not have.
+func (m Member) Loader() func(seq uint64) (*Message, error) {
+	store, buffer := m.Store(), new(server.StoreMsg)
+	return func(seq uint64) (*Message, error) {
+		msg, err := Read(store.LoadMsg(seq, buffer))
+		if IsAbsent(err) {
+			err = nil
+		}
+		return msg, err
+	}
+}
+
+// Reaching returns the first block that ends at a sequence or later, and its end. The number is 0 for none.
+func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
+	b.lock.of(b.store).RLock()
+	defer b.lock.of(b.store).RUnlock()
+	all := *b.list.of(b.store)
+	for i, block := range all {
+		if end := atomic.LoadUint64(b.last.of(block)); end >= seq {
+			return *b.number.of(block), end, i == len(all)-1
+		}
+	}
+	return 0, 0, len(all) == 0
+}
+
+//go:linkname memberStreamMigrates github.com/nats-io/nats-server/v2/server.(*stream).isMigrating
+func memberStreamMigrates(stream unsafe.Pointer) bool
+
+//go:linkname memberConsumerMigrates github.com/nats-io/nats-server/v2/server.(*consumer).isMigrating
+func memberConsumerMigrates(consumer unsafe.Pointer) bool

@@ -1,0 +1,151 @@
+package seam
+
+import (
+	"errors"
+	"fmt"
+	"reflect"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// RaftSnapshot has the server's layout.
+type RaftSnapshot struct {
+	Term  uint64 `json:"term"`
+	Index uint64 `json:"index"`
+	Peers []byte `json:"peers"`
+	State []byte `json:"state"`
+}
+
+// TakeSnapshot returns a snapshot of a member's present state.
+func (r *Raft) TakeSnapshot(m Member) (s RaftSnapshot, err error) {
+	m.lock().Lock()
+	defer m.lock().Unlock()
+	_, _, applied := m.Node.Progress()
+	var state []byte
+	if m.consumer == nil {
+		state, err = memberStreamState(m.stream), memberFlush(m.stream)
+	} else if store := *m.at.consumerStore.of(m.consumer); store != nil {
+		state, err = store.EncodedState()
+	}
+	if state == nil || err != nil {
+		return s, errors.Join(errors.New("cannot read the replica's state"), err)
+	}
+	refused := m.Node.InstallSnapshot(state, false) // also if it has one at this index
+	n := reflect.ValueOf(m.Node).UnsafePointer()
+	r.at.lock.of(n).Lock()
+	defer r.at.lock.of(n).Unlock()
+	last, err := readRaftSnapshot(n)
+	if err != nil || (*RaftSnapshot)(last).Index < applied {
+		return s, fmt.Errorf("take a snapshot: %w", errors.Join(refused, err))
+	}
+	s = *(*RaftSnapshot)(last)
+	s.State = state
+	return s, nil
+}
+
+// InstallSnapshot gives a paused follower its leader's snapshot. The follower keeps its term, its vote
+// and all later entries. It returns false unless the follower is idle, knows the snapshot's last entry
+// to be committed, and has applied no later one.
+func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
+	v := reflect.ValueOf(m.Node)
+	held, errHeld := Field[uint64](v.Elem(), "hcommit")
+	compacted, err := Field[uint64](v.Elem(), "papplied")
+	if err := errors.Join(errHeld, err); err != nil || m.Migrating() {
+		return false, err
+	}
+	n, at := v.UnsafePointer(), &r.at
+	at.lock.of(n).Lock()
+	defer at.lock.of(n).Unlock()
+	commit := *at.commit.of(n)
+	idle := m.Node.State() == server.Follower && *at.paused.of(n) && *at.catchup.of(n) == nil &&
+		*at.processed.of(n) == commit
+	if !idle || s.Index < max(commit, *compacted) || s.Index > min(*held, *at.lastIndex.of(n)) {
+		return false, nil
+	}
+	return true, writeRaftSnapshot(n, unsafe.Pointer(&s))
+}
+
+// Resumed reports whether a member applies its log.
+func (r *Raft) Resumed(m Member) bool {
+	n := reflect.ValueOf(m.Node).UnsafePointer()
+	r.at.lock.of(n).RLock()
+	defer r.at.lock.of(n).RUnlock()
+	return !*r.at.paused.of(n)
+}
+
+// Discard drops a member's own state, after InstallSnapshot. A stream is empty then.
+func (m Member) Discard(s RaftSnapshot) error {
+	if m.consumer == nil {
+		return m.Empty(0)
+	}
+	state, err := consumerStateOf(s.State)
+	m.lock().Lock()
+	defer m.lock().Unlock()
+	switch store := *m.at.consumerStore.of(m.consumer); {
+	case store == nil || err != nil:
+		return err
+	case state.Delivered == server.SequencePair{}: // ForceUpdate would read the old state from its file
+		return store.Reset(0)
+	default:
+		return store.ForceUpdate(state)
+	}
+}
+
+// Empty drops all messages of a paused stream. failed is its count of publishes that got no sequence.
+func (m Member) Empty(failed uint64) error {
+	return cutStreamTo(m.stream, &server.StreamReplicatedState{Failed: failed})
+}
+
+// Command encodes a message for Append.
+func (m *Message) Command() []byte {
+	return encodeStreamMsg(m.Subject, "", m.Header, m.Body, m.Seq, m.Time, false)
+}
+
+// Append stores a message as a catch-up does. It takes the missing ones before it for deleted.
+func (m Member) Append(seq uint64, command []byte) error {
+	if err := m.SkipTo(seq - 1); err != nil {
+		return err
+	}
+	_, err := storeFromCatchup(m.stream, command)
+	return err
+}
+
+// SkipTo takes the sequences after a stream's last one for deleted.
+func (m Member) SkipTo(last uint64) (err error) {
+	if reached := streamState(m.stream).LastSeq; reached < last {
+		_, err = storeFromCatchup(m.stream, encodeDeleteRange(&server.DeleteRange{First: reached + 1, Num: last - reached}))
+	}
+	return err
+}
+
+// ForgetDropped empties the list of Dropped.
+func (b *Blocks) ForgetDropped() {
+	b.lock.of(b.store).Lock()
+	defer b.lock.of(b.store).Unlock()
+	*b.lost.of(b.store) = nil
+}
+
+//go:linkname memberStreamState github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshotLocked
+func memberStreamState(stream unsafe.Pointer) []byte
+
+//go:linkname memberFlush github.com/nats-io/nats-server/v2/server.(*stream).flushAllPending
+func memberFlush(stream unsafe.Pointer) error
+
+//go:linkname cutStreamTo github.com/nats-io/nats-server/v2/server.(*stream).prepareForWALReplay
+func cutStreamTo(stream unsafe.Pointer, state *server.StreamReplicatedState) error
+
+//go:linkname consumerStateOf github.com/nats-io/nats-server/v2/server.decodeConsumerState
+func consumerStateOf(encoded []byte) (*server.ConsumerState, error)
+
+//go:linkname readRaftSnapshot github.com/nats-io/nats-server/v2/server.(*raft).loadLastSnapshot
+func readRaftSnapshot(raft unsafe.Pointer) (unsafe.Pointer, error)
+
+//go:linkname writeRaftSnapshot github.com/nats-io/nats-server/v2/server.(*raft).installSnapshot
+func writeRaftSnapshot(raft, snapshot unsafe.Pointer) error
+
+//go:linkname encodeStreamMsg github.com/nats-io/nats-server/v2/server.encodeStreamMsg
+func encodeStreamMsg(subject, reply string, header, body []byte, seq uint64, ts int64, sourced bool) []byte
+
+//go:linkname storeFromCatchup github.com/nats-io/nats-server/v2/server.(*stream).processCatchupMsg
+func storeFromCatchup(stream unsafe.Pointer, command []byte) (uint64, error)

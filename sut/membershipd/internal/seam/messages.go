@@ -1,0 +1,90 @@
+package seam
+
+import (
+	"errors"
+	"reflect"
+	"strings"
+	"time"
+	"unsafe"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Message is a server.StoreMsg.
+type Message struct {
+	Subject      string
+	Header, Body []byte
+	_            []byte
+	Seq          uint64
+	Time         int64
+}
+
+var messageFits = sameLayout(reflect.TypeFor[server.StoreMsg](), reflect.TypeFor[Message]())
+
+// Read opens what a store has loaded, and passes its error on.
+func Read(m *server.StoreMsg, err error) (*Message, error) {
+	if !messageFits {
+		return nil, ErrServer
+	}
+	return (*Message)(unsafe.Pointer(m)), err
+}
+
+// IsAbsent reports whether a store says that it has no such message.
+func IsAbsent(err error) bool {
+	return errors.Is(err, server.ErrStoreEOF) || errors.Is(err, server.ErrStoreMsgNotFound) || errors.Is(err, errDeleted)
+}
+
+//go:linkname errDeleted github.com/nats-io/nats-server/v2/server.errDeletedMsg
+var errDeleted error
+
+// TTL is 0 for none, and negative for "never".
+func (m *Message) TTL() time.Duration {
+	seconds, _ := getMessageTTL(m.Header) // 0 for a malformed one
+	return time.Duration(seconds) * time.Second
+}
+
+// Lifetime is not positive for a message that never expires.
+func (m *Message) Lifetime(cfg *server.StreamConfig) time.Duration {
+	ttl := m.TTL()
+	if ttl == 0 || ttl > 0 && !cfg.AllowMsgTTL || cfg.MaxAge > 0 && cfg.MaxAge < ttl {
+		return cfg.MaxAge
+	}
+	return ttl
+}
+
+// Expired reports whether the lifetime has passed. It is false for nil.
+func (m *Message) Expired(cfg *server.StreamConfig, now time.Time) bool {
+	if m == nil {
+		return false
+	}
+	life := m.Lifetime(cfg)
+	return life > 0 && now.Sub(time.Unix(0, m.Time)) >= life
+}
+
+// RollUp removes the earlier messages that this one replaces, and the schedule that it ends.
+func (m *Message) RollUp(store server.StreamStore, cfg server.StreamConfig) (err error) {
+	if !cfg.AllowRollup || cfg.DenyPurge {
+		return nil
+	}
+	switch strings.ToLower(Header(m.Header, server.JSMsgRollup)) {
+	case server.JSMsgRollupSubject:
+		_, err = store.PurgeEx(m.Subject, m.Seq, 0)
+	case server.JSMsgRollupAll:
+		_, err = store.Compact(m.Seq)
+	}
+	schedule := Header(m.Header, server.JSScheduler)
+	ends := Header(m.Header, server.JSScheduleNext) == server.JSScheduleNextPurge
+	if err == nil && ends && schedule != "" {
+		_, err = store.PurgeEx(schedule, m.Seq, 0)
+	}
+	return err
+}
+
+// Header returns a header's value as the server sees it; "" for none.
+func Header(block []byte, name string) string { return string(sliceHeader(name, block)) }
+
+//go:linkname getMessageTTL github.com/nats-io/nats-server/v2/server.getMessageTTL
+func getMessageTTL(header []byte) (int64, error)
+
+//go:linkname sliceHeader github.com/nats-io/nats-server/v2/server.sliceHeader
+func sliceHeader(name string, header []byte) []byte

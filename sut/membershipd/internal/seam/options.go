@@ -1,0 +1,24 @@
+package seam
+
+import (
+	"errors"
+	_ "unsafe" // for go:linkname
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// SetOption takes a top-level key of a configuration, with its value as package conf returns it.
+// nats-server's warnings, which are about outdated spellings, do not count.
+func SetOption(o *server.Options, key string, value any) error {
+	var errs, warnings []error
+	processConfigFileLine(o, key, value, &errs, &warnings)
+	return errors.Join(errs...)
+}
+
+//go:linkname processConfigFileLine github.com/nats-io/nats-server/v2/server.(*Options).processConfigFileLine
+func processConfigFileLine(o *server.Options, key string, value any, errs, warnings *[]error)
+
+// ValidateOptions returns why a server would not start with the options.
+//
+//go:linkname ValidateOptions github.com/nats-io/nats-server/v2/server.validateOptions
+func ValidateOptions(o *server.Options) error

@@ -1,0 +1,29 @@
+package seam
+
+import "unsafe"
+
+// StartWithStreamReplicas applies a copy of a consumer's assignment as if it had no num_replicas. Call it only
+// from the goroutine that applies assignments, while the meta group replays its log.
+func (g *Assigner) StartWithStreamReplicas(a Asset) {
+	lock := g.at.lock.of(g.js)
+	lock.RLock()
+	ca := appliedConsumer(g.js, a.Account, a.Stream, a.ConsumerName)
+	if ca != nil {
+		ca = copyConsumerAssignment(ca)
+	}
+	lock.RUnlock()
+	if ca == nil {
+		return
+	}
+	config := g.at.consumerConfig.of(ca)
+	assigned, inheriting := *config, **config
+	inheriting.Replicas = 0
+	*config = &inheriting
+	applyConsumerAssignment(g.js, ca)
+	lock.Lock()
+	defer lock.Unlock()
+	*config = assigned
+}
+
+//go:linkname applyConsumerAssignment github.com/nats-io/nats-server/v2/server.(*jetStream).processConsumerAssignment
+func applyConsumerAssignment(js, ca unsafe.Pointer)

@@ -1,0 +1,69 @@
+package seam
+
+import (
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+)
+
+// The stream takes every subject, so the server refuses any push consumer. Others would expire at once.
+func TestNoSettingRefusesAStandIn(t *testing.T) {
+	t.Parallel()
+	must := func(err error) {
+		t.Helper()
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	must(Check())
+	options := &server.Options{DontListen: true, StoreDir: t.TempDir(), NoSigs: true}
+	must(options.ProcessConfigString(`jetstream { limits { max_ack_pending: 1, max_request_batch: 1 } }
+		accounts { A: { users: [{user: A}], jetstream { max_consumers: 1, max_ack_pending: 1 } } }`))
+	srv, err := server.NewServer(options)
+	must(err)
+	srv.Start()
+	defer srv.WaitForShutdown()
+	defer srv.Shutdown()
+	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("A", ""), nats.Timeout(time.Minute))
+	must(err)
+	defer nc.Close()
+	js, err := nc.JetStream(nats.MaxWait(time.Minute))
+	must(err)
+	config := &nats.StreamConfig{Name: "S", Subjects: []string{">"}, NoAck: true, Retention: nats.InterestPolicy,
+		MaxConsumers: 1, ConsumerLimits: nats.StreamConsumerLimits{InactiveThreshold: 1, MaxAckPending: 1}}
+	_, err = js.AddStream(config)
+	must(err)
+	m, _ := MachineOf(srv, "A", "S")
+	holds := func(want uint64) {
+		t.Helper()
+		if got := m.Store().State().Msgs; got != want {
+			t.Fatalf("the stream has %d messages, want %d", got, want)
+		}
+	}
+
+	wide, err := m.AddStandIn([]string{"a.>", "b", "c"})
+	must(err)
+	_, err = m.AddStandIn([]string{"a.*", "b"})
+	must(err)
+	for _, subject := range []string{"a.x", "a.x.y", "b", "c", "unwanted"} {
+		must(Timers{stream: m.stream}.Publish(Timed{Subject: subject}))
+	}
+	holds(4)
+
+	// The server visits all consumers for each of these.
+	_, err = srv.Jsz(&server.JSzOptions{Accounts: true, Streams: true, Consumer: true, DirectConsumer: true})
+	must(err)
+	config.MaxMsgSize = 1 << 16
+	_, err = js.UpdateStream(config)
+	must(err)
+	must(js.PurgeStream("S", &nats.StreamPurgeRequest{Subject: "c"}))
+	holds(3)
+	must(wide.Delete())
+	holds(2)
+	must(js.DeleteStream("S"))
+	late, err := m.AddStandIn([]string{">"})
+	must(err)
+	must(late.Delete())
+}
