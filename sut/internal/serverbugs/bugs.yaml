@@ -2444,6 +2444,21 @@ bugs:
   link: scenarios/regress/FINDINGS.md#findings-of-the-generator
   releases: [v2.15.3..]
 
+- id: early-redelivery
+  what: a redelivery leaves before its entry is committed, so the next leader can use its consumer sequence again
+  link: sut/membershipd/CALLS.md#what-remains
+  releases: [v2.15.3..]
+
+- id: orphan-consumers
+  what: a node that starts keeps a consumer for 30 s that was deleted while it was down
+  link: sut/membershipd/CALLS.md#what-remains
+  releases: [v2.15.3..]
+
+- id: stream-loops
+  what: deleting a stream with one replica just after its creation leaks two goroutines
+  link: sut/membershipd/CALLS.md#what-remains
+  releases: [v2.15.3..]
+
 # How bugs show in a run: the codes of a failed claim, and for each bug what the run must have beside
 # its needs. Those are features, kinds of faults, and the words of reports/internal/advice. A race that
 # any restart may hit is listed only if the track record reproduces it: it would fit every failure.

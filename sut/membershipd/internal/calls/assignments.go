@@ -26,7 +26,6 @@ type mender struct {
 	sys    *nats.Conn
 	self   string
 	failed map[string]uint // by Raft group: in how many looks in a row
-	swept  bool            // see dropOrphans
 }
 
 // current is false while the assignments may be old, or half applied.

@@ -3,7 +3,6 @@
 //
 //	admission.go     the meta leader assigns nothing that replicas cannot run
 //	assignments.go   an assignment that has failed is repeated, reverted or withdrawn
-//	orphans.go       a node that starts keeps no deleted consumer
 //	voters.go        a scale-down leaves no voter without a replica, and a scale-up none that cannot campaign
 //	afresh.go        a replica in memory that cannot lead keeps no log that all other members have lost
 //	preferred.go     a node that hears late of a new group does not act as its first leader
@@ -115,7 +114,7 @@ func (n notices) Noticef(format string, v ...any) {
 		n.guard.endRestore(name)
 		n.guard.releaseLog(name)
 		if s := n.guard.watch(name); s != nil {
-			n.guard.failOn(errors.Join(s.elected(), s.startSources(), s.awaitLoops()))
+			n.guard.failOn(errors.Join(s.elected(), s.startSources()))
 		}
 	case logtext.ConsumerLeads:
 		if s := n.guard.watch(name); s != nil && s.opened.Load() {
@@ -125,7 +124,7 @@ func (n notices) Noticef(format string, v ...any) {
 				s.beginAckWaits(c)
 				forgetRedeliveries(c)
 				s.countSoon(c)
-				n.guard.failOn(errors.Join(c.SendCommitted(), c.VetAcks()))
+				n.guard.failOn(c.VetAcks())
 			})
 		}
 	}
@@ -220,7 +219,6 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {
 		for n := 0; tick.Wait(ctx, interval); n++ {
-			m.dropOrphans()
 			if g.hurry.Add(-1) >= 0 || n%idleTicks == 0 || !whole() {
 				m.endPreferences()
 				m.look(ctx)

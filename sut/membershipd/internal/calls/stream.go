@@ -126,12 +126,3 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 		}
 	}
 }
-
-// awaitLoops holds up the assignments after that of a single replica, which may delete it. The server itself waits
-// for the monitor of a Raft group.
-func (s *stream) awaitLoops() error {
-	if s.replica.Group() != nil {
-		return nil
-	}
-	return s.replica.AwaitLoops(interval)
-}

@@ -188,21 +188,6 @@ func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
 	return nil
 }
 
-// DiscardOrphans deletes this server's consumers that an assigned stream does not have, and returns their names.
-// The meta group must be current, and no restore of the stream may run.
-func (g *Assigner) DiscardOrphans(m Machine, account, stream string) (names []string, err error) {
-	for _, c := range publicConsumers(m.stream) {
-		name := nameOfConsumer(c)
-		g.at.lock.of(g.js).RLock()
-		orphan := appliedStream(g.js, account, stream) != nil && appliedConsumer(g.js, account, stream, name) == nil
-		g.at.lock.of(g.js).RUnlock()
-		if orphan && assignmentOfConsumer(c) == nil {
-			names, err = append(names, name), errors.Join(err, deleteConsumer(c))
-		}
-	}
-	return names, err
-}
-
 // Discard deletes this server's replica.
 func (m Machine) Discard() error { return haltStream(m.stream, true, false) }
 
@@ -267,15 +252,6 @@ func configOfConsumer(consumer unsafe.Pointer) server.ConsumerConfig
 
 //go:linkname checkConsumerEdit github.com/nats-io/nats-server/v2/server.(*Account).checkNewConsumerConfig
 func checkConsumerEdit(account *server.Account, from, to *server.ConsumerConfig) error
-
-//go:linkname publicConsumers github.com/nats-io/nats-server/v2/server.(*stream).getPublicConsumers
-func publicConsumers(stream unsafe.Pointer) []unsafe.Pointer
-
-//go:linkname nameOfConsumer github.com/nats-io/nats-server/v2/server.(*consumer).String
-func nameOfConsumer(consumer unsafe.Pointer) string
-
-//go:linkname deleteConsumer github.com/nats-io/nats-server/v2/server.(*consumer).delete
-func deleteConsumer(consumer unsafe.Pointer) error
 
 //go:linkname haltConsumer github.com/nats-io/nats-server/v2/server.(*consumer).stop
 func haltConsumer(consumer unsafe.Pointer) error

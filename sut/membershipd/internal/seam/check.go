@@ -16,10 +16,9 @@ const OldServer = server.VERSION == "2.15.0"
 func Check() error {
 	_, standIn := findStandInLayout()
 	_, acks := findAcksLayout()
-	_, queued := findQueuedLayout()
 	var drained error
 	if !OldServer && !reflect.TypeFor[server.RaftNode]().Implements(reflect.TypeFor[drainer]()) {
 		drained = fmt.Errorf("%w: %s has no LogDrained", ErrServer, server.VERSION)
 	}
-	return errors.Join(standIn, acks, queued, drained)
+	return errors.Join(standIn, acks, drained)
 }
