@@ -301,8 +301,8 @@ var daemonImports = []struct{ from, to, why string }{
 }
 
 // daemonLeaves may be imported by every package of the daemon. They import none.
-var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/logtext", "internal/mutant",
-	"internal/seqset", "internal/sysreq", "internal/tick", "internal/seam"}
+var daemonLeaves = []string{"durable", "internal/gate", "internal/lease", "internal/mutant", "internal/seam",
+	"internal/seqset", "internal/sysreq", "internal/tick", "internal/workaround"}
 
 func TestDaemonImportsDownwards(t *testing.T) {
 	const daemon = module + "sut/membershipd/"

@@ -1,0 +1,127 @@
+package workaround
+
+import (
+	"context"
+	"fmt"
+	"sync/atomic"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// State says whether a node uses a workaround.
+type State string
+
+// The states.
+const (
+	Enabled   State = "on"
+	Disabled  State = "off"        // by the operator
+	NotNeeded State = "not needed" // the embedded server has the fix
+)
+
+type states [len(table)]State
+
+var defaults = statesFor(server.VERSION)
+
+func statesFor(version string) (all states) {
+	for id, w := range table {
+		switch {
+		case !w.NeededWith(version):
+			all[id] = NotNeeded
+		case offInTrial(ID(id)):
+			all[id] = Disabled
+		default:
+			all[id] = Enabled
+		}
+	}
+	return all
+}
+
+// A Set has the switches and counters of one node. A nil Set has all needed workarounds on, and counts nothing.
+type Set struct {
+	states  states
+	actions [len(table)]atomic.Uint64
+}
+
+// New takes the names of the workarounds to turn off. It refuses an unknown one, and one that another needs.
+func New(disable []string) (*Set, error) {
+	s := &Set{states: defaults}
+	for _, name := range disable {
+		id, known := named(name)
+		if !known {
+			return nil, fmt.Errorf("there is no workaround %q; 'membershipd workarounds' lists them", name)
+		}
+		if s.On(id) {
+			s.states[id] = Disabled
+		}
+	}
+	for id, w := range table {
+		for _, needed := range w.Needs {
+			if s.On(ID(id)) && !s.On(needed) {
+				return nil, fmt.Errorf("the workaround %s needs %s; disable both or neither", w.Name, needed)
+			}
+		}
+	}
+	return s, nil
+}
+
+// On reports whether a workaround may act.
+func (s *Set) On(id ID) bool {
+	if s == nil {
+		return defaults[id] == Enabled
+	}
+	return s.states[id] == Enabled
+}
+
+// Count notes that a workaround has stepped in. A look that finds nothing to do does not count.
+func (s *Set) Count(id ID) {
+	noteInTrial(id)
+	if s != nil {
+		s.actions[id].Add(1)
+	}
+}
+
+// CountIf calls Count if acted is true.
+func (s *Set) CountIf(acted bool, id ID) {
+	if acted {
+		s.Count(id)
+	}
+}
+
+// Use is On and Count in one, for a caller that has found something to do.
+func (s *Set) Use(id ID) bool {
+	s.CountIf(s.On(id), id)
+	return s.On(id)
+}
+
+// Status is a workaround on one node.
+type Status struct {
+	Workaround
+
+	State   State  `json:"state"`
+	Actions uint64 `json:"actions"`
+}
+
+// List returns all workarounds, in the order of the table.
+func (s *Set) List() []Status {
+	if s == nil {
+		s = &Set{states: defaults}
+	}
+	all := make([]Status, len(table))
+	for id, w := range table {
+		all[id] = Status{w, s.states[id], s.actions[id].Load()}
+	}
+	return all
+}
+
+type contextKey struct{}
+
+// NewContext carries a node's Set into the daemon's public packages, whose signatures cannot name it.
+func NewContext(ctx context.Context, s *Set) context.Context {
+	return context.WithValue(ctx, contextKey{}, s)
+}
+
+// FromContext returns nil outside of a node.
+func FromContext(ctx context.Context) *Set {
+	s, _ := ctx.Value(contextKey{}).(*Set)
+	return s
+}

@@ -1,0 +1,325 @@
+package workaround
+
+// An ID is a row of the table.
+type ID int
+
+// The workarounds. Search for an ID to find its code, and for its name to find its tests.
+const (
+	ReplayApplied ID = iota
+	ReplayExpiry
+	EditBarrier
+	Probation
+	OpenLimits
+	SentSnapshot
+	CompressedBlock
+	UpdateCrash
+	KillUnsynced
+	LogDeleted
+	BadRecord
+	UnstartedLog
+	RestoreCommit
+	InterestMoved
+	InterestFailedJobs
+	PendingRefiltered
+	AckAllRemoved
+	PacedSkip
+	ConsumerStart
+	SourceSkip
+	TimerOrder
+	BatchEvicts
+	PreferredLeader
+	ClockAge
+	FailedAssignment
+	SealedInvalid
+	SourceFilter
+	QueueRefiltered
+	DeletedDetails
+	ExpectedID
+	MirrorStart
+	RestoreReceiver
+	StrayVoters
+	MemoryAfresh
+	LeaderlessCatchUp
+	SlowCatchUp
+	RouteBacklog
+	WriteError
+	MemberRefused
+	AsyncMetadata
+	SubjectSpin
+	WildcardAllowed
+	LimitForgotten
+	TombstoneDropped
+	BlockForgotten
+	PurgedCounted
+	StreamSuperseded
+	BlockTimes
+	AckAllStale
+	SourceTwice
+	DuplicateWindow
+	MirrorReads
+	RestoredConsumer
+	AckWait
+	PendingCount
+	ListedRemoved
+	RedeliveredStays
+	JobStays
+	ClockRedelivery
+)
+
+// table has the most harmful bugs first. Operators use the names, so none may change. Harm is model-labelled.
+var table = [...]Workaround{
+	ReplayApplied: {
+		Name: "replay-applied", Harm: Loss,
+		BugIDs: []string{"limit-change", "transform-change", "delete-ahead", "purge-keep", "sealed-purge"},
+		Bug: "After a crash, a replica applies its Raft log again with today's settings, and leaves out a purge " +
+			"with `keep`.",
+	},
+	ReplayExpiry: {
+		Name: "replay-expiry", Harm: Loss, BugIDs: []string{"expired-replayed", "ttl-evicts"},
+		Bug: "A replica stores expired messages again from its Raft log, and they evict live ones.",
+	},
+	EditBarrier: {
+		Name: "edit-barrier", Harm: Loss, BugIDs: []string{"limit-change", "interest-race"},
+		Bug: "Each replica applies an edit at another point among the writes.",
+	},
+	Probation: {
+		Name: "probation", Harm: Loss,
+		Bug: "A replica that was away expires messages and answers reads before it knows of later edits and " +
+			"writes.",
+	},
+	OpenLimits: {
+		Name: "open-limits", Harm: Loss, BugIDs: []string{"never-expires", "rollup-crash"},
+		Bug: "Opening a store expires messages with `Nats-TTL: never`, and applies limits in the wrong order.",
+	},
+	SentSnapshot: {
+		Name: "sent-snapshot", Harm: Loss, BugIDs: []string{"scaled"},
+		Bug: "A crash after a scale-up cuts off messages that no Raft log has.",
+	},
+	CompressedBlock: {
+		Name: "compressed-block", Harm: Loss, FixedIn: "2.15.4",
+		BugIDs: []string{"compressed-block", "compressed-append"},
+		Bug:    "After a crash, a compressed block is cut or extended as if it were plain.",
+	},
+	UpdateCrash: {
+		Name: "update-crash", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"update-crash"},
+		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream.",
+		Kept: "An older server may have left the store so.",
+	},
+	KillUnsynced: {
+		Name: "kill-unsynced", Harm: Loss, BugIDs: []string{"kill-unsynced", "fsync-restart"},
+		Bug: "After a kill or a failed fsync, records that are only in the page cache count as durable.",
+	},
+	LogDeleted: {
+		Name: "log-deleted", Harm: Loss, BugIDs: []string{"log-deleted"},
+		Bug: "On a full disk, a stream skips an entry and then deletes its Raft log.",
+	},
+	BadRecord: {
+		Name: "bad-record", Harm: Loss,
+		Bug: "A running server cuts a damaged block off, and so hides the damage.",
+	},
+	UnstartedLog: {
+		Name: "unstarted-log", Harm: Loss, Needs: []ID{FailedAssignment},
+		Bug: "A replica that fails to start loses its Raft log. That hits a consumer whose node restarts during a " +
+			"scale-down.",
+	},
+	RestoreCommit: {
+		Name: "restore-commit", Harm: Loss,
+		Bug: "A restore reports success while one node has the data. A crash leaves a part of the backup, or loses" +
+			" its consumers.",
+	},
+	InterestMoved: {
+		Name: "interest-moved", Harm: Loss, BugIDs: []string{"interest-moved"},
+		Bug: "An interest stream that moves or scales drops messages until its consumers have followed.",
+	},
+	InterestFailedJobs: {
+		Name: "interest-failed-jobs", Harm: Loss,
+		Bug: "An interest stream deletes unacknowledged messages that have used up `max_deliver`.",
+	},
+	PendingRefiltered: {
+		Name: "pending-refiltered", Harm: Loss, BugIDs: []string{"pending-refiltered"},
+		Bug: "A consumer whose filters are removed notices no new messages, and an interest stream drops them.",
+	},
+	AckAllRemoved: {
+		Name: "ack-all-removed", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"ack-all-removed", "purge-floor"},
+		Bug: "With the ack policy `all`, removing a pending message acknowledges all messages before it.",
+	},
+	PacedSkip: {
+		Name: "paced-skip", Harm: Loss, BugIDs: []string{"paced-skip"},
+		Bug: "A message that a rate limit or the replay policy `original` delays counts as delivered after a purge" +
+			" or another ack.",
+	},
+	ConsumerStart: {
+		Name: "consumer-start", Harm: Loss, BugIDs: []string{"listed-unacked"},
+		Bug: "A consumer with a start time and several filters skips messages. With `last_per_subject`, one " +
+			"message is not redelivered after an election.",
+	},
+	SourceSkip: {
+		Name: "source-skip", Harm: Loss,
+		Bug: "A source whose position is unknown starts at the time of the stream's last message, and skips older " +
+			"ones.",
+	},
+	TimerOrder: {
+		Name: "timer-order", Harm: Loss,
+		Bug: "A delete marker or a schedule removes a message that a client writes in the same moment.",
+	},
+	BatchEvicts: {
+		Name: "batch-evicts", Harm: Loss, BugIDs: []string{"batch-evicts"},
+		Bug: "An atomic batch passes `discard_new_per_subject`, and evicts stored messages.",
+	},
+	PreferredLeader: {
+		Name: "preferred-leader", Harm: Loss,
+		Bug: "The node chosen to lead a new stream or consumer in memory hears of it late, and wins an election " +
+			"with no data.",
+	},
+	ClockAge: {
+		Name: "clock-age", Harm: Loss, BugIDs: []string{"clock-age"},
+		Bug: "A node whose clock is ahead expires messages early.",
+	},
+	FailedAssignment: {
+		Name: "failed-assignment", Harm: Outage, BugIDs: []string{"restore-stalled", "restored-peer"},
+		Bug: "A replica that fails to start is never tried again.",
+	},
+	SealedInvalid: {
+		Name: "sealed-invalid", Harm: Outage, BugIDs: []string{"sealed-invalid"},
+		Bug: "The meta leader accepts a seal or a `max_msg_size` with which a stream cannot start again.",
+	},
+	SourceFilter: {
+		Name: "source-filter", Harm: Outage, FixedIn: "2.15.4",
+		Bug: "The meta leader accepts a source whose filter is not a subject. The stream cannot start again.",
+	},
+	QueueRefiltered: {
+		Name: "queue-refiltered", Harm: Outage, FixedIn: "2.15.4",
+		BugIDs: []string{"queue-refiltered", "filter-not-unique"},
+		Bug:    "A cluster lets two consumers of a work queue share subjects.",
+	},
+	DeletedDetails: {
+		Name: "deleted-details", Harm: Outage,
+		Bug: "Listing `deleted_details` of a huge gap exhausts the memory.",
+	},
+	ExpectedID: {
+		Name: "expected-id", Harm: Outage, BugIDs: []string{"expected-id"},
+		Bug: "One wrong `Nats-Expected-Last-Msg-Id` stops all replicas of a stream.",
+	},
+	MirrorStart: {
+		Name: "mirror-start", Harm: Outage, BugIDs: []string{"mirror-start"},
+		Bug: "A replicated mirror starts in the middle of its origin, or has refused a message before a scale-up. " +
+			"Its followers stop at the next gap.",
+	},
+	RestoreReceiver: {
+		Name: "restore-receiver", Harm: Outage, Needs: []ID{FailedAssignment},
+		Bug: "The node that receives a restore hangs or panics if another node leads the stream first.",
+	},
+	StrayVoters: {
+		Name: "stray-voters", Harm: Outage, Needs: []ID{FailedAssignment},
+		Bug: "Scaling leaves a voter without a replica, or a member that cannot campaign. No leader is elected.",
+	},
+	MemoryAfresh: {
+		Name: "memory-afresh", Harm: Outage, BugIDs: []string{"memory-leaderless"},
+		Bug: "The last copy of a stream in memory can neither lead nor follow after the other replicas have " +
+			"restarted.",
+	},
+	LeaderlessCatchUp: {
+		Name: "leaderless-catch-up", Harm: Outage,
+		Bug: "The replica with the longest Raft log lacks messages, and waits for a leader that cannot be elected.",
+	},
+	SlowCatchUp: {
+		Name: "slow-catch-up", Harm: Outage,
+		Bug: "A deposed leader drops only one uncommitted entry every two seconds before it catches up.",
+	},
+	RouteBacklog: {
+		Name: "route-backlog", Harm: Outage,
+		Bug: "A route is closed as stale while its pong waits behind a backlog.",
+	},
+	WriteError: {
+		Name: "write-error", Harm: Outage,
+		Bug: "After a disk error, the server runs on without that stream or Raft group.",
+	},
+	MemberRefused: {
+		Name: "member-refused", Harm: Outage, BugIDs: []string{"member-refused"},
+		Bug: "After a crash of the first meta leader, a node cannot join for five minutes.",
+	},
+	AsyncMetadata: {
+		Name: "async-metadata", Harm: Outage, BugIDs: []string{"async-metadata"},
+		Bug: "With `persist_mode: async`, a power failure leaves a consumer that cannot start.",
+	},
+	SubjectSpin: {
+		Name: "subject-spin", Harm: Outage, FixedIn: "2.15.4",
+		Bug: "With `max_msgs_per_subject`, deleting a subject's last message can make the server loop for ever.",
+	},
+	WildcardAllowed: {
+		Name: "wildcard-allowed", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"wildcard-allowed"},
+		Bug:  "The right to subscribe to `a.*` also allows `a.>`.",
+		Kept: "Nodes with an older server enforce the same roles.",
+	},
+	LimitForgotten: {
+		Name: "limit-forgotten", Harm: Wrong, BugIDs: []string{"limit-forgotten", "purged-return"},
+		Bug: "Limits write no tombstones, so evicted messages return after a crash.",
+	},
+	TombstoneDropped: {
+		Name: "tombstone-dropped", Harm: Wrong, BugIDs: []string{"tombstone-dropped"},
+		Bug: "A sync drops the tombstone of a block's first message, which returns after a crash.",
+	},
+	BlockForgotten: {
+		Name: "block-forgotten", Harm: Wrong, FixedIn: "2.15.4",
+		Bug: "A start forgets an emptied block that holds tombstones, so deleted messages return after a later " +
+			"crash.",
+	},
+	PurgedCounted: {
+		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},
+		Bug: "After a purge up to a deleted message, purged messages count again.",
+	},
+	StreamSuperseded: {
+		Name: "stream-superseded", Harm: Wrong,
+		Bug: "With another node's meta log, the files of a deleted stream pass for a new stream of that name.",
+	},
+	BlockTimes: {
+		Name: "block-times", Harm: Wrong,
+		Bug: "A read from a start time skips the blocks before one that has no messages left.",
+	},
+	AckAllStale: {
+		Name: "ack-all-stale", Harm: Wrong,
+		Bug: "With the ack policy `all`, an ack of a message that is no longer pending makes the server ignore " +
+			"later acks.",
+	},
+	SourceTwice: {
+		Name: "source-twice", Harm: Wrong,
+		Bug: "A new leader copies messages of a source twice.",
+	},
+	DuplicateWindow: {
+		Name: "duplicate-window", Harm: Wrong,
+		Bug: "A retry is stored twice after a jump of the clock, or if its `Nats-Msg-Id` was also used before the " +
+			"window.",
+	},
+	MirrorReads: {
+		Name: "mirror-reads", Harm: Wrong, BugIDs: []string{"mirror-reads"},
+		Bug: "A mirror serves stale reads for 40 s after a request to its origin is lost.",
+	},
+	RestoredConsumer: {
+		Name: "restored-consumer", Harm: Wrong,
+		Bug: "A consumer that is deleted within five seconds of its restore comes back.",
+	},
+	AckWait: {
+		Name: "ack-wait", Harm: Minor,
+		Bug: "A new leader counts each ack wait from the publish, and redelivers a backlog at once.",
+	},
+	PendingCount: {
+		Name: "pending-count", Harm: Minor, BugIDs: []string{"pending-replayed"},
+		Bug: "`num_pending` stays wrong after an election, a restart or a deletion.",
+	},
+	ListedRemoved: {
+		Name: "listed-removed", Harm: Minor, FixedIn: "2.15.4",
+		Bug: "A new `last_per_subject` consumer stalls at each removed message until the next publish or pull.",
+	},
+	RedeliveredStays: {
+		Name: "redelivered-stays", Harm: Minor, BugIDs: []string{"redelivered-stays"},
+		Bug: "Followers keep counting messages that are acknowledged or gone.",
+	},
+	JobStays: {
+		Name: "job-stays", Harm: Minor, BugIDs: []string{"job-stays"},
+		Bug: "Jobs that were acknowledged just before a crash stay in their work queue.",
+	},
+	ClockRedelivery: {
+		Name: "clock-redelivery", Harm: Minor, BugIDs: []string{"clock-redelivery"},
+		Bug: "A message that was delivered while the clock was ahead is redelivered late.",
+	},
+}

@@ -1,0 +1,7 @@
+//go:build !trial
+
+package workaround
+
+func offInTrial(ID) bool { return false }
+
+func noteInTrial(ID) {}

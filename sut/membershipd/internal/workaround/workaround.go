@@ -1,0 +1,46 @@
+// Package workaround lists what the daemon does against bugs of nats-server, with a switch and a counter for each.
+//
+// The code of a workaround lives with the part that it concerns, and asks the node's [Set] before it acts. Its tests
+// have the directive "//workaround:test NAME" in their doc comment. 'make seam' runs them with and without it.
+package workaround
+
+import (
+	"slices"
+
+	"golang.org/x/mod/semver"
+)
+
+// Harm is the worst that a bug does.
+type Harm string
+
+// The kinds of harm.
+const (
+	Loss   Harm = "loss" // of an acknowledged message, or of its delivery
+	Outage Harm = "outage"
+	Wrong  Harm = "wrong result"
+	Minor  Harm = "minor" // a new bug of this kind gets no workaround
+)
+
+// A Workaround is what can be switched or retired alone.
+type Workaround struct {
+	Name    string   `json:"name"`
+	Harm    Harm     `json:"harm"`
+	Bug     string   `json:"bug"`                // what plain nats-server does
+	BugIDs  []string `json:"bug_ids,omitempty"`  // in the list of known bugs, which has the first versions
+	FixedIn string   `json:"fixed_in,omitempty"` // the first version of nats-server without the bug
+	Kept    string   `json:"kept,omitempty"`     // why it stays on where the bug is fixed
+	Needs   []ID     `json:"-"`                  // must be on while this one is
+}
+
+// NeededWith takes a version of nats-server, such as "2.15.3".
+func (w Workaround) NeededWith(version string) bool {
+	return w.FixedIn == "" || w.Kept != "" || semver.Compare("v"+version, "v"+w.FixedIn) < 0
+}
+
+// String returns the name.
+func (id ID) String() string { return table[id].Name }
+
+func named(name string) (ID, bool) {
+	i := slices.IndexFunc(table[:], func(w Workaround) bool { return w.Name == name })
+	return ID(i), i >= 0
+}
