@@ -39,8 +39,10 @@ func (d *Daemon) routeOnlyServer(s secrets) (nc *nats.Conn, stop func(), err err
 	}
 	opts.JetStream = false // the server shares the options, and reads this one at its start
 	auth.Use(srv)
-	srv.SetLoggerV2(&serverLog{log: d.log.With("from", "nats-server without JetStream"), fatal: d.fatal}, false, false,
-		false)
+	events := newEvents(d.log.With("from", "nats-server without JetStream"), d.workarounds, d.fail)
+	if err := events.Attach(srv, false); err != nil {
+		return nil, nil, err
+	}
 	srv.Start()
 	shut := func() {
 		srv.Shutdown()

@@ -44,6 +44,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/monitor"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/sso"
@@ -92,6 +93,7 @@ type Daemon struct {
 	foreign []string      // streams in the data directory that the node does not serve
 
 	routesChanged failover.Signal
+	workarounds   *workaround.Set
 
 	users *users.Cache
 	sso   *sso.Issuer // nil for none
@@ -142,6 +144,7 @@ func newDaemon(cfg Config, reloads chan struct{}) *Daemon {
 	d := &Daemon{cfg: cfg, now: time.Now, volume: space.Measure, log: cfg.logger().With("node", cfg.Name),
 		target: streams.NewReplicaTarget(cfg.Replicas), fatal: make(chan error, 1), reloads: reloads,
 		beats: monitor.NewHeartbeats(cfg.Name), routesChanged: failover.NewSignal()}
+	d.workarounds, _ = workaround.New(nil) // only a name can be wrong
 	d.foreign, _ = foreignStreams(cfg.DataDir)
 	d.clocks = clock.New(clock.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, OnClock: cfg.OnClock, ClusterSize: d.clusterSize,
@@ -186,6 +189,7 @@ func (d *Daemon) Run(ctx context.Context) error {
 }
 
 func (d *Daemon) run(ctx context.Context) error {
+	ctx = workaround.NewContext(ctx, d.workarounds)
 	d.started = time.Now()
 	d.warnOfOnDamage()
 	d.logSettings()
@@ -397,11 +401,16 @@ func (d *Daemon) newServer(ctx, life context.Context, s secrets) (*embedded, err
 		auth.AcceptTokens(d.tokenLogin)
 	}
 	opts.CustomClientAuthentication = auth
-	log := &serverLog{log: d.log.With("from", "nats-server"), fatal: d.fatal, routeRefused: &d.routeRefused,
-		routesChanged: d.routesChanged.Send, failed: sync.OnceFunc(d.noteFailure),
-		leaderless: func(stream string) { d.catchUp(life, stream) }}
+	noteFailure := sync.OnceFunc(d.noteFailure)
+	events := newEvents(d.log.With("from", "nats-server"), d.workarounds, func(err error) {
+		noteFailure() // before a kill can cut the shutdown short
+		d.fail(err)
+	})
+	events.On(seam.RouteChanges, func(seam.Event) { d.routesChanged.Send() })
+	events.On(seam.RouteRefused, func(seam.Event) { d.routeRefused.Store(new(time.Now())) })
+	events.On(seam.StreamLeaderless, func(e seam.Event) { d.catchUp(life, e.Account+"/"+e.Stream) })
 	return newEmbedded(ctx, life, embedding{
-		cfg: d.cfg, opts: opts, alone: d.clusterSize() == 1, log: d.log, serverLog: log, guard: d.guard,
+		cfg: d.cfg, opts: opts, alone: d.clusterSize() == 1, log: d.log, events: events, guard: d.guard,
 		peers: d.connector(s), failOn: d.failOn,
 		released: func() { d.routesChanged.Send(); d.eval.Kick() },
 		resync:   func() (bool, error) { return d.resyncStreams(ctx, s) },

@@ -75,8 +75,8 @@ func TestDiskProbeDecides(t *testing.T) {
 // TestEndedRaftGroupIsFatal: nats-server stops a Raft group after a disk error and runs on. The
 // daemon must not.
 func TestEndedRaftGroupIsFatal(t *testing.T) {
-	fatal := make(chan error, 1)
-	l := &serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal}
+	fatal := make(chan error, 2)
+	l := newEvents(slog.New(slog.DiscardHandler), nil, func(err error) { fatal <- err })
 	l.Errorf("RAFT [%s - %s] Some other error", "n1", "g")
 	if len(fatal) != 0 {
 		t.Error("any error ends it")
@@ -99,7 +99,7 @@ func TestFullDiskEndsTheStream(t *testing.T) {
 	full := errors.New("write 1.blk: no space left on device")
 	for cause, ends := range map[error]bool{full: true, errors.New("last sequence mismatch"): false} {
 		fatal, wentOn := make(chan error, 1), false
-		l := &serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal}
+		l := newEvents(slog.New(slog.DiscardHandler), nil, func(err error) { fatal <- err })
 		var stream sync.WaitGroup
 		stream.Go(func() {
 			l.Errorf("Error applying stream entries to '%s > %s': %v", "BUS", "ORDERS", cause)

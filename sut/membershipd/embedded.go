@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -26,14 +27,14 @@ import (
 
 // embedding is what differs between the users of a node's store: the daemon and Recover.
 type embedding struct {
-	cfg       Config
-	opts      *server.Options
-	alone     bool // the cluster has no other node
-	log       *slog.Logger
-	serverLog *serverLog // newEmbedded adds the hooks that concern the store
-	guard     *repair.Guard
-	peers     streams.Connector // reaches the nodes that help with a repair
-	failOn    func(error)       // gets nil, or an error after which the server must stop
+	cfg    Config
+	opts   *server.Options
+	alone  bool // the cluster has no other node
+	log    *slog.Logger
+	events *seam.Events // newEmbedded adds the hooks that concern the store
+	guard  *repair.Guard
+	peers  streams.Connector // reaches the nodes that help with a repair
+	failOn func(error)       // gets nil, or an error after which the server must stop
 
 	// resync may fetch streams again after the repair. It reports whether the server may start. nil for none.
 	resync func() (bool, error)
@@ -63,7 +64,10 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 		return nil, err
 	}
 	e = &embedded{embedding: with}
-	seam.ShortenSourceWait()
+	set := workaround.FromContext(life)
+	if set.Use(workaround.MirrorReads) {
+		seam.ShortenSourceWait()
+	}
 	// Without this, a replica that catches up by a snapshot does not learn how far its sources are copied.
 	e.opts.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: true}
 	if e.srv, err = server.NewServer(e.opts); err != nil {
@@ -78,12 +82,21 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 		}
 	}
 	e.guard.Use(e.srv)
-	e.serverLog.mayRebuild = e.guard.MayRebuild
-	e.calls = calls.New(e.srv, e.log, e.failOn)
+	e.events.On(seam.BadRecord, func(bad seam.Event) {
+		if set.Use(workaround.BadRecord) && !e.guard.MayRebuild(bad.Path) {
+			bad.Block() // the process ends before the server can cut the block off
+		}
+	})
+	e.calls = calls.New(e.srv, set, e.log, e.failOn)
 	e.probation = probation.New(probation.Config{Server: e.srv, Log: e.log, FailOn: e.failOn, Released: e.released,
-		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Applies: func(m seam.Machine) { e.keeper.Applies(m) }})
-	e.srv.SetLoggerV2(e.probation.Overhear(e.calls.Overhear(e.serverLog)), e.opts.Debug, false, false)
+		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Workarounds: set,
+		Applies: func(m seam.Machine) { e.keeper.Applies(m) }})
+	e.probation.Attach(e.events)
 	if err := e.guardOpening(life, errStop != nil); err != nil {
+		return nil, err
+	}
+	e.calls.Attach(e.events)
+	if err := e.events.Attach(e.srv, e.opts.Debug); err != nil {
 		return nil, err
 	}
 	return e, nil
@@ -116,16 +129,16 @@ func (e *embedded) guardOpening(ctx context.Context, crashed bool) error {
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
 		return fmt.Errorf("list the Raft logs: %w", err)
 	}
-	e.keeper = replay.New(e.srv, logs, e.log)
-	opened, err := opening.Prepare(keys, e.cfg.DataDir)
-	e.keeper.Limits, e.keeper.Crashed = opened.Limits, crashed
-	e.serverLog.recovers = func(account, stream string) { e.failOn(opened.Begin(account, stream)) }
-	e.serverLog.recovered = func(account, stream string) {
-		e.probation.Opened(account, stream)
-		e.failOn(e.keeper.Recovered(ctx, account, stream)) // limits come back when no removed message counts
-		e.guard.Recovered(account, stream)
-		e.failOn(opened.Finish(e.srv, account, stream))
-	}
+	set := workaround.FromContext(ctx)
+	opened, err := opening.Prepare(keys, e.cfg.DataDir, set)
+	e.keeper = replay.New(replay.Config{Server: e.srv, Logs: logs, Log: e.log, Limits: opened.Limits, Crashed: crashed,
+		Workarounds: set})
+	e.events.On(seam.StreamOpens, func(s seam.Event) { e.failOn(opened.Begin(s.Account, s.Stream)) })
+	e.events.On(seam.StreamOpened, func(s seam.Event) {
+		e.failOn(e.keeper.Recovered(ctx, s.Account, s.Stream)) // limits come back when no removed message counts
+		e.guard.Recovered(s.Account, s.Stream)
+		e.failOn(opened.Finish(e.srv, s.Account, s.Stream))
+	})
 	return err
 }
 

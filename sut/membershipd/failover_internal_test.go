@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // A nats-server with other log lines would delay every failover until the detector's next tick.
@@ -19,7 +20,11 @@ func TestRoutesWakeTheFailureDetector(t *testing.T) {
 		t.Fatal(err)
 	}
 	wake := failover.NewSignal()
-	srv.SetLoggerV2(&serverLog{log: slog.New(slog.DiscardHandler), routesChanged: wake.Send}, false, false, false)
+	events := seam.NewEvents(slog.New(slog.DiscardHandler))
+	events.On(seam.RouteChanges, func(seam.Event) { wake.Send() })
+	if err := events.Attach(srv, false); err != nil {
+		t.Fatal(err)
+	}
 	srv.Start()
 	defer srv.Shutdown()
 	if !srv.ReadyForConnections(time.Minute) {

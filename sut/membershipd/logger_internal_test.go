@@ -10,7 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
 // TestClientsWordsStopNoNode: nats-server puts the name of a client into the format of its errors.
@@ -19,10 +19,9 @@ func TestClientsWordsStopNoNode(t *testing.T) {
 		`192.0.2.1:5 - cid:9 - "v1:go:Critical write error" - authentication error%v`: false,
 		"Filestore [ORDERS] Critical write error: %v":                                 true,
 	} {
-		fatal, noted := make(chan error, 1), false
-		l := &serverLog{log: slog.New(slog.DiscardHandler), fatal: fatal, failed: func() { noted = true }}
-		l.Errorf(format, syscall.EIO)
-		if (len(fatal) > 0) != stops || noted != stops {
+		stopped := false
+		newEvents(slog.New(slog.DiscardHandler), nil, func(error) { stopped = true }).Errorf(format, syscall.EIO)
+		if stopped != stops {
 			t.Errorf("%s: want a stop: %t", format, stops)
 		}
 	}
@@ -37,10 +36,12 @@ func TestClientsNameIsOnlyLogged(t *testing.T) {
 		t.Fatal(err)
 	}
 	var lines lockedBuffer
-	log := slog.New(slog.NewTextHandler(&lines, nil))
-	srv.SetLogger(calls.New(srv, log, func(error) {}).Overhear(&serverLog{log: log,
-		recovered:     func(string, string) { t.Error("a stream has opened") },
-		routesChanged: func() { t.Error("a route has changed") }}), false, false)
+	events := seam.NewEvents(slog.New(slog.NewTextHandler(&lines, nil)))
+	events.On(seam.StreamOpened, func(seam.Event) { t.Error("a stream has opened") })
+	events.On(seam.RouteChanges, func(seam.Event) { t.Error("a route has changed") })
+	if err := events.Attach(srv, false); err != nil {
+		t.Fatal(err)
+	}
 	srv.Start()
 	defer srv.Shutdown()
 	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.NoReconnect())

@@ -20,6 +20,8 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
@@ -196,8 +198,18 @@ func (r *Recovery) takeOver(ctx context.Context, solo Config, members []string, 
 		return err
 	}
 	incomplete := &incompleteStreams{}
-	e, err := newAlone(ctx, solo, len(members), s.publicKey, &serverLog{log: solo.logger(), fatal: fatal,
-		leaderless: incomplete.add})
+	failOn := func(err error) {
+		if err == nil {
+			return
+		}
+		select {
+		case fatal <- err:
+		default: // the first error is enough
+		}
+	}
+	events := newEvents(solo.logger(), workaround.FromContext(ctx), failOn)
+	events.On(seam.StreamLeaderless, func(e seam.Event) { incomplete.add(e.Account + "/" + e.Stream) })
+	e, err := newAlone(ctx, solo, len(members), s.publicKey, events, failOn)
 	if e == nil {
 		return cmp.Or(err, ctx.Err())
 	}
@@ -290,7 +302,9 @@ func (i *incompleteStreams) groups(srv *server.Server) (all []string, err error)
 }
 
 // newAlone salvages the store, and builds its server. Only this process can log in.
-func newAlone(ctx context.Context, solo Config, members int, publicKey string, log *serverLog) (*embedded, error) {
+func newAlone(ctx context.Context, solo Config, members int, publicKey string, events *seam.Events,
+	failOn func(error)) (*embedded, error) {
+	log := solo.logger()
 	opts, err := serverOptions(solo, members, rand.Text(), nil) // no other node has the password
 	if err != nil {
 		return nil, err
@@ -298,17 +312,12 @@ func newAlone(ctx context.Context, solo Config, members int, publicKey string, l
 	opts.Host, opts.Port = "127.0.0.1", server.RANDOM_PORT // without a listener nats-server cannot shut down
 	opts.Cluster.Host, opts.Cluster.Port = "127.0.0.1", server.RANDOM_PORT
 	opts.Routes = []*url.URL{{Scheme: "nats", Host: "127.0.0.1:1"}} // without a route there is no meta group
-	auth := users.NewInternalAuthenticator(publicKey, log.log)
+	auth := users.NewInternalAuthenticator(publicKey, log)
 	opts.CustomClientAuthentication = auth
-	failOn := func(err error) {
-		if err != nil {
-			log.Fatalf("%v", err)
-		}
-	}
 	return newEmbedded(ctx, ctx, embedding{
-		cfg: solo, opts: opts, alone: true, log: log.log, serverLog: log, failOn: failOn,
+		cfg: solo, opts: opts, alone: true, log: log, events: events, failOn: failOn,
 		guard: repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
-			Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log.log),
+			Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log),
 		peers:    func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") },
 		released: func() {},
 		admit:    func(srv *server.Server) error { auth.Use(srv); return nil },

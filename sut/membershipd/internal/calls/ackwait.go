@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // shareAfter is how long a message is pending before the stores learn when it was delivered. Most acks
@@ -14,10 +15,11 @@ const shareAfter = time.Second
 
 // shareAckWaits tells all stores when ack waits began. The server gives them the time of the message in
 // place of that of its delivery, so the next leader would deliver an old message again at once.
-func (l *leader) shareAckWaits() {
+func (l *leader) shareAckWaits(s *stream) {
 	until := time.Now().Add(-shareAfter).UnixNano()
 	for seq, p := range l.Pending() {
 		if l.shared < p.Timestamp && p.Timestamp <= until && !l.Overdue(seq) {
+			s.set.Count(workaround.AckWait)
 			l.Postpone(p.Sequence, seq, p.Timestamp)
 		}
 	}
@@ -34,6 +36,7 @@ func (s *stream) beginAckWaits(c seam.Ledger) {
 	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) { // each block is loaded once
 		p := state.Pending[seq]
 		if msg, err := seam.Read(s.store.LoadMsg(seq, nil)); err == nil && msg.Time == p.Timestamp {
+			s.set.Count(workaround.AckWait)
 			_ = c.Store().UpdateDelivered(p.Sequence, seq, 1, now) // cannot fail
 		}
 	}

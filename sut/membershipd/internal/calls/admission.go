@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // admission has the checks that the meta leader lacks. It leaves malformed requests to the server.
@@ -44,10 +45,12 @@ func (a *admission) before(subject string, refusal check) error {
 	nameAt := strings.Index(subject, "*")
 	return seam.Intercept(a.srv, subject, func(c *seam.Call) {
 		stream, _, _ := strings.Cut(c.Subject[nameAt:], ".")
-		if s := a.watch(streamName{c.Account.Name, stream}); s != nil && subject == server.JSApiStreamUpdate {
-			s.replica.AllowGroup()
-		} else if s != nil {
+		switch s := a.watch(streamName{c.Account.Name, stream}); {
+		case s == nil:
+		case subject != server.JSApiStreamUpdate:
 			s.prepareStart(c)
+		case a.set.On(workaround.FailedAssignment):
+			s.replica.AllowGroup()
 		}
 		if a.srv.JetStreamIsLeader() {
 			a.turn.Lock()
@@ -68,10 +71,14 @@ func (a *admission) stream(c *seam.Call, name string) *server.ApiError {
 	if json.Unmarshal(c.Body, &config) != nil || json.Unmarshal(c.Body, &fields) != nil || config.Name != name {
 		return nil //nolint:nilerr // the server answers it
 	}
-	if err := cmp.Or(checkSeal(&config), checkSources(&config), a.checkCopies(c.Account.Name, &config)); err != nil {
+	if err := checkSources(&config); err != nil && a.set.Use(workaround.SourceFilter) {
 		return server.NewJSStreamInvalidConfigError(err)
 	}
-	if sealsMarkers(&config) {
+	err := cmp.Or(checkSeal(&config), a.checkCopies(c.Account.Name, &config))
+	if err != nil && a.set.Use(workaround.SealedInvalid) {
+		return server.NewJSStreamInvalidConfigError(err)
+	}
+	if sealsMarkers(&config) && a.set.Use(workaround.SealedInvalid) {
 		a.log.Info("a seal ends subject_delete_marker_ttl, as it ends max_age", "account", c.Account.Name, "stream", name)
 		delete(fields, "subject_delete_marker_ttl")
 		fields["allow_msg_ttl"] = json.RawMessage("true") // the markers implied it
@@ -123,7 +130,7 @@ func (a *admission) consumer(c *seam.Call, stream string) *server.ApiError {
 		queue = s.Config.Retention == server.WorkQueuePolicy
 	})
 	var request server.CreateConsumerRequest
-	if !queue || json.Unmarshal(c.Body, &request) != nil {
+	if !queue || !a.set.On(workaround.QueueRefiltered) || json.Unmarshal(c.Body, &request) != nil {
 		return nil //nolint:nilerr // the server answers it
 	}
 	name, wanted := cmp.Or(request.Config.Name, request.Config.Durable), jobsOf(request.Config)
@@ -138,6 +145,7 @@ func (a *admission) consumer(c *seam.Call, stream string) *server.ApiError {
 	for _, other := range others {
 		for _, taken := range jobsOf(other) {
 			if slices.ContainsFunc(wanted, func(f string) bool { return server.SubjectsCollide(f, taken) }) {
+				a.set.Count(workaround.QueueRefiltered)
 				return server.NewJSConsumerWQConsumerNotUniqueError()
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // boundSubject asks a leader how far a follower's log may match its own. The id of a node follows.
@@ -15,7 +16,7 @@ const boundSubject = "unibus.assignment.bound."
 // startAfresh empties a replica in memory that has outlived the logs of all other members, and cannot lead.
 func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
 	node := seam.RaftNode(m.srv, a.Group)
-	if node == nil {
+	if node == nil || !m.set.On(workaround.MemoryAfresh) {
 		return
 	}
 	own, _ := m.raft.Status(node)
@@ -32,6 +33,7 @@ func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
 	case err != nil:
 		log.Warn("cannot empty a replica in memory yet", "error", err)
 	case done:
+		m.set.Count(workaround.MemoryAfresh)
 		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
 			"last_index", own.LastIndex, "committed", own.Commit)
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // retryLooks is the longest pause between two attempts to mend an asset.
@@ -40,25 +41,26 @@ func (m *mender) look(ctx context.Context) {
 	}
 	before, here := m.failed, map[streamName]bool{}
 	m.failed = map[string]uint{}
+	mends := m.set.On(workaround.FailedAssignment)
 	for _, a := range m.js.Assets() {
 		name, member := streamName{a.Account, a.Stream}, slices.Contains(a.Peers, m.self)
 		s := m.watch(name)
 		here[name] = here[name] || member
-		if a.Consumer == nil && (!member || s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")) {
+		if mends && a.Consumer == nil && (!member || s != nil && s.replica.Group() == nil && !s.replica.Unassigned("")) {
 			m.js.With(a.Account, a.Stream, func(now seam.Assignment) {
 				if now.Group == a.Group {
 					now.ForgetRestore()
 				}
 			})
 		}
-		if a.Consumer != nil && s != nil && m.overlooked(a) {
+		if a.Consumer != nil && s != nil && m.set.On(workaround.InterestMoved) && m.overlooked(a) {
 			m.followConsumer(m.js, name, s, a.ConsumerName)
 		}
 		if member {
 			m.admit(ctx, a)
 			m.startAfresh(ctx, a)
 		}
-		if !member || !m.hasFailed(a, s) {
+		if !mends || !member || !m.hasFailed(a, s) {
 			continue
 		}
 		n := before[a.Group] + 1
@@ -137,6 +139,7 @@ func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream) error {
 	case assigned.Config == nil, a.Consumer == nil && (a.Group != assigned.Group || !errors.Is(assigned.Err, a.Err)):
 		return nil // it has changed meanwhile
 	case m.missedRestore(a):
+		m.set.Count(workaround.RestoreReceiver)
 		stopGroup(m.js, a)
 		change.To, err = m.afterRestore(ctx, assigned, nil)
 	case m.idle(a):
@@ -153,6 +156,7 @@ func (m *mender) mend(ctx context.Context, a seam.Asset, s *stream) error {
 	case m.awaitsRestoreAgain(a): // the next assignment has none
 	case a.Err == nil:
 		if s != nil && m.missedStart(a, s) {
+			m.set.Count(workaround.FailedAssignment)
 			s.replica.DiscardLog(server.ErrSequenceMismatch)
 		}
 		return nil
@@ -209,4 +213,16 @@ func afterEdit(a seam.Assignment, reports []report, runs bool) (*server.StreamCo
 	}
 	return nil, fmt.Errorf("%d of %d replicas answer, and have no common settings to return to: %w", len(reports),
 		len(a.Peers), a.Err)
+}
+
+// noteFailedRestore is needed because the server notes the failure in the restore's own assignment. A client may have
+// replaced that by creating or editing the stream.
+func (g *Guard) noteFailedRestore(name streamName) {
+	if js := g.assigner.Load(); js != nil {
+		go js.With(name.Account, name.Stream, func(a seam.Assignment) {
+			if a.LogDeleted() {
+				g.unrestored.Store(a.Group, true)
+			}
+		})
+	}
 }

@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -24,6 +25,7 @@ func miscountsBatches(c *server.StreamConfig) bool {
 // batches refuses the atomic batches of such a stream that a subject has no room for.
 type batches struct {
 	replica seam.Machine
+	set     *workaround.Set
 	active  bool // the stream has these settings
 	open    map[string]*batch
 	queued  []tally // what each message in the stream's queue may add, the latest last
@@ -39,7 +41,10 @@ type batch struct {
 }
 
 func (s *stream) countBatches() error {
-	b := &batches{replica: s.replica, active: true, open: map[string]*batch{}}
+	if !s.set.On(workaround.BatchEvicts) {
+		return nil
+	}
+	b := &batches{replica: s.replica, set: s.set, active: true, open: map[string]*batch{}}
 	return s.replica.OnArrivals(b.arrive)
 }
 
@@ -83,6 +88,7 @@ func (b *batches) stage(id, subject string, m seam.Arrival, limit uint64) tally 
 	case staged == nil:
 		m.RefuseBatch(server.NewJSAtomicPublishIncompleteBatchError())
 	case b.overfills(staged, m, limit):
+		b.set.Count(workaround.BatchEvicts)
 		m.RefuseBatch(server.NewJSStreamStoreFailedError(server.ErrMaxMsgsPerSubject))
 	default:
 		return staged.adds

@@ -21,12 +21,10 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-var (
-	plain    = flag.Bool("plain", false, "leave the Guard out, to see which of the bugs nats-server still has")
-	patience = flag.Duration("patience", 90*time.Second, "of each wait")
-)
+var patience = flag.Duration("patience", 90*time.Second, "of each wait")
 
 const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
 system_account: SYS`
@@ -44,7 +42,7 @@ type cluster struct {
 	onStart        func(*server.Server) // nil, or called before the next server starts
 	firstSnapshots *sync.Map            // by Raft group: the last sequence in the snapshot of its first leader
 	onElection     *sync.Map            // by stream: a func(server.RaftNode) that its next leader calls
-	warnings       *sync.Map            // the formats that the servers have logged
+	warnings       *sync.Map            // by seam.Kind
 	js             jetstream.JetStream
 }
 
@@ -82,31 +80,18 @@ func (c *cluster) all(cases map[string]func(c *cluster, name string)) {
 	running.Wait()
 }
 
-type logger struct {
-	*slog.Logger
-
-	elected  func(stream string)
-	warnings *sync.Map
-}
-
-func (l logger) Noticef(f string, v ...any) {
-	if f == "JetStream cluster new stream leader for '%s > %s'" {
-		l.elected(fmt.Sprint(v[1]))
+// listen returns events without those of a Guard.
+func (c *cluster) listen(srv *server.Server) *seam.Events {
+	warnings := slog.NewTextHandler(c.Output(), &slog.HandlerOptions{Level: slog.LevelWarn})
+	events := seam.NewEvents(slog.New(warnings).With("node", srv.Name()))
+	events.On(seam.StreamLeads, func(e seam.Event) { c.noteElection(srv, e.Stream) })
+	for _, kind := range []seam.Kind{seam.ConsumerRetried, seam.ConsumerFailed} {
+		events.On(kind, func(seam.Event) { c.warnings.Store(kind, true) })
 	}
+	return events
 }
-
-func (l logger) Warnf(f string, v ...any) {
-	l.warnings.Store(f, true)
-	l.Warn(fmt.Sprintf(f, v...))
-}
-
-func (l logger) Errorf(f string, v ...any) { l.Warnf(f, v...) }
-func (l logger) Fatalf(f string, v ...any) { l.Warnf(f, v...) }
-func (logger) Debugf(string, ...any)       {}
-func (logger) Tracef(string, ...any)       {}
 
 func (c *cluster) start(guarded bool) {
-	guarded = guarded && !*plain
 	for i, dir := range c.dirs {
 		o := &server.Options{}
 		c.check(o.ProcessConfigString(accounts))
@@ -119,18 +104,17 @@ func (c *cluster) start(guarded bool) {
 		srv, err := server.NewServer(o)
 		c.check(err)
 		log := slog.New(slog.NewTextHandler(c.Output(), nil)).With("node", o.ServerName)
-		guard := calls.New(srv, log, func(err error) {
+		guard := calls.New(srv, nil, log, func(err error) {
 			if err != nil {
 				c.Error(err)
 			}
 		})
-		own := logger{log, func(stream string) { c.noteElection(srv, stream) }, c.warnings}
-		c.overhear = append(c.overhear, func() { srv.SetLogger(guard.Overhear(own), false, false) })
+		events := c.listen(srv)
+		guard.Attach(events)
+		c.overhear = append(c.overhear, func() { c.check(events.Attach(srv, false)) })
 		if guarded {
 			c.check(calls.DropUnfinished(dir, "BUS", log))
 			c.overhear[i]()
-		} else if *plain {
-			srv.SetLogger(own, false, false)
 		}
 		srv.Start()
 		var tasks sync.WaitGroup
@@ -311,3 +295,6 @@ func (c *cluster) check(err error) {
 		c.Fatal(err)
 	}
 }
+
+// off lets a test skip its wait for a workaround that is off, and go on to the bug.
+func off(id workaround.ID) bool { return !(*workaround.Set)(nil).On(id) }

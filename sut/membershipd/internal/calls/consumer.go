@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nuid"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // parkFor postpones a redelivery for good.
@@ -52,13 +53,13 @@ func (s *stream) leaderOf(c seam.Ledger) *leader {
 
 // removed handles the removal of a message in place of the server; of any messages for 0.
 func (s *stream) removed(c seam.Ledger, only uint64) {
-	if paced(c) {
+	if s.paced(c) {
 		if l := s.leaderOf(c); l != nil {
 			l.keepHeld(s)
 			go s.afterPurge(c, func() { l.keepHeld(s) })
 		}
 	}
-	if !s.acksRemovals {
+	if !s.set.On(workaround.AckAllRemoved) {
 		return
 	}
 	cumulative := c.Config().AckPolicy != server.AckExplicit
@@ -78,6 +79,7 @@ func (s *stream) removed(c seam.Ledger, only uint64) {
 	}
 	l.from = c.Pending()
 	for _, seq := range holes {
+		s.set.Count(workaround.AckAllRemoved)
 		a := c.Forget(seq)
 		if cumulative {
 			l.parked[seq] = &server.Pending{Sequence: a.ConsumerSeq, Timestamp: time.Now().Add(parkFor).UnixNano()}
@@ -130,21 +132,27 @@ func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64
 }
 
 func (l *leader) tend(s *stream) {
-	l.passRemoved(s)
+	if s.set.On(workaround.ListedRemoved) {
+		l.passRemoved(s)
+	}
 	if l.Config().AckPolicy == server.AckNone {
 		return
 	}
-	_ = l.VetAcks() // for an ephemeral consumer, whose election has no hook; any other election reports the error
+	if s.set.On(workaround.AckAllStale) {
+		s.vetAcks(l.Ledger) // for an ephemeral consumer, whose election has no hook
+	}
 	if !l.scanned && len(l.Pending()) > 0 {
 		l.scanned = true
 		s.removed(l.Ledger, 0)
 	}
 	l.release()
-	l.shareAckWaits()
-	if paced(l.Ledger) {
+	if s.set.On(workaround.AckWait) {
+		l.shareAckWaits(s)
+	}
+	if s.paced(l.Ledger) {
 		l.keepHeld(s)
-		mendPending(l.Ledger)
-		l.BeforeAckWait(mendPending)
+		s.mendPending(l.Ledger)
+		l.BeforeAckWait(s.mendPending)
 	}
 }
 
@@ -192,51 +200,6 @@ func (l *leader) storeParked() {
 	}
 }
 
-func paced(c seam.Ledger) bool { return paces(c.Config()) }
-
-func paces(c *server.ConsumerConfig) bool {
-	return c.ReplayPolicy == server.ReplayOriginal || c.RateLimit > 0
-}
-
-// keepHeld corrects the store of a paced leader, in which a purge notes the message held back as delivered.
-// It shows as a step in the stream without a delivery.
-func (l *leader) keepHeld(s *stream) {
-	state, err := l.Store().State()
-	if err != nil || l.Term() != l.term {
-		return
-	}
-	if at := &state.Delivered; at.Consumer > 0 && at.Consumer == l.stored.Consumer && at.Stream > l.stored.Stream {
-		held, err := seam.Read(s.store.LoadMsg(at.Stream, nil))
-		selects := func(filter string) bool { return server.SubjectsCollide(filter, held.Subject) }
-		unreadable := err != nil && !seam.IsAbsent(err)
-		if unreadable || err == nil && slices.ContainsFunc(jobsOf(*l.Config()), selects) {
-			at.Stream--
-			state.AckFloor.Stream = min(state.AckFloor.Stream, at.Stream)
-			_ = l.Store().ForceUpdate(state) // it refuses if the message is pending
-		}
-	}
-	l.stored = state.Delivered
-}
-
-func mendPending(c seam.Ledger) {
-	keepAcks(c)
-	c.LowerFloor()
-}
-
-// keepAcks ends the wait for a message that was acknowledged while a paced consumer held its redelivery back. That
-// delivery makes it pending again, for the leader alone and as if it were the first.
-func keepAcks(c seam.Ledger) {
-	state, err := c.Store().State()
-	if err != nil {
-		return
-	}
-	for _, seq := range slices.Sorted(maps.Keys(state.Redelivered)) {
-		if state.Pending[seq] != nil || c.Pending()[seq] == nil || c.Redelivered(seq) {
-			continue
-		}
-		forgotten := c.Forget(seq)
-		if seam.AcksRemovals() { // the stores count it as redelivered
-			c.Ack(forgotten.ConsumerSeq, seq)
-		}
-	}
+func (s *stream) vetAcks(c seam.Ledger) {
+	_ = c.VetAcks(func() { s.set.Count(workaround.AckAllStale) }) // seam.Check has found what it needs
 }

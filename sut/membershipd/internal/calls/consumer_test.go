@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // removals take the second of the messages a, b, a.
@@ -109,7 +110,7 @@ func paced(c *cluster, name string) {
 	c.holds(name, 2, 2)
 	c.check(c.consumer(name, "c", `,"replay_policy":"original","ack_wait":1000000000,"deliver_subject":"paced"`))
 	c.leads(name, "has the timer of the Guard", func(consumer reflect.Value) bool {
-		return *plain || !consumer.FieldByName("ptmr").IsNil()
+		return off(workaround.PacedSkip) || !consumer.FieldByName("ptmr").IsNil()
 	})
 	sub, err := c.js.Conn().SubscribeSync("paced")
 	c.check(err)

@@ -5,16 +5,17 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // cueConsumers has the Guard act around the assignments and removals of consumers.
-func (g *Guard) cueConsumers() error {
+func (g *Guard) cueConsumers(cues *seam.Cues) error {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
 		return nil // the server stops
 	}
 	self := meta.ID()
-	return g.cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
+	return cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
 		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
 		here := slices.Contains(c.Group.Peers, self)
 		ifOpen := func(f func(*stream)) {
@@ -25,14 +26,14 @@ func (g *Guard) cueConsumers() error {
 		var listens bool
 		switch {
 		case !here || !c.Assigned():
-		case skipsFirst(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1:
+		case skipsFirst(c.Config) && c.Config.Durable == "" && len(c.Group.Peers) == 1 && g.set.On(workaround.ConsumerStart):
 			begin := c.ReserveStart()
 			before = func() { ifOpen(func(s *stream) { s.chooseStart(c, begin) }) }
-		case unfiltered(&c.Config):
+		case unfiltered(&c.Config) && g.set.On(workaround.PendingRefiltered):
 			listens = true
 			before = func() { ifOpen(func(s *stream) { s.dropFilters(c.Name) }) }
 		}
-		if listens || !here || paces(&c.Config) {
+		if listens || g.set.On(workaround.InterestMoved) && (!here || paces(&c.Config)) {
 			after = func() {
 				if listens {
 					ifOpen(func(s *stream) { s.listen(c.Name) })

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // maxDeletedDetails is more than the server can send: with their commas, as many sequences exceed the 64 MiB that it
@@ -20,7 +21,7 @@ const maxDeletedDetails = 10_000_000
 // bytes of memory for each, also in a gap of billions that a mirror has skipped.
 func (a *admission) limitDeleted(c *seam.Call) {
 	var s *stream
-	if asksForDeleted(c.Body) {
+	if a.set.On(workaround.DeletedDetails) && asksForDeleted(c.Body) {
 		s = a.watch(streamName{c.Account.Name, c.Subject[strings.LastIndex(c.Subject, ".")+1:]})
 	}
 	if s == nil || !s.opened.Load() {
@@ -31,6 +32,7 @@ func (a *admission) limitDeleted(c *seam.Call) {
 	case deleted <= maxDeletedDetails:
 		c.Proceed()
 	case node == nil || node.Leader() || node.Leaderless():
+		a.set.Count(workaround.DeletedDetails)
 		c.Refuse(&server.ApiError{Code: http.StatusBadRequest, ErrCode: uint16(server.JSBadRequestErr),
 			Description: fmt.Sprintf("the stream has %d deleted messages, and deleted_details lists %d at most",
 				deleted, maxDeletedDetails)})

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const interestInterval = 3 * time.Second
@@ -16,9 +17,11 @@ func (s *stream) keepFailedJobs() (err error) {
 	if !s.opened.Load() || s.replica.Config().Retention != server.InterestPolicy {
 		return nil
 	}
-	s.ledgers.Each("", forgetRedeliveries)
+	if s.set.On(workaround.RedeliveredStays) {
+		s.ledgers.Each("", s.forgetRedeliveries)
+	}
 	switch {
-	case !s.checksInterest && s.givesUp():
+	case !s.checksInterest && s.givesUp() && s.set.Use(workaround.InterestFailedJobs):
 		s.checksInterest, err = s.replica.EndInterestChecks()
 	case s.checksInterest && s.interestChecked.IsZero() && !s.givesUp():
 		s.checksInterest = false

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 func failedJob(c *cluster, name string) {
@@ -65,7 +66,7 @@ func (c *cluster) keepsFirstJob(name string) {
 	c.everywhere(name, "has only the failed message", func(m seam.Machine) bool {
 		stream := reflect.ValueOf(m).Field(0).UnsafePointer()
 		ended, err := seam.Field[atomic.Bool](reflect.NewAt(streams.Type.Elem().Elem(), stream).Elem(), "cisrun")
-		if err != nil || !ended.Load() && !*plain {
+		if err != nil || !ended.Load() && !off(workaround.InterestFailedJobs) {
 			return false
 		}
 		checkInterestState(stream)

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // mirror is a replicated mirror that this node has led.
@@ -17,8 +18,8 @@ type mirror struct {
 	shared atomic.Uint64 // the latest skip of this term
 }
 
-// elected runs before this node leads the stream.
-func (s *stream) elected() error {
+// leadMirror runs before this node leads the stream.
+func (s *stream) leadMirror() error {
 	node := s.replica.Group()
 	if node == nil || s.replica.Config().Mirror == nil {
 		return nil
@@ -35,6 +36,7 @@ func (s *stream) elected() error {
 	s.mirror.Store(m)
 	return seam.SkipBefore(node, func() uint64 {
 		if state := s.state(); state.Msgs == 0 && m.shared.Swap(state.LastSeq) != state.LastSeq {
+			s.set.CountIf(state.LastSeq > 0, workaround.MirrorStart)
 			return state.LastSeq
 		}
 		return 0
@@ -48,6 +50,7 @@ func (s *stream) shareStart() {
 		return
 	}
 	if state := s.state(); state.Msgs == 0 && state.LastSeq > m.shared.Load() {
+		s.set.Count(workaround.MirrorStart)
 		_ = seam.ProposeSkip(m.node, state.LastSeq) // the next tick tries again
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // Subjects in the system account. The id of a node follows. Earlier releases do not answer.
@@ -88,6 +89,7 @@ func (m *mender) amend(ctx context.Context, change amendment) error {
 		return m.amend(ctx, change)
 	}
 	if proposed {
+		m.set.Count(workaround.FailedAssignment)
 		m.log.Warn("a failed assignment is mended", "account", change.Account, "stream", change.Stream,
 			"consumer", change.Consumer, "withdrawn", change.To == nil, "same_settings", sameSettings(change.From, change.To))
 	}

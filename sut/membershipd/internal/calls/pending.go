@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -28,7 +29,7 @@ func (s *stream) countBetweenWrites(c seam.Ledger) {
 	defer s.isolation.RUnlock()
 	c.Locked(func(c seam.Ledger) {
 		if l := s.leaderOf(c); l != nil && !l.checked {
-			l.checked = l.Recount()
+			l.checked = l.count(s)
 		}
 	})
 }
@@ -42,8 +43,16 @@ func (l *leader) recount(s *stream) {
 		return
 	}
 	began := time.Now()
-	l.counted, l.gone = l.Recount(), last-msgs
+	l.counted, l.gone = l.count(s), last-msgs
 	s.counting += time.Since(began)
+}
+
+// count returns false if it is too early.
+func (l *leader) count(s *stream) bool {
+	before := l.Undelivered()
+	counted := l.Recount()
+	s.set.CountIf(l.Undelivered() != before, workaround.PendingCount)
+	return counted
 }
 
 // atRest reports whether the stream has a leader, and its replica has not changed since the last call.
@@ -58,6 +67,7 @@ func (s *stream) atRest() bool {
 func (l *leader) passRemoved(s *stream) {
 	l.PassListed(func(seq uint64) bool {
 		_, err := s.store.LoadMsg(seq, nil)
+		s.set.CountIf(seam.IsAbsent(err), workaround.ListedRemoved)
 		return seam.IsAbsent(err)
 	})
 	if l.listed || l.Listing() { // it waits after the last one, too

@@ -6,30 +6,38 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// declineLateLead keeps this node from acting as the first leader of a group that has begun without it.
+// watchAssignments keeps this node from acting as the first leader of a group that has begun without it.
 //
 // A preferred leader counts the votes of empty logs, so it could win with that of a restarted member in memory
 // against the only replica that still has the messages.
-func (g *Guard) declineLateLead() error {
+func (g *Guard) watchAssignments() error {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
 		return nil // the server stops
 	}
 	self := meta.ID()
 	return seam.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
-		g.expectRestore(assignment, self)
-		if late {
-			return withoutPreferred(assignment, self)
+		if g.set.On(workaround.RestoreReceiver) {
+			g.expectRestore(assignment, self)
 		}
-		return assignment
+		if !late || !g.set.On(workaround.PreferredLeader) {
+			return assignment
+		}
+		plain := withoutPreferred(assignment, self)
+		g.set.CountIf(!bytes.Equal(plain, assignment), workaround.PreferredLeader)
+		return plain
 	})
 }
 
 // endPreferences does the same for a group in memory that this node has not come to lead within a second. It may be
 // cut off, and the others go on without it. The first member of a scale-up stays preferred: it has the data.
 func (m *mender) endPreferences() {
+	if !m.set.On(workaround.PreferredLeader) {
+		return
+	}
 	for _, a := range m.js.Assets() {
 		node := seam.RaftNode(m.srv, a.Group)
 		if node == nil || time.Since(node.Created()) < interval {
@@ -39,7 +47,7 @@ func (m *mender) endPreferences() {
 			continue
 		}
 		if member, err := m.js.Member(a); err == nil && member.Node == node && !member.Migrating() {
-			m.raft.EndPreference(node)
+			m.set.CountIf(m.raft.EndPreference(node), workaround.PreferredLeader)
 		}
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // applyWait is how long the server may take from the commit of an assignment to the start of its Raft group.
@@ -86,4 +87,22 @@ func (m *mender) missedRestore(a seam.Asset) bool {
 	}
 	node := m.nodeOf(streamName{a.Account, a.Stream})
 	return node == nil || node.State() == server.Closed || node.State() == server.Follower && !node.Leaderless()
+}
+
+// holdLog keeps the entries of a later leader from a node that receives a restore. It has no stream for them until
+// the end, and would panic. Its restore then fails.
+func (g *Guard) holdLog(name streamName) {
+	if node := g.nodeOf(name); node != nil {
+		g.endWait(node.Group())
+		g.set.Count(workaround.RestoreReceiver)
+		g.held.Store(name, node)
+		g.failOn(seam.HoldFollower(node))
+	}
+}
+
+// releaseLog may be called once the server applies the log to the stream.
+func (g *Guard) releaseLog(name streamName) {
+	if node, held := g.held.LoadAndDelete(name); held && node.(server.RaftNode).State() != server.Closed {
+		node.(server.RaftNode).ResumeApply()
+	}
 }

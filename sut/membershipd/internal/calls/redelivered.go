@@ -7,13 +7,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // forgetRedeliveries removes the acknowledged messages that a store of the ack policy all counts as redelivered.
 //
 // A replica that starts applies its Raft log to a store that has some of it already. It notes a redelivery again,
 // and ignores the later ack that covered it. An interest stream then keeps the message as a failed job.
-func forgetRedeliveries(c seam.Ledger) {
+func (s *stream) forgetRedeliveries(c seam.Ledger) {
 	config := c.Config()
 	if config.AckPolicy != server.AckAll {
 		return
@@ -25,6 +26,7 @@ func forgetRedeliveries(c seam.Ledger) {
 	for seq, again := range state.Redelivered {
 		failed := config.MaxDeliver > 0 && again >= uint64(config.MaxDeliver)
 		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !failed {
+			s.set.Count(workaround.RedeliveredStays)
 			c.AckHere(0, seq)
 		}
 	}
@@ -40,6 +42,7 @@ func (s *stream) forgetGone(c seam.Ledger) {
 	}
 	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) {
 		if p := state.Pending[seq]; seq < first && p != nil {
+			s.set.Count(workaround.RedeliveredStays)
 			c.AckHere(p.Sequence, seq)
 		}
 	}

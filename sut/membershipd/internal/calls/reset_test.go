@@ -4,11 +4,13 @@ import (
 	"reflect"
 	"testing"
 	"time"
+	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 func TestAResetLeavesNoEarlierDelivery(t *testing.T) {
@@ -49,7 +51,7 @@ func resetParked(c *cluster, name, more string) {
 	c.check(c.api("CONSUMER.RESET."+name+".c", ""))
 	c.stores(name, "has delivered again", func(s *server.ConsumerState) bool { return s.Delivered.Consumer == 2 })
 	c.stores(name, "knows when", func(s *server.ConsumerState) bool { // so the Guard has looked at it since
-		return *plain || s.Pending[4] != nil && s.Pending[4].Timestamp > before
+		return off(workaround.AckWait) || s.Pending[4] != nil && s.Pending[4].Timestamp > before
 	})
 	c.pending(name, 2, 4)
 	ack("1", "2")
@@ -62,7 +64,7 @@ func resetParked(c *cluster, name, more string) {
 func resetPostponed(c *cluster, name string) {
 	c.deliver(name, "", "", "aa")
 	c.pending(name, 1, 2)
-	leader, _, resume := c.stopProposing(name)
+	leader, resume := c.stopProposing(name)
 	answers, err := c.js.Conn().SubscribeSync(nats.NewInbox())
 	c.check(err)
 	c.everyNodeKnows(answers.Subject)
@@ -76,4 +78,32 @@ func resetPostponed(c *cluster, name string) {
 	c.check(err)
 	c.next(name)
 	c.pending(name, 1)
+}
+
+// stopProposing has the leader of a stream's only consumer keep its proposals back. resume needs its lock.
+func (c *cluster) stopProposing(name string) (leader seam.Ledger, resume func()) {
+	var kick *chan struct{}
+	var own chan struct{}
+	c.leads(name, "stops proposing", func(consumer reflect.Value) bool {
+		kick = (*chan struct{})(unsafe.Pointer(consumer.FieldByName("pch").UnsafeAddr()))
+		if len(*kick) > 0 || !consumer.FieldByName("phead").IsNil() {
+			return false
+		}
+		own, *kick = *kick, nil
+		return true
+	})
+	c.everywhere(name, "has the consumer", func(m seam.Machine) bool {
+		ledgers, err := m.Ledgers()
+		c.check(err)
+		ledgers.All(func(l seam.Ledger) {
+			if l.Term() != 0 {
+				leader = l
+			}
+		})
+		return true
+	})
+	return leader, func() {
+		*kick = own
+		own <- struct{}{}
+	}
 }

@@ -7,12 +7,12 @@ import (
 	"log/slog"
 	"os"
 	"path/filepath"
-	"runtime"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // marksDir, in the folder of an account, has a file for each stream that this node is receiving. Every release
@@ -21,8 +21,7 @@ const marksDir = "__snapshots__/unfinished"
 
 // beginRestore marks a stream before the server writes the first part of a backup into it.
 func (g *Guard) beginRestore(name streamName) {
-	g.restoring.Store(name, true)
-	g.holdLog(name)
+	g.set.Count(workaround.RestoreCommit)
 	if g.hasFiles(name) {
 		return // they are not of this restore
 	}
@@ -31,23 +30,6 @@ func (g *Guard) beginRestore(name streamName) {
 		g.log.Warn("cannot mark a restore as unfinished", "account", name.Account, "stream", name.Stream, "error", err)
 	}
 	g.marks.Store(name, mark)
-}
-
-// holdLog keeps the entries of a later leader from a node that receives a restore. It has no stream for them until
-// the end, and would panic. Its restore then fails.
-func (g *Guard) holdLog(name streamName) {
-	if node := g.nodeOf(name); node != nil {
-		g.endWait(node.Group())
-		g.held.Store(name, node)
-		g.failOn(seam.HoldFollower(node))
-	}
-}
-
-// releaseLog may be called once the server applies the log to the stream.
-func (g *Guard) releaseLog(name streamName) {
-	if node, held := g.held.LoadAndDelete(name); held && node.(server.RaftNode).State() != server.Closed {
-		node.(server.RaftNode).ResumeApply()
-	}
 }
 
 // nodeOf returns this server's member of a stream's Raft group, or nil. The stream need not exist.
@@ -93,12 +75,14 @@ func (g *Guard) withhold(answer seam.Answer) bool {
 // endStaleRetry ends the calling goroutine of the server, unless a restored consumer still waits here for its
 // assignment. The server asks for one again if there is none five seconds after the restore. That would bring back a
 // deleted consumer, even in a later stream of the same name.
-func (g *Guard) endStaleRetry(name streamName, consumer string) {
+func (g *Guard) endStaleRetry(e seam.Event) {
+	name, consumer := nameOf(e), e.Consumer
 	_, nextRestore := g.marks.Load(name)
 	if s := g.watch(name); s == nil || nextRestore || !s.replica.Unassigned(consumer) {
 		g.log.Info("a restored consumer has been deleted, and is not assigned again", "account", name.Account,
 			"stream", name.Stream, "consumer", consumer)
-		runtime.Goexit()
+		g.set.Count(workaround.RestoredConsumer)
+		e.Abort()
 	}
 }
 

@@ -47,10 +47,8 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 			return srv != receiver && srv.JetStreamIsLeader()
 		})
 	})
-	if !*plain {
-		for _, guard := range c.guard {
-			guard()
-		}
+	for _, guard := range c.guard {
+		guard()
 	}
 	c.holds(name, 0, 0)
 	c.healthy()
@@ -87,7 +85,7 @@ func TestARestoredConsumerStaysDeleted(t *testing.T) {
 		return time.Since(began) < serverRetry/2
 	})
 	c.until("the server misses the assignment", func() bool {
-		_, missed := c.warnings.Load("Consumer assignment for '%s > %s > %s' has not been assigned, retrying")
+		_, missed := c.warnings.Load(seam.ConsumerRetried)
 		return missed
 	})
 	c.check(c.consumer(name, "later", ""))

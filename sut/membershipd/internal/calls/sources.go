@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -30,9 +31,21 @@ func (s *stream) startSources() error {
 	go func() { // the server sets its timer after this call
 		ctx, cancel := context.WithTimeout(context.Background(), sourcesWait)
 		defer cancel()
-		await.Until(ctx, sourcesPoll, delay.End)
+		s.set.CountIf(await.Until(ctx, sourcesPoll, delay.End), workaround.SourceTwice)
 	}()
 	return nil
+}
+
+// resumeSources corrects each request with which the stream starts to copy a source.
+func (s *stream) resumeSources() error {
+	if !s.set.On(workaround.SourceSkip) {
+		return nil
+	}
+	return s.replica.AmendSourceRequests(func(c *server.ConsumerConfig, from *server.StreamSource, copied uint64) bool {
+		changed := resumeSource(c, from, copied)
+		s.set.CountIf(changed, workaround.SourceSkip)
+		return changed
+	})
 }
 
 // resumeSource makes the consumer of a source begin right behind what the stream has copied, or else where the

@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // standIns keep the messages of an interest stream for consumers whose interest the server overlooks.
@@ -37,7 +38,7 @@ func (g *Guard) overlooked(a seam.Asset) bool {
 func (g *Guard) standIn(name streamName, consumers ...string) {
 	js := g.assignments()
 	replica, here := seam.MachineOf(g.srv, name.Account, name.Stream)
-	if js == nil || !here || replica.Config().Retention != server.InterestPolicy {
+	if !g.set.On(workaround.InterestMoved) || js == nil || !here || replica.Config().Retention != server.InterestPolicy {
 		return
 	}
 	s := g.watch(name)
@@ -105,6 +106,7 @@ func (g *Guard) followConsumer(js *seam.Assigner, name streamName, s *stream, co
 			g.failOn(err)
 			return
 		}
+		g.set.Count(workaround.InterestMoved)
 		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer), away}
 	}
 	if had {

@@ -95,7 +95,7 @@ func TestAnInterestStreamKeepsMessagesForAConsumerThatCannotStart(t *testing.T) 
 	c.check(errors.Join(os.RemoveAll(dir), os.WriteFile(dir, nil, 0o600)))
 	c.start(true)
 	c.until("the consumer has failed", func() bool {
-		_, failed := c.warnings.Load("Consumer create failed for '%s > %s > %s': %v")
+		_, failed := c.warnings.Load(seam.ConsumerFailed)
 		return failed
 	})
 	c.publish(name, "ab")

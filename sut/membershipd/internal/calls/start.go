@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // skipsFirst reports a consumer that the server would begin at the first match of a filter that has none before the
@@ -15,12 +16,22 @@ func skipsFirst(c server.ConsumerConfig) bool {
 	return c.DeliverPolicy == server.DeliverByStartTime && c.OptStartTime != nil && len(c.FilterSubjects) > 1
 }
 
+// selectStart takes the election of a consumer.
+func (g *Guard) selectStart(e seam.Event) {
+	if s := g.watch(nameOf(e)); s != nil && s.opened.Load() {
+		selected, err := s.replica.SelectStart(e.Consumer)
+		g.set.CountIf(selected, workaround.ConsumerStart)
+		g.failOn(err)
+	}
+}
+
 // chooseStart serves the ephemeral consumers with one replica. The server logs no election for them, so they miss
 // [seam.Machine.SelectStart].
 func (s *stream) chooseStart(c seam.NewConsumer, begin func(first uint64)) {
 	var exists bool
 	s.ledgers.Named(c.Name, func(seam.Ledger) { exists = true })
 	if first := s.firstAt(*c.Config.OptStartTime); first > 0 && !exists {
+		s.set.Count(workaround.ConsumerStart)
 		begin(first)
 	}
 }
@@ -38,7 +49,7 @@ func (s *stream) prepareStart(c *seam.Call) {
 		s.replica.Config().Retention != server.LimitsPolicy { // other streams make it durable
 		return
 	}
-	if first := s.firstAt(*config.OptStartTime); first > 0 {
+	if first := s.firstAt(*config.OptStartTime); first > 0 && s.set.Use(workaround.ConsumerStart) {
 		config.DeliverPolicy, config.OptStartSeq, config.OptStartTime = server.DeliverByStartSequence, first, nil
 		c.Body = encode(request)
 	}

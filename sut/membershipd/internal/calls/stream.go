@@ -10,26 +10,27 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // stream follows the removals from this node's replica of a stream.
 type stream struct {
 	name    string
+	set     *workaround.Set
 	log     *slog.Logger
 	replica seam.Machine
 	mirror  atomic.Pointer[mirror]
 
-	once         sync.Once
-	opened       atomic.Bool
-	store        server.StreamStore
-	blocks       *seam.Blocks // nil in memory
-	ledgers      seam.Ledgers
-	ids          *seam.IDTimer
-	isolation    *sync.RWMutex
-	acksRemovals bool
-	leaders      sync.Map // seam.Ledger -> *leader
-	standIns     standIns
-	listening    sync.Mutex // see listen
+	once      sync.Once
+	opened    atomic.Bool
+	store     server.StreamStore
+	blocks    *seam.Blocks // nil in memory
+	ledgers   seam.Ledgers
+	ids       *seam.IDTimer
+	isolation *sync.RWMutex
+	leaders   sync.Map // seam.Ledger -> *leader
+	standIns  standIns
+	listening sync.Mutex // see listen
 
 	size      [2]uint64     // see atRest
 	counting  time.Duration // for the recounts of this tick
@@ -41,7 +42,7 @@ type stream struct {
 }
 
 func (s *stream) open() (err error) {
-	s.store, s.acksRemovals = s.replica.Store(), seam.AcksRemovals()
+	s.store = s.replica.Store()
 	if s.ledgers, err = s.replica.Ledgers(); err != nil || s.store == nil {
 		return err
 	}
@@ -54,12 +55,13 @@ func (s *stream) open() (err error) {
 	if s.blocks, err = s.replica.Blocks(); err != nil {
 		return err
 	}
-	if s.replica.Config().Retention == server.InterestPolicy { // until keepFailedJobs has seen its consumers
+	// The checks pause until keepFailedJobs has seen the consumers.
+	if s.replica.Config().Retention == server.InterestPolicy && s.set.On(workaround.InterestFailedJobs) {
 		if s.checksInterest, err = s.replica.EndInterestChecks(); err != nil {
 			return err
 		}
 	}
-	if err := errors.Join(s.orderTimers(), s.countBatches(), s.replica.AmendSourceRequests(resumeSource)); err != nil {
+	if err := errors.Join(s.orderTimers(), s.countBatches(), s.resumeSources()); err != nil {
 		return err
 	}
 	s.opened.Store(true)
@@ -78,8 +80,8 @@ func (s *stream) state() (state server.StreamState) {
 
 // orderTimes lets a start time find its message.
 func (s *stream) orderTimes() {
-	if s.blocks != nil {
-		s.blocks.OrderTimes()
+	if s.blocks != nil && s.set.On(workaround.BlockTimes) {
+		s.set.CountIf(s.blocks.OrderTimes(), workaround.BlockTimes)
 	}
 }
 
@@ -88,7 +90,9 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 	if !s.opened.Load() {
 		return
 	}
-	s.ids.Delay(keepIDsFor)
+	if s.set.On(workaround.DuplicateWindow) {
+		s.ids.Delay(keepIDsFor, func() { s.set.Count(workaround.DuplicateWindow) })
+	}
 	s.shareStart()
 	s.orderTimes()
 	rests := s.atRest()
@@ -100,12 +104,14 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 		}
 		if l := s.leaderOf(c); l != nil {
 			l.tend(s)
-			if rests {
+			switch {
+			case !s.set.On(workaround.PendingCount):
+			case rests:
 				l.recount(s)
-			} else if !l.counted && !l.checked {
+			case !l.counted && !l.checked:
 				uncounted = append(uncounted, c)
 			}
-		} else if rests {
+		} else if rests && s.set.On(workaround.RedeliveredStays) {
 			s.forgetGone(c)
 		}
 	})

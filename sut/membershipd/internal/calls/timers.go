@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const commitPoll = 2 * time.Millisecond
@@ -16,7 +17,7 @@ const commitPoll = 2 * time.Millisecond
 // orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
 // empties a subject when it is stored, which a client may have written since the timer looked.
 func (s *stream) orderTimers() error {
-	if seam.OldServer {
+	if seam.OldServer || !s.set.On(workaround.TimerOrder) {
 		return nil
 	}
 	writes, err := s.replica.Writes()
@@ -43,6 +44,7 @@ func (s *stream) expireLast(t seam.Timers, subject string) uint64 {
 	if err != nil || !last.Expired(new(s.replica.Config()), time.Now()) {
 		return 0
 	}
+	s.set.Count(workaround.TimerOrder)
 	t.Remove(last.Seq)
 	return last.Seq
 }
@@ -76,6 +78,7 @@ func (s *stream) fire(writes sync.Locker, t seam.Timers, m seam.Timed, leaving u
 			"subject", subject, "error", err)
 		return true, err
 	case s.outdates(last, m):
+		s.set.Count(workaround.TimerOrder)
 		return true, nil
 	case undecided:
 		return false, nil

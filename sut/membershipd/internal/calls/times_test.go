@@ -40,9 +40,7 @@ func TestGuardActsBeforeItsStart(t *testing.T) {
 	c.emptyMiddle("S")
 	c.failFirstJob("JOBS")
 	for i, srv := range c.servers {
-		if !*plain {
-			c.overhear[i]()
-		}
+		c.overhear[i]()
 		for _, name := range []string{"S", "JOBS"} {
 			srv.Noticef("  Restored %s messages for stream '%s > %s' in %v", "its", "BUS", name, 0)
 		}

@@ -6,6 +6,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 func unfiltered(c *server.ConsumerConfig) bool {
@@ -22,6 +23,7 @@ func (s *stream) dropFilters(consumer string) {
 		}
 	})
 	if filtered != nil {
+		s.set.Count(workaround.PendingRefiltered)
 		filtered.HearAll()
 	}
 }
@@ -38,7 +40,7 @@ func (s *stream) listen(consumer string) {
 			deaf = &c
 		}
 	})
-	if deaf == nil {
+	if deaf == nil || !s.set.Use(workaround.PendingRefiltered) {
 		return
 	}
 	deaf.Hear(filters)

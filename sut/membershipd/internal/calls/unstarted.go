@@ -8,12 +8,14 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
 // may have acknowledged messages that the store lacks.
 func (g *Guard) keepLog(name streamName) {
 	if js := g.assignments(); js != nil && g.hasFiles(name) {
+		g.set.Count(workaround.UnstartedLog)
 		stopGroup(js, seam.Asset{Account: name.Account, Stream: name.Stream})
 	}
 }
@@ -28,15 +30,15 @@ func (g *Guard) hasFiles(name streamName) bool {
 //
 // A scale-down lowers num_replicas of a stream before that of its consumers. A node that restarts in between
 // refuses them, so they start with the stream's number.
-func (g *Guard) saveConsumer(stream streamName, name string, why error) {
+func (g *Guard) saveConsumer(e seam.Event) {
 	js := g.assignments()
 	if js == nil {
 		return
 	}
-	a := seam.Asset{Account: stream.Account, Stream: stream.Stream, Consumer: new(server.ConsumerConfig),
-		ConsumerName: name}
-	if !server.IsNatsErr(why, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
-		g.standIn(stream, name)
+	g.set.Count(workaround.UnstartedLog)
+	a := seam.Asset{Account: e.Account, Stream: e.Stream, Consumer: new(server.ConsumerConfig), ConsumerName: e.Consumer}
+	if !server.IsNatsErr(e.Err, server.JSConsumerReplicasExceedsStream) || js.Meta().Running {
+		g.standIn(nameOf(e), e.Consumer)
 		stopGroup(js, a)
 		return
 	}

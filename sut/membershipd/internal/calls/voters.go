@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // Questions about a Raft group. The id of a node follows.
@@ -25,7 +26,7 @@ func (m *mender) strayVoters(a seam.Asset) []string {
 		return nil // a larger group keeps its quorum, and removes the peer itself
 	}
 	node := m.js.Replica(a).Node
-	if node == nil || node.Group() != a.Group {
+	if node == nil || node.Group() != a.Group || !m.set.On(workaround.StrayVoters) {
 		return nil
 	}
 	return slices.DeleteFunc(node.VotingPeerNames(), func(id string) bool { return id == m.self })
@@ -47,6 +48,7 @@ func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error
 	if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
 		return err
 	}
+	m.set.Count(workaround.StrayVoters)
 	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,
 		"consumer", a.ConsumerName)
 	return node.Campaign() // after CampaignImmediately it would count the votes of empty logs for good
@@ -88,7 +90,7 @@ func (m *mender) admit(ctx context.Context, a seam.Asset) {
 		return
 	}
 	own, _ := m.raft.Status(node)
-	if !own.Joining || own.LastIndex == 0 {
+	if !own.Joining || own.LastIndex == 0 || !m.set.On(workaround.StrayVoters) {
 		return
 	}
 	for _, id := range a.Peers {
@@ -97,6 +99,7 @@ func (m *mender) admit(ctx context.Context, a seam.Asset) {
 		}
 	}
 	if m.raft.Admit(node, own) {
+		m.set.Count(workaround.StrayVoters)
 		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
 			"stream", a.Stream, "consumer", a.ConsumerName)
 	}

@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -29,14 +30,19 @@ type stream struct {
 }
 
 // Prepare must be the last to use the store before the server starts.
-func Prepare(keys store.Keys, dataDir string) (Streams, error) {
+func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, error) {
 	found, err := keys.Streams(dataDir)
 	if err != nil && !errors.Is(err, store.ErrNoStore) {
 		return nil, fmt.Errorf("list the streams: %w", err)
 	}
 	all := Streams{}
 	for _, s := range found {
+		if !set.On(workaround.OpenLimits) {
+			all[s.Target()] = stream{Stream: s}
+			continue
+		}
 		lifted, err := s.LiftLimits()
+		set.CountIf(lifted, workaround.OpenLimits)
 		if err != nil {
 			return nil, fmt.Errorf("lift the limits of %s for the start: %w", s.Target(), err)
 		}

@@ -155,7 +155,7 @@ func TestAStartKeepsTheMessages(t *testing.T) {
 				for range 2 { // the first start ends in a crash
 					var err error
 					n.must(nil, store.FinishRepairs(next.dir))
-					next.streams, err = opening.Prepare(next.keys, next.dir)
+					next.streams, err = opening.Prepare(next.keys, next.dir, nil)
 					n.must(nil, err)
 				}
 				next.start()
@@ -198,7 +198,7 @@ func TestErasedEndOfABlock(t *testing.T) {
 			}
 			plain, next := n.crash(0), n.crash(0)
 			var err error
-			next.streams, err = opening.Prepare(next.keys, next.dir)
+			next.streams, err = opening.Prepare(next.keys, next.dir, nil)
 			n.must(nil, err)
 			for _, started := range []*node{plain, next} {
 				started.start()
@@ -262,7 +262,7 @@ func TestEmptiedBlock(t *testing.T) {
 				n.must(nil, err)
 				n.must(nil, end.Tombstone(6)) // as package replay does, for the last message of a block
 				n.srv.Shutdown()
-				n.streams, err = opening.Prepare(n.keys, n.dir)
+				n.streams, err = opening.Prepare(n.keys, n.dir, nil)
 				n.must(nil, err)
 				n.start()
 				publish(1)

@@ -25,6 +25,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -42,11 +43,12 @@ const (
 
 // Config is what a Watch needs.
 type Config struct {
-	Server    *server.Server // not started
-	Alone     bool           // the node starts as the only one, so it has missed nothing
-	Campaigns bool           // a consumer that is released does not wait for its election timer
-	Log       *slog.Logger
-	FailOn    func(error)
+	Server      *server.Server // not started
+	Alone       bool           // the node starts as the only one, so it has missed nothing
+	Campaigns   bool           // a consumer that is released does not wait for its election timer
+	Log         *slog.Logger
+	FailOn      func(error)
+	Workarounds *workaround.Set
 	// Applies is called just before a replica on probation begins to apply its log.
 	Applies func(seam.Machine)
 	// Released is called when replicas have begun to serve, and may campaign.

@@ -7,54 +7,34 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/logtext"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-// Opened must be called when the starting server has opened a stream, before that gets its max_age.
-func (w *Watch) Opened(account, stream string) {
-	w.starting(logtext.Event{Account: account, Stream: stream})
-}
-
-// Overhear returns the logger for the server, which has no other hook before a replica runs.
-func (w *Watch) Overhear(next server.Logger) server.Logger { return events{next, w} }
-
-type events struct {
-	server.Logger
-
-	watch *Watch
-}
-
-// Debugf implements server.Logger.
-func (l events) Debugf(format string, v ...any) {
-	l.Logger.Debugf(format, v...)
-	switch e := logtext.Match(logtext.Debug, format, v); e.Kind {
-	case logtext.StreamStarts:
-		if r := l.watch.starting(e); r != nil {
-			l.watch.awaitSettings(r)
+// Attach must come before the hooks that give an opened stream its max_age.
+func (w *Watch) Attach(events *seam.Events) {
+	events.On(seam.StreamOpened, func(e seam.Event) { w.starting(e) })
+	events.On(seam.StreamStarts, func(e seam.Event) {
+		if r := w.starting(e); r != nil {
+			w.awaitSettings(r)
 		}
-	case logtext.ConsumerStarts:
-		if r, node := l.watch.starting(e), seam.RaftNode(l.watch.Server, e.Group); r != nil && node != nil {
+	})
+	events.On(seam.ConsumerStarts, func(e seam.Event) {
+		if r, node := w.starting(e), seam.RaftNode(w.Server, e.Group); r != nil && node != nil {
 			r.keepFromLeading(node)
 			_ = node.StepDown() // the preferred leader of a new group may have won already
 		}
-	}
-}
-
-// Noticef implements server.Logger.
-func (l events) Noticef(format string, v ...any) {
-	l.Logger.Noticef(format, v...)
-	if e := logtext.Match(logtext.Notice, format, v); e.Kind == logtext.ConsumerLeads {
-		if r := l.watch.starting(e); r != nil && r.muted.Load() {
+	})
+	events.On(seam.ConsumerLeads, func(e seam.Event) {
+		if r := w.starting(e); r != nil && r.muted.Load() {
 			r.whileHeld(func() { r.pauses.Begin(r.reads, e.Consumer) })
 		}
-	}
+	})
 }
 
 // starting returns nil unless an event's stream is on probation. That includes the replicas which a node creates
 // while it returns: they were in memory, or on a disk that is gone.
-func (w *Watch) starting(e logtext.Event) *replica {
+func (w *Watch) starting(e seam.Event) *replica {
 	m, ok := seam.MachineOf(w.Server, e.Account, e.Stream)
 	if !ok || w.returned.Load() || m.Config().Replicas < 2 {
 		return w.find(m)

@@ -1,7 +1,6 @@
 package replay_test
 
 import (
-	"log/slog"
 	"runtime"
 	"strings"
 	"testing"
@@ -9,8 +8,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
-
-	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 )
 
 func TestPurgeUpToADeletedMessage(t *testing.T) {
@@ -36,7 +33,7 @@ func TestPurgeUpToADeletedMessage(t *testing.T) {
 		return answer
 	}
 	ask("$JS.API.STREAM.CREATE.S", `{"name":"S"}`)
-	if err := replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"); err != nil {
+	if err := newKeeper(srv).Recovered(t.Context(), "$G", "S"); err != nil {
 		t.Fatal(err)
 	}
 	ask("S", "1", "2", "3")
@@ -52,7 +49,7 @@ func TestPurgeUpToADeletedMessage(t *testing.T) {
 
 	// The same after evictions, where only the block keeps its old first sequence.
 	ask("$JS.API.STREAM.CREATE.K", `{"name":"K","subjects":["a","b"],"max_msgs_per_subject":1}`)
-	if err := replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "K"); err != nil {
+	if err := newKeeper(srv).Recovered(t.Context(), "$G", "K"); err != nil {
 		t.Fatal(err)
 	}
 	ask("a", "1")

@@ -97,11 +97,11 @@ func (k *Keeper) ConfineLoss(m seam.Machine) {
 	if len(lost) == 0 {
 		return
 	}
-	raft, err := seam.OpenRaft(k.srv)
+	raft, err := seam.OpenRaft(k.Server)
 	if node := m.Group(); err == nil && raft != nil && node != nil {
 		err = raft.Undelete(node, lost)
 	}
 	if err != nil {
-		k.log.Warn("a Raft snapshot lists lost messages as deleted; retry", "stream", m.Config().Name, "error", err)
+		k.Log.Warn("a Raft snapshot lists lost messages as deleted; retry", "stream", m.Config().Name, "error", err)
 	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/store"
 )
 
 var seeds = flag.Uint64("seeds", 4, "of the tests that draw calls")
@@ -33,7 +34,7 @@ func must(t *testing.T, err error) {
 func recorded(t *testing.T, settings string) server.StreamStore {
 	t.Helper()
 	srv, messages := logged(t, settings)
-	must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
 	return messages
 }
 
@@ -127,4 +128,8 @@ func churn(t *testing.T, store server.StreamStore, rng *rand.Rand) {
 			t.Fatalf("step %d: the store has %+v, want %d", step, state, all)
 		}
 	}
+}
+
+func newKeeper(srv *server.Server, logs ...store.Stream) *replay.Keeper {
+	return replay.New(replay.Config{Server: srv, Logs: logs, Log: slog.New(slog.DiscardHandler)})
 }

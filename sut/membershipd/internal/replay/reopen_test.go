@@ -3,7 +3,6 @@ package replay_test
 import (
 	"context"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -15,7 +14,6 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
@@ -26,7 +24,7 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 		t.Run(fmt.Sprint("S", seed), func(t *testing.T) {
 			rng := rand.New(rand.NewPCG(seed, 0))
 			srv, store := logged(t, `"max_msgs_per_subject":1,"max_bytes":127000`)
-			must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+			must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
 			var calls []string
 			for range 8 {
 				for range 20 {
@@ -58,7 +56,7 @@ func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	remove(3)
 	write(1)
 	remove(5)
-	must(t, replay.New(srv, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if !await.Until(ctx, 10*time.Millisecond, func() bool {
@@ -108,7 +106,7 @@ func reopened(t *testing.T, srv *server.Server, store server.StreamStore) []uint
 	must(t, os.RemoveAll(filepath.Join(dir, "jetstream/$G/streams/S/msgs/index.db")))
 	next := serve(t, dir)
 	defer next.Shutdown()
-	must(t, replay.New(next, nil, slog.New(slog.DiscardHandler)).Recovered(t.Context(), "$G", "S"))
+	must(t, newKeeper(next).Recovered(t.Context(), "$G", "S"))
 	m, _ := seam.MachineOf(next, "$G", "S")
 	return sequences(m.Store())
 }

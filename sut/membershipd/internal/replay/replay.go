@@ -22,20 +22,28 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
 // sweepEvery is how soon a stream is found that came without a request, as in a catch-up.
 const sweepEvery = time.Second
 
+// Config is what a Keeper needs.
+type Config struct {
+	Server      *server.Server // not started
+	Logs        []store.Stream // of its Raft groups
+	Log         *slog.Logger
+	Workarounds *workaround.Set
+	Crashed     bool // the node, before this start
+	// Limits adds those limits to the settings of a stream that are lifted while the server opens it. nil for none.
+	Limits func(account string, opened server.StreamConfig) server.StreamConfig
+}
+
 // Keeper looks after all streams of a server.
 type Keeper struct {
-	// Limits adds those limits to the settings of a stream that are lifted while the server opens it.
-	Limits  func(account string, opened server.StreamConfig) server.StreamConfig
-	Crashed bool // the node, before this start
+	Config
 
-	srv  *server.Server
-	log  *slog.Logger
 	logs map[string][]store.Stream // at the start, by stream
 
 	mu       sync.Mutex
@@ -49,11 +57,13 @@ type followed struct {
 	absences *absence.Record
 }
 
-// New takes a server that has not started, and its Raft logs.
-func New(srv *server.Server, logs []store.Stream, log *slog.Logger) *Keeper {
-	k := &Keeper{srv: srv, log: log, logs: map[string][]store.Stream{}, followed: map[seam.Machine]*followed{}}
-	k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
-	for _, l := range logs {
+// New starts nothing.
+func New(cfg Config) *Keeper {
+	k := &Keeper{Config: cfg, logs: map[string][]store.Stream{}, followed: map[seam.Machine]*followed{}}
+	if k.Limits == nil {
+		k.Limits = func(_ string, opened server.StreamConfig) server.StreamConfig { return opened }
+	}
+	for _, l := range cfg.Logs {
 		k.logs[l.Owner()] = append(k.logs[l.Owner()], l)
 	}
 	return k
@@ -61,7 +71,7 @@ func New(srv *server.Server, logs []store.Stream, log *slog.Logger) *Keeper {
 
 // Recovered must be called when the starting server has opened a stream, and before its Raft group runs.
 func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
-	m, ok := seam.MachineOf(k.srv, account, stream)
+	m, ok := seam.MachineOf(k.Server, account, stream)
 	if !ok {
 		return nil
 	}
@@ -70,7 +80,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		return err
 	}
 	files, late := f.files, &f.late
-	log, logs := k.log.With("account", account, "stream", stream), k.logs[account+"/"+stream]
+	log, logs := k.Log.With("account", account, "stream", stream), k.logs[account+"/"+stream]
 	gapless, marked := files.gapless(), mark.Read(files.end.Dir()).First
 	defer f.absences.Repeat()()
 	if err := files.dropReturned(); err != nil || len(logs) == 0 {
@@ -105,7 +115,7 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		if err := files.flush(); err != nil { // what the limits removed at this start: a missed edit may raise them
 			failed(err)
 		}
-		exists := func() bool { now, _ := seam.MachineOf(k.srv, account, stream); return now == m }
+		exists := func() bool { now, _ := seam.MachineOf(k.Server, account, stream); return now == m }
 		go func() {
 			if err := rememberIDs(ctx, m, t.steps[:skipped], exists); err != nil {
 				failed(err)
@@ -121,14 +131,14 @@ func (k *Keeper) Applies(m seam.Machine) {
 	k.ConfineLoss(m)
 	if f := k.find(m); f != nil && f.files != nil {
 		if err := f.late.begin(m, f.files.end); err != nil {
-			k.log.Warn("cannot expire messages by the times of the Raft log", "stream", m.Config().Name, "error", err)
+			k.Log.Warn("cannot expire messages by the times of the Raft log", "stream", m.Config().Name, "error", err)
 		}
 	}
 }
 
 // Run follows new streams in the accounts, until ctx ends.
 func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
-	err := seam.Intercept(k.srv, server.JSApiStreamCreate, func(c *seam.Call) {
+	err := seam.Intercept(k.Server, server.JSApiStreamCreate, func(c *seam.Call) {
 		go k.expect(ctx, c.Account.Name, c.Subject[strings.LastIndexByte(c.Subject, '.')+1:])
 		c.Proceed()
 	})
@@ -141,7 +151,7 @@ func (k *Keeper) Run(ctx context.Context, accounts ...string) error {
 // expect follows a stream as soon as this server has created it, if it does.
 func (k *Keeper) expect(ctx context.Context, account, stream string) {
 	for pause := time.Millisecond; pause < sweepEvery/4 && await.Sleep(ctx, pause); pause += pause / 4 {
-		if m, ok := seam.MachineOf(k.srv, account, stream); ok {
+		if m, ok := seam.MachineOf(k.Server, account, stream); ok {
 			_, _ = k.follow(m, false) // the sweep reports it
 			return
 		}
@@ -153,7 +163,7 @@ func (k *Keeper) sweep(accounts []string) error {
 	gone := maps.Clone(k.followed)
 	k.mu.Unlock()
 	for _, name := range accounts {
-		account, err := k.srv.LookupAccount(name)
+		account, err := k.Server.LookupAccount(name)
 		if err != nil {
 			return nil //nolint:nilerr // the server is stopping
 		}
@@ -189,7 +199,7 @@ func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 		return f, nil
 	}
 	f, dir := new(followed), ""
-	messages, log := m.Store(), k.log.With("stream", m.Config().Name)
+	messages, log := m.Store(), k.Log.With("stream", m.Config().Name)
 	warn := func(err error) {
 		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
 			log.Warn("cannot record a change of a stream", "error", err)

@@ -2,7 +2,6 @@ package replay_test
 
 import (
 	"encoding/binary"
-	"log/slog"
 	"os"
 	"path/filepath"
 	"slices"
@@ -10,7 +9,6 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -25,7 +23,7 @@ func TestSnapshotCoversLocalWrites(t *testing.T) {
 		write()
 		write()
 
-		keeper := replay.New(srv, []store.Stream{log}, slog.New(slog.NewTextHandler(t.Output(), nil)))
+		keeper := newKeeper(srv, log)
 		must(t, keeper.Recovered(t.Context(), "$G", "S"))
 
 		snapshot, err := log.Snapshot()

@@ -43,13 +43,14 @@ var findAcksLayout = sync.OnceValues(func() (*acksLayout, error) {
 // VetAcks corrects the acks of the policy all whose message is not pending: it was removed, has used up max_deliver,
 // or came from an earlier life of the consumer. The server takes the consumer sequence of such an ack as its floor,
 // and confirms but ignores all acks up to there. The stores ignore the ack itself. A second call does nothing.
-func (l Ledger) VetAcks() error {
+// corrected is called for each such ack.
+func (l Ledger) VetAcks(corrected func()) error {
 	at, err := findAcksLayout()
 	if err != nil || l.Config().AckPolicy != server.AckAll {
 		return err
 	}
 	if queue := *at.queue.of(l.c); *at.limit.of(queue) == 0 {
-		at.sieve(queue, (&ackDetour{ledger: l, at: at, queue: queue}).take)
+		at.sieve(queue, (&ackDetour{ledger: l, at: at, queue: queue, corrected: corrected}).take)
 	}
 	return nil
 }
@@ -57,11 +58,12 @@ func (l Ledger) VetAcks() error {
 // ackDetour holds acks until it has the consumer's lock, and keeps their order. They arrive in the loop of a
 // connection and under the queue's lock, where nobody may wait for the consumer's.
 type ackDetour struct {
-	ledger Ledger
-	at     *acksLayout
-	queue  unsafe.Pointer
-	held   []unsafe.Pointer // the queue's lock guards it
-	failed failedJobs       // the consumer's lock guards it
+	ledger    Ledger
+	at        *acksLayout
+	queue     unsafe.Pointer
+	corrected func()
+	held      []unsafe.Pointer // the queue's lock guards it
+	failed    failedJobs       // the consumer's lock guards it
 }
 
 func (d *ackDetour) take(ack unsafe.Pointer) bool {
@@ -112,6 +114,7 @@ func (d *ackDetour) vet(l Ledger, subject *string) uint64 {
 	if seq <= *l.Floor() || l.Pending()[seq] != nil {
 		return seq
 	}
+	d.corrected()
 	var covered uint64
 	delivery = min(delivery, *d.at.nextDelivery.of(l.c)-1)
 	for other, p := range l.Pending() {

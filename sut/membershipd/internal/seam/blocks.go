@@ -195,7 +195,7 @@ func (b *Blocks) raiseTime(block unsafe.Pointer, t int64) int64 {
 
 // OrderTimes gives a block without messages the time of the one before it. A compaction sets that to zero.
 // The server's binary search for a start time would then skip the blocks before it.
-func (b *Blocks) OrderTimes() {
+func (b *Blocks) OrderTimes() (changed bool) {
 	b.lock.of(b.store).RLock()
 	defer b.lock.of(b.store).RUnlock()
 	all := *b.list.of(b.store)
@@ -204,11 +204,12 @@ func (b *Blocks) OrderTimes() {
 			before := b.raiseTime(all[i-1], 0)
 			b.blockLock.of(block).Lock()
 			if *b.lastTime.of(block) < before && (i == len(all)-1 || !b.vanishes(block)) {
-				*b.lastTime.of(block) = before
+				*b.lastTime.of(block), changed = before, true
 			}
 			b.blockLock.of(block).Unlock()
 		}
 	}
+	return changed
 }
 
 // vanishes reports whether a sync has emptied the file of a locked block, and removes it next. It may write a false

@@ -68,8 +68,8 @@ func (q *Cues) appendCue(entries []*server.Entry, f func()) []*server.Entry {
 	return append(entries, &server.Entry{Type: server.EntryNormal, Data: data})
 }
 
-// Hear takes the stream of the event logtext.ConsumerOrphaned. It reports whether that was a cue.
-func (q *Cues) Hear(stream string) bool {
+// hear takes the stream of the event ConsumerOrphaned. It reports whether that was a cue.
+func (q *Cues) hear(stream string) bool {
 	f, waited := q.waiting.LoadAndDelete(stream)
 	if waited {
 		f.(func())()

@@ -45,32 +45,37 @@ func sameLayout(a, b reflect.Type) bool {
 }
 
 // Delay makes the timer wait while delay is positive. That ends when the window becomes empty, so repeat the call.
-func (t *IDTimer) Delay(delay func() time.Duration) {
+// kept is called when the timer keeps ids that the server might have dropped.
+func (t *IDTimer) Delay(delay func() time.Duration, kept func()) {
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	if *t.timer == nil || *t.timer == t.own {
 		return
 	}
 	(*t.timer).Stop()
-	t.own = time.AfterFunc(0, func() { t.fire(delay()) })
+	t.own = time.AfterFunc(0, func() {
+		if t.fire(delay()) {
+			kept()
+		}
+	})
 	*t.timer = t.own
 }
 
-func (t *IDTimer) fire(delay time.Duration) {
+func (t *IDTimer) fire(delay time.Duration) (kept bool) {
 	if delay <= 0 {
-		t.purge()
-		return
+		return t.purge()
 	}
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	if *t.timer != nil {
 		(*t.timer).Reset(delay)
 	}
+	return true
 }
 
 // purge sets the timer again. A replica that applies its log late has an id twice if it was used again after its
 // window. The server would drop the later use with the earlier one.
-func (t *IDTimer) purge() {
+func (t *IDTimer) purge() (kept bool) {
 	const margin = 100 * time.Millisecond // until the server reads the clock
 	due := time.Now().Add(margin - machineConfig(t.stream).Duplicates).UnixNano()
 	t.lock.Lock()
@@ -79,11 +84,12 @@ func (t *IDTimer) purge() {
 			break
 		}
 		if checkMsgID(t.stream, id.ID) != unsafe.Pointer(id) {
-			id.ID = ""
+			id.ID, kept = "", true
 		}
 	}
 	t.lock.Unlock()
 	purgeMsgIDs(t.stream)
+	return kept
 }
 
 // Remember adds to the window for duplicates. Later entries must come later in ids.

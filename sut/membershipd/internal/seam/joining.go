@@ -31,11 +31,12 @@ func (r *Raft) Rejoin(node server.RaftNode) {
 }
 
 // EndPreference makes the preferred leader of a new group count votes as the other members do.
-func (r *Raft) EndPreference(node server.RaftNode) {
+func (r *Raft) EndPreference(node server.RaftNode) (was bool) {
 	n := reflect.ValueOf(node).UnsafePointer()
 	r.at.lock.of(n).Lock()
 	defer r.at.lock.of(n).Unlock()
-	*r.at.preferred.of(n) = false
+	was, *r.at.preferred.of(n) = *r.at.preferred.of(n), false
+	return was
 }
 
 // changes reports whether an entry that adds or removes a peer is not known to be committed.

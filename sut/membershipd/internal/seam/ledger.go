@@ -37,6 +37,7 @@ type ledgerLayout struct {
 	leader         offset[atomic.Bool]
 	closed         offset[bool]
 	floor, checked offset[uint64]
+	undelivered    offset[int64]
 	term           offset[uint64]
 	pending        offset[map[uint64]*server.Pending]
 	redelivered    offset[map[uint64]uint64]
@@ -59,7 +60,7 @@ var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
 		local: optional[bool](c, "local"), leader: find[atomic.Bool](c, "leader"), closed: find[bool](c, "closed"),
 		floor: find[uint64](c, "asflr"), term: find[uint64](c, "term"), checked: find[uint64](c, "chkflr"),
 		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
-		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"),
+		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"), undelivered: find[int64](c, "npc"),
 		skipList: c.pointer("lss"), listed: find[[]uint64](c.follow("lss"), "seqs"),
 		resets: c.container("rsm", reflect.Map), stream: c.pointer("mset"), signals: find[[]string](c, "sigSubs"),
 	}, errors.Join(errs...)
@@ -180,6 +181,9 @@ func (l Ledger) Recount() bool {
 	*policy = own
 	return true
 }
+
+// Undelivered is the leader's count for num_pending.
+func (l Ledger) Undelivered() int64 { return *l.at.undelivered.of(l.c) }
 
 // Floor points to the leader's ack floor.
 func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }

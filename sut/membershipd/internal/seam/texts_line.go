@@ -1,4 +1,4 @@
-package logtext
+package seam
 
 import (
 	"fmt"
@@ -30,7 +30,7 @@ var labels = []struct {
 	{ofClient, regexp.MustCompile(`^\S* - \w+:\d+ - ("(\\.|[^"\\])*" - )*`)},
 }
 
-func split(format string) (s source, label, rest string) {
+func splitLabel(format string) (s source, label, rest string) {
 	for _, l := range labels {
 		if label := l.pattern.FindString(format); label != "" {
 			return l.source, label, format[len(label):]
@@ -39,10 +39,10 @@ func split(format string) (s source, label, rest string) {
 	return ofServer, "", format
 }
 
-// Render returns the text of a line. Unlike fmt.Sprintf, it finds no verbs in a label, nor in a format without
+// renderLine returns the text of a line. Unlike fmt.Sprintf, it finds no verbs in a label, nor in a format without
 // arguments. It escapes control characters, because not every handler of slog does.
-func Render(format string, v []any) string {
-	source, label, rest := split(format)
+func renderLine(format string, v []any) string {
+	source, label, rest := splitLabel(format)
 	if source == ofRoute || source == ofClient { // the server has escaped the zone of an IPv6 address
 		address, names, _ := strings.Cut(label, " ")
 		label = strings.ReplaceAll(address, "%%", "%") + " " + names

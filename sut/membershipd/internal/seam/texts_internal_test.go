@@ -1,4 +1,4 @@
-package logtext
+package seam
 
 import (
 	"errors"
@@ -16,21 +16,21 @@ func (x text) example(name string) (format string, v []any, want Event) {
 	for _, a := range x.args {
 		var value any = name
 		switch a {
-		case account:
+		case argAccount:
 			value, want.Account = "BUS", "BUS"
-		case stream:
+		case argStream:
 			want.Stream = name
-		case consumer:
+		case argConsumer:
 			want.Consumer = name
-		case group:
+		case argGroup:
 			want.Group = name
-		case path:
+		case argPath:
 			want.Path = name
-		case refusal:
+		case argRefusal:
 			value = "'Authorization Violation'"
-		case cause, noLeader, noSpace:
-			want.Err = fmt.Errorf("%w for %s", map[arg]error{cause: syscall.EIO, noSpace: syscall.ENOSPC,
-				noLeader: errors.New(noLeaderText)}[a], name)
+		case argCause, argNoLeader, argNoSpace:
+			want.Err = fmt.Errorf("%w for %s", map[arg]error{argCause: syscall.EIO, argNoSpace: syscall.ENOSPC,
+				argNoLeader: errors.New(noLeaderText)}[a], name)
 			value = want.Err
 		}
 		v = append(v, value)
@@ -52,14 +52,14 @@ func FuzzUsersText(f *testing.F) {
 	f.Fuzz(func(t *testing.T, user string) {
 		name := strings.Join(strings.FieldsFunc(user, func(r rune) bool { return strings.ContainsRune(" \t\r\n\f", r) }), "")
 		client, store := fmt.Sprintf("192.0.2.1:5 - cid:9 - %q - %q - ", user, user), "Filestore ["+name+"] "
-		silent := func(level Level, format string, v ...any) {
-			if e := Match(level, format, v); e.Kind != None {
+		silent := func(level logLevel, format string, v ...any) {
+			if e := matchLine(level, format, v); e.Kind != noEvent {
 				t.Errorf("%q with %v is the event %+v", format, v, e)
 			}
 		}
 		for _, x := range texts {
 			format, v, want := x.example(name)
-			if got := Match(x.level, format, v); got != want {
+			if got := matchLine(x.level, format, v); got != want {
 				t.Errorf("%q is %+v, want %+v", format, got, want)
 			}
 			silent(x.level, client+x.format, v...)
@@ -71,12 +71,12 @@ func FuzzUsersText(f *testing.F) {
 				silent(x.level, format)
 			}
 		}
-		silent(Error, applyFailed, "BUS", name, fmt.Errorf("open %s: %w", name, syscall.EIO))
+		silent(atError, applyFailed, "BUS", name, fmt.Errorf("open %s: %w", name, syscall.EIO))
 
 		for _, label := range []string{client, store} {
 			want := label + "subject " + user
 			plain := utf8.ValidString(want) && !strings.ContainsFunc(want, unicode.IsControl)
-			for _, got := range []string{Render(label+"subject %s", []any{user}), Render(want, nil)} {
+			for _, got := range []string{renderLine(label+"subject %s", []any{user}), renderLine(want, nil)} {
 				if plain && got != want || strings.ContainsFunc(got, unicode.IsControl) {
 					t.Errorf("%q is logged as %q", want, got)
 				}

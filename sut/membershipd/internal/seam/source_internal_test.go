@@ -1,4 +1,4 @@
-package logtext
+package seam
 
 import (
 	"flag"
@@ -86,17 +86,17 @@ var callers = map[Kind]string{
 
 // expressions are how the server's source spells each kind of argument.
 var expressions = map[arg]string{
-	unused:   `.*`,
-	account:  `(a|acc|o\.acc)\.Name|account|accName|.*\.(accName|serviceAccount)\(\)`,
-	stream:   `name|stream|streamName|mset\.name\(\)|.*Config\.Name|n?ca\.Stream`,
-	consumer: `name|consumerName|n?ca\.Name`,
-	group:    `n\.Group\(\)`,
-	path:     `mb\.mfn`,
-	refusal:  `errStr`, cause: `err`, noLeader: `err`, noSpace: `err`,
+	argUnused:   `.*`,
+	argAccount:  `(a|acc|o\.acc)\.Name|account|accName|.*\.(accName|serviceAccount)\(\)`,
+	argStream:   `name|stream|streamName|mset\.name\(\)|.*Config\.Name|n?ca\.Stream`,
+	argConsumer: `name|consumerName|n?ca\.Name`,
+	argGroup:    `n\.Group\(\)`,
+	argPath:     `mb\.mfn`,
+	argRefusal:  `errStr`, argCause: `err`, argNoLeader: `err`, argNoSpace: `err`,
 }
 
 func (x text) isLoggedBy(c call) bool {
-	method := map[Level]string{Debug: "Debugf", Notice: "Noticef", Warn: "Warnf", Error: "Errorf"}[x.level]
+	method := map[logLevel]string{atDebug: "Debugf", atNotice: "Noticef", atWarn: "Warnf", atError: "Errorf"}[x.level]
 	short := strings.ToLower(strings.TrimSuffix(method, "f"))
 	method = map[source]string{ofServer: "s." + method, ofRoute: "c." + method, ofStore: "fs." + short,
 		ofRaft: "n." + short}[x.source]
