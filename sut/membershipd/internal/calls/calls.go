@@ -59,7 +59,6 @@ type streamName struct{ Account, Stream string }
 
 // New takes a server that has not started. failOn gets nil, or an error about unknown internals.
 func New(srv *server.Server, set *workaround.Set, log *slog.Logger, failOn func(error)) *Guard {
-	failOn(seam.Check())
 	return &Guard{srv: srv, set: set, log: log, failOn: failOn, streams: map[streamName]*stream{}}
 }
 

@@ -17,7 +17,7 @@ const commitPoll = 2 * time.Millisecond
 // orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
 // empties a subject when it is stored, which a client may have written since the timer looked.
 func (s *stream) orderTimers() error {
-	if seam.OldServer || !s.set.On(workaround.TimerOrder) {
+	if !s.set.On(workaround.TimerOrder) {
 		return nil
 	}
 	writes, err := s.replica.Writes()

@@ -94,7 +94,7 @@ func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool 
 	}
 	writes, err := m.Writes()
 	if err != nil {
-		return seam.OldServer
+		return false
 	}
 	writes.Lock()
 	context.AfterFunc(ctx, writes.Unlock)

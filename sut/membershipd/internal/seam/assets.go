@@ -155,9 +155,7 @@ func (j *JetStream) withLog(r Replica) Replica {
 	j.at.raftLock.of(n).RLock()
 	defer j.at.raftLock.of(n).RUnlock()
 	r.Commit, r.Processed = *j.at.commit.of(n), *j.at.processed.of(n)
-	if j.at.goal != nil {
-		r.Goal = *j.at.goal.of(n)
-	}
+	r.Goal = *j.at.goal.of(n)
 	r.Catching = *j.at.catchup.of(n) != nil
 	return r
 }

@@ -1,24 +1,55 @@
 package seam
 
 import (
+	"embed"
 	"errors"
 	"fmt"
-	"reflect"
+	"io/fs"
+	"slices"
+	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/mod/semver"
 )
 
-// OldServer is true in the build for tests of upgrades. Only that one may run without some guards.
-const OldServer = server.VERSION == "2.15.0"
+// ErrUntested means that the embedded nats-server is neither a tested release nor a later patch of one.
+var ErrUntested = errors.New("the daemon is not tested with this version of nats-server")
 
-// Check finds the internals that only some kinds of consumers and edits need. A node that lacks them then
-// fails at its start, and not at a client's request.
-func Check() error {
+// digests has a file for each tested release. TestServerDigests writes it.
+//
+//go:embed tested/*.sum
+var digests embed.FS
+
+// Tested lists the releases of nats-server with which the daemon is tested, such as v2.15.3. The oldest is first.
+func Tested() (versions []string) {
+	files, _ := fs.ReadDir(digests, "tested") // it is embedded
+	for _, f := range files {
+		versions = append(versions, strings.TrimSuffix(f.Name(), ".sum"))
+	}
+	semver.Sort(versions)
+	return versions
+}
+
+// Check says whether the daemon can run with the embedded server. It touches no store of a node.
+//
+// It returns [ErrServer] if a private field is missing. A later patch of a tested release runs as untested.
+// Any other version gets [ErrUntested], unless allowUntested is set.
+func Check(allowUntested bool) (untested bool, err error) {
+	untested, err = judge("v"+server.VERSION, Tested(), allowUntested)
 	_, standIn := findStandInLayout()
 	_, acks := findAcksLayout()
-	var drained error
-	if !OldServer && !reflect.TypeFor[server.RaftNode]().Implements(reflect.TypeFor[drainer]()) {
-		drained = fmt.Errorf("%w: %s has no LogDrained", ErrServer, server.VERSION)
+	return untested, errors.Join(err, standIn, acks)
+}
+
+func judge(version string, tested []string, allowUntested bool) (untested bool, err error) {
+	if slices.Contains(tested, version) {
+		return false, nil
 	}
-	return errors.Join(standIn, acks, drained)
+	patched := func(release string) bool {
+		return semver.MajorMinor(release) == semver.MajorMinor(version) && semver.Compare(release, version) < 0
+	}
+	if allowUntested || semver.Prerelease(version) == "" && slices.ContainsFunc(tested, patched) {
+		return true, nil
+	}
+	return true, fmt.Errorf("%w: it has %s, and is tested with %s", ErrUntested, version, strings.Join(tested, ", "))
 }

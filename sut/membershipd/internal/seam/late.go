@@ -22,7 +22,7 @@ const (
 func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []byte) error {
 	js, err := OpenJetStream(srv)
 	meta := MetaNode(srv)
-	if js == nil || meta == nil || js.at.goal == nil {
+	if js == nil || meta == nil {
 		return err
 	}
 	goal := js.at.goal.of(reflect.ValueOf(meta).UnsafePointer())

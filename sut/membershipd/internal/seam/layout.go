@@ -23,7 +23,7 @@ type layout struct {
 	groupName                  offset[string]
 	groupPeers                 offset[[]string]
 	commit, processed          offset[uint64]
-	goal                       *offset[uint64] // nil with nats-server 2.15.0, on which upgrade tests build the daemon
+	goal                       offset[uint64]
 	taken                      offset[int]
 	inProgress                 offset[int64]
 }
@@ -53,7 +53,7 @@ func findLayout(raftType reflect.Type) (*layout, error) {
 		groupName: find[string](group, "Name"), groupPeers: find[[]string](group, "Peers"),
 		raftLock: find[sync.RWMutex](raft, "RWMutex"), catchup: raft.pointer("catchup"),
 		commit: find[uint64](raft, "commit"), processed: find[uint64](raft, "processed"),
-		goal: optional[uint64](raft, "hcindex"), queued: queue.container("elts", reflect.Slice),
+		goal: find[uint64](raft, "hcindex"), queued: queue.container("elts", reflect.Slice),
 		taken: find[int](queue, "pos"), inProgress: find[int64](queue, "inprogress"),
 	}, errors.Join(errs...)
 }
@@ -88,14 +88,6 @@ func (s structure) field(name string, fits func(reflect.Type) bool) reflect.Stru
 
 func find[T any](s structure, name string) offset[T] {
 	return offset[T](s.field(name, func(t reflect.Type) bool { return t == reflect.TypeFor[T]() }).Offset)
-}
-
-// optional returns nil if the [OldServer] has no field of that name.
-func optional[T any](s structure, name string) *offset[T] {
-	if _, ok := s.t.FieldByName(name); !ok && OldServer {
-		return nil
-	}
-	return new(find[T](s, name))
 }
 
 func (s structure) container(name string, kind reflect.Kind) container {

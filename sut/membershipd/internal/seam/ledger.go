@@ -33,7 +33,7 @@ type ledgerLayout struct {
 	config         offset[server.ConsumerConfig]
 	store          offset[server.ConsumerStore]
 	node           offset[server.RaftNode]
-	local          *offset[bool] // nil with nats-server 2.15.0
+	local          offset[bool]
 	leader         offset[atomic.Bool]
 	closed         offset[bool]
 	floor, checked offset[uint64]
@@ -57,7 +57,7 @@ var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
 		list: offset[[]unsafe.Pointer](s.container("cList", reflect.Slice).field.Offset),
 		name: find[string](c, "name"), config: find[server.ConsumerConfig](c, "cfg"),
 		store: find[server.ConsumerStore](c, "store"), node: find[server.RaftNode](c, "node"),
-		local: optional[bool](c, "local"), leader: find[atomic.Bool](c, "leader"), closed: find[bool](c, "closed"),
+		local: find[bool](c, "local"), leader: find[atomic.Bool](c, "leader"), closed: find[bool](c, "closed"),
 		floor: find[uint64](c, "asflr"), term: find[uint64](c, "term"), checked: find[uint64](c, "chkflr"),
 		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
 		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"), undelivered: find[int64](c, "npc"),
@@ -255,7 +255,7 @@ func (l Ledger) AckHere(delivery, seq uint64) {
 }
 
 func (l Ledger) replicated() bool {
-	return *l.at.node.of(l.c) != nil && (l.at.local == nil || !*l.at.local.of(l.c))
+	return *l.at.node.of(l.c) != nil && !*l.at.local.of(l.c)
 }
 
 // Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while

@@ -17,7 +17,6 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	must(Check())
 	options := &server.Options{DontListen: true, StoreDir: t.TempDir(), NoSigs: true}
 	must(options.ProcessConfigString(`jetstream { limits { max_ack_pending: 1, max_request_batch: 1 } }
 		accounts { A: { users: [{user: A}], jetstream { max_consumers: 1, max_ack_pending: 1 } } }`))

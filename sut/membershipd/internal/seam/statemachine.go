@@ -63,7 +63,7 @@ func (m Machine) fields() reflect.Value {
 	return reflect.NewAt(stream.t, m.stream).Elem()
 }
 
-// Writes returns the lock that holds back all proposals. nats-server 2.15.0 has none.
+// Writes returns the lock that holds back all proposals.
 func (m Machine) Writes() (*sync.RWMutex, error) { return Field[sync.RWMutex](m.fields(), "writeMu") }
 
 // Isolation returns the lock that each publish, deletion and purge holds until the consumers have heard of it.
@@ -88,17 +88,9 @@ func (m Machine) MonitorQuit() (<-chan struct{}, error) {
 // MetaNode returns nil while the meta group does not run.
 func MetaNode(srv *server.Server) server.RaftNode { return lookupRaftNode(srv, metaGroup) }
 
-type drainer interface {
-	LogDrained(term uint64) (bool, error)
-}
-
 // Drained reports whether a leader has applied all that it has proposed.
 func Drained(node server.RaftNode) bool {
-	d, ok := node.(drainer)
-	if !ok {
-		return true
-	}
-	drained, err := d.LogDrained(node.Term())
+	drained, err := node.LogDrained(node.Term())
 	return drained || err != nil // it no longer leads
 }
 
