@@ -323,7 +323,8 @@ func (d *Daemon) waitForPeers(ctx context.Context, s secrets) (bool, error) {
 // true when the server may start.
 func (d *Daemon) resyncStreams(ctx context.Context, s secrets) (bool, error) {
 	left, err := d.clocks.WasWrong()
-	if err != nil || !left || d.cfg.OnClock == clock.Ignore || mutant.Planted == mutant.ForgottenKept {
+	ignored := d.cfg.OnClock == clock.Ignore || !d.workarounds.On(workaround.ClockAge)
+	if err != nil || !left || ignored || mutant.Planted == mutant.ForgottenKept {
 		return err == nil, err
 	}
 	whole, err := d.guard.Resync(ctx, d.connector(s))
@@ -417,7 +418,7 @@ func (d *Daemon) newServer(ctx, life context.Context, s secrets) (*embedded, err
 		admit: func(srv *server.Server) error {
 			auth.Use(srv)
 			d.users.Use(connections{srv})
-			return d.firewall(opts).Install(srv)
+			return d.firewall(opts).InstallContext(life, srv)
 		},
 	})
 }

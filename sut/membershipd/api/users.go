@@ -572,7 +572,7 @@ func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, err
 	}
 	r := req.Role
 	r.Schema = access.Schema
-	if err := firstInvalid(r.Check()); err != nil {
+	if err := checkRecord(ctx, r, r.Subscribe); err != nil {
 		return nil, err
 	}
 	return a.commit(ctx, who, "roles.put", access.Roles, func(caller) (plan, error) {
@@ -663,7 +663,7 @@ func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, 
 	}
 	r := access.Room{Schema: access.Schema, Name: req.Name, Owner: req.Owner, Subjects: req.Subjects,
 		Description: req.Description, Created: time.Now().UTC()}
-	if err := firstInvalid(r.Check()); err != nil {
+	if err := checkRecord(ctx, r, r.Subjects); err != nil {
 		return nil, err
 	}
 	if err := a.catchUp(ctx, access.Users); err != nil {
@@ -720,7 +720,7 @@ func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, 
 		if reflect.DeepEqual(next, old.Room) {
 			return plan{unchanged: true, revision: old.Revision}, nil
 		}
-		if err := firstInvalid(next.Check()); err != nil {
+		if err := checkRecord(ctx, next, next.Subjects); err != nil {
 			return plan{}, err
 		}
 		return plan{key: next.Name, record: next}, nil

@@ -12,6 +12,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -78,7 +79,7 @@ func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect st
 	if err != nil {
 		return false, err
 	}
-	if !c.leave || !left && (last.IsZero() || away > -Tolerance && away < awayLimit) {
+	if !c.leaves(ctx) || !left && (last.IsZero() || away > -Tolerance && away < awayLimit) {
 		return true, nil
 	}
 	c.log.Info("compare this node's clock with the other nodes: it was down for a while, or its clock was wrong",
@@ -104,6 +105,7 @@ func (c *Monitor) WaitUntilRight(ctx context.Context, last time.Time, connect st
 			return true, nil
 		case why != "":
 			if held == "" {
+				workaround.FromContext(ctx).Count(workaround.ClockAge)
 				c.log.Error("this node's clock is wrong: it does not start", "why", why, "on_clock", StayOut)
 			}
 			held = why

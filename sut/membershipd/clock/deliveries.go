@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -35,21 +36,23 @@ func (c *Monitor) correctUntil() time.Time { return c.horizon.atMost(c.now().Add
 // ahead, every later leader waits a day before it delivers the message again. A nak with a delay
 // also leaves a time in the future. So nothing is corrected unless a clock was ahead.
 func (c *Monitor) CorrectDeliveries(ctx context.Context, srv *server.Server) error {
-	for tick.Wait(ctx, compareInterval) {
-		if err := c.correctOnce(srv); err != nil {
+	set := workaround.FromContext(ctx)
+	for set.On(workaround.ClockRedelivery) && tick.Wait(ctx, compareInterval) {
+		if err := c.correctOnce(srv, set); err != nil {
 			return fmt.Errorf("correct times of delivery: %w", err)
 		}
 	}
 	return nil
 }
 
-func (c *Monitor) correctOnce(srv *server.Server) error {
+func (c *Monitor) correctOnce(srv *server.Server, set *workaround.Set) error {
 	account, _ := srv.LookupAccount(streams.AccountBus) // nil while the server stops
 	if account == nil || !c.correctUntil().After(c.now()) {
 		return nil
 	}
 	n, err := seam.RestartAckWait(account, time.Now().Add(Tolerance))
 	if n > 0 {
+		set.Count(workaround.ClockRedelivery)
 		c.log.Warn("messages were delivered while a clock was ahead: their ack wait begins again", "messages", n)
 	}
 	return err

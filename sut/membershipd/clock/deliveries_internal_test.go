@@ -43,7 +43,7 @@ func TestDeliveriesAreCorrectedOnlyAfterAWrongClock(t *testing.T) {
 			srv, account := withDelayedMessage(t)
 			config, log := Config{DataDir: t.TempDir(), Now: time.Now}, slog.New(slog.DiscardHandler)
 			New(config, log).sawTime(time.Now().Add(ahead))
-			must(srv, New(config, log).correctOnce(srv)) // after a restart
+			must(srv, New(config, log).correctOnce(srv, nil)) // after a restart
 			if n := must(seam.RestartAckWait(account, time.Now().Add(time.Minute))); n != wantDelayed {
 				t.Errorf("%d messages are still delayed, want %d", n, wantDelayed)
 			}

@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -76,6 +77,11 @@ func New(c Config, log *slog.Logger) *Monitor {
 		horizon: loadUnconfirmed(filepath.Join(c.DataDir, horizonFile), log)}
 }
 
+// leaves reports whether a wrong clock keeps this node out of the cluster.
+func (c *Monitor) leaves(ctx context.Context) bool {
+	return c.leave && workaround.FromContext(ctx).On(workaround.ClockAge)
+}
+
 // Watch compares until ctx ends or the others outvote this node. In that case it writes a note for
 // the next start and returns an error.
 func (c *Monitor) Watch(ctx context.Context, nc *nats.Conn) error {
@@ -84,6 +90,7 @@ func (c *Monitor) Watch(ctx context.Context, nc *nats.Conn) error {
 	go c.metronome(ctx, due)
 	err := c.follow(ctx, due)
 	if err != nil {
+		workaround.FromContext(ctx).Count(workaround.ClockAge)
 		c.note(err.Error())
 		c.unconfirmed.clear() // or a node whose resync fails would stop again and again
 	}
@@ -142,7 +149,7 @@ func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
 		back := c.unconfirmed.after(c.now())
 		if !ahead && (back || !same && slices.ContainsFunc(offsets, func(o offset) bool { return o.by > Tolerance })) {
 			ahead = true
-			if c.leave {
+			if c.leaves(ctx) {
 				c.note("it was ahead of the others")
 			}
 		}
@@ -150,14 +157,14 @@ func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
 		case why != "" && !wrong:
 			wrong = true
 			c.log.Error("clocks differ: streams with an age delete messages too early or too late", "why", why)
-		case same && ahead && c.leave:
+		case same && ahead && c.leaves(ctx):
 			return fmt.Errorf("%w: it was ahead of the others until now", ErrWrong)
 		case same && wrong:
 			wrong = false
 			c.log.Info("this node's clock agrees with the others again")
 		}
 		switch why := outvoted(offsets, c.size()); {
-		case why == "" || !c.leave:
+		case why == "" || !c.leaves(ctx):
 			again = nil
 		case again != nil || ahead: // as a leader it would send snapshots without the messages that it has deleted
 			return fmt.Errorf("%w: %s", ErrWrong, why)

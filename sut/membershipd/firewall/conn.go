@@ -24,6 +24,8 @@ import (
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -64,6 +66,8 @@ type Conn struct {
 	translator atomic.Pointer[translator] // of what the server writes; nil for nothing to translate
 	inboxes    [recentInboxes]string      // the last ones that were translated
 	subscribed int
+
+	workarounds *workaround.Set
 
 	ids        [recentIDs][]byte // of the last messages that had one
 	identified int

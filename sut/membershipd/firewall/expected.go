@@ -49,7 +49,7 @@ func isHeader(line []byte, name string) bool {
 
 // expectsID reports whether the message has an expected id that can be translated.
 func (r *Rules) expectsID(m message) bool {
-	return len(header(m.headers, lastMsgID)) > 0 && r.Streams != nil && literal(m.subject) &&
+	return !m.passesID && len(header(m.headers, lastMsgID)) > 0 && r.Streams != nil && literal(m.subject) &&
 		r.mayPublish(string(m.subject))
 }
 

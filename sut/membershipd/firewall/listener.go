@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // Install is [Options.Install] for the client port alone, with the default limits.
@@ -30,6 +31,11 @@ func Install(srv *server.Server, address string, config *tls.Config, perSource i
 // seam.ErrServer if one of them is missing. If a later version ignores them, Of returns false
 // for every client, and the authenticator refuses them all.
 func (o Options) Install(srv *server.Server) error {
+	return o.InstallContext(context.Background(), srv)
+}
+
+// InstallContext is Install for the daemon, whose context says which workarounds are on. The end of ctx has no effect.
+func (o Options) InstallContext(ctx context.Context, srv *server.Server) error {
 	fields := reflect.ValueOf(srv).Elem()
 	place, err := seam.Field[net.Listener](fields, "listener")
 	if err != nil {
@@ -41,7 +47,7 @@ func (o Options) Install(srv *server.Server) error {
 	}
 	o.Log, o.Limits = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), o.Limits.orDefaults()
 	l := &listener{Options: o, done: *done, arrivals: make(chan arrival), closed: make(chan struct{}),
-		sources: sources{max: o.PerSource, open: map[string]int{}}}
+		sources: sources{max: o.PerSource, open: map[string]int{}}, workarounds: workaround.FromContext(ctx)}
 	if o.Websocket != nil {
 		if l.websockets, err = seam.AdvertiseWebsocket(srv, o.Websocket); err != nil {
 			return fmt.Errorf("advertise the websocket: %w", err)
@@ -58,7 +64,8 @@ type listener struct {
 	done       chan bool       // the server counts the ends of its accept loops here
 	websockets func() []string // the addresses of all nodes
 
-	sources sources
+	sources     sources
+	workarounds *workaround.Set
 
 	once     sync.Once
 	ports    []net.Listener // the client port is first
@@ -113,7 +120,7 @@ func (l *listener) serveClients(in net.Listener) {
 
 func (l *listener) wrap(raw net.Conn, config *tls.Config) *Conn {
 	c := Wrap(raw, config)
-	c.limits, c.log = l.Limits, l.Log
+	c.limits, c.log, c.workarounds = l.Limits, l.Log, l.workarounds
 	return c
 }
 

@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"slices"
 	"strconv"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -176,6 +178,7 @@ type message struct {
 	subject, reply   []byte
 	headers, payload []byte // payload is nil for a subject where it does not matter
 	empty            bool   // there is no payload
+	passesID         bool   // an expected message id goes to the server as it is
 }
 
 // publish checks "subject [reply] size", or "subject [reply] header-size size" if sizes is 2. The
@@ -214,6 +217,7 @@ func (c *Conn) publish(b, args []byte, line, sizes int) (verdict, error) {
 	}
 	c.need = 0
 	m.headers, m.payload = b[line:line+headers], b[line+headers:line+inspected]
+	m.passesID = !c.workarounds.On(workaround.ExpectedID)
 	if c.ahead && (rules.expectsID(m) || rules.lists(m)) { // the expected message, or the reply's SUB, may precede it
 		return verdict{}, nil
 	}
@@ -245,13 +249,16 @@ func (r *Rules) inspectsPayload(m message) bool {
 // rewrite translates the headers and the payload of a message, and says why the result is refused.
 func (c *Conn) rewrite(rules *Rules, m *message) (changed bool, why string) {
 	if rules.expectsID(*m) {
+		c.workarounds.Count(workaround.ExpectedID)
 		headers, err := c.expectSequence(rules.Streams, *m)
 		if err != nil {
 			return false, unavailable + string(m.subject)
 		}
 		m.headers, changed = headers, true
 	}
-	c.rememberID(m.headers)
+	if !m.passesID {
+		c.rememberID(m.headers)
+	}
 	if payload := rules.ownDelivery(*m); payload != nil {
 		m.payload, changed = payload, true
 	}

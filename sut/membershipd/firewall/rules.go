@@ -161,7 +161,7 @@ func (r *Rules) mayAsk(m message, name, value []byte) bool {
 	switch string(name) {
 	case lastMsgID:
 		// One that does not match makes every replica give the stream up: see expectSequence.
-		return false
+		return m.passesID
 	case rollup:
 		// It deletes every other message of the stream. A user who may write to a bucket may do that.
 		return literal(m.subject) &&

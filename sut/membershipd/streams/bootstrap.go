@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -164,7 +165,7 @@ func (b *Bootstrap) step(ctx context.Context) (todo bool, err error) {
 	if !LeadsMeta(f) {
 		return true, nil
 	}
-	if node := leftOut(f); node != "" {
+	if node := leftOut(f); node != "" && workaround.FromContext(ctx).Use(workaround.MemberRefused) {
 		b.log.Info("adding a node to the new cluster", "peer", node)
 		return true, b.addMember(store.PeerID(node))
 	}

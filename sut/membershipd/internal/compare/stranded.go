@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const fetchBytes = 1 << 20 // of one answer, plus a message
@@ -23,10 +24,15 @@ type copied struct {
 // and none can be elected while such a replica has the longest log. The goroutine that applies the log must
 // call it, and then apply the snapshot again. stream is ACCOUNT/NAME.
 func (c *Comparer) CatchUp(ctx context.Context, stream string) {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.LeaderlessCatchUp) {
+		return
+	}
 	for _, r := range c.all() {
 		if r.stream != nil || r.asset.Account+"/"+r.asset.Stream != stream || r.Node.PauseApply() != nil {
 			continue
 		}
+		set.Count(workaround.LeaderlessCatchUp)
 		if err := c.catchUp(ctx, r); err != nil {
 			c.Log.Warn("a replica cannot catch up without a leader", "what", r.name, "why", err)
 		}

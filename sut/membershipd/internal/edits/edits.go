@@ -28,6 +28,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const (
@@ -70,19 +71,14 @@ type edit struct {
 	risky rule // whether it could lose messages without the barrier
 }
 
-// Run orders edits until ctx ends.
+// Run orders edits until ctx ends. With the workaround off, it only takes the steps that another meta leader asks for.
 func Run(ctx context.Context, cfg Config) error {
 	js, err := seam.OpenAssigner(cfg.Server)
 	if js == nil || err != nil {
 		return err // without an error the server stops
 	}
 	b := &barrier{Config: cfg, js: js, waiting: map[target][]edit{}, held: map[target]context.CancelFunc{}}
-	err = errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesRules, changesRules),
-		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
-	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate} {
-		err = errors.Join(err, b.intercept(ctx, api, changesInterest, changesInterest))
-	}
-	if err != nil {
+	if err := b.interceptAll(ctx); err != nil {
 		return err
 	}
 	sub, err := cfg.System.Subscribe(subject(cfg.Server.Name()), func(m *nats.Msg) { b.receive(ctx, m) })
@@ -92,6 +88,18 @@ func Run(ctx context.Context, cfg Config) error {
 	defer sub.Unsubscribe() //nolint:errcheck // the connection closes next
 	<-ctx.Done()
 	return nil
+}
+
+func (b *barrier) interceptAll(ctx context.Context) error {
+	if !workaround.FromContext(ctx).On(workaround.EditBarrier) {
+		return nil
+	}
+	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesRules, changesRules),
+		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
+	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate} {
+		err = errors.Join(err, b.intercept(ctx, api, changesInterest, changesInterest))
+	}
+	return err
 }
 
 func never(seam.Assignment, []byte) bool { return false }

@@ -15,6 +15,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // An edit waits for an election or a backlog, but not until its client gives up.
@@ -44,6 +45,7 @@ type answer struct {
 
 // order makes calls between two writes of a stream, or refuses them.
 func (b *barrier) order(ctx context.Context, t target, calls []edit) {
+	workaround.FromContext(ctx).Count(workaround.EditBarrier)
 	r := &round{barrier: b, target: t}
 	defer r.release()
 	risky := func(e edit) bool { return b.applies(e.risky, t, e.Call) }

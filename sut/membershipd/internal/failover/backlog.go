@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // maxRouteSilence is how long one route may bring nothing while its peer is heard on another.
@@ -21,11 +22,18 @@ func KeepRoutes(ctx context.Context, srv *server.Server) error {
 		return err
 	}
 	d := newDetector(srv, slog.New(slog.DiscardHandler), func() {})
-	for tick.Wait(ctx, tickInterval) {
+	set := workaround.FromContext(ctx)
+	for set.On(workaround.RouteBacklog) && tick.Wait(ctx, tickInterval) {
 		d.tick()
-		routes.ForgetPings(d.alive())
+		d.keepRoutes(routes, set)
 	}
 	return nil
+}
+
+func (d *detector) keepRoutes(routes seam.Routes, set *workaround.Set) {
+	if set.On(workaround.RouteBacklog) {
+		set.CountIf(routes.ForgetPings(d.alive()), workaround.RouteBacklog)
+	}
 }
 
 // alive returns a test for the routes that shall stay open although their pongs are late. A pong waits

@@ -1,6 +1,25 @@
 package failover
 
-import "github.com/unibus/unibus/sut/membershipd/internal/seam"
+import (
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// hastenCatchup takes a member that hears its leader.
+func (e *elector) hastenCatchup(node server.RaftNode, s seam.RaftStatus, v view) {
+	if !e.workarounds.On(workaround.SlowCatchUp) {
+		return
+	}
+	if mayConflict(s) {
+		e.conflicts.Send()
+	}
+	if e.catchups.due(node.Group(), e.self, s, v) && e.raft.ExpireCatchup(node, s) {
+		e.workarounds.Count(workaround.SlowCatchUp)
+		e.catchups[node.Group()] = s.LastIndex
+	}
+}
 
 // catchups has the index at which each group last repeated a catch-up early.
 //

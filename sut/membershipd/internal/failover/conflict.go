@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // subjectBound is followed by the node id of a leader.
@@ -53,6 +54,7 @@ func (e *elector) dropConflict(ctx context.Context, node server.RaftNode, s seam
 		return
 	}
 	if removed := e.raft.Truncate(node, s, *bound); removed > 0 {
+		e.workarounds.Count(workaround.SlowCatchUp)
 		e.Log.Info("failover: uncommitted entries of an earlier leader are dropped", "group", node.Group(),
 			"entries", removed)
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -21,9 +22,10 @@ const (
 // elector goes through the node's groups in rounds.
 type elector struct {
 	Config
-	self     string // node id
-	raft     *seam.Raft
-	detector *detector
+	self        string // node id
+	raft        *seam.Raft
+	detector    *detector
+	workarounds *workaround.Set
 
 	elections map[server.RaftNode]*election
 	catchups  catchups
@@ -130,12 +132,7 @@ func (e *elector) survey(v view) (open []*election, err error) {
 			// wait for it for ever, and refuse every pre-vote.
 			e.raft.Postpone(node, s, 0)
 		case v.follows(s):
-			if mayConflict(s) {
-				e.conflicts.Send()
-			}
-			if e.catchups.due(node.Group(), e.self, s, v) && e.raft.ExpireCatchup(node, s) {
-				e.catchups[node.Group()] = s.LastIndex
-			}
+			e.hastenCatchup(node, s, v)
 		case s.LastIndex == 0 && time.Since(node.Created()) < newGroupFor:
 		default:
 			if el == nil {

@@ -26,6 +26,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // Config is what [Run] needs.
@@ -67,7 +68,7 @@ func Run(ctx context.Context, cfg Config) error {
 	}
 	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
-		conflicts: NewSignal()}
+		conflicts: NewSignal(), workarounds: workaround.FromContext(ctx)}
 	sub, err := cfg.System.Subscribe(subjectPrevote+e.self, e.answer)
 	if err != nil {
 		return fmt.Errorf("listen for pre-votes: %w", err)
@@ -90,7 +91,7 @@ func Run(ctx context.Context, cfg Config) error {
 			silent := d.tick()
 			ticks.Send()
 			cfg.Beat(silent) // a passive node beats only once a second, unless it is asked
-			routes.ForgetPings(d.alive())
+			d.keepRoutes(routes, e.workarounds)
 		}
 	})
 	return e.run(ctx, ticks)

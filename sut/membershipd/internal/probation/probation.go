@@ -49,7 +49,8 @@ type Config struct {
 	Log         *slog.Logger
 	FailOn      func(error)
 	Workarounds *workaround.Set
-	// Applies is called just before a replica on probation begins to apply its log.
+	// Applies is called just before a replica on probation begins to apply its log. With the workaround off,
+	// it is called for every replica.
 	Applies func(seam.Machine)
 	// Released is called when replicas have begun to serve, and may campaign.
 	Released func()
@@ -79,6 +80,9 @@ func New(cfg Config) *Watch {
 
 // Run releases replicas, until ctx ends.
 func (w *Watch) Run(ctx context.Context) error {
+	if !w.Workarounds.On(workaround.Probation) {
+		return nil
+	}
 	js, errJS := seam.OpenJetStream(w.Server)
 	raft, err := seam.OpenRaft(w.Server)
 	if err := errors.Join(errJS, err); err != nil || js == nil || raft == nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // Result is that of a comparison.
@@ -68,6 +69,7 @@ func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	w.held[m] = first
 	w.mu.Unlock()
 	w.wakeUp()
+	w.Workarounds.CountIf(first == r, workaround.Probation)
 	return first, first == r
 }
 

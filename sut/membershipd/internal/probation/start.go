@@ -8,11 +8,20 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // Attach must come before the hooks that give an opened stream its max_age.
 func (w *Watch) Attach(events *seam.Events) {
+	if !w.Workarounds.On(workaround.Probation) {
+		events.On(seam.StreamStarts, func(e seam.Event) {
+			if m, ok := seam.MachineOf(w.Server, e.Account, e.Stream); ok {
+				w.Applies(m)
+			}
+		})
+		return
+	}
 	events.On(seam.StreamOpened, func(e seam.Event) { w.starting(e) })
 	events.On(seam.StreamStarts, func(e seam.Event) {
 		if r := w.starting(e); r != nil {

@@ -50,6 +50,9 @@ func New(disable []string) (*Set, error) {
 		if !known {
 			return nil, fmt.Errorf("there is no workaround %q; 'membershipd workarounds' lists them", name)
 		}
+		if why := table[id].Always; why != "" {
+			return nil, fmt.Errorf("cannot disable the workaround %s: %s", name, why)
+		}
 		if s.On(id) {
 			s.states[id] = Disabled
 		}

@@ -75,7 +75,7 @@ var table = [...]Workaround{
 			"with `keep`.",
 	},
 	ReplayExpiry: {
-		Name: "replay-expiry", Harm: Loss, BugIDs: []string{"expired-replayed", "ttl-evicts"},
+		Name: "replay-expiry", Harm: Loss, BugIDs: []string{"expired-replayed", "ttl-evicts"}, Needs: []ID{Probation},
 		Bug: "A replica stores expired messages again from its Raft log, and they evict live ones.",
 	},
 	EditBarrier: {
@@ -248,8 +248,9 @@ var table = [...]Workaround{
 	},
 	WildcardAllowed: {
 		Name: "wildcard-allowed", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"wildcard-allowed"},
-		Bug:  "The right to subscribe to `a.*` also allows `a.>`.",
-		Kept: "Nodes with an older server enforce the same roles.",
+		Bug:    "The right to subscribe to `a.*` also allows `a.>`.",
+		Kept:   "Nodes with an older server enforce the same roles.",
+		Always: "Other nodes would quarantine such a role, and `apply` would refuse it.",
 	},
 	LimitForgotten: {
 		Name: "limit-forgotten", Harm: Wrong, BugIDs: []string{"limit-forgotten", "purged-return"},

@@ -29,6 +29,7 @@ type Workaround struct {
 	BugIDs  []string `json:"bug_ids,omitempty"`  // in the list of known bugs, which has the first versions
 	FixedIn string   `json:"fixed_in,omitempty"` // the first version of nats-server without the bug
 	Kept    string   `json:"kept,omitempty"`     // why it stays on where the bug is fixed
+	Always  string   `json:"always,omitempty"`   // why an operator cannot turn it off
 	Needs   []ID     `json:"-"`                  // must be on while this one is
 }
 
