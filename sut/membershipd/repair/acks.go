@@ -1,14 +1,18 @@
 package repair
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -21,15 +25,41 @@ const replayedWithin = time.Minute
 // a consumer has a leader earlier, the server takes its acknowledged messages for removed. They would stay
 // until the next start.
 func RecheckAcks(ctx context.Context, srv *server.Server, ready func() bool) error {
-	if !await.Until(ctx, time.Second, ready) || !await.Sleep(ctx, replayedWithin) {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.JobStays) || !await.Until(ctx, time.Second, ready) || !await.Sleep(ctx, replayedWithin) {
 		return nil
 	}
 	account, err := srv.LookupAccount(streams.AccountBus)
 	if err != nil {
 		return nil //nolint:nilerr // the server is stopping
 	}
-	if err := seam.ForgetCheckedAcks(account); err != nil {
-		return fmt.Errorf("check acknowledged messages again: %w", err)
+	return forgetChecks(set, account)
+}
+
+// forgetChecks makes the server's next periodic check of each stream begin at its first message.
+func forgetChecks(set *workaround.Set, account *server.Account) error {
+	for _, m := range seam.Machines(account) {
+		consumers, err := m.Ledgers()
+		if err != nil {
+			return fmt.Errorf("check acknowledged messages again: %w", err)
+		}
+		messages, isQueue := m.Store(), m.Config().Retention == server.WorkQueuePolicy
+		consumers.All(func(c seam.Ledger) {
+			set.CountIf(isQueue && passedJob(messages, c), workaround.JobStays)
+			*c.CheckFloor() = 0
+		})
 	}
 	return nil
+}
+
+// passedJob reports whether a queue has a job of this consumer that no check would visit.
+func passedJob(jobs server.StreamStore, c seam.Ledger) bool {
+	filters := c.Config().FilterSubjects
+	if len(filters) == 0 {
+		filters = []string{cmp.Or(c.Config().FilterSubject, ">")}
+	}
+	return slices.ContainsFunc(filters, func(filter string) bool {
+		_, seq, err := jobs.LoadNextMsg(filter, strings.ContainsAny(filter, "*>"), 0, nil)
+		return err == nil && seq < *c.CheckFloor()
+	})
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -113,10 +114,11 @@ func (g *Guard) audit(ctx context.Context) ([]*damage, error) {
 	if g.held.Bytes() == 0 {
 		g.endPass()
 	}
+	set := workaround.FromContext(ctx)
 	size, took := int64(0), time.Since(began)
 	for _, d := range all {
 		size += d.found.Bytes
-		if err := errors.Join(g.dropIndexAhead(d), g.resetTornConsumers(d.Stream)); err != nil {
+		if err := errors.Join(g.dropIndexAhead(set, d), g.resetTornConsumers(set, d.Stream)); err != nil {
 			return nil, err
 		}
 		d.compareWithLog(ctx, logOf[d.Target()])
@@ -174,8 +176,9 @@ func (g *Guard) auditOne(ctx context.Context, d *damage, stopped time.Time) {
 
 // dropIndexAhead removes the index of a replica that has lost its end in a crash. A server that syncs
 // always would take the missing messages for deleted, and never get them from the leader.
-func (g *Guard) dropIndexAhead(d *damage) error {
-	if !d.found.IndexAhead || d.Config.Replicas < 2 || len(d.found.Holes) > 0 { // a repair removes it last
+func (g *Guard) dropIndexAhead(set *workaround.Set, d *damage) error {
+	if !d.found.IndexAhead || d.Config.Replicas < 2 || len(d.found.Holes) > 0 || // a repair removes it last
+		!set.Use(workaround.IndexAhead) {
 		return nil
 	}
 	g.log.Warn("a stream ends before its index does: the server gets the rest again", "stream", d.Target(), "last",

@@ -10,6 +10,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -53,13 +54,17 @@ func NewCatchup(srv *server.Server, log *slog.Logger, helped prometheus.Counter)
 
 // Run watches until ctx ends.
 func (c *Catchup) Run(ctx context.Context) {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.SlowCatchUp) {
+		return
+	}
 	// On the tick the probes are in flight, and a replica of their bucket would lag at every look.
 	for tick.WaitBetween(ctx, catchupInterval) {
-		c.help()
+		c.help(set)
 	}
 }
 
-func (c *Catchup) help() {
+func (c *Catchup) help(set *workaround.Set) {
 	j, err := c.srv.Jsz(&server.JSzOptions{Accounts: true, Streams: true})
 	if err != nil {
 		return // JetStream is starting or ending: others say so
@@ -70,6 +75,7 @@ func (c *Catchup) help() {
 			l.account, "stream", l.stream, "replica", l.peer, "error", err)
 		if err == nil {
 			c.helped.Inc()
+			set.Count(workaround.SlowCatchUp)
 		}
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -21,14 +22,18 @@ const (
 
 // afterCrash makes the last writes of a killed server durable. It may have died between a write and its
 // sync. The next one reads that record from the page cache, and acknowledges it without a sync.
-func (g *Guard) afterCrash() error {
+func (g *Guard) afterCrash(set *workaround.Set) error {
 	logs, streams, err := g.listStore()
-	all := slices.Concat(logs, streams)
-	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil {
-		g.rewriteEnds(all)
-		g.dropExpiries(streams)
+	var unsynced []store.Stream
+	if set.On(workaround.KillUnsynced) {
+		unsynced = slices.Concat(logs, streams)
 	}
-	for _, s := range all {
+	if _, err := os.Stat(filepath.Join(g.cfg.DataDir, cleanStopFile)); err != nil {
+		set.CountIf(len(unsynced) > 0, workaround.KillUnsynced)
+		g.rewriteEnds(unsynced)
+		g.dropExpiries(set, streams)
+	}
+	for _, s := range unsynced {
 		if err := s.SyncEnd(); err != nil { // the audit and the server report a failing disk
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
@@ -61,9 +66,14 @@ func (g *Guard) rewriteEnds(all []store.Stream) {
 
 // dropExpiries makes the server read the TTLs from the messages again. Its list of them may have outlasted the
 // removal of an expired message, which would then stay for ever.
-func (g *Guard) dropExpiries(streams []store.Stream) {
+func (g *Guard) dropExpiries(set *workaround.Set, streams []store.Stream) {
+	if !set.On(workaround.TTLForgotten) {
+		return
+	}
 	for _, s := range streams {
-		if err := os.Remove(filepath.Join(s.Dir, expiriesFile)); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		err := os.Remove(filepath.Join(s.Dir, expiriesFile))
+		set.CountIf(err == nil, workaround.TTLForgotten)
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
 			g.log.Warn("cannot drop the list of TTLs", "stream", s.Target(), "error", err)
 		}
 	}
@@ -83,13 +93,15 @@ func (g *Guard) listStore() (logs, streams []store.Stream, err error) {
 
 // resetTornConsumers removes the states that a power failure has torn in a stream with persist_mode
 // async. The server does not sync them there, and cannot start a consumer with such a state.
-func (g *Guard) resetTornConsumers(s store.Stream) error {
-	if s.Config.PersistMode != "async" && !errors.Is(s.Err, store.ErrMeta) { // its metadata can be torn too
+func (g *Guard) resetTornConsumers(set *workaround.Set, s store.Stream) error {
+	async := s.Config.PersistMode == "async" || errors.Is(s.Err, store.ErrMeta) // its metadata can be torn too
+	if !async || !set.On(workaround.AsyncMetadata) {
 		return nil
 	}
 	consumers, err := s.Consumers()
 	for _, c := range consumers {
 		if errors.Is(c.Err, store.ErrConsumer) {
+			set.Count(workaround.AsyncMetadata)
 			g.log.Error("a consumer has lost its state, and begins again by its deliver policy", "stream", s.Target(),
 				"consumer", c.Name, "error", c.Err)
 			err = errors.Join(err, s.ResetConsumer(c.Name))
@@ -122,16 +134,41 @@ func (g *Guard) ProtectCompressed(ctx context.Context) error {
 }
 
 func decompressEnd(ctx context.Context, s store.Stream, logs []store.Stream) error {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.CompressedBlock) {
+		return nil
+	}
+	s, replaced := watchBlocks(s)
 	err := s.PrepareAppend(ctx)
 	for _, l := range logs {
 		if seq := replaysAfter(ctx, l); seq > 0 {
 			err = errors.Join(err, s.PrepareTruncate(ctx, seq))
 		}
 	}
+	set.CountIf(replaced(), workaround.CompressedBlock)
 	if err != nil {
 		return fmt.Errorf("decompress the end of %s: %w", s.Target(), err)
 	}
 	return nil
+}
+
+// watchBlocks returns a stream that notes the blocks which it reads. replaced reports whether one is a new file now.
+func watchBlocks(s store.Stream) (_ store.Stream, replaced func() bool) {
+	read, open := map[string]fs.FileInfo{}, s.Open
+	s.Open = func(path string) (*os.File, error) {
+		if info, err := os.Stat(path); err == nil && read[path] == nil {
+			read[path] = info
+		}
+		return open(path)
+	}
+	return s, func() bool {
+		for path, then := range read {
+			if now, err := os.Stat(path); err == nil && (!os.SameFile(then, now) || now.Size() != then.Size()) {
+				return true
+			}
+		}
+		return false
+	}
 }
 
 // replaysAfter returns the last sequence of a Raft log's snapshot if entries follow it, and else 0.

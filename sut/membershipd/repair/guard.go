@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/lease"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -126,7 +127,7 @@ func (g *Guard) Repair(ctx context.Context, connect streams.Connector) (bool, er
 	if err := store.FinishRepairs(g.cfg.DataDir); err != nil {
 		return false, fmt.Errorf("finish the last repair: %w", err)
 	}
-	if err := g.afterCrash(); err != nil {
+	if err := g.afterCrash(workaround.FromContext(ctx)); err != nil {
 		return false, err
 	}
 	if err := g.useSentSnapshots(ctx); err != nil {
@@ -212,6 +213,10 @@ func (g *Guard) untilWhole(ctx context.Context, connect streams.Connector, damag
 
 // useSentSnapshots prevents that nats-server removes messages that it cannot get back.
 func (g *Guard) useSentSnapshots(ctx context.Context) error {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.SentSnapshot) {
+		return nil
+	}
 	logs, err := g.logs()
 	if errors.Is(err, store.ErrNoStore) {
 		return nil
@@ -222,6 +227,7 @@ func (g *Guard) useSentSnapshots(ctx context.Context) error {
 			err = errors.Join(err, fmt.Errorf("prepare the Raft log %s: %w", l.Name, errUse))
 		}
 		if used {
+			set.Count(workaround.SentSnapshot)
 			g.log.Info("this node starts from the snapshot that the stream's leader sent", "raft_log", l.Name, "stream",
 				l.Owner())
 		}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -58,6 +59,10 @@ func (g *Guard) heal(ctx context.Context, peers *others, d *damage) (err error) 
 // dropSuperseded moves the copies of streams out of the store that were deleted and created again while
 // this node was away. The server then gets the new streams from their leaders.
 func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.StreamSuperseded) {
+		return nil
+	}
 	old, err := store.Superseded(ctx, g.cfg.DataDir, meta)
 	if err != nil {
 		return err
@@ -70,6 +75,7 @@ func (g *Guard) dropSuperseded(ctx context.Context, meta store.Stream) error {
 		if err := s.MoveInto(g.aside(d)); err != nil {
 			return err
 		}
+		set.CountIf(!d.log, workaround.StreamSuperseded)
 		g.superseded[s.Dir] = true
 		g.setHoles(d.target(), nil)
 		g.log.Warn("an old copy was moved out of the store", "what", d.String(), "to", d.kept.dir)
@@ -134,8 +140,10 @@ func (g *Guard) healStream(ctx context.Context, peers *others, d *damage) error 
 
 // healMetadata keeps them if it can. Without them the server opens the stream late, and with all its limits.
 func (g *Guard) healMetadata(ctx context.Context, d *damage) error {
-	if meta, ok := g.find(streams.MetaGroup, true); ok {
+	set := workaround.FromContext(ctx)
+	if meta, ok := g.find(streams.MetaGroup, true); ok && set.On(workaround.UpdateCrash) {
 		if confirmed, err := d.ConfirmMetadata(ctx, meta); confirmed || err != nil {
+			set.CountIf(confirmed, workaround.UpdateCrash)
 			return err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server/avl"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -26,10 +27,15 @@ const resyncWithin = time.Minute
 // The other nodes may be those whose clocks were wrong. So this node's messages stay, and those
 // that no other node has are kept and reported.
 func (g *Guard) Resync(ctx context.Context, connect streams.Connector) (bool, error) {
+	set := workaround.FromContext(ctx)
+	if !set.On(workaround.ClockAge) {
+		return false, nil
+	}
 	aged, err := g.agedStreams(ctx)
 	if err != nil || len(aged) == 0 {
 		return err == nil, err
 	}
+	set.Count(workaround.ClockAge)
 	limited, cancel := context.WithTimeout(ctx, resyncWithin)
 	defer cancel()
 	whole, err := g.untilWhole(limited, connect, aged, g.resync)

@@ -4,13 +4,15 @@ import (
 	"context"
 	"fmt"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
 // dropFalseTombstones keeps the server from deleting a message that was the last one during a sync. It reports
 // whether it has changed the stream.
 func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, error) {
-	if g.sound[s.Dir] {
+	set := workaround.FromContext(ctx)
+	if g.sound[s.Dir] || !set.On(workaround.FalseTombstone) {
 		return false, nil
 	}
 	kept, err := s.DropFalseTombstones(ctx)
@@ -18,6 +20,7 @@ func (g *Guard) dropFalseTombstones(ctx context.Context, s store.Stream) (bool, 
 		return false, fmt.Errorf("drop the false tombstones of %s: %w", s.Target(), err)
 	}
 	if len(kept) > 0 {
+		set.Count(workaround.FalseTombstone)
 		g.log.Warn("messages are kept that a sync had marked as deleted", "stream", s.Target(), "sequences", kept)
 	}
 	return len(kept) > 0, nil

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -35,6 +36,7 @@ const (
 type watch struct {
 	*Guard
 
+	set    *workaround.Set
 	nc     *nats.Conn
 	serves func() bool
 	gates  gate.Set
@@ -61,11 +63,12 @@ type watched struct {
 // Watch verifies each block in these accounts whenever the running server reads it from the disk,
 // until ctx ends. serves tells whether the node takes clients.
 func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, accounts ...string) error {
-	w := &watch{Guard: g, nc: nc, serves: serves, known: map[seam.Block]*watched{}}
+	w := &watch{Guard: g, set: workaround.FromContext(ctx), nc: nc, serves: serves, known: map[seam.Block]*watched{}}
 	g.watch.Store(w)
 	context.AfterFunc(ctx, func() { g.watch.Store(nil) })
 	disk, err := seam.DiskOf(g.server.Load())
-	if err != nil || g.cfg.Policy == PolicyIgnore || mutant.Planted == mutant.AuditSkipped {
+	if err != nil || !w.set.On(workaround.BadRecord) || g.cfg.Policy == PolicyIgnore ||
+		mutant.Planted == mutant.AuditSkipped {
 		return err
 	}
 	go w.poll(ctx, disk)
@@ -195,6 +198,7 @@ func (w *watch) check(b *watched, last bool) bool {
 	block := store.Block{Path: b.path, Last: last, Written: b.Written()}
 	if s, ok := w.locate(&block); ok {
 		if found := verifyPatiently(s, block); found != nil {
+			w.set.Count(workaround.BadRecord)
 			w.stopFor(s, block, *found)
 			return false
 		}

@@ -26,6 +26,7 @@ type Streams map[string]stream
 type stream struct {
 	store.Stream
 
+	set    *workaround.Set
 	lifted bool
 }
 
@@ -38,7 +39,7 @@ func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, err
 	all := Streams{}
 	for _, s := range found {
 		if !set.On(workaround.OpenLimits) {
-			all[s.Target()] = stream{Stream: s}
+			all[s.Target()] = stream{Stream: s, set: set}
 			continue
 		}
 		lifted, err := s.LiftLimits()
@@ -46,7 +47,7 @@ func Prepare(keys store.Keys, dataDir string, set *workaround.Set) (Streams, err
 		if err != nil {
 			return nil, fmt.Errorf("lift the limits of %s for the start: %w", s.Target(), err)
 		}
-		all[s.Target()] = stream{s, lifted}
+		all[s.Target()] = stream{s, set, lifted}
 	}
 	return all, nil
 }
@@ -75,18 +76,16 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 		return nil
 	}
 	opened, err := seam.FindOpened(srv, account, name)
-	numbers, errList := s.BlockNumbers()
-	err = errors.Join(err, errList)
-	if err == nil {
-		err = opened.AdoptBlocks(numbers)
+	step := func(id workaround.ID, do func(seam.Opened) (bool, error)) {
+		if err == nil && s.set.On(id) {
+			var acted bool
+			acted, err = do(opened)
+			s.set.CountIf(acted, id)
+		}
 	}
-	if err == nil {
-		err = opened.DateBlocks()
-	}
-	if meta, errMeta := os.Stat(filepath.Join(s.Dir, server.JetStreamMetaFile)); errors.Join(err, errMeta) == nil &&
-		s.Config.Replicas == 1 {
-		err = opened.FinishRollup(meta.ModTime())
-	}
+	step(workaround.BlockForgotten, s.adoptBlocks)
+	step(workaround.BlockTimes, seam.Opened.DateBlocks)
+	step(workaround.OpenLimits, s.finishRollup)
 	if err == nil && s.lifted {
 		err = opened.SetLimits(s.Config.MaxMsgs, s.Config.MaxBytes, s.Config.MaxAge)
 	}
@@ -94,6 +93,21 @@ func (all Streams) Finish(srv *server.Server, account, name string) error {
 		return fmt.Errorf("open the stream %s: %w", s.Target(), err)
 	}
 	return nil
+}
+
+func (s stream) adoptBlocks(opened seam.Opened) (bool, error) {
+	numbers, err := s.BlockNumbers()
+	if err != nil {
+		return false, err
+	}
+	return opened.AdoptBlocks(numbers)
+}
+
+func (s stream) finishRollup(opened seam.Opened) (bool, error) {
+	if meta, err := os.Stat(filepath.Join(s.Dir, server.JetStreamMetaFile)); err == nil && s.Config.Replicas == 1 {
+		return opened.FinishRollup(meta.ModTime())
+	}
+	return false, nil
 }
 
 // Rewrite is [durable.Rewrite] for the directory of JetStream. The metadata of streams keep their times, which

@@ -288,7 +288,7 @@ func TestABlockAfterAllOthersIsRemoved(t *testing.T) {
 	n.must(nil, os.WriteFile(stored.Block(60).Path, nil, 0o600))
 	opened, err := seam.FindOpened(n.srv, "$G", "S")
 	n.must(nil, err)
-	n.must(nil, opened.AdoptBlocks([]uint32{1, 60}))
+	n.must(opened.AdoptBlocks([]uint32{1, 60}))
 	if left, err := stored.BlockNumbers(); err != nil || !reflect.DeepEqual(left, []uint32{1}) {
 		t.Errorf("the blocks are %v (%v)", left, err)
 	}

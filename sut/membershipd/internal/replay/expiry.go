@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // shortestLife is the least max_age, which is less than the least TTL.
@@ -16,6 +17,7 @@ const shortestLife = 100 * time.Millisecond
 // An expirer lets the messages of a replay or a catch-up expire by the timestamps of the log. A message that
 // stayed longer than in its time would evict a live one. One that went sooner would leave an evicted one.
 type expirer struct {
+	set     *workaround.Set
 	overdue []expiry // by the node's clock; the earliest first
 	log     seam.Lookahead
 	reached uint64 // the last sequence that the start does not apply again
@@ -33,9 +35,11 @@ func expiresUnlogged(cfg server.StreamConfig) bool {
 	return cfg.AllowMsgTTL && cfg.SubjectDeleteMarkerTTL == 0
 }
 
+func (e *expirer) on() bool { return e.set.On(workaround.ReplayExpiry) }
+
 // resume takes over the overdue messages of a store, whose timer may fire only after the replay.
 func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, reached uint64) error {
-	if !expiresUnlogged(m.Config()) {
+	if !e.on() || !expiresUnlogged(m.Config()) {
 		return nil
 	}
 	e.reached = reached
@@ -53,7 +57,7 @@ func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, 
 // begin takes over from a timer that is held, just before the stream applies its log.
 func (e *expirer) begin(m seam.Machine, files *seam.Appender) error {
 	node := m.Group()
-	if node == nil || !expiresUnlogged(m.Config()) || !evicts(m.Config()) {
+	if !e.on() || node == nil || !expiresUnlogged(m.Config()) || !evicts(m.Config()) {
 		return nil
 	}
 	err := e.collect(m, files)
@@ -78,6 +82,7 @@ func (e *expirer) stored(m seam.Machine, store server.StreamStore, seq uint64) e
 	}
 	cfg := m.Config()
 	if cfg.MaxAge > 0 && seq == state.FirstSeq {
+		e.set.Count(workaround.ReplayExpiry)
 		seam.ExpireSoon(store) // the server would count from now
 	}
 	if !expiresUnlogged(cfg) {
@@ -103,6 +108,7 @@ func (e *expirer) expire(store server.StreamStore, cfg server.StreamConfig, upTo
 		var msg *seam.Message
 		msg, err = load(store, e.overdue[0].seq)
 		if msg.Expired(&cfg, time.Now()) { // an edit or a healing may have come
+			e.set.Count(workaround.ReplayExpiry)
 			_, err = store.RemoveMsg(msg.Seq)
 		}
 	}

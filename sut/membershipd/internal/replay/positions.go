@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // positionsFile, in a stream's directory, begins with a line of a CRC-32 and savedPositions. It is overwritten in
@@ -32,6 +33,7 @@ type savedPositions struct {
 type positions struct {
 	store server.StreamStore
 	end   *seam.Appender
+	set   *workaround.Set
 	warn  func(error)
 
 	mu     sync.Mutex
@@ -39,16 +41,19 @@ type positions struct {
 	covers uint64 // the file accounts for the messages up to this one
 }
 
-// recallPositions gives a store the positions of its file.
-func recallPositions(store server.StreamStore, end *seam.Appender, replicated bool, warn func(error)) *positions {
-	p := &positions{store: store, end: end, warn: warn}
+// recallPositions gives a store the positions of its file. It returns nil if the workaround is off.
+func recallPositions(r *recorder, replicated bool, warn func(error)) *positions {
+	if !r.set.On(workaround.SourceForgotten) {
+		return nil
+	}
+	p := &positions{store: r.store, end: r.end, set: r.set, warn: warn}
 	content, _ := os.ReadFile(p.path()) // most streams have none
 	line, _, _ := bytes.Cut(content, []byte("\n"))
 	sum, body, _ := bytes.Cut(line, []byte(" "))
 	var file savedPositions
 	// A store that has lost its end must copy that again, unless it gets it from its Raft group.
 	if string(sum) == checksum(body) && json.Unmarshal(body, &file) == nil &&
-		(replicated || file.LastSeq <= end.Extent().LastSeq) {
+		(replicated || file.LastSeq <= p.end.Extent().LastSeq) {
 		p.saved = file.Sources
 	}
 	p.save(0)
@@ -62,6 +67,9 @@ func checksum(b []byte) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE(b
 // save brings the file up to date if it does not account for a removed message, and always for 0. It also advances a
 // store that is behind the file, as after a start or the replay of a snapshot.
 func (p *positions) save(removed uint64) {
+	if p == nil {
+		return
+	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if removed > 0 && removed <= p.covers {
@@ -78,6 +86,7 @@ func (p *positions) save(removed uint64) {
 		}
 	}
 	if behind {
+		p.set.Count(workaround.SourceForgotten)
 		p.store.ApplySourcesState(now)
 	}
 	if !maps.Equal(now, p.saved) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // eagerUpTo is the number of messages up to which a stream records each eviction at once. A larger one would
@@ -19,8 +20,9 @@ const eagerUpTo = 10_000
 type recorder struct {
 	store server.StreamStore
 	end   *seam.Appender
+	set   *workaround.Set
 
-	sources *positions
+	sources *positions // may be nil
 
 	mu        sync.Mutex
 	mark      mark.Mark
@@ -34,16 +36,28 @@ type recorder struct {
 	active    bool // since the last sweep
 }
 
-func newRecorder(store server.StreamStore, warn func(error)) (*recorder, error) {
+func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)) (*recorder, error) {
 	end, err := seam.OpenAppender(store)
 	if err != nil {
 		return nil, err
 	}
 	now := end.Extent()
-	return &recorder{store: store, end: end, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
-			unmarked: true, caughtUp: now.Msgs == 0},
-		errors.Join(end.KeepSubjectsCurrent(store), end.GuardPeriodicSync(store, warn))
+	r := &recorder{store: store, end: end, set: set, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
+		unmarked: true, caughtUp: now.Msgs == 0}
+	if !r.records() {
+		err = r.forget() // a mark that does not follow the store can become untrue
+	}
+	if set.On(workaround.SubjectSpin) {
+		err = errors.Join(err, end.KeepSubjectsCurrent(store, func() { set.Count(workaround.SubjectSpin) }))
+	}
+	if set.On(workaround.TombstoneDropped) {
+		err = errors.Join(err, end.BeforePeriodicSync(store, func() { warn(r.compactHeads()) }))
+	}
+	return r, err
 }
+
+// records reports whether the store gets tombstones and a mark.
+func (r *recorder) records() bool { return r != nil && r.set.On(workaround.LimitForgotten) }
 
 // changed takes the store's report that it has so many more messages. seq is 0 for several.
 func (r *recorder) changed(msgs int64, seq uint64) (err error) {
@@ -53,10 +67,13 @@ func (r *recorder) changed(msgs int64, seq uint64) (err error) {
 	if msgs < 0 {
 		r.sources.save(seq)
 	}
-	if seq == 0 {
+	if seq == 0 && r.set.On(workaround.PurgedCounted) {
 		if err := r.finishEmptying(); err != nil {
 			return err
 		}
+	}
+	if !r.records() {
+		return nil
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -88,10 +105,15 @@ func (r *recorder) removed(seq uint64) (room bool, err error) {
 		return true, r.catchUp()
 	case seq > now.FirstSeq || evicted && now.Msgs <= eagerUpTo:
 		r.unflushed = true
-		return false, r.end.Tombstone(seq)
+		return false, r.tombstone(seq)
 	}
 	r.unmarked = true
 	return false, nil
+}
+
+func (r *recorder) tombstone(seq uint64) error {
+	r.set.Count(workaround.LimitForgotten)
+	return r.end.Tombstone(seq)
 }
 
 // catchUp records the evictions from before this recorder, once. The server derives them from the limits at
@@ -106,7 +128,7 @@ func (r *recorder) catchUp() error {
 		return nil
 	}
 	for _, seq := range r.store.State().Deleted {
-		if err := r.end.Tombstone(seq); err != nil {
+		if err := r.tombstone(seq); err != nil {
 			return err
 		}
 	}
@@ -126,7 +148,7 @@ func (r *recorder) moveMark(sync bool) error {
 		next.Block = r.seen.Last
 	}
 	if next.Block < r.mark.Block || next.Block > r.mark.Block && r.seen.Previous >= max(r.mark.Block, 1) {
-		if err := r.end.Sync(r.store); err != nil {
+		if err := r.sync(r.store); err != nil {
 			return err
 		}
 	}
@@ -154,6 +176,7 @@ func (r *recorder) dropReturned() error {
 	case first > now.LastSeq+1: // the store has lost its end, and may use these sequences again
 		return r.forget()
 	case first > now.FirstSeq && now.Msgs > 0:
+		r.set.Count(workaround.LimitForgotten)
 		_, err := r.store.Compact(first)
 		return err
 	}
@@ -176,7 +199,7 @@ func (r *recorder) forget() error {
 }
 
 func (r *recorder) flush() error {
-	if r == nil {
+	if !r.records() {
 		return nil
 	}
 	r.mu.Lock()
@@ -188,12 +211,20 @@ func (r *recorder) flush() error {
 	return r.moveMark(true)
 }
 
-// sync also takes a store in memory.
+// sync is the store's FlushAllPending, without the loss of tombstones. It also takes a store in memory.
 func (r *recorder) sync(store server.StreamStore) error {
-	if r == nil {
-		return store.FlushAllPending()
+	if r != nil && r.set.On(workaround.TombstoneDropped) && r.end.ReliesOnLog() { // else it only flushes
+		if err := r.compactHeads(); err != nil {
+			return err
+		}
 	}
-	return r.end.Sync(store)
+	return store.FlushAllPending()
+}
+
+func (r *recorder) compactHeads() error {
+	compacted, err := r.end.CompactHeads()
+	r.set.CountIf(compacted, workaround.TombstoneDropped)
+	return err
 }
 
 // flushIfIdle writes the tombstones that no message has followed. They keep a block's cache in memory.
@@ -206,7 +237,7 @@ func (r *recorder) flushIfIdle() {
 	if r.unflushed && !r.active {
 		r.unflushed = r.end.Flush() != nil // the store keeps the error, and reports it
 	}
-	if r.unmarked && r.seen.FirstSeq > r.mark.First && r.seen.FirstSeq > 1 {
+	if r.records() && r.unmarked && r.seen.FirstSeq > r.mark.First && r.seen.FirstSeq > 1 {
 		_ = r.moveMark(false) // or a start takes what has expired for lost, and asks the other replicas
 	}
 	r.active = false

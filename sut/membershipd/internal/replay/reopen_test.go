@@ -2,6 +2,7 @@ package replay_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"math/rand/v2"
 	"os"
@@ -84,7 +85,8 @@ func drawCall(t *testing.T, store server.StreamStore, rng *rand.Rand) (call stri
 			_, err = store.RemoveMsg(seq)
 		}
 	case x > 36:
-		call, err = "sync", appender(t, store).Sync(store)
+		_, err = appender(t, store).CompactHeads()
+		call, err = "sync", errors.Join(err, store.FlushAllPending())
 	case x == 13:
 		call = "purge " + subject
 		_, err = store.PurgeEx(subject, 0, 0)

@@ -95,11 +95,11 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		err = f.noteMissing(t, k.Limits(account, m.Config()), marked, log)
 	}
 	if err == nil {
-		err = t.coverLocalWrites(m.Store(), files.end)
+		err = t.coverLocalWrites(files)
 	}
 	skipped := 0
 	if err == nil {
-		skipped, err = t.skipApplied(m, k.Limits(account, m.Config()), files.end, gapless)
+		skipped, err = t.skipApplied(m, k.Limits(account, m.Config()), files, gapless)
 	}
 	failed := func(err error) { log.Error("cannot complete the replay of a Raft log", "error", err) }
 	reached := files.end.Extent().LastSeq
@@ -123,7 +123,8 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 		}()
 	}
 	replayed := t.steps[skipped:]
-	return errors.Join(err, late.resume(m, files.end, replayed, reached), t.purgeInReplay(m, replayed, reached, failed))
+	return errors.Join(err, late.resume(m, files.end, replayed, reached),
+		t.purgeInReplay(m, k.Workarounds, replayed, reached, failed))
 }
 
 // Applies must be called before a replica whose expiry is held begins to apply its log.
@@ -198,7 +199,7 @@ func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 	if f := k.followed[m]; f != nil {
 		return f, nil
 	}
-	f, dir := new(followed), ""
+	f, dir := &followed{late: expirer{set: k.Workarounds}}, ""
 	messages, log := m.Store(), k.Log.With("stream", m.Config().Name)
 	warn := func(err error) {
 		if err != nil && !errors.Is(err, server.ErrStoreClosed) {
@@ -206,10 +207,10 @@ func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 		}
 	}
 	if messages.Type() == server.FileStorage {
-		if f.files, err = newRecorder(messages, warn); err != nil {
+		if f.files, err = newRecorder(messages, k.Workarounds, warn); err != nil {
 			return nil, err
 		}
-		f.files.sources = recallPositions(messages, f.files.end, m.Config().Replicas > 1, warn)
+		f.files.sources = recallPositions(f.files, m.Config().Replicas > 1, warn)
 		dir = f.files.end.Dir()
 	}
 	if f.absences, err = absence.Follow(m, dir, opened); err != nil {
@@ -217,7 +218,7 @@ func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 	}
 	err = seam.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
 		err := f.files.changed(msgs, seq)
-		if err == nil && msgs > 0 {
+		if err == nil && msgs > 0 && f.late.on() {
 			err = f.late.stored(m, messages, seq)
 		}
 		warn(err)

@@ -14,12 +14,14 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
 const startPoll = 10 * time.Millisecond
 
 var (
+	errDisabled = fmt.Errorf("the workaround %s is off", workaround.ReplayApplied)
 	errUnmarked = errors.New("the last blocks are not known to be complete")
 	errUnproven = errors.New("the store's last messages are in no entry that is known to be committed")
 )
@@ -27,12 +29,13 @@ var (
 // coverLocalWrites puts the messages that have bypassed the log into its snapshot. A stream that is scaled from
 // or to one replica writes such messages. After a restart the server would log the next ones behind a gap, which
 // new replicas cannot cross, or cut the store back to the snapshot.
-func (t *tail) coverLocalWrites(messages server.StreamStore, files *seam.Appender) error {
-	if !t.alone || t.last > t.snapshot.LastSeq || files.Extent().LastSeq <= t.last {
+func (t *tail) coverLocalWrites(files *recorder) error {
+	if !t.alone || t.last > t.snapshot.LastSeq || files.end.Extent().LastSeq <= t.last ||
+		!files.set.Use(workaround.SentSnapshot) {
 		return nil
 	}
-	encoded, err := messages.EncodedStreamState(t.snapshot.Failed, true)
-	if err := errors.Join(err, files.Sync(messages), store.Stream{Dir: files.Dir()}.SyncEnd()); err != nil {
+	encoded, err := files.store.EncodedStreamState(t.snapshot.Failed, true)
+	if err := errors.Join(err, files.sync(files.store), store.Stream{Dir: files.end.Dir()}.SyncEnd()); err != nil {
 		return err
 	}
 	state, err := server.DecodeStreamState(encoded)
@@ -48,20 +51,22 @@ func (t *tail) coverLocalWrites(messages server.StreamStore, files *seam.Appende
 
 // skipApplied moves the snapshot behind the entries that the store has applied, and returns their number.
 // After an error the log is as it was.
-func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *seam.Appender,
-	gapless bool) (int, error) {
-	last := files.Extent().LastSeq
+func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *recorder, gapless bool) (int, error) {
+	last := files.end.Extent().LastSeq
 	if len(t.steps) == 0 || last <= t.snapshot.LastSeq {
 		return 0, nil
+	}
+	if !files.set.On(workaround.ReplayApplied) {
+		return 0, errDisabled
 	}
 	if !gapless {
 		return 0, errUnmarked
 	}
-	applied, err := t.applied(m.Store(), last, t.removes(limits) || t.editedSince(files.Dir()))
+	applied, err := t.applied(m.Store(), last, t.removes(limits) || t.editedSince(files.end.Dir()))
 	if err != nil {
 		return 0, err
 	}
-	if err := (store.Stream{Dir: files.Dir()}).SyncEnd(); err != nil {
+	if err := (store.Stream{Dir: files.end.Dir()}).SyncEnd(); err != nil {
 		return 0, err
 	}
 	removals := []removal{{snapshot: &t.snapshot}} // a crash may have interrupted them, or a power failure undone
@@ -73,12 +78,13 @@ func (t *tail) skipApplied(m seam.Machine, limits server.StreamConfig, files *se
 	}
 	end := applied[len(applied)-1]
 	state, err := m.Store().EncodedStreamState(end.failed, true)
-	if err := errors.Join(err, files.Sync(m.Store())); err != nil {
+	if err := errors.Join(err, files.sync(m.Store())); err != nil {
 		return 0, err
 	}
 	if err := t.log.InstallSnapshot(end.entry, state); err != nil {
 		return 0, err
 	}
+	files.set.Count(workaround.ReplayApplied)
 	return len(applied), nil
 }
 
@@ -130,14 +136,15 @@ func (t *tail) editedSince(dir string) bool {
 
 // purgeInReplay makes the purges with keep, which the server leaves out of a replay. Each is due when the
 // store has the message before it; the store has those up to reached.
-func (t *tail) purgeInReplay(m seam.Machine, replayed []step, reached uint64, failed func(error)) error {
+func (t *tail) purgeInReplay(m seam.Machine, set *workaround.Set, replayed []step, reached uint64,
+	failed func(error)) error {
 	var due []removal
 	for _, s := range replayed {
 		if s.entry.Index <= t.committed { // the server applies the others as new ones
 			due = append(due, s.removals...)
 		}
 	}
-	if !slices.ContainsFunc(due, removal.keeps) {
+	if !slices.ContainsFunc(due, removal.keeps) || !set.Use(workaround.ReplayApplied) {
 		return nil
 	}
 	// What a purge keeps depends on the removals before it.

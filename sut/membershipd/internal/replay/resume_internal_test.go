@@ -25,13 +25,13 @@ func TestAnEditExplainsAMissingMessage(t *testing.T) {
 		log.steps = append(log.steps, step{entry: store.Entry{Position: store.Position{Index: seq}}, last: seq, time: at})
 	}
 	_, err := m.Store().RemoveMsg(1)
-	files, errFiles := newRecorder(m.Store(), func(err error) { check(err) })
+	files, errFiles := newRecorder(m.Store(), nil, func(err error) { check(err) })
 	check(err, errFiles, os.Mkdir(filepath.Join(log.log.Dir, "snapshots"), 0o700))
 
 	for edited, want := range map[time.Duration]int{-time.Hour: 0, time.Hour: 2} {
 		at := time.Now().Add(edited)
 		check(os.Chtimes(filepath.Join(files.end.Dir(), server.JetStreamMetaFile), at, at))
-		if skipped, err := log.skipApplied(m, m.Config(), files.end, true); skipped != want {
+		if skipped, err := log.skipApplied(m, m.Config(), files, true); skipped != want {
 			t.Errorf("edited %v after the messages: %d entries are skipped, want %d: %v", edited, skipped, want, err)
 		}
 	}

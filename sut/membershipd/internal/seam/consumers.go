@@ -25,12 +25,6 @@ func RestartAckWait(account *server.Account, after time.Time) (restarted int, er
 	return restarted, err
 }
 
-// ForgetCheckedAcks makes the next periodic check of each work queue or interest stream begin at its first
-// message. That check removes acknowledged messages that are still there.
-func ForgetCheckedAcks(account *server.Account) error {
-	return changeConsumers(account, "chkflr", func(checkFloor *uint64) { *checkFloor = 0 })
-}
-
 // changeConsumers changes one field of each consumer of an account, under the consumer's lock.
 func changeConsumers[T any](account *server.Account, name string, change func(field *T)) error {
 	consumer, err := consumerType()

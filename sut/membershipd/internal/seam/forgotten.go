@@ -16,17 +16,17 @@ import (
 //
 // An emptied block stays on disk for its tombstones, and a start from the index forgets it. The tombstones of its own
 // messages then go, and these are back after a crash.
-func (o Opened) AdoptBlocks(numbers []uint32) error {
+func (o Opened) AdoptBlocks(numbers []uint32) (changed bool, err error) {
 	b, err := blocksOf(storeOf(o.stream))
 	if err != nil {
-		return err
+		return false, err
 	}
 	var errs []error
 	files := structure{reflect.TypeOf(storeOf(o.stream)).Elem(), &errs}
 	byNumber := offset[map[uint32]unsafe.Pointer](files.container("bim", reflect.Map).field.Offset)
 	key := find[string](files.follow("lmb"), "kfn")
 	if err := errors.Join(errs...); err != nil {
-		return err
+		return false, err
 	}
 	defer b.OrderTimes()
 	b.lock.of(b.store).Lock()
@@ -43,6 +43,7 @@ func (o Opened) AdoptBlocks(numbers []uint32) error {
 		if _, gone := os.Stat(*b.path.of(block)); gone != nil { // its messages have just expired
 			continue
 		}
+		changed = true
 		if i == 0 || i == len(*list) {
 			*key.of(block) = strings.TrimSuffix(*b.path.of(block), "blk") + "key"
 			err = errors.Join(err, closeAndRemoveBlock(block, true))
@@ -52,7 +53,7 @@ func (o Opened) AdoptBlocks(numbers []uint32) error {
 		*b.first.of(block), *b.last.of(block) = next, next-1
 		*list, (*byNumber.of(b.store))[number] = slices.Insert(slices.Clone(*list), i, block), block
 	}
-	return err
+	return changed, err
 }
 
 //go:linkname initBlock github.com/nats-io/nats-server/v2/server.(*fileStore).initMsgBlock

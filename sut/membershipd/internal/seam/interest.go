@@ -38,6 +38,9 @@ func (l Ledgers) CheckInterest(state *server.StreamState) (floor uint64, err err
 	return floor, err
 }
 
+// CheckFloor is the sequence at which the next search for acknowledged messages begins.
+func (l Ledger) CheckFloor() *uint64 { return l.at.checked.of(l.c) }
+
 // SortByAckFloor sets the order in which the server assigns the consumers of a restored stream.
 func (l Ledgers) SortByAckFloor() {
 	floors := map[unsafe.Pointer]uint64{}

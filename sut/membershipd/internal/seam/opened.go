@@ -72,28 +72,30 @@ func (o Opened) SetLimits(msgs, bytes int64, age time.Duration) error {
 
 // DateBlocks corrects the times by which the server finds messages, and the window for duplicates that it has
 // filled by them.
-func (o Opened) DateBlocks() error {
+func (o Opened) DateBlocks() (changed bool, err error) {
 	blocks, err := blocksOf(storeOf(o.stream))
 	if err != nil || !blocks.dateErasedEnds(storeOf(o.stream)) {
-		return err
+		return false, err
 	}
 	blocks.OrderTimes()
-	return prepareReplay(o.stream, &server.StreamReplicatedState{LastSeq: math.MaxUint64}) // it cuts nothing off
+	return true, prepareReplay(o.stream, &server.StreamReplicatedState{LastSeq: math.MaxUint64}) // it cuts nothing off
 }
 
 // FinishRollup purges what the last message replaces, and the schedule that it ends. It leaves out a
 // message from before the last edit: roll-ups may have been off then.
-func (o Opened) FinishRollup(edited time.Time) error {
-	var state server.StreamState
+func (o Opened) FinishRollup(edited time.Time) (purged bool, err error) {
+	var state, after server.StreamState
 	storeOf(o.stream).FastState(&state)
 	if !o.config.AllowRollup || o.config.DenyPurge || state.LastTime.Before(edited) {
-		return nil
+		return false, nil
 	}
 	m, err := Read(storeOf(o.stream).LoadMsg(state.LastSeq, nil))
 	if err != nil {
-		return nil //nolint:nilerr // it was deleted
+		return false, nil //nolint:nilerr // it was deleted
 	}
-	return m.RollUp(storeOf(o.stream), *o.config)
+	err = m.RollUp(storeOf(o.stream), *o.config)
+	storeOf(o.stream).FastState(&after)
+	return after.Msgs < state.Msgs, err
 }
 
 //go:linkname tuneBlockSize github.com/nats-io/nats-server/v2/server.(*stream).autoTuneFileStorageBlockSize

@@ -16,7 +16,7 @@ type subjectIndex = *stree.SubjectTree[server.SimpleState]
 // KeepSubjectsCurrent has a block find a subject's last message as soon as the former one is removed. The
 // server puts that off, and gives up if a compaction has shortened the block meanwhile. Under
 // max_msgs_per_subject it then tries to evict a removed message, for ever.
-func (a *Appender) KeepSubjectsCurrent(store server.StreamStore) error {
+func (a *Appender) KeepSubjectsCurrent(store server.StreamStore, updated func()) error {
 	var errs []error
 	index := find[subjectIndex](structure{reflect.TypeOf(store).Elem(), &errs}.follow("lmb"), "fss")
 	if err := errors.Join(errs...); err != nil {
@@ -34,7 +34,11 @@ func (a *Appender) KeepSubjectsCurrent(store server.StreamStore) error {
 		a.blockLock.of(block).Lock()
 		defer a.blockLock.of(block).Unlock()
 		state, ok := (*index.of(block)).Find([]byte(subject))
-		if ok && state.Last == seq && (recalculateSubject(block, subject, state) != nil || state.Last == seq) {
+		if !ok || state.Last != seq {
+			return
+		}
+		updated()
+		if recalculateSubject(block, subject, state) != nil || state.Last == seq {
 			*index.of(block) = nil
 			_ = indexSubjects(block) // else the next read of the block does it
 		}

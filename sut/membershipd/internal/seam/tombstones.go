@@ -13,22 +13,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
-// A sync compacts blocks, and keeps a tombstone only if its message lies between two live ones of a block. A
-// message before the first live one can still be in that file, and would return after a crash. So that block is
-// compacted first.
-
-// Sync is the store's FlushAllPending, without the loss of tombstones.
-func (a *Appender) Sync(store server.StreamStore) error {
-	if a.ReliesOnLog() { // else it only flushes
-		if err := a.compactHeads(); err != nil {
-			return err
-		}
-	}
-	return store.FlushAllPending()
-}
-
-// GuardPeriodicSync does the same for the store's timer.
-func (a *Appender) GuardPeriodicSync(store server.StreamStore, failed func(error)) error {
+// BeforePeriodicSync has the store's timer call f before each sync.
+func (a *Appender) BeforePeriodicSync(store server.StreamStore, f func()) error {
 	timer, err := Field[*time.Timer](reflect.ValueOf(store).Elem(), "syncTmr")
 	if err != nil {
 		return err
@@ -41,16 +27,17 @@ func (a *Appender) GuardPeriodicSync(store server.StreamStore, failed func(error
 	(*timer).Stop()
 	interval := a.config.of(a.store).SyncInterval
 	*timer = time.AfterFunc(interval/2+rand.N(interval/2+1), func() { //nolint:gosec // it spreads the syncs
-		if err := a.compactHeads(); err != nil {
-			failed(err)
-		}
+		f()
 		syncBlocks(a.store) // it resets the timer
 	})
 	return nil
 }
 
-// compactHeads compacts the blocks that may begin with a message whose tombstone the next sync drops.
-func (a *Appender) compactHeads() (err error) {
+// CompactHeads compacts the blocks that may begin with a message whose tombstone the next sync drops.
+//
+// A sync compacts blocks, and keeps a tombstone only if its message lies between two live ones of a block. A
+// message before the first live one can still be in that file, and would return after a crash.
+func (a *Appender) CompactHeads() (compacted bool, err error) {
 	a.lock.of(a.store).RLock()
 	blocks, first := slices.Clone(*a.list.of(a.store)), a.state.of(a.store).FirstSeq
 	a.lock.of(a.store).RUnlock()
@@ -72,12 +59,12 @@ func (a *Appender) compactHeads() (err error) {
 			a.withBlock(blocks[next], func(block unsafe.Pointer) {
 				live := *a.bytes.of(block)
 				if sizeBlock(block) == nil && live < *a.fileSize.of(block) && live != *a.compacted.of(block) {
-					err = errors.Join(err, compactBlock(block))
+					compacted, err = true, errors.Join(err, compactBlock(block))
 				}
 			})
 		}
 	}
-	return err
+	return compacted, err
 }
 
 // withBlock calls f with the locks that a compaction needs, unless the block was removed.

@@ -13,6 +13,8 @@ const (
 	SentSnapshot
 	CompressedBlock
 	UpdateCrash
+	FalseTombstone
+	IndexAhead
 	KillUnsynced
 	LogDeleted
 	BadRecord
@@ -51,6 +53,8 @@ const (
 	TombstoneDropped
 	BlockForgotten
 	PurgedCounted
+	TTLForgotten
+	SourceForgotten
 	StreamSuperseded
 	BlockTimes
 	AckAllStale
@@ -69,7 +73,7 @@ const (
 // table has the most harmful bugs first. Operators use the names, so none may change. Harm is model-labelled.
 var table = [...]Workaround{
 	ReplayApplied: {
-		Name: "replay-applied", Harm: Loss,
+		Name: "replay-applied", Harm: Loss, Needs: []ID{LimitForgotten},
 		BugIDs: []string{"limit-change", "transform-change", "delete-ahead", "purge-keep", "sealed-purge"},
 		Bug: "After a crash, a replica applies its Raft log again with today's settings, and leaves out a purge " +
 			"with `keep`.",
@@ -104,6 +108,15 @@ var table = [...]Workaround{
 		Name: "update-crash", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"update-crash"},
 		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream.",
 		Kept: "An older server may have left the store so.",
+	},
+	FalseTombstone: {
+		Name: "false-tombstone", Harm: Loss, FixedIn: "2.15.4",
+		Bug:  "A sync can write a tombstone for a stream's last message, which a start after a crash then deletes.",
+		Kept: "An older server may have left the store so.",
+	},
+	IndexAhead: {
+		Name: "index-ahead", Harm: Loss,
+		Bug: "After a power failure, a replica takes messages for deleted that its index lists and its blocks lack.",
 	},
 	KillUnsynced: {
 		Name: "kill-unsynced", Harm: Loss, BugIDs: []string{"kill-unsynced", "fsync-restart"},
@@ -268,6 +281,14 @@ var table = [...]Workaround{
 	PurgedCounted: {
 		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},
 		Bug: "After a purge up to a deleted message, purged messages count again.",
+	},
+	TTLForgotten: {
+		Name: "ttl-forgotten", Harm: Wrong,
+		Bug: "A power failure brings back a message whose TTL had ended, and it never expires again.",
+	},
+	SourceForgotten: {
+		Name: "source-forgotten", Harm: Wrong,
+		Bug: "After a crash, a stream copies those messages of a source again that it had removed.",
 	},
 	StreamSuperseded: {
 		Name: "stream-superseded", Harm: Wrong,
