@@ -8,6 +8,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+//workaround:test ack-all-stale
 func TestAnAckOfAMessageThatIsNotPending(t *testing.T) {
 	const cumulative = `,"ack_policy":"all"`
 	// The consumer waits for the acks of 1, 3 and 5. The answer names 2, and a delivery that it has not made.

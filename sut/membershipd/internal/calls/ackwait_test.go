@@ -7,6 +7,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 )
 
+//workaround:test ack-wait
 func TestAckWaitOutlastsAnElection(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"at-once": func(c *cluster, name string) {

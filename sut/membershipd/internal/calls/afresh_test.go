@@ -12,6 +12,7 @@ import (
 
 const inMemory = `,"storage":"memory"`
 
+//workaround:test memory-afresh
 func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"stream": func(c *cluster, name string) {

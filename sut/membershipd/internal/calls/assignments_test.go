@@ -14,6 +14,8 @@ import (
 )
 
 // TestIdleReplicasStart lets an assignment fail twice, and mends it before any Guard runs.
+//
+//workaround:test unstarted-log
 func TestIdleReplicasStart(t *testing.T) {
 	c := newCluster(t, false)
 	names := []string{"idle", "kept", "stopped"}

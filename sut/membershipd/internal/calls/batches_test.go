@@ -14,6 +14,7 @@ import (
 
 const batches = `,"allow_atomic":true,"discard":"new","discard_new_per_subject":true,"max_msgs":9999`
 
+//workaround:test batch-evicts
 func TestBatchesEvictNothing(t *testing.T) {
 	c := newCluster(t, true)
 	// nats-server goes by the count of a random subject of the batch.

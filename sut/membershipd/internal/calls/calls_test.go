@@ -28,6 +28,11 @@ func (c *cluster) refuses(err error, advice string) {
 	}
 }
 
+//workaround:test sealed-invalid schedules
+//workaround:test sealed-invalid origin
+//workaround:test source-filter filter
+//workaround:test queue-refiltered queue
+//workaround:test mirror-start mirror-file
 func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 	c := newCluster(t, true)
 	refused := func(before, edit, advice string) func(*cluster, string) {
@@ -112,6 +117,7 @@ func mirror(c *cluster, name, more string) {
 	c.holds(name, 2, far+6)
 }
 
+//workaround:test failed-assignment
 func TestFailuresOfEarlierReleasesAreMended(t *testing.T) {
 	c := newCluster(t, false)
 	shapes := map[string]string{"R3": `,"retention":"interest"`, "R1": `,"num_replicas":1`,
@@ -248,6 +254,8 @@ func TestRestores(t *testing.T) {
 }
 
 // TestRestartDropsAnUnfinishedRestore withholds the end of two backups. No Guard looks before the stop.
+//
+//workaround:test restore-commit
 func TestRestartDropsAnUnfinishedRestore(t *testing.T) {
 	const single = `,"num_replicas":1`
 	c := newCluster(t, false)

@@ -31,6 +31,11 @@ var removals = map[string]func(c *cluster, name string){
 	},
 }
 
+//workaround:test paced-skip held
+//workaround:test paced-skip paced
+//workaround:test consumer-start filters-R3
+//workaround:test block-times start-time
+//workaround:test interest-failed-jobs failed
 func TestOnlyAcksMoveTheFloor(t *testing.T) {
 	cases := map[string]func(*cluster, string){"paced": paced, "new-leader": newLeader, "bulk": bulk, "failed": failedJob,
 		"held": held, "start-time": startTime}

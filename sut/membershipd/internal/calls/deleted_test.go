@@ -7,6 +7,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+//workaround:test deleted-details
 func TestDeletedDetailsHaveALimit(t *testing.T) {
 	const details = `{"deleted_details":true}`
 	c := newCluster(t, true)

@@ -54,6 +54,8 @@ func startAlone(t *testing.T) (*server.Server, jetstream.JetStream) {
 }
 
 // TestIDsOutlastAJump ages an id by shortening the window.
+//
+//workaround:unit duplicate-window
 func TestIDsOutlastAJump(t *testing.T) {
 	must := func(err error) {
 		t.Helper()

@@ -108,6 +108,8 @@ func restoredLaggard(c *cluster, name string) {
 func checkInterestState(stream unsafe.Pointer)
 
 // Each store gets a redelivery again after the ack that covered it, as when it replays its Raft log.
+//
+//workaround:test redelivered-stays
 func TestAReplayedRedeliveryIsNoFailedJob(t *testing.T) {
 	const name = "replayed"
 	c := newCluster(t, true)

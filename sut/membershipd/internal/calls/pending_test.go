@@ -13,6 +13,8 @@ import (
 )
 
 // The races are too rare for a test, so this one sets their results.
+//
+//workaround:test pending-count
 func TestPendingIsCountedAgain(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){"explicit": recount, "none": recount})
 }
@@ -92,6 +94,7 @@ func TestLastPerSubjectCountsAllLaterMessages(t *testing.T) {
 	})
 }
 
+//workaround:test listed-removed
 func TestLastPerSubjectOutlastsAPurge(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){"explicit": purgeListed, "none": purgeListed})
 }
@@ -116,6 +119,8 @@ func purgeListed(c *cluster, name string) {
 }
 
 // The stream goes on after the last message that the consumer lists.
+//
+//workaround:test consumer-start
 func TestLastPerSubjectAwaitsTheAckOfItsLastMessage(t *testing.T) {
 	const name = "listed"
 	c := newCluster(t, true)

@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+//workaround:test preferred-leader
 func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
 	c := newCluster(t, true)
 	i := slices.IndexFunc(c.servers, func(srv *server.Server) bool { return !srv.JetStreamIsLeader() })

@@ -65,6 +65,7 @@ func TestADeposedNodeConfirmsNoRestore(t *testing.T) {
 	}
 }
 
+//workaround:test restored-consumer
 func TestARestoredConsumerStaysDeleted(t *testing.T) {
 	const serverRetry = 5 * time.Second
 	c := newCluster(t, true)
@@ -94,6 +95,7 @@ func TestARestoredConsumerStaysDeleted(t *testing.T) {
 	}
 }
 
+//workaround:test restore-receiver
 func TestAnotherNodeLeadsBeforeARestoreBegins(t *testing.T) {
 	c := newCluster(t, true)
 	i := slices.IndexFunc(c.servers[1:], func(srv *server.Server) bool { return !srv.JetStreamIsLeader() })

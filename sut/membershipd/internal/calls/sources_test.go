@@ -14,6 +14,8 @@ import (
 )
 
 // The duplicates need a race of milliseconds. So this test shows that the delay ends, with one that never would.
+//
+//workaround:unit source-twice
 func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 	const name = "copy"
 	c := newCluster(t, true)
@@ -49,6 +51,8 @@ func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 }
 
 // The origin's messages are older than the copy's last one when the source first reaches it, as after an outage.
+//
+//workaround:test source-skip
 func TestASourceWithoutMessagesSkipsNone(t *testing.T) {
 	copies := func(want uint64, more string, start func() string) func(*cluster, string) {
 		return func(c *cluster, name string) {

@@ -25,6 +25,7 @@ const (
 	strict = `,"max_consumers":1,"consumer_limits":{"inactive_threshold":3600000000000,"max_ack_pending":5}`
 )
 
+//workaround:test interest-moved
 func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"moved": func(c *cluster, name string) {
@@ -181,6 +182,7 @@ func TestAnInterestStreamKeepsAMessageThatIsHeldBack(t *testing.T) {
 	c.holds(name, 0, 2)
 }
 
+//workaround:test pending-refiltered
 func TestAnInterestStreamKeepsMessagesAfterAFilterIsRemoved(t *testing.T) {
 	removed := func(stream string) func(*cluster, string) {
 		return func(c *cluster, name string) {

@@ -58,6 +58,7 @@ func (c *cluster) write(subject string, h nats.Header) {
 	c.check(err)
 }
 
+//workaround:test timer-order
 func TestTimersKeepLaterWrites(t *testing.T) {
 	const expiring = `,"subject_delete_marker_ttl":60000000000,"max_msgs_per_subject":1`
 	soon := nats.Header{server.JSMessageTTL: {"1s"}}

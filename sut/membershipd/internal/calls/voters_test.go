@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+//workaround:test stray-voters
 func TestScaleDownOvertakesANewVoter(t *testing.T) {
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"overtaken": func(c *cluster, name string) { c.overtakeVoter(name, func(server.RaftNode) {}) },
@@ -69,6 +70,8 @@ func (c *cluster) overtakeVoter(name string, f func(server.RaftNode)) {
 }
 
 // TestNewMembersElectALeader puts all members into a state in which they wait for a leader to confirm them.
+//
+//workaround:test stray-voters
 func TestNewMembersElectALeader(t *testing.T) {
 	leaderless := func(bar func(c *cluster, node server.RaftNode, fields reflect.Value)) func(*cluster, string) {
 		return func(c *cluster, name string) {

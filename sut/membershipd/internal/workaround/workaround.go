@@ -35,8 +35,10 @@ type Workaround struct {
 
 // NeededWith takes a version of nats-server, such as "2.15.3".
 func (w Workaround) NeededWith(version string) bool {
-	return w.FixedIn == "" || w.Kept != "" || semver.Compare("v"+version, "v"+w.FixedIn) < 0
+	return w.FixedIn == "" || w.Kept != "" || before(version, w.FixedIn)
 }
+
+func before(version, other string) bool { return semver.Compare("v"+version, "v"+other) < 0 }
 
 // String returns the name.
 func (id ID) String() string { return table[id].Name }

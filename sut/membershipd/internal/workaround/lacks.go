@@ -1,0 +1,42 @@
+package workaround
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// Newest is the first version of nats-server that lacks none of the fixes below.
+const Newest = "2.15.4"
+
+// unguarded are fixes of nats-server for which an older server has no workaround.
+var unguarded = []struct {
+	in   string
+	bugs []string
+}{{Newest, []string{
+	"Removing an empty block can write a tombstone for the last message, which a crash then loses.",
+	"New block files and directories are not synced, even with `--sync always`.",
+	"The snapshot for a scale-up can lack entries that are still in the Raft log.",
+	"A late removal of a consumer can delete its successor of the same name.",
+	"A Raft member can start with a term below that of its own snapshot.",
+	"A consumer that has just lost the lead ignores the snapshot of its new leader.",
+	"An update of a consumer's state can stay unwritten if it meets another write.",
+	"A failed read counts as no interest, so a needed message or a schedule can be removed.",
+	"Cutting a store back loses the tombstones behind the cut.",
+	"A part of an atomic batch is stored when the account reaches its limit.",
+	"A repeating schedule forgets after a crash that it has fired.",
+	"Lowering `max_ack_pending` drops deliveries that await their commit.",
+	"A message for a leaf node is dropped if one of its subscriptions ends in that moment.",
+	"Security: a leaf node can repeat `INFO` before it logs in, and choose the account name in headers of requests.",
+	"Security: a damaged state of a consumer, as in a backup, can exhaust the memory or cause a panic.",
+}}}
+
+// Lacks describes the bugs of the embedded server that a later release fixes, and that no workaround prevents.
+func Lacks() []string { return lacks(server.VERSION) }
+
+func lacks(version string) (bugs []string) {
+	for _, fixed := range unguarded {
+		if before(version, fixed.in) {
+			bugs = append(bugs, fixed.bugs...)
+		}
+	}
+	return bugs
+}
