@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
@@ -49,6 +50,7 @@ type embedded struct {
 	embedding
 
 	srv       *server.Server
+	diverged  *diverged.Dir
 	keeper    *replay.Keeper
 	calls     *calls.Guard
 	probation *probation.Watch
@@ -87,6 +89,7 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 			bad.Block() // the process ends before the server can cut the block off
 		}
 	})
+	e.diverged = &diverged.Dir{DataDir: e.cfg.DataDir, Key: e.cfg.Encryption.keys().Key}
 	e.calls = calls.New(e.srv, set, e.log, e.failOn)
 	e.probation = probation.New(probation.Config{Server: e.srv, Log: e.log, FailOn: e.failOn, Released: e.released,
 		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Workarounds: set,

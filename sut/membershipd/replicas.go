@@ -11,7 +11,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -29,7 +28,7 @@ func (d *Daemon) compareReplicas(ctx context.Context, tasks *sync.WaitGroup, srv
 		Heal: d.cfg.OnCorruption != repair.PolicyHalt, Rate: d.cfg.ScrubRate, Interval: d.cfg.ScrubInterval,
 		Up: d.peersUp, VerifyAhead: d.guard.VerifyAhead, Changed: d.eval.Kick,
 		Absences: d.server.keeper.Absences, Probation: d.server.probation,
-		Volume: func() space.Volume { return d.volume(d.cfg.DataDir) },
+		Diverged: d.server.diverged,
 	})
 	tasks.Go(func() { d.failOn(c.Run(ctx)) })
 	return c

@@ -30,9 +30,9 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
-	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -61,8 +61,8 @@ type Config struct {
 	VerifyAhead func(account, stream string, seq uint64) (last uint64, err error)
 	Absences    func(seam.Machine) *absence.Record
 	Probation   *probation.Watch
-	Volume      func() space.Volume // of DataDir
-	Changed     func()              // the result of Amend
+	Diverged    *diverged.Dir
+	Changed     func() // the result of Amend
 }
 
 // Comparer looks after the replicas of one node.
@@ -87,11 +87,11 @@ type Comparer struct {
 	fencer sync.Mutex
 	fences map[*replica]*fence
 
-	mu           sync.Mutex // never held while calling the server
-	replicas     []*replica
-	byGroup      map[string]*replica
-	checks       int
-	healed, kept health.List
+	mu       sync.Mutex // never held while calling the server
+	replicas []*replica
+	byGroup  map[string]*replica
+	checks   int
+	healed   health.List
 }
 
 // New starts nothing.
@@ -108,7 +108,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 		return err
 	}
 	c.js, c.raft = js, raft
-	c.listKept()
+	c.Diverged.Refresh()
 	var tasks sync.WaitGroup
 	defer tasks.Wait()
 	ctx, cancel := context.WithCancel(ctx)
@@ -197,7 +197,10 @@ func (c *Comparer) Status() (s health.Replicas) {
 	}
 	s.ReadBytes, s.Uncompared = c.readBytes.Load(), c.uncompared.Load()
 	c.describe(&s.Differ, true)
-	c.update(func() { s.Healed, s.Kept = c.healed, c.kept })
+	c.update(func() { s.Healed = c.healed })
+	for _, path := range c.Diverged.Files() {
+		s.Kept.Add(func() string { return escape(path) })
+	}
 	return s
 }
 

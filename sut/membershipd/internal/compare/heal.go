@@ -96,9 +96,9 @@ func (c *Comparer) copyLeader(ctx context.Context, r *replica, o *round, leader 
 	defer r.healing.Store(false)
 	s, err := c.adoptSnapshot(ctx, r, leader)
 	if err != nil {
-		return errors.Join(err, kept.remove())
+		return errors.Join(err, kept.Remove())
 	}
-	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", kept.path)
+	c.Log.Warn("this node replaces its replica with the leader's", "what", r.name, "kept", kept.Path)
 	defer c.noteReplaced(r)
 	return c.replace(ctx, r, s)
 }
@@ -111,7 +111,7 @@ func (c *Comparer) noteReplaced(r *replica) {
 	r.lastHeal, r.nextHeal = time.Now(), time.Now().Add(r.healPause)
 	r.keptInDoubt, r.aside = false, nil
 	c.update(func() { r.replaced, r.retry = true, 0 })
-	c.listKept()
+	c.Diverged.Refresh()
 }
 
 // adoptSnapshot leaves the replica paused, unless it fails. A paused replica cannot lead, so two never

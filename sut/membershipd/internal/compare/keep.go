@@ -2,46 +2,24 @@ package compare
 
 import (
 	"fmt"
-	"io/fs"
-	"os"
 
-	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-// A source calls each for messages in order, until that fails. A message is valid only during the call.
-type source func(each func(*seam.Message) error) error
-
-func (r *replica) stored(at seqset.Set) source {
-	return func(each func(*seam.Message) error) error {
-		load := r.Loader()
-		for seq := range at.All {
-			m, err := load(seq)
-			if m != nil {
-				err = each(m)
-			}
-			if err != nil {
-				return err
-			}
-		}
-		return nil
-	}
-}
-
 // keep writes a replica's messages aside. Of a consumer it logs the state.
-func (c *Comparer) keep(r *replica, at seqset.Set) (keptFile, error) {
+func (c *Comparer) keep(r *replica, at seqset.Set) (diverged.File, error) {
 	if r.stream != nil {
 		a, err := r.survey()
 		c.Log.Warn("the state of a consumer's replica that differs", "what", r.name, "deliveries", a.End,
 			"unacknowledged", a.Owed[:min(len(a.Owed), maxSpans)])
-		return keptFile{}, err
+		return diverged.File{}, err
 	}
 	if at = at.Without(r.aside); len(at) == 0 {
-		return keptFile{}, nil
+		return diverged.File{}, nil
 	}
-	defer c.listKept()
-	f, err := c.write(r, r.stored(at))
+	defer c.Diverged.Refresh()
+	f, err := c.Diverged.Write(r.asset, diverged.Stored(r.Member, at))
 	if err != nil {
 		return f, fmt.Errorf("keep aside what only this replica has: %w", err)
 	}
@@ -56,14 +34,4 @@ func (c *Comparer) keepInDoubt(r *replica, at seqset.Set) error {
 		r.keptInDoubt, r.aside = true, seqset.Union(r.aside, at)
 	}
 	return err
-}
-
-// listKept finds the files that no person has removed yet.
-func (c *Comparer) listKept() {
-	paths, _ := fs.Glob(os.DirFS(c.DataDir), keptDir+"/*/*/*/*") // the pattern is well-formed
-	var kept health.List
-	for _, path := range paths {
-		kept.Add(func() string { return escape(path) })
-	}
-	c.update(func() { c.kept = kept })
 }

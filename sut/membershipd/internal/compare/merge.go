@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
@@ -32,15 +33,15 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	if err != nil {
 		return err
 	}
-	file, err := c.write(r, o.winners(ctx, seqset.Held(state), before.Index))
+	file, err := c.Diverged.Write(r.asset, o.winners(ctx, seqset.Held(state), before.Index))
 	if err != nil {
 		return fmt.Errorf("collect the messages of all replicas: %w", err)
 	}
 	kept, err := c.keep(r, o.surplus(o.own))
 	if err != nil {
-		return errors.Join(err, file.remove())
+		return errors.Join(err, file.Remove())
 	}
-	c.Log.Warn("this node merges the other replicas into its own", "what", r.name, "kept", kept.path)
+	c.Log.Warn("this node merges the other replicas into its own", "what", r.name, "kept", kept.Path)
 	r.healing.Store(true)
 	defer r.healing.Store(false)
 	defer c.noteReplaced(r)
@@ -51,7 +52,7 @@ func (c *Comparer) merge(ctx context.Context, r *replica, o *round) error {
 	if _, err := c.snapshotAtRest(context.WithoutCancel(ctx), r); err != nil { // the earlier one lists them as deleted
 		return err
 	}
-	return errors.Join(c.Absences(r.Machine()).Settle(o.gone()), file.remove())
+	return errors.Join(c.Absences(r.Machine()).Settle(o.gone()), file.Remove())
 }
 
 // snapshotAtRest makes the state of a paused follower its snapshot.
@@ -71,7 +72,7 @@ func (c *Comparer) snapshotAtRest(ctx context.Context, r *replica) (s seam.RaftS
 	return s, err
 }
 
-func (c *Comparer) refill(r *replica, state *server.StreamReplicatedState, from keptFile) error {
+func (c *Comparer) refill(r *replica, state *server.StreamReplicatedState, from diverged.File) error {
 	if err := c.dropIndex(r); err != nil {
 		return err
 	}
@@ -79,7 +80,7 @@ func (c *Comparer) refill(r *replica, state *server.StreamReplicatedState, from 
 		return err
 	}
 	defer r.Store().ApplySourcesState(state.Sources)
-	if err := c.readFile(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
+	if err := c.Diverged.Read(from, func(m *seam.Message) error { return r.Append(m.Seq, m.Command()) }); err != nil {
 		return err
 	}
 	return r.SkipTo(state.LastSeq)
@@ -90,7 +91,7 @@ func (t *tally) gone() seqset.Set { return t.where(func(d *dispute) bool { retur
 
 // winners yields this replica's messages, with those of the winning side wherever it is outvoted. The others first
 // apply the log up to index, so they send nothing that this replica knows to be deleted.
-func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) source {
+func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) diverged.Source {
 	type part struct {
 		seqset.Span
 		node string
@@ -109,7 +110,7 @@ func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) sour
 	slices.SortFunc(parts, func(a, b part) int { return cmp.Compare(a.First, b.First) })
 	return func(each func(*seam.Message) error) error {
 		for _, p := range parts {
-			from := o.r.stored(seqset.Set{p.Span})
+			from := diverged.Stored(o.r.Member, seqset.Set{p.Span})
 			if p.node != o.c.self {
 				from = o.borrowed(ctx, p.node, p.Span, index)
 			}
@@ -121,7 +122,7 @@ func (o *round) winners(ctx context.Context, held seqset.Set, index uint64) sour
 	}
 }
 
-func (o *round) borrowed(ctx context.Context, node string, at seqset.Span, index uint64) source {
+func (o *round) borrowed(ctx context.Context, node string, at seqset.Span, index uint64) diverged.Source {
 	group := o.r.asset.Group
 	return func(each func(*seam.Message) error) error {
 		for at.First <= at.Last {
@@ -131,7 +132,7 @@ func (o *round) borrowed(ctx context.Context, node string, at seqset.Span, index
 				return err
 			}
 			for _, m := range a.Lent {
-				if err := each(m.message()); err != nil {
+				if err := each(m.Message()); err != nil {
 					return err
 				}
 			}
@@ -151,7 +152,7 @@ func (r *replica) lend(at seqset.Set) (a answer, err error) {
 		}
 		a.End, a.Cost = seq, a.Cost+messageCost
 		if m != nil {
-			a.Lent, a.Cost = append(a.Lent, lineOf(m)), a.Cost+int64(len(m.Header)+len(m.Body))
+			a.Lent, a.Cost = append(a.Lent, diverged.LineOf(m)), a.Cost+int64(len(m.Header)+len(m.Body))
 		}
 		if a.Cost >= fetchBytes {
 			break

@@ -152,8 +152,8 @@ func (c *Comparer) look() error {
 		}
 	}
 	c.fenceAll()
-	if c.Status().Kept.Count > 0 {
-		c.listKept()
+	if len(c.Diverged.Files()) > 0 {
+		c.Diverged.Refresh()
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -50,7 +51,7 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 		case node == chosen && a.Forked:
 			return control.Errorf(control.Conflict, "the others have gone on without the Raft log of %s. Keep another "+
 				"node, and publish again what %[1]s has in %s/; or stop all nodes, and run 'membershipd recover' on %[1]s",
-				req.Keep, keptDir)
+				req.Keep, diverged.Name)
 		case node != chosen:
 			nodes = append(nodes, node)
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
@@ -60,14 +61,14 @@ type answer struct {
 	Snapshot seam.RaftSnapshot `json:"snapshot,omitzero"`
 	Messages []copied          `json:"messages,omitempty"`
 
-	Testimonies testimonies    `json:"testimonies,omitempty"` // one for each sum
-	Lent        []line         `json:"lent,omitempty"`
-	Bound       *seam.Position `json:"bound,omitempty"`
-	AcksBehind  bool           `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
-	Chosen      bool           `json:"chosen,omitempty"`      // by an operator
-	Differs     bool           `json:"differs,omitempty"`
-	Doubts      bool           `json:"doubts,omitempty"` // it waits for an operator
-	Forked      bool           `json:"forked,omitempty"`
+	Testimonies testimonies     `json:"testimonies,omitempty"` // one for each sum
+	Lent        []diverged.Line `json:"lent,omitempty"`
+	Bound       *seam.Position  `json:"bound,omitempty"`
+	AcksBehind  bool            `json:"acks_behind,omitempty"` // a consumer without a leader has not applied all acks
+	Chosen      bool            `json:"chosen,omitempty"`      // by an operator
+	Differs     bool            `json:"differs,omitempty"`
+	Doubts      bool            `json:"doubts,omitempty"` // it waits for an operator
+	Forked      bool            `json:"forked,omitempty"`
 }
 
 const sumSize = 8
