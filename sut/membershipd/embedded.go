@@ -90,7 +90,7 @@ func newEmbedded(ctx, life context.Context, with embedding) (e *embedded, err er
 		}
 	})
 	e.diverged = &diverged.Dir{DataDir: e.cfg.DataDir, Key: e.cfg.Encryption.keys().Key}
-	e.calls = calls.New(e.srv, set, e.log, e.failOn)
+	e.calls = calls.New(e.srv, set, e.diverged, e.log, e.failOn)
 	e.probation = probation.New(probation.Config{Server: e.srv, Log: e.log, FailOn: e.failOn, Released: e.released,
 		Alone: e.alone, Campaigns: !e.cfg.FastFailover, Workarounds: set,
 		Applies: func(m seam.Machine) { e.keeper.Applies(m) }})

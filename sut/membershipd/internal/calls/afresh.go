@@ -2,11 +2,16 @@ package calls
 
 import (
 	"context"
+	"errors"
+	"fmt"
+	"log/slog"
 	"slices"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -25,11 +30,11 @@ func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
 	}
 	member, err := m.js.Member(a)
 	m.failOn(err)
-	if member.Node != node {
+	if member.Node != node || m.js.Log(member).Processed < own.Commit {
 		return
 	}
 	log := m.log.With("account", a.Account, "stream", a.Stream, "consumer", a.ConsumerName)
-	switch done, err := m.raft.StartAfresh(member, own); {
+	switch done, err := m.keepAndEmpty(log, a, member, own); {
 	case err != nil:
 		log.Warn("cannot empty a replica in memory yet", "error", err)
 	case done:
@@ -37,6 +42,35 @@ func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
 		log.Error("the last copy of a stream or consumer in memory is LOST: the other members have restarted",
 			"last_index", own.LastIndex, "committed", own.Commit)
 	}
+}
+
+// keepAndEmpty erases nothing unless the messages of a stream are on the disk. Of a consumer it logs the state.
+func (m *mender) keepAndEmpty(log *slog.Logger, a seam.Asset, member seam.Member, own seam.RaftStatus) (bool, error) {
+	if a.ConsumerName != "" {
+		state, _, err := member.ConsumerState()
+		if err != nil {
+			return false, err
+		}
+		log.Warn("the state of a consumer in memory that starts afresh", "delivered", state.Delivered.Stream,
+			"ack_floor", state.AckFloor.Stream, "unacknowledged", len(state.Pending))
+		return m.raft.StartAfresh(member, own)
+	}
+	held := func() (s server.StreamState) { member.Store().FastState(&s); return s }
+	before := held()
+	if before.Msgs == 0 {
+		return m.raft.StartAfresh(member, own)
+	}
+	file, err := m.aside.Write(a, diverged.Stored(member, seqset.Range(before.FirstSeq, before.LastSeq)))
+	if err != nil {
+		return false, fmt.Errorf("keep its messages aside: %w", err)
+	}
+	defer m.aside.Refresh()
+	done, err := m.raft.StartAfresh(member, own)
+	if !done && held().LastSeq == before.LastSeq { // the next attempt writes another file
+		return false, errors.Join(err, file.Remove())
+	}
+	log.Warn("the messages of a replica in memory are kept aside", "messages", before.Msgs, "kept", file.Path)
+	return done, err
 }
 
 // overruled reports whether a follower has committed entries that its leader lacks. The server never removes those,

@@ -1,13 +1,17 @@
 package calls_test
 
 import (
+	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const inMemory = `,"storage":"memory"`
@@ -22,6 +26,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.overrule(c.outlive(name, ""))
 			c.publish(name, "f")
 			c.holds(name, 1, 1)
+			c.keptAside(name, "abcde")
 		},
 		"numbered": func(c *cluster, name string) {
 			c.create(name, inMemory+`,"first_seq":101,"max_msgs":2`)
@@ -30,6 +35,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.overrule(c.outlive(name, ""))
 			c.publish(name, "f")
 			c.holds(name, 1, 101)
+			c.keptAside(name, "de")
 		},
 		"consumer": func(c *cluster, name string) {
 			c.create(name, "")
@@ -71,6 +77,25 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.holds(name, 1, 1)
 		},
 	})
+}
+
+// keptAside checks the first node's files of a stream. Each letter ends the subject of a message.
+func (c *cluster) keptAside(stream, letters string) {
+	if off(workaround.MemoryAfresh) {
+		return
+	}
+	paths, err := filepath.Glob(filepath.Join(c.dirs[0], "diverged", "*", "BUS", stream, "messages.jsonl"))
+	c.check(err)
+	var got string
+	for _, path := range paths {
+		c.check(new(diverged.Dir).Read(diverged.File{Path: path}, func(m *seam.Message) error {
+			got += strings.TrimPrefix(m.Subject, stream+".")
+			return nil
+		}))
+	}
+	if got != letters {
+		c.Errorf("%q is kept aside, want %q", got, letters)
+	}
 }
 
 // outlive makes observers of the members of a group, and empties all but the first.

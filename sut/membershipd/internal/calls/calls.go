@@ -22,6 +22,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -37,6 +38,7 @@ const (
 type Guard struct {
 	srv    *server.Server
 	set    *workaround.Set
+	aside  *diverged.Dir
 	log    *slog.Logger
 	failOn func(error)
 
@@ -58,8 +60,8 @@ type Guard struct {
 type streamName struct{ Account, Stream string }
 
 // New takes a server that has not started. failOn gets nil, or an error about unknown internals.
-func New(srv *server.Server, set *workaround.Set, log *slog.Logger, failOn func(error)) *Guard {
-	return &Guard{srv: srv, set: set, log: log, failOn: failOn, streams: map[streamName]*stream{}}
+func New(srv *server.Server, set *workaround.Set, aside *diverged.Dir, log *slog.Logger, failOn func(error)) *Guard {
+	return &Guard{srv: srv, set: set, aside: aside, log: log, failOn: failOn, streams: map[streamName]*stream{}}
 }
 
 // assignments returns nil while the meta group does not run. The server's notices can come before Start.

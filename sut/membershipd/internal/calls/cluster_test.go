@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -104,7 +105,7 @@ func (c *cluster) start(guarded bool) {
 		srv, err := server.NewServer(o)
 		c.check(err)
 		log := slog.New(slog.NewTextHandler(c.Output(), nil)).With("node", o.ServerName)
-		guard := calls.New(srv, nil, log, func(err error) {
+		guard := calls.New(srv, nil, &diverged.Dir{DataDir: dir}, log, func(err error) {
 			if err != nil {
 				c.Error(err)
 			}
