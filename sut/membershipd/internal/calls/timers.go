@@ -7,12 +7,16 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 const commitPoll = 2 * time.Millisecond
+
+// scheduledReplaces says whether the message of one schedule ends another schedule on its subject, as any other does.
+var scheduledReplaces = semver.Compare("v"+server.VERSION, "v2.15.4") >= 0
 
 // orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
 // empties a subject when it is stored, which a client may have written since the timer looked.
@@ -103,8 +107,7 @@ func (s *stream) outdates(last *seam.Message, m seam.Timed) bool {
 	case m.Schedule == 0:
 		return !last.Expired(new(s.replica.Config()), time.Now())
 	}
-	// The message of another schedule does not replace this one.
-	return last.Seq > m.Schedule && seam.Header(last.Header, server.JSScheduler) == ""
+	return last.Seq > m.Schedule && (scheduledReplaces || seam.Header(last.Header, server.JSScheduler) == "")
 }
 
 // last returns nil if the subject has no message.

@@ -67,6 +67,18 @@ func TestTimersKeepLaterWrites(t *testing.T) {
 			server.JSScheduleTarget: {stream + ".b"}}
 	}
 	cases := map[string]func(*cluster, string){
+		// Releases differ in whether one schedule's message ends another. A race must not change the result.
+		"chained": func(c *cluster, name string) {
+			fired := nats.Header{server.JSScheduler: {name + ".x"}, server.JSScheduleNext: {server.JSScheduleNextPurge}}
+			c.create(name, schedules)
+			c.overtake(name, at(name, "2000"), fired)
+			c.publish(name, "z")
+			if server.VERSION == "2.15.3" {
+				c.holds(name, 2, 4)
+			} else {
+				c.holds(name, 3, 3)
+			}
+		},
 		"transform": func(c *cluster, name string) {
 			c.create(name, expiring+`,"subject_transform":{"src":"transform.>","dest":"transform.x.>"}`)
 			c.write(name+".a", soon)
