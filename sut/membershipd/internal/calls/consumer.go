@@ -1,6 +1,7 @@
 package calls
 
 import (
+	"context"
 	"maps"
 	"reflect"
 	"slices"
@@ -9,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nuid"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -22,6 +24,9 @@ const parkFor = 10 * 365 * 24 * time.Hour
 // the messages before it. So such a message is parked until those are acknowledged. The leader's memory
 // lacks it, so that the server does not see the removal. The stores keep it, so that a client's ack of it
 // counts. Its ack wait never ends, because a failed redelivery is taken for an ack too.
+//
+// nats-server 2.15.4 marks such an ack as "only this one". 2.15.3 ignores the mark, as a follower and when it
+// applies its log after a rollback. So a leader parks on both.
 type leader struct {
 	seam.Ledger
 
@@ -56,6 +61,7 @@ func (s *stream) removed(c seam.Ledger, only uint64) {
 	if s.paced(c) {
 		if l := s.leaderOf(c); l != nil {
 			l.keepHeld(s)
+			s.lowerFloor(c) // a purge acknowledges the pending messages below it
 			go s.afterPurge(c, func() { l.keepHeld(s) })
 		}
 	}
@@ -131,6 +137,50 @@ func (s *stream) holes(pending map[uint64]*server.Pending, only uint64) []uint64
 	})
 }
 
+// parkInherited takes a consumer that is just being elected. It reads the parked messages from its store next, and
+// any purge would acknowledge them. So the stream applies nothing until they are parked again.
+func (g *Guard) parkInherited(e seam.Event) {
+	s, inherits := g.watch(nameOf(e)), false
+	if s == nil || !s.opened.Load() {
+		return
+	}
+	var consumer seam.Ledger
+	s.ledgers.Named(e.Consumer, func(c seam.Ledger) { consumer, inherits = c, mayHaveParked(c) })
+	if !inherits {
+		return
+	}
+	s.isolation.RLock()
+	go func() {
+		defer s.isolation.RUnlock()
+		ctx, cancel := context.WithTimeout(context.Background(), interval) // the election may fail
+		defer cancel()
+		await.Until(ctx, commitPoll, func() bool { return !s.awaitsScan(consumer) })
+	}()
+}
+
+func mayHaveParked(c seam.Ledger) bool {
+	state, err := c.Store().BorrowState()
+	return c.Config().AckPolicy != server.AckExplicit && err == nil && state != nil && len(state.Pending) > 0
+}
+
+// awaitsScan scans a leader that has read its store. It is false for a consumer that has closed.
+func (s *stream) awaitsScan(c seam.Ledger) (waits bool) {
+	c.Locked(func(c seam.Ledger) {
+		l := s.leaderOf(c)
+		waits = (l == nil || !l.scan(s)) && mayHaveParked(c)
+	})
+	return waits
+}
+
+// scan handles the removals from before this term. It returns false until a message has been pending.
+func (l *leader) scan(s *stream) bool {
+	if !l.scanned && len(l.Pending()) > 0 {
+		l.scanned = true
+		s.removed(l.Ledger, 0)
+	}
+	return l.scanned
+}
+
 func (l *leader) tend(s *stream) {
 	if s.set.On(workaround.ListedRemoved) {
 		l.passRemoved(s)
@@ -141,10 +191,7 @@ func (l *leader) tend(s *stream) {
 	if s.set.On(workaround.AckAllStale) {
 		s.vetAcks(l.Ledger) // for an ephemeral consumer, whose election has no hook
 	}
-	if !l.scanned && len(l.Pending()) > 0 {
-		l.scanned = true
-		s.removed(l.Ledger, 0)
-	}
+	l.scan(s)
 	l.release()
 	if s.set.On(workaround.AckWait) {
 		l.shareAckWaits(s)

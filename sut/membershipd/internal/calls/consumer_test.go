@@ -36,9 +36,11 @@ var removals = map[string]func(c *cluster, name string){
 //workaround:test consumer-start filters-R3
 //workaround:test block-times start-time
 //workaround:test interest-failed-jobs failed
+//workaround:test ack-all-removed all-delete-R3
+//workaround:test ack-all-removed inherited
 func TestOnlyAcksMoveTheFloor(t *testing.T) {
 	cases := map[string]func(*cluster, string){"paced": paced, "new-leader": newLeader, "bulk": bulk, "failed": failedJob,
-		"held": held, "start-time": startTime}
+		"held": held, "inherited": inherited, "start-time": startTime}
 	for shape, more := range map[string]string{"R3": "", "R1": `,"num_replicas":1`,
 		"memory": `,"storage":"memory","retention":"interest"`} {
 		for how, remove := range removals {
@@ -86,11 +88,28 @@ func bulk(c *cluster, name string) {
 	removals["purge"](c, name)
 	c.holds(name, 2, 4)
 	c.comesAgain(name, msgs[0], 1)
-	if seam.AcksRemovals() {
-		c.pending(name, 1, 2, 3, 4)
-		c.check(msgs[2].Ack())
-		c.pending(name, 4)
-	}
+	c.pending(name, 1, 2, 3, 4)
+	c.check(msgs[2].Ack())
+	c.pending(name, 4)
+}
+
+// inherited purges nothing right after an election. No leader may propose an ack of the removed message: a replica
+// on 2.15.3 would apply it to the earlier ones too.
+func inherited(c *cluster, name string) {
+	msgs := c.deliver(name, "", `,"ack_policy":"all"`, "aaba")
+	c.check(msgs[0].AckSync(nats.AckWait(*patience)))
+	c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":3}`))
+	c.holds(name, 3, 4)
+	var term uint64
+	c.leads(name, "has a term", func(l reflect.Value) bool { term = l.FieldByName("term").Uint(); return true })
+	c.check(c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", ""))
+	c.leads(name, "is new", func(l reflect.Value) bool {
+		return l.FieldByName("term").Uint() > term && l.FieldByName("pending").Len() > 0
+	})
+	removals["purge"](c, name)
+	c.publish(name, "a")
+	c.next(name) // follows any such ack in the log
+	c.pending(name, 2, 3, 4, 5)
 }
 
 func newLeader(c *cluster, name string) {

@@ -58,6 +58,7 @@ func (g *Guard) hooks() []hook {
 		{seam.ConsumerLeads, workaround.RedeliveredStays, g.ofConsumer((*stream).forgetRedeliveries)},
 		{seam.ConsumerLeads, workaround.PendingCount, g.ofConsumer((*stream).countSoon)},
 		{seam.ConsumerLeads, workaround.AckAllStale, g.ofConsumer((*stream).vetAcks)},
+		{seam.ConsumerLeads, workaround.AckAllRemoved, g.parkInherited},
 	}
 }
 

@@ -42,6 +42,10 @@ func (l *leader) keepHeld(s *stream) {
 
 func (s *stream) mendPending(c seam.Ledger) {
 	s.keepAcks(c)
+	s.lowerFloor(c)
+}
+
+func (s *stream) lowerFloor(c seam.Ledger) {
 	s.set.CountIf(*c.Floor() >= c.FirstPending(), workaround.PacedSkip)
 	c.LowerFloor()
 }
@@ -58,9 +62,6 @@ func (s *stream) keepAcks(c seam.Ledger) {
 			continue
 		}
 		s.set.Count(workaround.PacedSkip)
-		forgotten := c.Forget(seq)
-		if seam.AcksRemovals() { // the stores count it as redelivered
-			c.Ack(forgotten.ConsumerSeq, seq)
-		}
+		c.Ack(c.Forget(seq).ConsumerSeq, seq) // the stores count it as redelivered
 	}
 }

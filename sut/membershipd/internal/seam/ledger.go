@@ -230,11 +230,6 @@ type selectiveStore interface {
 	UpdateAcks(delivery, seq uint64, onlyThis bool) error
 }
 
-// AcksRemovals reports whether the server takes the removal of a pending message for a client's ack.
-func AcksRemovals() bool {
-	return reflect.TypeFor[server.ConsumerStore]().Implements(reflect.TypeFor[cumulativeStore]())
-}
-
 // Ack writes an ack to the stores of all replicas.
 func (l Ledger) Ack(delivery, seq uint64) {
 	if l.replicated() {

@@ -154,7 +154,8 @@ var table = [...]Workaround{
 	},
 	AckAllRemoved: {
 		Name: "ack-all-removed", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"ack-all-removed", "purge-floor"},
-		Bug: "With the ack policy `all`, removing a pending message acknowledges all messages before it.",
+		Bug:  "With the ack policy `all`, removing a pending message acknowledges all messages before it.",
+		Kept: "2.15.3 misreads the fix's Raft entry in the same way, as a follower or after a rollback.",
 	},
 	PacedSkip: {
 		Name: "paced-skip", Harm: Loss, BugIDs: []string{"paced-skip"},
