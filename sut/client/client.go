@@ -246,6 +246,9 @@ func LoadSeed(path string) (nkeys.KeyPair, error) {
 	if err != nil {
 		return nil, fmt.Errorf("read the nkey seed: %s does not hold one", path)
 	}
+	if _, _, err := nkeys.DecodeSeed(seed); err != nil { // it refuses post-quantum keys, as the nodes do
+		return nil, fmt.Errorf("read the nkey seed: %s holds a key that is not of the type Ed25519", path)
+	}
 	if pub, err := kp.PublicKey(); err != nil || !nkeys.IsValidPublicUserKey(pub) {
 		return nil, fmt.Errorf("read the nkey seed: %s holds a key that is not a user's", path)
 	}

@@ -6,6 +6,7 @@
 package access
 
 import (
+	"crypto/ed25519"
 	"errors"
 	"fmt"
 	"regexp"
@@ -64,7 +65,7 @@ func Skeleton(name string) string {
 
 var skeletonOf = strings.NewReplacer("0", "o", "1", "l", "_", "-")
 
-// CheckKey accepts a public user nkey.
+// CheckKey accepts a public user nkey of the type Ed25519. Nodes with nats-server 2.15.3 know no other.
 func CheckKey(key string) error {
 	if !nkeys.IsValidPublicUserKey(key) {
 		if strings.HasPrefix(key, "S") {
@@ -75,6 +76,9 @@ func CheckKey(key string) error {
 			key = key[:64] + "..."
 		}
 		return invalid("%q is not a public user nkey (U...)", key)
+	}
+	if raw, err := nkeys.Decode(nkeys.PrefixByteUser, []byte(key)); err != nil || len(raw) != ed25519.PublicKeySize {
+		return invalid("the nkey is not of the type Ed25519: create one with 'membershipd key new'")
 	}
 	return nil
 }

@@ -170,7 +170,7 @@ func (a *Authenticator) admitted(d directory, publicKey string, conn connection)
 
 // provesKey verifies the signature of this connection's nonce.
 func provesKey(publicKey, signature string, nonce []byte) bool {
-	if len(nonce) == 0 || signature == "" || !nkeys.IsValidPublicUserKey(publicKey) {
+	if len(nonce) == 0 || signature == "" || access.CheckKey(publicKey) != nil {
 		return false
 	}
 	sig, err := base64.RawURLEncoding.DecodeString(signature)

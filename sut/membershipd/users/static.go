@@ -11,8 +11,7 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/nats-io/nkeys"
-
+	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/spelling"
 )
@@ -126,8 +125,8 @@ func parseStaticKeys(path string, b []byte) (map[string]StaticKey, error) {
 		if len(fields) == 0 {
 			continue
 		}
-		if !nkeys.IsValidPublicUserKey(fields[0]) {
-			return nil, fmt.Errorf("read the static keys: %s:%d does not begin with a public user nkey", path, n)
+		if access.CheckKey(fields[0]) != nil {
+			return nil, fmt.Errorf("read the static keys: %s:%d does not begin with a public user nkey (Ed25519)", path, n)
 		}
 		key := StaticKey{}
 		if len(fields) == 2 {
