@@ -1,0 +1,194 @@
+package api
+
+import (
+	"context"
+	"errors"
+	"strings"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nuid"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// importBatch is how many users are written at once.
+const importBatch = 250
+
+// userImport writes many users in a chain. Each write expects the bucket to end with the previous
+// one.
+func (a *Server) userImport(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.UserImportRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	if n := len(req.Users); n == 0 || n > control.MaxImport {
+		return nil, control.Errorf(control.Invalid, "%d users: want 1 to %d", n, control.MaxImport)
+	}
+	var roles []string
+	for _, u := range req.Users {
+		roles = append(roles, u.Role)
+	}
+	if err := a.catchUpRoles(ctx, roles...); err != nil {
+		return nil, err
+	}
+	var err error
+	var resp control.UserImportResponse
+	for resp.Done < len(req.Users) && err == nil {
+		part := req.Users[resp.Done:min(resp.Done+importBatch, len(req.Users))]
+		var n int
+		n, err = a.importPart(ctx, who, part, &resp)
+		resp.Done += n
+	}
+	if err != nil {
+		var e *control.Error
+		if !errors.As(err, &e) {
+			e = control.Errorf(control.Unknown, "%v", err)
+		}
+		if resp.Done == 0 {
+			return nil, e
+		}
+		resp.Error = e
+	}
+	resp.Applied, resp.Pending = a.waitFollowers(ctx,
+		access.Revisions{access.Users: resp.Revision, access.Roles: a.revisionOfRoles(roles...)})
+	return resp, nil
+}
+
+// importPart adds the users before the first one that is refused, all or none. It decides as
+// [Server.commit] does. It returns how many exist now.
+func (a *Server) importPart(ctx context.Context, who caller, users []control.UserAddRequest,
+	resp *control.UserImportResponse) (int, error) {
+	turn := writeTurn{server: a, bucket: access.Users} // for a part only: a revocation may be waiting
+	if err := turn.take(ctx); err != nil {
+		return 0, err
+	}
+	defer turn.release()
+	who.change = nuid.Next()
+	var before attempt
+	var tried []*nats.Msg // in that attempt
+	added := func(msgs []*nats.Msg, last uint64) {
+		resp.Revision, resp.Changed = last, true
+		for _, m := range msgs {
+			if m.Header.Get(headerWhat) != whatBind {
+				resp.Added++
+			}
+		}
+		a.announce(ctx, access.Users, last)
+	}
+	for {
+		revisions, _ := a.users.Index().Revisions()
+		revision := revisions[access.Users]
+		now, err := a.reauthorize(who)
+		if err != nil {
+			if _, err := a.deniedAfterAttempt(ctx, access.Users, before, err); err != nil {
+				return 0, err
+			}
+			return 0, control.Errorf(control.Unknown, "permission was revoked during the import; some users were added")
+		}
+		who = now
+		msgs, done, refused := a.planImport(who, users, revision)
+		if len(msgs) == 0 {
+			switch fresh, err := a.upToDate(ctx, access.Users, revision); {
+			case err != nil:
+				return 0, err
+			case !fresh:
+				continue
+			case a.wasDone(ctx, access.Users, before):
+				added(tried, before.revision+uint64(len(tried)))
+			}
+			resp.Revision = max(resp.Revision, revision)
+			return done, refused
+		}
+		last, err := a.publishImport(ctx, msgs)
+		if err == nil {
+			added(msgs, last)
+			return done, refused
+		}
+		before, tried = attempt{m: msgs[0], revision: revision}, msgs
+		if err := a.afterRefusedBatch(ctx, before, err); err != nil {
+			return 0, err
+		}
+	}
+}
+
+// publishImport writes new users and their bindings. Only names that were deleted have a history.
+func (a *Server) publishImport(ctx context.Context, msgs []*nats.Msg) (uint64, error) {
+	var g errgroup.Group
+	g.SetLimit(listReaders)
+	for _, m := range msgs {
+		name, _, _ := strings.Cut(strings.TrimPrefix(m.Subject, streams.KeySubject(streams.BucketUsers, "")), ".")
+		if deleted := a.users.Index().Deleted(access.Users, name); deleted > 0 {
+			g.Go(func() error { return a.keepRecords(ctx, access.Users, roomToAdd, deleted, m) })
+		}
+	}
+	if err := g.Wait(); err != nil {
+		return 0, err
+	}
+	return a.js.PublishBatch(ctx, msgs)
+}
+
+// afterRefusedBatch returns nil if the import can be planned again.
+func (a *Server) afterRefusedBatch(ctx context.Context, w attempt, why error) error {
+	switch _, typed := errors.AsType[*control.Error](why); {
+	case typed:
+		return why
+	case streams.NotSent(why) && await.Sleep(ctx, raceWait):
+		return nil
+	case streams.HasCode(why, streams.CodeNoBatches): // an older release has created the bucket
+		if err := a.js.AllowBatches(ctx, streams.BucketStream(streams.BucketUsers)); err != nil {
+			return unreadableBucket(access.Users, err)
+		}
+		return nil
+	case streams.HasCode(why, streams.CodeWrongSequence, streams.CodeInProcess, streams.CodeIncompleteBatch):
+		return a.afterRace(ctx, access.Users, w.revision)
+	case isFull(why):
+		_, err := a.refusedFull(ctx, access.Users, w)
+		return err
+	}
+	return a.writeFailed(access.Users, why)
+}
+
+// planImport returns the messages to write, and how many users exist after them. refused is the error of
+// the next user.
+func (a *Server) planImport(who caller, users []control.UserAddRequest, revision uint64) (msgs []*nats.Msg, done int,
+	refused error) {
+	before := &batch{names: map[string]string{}, keys: map[string]string{}}
+	expect := &streams.Expect{Seq: revision, Whole: true} // of the first message, for the whole batch
+	for i, req := range users {
+		if err := checkAdd(req); err != nil {
+			return msgs, i, err
+		}
+		if before.keys[req.Key] == req.Name {
+			continue // the same user again
+		}
+		p, err := a.planAdd(req, before)
+		if err != nil {
+			return msgs, i, err
+		}
+		if p.unchanged {
+			continue
+		}
+		m, err := a.message(who, "users.import", access.Users, p, expect)
+		if err == nil {
+			err = a.checkSpace(streams.BucketUsers, m, roomToAdd)
+		}
+		if err != nil {
+			return msgs, i, err
+		}
+		both := []*nats.Msg{m}
+		if !req.SSO.IsZero() {
+			p = planBinding(req.Name, a.users.Index().Deleted(access.Users, req.Name), req.SSO)
+			if m, err = a.message(who, whatBind, access.Users, p, nil); err != nil {
+				return msgs, i, err
+			}
+			both = append(both, m)
+		}
+		msgs, expect = append(msgs, both...), nil
+		before.add(req)
+	}
+	return msgs, len(users), nil
+}

@@ -1,0 +1,100 @@
+package api
+
+import (
+	"context"
+	"reflect"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+func (a *Server) rolePut(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RolePutRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	r := req.Role
+	r.Schema = access.Schema
+	if err := checkRecord(ctx, r, r.Subscribe); err != nil {
+		return nil, err
+	}
+	return a.commit(ctx, who, "roles.put", access.Roles, func(caller) (plan, error) {
+		old, exists := a.users.Index().Role(r.Name)
+		if err := expected("role", r.Name, old.Revision, req.Expect); err != nil {
+			return plan{}, err
+		}
+		if err := a.rules().PutRole(r.Name); err != nil {
+			return plan{}, err
+		}
+		if err := a.readableByAll(old.Role, r); err != nil {
+			return plan{}, err
+		}
+		if exists && !old.Trimmed && reflect.DeepEqual(old.Role, r) {
+			return plan{unchanged: true, revision: old.Revision}, nil
+		}
+		p := plan{key: r.Name, record: r}
+		switch {
+		case !exists || old.Builtin:
+			p.room = roomToAdd
+		case r.Narrows(old.Role):
+			p.room = roomToRevoke
+		}
+		return p, nil
+	})
+}
+
+func roleOf(r access.StoredRole) control.Role {
+	return control.Role{Role: r.Role, Revision: r.Revision, Builtin: r.Builtin, Users: r.Users}
+}
+
+func (a *Server) roleList(ctx context.Context, _ caller, data []byte) (any, error) {
+	req, err := page(data)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Roles); err != nil {
+		return nil, err
+	}
+	part, next := paginate(a.users.Index().RolesAfter(req.After), func(r access.StoredRole) string { return r.Name }, req)
+	resp := control.RoleListResponse{Roles: []control.Role{}, Next: next}
+	for _, r := range part {
+		resp.Roles = append(resp.Roles, roleOf(r))
+	}
+	return resp, nil
+}
+
+func (a *Server) roleShow(ctx context.Context, _ caller, data []byte) (any, error) {
+	var req control.RoleRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Roles); err != nil {
+		return nil, err
+	}
+	r, ok := a.users.Index().Role(req.Name)
+	if !ok {
+		return nil, control.Errorf(control.NotFound, "there is no role %q", req.Name)
+	}
+	return roleOf(r), nil
+}
+
+// roleDelete refuses to delete a role that users have. A user who gets the role at this very moment
+// can do nothing afterwards.
+func (a *Server) roleDelete(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RoleRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Users); err != nil {
+		return nil, err
+	}
+	return a.commit(ctx, who, "roles.delete", access.Roles, func(caller) (plan, error) {
+		r, ok := a.users.Index().Role(req.Name)
+		if r.Builtin && a.users.Index().Deleted(access.Roles, req.Name) > 0 {
+			ok = false // the stored role of that name is gone already
+		} else if err := a.rules().DeleteRole(req.Name); err != nil {
+			return plan{}, err
+		}
+		return a.deletion(access.Roles, req.Name, ok)
+	})
+}

@@ -1,0 +1,187 @@
+package api
+
+import (
+	"context"
+	"maps"
+	"reflect"
+	"slices"
+	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/control"
+)
+
+// memberPage is how many members fit into an answer, with the longest names.
+const memberPage = 10_000
+
+func (a *Server) roomCreate(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RoomCreateRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	r := access.Room{Schema: access.Schema, Name: req.Name, Owner: req.Owner, Subjects: req.Subjects,
+		Description: req.Description, Created: time.Now().UTC()}
+	if err := checkRecord(ctx, r, r.Subjects); err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Users); err != nil {
+		return nil, err
+	}
+	return a.commit(ctx, who, "rooms.create", access.Rooms, func(caller) (plan, error) {
+		if old, ok := a.users.Index().Room(r.Name); ok {
+			if old.Owner == r.Owner && slices.Equal(old.Subjects, r.Subjects) {
+				return plan{unchanged: true, revision: old.Revision}, nil
+			}
+			return plan{}, control.Errorf(control.Conflict, "the room %q exists with another owner or other subjects",
+				r.Name)
+		}
+		owner, err := a.rules().User(r.Owner)
+		r.Generation, r.OwnerGeneration = a.users.Index().Deleted(access.Rooms, r.Name), owner.Generation
+		return plan{key: r.Name, record: r, room: roomToAdd}, err
+	})
+}
+
+// roomUpdate changes what the request names, and keeps the rest.
+func (a *Server) roomUpdate(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RoomUpdateRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	if err := firstInvalid(access.CheckName("room", req.Name)); err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Users); err != nil {
+		return nil, err
+	}
+	return a.commit(ctx, who, "rooms.update", access.Rooms, func(caller) (plan, error) {
+		old, ok := a.users.Index().Room(req.Name)
+		if !ok {
+			return plan{}, control.Errorf(control.NotFound, "there is no room %q", req.Name)
+		}
+		if err := expected("room", req.Name, old.Revision, req.Expect); err != nil {
+			return plan{}, err
+		}
+		next := old.Room
+		if req.Owner != "" {
+			owner, err := a.rules().User(req.Owner)
+			if err != nil {
+				return plan{}, err
+			}
+			next.Owner, next.OwnerGeneration = owner.Name, owner.Generation
+		}
+		if len(req.Subjects) > 0 {
+			next.Subjects = req.Subjects
+		}
+		if req.Description != nil {
+			next.Description = *req.Description
+		}
+		if reflect.DeepEqual(next, old.Room) {
+			return plan{unchanged: true, revision: old.Revision}, nil
+		}
+		if err := checkRecord(ctx, next, next.Subjects); err != nil {
+			return plan{}, err
+		}
+		return plan{key: next.Name, record: next}, nil
+	})
+}
+
+func (a *Server) roomList(ctx context.Context, _ caller, data []byte) (any, error) {
+	req, err := page(data)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Rooms); err != nil {
+		return nil, err
+	}
+	part, next := paginate(a.users.Index().RoomsAfter(req.After), func(r access.StoredRoom) string { return r.Name }, req)
+	resp := control.RoomListResponse{Rooms: []control.Room{}, Next: next}
+	for _, r := range part {
+		resp.Rooms = append(resp.Rooms, control.Room{Room: r.Room, Revision: r.Revision})
+	}
+	return resp, nil
+}
+
+// roomShow is for administrators, monitors and the room's members.
+func (a *Server) roomShow(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RoomShowRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Rooms, access.Members); err != nil {
+		return nil, err
+	}
+	if !who.may(needRead) && (who.name == "" || a.users.Index().Level(req.Name, who.name) == "") {
+		return nil, control.Errorf(control.Denied, "this key may only see its own rooms")
+	}
+	r, ok := a.users.Index().Room(req.Name)
+	if !ok {
+		return nil, control.Errorf(control.NotFound, "there is no room %q", req.Name)
+	}
+	out := control.Room{Room: r.Room, Revision: r.Revision, Members: r.Members}
+	if req.After != nil {
+		maps.DeleteFunc(out.Members, func(user, _ string) bool { return user <= *req.After })
+		if len(out.Members) > memberPage {
+			out.Next = slices.Sorted(maps.Keys(out.Members))[memberPage-1]
+			maps.DeleteFunc(out.Members, func(user, _ string) bool { return user > out.Next })
+		}
+	}
+	return out, nil
+}
+
+// mayGrant allows administrators and the room's owners.
+func (a *Server) mayGrant(who caller, room string) error {
+	if who.may(needWrite) || who.name != "" && a.users.Index().Level(room, who.name) == access.LevelOwner {
+		return nil
+	}
+	return control.Errorf(control.Denied, "only an administrator or an owner of the room %q may do that", room)
+}
+
+func (a *Server) roomGrant(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RoomGrantRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	if err := firstInvalid(access.CheckLevel(req.Level)); err != nil {
+		return nil, err
+	}
+	return a.setLevel(ctx, who, "rooms.grant", req.Room, req.User, req.Level)
+}
+
+func (a *Server) roomRevoke(ctx context.Context, who caller, data []byte) (any, error) {
+	var req control.RoomRevokeRequest
+	if err := decode(data, &req); err != nil {
+		return nil, err
+	}
+	return a.setLevel(ctx, who, "rooms.revoke", req.Room, req.User, "")
+}
+
+func (a *Server) setLevel(ctx context.Context, who caller, what, room, user, level string) (any, error) {
+	if err := firstInvalid(access.CheckName("room", room), access.CheckName("user", user)); err != nil {
+		return nil, err
+	}
+	if err := a.catchUp(ctx, access.Users, access.Rooms); err != nil {
+		return nil, err
+	}
+	return a.commit(ctx, who, what, access.Members, func(who caller) (plan, error) {
+		if err := a.mayGrant(who, room); err != nil {
+			return plan{}, err
+		}
+		m, err := a.rules().Member(room, user, level)
+		if err != nil {
+			return plan{}, err
+		}
+		had := a.users.Index().Level(room, user)
+		if had == level {
+			revisions, _ := a.users.Index().Revisions()
+			return plan{unchanged: true, revision: revisions[access.Members]}, nil
+		}
+		p := plan{key: access.MemberKey(room, user), record: m}
+		switch {
+		case level == "":
+			p.room = roomToRevoke
+		case had == "":
+			p.room = roomToAdd
+		}
+		return p, nil
+	})
+}
