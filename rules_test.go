@@ -81,13 +81,13 @@ func TestNodesComeFromTheTopology(t *testing.T) {
 
 func TestOneFunctionOpensAStore(t *testing.T) {
 	holdRuleIn(t, []string{"sut/membershipd", "cmd/membershipd"},
-		"a server without the guards drops messages when it opens a store; use newEmbedded", func(n ast.Node) bool {
+		"a server without the guards drops messages when it opens a store; use embedded.Open", func(n ast.Node) bool {
 			name, ok := n.(*ast.SelectorExpr)
 			return ok && (called(name.Sel, "", "NewServer", "NewServerFromConfig") || called(name, "server", "New"))
 		}, map[string]exception{
-			"sut/membershipd/embedded.go":     {1, "newEmbedded"},
-			"sut/membershipd/connector.go":    {1, "it runs without JetStream"},
-			"sut/membershipd/backup/trial.go": {1, "it begins with an empty directory, which nothing opens again"},
+			"sut/membershipd/internal/embedded/open.go":       {1, "embedded.Open"},
+			"sut/membershipd/internal/embedded/routesonly.go": {1, "it runs without JetStream"},
+			"sut/membershipd/backup/trial.go":                 {1, "it begins with an empty directory, which nothing opens again"},
 		})
 }
 

@@ -73,7 +73,7 @@ func FuzzRequests(f *testing.F) {
 
 	codes := []control.Code{"", control.Invalid, control.Denied, control.NotFound, control.Conflict,
 		control.Unavailable}
-	index := c.nodes[0].users.Index()
+	index := c.nodes[0].access.users.Index()
 	f.Fuzz(func(t *testing.T, n uint8, body []byte) {
 		subject := subjects[int(n)%len(subjects)]
 		before, _ := index.Revisions()

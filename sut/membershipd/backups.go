@@ -2,6 +2,7 @@ package membershipd
 
 import (
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
@@ -14,13 +15,15 @@ const (
 	backupRetry    = 2 * time.Second  // while the settings cannot be read; also the limit of one look
 )
 
-// followBackups keeps the time of the last backup for the metrics, so that a scrape never waits for
+// backupTime keeps the time of the last backup for the metrics, so that a scrape never waits for
 // the settings.
-func (d *Daemon) followBackups(ctx context.Context, js streams.Client) {
+type backupTime struct{ atomic.Pointer[time.Time] }
+
+func (b *backupTime) follow(ctx context.Context, js streams.Client) {
 	for wait := time.Duration(0); await.Sleep(ctx, wait); {
 		wait = backupRetry
 		if at, err := lastBackup(ctx, js); err == nil {
-			d.lastBackup.Store(&at)
+			b.Store(&at)
 			wait = backupInterval
 		}
 	}

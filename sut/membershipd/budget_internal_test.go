@@ -23,9 +23,9 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 	const size, reserve = 1 << 30, 64 << 20
 	var used atomic.Int64 // on n3
 	c := newInProcess(t, nil)
-	c.prepare = func(d *Daemon) {
+	c.prepare = func(d *testNode) {
 		if d.cfg.Name == "n3" {
-			d.volume = func(string) space.Volume { return space.Volume{Size: size, Free: size - used.Load()} }
+			d.store.volume = func(string) space.Volume { return space.Volume{Size: size, Free: size - used.Load()} }
 		}
 	}
 	c.startAll()
@@ -38,7 +38,7 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 		}
 	}
 	refused := func(_ any, err error) bool { return err != nil && strings.Contains(err.Error(), "the disk of n3") }
-	admin, js := c.api(c.admin, 0), NewPatientJetStream(t, c.nodes[0].running.Load().bus)
+	admin, js := c.api(c.admin, 0), NewPatientJetStream(t, c.nodes[0].running.Load().Bus)
 	c.add(t, admin, "eve", access.RoleMember)
 	kv, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "K", Replicas: 3})
 	works(kv, err)
@@ -96,8 +96,8 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 	}
 
 	for dir, want := range map[string]error{c.confs[0].DataDir: nil, t.TempDir(): ErrConfig} {
-		d := Daemon{cfg: Config{DataDir: dir}, volume: func(string) space.Volume { return space.Volume{Size: 16 << 20} }}
-		if err := d.checkVolume(); !errors.Is(err, want) {
+		s := storage{cfg: Config{DataDir: dir}, volume: func(string) space.Volume { return space.Volume{Size: 16 << 20} }}
+		if err := s.checkVolume(t.Context()); !errors.Is(err, want) {
 			t.Errorf("only a new store is refused on a small volume: got %v, want %v", err, want)
 		}
 	}

@@ -10,13 +10,14 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
 )
 
 // awayFor makes a stopped node believe that it was down for so long.
 func (c *inProcess) awayFor(i int, d time.Duration) {
 	c.t.Helper()
 	then := time.Now().Add(-d)
-	if err := os.Chtimes(filepath.Join(c.confs[i].DataDir, diskProbeFile), then, then); err != nil {
+	if err := os.Chtimes(filepath.Join(c.confs[i].DataDir, diskprobe.File), then, then); err != nil {
 		c.t.Fatal(err)
 	}
 }
@@ -40,7 +41,7 @@ func TestWrongClock(t *testing.T) {
 		t.Error("its server runs")
 	}
 	const meanwhile = "MEANWHILE"
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: meanwhile, Subjects: []string{meanwhile},
 		Replicas: 3}); err != nil {
 		t.Errorf("a stream cannot be made while a node waits for its clock: %v", err)

@@ -37,7 +37,7 @@ func TestClockGoesWrong(t *testing.T) {
 	c := newInProcess(t, nil)
 	c.startAll()
 	untilTrue(t, "all clocks are the same to all", c.sameClocks)
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	for name, s := range map[string]jetstream.StreamConfig{
 		aged: {MaxAge: time.Hour}, short: {AllowMsgTTL: true}, ageless: {}, deleted: {MaxAge: time.Hour},
 	} {
@@ -81,7 +81,7 @@ func TestClockGoesWrong(t *testing.T) {
 	if old, err := filepath.Glob(filepath.Join(c.confs[2].DataDir, "damaged", "*")); err != nil || len(old) > 0 {
 		t.Errorf("files were kept although no message was lost: %v, %v", old, err)
 	}
-	if left, err := c.nodes[2].clocks.WasWrong(); left || err != nil {
+	if left, err := c.nodes[2].store.clocks.WasWrong(); left || err != nil {
 		t.Errorf("the note is still there: %v, %v", left, err)
 	}
 }
@@ -127,7 +127,7 @@ func TestRefetchKeepsAcks(t *testing.T) {
 	const stream, durable, all, acked = "AGED", "worker", 10, 5
 	c := newInProcess(t, nil)
 	c.startAll()
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: stream, Subjects: []string{stream}, Replicas: 3,
 		MaxAge: time.Hour}); err != nil {
 		t.Fatal(err)
@@ -148,7 +148,7 @@ func TestRefetchKeepsAcks(t *testing.T) {
 		}
 	}
 
-	if err := c.nodes[2].clocks.WriteNote("for the test"); err != nil {
+	if err := c.nodes[2].store.clocks.WriteNote("for the test"); err != nil {
 		t.Fatal(err)
 	}
 	c.stop(2)
@@ -158,7 +158,7 @@ func TestRefetchKeepsAcks(t *testing.T) {
 		return c.holds(2, stream) == all && strings.Contains(strings.Join(c.nodes[2].status().Store.Repaired, ";"),
 			"/"+stream+":")
 	})
-	nc := c.nodes[0].running.Load().nc
+	nc := c.nodes[0].running.Load().Control
 	untilTrue(t, "the node leads the consumer", func() bool {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // without a leader there is no answer
 		defer cancel()
@@ -191,7 +191,7 @@ func TestOutvotedNodeKeepsItsMessages(t *testing.T) {
 	const stream, all, left = "AGED", 10, 4
 	c := newInProcess(t, nil)
 	c.startAll()
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: stream, Subjects: []string{stream}, Replicas: 3,
 		MaxAge: time.Hour})
 	if err != nil {

@@ -2,8 +2,7 @@ package membershipd
 
 import (
 	"fmt"
-	"net/http"
-	"sync"
+	"log/slog"
 
 	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/certs"
@@ -44,23 +43,12 @@ func (c *Config) translateOnDamage() error {
 }
 
 // warnOfOnDamage says what to write in the place of OnDamage.
-func (d *Daemon) warnOfOnDamage() {
-	if d.cfg.OnDamage != "" {
-		d.log.Warn("--on-damage and UNIBUS_ON_DAMAGE are now called --on-corruption and UNIBUS_ON_CORRUPTION",
-			"on_damage", d.cfg.OnDamage, "on_corruption", d.cfg.OnCorruption)
+func (c Config) warnOfOnDamage(log *slog.Logger) {
+	if c.OnDamage != "" {
+		log.Warn("--on-damage and UNIBUS_ON_DAMAGE are now called --on-corruption and UNIBUS_ON_CORRUPTION",
+			"on_damage", c.OnDamage, "on_corruption", c.OnCorruption)
 	}
 }
-
-// servez answers at the former name of /readyz.
-func (d *Daemon) servez() http.HandlerFunc {
-	warn := sync.OnceFunc(func() { d.log.Warn("/servez is now called /readyz") })
-	return func(w http.ResponseWriter, r *http.Request) {
-		warn()
-		d.serveTraffic(w, r)
-	}
-}
-
-var descRebuilt = gauge("store_rebuilt", "The former name of unibus_store_repaired.")
 
 // AddToSeedFile has moved.
 //

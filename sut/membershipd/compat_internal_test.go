@@ -11,14 +11,14 @@ import (
 )
 
 // unstarted returns a node that was never run, and its log.
-func unstarted(t *testing.T, change func(*Config)) (*Daemon, *bytes.Buffer, error) {
+func unstarted(t *testing.T, change func(*Config)) (*testNode, *bytes.Buffer, error) {
 	t.Helper()
 	var log bytes.Buffer
 	c := DefaultConfig()
 	c.Name, c.DataDir, c.ClusterPassFile = "n1", t.TempDir(), "/nowhere/pass"
 	c.Routes, c.Log = []string{"n1:6222", "n2:6222", "n3:6222"}, slog.New(slog.NewTextHandler(&log, nil))
 	change(&c)
-	d, err := New(c)
+	d, err := newTestNode(c)
 	return d, &log, err
 }
 
@@ -40,8 +40,8 @@ func TestOnDamageSetsThePolicy(t *testing.T) {
 			}
 		case err != nil:
 			t.Errorf("%+v: %v", tc, err)
-		case d.guard.Status().Policy != tc.want:
-			t.Errorf("%+v: the policy is %q", tc, d.guard.Status().Policy)
+		case d.store.guard.Status().Policy != tc.want:
+			t.Errorf("%+v: the policy is %q", tc, d.store.guard.Status().Policy)
 		}
 	}
 }
@@ -51,7 +51,7 @@ func TestServezIsReadyz(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	routes := d.routes()
+	routes := (&endpoints{eval: d.eval.Evaluator, metrics: http.NotFoundHandler(), log: d.log}).routes()
 	for _, path := range []string{"/readyz", "/servez", "/servez"} {
 		w := httptest.NewRecorder()
 		routes.ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, path, nil))

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/leave"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -31,10 +32,10 @@ func TestStoredNotesOpen(t *testing.T) {
 	if o, err := readOwner(dir); o.Name != "n3" || o.Cluster != "unibus" {
 		t.Errorf("node.json: %+v, %v", o, err)
 	}
-	if removed, err := d.wasRemoved(); !removed {
+	if removed, err := leave.WasRemoved(dir); !removed {
 		t.Errorf("removed.json has no effect: %v", err)
 	}
-	if err := d.rewriteAfterFailure(); err != nil || !missing(filepath.Join(dir, "server-failed")) {
+	if err := d.store.rewriteAfterFailure(t.Context()); err != nil || !missing(filepath.Join(dir, "server-failed")) {
 		t.Errorf("server-failed has no effect: %v", err)
 	}
 	if err := calls.DropUnfinished(dir, "BUS", log); err != nil || !missing(half) {

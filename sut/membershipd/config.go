@@ -1,21 +1,17 @@
 package membershipd
 
 import (
-	"errors"
+	"cmp"
 	"fmt"
 	"log/slog"
-	"net"
 	"path/filepath"
-	"strconv"
 	"strings"
 	"time"
 
-	"github.com/unibus/unibus/sut/membershipd/api"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/settings"
 	"github.com/unibus/unibus/sut/membershipd/repair"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -32,6 +28,10 @@ const (
 	defaultLameDuck  = 2 * time.Second
 	defaultMaxMemory = 256 << 20
 	defaultMaxStore  = 10 << 30
+
+	defaultScrubRate     = 16 << 20
+	minScrubRate         = 64 << 10
+	defaultScrubInterval = 24 * time.Hour
 
 	minClusterSize = 3         // of a new cluster: a smaller one cannot lose a node
 	minMaxStore    = 512 << 20 // the control plane reserves most of this (see streams.ReservedBytes)
@@ -69,7 +69,7 @@ type Config struct {
 	OIDCIssuer       string   // URL of the OpenID Connect issuer whose tokens let users in; "" for none
 	OIDCAudience     string   // whom its tokens must be for
 	OIDCClaim        string   // the claim that names the user
-	OIDCRoles        []string // GROUP:ROLE, see groupRoles; empty for users that administrators add
+	OIDCRoles        []string // GROUP:ROLE, the first that fits counts; empty for users that administrators add
 	OIDCGroups       string   // the claim with the groups
 	OIDCClients      []string // see sso.Issuer.AllowClients
 	certs.Files
@@ -121,129 +121,6 @@ func DefaultConfig() Config {
 	}
 }
 
-// ErrConfig is wrapped by errors that a change of the settings fixes.
-var ErrConfig = errors.New("configuration")
-
-// Check returns the first error in the settings. It does not use the disk.
-func (c Config) Check() error {
-	for _, check := range []func() error{c.checkNames, c.checkAddresses, c.checkCluster, c.Files.Check, c.checkSites,
-		c.checkTokens, c.checkSettings, c.checkStore} {
-		if err := check(); err != nil {
-			return fmt.Errorf("%w: %w", ErrConfig, err)
-		}
-	}
-	return nil
-}
-
-func (c Config) checkNames() error {
-	switch {
-	case c.Name == "":
-		return errors.New("--name is required: the node's name, which must never change")
-	case !streams.ValidName(c.Name):
-		return fmt.Errorf("--name %q: want letters, digits, '-' and '_', at most 63", c.Name)
-	case !streams.ValidName(c.ClusterName):
-		return fmt.Errorf("--cluster-name %q: want letters, digits, '-' and '_', at most 63", c.ClusterName)
-	case c.DataDir == "":
-		return errors.New("--data-dir is required: the directory for all persistent data")
-	}
-	return nil
-}
-
-func (c Config) checkAddresses() error {
-	for _, a := range []struct {
-		flag, addr string
-		optional   bool
-	}{
-		{"client-listen", c.ClientListen, false},
-		{"client-advertise", c.ClientAdvertise, true},
-		{"cluster-listen", c.ClusterListen, false},
-		{"cluster-advertise", c.ClusterAdvertise, true},
-		{"http-listen", c.HTTPListen, false},
-		{"monitor-listen", c.MonitorListen, true},
-		{"leafnode-listen", c.LeafnodeListen, true},
-	} {
-		if a.addr == "" && a.optional {
-			continue
-		}
-		if _, _, err := splitAddress(a.addr); err != nil {
-			return fmt.Errorf("--%s %q: %w", a.flag, a.addr, err)
-		}
-	}
-	return nil
-}
-
-func (c Config) checkCluster() error {
-	if len(c.Routes) == 0 || len(c.Routes) > api.MaxClusterSize {
-		return fmt.Errorf("--routes lists %d nodes: list all nodes of the cluster, including this one, at most %d",
-			len(c.Routes), api.MaxClusterSize)
-	}
-	seen := map[string]bool{}
-	for _, r := range c.Routes {
-		if host, _, err := splitAddress(r); err != nil || host == "" {
-			return fmt.Errorf("--routes: %q is not host:port", r)
-		}
-		if seen[r] {
-			return fmt.Errorf("--routes lists %s twice; its length is the size of the cluster", r)
-		}
-		seen[r] = true
-	}
-	switch {
-	case c.Replicas != 1 && c.Replicas != 3 && c.Replicas != 5:
-		return fmt.Errorf("--replicas %d: want 1, 3 or 5", c.Replicas)
-	case c.ClusterPassFile == "":
-		return errors.New("--cluster-pass-file is required: it holds the password of the routes")
-	case c.AuthMaxStaleness < 0:
-		return fmt.Errorf("--auth-max-staleness %s: want a positive duration, or 0 for no limit", c.AuthMaxStaleness)
-	case c.LameDuck < 0 || c.LameDuck > maxLameDuck:
-		return fmt.Errorf("--lame-duck %s: want 0 to %s", c.LameDuck, maxLameDuck)
-	}
-	return nil
-}
-
-// checkTokens refuses tokens in plain text: whoever reads one can use it.
-func (c Config) checkTokens() error {
-	switch {
-	case c.OIDCIssuer == "" && c.OIDCAudience == "" && len(c.OIDCRoles)+len(c.OIDCClients) == 0:
-		return nil
-	case c.OIDCIssuer == "" || c.OIDCAudience == "" || c.OIDCClaim == "":
-		return errors.New("--oidc-issuer, --oidc-audience and --oidc-claim: give all three or none")
-	case !strings.HasPrefix(c.OIDCIssuer, "https://"):
-		return fmt.Errorf("--oidc-issuer %q: want a URL with https", c.OIDCIssuer)
-	case c.TLSCert == "":
-		return errors.New("--oidc-issuer needs --tls-cert: clients would send their tokens in plain text")
-	}
-	return groupRoles(c.OIDCRoles).check()
-}
-
-func (c Config) checkStore() error {
-	switch {
-	case c.Store != StoreKV:
-		return fmt.Errorf("--store %q: the only store is %q", c.Store, StoreKV)
-	case c.ScrubRate != 0 && c.ScrubRate < minScrubRate:
-		return fmt.Errorf("--scrub-rate %d: want at least %dK, or 0 for no scrub", c.ScrubRate, minScrubRate>>10)
-	case c.ScrubRate != 0 && c.ScrubInterval < time.Second:
-		return fmt.Errorf("--scrub-interval %s: want at least 1s; --scrub-rate 0 turns the scrub off", c.ScrubInterval)
-	case c.MaxMemory < 1<<20:
-		return fmt.Errorf("--max-memory %d: want at least 1M", c.MaxMemory)
-	case c.MaxStore < minMaxStore:
-		return fmt.Errorf("--max-store %d: want at least %dM, which the control plane reserves", c.MaxStore, minMaxStore>>20)
-	}
-	if err := c.translateOnDamage(); err != nil {
-		return err
-	}
-	switch c.OnCorruption {
-	case repair.PolicyRepair, repair.PolicySalvage, repair.PolicyHalt, repair.PolicyIgnore:
-	default:
-		return fmt.Errorf("--on-corruption %q: want %s, %s, %s or %s", c.OnCorruption,
-			repair.PolicyRepair, repair.PolicySalvage, repair.PolicyHalt, repair.PolicyIgnore)
-	}
-	if c.OnClock != clock.StayOut && c.OnClock != clock.Ignore {
-		return fmt.Errorf("--on-clock %q: want %s or %s", c.OnClock, clock.StayOut, clock.Ignore)
-	}
-	_, err := c.syncInterval()
-	return err
-}
-
 // syncInterval returns 0 for SyncAlways.
 func (c Config) syncInterval() (time.Duration, error) {
 	if c.Sync == SyncAlways {
@@ -265,24 +142,13 @@ func (c Config) internalIDFile() string {
 
 func (c Config) accessDir() string { return filepath.Join(c.DataDir, "access") }
 
+func (c Config) settings() *settings.File { return cmp.Or(c.file, &settings.File{}) }
+
 func (c Config) logger() *slog.Logger {
 	if c.Log == nil {
 		return slog.New(slog.DiscardHandler)
 	}
 	return c.Log
-}
-
-// splitAddress requires a port from 1 to 65535. To nats-server the port 0 means its default.
-func splitAddress(addr string) (string, int, error) {
-	host, p, err := net.SplitHostPort(addr)
-	if err != nil {
-		return "", 0, errors.New("want host:port")
-	}
-	port, err := strconv.Atoi(p)
-	if err != nil || port < 1 || port > 65535 {
-		return "", 0, fmt.Errorf("the port %q is not a number from 1 to 65535", p)
-	}
-	return host, port, nil
 }
 
 // ParseRoutes splits a comma-separated list of addresses.

@@ -31,7 +31,7 @@ func (c *inProcess) fillStream(name string) { c.fillStreamWith(name, damagedMsgs
 // fillStreamWith makes a stream of three replicas in account CONTROL.
 func (c *inProcess) fillStreamWith(name string, messages int) {
 	c.t.Helper()
-	js := NewPatientJetStream(c.t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(c.t, c.nodes[0].running.Load().Control)
 	ctx, cancel := context.WithTimeout(context.Background(), settleWait)
 	defer cancel()
 	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name},
@@ -52,7 +52,7 @@ func (c *inProcess) holds(i int, name string) uint64 {
 	if n == nil {
 		return 0
 	}
-	account, err := n.srv.JszAccount(&server.JSzOptions{Account: streams.AccountControl, Streams: true})
+	account, err := n.server.NATS.JszAccount(&server.JSzOptions{Account: streams.AccountControl, Streams: true})
 	if err != nil {
 		return 0
 	}
@@ -122,7 +122,7 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 	untilTrue(t, "the audit trail has the repair", func() bool {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		m, err := (streams.Client{NC: c.nodes[0].running.Load().nc}).Last(ctx, streams.AuditStream,
+		m, err := (streams.Client{NC: c.nodes[0].running.Load().Control}).Last(ctx, streams.AuditStream,
 			streams.AuditSubject("store"))
 		var r control.AuditRecord
 		return err == nil && m.Seq > 0 && json.Unmarshal(m.Data, &r) == nil && r.What == "store.repair" && r.Node == "n2" &&
@@ -165,7 +165,7 @@ func TestStreamIsRecreatedWhileMetaLogIsDamaged(t *testing.T) {
 	}
 	flipIn(t, snapshots[0])
 	c.ready(0, 2)
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	untilTrue(t, "the stream is deleted", func() bool { // no node answers the first request if n2 led it
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -204,7 +204,7 @@ func TestNoLossInADeletedStream(t *testing.T) {
 		flipIn(t, filepath.Join(dir(1, name), "msgs", "1.blk"))
 	}
 	c.ready(0, 2)
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	for _, name := range names[:2] {
 		untilTrue(t, "the stream is deleted", func() bool { // no node answers the first request if n2 led it
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
@@ -267,7 +267,7 @@ func TestDamageOnAllNodes(t *testing.T) {
 	const msgs = 400
 	c := newInProcess(t, nil)
 	c.startAll()
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	ctx, cancel := context.WithTimeout(context.Background(), settleWait)
 	defer cancel()
 	// blocks of 32,000 bytes

@@ -31,7 +31,7 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	c.startAll()
 	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
 	defer cancel()
-	js, err := jetstream.New(c.nodes[0].running.Load().bus)
+	js, err := jetstream.New(c.nodes[0].running.Load().Bus)
 	must(js, err)
 	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "BIG", Replicas: 3}))
 	must(js.CreateConsumer(ctx, "BIG", jetstream.ConsumerConfig{Durable: "billing"}))
@@ -39,7 +39,7 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	must(single, err)
 	name := single.CachedInfo().Cluster.Leader
 	home := slices.IndexFunc(c.confs, func(c Config) bool { return c.Name == name })
-	if d := c.nodes[home].freshStatus().Data; d.Examined && d.Unreplicated.Count != 1 {
+	if d := c.nodes[home].report.freshStatus().Data; d.Examined && d.Unreplicated.Count != 1 {
 		t.Errorf("the status lacks the stream that was just created: %+v", d)
 	}
 	for range messages {
@@ -68,7 +68,7 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	must(nil, os.RemoveAll(c.confs[home].DataDir))
 	c.start(home)
 	untilTrue(t, "the rebuilt node is ready", func() bool { return c.nodes[home].eval.View().Ready })
-	srv := c.nodes[home].running.Load().srv
+	srv := c.nodes[home].running.Load().server.NATS
 	bus, err := srv.JszAccount(&server.JSzOptions{Account: streams.AccountBus, Streams: true})
 	must(bus, err)
 	if !slices.ContainsFunc(bus.Streams, func(s server.StreamDetail) bool {

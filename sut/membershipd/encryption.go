@@ -13,6 +13,13 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
+// Encryption is that of JetStream's store at rest.
+type Encryption struct {
+	Key     string // "" for a store in plain text
+	PrevKey string // while Key replaces it
+	Cipher  server.StoreCipher
+}
+
 func (e Encryption) keys() store.Keys {
 	return store.Keys{Key: e.Key, Previous: e.PrevKey, AES: e.Cipher == server.AES}
 }
@@ -27,17 +34,17 @@ func adviseOnKeys(err error) error {
 		"as jetstream.prev_key beside a new one", ErrConfig, err)
 }
 
-// convertStore brings a repaired store to the key and cipher of the settings, before the server starts.
-func convertStore(ctx context.Context, cfg Config, guard *repair.Guard, log *slog.Logger) error {
+// convert brings a repaired store to the key and cipher of the settings, before the server starts.
+func (e Encryption) convert(ctx context.Context, dataDir string, guard *repair.Guard, log *slog.Logger) error {
 	began, blocks := time.Now(), 0
 	defer guard.SetReason("")
-	err := cfg.Encryption.keys().Convert(ctx, cfg.DataDir, func(s store.Stream, block, of int) {
+	err := e.keys().Convert(ctx, dataDir, func(s store.Stream, block, of int) {
 		if blocks++; blocks == 1 {
 			log.Info("the store is being converted to its key and cipher")
 		}
 		guard.SetReason(fmt.Sprintf("the store is being encrypted: %s, block %d of %d", s.Target(), block, of))
 	})
-	if err == nil && (blocks > 0 || cfg.Encryption.PrevKey != "") {
+	if err == nil && (blocks > 0 || e.PrevKey != "") {
 		log.Info("the store is encrypted, and needs no key but jetstream.key", "blocks", blocks, "took",
 			time.Since(began).Round(time.Millisecond))
 	}

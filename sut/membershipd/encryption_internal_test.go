@@ -111,7 +111,7 @@ func (c vaultCluster) wantVault() {
 	c.t.Helper()
 	for _, d := range c.nodes {
 		untilTrue(c.t, d.cfg.Name+" has the stream and its consumer", func() bool {
-			a, err := d.running.Load().srv.JszAccount(&server.JSzOptions{Account: streams.AccountBus, Streams: true,
+			a, err := d.running.Load().server.NATS.JszAccount(&server.JSzOptions{Account: streams.AccountBus, Streams: true,
 				Consumer: true})
 			return err == nil && slices.ContainsFunc(a.Streams, func(s server.StreamDetail) bool {
 				return s.Name == vault && s.State.Msgs == vaultMsgs && s.Cluster != nil && s.Cluster.Leader != "" &&
@@ -138,7 +138,7 @@ func (c vaultCluster) wantRefusal(e Encryption) {
 	c.t.Helper()
 	cfg, before := c.confs[1], c.files()
 	cfg.Encryption = e
-	d, err := New(cfg)
+	d, err := newTestNode(cfg)
 	c.must(err)
 	_, errRecover := Recover(c.t.Context(), cfg)
 	for _, err := range []error{d.Run(c.t.Context()), errRecover} {

@@ -27,7 +27,7 @@ func TestFastStartOpensNoOldBlock(t *testing.T) {
 			c.stop(1)
 			c.start(1)
 			c.ready(1)
-			srv := c.nodes[1].running.Load().srv
+			srv := c.nodes[1].running.Load().server.NATS
 			_ = srv.JetStreamSnapshotStream(streams.AccountControl, oldStream) // it syncs in any case
 			if s := c.nodes[1].status().Store; s.Scrub.UnverifiedBytes < oldMessages*oldSize/2 {
 				t.Errorf("the status says %+v", s)
@@ -87,14 +87,14 @@ func TestServerThatMetDamageKeepsTheDataDirectory(t *testing.T) {
 	t.Parallel()
 	c := withOldBlocks(t, func(c *Config) { c.ScrubRate = 0 })
 	c.stop(1)
-	d, err := New(c.confs[1])
+	d, err := newTestNode(c.confs[1])
 	if err != nil {
 		t.Fatal(err)
 	}
 	ended := make(chan error, 1)
 	go func() { ended <- d.Run(t.Context()) }()
 	untilTrue(t, "n2 is ready", func() bool { return d.eval.View().Ready })
-	d.fail(repair.ErrDamaged) // as the guard does; a server that is really frozen would outlive the test
+	d.sup.Fail(repair.ErrDamaged) // as the guard does; a server that is really frozen would outlive the test
 	if err := <-ended; !errors.Is(err, repair.ErrDamaged) {
 		t.Fatalf("Run returns %v", err)
 	}
@@ -110,7 +110,7 @@ func withOldBlocks(t *testing.T, configure func(*Config)) *inProcess {
 	const window = 100 * time.Millisecond
 	c := newInProcess(t, configure)
 	c.startAll()
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: oldStream, Replicas: 3, Duplicates: window,
 		MaxBytes: 127_000}) // blocks of three messages
 	for i := 0; i < oldMessages && err == nil; i++ {

@@ -120,7 +120,7 @@ func TestAlmostFull(t *testing.T) {
 
 	// Only a writer that bypasses the API gets beyond that. The API must then refuse with
 	// certainty.
-	js := streams.Client{NC: c.nodes[0].running.Load().nc}
+	js := streams.Client{NC: c.nodes[0].running.Load().Control}
 	for bucket, change := range map[string]func() error{
 		streams.BucketUsers:    func() error { _, err := admin.DisableUser(ctx, "eve"); return err },
 		streams.BucketSettings: func() error { _, err := admin.Scale(ctx, 3); return err },

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -28,7 +29,7 @@ func checkForeignStore(c Config) error {
 	const advice = `start nats-server on it again and save each stream with "nats stream backup", ` +
 		`then load them into this cluster with "nats stream restore"`
 	_, unclaimed := readOwner(c.DataDir)
-	if fresh, err := storeIsNew(c); unclaimed == nil && err == nil && (!fresh || exchanging(c.DataDir)) {
+	if fresh, err := storeIsNew(c.DataDir); unclaimed == nil && err == nil && (!fresh || exchanging(c.DataDir)) {
 		if len(found) > 0 {
 			c.logger().Error("the data directory also holds a store of a plain nats-server, which this node does not serve",
 				"with", what, "advice", "move that store away, "+advice)
@@ -59,7 +60,7 @@ func foreignStreams(dataDir string) (found []string, clustered bool) {
 		return matches
 	}
 	// A store that was restored to a new host has no identityFile yet.
-	own := len(slices.Concat(glob(identityFile), glob(diskProbeFile),
+	own := len(slices.Concat(glob(identityFile), glob(diskprobe.File),
 		glob(storeFolder, streams.AccountControl, "streams", "*UNIBUS*"))) > 0
 	// nats-server appends "jetstream" to its store_dir, so the accounts can be a level higher or
 	// lower.

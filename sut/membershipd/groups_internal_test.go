@@ -6,6 +6,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/signon"
 	"github.com/unibus/unibus/sut/membershipd/sso"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
@@ -13,15 +14,16 @@ import (
 // testGroups logs people in whose users follow their groups at the issuer.
 func (c *inProcess) testGroups(t *testing.T, admin *control.Client) {
 	d := c.nodes[1]
-	d.cfg.OIDCRoles = []string{"ops:monitor", "traders:member"}
-	logInAt := func(d *Daemon, name string, groups ...string) error {
+	service := d.access.signOn
+	service.Roles = []string{"ops:monitor", "traders:member"}
+	logInAt := func(at signon.Service, name string, groups ...string) error {
 		key, err := sso.Key(name)
 		if err != nil {
 			t.Fatal(err)
 		}
-		return d.followGroups(t.Context(), sso.Person{Name: name, Key: key, Groups: groups})
+		return at.FollowGroups(t.Context(), sso.Person{Name: name, Key: key, Groups: groups})
 	}
-	logIn := func(name string, groups ...string) error { return logInAt(d, name, groups...) }
+	logIn := func(name string, groups ...string) error { return logInAt(service, name, groups...) }
 	wantRole := func(user, role string) {
 		t.Helper()
 		u, err := admin.User(t.Context(), user)
@@ -43,12 +45,12 @@ func (c *inProcess) testGroups(t *testing.T, admin *control.Client) {
 	if _, err := admin.DeleteUser(t.Context(), user); err != nil {
 		t.Fatal(err)
 	}
-	untilTrue(t, "the node knows of the deletion", func() bool { return d.users.Index().Deleted(access.Users, user) > 0 })
+	untilTrue(t, "the node knows of the deletion", func() bool { return d.access.users.Index().Deleted(access.Users, user) > 0 })
 	if err := logIn(name, "ops"); err == nil {
 		t.Error("a deleted user is back")
 	}
-	behind := &Daemon{cfg: d.cfg, users: users.New(users.Config{}, d.log)}
-	behind.running.Store(d.running.Load())
+	behind := service
+	behind.Users = users.New(users.Config{}, d.log)
 	if err := logInAt(behind, name, "ops"); err == nil || !strings.Contains(err.Error(), "was deleted") {
 		t.Errorf("a deleted user logs in at a node that has not read the deletion: %v", err)
 	}
@@ -60,35 +62,9 @@ func (c *inProcess) testGroups(t *testing.T, admin *control.Client) {
 	if _, err := admin.AddUser(t.Context(), control.UserAddRequest{Name: "heidi", Key: key, Role: "member"}); err != nil {
 		t.Fatal(err)
 	}
-	untilTrue(t, "the node knows the user", func() bool { _, ok := d.users.Index().Holder(key); return ok })
+	untilTrue(t, "the node knows the user", func() bool { _, ok := d.access.users.Index().Holder(key); return ok })
 	if err := logIn("heidi@example.com", "ops"); err != nil {
 		t.Errorf("a user that an administrator has added: %v", err)
 	}
 	wantRole("heidi", access.RoleMember)
-}
-
-func TestRoleOfGroups(t *testing.T) {
-	roles := groupRoles{"/ops/night:monitor", "acme:bots:service", "staff:member"}
-	if err := roles.check(); err != nil {
-		t.Fatal(err)
-	}
-	for group, want := range map[string]string{
-		"staff": "member", "/staff": "member", "/ops/night": "monitor", "acme:bots": "service",
-		"/guests/staff": "", "/staff/former": "", "night": "", "acme": "", "former staff": "",
-	} {
-		if got := roles.of(sso.Person{Groups: []string{group}}); got != want {
-			t.Errorf("%s has the role %q, want %q", group, got, want)
-		}
-	}
-}
-
-func TestEveryPersonHasAUserName(t *testing.T) {
-	long, seen := strings.Repeat("a.", 40), map[string]bool{}
-	for _, at := range []string{long + "x@example.com", long + "y@example.com", "jörg.ö@example.com", "李", "王"} {
-		name := userName(at)
-		if err := access.CheckName("user", name); err != nil || seen[name] || name != userName(strings.ToUpper(at)) {
-			t.Errorf("%s is called %s: %v", at, name, err)
-		}
-		seen[name] = true
-	}
 }

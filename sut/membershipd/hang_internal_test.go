@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
 )
 
 // hang blocks every use of a file, like a hanging disk, until answer is called.
@@ -58,7 +59,7 @@ func TestDiskThatHangs(t *testing.T) {
 		users[name] = c.add(t, admin, name, access.RoleMember)
 	}
 	c.stop(1) // the next process opens its journal with the next change
-	d, err := New(c.confs[1])
+	d, err := newTestNode(c.confs[1])
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -104,12 +105,12 @@ func TestDiskThatHangs(t *testing.T) {
 		t.Errorf("the status: %+v, %v", s.Node, err)
 	}
 
-	hang(t, d.disk.path)
+	hang(t, filepath.Join(d.cfg.DataDir, diskprobe.File))
 	untilTrue(t, "it says that its disk does not answer", func() bool {
 		return strings.Contains(strings.Join(d.eval.View().Reasons, "\n"),
 			"nothing was synced in the data directory for")
 	})
-	d.disk.waited.Store(diskPatience)
+	d.store.disk.GiveUp()
 	select {
 	case err := <-ended:
 		if !errors.Is(err, ErrDiskLost) {

@@ -5,16 +5,17 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/http"
 	"strings"
+	"sync"
 	"time"
-
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/monitor"
 )
 
 const (
@@ -24,17 +25,17 @@ const (
 	httpStopTimeout   = 500 * time.Millisecond
 )
 
-// listenHTTP answers before anything else of the node runs.
-func (d *Daemon) listenHTTP(ctx context.Context) (stop func(), err error) {
-	l, err := net.Listen("tcp", d.cfg.HTTPListen)
+// listenHTTP serves in the background. fail gets the error that ends that before stop.
+func listenHTTP(ctx context.Context, address string, routes http.Handler, fail func(error)) (stop func(), err error) {
+	l, err := net.Listen("tcp", address)
 	if err != nil {
 		return nil, fmt.Errorf("listen for HTTP: %w", err)
 	}
-	srv := &http.Server{Handler: d.routes(), ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout,
+	srv := &http.Server{Handler: routes, ReadHeaderTimeout: httpHeaderTimeout, WriteTimeout: httpWriteTimeout,
 		IdleTimeout: httpIdleTimeout}
 	go func() {
 		if err := srv.Serve(descriptors.Cluster.Listener(l)); !errors.Is(err, http.ErrServerClosed) {
-			d.fail(fmt.Errorf("serve HTTP: %w", err))
+			fail(fmt.Errorf("serve HTTP: %w", err))
 		}
 	}()
 	return func() {
@@ -46,40 +47,57 @@ func (d *Daemon) listenHTTP(ctx context.Context) (stop func(), err error) {
 	}, nil
 }
 
+// endpoints answer on the node's HTTP port.
+type endpoints struct {
+	eval    *monitor.Evaluator
+	status  func() health.Status
+	metrics http.Handler
+	log     *slog.Logger
+}
+
 // routes are the endpoints, each for one purpose:
 //
 //	/livez    the process runs: restart it if this fails
 //	/readyz   the node can serve clients: keep it in the load balancer's rotation
 //	/healthz  the cluster is well, and the node has all its replicas: alert if this fails
-func (d *Daemon) routes() http.Handler {
+func (e *endpoints) routes() http.Handler {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) { text(w, http.StatusOK, "ok") })
-	mux.HandleFunc("GET /readyz", d.serveTraffic)
-	mux.HandleFunc("GET /servez", d.servez())
-	mux.HandleFunc("GET /healthz", d.serveHealth)
-	mux.HandleFunc("GET /statusz", d.serveStatus)
-	mux.Handle("GET /metrics", promhttp.HandlerFor(d.metrics.registry, promhttp.HandlerOpts{}))
+	mux.HandleFunc("GET /readyz", e.serveTraffic)
+	mux.HandleFunc("GET /servez", e.servez())
+	mux.HandleFunc("GET /healthz", e.serveHealth)
+	mux.HandleFunc("GET /statusz", e.serveStatus)
+	mux.Handle("GET /metrics", e.metrics)
 	return mux
 }
 
-func (d *Daemon) serveHealth(w http.ResponseWriter, _ *http.Request) {
-	v := d.eval.View()
+func (e *endpoints) serveHealth(w http.ResponseWriter, _ *http.Request) {
+	v := e.eval.View()
 	if mutant.Planted == mutant.HealthzProcess {
 		v.Ready = true
 	}
 	if mutant.Planted == mutant.HealthzCached {
-		age := d.eval.QuorumAge()
+		age := e.eval.QuorumAge()
 		v.Ready = v.Ready || age != health.Never && age < time.Minute
 	}
-	verdict(w, v.Ready, v.Reasons)
+	answerProbe(w, v.Ready, v.Reasons)
 }
 
-func (d *Daemon) serveTraffic(w http.ResponseWriter, _ *http.Request) {
-	ok, reasons := d.eval.Traffic()
-	verdict(w, ok, reasons)
+func (e *endpoints) serveTraffic(w http.ResponseWriter, _ *http.Request) {
+	ok, reasons := e.eval.Traffic()
+	answerProbe(w, ok, reasons)
 }
 
-func verdict(w http.ResponseWriter, ok bool, reasons []string) {
+// servez answers at the former name of /readyz.
+func (e *endpoints) servez() http.HandlerFunc {
+	warn := sync.OnceFunc(func() { e.log.Warn("/servez is now called /readyz") })
+	return func(w http.ResponseWriter, r *http.Request) {
+		warn()
+		e.serveTraffic(w, r)
+	}
+}
+
+func answerProbe(w http.ResponseWriter, ok bool, reasons []string) {
 	if !ok {
 		text(w, http.StatusServiceUnavailable, strings.Join(reasons, "\n"))
 		return
@@ -87,8 +105,8 @@ func verdict(w http.ResponseWriter, ok bool, reasons []string) {
 	text(w, http.StatusOK, "ok")
 }
 
-func (d *Daemon) serveStatus(w http.ResponseWriter, _ *http.Request) {
-	b, err := json.MarshalIndent(d.status(), "", "  ")
+func (e *endpoints) serveStatus(w http.ResponseWriter, _ *http.Request) {
+	b, err := json.MarshalIndent(e.status(), "", "  ")
 	if err != nil {
 		text(w, http.StatusInternalServerError, "encode the status: "+err.Error())
 		return

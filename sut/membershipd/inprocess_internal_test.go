@@ -38,15 +38,32 @@ type inProcess struct {
 	t      testing.TB
 	dir    string
 	confs  []Config
-	nodes  [3]*Daemon
+	nodes  [3]*testNode
 	stops  [3]func()
 	admin  nkeys.KeyPair
 	clock  [3]atomic.Int64 // how far each node's clock is ahead, for package clock only
 	left   [3]atomic.Bool  // whether the node stopped because of its clock, or of damage
 	rotten atomic.Bool     // a node may also leave because its scrub has found damage
 
-	prepare func(*Daemon) // changes a node before it runs; may be nil
+	prepare func(*testNode) // changes a node before it runs; may be nil
 }
+
+// testNode is a daemon with the parts of its first run.
+type testNode struct {
+	*node
+	Run    func(context.Context) error
+	Reload func()
+}
+
+func newTestNode(cfg Config) (*testNode, error) {
+	d, err := New(cfg)
+	if err != nil {
+		return nil, err
+	}
+	return &testNode{d.node, d.Run, d.Reload}, nil
+}
+
+func (n *testNode) status() health.Status { return n.report.status() }
 
 // lockedBuffer collects the logs of several daemons.
 type lockedBuffer struct {
@@ -135,7 +152,7 @@ func newInProcess(t testing.TB, change func(*Config)) *inProcess {
 // start runs a node until stop.
 func (c *inProcess) start(i int) {
 	c.t.Helper()
-	d, err := New(c.confs[i])
+	d, err := newTestNode(c.confs[i])
 	if err != nil {
 		c.t.Fatal(err)
 	}
@@ -143,7 +160,7 @@ func (c *inProcess) start(i int) {
 		c.prepare(d)
 	}
 	c.left[i].Store(false)
-	d.now = func() time.Time { return time.Now().Add(time.Duration(c.clock[i].Load())) }
+	d.store.now = func() time.Time { return time.Now().Add(time.Duration(c.clock[i].Load())) }
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -208,12 +225,12 @@ func (c *inProcess) ready(nodes ...int) {
 
 // fullyLinked reports whether a ready node can place streams on a peer, and has all routes to it. The route of the
 // system account is enough for the first. Each other account reaches the peer only through its own route of the pool.
-func fullyLinked(node *Daemon, p health.Peer) bool {
+func fullyLinked(node *testNode, p health.Peer) bool {
 	running := node.running.Load()
 	if running == nil || !p.Placeable {
 		return false
 	}
-	routes := slices.DeleteFunc(streams.Routes(running.srv), func(r *server.RouteInfo) bool {
+	routes := slices.DeleteFunc(streams.Routes(running.server.NATS), func(r *server.RouteInfo) bool {
 		return r.RemoteName != p.Name
 	})
 	return len(routes) > server.DEFAULT_ROUTE_POOL_SIZE

@@ -27,7 +27,7 @@ func TestStopDuringTheStartIsNoError(t *testing.T) {
 	c.startAll()
 	c.stop(1)
 	for _, asked := range []int32{0, 1, 2, 4, 8} { // the store has more blocks than that
-		d, err := New(c.confs[1])
+		d, err := newTestNode(c.confs[1])
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -207,7 +207,7 @@ func (c *inProcess) restartAll() {
 // connect waits until a node runs, and sends the next requests through it.
 func (s *comparedStream) connect(node int) {
 	untilTrue(s, "the node runs", func() bool { return s.c.nodes[node].running.Load() != nil })
-	js, err := jetstream.New(s.c.nodes[node].running.Load().bus)
+	js, err := jetstream.New(s.c.nodes[node].running.Load().Bus)
 	s.must(err)
 	s.js = js
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"log/slog"
 	"strings"
-	"syscall"
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -12,20 +11,6 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
-
-// TestClientsWordsStopNoNode: nats-server puts the name of a client into the format of its errors.
-func TestClientsWordsStopNoNode(t *testing.T) {
-	for format, stops := range map[string]bool{
-		`192.0.2.1:5 - cid:9 - "v1:go:Critical write error" - authentication error%v`: false,
-		"Filestore [ORDERS] Critical write error: %v":                                 true,
-	} {
-		stopped := false
-		newEvents(slog.New(slog.DiscardHandler), nil, func(error) { stopped = true }).Errorf(format, syscall.EIO)
-		if stopped != stops {
-			t.Errorf("%s: want a stop: %t", format, stops)
-		}
-	}
-}
 
 // The server logs a notice about a slow client, with the client's name in the format.
 func TestClientsNameIsOnlyLogged(t *testing.T) {

@@ -16,7 +16,7 @@ func TestTTLNeverOutlivesARestart(t *testing.T) {
 	t.Parallel()
 	c := newInProcess(t, nil)
 	c.startAll()
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().nc)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "LOG", Replicas: 3, AllowMsgTTL: true,
 		MaxAge: 100 * time.Millisecond})
 	for _, header := range []nats.Header{{"Nats-TTL": {"never"}}, nil} {

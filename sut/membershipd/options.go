@@ -2,7 +2,9 @@ package membershipd
 
 import (
 	"cmp"
+	"context"
 	"fmt"
+	"log/slog"
 	"net"
 	"net/url"
 	"strconv"
@@ -14,14 +16,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // Settings of the embedded server without a flag.
 const (
-	routeUser = "unibus"
-
 	// A peer whose packets are dropped is noticed after two unanswered pings.
 	routePingInterval = time.Second
 	routeMaxPingsOut  = 2
@@ -29,7 +31,6 @@ const (
 
 	clientPingInterval = 20 * time.Second
 	clientMaxPingsOut  = 2
-	authTimeout        = 5.0 // seconds; the default of two is too short on a loaded machine
 
 	// The lame duck mode of nats-server first moves leaders, which takes a second if there are any.
 	// Then it stops JetStream and tells the clients. After the grace period it closes them one by
@@ -128,15 +129,15 @@ func (c Config) roleLimits() access.Limits {
 }
 
 // firewall has all ports for clients of a server with these options.
-func (d *Daemon) firewall(o *server.Options) firewall.Options {
+func (c Config) firewall(o *server.Options, tls *certs.Set, log *slog.Logger, fail func(error)) firewall.Options {
 	f := firewall.Options{
-		Address: net.JoinHostPort(o.Host, strconv.Itoa(o.Port)), TLS: d.tls.Of(certs.Clients).TLSConfig(),
-		PerSource: max(1, o.MaxConn/sourceShare), Limits: d.cfg.clientLimits(), Log: d.log,
-		Fail: func(err error) { d.fail(fmt.Errorf("%w: listen for clients: %w", errServer, err)) },
+		Address: net.JoinHostPort(o.Host, strconv.Itoa(o.Port)), TLS: tls.Of(certs.Clients).TLSConfig(),
+		PerSource: max(1, o.MaxConn/sourceShare), Limits: c.clientLimits(), Log: log,
+		Fail: func(err error) { fail(fmt.Errorf("%w: listen for clients: %w", embedded.ErrFailed, err)) },
 	}
-	if w := d.cfg.settings().Options.Websocket; w.Port != 0 {
+	if w := c.settings().Options.Websocket; w.Port != 0 {
 		if w.Host = anyHost(w.Host); !w.NoTLS {
-			w.TLSConfig = cmp.Or(d.tls.Of(certs.Websockets).TLSConfig(), f.TLS)
+			w.TLSConfig = cmp.Or(tls.Of(certs.Websockets).TLSConfig(), f.TLS)
 		}
 		f.Websocket = &w
 	}
@@ -183,13 +184,6 @@ func setAddresses(o *server.Options, c Config) (err error) {
 	return nil
 }
 
-func anyHost(h string) string {
-	if h == "" {
-		return net.IPv4zero.String()
-	}
-	return h
-}
-
 // setRoutes lists all nodes. Their number tells nats-server the size of the meta group.
 func setRoutes(o *server.Options, c Config, pass string) {
 	o.Cluster.Name = c.ClusterName
@@ -220,4 +214,12 @@ func setJetStream(o *server.Options, c Config) error {
 		o.SyncAlways, o.SyncInterval = false, 10*time.Second
 	}
 	return nil
+}
+
+// embedding returns what the settings decide about the server that opens the store.
+func (c Config) embedding(o *server.Options, guard *repair.Guard, log *slog.Logger) embedded.Config {
+	return embedded.Config{
+		DataDir: c.DataDir, Keys: c.Encryption.keys(), Options: o, Campaigns: !c.FastFailover, Guard: guard, Log: log,
+		Convert: func(ctx context.Context) error { return c.Encryption.convert(ctx, c.DataDir, guard, log) },
+	}
 }

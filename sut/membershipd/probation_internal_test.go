@@ -68,10 +68,10 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 	c.confs[0].OnCorruption = repair.PolicyIgnore
 	c.start(0)
 	aged.connect(0)
-	c.nodes[0].server.probation.CompareWith(func(string) bool { return true })
+	c.nodes[0].server.Probation.CompareWith(func(string) bool { return true })
 	c.start(1)
 	untilTrue(t, "n1 does not campaign", aged.member(0, "c").Node.IsObserver)
-	c.nodes[0].server.probation.Compared(aged.member(0, "").Machine(), time.Now(), probation.Agrees)
+	c.nodes[0].server.Probation.Compared(aged.member(0, "").Machine(), time.Now(), probation.Agrees)
 	untilTrue(t, "a direct get is answered", aged.answersDirect)
 	untilTrue(t, "a job is delivered", func() bool {
 		m, err := aged.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.aged.c", []byte(`{"no_wait":true}`), time.Second)

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"sync"
@@ -19,8 +18,9 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -35,29 +35,6 @@ const (
 	recoveryWait = 5 * time.Minute        // for a leader of every stream
 	recoveryMax  = 1 << 50                // store limit meanwhile: what was stored fits
 )
-
-// Recovery is the store of a surviving node, turned into a cluster of this node alone. It lies
-// in the data directory, beside the node's own store, until Use.
-type Recovery struct {
-	Node    string            `json:"node"`
-	Members int               `json:"members"` // of the cluster until now
-	Streams []RecoveredStream `json:"streams"`
-	Kept    string            `json:"kept,omitempty"` // where Use moved the store of before
-
-	dir, staged string
-	dropped     []string // names of Raft groups
-	unlock      func() error
-}
-
-// RecoveredStream is a stream that the cluster had.
-type RecoveredStream struct {
-	Account  string    `json:"account"`
-	Name     string    `json:"name"`
-	Lost     bool      `json:"lost"` // this node had no replica: the stream is empty now
-	Messages uint64    `json:"messages"`
-	LastSeq  uint64    `json:"last_seq"`
-	LastTime time.Time `json:"last_time"`
-}
 
 // Recover makes a cluster of one node from a stopped node's store, after the other nodes were lost
 // for good. It works on a copy, and refuses while another node answers at one of the routes.
@@ -130,30 +107,6 @@ func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
 // Recovery.dropped.
 var errIncomplete = errors.New("a replica is incomplete")
 
-// stage copies the store, without the dropped Raft logs.
-func (r *Recovery) stage(ctx context.Context) error {
-	if err := os.RemoveAll(r.staged); err != nil {
-		return err
-	}
-	if err := os.Mkdir(r.staged, durable.DirMode); err != nil {
-		return err
-	}
-	if err := ownLike(r.staged, r.dir); err != nil { // the daemon looks into it if this process is killed
-		return err
-	}
-	if err := copyTree(ctx, filepath.Join(r.staged, storeFolder), storeDir(r.dir)); err != nil {
-		return err
-	}
-	for _, group := range r.dropped {
-		if log, ok := store.Find(r.staged, group, true); ok {
-			if err := os.RemoveAll(log.Dir); err != nil {
-				return err
-			}
-		}
-	}
-	return nil
-}
-
 // refuseWhileOthersAnswer also protects a node that runs: its own address is among the routes.
 func refuseWhileOthersAnswer(ctx context.Context, routes []string) error {
 	for _, route := range routes {
@@ -172,81 +125,61 @@ func refuseWhileOthersAnswer(ctx context.Context, routes []string) error {
 func (r *Recovery) run(ctx context.Context, solo Config, members []string) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	fatal, done := make(chan error, 1), make(chan error, 1)
-	go func() { done <- r.takeOver(ctx, solo, members, fatal) }()
+	sup, done := supervisor.New(solo.logger()), make(chan error, 1)
+	go func() { done <- r.takeOver(ctx, solo, members, sup) }()
 	select {
-	case err := <-fatal:
+	case err := <-sup.Failed():
 		cancel()
-		_, _ = await.AtMost(stopGrace, func() { <-done }) //nolint:errcheck // the first error counts
+		_, _ = await.AtMost(embedded.StopGrace, func() { <-done }) //nolint:errcheck // the first error counts
 		return err
 	case err := <-done:
-		if len(fatal) > 0 {
-			return <-fatal
-		}
-		return err
+		return cmp.Or(sup.Poll(), err)
 	}
 }
 
-// takeOver does the work of run. The server and its guards send their first error to fatal.
-func (r *Recovery) takeOver(ctx context.Context, solo Config, members []string, fatal chan<- error) error {
-	identity, err := nkeys.CreateUser() // of this run only
+// takeOver does the work of run. The server and its guards report their errors to sup.
+func (r *Recovery) takeOver(ctx context.Context, solo Config, members []string, sup *supervisor.Supervisor) error {
+	key, err := nkeys.CreateUser() // of this run only
 	if err != nil {
 		return err
 	}
-	s := secrets{identity: identity}
-	if s.publicKey, err = identity.PublicKey(); err != nil {
+	identity, err := embedded.NewIdentity(key)
+	if err != nil {
 		return err
 	}
 	incomplete := &incompleteStreams{}
-	failOn := func(err error) {
-		if err == nil {
-			return
-		}
-		select {
-		case fatal <- err:
-		default: // the first error is enough
-		}
-	}
-	events := newEvents(solo.logger(), workaround.FromContext(ctx), failOn)
+	events := embedded.NewEvents(solo.logger(), workaround.FromContext(ctx), sup.Fail)
 	events.On(seam.StreamLeaderless, func(e seam.Event) { incomplete.add(e.Account + "/" + e.Stream) })
-	e, err := newAlone(ctx, solo, len(members), s.publicKey, events, failOn)
+	e, err := newAlone(ctx, solo, len(members), identity.PublicKey, events, sup.Fail)
 	if e == nil {
 		return cmp.Or(err, ctx.Err())
 	}
-	srv := e.srv
-	defer func() {
-		srv.Shutdown()
-		srv.WaitForShutdown()
-	}()
+	defer e.StopAndWait()
+	srv := e.NATS
 	if srv.Start(); !srv.JetStreamEnabled() {
-		return fmt.Errorf("%w: JetStream does not start on the copy of the store", errServer)
+		return fmt.Errorf("%w: JetStream does not start on the copy of the store", embedded.ErrFailed)
 	}
-	var clients [3]streams.Client
-	for i, name := range []string{users.SystemName, users.InternalName, users.BusName} {
-		nc, err := connectInternal(srv, s, name)
-		if err != nil {
-			return err
-		}
-		defer nc.Close()
-		clients[i] = streams.Client{NC: nc}
-	}
-	var guards sync.WaitGroup
-	defer guards.Wait()
-	ctx, stop := context.WithCancel(ctx)
-	defer stop()
-	unhealthy, noPeers := func() bool { return false }, func() map[string]bool { return nil }
-	if err := e.runGuards(ctx, &guards, clients[0].NC, unhealthy, noPeers); err != nil {
+	conns, err := e.Connect(identity)
+	if err != nil {
 		return err
 	}
-	if err := leaveOthers(ctx, srv, clients[0], members); err != nil {
+	defer conns.Close()
+	guards, ctx := sup.NewGroup(ctx)
+	defer guards.StopAndWait()
+	unhealthy, noPeers := func() bool { return false }, func() map[string]bool { return nil }
+	if err := e.StartGuards(ctx, guards, conns.System, unhealthy, noPeers); err != nil {
+		return err
+	}
+	if err := leaveOthers(ctx, srv, streams.Client{NC: conns.System}, members); err != nil {
 		return err
 	}
 	incomplete.forget() // until now none of them could have a leader
 	r.Streams = nil
-	for i, account := range []string{streams.AccountControl, streams.AccountBus} {
-		if err := r.awaitStreams(ctx, clients[i+1], account, incomplete); err != nil {
-			return err
-		}
+	if err := r.awaitStreams(ctx, streams.Client{NC: conns.Control}, streams.AccountControl, incomplete); err != nil {
+		return err
+	}
+	if err := r.awaitStreams(ctx, streams.Client{NC: conns.Bus}, streams.AccountBus, incomplete); err != nil {
+		return err
 	}
 	groups, err := incomplete.groups(srv)
 	switch {
@@ -303,7 +236,7 @@ func (i *incompleteStreams) groups(srv *server.Server) (all []string, err error)
 
 // newAlone salvages the store, and builds its server. Only this process can log in.
 func newAlone(ctx context.Context, solo Config, members int, publicKey string, events *seam.Events,
-	failOn func(error)) (*embedded, error) {
+	failOn func(error)) (*embedded.Server, error) {
 	log := solo.logger()
 	opts, err := serverOptions(solo, members, rand.Text(), nil) // no other node has the password
 	if err != nil {
@@ -314,14 +247,13 @@ func newAlone(ctx context.Context, solo Config, members int, publicKey string, e
 	opts.Routes = []*url.URL{{Scheme: "nats", Host: "127.0.0.1:1"}} // without a route there is no meta group
 	auth := users.NewInternalAuthenticator(publicKey, log)
 	opts.CustomClientAuthentication = auth
-	return newEmbedded(ctx, ctx, embedding{
-		cfg: solo, opts: opts, alone: true, log: log, events: events, failOn: failOn,
-		guard: repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
-			Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log),
-		peers:    func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") },
-		released: func() {},
-		admit:    func(srv *server.Server) error { auth.Use(srv); return nil },
-	})
+	guard := repair.New(repair.Config{Name: solo.Name, DataDir: solo.DataDir, Policy: repair.PolicySalvage,
+		Keys: solo.Encryption.keys(), ClusterSize: func() int { return 1 }, Fail: failOn}, log)
+	with := solo.embedding(opts, guard, log)
+	with.Alone, with.Events, with.Fail, with.Released = true, events, failOn, func() {}
+	with.Peers = func() (*nats.Conn, func(), error) { return nil, nil, errors.New("there are no other nodes") }
+	with.Admit = func(s *embedded.Server) error { auth.Use(s.NATS); return nil }
+	return embedded.Open(ctx, ctx, with)
 }
 
 // leaveOthers makes this node the meta leader, and removes all other members.

@@ -20,7 +20,7 @@ func TestRefusedConsumerLeavesNothingBehind(t *testing.T) {
 	c.startAll()
 	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
 	defer cancel()
-	js := NewPatientJetStream(t, c.nodes[0].running.Load().bus)
+	js := NewPatientJetStream(t, c.nodes[0].running.Load().Bus)
 	for _, replicas := range []int{1, 3} {
 		name := fmt.Sprint("JOBS", replicas)
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name + ".*"},
@@ -37,8 +37,8 @@ func TestRefusedConsumerLeavesNothingBehind(t *testing.T) {
 		}
 	}
 	untilTrue(t, "all nodes are healthy, and know only the unfiltered consumers", func() bool {
-		return !slices.ContainsFunc(c.nodes[:], func(d *Daemon) bool {
-			s := d.freshStatus()
+		return !slices.ContainsFunc(c.nodes[:], func(d *testNode) bool {
+			s := d.report.freshStatus()
 			return !s.Ready || s.Data.Consumers != 2
 		})
 	})

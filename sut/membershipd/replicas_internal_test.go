@@ -86,7 +86,7 @@ type comparedStream struct {
 
 func newComparedStream(t *testing.T, c *inProcess, cfg jetstream.StreamConfig) *comparedStream {
 	cfg.Replicas, cfg.Subjects = 3, []string{cfg.Name + ".*"}
-	js, err := jetstream.New(c.nodes[haltingNode].running.Load().bus, jetstream.WithDefaultTimeout(settleWait))
+	js, err := jetstream.New(c.nodes[haltingNode].running.Load().Bus, jetstream.WithDefaultTimeout(settleWait))
 	s := &comparedStream{T: t, c: c, js: js, cfg: cfg}
 	s.must(err)
 	s.stream, err = PatientJetStream{js}.CreateStream(t.Context(), cfg)
@@ -122,7 +122,7 @@ func (s *comparedStream) publish() {
 }
 
 func (s *comparedStream) member(node int, consumer string) (m seam.Member) {
-	js, err := seam.OpenJetStream(s.c.nodes[node].running.Load().srv)
+	js, err := seam.OpenJetStream(s.c.nodes[node].running.Load().server.NATS)
 	s.must(err)
 	untilTrue(s, "the replica runs", func() bool {
 		for _, a := range js.Assets() {
@@ -183,7 +183,7 @@ func (s *comparedStream) deleteOn(seq uint64, nodes ...int) {
 
 func (s *comparedStream) absences(node int) (r *absence.Record) {
 	untilTrue(s, "the replica is followed", func() bool {
-		r = s.c.nodes[node].server.keeper.Absences(s.member(node, "").Machine())
+		r = s.c.nodes[node].server.Keeper.Absences(s.member(node, "").Machine())
 		return r != nil
 	})
 	return r
@@ -365,7 +365,7 @@ func (s *comparedStream) strand(last [3]uint64) {
 		_ = s.member(node, "").Node.StepDown() // fails on a follower
 	}
 	for node, seq := range last {
-		raft, err := seam.OpenRaft(s.c.nodes[node].running.Load().srv)
+		raft, err := seam.OpenRaft(s.c.nodes[node].running.Load().server.NATS)
 		s.must(err)
 		replica := s.member(node, "")
 		_, err = raft.TakeSnapshot(replica)

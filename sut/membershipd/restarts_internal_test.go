@@ -257,7 +257,7 @@ func (s *drawnStream) publishOnce(again bool) {
 }
 
 func (c *inProcess) machine(node int, stream string) (seam.Machine, bool) {
-	return seam.MachineOf(c.nodes[node].running.Load().srv, streams.AccountBus, stream)
+	return seam.MachineOf(c.nodes[node].running.Load().server.NATS, streams.AccountBus, stream)
 }
 
 // atRest reports whether each stream has a leader, and all its replicas have applied the same whole log.

@@ -11,7 +11,10 @@ import (
 	"github.com/unibus/unibus/sut/secret"
 )
 
-const maxRoutePasswords = 2 // while one replaces the other
+const (
+	routeUser         = "unibus"
+	maxRoutePasswords = 2 // while one replaces the other
+)
 
 // routePasswords is the path of a file with the password of the routes. To replace the password
 // while the cluster runs, the file has two for a while, each on a line: the node uses the first one,

@@ -3,6 +3,7 @@ package membershipd
 import (
 	"cmp"
 	"fmt"
+	"log/slog"
 	"net"
 	"slices"
 	"strconv"
@@ -15,13 +16,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/spelling"
 )
-
-// Encryption is that of JetStream's store at rest.
-type Encryption struct {
-	Key     string // "" for a store in plain text
-	PrevKey string // while Key replaces it
-	Cipher  server.StoreCipher
-}
 
 // ReadSettings takes the settings of a file in nats-server's syntax; see SETTINGS.md. Call it after
 // all other fields are set. given reports whether the user has set a flag of "serve", which the file
@@ -49,15 +43,13 @@ func (c Config) Settings() (names, warnings []string) {
 	return c.settings().Names(), c.settings().Warnings
 }
 
-func (c Config) settings() *settings.File { return cmp.Or(c.file, &settings.File{}) }
-
-func (d *Daemon) logSettings() {
-	names, warnings := d.cfg.Settings()
+func (c Config) logSettings(log *slog.Logger) {
+	names, warnings := c.Settings()
 	if len(names) > 0 {
-		d.log.Info("take settings from the file", "settings", strings.Join(names, " "))
+		log.Info("take settings from the file", "settings", strings.Join(names, " "))
 	}
 	for _, w := range warnings {
-		d.log.Warn(w)
+		log.Warn(w)
 	}
 }
 
@@ -243,26 +235,4 @@ func (m merger) websocket() {
 func (c Config) plainWebsocket() bool {
 	w := &c.settings().Options.Websocket
 	return w.NoTLS && w.Host != "localhost" && !net.ParseIP(w.Host).IsLoopback()
-}
-
-// checkSettings refuses settings of the file that lack a flag, or that would get round one.
-func (c Config) checkSettings() error {
-	f := *c.settings() // the refusals stay here
-	for name, needs := range map[string]string{"tls": c.TLSCert, "cluster.tls": c.ClusterTLSCert} {
-		if needs == "" {
-			f.Refuse(name, "needs cert_file and key_file")
-		}
-	}
-	if c.MonitorListen == "" {
-		f.Refuse("http_base_path", "needs http_port")
-	}
-	switch w := f.Options.Websocket; {
-	case !w.NoTLS && c.TLSCert == "" && c.WebsocketTLSCert == "":
-		f.Refuse("websocket", "needs a block tls, or --tls-cert, or no_tls: true")
-	case w.NoTLS && c.TLSClientAuth == certs.ClientAuthVerify:
-		f.Refuse("websocket.no_tls", "clients would get in without the certificate that the client port asks for")
-	case c.plainWebsocket() && c.OIDCIssuer != "":
-		f.Refuse("websocket.no_tls", "clients would send their tokens in plain text: listen on loopback, behind a proxy")
-	}
-	return f.Err()
 }

@@ -46,9 +46,9 @@ func TestSignOn(t *testing.T) {
 	mock.SetIssuer(issuer.URL)
 	c := &signOnCluster{issuer: issuer.URL, signer: signer, logs: &lockedBuffer{}}
 	c.inProcess = newInProcess(t, func(m *Config) { m.Log = slog.New(slog.NewTextHandler(c.logs, nil)) })
-	c.prepare = func(d *Daemon) { // the settings would require TLS
-		d.sso = sso.New(issuer.URL, "bus", "email", "groups", d.log)
-		d.cfg.OIDCRoles = []string{"ops:monitor", "staff:member"}
+	c.prepare = func(d *testNode) { // the settings would require TLS
+		d.access.signOn.Issuer = sso.New(issuer.URL, "bus", "email", "groups", d.log)
+		d.access.signOn.Roles = []string{"ops:monitor", "staff:member"}
 	}
 	c.startAll()
 	c.client = c.api(c.admin, 0)
@@ -209,7 +209,7 @@ func (c *signOnCluster) testExportBindings(t *testing.T) {
 
 // testEarlierRelease checks what releases without bindings need, and what they leave behind.
 func (c *signOnCluster) testEarlierRelease(t *testing.T) {
-	js := streams.Client{NC: c.nodes[0].running.Load().nc}
+	js := streams.Client{NC: c.nodes[0].running.Load().Control}
 	last := func(key string) streams.Stored {
 		m, err := js.Last(t.Context(), streams.BucketStream(streams.BucketUsers),
 			streams.KeySubject(streams.BucketUsers, key))

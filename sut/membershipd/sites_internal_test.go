@@ -22,6 +22,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/mirror"
 	"github.com/unibus/unibus/sut/membershipd/users"
 	"github.com/unibus/unibus/sut/pki"
@@ -139,7 +140,7 @@ func (s *twoSites) start(t *testing.T, name string, sites Sites) *siteServer {
 		t.Fatal(err)
 	}
 	auth.Use(n.srv)
-	n.cache.Use(connections{n.srv})
+	n.cache.Use((&embedded.Server{NATS: n.srv}).Clients())
 	n.srv.Start()
 	t.Cleanup(n.stop)
 	if !n.srv.ReadyForConnections(settleWait) {
@@ -347,4 +348,13 @@ func (s *twoSites) testPromote(t *testing.T) {
 	if ack, err := s.east.js.Publish(t.Context(), "orders.1", nil); err != nil || ack.Sequence != 121 {
 		t.Errorf("publish to the promoted mirror: %+v, %v", ack, err)
 	}
+}
+
+func newAuthority(t *testing.T, name string) *pki.Authority {
+	t.Helper()
+	a, err := pki.NewAuthority(name)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return a
 }

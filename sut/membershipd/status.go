@@ -6,12 +6,15 @@ import (
 	"io"
 	"os"
 	"slices"
-	"strconv"
 	"sync"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
+
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/metrics"
 )
 
 // binaryDigest hashes the running binary, even if its file was replaced. The first request computes
@@ -35,42 +38,52 @@ var binaryDigest = sync.OnceValue(func() string {
 	return "sha256:" + hex.EncodeToString(h.Sum(nil))
 })
 
-// status describes the node to people and tools.
-func (d *Daemon) status() health.Status {
-	s := d.eval.View()
+// reporter describes the node to people and tools. It only reads.
+type reporter struct {
+	cfg     Config
+	started time.Time
+	eval    *verdict
+	store   *storage
+	access  *accessPlane
+	tls     *certs.Set
+	running func() *running // returns nil until the server runs
+}
+
+func (p *reporter) status() health.Status {
+	s := p.eval.View()
 	out := health.Status{
-		Node: d.cfg.Name, Version: d.cfg.Version, Digest: binaryDigest(),
+		Node: p.cfg.Name, Version: p.cfg.Version, Digest: binaryDigest(),
 		Ready: s.Ready, Reasons: emptyNotNil(s.Reasons),
 		ClusterSize: s.Facts.ClusterSize, Quorum: s.Quorum, MetaLeader: s.Facts.Meta.Leader,
 		Peers: emptyNotNil(slices.Clone(s.Peers)), Buckets: emptyNotNil(s.Buckets), Audit: s.Audit, Posture: s.Posture,
-		ProbeSeconds: secondsOrNever(d.probeAge()), AgeSeconds: time.Since(s.At).Seconds(),
-		UptimeSeconds: time.Since(d.started).Seconds(), Data: s.Data, Serves: s.Serves,
+		ProbeSeconds: secondsOrNever(p.running().probeAge()), AgeSeconds: time.Since(s.At).Seconds(),
+		UptimeSeconds: time.Since(p.started).Seconds(), Data: s.Data, Serves: s.Serves,
 	}
-	if n := d.running.Load(); n != nil {
-		out.Limits = n.space.Limits()
-		out.Replicas = n.compare.Status()
+	if r := p.running(); r != nil {
+		out.Limits = r.space.Limits()
+		out.Replicas = r.compare.Status()
 	}
 	for i := range out.Peers {
-		out.Peers[i].ClockAheadSeconds = d.clocks.Ahead(out.Peers[i].Name)
+		out.Peers[i].ClockAheadSeconds = p.store.clocks.Ahead(out.Peers[i].Name)
 	}
-	out.Access, out.Store = d.access(), d.guard.Status()
+	out.Access, out.Store = p.access.status(), p.store.guard.Status()
 	for _, list := range []*[]string{&out.Store.Damaged, &out.Store.Repaired, &out.Store.Lost} {
 		*list = emptyNotNil(*list)
 	}
 	out.Store.Rebuilt = out.Store.Repaired
-	out.TLS = d.tls.Status(time.Now())
-	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled && !d.cfg.plainWebsocket()
+	out.TLS = p.tls.Status(time.Now())
+	out.Posture.TLS = out.TLS.Clients.Enabled && out.TLS.Routes.Enabled && !p.cfg.plainWebsocket()
 	if l, ok := out.TLS.Expired(time.Now()); ok {
 		degrade(&out.Posture, "the certificate of "+l+" has expired: broken connections cannot be replaced")
 	}
 	if len(out.Store.Damaged) > 0 {
-		degrade(&out.Posture, "the store of "+d.cfg.Name+" is damaged")
+		degrade(&out.Posture, "the store of "+p.cfg.Name+" is damaged")
 	}
 	if out.Replicas.Differ.Count > 0 {
-		degrade(&out.Posture, "a replica on "+d.cfg.Name+" differs from the others")
+		degrade(&out.Posture, "a replica on "+p.cfg.Name+" differs from the others")
 	}
-	if len(d.foreign) > 0 {
-		degrade(&out.Posture, "not served and not replicated: "+nameForeign(d.foreign)+" of a plain nats-server")
+	if len(p.store.foreign) > 0 {
+		degrade(&out.Posture, "not served and not replicated: "+nameForeign(p.store.foreign)+" of a plain nats-server")
 	}
 	if s.At.IsZero() {
 		out.AgeSeconds = -1
@@ -82,13 +95,33 @@ func (d *Daemon) status() health.Status {
 }
 
 // freshStatus is status with the streams and consumers as they are now.
-func (d *Daemon) freshStatus() health.Status {
-	s := d.status()
-	if n := d.running.Load(); n != nil && s.Data.Examined {
-		s.Data = n.data.Fresh()
-		n.compare.Amend(&s.Data)
+func (p *reporter) freshStatus() health.Status {
+	s := p.status()
+	if r := p.running(); r != nil && s.Data.Examined {
+		s.Data = r.census.Fresh()
+		r.compare.Amend(&s.Data)
 	}
 	return s
+}
+
+func (p *reporter) metricSources() metrics.Sources {
+	return metrics.Sources{Status: p.status, Store: p.store.guard.Status, Counts: p.counts, Led: p.led, TLS: p.tls}
+}
+
+func (p *reporter) counts() metrics.Counts {
+	c := metrics.Counts{SessionsClosed: p.access.users.Disconnected()}
+	if r := p.running(); r != nil {
+		c.Routes, c.Clients = r.server.NATS.NumRoutes(), r.server.NATS.NumClients()
+		c.ProbeFailures, c.LastBackup = r.probe.Failures(), r.backup.Load()
+	}
+	return c
+}
+
+func (p *reporter) led() []server.StreamDetail {
+	if r := p.running(); r != nil {
+		return r.server.Led()
+	}
+	return nil
 }
 
 // degrade puts one more reason before those of a posture.
@@ -101,14 +134,14 @@ func degrade(p *health.Posture, why string) {
 
 const quarantinesShown = 20
 
-func (d *Daemon) access() health.Access {
-	stats, quarantined := d.users.Index().Stats(), d.users.Index().Quarantined()
-	revisions, _ := d.users.Index().Revisions()
+func (a *accessPlane) status() health.Access {
+	stats, quarantined := a.users.Index().Stats(), a.users.Index().Quarantined()
+	revisions, _ := a.users.Index().Revisions()
 	out := health.Access{
-		Loaded: d.users.Loaded(), Users: stats.Users, Roles: stats.Roles, Rooms: stats.Rooms, Members: stats.Members,
+		Loaded: a.users.Loaded(), Users: stats.Users, Roles: stats.Roles, Rooms: stats.Rooms, Members: stats.Members,
 		Quarantined: []health.Quarantined{}, Quarantines: len(quarantined), Applied: map[string]uint64{},
-		AgeSeconds: secondsOrNever(d.users.Age()), Stale: d.users.Stale(), Sessions: d.users.Sessions(),
-		Rewinds: d.users.Rewinds(),
+		AgeSeconds: secondsOrNever(a.users.Age()), Stale: a.users.Stale(), Sessions: a.users.Sessions(),
+		Rewinds: a.users.Rewinds(),
 	}
 	for _, q := range quarantined[:min(len(quarantined), quarantinesShown)] {
 		out.Quarantined = append(out.Quarantined, health.Quarantined{Bucket: q.Bucket.String(), Key: printable(q.Key),
@@ -117,16 +150,10 @@ func (d *Daemon) access() health.Access {
 	for b := range access.Bucket(access.NumBuckets) {
 		out.Applied[b.String()] = revisions[b]
 	}
-	if s := d.seed.Load(); s != nil {
+	if s := a.seeder.Load(); s != nil {
 		out.Seed = s.Outcome()
 	}
 	return out
-}
-
-// printable escapes what others wrote into a bucket, so that it cannot control a terminal.
-func printable(s string) string {
-	q := strconv.QuoteToASCII(s)
-	return q[1 : len(q)-1]
 }
 
 func secondsOrNever(age time.Duration) float64 {
@@ -142,11 +169,4 @@ func emptyNotNil[T any](list []T) []T {
 		return []T{}
 	}
 	return list
-}
-
-func printables(all []string) (out []string) {
-	for _, s := range all {
-		out = append(out, printable(s))
-	}
-	return out
 }

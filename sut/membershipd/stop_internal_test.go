@@ -48,9 +48,9 @@ func TestClientsAreClosedBeforeRoutes(t *testing.T) {
 	if err := pub.FlushTimeout(settleWait); err != nil { // the server has received them
 		t.Fatal(err)
 	}
-	srv := c.nodes[1].running.Load().srv
-	closeClients(srv)
-	if srv.NumRoutes() == 0 {
+	srv := c.nodes[1].running.Load().server
+	srv.Clients().CloseAll()
+	if srv.NATS.NumRoutes() == 0 {
 		t.Error("its routes are closed")
 	}
 	untilTrue(t, "the client is closed", pub.IsClosed)

@@ -95,12 +95,12 @@ func (c *inProcess) wantEverywhere(t *testing.T, b access.Bucket, ch control.Cha
 		if slices.Contains(ch.Applied, conf.Name) == slices.Contains(ch.Pending, conf.Name) {
 			t.Errorf("%s is not either in force or to come: %+v", conf.Name, ch)
 		}
-		if now, _ := c.nodes[i].users.Index().Revisions(); slices.Contains(ch.Applied, conf.Name) &&
+		if now, _ := c.nodes[i].access.users.Index().Revisions(); slices.Contains(ch.Applied, conf.Name) &&
 			now[b] < ch.Revision {
 			t.Errorf("%s says that it has revision %d, and has %d: %+v", conf.Name, ch.Revision, now[b], ch)
 		}
 		ctx, cancel := context.WithTimeout(t.Context(), soonest)
-		if err := c.nodes[i].users.WaitApplied(ctx, b, ch.Revision); err != nil {
+		if err := c.nodes[i].access.users.WaitApplied(ctx, b, ch.Revision); err != nil {
 			t.Errorf("%s does not follow: %+v", conf.Name, ch)
 		}
 		cancel()
@@ -788,7 +788,7 @@ func (c *inProcess) testAudit(t *testing.T, admin *control.Client) {
 	if _, err := admin.DisableUser(t.Context(), "by-boss"); err != nil {
 		t.Fatal(err)
 	}
-	js := streams.Client{NC: c.nodes[0].running.Load().nc}
+	js := streams.Client{NC: c.nodes[0].running.Load().Control}
 	by := public(t, c.admin)
 	for bucket, want := range map[string][2]string{
 		streams.BucketUsers: {"users.disable", by}, streams.BucketRoles: {"roles.put", by},
@@ -852,7 +852,7 @@ func (c *inProcess) testAuditOfStreams(t *testing.T, admin *control.Client) {
 // plant writes a record that the API would refuse.
 func (c *inProcess) plant(t *testing.T, bucket, key, value string) {
 	t.Helper()
-	js := streams.Client{NC: c.nodes[0].running.Load().nc}
+	js := streams.Client{NC: c.nodes[0].running.Load().Control}
 	ctx, cancel := context.WithTimeout(t.Context(), soonest)
 	defer cancel()
 	seq, err := js.Publish(ctx, streams.KeySubject(bucket, key), nil, []byte(value), nil)
@@ -861,7 +861,7 @@ func (c *inProcess) plant(t *testing.T, bucket, key, value string) {
 	}
 	b := access.Bucket(slices.Index(users.BucketNames[:], bucket))
 	for _, d := range c.nodes {
-		untilTrue(t, "the record is applied", func() bool { r, _ := d.users.Index().Revisions(); return r[b] >= seq })
+		untilTrue(t, "the record is applied", func() bool { r, _ := d.access.users.Index().Revisions(); return r[b] >= seq })
 	}
 }
 
@@ -900,7 +900,7 @@ func (c *inProcess) testQuarantine(t *testing.T, admin *control.Client) {
 // reads everything again.
 func (c *inProcess) testRewind(t *testing.T, admin *control.Client) {
 	kp := c.add(t, admin, "rachel", "member")
-	plane := c.nodes[2].users
+	plane := c.nodes[2].access.users
 	revisions, _ := plane.Index().Revisions()
 	ghost, pub := userKey(t)
 	plane.Apply([]access.Record{{Bucket: access.Users, Key: "ghost", Revision: revisions[access.Users] + 1000,

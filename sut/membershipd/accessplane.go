@@ -1,0 +1,100 @@
+package membershipd
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync/atomic"
+
+	"github.com/unibus/unibus/sut/membershipd/api"
+	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/signon"
+	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/sso"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/membershipd/users"
+)
+
+// accessPlane decides who may log in, and keeps the users, roles and rooms up to date.
+type accessPlane struct {
+	log     *slog.Logger
+	eval    *verdict
+	enforce bool
+
+	users  *users.Cache
+	signOn signon.Service // without an Issuer, the node takes no tokens
+
+	seeder  atomic.Pointer[api.Seeder]
+	seeding atomic.Bool // the seed file may still have to be imported
+}
+
+// newAccessPlane takes a function that returns nil until the server runs.
+func newAccessPlane(cfg Config, log *slog.Logger, eval *verdict, current func() *running) *accessPlane {
+	a := &accessPlane{log: log, eval: eval, enforce: cfg.Enforce}
+	a.users = users.New(users.Config{Node: cfg.Name, Dir: cfg.accessDir(), Enforce: cfg.Enforce,
+		MaxStaleness: cfg.AuthMaxStaleness, Limits: cfg.roleLimits()}, log)
+	a.signOn = signon.Service{
+		Users: a.users, Roles: cfg.OIDCRoles, GroupsClaim: cfg.OIDCGroups, Log: log,
+		Quorum: func() health.Quorum { return eval.View().Quorum },
+		Client: func() (*control.Client, error) {
+			if r := current(); r != nil {
+				return control.New(r.Bus), nil
+			}
+			return nil, errors.New("the node is starting")
+		},
+	}
+	if cfg.OIDCIssuer != "" {
+		a.signOn.Issuer = sso.New(cfg.OIDCIssuer, cfg.OIDCAudience, cfg.OIDCClaim, cfg.OIDCGroups, log)
+		a.signOn.Issuer.AllowClients(cfg.OIDCClients)
+	}
+	return a
+}
+
+// load reads the users from disk, so that they can log in without a quorum.
+func (a *accessPlane) load(s secrets) error {
+	a.seeding.Store(s.seed != nil)
+	return a.users.Load(s.identity.PublicKey)
+}
+
+func (a *accessPlane) identities(s secrets) users.Identities {
+	return users.NewIdentities(s.identity.PublicKey, s.static, a.users)
+}
+
+func (a *accessPlane) authenticator(s secrets, outcome func(ok bool)) *users.Authenticator {
+	auth := a.identities(s).Authenticator(a.log, outcome)
+	if a.signOn.Issuer != nil {
+		auth.AcceptTokens(a.signOn.Login)
+	}
+	return auth
+}
+
+// start follows the buckets and the issuer.
+func (a *accessPlane) start(ctx context.Context, tasks *supervisor.Group, r *running) error {
+	tasks.Go("consumers of former users", func(ctx context.Context) {
+		a.users.RemoveConsumers(ctx, streams.Client{NC: r.Bus}, a.eval.peersUp)
+	})
+	if a.signOn.Issuer != nil {
+		tasks.Go("OIDC issuer", a.signOn.Issuer.Run)
+	}
+	a.users.Watch(ctx, tasks.WaitGroup("bucket watchers"), r.js())
+	tasks.Go("users on disk", func(ctx context.Context) { a.users.Persist(ctx, r.Control) })
+	tasks.GoOrFail("refresh of users", func(ctx context.Context) error { return a.users.Refresh(ctx, r.Control) })
+	return nil
+}
+
+// seed imports the first administrators in the background.
+func (a *accessPlane) seed(tasks *supervisor.Group, seeder *api.Seeder) {
+	a.seeder.Store(seeder)
+	tasks.Go("seed file", func(ctx context.Context) {
+		seeder.Run(ctx)
+		a.seeding.Store(false)
+	})
+}
+
+// holder returns the name of a key's user.
+func (a *accessPlane) holder(key string) (string, bool) { return a.users.Index().Holder(key) }
+
+func (a *accessPlane) describe(f *health.Facts) {
+	f.UsersLoaded, f.SeedPending, f.Enforce = a.users.Loaded(), a.seeding.Load(), a.enforce
+}

@@ -1,0 +1,66 @@
+package membershipd
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"path/filepath"
+
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+)
+
+// claimDataDir creates and locks the data directory. It refuses one that belongs to another node,
+// or to a plain nats-server.
+func claimDataDir(c Config) (release func() error, err error) {
+	if err := checkForeignStore(c); err != nil {
+		return nil, err
+	}
+	if err := durable.MkdirAll(c.DataDir); err != nil {
+		return nil, fmt.Errorf("create the data directory: %w", err)
+	}
+	if release, err = lockDataDir(c.DataDir); err != nil {
+		return nil, err
+	}
+	if err := checkOwner(c); err != nil {
+		_ = release()
+		return nil, err
+	}
+	if name, journaled := durable.FileSystem(c.DataDir); !journaled {
+		c.logger().Warn("the data directory is not on ext4 or XFS: nats-server does not sync the directories of new "+
+			"streams and blocks, so a power failure may take acknowledged messages", "file_system", name)
+	}
+	kept, err := finishExchange(c.DataDir)
+	if err != nil {
+		_ = release()
+		return nil, err
+	}
+	if kept != "" {
+		c.logger().Warn("an interrupted recovery was finished", "previous_store", kept)
+	}
+	return release, nil
+}
+
+func checkOwner(c Config) error {
+	want := owner{Name: c.Name, Cluster: c.ClusterName}
+	have, err := readOwner(c.DataDir)
+	if errors.Is(err, fs.ErrNotExist) {
+		b, err := json.Marshal(want)
+		if err == nil {
+			err = durable.Create(filepath.Join(c.DataDir, identityFile), append(b, '\n'))
+		}
+		if err != nil {
+			return fmt.Errorf("claim the data directory: %w", err)
+		}
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if have != want && mutant.Planted != mutant.ForeignIdentity {
+		return fmt.Errorf("%w: the data directory %s belongs to node %q of cluster %q, but this is %q of %q",
+			ErrConfig, c.DataDir, have.Name, have.Cluster, c.Name, c.ClusterName)
+	}
+	return nil
+}

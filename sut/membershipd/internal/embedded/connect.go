@@ -1,0 +1,68 @@
+package embedded
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nkeys"
+
+	"github.com/unibus/unibus/sut/membershipd/users"
+)
+
+const internalReconnect = 50 * time.Millisecond
+
+// An Identity is the nkey with which a node logs in to its own server.
+type Identity struct {
+	PublicKey string
+	Sign      nats.SignatureHandler
+}
+
+// NewIdentity takes the key pair of a user.
+func NewIdentity(key nkeys.KeyPair) (Identity, error) {
+	public, err := key.PublicKey()
+	if err != nil {
+		return Identity{}, fmt.Errorf("read the internal identity: %w", err)
+	}
+	return Identity{public, key.Sign}, nil
+}
+
+// Conns are a node's own connections, one in each account.
+type Conns struct{ Control, System, Bus *nats.Conn }
+
+// Connect opens all three connections, or none.
+func (s *Server) Connect(id Identity) (c Conns, err error) {
+	c.Control, err = id.connect(s.NATS, users.InternalName)
+	if err == nil {
+		c.System, err = id.connect(s.NATS, users.SystemName)
+	}
+	if err == nil {
+		c.Bus, err = id.connect(s.NATS, users.BusName)
+	}
+	if err != nil {
+		c.Close()
+	}
+	return c, err
+}
+
+// Close closes those that are open.
+func (c Conns) Close() {
+	c.Control.Close()
+	c.System.Close()
+	c.Bus.Close()
+}
+
+// connect connects in process. The name selects the account.
+func (id Identity) connect(srv nats.InProcessConnProvider, name string) (nc *nats.Conn, err error) {
+	const attempts = 5 // a handshake times out if the process is paused meanwhile
+	for range attempts {
+		nc, err = nats.Connect("", nats.InProcessServer(srv), nats.Name(name), nats.Nkey(id.PublicKey, id.Sign),
+			nats.MaxReconnects(-1), nats.ReconnectWait(internalReconnect), nats.ReconnectBufSize(-1),
+			nats.IgnoreAuthErrorAbort(),
+			nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})) // the monitor notices what matters
+		if err == nil {
+			return nc, nil
+		}
+	}
+	return nil, fmt.Errorf("connect to the embedded server: %w", err)
+}

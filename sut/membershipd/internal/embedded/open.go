@@ -1,0 +1,132 @@
+package embedded
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/internal/mark"
+	"github.com/unibus/unibus/sut/membershipd/internal/calls"
+	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/edits"
+	"github.com/unibus/unibus/sut/membershipd/internal/opening"
+	"github.com/unibus/unibus/sut/membershipd/internal/probation"
+	"github.com/unibus/unibus/sut/membershipd/internal/replay"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// Open is the only way to open a node's store: a bare nats-server drops messages when it does so. It prepares
+// the files, and builds a guarded server. The caller starts that, and then calls StartGuards.
+//
+// It returns nil if ctx ends during a repair. life must last as long as the server.
+func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
+	_, errStop := os.Stat(filepath.Join(cfg.DataDir, mark.CleanStopFile)) // the repair removes it
+	if ready, err := cfg.prepareFiles(ctx); !ready {
+		return nil, err
+	}
+	s = &Server{cfg: cfg}
+	set := workaround.FromContext(life)
+	if set.Use(workaround.MirrorReads) {
+		seam.ShortenSourceWait()
+	}
+	// Without this, a replica that catches up by a snapshot does not learn how far its sources are copied.
+	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: true}
+	if s.NATS, err = server.NewServer(cfg.Options); err != nil {
+		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
+	}
+	if err := cfg.Admit(s); err != nil {
+		return nil, err
+	}
+	if cfg.Alone {
+		if err := seam.AllowAlone(s.NATS); err != nil {
+			return nil, err
+		}
+	}
+	cfg.Guard.Use(s.NATS)
+	cfg.Events.On(seam.BadRecord, func(bad seam.Event) {
+		if set.Use(workaround.BadRecord) && !cfg.Guard.MayRebuild(bad.Path) {
+			bad.Block() // the process ends before the server can cut the block off
+		}
+	})
+	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
+	s.Calls = calls.New(s.NATS, set, s.Diverged, cfg.Log, cfg.Fail)
+	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, FailOn: cfg.Fail,
+		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,
+		Applies: func(m seam.Machine) { s.Keeper.Applies(m) }})
+	s.Probation.Attach(cfg.Events)
+	if err := s.guardOpening(life, errStop != nil); err != nil {
+		return nil, err
+	}
+	s.Calls.Attach(cfg.Events)
+	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+// prepareFiles reports whether the server may start.
+func (cfg Config) prepareFiles(ctx context.Context) (bool, error) {
+	if err := calls.DropUnfinished(cfg.DataDir, streams.AccountBus, cfg.Log); err != nil {
+		return false, fmt.Errorf("drop an unfinished restore: %w", err)
+	}
+	if whole, err := cfg.Guard.Repair(ctx, cfg.Peers); !whole {
+		return false, err
+	}
+	if cfg.Resync != nil {
+		if there, err := cfg.Resync(ctx); !there {
+			return false, err
+		}
+	}
+	if err := cfg.Convert(ctx); err != nil {
+		return false, err
+	}
+	err := cfg.Guard.ProtectCompressed(context.WithoutCancel(ctx))
+	return err == nil, err
+}
+
+// guardOpening makes the last changes to the files, and sets the hooks for each stream that the server opens.
+func (s *Server) guardOpening(ctx context.Context, crashed bool) error {
+	keys := s.cfg.Keys
+	logs, err := keys.RaftGroups(s.cfg.DataDir)
+	if err != nil && !errors.Is(err, store.ErrNoStore) {
+		return fmt.Errorf("list the Raft logs: %w", err)
+	}
+	set := workaround.FromContext(ctx)
+	opened, err := opening.Prepare(keys, s.cfg.DataDir, set)
+	s.Keeper = replay.New(replay.Config{Server: s.NATS, Logs: logs, Log: s.cfg.Log, Limits: opened.Limits,
+		Crashed: crashed, Workarounds: set})
+	s.cfg.Events.On(seam.StreamOpens, func(e seam.Event) { s.cfg.Fail(opened.Begin(e.Account, e.Stream)) })
+	s.cfg.Events.On(seam.StreamOpened, func(e seam.Event) {
+		s.cfg.Fail(s.Keeper.Recovered(ctx, e.Account, e.Stream)) // limits come back when no removed message counts
+		s.cfg.Guard.Recovered(e.Account, e.Stream)
+		s.cfg.Fail(opened.Finish(s.NATS, e.Account, e.Stream))
+	})
+	return err
+}
+
+// StartGuards starts the guards of the running server. ctx is that of tasks, and sys is in the system account.
+// healthy tells of this node, and peersUp of the others.
+func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *nats.Conn, healthy func() bool,
+	peersUp func() map[string]bool) error {
+	if err := s.Calls.Start(ctx, tasks.WaitGroup("JetStream calls"), sys, healthy); err != nil {
+		return err
+	}
+	tasks.GoOrFail("probation", s.Probation.Run)
+	tasks.GoOrFail("replay", func(ctx context.Context) error {
+		return s.Keeper.Run(ctx, streams.AccountBus, streams.AccountControl)
+	})
+	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
+		return edits.Run(ctx, edits.Config{Server: s.NATS, System: sys, Log: s.cfg.Log, Peers: peersUp,
+			Checkpoint: s.Keeper.Checkpoint})
+	})
+	return nil
+}

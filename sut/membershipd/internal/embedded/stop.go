@@ -1,0 +1,73 @@
+package embedded
+
+import (
+	"time"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// StopGrace is how long the server has to stop without a lame duck.
+const StopGrace = 3 * time.Second
+
+// duckGrace is added to the lame duck: nats-server first stops JetStream, which is slow on a slow disk.
+const duckGrace = 10 * time.Second
+
+// StopAndWait shuts the server down, however long that takes.
+func (s *Server) StopAndWait() {
+	s.NATS.Shutdown()
+	s.NATS.WaitForShutdown()
+}
+
+// Stop shuts the server down. It does not wait longer than StopGrace, because a server that is starting can hang.
+func (s *Server) Stop() {
+	if _, inTime := await.AtMost(StopGrace, s.StopAndWait); !inTime {
+		s.cfg.Log.Warn("the embedded server did not stop in time")
+	}
+}
+
+// StopRaft ends all Raft groups, so that they take no snapshots when the server stops.
+func (s *Server) StopRaft() { seam.StopRaft(s.NATS) }
+
+// LameDuck moves leaders and clients to the other nodes, then stops the server. It is limited in
+// time, and reports whether the server has stopped in order.
+func (s *Server) LameDuck(duration time.Duration) (stopped bool) {
+	if mutant.Planted == mutant.LameDuckDrops {
+		if bus, err := s.NATS.LookupAccount(streams.AccountBus); err == nil {
+			_ = bus.AddMapping(">", "unibus.draining.>")
+		}
+	}
+	var inTime bool
+	ended := s.cfg.Guard.Await(func() {
+		_, inTime = await.AtMost(duration+duckGrace, func() {
+			if duration > 0 {
+				s.NATS.LameDuckShutdown()
+			}
+			s.StopAndWait()
+		})
+	})
+	switch {
+	case !ended:
+		s.cfg.Log.Warn("the lame duck ends early: the embedded server waits for a damaged block")
+		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
+	case !inTime:
+		s.cfg.Log.Warn("the lame duck took too long")
+		_, _ = await.AtMost(StopGrace, s.Clients().CloseAll)
+		s.Stop()
+	default:
+		s.noteCleanStop()
+		return true
+	}
+	return false
+}
+
+// noteCleanStop does not wait for a disk that hangs.
+func (s *Server) noteCleanStop() {
+	await.AtMost(StopGrace, func() {
+		if err := s.cfg.Guard.NoteCleanStop(); err != nil {
+			s.cfg.Log.Warn("cannot note the clean stop: the next start reads the whole store", "error", err)
+		}
+	})
+}

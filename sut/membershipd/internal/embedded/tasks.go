@@ -1,0 +1,51 @@
+package embedded
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"sync"
+	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+)
+
+// GuardPorts holds the server's own listeners to the budget of descriptors, until ctx ends.
+func (s *Server) GuardPorts(ctx context.Context) error {
+	for !s.NATS.ReadyForConnections(time.Second) { // it listens for routes in the background
+		if ctx.Err() != nil {
+			return nil //nolint:nilerr // the node stops
+		}
+	}
+	ports, err := seam.PortsOf(s.NATS)
+	if err != nil {
+		return err
+	}
+	var guards sync.WaitGroup
+	guard := func(use descriptors.Use, l *net.TCPListener) {
+		if l == nil {
+			return
+		}
+		if err := use.Guard(ctx, l); err != nil {
+			s.cfg.Log.Warn("cannot limit the connections of a port", "address", l.Addr(), "error", err)
+		}
+	}
+	guards.Go(func() { guard(descriptors.Cluster, ports.Routes) })
+	guards.Go(func() { guard(descriptors.Clients, ports.Leafnodes) })
+	guards.Go(func() { guard(descriptors.Clients, ports.Monitoring) })
+	guards.Wait()
+	return nil
+}
+
+// CoalesceHeartbeats sends the heartbeats of idle Raft groups together, until ctx ends.
+func (s *Server) CoalesceHeartbeats(ctx context.Context) error {
+	c := seam.Coalescer{Server: s.NATS}
+	for tick.Wait(ctx, seam.RaftHeartbeat) {
+		if _, err := c.Beat(time.Now()); err != nil {
+			return fmt.Errorf("coalesce Raft heartbeats: %w", err)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,211 @@
+// Package founding gives a new cluster the right members, also if only a majority is there for the first start.
+package founding
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net"
+	"slices"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/sysreq"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+const (
+	foundInterval = time.Second     // between two surveys; a campaign begins within 0.8 s
+	foundPatience = 2 * time.Second // for a connection or an answer; allows for one lost packet
+	// expectInterval is well below the 100 ms after which a new meta group campaigns at the earliest.
+	expectInterval = 20 * time.Millisecond
+)
+
+// A Founder is one node's part in the first election.
+type Founder struct {
+	Name       string
+	Routes     []string // of all nodes, including this one
+	Advertise  string   // this node's entry in Routes, if it listens on another address
+	NewCluster bool
+	Log        *slog.Logger
+
+	state atomic.Value // a string, see State
+}
+
+// Run returns when the cluster exists, or ctx ends. sys is in the system account.
+//
+// With --new-cluster, each node decides only whether its own vote counts:
+//
+//	this or another node has data --------------------------> ignore the flag from now on
+//	a route address is open, but its node does not answer --> wait: it may have data
+//	a majority answers, and all are empty ------------------> let the vote count, and campaign
+func (f *Founder) Run(ctx context.Context, srv *server.Server, sys *nats.Conn) error {
+	meta := seam.RaftNode(srv, streams.MetaGroup)
+	if meta == nil {
+		return nil
+	}
+	if !f.NewCluster {
+		return expectMembers(ctx, srv, meta)
+	}
+	var founders []string
+	for {
+		s := f.survey(ctx, srv, meta, sys)
+		if s.withData != "" {
+			if founders == nil {
+				f.Log.Warn("--new-cluster is ignored: the cluster exists; remove the flag", "has_data", s.withData)
+			}
+			f.state.Store("--new-cluster is ignored, because " + s.withData + " has data")
+			if founders != nil {
+				return errors.Join(seam.SetFounders(meta, nil), seam.SaveMembers(meta))
+			}
+			return seam.SetFounders(meta, nil)
+		}
+		now, obstacle := s.founders(len(f.Routes))
+		if founders == nil && now != nil {
+			f.Log.Warn("voting for a new cluster; remove --new-cluster before the next start", "empty_nodes", s.empty)
+		}
+		founders = now
+		f.state.Store(obstacle)
+		if err := seam.SetFounders(meta, founders); err != nil {
+			return err
+		}
+		if founders != nil && meta.Leaderless() {
+			_ = meta.Campaign() // fails only if this node has just won
+		}
+		if !await.Sleep(ctx, foundInterval) {
+			return nil
+		}
+	}
+}
+
+// expectMembers names all members of the meta group before its first election. The first leader would otherwise
+// begin as the only one, and the size of the group would follow. If it failed then, it could later lead alone.
+func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode) error {
+	var expected []string
+	for {
+		switch last, _, _ := meta.Progress(); {
+		case last > 0 && expected != nil:
+			return seam.SaveMembers(meta)
+		case last > 0:
+			return nil
+		}
+		var others []string
+		if size := meta.ClusterSize(); srv.NumRemotes()+1 >= size {
+			for _, name := range slices.Sorted(maps.Keys(streams.NewestRoutes(streams.Routes(srv)))) {
+				others = append(others, store.PeerID(name))
+			}
+			if len(others)+1 != size {
+				others = nil
+			}
+		}
+		if !slices.Equal(others, expected) {
+			expected = others
+			if err := seam.ExpectMembers(meta, others); err != nil {
+				return err
+			}
+		}
+		if !await.Sleep(ctx, expectInterval) {
+			return nil
+		}
+	}
+}
+
+// State returns [health.Facts.NewCluster].
+func (f *Founder) State(clusterSize int) string {
+	if state, _ := f.state.Load().(string); state != "" || !f.NewCluster {
+		return state
+	}
+	return fmt.Sprintf("the first start needs %d nodes with --new-cluster", clusterSize/2+1)
+}
+
+// storeSurvey is what a node finds out about all stores, including its own.
+type storeSurvey struct {
+	open     []string // route addresses that accept connections
+	empty    []string // nodes without streams and without entries in the meta group's log
+	withData string   // a node that has either; "" for none
+}
+
+// founders returns the Raft IDs of the nodes that may form a cluster of that size, or nil. The
+// obstacle is "" if only nodes are missing.
+func (s storeSurvey) founders(size int) (ids []string, obstacle string) {
+	if len(s.open) != len(s.empty) {
+		return nil, fmt.Sprintf("--new-cluster waits until each open route address (%s) has a node that is known to "+
+			"be empty (%s)", strings.Join(s.open, ", "), strings.Join(s.empty, ", "))
+	}
+	if len(s.empty) <= size/2 {
+		return nil, ""
+	}
+	for _, name := range s.empty {
+		ids = append(ids, store.PeerID(name))
+	}
+	return ids, ""
+}
+
+// survey uses nats-server's own monitoring requests, so that nodes of older releases answer too.
+func (f *Founder) survey(ctx context.Context, srv *server.Server, meta server.RaftNode, sys *nats.Conn) storeSurvey {
+	if last, _, _ := meta.Progress(); last > 0 {
+		return storeSurvey{withData: f.Name}
+	}
+	s := storeSurvey{open: f.openRoutes(ctx)}
+	ids := map[string]string{f.Name: srv.ID()}
+	for name, route := range streams.NewestRoutes(streams.Routes(srv)) {
+		ids[name] = route.RemoteID
+	}
+	for _, name := range slices.Sorted(maps.Keys(ids)) {
+		switch has, err := hasData(ctx, sys, ids[name]); {
+		case has:
+			s.withData = name
+		case err != nil:
+			f.Log.Debug("cannot tell whether a node has data", "peer", name, "error", err)
+		default:
+			s.empty = append(s.empty, name)
+		}
+	}
+	return s
+}
+
+func hasData(ctx context.Context, sys *nats.Conn, serverID string) (bool, error) {
+	ctx, cancel := context.WithTimeout(ctx, foundPatience)
+	defer cancel()
+	groups, err := sysreq.Raftz(ctx, sys, serverID, streams.AccountSystem)
+	if err != nil {
+		return false, err
+	}
+	meta, runs := groups[streams.MetaGroup]
+	if !runs {
+		return false, errors.New("its meta group does not run")
+	}
+	js, err := sysreq.Jsz(ctx, sys, serverID)
+	return meta.PIndex > 0 || err == nil && js.Streams > 0, err
+}
+
+// openRoutes also finds nodes that are frozen, or that refuse this node's password or certificate.
+func (f *Founder) openRoutes(ctx context.Context) []string {
+	open := slices.Clone(f.Routes)
+	var dials sync.WaitGroup
+	for i, route := range f.Routes {
+		if route == f.Advertise { // behind NAT, a node may not reach itself
+			continue
+		}
+		dials.Go(func() {
+			conn, err := (&net.Dialer{Timeout: foundPatience}).DialContext(ctx, "tcp", route)
+			if err != nil {
+				open[i] = ""
+				return
+			}
+			_ = conn.Close() // nothing was written
+		})
+	}
+	dials.Wait()
+	return slices.DeleteFunc(open, func(route string) bool { return route == "" })
+}

@@ -1,0 +1,91 @@
+// Package metrics shows a node to Prometheus. MONITORING.md explains the metrics.
+package metrics
+
+import (
+	"net/http"
+	"regexp"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
+
+	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/health"
+)
+
+// Counters count the events of one node.
+type Counters struct {
+	requests *prometheus.CounterVec
+	latency  *prometheus.HistogramVec
+	logins   *prometheus.CounterVec
+
+	// Snapshots counts stream snapshots for replicas that did not catch up.
+	Snapshots prometheus.Counter
+
+	Campaigns, StepDowns prometheus.Counter // of fast failover
+}
+
+// New returns counters at zero.
+func New() *Counters {
+	return &Counters{
+		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "unibus_api_requests_total", Help: "Requests to the control API that this node answered."},
+			[]string{"endpoint", "code"}),
+		latency: prometheus.NewHistogramVec(prometheus.HistogramOpts{
+			Name: "unibus_api_request_seconds", Help: "Time to answer a request to the control API.",
+			Buckets: []float64{.001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5}}, []string{"endpoint"}),
+		logins: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "unibus_logins_total",
+			Help: "Clients that proved a key, by outcome. Clients without a valid signature are not counted."},
+			[]string{"outcome"}),
+		Snapshots: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "unibus_catchup_snapshots_total",
+			Help: "Stream snapshots that this leader took for a replica that did not catch up."}),
+		Campaigns: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "unibus_failover_campaigns_total",
+			Help: "Elections that this node began early, because a quorum of a Raft group had no leader."}),
+		StepDowns: prometheus.NewCounter(prometheus.CounterOpts{
+			Name: "unibus_failover_stepdowns_total",
+			Help: "Raft groups that this node stopped leading, because it had lost a quorum of their members."}),
+	}
+}
+
+// Sources are read at each scrape.
+type Sources struct {
+	Status func() health.Status
+	Store  func() health.Store
+	Counts func() Counts
+	Led    func() []server.StreamDetail // the users' streams that this node leads
+	TLS    *certs.Set
+}
+
+// Handler serves the counters and the sources. It has its own registry, so that several nodes can run in one process.
+func (m *Counters) Handler(from Sources) http.Handler {
+	// includes the live heap, which shows what users and streams take
+	runtimeMetrics := collectors.WithGoCollectorRuntimeMetrics(
+		collectors.GoRuntimeMetricsRule{Matcher: regexp.MustCompile(`^/gc/heap/live:bytes$`)})
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(collectors.NewGoCollector(runtimeMetrics),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
+		m.requests, m.latency, m.logins, m.Snapshots, m.Campaigns, m.StepDowns,
+		&nodeCollector{from.Status, from.Counts}, tlsCollector{from.TLS}, mirrorCollector{from.Led},
+		scrubCollector{from.Store})
+	return promhttp.HandlerFor(registry, promhttp.HandlerOpts{})
+}
+
+// Request counts an answer of the control API.
+func (m *Counters) Request(endpoint, code string, took time.Duration) {
+	m.requests.WithLabelValues(endpoint, code).Inc()
+	m.latency.WithLabelValues(endpoint).Observe(took.Seconds())
+}
+
+// Login counts a client that has proved its key.
+func (m *Counters) Login(ok bool) {
+	outcome := "refused"
+	if ok {
+		outcome = "accepted"
+	}
+	m.logins.WithLabelValues(outcome).Inc()
+}

@@ -1,0 +1,36 @@
+package metrics
+
+import (
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/prometheus/client_golang/prometheus"
+)
+
+var (
+	descMirrorBehind = gauge("mirror_behind", "Messages that a mirror has not received yet, as it last heard. Only its "+
+		"leader reports it.", "stream")
+	descMirrorSeen = gauge("mirror_seen_seconds", "Time since a mirror last heard of its stream; -1 for never.", "stream")
+)
+
+// mirrorCollector reads at each scrape how the mirrors are that this node leads.
+type mirrorCollector struct{ led func() []server.StreamDetail }
+
+// Describe implements prometheus.Collector.
+func (c mirrorCollector) Describe(ch chan<- *prometheus.Desc) {
+	ch <- descMirrorBehind
+	ch <- descMirrorSeen
+}
+
+// Collect implements prometheus.Collector.
+func (c mirrorCollector) Collect(ch chan<- prometheus.Metric) {
+	for _, s := range c.led() {
+		if s.Mirror == nil {
+			continue
+		}
+		seen := -1.0
+		if s.Mirror.Active >= 0 {
+			seen = s.Mirror.Active.Seconds()
+		}
+		ch <- prometheus.MustNewConstMetric(descMirrorBehind, prometheus.GaugeValue, float64(s.Mirror.Lag), s.Name)
+		ch <- prometheus.MustNewConstMetric(descMirrorSeen, prometheus.GaugeValue, seen, s.Name)
+	}
+}

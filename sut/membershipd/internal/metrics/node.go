@@ -1,0 +1,153 @@
+package metrics
+
+import (
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/unibus/unibus/sut/membershipd/health"
+)
+
+// Counts are the figures that the status of a node lacks.
+type Counts struct {
+	Routes, Clients               int
+	ProbeFailures, SessionsClosed uint64
+	LastBackup                    *time.Time // nil while unknown
+}
+
+// nodeCollector reads the latest judgement at each scrape.
+type nodeCollector struct {
+	status func() health.Status
+	counts func() Counts
+}
+
+var (
+	descInfo     = gauge("info", "Always 1; the labels tell the node's name and version.", "node", "version")
+	descReady    = gauge("ready", "1 if the node is ready.")
+	descHave     = gauge("quorum_have", "Nodes that take part, including this one.")
+	descNeed     = gauge("quorum_need", "Nodes that must take part.")
+	descSize     = gauge("cluster_size", "Configured nodes.")
+	descLeader   = gauge("meta_leader", "1 for the node that this one considers the meta leader.", "leader")
+	descIsLeader = gauge("is_meta_leader", "1 if this node leads the meta group.")
+	descReplicas = gauge("bucket_replicas", "Replicas of a control-plane stream.", "bucket")
+	descWant     = gauge("bucket_want_replicas", "Wanted replicas of every control-plane stream.")
+	descCurrent  = gauge("bucket_current", "1 if the stream can be written and this node's replica is current.",
+		"bucket")
+	descLag = gauge("bucket_lag",
+		"Entries that this node's replica is behind; on the leader, the slowest replica.", "bucket")
+	descBytes    = gauge("bucket_bytes", "Size of a control-plane stream, including history.", "bucket")
+	descMaxBytes = gauge("bucket_max_bytes", "Maximum size of a control-plane stream.", "bucket")
+	descPeer     = gauge("peer_seen_seconds", "Time since the last sign of another node; -1 for never.", "peer")
+	descClock    = gauge("clock_ahead_seconds", "How far this node's clock is ahead of another one's, within a second.",
+		"peer")
+	descProbe = gauge("probe_age_seconds",
+		"Time since the start of the last successful write through a quorum; -1 for never.")
+	descAge         = gauge("judgement_age_seconds", "Time since the last judgement of readiness.")
+	descDegraded    = gauge("posture_degraded", "1 if the loss of one more node may stop the control plane.")
+	descRoutes      = gauge("routes", "Open routes.")
+	descConnections = gauge("connections", "Open client connections, including the node's own.")
+	descUsers       = gauge("users", "Users that this node knows, including disabled ones.")
+	descQuarantined = gauge("quarantined_records",
+		"Stored records of users, roles, rooms and members that this build does not understand. They grant nothing.")
+	descUsersAge    = gauge("users_age_seconds", "Time since the users were last known to be current; -1 for never.")
+	descUsersLoaded = gauge("users_loaded", "1 if all records about users were read since the process started.")
+	descApplied     = gauge("users_applied_revision", "Last revision of a bucket that this node has applied.", "bucket")
+	descSessions    = gauge("user_sessions", "Open connections of users.")
+	descEnforce     = gauge("enforce", "1 if users are limited to the permissions of their roles and rooms.")
+	descKicked      = prometheus.NewDesc("unibus_sessions_closed_total",
+		"Connections that were closed because their user's rights changed.", nil, nil)
+	descRewinds = prometheus.NewDesc("unibus_users_rewinds_total",
+		"Buckets that were read again because they went backwards.", nil, nil)
+	descAuditBytes = gauge("store_audit_bytes", "Bytes of the store that the audit before this start verified.")
+	descAuditTook  = gauge("store_audit_seconds", "Duration of that audit.")
+	descDamaged    = gauge("store_damaged", "1 while the store has damage that is not repaired yet.")
+	descRepaired   = gauge("store_repaired",
+		"Streams and Raft logs that were damaged and that this node repaired before it started.")
+	descLost   = gauge("store_lost", "Streams that lost acknowledged messages, until a person removes the reports.")
+	descBackup = gauge("last_backup_timestamp_seconds",
+		"When all streams were last backed up, or else the cluster first started, in Unix time.")
+	descProbeFailed = prometheus.NewDesc("unibus_probe_failures_total", "Failed writes of the probe.", nil, nil)
+)
+
+// Describe implements prometheus.Collector.
+func (c *nodeCollector) Describe(ch chan<- *prometheus.Desc) {
+	for _, d := range []*prometheus.Desc{descInfo, descReady, descHave, descNeed, descSize, descLeader, descIsLeader,
+		descReplicas, descWant,
+		descCurrent, descLag, descBytes, descMaxBytes, descPeer, descClock, descProbe, descAge, descDegraded, descRoutes,
+		descConnections, descProbeFailed,
+		descUsers, descQuarantined, descUsersAge, descUsersLoaded, descApplied, descSessions, descEnforce,
+		descKicked, descRewinds,
+		descAuditBytes, descAuditTook, descDamaged, descRepaired, descRebuilt, descLost, descBackup} {
+		ch <- d
+	}
+	for _, d := range dataDescs {
+		ch <- d
+	}
+}
+
+// Collect implements prometheus.Collector.
+func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
+	set := func(d *prometheus.Desc, v float64, labels ...string) {
+		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
+	}
+	s, counts := c.status(), c.counts()
+	set(descInfo, 1, s.Node, s.Version)
+	set(descReady, one(s.Ready))
+	collectData(s, set)
+	collectReplicas(s.Replicas, ch)
+	set(descHave, float64(s.Quorum.Have))
+	set(descNeed, float64(s.Quorum.Need))
+	set(descSize, float64(s.ClusterSize))
+	if s.MetaLeader != "" {
+		set(descLeader, 1, s.MetaLeader)
+	}
+	set(descIsLeader, one(s.MetaLeader == s.Node))
+	set(descWant, float64(s.Posture.Replicas))
+	set(descProbe, s.ProbeSeconds)
+	set(descAge, s.AgeSeconds)
+	set(descDegraded, one(s.Posture.State != health.PostureOK))
+	for _, p := range s.Peers {
+		set(descPeer, p.SeenSeconds, p.Name)
+		if p.ClockAheadSeconds != nil {
+			set(descClock, *p.ClockAheadSeconds, p.Name)
+		}
+	}
+	streams := s.Buckets
+	if s.Audit.Name != "" {
+		streams = append(streams[:len(streams):len(streams)], s.Audit)
+	}
+	for _, b := range streams {
+		set(descReplicas, float64(b.Replicas), b.Name)
+		set(descCurrent, one(b.Current), b.Name)
+		set(descLag, float64(b.Lag), b.Name)
+		if b.MaxBytes > 0 {
+			set(descBytes, float64(b.Bytes), b.Name)
+			set(descMaxBytes, float64(b.MaxBytes), b.Name)
+		}
+	}
+	set(descUsers, float64(s.Access.Users))
+	set(descQuarantined, float64(s.Access.Quarantines))
+	set(descUsersAge, s.Access.AgeSeconds)
+	set(descUsersLoaded, one(s.Access.Loaded))
+	set(descSessions, float64(s.Access.Sessions))
+	set(descEnforce, one(s.Posture.Enforce))
+	set(descAuditBytes, float64(s.Store.AuditedBytes))
+	set(descAuditTook, s.Store.AuditSeconds)
+	set(descDamaged, one(len(s.Store.Damaged) > 0))
+	set(descRepaired, float64(len(s.Store.Repaired)))
+	set(descRebuilt, float64(len(s.Store.Repaired)))
+	set(descLost, float64(len(s.Store.Lost)))
+	if at := counts.LastBackup; at != nil {
+		set(descBackup, float64(at.Unix()))
+	}
+	for bucket, revision := range s.Access.Applied {
+		set(descApplied, float64(revision), bucket)
+	}
+	ch <- prometheus.MustNewConstMetric(descKicked, prometheus.CounterValue, float64(counts.SessionsClosed))
+	ch <- prometheus.MustNewConstMetric(descRewinds, prometheus.CounterValue, float64(s.Access.Rewinds))
+	set(descRoutes, float64(counts.Routes))
+	set(descConnections, float64(counts.Clients))
+	ch <- prometheus.MustNewConstMetric(descProbeFailed, prometheus.CounterValue, float64(counts.ProbeFailures))
+}
+
+var descRebuilt = gauge("store_rebuilt", "The former name of unibus_store_repaired.")

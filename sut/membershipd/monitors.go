@@ -1,0 +1,60 @@
+package membershipd
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/monitor"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+// monitors watch the running server and the other nodes, for the health and the status of this one.
+type monitors struct {
+	remote    *monitor.Remote
+	peerStats *monitor.PeerStats
+	observer  *monitor.Observer
+	census    *monitor.Census
+	space     *monitor.Space
+	probe     *monitor.Prober
+	backup    *backupTime
+}
+
+func newMonitors(s *embedded.Server, conns embedded.Conns, self monitor.NodeRecord, dataDir string,
+	beats *monitor.Heartbeats, eval *verdict, log *slog.Logger) monitors {
+	js := streams.Client{NC: conns.Control}
+	remote, peerStats := monitor.NewRemote(js), monitor.NewPeerStats(conns.System)
+	return monitors{
+		remote: remote, peerStats: peerStats, backup: &backupTime{},
+		observer: monitor.NewObserver(self.Name, s.NATS, remote, beats, peerStats.Reported),
+		census:   monitor.NewCensus(s.NATS, log, eval.peersUp, eval.Kick),
+		space:    monitor.NewSpace(s.NATS, dataDir, log),
+		probe: monitor.NewProber(js, log, self, func() {
+			if !eval.ready() {
+				eval.Kick()
+			}
+		}),
+	}
+}
+
+func (m monitors) startMonitors(tasks *supervisor.Group, s *embedded.Server, js streams.Client) {
+	tasks.GoOrFail("statistics of peers", func(ctx context.Context) error {
+		return m.peerStats.Run(ctx, func() []*server.RouteInfo { return streams.Routes(s.NATS) })
+	})
+	tasks.Go("remote buckets", m.remote.Run)
+	tasks.GoOrFail("census", m.census.Run)
+	tasks.GoOrFail("space", m.space.Run)
+	tasks.Go("time of the last backup", func(ctx context.Context) { m.backup.follow(ctx, js) })
+	tasks.Go("quorum probe", m.probe.Run)
+}
+
+// nodeRecord is what the quorum probe writes about this node.
+func nodeRecord(cfg Config, publicKey string, started time.Time) monitor.NodeRecord {
+	return monitor.NodeRecord{Name: cfg.Name, PublicKey: publicKey, Version: cfg.Version, Started: started.UTC(),
+		Client: cmp.Or(cfg.ClientAdvertise, cfg.ClientListen), Cluster: cmp.Or(cfg.ClusterAdvertise, cfg.ClusterListen)}
+}

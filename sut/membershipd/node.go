@@ -1,0 +1,61 @@
+package membershipd
+
+import (
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/certs"
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/metrics"
+	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/monitor"
+)
+
+// A node is one run of the daemon, from its start to its stop. It only connects the parts: none of them knows it.
+type node struct {
+	cfg     Config
+	log     *slog.Logger
+	reloads <-chan struct{}
+	sup     *supervisor.Supervisor
+	eval    *verdict
+	metrics *metrics.Counters
+
+	cluster *membership
+	store   *storage
+	access  *accessPlane
+
+	// The steps of the start set these, in this order.
+	started time.Time
+	secrets secrets
+	tls     *certs.Set
+	report  *reporter
+	life    context.Context // outlives the context of Run, while clients are moved away
+	server  *embedded.Server
+	plane   *controlPlane
+	running atomic.Pointer[running]
+
+	cleanups []func() // run in reverse order, after the server has stopped
+}
+
+// controlPlane is the tasks that need the running server. They stop before it.
+type controlPlane struct {
+	ctx     context.Context // of the tasks
+	tasks   *supervisor.Group
+	conns   embedded.Conns
+	stopAPI func() error // nil until the API is served
+}
+
+func newNode(cfg Config, log *slog.Logger, reloads <-chan struct{}) *node {
+	n := &node{cfg: cfg, log: log, reloads: reloads, sup: supervisor.New(log), eval: &verdict{}, metrics: metrics.New()}
+	n.cluster = newMembership(cfg, log, n.eval, n.metrics)
+	n.store = newStorage(cfg, log, n.eval, n.metrics, n.sup, n.cluster.clusterSize)
+	n.access = newAccessPlane(cfg, log, n.eval, n.running.Load)
+	f := facts{cluster: n.cluster, store: n.store, access: n.access, stopping: n.eval.stopping.Load,
+		running: n.running.Load}
+	n.eval.Evaluator = monitor.NewEvaluator(log, f.collect, f.changed)
+	return n
+}
+
+func (n *node) atExit(cleanup func()) { n.cleanups = append(n.cleanups, cleanup) }

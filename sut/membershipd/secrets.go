@@ -1,0 +1,65 @@
+package membershipd
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"log/slog"
+
+	"github.com/nats-io/nkeys"
+
+	"github.com/unibus/unibus/sut/client"
+	"github.com/unibus/unibus/sut/membershipd/api"
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/users"
+)
+
+// secrets holds what a node must read before it starts.
+type secrets struct {
+	routePass string
+	identity  embedded.Identity
+	static    *users.StaticKeys
+	seed      *api.SeedFile // nil for none
+}
+
+func loadSecrets(cfg Config, log *slog.Logger) (s secrets, err error) {
+	passwords, err := routePasswords(cfg.ClusterPassFile).read()
+	if err != nil {
+		return s, err
+	}
+	s.routePass = passwords[0]
+	key, err := loadOrCreateIdentity(cfg.internalIDFile())
+	if err != nil {
+		return s, err
+	}
+	if s.identity, err = embedded.NewIdentity(key); err != nil {
+		return s, err
+	}
+	if s.static, err = users.ReadStaticKeys(cfg.StaticKeysFile); err != nil {
+		return s, err
+	}
+	if s.seed, err = api.LoadSeed(cfg.SeedFile, cfg.DataDir, log); errors.Is(err, api.ErrSeedRefused) {
+		err = fmt.Errorf("%w: %w", ErrConfig, err)
+	}
+	return s, err
+}
+
+// loadOrCreateIdentity returns the node's own identity. The first start creates it, for ever.
+func loadOrCreateIdentity(path string) (nkeys.KeyPair, error) {
+	kp, err := client.LoadSeed(path)
+	if err == nil || !errors.Is(err, fs.ErrNotExist) {
+		return kp, err
+	}
+	if kp, err = nkeys.CreateUser(); err != nil {
+		return nil, fmt.Errorf("create the internal identity: %w", err)
+	}
+	seed, err := kp.Seed()
+	if err != nil {
+		return nil, fmt.Errorf("create the internal identity: %w", err)
+	}
+	if err := durable.Create(path, append(seed, '\n')); err != nil {
+		return nil, fmt.Errorf("create the internal identity: %w", err)
+	}
+	return kp, nil
+}
