@@ -29,13 +29,34 @@ $(if $(KEEP),$(warning KEEP is now called ONLY_FAULTS))
 CHAOS = bin/chaos
 # What is switched on by any word but these.
 on = $(filter-out 0 no false,$(1))
+
+# NATS selects the nats-server that the daemon embeds, for every target: a version that sut/internal/pins has,
+# or 'newest'. The default is the server in go.mod. What ships, and the night that proves it, have the newest.
+NATS ?= $(if $(filter packages release nightly nightly-report,$(MAKECMDGOALS)),newest)
+CHOOSE = GOFLAGS= GOOS= GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./sut/internal/pins/choose
+export GOFLAGS := $(shell $(GO) env GOFLAGS)
+ifneq ($(NATS),)
+ifeq ($(MAKECMDGOALS),seam)
+unpinned := -unpinned $(if $(call on,$(PIN)),,-folder)
+endif
+chosen := $(or $(shell $(CHOOSE) $(unpinned) -- "$(NATS)"),$(error cannot build with NATS=$(NATS)))
+chosen_dir := $(wordlist 3,$(words $(chosen)),$(chosen))
+# The overlay replaces go.mod and go.sum of this tree alone. Programs that build others read UNIBUS_NATS.
+override GOFLAGS += "-overlay=$(chosen_dir)/overlay.json"
+export UNIBUS_NATS := $(or $(filter-out -,$(word 1,$(chosen))),$(chosen_dir))
+ifneq ($(word 2,$(chosen)),-)
+override GOTOOLCHAIN := $(word 2,$(chosen))
+export GOTOOLCHAIN
+endif
+endif
+
 PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
 RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID))
 
-.PHONY: bin/chaos help chaos simulate explore test race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
+.PHONY: bin/chaos daemon seam release help chaos simulate explore test race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
 help: ## this list
 	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -43,6 +64,7 @@ help: ## this list
 	@echo "  make chaos SCENARIO=founding              the quick first run: six families of scenarios"
 	@echo "  make chaos SCENARIO=node-kill SEED=7      one scenario again"
 	@echo "  make chaos SUT=nats-server@v2.15.3        the same faults on plain nats-server"
+	@echo "  make chaos NATS=newest                    the daemon with the server that packages have; for every target"
 	@echo "  make chaos FULL=1 PROCS=1                 the whole product, timing figures comparable"
 	@echo "  make chaos SCENARIO=random-faults FOR=10m SEED=7  faults that the seed draws"
 	@echo "  make soak N=100 FOR=20s                   the same on 100 clusters, one seed after the other"
@@ -85,14 +107,18 @@ race: ## the tests with the race detector, in about three times as long
 	$(GO_TEST) -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
 	$(GO_TEST) -race $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
+seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
+	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
+	@$(if $(and $(call on,$(PIN)),$(NATS)),$(CHOOSE) -save "$$UNIBUS_NATS")
+
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 		$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full)
 
-# The newest nats-server may need a newer Go, which the go command then downloads.
+# Each build of the night gets its own Go: that of its pin, the installed one, or the one that it asks for.
 nightly nightly-report: OUT = proofs-nightly
 nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
-	@GOTOOLCHAIN=auto $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD))
+	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD))
 
 nightly-report: bin/chaos ## join, verify and gate the shards of a night, and draw its page
 	@$(CHAOS) nightly --out $(OUT) --report
@@ -145,8 +171,8 @@ fuzz: ## every fuzz target, FUZZTIME each (default 10s)
 verify: bin/chaos ## check every bundle in OUT, and every one that its index lists, again from its own evidence
 	@$(CHAOS) verify $(OUT)
 
-gate: bin/chaos ## pass or stop a deploy on the bundles in OUT
-	@$(CHAOS) gate $(OUT)
+gate: bin/chaos $(if $(NATS),daemon) ## pass or stop a deploy on the bundles in OUT; with NATS they must be of that daemon
+	@$(CHAOS) gate $(if $(NATS),--build "$(DAEMON)") $(OUT)
 
 doctor: bin/chaos ## what this machine can do
 	@$(CHAOS) doctor
@@ -157,9 +183,14 @@ sweep: bin/chaos ## remove what dead runs left
 list: bin/chaos ## scenarios
 	@$(CHAOS) list
 
-build: ## static binaries in bin/
+build: daemon ## static binaries in bin/
 	CGO_ENABLED=0 $(GO) build -trimpath -ldflags "-s -w" -o bin/ ./cmd/chaos ./cmd/faultd
-	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$$(cmd/membershipd/version.sh)" -o bin/ ./cmd/membershipd
+
+# With the flags of chaos and of the packages, so that the binary has the digest that its proofs name.
+DAEMON = bin/membershipd
+DAEMON_VERSION = $$(cmd/membershipd/version.sh)
+daemon:
+	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(DAEMON_VERSION)" -o "$(DAEMON)" ./cmd/membershipd
 
 release-tools: ## install what 'make packages' needs
 	$(GO) install github.com/goreleaser/goreleaser/v2@v2.17.0
@@ -167,6 +198,9 @@ release-tools: ## install what 'make packages' needs
 
 packages: ## archives, deb and rpm packages of this commit in dist/, and container images; publishes nothing
 	goreleaser release --snapshot --clean
+
+release: ## build the same for a tagged commit, and publish it
+	goreleaser release --clean
 
 test-packages: ## install the deb packages of dist/ on Debian hosts in containers
 	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
@@ -177,7 +211,7 @@ LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 # With the flags of the tests, so that no package is compiled twice.
 lint: export CGO_ENABLED = 0
-lint: export GOFLAGS := $(shell $(GO) env GOFLAGS) -trimpath
+lint: override GOFLAGS += -trimpath
 lint: ## go vet, a type check for macOS and arm64, and golangci-lint on new code; the first call builds the linter
 	$(GO) vet ./...
 	$(GO) run ./cmd/internal/typecheck darwin/arm64 linux/arm64

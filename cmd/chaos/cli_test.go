@@ -242,7 +242,7 @@ func makes(t *testing.T, args ...string) *exec.Cmd {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("there is no make on this machine")
 	}
-	cmd := exec.CommandContext(t.Context(), "make", args...)
+	cmd := exec.CommandContext(t.Context(), "make", append(args, "NATS=")...) // not that of 'make test'
 	cmd.Dir = filepath.Join("..", "..")
 	return cmd
 }

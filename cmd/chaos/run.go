@@ -104,7 +104,8 @@ func newOptions() *runner.Options { return &runner.Options{Version: buildinfo.Ve
 func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.SUT, "sut", "membershipd",
-		"system under test: membershipd, nats-server@VERSION, a program of that name, or a folder with the source of one")
+		"system under test: membershipd, membershipd+VERSION to embed that nats-server, nats-server@VERSION, "+
+			"a program of that name, or a folder with the source of one")
 	fl.Uint64Var(&f.Seed, "seed", 0, "seed of targets, schedules and payloads (default a new one, which is printed)")
 	fl.StringVar(&f.Out, "out", "proofs",
 		"folder for the bundles, of one run at a time; bundles of the same scenarios in it are replaced")

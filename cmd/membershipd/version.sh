@@ -8,7 +8,7 @@ dev=$(cat cmd/internal/buildinfo/release.txt)-dev
 # The source that an installed chaos unpacks has no history, but may lie within another repository.
 git cat-file -e HEAD:./go.mod 2>/dev/null || { echo "$dev"; exit; }
 packages=$(GOOS=linux CGO_ENABLED=0 go list -deps -f '{{with .Module}}{{if .Main}}{{$.ImportPath}}{{end}}{{end}}' ./cmd/membershipd)
-set -- go.mod go.sum ':(exclude,glob)**/*_test.go' ':(exclude,glob)**/*.md' ':(exclude,glob)**/*.sh'
+set -- go.mod go.sum 'sut/internal/pins/v*' ':(exclude,glob)**/*_test.go' ':(exclude,glob)**/*.md' ':(exclude,glob)**/*.sh'
 for p in $packages; do set -- "$@" ":(glob)${p#*/*/*/}/*"; done
 commit=$(git log -1 --abbrev=12 --format=%h -- "$@")
 changed=$(git status --porcelain -- "$@")

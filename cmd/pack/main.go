@@ -11,10 +11,12 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
 
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
@@ -60,8 +62,10 @@ func pack(ctx context.Context, arch string) (err error) {
 			return err
 		}
 	}
+	const plain = string(cluster.NATSServer) + "@"
+	suts := slices.Compact([]string{string(cluster.Membershipd), plain + program.LatestServer, plain + natsconf.Release})
 	for _, o.GOOS = range []string{"linux", program.Simulated} {
-		for _, sut := range []string{string(cluster.Membershipd), string(cluster.NATSServer) + "@" + program.LatestServer} {
+		for _, sut := range suts {
 			b, err := program.Resolve(ctx, sut, o)
 			if err := errors.Join(err, add(w, b.Path, o.GOOS, b.Version)); err != nil {
 				return err

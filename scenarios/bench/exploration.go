@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 	workloads "github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/sut/cluster"
-	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/cluster/natsconf"
 )
 
 // A Speed is how fast 'chaos explore' is on a server. It includes forming the clusters, and not
@@ -26,7 +26,7 @@ type Speed struct {
 // Exploration explores nats-server and membershipd for some runs each, always with the same seed. It
 // writes to log what it builds.
 func Exploration(ctx context.Context, runs int, log io.Writer) (speeds []Speed, err error) {
-	for _, server := range []cluster.Build{{Kind: cluster.NATSServer, Version: program.LatestServer},
+	for _, server := range []cluster.Build{{Kind: cluster.NATSServer, Version: natsconf.Release},
 		{Kind: cluster.Membershipd}} {
 		s, err := explorationOf(ctx, server, runs, log)
 		if err != nil {

@@ -21,13 +21,20 @@ type claimInputs struct {
 	Race    bool                        `json:"race,omitempty"`    // the build has the race detector
 
 	FastFailover bool `json:"fast_failover,omitempty"` // see [Run.FastFailover]
+	SameServer   bool `json:"same_server,omitempty"`   // see [Run.SameServer]
+}
+
+// SameServer reports whether an upgrade is between two builds of the daemon that embed the same nats-server.
+func (r *Run) SameServer() bool {
+	return r.recordedSameServer ||
+		r.Scenario.Upgrade && r.Build.Embeds != "" && r.Build.Embeds == r.Settings.Previous[r.Build.Kind].Embeds
 }
 
 // Claims returns the claims of a run that has ended, with the inputs that lead to them.
 func (r *Run) Claims() ([]reports.Claim, json.RawMessage, error) {
 	in := claimInputs{Full: r.Settings.Full, Random: r.Settings.Random, Missing: r.Settings.Backend.Capabilities(),
 		Chosen: r.Chosen, Density: r.Settings.Density, Exits: !r.unwatched, Race: r.Build.Race,
-		FastFailover: r.fastFailover}
+		FastFailover: r.fastFailover, SameServer: r.SameServer()}
 	b, err := json.Marshal(in)
 	if err != nil {
 		return nil, nil, fmt.Errorf("encode the inputs of the claims: %w", err)
@@ -73,6 +80,7 @@ func RecordedClaims(s Scenario, ev reports.Evidence, h *history.History) ([]repo
 		return nil, err
 	}
 	r.Rec, r.unwatched, r.fastFailover = history.Recorded(h), !in.Exits, in.FastFailover
+	r.recordedSameServer = in.SameServer
 	if in.Chosen != nil {
 		r.Chosen = in.Chosen
 	}

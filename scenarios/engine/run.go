@@ -74,8 +74,10 @@ type Run struct {
 	unwatched bool           // the backend does not record exits
 
 	fastFailover bool
-	timedOut     atomic.Bool    // a step gave up waiting
-	stalls       *stall.Watcher // nil in a simulation
+
+	recordedSameServer bool           // see [RecordedClaims]
+	timedOut           atomic.Bool    // a step gave up waiting
+	stalls             *stall.Watcher // nil in a simulation
 
 	supervisors     sync.WaitGroup
 	stopSupervisors context.CancelFunc // nil while none runs

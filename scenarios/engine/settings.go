@@ -58,6 +58,9 @@ func (set Settings) Command(scenario string) string {
 	if set.Source == "" || set.Build.Race || set.FileSystem != "" {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
 		sut, full, backend = " --sut ", " --full", " --backend "
+	} else if set.Build.Selected {
+		c += " NATS=" + set.Build.Embeds
+		set.Build.Selected = false // SUT need not repeat it
 	}
 	if name := set.Build.Name(); name != string(DefaultKind) {
 		c += sut + name

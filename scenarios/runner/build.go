@@ -58,7 +58,11 @@ func (s *session) build(ctx context.Context) error {
 	// The founding scenarios need neither plain nats-server nor disks that fail.
 	plain, more := sub, !s.quickStart || countFounding(s.list) < len(s.list)
 	if more {
-		if plain, err = program.Resolve(ctx, string(cluster.NATSServer)+"@"+program.LatestServer, opts); err != nil {
+		release := program.LatestServer
+		if sub.Selected {
+			release = sub.Embeds
+		}
+		if plain, err = program.Server(ctx, release, opts); err != nil {
 			return err
 		}
 	}
@@ -72,7 +76,7 @@ func (s *session) build(ctx context.Context) error {
 	if err := s.buildNamed(ctx); err != nil {
 		return err
 	}
-	s.note("built %s (%s) in %v", sub, short(sub.Digest), time.Since(began).Round(time.Second))
+	s.note("built %s (%s) in %v", sub.Name(), short(sub.Digest), time.Since(began).Round(time.Second))
 	return s.describe(ctx)
 }
 

@@ -79,6 +79,9 @@ func (s *session) command() string {
 	if s.named {
 		c += " SCENARIO=" + strings.ReplaceAll(s.opts.Scenarios, " ", "")
 	}
+	if s.cfg.Build.Selected {
+		c += " NATS=" + s.cfg.Build.Embeds
+	}
 	if s.opts.SUT != string(cluster.Membershipd) {
 		c += " SUT=" + s.opts.SUT
 	}
@@ -102,7 +105,9 @@ func (s *session) commandWithoutMake(names string) string {
 	if names != "" {
 		c += " " + strings.ReplaceAll(names, ",", " ")
 	}
-	if s.opts.SUT != string(cluster.Membershipd) {
+	if s.cfg.Build.Selected {
+		c += " --sut " + s.cfg.Build.Name()
+	} else if s.opts.SUT != string(cluster.Membershipd) {
 		c += " --sut " + s.opts.SUT
 	}
 	c += fmt.Sprintf(" --seed %d", s.cfg.Seed)

@@ -44,6 +44,9 @@ type Build struct {
 	Digest  string `json:"digest"`           // "sha256:<hex>" of that binary
 	Source  string `json:"source,omitempty"` // module, package or folder that it was built from, or the program given
 	Race    bool   `json:"race,omitempty"`   // it has Go's race detector
+
+	Embeds   string `json:"embeds,omitempty"`   // the release of nats-server in the daemon; "" if unknown
+	Selected bool   `json:"selected,omitempty"` // the daemon was built with a choice of that release
 }
 
 // String returns "membershipd" or "nats-server@v2.15.3".
@@ -54,10 +57,14 @@ func (s Build) String() string {
 	return string(s.Kind) + "@" + s.Version
 }
 
-// Name is what --sut takes to test the build again: [Build.String], a folder or a program.
+// Name is what --sut takes to test the build again: [Build.String], "membershipd+v2.15.4", a folder or a
+// program.
 func (s Build) Name() string {
 	if filepath.IsAbs(s.Source) {
 		return s.Source
+	}
+	if s.Selected {
+		return s.String() + "+" + s.Embeds
 	}
 	return s.String()
 }

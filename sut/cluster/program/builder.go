@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/flock"
+	"github.com/unibus/unibus/sut/internal/pins"
 )
 
 // assertions is the build tag with which programs report the assertions in their code, as nats-server
@@ -67,6 +68,7 @@ type builder struct {
 	Options
 
 	toolchain toolchain // of builds for the simulation; the zero value is the go command in the PATH
+	pin       pins.Pin  // see choose
 	foreign   bool      // it builds a [Package], with the settings of its user
 	cgo       bool
 }
@@ -92,6 +94,7 @@ func newBuilder(o Options) (*builder, error) {
 // variant is a change of a package of this tree.
 type variant struct {
 	kind   string   // part of the name in the cache; "" for none
+	server string   // the nats-server to embed, see choose
 	suffix string   // of the version
 	tags   []string // build tags
 	flags  []string // of "go build"
@@ -103,14 +106,19 @@ type variant struct {
 // own builds a package of this tree. Only the daemon has a version, so that a commit to the daemon
 // does not change the other programs.
 func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version string, err error) {
-	if b.Source == "" && Packed() && v.suffix == "" && !b.Race {
-		return b.unpack(filepath.Base(pkg))
+	name := filepath.Base(pkg)
+	unchanged := v.suffix == "" && !b.Race && slices.Contains([]string{"", pins.Newest, linkedServer()}, v.server)
+	if b.Source == "" && Packed() && unchanged {
+		b.pin.Version = linkedServer()
+		return b.unpack(name, "")
 	}
 	tree, err := b.source(ctx)
 	if err != nil {
 		return "", "", err
 	}
-	name := filepath.Base(pkg)
+	if err := b.choose(tree, v.server); err != nil {
+		return "", "", err
+	}
 	if v.test {
 		name += ".test"
 	}
@@ -120,9 +128,9 @@ func (b *builder) own(ctx context.Context, pkg string, v variant) (path, version
 		flags += " -X main.version=" + version
 	}
 	b.log(name, version)
-	entry := name + v.kind + b.raced() + "-" + b.goos() + "-"
+	entry := name + v.kind + b.pinned() + b.raced() + "-" + b.goos() + "-"
 	path, err = b.rebuild(ctx, name, entry, entry+"last", func(out string) error {
-		return b.build(ctx, tree, out, pkg, v, flags)
+		return b.buildOwn(ctx, tree, out, pkg, v, flags)
 	})
 	return path, version, err
 }
@@ -167,16 +175,19 @@ func writeProgram(path string, from io.Reader) error {
 // parallel tests, one builds.
 func (b *builder) release(ctx context.Context, version string) (string, error) {
 	const name = "nats-server"
-	if Packed() && version == LatestServer && !b.Race {
-		path, _, err := b.unpack(name)
+	if Packed() && (version == LatestServer || version == linkedServer()) && !b.Race {
+		path, _, err := b.unpack(name, version)
 		return path, err
 	}
+	tree := b.treeWith(ctx, version)
 	entry := fmt.Sprintf("%s-%s-%s-%s", name, version, b.goos(), b.goarch()) + b.raced()
 	if b.GOOS == Simulated {
 		if err := b.useOwnToolchain(ctx); err != nil {
 			return "", err
 		}
 		entry += "-names-" + signalsName() + "-" + assertions + "-" + b.toolchain.name()
+	} else {
+		entry += b.forcedGo()
 	}
 	path := filepath.Join(b.Cache, entry, name)
 	built := func() bool {
@@ -199,11 +210,10 @@ func (b *builder) release(ctx context.Context, version string) (string, error) {
 		if m := ofCommit.FindStringSubmatch(version); m != nil {
 			return b.buildCommit(ctx, m[1], dir, out)
 		}
-		tree := b.treeWith(ctx, version)
 		if tree != "" && b.GOOS != Simulated {
-			return b.build(ctx, tree, out, natsPackage, variant{}, b.stripped())
+			return b.buildOwn(ctx, tree, out, natsPackage, variant{}, b.stripped())
 		}
-		if err := writeModule(dir, tree, version); err != nil {
+		if err := b.writeModule(dir, tree, version); err != nil {
 			return fmt.Errorf("write a temporary module: %w", err)
 		}
 		if b.GOOS == Simulated {
@@ -224,7 +234,7 @@ func (b *builder) buildSource(ctx context.Context, tree, dir, out string) error 
 	if err := b.useOwnToolchain(ctx); err != nil {
 		return err
 	}
-	err := errors.Join(writeModule(dir, "", "v2.0.0"),
+	err := errors.Join(b.writeModule(dir, "", "v2.0.0"),
 		copyFile(filepath.Join(dir, "go.sum"), filepath.Join(tree, "go.sum")))
 	if err != nil {
 		return fmt.Errorf("write a temporary module: %w", err)
@@ -249,36 +259,18 @@ func (b *builder) buildRequired(ctx context.Context, dir, out string) error {
 	return b.build(ctx, dir, out, ".", variant{}, "-mod=mod", b.stripped())
 }
 
-// treeWith returns this tree if its go.mod has the same release of nats-server, so that nothing must
-// be downloaded, or "".
-func (b *builder) treeWith(ctx context.Context, version string) string {
-	tree, err := b.source(ctx)
-	if err != nil {
-		return ""
-	}
-	if own, err := b.run(ctx, tree, "list", "-m", "-f", "{{.Version}}", natsPackage); err != nil || own != version {
-		return ""
-	}
-	return tree
-}
-
 // writeModule writes a module that requires a release of nats-server: that of a tree with the same
 // release, or one of its own, which gives an old release its own dependencies.
-func writeModule(dir, tree, version string) error {
+func (b *builder) writeModule(dir, tree, version string) error {
 	if tree == "" {
 		mod := fmt.Sprintf("module unibus.invalid/release\n\ngo 1.21\n\nrequire %s %s\n", natsPackage, version)
 		return os.WriteFile(filepath.Join(dir, "go.mod"), []byte(mod), 0o644)
 	}
+	from, err := b.moduleOf(tree)
 	for _, name := range []string{"go.mod", "go.sum"} {
-		b, err := os.ReadFile(filepath.Join(tree, name))
-		if err != nil {
-			return err
-		}
-		if err := os.WriteFile(filepath.Join(dir, name), b, 0o644); err != nil {
-			return err
-		}
+		err = errors.Join(err, copyFile(filepath.Join(dir, name), filepath.Join(from, name)))
 	}
-	return nil
+	return err
 }
 
 // lock waits until no other caller builds an entry of the cache, until the returned file is closed.
@@ -388,6 +380,9 @@ func (b *builder) env() []string {
 	if !b.foreign {
 		env = append(env, "GOFLAGS=", "GOWORK=off", "GO111MODULE=on")
 		env = append(env, "GOGC=400", "GOMEMLIMIT=1500MiB") // trades memory for the compiler's time
+	}
+	if name := b.pin.Toolchain(); name != "" {
+		env = append(env, "GOTOOLCHAIN="+name)
 	}
 	switch {
 	case b.cgo, b.Race && runtime.GOOS != "darwin":

@@ -11,18 +11,19 @@ import (
 )
 
 // Packed reports whether this is a release. Releases contain the programs of their source tree, and
-// [LatestServer]. Command pack makes the archive.
+// plain nats-server: [LatestServer], and the release that their daemon embeds. Command pack makes the archive.
 func Packed() bool { return packed != "" }
 
-// unpack returns a program of the release, from the cache if possible, and its version.
-func (b *builder) unpack(name string) (path, version string, err error) {
+// unpack returns a program of the release, from the cache if possible, and its version. wanted is that
+// version, or "" for any.
+func (b *builder) unpack(name, wanted string) (path, version string, err error) {
 	archive, err := zip.NewReader(strings.NewReader(packed), int64(len(packed)))
 	if err != nil {
 		return "", "", fmt.Errorf("read the programs of this release: %w", err)
 	}
 	kind := name + "-" + b.goos()
 	for _, f := range archive.File {
-		if f.Name != kind {
+		if f.Name != kind || wanted != "" && f.Comment != wanted {
 			continue
 		}
 		entry := fmt.Sprintf("%s-%08x", kind, f.CRC32)

@@ -6,6 +6,7 @@ package program
 import (
 	"context"
 	"crypto/sha256"
+	"debug/buildinfo"
 	"encoding/hex"
 	"errors"
 	"fmt"
@@ -20,12 +21,13 @@ import (
 	"golang.org/x/mod/semver"
 
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/internal/pins"
 )
 
 // Packages that are built. The module's own ones are relative to the source tree.
 const (
 	module      = "github.com/unibus/unibus"
-	natsPackage = "github.com/nats-io/nats-server/v2"
+	natsPackage = pins.Server
 
 	daemonPackage = "./cmd/membershipd"
 	agentPackage  = "./cmd/faultd"
@@ -48,12 +50,13 @@ var (
 var natsVersion = regexp.MustCompile(`^v2\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-[0-9A-Za-z.-]+)?$`)
 
 // Parse parses the form that --sut takes: "membershipd", "nats-server@v2.15.3", a program of that
-// name, or a folder with the source of one.
+// name, or a folder with the source of one. "membershipd+v2.15.4" and "membershipd+newest" also choose
+// the server that the daemon embeds.
 func Parse(name string) (cluster.Kind, string, error) {
 	first, version, versioned := strings.Cut(name, "@")
 	kind := cluster.Kind(first)
 	switch {
-	case kind == cluster.Membershipd && !versioned:
+	case kind == cluster.Membershipd && !versioned, embeddedIn(name) != "":
 		return cluster.Membershipd, "", nil
 	case kind == cluster.NATSServer && natsVersion.MatchString(version):
 		return cluster.NATSServer, version, nil
@@ -101,8 +104,8 @@ func Resolve(ctx context.Context, name string, o Options) (cluster.Build, error)
 		return File(ctx, kind, name)
 	}
 	if kind == cluster.Membershipd {
-		if name == string(kind) {
-			return daemon(ctx, o, "", variant{})
+		if server := embeddedIn(name); server != "" || name == string(kind) {
+			return daemon(ctx, o, "", variant{server: server})
 		}
 		if o.Source, err = filepath.Abs(name); err != nil {
 			return cluster.Build{}, fmt.Errorf("find the source tree: %w", err)
@@ -130,7 +133,8 @@ func daemon(ctx context.Context, o Options, change string, v variant) (cluster.B
 	}
 	path, version, err := b.own(ctx, daemonPackage, v)
 	return describe(cluster.Build{Kind: cluster.Membershipd, Version: version, Path: path,
-		Source: module + strings.TrimPrefix(daemonPackage, ".") + change}, err)
+		Source: module + strings.TrimPrefix(daemonPackage, ".") + change,
+		Embeds: b.pin.Version, Selected: v.server != "" || semver.Compare(b.pin.Version, LatestServer) > 0}, err)
 }
 
 // describe adds the digest of a program, or says what could not be built.
@@ -152,8 +156,8 @@ func Mutant(ctx context.Context, bug string, o Options) (cluster.Build, error) {
 		tags: []string{"mutant", "mutant_" + strings.ReplaceAll(bug, "-", "_")}})
 }
 
-// LatestServer is the release of nats-server in go.mod, which the daemon embeds. It is tested where
-// none is named.
+// LatestServer is the release of nats-server in go.mod, which the daemon embeds unless its build
+// selects another. It is tested where none is named.
 const LatestServer = "v2.15.3"
 
 // Checkout puts the source tree of a commit into a new folder.
@@ -186,13 +190,13 @@ func Checkout(ctx context.Context, revision, dir string, o Options) error {
 // previous minor version. It writes an older format of the store.
 const PreviousServer = "v2.14.9"
 
-// PreviousEmbedded is the same for the daemon. It is the oldest release that has all that the
-// daemon uses.
-const PreviousEmbedded = "v2.15.0"
+// PreviousEmbedded is the same for the daemon. It is the oldest release that the daemon accepts.
+const PreviousEmbedded = LatestServer
 
 // Previous builds the version from which an upgrade to the given build starts. For nats-server it
-// is the release PreviousServer. For the daemon it is this source tree with PreviousEmbedded. An
-// earlier commit might need other flags and certificates. See [File] for a released program.
+// is the release PreviousServer. For the daemon it is this source tree with PreviousEmbedded, and a
+// version of its own: so the binary differs even if the server is the same. An earlier commit might need
+// other flags and certificates. See [File] for a released program.
 func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, error) {
 	if of.Kind != cluster.Membershipd {
 		if semver.Compare(semver.MajorMinor(of.Version), semver.MajorMinor(PreviousServer)) <= 0 {
@@ -200,51 +204,8 @@ func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, 
 		}
 		return Resolve(ctx, string(of.Kind)+"@"+PreviousServer, o)
 	}
-	b, err := newBuilder(o)
-	if err != nil {
-		return cluster.Build{}, err
-	}
-	tree, err := b.source(ctx)
-	if err != nil {
-		return cluster.Build{}, err
-	}
-	dir, err := os.MkdirTemp("", "unibus-previous-")
-	if err != nil {
-		return cluster.Build{}, fmt.Errorf("create a folder for go.mod: %w", err)
-	}
-	defer func() { _ = os.RemoveAll(dir) }() // not needed again
-	mod := filepath.Join(dir, "previous.mod")
-	if err := writePrevious(tree, mod); err != nil {
-		return cluster.Build{}, fmt.Errorf("require nats-server %s: %w", PreviousEmbedded, err)
-	}
 	return daemon(ctx, o, " with "+natsPackage+"@"+PreviousEmbedded, variant{kind: "-previous",
-		suffix: "+nats-server-" + PreviousEmbedded, flags: []string{"-modfile=" + mod, "-mod=mod"}})
-}
-
-// writePrevious copies go.mod and go.sum. The copy requires PreviousEmbedded.
-func writePrevious(tree, to string) error {
-	f, err := readModule(tree)
-	if err != nil {
-		return err
-	}
-	if err := f.AddRequire(natsPackage, PreviousEmbedded); err != nil {
-		return err
-	}
-	mod, err := f.Format()
-	if err != nil {
-		return err
-	}
-	sum, err := os.ReadFile(filepath.Join(tree, "go.sum"))
-	return errors.Join(err, os.WriteFile(to, mod, 0o644),
-		os.WriteFile(strings.TrimSuffix(to, ".mod")+".sum", sum, 0o644))
-}
-
-func readModule(tree string) (*modfile.File, error) {
-	b, err := os.ReadFile(filepath.Join(tree, "go.mod"))
-	if err != nil {
-		return nil, err
-	}
-	return modfile.Parse("go.mod", b, nil)
+		suffix: "+nats-server-" + PreviousEmbedded, server: PreviousEmbedded})
 }
 
 // File returns a program that was built elsewhere, such as the release in production. Its file must
@@ -264,6 +225,8 @@ func File(ctx context.Context, kind cluster.Kind, path string) (cluster.Build, e
 	b := cluster.Build{Kind: kind, Version: "given", Path: path, Digest: digest, Source: path, Race: hasRaceDetector(path)}
 	if kind == cluster.NATSServer {
 		b.Version, err = versionOf(ctx, path)
+	} else if info, err := buildinfo.ReadFile(path); err == nil {
+		b.Embeds = serverOf(info)
 	}
 	return b, err
 }

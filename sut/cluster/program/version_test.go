@@ -1,6 +1,7 @@
 package program_test
 
 import (
+	"cmp"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -8,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/internal/pins"
 )
 
 // TestVersionFollowsTheSources: a proof is about a binary, so a commit that changes no source of
@@ -66,8 +68,15 @@ func TestVersionFollowsTheSources(t *testing.T) {
 	}
 }
 
-func TestLatestServerIsEmbedded(t *testing.T) {
-	if v := ownVersion(t); v != program.LatestServer {
-		t.Errorf("go.mod has nats-server %s, and LatestServer is %s", v, program.LatestServer)
+func TestLatestServerIsInGoMod(t *testing.T) {
+	if p, err := pins.Find("../../..", program.LatestServer); err != nil || p.Differs() {
+		t.Errorf("go.mod does not have nats-server %s: %v", program.LatestServer, err)
+	}
+}
+
+// TestMakeChoosesTheServer: the go command ignores an overlay whose paths it spells otherwise.
+func TestMakeChoosesTheServer(t *testing.T) {
+	if got, want := ownVersion(t), cmp.Or(os.Getenv(pins.Variable), program.LatestServer); got != want {
+		t.Errorf("the tests have nats-server %s, and the programs that they build %s: use 'make test NATS=%[1]s'", got, want)
 	}
 }

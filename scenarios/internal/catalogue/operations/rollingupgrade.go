@@ -45,9 +45,16 @@ func RollingUpgrade(plain bool) engine.Scenario {
 func upgradeClaims(r *engine.Run) []reports.Claim {
 	w := engine.Window("upgrade", "upgraded")
 	wanted := [][2]string{{"after", "wanted"}}
-	changed := [][2]string{{"before", "after"}, {"server_before", "server_after"}}
+	changed, servers := [][2]string{{"before", "after"}}, [2]string{"server_before", "server_after"}
+	sentence := "Each node reports the new build, with another nats-server in it than before."
+	if r.SameServer() {
+		sentence = "Each node reports the new build, with the same nats-server in it as before."
+		wanted = append(wanted, servers)
+	} else {
+		changed = append(changed, servers)
+	}
 	cs := []reports.Claim{
-		engine.Claim("upgraded", "Each node reports the new build, with another nats-server in it than before.",
+		engine.Claim("upgraded", sentence,
 			check.Measured{Names: []string{upgrade.Upgraded}, Min: 3, Nodes: 3, Same: wanted, Differ: changed}),
 		engine.Claim("leader-last", "The nodes that do not lead the meta group are upgraded first.",
 			check.Measured{Names: []string{upgrade.Upgraded + "1", upgrade.Upgraded + "2"}, Min: 2,
