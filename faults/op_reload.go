@@ -38,7 +38,8 @@ func defineReload() Definition {
 
 // serverSchema has the sizes and durations of nats-server's file.
 var serverSchema = schema{
-	aSize: "max_payload max_pay max_pending max_control_line max_memory_store max_mem_store max_memory max_mem " +
+	aSize: "max_payload max_pay max_pending max_control_line max_connect_line " +
+		"max_memory_store max_mem_store max_memory max_mem " +
 		"max_file_store max_file max_store max_disk max_outstanding_catchup max_buffered_size " +
 		"memory_max_stream_bytes mem_max_stream_bytes store_max_stream_bytes disk_max_stream_bytes",
 	aDuration: "write_deadline ping_interval lame_duck_duration lame_duck_grace_period sync sync_interval " +

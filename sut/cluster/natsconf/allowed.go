@@ -38,7 +38,7 @@ var topLevel = &schema{
 		no_system_account|no_system|no_sys_acc operator|operators|root|roots|root_operator|root_operators
 		prof_block_rate reconnect_error_reports resolver|account_resolver|accounts_resolver resolver_pinned_accounts
 		resolver_preload server_metadata server_tags system_account|system tls trace trace_headers trace_verbose
-		trusted|trusted_keys`,
+		trusted|trusted_keys allowed_algorithms max_connect_line`,
 	replaced: listener + `client_advertise server_name http http_port|monitor_port https https_port http_base_path
 		store_dir|storedir log_file|logfile`,
 	leftOut: `websocket|ws mqtt ocsp ocsp_cache proxies proxy_protocol resolver_tls no_header_support syslog

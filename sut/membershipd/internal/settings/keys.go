@@ -75,6 +75,9 @@ var topLevel = keys{
 	"prof_port":        refused("the port has no login: ask the system account for profiles", int64(0)),
 	"ports_file_dir":   refused("the daemon takes no random ports, and nats-server does not know all of them"),
 
+	"max_connect_line":   refused("the firewall limits CONNECT like other lines: see max_control_line").newIn("v2.15.4"),
+	"allowed_algorithms": refused("the daemon checks logins itself, and its nkeys are Ed25519").newIn("v2.15.4"),
+
 	"trace trace_verbose trace_headers max_traced_msg_len": refused("users' messages would be in the log", false),
 
 	"log_file|logfile logfile_size_limit|log_size_limit logfile_max_num|log_max_num syslog remote_syslog": refused(

@@ -5,8 +5,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"golang.org/x/mod/semver"
 )
 
 // TestEveryKeyOfTheServerHasARule fails when a new nats-server has a setting that nobody has judged.
@@ -41,7 +45,11 @@ func TestEveryKeyOfTheServerHasARule(t *testing.T) {
 					count++
 				}
 			}
-			if have := len(k.spellings()); have != count {
+			known := slices.DeleteFunc(k.spellings(), func(key string) bool {
+				_, r := k.find(key)
+				return semver.Compare(r.since, "v"+server.VERSION) > 0
+			})
+			if have := len(known); have != count {
 				t.Errorf("%s has %d keys, the table %d", function, count, have)
 			}
 		}

@@ -24,6 +24,7 @@ type rule struct {
 	check  func(value any) error // nil takes all that nats-server takes
 	block  keys                  // for a value that is a block
 	secret bool
+	since  string // the release of nats-server that brought the key; "" if all that the daemon takes have it
 }
 
 // keys has the rules of a block. Spaces separate keys, and "|" the spellings of one.
@@ -56,6 +57,11 @@ var (
 	text    = rule{}.with(func(v any) bool { s, _ := v.(string); return s != "" }, "want text in quotes, not empty")
 	secret  = rule{use: forDaemon, check: text.check, secret: true}
 )
+
+func (r rule) newIn(release string) rule {
+	r.since = release
+	return r
+}
 
 func block(k keys) rule { return rule{block: k} }
 
