@@ -298,4 +298,4 @@ func (c *cluster) check(err error) {
 }
 
 // off lets a test skip its wait for a workaround that is off, and go on to the bug.
-func off(id workaround.ID) bool { return !(*workaround.Set)(nil).On(id) }
+func off(id workaround.ID) bool { return workaround.Defaults()[id].State != workaround.Enabled }

@@ -46,9 +46,9 @@ type Set struct {
 func New(disable []string) (*Set, error) {
 	s := &Set{states: defaults}
 	for _, name := range disable {
-		id, known := named(name)
-		if !known {
-			return nil, fmt.Errorf("there is no workaround %q; 'membershipd workarounds' lists them", name)
+		id, err := Named(name)
+		if err != nil {
+			return nil, err
 		}
 		if why := table[id].Always; why != "" {
 			return nil, fmt.Errorf("cannot disable the workaround %s: %s", name, why)
@@ -115,6 +115,9 @@ func (s *Set) List() []Status {
 	}
 	return all
 }
+
+// Defaults lists the workarounds of a node that has disabled none.
+func Defaults() []Status { return (*Set)(nil).List() }
 
 type contextKey struct{}
 

@@ -5,6 +5,7 @@
 package workaround
 
 import (
+	"fmt"
 	"slices"
 
 	"golang.org/x/mod/semver"
@@ -33,17 +34,22 @@ type Workaround struct {
 	Needs   []ID     `json:"-"`                  // must be on while this one is
 }
 
-// NeededWith takes a version of nats-server, such as "2.15.3".
-func (w Workaround) NeededWith(version string) bool {
-	return w.FixedIn == "" || w.Kept != "" || before(version, w.FixedIn)
-}
+// Fixed takes a version of nats-server, such as "2.15.3".
+func (w Workaround) Fixed(version string) bool { return w.FixedIn != "" && !before(version, w.FixedIn) }
+
+// NeededWith reports whether the workaround is on by default with that version.
+func (w Workaround) NeededWith(version string) bool { return !w.Fixed(version) || w.Kept != "" }
 
 func before(version, other string) bool { return semver.Compare("v"+version, "v"+other) < 0 }
 
 // String returns the name.
 func (id ID) String() string { return table[id].Name }
 
-func named(name string) (ID, bool) {
+// Named returns the row with a name.
+func Named(name string) (ID, error) {
 	i := slices.IndexFunc(table[:], func(w Workaround) bool { return w.Name == name })
-	return ID(i), i >= 0
+	if i < 0 {
+		return 0, fmt.Errorf("there is no workaround %q; 'membershipd workarounds' lists them", name)
+	}
+	return ID(i), nil
 }

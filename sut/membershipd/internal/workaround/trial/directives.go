@@ -1,0 +1,67 @@
+package main
+
+import (
+	"fmt"
+	"go/ast"
+	"go/parser"
+	"go/token"
+	"io/fs"
+	"path"
+	"strings"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// A test belongs to a workaround by a line of its doc comment:
+//
+//	//workaround:test NAME [SUBTEST]   without the workaround, the server shows the bug
+//	//workaround:unit NAME [SUBTEST]   it tests the mechanism, and would also fail without it on a fixed server
+type test struct {
+	dir, name string
+	unit      bool
+}
+
+// findTests returns them by the name of their workaround.
+func findTests(repository fs.FS) (map[string][]test, error) {
+	all := map[string][]test{}
+	return all, fs.WalkDir(repository, "sut", func(name string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(name, "_test.go") {
+			return err
+		}
+		source, err := fs.ReadFile(repository, name)
+		if err != nil {
+			return err
+		}
+		file, err := parser.ParseFile(token.NewFileSet(), name, source, parser.ParseComments|parser.SkipObjectResolution)
+		if err != nil {
+			return err
+		}
+		for _, d := range file.Decls {
+			if f, ok := d.(*ast.FuncDecl); ok && f.Doc != nil {
+				if err := addTests(all, path.Dir(name), f); err != nil {
+					return fmt.Errorf("%s: %s: %w", name, f.Name, err)
+				}
+			}
+		}
+		return nil
+	})
+}
+
+func addTests(all map[string][]test, dir string, f *ast.FuncDecl) error {
+	for _, line := range f.Doc.List {
+		d, ok := ast.ParseDirective(line.Slash, line.Text)
+		if !ok || d.Tool != "workaround" {
+			continue
+		}
+		name, subtest, _ := strings.Cut(d.Args, " ")
+		if _, err := workaround.Named(name); err != nil {
+			return err
+		}
+		if d.Name != "test" && d.Name != "unit" {
+			return fmt.Errorf("unknown directive %s", line.Text)
+		}
+		subtest = strings.ReplaceAll(subtest, " ", "_") // as package testing does
+		all[name] = append(all[name], test{dir: dir, name: path.Join(f.Name.Name, subtest), unit: d.Name == "unit"})
+	}
+	return nil
+}
