@@ -1,10 +1,11 @@
 # Releases: archives, packages, SBOMs and checksums in dist/, and container images. Try it without
-# publishing: make packages
+# publishing: make packages. Make selects the newest pinned nats-server and its Go.
 version: 2
 project_name: unibus
 
 before:
   hooks:
+    - sh -c 'printenv UNIBUS_NATS || { echo "run make packages or make release, which select nats-server"; exit 1; }'
     - go run ./cmd/pack amd64 arm64
     - sut/deploy/packages/licenses.sh bin/licenses/membershipd.txt ./cmd/membershipd
     - sut/deploy/packages/licenses.sh bin/licenses/chaos.txt ./cmd/...
@@ -161,6 +162,8 @@ sboms:
     artifacts: binary
     documents: *document
     cmd: cyclonedx-gomod
+    # goreleaser passes few variables on. Without these the list would have the server of go.mod.
+    env: ["GOFLAGS={{ .Env.GOFLAGS }}", 'GOTOOLCHAIN={{ envOrDefault "GOTOOLCHAIN" "auto" }}']
     args: [mod, -json, -std, -type, application, -output, "$document", ..]
 
 checksum:

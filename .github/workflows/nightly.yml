@@ -14,6 +14,7 @@ jobs:
       matrix: { shard: [1, 2, 3] }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { fetch-depth: 0 } # the daemon's version, and so its digest, depend on the history
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - name: Provide FUSE for containers, and the tools that build Debian hosts
@@ -52,6 +53,30 @@ jobs:
             !proofs-nightly/shards
           overwrite: true
           retention-days: 30
+  # The night must have proved the very daemon that the packages of this commit contain.
+  packaged:
+    needs: matrix
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { fetch-depth: 0 }
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version: 1.26.x, check-latest: true }
+      - run: make release-tools packages bin/chaos
+      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
+        with: { name: proofs, path: proofs-nightly }
+      - run: dpkg-deb --extract dist/membershipd_*_amd64.deb bin/package
+      - run: bin/chaos gate --build bin/package/usr/bin/membershipd proofs-nightly/membershipd
+  # Tells of a release of nats-server that breaks a workaround, the night after it appears.
+  seam:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version: 1.26.x, check-latest: true }
+      - run: make seam NATS=latest
   # Random faults on simulated clusters. A finding is a small file that repeats the run. Each night goes on
   # from the corpus of the last one. A failure that the daemon of a week before lacks fails the night.
   explore:
@@ -103,7 +128,7 @@ jobs:
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: findings, path: findings, overwrite: true, retention-days: 90 }
   report:
-    needs: [shard, matrix, explore, findings]
+    needs: [shard, matrix, packaged, seam, explore, findings]
     # A job that takes too long is cancelled.
     if: >-
       always() && github.event_name == 'schedule' &&

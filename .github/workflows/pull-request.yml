@@ -13,14 +13,15 @@ jobs:
   test:
     strategy:
       fail-fast: false
-      matrix: { go: [oldstable, stable] }
+      matrix:
+        include: [{ go: oldstable }, { go: stable }, { go: oldstable, nats: newest }] # that server brings its Go
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: "${{ matrix.go }}" }
-      - run: sudo -E env "PATH=$PATH" make test # some tests need root, and here none may skip
+      - run: sudo -E env "PATH=$PATH" make test NATS=${{ matrix.nats }} # some tests need root, and here none may skip
   race:
     runs-on: ubuntu-24.04
     timeout-minutes: 60

@@ -17,5 +17,5 @@ jobs:
       - run: make release-tools
       - run: docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<< "$GITHUB_TOKEN"
         env: { GITHUB_TOKEN: "${{ github.token }}" }
-      - run: goreleaser release --clean
+      - run: make release
         env: { GITHUB_TOKEN: "${{ github.token }}" }

@@ -35,10 +35,10 @@ func nightlyCmd() *cobra.Command {
 	var report, printPlan bool
 	cmd := &cobra.Command{
 		Use: "nightly", Short: "Run the nightly matrix, and compare it with the expected results", Args: cobra.NoArgs,
-		Long: `nightly runs every scenario on membershipd, and the default ones on releases of nats-server. Then
-it verifies all bundles, applies the deploy gate, and draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
-			nightly.NightsFile + `
-from night to night: the page then shows what is new.
+		Long: `nightly runs every scenario on membershipd, and the default ones on membershipd with its oldest
+server and on releases of nats-server. Then it verifies all bundles, applies the deploy gate, and
+draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
+			nightly.NightsFile + ` from night to night: the page then shows what is new.
 
 With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
 

@@ -210,9 +210,12 @@ func (w *workstation) updateTrust() error {
 
 // buildSecond builds the daemon as the deploy script does, with another version.
 func (w *workstation) buildSecond(ctx context.Context) (int, error) {
-	cmd := exec.CommandContext(ctx, "go", "build", "-trimpath", "-buildvcs=false",
-		"-ldflags=-s -w -X main.version="+secondVersion, "-o", w.second, "./cmd/membershipd")
-	cmd.Dir, cmd.Env = w.tree, append(os.Environ(), "CGO_ENABLED=0", "GOOS=linux")
+	var server string
+	if w.r.Build.Selected {
+		server = w.r.Build.Embeds
+	}
+	cmd := exec.CommandContext(ctx, "make", "daemon", "NATS="+server, "DAEMON="+w.second, "DAEMON_VERSION="+secondVersion)
+	cmd.Dir, cmd.Env = w.tree, append(os.Environ(), "GOOS=linux")
 	out, err := cmd.CombinedOutput()
 	if err != nil {
 		return 0, fmt.Errorf("build the second version: %w: %s", err, out)

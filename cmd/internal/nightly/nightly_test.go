@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 func TestBuiltInPlanRunsEveryScenario(t *testing.T) {
@@ -20,6 +21,9 @@ func TestBuiltInPlanRunsEveryScenario(t *testing.T) {
 	}
 	if own := plan[0]; own.Build != "membershipd" || !own.Gate || len(own.Fails)+len(own.MayFail) > 0 {
 		t.Errorf("membershipd must come first, pass the gate, and have no excuse: %+v", own)
+	}
+	if other := plan[1]; other.Build != "membershipd+"+program.LatestServer || len(other.Fails)+len(other.MayFail) > 0 {
+		t.Errorf("the daemon with the server of go.mod must follow, and have no excuse: %+v", other)
 	}
 	var all []string
 	for _, c := range plan {

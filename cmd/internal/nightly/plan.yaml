@@ -4,6 +4,8 @@
 #   may_fail:  the same, where timing decides whether it shows.
 #   unjudged:  claims without a verdict, because such a failure ends the run.
 # Every scenario must run, unless skip_on lists it for the platform, which is GOOS/GOARCH.
+
+# It embeds the server that this chaos was built with: under 'make nightly' the newest, as in the packages.
 - build: membershipd
   full: true
   gate: true
@@ -14,6 +16,11 @@
     "darwin/*": [power-failure, power-failure-control, power-failure-one, power-failure-one-control, user-add-power,
       restart-power, disk-full, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
       rebuild-in-turn, deploy-rehearsal]
+
+# The server of go.mod, which 'go install' embeds.
+- build: membershipd+v2.15.3
+  skip_on:
+    "darwin/*": [power-failure, power-failure-control, disk-full, rebuild-in-turn]
 
 - &release
   build: nats-server@v2.15.3

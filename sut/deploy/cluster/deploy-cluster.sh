@@ -29,6 +29,7 @@ Options:
   --nodes FILE            the list of nodes (see nodes.env)
   --secrets DIR           folder made by generate-cluster-certs.sh (default: secrets, beside this script)
   --binary FILE           the membershipd to install (default: built from this source tree)
+  --nats VERSION          the nats-server to build it with, as NATS of make (default: newest)
   --proof DIR             reports of "chaos run"; "chaos gate" must pass for this very binary. Repeatable
   --statement FILE        instead of --proof: the result of "chaos gate --sign" for this binary
   --proof-key FILE        public key that must have signed the reports or the statement. Repeatable
@@ -49,17 +50,19 @@ EOF
 tree=$(cd "$here/../../.." && pwd)
 readonly tree
 action='' nodes_file='' secrets=$here/secrets binary='' policy='' chaos='' reason='' statement='' new_cluster=''
+nats=''
 WAIT_SECONDS=120
 declare -a proofs=() keys=() only=()
 while (($#)); do
 	case $1 in
 	--nodes | --secrets | --binary | --proof | --statement | --proof-key | --policy | --chaos | --without-proof | \
-		--ssh-config | --wait)
+		--nats | --ssh-config | --wait)
 		(($# > 1)) || usage_error "$1 needs a value"
 		case $1 in
 		--nodes) nodes_file=$2 ;;
 		--secrets) secrets=$2 ;;
 		--binary) binary=$2 ;;
+		--nats) nats=$2 ;;
 		--proof) proofs+=("$2") ;;
 		--statement) statement=$2 ;;
 		--proof-key) keys+=(--key "$2") ;;
@@ -90,6 +93,7 @@ install | start | status | certs) [[ -z $FORCE ]] || usage_error "$action stops 
 *) usage_error "unknown action $action" ;;
 esac
 [[ -z $new_cluster || $action == start ]] || usage_error "--new-cluster is only for start"
+[[ -z $nats || -z $binary ]] || usage_error "use one of --binary and --nats"
 [[ -n $nodes_file ]] || usage_error "--nodes is required"
 [[ $WAIT_SECONDS =~ ^[1-9][0-9]{0,4}$ ]] || usage_error "--wait is a number of seconds"
 need ssh tar sha256sum sed grep openssl
@@ -105,23 +109,14 @@ digest=''
 provenance=''
 find_binary() {
 	if [[ -z $binary ]]; then
-		need go
+		need go make
 		binary=$work/build/membershipd
-		build "$binary"
+		say "building from $tree with NATS=${nats:=newest}"
+		GOOS=linux make -s --no-print-directory -C "$tree" daemon NATS="$nats" DAEMON="$binary"
 	fi
 	[[ -f $binary && -x $binary ]] || die "$binary is not an executable file"
 	digest=$(sha256sum "$binary" | cut -d' ' -f1)
 	say "binary: $binary, sha256:$digest"
-}
-
-# build FILE: uses the same flags as the harness, so that the same tree gives the same digest.
-build() {
-	local version
-	version=$("$tree/cmd/membershipd/version.sh")
-	say "building $version from $tree"
-	mkdir -p "$(dirname "$1")"
-	(cd "$tree" && CGO_ENABLED=0 GOOS=linux \
-		go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$version" -o "$1" ./cmd/membershipd)
 }
 
 find_chaos() {
@@ -155,6 +150,7 @@ check_proof() {
 	say "checking the proof: $chaos ${ask[*]}"
 	"$chaos" "${ask[@]}" >"$work/gate" 2>"$work/gate.err" || {
 		sed 's/^/    /' "$work/gate" "$work/gate.err" >&2
+		[[ -z $nats ]] || echo "    this binary needs the proofs of 'make chaos NATS=$nats'; see --nats" >&2
 		die "the gate does not pass sha256:$digest: nothing was installed"
 	}
 	tail -n 1 "$work/gate"
