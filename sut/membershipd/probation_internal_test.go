@@ -137,8 +137,7 @@ func (s *comparedStream) answersDirect() bool {
 // the clock.
 func (s *comparedStream) outdate(node int) {
 	replica := s.member(node, "")
-	expiry, err := replica.Machine().Expiry()
-	s.must(err)
+	expiry := replica.Machine().Expiry()
 	expiry.Hold()
 	cfg := replica.StreamConfig()
 	cfg.MaxAge, cfg.Duplicates = time.Second, time.Second

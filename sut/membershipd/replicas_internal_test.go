@@ -22,6 +22,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -122,13 +123,11 @@ func (s *comparedStream) publish() {
 }
 
 func (s *comparedStream) member(node int, consumer string) (m seam.Member) {
-	js, err := seam.OpenJetStream(s.c.nodes[node].running.Load().server.NATS)
-	s.must(err)
+	js := seam.OpenJetStream(s.c.nodes[node].running.Load().server.NATS)
 	untilTrue(s, "the replica runs", func() bool {
 		for _, a := range js.Assets() {
 			if a.Stream == s.cfg.Name && a.ConsumerName == consumer {
-				m, err = js.Member(a)
-				s.must(err)
+				m = js.Member(a)
 			}
 		}
 		return m.Node != nil
@@ -173,8 +172,7 @@ func (s *comparedStream) remove(seq uint64, nodes ...int) {
 func (s *comparedStream) deleteOn(seq uint64, nodes ...int) {
 	for _, node := range nodes {
 		s.absences(node)
-		applying, err := s.member(node, "").Machine().Isolation()
-		s.must(err)
+		applying := s.member(node, "").Machine().Isolation()
 		applying.Lock()
 		s.remove(seq, node)
 		applying.Unlock()
@@ -365,10 +363,9 @@ func (s *comparedStream) strand(last [3]uint64) {
 		_ = s.member(node, "").Node.StepDown() // fails on a follower
 	}
 	for node, seq := range last {
-		raft, err := seam.OpenRaft(s.c.nodes[node].running.Load().server.NATS)
-		s.must(err)
+		raft := seam.OpenRaft(s.c.nodes[node].running.Load().server.NATS)
 		replica := s.member(node, "")
-		_, err = raft.TakeSnapshot(replica)
+		_, err := raft.TakeSnapshot(replica)
 		s.must(err)
 		s.must(replica.Store().Truncate(seq))
 	}
@@ -378,7 +375,7 @@ func (s *comparedStream) strand(last [3]uint64) {
 	untilTrue(s, "the replicas have caught up", func() bool {
 		for node := range last {
 			replica := s.member(node, "")
-			knowsLeader, err := seam.Field[atomic.Bool](reflect.ValueOf(replica.Node).Elem(), "hasleader")
+			knowsLeader, err := seamtest.Field[atomic.Bool](reflect.ValueOf(replica.Node).Elem(), "hasleader")
 			s.must(err)
 			knowsLeader.Store(false) // as after a request for a vote
 			last[node] = replica.Store().State().LastSeq

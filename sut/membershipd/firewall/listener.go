@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
-	"reflect"
 	"strconv"
 	"sync"
 
@@ -35,33 +34,24 @@ func (o Options) Install(srv *server.Server) error {
 }
 
 // InstallContext is Install for the daemon, whose context says which workarounds are on. The end of ctx has no effect.
-func (o Options) InstallContext(ctx context.Context, srv *server.Server) error {
-	fields := reflect.ValueOf(srv).Elem()
-	place, err := seam.Field[net.Listener](fields, "listener")
-	if err != nil {
-		return err
-	}
-	done, err := seam.Field[chan bool](fields, "done")
-	if err != nil {
-		return err
-	}
+func (o Options) InstallContext(ctx context.Context, srv *server.Server) (err error) {
 	o.Log, o.Limits = cmp.Or(o.Log, slog.New(slog.DiscardHandler)), o.Limits.orDefaults()
-	l := &listener{Options: o, done: *done, arrivals: make(chan arrival), closed: make(chan struct{}),
+	l := &listener{Options: o, arrivals: make(chan arrival), closed: make(chan struct{}),
 		sources: sources{max: o.PerSource, open: map[string]int{}}, workarounds: workaround.FromContext(ctx)}
 	if o.Websocket != nil {
 		if l.websockets, err = seam.AdvertiseWebsocket(srv, o.Websocket); err != nil {
 			return fmt.Errorf("advertise the websocket: %w", err)
 		}
 	}
-	*place = l
-	return nil
+	l.loopEnded, err = seam.SetListener(srv, l)
+	return err
 }
 
 // listener opens its addresses when the server is ready to accept, and not before: until then,
 // clients do better to try another node.
 type listener struct {
 	Options
-	done       chan bool       // the server counts the ends of its accept loops here
+	loopEnded  func()          // tells the server that its accept loop has ended
 	websockets func() []string // the addresses of all nodes
 
 	sources     sources
@@ -149,7 +139,7 @@ func (l *listener) Accept() (net.Conn, error) {
 // shut down during its start, that loop never ran.
 func (l *listener) Close() (err error) {
 	close(l.closed)
-	l.once.Do(func() { go func() { l.done <- true }() })
+	l.once.Do(func() { go l.loopEnded() })
 	for _, p := range l.ports {
 		err = errors.Join(err, p.Close())
 	}

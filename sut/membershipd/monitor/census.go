@@ -99,13 +99,12 @@ func (c *Census) Fresh() health.Data {
 
 // Run looks until ctx ends.
 func (c *Census) Run(ctx context.Context) error {
+	if err := seam.Resolved(); err != nil {
+		return fmt.Errorf("examine the streams: %w", err)
+	}
 	for wasWhole := false; ; {
 		l := &look{began: time.Now()}
-		js, err := seam.OpenJetStream(c.srv)
-		if err != nil {
-			return fmt.Errorf("examine the streams: %w", err)
-		}
-		if js != nil {
+		if js := seam.OpenJetStream(c.srv); js != nil {
 			l.data = c.take(js, l.began)
 		}
 		c.latest.Store(l)

@@ -3,7 +3,6 @@ package repair
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -39,17 +38,14 @@ func RecheckAcks(ctx context.Context, srv *server.Server, ready func() bool) err
 // forgetChecks makes the server's next periodic check of each stream begin at its first message.
 func forgetChecks(set *workaround.Set, account *server.Account) error {
 	for _, m := range seam.Machines(account) {
-		consumers, err := m.Ledgers()
-		if err != nil {
-			return fmt.Errorf("check acknowledged messages again: %w", err)
-		}
+		consumers := m.Ledgers()
 		messages, isQueue := m.Store(), m.Config().Retention == server.WorkQueuePolicy
 		consumers.All(func(c seam.Ledger) {
 			set.CountIf(isQueue && passedJob(messages, c), workaround.JobStays)
 			*c.CheckFloor() = 0
 		})
 	}
-	return nil
+	return seam.Resolved()
 }
 
 // passedJob reports whether a queue has a job of this consumer that no check would visit.

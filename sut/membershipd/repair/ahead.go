@@ -4,6 +4,7 @@ import (
 	"errors"
 	"math"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -14,9 +15,9 @@ func (g *Guard) VerifyAhead(account, stream string, seq uint64) (last uint64, er
 	if g.held.Bytes() > 0 || len(g.Status().Damaged) > 0 {
 		return 0, errors.New("the scrub has not verified the store yet")
 	}
-	used, err := g.inUse(store.Stream{Account: account, Name: stream})
+	used := g.inUse(store.Stream{Account: account, Name: stream})
 	if used == nil {
-		return math.MaxUint64, err
+		return math.MaxUint64, seam.Resolved()
 	}
 	number, last, newest := used.Reaching(seq)
 	s, ok := g.find(account+"/"+stream, false)

@@ -37,12 +37,13 @@ func (g *Guard) ConfirmLosses(ctx context.Context) error {
 	limited, cancel := context.WithTimeout(ctx, confirmWithin)
 	defer cancel()
 	ready := await.Until(limited, confirmPoll, g.cfg.Ready)
-	js, err := seam.OpenJetStream(g.server.Load())
+	js := seam.OpenJetStream(g.server.Load())
 	if js == nil || ctx.Err() != nil { // the next start decides
-		return err
+		return seam.Resolved()
 	}
 	assigned := js.Assets()
 	for _, k := range open {
+		var err error
 		if ready && g.deleted(k, assigned) {
 			g.log.Info("the damaged stream was deleted while this node was down: nothing is lost", "what", k.What)
 			err = g.discard(k)

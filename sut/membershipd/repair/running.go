@@ -18,14 +18,14 @@ import (
 func (g *Guard) Use(srv *server.Server) { g.server.Store(srv) }
 
 // inUse returns nil for a Raft log, and while the server does not have the stream.
-func (g *Guard) inUse(s store.Stream) (*seam.Blocks, error) {
+func (g *Guard) inUse(s store.Stream) *seam.Blocks {
 	return seam.OpenBlocks(g.server.Load(), s.Account, s.Name)
 }
 
 // Recovered must be called as soon as the starting server has a stream.
 func (g *Guard) Recovered(account, stream string) {
 	s := store.Stream{Account: account, Name: stream}
-	used, _ := g.inUse(s) // the scrub reports it
+	used := g.inUse(s)
 	if used == nil {
 		return
 	}
@@ -74,9 +74,9 @@ func (g *Guard) vouches(s store.Stream, q question) bool {
 	if g.frozen.Load() { // the stream may be locked
 		return false
 	}
-	used, err := g.inUse(s)
+	used := g.inUse(s)
 	if used == nil {
-		return err == nil
+		return seam.Resolved() == nil
 	}
 	for _, number := range used.Between(q.After, q.Before) {
 		b := s.Block(number)

@@ -128,11 +128,8 @@ func (g *Guard) plan() (visits []visit, err error) {
 
 // blocksOf asks the server about a stream, and the directory about a Raft log.
 func (g *Guard) blocksOf(s store.Stream) ([]uint32, error) {
-	used, err := g.inUse(s)
-	switch {
-	case err != nil:
-		return nil, err
-	case used == nil:
+	used := g.inUse(s)
+	if used == nil {
 		return s.BlockNumbers()
 	}
 	return used.Between(0, math.MaxUint64), g.reportDropped(s, used)
@@ -170,10 +167,7 @@ func (g *Guard) scrubBlock(ctx context.Context, v visit) error {
 func (g *Guard) look(v visit) (store.Block, *store.Damage, error) {
 	b := v.of.Block(v.Block)
 	b.Last = v.last
-	used, err := g.inUse(v.of.Stream)
-	if err != nil {
-		return b, nil, err
-	}
+	used := g.inUse(v.of.Stream)
 	if f, err := g.open(b.Path); err == nil {
 		defer f.Close() //nolint:errcheck // opened for reading
 		defer evict(f)

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -59,12 +60,11 @@ func TestASyncDeletesNoLastMessage(t *testing.T) {
 				remove(seq)
 			}
 			remove(x.before)
-			end, err := seam.OpenAppender(queue)
-			must(t, err)
+			end := seam.OpenAppender(queue)
 			for x.fullBlock && end.Extent().Size < perBlock*30 {
 				must(t, end.Tombstone(1))
 			}
-			syncs, err := seam.Field[atomic.Bool](reflect.ValueOf(queue).Elem(), "syncOnFlush")
+			syncs, err := seamtest.Field[atomic.Bool](reflect.ValueOf(queue).Elem(), "syncOnFlush")
 			must(t, err)
 			syncs.Store(true)
 			must(t, queue.FlushAllPending())
@@ -98,8 +98,7 @@ func TestAVanishingBlockGetsNoTime(t *testing.T) {
 	must(t, err)
 	_, err = js.Publish(t.Context(), "Q", nil)
 	must(t, err)
-	end, err := seam.OpenAppender(queueOf(srv))
-	must(t, err)
+	end := seam.OpenAppender(queueOf(srv))
 	for end.Extent().Last < 3 {
 		must(t, end.Tombstone(1))
 	}

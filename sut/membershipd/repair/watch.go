@@ -73,8 +73,9 @@ func (g *Guard) Watch(ctx context.Context, nc *nats.Conn, serves func() bool, ac
 	}
 	go w.poll(ctx, disk)
 	for {
-		if err := w.search(ctx, accounts); err != nil || !tick.Wait(ctx, watchInterval) {
-			return err
+		w.search(ctx, accounts)
+		if !tick.Wait(ctx, watchInterval) {
+			return nil
 		}
 	}
 }
@@ -93,22 +94,19 @@ func (w *watch) poll(ctx context.Context, disk seam.Disk) {
 }
 
 // search protects new blocks, and forgets removed ones.
-func (w *watch) search(ctx context.Context, accounts []string) error {
+func (w *watch) search(ctx context.Context, accounts []string) {
 	w.round++
 	w.pinned = 0
 	for _, name := range accounts {
 		account, err := w.server.Load().LookupAccount(name)
 		if err != nil {
-			return nil //nolint:nilerr // the server is stopping
+			return // the server is stopping
 		}
-		if err := seam.EachBlock(account, func(b seam.Block, last bool) { w.visit(ctx, b, last) }); err != nil {
-			return err
-		}
+		seam.EachBlock(account, func(b seam.Block, last bool) { w.visit(ctx, b, last) })
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	maps.DeleteFunc(w.known, func(_ seam.Block, b *watched) bool { return b.round != w.round })
-	return nil
 }
 
 func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {

@@ -68,12 +68,8 @@ func (g gaps) empty() bool { return len(g.Lost)+len(g.Unseen) == 0 }
 
 // Follow records the changes of a replica from now on. dir is "" for a stream in memory. Unless the server has just
 // opened the stream from its files, what it lacks so far counts as unseen.
-func Follow(m seam.Machine, dir string, opened bool) (*Record, error) {
-	isolation, err := m.Isolation()
-	if err != nil {
-		return nil, err
-	}
-	r := &Record{store: m.Store(), config: m.Config, isolation: isolation}
+func Follow(m seam.Machine, dir string, opened bool) *Record {
+	r := &Record{store: m.Store(), config: m.Config, isolation: m.Isolation()}
 	if dir != "" {
 		r.path = filepath.Join(dir, fileName)
 	}
@@ -81,7 +77,8 @@ func Follow(m seam.Machine, dir string, opened bool) (*Record, error) {
 	if !opened || r.load() != nil {
 		r.addUnseen(r.absent())
 	}
-	return r, seam.AfterUpdates(r.store, r.changed)
+	seam.AfterUpdates(r.store, r.changed)
+	return r
 }
 
 func (r *Record) state() (s server.StreamState) {

@@ -28,8 +28,7 @@ func (m *mender) startAfresh(ctx context.Context, a seam.Asset) {
 	if !own.InMemory || own.State != server.Follower || !m.overruled(ctx, a, own) && !m.neverAdded(ctx, a, own) {
 		return
 	}
-	member, err := m.js.Member(a)
-	m.failOn(err)
+	member := m.js.Member(a)
 	if member.Node != node || m.js.Log(member).Processed < own.Commit {
 		return
 	}

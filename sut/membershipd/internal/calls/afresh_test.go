@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -64,7 +65,7 @@ func TestTheLastCopyInMemoryStartsAfresh(t *testing.T) {
 			c.locked(learner.Node, func(fields reflect.Value) {
 				removePeer(fields.Addr().UnsafePointer(), learner.Node.ID())
 				for _, name := range []string{"commit", "processed", "applied"} {
-					index, err := seam.Field[uint64](fields, name)
+					index, err := seamtest.Field[uint64](fields, name)
 					c.check(err)
 					*index = 0
 				}
@@ -101,14 +102,12 @@ func (c *cluster) keptAside(stream, letters string) {
 // outlive makes observers of the members of a group, and empties all but the first.
 func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 	for _, srv := range c.servers {
-		js, err := seam.OpenJetStream(srv)
-		c.check(err)
+		js := seam.OpenJetStream(srv)
 		var m seam.Member
 		c.until("the member has applied entries", func() bool {
 			for _, a := range js.Assets() {
 				if a.Stream == stream && a.ConsumerName == consumer {
-					m, err = js.Member(a)
-					c.check(err)
+					m = js.Member(a)
 				}
 			}
 			return m.Node != nil && js.Log(m).Processed > 1
@@ -120,8 +119,7 @@ func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 		return !slices.ContainsFunc(members, func(m seam.Member) bool { return m.Node.StepDown() == nil })
 	})
 	for i, m := range members[1:] {
-		raft, err := seam.OpenRaft(c.servers[i+1])
-		c.check(err)
+		raft := seam.OpenRaft(c.servers[i+1])
 		c.until("the member is empty", func() bool {
 			s, _ := raft.Status(m.Node)
 			done, err := raft.StartAfresh(m, s)
@@ -137,7 +135,7 @@ func (c *cluster) outlive(stream, consumer string) (members []seam.Member) {
 func (c *cluster) overrule(members []seam.Member) {
 	for _, m := range members[1:] {
 		c.locked(m.Node, func(fields reflect.Value) {
-			isNew, err := seam.Field[bool](fields, "initializing")
+			isNew, err := seamtest.Field[bool](fields, "initializing")
 			c.check(err)
 			*isNew = true
 		})

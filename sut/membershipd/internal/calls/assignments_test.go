@@ -24,7 +24,7 @@ func TestIdleReplicasStart(t *testing.T) {
 		c.holds(name, 1, 1)
 		c.pending(name, 1)
 	}
-	good, _ := seam.AssignedConfig(c.servers[0], "BUS", "idle")
+	good := assignedConfig(c.servers[0], "idle")
 	c.sealInVain("idle", schedules)
 	c.sealInVain("kept", schedules)
 	c.stop()
@@ -70,9 +70,7 @@ func TestIdleReplicasStart(t *testing.T) {
 }
 
 func (c *cluster) assigner(srv *server.Server) *seam.Assigner {
-	js, err := seam.OpenAssigner(srv)
-	c.check(err)
-	return js
+	return seam.OpenAssigner(srv)
 }
 
 // sealInVain gives all nodes an assignment that no replica accepts.
@@ -80,7 +78,7 @@ func (c *cluster) sealInVain(name, more string) {
 	c.refuses(c.edit(name, more+sealed), "discard new")
 	for _, srv := range c.servers {
 		c.until("the seal is assigned", func() bool {
-			config, _ := seam.AssignedConfig(srv, "BUS", name)
+			config := assignedConfig(srv, name)
 			return config.Sealed
 		})
 	}
@@ -103,3 +101,11 @@ func (c *cluster) failAgain(srv *server.Server, name string) (group string) {
 
 //go:linkname processStreamAssignment github.com/nats-io/nats-server/v2/server.(*jetStream).processStreamAssignment
 func processStreamAssignment(js, sa unsafe.Pointer)
+
+// assignedConfig returns a stream's settings in the meta group, or those that its leader has just proposed.
+func assignedConfig(srv *server.Server, stream string) (config server.StreamConfig) {
+	if js := seam.OpenAssigner(srv); js != nil {
+		js.With("BUS", stream, func(a seam.Assignment) { config = *a.Config })
+	}
+	return config
+}

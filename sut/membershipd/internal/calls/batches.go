@@ -40,12 +40,12 @@ type batch struct {
 	touched time.Time
 }
 
-func (s *stream) countBatches() error {
+func (s *stream) countBatches() {
 	if !s.set.On(workaround.BatchEvicts) {
-		return nil
+		return
 	}
 	b := &batches{replica: s.replica, set: s.set, active: true, open: map[string]*batch{}}
-	return s.replica.OnArrivals(b.arrive)
+	s.replica.OnArrivals(b.arrive)
 }
 
 func (b *batches) arrive(m seam.Arrival) {

@@ -59,7 +59,7 @@ type Guard struct {
 
 type streamName struct{ Account, Stream string }
 
-// New takes a server that has not started. failOn gets nil, or an error about unknown internals.
+// New takes a server that has not started. failOn gets nil, or an error after which the node must stop.
 func New(srv *server.Server, set *workaround.Set, aside *diverged.Dir, log *slog.Logger, failOn func(error)) *Guard {
 	return &Guard{srv: srv, set: set, aside: aside, log: log, failOn: failOn, streams: map[streamName]*stream{}}
 }
@@ -69,11 +69,7 @@ func (g *Guard) assignments() *seam.Assigner {
 	if js := g.assigner.Load(); js != nil {
 		return js
 	}
-	js, err := seam.OpenAssigner(g.srv)
-	if err != nil {
-		return nil // Start returns it
-	}
-	return js
+	return seam.OpenAssigner(g.srv)
 }
 
 // watch returns nil if the server has no replica.
@@ -90,20 +86,19 @@ func (g *Guard) watch(name streamName) *stream {
 		g.streams[name] = s
 	}
 	g.mu.Unlock()
-	s.once.Do(func() { g.failOn(errors.Join(g.takeMessages(name.Account, s), s.open())) })
+	s.once.Do(func() {
+		g.takeMessages(name.Account, s)
+		s.open()
+	})
 	return s
 }
 
 // Start guards a server that runs, until ctx ends. Its checks must come last, so call it before any other
 // use of seam.Intercept. sys is in the system account. whole reports whether the node is healthy.
 func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn, whole func() bool) error {
-	assigner, err := seam.OpenAssigner(g.srv)
-	if assigner == nil || err != nil {
-		return err // without an error the server stops
-	}
-	raft, err := seam.OpenRaft(g.srv)
-	if raft == nil || err != nil {
-		return err
+	assigner, raft := seam.OpenAssigner(g.srv), seam.OpenRaft(g.srv)
+	if assigner == nil || raft == nil {
+		return nil // the server stops
 	}
 	g.assigner.Store(assigner)
 	g.system.Store(sys)
@@ -131,7 +126,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 			for name, s := range all {
 				s.tend(clock.distrust)
 				g.tendStandIns(assigner, name, s)
-				g.failOn(s.keepFailedJobs())
+				s.keepFailedJobs()
 			}
 		}
 	})

@@ -193,8 +193,7 @@ func TestRestores(t *testing.T) {
 			c.until("the stream is withdrawn, or serves", func() bool {
 				gone, running := 0, 0
 				for _, srv := range c.servers {
-					js, err := seam.OpenJetStream(srv)
-					c.check(err)
+					js := seam.OpenJetStream(srv)
 					if !slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool { return a.Stream == name }) {
 						gone++
 					} else if js.Replica(seam.Asset{Account: "BUS", Stream: name}).Running {
@@ -241,8 +240,7 @@ func TestRestores(t *testing.T) {
 			c.check(c.edit(name, `,"num_replicas":1`))
 			c.until("its Raft group has ended", func() bool {
 				return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
-					js, err := seam.OpenJetStream(srv)
-					return err != nil || js.Replica(seam.Asset{Account: "BUS", Stream: name}).Node != nil
+					return seam.OpenJetStream(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Node != nil
 				})
 			})
 			c.check(c.edit(name, ""))
@@ -355,8 +353,7 @@ func (c *cluster) depose(name string) {
 
 // assignment returns zero values if a server has not heard of the stream.
 func (c *cluster) assignment(srv *server.Server, name string) (assigned seam.Assignment, node server.RaftNode) {
-	js, err := seam.OpenAssigner(srv)
-	c.check(err)
+	js := seam.OpenAssigner(srv)
 	js.With("BUS", name, func(a seam.Assignment) { assigned, node = a, a.Node() })
 	return assigned, node
 }

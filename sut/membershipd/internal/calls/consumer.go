@@ -248,5 +248,5 @@ func (l *leader) storeParked() {
 }
 
 func (s *stream) vetAcks(c seam.Ledger) {
-	_ = c.VetAcks(func() { s.set.Count(workaround.AckAllStale) }) // seam.Check has found what it needs
+	c.VetAcks(func() { s.set.Count(workaround.AckAllStale) })
 }

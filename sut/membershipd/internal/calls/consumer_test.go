@@ -217,8 +217,7 @@ func (c *cluster) leads(name, what string, good func(consumer reflect.Value) boo
 	c.until("the leader "+what, func() (ok bool) {
 		for _, srv := range c.servers {
 			if m, exists := seam.MachineOf(srv, "BUS", name); exists {
-				ledgers, err := m.Ledgers()
-				c.check(err)
+				ledgers := m.Ledgers()
 				ledgers.All(func(l seam.Ledger) {
 					consumer := reflect.NewAt(consumers.Type.Elem().Elem(), reflect.ValueOf(l).Field(0).UnsafePointer())
 					ok = ok || l.Term() != 0 && good(consumer.Elem())
@@ -272,8 +271,7 @@ func (c *cluster) pending(name string, want ...uint64) {
 func (c *cluster) stores(name, what string, good func(*server.ConsumerState) bool) {
 	c.Helper()
 	c.everywhere(name, what, func(m seam.Machine) (ok bool) {
-		ledgers, err := m.Ledgers()
-		c.check(err)
+		ledgers := m.Ledgers()
 		ledgers.Each("", func(l seam.Ledger) {
 			state, err := l.Store().State()
 			ok = err == nil && good(state)

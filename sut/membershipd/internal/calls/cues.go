@@ -9,13 +9,13 @@ import (
 )
 
 // cueConsumers has the Guard act around the assignments and removals of consumers.
-func (g *Guard) cueConsumers(cues *seam.Cues) error {
+func (g *Guard) cueConsumers(cues *seam.Cues) {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
-		return nil // the server stops
+		return // the server stops
 	}
 	self := meta.ID()
-	return cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
+	cues.Around(meta, func(c seam.NewConsumer) (before, after func()) {
 		name := streamName{cmp.Or(c.Client.Service, c.Client.Account), c.Stream}
 		here := slices.Contains(c.Group.Peers, self)
 		ifOpen := func(f func(*stream)) {

@@ -1,8 +1,6 @@
 package calls
 
 import (
-	"errors"
-
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -10,7 +8,8 @@ import (
 // Attach adds the Guard's hooks. They work before [Guard.Start], while the server opens its store.
 func (g *Guard) Attach(events *seam.Events) {
 	events.On(seam.RoutesListen, func(seam.Event) {
-		g.failOn(errors.Join(g.watchAssignments(), g.cueConsumers(&events.Cues)))
+		g.watchAssignments()
+		g.cueConsumers(&events.Cues)
 	})
 	events.On(seam.RestoreBegins, byName(func(name streamName) { g.restoring.Store(name, true) }))
 	for _, kind := range []seam.Kind{seam.StreamOpened, seam.StreamLeads, seam.ConsumerLeads} {
@@ -35,7 +34,7 @@ func (g *Guard) hooks() []hook {
 	standIn := func(e seam.Event) { g.standIn(nameOf(e), e.Consumer) }
 	return []hook{
 		// Before a replay, the server finds the window for duplicates by time.
-		{seam.StreamOpened, workaround.BlockTimes, g.ofStream(func(s *stream) error { s.orderTimes(); return nil })},
+		{seam.StreamOpened, workaround.BlockTimes, g.ofStream((*stream).orderTimes)},
 		{seam.StreamFailed, workaround.UnstartedLog, byName(g.keepLog)},
 		{seam.StreamAwaits, workaround.InterestMoved, byName(func(name streamName) { g.standIn(name) })},
 		{seam.StreamLeads, workaround.RestoreCommit, byName(g.endRestore)},
@@ -69,10 +68,10 @@ func byName(f func(streamName)) func(seam.Event) {
 }
 
 // ofStream calls f if this node has a replica of the event's stream.
-func (g *Guard) ofStream(f func(*stream) error) func(seam.Event) {
+func (g *Guard) ofStream(f func(*stream)) func(seam.Event) {
 	return func(e seam.Event) {
 		if s := g.watch(nameOf(e)); s != nil {
-			g.failOn(f(s))
+			f(s)
 		}
 	}
 }

@@ -13,16 +13,16 @@ const interestInterval = 3 * time.Second
 
 // keepFailedJobs takes the place of the server's periodic check of an interest stream, once a consumer has
 // max_deliver. That check removes everything below the ack floors, also messages that nobody has acknowledged.
-func (s *stream) keepFailedJobs() (err error) {
+func (s *stream) keepFailedJobs() {
 	if !s.opened.Load() || s.replica.Config().Retention != server.InterestPolicy {
-		return nil
+		return
 	}
 	if s.set.On(workaround.RedeliveredStays) {
 		s.ledgers.Each("", s.forgetRedeliveries)
 	}
 	switch {
 	case !s.checksInterest && s.givesUp() && s.set.Use(workaround.InterestFailedJobs):
-		s.checksInterest, err = s.replica.EndInterestChecks()
+		s.checksInterest = s.replica.EndInterestChecks()
 	case s.checksInterest && s.interestChecked.IsZero() && !s.givesUp():
 		s.checksInterest = false
 		s.replica.ResumeInterestChecks()
@@ -31,7 +31,6 @@ func (s *stream) keepFailedJobs() (err error) {
 		s.removeAcknowledged()
 		s.interestChecked = time.Now()
 	}
-	return err
 }
 
 func (s *stream) givesUp() (limited bool) {

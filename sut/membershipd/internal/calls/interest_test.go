@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -65,7 +66,7 @@ func (c *cluster) keepsFirstJob(name string) {
 	streams, _ := js.Type.Elem().FieldByName("streams")
 	c.everywhere(name, "has only the failed message", func(m seam.Machine) bool {
 		stream := reflect.ValueOf(m).Field(0).UnsafePointer()
-		ended, err := seam.Field[atomic.Bool](reflect.NewAt(streams.Type.Elem().Elem(), stream).Elem(), "cisrun")
+		ended, err := seamtest.Field[atomic.Bool](reflect.NewAt(streams.Type.Elem().Elem(), stream).Elem(), "cisrun")
 		if err != nil || !ended.Load() && !off(workaround.InterestFailedJobs) {
 			return false
 		}
@@ -85,8 +86,7 @@ func restoredLaggard(c *cluster, name string) {
 	}
 	c.check(c.consumer(name, "c", ""))
 	consumers := func(m seam.Machine) (names []string) {
-		all, err := m.Ledgers()
-		c.check(err)
+		all := m.Ledgers()
 		all.Each("", func(l seam.Ledger) { names = append(names, l.Config().Durable) })
 		return names
 	}
@@ -124,8 +124,7 @@ func TestAReplayedRedeliveryIsNoFailedJob(t *testing.T) {
 	c.check(second.AckSync())
 	stores := func(what string, good func(server.ConsumerStore, *server.ConsumerState) bool) {
 		c.everywhere(name, what, func(m seam.Machine) (ok bool) {
-			ledgers, err := m.Ledgers()
-			c.check(err)
+			ledgers := m.Ledgers()
 			ledgers.Named("c", func(l seam.Ledger) {
 				state, err := l.Store().State()
 				ok = err == nil && good(l.Store(), state)

@@ -19,22 +19,20 @@ type mirror struct {
 }
 
 // leadMirror runs before this node leads the stream.
-func (s *stream) leadMirror() error {
+func (s *stream) leadMirror() {
 	node := s.replica.Group()
 	if node == nil || s.replica.Config().Mirror == nil {
-		return nil
+		return
 	}
 	// A single replica passes a message that its limits refuse. After a scale-up, the next gap would fit no store.
-	if err := s.replica.RewindMirror(); err != nil {
-		return err
-	}
+	s.replica.RewindMirror()
 	if m := s.mirror.Load(); m != nil && m.node == node {
 		m.shared.Store(0)
-		return nil
+		return
 	}
 	m := &mirror{node: node}
 	s.mirror.Store(m)
-	return seam.SkipBefore(node, func() uint64 {
+	seam.SkipBefore(node, func() uint64 {
 		if state := s.state(); state.Msgs == 0 && m.shared.Swap(state.LastSeq) != state.LastSeq {
 			s.set.CountIf(state.LastSeq > 0, workaround.MirrorStart)
 			return state.LastSeq

@@ -147,8 +147,7 @@ func TestFollowersForgetAMessageThatLeftTheFilter(t *testing.T) {
 	c.pending(name, 1)
 	c.check(c.consumer(name, "c", wait+onlyA))
 	c.everywhere(name, "has the new filter", func(m seam.Machine) (filtered bool) {
-		ledgers, err := m.Ledgers()
-		c.check(err)
+		ledgers := m.Ledgers()
 		ledgers.Named("c", func(l seam.Ledger) { filtered = l.Config().FilterSubject != "" })
 		return filtered
 	})

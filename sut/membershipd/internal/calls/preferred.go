@@ -13,13 +13,13 @@ import (
 //
 // A preferred leader counts the votes of empty logs, so it could win with that of a restarted member in memory
 // against the only replica that still has the messages.
-func (g *Guard) watchAssignments() error {
+func (g *Guard) watchAssignments() {
 	meta := seam.MetaNode(g.srv)
 	if meta == nil {
-		return nil // the server stops
+		return // the server stops
 	}
 	self := meta.ID()
-	return seam.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
+	seam.OnAssignments(g.srv, func(assignment []byte, late bool) []byte {
 		if g.set.On(workaround.RestoreReceiver) {
 			g.expectRestore(assignment, self)
 		}
@@ -46,7 +46,7 @@ func (m *mender) endPreferences() {
 		if s, _ := m.raft.Status(node); !s.InMemory || s.LastIndex > 0 {
 			continue
 		}
-		if member, err := m.js.Member(a); err == nil && member.Node == node && !member.Migrating() {
+		if member := m.js.Member(a); member.Node == node && !member.Migrating() {
 			m.set.CountIf(m.raft.EndPreference(node), workaround.PreferredLeader)
 		}
 	}

@@ -22,8 +22,7 @@ func TestALateNodeIsNotThePreferredLeader(t *testing.T) {
 	}
 	other, leader := others[0], others[1]
 	preferredOn := func(srv *server.Server, name string) (preferred string) {
-		js, err := seam.OpenAssigner(srv)
-		c.check(err)
+		js := seam.OpenAssigner(srv)
 		c.until(srv.Name()+" has the assignment", func() (has bool) {
 			js.With("BUS", name, func(a seam.Assignment) { has, preferred = true, a.Preferred })
 			return has

@@ -54,7 +54,7 @@ func (g *Guard) leadOrStop(name streamName, group string, waits *atomic.Bool) {
 		js.With(name.Account, name.Stream, func(a seam.Assignment) {
 			started = a.Group == group && a.Node() != nil
 			if started && a.Restores() {
-				g.failOn(seam.StopAsFollower(a.Node(), waits))
+				seam.StopAsFollower(a.Node(), waits)
 			}
 		})
 		return started
@@ -96,7 +96,7 @@ func (g *Guard) holdLog(name streamName) {
 		g.endWait(node.Group())
 		g.set.Count(workaround.RestoreReceiver)
 		g.held.Store(name, node)
-		g.failOn(seam.HoldFollower(node))
+		seam.HoldFollower(node)
 	}
 }
 

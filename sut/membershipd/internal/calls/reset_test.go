@@ -93,8 +93,7 @@ func (c *cluster) stopProposing(name string) (leader seam.Ledger, resume func())
 		return true
 	})
 	c.everywhere(name, "has the consumer", func(m seam.Machine) bool {
-		ledgers, err := m.Ledgers()
-		c.check(err)
+		ledgers := m.Ledgers()
 		ledgers.All(func(l seam.Ledger) {
 			if l.Term() != 0 {
 				leader = l

@@ -26,8 +26,7 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 	}
 	var receiver *server.Server
 	for _, srv := range c.servers {
-		js, err := seam.OpenAssigner(srv)
-		c.check(err)
+		js := seam.OpenAssigner(srv)
 		c.until("the node has the assignment", func() (has bool) {
 			js.With("BUS", name, func(a seam.Assignment) {
 				has = true

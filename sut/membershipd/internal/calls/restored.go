@@ -72,7 +72,7 @@ func (g *Guard) answerOnceDurable(name streamName, s *stream, node server.RaftNo
 		}
 		_ = answer.Send(g.srv) // it fails only if the server stops
 	})
-	g.failOn(seam.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withhold))
+	seam.WithholdAnswers(g.srv, server.JSApiStreamCreateResponseType, g.withhold)
 }
 
 // saveConsumers writes their states now. The server does that later, and for a single replica no assignment has them.

@@ -20,28 +20,24 @@ const (
 // An edit, or the health check of this node's earlier term, can start a source during that delay. The server would
 // then set it back behind the messages that are proposed but not stored, and copy them again. Such a start itself
 // takes 100 ms at least.
-func (s *stream) startSources() error {
+func (s *stream) startSources() {
 	if len(s.replica.Config().Sources) == 0 {
-		return nil
+		return
 	}
-	delay, err := s.replica.SourceDelay()
-	if err != nil {
-		return err
-	}
+	delay := s.replica.SourceDelay()
 	go func() { // the server sets its timer after this call
 		ctx, cancel := context.WithTimeout(context.Background(), sourcesWait)
 		defer cancel()
 		s.set.CountIf(await.Until(ctx, sourcesPoll, delay.End), workaround.SourceTwice)
 	}()
-	return nil
 }
 
 // resumeSources corrects each request with which the stream starts to copy a source.
-func (s *stream) resumeSources() error {
+func (s *stream) resumeSources() {
 	if !s.set.On(workaround.SourceSkip) {
-		return nil
+		return
 	}
-	return s.replica.AmendSourceRequests(func(c *server.ConsumerConfig, from *server.StreamSource, copied uint64) bool {
+	s.replica.AmendSourceRequests(func(c *server.ConsumerConfig, from *server.StreamSource, copied uint64) bool {
 		changed := resumeSource(c, from, copied)
 		s.set.CountIf(changed, workaround.SourceSkip)
 		return changed

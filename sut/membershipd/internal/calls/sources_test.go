@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 )
 
 // The duplicates need a race of milliseconds. So this test shows that the delay ends, with one that never would.
@@ -38,9 +39,9 @@ func TestALeaderStartsItsSourcesAtOnce(t *testing.T) {
 	js, _ := reflect.TypeFor[server.Account]().FieldByName("js")
 	streams, _ := js.Type.Elem().FieldByName("streams")
 	fields := reflect.NewAt(streams.Type.Elem().Elem(), reflect.ValueOf(m).Field(0).UnsafePointer()).Elem()
-	lock, err := seam.Field[sync.RWMutex](fields, "mu")
+	lock, err := seamtest.Field[sync.RWMutex](fields, "mu")
 	c.check(err)
-	delay, err := seam.Field[*time.Timer](fields, "sourcesConsumerSetup")
+	delay, err := seamtest.Field[*time.Timer](fields, "sourcesConsumerSetup")
 	c.check(err)
 	var ended atomic.Bool
 	lock.Lock()

@@ -61,11 +61,11 @@ func noSpace(why error) *server.ApiError {
 
 // takeMessages refuses the publishes that the budget has no room for. A lower limit of the account would also fail
 // edits and the start of replicas.
-func (g *Guard) takeMessages(account string, s *stream) error {
+func (g *Guard) takeMessages(account string, s *stream) {
 	if store := s.replica.Store(); store == nil || store.Type() != server.FileStorage {
-		return nil
+		return
 	}
-	return s.replica.OnArrivals(func(m seam.Arrival) {
+	s.replica.OnArrivals(func(m seam.Arrival) {
 		budget := g.spending.Load()
 		if budget == nil || budget.account != account {
 			return

@@ -101,11 +101,7 @@ func (g *Guard) followConsumer(js *seam.Assigner, name streamName, s *stream, co
 	case had && old.away == away && slices.Equal(old.filters, filtersOf(*a.Consumer)):
 		return
 	default:
-		added, err := s.replica.AddStandIn(filtersOf(*a.Consumer))
-		if err != nil {
-			g.failOn(err)
-			return
-		}
+		added := s.replica.AddStandIn(filtersOf(*a.Consumer))
 		g.set.Count(workaround.InterestMoved)
 		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer), away}
 	}

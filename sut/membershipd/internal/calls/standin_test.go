@@ -58,11 +58,11 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 			c.holds(name, 2, 2)
 			for _, srv := range c.servers {
 				m, _ := seam.MachineOf(srv, "BUS", name)
-				c.check(seam.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
+				seam.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
 					if hosts(srv, name) {
 						c.Errorf("%s has removed messages (sequence %d)", srv.Name(), seq)
 					}
-				}))
+				})
 			}
 			c.check(c.edit(name, interestR1))
 			c.everywhere(name, "runs without Raft", func(m seam.Machine) bool { return m.Group() == nil })
@@ -111,8 +111,7 @@ func hosts(srv *server.Server, stream string) bool {
 func (c *cluster) consumerReplicas(stream string) (n int) {
 	for _, srv := range c.servers {
 		if m, ok := seam.MachineOf(srv, "BUS", stream); ok {
-			ledgers, err := m.Ledgers()
-			c.check(err)
+			ledgers := m.Ledgers()
 			ledgers.Named("c", func(seam.Ledger) { n++ })
 		}
 	}
@@ -189,8 +188,7 @@ func TestAnInterestStreamKeepsMessagesAfterAFilterIsRemoved(t *testing.T) {
 			edit := func(filter string) {
 				c.check(c.consumer(name, "c", filter))
 				c.everywhere(name, "has the edit", func(m seam.Machine) (ok bool) {
-					ledgers, err := m.Ledgers()
-					c.check(err)
+					ledgers := m.Ledgers()
 					ledgers.Named("c", func(l seam.Ledger) { ok = (l.Config().FilterSubject == "") == (filter == "") })
 					return ok
 				})

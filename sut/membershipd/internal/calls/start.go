@@ -19,9 +19,7 @@ func skipsFirst(c server.ConsumerConfig) bool {
 // selectStart takes the election of a consumer.
 func (g *Guard) selectStart(e seam.Event) {
 	if s := g.watch(nameOf(e)); s != nil && s.opened.Load() {
-		selected, err := s.replica.SelectStart(e.Consumer)
-		g.set.CountIf(selected, workaround.ConsumerStart)
-		g.failOn(err)
+		g.set.CountIf(s.replica.SelectStart(e.Consumer), workaround.ConsumerStart)
 	}
 }
 

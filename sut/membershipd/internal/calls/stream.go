@@ -1,7 +1,6 @@
 package calls
 
 import (
-	"errors"
 	"log/slog"
 	"sync"
 	"sync/atomic"
@@ -41,31 +40,21 @@ type stream struct {
 	interestChecked time.Time
 }
 
-func (s *stream) open() (err error) {
-	s.store = s.replica.Store()
-	if s.ledgers, err = s.replica.Ledgers(); err != nil || s.store == nil {
-		return err
+func (s *stream) open() {
+	s.store, s.ledgers = s.replica.Store(), s.replica.Ledgers()
+	if s.store == nil {
+		return
 	}
-	if s.ids, err = s.replica.IDTimer(); err != nil {
-		return err
-	}
-	if s.isolation, err = s.replica.Isolation(); err != nil {
-		return err
-	}
-	if s.blocks, err = s.replica.Blocks(); err != nil {
-		return err
-	}
+	s.ids, s.isolation, s.blocks = s.replica.IDTimer(), s.replica.Isolation(), s.replica.Blocks()
 	// The checks pause until keepFailedJobs has seen the consumers.
 	if s.replica.Config().Retention == server.InterestPolicy && s.set.On(workaround.InterestFailedJobs) {
-		if s.checksInterest, err = s.replica.EndInterestChecks(); err != nil {
-			return err
-		}
+		s.checksInterest = s.replica.EndInterestChecks()
 	}
-	if err := errors.Join(s.orderTimers(), s.countBatches(), s.resumeSources()); err != nil {
-		return err
-	}
+	s.orderTimers()
+	s.countBatches()
+	s.resumeSources()
 	s.opened.Store(true)
-	return seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
+	seam.BeforeRemovals(s.store, func(seq uint64, subject string) {
 		if seq == 0 {
 			s.orderTimes() // after it has cut the store back, the server finds the window for duplicates by time
 		}

@@ -20,15 +20,12 @@ var scheduledReplaces = semver.Compare("v"+server.VERSION, "v2.15.4") >= 0
 
 // orderTimers puts delete markers and the messages of schedules in order with the clients' writes. Each
 // empties a subject when it is stored, which a client may have written since the timer looked.
-func (s *stream) orderTimers() error {
+func (s *stream) orderTimers() {
 	if !s.set.On(workaround.TimerOrder) {
-		return nil
+		return
 	}
-	writes, err := s.replica.Writes()
-	if err != nil {
-		return err
-	}
-	return s.replica.OnTimers(func(t seam.Timers, m seam.Timed) {
+	writes := s.replica.Writes()
+	s.replica.OnTimers(func(t seam.Timers, m seam.Timed) {
 		// Such a marker would empty another subject.
 		if m.Schedule == 0 && storedSubject(s.replica.Config().SubjectTransform, m.Subject) != m.Subject {
 			s.expireLast(t, m.Subject)

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 )
 
 // overtake writes first, which starts a timer. When that fires, second gets ahead of the timer's message.
@@ -22,7 +23,7 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 		if !ok || !srv.JetStreamIsStreamLeader("BUS", stream) {
 			continue
 		}
-		handler, err := seam.Field[server.ProcessJetStreamMsgHandler](reflect.ValueOf(m.Store()).Elem(), "pmsgcb")
+		handler, err := seamtest.Field[server.ProcessJetStreamMsgHandler](reflect.ValueOf(m.Store()).Elem(), "pmsgcb")
 		c.check(err)
 		own := reflect.ValueOf(*handler)
 		proposed := func() bool {

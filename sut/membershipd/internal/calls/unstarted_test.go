@@ -66,7 +66,7 @@ func (c *cluster) beginScaleDown(name string) {
 
 // limitAckPending assigns a stream with that limit, which an edit would refuse, and its consumers again.
 func (c *cluster) limitAckPending(name string, limit int) {
-	config, _ := seam.AssignedConfig(c.servers[0], "BUS", name)
+	config := assignedConfig(c.servers[0], name)
 	config.ConsumerLimits.MaxAckPending = limit
 	c.until("the meta leader assigns the limit", func() (proposed bool) {
 		for _, srv := range c.servers {

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 )
 
 //workaround:test stray-voters
@@ -30,7 +31,7 @@ func removePeer(raft unsafe.Pointer, id string)
 
 func (c *cluster) locked(node server.RaftNode, f func(fields reflect.Value)) {
 	fields := reflect.ValueOf(node).Elem()
-	lock, err := seam.Field[sync.RWMutex](fields, "RWMutex")
+	lock, err := seamtest.Field[sync.RWMutex](fields, "RWMutex")
 	c.check(err)
 	lock.Lock()
 	defer lock.Unlock()
@@ -88,14 +89,14 @@ func TestNewMembersElectALeader(t *testing.T) {
 	}
 	newCluster(t, true).all(map[string]func(*cluster, string){
 		"restarted": leaderless(func(c *cluster, _ server.RaftNode, fields reflect.Value) {
-			scaleUp, err := seam.Field[bool](fields, "scaleUp")
+			scaleUp, err := seamtest.Field[bool](fields, "scaleUp")
 			c.check(err)
 			*scaleUp = true
 		}),
 		"uncommitted": leaderless(func(c *cluster, node server.RaftNode, fields reflect.Value) {
 			field := fields.FieldByName("membChange")
 			change := reflect.New(field.Type().Elem())
-			peer, err := seam.Field[string](change.Elem(), "peer")
+			peer, err := seamtest.Field[string](change.Elem(), "peer")
 			c.check(err)
 			*peer = node.ID()
 			reflect.NewAt(field.Type(), field.Addr().UnsafePointer()).Elem().Set(change)

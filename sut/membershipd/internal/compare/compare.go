@@ -15,7 +15,6 @@ package compare
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -102,10 +101,9 @@ func New(cfg Config) *Comparer {
 
 // Run compares until ctx ends.
 func (c *Comparer) Run(ctx context.Context) error {
-	js, errJS := seam.OpenJetStream(c.Server)
-	raft, err := seam.OpenRaft(c.Server)
-	if err := errors.Join(errJS, err); err != nil || js == nil || raft == nil {
-		return err
+	js, raft := seam.OpenJetStream(c.Server), seam.OpenRaft(c.Server)
+	if js == nil || raft == nil {
+		return nil // the server stops
 	}
 	c.js, c.raft = js, raft
 	c.Diverged.Refresh()
@@ -129,9 +127,7 @@ func (c *Comparer) Run(ctx context.Context) error {
 		case <-ctx.Done():
 		case <-c.wake:
 		case <-look.C:
-			if err := c.look(); err != nil {
-				return fmt.Errorf("compare replicas: %w", err)
-			}
+			c.look()
 			look.Reset(tick.Next(lookInterval))
 		}
 		c.endStart()
@@ -148,7 +144,7 @@ func (c *Comparer) endStart() {
 	if since == nil || c.started.Load() {
 		return
 	}
-	_ = c.list() // look reports it
+	c.list()
 	var waits bool
 	c.update(func() { waits = slices.ContainsFunc(c.replicas, func(r *replica) bool { return !r.checked }) })
 	if !waits || time.Since(*since) > startLimit {

@@ -155,10 +155,10 @@ func (c *Comparer) replace(ctx context.Context, r *replica, s seam.RaftSnapshot)
 
 // dropIndex removes what would describe the old blocks. The new ones get the same numbers.
 func (c *Comparer) dropIndex(r *replica) error {
-	blocks, err := seam.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
+	blocks := seam.OpenBlocks(c.Server, r.asset.Account, r.asset.Stream)
 	files, found := c.Keys.Find(c.DataDir, r.asset.Account+"/"+r.asset.Stream, false)
 	if r.stream != nil || blocks == nil || !found {
-		return err
+		return nil
 	}
 	blocks.ForgetDropped()
 	if err := os.Remove(filepath.Join(files.Dir, "msgs", "index.db")); !errors.Is(err, fs.ErrNotExist) {

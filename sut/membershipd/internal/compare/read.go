@@ -73,10 +73,7 @@ func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 
 // testify speaks of the first n sequences. The replica will say the same after a restart.
 func (c *Comparer) testify(r *replica, at seqset.Set, n int) (all testimonies, _ error) {
-	blocks, err := r.Machine().Blocks()
-	if err != nil {
-		return nil, err
-	}
+	blocks := r.Machine().Blocks()
 	var unreadable []uint64
 	if blocks != nil {
 		unreadable = blocks.Dropped()

@@ -67,19 +67,20 @@ func (c *Comparer) all() (all []*replica) {
 
 func (c *Comparer) find(group string) (r *replica) {
 	c.update(func() { r = c.byGroup[group] })
-	if r == nil && !c.started.Load() && c.list() == nil { // the other node may be starting too
+	if r == nil && !c.started.Load() { // the other node may be starting too
+		c.list()
 		c.update(func() { r = c.byGroup[group] })
 	}
 	return r
 }
 
 // list follows the assignments of the meta group.
-func (c *Comparer) list() error {
+func (c *Comparer) list() {
 	c.lister.Lock()
 	defer c.lister.Unlock()
 	meta := c.js.Meta()
 	if !meta.Running || meta.Processed == c.listed && !slices.ContainsFunc(c.all(), (*replica).closed) {
-		return nil
+		return
 	}
 	c.listed = meta.Processed
 	var all []*replica
@@ -88,10 +89,7 @@ func (c *Comparer) list() error {
 		if len(a.Peers) < 2 || !slices.Contains(a.Peers, c.self) {
 			continue
 		}
-		m, err := c.js.Member(a)
-		if err != nil {
-			return err
-		}
+		m := c.js.Member(a)
 		key := [2]string{a.Account, a.Stream}
 		if m.Node == nil || a.Consumer != nil && streams[key] == nil {
 			c.listed = 0
@@ -111,7 +109,6 @@ func (c *Comparer) list() error {
 		}
 	}
 	c.update(func() { c.replicas, c.byGroup = all, byGroup })
-	return nil
 }
 
 func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
@@ -128,10 +125,8 @@ func newReplica(a seam.Asset, m seam.Member, stream *replica) *replica {
 }
 
 // look finds the replicas that need a check.
-func (c *Comparer) look() error {
-	if err := c.list(); err != nil {
-		return err
-	}
+func (c *Comparer) look() {
+	c.list()
 	now := time.Now()
 	for _, r := range c.all() {
 		l := c.js.Log(r.Member)
@@ -155,7 +150,6 @@ func (c *Comparer) look() error {
 	if len(c.Diverged.Files()) > 0 {
 		c.Diverged.Refresh()
 	}
-	return nil
 }
 
 // takeDue returns the replicas whose check begins now. Those that have waited longest come first.

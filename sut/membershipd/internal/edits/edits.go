@@ -73,9 +73,9 @@ type edit struct {
 
 // Run orders edits until ctx ends. With the workaround off, it only takes the steps that another meta leader asks for.
 func Run(ctx context.Context, cfg Config) error {
-	js, err := seam.OpenAssigner(cfg.Server)
-	if js == nil || err != nil {
-		return err // without an error the server stops
+	js := seam.OpenAssigner(cfg.Server)
+	if js == nil {
+		return nil // the server stops
 	}
 	b := &barrier{Config: cfg, js: js, waiting: map[target][]edit{}, held: map[target]context.CancelFunc{}}
 	if err := b.interceptAll(ctx); err != nil {

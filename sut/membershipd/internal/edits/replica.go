@@ -92,10 +92,7 @@ func holdWrites(ctx context.Context, m seam.Machine, node server.RaftNode) bool 
 	if !node.Leader() {
 		return false
 	}
-	writes, err := m.Writes()
-	if err != nil {
-		return false
-	}
+	writes := m.Writes()
 	writes.Lock()
 	context.AfterFunc(ctx, writes.Unlock)
 	return true

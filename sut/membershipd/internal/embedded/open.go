@@ -47,9 +47,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		return nil, err
 	}
 	if cfg.Alone {
-		if err := seam.AllowAlone(s.NATS); err != nil {
-			return nil, err
-		}
+		seam.AllowAlone(s.NATS)
 	}
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) {
@@ -59,7 +57,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	})
 	s.Diverged = &diverged.Dir{DataDir: cfg.DataDir, Key: cfg.Keys.Key}
 	s.Calls = calls.New(s.NATS, set, s.Diverged, cfg.Log, cfg.Fail)
-	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log, FailOn: cfg.Fail,
+	s.Probation = probation.New(probation.Config{Server: s.NATS, Log: cfg.Log,
 		Released: cfg.Released, Alone: cfg.Alone, Campaigns: cfg.Campaigns, Workarounds: set,
 		Applies: func(m seam.Machine) { s.Keeper.Applies(m) }})
 	s.Probation.Attach(cfg.Events)

@@ -2,7 +2,6 @@ package embedded
 
 import (
 	"context"
-	"fmt"
 	"net"
 	"sync"
 	"time"
@@ -19,10 +18,7 @@ func (s *Server) GuardPorts(ctx context.Context) error {
 			return nil //nolint:nilerr // the node stops
 		}
 	}
-	ports, err := seam.PortsOf(s.NATS)
-	if err != nil {
-		return err
-	}
+	ports := seam.PortsOf(s.NATS)
 	var guards sync.WaitGroup
 	guard := func(use descriptors.Use, l *net.TCPListener) {
 		if l == nil {
@@ -43,9 +39,7 @@ func (s *Server) GuardPorts(ctx context.Context) error {
 func (s *Server) CoalesceHeartbeats(ctx context.Context) error {
 	c := seam.Coalescer{Server: s.NATS}
 	for tick.Wait(ctx, seam.RaftHeartbeat) {
-		if _, err := c.Beat(time.Now()); err != nil {
-			return fmt.Errorf("coalesce Raft heartbeats: %w", err)
-		}
+		c.Beat(time.Now())
 	}
 	return nil
 }

@@ -17,10 +17,7 @@ const maxRouteSilence = 10 * time.Second
 
 // KeepRoutes is the part of [Run] that a node without fast failover needs too: a backlog closes no route.
 func KeepRoutes(ctx context.Context, srv *server.Server) error {
-	routes, err := seam.OpenRoutes(srv)
-	if err != nil {
-		return err
-	}
+	routes := seam.OpenRoutes(srv)
 	d := newDetector(srv, slog.New(slog.DiscardHandler), func() {})
 	set := workaround.FromContext(ctx)
 	for set.On(workaround.RouteBacklog) && tick.Wait(ctx, tickInterval) {

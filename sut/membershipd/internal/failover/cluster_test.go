@@ -172,11 +172,8 @@ func (c *cluster) except(nodes ...int) (others []int) {
 }
 
 func (c *cluster) groups(node int) []server.RaftNode {
-	raft, err := seam.OpenRaft(c.servers[node])
-	c.check(err)
-	groups, err := raft.Groups()
-	c.check(err)
-	return groups
+	raft := seam.OpenRaft(c.servers[node])
+	return raft.Groups()
 }
 
 // member returns a node's member of a stream's group.

@@ -32,8 +32,7 @@ func (e *elector) dropConflicts(ctx context.Context) {
 			return
 		case <-e.conflicts:
 		}
-		nodes, _ := e.raft.Groups() // a round returns the error
-		for _, node := range nodes {
+		for _, node := range e.raft.Groups() {
 			if s, ok := e.raft.Status(node); ok && mayConflict(s) {
 				e.dropConflict(ctx, node, s)
 			}

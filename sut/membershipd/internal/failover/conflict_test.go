@@ -40,8 +40,7 @@ func TestAMemberAppliesWhatAnotherKnowsToBeCommitted(t *testing.T) {
 	c.set(closed, node, c.except(node)...)
 	member := c.member("S0", node)
 	term, last := member.Term(), c.propose(node, 3, "")
-	raft, err := seam.OpenRaft(c.servers[node])
-	c.check(err)
+	raft := seam.OpenRaft(c.servers[node])
 	c.until("it steps down", func() bool { s, ok := raft.Status(member); return ok && raft.StepDown(member, s) })
 	for _, tc := range []struct {
 		known seam.Position

@@ -34,18 +34,16 @@ type elector struct {
 }
 
 // run makes a round at each tick. After an event it makes more of them, at growing intervals.
-func (e *elector) run(ctx context.Context, ticks Signal) error {
+func (e *elector) run(ctx context.Context, ticks Signal) {
 	for v := e.detector.look(); ; {
-		if err := e.round(ctx, v); err != nil {
-			return err
-		}
+		e.round(ctx, v)
 		var soon <-chan time.Time
 		if pause := minPause + time.Since(e.event)/3; pause < tickInterval {
 			soon = time.After(pause)
 		}
 		select {
 		case <-ctx.Done():
-			return nil
+			return
 		case <-ticks:
 			v = e.detector.latest()
 		case <-soon:
@@ -56,11 +54,11 @@ func (e *elector) run(ctx context.Context, ticks Signal) error {
 	}
 }
 
-func (e *elector) round(ctx context.Context, v view) error {
+func (e *elector) round(ctx context.Context, v view) {
 	began, before := time.Now(), len(e.elections)
-	open, err := e.survey(v)
+	open := e.survey(v)
 	if len(open) == 0 {
-		return err
+		return
 	}
 	answers := e.poll(ctx, v, open)
 	now := time.Now()
@@ -92,7 +90,6 @@ func (e *elector) round(ctx context.Context, v view) error {
 		e.event = now
 		e.Log.Info("failover: a quorum has no leader, so this node campaigns", "groups", started, "leaderless", len(open))
 	}
-	return nil
 }
 
 // campaigns counts the undecided campaigns that began after a time.
@@ -107,10 +104,9 @@ func (e *elector) campaigns(after time.Time) (n int) {
 
 // survey returns the groups whose leader this node misses, the most urgent first. It also checks the
 // groups that this node leads.
-func (e *elector) survey(v view) (open []*election, err error) {
-	nodes, err := e.raft.Groups()
+func (e *elector) survey(v view) (open []*election) {
 	elections, resigned := map[server.RaftNode]*election{}, 0
-	for _, node := range nodes {
+	for _, node := range e.raft.Groups() {
 		el := e.elections[node]
 		switch s, ok := e.raft.Status(node); {
 		case !ok:
@@ -150,7 +146,7 @@ func (e *elector) survey(v view) (open []*election, err error) {
 		return cmp.Or(cmp.Compare(urgency[b.status.Account], urgency[a.status.Account]),
 			cmp.Compare(b.node.Group(), a.node.Group()))
 	})
-	return open, err
+	return open
 }
 
 // urgency puts the meta group first, then the control plane.

@@ -58,14 +58,11 @@ func (s Signal) Send() {
 
 // Run watches the other nodes and all Raft groups of the server, until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
-	raft, err := seam.OpenRaft(cfg.Server)
-	if raft == nil || err != nil {
-		return err
+	raft := seam.OpenRaft(cfg.Server)
+	if raft == nil {
+		return nil // the server stops
 	}
-	routes, err := seam.OpenRoutes(cfg.Server)
-	if err != nil {
-		return err
-	}
+	routes := seam.OpenRoutes(cfg.Server)
 	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
 		conflicts: NewSignal(), workarounds: workaround.FromContext(ctx)}
@@ -94,5 +91,6 @@ func Run(ctx context.Context, cfg Config) error {
 			d.keepRoutes(routes, e.workarounds)
 		}
 	})
-	return e.run(ctx, ticks)
+	e.run(ctx, ticks)
+	return nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 )
 
 // TestEmptyMembersWaitForAnOutsider has two members that have lost their logs, and have not heard of the third.
@@ -68,13 +69,10 @@ func TestEmptyMembersWaitForAnOutsider(t *testing.T) {
 
 // empty makes a follower in memory what a restart would.
 func (c *cluster) empty(node int, group string) {
-	js, err := seam.OpenJetStream(c.servers[node])
-	c.check(err)
-	raft, err := seam.OpenRaft(c.servers[node])
-	c.check(err)
+	js := seam.OpenJetStream(c.servers[node])
+	raft := seam.OpenRaft(c.servers[node])
 	assets := js.Assets()
-	m, err := js.Member(assets[slices.IndexFunc(assets, func(a seam.Asset) bool { return a.Group == group })])
-	c.check(err)
+	m := js.Member(assets[slices.IndexFunc(assets, func(a seam.Asset) bool { return a.Group == group })])
 	c.until("the member is empty", func() bool {
 		s, _ := raft.Status(m.Node)
 		done, err := raft.StartAfresh(m, s)
@@ -85,7 +83,7 @@ func (c *cluster) empty(node int, group string) {
 
 func (c *cluster) forget(node server.RaftNode, member string) {
 	n := reflect.ValueOf(node)
-	lock, err := seam.Field[sync.RWMutex](n.Elem(), "RWMutex")
+	lock, err := seamtest.Field[sync.RWMutex](n.Elem(), "RWMutex")
 	c.check(err)
 	lock.Lock()
 	defer lock.Unlock()

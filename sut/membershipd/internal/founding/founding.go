@@ -65,10 +65,11 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, sys *nats.Conn) e
 				f.Log.Warn("--new-cluster is ignored: the cluster exists; remove the flag", "has_data", s.withData)
 			}
 			f.state.Store("--new-cluster is ignored, because " + s.withData + " has data")
+			seam.SetFounders(meta, nil)
 			if founders != nil {
-				return errors.Join(seam.SetFounders(meta, nil), seam.SaveMembers(meta))
+				seam.SaveMembers(meta)
 			}
-			return seam.SetFounders(meta, nil)
+			return nil
 		}
 		now, obstacle := s.founders(len(f.Routes))
 		if founders == nil && now != nil {
@@ -76,9 +77,7 @@ func (f *Founder) Run(ctx context.Context, srv *server.Server, sys *nats.Conn) e
 		}
 		founders = now
 		f.state.Store(obstacle)
-		if err := seam.SetFounders(meta, founders); err != nil {
-			return err
-		}
+		seam.SetFounders(meta, founders)
 		if founders != nil && meta.Leaderless() {
 			_ = meta.Campaign() // fails only if this node has just won
 		}
@@ -95,7 +94,8 @@ func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode
 	for {
 		switch last, _, _ := meta.Progress(); {
 		case last > 0 && expected != nil:
-			return seam.SaveMembers(meta)
+			seam.SaveMembers(meta)
+			return nil
 		case last > 0:
 			return nil
 		}
@@ -110,9 +110,7 @@ func expectMembers(ctx context.Context, srv *server.Server, meta server.RaftNode
 		}
 		if !slices.Equal(others, expected) {
 			expected = others
-			if err := seam.ExpectMembers(meta, others); err != nil {
-				return err
-			}
+			seam.ExpectMembers(meta, others)
 		}
 		if !await.Sleep(ctx, expectInterval) {
 			return nil

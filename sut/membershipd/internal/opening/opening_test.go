@@ -258,10 +258,10 @@ func TestEmptiedBlock(t *testing.T) {
 				publish(4)
 				remove(4, 5, 6)
 				m, _ := seam.MachineOf(n.srv, "$G", "S")
-				end, err := seam.OpenAppender(m.Store())
-				n.must(nil, err)
+				end := seam.OpenAppender(m.Store())
 				n.must(nil, end.Tombstone(6)) // as package replay does, for the last message of a block
 				n.srv.Shutdown()
+				var err error
 				n.streams, err = opening.Prepare(n.keys, n.dir, nil)
 				n.must(nil, err)
 				n.start()

@@ -40,11 +40,7 @@ func (w *Watch) precedeTimers(ctx context.Context,
 		}
 		timer := known[m]
 		if timer == nil {
-			var err error
-			if timer, err = m.Expiry(); err != nil {
-				w.FailOn(err)
-				break
-			}
+			timer = m.Expiry()
 		}
 		timers[m] = timer
 		timer.Before(func() {
@@ -78,9 +74,6 @@ func (w *Watch) checkContact() {
 // lostTouch may be called again during a probation, in which the replica can have got a max_age.
 func (w *Watch) lostTouch(m seam.Machine) {
 	r, began := w.hold(streams.AccountBus, m)
-	if r == nil {
-		return
-	}
 	// Only max_age removes messages while no entry comes. Other replicas may go on with stale reads.
 	if m.Config().MaxAge > 0 {
 		r.mute()

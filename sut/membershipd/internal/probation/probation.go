@@ -12,7 +12,6 @@ package probation
 import (
 	"cmp"
 	"context"
-	"errors"
 	"log/slog"
 	"maps"
 	"slices"
@@ -47,7 +46,6 @@ type Config struct {
 	Alone       bool           // the node starts as the only one, so it has missed nothing
 	Campaigns   bool           // a consumer that is released does not wait for its election timer
 	Log         *slog.Logger
-	FailOn      func(error)
 	Workarounds *workaround.Set
 	// Applies is called just before a replica on probation begins to apply its log. With the workaround off,
 	// it is called for every replica.
@@ -83,10 +81,9 @@ func (w *Watch) Run(ctx context.Context) error {
 	if !w.Workarounds.On(workaround.Probation) {
 		return nil
 	}
-	js, errJS := seam.OpenJetStream(w.Server)
-	raft, err := seam.OpenRaft(w.Server)
-	if err := errors.Join(errJS, err); err != nil || js == nil || raft == nil {
-		return err
+	js, raft := seam.OpenJetStream(w.Server), seam.OpenRaft(w.Server)
+	if js == nil || raft == nil {
+		return nil // the server stops
 	}
 	w.js, w.raft = js, raft
 	if err := w.holdGets(ctx); err != nil {

@@ -2,7 +2,6 @@ package probation
 
 import (
 	"cmp"
-	"errors"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -50,19 +49,13 @@ type replica struct {
 
 func (r *replica) result() Result { return Result(r.verdict.Load()) }
 
-// hold begins a probation, or returns the one that runs. It returns nil after a fatal error.
+// hold begins a probation, or returns the one that runs.
 func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	if r := w.find(m); r != nil {
 		return r, false
 	}
-	reads, errReads := m.Member()
-	expiry, err := m.Expiry()
-	if err := errors.Join(errReads, err); err != nil {
-		w.FailOn(err)
-		return nil, false
-	}
-	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, reads: reads,
-		expiry: expiry, since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
+	r = &replica{machine: m, asset: seam.Asset{Account: account, Stream: m.Config().Name}, reads: m.Member(),
+		expiry: m.Expiry(), since: time.Now(), apply: make(chan struct{}), serves: make(chan struct{}),
 		pauses: seam.Pauses{}}
 	w.mu.Lock()
 	first := cmp.Or(w.held[m], r)

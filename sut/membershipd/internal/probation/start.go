@@ -49,17 +49,14 @@ func (w *Watch) starting(e seam.Event) *replica {
 		return w.find(m)
 	}
 	r, _ := w.hold(e.Account, m)
-	if r != nil {
-		r.mute()
-	}
+	r.mute()
 	return r
 }
 
 // awaitSettings holds up the goroutine that applies a stream's log, if outdated settings could remove messages.
 func (w *Watch) awaitSettings(r *replica) {
-	quit, err := r.machine.MonitorQuit()
-	w.FailOn(err)
-	if node := r.machine.Group(); node != nil && err == nil && editsMatter(r.asset.Account, r.machine.Config()) {
+	quit := r.machine.MonitorQuit()
+	if node := r.machine.Group(); node != nil && editsMatter(r.asset.Account, r.machine.Config()) {
 		select {
 		case <-r.apply:
 		case <-r.serves:

@@ -43,7 +43,7 @@ func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, 
 		return nil
 	}
 	e.reached = reached
-	err := e.collect(m, files)
+	e.collect(files)
 	var next int64
 	for _, s := range replayed {
 		if s.last > reached || slices.ContainsFunc(s.removals, removal.keeps) {
@@ -51,7 +51,7 @@ func (e *expirer) resume(m seam.Machine, files *seam.Appender, replayed []step, 
 			break
 		}
 	}
-	return cmp.Or(err, e.expire(m.Store(), m.Config(), next))
+	return e.expire(m.Store(), m.Config(), next)
 }
 
 // begin takes over from a timer that is held, just before the stream applies its log.
@@ -60,16 +60,15 @@ func (e *expirer) begin(m seam.Machine, files *seam.Appender) error {
 	if !e.on() || node == nil || !expiresUnlogged(m.Config()) || !evicts(m.Config()) {
 		return nil
 	}
-	err := e.collect(m, files)
-	next, errLog := seam.FirstTime(node, e.reached)
-	return cmp.Or(err, errLog, e.expire(m.Store(), m.Config(), next))
+	e.collect(files)
+	next, err := seam.FirstTime(node, e.reached)
+	return cmp.Or(err, e.expire(m.Store(), m.Config(), next))
 }
 
-func (e *expirer) collect(m seam.Machine, files *seam.Appender) error {
+func (e *expirer) collect(files *seam.Appender) {
 	e.overdue = nil
-	err := files.Overdue(m.Store(), func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
+	files.Overdue(func(seq uint64, at int64) { e.overdue = append(e.overdue, expiry{seq, at}) })
 	slices.SortFunc(e.overdue, byTime)
-	return err
 }
 
 // stored follows each new message.

@@ -97,11 +97,11 @@ func (k *Keeper) ConfineLoss(m seam.Machine) {
 	if len(lost) == 0 {
 		return
 	}
-	raft, err := seam.OpenRaft(k.Server)
-	if node := m.Group(); err == nil && raft != nil && node != nil {
-		err = raft.Undelete(node, lost)
+	raft, node := seam.OpenRaft(k.Server), m.Group()
+	if raft == nil || node == nil {
+		return
 	}
-	if err != nil {
+	if err := raft.Undelete(node, lost); err != nil {
 		k.Log.Warn("a Raft snapshot lists lost messages as deleted; retry", "stream", m.Config().Name, "error", err)
 	}
 }

@@ -25,8 +25,8 @@ func TestOnlyWhatNothingExplainsIsLost(t *testing.T) {
 		}
 	}
 	_, err := messages.RemoveMsg(7)
-	files, errFiles := seam.OpenAppender(messages)
-	check(err, errFiles)
+	files := seam.OpenAppender(messages)
+	check(err)
 	purge := func(subject string) []removal {
 		request := server.JSApiStreamPurgeRequest{Subject: subject, Sequence: 5}
 		return []removal{{upTo: 10, purge: &seam.Purge{Request: request}}}

@@ -36,11 +36,8 @@ type recorder struct {
 	active    bool // since the last sweep
 }
 
-func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)) (*recorder, error) {
-	end, err := seam.OpenAppender(store)
-	if err != nil {
-		return nil, err
-	}
+func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)) (_ *recorder, err error) {
+	end := seam.OpenAppender(store)
 	now := end.Extent()
 	r := &recorder{store: store, end: end, set: set, mark: mark.Read(end.Dir()), stored: now.LastSeq, seen: now,
 		unmarked: true, caughtUp: now.Msgs == 0}
@@ -48,10 +45,10 @@ func newRecorder(store server.StreamStore, set *workaround.Set, warn func(error)
 		err = r.forget() // a mark that does not follow the store can become untrue
 	}
 	if set.On(workaround.SubjectSpin) {
-		err = errors.Join(err, end.KeepSubjectsCurrent(store, func() { set.Count(workaround.SubjectSpin) }))
+		end.KeepSubjectsCurrent(store, func() { set.Count(workaround.SubjectSpin) })
 	}
 	if set.On(workaround.TombstoneDropped) {
-		err = errors.Join(err, end.BeforePeriodicSync(store, func() { warn(r.compactHeads()) }))
+		end.BeforePeriodicSync(func() { warn(r.compactHeads()) })
 	}
 	return r, err
 }

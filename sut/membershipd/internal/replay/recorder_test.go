@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -53,7 +54,7 @@ func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) 
 
 func reliesOnLog(t *testing.T, store server.StreamStore) *atomic.Bool {
 	t.Helper()
-	replicated, err := seam.Field[atomic.Bool](reflect.ValueOf(store).Elem(), "syncOnFlush")
+	replicated, err := seamtest.Field[atomic.Bool](reflect.ValueOf(store).Elem(), "syncOnFlush")
 	must(t, err)
 	return replicated
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
 )
 
 // TestFilesRecordEveryRemoval draws calls on small blocks, and opens copies of the files as after a kill.
@@ -43,7 +44,7 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	t.Parallel()
 	srv, store := logged(t, `"max_bytes":127000`)
-	config, err := seam.Field[server.FileStoreConfig](reflect.ValueOf(store).Elem(), "fcfg")
+	config, err := seamtest.Field[server.FileStoreConfig](reflect.ValueOf(store).Elem(), "fcfg")
 	must(t, err)
 	config.SyncInterval = 50 * time.Millisecond
 	write := func(count int) {
@@ -114,9 +115,7 @@ func reopened(t *testing.T, srv *server.Server, store server.StreamStore) []uint
 }
 
 func appender(t *testing.T, store server.StreamStore) *seam.Appender {
-	files, err := seam.OpenAppender(store)
-	must(t, err)
-	return files
+	return seam.OpenAppender(store)
 }
 
 func sequences(store server.StreamStore) (live []uint64) {

@@ -116,15 +116,12 @@ func (k *Keeper) Recovered(ctx context.Context, account, stream string) error {
 			failed(err)
 		}
 		exists := func() bool { now, _ := seam.MachineOf(k.Server, account, stream); return now == m }
-		go func() {
-			if err := rememberIDs(ctx, m, t.steps[:skipped], exists); err != nil {
-				failed(err)
-			}
-		}()
+		go rememberIDs(ctx, m, t.steps[:skipped], exists)
 	}
 	replayed := t.steps[skipped:]
-	return errors.Join(err, late.resume(m, files.end, replayed, reached),
-		t.purgeInReplay(m, k.Workarounds, replayed, reached, failed))
+	err = errors.Join(err, late.resume(m, files.end, replayed, reached))
+	t.purgeInReplay(m, k.Workarounds, replayed, reached, failed)
+	return err
 }
 
 // Applies must be called before a replica whose expiry is held begins to apply its log.
@@ -213,19 +210,14 @@ func (k *Keeper) follow(m seam.Machine, opened bool) (_ *followed, err error) {
 		f.files.sources = recallPositions(f.files, m.Config().Replicas > 1, warn)
 		dir = f.files.end.Dir()
 	}
-	if f.absences, err = absence.Follow(m, dir, opened); err != nil {
-		return nil, err
-	}
-	err = seam.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
+	f.absences = absence.Follow(m, dir, opened)
+	seam.AfterUpdates(messages, func(msgs int64, seq uint64, _ string) {
 		err := f.files.changed(msgs, seq)
 		if err == nil && msgs > 0 && f.late.on() {
 			err = f.late.stored(m, messages, seq)
 		}
 		warn(err)
 	})
-	if err != nil {
-		return nil, err
-	}
 	k.followed[m] = f
 	return f, nil
 }

@@ -137,7 +137,7 @@ func (t *tail) editedSince(dir string) bool {
 // purgeInReplay makes the purges with keep, which the server leaves out of a replay. Each is due when the
 // store has the message before it; the store has those up to reached.
 func (t *tail) purgeInReplay(m seam.Machine, set *workaround.Set, replayed []step, reached uint64,
-	failed func(error)) error {
+	failed func(error)) {
 	var due []removal
 	for _, s := range replayed {
 		if s.entry.Index <= t.committed { // the server applies the others as new ones
@@ -145,7 +145,7 @@ func (t *tail) purgeInReplay(m seam.Machine, set *workaround.Set, replayed []ste
 		}
 	}
 	if !slices.ContainsFunc(due, removal.keeps) || !set.Use(workaround.ReplayApplied) {
-		return nil
+		return
 	}
 	// What a purge keeps depends on the removals before it.
 	due = slices.Insert(due, 0, removal{upTo: t.snapshot.LastSeq, snapshot: new(t.snapshot)})
@@ -161,20 +161,20 @@ func (t *tail) purgeInReplay(m seam.Machine, set *workaround.Set, replayed []ste
 		due = due[n:]
 	}
 	stored(1, reached, "")
-	return seam.AfterUpdates(messages, stored)
+	seam.AfterUpdates(messages, stored)
 }
 
 // rememberIDs keeps the skipped messages in the window for duplicates. The server fills that window when the
 // Raft group starts, and only with messages that the store still has.
-func rememberIDs(ctx context.Context, m seam.Machine, skipped []step, exists func() bool) error {
+func rememberIDs(ctx context.Context, m seam.Machine, skipped []step, exists func() bool) {
 	var ids []seam.MsgID
 	for _, s := range skipped {
 		ids = append(ids, s.ids...)
 	}
 	if len(ids) == 0 || !await.Until(ctx, startPoll, func() bool { return !exists() || appliedIndex(m) > 0 }) {
-		return nil
+		return
 	}
-	return m.Remember(ids)
+	m.Remember(ids)
 }
 
 func appliedIndex(m seam.Machine) (index uint64) {

@@ -1,21 +1,19 @@
 package seam
 
 import (
-	"reflect"
-
 	"github.com/nats-io/nats-server/v2/server"
 )
 
 // StartAfresh empties a follower, and its log. It keeps its term, its vote and its list of
 // members. It returns false if the follower is not idle, or if its term or its log differs from the status.
 func (r *Raft) StartAfresh(m Member, was RaftStatus) (bool, error) {
-	n := reflect.ValueOf(m.Node).UnsafePointer()
+	n := raftOf(m.Node)
 	ifIdle := func(do func()) bool {
-		r.at.lock.of(n).Lock()
-		defer r.at.lock.of(n).Unlock()
-		idle := m.Node.State() == server.Follower && *r.at.term.of(n) == was.Term &&
-			!*r.at.paused.of(n) && *r.at.processed.of(n) >= *r.at.commit.of(n) &&
-			(Position{*r.at.lastTerm.of(n), *r.at.lastIndex.of(n)}) == was.Last()
+		raftLock.of(n).Lock()
+		defer raftLock.of(n).Unlock()
+		idle := m.Node.State() == server.Follower && *raftTerm.of(n) == was.Term &&
+			!*raftPaused.of(n) && *raftProcessed.of(n) >= *raftCommit.of(n) &&
+			(Position{*raftLastTerm.of(n), *raftLastIndex.of(n)}) == was.Last()
 		if idle {
 			do()
 		}
@@ -41,7 +39,7 @@ func (m Member) empty() error {
 	}
 	m.lock().Lock()
 	defer m.lock().Unlock()
-	if store := *m.at.consumerStore.of(m.consumer); store != nil {
+	if store := *consumerStore.of(m.consumer); store != nil {
 		return store.Reset(0)
 	}
 	return nil

@@ -1,12 +1,8 @@
 package seam
 
 import (
-	"errors"
 	"fmt"
-	"reflect"
 	"strings"
-	"sync"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -24,31 +20,17 @@ func (a Answer) Send(srv *server.Server) error {
 
 // WithholdAnswers asks withhold about each answer of a type such as server.JSApiStreamCreateResponseType. It replaces
 // the function of an earlier call. withhold must not block, nor call the server.
-func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool) error {
-	queues, err := Field[sync.Map](reflect.ValueOf(srv).Elem(), "ipQueues")
-	if err != nil {
-		return err
-	}
-	queue, ok := queues.Load("System sendQ")
+func WithholdAnswers(srv *server.Server, kind string, withhold func(Answer) bool) {
+	queue, ok := serverQueues.of(srv).Load(sendQueueName)
 	if !ok {
-		return nil // the server stops
-	}
-	var errs []error
-	sends := findQueue(structure{reflect.TypeOf(queue).Elem(), &errs})
-	msg := sends.item
-	sender, account := msg.pointer("c"), find[*server.Account](msg.follow("c"), "acc")
-	subject, body := find[string](msg, "sub"), find[any](msg, "msg")
-	if err := errors.Join(errs...); err != nil {
-		return err
+		return // the server stops
 	}
 	prefix := fmt.Sprintf(`{"type":%q`, kind)
-	sends.sieve(reflect.ValueOf(queue).UnsafePointer(), func(m unsafe.Pointer) bool {
-		text, _ := (*body.of(m)).(string)
-		return strings.HasPrefix(text, prefix) && *sender.of(m) != nil &&
-			withhold(Answer{*account.of(*sender.of(m)), *subject.of(m), text})
+	sendQueue.sieve(pointerIn[ipQueue[*pubMsg]](queue), func(m *pubMsg) bool {
+		text, _ := (*sendBody.of(m)).(string)
+		return strings.HasPrefix(text, prefix) && *sendClient.of(m) != nil &&
+			withhold(Answer{*clientAccount.of(*sendClient.of(m)), *sendSubject.of(m), text})
 	})
-	return nil
 }
 
-//go:linkname sendInternalAccountMsg github.com/nats-io/nats-server/v2/server.(*Server).sendInternalAccountMsg
-func sendInternalAccountMsg(srv *server.Server, account *server.Account, subject string, msg any) error
+const sendQueueName = "System sendQ"

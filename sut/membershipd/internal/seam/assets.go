@@ -2,11 +2,9 @@ package seam
 
 import (
 	"cmp"
-	"reflect"
 	"slices"
 	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -17,21 +15,17 @@ const metaGroup = "_meta_"
 // monitoring API lists only what a server has created already.
 type JetStream struct {
 	srv *server.Server
-	js  unsafe.Pointer
-	at  *layout
+	js  *jetStream
 }
 
 // OpenJetStream returns nil if the meta group does not run.
-func OpenJetStream(srv *server.Server) (*JetStream, error) {
-	js, meta := jetStreamOf(srv), lookupRaftNode(srv, metaGroup)
-	if js == nil || meta == nil {
-		return nil, nil //nolint:nilnil // no error: the server starts or stops
+func OpenJetStream(srv *server.Server) *JetStream {
+	if MetaNode(srv) != nil {
+		if js := serverJS.of(srv).Load(); js != nil {
+			return &JetStream{srv, js}
+		}
 	}
-	at, err := findLayout(reflect.TypeOf(meta).Elem())
-	if err != nil {
-		return nil, err
-	}
-	return &JetStream{srv: srv, js: js, at: at}, nil
+	return nil
 }
 
 // Asset is the assignment of a stream or a consumer.
@@ -58,32 +52,21 @@ func (j *JetStream) Assets() []Asset {
 }
 
 func (j *JetStream) assignments() (streams, consumers []Asset) {
-	j.at.lock.of(j.js).RLock()
-	defer j.at.lock.of(j.js).RUnlock()
-	cluster := *j.at.cluster.of(j.js)
+	jsLock.of(j.js).RLock()
+	defer jsLock.of(j.js).RUnlock()
+	cluster := *jsCluster.of(j.js)
 	if cluster == nil {
 		return nil, nil
 	}
-	for account, byName := range j.at.streams.in(cluster).Seq2() {
-		for name, sa := range byName.Seq2() {
-			s := Asset{Account: account.String(), Stream: name.String()}
-			streams = append(streams, j.assigned(s, j.at.stream, sa.UnsafePointer()))
-			for name, ca := range j.at.consumers.in(sa.UnsafePointer()).Seq2() {
-				s.ConsumerName = name.String()
-				s.Consumer = cmp.Or(*j.at.consumerConfig.of(ca.UnsafePointer()), &server.ConsumerConfig{})
-				consumers = append(consumers, j.assigned(s, j.at.consumer, ca.UnsafePointer()))
+	for account, byName := range *clusterStreams.of(cluster) {
+		for stream, sa := range byName {
+			streams = append(streams, sa.asset(account, stream))
+			for name, ca := range *saConsumers.of(sa) {
+				consumers = append(consumers, ca.asset(account, stream, name))
 			}
 		}
 	}
 	return streams, consumers
-}
-
-func (j *JetStream) assigned(a Asset, at assignmentLayout, p unsafe.Pointer) Asset {
-	a.Created, a.Err = *at.created.of(p), *at.err.of(p)
-	if group := *at.group.of(p); group != nil {
-		a.Group, a.Peers = *j.at.groupName.of(group), slices.Clone(*j.at.groupPeers.of(group))
-	}
-	return a
 }
 
 // Replica is this server's copy of an asset, or of the meta group.
@@ -98,7 +81,7 @@ type Replica struct {
 	// where the leader was when it caught up.
 	Commit, Processed, Goal uint64
 
-	stream unsafe.Pointer
+	stream *stream
 }
 
 // CaughtUp reports whether the replica leads, or has applied all that it knows its leader to have.
@@ -108,18 +91,17 @@ func (r Replica) CaughtUp() bool {
 
 // Meta returns this server's copy of the assignments.
 func (j *JetStream) Meta() Replica {
-	node := lookupRaftNode(j.srv, metaGroup)
+	node := RaftNode(j.srv, metaGroup)
 	if node == nil {
 		return Replica{}
 	}
 	r := j.withLog(Replica{Exists: true, Err: metaWriteErr(j.js), Node: node, Running: !metaRecovering(j.js)})
 	// After a catch-up nats-server counts entries as applied, and only then makes their
 	// assignments, as one more item of the queue. So the last entry counts once the queue is idle.
-	q := node.ApplyQ()
-	q.Lock()
-	defer q.Unlock()
-	p := unsafe.Pointer(q)
-	if j.at.queued.in(p).Len() > *j.at.taken.of(p) || atomic.LoadInt64(j.at.inProgress.of(p)) > 0 {
+	q := *raftApplyQueue.of(raftOf(node))
+	applyQueue.lock.of(q).Lock()
+	defer applyQueue.lock.of(q).Unlock()
+	if applyQueue.unfinished(q) > 0 {
 		r.Processed -= min(r.Processed, 1)
 	}
 	return r
@@ -136,8 +118,8 @@ func (j *JetStream) Replica(a Asset) Replica {
 		return Replica{}
 	}
 	if a.Consumer == nil {
-		return j.withLog(Replica{Exists: true, Err: streamWriteErr(s), Node: streamNode(s), Running: streamRuns(s),
-			Copying: streamCopies(s), stream: s})
+		return j.withLog(Replica{Exists: true, Err: streamWriteErr(s), Node: streamNode(s), Running: streamRuns.under(streamLock, s),
+			Copying: streamCopies.of(s).Load(), stream: s})
 	}
 	c := lookupConsumer(s, a.ConsumerName)
 	if c == nil {
@@ -151,12 +133,12 @@ func (j *JetStream) withLog(r Replica) Replica {
 		return r
 	}
 	r.Err = cmp.Or(r.Err, r.Node.GetWriteErr())
-	n := reflect.ValueOf(r.Node).UnsafePointer()
-	j.at.raftLock.of(n).RLock()
-	defer j.at.raftLock.of(n).RUnlock()
-	r.Commit, r.Processed = *j.at.commit.of(n), *j.at.processed.of(n)
-	r.Goal = *j.at.goal.of(n)
-	r.Catching = *j.at.catchup.of(n) != nil
+	n := raftOf(r.Node)
+	raftLock.of(n).RLock()
+	defer raftLock.of(n).RUnlock()
+	r.Commit, r.Processed = *raftCommit.of(n), *raftProcessed.of(n)
+	r.Goal = *raftGoal.of(n)
+	r.Catching = *raftCatchup.of(n) != nil
 	return r
 }
 
@@ -186,7 +168,7 @@ func (r Replica) SnapshotBytes() uint64 {
 
 // Used returns the bytes that count against this server's limits.
 func (j *JetStream) Used() (store, memory int64) {
-	return atomic.LoadInt64(j.at.storeUsed.of(j.js)), atomic.LoadInt64(j.at.memoryUsed.of(j.js))
+	return atomic.LoadInt64(jsStoreUsed.of(j.js)), atomic.LoadInt64(jsMemoryUsed.of(j.js))
 }
 
 // NodeName returns the name of the node with that id, or the id: a server forgets names when it
@@ -198,47 +180,33 @@ func (j *JetStream) Withdraw(a Asset) {
 	deleteAssignment(j.srv, a.Account, a.Stream, a.ConsumerName, a.Created)
 }
 
-//go:linkname deleteAssignment github.com/nats-io/nats-server/v2/server.(*Server).sendConsumerAssignmentDelete
-func deleteAssignment(srv *server.Server, account, stream, consumer string, created time.Time)
+func (sa *streamAssignment) asset(account, stream string) Asset {
+	return Asset{Account: account, Stream: stream, Created: *saCreated.of(sa), Err: *saErr.of(sa)}.in(*saGroup.of(sa))
+}
 
-//go:linkname jetStreamOf github.com/nats-io/nats-server/v2/server.(*Server).getJetStream
-func jetStreamOf(srv *server.Server) unsafe.Pointer
+func (ca *consumerAssignment) asset(account, stream, name string) Asset {
+	return Asset{Account: account, Stream: stream, ConsumerName: name, Created: *caCreated.of(ca), Err: *caErr.of(ca),
+		Consumer: cmp.Or(*caConfig.of(ca), &server.ConsumerConfig{})}.in(*caGroup.of(ca))
+}
 
-//go:linkname serverNameForNode github.com/nats-io/nats-server/v2/server.(*Server).serverNameForNode
-func serverNameForNode(srv *server.Server, id string) string
+func (a Asset) in(group *raftGroup) Asset {
+	if group != nil {
+		a.Group, a.Peers = *groupName.of(group), slices.Clone(*groupPeers.of(group))
+	}
+	return a
+}
 
-//go:linkname metaRecovering github.com/nats-io/nats-server/v2/server.(*jetStream).isMetaRecovering
-func metaRecovering(js unsafe.Pointer) bool
+// appliedStream needs the lock of js. It returns nil if there is no such assignment, like appliedConsumer.
+func appliedStream(js *jetStream, account, stream string) *streamAssignment {
+	if cluster := *jsCluster.of(js); cluster != nil {
+		return (*clusterStreams.of(cluster))[account][stream]
+	}
+	return nil
+}
 
-//go:linkname metaWriteErr github.com/nats-io/nats-server/v2/server.(*jetStream).getMetaWriteErr
-func metaWriteErr(js unsafe.Pointer) error
-
-//go:linkname lookupStream github.com/nats-io/nats-server/v2/server.(*Account).lookupStream
-func lookupStream(account *server.Account, name string) (unsafe.Pointer, error)
-
-//go:linkname streamNode github.com/nats-io/nats-server/v2/server.(*stream).raftNode
-func streamNode(stream unsafe.Pointer) server.RaftNode
-
-//go:linkname streamWriteErr github.com/nats-io/nats-server/v2/server.(*stream).getWriteErr
-func streamWriteErr(stream unsafe.Pointer) error
-
-//go:linkname streamRuns github.com/nats-io/nats-server/v2/server.(*stream).isMonitorRunning
-func streamRuns(stream unsafe.Pointer) bool
-
-//go:linkname streamCopies github.com/nats-io/nats-server/v2/server.(*stream).isCatchingUp
-func streamCopies(stream unsafe.Pointer) bool
-
-//go:linkname streamState github.com/nats-io/nats-server/v2/server.(*stream).state
-func streamState(stream unsafe.Pointer) server.StreamState
-
-//go:linkname lookupConsumer github.com/nats-io/nats-server/v2/server.(*stream).lookupConsumer
-func lookupConsumer(stream unsafe.Pointer, name string) unsafe.Pointer
-
-//go:linkname consumerNode github.com/nats-io/nats-server/v2/server.(*consumer).raftNode
-func consumerNode(consumer unsafe.Pointer) server.RaftNode
-
-//go:linkname consumerWriteErr github.com/nats-io/nats-server/v2/server.(*consumer).getWriteErr
-func consumerWriteErr(consumer unsafe.Pointer) error
-
-//go:linkname consumerRuns github.com/nats-io/nats-server/v2/server.(*consumer).isMonitorRunning
-func consumerRuns(consumer unsafe.Pointer) bool
+func appliedConsumer(js *jetStream, account, stream, name string) *consumerAssignment {
+	if sa := appliedStream(js, account, stream); sa != nil {
+		return (*saConsumers.of(sa))[name]
+	}
+	return nil
+}

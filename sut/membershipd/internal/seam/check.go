@@ -36,9 +36,7 @@ func Tested() (versions []string) {
 // Any other version gets [ErrUntested], unless allowUntested is set.
 func Check(allowUntested bool) (untested bool, err error) {
 	untested, err = judge("v"+server.VERSION, Tested(), allowUntested)
-	_, standIn := findStandInLayout()
-	_, acks := findAcksLayout()
-	return untested, errors.Join(err, standIn, acks)
+	return untested, errors.Join(err, Resolved())
 }
 
 func judge(version string, tested []string, allowUntested bool) (untested bool, err error) {

@@ -98,9 +98,3 @@ func decodeBatch(b []byte, staged bool) (Command, error) {
 	}
 	return c, err
 }
-
-//go:linkname decodeStreamMsg github.com/nats-io/nats-server/v2/server.decodeStreamMsg
-func decodeStreamMsg(b []byte) (subject, reply string, hdr, msg []byte, lseq uint64, ts int64, sourced bool, err error)
-
-//go:linkname isControlHeader github.com/nats-io/nats-server/v2/server.isControlHdr
-func isControlHeader(header []byte) bool

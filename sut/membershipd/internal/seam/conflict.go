@@ -1,9 +1,7 @@
 package seam
 
 import (
-	"reflect"
 	"sort"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -27,16 +25,16 @@ type Follower struct {
 // Bound tells a follower where its log may still match that of its leader: at no later index, and in no later term.
 // It returns nil if this server's member is locked, or does not lead in the follower's term.
 func (r *Raft) Bound(f Follower) *Position {
-	node := lookupRaftNode(r.srv, f.Group)
+	node := RaftNode(r.srv, f.Group)
 	if node == nil {
 		return nil
 	}
-	n := reflect.ValueOf(node).UnsafePointer()
-	if !r.at.lock.of(n).TryRLock() {
+	n := raftOf(node)
+	if !raftLock.of(n).TryRLock() {
 		return nil
 	}
-	defer r.at.lock.of(n).RUnlock()
-	if node.State() != server.Leader || *r.at.term.of(n) != f.Term {
+	defer raftLock.of(n).RUnlock()
+	if node.State() != server.Leader || *raftTerm.of(n) != f.Term {
 		return nil
 	}
 	bound, _ := r.lastWithin(n, f.Last)
@@ -46,17 +44,17 @@ func (r *Raft) Bound(f Follower) *Position {
 // Truncate removes a follower's entries beyond the Bound of its leader, and returns their number. It removes none
 // if the status is outdated.
 func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (removed uint64) {
-	n := reflect.ValueOf(node).UnsafePointer()
-	if !r.at.lock.of(n).TryLock() {
+	n := raftOf(node)
+	if !raftLock.of(n).TryLock() {
 		return 0
 	}
-	defer r.at.lock.of(n).Unlock()
-	if node.State() != server.Follower || *r.at.term.of(n) != was.Term ||
-		(Position{*r.at.lastTerm.of(n), *r.at.lastIndex.of(n)}) != was.Last() {
+	defer raftLock.of(n).Unlock()
+	if node.State() != server.Follower || *raftTerm.of(n) != was.Term ||
+		(Position{*raftLastTerm.of(n), *raftLastIndex.of(n)}) != was.Last() {
 		return 0
 	}
 	keep, inLog := r.lastWithin(n, bound)
-	if !inLog || keep.Index < *r.at.commit.of(n) || keep == was.Last() {
+	if !inLog || keep.Index < *raftCommit.of(n) || keep == was.Last() {
 		return 0
 	}
 	truncateWAL(n, keep.Term, keep.Index)
@@ -66,27 +64,27 @@ func (r *Raft) Truncate(node server.RaftNode, was RaftStatus, bound Position) (r
 
 // SnapshotAt returns the position of a member's snapshot, which is committed; zero without one.
 func (r *Raft) SnapshotAt(node server.RaftNode) Position {
-	n := reflect.ValueOf(node).UnsafePointer()
-	r.at.lock.of(n).Lock()
-	defer r.at.lock.of(n).Unlock()
+	n := raftOf(node)
+	raftLock.of(n).Lock()
+	defer raftLock.of(n).Unlock()
 	snapshot, err := readRaftSnapshot(n)
 	if err != nil {
 		return Position{}
 	}
-	return Position{(*RaftSnapshot)(snapshot).Term, (*RaftSnapshot)(snapshot).Index}
+	return Position{snapshot.Term, snapshot.Index}
 }
 
 // CommitUpTo lets a member without a leader apply what another knows to be committed. A log that has an entry of that
 // term is equal to the other up to there. It returns false if the member applies nothing now.
 func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
-	n := reflect.ValueOf(node).UnsafePointer()
-	r.at.lock.of(n).Lock()
-	defer r.at.lock.of(n).Unlock()
-	if committed.Index == 0 || *r.at.paused.of(n) || node.State() == server.Leader {
+	n := raftOf(node)
+	raftLock.of(n).Lock()
+	defer raftLock.of(n).Unlock()
+	if committed.Index == 0 || *raftPaused.of(n) || node.State() == server.Leader {
 		return false
 	}
 	shared, inLog := r.lastWithin(n, committed)
-	for index := *r.at.commit.of(n) + 1; inLog && shared.Term == committed.Term && index <= shared.Index; index++ {
+	for index := *raftCommit.of(n) + 1; inLog && shared.Term == committed.Term && index <= shared.Index; index++ {
 		if applyCommit(n, index) != nil {
 			return false
 		}
@@ -96,17 +94,17 @@ func (r *Raft) CommitUpTo(node server.RaftNode, committed Position) bool {
 
 // lastWithin returns the last position with no greater index and term than the limit. If that part of the log is
 // compacted, it returns false, and a position that the true one cannot exceed.
-func (r *Raft) lastWithin(n unsafe.Pointer, limit Position) (Position, bool) {
-	last := *r.at.lastIndex.of(n)
+func (r *Raft) lastWithin(n *raft, limit Position) (Position, bool) {
+	last := *raftLastIndex.of(n)
 	termAt := func(index uint64) (uint64, bool) {
 		if index == last {
-			return *r.at.lastTerm.of(n), true
+			return *raftLastTerm.of(n), true
 		}
 		next, err := loadEntry(n, index+1)
 		if err != nil {
 			return limit.Term, false
 		}
-		return *r.at.previousTerm.of(next), true
+		return *entryPreviousTerm.of(next), true
 	}
 	index := uint64(sort.Search(int(min(limit.Index, last)), func(i int) bool {
 		term, _ := termAt(uint64(i) + 1)
@@ -115,9 +113,3 @@ func (r *Raft) lastWithin(n unsafe.Pointer, limit Position) (Position, bool) {
 	term, inLog := termAt(index)
 	return Position{term, index}, inLog
 }
-
-//go:linkname truncateWAL github.com/nats-io/nats-server/v2/server.(*raft).truncateWAL
-func truncateWAL(raft unsafe.Pointer, term, index uint64)
-
-//go:linkname applyCommit github.com/nats-io/nats-server/v2/server.(*raft).applyCommit
-func applyCommit(raft unsafe.Pointer, index uint64) error

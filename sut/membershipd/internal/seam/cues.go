@@ -34,8 +34,8 @@ type Cues struct {
 }
 
 // Around asks plan for the functions of each entry; either may be nil. plan runs under the lock of the meta group.
-func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, after func())) error {
-	return onCommitted(meta, func(c *server.CommittedEntry) {
+func (q *Cues) Around(meta server.RaftNode, plan func(NewConsumer) (before, after func())) {
+	onCommitted(meta, func(c *server.CommittedEntry) {
 		var cued []*server.Entry
 		var copied int // so many of the server's entries are in there
 		for i, e := range c.Entries {

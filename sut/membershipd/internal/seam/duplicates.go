@@ -2,12 +2,9 @@ package seam
 
 import (
 	"cmp"
-	"errors"
-	"reflect"
 	"slices"
 	"sync"
 	"time"
-	"unsafe"
 )
 
 // A MsgID is an entry of the window for duplicates, in the server's layout.
@@ -19,29 +16,18 @@ type MsgID struct {
 
 // IDTimer drops the ids that have left a stream's duplicate window.
 type IDTimer struct {
-	stream unsafe.Pointer
+	stream *stream
 	lock   *sync.Mutex
-	window *[]*MsgID
+	window *[]*ddentry
 	next   *int         // in window; the entries before it have left
 	timer  **time.Timer // nil while the window is empty
 	own    *time.Timer
 }
 
 // IDTimer returns that of this replica.
-func (m Machine) IDTimer() (*IDTimer, error) {
-	var errs []error
-	stream := structure{m.fields().Type(), &errs}
-	window := offset[[]*MsgID](stream.field("ddarr", func(t reflect.Type) bool {
-		return t.Kind() == reflect.Slice && sameLayout(t.Elem().Elem(), reflect.TypeFor[MsgID]())
-	}).Offset)
-	t := &IDTimer{stream: m.stream, window: window.of(m.stream), lock: find[sync.Mutex](stream, "ddMu").of(m.stream),
-		next: find[int](stream, "ddindex").of(m.stream), timer: find[*time.Timer](stream, "ddtmr").of(m.stream)}
-	return t, errors.Join(errs...)
-}
-
-func sameLayout(a, b reflect.Type) bool {
-	return slices.EqualFunc(reflect.VisibleFields(a), reflect.VisibleFields(b),
-		func(x, y reflect.StructField) bool { return x.Type == y.Type })
+func (m Machine) IDTimer() *IDTimer {
+	return &IDTimer{stream: m.stream, window: streamIDs.of(m.stream), lock: streamIDLock.of(m.stream),
+		next: streamNextID.of(m.stream), timer: streamIDTimer.of(m.stream)}
 }
 
 // Delay makes the timer wait while delay is positive. That ends when the window becomes empty, so repeat the call.
@@ -83,7 +69,7 @@ func (t *IDTimer) purge() (kept bool) {
 		if id.Time > due {
 			break
 		}
-		if checkMsgID(t.stream, id.ID) != unsafe.Pointer(id) {
+		if checkMsgID(t.stream, id.ID) != id {
 			id.ID, kept = "", true
 		}
 	}
@@ -93,28 +79,15 @@ func (t *IDTimer) purge() (kept bool) {
 }
 
 // Remember adds to the window for duplicates. Later entries must come later in ids.
-func (m Machine) Remember(ids []MsgID) error {
-	t, err := m.IDTimer()
-	if err != nil {
-		return err
-	}
+func (m Machine) Remember(ids []MsgID) {
+	t := m.IDTimer()
 	defer t.purge()
 	t.lock.Lock()
 	defer t.lock.Unlock()
 	for _, id := range slices.Backward(ids) {
 		if checkMsgID(m.stream, id.ID) == nil {
-			storeMsgID(m.stream, unsafe.Pointer(&id))
+			storeMsgID(m.stream, (*ddentry)(&id))
 		}
 	}
-	slices.SortStableFunc((*t.window)[*t.next:], func(a, b *MsgID) int { return cmp.Compare(a.Time, b.Time) })
-	return nil
+	slices.SortStableFunc((*t.window)[*t.next:], func(a, b *ddentry) int { return cmp.Compare(a.Time, b.Time) })
 }
-
-//go:linkname checkMsgID github.com/nats-io/nats-server/v2/server.(*stream).checkMsgId
-func checkMsgID(stream unsafe.Pointer, id string) unsafe.Pointer
-
-//go:linkname storeMsgID github.com/nats-io/nats-server/v2/server.(*stream).storeMsgIdLocked
-func storeMsgID(stream, entry unsafe.Pointer)
-
-//go:linkname purgeMsgIDs github.com/nats-io/nats-server/v2/server.(*stream).purgeMsgIds
-func purgeMsgIDs(stream unsafe.Pointer)

@@ -3,7 +3,6 @@ package seam
 import (
 	"testing"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -27,12 +26,11 @@ func TestAnIDOutlastsItsEarlierUse(t *testing.T) {
 	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), time.Minute)
 	check(err)
 	m, _ := MachineOf(srv, "$G", "S")
-	timer, err := m.IDTimer()
-	check(err)
+	timer := m.IDTimer()
 	long, now := time.Now().Add(-time.Hour).UnixNano(), time.Now().UnixNano()
 	timer.lock.Lock()
 	for _, id := range []MsgID{{"once", 1, long}, {"twice", 2, long}, {"twice", 3, now}} {
-		storeMsgID(m.stream, unsafe.Pointer(&id))
+		storeMsgID(m.stream, (*ddentry)(&id))
 	}
 	timer.lock.Unlock()
 

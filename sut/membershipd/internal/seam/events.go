@@ -2,12 +2,9 @@ package seam
 
 import (
 	"context"
-	"errors"
 	"log/slog"
-	"reflect"
 	"runtime"
 	"sync/atomic"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -86,15 +83,12 @@ const quietDebug = -1
 
 // Attach makes e the logger of a server. Debug lines become events in any case, and are logged if debug is set.
 func (e *Events) Attach(srv *server.Server, debug bool) error {
-	var errs []error
-	fields := structure{reflect.TypeFor[server.Server](), &errs}
-	logging, level := fields.container("logging", reflect.Struct), find[int32](fields.follow("logging"), "debug")
-	if err := errors.Join(errs...); err != nil {
+	if err := Resolved(); err != nil {
 		return err
 	}
 	e.debug = debug
 	srv.SetLoggerV2(e, debug, false, false)
-	atomic.CompareAndSwapInt32(level.of(unsafe.Add(unsafe.Pointer(srv), logging.field.Offset)), 0, quietDebug)
+	atomic.CompareAndSwapInt32(serverDebug.of(srv), 0, quietDebug)
 	return nil
 }
 

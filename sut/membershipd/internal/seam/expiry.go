@@ -1,9 +1,6 @@
 package seam
 
 import (
-	"errors"
-	"reflect"
-	"sync"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
@@ -11,22 +8,14 @@ import (
 
 // Expiry is the removal of a store's messages by the node's clock.
 type Expiry struct {
+	storeFields
+
 	store   server.StreamStore
-	lock    *sync.RWMutex
-	held    *bool
-	timer   **time.Timer
 	wrapped *time.Timer // see Before
 }
 
 // Expiry takes a stream in files or in memory.
-func (m Machine) Expiry() (*Expiry, error) {
-	store := m.Store()
-	fields := reflect.ValueOf(store).Elem()
-	lock, errLock := Field[sync.RWMutex](fields, "mu")
-	held, errHeld := Field[bool](fields, "recovering")
-	timer, err := Field[*time.Timer](fields, "ageChk")
-	return &Expiry{store: store, lock: lock, held: held, timer: timer}, errors.Join(errLock, errHeld, err)
-}
+func (m Machine) Expiry() *Expiry { return &Expiry{storeFields: fieldsOf(m.Store()), store: m.Store()} }
 
 // Hold stops it, as the server does during a restore.
 func (e *Expiry) Hold() {
@@ -39,7 +28,7 @@ func (e *Expiry) Hold() {
 func (e *Expiry) Resume() {
 	e.store.Ready()
 	if e.store.Type() == server.FileStorage {
-		expireStored(reflect.ValueOf(e.store).UnsafePointer())
+		expireStored(pointerIn[fileStore](e.store))
 	}
 }
 

@@ -30,9 +30,7 @@ func TestExpectMembers(t *testing.T) {
 	defer srv.Shutdown()
 	meta := MetaNode(srv)
 	for _, others := range [][]string{{"aaaaaaaa", "bbbbbbbb"}, {"aaaaaaaa", "cccccccc"}, nil} {
-		if err := ExpectMembers(meta, others); err != nil {
-			t.Fatal(err)
-		}
+		ExpectMembers(meta, others)
 		got, want := slices.Sorted(slices.Values(meta.PeerNames())), slices.Sorted(slices.Values(append(others, meta.ID())))
 		if !slices.Equal(got, want) || meta.ClusterSize() != len(ports) {
 			t.Errorf("the members are %q of %d, want %q", got, meta.ClusterSize(), want)

@@ -1,13 +1,9 @@
 package seam
 
 import (
-	"errors"
-	"reflect"
 	"slices"
 	"strings"
-	"sync"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -33,20 +29,16 @@ type Coalescer struct {
 }
 
 // Beat sends one round, and returns for how many groups. Call it every [RaftHeartbeat].
-func (c *Coalescer) Beat(now time.Time) (groups int, err error) {
-	defer func() { c.last = now }()
-	leaders, err := raftLeaders(c.Server)
+func (c *Coalescer) Beat(now time.Time) (groups int) {
+	leaders := raftLeaders(c.Server)
 	for _, n := range leaders[:min(len(leaders), maxCoalesced)] {
-		idle, err := c.markIfIdle(n, now)
-		if err != nil {
-			return groups, err
-		}
-		if idle {
-			sendHeartbeat(reflect.ValueOf(n).UnsafePointer())
+		if c.markIfIdle(n, now) {
+			sendHeartbeat(raftOf(n))
 			groups++
 		}
 	}
-	return groups, err
+	c.last = now
+	return groups
 }
 
 // readsAnswers reports whether the leader's own loop has lately read an answer of a follower. A leader
@@ -57,37 +49,26 @@ func readsAnswers(n server.RaftNode, now time.Time) bool {
 	})
 }
 
-func (c *Coalescer) markIfIdle(n server.RaftNode, now time.Time) (idle bool, err error) {
-	fields := reflect.ValueOf(n).Elem()
-	lock, noLock := Field[sync.RWMutex](fields, "RWMutex")
-	active, noTime := Field[time.Time](fields, "active")
-	if err := errors.Join(noLock, noTime); err != nil {
-		return false, err
-	}
+func (c *Coalescer) markIfIdle(n server.RaftNode, now time.Time) (idle bool) {
+	lock, active := raftLock.of(raftOf(n)), raftActive.of(raftOf(n))
 	if !lock.TryRLock() { // it may wait for the disk, and the other groups must not
-		return false, nil
+		return false
 	}
 	lock.RUnlock()
 	if !readsAnswers(n, now) {
-		return false, nil
+		return false
 	}
 	lock.Lock()
 	defer lock.Unlock()
 	if idle = !active.After(c.last); idle {
 		*active = now
 	}
-	return idle, nil
+	return idle
 }
 
 // raftLeaders returns the groups that the server leads, by name.
-func raftLeaders(srv *server.Server) ([]server.RaftNode, error) {
-	nodes, err := raftNodes(srv)
-	nodes = slices.DeleteFunc(nodes, func(n server.RaftNode) bool { return !n.Leader() })
+func raftLeaders(srv *server.Server) []server.RaftNode {
+	nodes := slices.DeleteFunc((&Raft{srv}).Groups(), func(n server.RaftNode) bool { return !n.Leader() })
 	slices.SortFunc(nodes, func(a, b server.RaftNode) int { return strings.Compare(a.Group(), b.Group()) })
-	return nodes, err
+	return nodes
 }
-
-// sendHeartbeat does nothing unless the node leads. nats-server also calls it from other goroutines.
-//
-//go:linkname sendHeartbeat github.com/nats-io/nats-server/v2/server.(*raft).sendHeartbeat
-func sendHeartbeat(raft unsafe.Pointer)

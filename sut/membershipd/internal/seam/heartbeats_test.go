@@ -3,7 +3,6 @@ package seam
 import (
 	"context"
 	"net/netip"
-	"reflect"
 	"testing"
 	"time"
 
@@ -48,10 +47,7 @@ func TestCoalescer(t *testing.T) {
 	defer cancel()
 	leader, follower := metaPair(ctx, t)
 	beats := func(c *Coalescer, now time.Time) bool {
-		groups, err := c.Beat(now)
-		if err != nil {
-			t.Fatal(err)
-		}
+		groups := c.Beat(now)
 		return groups > 0
 	}
 	c := &Coalescer{Server: leader}
@@ -61,7 +57,7 @@ func TestCoalescer(t *testing.T) {
 	if !await.Until(ctx, 10*time.Millisecond, func() bool { return beats(c, time.Now()) }) {
 		t.Fatal("sent no heartbeat for an idle leader")
 	}
-	meta, marked := lookupRaftNode(leader, metaGroup), c.last
+	meta, marked := RaftNode(leader, metaGroup), c.last
 	if beats(&Coalescer{Server: follower, last: time.Now()}, time.Now()) {
 		t.Error("sent a heartbeat for a follower")
 	}
@@ -70,8 +66,7 @@ func TestCoalescer(t *testing.T) {
 	}
 	leader.Shutdown()
 	leader.WaitForShutdown()
-	active, err := Field[time.Time](reflect.ValueOf(meta).Elem(), "active")
-	if err != nil || active.Before(marked) {
-		t.Errorf("the leader is not marked as active, and sends its own heartbeat too: %v", err)
+	if raftActive.of(raftOf(meta)).Before(marked) {
+		t.Error("the leader is not marked as active, and sends its own heartbeat too")
 	}
 }

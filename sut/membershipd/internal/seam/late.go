@@ -2,9 +2,6 @@ package seam
 
 import (
 	"bytes"
-	"errors"
-	"reflect"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -19,14 +16,13 @@ const (
 // OnAssignments lets f replace the JSON of each assignment before this server applies it. One is late if the meta
 // leader had it before this server heard from it. f runs under the lock of the meta group, and must not change its
 // argument.
-func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []byte) error {
-	js, err := OpenJetStream(srv)
+func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []byte) {
 	meta := MetaNode(srv)
-	if js == nil || meta == nil {
-		return err
+	if meta == nil {
+		return
 	}
-	goal := js.at.goal.of(reflect.ValueOf(meta).UnsafePointer())
-	return onCommitted(meta, func(committed *server.CommittedEntry) {
+	goal := raftGoal.of(raftOf(meta))
+	onCommitted(meta, func(committed *server.CommittedEntry) {
 		for _, e := range committed.Entries {
 			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
 				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
@@ -39,16 +35,10 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 }
 
 // onCommitted lets f change entries before this server applies them. It runs under the lock of the group.
-func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) error {
-	var errs []error
-	queue := findQueue(structure{reflect.TypeOf(node.ApplyQ()).Elem(), &errs})
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	queue.onPush(unsafe.Pointer(node.ApplyQ()), func(committed unsafe.Pointer, _ uint64) {
+func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) {
+	applyQueue.onPush(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry, _ uint64) {
 		if committed != nil {
-			f((*server.CommittedEntry)(committed))
+			f(committed)
 		}
 	})
-	return nil
 }

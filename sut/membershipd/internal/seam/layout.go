@@ -1,108 +1,358 @@
 package seam
 
 import (
-	"errors"
-	"fmt"
-	"reflect"
+	"net"
+	"os"
 	"sync"
+	"sync/atomic"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats-server/v2/server/gsl"
+	"github.com/nats-io/nats-server/v2/server/stree"
+	"github.com/nats-io/nats-server/v2/server/thw"
 )
 
-// layout says where nats-server keeps things. Looking each field up by its name would be too slow
-// for thousands of streams.
-type layout struct {
-	lock, raftLock             offset[sync.RWMutex]
-	cluster, catchup           offset[unsafe.Pointer]
-	storeUsed, memoryUsed      offset[int64]
-	streams, consumers, queued container
-	stream, consumer           assignmentLayout
-	consumerConfig             offset[*server.ConsumerConfig]
-	groupName                  offset[string]
-	groupPeers                 offset[[]string]
-	commit, processed          offset[uint64]
-	goal                       offset[uint64]
-	taken                      offset[int]
-	inProgress                 offset[int64]
-}
+// Each of these stands for the server's private type of the same name. Only pointers to them exist.
+type (
+	appendEntry                 opaque
+	cache                       opaque
+	catchupState                opaque
+	client                      opaque
+	consumer                    opaque
+	consumerAssignment          opaque
+	diskIOSemaphore             opaque
+	fileStore                   opaque
+	inMsg                       opaque
+	inflightSubjectRunningTotal opaque
+	ipQueue[T any]              opaque
+	jetStream                   opaque
+	jetStreamCluster            opaque
+	jsAckMsg                    opaque
+	jsOutQ                      opaque
+	jsPubMsg                    opaque
+	lastSeqSkipList             opaque
+	level                       opaque
+	lps                         opaque
+	memStore                    opaque
+	membChange                  opaque
+	msgBlock                    opaque
+	msgTrace                    opaque
+	node                        opaque
+	peerState                   opaque
+	proposedEntry               opaque
+	pubMsg                      opaque
+	raft                        opaque
+	raftGroup                   opaque
+	resp                        opaque
+	sourceInfo                  opaque
+	stream                      opaque
+	streamAssignment            opaque
+	subjectFilter               opaque
+	subscription                opaque
+)
 
-type assignmentLayout struct {
-	created offset[time.Time]
-	err     offset[error]
-	group   offset[unsafe.Pointer]
-}
-
-func findLayout(raftType reflect.Type) (*layout, error) {
-	var errs []error
-	js := structure{reflect.TypeFor[server.Account](), &errs}.follow("js").follow("js")
-	cluster := js.follow("cluster")
-	sa := cluster.follow("streams")
-	ca, group := sa.follow("consumers"), sa.follow("Group")
-	raft := structure{raftType, &errs}
-	queue := raft.follow("apply")
-	assignment := func(s structure) assignmentLayout {
-		return assignmentLayout{find[time.Time](s, "Created"), find[error](s, "err"), s.pointer("Group")}
+// These have the fields of their namesakes. TestServerHasMirroredStructs compares them.
+type (
+	ddentry  MsgID
+	snapshot RaftSnapshot
+	msgId    struct { //nolint:revive,staticcheck // the server's spelling
+		seq uint64
+		_   int64
 	}
-	return &layout{
-		lock: find[sync.RWMutex](js, "mu"), cluster: js.pointer("cluster"),
-		storeUsed: find[int64](js, "storeUsed"), memoryUsed: find[int64](js, "memUsed"),
-		streams: cluster.container("streams", reflect.Map), consumers: sa.container("consumers", reflect.Map),
-		stream: assignment(sa), consumer: assignment(ca), consumerConfig: find[*server.ConsumerConfig](ca, "Config"),
-		groupName: find[string](group, "Name"), groupPeers: find[[]string](group, "Peers"),
-		raftLock: find[sync.RWMutex](raft, "RWMutex"), catchup: raft.pointer("catchup"),
-		commit: find[uint64](raft, "commit"), processed: find[uint64](raft, "processed"),
-		goal: find[uint64](raft, "hcindex"), queued: queue.container("elts", reflect.Slice),
-		taken: find[int](queue, "pos"), inProgress: find[int64](queue, "inprogress"),
-	}, errors.Join(errs...)
-}
+)
 
-// offset is the place of a field of the type T in a struct.
-type offset[T any] uintptr
+// The server.
+var (
+	serverLock        = find[server.Server, sync.RWMutex]("mu")
+	serverInfo        = find[server.Server, server.Info]("info")
+	serverJS          = find[server.Server, atomic.Pointer[jetStream]]("js")
+	serverDebug       = find[server.Server, int32]("logging.debug")
+	serverQueues      = find[server.Server, sync.Map]("ipQueues")
+	serverDisk        = find[server.Server, *diskIOSemaphore]("dios")
+	serverGroupsLock  = find[server.Server, sync.RWMutex]("rnMu")
+	serverGroups      = find[server.Server, map[string]server.RaftNode]("raftNodes")
+	serverRoutes      = find[server.Server, map[string][]*client]("routes")
+	serverPoolSize    = find[server.Server, int]("routesPoolSize")
+	serverListener    = find[server.Server, net.Listener]("listener")
+	serverLoopEnded   = find[server.Server, chan bool]("done")
+	serverRoutePort   = find[server.Server, net.Listener]("routeListener")
+	serverLeafPort    = find[server.Server, net.Listener]("leafNodeListener")
+	serverMonitorPort = find[server.Server, net.Listener]("http")
+	serverWebsockets  = find[server.Server, []string]("websocket.connectURLs")
 
-func (o offset[T]) of(p unsafe.Pointer) *T { return (*T)(unsafe.Add(p, o)) }
+	sendQueue   = findQueue[*pubMsg]()
+	sendClient  = find[pubMsg, *client]("c")
+	sendSubject = find[pubMsg, string]("sub")
+	sendBody    = find[pubMsg, any]("msg")
+)
 
-// container is a map or slice whose elements have an unexported type.
-type container struct{ field reflect.StructField }
+// Connections and subscriptions.
+var (
+	clientType       = typeOf[client]()
+	newClient        = maker[client]()
+	copyRequest      = copier[client]("srv", "kind", "parseState")
+	copyPermissions  = copier[client]("perms", "darray")
+	clientLock       = find[client, sync.RWMutex]("mu")
+	clientID         = find[client, uint64]("cid")
+	clientServer     = find[client, *server.Server]("srv")
+	clientAccount    = find[client, *server.Account]("acc")
+	clientReceived   = find[client, time.Time]("lastIn")
+	clientRTT        = find[client, time.Duration]("rtt") // each pong sets it
+	clientPingsOut   = find[client, int]("ping.out")
+	clientReplies    = find[client, map[string]*resp]("replies")
+	clientMaxSubs    = find[client, int32]("msubs")
+	clientMaxPayload = find[client, int32]("mpay")
+	clientMaxPending = find[client, int64]("out.mp")
 
-func (c container) in(p unsafe.Pointer) reflect.Value {
-	return reflect.NewAt(c.field.Type, unsafe.Add(p, c.field.Offset)).Elem()
-}
+	newSubscription = maker[subscription]()
+	subSubject      = find[subscription, []byte]("subject")
+	subHandler      = find[subscription, apiHandler]("icb")
+	sublistRoot     = find[server.Sublist, *level]("root")
+	levelLiterals   = find[level, map[string]*node]("nodes")
+	levelAnyToken   = find[level, *node]("pwc")
+	levelAnyRest    = find[level, *node]("fwc")
+	nodeNext        = find[node, *level]("next")
+	nodeSubs        = find[node, map[*subscription]struct{}]("psubs")
+)
 
-// structure is a struct of nats-server. It collects the errors of all searches.
-type structure struct {
-	t    reflect.Type // nil after an error
-	errs *[]error
-}
+// JetStream, and the assignments of streams (sa) and consumers (ca).
+var (
+	jsLock         = find[jetStream, sync.RWMutex]("mu")
+	jsCluster      = find[jetStream, *jetStreamCluster]("cluster")
+	jsHandlers     = find[jetStream, *server.Sublist]("apiSubs")
+	jsStoreUsed    = find[jetStream, int64]("storeUsed")
+	jsMemoryUsed   = find[jetStream, int64]("memUsed")
+	clusterTerm    = find[jetStreamCluster, uint64]("term")
+	clusterStreams = find[jetStreamCluster, map[string]map[string]*streamAssignment]("streams")
 
-func (s structure) field(name string, fits func(reflect.Type) bool) reflect.StructField {
-	if s.t != nil && s.t.Kind() == reflect.Struct {
-		if f, ok := s.t.FieldByName(name); ok && len(f.Index) == 1 && fits(f.Type) {
-			return f
-		}
+	saConfig    = find[streamAssignment, *server.StreamConfig]("Config")
+	saCreated   = find[streamAssignment, time.Time]("Created")
+	saGroup     = find[streamAssignment, *raftGroup]("Group")
+	saRestore   = find[streamAssignment, *server.StreamState]("Restore")
+	saSubject   = find[streamAssignment, string]("Subject")
+	saReply     = find[streamAssignment, string]("Reply")
+	saCatchUp   = find[streamAssignment, string]("Sync")
+	saErr       = find[streamAssignment, error]("err")
+	saConsumers = find[streamAssignment, map[string]*consumerAssignment]("consumers")
+
+	caName    = find[consumerAssignment, string]("Name")
+	caConfig  = find[consumerAssignment, *server.ConsumerConfig]("Config")
+	caCreated = find[consumerAssignment, time.Time]("Created")
+	caGroup   = find[consumerAssignment, *raftGroup]("Group")
+	caReply   = find[consumerAssignment, string]("Reply")
+	caErr     = find[consumerAssignment, error]("err")
+
+	groupName      = find[raftGroup, string]("Name")
+	groupPeers     = find[raftGroup, []string]("Peers")
+	groupPreferred = find[raftGroup, string]("Preferred")
+	groupNode      = find[raftGroup, server.RaftNode]("node")
+)
+
+// A member of a Raft group.
+var (
+	raftLock       = find[raft, sync.RWMutex]("RWMutex")
+	raftAccount    = find[raft, string]("accName")
+	raftStorage    = find[raft, server.StorageType]("wtype")
+	raftLeader     = find[raft, string]("leader")
+	raftVote       = find[raft, string]("vote")
+	raftTerm       = find[raft, uint64]("term")
+	raftLastTerm   = find[raft, uint64]("pterm")
+	raftLastIndex  = find[raft, uint64]("pindex")
+	raftCommit     = find[raft, uint64]("commit")
+	raftProcessed  = find[raft, uint64]("processed")
+	raftHeldCommit = find[raft, uint64]("hcommit")  // while it is paused
+	raftCompacted  = find[raft, uint64]("papplied") // the index of its snapshot
+	raftGoal       = find[raft, uint64]("hcindex")  // where the leader was when it caught up
+	raftSize       = find[raft, int]("csz")
+	raftQuorum     = find[raft, int]("qn")
+	raftObserver   = find[raft, bool]("observer")
+	raftScaleUp    = find[raft, bool]("scaleUp")
+	raftPaused     = find[raft, bool]("paused")
+	raftPreferred  = find[raft, bool]("maybeLeader")
+	raftFounding   = find[raft, bool]("initializing")
+	raftActive     = find[raft, time.Time]("active")
+	raftQuorumLost = find[raft, time.Time]("llqrt")
+	raftCatchup    = find[raft, *catchupState]("catchup")
+	raftPeers      = find[raft, map[string]*lps]("peers")
+	raftChange     = find[raft, *membChange]("membChange") // until it is committed
+	raftProposals  = find[raft, *ipQueue[*proposedEntry]]("prop")
+	raftApplyQueue = find[raft, *ipQueue[*server.CommittedEntry]]("apply")
+
+	newPeer           = maker[lps]()
+	peerHeard         = find[lps, time.Time]("ts")
+	peerIndex         = find[lps, uint64]("li")
+	changedPeer       = find[membChange, string]("peer")
+	catchupIndex      = find[catchupState, uint64]("pindex")
+	catchupActive     = find[catchupState, time.Time]("active")
+	entryPreviousTerm = find[appendEntry, uint64]("pterm")
+	entryParts        = find[appendEntry, []*server.Entry]("entries")
+	applyQueue        = findQueue[*server.CommittedEntry]()
+	proposalQueue     = findQueue[*proposedEntry]()
+	newProposal       = maker[proposedEntry]()
+	copyProposal      = copier[proposedEntry]("reply", "term")
+	proposalEntry     = find[proposedEntry, *server.Entry]("Entry")
+)
+
+// A stream.
+var (
+	streamLock         = find[stream, sync.RWMutex]("mu")
+	streamWrites       = find[stream, sync.RWMutex]("writeMu")
+	streamIsolation    = find[stream, sync.RWMutex]("isolateMu")
+	streamServer       = find[stream, *server.Server]("srv")
+	streamAccount      = find[stream, *server.Account]("acc")
+	streamJS           = find[stream, *jetStream]("js")
+	streamAssigned     = find[stream, *streamAssignment]("sa")
+	streamRaft         = find[stream, server.RaftNode]("node")
+	streamStore        = find[stream, server.StreamStore]("store")
+	streamLastSeq      = find[stream, uint64]("lseq")
+	streamClosed       = find[stream, atomic.Bool]("closed")
+	streamCopies       = find[stream, atomic.Bool]("catchup")
+	streamChecking     = find[stream, atomic.Bool]("cisrun") // for acknowledged messages
+	streamRuns         = find[stream, bool]("inMonitor")
+	streamMonitorQuit  = find[stream, chan struct{}]("mqch")
+	streamConfigLock   = find[stream, sync.RWMutex]("cfgMu")
+	streamConfig       = find[stream, server.StreamConfig]("cfg")
+	streamListLock     = find[stream, sync.RWMutex]("clsMu")
+	streamList         = find[stream, []*consumer]("cList")
+	streamByFilter     = find[stream, *gsl.GenericSublist[*consumer]]("csl")
+	streamProposalLock = find[stream, sync.Mutex]("clMu")
+	streamProposed     = find[stream, map[string]*inflightSubjectRunningTotal]("inflight")
+	streamRefusals     = find[stream, uint64]("clfs") // publishes that got no sequence
+	streamIDLock       = find[stream, sync.Mutex]("ddMu")
+	streamIDs          = find[stream, []*ddentry]("ddarr")
+	streamNextID       = find[stream, int]("ddindex")
+	streamIDTimer      = find[stream, *time.Timer]("ddtmr")
+	streamIn           = find[stream, *ipQueue[*inMsg]]("msgs")
+	streamOut          = find[stream, *jsOutQ]("outq")
+	streamMirror       = find[stream, *sourceInfo]("mirror")
+	streamSources      = find[stream, map[string]*sourceInfo]("sources")
+	streamSourceDelay  = find[stream, *time.Timer]("sourcesConsumerSetup")
+	streamDirectGets   = []field[stream, *subscription]{
+		find[stream, *subscription]("directSub"), find[stream, *subscription]("lastBySub"),
+		find[stream, *subscription]("mirrorDirectSub"), find[stream, *subscription]("mirrorLastBySub")}
+
+	inQueue        = findQueue[*inMsg]()
+	inSubject      = find[inMsg, string]("subj")
+	inReply        = find[inMsg, string]("rply")
+	inHeader       = find[inMsg, []byte]("hdr")
+	inBody         = find[inMsg, []byte]("msg")
+	inSeq          = find[inMsg, uint64]("seq")
+	outQueue       = findQueue[*jsPubMsg]()
+	outItems       = find[jsOutQ, *ipQueue[*jsPubMsg]]("ipQueue")
+	outReply       = find[jsPubMsg, string]("reply")
+	outMsg         = find[jsPubMsg, server.StoreMsg]("StoreMsg")
+	proposedCount  = find[inflightSubjectRunningTotal, uint64]("ops")
+	sourceSeq      = find[sourceInfo, uint64]("sseq")
+	sourceDelivery = find[sourceInfo, uint64]("dseq")
+	sourceKey      = find[server.StreamSource, string]("iname")
+
+	_ = mirrors[ddentry, MsgID]("id", "seq", "ts")
+	_ = mirrors[server.StoreMsg, Message]("subj", "hdr", "msg", "buf", "seq", "ts")
+)
+
+// A consumer.
+var (
+	newConsumer           = maker[consumer]()
+	consumerLock          = find[consumer, sync.RWMutex]("mu")
+	consumerName          = find[consumer, string]("name")
+	consumerServer        = find[consumer, *server.Server]("srv")
+	consumerAccount       = find[consumer, *server.Account]("acc")
+	consumerJS            = find[consumer, *jetStream]("js")
+	consumerStream        = find[consumer, *stream]("mset")
+	consumerStreamName    = find[consumer, string]("stream")
+	consumerAssigned      = find[consumer, *consumerAssignment]("ca")
+	consumerConfig        = find[consumer, server.ConsumerConfig]("cfg")
+	consumerStore         = find[consumer, server.ConsumerStore]("store")
+	consumerRaft          = find[consumer, server.RaftNode]("node")
+	consumerLocal         = find[consumer, bool]("local")
+	consumerDirect        = find[consumer, bool]("direct")
+	consumerClosed        = find[consumer, bool]("closed")
+	consumerLeader        = find[consumer, atomic.Bool]("leader")
+	consumerTerm          = find[consumer, uint64]("term")
+	consumerNextSeq       = find[consumer, uint64]("sseq")
+	consumerNextDelivery  = find[consumer, uint64]("dseq")
+	consumerFloor         = find[consumer, uint64]("asflr")
+	consumerDeliveryFloor = find[consumer, uint64]("adflr")
+	consumerChecked       = find[consumer, uint64]("chkflr")
+	consumerUndelivered   = find[consumer, int64]("npc")
+	consumerPending       = find[consumer, map[uint64]*server.Pending]("pending")
+	consumerRedelivered   = find[consumer, map[uint64]uint64]("rdc")
+	consumerTimer         = find[consumer, *time.Timer]("ptmr")
+	consumerDue           = find[consumer, time.Time]("ptmrEnd")
+	consumerSignals       = find[consumer, []string]("sigSubs")
+	consumerFilters       = find[consumer, []*subjectFilter]("subjf")
+	consumerSkipList      = find[consumer, *lastSeqSkipList]("lss")
+	consumerAcks          = find[consumer, *ipQueue[*jsAckMsg]]("ackMsgs")
+	countResets           = counter[consumer]("rsm") // that are proposed, and not yet applied
+
+	newFilter      = maker[subjectFilter]()
+	filterSubject  = find[subjectFilter, string]("subject")
+	filterTokens   = find[subjectFilter, []string]("tokenizedSubject")
+	filterWildcard = find[subjectFilter, bool]("hasWildcard")
+	skipListSeqs   = find[lastSeqSkipList, []uint64]("seqs")
+	skipListResume = find[lastSeqSkipList, uint64]("resume")
+	ackQueue       = findQueue[*jsAckMsg]()
+	ackSubject     = find[jsAckMsg, string]("subject")
+	ackHeader      = find[jsAckMsg, int]("hdr")
+	ackMsg         = find[jsAckMsg, []byte]("msg")
+)
+
+// A stream's store, and its blocks.
+var (
+	fieldsInMemory    = findStore[memStore]()
+	fieldsInFiles     = findStore[fileStore]()
+	filesLock         = find[fileStore, sync.RWMutex]("mu")
+	filesConfig       = find[fileStore, server.FileStoreConfig]("fcfg")
+	filesStream       = find[fileStore, server.FileStreamInfo]("cfg")
+	filesState        = find[fileStore, server.StreamState]("state")
+	filesLost         = find[fileStore, *server.LostStreamData]("ld")
+	filesBlocks       = find[fileStore, []*msgBlock]("blks")
+	filesByNumber     = find[fileStore, map[uint32]*msgBlock]("bim")
+	filesClosed       = find[fileStore, atomic.Bool]("closed")
+	filesSyncOnFlush  = find[fileStore, atomic.Bool]("syncOnFlush")
+	filesSyncTimer    = find[fileStore, *time.Timer]("syncTmr")
+	filesFlushInPlace = find[fileStore, bool]("fip")
+	filesFirstMoved   = find[fileStore, bool]("firstMoved") // since the last sync
+	filesTTLs         = find[fileStore, *thw.HashWheel]("ttls")
+	filesDisk         = find[fileStore, *diskIOSemaphore]("dios")
+	newSemaphore      = maker[diskIOSemaphore]()
+	semaphoreTokens   = find[diskIOSemaphore, chan struct{}]("ch")
+
+	blockLock        = find[msgBlock, sync.RWMutex]("mu")
+	blockNumber      = find[msgBlock, uint32]("index")
+	blockFirst       = find[msgBlock, uint64]("first.seq")
+	blockLast        = find[msgBlock, uint64]("last.seq")
+	blockLastTime    = find[msgBlock, int64]("last.ts")
+	blockBytes       = find[msgBlock, uint64]("bytes")
+	blockFileSize    = find[msgBlock, uint64]("rbytes")
+	blockCompacted   = find[msgBlock, uint64]("cbytes") // its bytes after the last compaction
+	blockNoCompact   = find[msgBlock, bool]("noCompact")
+	blockPath        = find[msgBlock, string]("mfn")
+	blockKeyPath     = find[msgBlock, string]("kfn")
+	blockFile        = find[msgBlock, *os.File]("mfd")
+	blockCache       = find[msgBlock, *cache]("cache")
+	blockSubjects    = find[msgBlock, *stree.SubjectTree[server.SimpleState]]("fss")
+	blockFlusher     = find[msgBlock, bool]("flusher")
+	blockQuitFlusher = find[msgBlock, chan struct{}]("qch")
+	blockClosed      = find[msgBlock, bool]("closed")
+	blockWriteErr    = find[msgBlock, error]("werr")
+)
+
+func findQueue[T any]() queueLayout[T] {
+	return queueLayout[T]{
+		lock: find[ipQueue[T], sync.Mutex]("Mutex"), wake: find[ipQueue[T], chan struct{}]("ch"),
+		measure: find[ipQueue[T], func(T) uint64]("ipQueueOpts.calc"), size: find[ipQueue[T], uint64]("sz"),
+		limit: find[ipQueue[T], uint64]("ipQueueOpts.msz"), items: find[ipQueue[T], []T]("elts"),
+		taken: find[ipQueue[T], int]("pos"), inProgress: find[ipQueue[T], int64]("inprogress"),
 	}
-	*s.errs = append(*s.errs, fmt.Errorf("%w: %s has no such field %q in %v", ErrServer, server.VERSION, name, s.t))
-	return reflect.StructField{}
 }
 
-func find[T any](s structure, name string) offset[T] {
-	return offset[T](s.field(name, func(t reflect.Type) bool { return t == reflect.TypeFor[T]() }).Offset)
-}
-
-func (s structure) container(name string, kind reflect.Kind) container {
-	return container{s.field(name, func(t reflect.Type) bool { return t.Kind() == kind })}
-}
-
-func (s structure) pointer(name string) offset[unsafe.Pointer] {
-	return offset[unsafe.Pointer](s.container(name, reflect.Pointer).field.Offset)
-}
-
-// follow returns the struct that a field leads to, through pointers and maps.
-func (s structure) follow(name string) structure {
-	t := s.field(name, func(reflect.Type) bool { return true }).Type
-	for t != nil && (t.Kind() == reflect.Pointer || t.Kind() == reflect.Map) {
-		t = t.Elem()
+func findStore[S any]() func(*S) storeFields {
+	lock, updated := find[S, sync.RWMutex]("mu"), find[S, server.StorageUpdateHandler]("scb")
+	remove, publish := find[S, server.StorageRemoveMsgHandler]("rmcb"), find[S, func(*inMsg)]("pmsgcb")
+	held, timer := find[S, bool]("recovering"), find[S, *time.Timer]("ageChk")
+	return func(s *S) storeFields {
+		return storeFields{lock.of(s), updated.of(s), remove.of(s), publish.of(s), held.of(s), timer.of(s)}
 	}
-	return structure{t, s.errs}
 }

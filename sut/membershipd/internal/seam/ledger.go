@@ -2,80 +2,34 @@ package seam
 
 import (
 	"encoding/binary"
-	"errors"
 	"math"
-	"reflect"
-	"sync"
-	"sync/atomic"
+	"slices"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats-server/v2/server/gsl"
 )
 
 // opAck is the first byte of an ack in the Raft log of a consumer.
 const opAck = 8
 
 // Ledgers reaches what the consumers of one stream have delivered.
-type Ledgers struct {
-	stream unsafe.Pointer
-	at     *ledgerLayout
-}
-
-type ledgerLayout struct {
-	lock, listLock offset[sync.RWMutex]
-	byFilter       offset[unsafe.Pointer]
-	stream         offset[unsafe.Pointer]
-	signals        offset[[]string]
-	list           offset[[]unsafe.Pointer]
-	name           offset[string]
-	config         offset[server.ConsumerConfig]
-	store          offset[server.ConsumerStore]
-	node           offset[server.RaftNode]
-	local          offset[bool]
-	leader         offset[atomic.Bool]
-	closed         offset[bool]
-	floor, checked offset[uint64]
-	undelivered    offset[int64]
-	term           offset[uint64]
-	pending        offset[map[uint64]*server.Pending]
-	redelivered    offset[map[uint64]uint64]
-	timer          offset[*time.Timer]
-	due            offset[time.Time]
-	skipList       offset[unsafe.Pointer]
-	listed         offset[[]uint64] // of a skip list
-	resets         container        // that are proposed, and not yet applied
-}
-
-var findLedgerLayout = sync.OnceValues(func() (*ledgerLayout, error) {
-	var errs []error
-	s := structure{reflect.TypeFor[server.Account](), &errs}.follow("js").follow("streams")
-	c := s.follow("consumers")
-	return &ledgerLayout{
-		lock: find[sync.RWMutex](c, "mu"), listLock: find[sync.RWMutex](s, "clsMu"), byFilter: s.pointer("csl"),
-		list: offset[[]unsafe.Pointer](s.container("cList", reflect.Slice).field.Offset),
-		name: find[string](c, "name"), config: find[server.ConsumerConfig](c, "cfg"),
-		store: find[server.ConsumerStore](c, "store"), node: find[server.RaftNode](c, "node"),
-		local: find[bool](c, "local"), leader: find[atomic.Bool](c, "leader"), closed: find[bool](c, "closed"),
-		floor: find[uint64](c, "asflr"), term: find[uint64](c, "term"), checked: find[uint64](c, "chkflr"),
-		pending: find[map[uint64]*server.Pending](c, "pending"), redelivered: find[map[uint64]uint64](c, "rdc"),
-		timer: find[*time.Timer](c, "ptmr"), due: find[time.Time](c, "ptmrEnd"), undelivered: find[int64](c, "npc"),
-		skipList: c.pointer("lss"), listed: find[[]uint64](c.follow("lss"), "seqs"),
-		resets: c.container("rsm", reflect.Map), stream: c.pointer("mset"), signals: find[[]string](c, "sigSubs"),
-	}, errors.Join(errs...)
-})
+type Ledgers struct{ stream *stream }
 
 // Ledgers returns those of the stream's consumers, also of later ones.
-func (m Machine) Ledgers() (Ledgers, error) {
-	at, err := findLedgerLayout()
-	return Ledgers{m.stream, at}, err
+func (m Machine) Ledgers() Ledgers { return Ledgers(m) }
+
+func consumersOf(s *stream) []*consumer {
+	streamListLock.of(s).RLock()
+	defer streamListLock.of(s).RUnlock()
+	return slices.Clone(*streamList.of(s))
 }
+
+func consumerNode(c *consumer) server.RaftNode { return consumerRaft.under(consumerLock, c) }
 
 // All calls f under the lock of each consumer.
 func (l Ledgers) All(f func(Ledger)) {
 	for _, consumer := range consumersOf(l.stream) {
-		Ledger{consumer, l.at}.Locked(f)
+		Ledger{consumer}.Locked(f)
 	}
 }
 
@@ -91,69 +45,66 @@ func (l Ledgers) Each(subject string, f func(Ledger)) {
 		l.All(ifAcked)
 		return
 	}
-	visit := func(consumer unsafe.Pointer) { Ledger{consumer, l.at}.Locked(ifAcked) }
-	l.at.listLock.of(l.stream).RLock()
-	defer l.at.listLock.of(l.stream).RUnlock()
-	if list := *l.at.byFilter.of(l.stream); list != nil {
-		(*gsl.GenericSublist[unsafe.Pointer])(list).Match(subject, visit)
+	visit := func(consumer *consumer) { Ledger{consumer}.Locked(ifAcked) }
+	streamListLock.of(l.stream).RLock()
+	defer streamListLock.of(l.stream).RUnlock()
+	if list := *streamByFilter.of(l.stream); list != nil {
+		list.Match(subject, visit)
 	}
 }
 
 // Named calls f under the lock of one consumer.
 func (l Ledgers) Named(name string, f func(Ledger)) {
 	if consumer := lookupConsumer(l.stream, name); consumer != nil {
-		Ledger{consumer, l.at}.Locked(f)
+		Ledger{consumer}.Locked(f)
 	}
 }
 
 // Ledger is what one consumer has delivered. A leader has that in memory, ahead of its store. All methods
 // but Locked need the consumer's lock.
-type Ledger struct {
-	c  unsafe.Pointer
-	at *ledgerLayout
-}
+type Ledger struct{ c *consumer }
 
 // Locked calls f under the lock, if the consumer runs and has a store.
 func (l Ledger) Locked(f func(Ledger)) {
-	l.at.lock.of(l.c).Lock()
-	defer l.at.lock.of(l.c).Unlock()
-	if !*l.at.closed.of(l.c) && l.Store() != nil {
+	consumerLock.of(l.c).Lock()
+	defer consumerLock.of(l.c).Unlock()
+	if !*consumerClosed.of(l.c) && l.Store() != nil {
 		f(l)
 	}
 }
 
 // Name is that of the consumer.
-func (l Ledger) Name() string { return *l.at.name.of(l.c) }
+func (l Ledger) Name() string { return *consumerName.of(l.c) }
 
 // Config must not be changed.
-func (l Ledger) Config() *server.ConsumerConfig { return l.at.config.of(l.c) }
+func (l Ledger) Config() *server.ConsumerConfig { return consumerConfig.of(l.c) }
 
 // Store has the replicated state.
-func (l Ledger) Store() server.ConsumerStore { return *l.at.store.of(l.c) }
+func (l Ledger) Store() server.ConsumerStore { return *consumerStore.of(l.c) }
 
 // Term returns 0 unless this replica leads.
 func (l Ledger) Term() uint64 {
-	if !l.at.leader.of(l.c).Load() {
+	if !consumerLeader.of(l.c).Load() {
 		return 0
 	}
-	return *l.at.term.of(l.c)
+	return *consumerTerm.of(l.c)
 }
 
 // Pending returns the leader's unacknowledged messages.
-func (l Ledger) Pending() map[uint64]*server.Pending { return *l.at.pending.of(l.c) }
+func (l Ledger) Pending() map[uint64]*server.Pending { return *consumerPending.of(l.c) }
 
 // Overdue reports whether a pending message only waits for a client to take it again.
 func (l Ledger) Overdue(seq uint64) bool { return onRedeliverQueue(l.c, seq) }
 
 // Redelivered reports whether the leader has counted a second delivery of a message, and no ack since.
-func (l Ledger) Redelivered(seq uint64) bool { return (*l.at.redelivered.of(l.c))[seq] > 0 }
+func (l Ledger) Redelivered(seq uint64) bool { return (*consumerRedelivered.of(l.c))[seq] > 0 }
 
 // Listing reports whether a consumer with the policy last_per_subject is still at its first messages.
 func (l Ledger) Listing() bool { return len(*l.skipList()) > 0 }
 
 func (l Ledger) skipList() *[]uint64 {
-	if list := *l.at.skipList.of(l.c); list != nil {
-		return l.at.listed.of(list)
+	if list := *consumerSkipList.of(l.c); list != nil {
+		return skipListSeqs.of(list)
 	}
 	return new([]uint64)
 }
@@ -183,10 +134,10 @@ func (l Ledger) Recount() bool {
 }
 
 // Undelivered is the leader's count for num_pending.
-func (l Ledger) Undelivered() int64 { return *l.at.undelivered.of(l.c) }
+func (l Ledger) Undelivered() int64 { return *consumerUndelivered.of(l.c) }
 
 // Floor points to the leader's ack floor.
-func (l Ledger) Floor() *uint64 { return l.at.floor.of(l.c) }
+func (l Ledger) Floor() *uint64 { return consumerFloor.of(l.c) }
 
 // FirstPending returns the highest number if nothing is pending.
 func (l Ledger) FirstPending() uint64 {
@@ -204,8 +155,8 @@ func (l Ledger) LowerFloor() { *l.Floor() = min(*l.Floor(), l.FirstPending()-1) 
 // Forget takes a pending message out of the leader's memory, and leaves the stores alone. It returns
 // the consumer's part of the advisory.
 func (l Ledger) Forget(seq uint64) server.JSConsumerDeliveryTerminatedAdvisory {
-	redelivered := *l.at.redelivered.of(l.c)
-	a := server.JSConsumerDeliveryTerminatedAdvisory{Consumer: *l.at.name.of(l.c), StreamSeq: seq,
+	redelivered := *consumerRedelivered.of(l.c)
+	a := server.JSConsumerDeliveryTerminatedAdvisory{Consumer: *consumerName.of(l.c), StreamSeq: seq,
 		ConsumerSeq: l.Pending()[seq].Sequence, Deliveries: redelivered[seq] + 1}
 	delete(l.Pending(), seq)
 	delete(redelivered, seq)
@@ -250,20 +201,20 @@ func (l Ledger) AckHere(delivery, seq uint64) {
 }
 
 func (l Ledger) replicated() bool {
-	return *l.at.node.of(l.c) != nil && !*l.at.local.of(l.c)
+	return *consumerRaft.of(l.c) != nil && !*consumerLocal.of(l.c)
 }
 
 // Postpone tells the stores of all replicas when the ack wait of a pending message begins. It does nothing while
 // a reset is on its way: after that, the stores would take it for a delivery, and pass the messages before it.
 func (l Ledger) Postpone(delivery, seq uint64, until int64) {
-	if l.at.resets.in(l.c).Len() == 0 {
+	if countResets(l.c) == 0 {
 		updateDelivered(l.c, delivery, seq, 1, until)
 	}
 }
 
 // BeforeAckWait has the leader call f before it looks for overdue acks, until its term ends.
 func (l Ledger) BeforeAckWait(f func(Ledger)) {
-	timer, due, term := l.at.timer.of(l.c), l.at.due.of(l.c), l.Term()
+	timer, due, term := consumerTimer.of(l.c), consumerDue.of(l.c), l.Term()
 	if *timer == nil {
 		*due = time.Now().Add(time.Hour) // the next delivery brings it forward
 	} else {
@@ -282,8 +233,8 @@ func (l Ledger) BeforeAckWait(f func(Ledger)) {
 
 // BeforeRemovals has a store call f when it has removed messages, before the consumers hear of it. seq is
 // 0 after a purge of any number but one. The store is not locked then, but its stream may be.
-func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) error {
-	return wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
+func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) {
+	wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
 		return func(msgs, bytes int64, seq uint64, subject string) {
 			if msgs < 0 || msgs == 0 && bytes == 0 {
 				f(seq, subject)
@@ -292,30 +243,3 @@ func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)
 		}
 	})
 }
-
-//go:linkname removeFromRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).removeFromRedeliverQueue
-func removeFromRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
-
-//go:linkname onRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
-func onRedeliverQueue(consumer unsafe.Pointer, seq uint64) bool
-
-//go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
-func moveAckFloor(consumer unsafe.Pointer, delivery, seq uint64)
-
-//go:linkname signalNewMessages github.com/nats-io/nats-server/v2/server.(*consumer).signalNewMessages
-func signalNewMessages(consumer unsafe.Pointer)
-
-//go:linkname sendConsumerAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).sendAdvisory
-func sendConsumerAdvisory(consumer unsafe.Pointer, subject string, advisory any)
-
-//go:linkname proposeToConsumer github.com/nats-io/nats-server/v2/server.(*consumer).propose
-func proposeToConsumer(consumer unsafe.Pointer, entry []byte)
-
-//go:linkname updateDelivered github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
-func updateDelivered(consumer unsafe.Pointer, delivery, seq, count uint64, at int64)
-
-//go:linkname checkPending github.com/nats-io/nats-server/v2/server.(*consumer).checkPending
-func checkPending(consumer unsafe.Pointer)
-
-//go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
-func streamNumPending(consumer unsafe.Pointer) (uint64, error)

@@ -1,10 +1,7 @@
 package seam
 
 import (
-	"errors"
-	"reflect"
 	"time"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -19,14 +16,17 @@ type Lookahead struct {
 // NextTime returns the timestamp of the message after seq, or now if the log does not have it. Only the
 // store's callback for seq may call it: the stream is locked then, unless it copies messages.
 func (l *Lookahead) NextTime(m Machine, seq uint64) (int64, error) {
-	node, err := Field[server.RaftNode](m.fields(), "node")
-	if err != nil || streamCopies(m.stream) || *node == nil {
-		return time.Now().UnixNano(), err
+	node := streamRaft.of(m.stream)
+	if streamCopies.of(m.stream).Load() || *node == nil {
+		return time.Now().UnixNano(), nil
 	}
 	if l.node != *node {
 		*l = Lookahead{node: *node}
 	}
-	return l.timeAfter(seq + failedPublishes(m.stream))
+	streamProposalLock.of(m.stream).Lock()
+	seq += *streamRefusals.of(m.stream)
+	streamProposalLock.of(m.stream).Unlock()
+	return l.timeAfter(seq)
 }
 
 // FirstTime is NextTime for a stream that has yet to apply the log of its group.
@@ -54,15 +54,12 @@ func (l *Lookahead) timeAfter(after uint64) (_ int64, err error) {
 }
 
 func (l *Lookahead) read(index uint64) error {
-	var errs []error
-	raft := reflect.ValueOf(l.node)
-	parts := find[[]*server.Entry](structure{raft.Type().Elem(), &errs}.follow("pae"), "entries")
-	entry, err := loadEntry(raft.UnsafePointer(), index)
-	if err := errors.Join(append(errs, err)...); err != nil {
+	entry, err := loadEntry(raftOf(l.node), index)
+	if err != nil {
 		return err
 	}
 	l.index = index
-	for _, part := range *parts.of(entry) {
+	for _, part := range *entryParts.of(entry) {
 		if part.Type == server.EntryNormal {
 			c, _ := DecodeCommand(part.Data) // the server reports it
 			l.publishes = append(l.publishes, c.Publish)
@@ -72,23 +69,10 @@ func (l *Lookahead) read(index uint64) error {
 }
 
 // Overdue lists the messages whose TTL has passed, and that the store's timer has not removed yet.
-func (a *Appender) Overdue(store server.StreamStore, each func(seq uint64, expired int64)) error {
-	type wheel interface {
-		ExpireTasks(forget func(seq uint64, expires int64) bool)
+func (a *Appender) Overdue(each func(seq uint64, expired int64)) {
+	filesLock.of(a.store).Lock()
+	defer filesLock.of(a.store).Unlock()
+	if wheel := *filesTTLs.of(a.store); wheel != nil {
+		wheel.ExpireTasks(func(seq uint64, expired int64) bool { each(seq, expired); return false })
 	}
-	a.lock.of(a.store).Lock()
-	defer a.lock.of(a.store).Unlock()
-	if f := reflect.ValueOf(store).Elem().FieldByName("ttls"); f.Kind() == reflect.Pointer && !f.IsNil() {
-		if w, ok := reflect.TypeAssert[wheel](reflect.NewAt(f.Type().Elem(), f.UnsafePointer())); ok {
-			w.ExpireTasks(func(seq uint64, expired int64) bool { each(seq, expired); return false })
-			return nil
-		}
-	}
-	return ErrServer
 }
-
-//go:linkname loadEntry github.com/nats-io/nats-server/v2/server.(*raft).loadEntry
-func loadEntry(node unsafe.Pointer, index uint64) (unsafe.Pointer, error)
-
-//go:linkname failedPublishes github.com/nats-io/nats-server/v2/server.(*stream).getCLFS
-func failedPublishes(stream unsafe.Pointer) uint64

@@ -1,12 +1,9 @@
 package seam
 
 import (
-	"errors"
-	"reflect"
 	"slices"
 	"sync"
 	"sync/atomic"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -15,56 +12,27 @@ import (
 type Member struct {
 	Node server.RaftNode
 
-	stream, consumer unsafe.Pointer // consumer is nil for a stream
-	at               *memberLayout
+	stream   *stream
+	consumer *consumer // nil for a stream
 }
-
-type memberLayout struct {
-	streamLock, consumerLock offset[sync.RWMutex]
-	consumerStore            offset[server.ConsumerStore]
-	consumerConfig           offset[server.ConsumerConfig]
-	direct                   []offset[unsafe.Pointer] // the subscriptions for direct gets
-	noSubscription           unsafe.Pointer
-}
-
-var findMemberLayout = sync.OnceValues(func() (*memberLayout, error) {
-	var errs []error
-	stream := structure{reflect.TypeFor[server.Account](), &errs}.follow("js").follow("streams")
-	consumer := stream.follow("consumers")
-	at := &memberLayout{
-		streamLock: find[sync.RWMutex](stream, "mu"), consumerLock: find[sync.RWMutex](consumer, "mu"),
-		consumerStore:  find[server.ConsumerStore](consumer, "store"),
-		consumerConfig: find[server.ConsumerConfig](consumer, "cfg"),
-		direct: []offset[unsafe.Pointer]{stream.pointer("directSub"), stream.pointer("lastBySub"),
-			stream.pointer("mirrorDirectSub"), stream.pointer("mirrorLastBySub")},
-	}
-	if len(errs) == 0 {
-		at.noSubscription = reflect.New(stream.follow("directSub").t).UnsafePointer()
-	}
-	return at, errors.Join(errs...)
-})
 
 // Member has no Node unless the server runs the asset's Raft group.
-func (j *JetStream) Member(a Asset) (Member, error) {
-	at, err := findMemberLayout()
+func (j *JetStream) Member(a Asset) Member {
 	r := j.Replica(Asset{Account: a.Account, Stream: a.Stream})
-	m := Member{Node: r.Node, stream: r.stream, at: at}
+	m := Member{Node: r.Node, stream: r.stream}
 	if r.Exists && a.Consumer != nil {
 		if m.consumer = lookupConsumer(m.stream, a.ConsumerName); m.consumer != nil {
 			m.Node = consumerNode(m.consumer)
 		}
 	}
-	if err != nil || m.Node == nil || m.Node.Group() != a.Group {
-		return Member{}, err
+	if m.Node == nil || m.Node.Group() != a.Group {
+		return Member{}
 	}
-	return m, nil
+	return m
 }
 
 // Member has no Node.
-func (m Machine) Member() (Member, error) {
-	at, err := findMemberLayout()
-	return Member{stream: m.stream, at: at}, err
-}
+func (m Machine) Member() Member { return Member{stream: m.stream} }
 
 // Machine returns the stream, or the consumer's stream.
 func (m Member) Machine() Machine { return Machine{m.stream} }
@@ -73,7 +41,7 @@ func (m Member) Machine() Machine { return Machine{m.stream} }
 func (j *JetStream) Log(m Member) Replica { return j.withLog(Replica{Node: m.Node}) }
 
 // SpreadCommit makes a leader tell its followers now what it has committed.
-func (r Replica) SpreadCommit() { sendHeartbeat(reflect.ValueOf(r.Node).UnsafePointer()) }
+func (r Replica) SpreadCommit() { sendHeartbeat(raftOf(r.Node)) }
 
 // Migrating reports whether the group is being scaled or moved.
 func (m Member) Migrating() bool {
@@ -91,7 +59,7 @@ func (m Member) StreamConfig() server.StreamConfig { return machineConfig(m.stre
 func (m Member) Consumers() (all []Member) {
 	for _, c := range consumersOf(m.stream) {
 		if node := consumerNode(c); node != nil {
-			all = append(all, Member{node, m.stream, c, m.at})
+			all = append(all, Member{node, m.stream, c})
 		}
 	}
 	return all
@@ -101,7 +69,7 @@ func (m Member) Consumers() (all []Member) {
 func (m Member) ConsumerState() (state *server.ConsumerState, filters []string, err error) {
 	m.lock().RLock()
 	defer m.lock().RUnlock()
-	cfg, store := m.at.consumerConfig.of(m.consumer), *m.at.consumerStore.of(m.consumer)
+	cfg, store := consumerConfig.of(m.consumer), *consumerStore.of(m.consumer)
 	if store == nil {
 		return nil, nil, server.ErrStoreClosed
 	}
@@ -119,8 +87,8 @@ func (m Member) DropRemoved(settled []uint64) error {
 	load := m.Loader()
 	m.lock().Lock()
 	defer m.lock().Unlock()
-	store := *m.at.consumerStore.of(m.consumer)
-	if store == nil || m.at.consumerConfig.of(m.consumer).AckPolicy != server.AckExplicit {
+	store := *consumerStore.of(m.consumer)
+	if store == nil || consumerConfig.of(m.consumer).AckPolicy != server.AckExplicit {
 		return nil
 	}
 	state, err := store.State()
@@ -149,9 +117,9 @@ func (m Member) DropRemoved(settled []uint64) error {
 // lock keeps the member from applying its log.
 func (m Member) lock() *sync.RWMutex {
 	if m.consumer != nil {
-		return m.at.consumerLock.of(m.consumer)
+		return consumerLock.of(m.consumer)
 	}
-	return m.at.streamLock.of(m.stream)
+	return streamLock.of(m.stream)
 }
 
 // Loader returns a function that reads a message, which is valid until the next call. It returns nil for
@@ -169,19 +137,13 @@ func (m Member) Loader() func(seq uint64) (*Message, error) {
 
 // Reaching returns the first block that ends at a sequence or later, and its end. The number is 0 for none.
 func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
-	b.lock.of(b.store).RLock()
-	defer b.lock.of(b.store).RUnlock()
-	all := *b.list.of(b.store)
+	filesLock.of(b.store).RLock()
+	defer filesLock.of(b.store).RUnlock()
+	all := *filesBlocks.of(b.store)
 	for i, block := range all {
-		if end := atomic.LoadUint64(b.last.of(block)); end >= seq {
-			return *b.number.of(block), end, i == len(all)-1
+		if end := atomic.LoadUint64(blockLast.of(block)); end >= seq {
+			return *blockNumber.of(block), end, i == len(all)-1
 		}
 	}
 	return 0, 0, len(all) == 0
 }
-
-//go:linkname memberStreamMigrates github.com/nats-io/nats-server/v2/server.(*stream).isMigrating
-func memberStreamMigrates(stream unsafe.Pointer) bool
-
-//go:linkname memberConsumerMigrates github.com/nats-io/nats-server/v2/server.(*consumer).isMigrating
-func memberConsumerMigrates(consumer unsafe.Pointer) bool

@@ -3,8 +3,6 @@ package seam
 import (
 	"errors"
 	"fmt"
-	"reflect"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -24,22 +22,22 @@ func (r *Raft) TakeSnapshot(m Member) (s RaftSnapshot, err error) {
 	_, _, applied := m.Node.Progress()
 	var state []byte
 	if m.consumer == nil {
-		state, err = memberStreamState(m.stream), memberFlush(m.stream)
-	} else if store := *m.at.consumerStore.of(m.consumer); store != nil {
+		state, err = memberStreamState(m.stream), (*streamStore.of(m.stream)).FlushAllPending()
+	} else if store := *consumerStore.of(m.consumer); store != nil {
 		state, err = store.EncodedState()
 	}
 	if state == nil || err != nil {
 		return s, errors.Join(errors.New("cannot read the replica's state"), err)
 	}
 	refused := m.Node.InstallSnapshot(state, false) // also if it has one at this index
-	n := reflect.ValueOf(m.Node).UnsafePointer()
-	r.at.lock.of(n).Lock()
-	defer r.at.lock.of(n).Unlock()
+	n := raftOf(m.Node)
+	raftLock.of(n).Lock()
+	defer raftLock.of(n).Unlock()
 	last, err := readRaftSnapshot(n)
-	if err != nil || (*RaftSnapshot)(last).Index < applied {
+	if err != nil || last.Index < applied {
 		return s, fmt.Errorf("take a snapshot: %w", errors.Join(refused, err))
 	}
-	s = *(*RaftSnapshot)(last)
+	s = RaftSnapshot(*last)
 	s.State = state
 	return s, nil
 }
@@ -48,30 +46,27 @@ func (r *Raft) TakeSnapshot(m Member) (s RaftSnapshot, err error) {
 // and all later entries. It returns false unless the follower is idle, knows the snapshot's last entry
 // to be committed, and has applied no later one.
 func (r *Raft) InstallSnapshot(m Member, s RaftSnapshot) (bool, error) {
-	v := reflect.ValueOf(m.Node)
-	held, errHeld := Field[uint64](v.Elem(), "hcommit")
-	compacted, err := Field[uint64](v.Elem(), "papplied")
-	if err := errors.Join(errHeld, err); err != nil || m.Migrating() {
-		return false, err
-	}
-	n, at := v.UnsafePointer(), &r.at
-	at.lock.of(n).Lock()
-	defer at.lock.of(n).Unlock()
-	commit := *at.commit.of(n)
-	idle := m.Node.State() == server.Follower && *at.paused.of(n) && *at.catchup.of(n) == nil &&
-		*at.processed.of(n) == commit
-	if !idle || s.Index < max(commit, *compacted) || s.Index > min(*held, *at.lastIndex.of(n)) {
+	if m.Migrating() {
 		return false, nil
 	}
-	return true, writeRaftSnapshot(n, unsafe.Pointer(&s))
+	n := raftOf(m.Node)
+	raftLock.of(n).Lock()
+	defer raftLock.of(n).Unlock()
+	commit := *raftCommit.of(n)
+	idle := m.Node.State() == server.Follower && *raftPaused.of(n) && *raftCatchup.of(n) == nil &&
+		*raftProcessed.of(n) == commit
+	if !idle || s.Index < max(commit, *raftCompacted.of(n)) || s.Index > min(*raftHeldCommit.of(n), *raftLastIndex.of(n)) {
+		return false, nil
+	}
+	return true, writeRaftSnapshot(n, (*snapshot)(&s))
 }
 
 // Resumed reports whether a member applies its log.
 func (r *Raft) Resumed(m Member) bool {
-	n := reflect.ValueOf(m.Node).UnsafePointer()
-	r.at.lock.of(n).RLock()
-	defer r.at.lock.of(n).RUnlock()
-	return !*r.at.paused.of(n)
+	n := raftOf(m.Node)
+	raftLock.of(n).RLock()
+	defer raftLock.of(n).RUnlock()
+	return !*raftPaused.of(n)
 }
 
 // Discard drops a member's own state, after InstallSnapshot. A stream is empty then.
@@ -82,7 +77,7 @@ func (m Member) Discard(s RaftSnapshot) error {
 	state, err := consumerStateOf(s.State)
 	m.lock().Lock()
 	defer m.lock().Unlock()
-	switch store := *m.at.consumerStore.of(m.consumer); {
+	switch store := *consumerStore.of(m.consumer); {
 	case store == nil || err != nil:
 		return err
 	case state.Delivered == server.SequencePair{}: // ForceUpdate would read the old state from its file
@@ -121,31 +116,7 @@ func (m Member) SkipTo(last uint64) (err error) {
 
 // ForgetDropped empties the list of Dropped.
 func (b *Blocks) ForgetDropped() {
-	b.lock.of(b.store).Lock()
-	defer b.lock.of(b.store).Unlock()
-	*b.lost.of(b.store) = nil
+	filesLock.of(b.store).Lock()
+	defer filesLock.of(b.store).Unlock()
+	*filesLost.of(b.store) = nil
 }
-
-//go:linkname memberStreamState github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshotLocked
-func memberStreamState(stream unsafe.Pointer) []byte
-
-//go:linkname memberFlush github.com/nats-io/nats-server/v2/server.(*stream).flushAllPending
-func memberFlush(stream unsafe.Pointer) error
-
-//go:linkname cutStreamTo github.com/nats-io/nats-server/v2/server.(*stream).prepareForWALReplay
-func cutStreamTo(stream unsafe.Pointer, state *server.StreamReplicatedState) error
-
-//go:linkname consumerStateOf github.com/nats-io/nats-server/v2/server.decodeConsumerState
-func consumerStateOf(encoded []byte) (*server.ConsumerState, error)
-
-//go:linkname readRaftSnapshot github.com/nats-io/nats-server/v2/server.(*raft).loadLastSnapshot
-func readRaftSnapshot(raft unsafe.Pointer) (unsafe.Pointer, error)
-
-//go:linkname writeRaftSnapshot github.com/nats-io/nats-server/v2/server.(*raft).installSnapshot
-func writeRaftSnapshot(raft, snapshot unsafe.Pointer) error
-
-//go:linkname encodeStreamMsg github.com/nats-io/nats-server/v2/server.encodeStreamMsg
-func encodeStreamMsg(subject, reply string, header, body []byte, seq uint64, ts int64, sourced bool) []byte
-
-//go:linkname storeFromCatchup github.com/nats-io/nats-server/v2/server.(*stream).processCatchupMsg
-func storeFromCatchup(stream unsafe.Pointer, command []byte) (uint64, error)

@@ -2,7 +2,6 @@ package seam
 
 import (
 	"errors"
-	"reflect"
 	"strings"
 	"time"
 	"unsafe"
@@ -14,18 +13,13 @@ import (
 type Message struct {
 	Subject      string
 	Header, Body []byte
-	_            []byte
+	whole        []byte
 	Seq          uint64
 	Time         int64
 }
 
-var messageFits = sameLayout(reflect.TypeFor[server.StoreMsg](), reflect.TypeFor[Message]())
-
 // Read opens what a store has loaded, and passes its error on.
 func Read(m *server.StoreMsg, err error) (*Message, error) {
-	if !messageFits {
-		return nil, ErrServer
-	}
 	return (*Message)(unsafe.Pointer(m)), err
 }
 
@@ -33,9 +27,6 @@ func Read(m *server.StoreMsg, err error) (*Message, error) {
 func IsAbsent(err error) bool {
 	return errors.Is(err, server.ErrStoreEOF) || errors.Is(err, server.ErrStoreMsgNotFound) || errors.Is(err, errDeleted)
 }
-
-//go:linkname errDeleted github.com/nats-io/nats-server/v2/server.errDeletedMsg
-var errDeleted error
 
 // TTL is 0 for none, and negative for "never".
 func (m *Message) TTL() time.Duration {
@@ -82,9 +73,3 @@ func (m *Message) RollUp(store server.StreamStore, cfg server.StreamConfig) (err
 
 // Header returns a header's value as the server sees it; "" for none.
 func Header(block []byte, name string) string { return string(sliceHeader(name, block)) }
-
-//go:linkname getMessageTTL github.com/nats-io/nats-server/v2/server.getMessageTTL
-func getMessageTTL(header []byte) (int64, error)
-
-//go:linkname sliceHeader github.com/nats-io/nats-server/v2/server.sliceHeader
-func sliceHeader(name string, header []byte) []byte

@@ -14,11 +14,3 @@ func SetOption(o *server.Options, key string, value any) error {
 	processConfigFileLine(o, key, value, &errs, &warnings)
 	return errors.Join(errs...)
 }
-
-//go:linkname processConfigFileLine github.com/nats-io/nats-server/v2/server.(*Options).processConfigFileLine
-func processConfigFileLine(o *server.Options, key string, value any, errs, warnings *[]error)
-
-// ValidateOptions returns why a server would not start with the options.
-//
-//go:linkname ValidateOptions github.com/nats-io/nats-server/v2/server.validateOptions
-func ValidateOptions(o *server.Options) error

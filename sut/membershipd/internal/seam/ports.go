@@ -1,11 +1,7 @@
 package seam
 
 import (
-	"errors"
 	"net"
-	"reflect"
-	"sync"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -14,19 +10,10 @@ import (
 type Ports struct{ Routes, Leafnodes, Monitoring *net.TCPListener }
 
 // PortsOf takes a server that is ready for connections.
-func PortsOf(srv *server.Server) (Ports, error) {
-	var errs []error
-	fields, at := structure{reflect.TypeFor[server.Server](), &errs}, unsafe.Pointer(srv)
-	lock := find[sync.RWMutex](fields, "mu")
-	port := func(name string) (l *net.TCPListener) {
-		field := find[net.Listener](fields, name)
-		if len(errs) == 0 {
-			lock.of(at).RLock()
-			defer lock.of(at).RUnlock()
-			l, _ = (*field.of(at)).(*net.TCPListener)
-		}
+func PortsOf(srv *server.Server) Ports {
+	port := func(f field[server.Server, net.Listener]) *net.TCPListener {
+		l, _ := f.under(serverLock, srv).(*net.TCPListener)
 		return l
 	}
-	ports := Ports{port("routeListener"), port("leafNodeListener"), port("http")}
-	return ports, errors.Join(errs...)
+	return Ports{port(serverRoutePort), port(serverLeafPort), port(serverMonitorPort)}
 }

@@ -1,41 +1,37 @@
 package seam
 
 import (
-	"reflect"
 	"sync"
-	"unsafe"
+	"sync/atomic"
 )
 
-// queueLayout describes an ipQueue of pointers.
-type queueLayout struct {
-	lock    offset[sync.Mutex]
-	measure offset[func(item unsafe.Pointer) uint64]
-	limit   offset[uint64] // for the sum of the measures; 0 for none
-	waiting container
-	item    structure
+// queueLayout has the fields of an ipQueue.
+type queueLayout[T any] struct {
+	lock        field[ipQueue[T], sync.Mutex]
+	wake        field[ipQueue[T], chan struct{}]
+	measure     field[ipQueue[T], func(item T) uint64]
+	size, limit field[ipQueue[T], uint64] // the sum of the measures, and its limit or 0
+	items       field[ipQueue[T], []T]
+	taken       field[ipQueue[T], int] // so many of the items
+	inProgress  field[ipQueue[T], int64]
 }
 
-func findQueue(queue structure) queueLayout {
-	embedded, options := queue.container("ipQueueOpts", reflect.Struct).field.Offset, queue.follow("ipQueueOpts")
-	q := queueLayout{
-		lock:    find[sync.Mutex](queue, "Mutex"),
-		measure: offset[func(unsafe.Pointer) uint64](embedded + options.container("calc", reflect.Func).field.Offset),
-		limit:   offset[uint64](embedded) + find[uint64](options, "msz"),
-		waiting: queue.container("elts", reflect.Slice),
-		item:    structure{errs: queue.errs},
-	}
-	if items := q.waiting.field.Type; items != nil {
-		q.item.t = items.Elem().Elem()
-	}
-	return q
+// add puts items into a locked queue, without measuring them.
+func (l queueLayout[T]) add(queue *ipQueue[T], items ...T) {
+	*l.items.of(queue) = append(*l.items.of(queue), items...)
+}
+
+// unfinished counts the items of a locked queue, and those that its reader may still be working on.
+func (l queueLayout[T]) unfinished(queue *ipQueue[T]) int {
+	return len(*l.items.of(queue)) - *l.taken.of(queue) + int(atomic.LoadInt64(l.inProgress.of(queue)))
 }
 
 // onPush calls f before an item enters a queue, with the item's measure. The queue is locked then.
-func (l queueLayout) onPush(queue unsafe.Pointer, f func(item unsafe.Pointer, measure uint64)) {
+func (l queueLayout[T]) onPush(queue *ipQueue[T], f func(item T, measure uint64)) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
 	own := *l.measure.of(queue)
-	*l.measure.of(queue) = func(item unsafe.Pointer) (measure uint64) {
+	*l.measure.of(queue) = func(item T) (measure uint64) {
 		if own != nil {
 			measure = own(item)
 		}
@@ -46,11 +42,11 @@ func (l queueLayout) onPush(queue unsafe.Pointer, f func(item unsafe.Pointer, me
 
 // sieve makes a queue refuse the items for which drop is true. The queue is locked then. It must have no limit, and
 // its reader must take all items at once.
-func (l queueLayout) sieve(queue unsafe.Pointer, drop func(item unsafe.Pointer) bool) {
+func (l queueLayout[T]) sieve(queue *ipQueue[T], drop func(item T) bool) {
 	l.lock.of(queue).Lock()
 	defer l.lock.of(queue).Unlock()
 	*l.limit.of(queue) = 1
-	*l.measure.of(queue) = func(item unsafe.Pointer) uint64 {
+	*l.measure.of(queue) = func(item T) uint64 {
 		if drop(item) {
 			return 2
 		}

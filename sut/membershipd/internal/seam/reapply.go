@@ -1,11 +1,9 @@
 package seam
 
-import "unsafe"
-
 // StartWithStreamReplicas applies a copy of a consumer's assignment as if it had no num_replicas. Call it only
 // from the goroutine that applies assignments, while the meta group replays its log.
 func (g *Assigner) StartWithStreamReplicas(a Asset) {
-	lock := g.at.lock.of(g.js)
+	lock := jsLock.of(g.js)
 	lock.RLock()
 	ca := appliedConsumer(g.js, a.Account, a.Stream, a.ConsumerName)
 	if ca != nil {
@@ -15,7 +13,7 @@ func (g *Assigner) StartWithStreamReplicas(a Asset) {
 	if ca == nil {
 		return
 	}
-	config := g.at.consumerConfig.of(ca)
+	config := caConfig.of(ca)
 	assigned, inheriting := *config, **config
 	inheriting.Replicas = 0
 	*config = &inheriting
@@ -24,6 +22,3 @@ func (g *Assigner) StartWithStreamReplicas(a Asset) {
 	defer lock.Unlock()
 	*config = assigned
 }
-
-//go:linkname applyConsumerAssignment github.com/nats-io/nats-server/v2/server.(*jetStream).processConsumerAssignment
-func applyConsumerAssignment(js, ca unsafe.Pointer)

@@ -1,30 +1,25 @@
 package seam
 
-import "unsafe"
-
 // Signals returns the subjects for which, as far as the consumer knows, its stream tells it of new messages.
-func (l Ledger) Signals() []string { return *l.at.signals.of(l.c) }
+func (l Ledger) Signals() []string { return *consumerSignals.of(l.c) }
 
 // HearAll has the stream tell a consumer of all messages, and leaves its [Ledger.Signals] empty: its next edit
 // then takes nothing back. The caller must not hold the consumer's lock.
 func (l Ledger) HearAll() {
 	l.Hear(nil)
-	l.Locked(func(l Ledger) { *l.at.signals.of(l.c) = nil })
+	l.Locked(func(l Ledger) { *consumerSignals.of(l.c) = nil })
 }
 
 // Hear has the stream tell a consumer of the messages with some subjects. The caller must not hold its lock.
 func (l Ledger) Hear(filters []string) {
-	var stream unsafe.Pointer
+	var stream *stream
 	l.Locked(func(l Ledger) {
-		stream = *l.at.stream.of(l.c)
+		stream = *consumerStream.of(l.c)
 		if len(l.Signals()) == 0 {
-			*l.at.signals.of(l.c) = []string{">"} // of HearAll, if there was one
+			*consumerSignals.of(l.c) = []string{">"} // of HearAll, if there was one
 		}
 	})
 	if stream != nil {
 		swapSignals(stream, l.c, filters)
 	}
 }
-
-//go:linkname swapSignals github.com/nats-io/nats-server/v2/server.(*stream).swapSigSubs
-func swapSignals(stream, consumer unsafe.Pointer, filters []string)

@@ -1,10 +1,6 @@
 package seam
 
 import (
-	"errors"
-	"reflect"
-	"unsafe"
-
 	"github.com/nats-io/nats-server/v2/server"
 )
 
@@ -18,33 +14,22 @@ func ProposeSkip(node server.RaftNode, last uint64) error {
 
 // SkipBefore calls last before each message or gap that a leader proposes, under the group's lock. Unless
 // that returns 0, the command of ProposeSkip goes first.
-func SkipBefore(node server.RaftNode, last func() uint64) error {
-	var errs []error
-	raft := structure{reflect.TypeOf(node).Elem(), &errs}
-	proposals, queue := raft.pointer("prop"), findQueue(raft.follow("prop"))
-	entry := find[*server.Entry](queue.item, "Entry")
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	q := *proposals.of(reflect.ValueOf(node).UnsafePointer())
-	queue.onPush(q, func(proposal unsafe.Pointer, _ uint64) {
-		if !takesSequences(*entry.of(proposal)) {
+func SkipBefore(node server.RaftNode, last func() uint64) {
+	q := *raftProposals.of(raftOf(node))
+	proposalQueue.onPush(q, func(proposal *proposedEntry, _ uint64) {
+		if !takesSequences(*proposalEntry.of(proposal)) {
 			return
 		}
 		if seq := last(); seq > 0 {
-			skip := reflect.New(queue.item.t)
-			skip.Elem().Set(reflect.NewAt(queue.item.t, proposal).Elem()) // with its term
-			*entry.of(skip.UnsafePointer()) = &server.Entry{Type: server.EntryNormal, Data: skipUpTo(seq)}
-			queue.waiting.in(q).Set(reflect.Append(queue.waiting.in(q), skip))
+			skip := newProposal()
+			copyProposal(skip, proposal)
+			*proposalEntry.of(skip) = &server.Entry{Type: server.EntryNormal, Data: skipUpTo(seq)}
+			proposalQueue.add(q, skip)
 		}
 	})
-	return nil
 }
 
 func takesSequences(e *server.Entry) bool {
 	return e.Type == server.EntryNormal && len(e.Data) > 0 &&
 		(e.Data[0] == opMessage || e.Data[0] == opCompressedMessage || e.Data[0] == opSkip)
 }
-
-//go:linkname encodeDeleteRange github.com/nats-io/nats-server/v2/server.encodeDeleteRange
-func encodeDeleteRange(skip *server.DeleteRange) []byte

@@ -1,10 +1,8 @@
 package seam
 
 import (
-	"errors"
 	"sync"
 	"time"
-	"unsafe"
 )
 
 // SourceDelay is the timer with which a stream's new leader starts to copy its sources.
@@ -14,10 +12,8 @@ type SourceDelay struct {
 }
 
 // SourceDelay serves all terms of this replica.
-func (m Machine) SourceDelay() (SourceDelay, error) {
-	lock, noLock := Field[sync.RWMutex](m.fields(), "mu")
-	timer, noTimer := Field[*time.Timer](m.fields(), "sourcesConsumerSetup")
-	return SourceDelay{lock, timer}, errors.Join(noLock, noTimer)
+func (m Machine) SourceDelay() SourceDelay {
+	return SourceDelay{streamLock.of(m.stream), streamSourceDelay.of(m.stream)}
 }
 
 // End lets the timer expire now. It returns false if none runs.
@@ -33,27 +29,18 @@ func (d SourceDelay) End() bool {
 
 // RewindMirror makes a running mirror ask its origin again for the messages that it has refused, as after a restart.
 // None may be proposed.
-func (m Machine) RewindMirror() error {
-	var errs []error
-	stream := structure{m.fields().Type(), &errs}
-	lock, last, at := find[sync.RWMutex](stream, "mu"), find[uint64](stream, "lseq"), stream.pointer("mirror")
-	received, delivery := find[uint64](stream.follow("mirror"), "sseq"), find[uint64](stream.follow("mirror"), "dseq")
-	if err := errors.Join(errs...); err != nil {
-		return err
-	}
-	lock.of(m.stream).Lock()
-	defer lock.of(m.stream).Unlock()
-	mirror := *at.of(m.stream)
+func (m Machine) RewindMirror() {
+	streamLock.of(m.stream).Lock()
+	defer streamLock.of(m.stream).Unlock()
+	mirror := *streamMirror.of(m.stream)
 	if mirror == nil {
-		return nil
+		return
 	}
-	setRefusals(m.stream, 0) // the server subtracts them from the origin's sequences
-	if *received.of(mirror) > *last.of(m.stream) {
+	streamProposalLock.of(m.stream).Lock()
+	*streamRefusals.of(m.stream) = 0 // the server subtracts them from the origin's sequences
+	streamProposalLock.of(m.stream).Unlock()
+	if *sourceSeq.of(mirror) > *streamLastSeq.of(m.stream) {
 		// The next message or heartbeat then shows a lost delivery, and the server makes a new consumer.
-		*received.of(mirror), *delivery.of(mirror) = *last.of(m.stream), 0
+		*sourceSeq.of(mirror), *sourceDelivery.of(mirror) = *streamLastSeq.of(m.stream), 0
 	}
-	return nil
 }
-
-//go:linkname setRefusals github.com/nats-io/nats-server/v2/server.(*stream).setCLFS
-func setRefusals(stream unsafe.Pointer, count uint64)

@@ -42,10 +42,8 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 		}
 	}
 
-	wide, err := m.AddStandIn([]string{"a.>", "b", "c"})
-	must(err)
-	_, err = m.AddStandIn([]string{"a.*", "b"})
-	must(err)
+	wide := m.AddStandIn([]string{"a.>", "b", "c"})
+	m.AddStandIn([]string{"a.*", "b"})
 	for _, subject := range []string{"a.x", "a.x.y", "b", "c", "unwanted"} {
 		must(Timers{stream: m.stream}.Publish(Timed{Subject: subject}))
 	}
@@ -62,7 +60,6 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 	must(wide.Delete())
 	holds(2)
 	must(js.DeleteStream("S"))
-	late, err := m.AddStandIn([]string{">"})
-	must(err)
+	late := m.AddStandIn([]string{">"})
 	must(late.Delete())
 }

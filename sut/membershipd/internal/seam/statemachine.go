@@ -2,22 +2,19 @@ package seam
 
 import (
 	"cmp"
-	"errors"
-	"reflect"
 	"sync"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
 
 // Machine is a stream on this server, as the state machine of its Raft log. A stream that is created
 // again is another one.
-type Machine struct{ stream unsafe.Pointer }
+type Machine struct{ stream *stream }
 
 // MachineOf returns false if the server has no replica of the stream.
 func MachineOf(srv *server.Server, account, stream string) (Machine, bool) {
 	a, err := srv.LookupAccount(account)
-	if err != nil {
+	if err != nil || Resolved() != nil {
 		return Machine{}, false
 	}
 	s, err := lookupStream(a, stream)
@@ -26,8 +23,10 @@ func MachineOf(srv *server.Server, account, stream string) (Machine, bool) {
 
 // Machines lists the streams of an account that this server has.
 func Machines(account *server.Account) (all []Machine) {
-	for _, s := range streamsOf(account) {
-		all = append(all, Machine{s})
+	if Resolved() == nil {
+		for _, s := range streamsOf(account) {
+			all = append(all, Machine{s})
+		}
 	}
 	return all
 }
@@ -47,61 +46,42 @@ func (m Machine) Node() server.RaftNode {
 }
 
 // State encodes the stream for a Raft snapshot.
-func (m Machine) State() []byte { return machineState(m.stream) }
-
-// AssignedConfig returns a stream's settings in the meta group, or those that its leader has just proposed.
-func AssignedConfig(srv *server.Server, account, stream string) (server.StreamConfig, bool) {
-	js := jetStreamOf(srv)
-	if js == nil {
-		return server.StreamConfig{}, false
-	}
-	return clusterStreamConfig(js, account, stream)
+func (m Machine) State() []byte {
+	streamLock.of(m.stream).RLock()
+	defer streamLock.of(m.stream).RUnlock()
+	return memberStreamState(m.stream)
 }
 
-func (m Machine) fields() reflect.Value {
-	stream := structure{reflect.TypeFor[server.Account](), new([]error)}.follow("js").follow("streams")
-	return reflect.NewAt(stream.t, m.stream).Elem()
+func storeOf(s *stream) server.StreamStore        { return streamStore.under(streamLock, s) }
+func streamNode(s *stream) server.RaftNode        { return streamRaft.under(streamLock, s) }
+func machineConfig(s *stream) server.StreamConfig { return streamConfig.under(streamConfigLock, s) }
+
+// streamState does not wait for the stream's lock: a stream never gets another store.
+func streamState(s *stream) (state server.StreamState) {
+	if store := *streamStore.of(s); store != nil {
+		store.FastState(&state)
+	}
+	return state
 }
 
 // Writes returns the lock that holds back all proposals.
-func (m Machine) Writes() (*sync.RWMutex, error) { return Field[sync.RWMutex](m.fields(), "writeMu") }
+func (m Machine) Writes() *sync.RWMutex { return streamWrites.of(m.stream) }
 
 // Isolation returns the lock that each publish, deletion and purge holds until the consumers have heard of it.
-func (m Machine) Isolation() (*sync.RWMutex, error) {
-	return Field[sync.RWMutex](m.fields(), "isolateMu")
-}
+func (m Machine) Isolation() *sync.RWMutex { return streamIsolation.of(m.stream) }
 
 // MonitorQuit returns a channel that closes when the server waits for the end of the goroutine that applies the log.
-func (m Machine) MonitorQuit() (<-chan struct{}, error) {
-	lock, errLock := Field[sync.RWMutex](m.fields(), "mu")
-	quit, err := Field[chan struct{}](m.fields(), "mqch")
-	if err := errors.Join(errLock, err); err != nil {
-		return nil, err
-	}
+func (m Machine) MonitorQuit() <-chan struct{} {
 	closed := make(chan struct{})
 	close(closed)
-	lock.RLock()
-	defer lock.RUnlock()
-	return cmp.Or(*quit, closed), nil
+	return cmp.Or(streamMonitorQuit.under(streamLock, m.stream), closed)
 }
 
 // MetaNode returns nil while the meta group does not run.
-func MetaNode(srv *server.Server) server.RaftNode { return lookupRaftNode(srv, metaGroup) }
+func MetaNode(srv *server.Server) server.RaftNode { return RaftNode(srv, metaGroup) }
 
 // Drained reports whether a leader has applied all that it has proposed.
 func Drained(node server.RaftNode) bool {
 	drained, err := node.LogDrained(node.Term())
 	return drained || err != nil // it no longer leads
 }
-
-//go:linkname machineConfig github.com/nats-io/nats-server/v2/server.(*stream).config
-func machineConfig(stream unsafe.Pointer) server.StreamConfig
-
-//go:linkname machineIsClustered github.com/nats-io/nats-server/v2/server.(*stream).IsClustered
-func machineIsClustered(stream unsafe.Pointer) bool
-
-//go:linkname machineState github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshot
-func machineState(stream unsafe.Pointer) []byte
-
-//go:linkname clusterStreamConfig github.com/nats-io/nats-server/v2/server.(*jetStream).clusterStreamConfig
-func clusterStreamConfig(js unsafe.Pointer, account, stream string) (server.StreamConfig, bool)

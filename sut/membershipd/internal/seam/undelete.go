@@ -3,10 +3,8 @@ package seam
 import (
 	"bytes"
 	"encoding/binary"
-	"reflect"
 	"slices"
 	"sync/atomic"
-	"unsafe"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -15,22 +13,21 @@ import (
 
 // Undelete makes a stream's snapshot list these sequences as present.
 func (r *Raft) Undelete(node server.RaftNode, present seqset.Set) error {
-	n := reflect.ValueOf(node).UnsafePointer()
-	r.at.lock.of(n).Lock()
-	defer r.at.lock.of(n).Unlock()
-	if node.State() == server.Closed || *r.at.snapshot.of(n) == 0 {
+	n := raftOf(node)
+	raftLock.of(n).Lock()
+	defer raftLock.of(n).Unlock()
+	if node.State() == server.Closed || *raftCompacted.of(n) == 0 {
 		return nil
 	}
 	last, err := readRaftSnapshot(n)
 	if err != nil {
 		return err
 	}
-	snapshot := (*RaftSnapshot)(last)
-	state, err := Undeleted(snapshot.State, present)
-	if err != nil || bytes.Equal(state, snapshot.State) {
+	state, err := Undeleted(last.State, present)
+	if err != nil || bytes.Equal(state, last.State) {
 		return err
 	}
-	snapshot.State = state
+	last.State = state
 	return writeRaftSnapshot(n, last)
 }
 
@@ -81,16 +78,16 @@ func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
 
 // TombstonesSince lists the removals that a store has recorded since it stored a sequence, and some earlier ones.
 func (a *Appender) TombstonesSince(seq uint64) (all seqset.Set) {
-	a.lock.of(a.store).RLock()
-	blocks := slices.Clone(*a.list.of(a.store))
-	a.lock.of(a.store).RUnlock()
+	filesLock.of(a.store).RLock()
+	blocks := slices.Clone(*filesBlocks.of(a.store))
+	filesLock.of(a.store).RUnlock()
 	for _, block := range slices.Backward(blocks) {
-		a.withBlock(block, func(block unsafe.Pointer) {
+		a.withBlock(block, func(block *msgBlock) {
 			for _, t := range tombstones(block) {
 				all = append(all, seqset.Span{First: t.seq, Last: t.seq})
 			}
 		})
-		if first := atomic.LoadUint64(a.first.of(block)); first <= min(seq, atomic.LoadUint64(a.last.of(block))) {
+		if first := atomic.LoadUint64(blockFirst.of(block)); first <= min(seq, atomic.LoadUint64(blockLast.of(block))) {
 			break
 		}
 	}

@@ -1,0 +1,368 @@
+package seam
+
+import (
+	"iter"
+	"time"
+	_ "unsafe" // for go:linkname
+
+	"github.com/nats-io/nats-server/v2/server"
+)
+
+// The private functions and variables of nats-server, sorted by receiver and name. The linker fails if a function is
+// missing, but compares no types. TestServerMatchesLinknames does that.
+
+//go:linkname ackReplyInfo github.com/nats-io/nats-server/v2/server.ackReplyInfo
+func ackReplyInfo(subject string) (seq, delivery, count uint64, at int64, pending uint64)
+
+//go:linkname consumerStateOf github.com/nats-io/nats-server/v2/server.decodeConsumerState
+func consumerStateOf(encoded []byte) (*server.ConsumerState, error)
+
+//go:linkname decodeStreamMsg github.com/nats-io/nats-server/v2/server.decodeStreamMsg
+func decodeStreamMsg(b []byte) (subject, reply string, hdr, msg []byte, lseq uint64, ts int64, sourced bool, err error)
+
+//go:linkname encodeAddConsumerAssignment github.com/nats-io/nats-server/v2/server.encodeAddConsumerAssignment
+func encodeAddConsumerAssignment(ca *consumerAssignment) []byte
+
+//go:linkname encodeDeleteRange github.com/nats-io/nats-server/v2/server.encodeDeleteRange
+func encodeDeleteRange(skip *server.DeleteRange) []byte
+
+//go:linkname encodeDeleteStreamAssignment github.com/nats-io/nats-server/v2/server.encodeDeleteStreamAssignment
+func encodeDeleteStreamAssignment(sa *streamAssignment) []byte
+
+//go:linkname encodeStreamMsg github.com/nats-io/nats-server/v2/server.encodeStreamMsg
+func encodeStreamMsg(subject, reply string, header, body []byte, seq uint64, ts int64, sourced bool) []byte
+
+//go:linkname encodeUpdateStreamAssignment github.com/nats-io/nats-server/v2/server.encodeUpdateStreamAssignment
+func encodeUpdateStreamAssignment(sa *streamAssignment) []byte
+
+//go:linkname errDeleted github.com/nats-io/nats-server/v2/server.errDeletedMsg
+var errDeleted error
+
+//go:linkname getMessageTTL github.com/nats-io/nats-server/v2/server.getMessageTTL
+func getMessageTTL(header []byte) (int64, error)
+
+//go:linkname isControlHeader github.com/nats-io/nats-server/v2/server.isControlHdr
+func isControlHeader(header []byte) bool
+
+//go:linkname sliceHeader github.com/nats-io/nats-server/v2/server.sliceHeader
+func sliceHeader(name string, header []byte) []byte
+
+//go:linkname srcConsumerWaitTime github.com/nats-io/nats-server/v2/server.srcConsumerWaitTime
+var srcConsumerWaitTime time.Duration
+
+// ValidateOptions returns why a server would not start with the options.
+//
+//go:linkname ValidateOptions github.com/nats-io/nats-server/v2/server.validateOptions
+func ValidateOptions(o *server.Options) error
+
+//go:linkname checkConsumerEdit github.com/nats-io/nats-server/v2/server.(*Account).checkNewConsumerConfig
+func checkConsumerEdit(account *server.Account, from, to *server.ConsumerConfig) error
+
+//go:linkname lookupStream github.com/nats-io/nats-server/v2/server.(*Account).lookupStream
+func lookupStream(account *server.Account, name string) (*stream, error)
+
+//go:linkname streamsOf github.com/nats-io/nats-server/v2/server.(*Account).streams
+func streamsOf(account *server.Account) []*stream
+
+//go:linkname closeConnection github.com/nats-io/nats-server/v2/server.(*client).closeConnection
+func closeConnection(client *client, reason server.ClosedState)
+
+//go:linkname processSubsOnConfigReload github.com/nats-io/nats-server/v2/server.(*client).processSubsOnConfigReload
+func processSubsOnConfigReload(client *client, accounts map[string]struct{})
+
+//go:linkname sendErr github.com/nats-io/nats-server/v2/server.(*client).sendErr
+func sendErr(client *client, text string)
+
+//go:linkname checkPending github.com/nats-io/nats-server/v2/server.(*consumer).checkPending
+func checkPending(consumer *consumer)
+
+//go:linkname checkStateForInterest github.com/nats-io/nats-server/v2/server.(*consumer).checkStateForInterestStream
+func checkStateForInterest(consumer *consumer, state *server.StreamState) error
+
+//go:linkname deleteWithoutAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).deleteWithoutAdvisory
+func deleteWithoutAdvisory(consumer *consumer) error
+
+//go:linkname consumerWriteErr github.com/nats-io/nats-server/v2/server.(*consumer).getWriteErr
+func consumerWriteErr(consumer *consumer) error
+
+//go:linkname memberConsumerMigrates github.com/nats-io/nats-server/v2/server.(*consumer).isMigrating
+func memberConsumerMigrates(consumer *consumer) bool
+
+//go:linkname consumerRuns github.com/nats-io/nats-server/v2/server.(*consumer).isMonitorRunning
+func consumerRuns(consumer *consumer) bool
+
+//go:linkname moveAckFloor github.com/nats-io/nats-server/v2/server.(*consumer).moveAckFloor
+func moveAckFloor(consumer *consumer, delivery, seq uint64)
+
+//go:linkname onRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).onRedeliverQueue
+func onRedeliverQueue(consumer *consumer, seq uint64) bool
+
+//go:linkname proposeToConsumer github.com/nats-io/nats-server/v2/server.(*consumer).propose
+func proposeToConsumer(consumer *consumer, entry []byte)
+
+//go:linkname removeFromRedeliverQueue github.com/nats-io/nats-server/v2/server.(*consumer).removeFromRedeliverQueue
+func removeFromRedeliverQueue(consumer *consumer, seq uint64) bool
+
+//go:linkname selectStart github.com/nats-io/nats-server/v2/server.(*consumer).selectStartingSeqNo
+func selectStart(consumer *consumer) error
+
+//go:linkname sendConsumerAdvisory github.com/nats-io/nats-server/v2/server.(*consumer).sendAdvisory
+func sendConsumerAdvisory(consumer *consumer, subject string, advisory any)
+
+//go:linkname signalNewMessages github.com/nats-io/nats-server/v2/server.(*consumer).signalNewMessages
+func signalNewMessages(consumer *consumer)
+
+//go:linkname haltConsumer github.com/nats-io/nats-server/v2/server.(*consumer).stop
+func haltConsumer(consumer *consumer) error
+
+//go:linkname streamNumPending github.com/nats-io/nats-server/v2/server.(*consumer).streamNumPending
+func streamNumPending(consumer *consumer) (uint64, error)
+
+//go:linkname updateDelivered github.com/nats-io/nats-server/v2/server.(*consumer).updateDelivered
+func updateDelivered(consumer *consumer, delivery, seq, count uint64, at int64)
+
+//go:linkname copyConsumerAssignment github.com/nats-io/nats-server/v2/server.(*consumerAssignment).copyGroup
+func copyConsumerAssignment(ca *consumerAssignment) *consumerAssignment
+
+//go:linkname flushLastBlock github.com/nats-io/nats-server/v2/server.(*fileStore).checkAndFlushLastBlock
+func flushLastBlock(store *fileStore) error
+
+//go:linkname enforceBytesLimit github.com/nats-io/nats-server/v2/server.(*fileStore).enforceBytesLimit
+func enforceBytesLimit(store *fileStore) error
+
+//go:linkname enforceMsgLimit github.com/nats-io/nats-server/v2/server.(*fileStore).enforceMsgLimit
+func enforceMsgLimit(store *fileStore) error
+
+//go:linkname expireStored github.com/nats-io/nats-server/v2/server.(*fileStore).expireMsgs
+func expireStored(store *fileStore)
+
+//go:linkname initBlock github.com/nats-io/nats-server/v2/server.(*fileStore).initMsgBlock
+func initBlock(store *fileStore, number uint32) *msgBlock
+
+//go:linkname resetFileAgeCheck github.com/nats-io/nats-server/v2/server.(*fileStore).resetAgeChk
+func resetFileAgeCheck(store *fileStore, delta int64)
+
+//go:linkname syncBlocks github.com/nats-io/nats-server/v2/server.(*fileStore).syncBlocks
+func syncBlocks(store *fileStore)
+
+//go:linkname writeTombstoneNoFlush github.com/nats-io/nats-server/v2/server.(*fileStore).writeTombstoneNoFlush
+func writeTombstoneNoFlush(store *fileStore, seq uint64, ts int64) error
+
+//go:linkname proposedConsumers github.com/nats-io/nats-server/v2/server.(*jetStream).consumerAssignmentsOrInflightSeq
+func proposedConsumers(js *jetStream, account, stream string) iter.Seq[*consumerAssignment]
+
+//go:linkname metaWriteErr github.com/nats-io/nats-server/v2/server.(*jetStream).getMetaWriteErr
+func metaWriteErr(js *jetStream) error
+
+//go:linkname metaRecovering github.com/nats-io/nats-server/v2/server.(*jetStream).isMetaRecovering
+func metaRecovering(js *jetStream) bool
+
+//go:linkname applyConsumerAssignment github.com/nats-io/nats-server/v2/server.(*jetStream).processConsumerAssignment
+func applyConsumerAssignment(js *jetStream, ca *consumerAssignment)
+
+//go:linkname reserveResources github.com/nats-io/nats-server/v2/server.(*jetStream).reserveStreamResources
+func reserveResources(js *jetStream, config *server.StreamConfig)
+
+//go:linkname proposedStream github.com/nats-io/nats-server/v2/server.(*jetStream).streamAssignmentOrInflight
+func proposedStream(js *jetStream, account, stream string) *streamAssignment
+
+//go:linkname proposedStreams github.com/nats-io/nats-server/v2/server.(*jetStream).streamAssignmentsOrInflightSeq
+func proposedStreams(js *jetStream, account string) iter.Seq[*streamAssignment]
+
+//go:linkname trackConsumerProposal github.com/nats-io/nats-server/v2/server.(*jetStreamCluster).trackInflightConsumerProposal
+func trackConsumerProposal(cluster *jetStreamCluster, account, stream string, ca *consumerAssignment, deleted bool)
+
+//go:linkname trackStreamProposal github.com/nats-io/nats-server/v2/server.(*jetStreamCluster).trackInflightStreamProposal
+func trackStreamProposal(cluster *jetStreamCluster, account string, sa *streamAssignment, deleted bool)
+
+//go:linkname sendAnswer github.com/nats-io/nats-server/v2/server.(*jsOutQ).sendMsg
+func sendAnswer(queue *jsOutQ, subject string, body []byte)
+
+//go:linkname resetMemoryAgeCheck github.com/nats-io/nats-server/v2/server.(*memStore).resetAgeChk
+func resetMemoryAgeCheck(store *memStore, delta int64)
+
+//go:linkname cacheLoaded github.com/nats-io/nats-server/v2/server.(*msgBlock).cacheAlreadyLoaded
+func cacheLoaded(block *msgBlock) bool
+
+//go:linkname closeBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).closeFDsLocked
+func closeBlock(block *msgBlock) error
+
+//go:linkname compactBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).compact
+func compactBlock(block *msgBlock) error
+
+//go:linkname closeAndRemoveBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).dirtyCloseWithRemove
+func closeAndRemoveBlock(block *msgBlock, remove bool) error
+
+//go:linkname openBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).enableForWriting
+func openBlock(block *msgBlock, flushInPlace bool) error
+
+//go:linkname indexSubjects github.com/nats-io/nats-server/v2/server.(*msgBlock).ensurePerSubjectInfoLoaded
+func indexSubjects(block *msgBlock) error
+
+//go:linkname sizeBlock github.com/nats-io/nats-server/v2/server.(*msgBlock).ensureRawBytesLoaded
+func sizeBlock(block *msgBlock) error
+
+//go:linkname unwritten github.com/nats-io/nats-server/v2/server.(*msgBlock).pendingWriteSizeLocked
+func unwritten(block *msgBlock) int
+
+//go:linkname recalculateSubject github.com/nats-io/nats-server/v2/server.(*msgBlock).recalculateForSubj
+func recalculateSubject(block *msgBlock, subject string, state *server.SimpleState) error
+
+//go:linkname expireLater github.com/nats-io/nats-server/v2/server.(*msgBlock).startCacheExpireTimer
+func expireLater(block *msgBlock)
+
+//go:linkname tombstones github.com/nats-io/nats-server/v2/server.(*msgBlock).tombsLocked
+func tombstones(block *msgBlock) []msgId
+
+//go:linkname processConfigFileLine github.com/nats-io/nats-server/v2/server.(*Options).processConfigFileLine
+func processConfigFileLine(o *server.Options, key string, value any, errs, warnings *[]error)
+
+//go:linkname addPeer github.com/nats-io/nats-server/v2/server.(*raft).addPeer
+func addPeer(raft *raft, id string)
+
+//go:linkname applyCommit github.com/nats-io/nats-server/v2/server.(*raft).applyCommit
+func applyCommit(raft *raft, index uint64) error
+
+//go:linkname cancelCatchup github.com/nats-io/nats-server/v2/server.(*raft).cancelCatchup
+func cancelCatchup(raft *raft)
+
+//go:linkname currentPeerState github.com/nats-io/nats-server/v2/server.(*raft).currentPeerStateLocked
+func currentPeerState(raft *raft) *peerState
+
+//go:linkname writeRaftSnapshot github.com/nats-io/nats-server/v2/server.(*raft).installSnapshot
+func writeRaftSnapshot(raft *raft, snapshot *snapshot) error
+
+//go:linkname loadEntry github.com/nats-io/nats-server/v2/server.(*raft).loadEntry
+func loadEntry(node *raft, index uint64) (*appendEntry, error)
+
+//go:linkname readRaftSnapshot github.com/nats-io/nats-server/v2/server.(*raft).loadLastSnapshot
+func readRaftSnapshot(raft *raft) (*snapshot, error)
+
+//go:linkname resetElect github.com/nats-io/nats-server/v2/server.(*raft).resetElect
+func resetElect(raft *raft, after time.Duration)
+
+//go:linkname resetElectionTimeout github.com/nats-io/nats-server/v2/server.(*raft).resetElectionTimeout
+func resetElectionTimeout(raft *raft)
+
+// sendHeartbeat does nothing unless the node leads. nats-server also calls it from other goroutines.
+//
+//go:linkname sendHeartbeat github.com/nats-io/nats-server/v2/server.(*raft).sendHeartbeat
+func sendHeartbeat(raft *raft)
+
+//go:linkname stepdownLocked github.com/nats-io/nats-server/v2/server.(*raft).stepdownLocked
+func stepdownLocked(raft *raft, leader string)
+
+//go:linkname truncateWAL github.com/nats-io/nats-server/v2/server.(*raft).truncateWAL
+func truncateWAL(raft *raft, term, index uint64)
+
+//go:linkname updateLeadChange github.com/nats-io/nats-server/v2/server.(*raft).updateLeadChange
+func updateLeadChange(raft *raft, leads bool)
+
+//go:linkname updateLeader github.com/nats-io/nats-server/v2/server.(*raft).updateLeader
+func updateLeader(raft *raft, leader string)
+
+//go:linkname writePeerState github.com/nats-io/nats-server/v2/server.(*raft).writePeerState
+func writePeerState(raft *raft, state *peerState)
+
+//go:linkname forEachRoute github.com/nats-io/nats-server/v2/server.(*Server).forEachRoute
+func forEachRoute(srv *server.Server, visit func(route *client))
+
+//go:linkname getConnectURLs github.com/nats-io/nats-server/v2/server.(*Server).getConnectURLs
+func getConnectURLs(srv *server.Server, advertise, host string, port int) ([]string, error)
+
+//go:linkname getRequestInfo github.com/nats-io/nats-server/v2/server.(*Server).getRequestInfo
+func getRequestInfo(srv *server.Server, client *client, raw []byte) (
+	sender *server.ClientInfo, account *server.Account, header, body []byte, err error)
+
+//go:linkname sendAPIErrResponse github.com/nats-io/nats-server/v2/server.(*Server).sendAPIErrResponse
+func sendAPIErrResponse(srv *server.Server, sender *server.ClientInfo, account *server.Account,
+	subject, reply, request, response string)
+
+//go:linkname deleteAssignment github.com/nats-io/nats-server/v2/server.(*Server).sendConsumerAssignmentDelete
+func deleteAssignment(srv *server.Server, account, stream, consumer string, created time.Time)
+
+//go:linkname sendInternalAccountMsg github.com/nats-io/nats-server/v2/server.(*Server).sendInternalAccountMsg
+func sendInternalAccountMsg(srv *server.Server, account *server.Account, subject string, msg any) error
+
+//go:linkname serverNameForNode github.com/nats-io/nats-server/v2/server.(*Server).serverNameForNode
+func serverNameForNode(srv *server.Server, id string) string
+
+//go:linkname shutdownRaftNodes github.com/nats-io/nats-server/v2/server.(*Server).shutdownRaftNodes
+func shutdownRaftNodes(srv *server.Server)
+
+//go:linkname stepdownRaftNodes github.com/nats-io/nats-server/v2/server.(*Server).stepdownRaftNodes
+func stepdownRaftNodes(srv *server.Server)
+
+//go:linkname ackInStream github.com/nats-io/nats-server/v2/server.(*stream).ackMsg
+func ackInStream(stream *stream, consumer *consumer, seq uint64) bool
+
+//go:linkname tuneBlockSize github.com/nats-io/nats-server/v2/server.(*stream).autoTuneFileStorageBlockSize
+func tuneBlockSize(stream *stream, config *server.FileStoreConfig)
+
+//go:linkname checkMsgID github.com/nats-io/nats-server/v2/server.(*stream).checkMsgId
+func checkMsgID(stream *stream, id string) *ddentry
+
+//go:linkname sourceHash github.com/nats-io/nats-server/v2/server.(*stream).createSourcingConsumerHash
+func sourceHash(stream *stream, source *server.StreamSource, all []*server.StreamSource) string
+
+//go:linkname streamWriteErr github.com/nats-io/nats-server/v2/server.(*stream).getWriteErr
+func streamWriteErr(stream *stream) error
+
+//go:linkname machineIsClustered github.com/nats-io/nats-server/v2/server.(*stream).IsClustered
+func machineIsClustered(stream *stream) bool
+
+//go:linkname machineLeads github.com/nats-io/nats-server/v2/server.(*stream).IsLeader
+func machineLeads(stream *stream) bool
+
+//go:linkname memberStreamMigrates github.com/nats-io/nats-server/v2/server.(*stream).isMigrating
+func memberStreamMigrates(stream *stream) bool
+
+//go:linkname lookupConsumer github.com/nats-io/nats-server/v2/server.(*stream).lookupConsumer
+func lookupConsumer(stream *stream, name string) *consumer
+
+//go:linkname cutStreamTo github.com/nats-io/nats-server/v2/server.(*stream).prepareForWALReplay
+func cutStreamTo(stream *stream, state *server.StreamReplicatedState) error
+
+//go:linkname storeFromCatchup github.com/nats-io/nats-server/v2/server.(*stream).processCatchupMsg
+func storeFromCatchup(stream *stream, command []byte) (uint64, error)
+
+//go:linkname proposeMsg github.com/nats-io/nats-server/v2/server.(*stream).processClusteredInboundMsg
+func proposeMsg(stream *stream, subject, reply string, header, body []byte, trace *msgTrace,
+	sourced bool) error
+
+//go:linkname processMsg github.com/nats-io/nats-server/v2/server.(*stream).processJetStreamMsg
+func processMsg(stream *stream, subject, reply string, header, body []byte, after uint64, time int64,
+	trace *msgTrace, sourced, isolated bool) error
+
+//go:linkname purgeMsgIDs github.com/nats-io/nats-server/v2/server.(*stream).purgeMsgIds
+func purgeMsgIDs(stream *stream)
+
+//go:linkname resetClusteredState github.com/nats-io/nats-server/v2/server.(*stream).resetClusteredState
+func resetClusteredState(stream *stream, node server.RaftNode, why error) bool
+
+//go:linkname setConsumer github.com/nats-io/nats-server/v2/server.(*stream).setConsumer
+func setConsumer(stream *stream, consumer *consumer)
+
+//go:linkname memberStreamState github.com/nats-io/nats-server/v2/server.(*stream).stateSnapshotLocked
+func memberStreamState(stream *stream) []byte
+
+//go:linkname haltStream github.com/nats-io/nats-server/v2/server.(*stream).stop
+func haltStream(stream *stream, remove, advisory bool) error
+
+//go:linkname storeMsgID github.com/nats-io/nats-server/v2/server.(*stream).storeMsgIdLocked
+func storeMsgID(stream *stream, entry *ddentry)
+
+//go:linkname answerDirect github.com/nats-io/nats-server/v2/server.(*stream).subscribeToDirect
+func answerDirect(stream *stream) error
+
+//go:linkname answerMirrorDirect github.com/nats-io/nats-server/v2/server.(*stream).subscribeToMirrorDirect
+func answerMirrorDirect(stream *stream) error
+
+//go:linkname swapSignals github.com/nats-io/nats-server/v2/server.(*stream).swapSigSubs
+func swapSignals(stream *stream, consumer *consumer, filters []string)
+
+//go:linkname endSubscription github.com/nats-io/nats-server/v2/server.(*stream).unsubscribe
+func endSubscription(stream *stream, subscription *subscription)
+
+//go:linkname copyStreamAssignment github.com/nats-io/nats-server/v2/server.(*streamAssignment).copyGroup
+func copyStreamAssignment(sa *streamAssignment) *streamAssignment
