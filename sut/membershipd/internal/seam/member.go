@@ -3,7 +3,6 @@ package seam
 import (
 	"slices"
 	"sync"
-	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -133,17 +132,4 @@ func (m Member) Loader() func(seq uint64) (*Message, error) {
 		}
 		return msg, err
 	}
-}
-
-// Reaching returns the first block that ends at a sequence or later, and its end. The number is 0 for none.
-func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
-	filesLock.of(b.store).RLock()
-	defer filesLock.of(b.store).RUnlock()
-	all := *filesBlocks.of(b.store)
-	for i, block := range all {
-		if end := atomic.LoadUint64(blockLast.of(block)); end >= seq {
-			return *blockNumber.of(block), end, i == len(all)-1
-		}
-	}
-	return 0, 0, len(all) == 0
 }

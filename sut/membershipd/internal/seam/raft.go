@@ -3,10 +3,24 @@ package seam
 import (
 	"maps"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
+
+// RaftNode returns the server's member of a group, or nil.
+func RaftNode(srv *server.Server, group string) server.RaftNode {
+	if Resolved() != nil {
+		return nil
+	}
+	serverGroupsLock.of(srv).RLock()
+	defer serverGroupsLock.of(srv).RUnlock()
+	return (*serverGroups.of(srv))[group]
+}
+
+// MetaNode returns nil while the meta group does not run.
+func MetaNode(srv *server.Server) server.RaftNode { return RaftNode(srv, metaGroup) }
 
 // Raft reaches the elections of a server's Raft groups.
 type Raft struct{ srv *server.Server }
@@ -171,4 +185,30 @@ func HoldFollower(node server.RaftNode) {
 	raftLock.of(n).Lock()
 	defer raftLock.of(n).Unlock()
 	*raftPaused.of(n) = true
+}
+
+// StopAsFollower stops a member of a group before it applies an entry as a follower, as long as armed is true. Its
+// log stays.
+func StopAsFollower(node server.RaftNode, armed *atomic.Bool) {
+	var stopped bool
+	applyQueue.sieve(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry) bool {
+		if !stopped && committed != nil && armed.Load() && node.State() != server.Leader {
+			stopped = true
+			go node.Stop()
+		}
+		return stopped
+	})
+}
+
+// Drained reports whether a leader has applied all that it has proposed.
+func Drained(node server.RaftNode) bool {
+	drained, err := node.LogDrained(node.Term())
+	return drained || err != nil // it no longer leads
+}
+
+// StopRaft ends all Raft groups of a server, without the snapshots that a shutdown takes. The other
+// nodes then lead.
+func StopRaft(srv *server.Server) {
+	stepdownRaftNodes(srv)
+	shutdownRaftNodes(srv)
 }

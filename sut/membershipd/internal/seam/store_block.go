@@ -1,7 +1,6 @@
 package seam
 
 import (
-	"context"
 	"os"
 	"slices"
 
@@ -107,38 +106,4 @@ func (b Block) Close() { _ = closeBlock(b.block) }
 //go:norace
 func (b Block) FreezeStream() {
 	*filesDisk.of(b.in.store) = newSemaphore()
-}
-
-// Disk is the semaphore from which a server takes a token for each read and write.
-type Disk chan struct{}
-
-// DiskOf returns that of all stores and Raft logs.
-func DiskOf(srv *server.Server) (Disk, error) {
-	if err := Resolved(); err != nil {
-		return nil, err
-	}
-	return *semaphoreTokens.of(*serverDisk.of(srv)), nil
-}
-
-// WhenInUse calls f as soon as a token is out, unless ctx ends. That token's return may wait for f.
-func (d Disk) WhenInUse(ctx context.Context, f func()) {
-	select {
-	case d <- struct{}{}:
-		f()
-		<-d
-	case <-ctx.Done():
-	}
-}
-
-// ResignStream hands the lead of a stream and of its consumers to other nodes. It takes no lock of theirs.
-func ResignStream(srv *server.Server, account, stream string) {
-	js := OpenJetStream(srv)
-	if js == nil {
-		return
-	}
-	for _, a := range js.Assets() {
-		if node := RaftNode(srv, a.Group); node != nil && a.Account == account && a.Stream == stream {
-			_ = node.StepDown() // fails on a follower
-		}
-	}
 }

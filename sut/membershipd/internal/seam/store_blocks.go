@@ -145,3 +145,23 @@ func (b *Blocks) vanishes(block *msgBlock) bool {
 	info, err := os.Stat(*blockPath.of(block))
 	return err == nil && info.Size() == 0
 }
+
+// Reaching returns the first block that ends at a sequence or later, and its end. The number is 0 for none.
+func (b *Blocks) Reaching(seq uint64) (number uint32, end uint64, newest bool) {
+	filesLock.of(b.store).RLock()
+	defer filesLock.of(b.store).RUnlock()
+	all := *filesBlocks.of(b.store)
+	for i, block := range all {
+		if end := atomic.LoadUint64(blockLast.of(block)); end >= seq {
+			return *blockNumber.of(block), end, i == len(all)-1
+		}
+	}
+	return 0, 0, len(all) == 0
+}
+
+// ForgetDropped empties the list of Dropped.
+func (b *Blocks) ForgetDropped() {
+	filesLock.of(b.store).Lock()
+	defer filesLock.of(b.store).Unlock()
+	*filesLost.of(b.store) = nil
+}

@@ -1,61 +1,11 @@
 package seam
 
 import (
-	"sync"
+	"sort"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
-
-// AfterUpdates has a store call f after each change, in the goroutine that made it, and before any
-// client hears of it. The store is not locked then, but its stream may be.
-func AfterUpdates(store server.StreamStore, f func(msgs int64, seq uint64, subject string)) {
-	wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
-		return func(msgs, bytes int64, seq uint64, subject string) {
-			own(msgs, bytes, seq, subject)
-			f(msgs, seq, subject)
-		}
-	})
-}
-
-func wrapUpdates(store server.StreamStore, wrap func(server.StorageUpdateHandler) server.StorageUpdateHandler) {
-	s := fieldsOf(store)
-	s.lock.Lock()
-	defer s.lock.Unlock()
-	if own := *s.updated; own != nil {
-		*s.updated = wrap(own)
-	}
-}
-
-// storeFields are those that a store has both in files and in memory.
-type storeFields struct {
-	lock    *sync.RWMutex
-	updated *server.StorageUpdateHandler
-	remove  *server.StorageRemoveMsgHandler
-	publish *func(*inMsg)
-	held    *bool        // nothing expires
-	timer   **time.Timer // of the next expiry
-}
-
-func fieldsOf(store server.StreamStore) storeFields {
-	if store.Type() == server.FileStorage {
-		return fieldsInFiles(pointerIn[fileStore](store))
-	}
-	return fieldsInMemory(pointerIn[memStore](store))
-}
-
-// ExpireSoon has a store look for expired messages within a quarter of a second.
-func ExpireSoon(store server.StreamStore) {
-	lock := fieldsOf(store).lock
-	lock.Lock()
-	defer lock.Unlock()
-	if store.Type() == server.FileStorage {
-		resetFileAgeCheck(pointerIn[fileStore](store), 1)
-	} else {
-		resetMemoryAgeCheck(pointerIn[memStore](store), 1)
-	}
-}
 
 // Appender is the end of a store in files.
 type Appender struct{ *Blocks }
@@ -122,4 +72,40 @@ func (a *Appender) Flush() error {
 		return nil
 	}
 	return flushLastBlock(a.store)
+}
+
+// Overdue lists the messages whose TTL has passed, and that the store's timer has not removed yet.
+func (a *Appender) Overdue(each func(seq uint64, expired int64)) {
+	filesLock.of(a.store).Lock()
+	defer filesLock.of(a.store).Unlock()
+	if wheel := *filesTTLs.of(a.store); wheel != nil {
+		wheel.ExpireTasks(func(seq uint64, expired int64) bool { each(seq, expired); return false })
+	}
+}
+
+// KeepSubjectsCurrent has a block find a subject's last message as soon as the former one is removed. The
+// server puts that off, and gives up if a compaction has shortened the block meanwhile. Under
+// max_msgs_per_subject it then tries to evict a removed message, for ever.
+func (a *Appender) KeepSubjectsCurrent(store server.StreamStore, updated func()) {
+	BeforeRemovals(store, func(seq uint64, subject string) {
+		filesLock.of(a.store).RLock()
+		defer filesLock.of(a.store).RUnlock()
+		blocks := *filesBlocks.of(a.store)
+		next := sort.Search(len(blocks), func(i int) bool { return atomic.LoadUint64(blockFirst.of(blocks[i])) > seq })
+		if next == 0 || subject == "" {
+			return
+		}
+		block := blocks[next-1]
+		blockLock.of(block).Lock()
+		defer blockLock.of(block).Unlock()
+		state, ok := (*blockSubjects.of(block)).Find([]byte(subject))
+		if !ok || state.Last != seq {
+			return
+		}
+		updated()
+		if recalculateSubject(block, subject, state) != nil || state.Last == seq {
+			*blockSubjects.of(block) = nil
+			_ = indexSubjects(block) // else the next read of the block does it
+		}
+	})
 }

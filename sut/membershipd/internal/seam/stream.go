@@ -77,11 +77,30 @@ func (m Machine) MonitorQuit() <-chan struct{} {
 	return cmp.Or(streamMonitorQuit.under(streamLock, m.stream), closed)
 }
 
-// MetaNode returns nil while the meta group does not run.
-func MetaNode(srv *server.Server) server.RaftNode { return RaftNode(srv, metaGroup) }
+// Group is like Node, but also returns a Raft group that does not take the writes yet.
+func (m Machine) Group() server.RaftNode { return streamNode(m.stream) }
 
-// Drained reports whether a leader has applied all that it has proposed.
-func Drained(node server.RaftNode) bool {
-	drained, err := node.LogDrained(node.Term())
-	return drained || err != nil // it no longer leads
+// Unassigned reports whether the server has a replica that did not accept its assignment.
+func (m Machine) Unassigned(consumer string) bool {
+	if consumer == "" {
+		return streamAssigned.under(streamLock, m.stream) == nil
+	}
+	c := lookupConsumer(m.stream, consumer)
+	return c != nil && consumerAssigned.under(consumerLock, c) == nil
 }
+
+// AllowGroup lets a restored stream that has left its Raft group join another. The server never notes that
+// it has stopped applying the first log.
+func (m Machine) AllowGroup() {
+	if !m.Unassigned("") && streamRuns.under(streamLock, m.stream) && streamNode(m.stream) == nil {
+		streamLock.of(m.stream).Lock()
+		defer streamLock.of(m.stream).Unlock()
+		*streamRuns.of(m.stream) = false
+	}
+}
+
+// Discard deletes this server's replica.
+func (m Machine) Discard() error { return haltStream(m.stream, true, false) }
+
+// DiscardLog starts the replica again with an empty Raft log.
+func (m Machine) DiscardLog(why error) { resetClusteredState(m.stream, nil, why) }

@@ -134,15 +134,6 @@ func (a Assignment) ProposeConsumers(meta server.RaftNode, name string) error {
 	return nil
 }
 
-// Unassigned reports whether the server has a replica that did not accept its assignment.
-func (m Machine) Unassigned(consumer string) bool {
-	if consumer == "" {
-		return streamAssigned.under(streamLock, m.stream) == nil
-	}
-	c := lookupConsumer(m.stream, consumer)
-	return c != nil && consumerAssigned.under(consumerLock, c) == nil
-}
-
 // DiscardPredecessor deletes this server's replica of a consumer, if no edit can lead from its settings
 // to the assigned ones. An interest stream keeps its messages.
 func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
@@ -159,21 +150,28 @@ func (g *Assigner) DiscardPredecessor(m Machine, a Asset) error {
 	return nil
 }
 
-// Discard deletes this server's replica.
-func (m Machine) Discard() error { return haltStream(m.stream, true, false) }
+// Restores reports whether this server has yet to finish the restore of the stream, or to leave it to another.
+func (a Assignment) Restores() bool { return *saRestore.of(a.sa) != nil }
 
-// DiscardLog starts the replica again with an empty Raft log.
-func (m Machine) DiscardLog(why error) { resetClusteredState(m.stream, nil, why) }
-
-// AllowGroup lets a restored stream that has left its Raft group join another. The server never notes that
-// it has stopped applying the first log.
-func (m Machine) AllowGroup() {
-	if !m.Unassigned("") && streamRuns.under(streamLock, m.stream) && streamNode(m.stream) == nil {
-		streamLock.of(m.stream).Lock()
-		defer streamLock.of(m.stream).Unlock()
-		*streamRuns.of(m.stream) = false
+// StartWithStreamReplicas applies a copy of a consumer's assignment as if it had no num_replicas. Call it only
+// from the goroutine that applies assignments, while the meta group replays its log.
+func (g *Assigner) StartWithStreamReplicas(a Asset) {
+	lock := jsLock.of(g.js)
+	lock.RLock()
+	ca := appliedConsumer(g.js, a.Account, a.Stream, a.ConsumerName)
+	if ca != nil {
+		ca = copyConsumerAssignment(ca)
 	}
+	lock.RUnlock()
+	if ca == nil {
+		return
+	}
+	config := caConfig.of(ca)
+	assigned, inheriting := *config, **config
+	inheriting.Replicas = 0
+	*config = &inheriting
+	applyConsumerAssignment(g.js, ca)
+	lock.Lock()
+	defer lock.Unlock()
+	*config = assigned
 }
-
-// Group is like Node, but also returns a Raft group that does not take the writes yet.
-func (m Machine) Group() server.RaftNode { return streamNode(m.stream) }

@@ -7,6 +7,8 @@ import (
 	"sort"
 	"sync/atomic"
 	"time"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
 // BeforePeriodicSync has the store's timer call f before each sync.
@@ -68,4 +70,22 @@ func (a *Appender) withBlock(block *msgBlock, f func(block *msgBlock)) {
 	if listed, _ := a.numbered(*blockNumber.of(block)); listed == block && a.writable() && !*blockClosed.of(block) {
 		f(block)
 	}
+}
+
+// TombstonesSince lists the removals that a store has recorded since it stored a sequence, and some earlier ones.
+func (a *Appender) TombstonesSince(seq uint64) (all seqset.Set) {
+	filesLock.of(a.store).RLock()
+	blocks := slices.Clone(*filesBlocks.of(a.store))
+	filesLock.of(a.store).RUnlock()
+	for _, block := range slices.Backward(blocks) {
+		a.withBlock(block, func(block *msgBlock) {
+			for _, t := range tombstones(block) {
+				all = append(all, seqset.Span{First: t.seq, Last: t.seq})
+			}
+		})
+		if first := atomic.LoadUint64(blockFirst.of(block)); first <= min(seq, atomic.LoadUint64(blockLast.of(block))) {
+			break
+		}
+	}
+	return seqset.Union(all)
 }

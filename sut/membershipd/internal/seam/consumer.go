@@ -231,15 +231,18 @@ func (l Ledger) BeforeAckWait(f func(Ledger)) {
 	})
 }
 
-// BeforeRemovals has a store call f when it has removed messages, before the consumers hear of it. seq is
-// 0 after a purge of any number but one. The store is not locked then, but its stream may be.
-func BeforeRemovals(store server.StreamStore, f func(seq uint64, subject string)) {
-	wrapUpdates(store, func(own server.StorageUpdateHandler) server.StorageUpdateHandler {
-		return func(msgs, bytes int64, seq uint64, subject string) {
-			if msgs < 0 || msgs == 0 && bytes == 0 {
-				f(seq, subject)
+// RestartAckWait looks for unacknowledged messages of an account that were delivered after the given
+// time. Their ack wait begins again now. It returns how many there were.
+func RestartAckWait(account *server.Account, after time.Time) (restarted int, err error) {
+	for _, m := range Machines(account) {
+		m.Ledgers().All(func(l Ledger) {
+			for _, p := range l.Pending() {
+				if p.Timestamp > after.UnixNano() {
+					p.Timestamp = time.Now().UnixNano()
+					restarted++
+				}
 			}
-			own(msgs, bytes, seq, subject)
-		}
-	})
+		})
+	}
+	return restarted, Resolved()
 }

@@ -1,13 +1,59 @@
 package seam
 
 import (
-	"maps"
+	"cmp"
+	"errors"
 	"slices"
 	"strings"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nuid"
 )
+
+// EndInterestChecks keeps the server from looking for acknowledged messages in this stream. It
+// returns false while the server is doing that. Call [Ledgers.CheckInterest] from then on.
+func (m Machine) EndInterestChecks() bool {
+	return streamChecking.of(m.stream).CompareAndSwap(false, true)
+}
+
+// ResumeInterestChecks takes back an EndInterestChecks that has returned true.
+func (m Machine) ResumeInterestChecks() { streamChecking.of(m.stream).Store(false) }
+
+// CheckInterest has each consumer remove the messages that it has acknowledged. It returns a sequence before
+// which none of them will deliver anything; 0 if there is no consumer.
+func (l Ledgers) CheckInterest(state *server.StreamState) (floor uint64, err error) {
+	for i, c := range consumersOf(l.stream) {
+		err = errors.Join(err, checkStateForInterest(c, state))
+		consumerLock.of(c).RLock()
+		if checked := *consumerChecked.of(c); i == 0 || checked < floor {
+			floor = checked
+		}
+		consumerLock.of(c).RUnlock()
+	}
+	return floor, err
+}
+
+// CheckFloor is the sequence at which the next search for acknowledged messages begins.
+func (l Ledger) CheckFloor() *uint64 { return consumerChecked.of(l.c) }
+
+// SortByAckFloor sets the order in which the server assigns the consumers of a restored stream.
+func (l Ledgers) SortByAckFloor() {
+	floors := map[*consumer]uint64{}
+	for _, c := range consumersOf(l.stream) {
+		consumerLock.of(c).RLock()
+		if store := *consumerStore.of(c); store != nil {
+			if state, err := store.State(); err == nil {
+				floors[c] = state.AckFloor.Stream
+			}
+		}
+		consumerLock.of(c).RUnlock()
+	}
+	streamListLock.of(l.stream).Lock()
+	defer streamListLock.of(l.stream).Unlock()
+	slices.SortStableFunc(*streamList.of(l.stream), func(a, b *consumer) int {
+		return cmp.Compare(floors[a], floors[b])
+	})
+}
 
 // StandIn is a consumer of one replica alone, in memory. It delivers nothing, so an interest stream keeps what its
 // filters match. Clients do not see it.
@@ -58,24 +104,3 @@ func (s StandIn) Release(of Ledger, delivered uint64, state *server.StreamState)
 
 // Delete also removes the messages that no other consumer here needs.
 func (s StandIn) Delete() error { return deleteWithoutAdvisory(s.consumer) }
-
-// Consumer returns false if the meta group has not assigned that consumer to any node.
-func (j *JetStream) Consumer(account, stream, name string) (Asset, bool) {
-	jsLock.of(j.js).RLock()
-	defer jsLock.of(j.js).RUnlock()
-	ca := appliedConsumer(j.js, account, stream, name)
-	if ca == nil || *caConfig.of(ca) == nil {
-		return Asset{}, false
-	}
-	return ca.asset(account, stream, name), true
-}
-
-// ConsumerNames lists the consumers of a stream on all nodes.
-func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
-	jsLock.of(j.js).RLock()
-	defer jsLock.of(j.js).RUnlock()
-	if sa := appliedStream(j.js, account, stream); sa != nil {
-		names = slices.Sorted(maps.Keys(*saConsumers.of(sa)))
-	}
-	return names
-}

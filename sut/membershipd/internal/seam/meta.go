@@ -2,6 +2,7 @@ package seam
 
 import (
 	"cmp"
+	"maps"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -209,4 +210,38 @@ func appliedConsumer(js *jetStream, account, stream, name string) *consumerAssig
 		return (*saConsumers.of(sa))[name]
 	}
 	return nil
+}
+
+// Consumer returns false if the meta group has not assigned that consumer to any node.
+func (j *JetStream) Consumer(account, stream, name string) (Asset, bool) {
+	jsLock.of(j.js).RLock()
+	defer jsLock.of(j.js).RUnlock()
+	ca := appliedConsumer(j.js, account, stream, name)
+	if ca == nil || *caConfig.of(ca) == nil {
+		return Asset{}, false
+	}
+	return ca.asset(account, stream, name), true
+}
+
+// ConsumerNames lists the consumers of a stream on all nodes.
+func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
+	jsLock.of(j.js).RLock()
+	defer jsLock.of(j.js).RUnlock()
+	if sa := appliedStream(j.js, account, stream); sa != nil {
+		names = slices.Sorted(maps.Keys(*saConsumers.of(sa)))
+	}
+	return names
+}
+
+// ResignStream hands the lead of a stream and of its consumers to other nodes. It takes no lock of theirs.
+func ResignStream(srv *server.Server, account, stream string) {
+	js := OpenJetStream(srv)
+	if js == nil {
+		return
+	}
+	for _, a := range js.Assets() {
+		if node := RaftNode(srv, a.Group); node != nil && a.Account == account && a.Stream == stream {
+			_ = node.StepDown() // fails on a follower
+		}
+	}
 }

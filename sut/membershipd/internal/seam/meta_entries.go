@@ -1,13 +1,53 @@
 package seam
 
 import (
+	"bytes"
 	"encoding/json"
+	"fmt"
+	"slices"
 	"strconv"
 	"sync"
 	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
+
+// The first byte of an entry in the log of the meta group.
+const (
+	opAssignStream   = 0
+	opAssignConsumer = 1
+	opRemoveConsumer = 3
+)
+
+// OnAssignments lets f replace the JSON of each assignment before this server applies it. One is late if the meta
+// leader had it before this server heard from it. f runs under the lock of the meta group, and must not change its
+// argument.
+func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []byte) {
+	meta := MetaNode(srv)
+	if meta == nil {
+		return
+	}
+	goal := raftGoal.of(raftOf(meta))
+	onCommitted(meta, func(committed *server.CommittedEntry) {
+		for _, e := range committed.Entries {
+			if e.Type == server.EntryNormal && len(e.Data) > 0 &&
+				(e.Data[0] == opAssignStream || e.Data[0] == opAssignConsumer) {
+				if next := f(e.Data[1:], committed.Index <= *goal); !bytes.Equal(next, e.Data[1:]) {
+					e.Data = append([]byte{e.Data[0]}, next...)
+				}
+			}
+		}
+	})
+}
+
+// onCommitted lets f change entries before this server applies them. It runs under the lock of the group.
+func onCommitted(node server.RaftNode, f func(*server.CommittedEntry)) {
+	applyQueue.onPush(*raftApplyQueue.of(raftOf(node)), func(committed *server.CommittedEntry, _ uint64) {
+		if committed != nil {
+			f(committed)
+		}
+	})
+}
 
 // NewConsumer is the assignment or the removal of a consumer in the log of the meta group.
 type NewConsumer struct {
@@ -75,4 +115,22 @@ func (q *Cues) hear(stream string) bool {
 		f.(func())()
 	}
 	return waited
+}
+
+// stateRoom holds the JSON of a state that has two sequences.
+const stateRoom = 200
+
+// ReserveStart returns a function that gives the consumer its first sequence. Only a plan of [Cues] may call it.
+//
+// An assignment may have a state, as in a restore. That cannot be chosen when the entry is committed: the meta group
+// is locked then, and the entries before it may replace the stream. So the assignment gets blank room.
+func (c NewConsumer) ReserveStart() func(first uint64) {
+	const open = 2 // the kind of entry, and a brace
+	own := slices.Concat(c.entry.Data[:open], bytes.Repeat([]byte(" "), stateRoom), c.entry.Data[open:])
+	c.entry.Data = own
+	return func(first uint64) {
+		at := server.SequencePair{Stream: first - 1}
+		state, _ := json.Marshal(server.ConsumerState{Delivered: at, AckFloor: at}) // cannot fail
+		copy(own[open:], fmt.Sprintf(`"state":%s,`, state))
+	}
 }

@@ -3,8 +3,6 @@ package seam
 import (
 	"bytes"
 	"encoding/binary"
-	"slices"
-	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 
@@ -74,22 +72,4 @@ func encodeState(s *server.StreamReplicatedState, held seqset.Set) []byte {
 		numbers(run, x.First, x.Last-x.First+1)
 	}
 	return b
-}
-
-// TombstonesSince lists the removals that a store has recorded since it stored a sequence, and some earlier ones.
-func (a *Appender) TombstonesSince(seq uint64) (all seqset.Set) {
-	filesLock.of(a.store).RLock()
-	blocks := slices.Clone(*filesBlocks.of(a.store))
-	filesLock.of(a.store).RUnlock()
-	for _, block := range slices.Backward(blocks) {
-		a.withBlock(block, func(block *msgBlock) {
-			for _, t := range tombstones(block) {
-				all = append(all, seqset.Span{First: t.seq, Last: t.seq})
-			}
-		})
-		if first := atomic.LoadUint64(blockFirst.of(block)); first <= min(seq, atomic.LoadUint64(blockLast.of(block))) {
-			break
-		}
-	}
-	return seqset.Union(all)
 }
