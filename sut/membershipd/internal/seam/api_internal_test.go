@@ -18,14 +18,7 @@ func TestIntercept(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	must(err)
-	srv.Start()
-	defer srv.WaitForShutdown()
-	defer srv.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
-	must(err)
-	defer nc.Close()
+	srv, nc := standalone(t)
 	js, err := nc.JetStream(nats.MaxWait(time.Minute))
 	must(err)
 

@@ -45,11 +45,14 @@ func (l Ledgers) Each(subject string, f func(Ledger)) {
 		l.All(ifAcked)
 		return
 	}
-	visit := func(consumer *consumer) { Ledger{consumer}.Locked(ifAcked) }
+	selected := make([]*consumer, 0, 8)
 	streamListLock.of(l.stream).RLock()
-	defer streamListLock.of(l.stream).RUnlock()
 	if list := *streamByFilter.of(l.stream); list != nil {
-		list.Match(subject, visit)
+		list.Match(subject, func(c *consumer) { selected = append(selected, c) })
+	}
+	streamListLock.of(l.stream).RUnlock() // since 2.15.4 each lookup of a consumer takes it
+	for _, c := range selected {
+		Ledger{c}.Locked(ifAcked)
 	}
 }
 
@@ -64,7 +67,8 @@ func (l Ledgers) Named(name string, f func(Ledger)) {
 // but Locked need the consumer's lock.
 type Ledger struct{ c *consumer }
 
-// Locked calls f under the lock, if the consumer runs and has a store.
+// Locked calls f under the lock, if the consumer runs and has a store. f must not look a consumer up: the locks of the
+// stream come before that of a consumer.
 func (l Ledger) Locked(f func(Ledger)) {
 	consumerLock.of(l.c).Lock()
 	defer consumerLock.of(l.c).Unlock()

@@ -3,28 +3,13 @@ package seam
 import (
 	"testing"
 	"time"
-
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 )
 
 // A replica that applies its log late stores an id again that was used twice, an hour apart.
 func TestAnIDOutlastsItsEarlierUse(t *testing.T) {
 	t.Parallel()
-	check := func(err error) {
-		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
-	}
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	check(err)
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	check(err)
-	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S"}`), time.Minute)
-	check(err)
+	srv, nc := standalone(t)
+	request(t, nc, "STREAM.CREATE.S", `{"name":"S"}`)
 	m, _ := MachineOf(srv, "$G", "S")
 	timer := m.IDTimer()
 	long, now := time.Now().Add(-time.Hour).UnixNano(), time.Now().UnixNano()
