@@ -1,12 +1,16 @@
 package seam
 
 import (
+	"cmp"
 	"embed"
 	"errors"
 	"fmt"
 	"io/fs"
+	"runtime"
+	"runtime/debug"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"golang.org/x/mod/semver"
@@ -32,11 +36,28 @@ func Tested() (versions []string) {
 
 // Check says whether the daemon can run with the embedded server. It touches no store of a node.
 //
-// It returns [ErrServer] if a private field is missing. A later patch of a tested release runs as untested.
-// Any other version gets [ErrUntested], unless allowUntested is set.
+// A later patch of a tested release runs as untested. Any other version gets [ErrUntested], unless allowUntested is
+// set. Every server must have all private fields. An untested or modified one must also pass a self-test.
 func Check(allowUntested bool) (untested bool, err error) {
 	untested, err = judge("v"+server.VERSION, Tested(), allowUntested)
-	return untested, errors.Join(err, Resolved())
+	if err := cmp.Or(Resolved(), err); err != nil {
+		return untested, err
+	}
+	// In the simulation the faults of a run would hit the scratch servers too.
+	if runtime.GOOS != "wasip1" && (untested || modified()) {
+		return untested, selfTestOnce()
+	}
+	return untested, nil
+}
+
+var selfTestOnce = sync.OnceValue(selfTest)
+
+// modified reports whether the build has a fork or another commit, which may have kept the version of a release.
+func modified() bool {
+	build, ok := debug.ReadBuildInfo()
+	return ok && slices.ContainsFunc(build.Deps, func(m *debug.Module) bool {
+		return m.Path == "github.com/nats-io/nats-server/v2" && (m.Replace != nil || m.Version != "v"+server.VERSION)
+	})
 }
 
 func judge(version string, tested []string, allowUntested bool) (untested bool, err error) {

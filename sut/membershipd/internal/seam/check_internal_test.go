@@ -1,0 +1,75 @@
+package seam
+
+import (
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+)
+
+func TestJudgeVersions(t *testing.T) {
+	t.Parallel()
+	tested := []string{"v2.15.3", "v2.15.5"}
+	for version, runs := range map[string]bool{"v2.15.3": true, "v2.15.4": true, "v2.15.10": true, "v2.15.2": false,
+		"v2.15.6-RC.1": false, "v2.16.0": false, "v2.14.9": false, "v3.15.6": false, "vnext": false} {
+		for _, allow := range []bool{false, true} {
+			untested, err := judge(version, tested, allow)
+			if untested == slices.Contains(tested, version) || errors.Is(err, ErrUntested) == (runs || allow) {
+				t.Errorf("%s, allowed %v: untested is %v, with the error %v", version, allow, untested, err)
+			}
+		}
+	}
+}
+
+func TestServerHasEachField(t *testing.T) {
+	t.Parallel()
+	if err := Resolved(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestServerPassesSelfTest(t *testing.T) {
+	t.Parallel()
+	if err := selfTest(); err != nil {
+		t.Error(err)
+	}
+}
+
+func TestSelfTestNamesRewordedLines(t *testing.T) {
+	own := texts
+	defer func() { texts = own }()
+	texts = slices.Clone(own)
+	for i := range texts {
+		texts[i].format += "!"
+	}
+	err := selfTest()
+	for _, x := range texts {
+		if !errors.Is(err, ErrServer) || strings.Contains(err.Error(), `"`+x.format) != slices.Contains(provoked, x.kind) {
+			t.Errorf("%q: got %v", x.format, err)
+		}
+	}
+}
+
+func TestCheckNamesEveryMissingField(t *testing.T) {
+	defer func(own []error) { missing = own }(missing)
+	type unknown opaque
+	find[raft, uint64]("gone")
+	find[raft, int64]("term")
+	find[raft, uint64]("commit.seq")
+	find[unknown, bool]("closed")
+	find[consumer, *consumer]("mset")
+	find[stream, *ipQueue[*pubMsg]]("msgs")
+	find[memStore, func(*inMsg) bool]("pmsgcb")
+	find[jsPubMsg, string]("subj") // promoted
+	mirrors[ddentry, MsgID]("id", "ts", "seq")
+	_, err := Check(true)
+	for name := range strings.FieldsSeq("raft.gone raft.term raft.commit.seq unknown.closed consumer.mset stream.msgs " +
+		"memStore.pmsgcb jsPubMsg.subj ddentry") {
+		if !errors.Is(err, ErrServer) || !strings.Contains(err.Error(), name) {
+			t.Errorf("%s: got %v", name, err)
+		}
+	}
+	if _, err := SetListener(nil, nil); !errors.Is(err, ErrServer) || OpenJetStream(nil) != nil || Machines(nil) != nil {
+		t.Errorf("the package reaches into a server that it does not know: %v", err)
+	}
+}
