@@ -52,7 +52,7 @@ type (
 	subscription                opaque
 )
 
-// These have the fields of their namesakes. TestServerHasMirroredStructs compares them.
+// These have the fields of their namesakes. See mirrors, and TestServerHasMirroredStructs.
 type (
 	ddentry  MsgID
 	snapshot RaftSnapshot

@@ -119,8 +119,8 @@ func (j *JetStream) Replica(a Asset) Replica {
 		return Replica{}
 	}
 	if a.Consumer == nil {
-		return j.withLog(Replica{Exists: true, Err: streamWriteErr(s), Node: streamNode(s), Running: streamRuns.under(streamLock, s),
-			Copying: streamCopies.of(s).Load(), stream: s})
+		return j.withLog(Replica{Exists: true, Err: streamWriteErr(s), Node: streamNode(s),
+			Running: streamRuns.under(streamLock, s), Copying: streamCopies.of(s).Load(), stream: s})
 	}
 	c := lookupConsumer(s, a.ConsumerName)
 	if c == nil {

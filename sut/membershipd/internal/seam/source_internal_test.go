@@ -1,124 +1,112 @@
 package seam
 
 import (
-	"flag"
+	"bytes"
+	"cmp"
+	"encoding/json"
 	"go/ast"
+	"go/importer"
 	"go/parser"
 	"go/token"
 	"go/types"
+	"io"
+	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"slices"
 	"strconv"
-	"strings"
+	"sync"
 	"testing"
 )
 
-var serverDir = flag.String("server", "", "folder of another release's package server")
+const natsServer = "github.com/nats-io/nats-server/v2/server"
 
-// A call is one of a method whose first argument is a constant string.
+// serverSource is the package that the go command selects. Functions have the linker's names, such as (*raft).run.
+type serverSource struct {
+	pkg       *types.Package // from the source, because the compiler's export data lacks private names
+	functions map[string][]byte
+	calls     map[string][]call // by their first argument
+	literals  map[string]bool
+}
+
+// A call is one whose first argument is a constant string.
 type call struct {
 	function, method string
 	args             []ast.Expr
 }
 
-// readServer returns the server's calls by their format, and all its string literals.
-func readServer(t *testing.T) (calls map[string][]call, literals map[string]bool) {
-	dir := *serverDir
-	if dir == "" {
-		out, err := exec.Command("go", "list", "-f", "{{.Dir}}", "github.com/nats-io/nats-server/v2/server").Output()
-		if err != nil {
-			t.Fatal(err)
-		}
-		dir = strings.TrimSpace(string(out))
+func readServer(t *testing.T) *serverSource {
+	t.Helper()
+	s, err := loadServer()
+	if err != nil {
+		t.Fatalf("read the source of nats-server: %v", err)
 	}
-	calls, literals = map[string][]call{}, map[string]bool{}
-	names, _ := filepath.Glob(filepath.Join(dir, "*.go"))
-	for _, name := range slices.DeleteFunc(names, func(n string) bool { return strings.HasSuffix(n, "_test.go") }) {
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
+	return s
+}
+
+var loadServer = sync.OnceValues(func() (*serverSource, error) {
+	list := exec.Command("go", "list", "-trimpath", "-export", "-deps", "-json=ImportPath,Export,Dir,GoFiles", natsServer)
+	list.Env, list.Stderr = append(os.Environ(), "CGO_ENABLED=0"), os.Stderr
+	out, err := list.Output()
+	var last struct { // the server comes after its dependencies
+		ImportPath, Export, Dir string
+		GoFiles                 []string
+	}
+	exports := map[string]string{}
+	for d := json.NewDecoder(bytes.NewReader(out)); err == nil && d.More(); {
+		err = d.Decode(&last)
+		exports[last.ImportPath] = last.Export
+	}
+	if err != nil {
+		return nil, err
+	}
+	s := &serverSource{functions: map[string][]byte{}, calls: map[string][]call{}, literals: map[string]bool{}}
+	var files []*ast.File
+	set := token.NewFileSet()
+	for _, name := range last.GoFiles {
+		code, errRead := os.ReadFile(filepath.Join(last.Dir, name))
+		file, err := parser.ParseFile(set, name, code, parser.SkipObjectResolution)
+		if err := cmp.Or(errRead, err); err != nil {
+			return nil, err
 		}
-		function, constants := "", map[string]string{}
-		value := func(e ast.Expr) string {
-			if literal, ok := e.(*ast.BasicLit); ok {
-				s, _ := strconv.Unquote(literal.Value)
-				return s
+		s.index(file, code)
+		files = append(files, file)
+	}
+	config := types.Config{IgnoreFuncBodies: true, Importer: importer.ForCompiler(set, "gc",
+		func(path string) (io.ReadCloser, error) { return os.Open(exports[path]) })}
+	s.pkg, err = config.Check(natsServer, set, files, nil)
+	return s, err
+})
+
+func (s *serverSource) index(file *ast.File, code []byte) {
+	function, constants := "", map[string]string{}
+	value := func(e ast.Expr) (text string) {
+		switch e := e.(type) {
+		case *ast.BasicLit:
+			text, _ = strconv.Unquote(e.Value)
+		case *ast.Ident:
+			text = constants[e.Name]
+		}
+		return text
+	}
+	for node := range ast.Preorder(file) {
+		switch n := node.(type) {
+		case *ast.FuncDecl:
+			function = n.Name.Name
+			if n.Recv != nil {
+				function = "(" + types.ExprString(n.Recv.List[0].Type) + ")." + function
 			}
-			return constants[types.ExprString(e)]
-		}
-		for node := range ast.Preorder(file) {
-			switch n := node.(type) {
-			case *ast.FuncDecl:
-				function = n.Name.Name
-			case *ast.BasicLit:
-				literals[value(n)] = true
-			case *ast.ValueSpec:
-				if len(n.Values) == 1 {
-					constants[n.Names[0].Name] = value(n.Values[0])
-				}
-			case *ast.CallExpr:
-				if len(n.Args) > 0 {
-					format := value(n.Args[0])
-					calls[format] = append(calls[format], call{function, types.ExprString(n.Fun), n.Args[1:]})
-				}
+			s.functions[function] = code[n.Pos()-file.FileStart : n.End()-file.FileStart]
+		case *ast.BasicLit:
+			s.literals[value(n)] = true
+		case *ast.ValueSpec:
+			if len(n.Values) == 1 {
+				constants[n.Names[0].Name] = value(n.Values[0])
 			}
-		}
-	}
-	return calls, literals
-}
-
-// callers are the server's functions in which the daemon expects each event.
-var callers = map[Kind]string{
-	RoutesListen: "startRouteAcceptLoop", RoutesUnverified: "startRouteAcceptLoop",
-	RouteChanges: "createRoute markConnAsClosed", RouteRefused: "processErr",
-	StreamOpens: "EnableJetStream", StreamOpened: "EnableJetStream", StreamLeads: "processStreamLeaderChange",
-	StreamFailed: "processClusterCreateStream", StreamAwaits: "waitOnConsumerAssignments",
-	StreamLeaderless: "monitorStream", DiskFull: "monitorStream", StreamStarts: "monitorStream",
-	RestoreBegins: "processStreamRestore", RestoreEnds: "processStreamRestore",
-	RestoreFailed:  "monitorStream processClusterCreateStream",
-	ConsumerStarts: "monitorConsumer", ConsumerLeads: "processConsumerLeaderChangeWithAssignment",
-	ConsumerLeaves: "removeConsumer", ConsumerFailed: "processClusterCreateConsumer",
-	ConsumerRetried: "requestConsumerAssignment", ConsumerOrphaned: "processConsumerAssignment",
-	BadRecord: "indexCacheBuf", WriteFailed: "setWriteErr setWriteErrLocked",
-}
-
-// expressions are how the server's source spells each kind of argument.
-var expressions = map[arg]string{
-	argUnused:   `.*`,
-	argAccount:  `(a|acc|o\.acc)\.Name|account|accName|.*\.(accName|serviceAccount)\(\)`,
-	argStream:   `name|stream|streamName|mset\.name\(\)|.*Config\.Name|n?ca\.Stream`,
-	argConsumer: `name|consumerName|n?ca\.Name`,
-	argGroup:    `n\.Group\(\)`,
-	argPath:     `mb\.mfn`,
-	argRefusal:  `errStr`, argCause: `err`, argNoLeader: `err`, argNoSpace: `err`,
-}
-
-func (x text) isLoggedBy(c call) bool {
-	method := map[logLevel]string{atDebug: "Debugf", atNotice: "Noticef", atWarn: "Warnf", atError: "Errorf"}[x.level]
-	short := strings.ToLower(strings.TrimSuffix(method, "f"))
-	method = map[source]string{ofServer: "s." + method, ofRoute: "c." + method, ofStore: "fs." + short,
-		ofRaft: "n." + short}[x.source]
-	return strings.HasSuffix("."+c.method, "."+method) && slices.Contains(strings.Fields(callers[x.kind]), c.function) &&
-		slices.EqualFunc(x.args, c.args, func(a arg, e ast.Expr) bool {
-			return regexp.MustCompile("^(" + expressions[a] + ")$").MatchString(types.ExprString(e))
-		})
-}
-
-// A reworded or moved line would switch its guards off without a word.
-func TestServerLogsEachText(t *testing.T) {
-	t.Parallel()
-	calls, literals := readServer(t)
-	for _, x := range texts {
-		if !slices.ContainsFunc(calls[x.format], x.isLoggedBy) {
-			t.Errorf("%s does not log %q as expected; the server has %v", callers[x.kind], x.format, calls[x.format])
-		}
-	}
-	for _, s := range []string{refusalText, noLeaderText, noSpaceText, "%w for stream '%s > %s'", "-ERR '%s'",
-		"Filestore [%s] %s", "RAFT [%s - %s] %s", "%s - rid:%d", "%s - cid:%d", "%s - %q - %q", " \t\r\n\f.*>\\/"} {
-		if !literals[s] {
-			t.Errorf("the server has no string %q", s)
+		case *ast.CallExpr:
+			if len(n.Args) > 0 && value(n.Args[0]) != "" {
+				format := value(n.Args[0])
+				s.calls[format] = append(s.calls[format], call{function, types.ExprString(n.Fun), n.Args[1:]})
+			}
 		}
 	}
 }

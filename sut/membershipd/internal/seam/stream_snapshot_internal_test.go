@@ -10,7 +10,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 )
 
-func TestTheServerDecodesAnEncodedState(t *testing.T) {
+func TestServerDecodesAnEncodedState(t *testing.T) {
 	held := seqset.Union(seqset.Range(3, 200), seqset.Range(900, 900))
 	for _, sources := range []map[string]server.StreamSourceState{nil, {"A": {Seq: 7, Ident: "x"}, "B": {Seq: 300}}} {
 		want := &server.StreamReplicatedState{Msgs: 1, Bytes: 2, FirstSeq: 3, LastSeq: 1000, Failed: 4, Sources: sources}

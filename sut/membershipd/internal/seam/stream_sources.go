@@ -59,6 +59,9 @@ func (m Machine) RewindMirror() {
 	}
 }
 
+// sourceConsumer begins the name of the consumer from which a stream copies a source.
+const sourceConsumer = "JS_SRC_"
+
 // ownReply begins the reply subject of a stream's own requests. Its deliveries and backups have others.
 const ownReply = "$JSC.R."
 
@@ -96,7 +99,8 @@ func (m Machine) AmendSourceRequests(
 func (m Machine) sourceOf(request server.CreateConsumerRequest) *server.StreamSource {
 	sources := m.Config().Sources
 	for _, s := range sources {
-		if s.Name == request.Stream && strings.HasPrefix(request.Config.Name, "JS_SRC_"+sourceHash(m.stream, s, sources)) {
+		if s.Name == request.Stream &&
+			strings.HasPrefix(request.Config.Name, sourceConsumer+sourceHash(m.stream, s, sources)) {
 			return s
 		}
 	}

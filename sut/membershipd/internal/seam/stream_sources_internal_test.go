@@ -1,17 +1,36 @@
 package seam
 
 import (
+	"context"
 	"testing"
 	"time"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// The linker does not fail if nats-server has no variable of that name: it would then be zero here.
-func TestShortenSourceWait(t *testing.T) {
-	if srcConsumerWaitTime != 30*time.Second {
-		t.Errorf("nats-server waits %v for an origin, or no longer has this setting", srcConsumerWaitTime)
+// A mirror asks its origin again only after it has given up the earlier request. Until then it serves what it has.
+//
+//workaround:test mirror-reads
+func TestMirrorGivesUpALostRequest(t *testing.T) {
+	t.Parallel()
+	if workaround.FromContext(t.Context()).Use(workaround.MirrorReads) {
+		ShortenSourceWait()
 	}
-	ShortenSourceWait()
-	if srcConsumerWaitTime != sourceWait {
-		t.Errorf("it still waits %v", srcConsumerWaitTime)
+	srv, nc := standalone(t)
+	origin, err := nc.SubscribeSync("origin.>")
+	if err != nil {
+		t.Fatal(err)
+	}
+	request(t, nc, "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S","external":{"api":"origin"}}}`)
+	lost, err := origin.NextMsg(time.Minute)
+	if err != nil || lost.Reply == "" {
+		t.Fatalf("the origin got %v: %v", lost, err)
+	}
+	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second) // the server's own wait is longer
+	defer cancel()
+	givenUp := func() bool { return !srv.GlobalAccount().SubscriptionInterest(lost.Reply) }
+	if !await.Until(ctx, 50*time.Millisecond, givenUp) {
+		t.Error("the mirror still waits for the answer")
 	}
 }
