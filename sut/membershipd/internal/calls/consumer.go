@@ -227,7 +227,7 @@ func (l *leader) release() {
 // renewed reports whether the server has replaced its map of pending messages since the last one was parked. It
 // does so at a reset, and may when none is left.
 func (l *leader) renewed() bool {
-	return reflect.ValueOf(l.from).UnsafePointer() != reflect.ValueOf(l.Pending()).UnsafePointer()
+	return reflect.ValueOf(l.from).Pointer() != reflect.ValueOf(l.Pending()).Pointer()
 }
 
 // storeParked makes the leader's store equal to the others again. A purge overwrites it from memory.
