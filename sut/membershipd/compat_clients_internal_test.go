@@ -17,6 +17,8 @@ import (
 )
 
 // TestClientsOfTheFirstRelease uses a role as release 5da7d72 stored it.
+//
+//workaround:test expected-id expected-id
 func TestClientsOfTheFirstRelease(t *testing.T) {
 	t.Parallel()
 	s := newStage(t, nil)
@@ -26,11 +28,11 @@ func TestClientsOfTheFirstRelease(t *testing.T) {
 		Streams: []access.StreamGrant{{Name: "ORDERS", Access: access.StreamRead}}}
 	s.role(t, role)
 	nc := s.user(t, "app", "app", 1)
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(settleWait))
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience()))
 	if err != nil {
 		t.Fatal(err)
 	}
-	t.Run("expected id", func(t *testing.T) { testExpectedID(t, js) })
+	t.Run("expected-id", func(t *testing.T) { testExpectedID(t, js) })
 	t.Run("push consumer", func(t *testing.T) { s.testPushConsumer(t, nc, js, role) })
 }
 

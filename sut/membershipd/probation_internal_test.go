@@ -16,6 +16,8 @@ import (
 )
 
 // TestAReplicaThatReturnsIsNotTrusted edits streams while n3 is down. It must catch up without any healing.
+//
+//workaround:test probation outdated
 func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 	const life = 8 * time.Second
 	c := startedCluster(t, nil)
@@ -40,6 +42,15 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 	counted.fill(30)
 	untilTrue(t, "the TTLs have passed", func() bool { return !ttl.held(0).Has(12) && !ttl.held(1).Has(12) })
 	c.start(2)
+	aged.connect(2)
+	held := aged.held(2)
+	if !t.Run("outdated", func(t *testing.T) {
+		if held.Len() != 10 {
+			t.Errorf("n3 has applied its outdated max_age, and keeps %v", held)
+		}
+	}) {
+		return
+	}
 	c.ready(2)
 	counted.awaitHeld(seqset.Range(1, 30), 2)
 	aged.awaitHeld(seqset.Range(1, 10), 2)
@@ -47,7 +58,13 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 	if s := aged.status(2); s.Healed.Count+s.Differ.Count > 0 {
 		t.Errorf("n3 has come to differ: %+v", s)
 	}
+	t.Run("alone", func(t *testing.T) {
+		aged.T = t
+		loseTouchAndReturn(t, c, aged)
+	})
+}
 
+func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	// A node that has lost the others may miss an edit too.
 	c.stop(0)
 	c.stop(1)

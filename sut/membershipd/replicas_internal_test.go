@@ -32,6 +32,8 @@ const (
 )
 
 // TestReplicasAreComparedAndHealed changes stores behind the back of Raft, beside streams that are busy.
+//
+//workaround:test leaderless-catch-up stranded
 func TestReplicasAreComparedAndHealed(t *testing.T) {
 	if testing.Short() {
 		t.Skip("starts a cluster")

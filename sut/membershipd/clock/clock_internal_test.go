@@ -119,6 +119,8 @@ func TestClockLog(t *testing.T) {
 
 // TestClockLeaves requires that a node stops when it is outvoted twice in a row, or was ahead, and only
 // if it is configured to.
+//
+//workaround:unit clock-age
 func TestClockLeaves(t *testing.T) {
 	both := []offset{{"n2", true, -time.Hour}, {"n3", true, -time.Hour}}
 	same := []offset{{"n2", true, 0}, {"n3", true, 0}}

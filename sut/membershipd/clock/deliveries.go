@@ -37,7 +37,7 @@ func (c *Monitor) correctUntil() time.Time { return c.horizon.atMost(c.now().Add
 // also leaves a time in the future. So nothing is corrected unless a clock was ahead.
 func (c *Monitor) CorrectDeliveries(ctx context.Context, srv *server.Server) error {
 	set := workaround.FromContext(ctx)
-	for set.On(workaround.ClockRedelivery) && tick.Wait(ctx, compareInterval) {
+	for tick.Wait(ctx, compareInterval) {
 		if err := c.correctOnce(srv, set); err != nil {
 			return fmt.Errorf("correct times of delivery: %w", err)
 		}
@@ -47,7 +47,7 @@ func (c *Monitor) CorrectDeliveries(ctx context.Context, srv *server.Server) err
 
 func (c *Monitor) correctOnce(srv *server.Server, set *workaround.Set) error {
 	account, _ := srv.LookupAccount(streams.AccountBus) // nil while the server stops
-	if account == nil || !c.correctUntil().After(c.now()) {
+	if account == nil || !set.On(workaround.ClockRedelivery) || !c.correctUntil().After(c.now()) {
 		return nil
 	}
 	n, err := seam.RestartAckWait(account, time.Now().Add(Tolerance))

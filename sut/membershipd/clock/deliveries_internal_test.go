@@ -36,6 +36,7 @@ func withDelayedMessage(t *testing.T) (*server.Server, *server.Account) {
 	return srv, must(srv.LookupAccount(streams.AccountBus))
 }
 
+//workaround:unit clock-redelivery
 func TestDeliveriesAreCorrectedOnlyAfterAWrongClock(t *testing.T) {
 	for ahead, wantDelayed := range map[time.Duration]int{0: 1, time.Hour: 0} {
 		t.Run(ahead.String(), func(t *testing.T) {

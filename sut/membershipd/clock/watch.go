@@ -90,7 +90,6 @@ func (c *Monitor) Watch(ctx context.Context, nc *nats.Conn) error {
 	go c.metronome(ctx, due)
 	err := c.follow(ctx, due)
 	if err != nil {
-		workaround.FromContext(ctx).Count(workaround.ClockAge)
 		c.note(err.Error())
 		c.unconfirmed.clear() // or a node whose resync fails would stop again and again
 	}
@@ -158,7 +157,7 @@ func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
 			wrong = true
 			c.log.Error("clocks differ: streams with an age delete messages too early or too late", "why", why)
 		case same && ahead && c.leaves(ctx):
-			return fmt.Errorf("%w: it was ahead of the others until now", ErrWrong)
+			return stopNode(ctx, "it was ahead of the others until now")
 		case same && wrong:
 			wrong = false
 			c.log.Info("this node's clock agrees with the others again")
@@ -167,7 +166,7 @@ func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
 		case why == "" || !c.leaves(ctx):
 			again = nil
 		case again != nil || ahead: // as a leader it would send snapshots without the messages that it has deleted
-			return fmt.Errorf("%w: %s", ErrWrong, why)
+			return stopNode(ctx, why)
 		default:
 			again = time.After(confirmAfter)
 		}
@@ -178,6 +177,11 @@ func (c *Monitor) follow(ctx context.Context, due <-chan struct{}) error {
 		case <-due:
 		}
 	}
+}
+
+func stopNode(ctx context.Context, why string) error {
+	workaround.FromContext(ctx).Count(workaround.ClockAge)
+	return fmt.Errorf("%w: %s", ErrWrong, why)
 }
 
 // compare asks once. It drops the answers if this process was suspended meanwhile.

@@ -1,6 +1,7 @@
 package streams
 
 import (
+	"log/slog"
 	"testing"
 	"time"
 
@@ -100,5 +101,17 @@ func TestLeftOut(t *testing.T) {
 		if got := leftOut(f); got != c.want {
 			t.Errorf("%s: %q is left out, want %q", name, got, c.want)
 		}
+	}
+}
+
+//workaround:unit member-refused
+func TestALeftOutNodeIsAdded(t *testing.T) {
+	f, added := leaderFacts(), ""
+	delete(f.Meta.MemberAge, "n3")
+	f.WantReplicas = 3
+	b := NewBootstrap(Client{}, slog.New(slog.DiscardHandler), func() (health.Facts, bool) { return f, true }, 3,
+		NewReplicaTarget(3), nil, func(peer string) error { added = peer; return nil })
+	if _, err := b.step(t.Context()); err != nil || added != store.PeerID("n3") {
+		t.Errorf("added %q: %v", added, err)
 	}
 }

@@ -12,13 +12,14 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // orderEdits gives all servers the barrier of package edits. The map takes a checkpoint function for each stream.
-func (c *cluster) orderEdits() *sync.Map {
+func (c *cluster) orderEdits(set *workaround.Set) *sync.Map {
 	var checkpoints sync.Map
 	var running sync.WaitGroup
-	ctx, cancel := context.WithCancel(c.Context())
+	ctx, cancel := context.WithCancel(workaround.NewContext(c.Context(), set))
 	for _, srv := range c.servers {
 		cfg := edits.Config{Server: srv, System: c.connect(srv, "SYS"), Log: slog.New(slog.DiscardHandler),
 			Peers: func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
@@ -53,10 +54,11 @@ func (c *cluster) postponed(err error) {
 	}
 }
 
+//workaround:test edit-barrier backlog
 func TestAnEditNeedsItsBarrier(t *testing.T) {
 	const limited = `,"max_msgs":1`
 	c := newCluster(t, true)
-	checkpoints := c.orderEdits()
+	checkpoints := c.orderEdits(nil)
 	broken := func(seam.Machine) error { return errors.New("the disk fails") }
 	hangsIf := func(leads bool) func(seam.Machine) error {
 		return func(m seam.Machine) error {
@@ -81,6 +83,7 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 		}
 	}
 	c.all(map[string]func(*cluster, string){
+		"backlog":    editBehindBacklog,
 		"broken":     refused(broken),
 		"hungLeader": refused(hangsIf(true)),
 		"hungFollowers": func(c *cluster, name string) {
@@ -105,4 +108,48 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 			c.check(c.api("CONSUMER.DELETE."+name+".early", ""))
 		},
 	})
+}
+
+// editBehindBacklog lifts a limit while the leader has yet to apply writes that its followers have evicted.
+func editBehindBacklog(c *cluster, name string) {
+	c.create(name, `,"max_msgs":1`)
+	c.publish(name, "a")
+	var leader seam.Machine
+	c.everywhere(name, "has the message", func(m seam.Machine) bool {
+		if m.Node().Leader() {
+			leader = m
+		}
+		return m.Store().State().LastSeq == 1 && leader != seam.Machine{}
+	})
+	applying, err := leader.Isolation()
+	c.check(err)
+	applying.Lock()
+	resume := sync.OnceFunc(applying.Unlock)
+	defer resume()
+	c.check(c.js.Conn().Publish(name+".b", nil))
+	c.everywhere(name, "but the leader has the second message", func(m seam.Machine) bool {
+		return m == leader || m.Store().State().LastSeq == 2
+	})
+	_ = c.edit(name, "") // the barrier refuses it
+	resume()
+	c.until("the edit is made", func() bool { return c.edit(name, "") == nil })
+	c.everywhere(name, "has the second message", func(m seam.Machine) bool { return m.Store().State().LastSeq == 2 })
+	if msgs := leader.Store().State().Msgs; msgs != 1 {
+		c.Errorf("the leader has %d messages, and its followers one", msgs)
+	}
+}
+
+func TestANodeWithoutTheBarrierAnswersItsPeers(t *testing.T) {
+	c := newCluster(t, true)
+	set, err := workaround.New([]string{workaround.EditBarrier.String()})
+	c.check(err)
+	c.create("S", "")
+	c.orderEdits(set).Store("S", func(seam.Machine) error { return errors.New("the disk fails") })
+	c.check(c.edit("S", `,"max_msgs":1`))
+	answer, err := c.connect(c.servers[0], "SYS").Request("unibus.internal.edit.n1",
+		[]byte(`{"account":"BUS","stream":"S","step":"checkpoint"}`), *patience)
+	c.check(err)
+	if !strings.Contains(string(answer.Data), `"failed":true`) {
+		t.Errorf("it has tried no checkpoint: %s", answer.Data)
+	}
 }

@@ -73,7 +73,7 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 func TestAConsumerThatIsCreatedDuringAMoveGetsItsMessages(t *testing.T) {
 	const name = "joined"
 	c := newCluster(t, true)
-	c.orderEdits()
+	c.orderEdits(nil)
 	c.create(name, interestR1+strict+`,"max_consumers":2`)
 	c.check(c.consumer(name, "early", `,"filter_subject":"*.z"`)) // the move waits for it
 	old := c.move(name)

@@ -6,6 +6,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 )
 
+//workaround:test slow-catch-up
 func TestDeposedLeaderDropsItsTail(t *testing.T) {
 	const entries = 150 // nats-server needs minutes for them
 	c := newCluster(t, 3)

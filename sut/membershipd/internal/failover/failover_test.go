@@ -149,6 +149,7 @@ func TestLoneNodeReportsItsLostQuorum(t *testing.T) {
 	}
 }
 
+//workaround:test route-backlog
 func TestBacklogClosesNoRoute(t *testing.T) {
 	t.Parallel()
 	t.Run("fast failover", func(t *testing.T) { sendBacklog(t, func(*cluster, int) {}) })
@@ -181,7 +182,7 @@ func sendBacklog(t *testing.T, prepare func(c *cluster, node int)) {
 		c.check(nc.Publish("burst", make([]byte, size)))
 	}
 	for i := range messages {
-		if _, err := sub.NextMsg(time.Minute); err != nil {
+		if _, err := sub.NextMsg(patience()); err != nil {
 			t.Fatalf("%d of %d messages came: %v", i, messages, err)
 		}
 	}
