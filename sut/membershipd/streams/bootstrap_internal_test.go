@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats.go"
+
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -109,8 +111,9 @@ func TestALeftOutNodeIsAdded(t *testing.T) {
 	f, added := leaderFacts(), ""
 	delete(f.Meta.MemberAge, "n3")
 	f.WantReplicas = 3
-	b := NewBootstrap(Client{}, slog.New(slog.DiscardHandler), func() (health.Facts, bool) { return f, true }, 3,
-		NewReplicaTarget(3), nil, func(peer string) error { added = peer; return nil })
+	b := NewBootstrap(Client{NC: new(nats.Conn)}, slog.New(slog.DiscardHandler),
+		func() (health.Facts, bool) { return f, true }, 3, NewReplicaTarget(3), nil,
+		func(peer string) error { added = peer; return nil })
 	if _, err := b.step(t.Context()); err != nil || added != store.PeerID("n3") {
 		t.Errorf("added %q: %v", added, err)
 	}

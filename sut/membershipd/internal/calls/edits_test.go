@@ -121,8 +121,7 @@ func editBehindBacklog(c *cluster, name string) {
 		}
 		return m.Store().State().LastSeq == 1 && leader != seam.Machine{}
 	})
-	applying, err := leader.Isolation()
-	c.check(err)
+	applying := leader.Isolation()
 	applying.Lock()
 	resume := sync.OnceFunc(applying.Unlock)
 	defer resume()
