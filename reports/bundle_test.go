@@ -494,16 +494,18 @@ func TestRerender(t *testing.T) {
 }
 
 func TestReportOfAnotherVersionIsNoted(t *testing.T) {
-	dir := smallBundle(t)
-	path := filepath.Join(dir, reports.ReportFile)
-	must(t, os.WriteFile(path, bytes.ReplaceAll(read(t, path), []byte(reports.RendererTag()), []byte("chaos other")),
-		0o644))
-	must(t, reports.Rehash(dir))
-	rep, err := reports.Verify(dir)
-	if err == nil && (len(rep.Notes) != 1 || !strings.Contains(rep.Notes[0], "another version")) {
-		t.Errorf("notes %q", rep.Notes)
+	otherGo := strings.Replace(reports.RendererTag(), " go1.", " go0.", 1)
+	for _, tag := range []string{"chaos other", otherGo} {
+		dir := smallBundle(t)
+		path := filepath.Join(dir, reports.ReportFile)
+		must(t, os.WriteFile(path, bytes.ReplaceAll(read(t, path), []byte(reports.RendererTag()), []byte(tag)), 0o644))
+		must(t, reports.Rehash(dir))
+		rep, err := reports.Verify(dir)
+		if err == nil && (len(rep.Notes) != 1 || !strings.Contains(rep.Notes[0], "another version")) {
+			t.Errorf("notes %q", rep.Notes)
+		}
+		must(t, err)
 	}
-	must(t, err)
 }
 
 // TestBundleOfAnotherBuild: a new self-test or another wording in a later version must not

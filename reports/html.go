@@ -7,8 +7,10 @@ import (
 	"encoding/base64"
 	"encoding/json"
 	"fmt"
+	"go/version"
 	"html/template"
 	"maps"
+	"runtime"
 	"slices"
 	"strings"
 	"time"
@@ -20,8 +22,9 @@ import (
 	"github.com/unibus/unibus/reports/text"
 )
 
-// rendererTag stands in every report, so that Verify compares only reports that this build drew.
-func rendererTag() string { return "chaos " + thisVersion() }
+// rendererTag stands in every report, so that Verify compares only reports that this build drew. Go
+// releases compress the data of a page differently.
+func rendererTag() string { return "chaos " + version.Lang(runtime.Version()) + " " + thisVersion() }
 
 // page is common to both templates.
 type page struct {
