@@ -46,6 +46,13 @@ Use a backup instead if it has more than the surviving node.`,
 			if cfg.DataDir == "" || len(cfg.Routes) == 0 {
 				return fmt.Errorf("--data-dir and --routes are required: those of the node's \"serve\"")
 			}
+			embedded, err := membershipd.DescribeServer(cfg.DisableWorkarounds)
+			if err != nil {
+				return failed(err)
+			}
+			for _, warning := range serverWarnings(embedded) {
+				c.PrintErrln("warning:", warning)
+			}
 			_, _ = fmt.Fprintln(c.ErrOrStderr(), "looking for other nodes, then copying the store ...") // only the result counts
 			r, err := membershipd.Recover(c.Context(), cfg)
 			if err != nil {
@@ -73,6 +80,7 @@ Use a backup instead if it has more than the surviving node.`,
 	c.Flags().StringVarP(&config, "config", "c", "", "`file` with the node's settings; an encrypted store needs it")
 	c.Flags().BoolVar(&yes, "yes", false, "do it")
 	c.Flags().BoolVar(&asJSON, "json", false, "print JSON")
+	addServerFlags(c.Flags(), &cfg)
 	return c
 }
 

@@ -29,7 +29,7 @@ Exit codes: 0 success, 1 refused or failed, 2 wrong usage or settings.`,
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(newServe(getenv), newStatus(getenv), newUser(getenv), newRole(getenv), newRoom(getenv),
 		newApply(getenv), newExport(getenv), newBackup(getenv), newRestore(getenv), newRecover(getenv),
-		newMove(getenv), newResolve(getenv),
+		newMove(getenv), newResolve(getenv), newWorkarounds(),
 		newMirror(getenv), newAudit(getenv), newNode(getenv), newKey(), newSetting(getenv), newScale(getenv))
 	buildinfo.AddVersion(root, version)
 	return root

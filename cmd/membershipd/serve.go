@@ -201,6 +201,7 @@ func addServeFlags(c *cobra.Command, cfg *membershipd.Config, f *serveFlags) {
 		"JetStream's file limit, with K, M or G; the control plane reserves 320M of it")
 	fl.StringVar(&f.logLevel, "log-level", "info", "debug, info, warn or error")
 	fl.StringVar(&f.logFormat, "log-format", "text", "text or json")
+	addServerFlags(fl, cfg)
 	addFormerServeFlags(fl, cfg)
 }
 

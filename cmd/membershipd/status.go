@@ -144,6 +144,9 @@ func statusRows(s health.Status, peers map[string]health.Status) []string {
 	answer("certificates", until, warnings...)
 	answer("access", fmt.Sprintf("%s: %d users, %d roles, %d rooms", yesNo(s.Posture.Enforce, "enforced", "NOT ENFORCED"),
 		s.Access.Users, s.Access.Roles, s.Access.Rooms), quarantined(s.Access)...)
+	if lines := serverLines(names, nodes); len(lines) > 0 {
+		answer("nats-server", lines[0], lines[1:]...)
+	}
 	return rows
 }
 

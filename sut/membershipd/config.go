@@ -89,10 +89,18 @@ type Config struct {
 
 	FastFailover bool // elect new leaders as soon as a quorum has lost the old ones
 
+	// DisableWorkarounds names workarounds to turn off; see [DescribeServer]. The node then has those bugs of
+	// nats-server, some of which lose messages.
+	DisableWorkarounds []string
+	// AllowUntestedServer runs a nats-server that is neither a tested release nor a later patch of one.
+	AllowUntestedServer bool
+
 	// Log receives the lines of the daemon and its embedded server. nil discards them.
 	Log *slog.Logger
 
 	file *settings.File // see ReadSettings; nil for none
+
+	checkSeam func(allowUntested bool) (untested bool, err error) // replaces seam.Check in tests
 }
 
 // DefaultConfig returns every setting that does not depend on the host.

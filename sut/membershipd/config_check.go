@@ -22,7 +22,8 @@ func (c Config) Check() error {
 			return fmt.Errorf("%w: %w", ErrConfig, err)
 		}
 	}
-	return nil
+	_, err := newWorkarounds(c.DisableWorkarounds)
+	return err
 }
 
 func (c Config) checkNames() error {

@@ -33,9 +33,9 @@ import (
 type Daemon struct {
 	cfg         Config
 	log         *slog.Logger
-	reloads     chan struct{} // see Reload
-	workarounds *workaround.Set
-	node        *node // each restart in this process has a new one; only Run uses it
+	reloads     chan struct{}   // see Reload
+	workarounds *workaround.Set // its counters outlast a restart in this process
+	node        *node           // each restart in this process has a new one; only Run uses it
 }
 
 // New checks the settings. It starts and writes nothing.
@@ -45,7 +45,7 @@ func New(cfg Config) (*Daemon, error) {
 	}
 	_ = cfg.translateOnDamage() // Check has tried it
 	d := &Daemon{cfg: cfg, log: cfg.logger().With("node", cfg.Name), reloads: make(chan struct{}, 1)}
-	d.workarounds, _ = workaround.New(nil) // only a name can be wrong
+	d.workarounds, _ = newWorkarounds(cfg.DisableWorkarounds) // this too
 	d.node = newNode(cfg, d.log, d.reloads)
 	return d, nil
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -65,16 +66,20 @@ func TestRunGoesOnAfterARepair(t *testing.T) {
 	c.ready(1)
 	filled := time.Now()
 	untilTrue(t, "a pass finds nothing", func() bool { return c.nodes[1].status().Store.Scrub.LastPass.After(filled) })
+	c.nodes[1].build.workarounds.Count(workaround.LogDeleted)
 	flipInFirstBlock(t, c.confs[1].DataDir, streams.AccountControl, oldStream)
+	var s health.Status
 	untilTrue(t, "n2 is repaired and ready", func() bool {
 		resp, err := http.Get("http://" + c.confs[1].HTTPListen + "/statusz")
 		if err != nil {
 			return false
 		}
 		defer func() { _ = resp.Body.Close() }()
-		var s health.Status
 		return json.NewDecoder(resp.Body).Decode(&s) == nil && s.Ready && len(s.Store.Repaired) == 1
 	})
+	if w := s.Server.Workarounds[workaround.LogDeleted]; w.Actions != 1 {
+		t.Errorf("the restart has reset a counter: %+v", w)
+	}
 	c.stop(1) // fails if Run has returned an error
 	c.start(1)
 	c.ready(1)

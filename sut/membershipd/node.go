@@ -28,6 +28,7 @@ type node struct {
 
 	// The steps of the start set these, in this order.
 	started time.Time
+	build   serverBuild
 	secrets secrets
 	tls     *certs.Set
 	report  *reporter

@@ -28,7 +28,8 @@ type step struct {
 // steps is the start of a node.
 func (n *node) steps() []step {
 	return []step{
-		// A mistake in the settings ends the start here.
+		// A mistake in the build or the settings ends the start here.
+		{"check the embedded server", n.checkServer},
 		{"log the settings", n.logSettings},
 		{"claim the data directory", n.claimDataDir},
 		{"unlock the store", n.store.unlock},
@@ -72,6 +73,11 @@ func (n *node) start(ctx context.Context) error {
 	return nil
 }
 
+func (n *node) checkServer(ctx context.Context) (err error) {
+	n.build, err = checkServer(n.cfg, workaround.FromContext(ctx), n.log)
+	return err
+}
+
 func (n *node) logSettings(context.Context) error {
 	n.cfg.warnOfOnDamage(n.log)
 	n.cfg.logSettings(n.log)
@@ -103,7 +109,7 @@ func (n *node) load(context.Context) (err error) {
 
 func (n *node) serveHTTP(ctx context.Context) error {
 	n.report = &reporter{cfg: n.cfg, started: n.started, eval: n.eval, store: n.store, access: n.access, tls: n.tls,
-		running: n.running.Load}
+		build: n.build, running: n.running.Load}
 	e := &endpoints{eval: n.eval.Evaluator, status: n.report.status, log: n.log,
 		metrics: n.metrics.Handler(n.report.metricSources())}
 	stop, err := listenHTTP(ctx, n.cfg.HTTPListen, e.routes(), n.sup.Fail)
@@ -133,22 +139,20 @@ func (n *node) waitForPeers(ctx context.Context) error {
 	if !met || forming {
 		return waited(met, err)
 	}
-	return waited(n.store.guard.WaitUntilReplicated(ctx, n.peers(ctx)))
+	return waited(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
 }
 
 func (n *node) waitForClock(ctx context.Context) error {
-	return n.store.waitForClock(ctx, n.peers(ctx))
+	return n.store.waitForClock(ctx, n.connectToPeers)
 }
 
-// peers reaches the other nodes while this node's own server does not run.
-func (n *node) peers(ctx context.Context) streams.Connector {
-	return func() (*nats.Conn, func(), error) {
-		opts, err := serverOptions(n.cfg, n.cluster.clusterSize(), n.secrets.routePass, n.tls)
-		if err != nil {
-			return nil, nil, err
-		}
-		return embedded.RoutesOnly(opts, n.secrets.identity, n.log, workaround.FromContext(ctx), n.sup.Fail)
+// connectToPeers reaches the other nodes while this node's own server does not run.
+func (n *node) connectToPeers() (*nats.Conn, func(), error) {
+	opts, err := serverOptions(n.cfg, n.cluster.clusterSize(), n.secrets.routePass, n.tls)
+	if err != nil {
+		return nil, nil, err
 	}
+	return embedded.RoutesOnly(opts, n.secrets.identity, n.log, n.build.workarounds, n.sup.Fail)
 }
 
 func (n *node) openStore(ctx context.Context) error {
@@ -164,7 +168,8 @@ func (n *node) openStore(ctx context.Context) error {
 	opts.CustomClientAuthentication = auth
 
 	with := n.cfg.embedding(opts, n.store.guard, n.log)
-	with.Alone, with.Events, with.Peers, with.Fail = n.cluster.clusterSize() == 1, n.events(), n.peers(ctx), n.sup.Fail
+	with.Alone, with.Peers = n.cluster.clusterSize() == 1, n.connectToPeers
+	with.Events, with.Fail = n.events(), n.sup.Fail
 	with.Resync = func(ctx context.Context) (bool, error) { return n.store.resyncStreams(ctx, with.Peers) }
 	with.Released = func() { n.cluster.routesChanged.Send(); n.eval.Kick() }
 	with.Admit = func(s *embedded.Server) error {
@@ -179,7 +184,7 @@ func (n *node) openStore(ctx context.Context) error {
 // events passes the events of the server to the parts.
 func (n *node) events() *seam.Events {
 	noteFailure := sync.OnceFunc(n.store.noteFailure)
-	events := embedded.NewEvents(n.log.With("from", "nats-server"), workaround.FromContext(n.life), func(err error) {
+	events := embedded.NewEvents(n.log.With("from", "nats-server"), n.build.workarounds, func(err error) {
 		noteFailure() // before a kill can cut the shutdown short
 		n.sup.Fail(err)
 	})

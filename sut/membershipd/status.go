@@ -42,6 +42,7 @@ var binaryDigest = sync.OnceValue(func() string {
 type reporter struct {
 	cfg     Config
 	started time.Time
+	build   serverBuild
 	eval    *verdict
 	store   *storage
 	access  *accessPlane
@@ -57,7 +58,7 @@ func (p *reporter) status() health.Status {
 		ClusterSize: s.Facts.ClusterSize, Quorum: s.Quorum, MetaLeader: s.Facts.Meta.Leader,
 		Peers: emptyNotNil(slices.Clone(s.Peers)), Buckets: emptyNotNil(s.Buckets), Audit: s.Audit, Posture: s.Posture,
 		ProbeSeconds: secondsOrNever(p.running().probeAge()), AgeSeconds: time.Since(s.At).Seconds(),
-		UptimeSeconds: time.Since(p.started).Seconds(), Data: s.Data, Serves: s.Serves,
+		UptimeSeconds: time.Since(p.started).Seconds(), Data: s.Data, Serves: s.Serves, Server: p.build.status(),
 	}
 	if r := p.running(); r != nil {
 		out.Limits = r.space.Limits()

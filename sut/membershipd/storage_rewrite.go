@@ -12,6 +12,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 // Linux keeps the pages of a failed fsync in its cache, and never writes them. The next start reads
@@ -35,11 +36,11 @@ func (s *storage) noteFailure() {
 }
 
 // rewriteAfterFailure makes sure that the disk has what the cache shows of the store.
-func (s *storage) rewriteAfterFailure(context.Context) error {
+func (s *storage) rewriteAfterFailure(ctx context.Context) error {
 	note := filepath.Join(s.cfg.DataDir, failedFile)
 	failed, err := os.Stat(note)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
+	if errors.Is(err, fs.ErrNotExist) || !workaround.FromContext(ctx).Use(workaround.KillUnsynced) {
+		return nil // a note stays for a start with the workaround
 	}
 	if err == nil {
 		s.log.Info("the server has failed before: writing its latest files again")

@@ -27,6 +27,7 @@ type Status struct {
 	Replicas    Replicas `json:"replicas,omitzero"`
 	Limits      []Limit  `json:"limits,omitempty"` // those that were examined
 	Serves      bool     `json:"serves,omitempty"` // ready, or it lacks only copies of streams
+	Server      Server   `json:"server,omitzero"`  // omitted by earlier releases
 	// since the start of the last successful write through a quorum; -1 for never
 	ProbeSeconds  float64 `json:"probe_seconds"`
 	AgeSeconds    float64 `json:"age_seconds"`    // since the judgement

@@ -76,7 +76,7 @@ func (c *nodeCollector) Describe(ch chan<- *prometheus.Desc) {
 		descCurrent, descLag, descBytes, descMaxBytes, descPeer, descClock, descProbe, descAge, descDegraded, descRoutes,
 		descConnections, descProbeFailed,
 		descUsers, descQuarantined, descUsersAge, descUsersLoaded, descApplied, descSessions, descEnforce,
-		descKicked, descRewinds,
+		descKicked, descRewinds, descWorkaround, descActions,
 		descAuditBytes, descAuditTook, descDamaged, descRepaired, descRebuilt, descLost, descBackup} {
 		ch <- d
 	}
@@ -94,6 +94,7 @@ func (c *nodeCollector) Collect(ch chan<- prometheus.Metric) {
 	set(descInfo, 1, s.Node, s.Version)
 	set(descReady, one(s.Ready))
 	collectData(s, set)
+	collectWorkarounds(s.Server.Workarounds, ch)
 	collectReplicas(s.Replicas, ch)
 	set(descHave, float64(s.Quorum.Have))
 	set(descNeed, float64(s.Quorum.Need))

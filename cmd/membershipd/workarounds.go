@@ -1,0 +1,106 @@
+package main
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
+
+	"github.com/unibus/unibus/sut/membershipd"
+	"github.com/unibus/unibus/sut/membershipd/health"
+)
+
+// newerServer says how to get a daemon with a version of nats-server.
+const newerServer = `install a release package, or run "make build NATS=v%s"`
+
+func newWorkarounds() *cobra.Command {
+	var out target // only prints
+	c := &cobra.Command{
+		Use: "workarounds", Short: "List what this binary does against bugs of nats-server", Args: cobra.NoArgs,
+		Long: `List what this binary does against bugs of the nats-server that it embeds, and the bugs that only
+a newer server fixes. The command needs no cluster.
+
+A workaround is "on", or "not needed" if the embedded server has the fix. "serve" turns one off
+with --disable-workaround. A running node shows its own states and counts in /statusz and in
+"status --json".`,
+		Example: "  membershipd workarounds\n" +
+			`  membershipd workarounds --json | jq -r '.workarounds[] | select(.harm == "loss") | .name'`,
+		RunE: func(c *cobra.Command, _ []string) error {
+			s, err := membershipd.DescribeServer(nil)
+			if err != nil {
+				return failed(err)
+			}
+			return failed(out.printTable(c, s, "NAME\tSTATE\tHARM\tBUG OF NATS-SERVER", workaroundRows(s)))
+		},
+	}
+	c.Flags().BoolVar(&out.json, "json", false, "print JSON")
+	return c
+}
+
+func workaroundRows(s health.Server) (rows []string) {
+	for _, w := range s.Workarounds {
+		rows = append(rows, strings.Join([]string{w.Name, w.State, w.Harm, w.Bug}, "\t"))
+	}
+	rows = append(rows, "", "This binary embeds nats-server "+s.Version+".")
+	rows = append(rows, prefixed("Warning", serverWarnings(s))...)
+	if s.MissingFixes == 0 {
+		return rows
+	}
+	rows = append(rows, "", "No workaround prevents these bugs, which "+s.FixedIn+" fixes:")
+	for _, bug := range s.Bugs {
+		rows = append(rows, "  - "+bug)
+	}
+	return append(rows, "", fmt.Sprintf("To get that server, "+newerServer+".", s.FixedIn))
+}
+
+// addServerFlags is for the commands that open a store.
+func addServerFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
+	fl.StringSliceVar(&cfg.DisableWorkarounds, "disable-workaround", nil,
+		"`name` of a workaround to turn off, which can lose messages; repeat it, or use commas; "+
+			`"membershipd workarounds" lists them`)
+	fl.BoolVar(&cfg.AllowUntestedServer, "allow-untested-server", false,
+		"run although the embedded nats-server is neither a tested release nor a later patch of one")
+}
+
+// serverWarnings says why the guarantees may not hold on one node.
+func serverWarnings(s health.Server) (warnings []string) {
+	if s.Untested {
+		warnings = append(warnings, "the daemon is NOT TESTED with nats-server "+s.Version)
+	}
+	var off []string
+	for _, w := range s.Workarounds {
+		if w.State == health.WorkaroundOff {
+			off = append(off, w.Name)
+		}
+	}
+	if len(off) > 0 {
+		warnings = append(warnings, "DISABLED workarounds: "+strings.Join(off, ", "))
+	}
+	return warnings
+}
+
+// serverLines returns for "status" the versions of nats-server, the warnings, and a note for each outdated version.
+// Nodes of earlier releases do not tell, and are left out.
+func serverLines(names []string, nodes map[string]health.Status) []string {
+	var versions, warnings, notes []string
+	runOn := map[string][]string{}
+	for _, name := range names {
+		s := nodes[name].Server
+		if s.Version == "" {
+			continue
+		}
+		if s.MissingFixes > 0 && runOn[s.Version] == nil {
+			notes = append(notes, fmt.Sprintf(`note: %s lacks %d fixes (see "membershipd workarounds"); `+newerServer,
+				s.Version, s.MissingFixes, s.FixedIn))
+		}
+		runOn[s.Version] = append(runOn[s.Version], name)
+		warnings = append(warnings, prefixed(name, serverWarnings(s))...)
+	}
+	for _, version := range slices.Sorted(maps.Keys(runOn)) {
+		versions = append(versions, version+" on "+strings.Join(runOn[version], ", "))
+	}
+	return slices.Concat(versions, warnings, notes)
+}

@@ -1,0 +1,87 @@
+package membershipd
+
+import (
+	"errors"
+	"fmt"
+	"log/slog"
+	"strings"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
+)
+
+// DescribeServer describes the nats-server in this binary, and its workarounds as a node with these
+// [Config.DisableWorkarounds] would use them. It fails if the daemon cannot attach to that server.
+func DescribeServer(disable []string) (health.Server, error) {
+	set, err := newWorkarounds(disable)
+	if err != nil {
+		return health.Server{}, err
+	}
+	untested, err := seam.Check(true)
+	if err != nil {
+		return health.Server{}, err
+	}
+	s := serverBuild{set, untested}.status()
+	s.Bugs = workaround.Lacks()
+	for i, row := range set.List() {
+		w := &s.Workarounds[i]
+		w.Harm, w.Bug, w.FixedIn, w.Kept = string(row.Harm), row.Bug, row.FixedIn, row.Kept
+	}
+	return s, nil
+}
+
+func newWorkarounds(disable []string) (*workaround.Set, error) {
+	set, err := workaround.New(disable)
+	if err != nil {
+		return nil, fmt.Errorf("%w: --disable-workaround: %w", ErrConfig, err)
+	}
+	return set, nil
+}
+
+// serverBuild is the nats-server in this binary, as one node uses it.
+type serverBuild struct {
+	workarounds *workaround.Set
+	untested    bool
+}
+
+// checkServer must pass before anything touches the data directory: a server to which the workarounds cannot attach
+// drops messages when it opens the store.
+func checkServer(cfg Config, set *workaround.Set, log *slog.Logger) (serverBuild, error) {
+	check := seam.Check
+	if cfg.checkSeam != nil {
+		check = cfg.checkSeam
+	}
+	untested, err := check(cfg.AllowUntestedServer)
+	switch {
+	case errors.Is(err, seam.ErrUntested) && !errors.Is(err, seam.ErrServer):
+		return serverBuild{}, fmt.Errorf("%w: %w; build with a tested version, or give --allow-untested-server",
+			ErrConfig, err)
+	case err != nil:
+		return serverBuild{}, fmt.Errorf("%w; the data directory was not touched; build with nats-server %s", err,
+			strings.Join(seam.Tested(), " or "))
+	case untested:
+		log.Warn("the daemon is not tested with this nats-server: a workaround may fail unnoticed",
+			"nats_server", server.VERSION, "tested", strings.Join(seam.Tested(), " "))
+	}
+	for _, w := range set.List() {
+		if w.State == workaround.Disabled {
+			log.Warn("a workaround is disabled", "name", w.Name, "harm", w.Harm, "bug", w.Bug)
+		}
+	}
+	return serverBuild{set, untested}, nil
+}
+
+// status leaves the descriptions out, because monitoring asks for it often.
+func (b serverBuild) status() health.Server {
+	s := health.Server{Version: server.VERSION, Untested: b.untested, MissingFixes: len(workaround.Lacks())}
+	if s.MissingFixes > 0 {
+		s.FixedIn = workaround.Newest
+	}
+	for _, w := range b.workarounds.List() {
+		s.Workarounds = append(s.Workarounds, health.Workaround{Name: w.Name, State: string(w.State), Actions: w.Actions})
+	}
+	return s
+}
