@@ -45,7 +45,9 @@ func (c *inProcess) testGroups(t *testing.T, admin *control.Client) {
 	if _, err := admin.DeleteUser(t.Context(), user); err != nil {
 		t.Fatal(err)
 	}
-	untilTrue(t, "the node knows of the deletion", func() bool { return d.access.users.Index().Deleted(access.Users, user) > 0 })
+	untilTrue(t, "the node knows of the deletion", func() bool {
+		return service.Users.Index().Deleted(access.Users, user) > 0
+	})
 	if err := logIn(name, "ops"); err == nil {
 		t.Error("a deleted user is back")
 	}

@@ -112,8 +112,8 @@ func (m *membership) start(ctx context.Context, tasks *supervisor.Group, r *runn
 	tasks.GoOrFail("heartbeats", func(ctx context.Context) error { return m.beats.Run(ctx, r.Control) })
 	tasks.GoOrFail("failover", func(ctx context.Context) error { return m.failOver(ctx, r) })
 	tasks.GoOrFail("replica target", func(ctx context.Context) error { return r.boot.FollowSetting(ctx, r.Control) })
-	tasks.GoOrFail("Raft heartbeats", r.server.CoalesceHeartbeats)
-	tasks.GoOrFail("ports", r.server.GuardPorts)
+	tasks.Go("Raft heartbeats", r.server.CoalesceHeartbeats)
+	tasks.Go("ports", r.server.GuardPorts)
 	tasks.GoOrFail("founding", func(ctx context.Context) error { return m.founder.Run(ctx, r.server.NATS, r.System) })
 	tasks.Go("bootstrap", r.boot.Run)
 	return nil

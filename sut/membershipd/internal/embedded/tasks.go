@@ -12,10 +12,10 @@ import (
 )
 
 // GuardPorts holds the server's own listeners to the budget of descriptors, until ctx ends.
-func (s *Server) GuardPorts(ctx context.Context) error {
+func (s *Server) GuardPorts(ctx context.Context) {
 	for !s.NATS.ReadyForConnections(time.Second) { // it listens for routes in the background
 		if ctx.Err() != nil {
-			return nil //nolint:nilerr // the node stops
+			return
 		}
 	}
 	ports := seam.PortsOf(s.NATS)
@@ -32,14 +32,12 @@ func (s *Server) GuardPorts(ctx context.Context) error {
 	guards.Go(func() { guard(descriptors.Clients, ports.Leafnodes) })
 	guards.Go(func() { guard(descriptors.Clients, ports.Monitoring) })
 	guards.Wait()
-	return nil
 }
 
 // CoalesceHeartbeats sends the heartbeats of idle Raft groups together, until ctx ends.
-func (s *Server) CoalesceHeartbeats(ctx context.Context) error {
+func (s *Server) CoalesceHeartbeats(ctx context.Context) {
 	c := seam.Coalescer{Server: s.NATS}
 	for tick.Wait(ctx, seam.RaftHeartbeat) {
 		c.Beat(time.Now())
 	}
-	return nil
 }
