@@ -26,6 +26,8 @@ import (
 
 const patience = time.Minute // on a loaded machine
 
+var fillsABlock = make([]byte, 20_000)
+
 // bareServer is a nats-server with no guards but those of NewEvents. It runs on after they report a failure.
 type bareServer struct {
 	*server.Server
@@ -99,7 +101,7 @@ func (s *bareServer) createStream(t *testing.T, replicas int) (info *jetstream.S
 }
 
 func (s *bareServer) publish(t *testing.T) error {
-	_, err := s.js.Publish(t.Context(), "S", make([]byte, 20_000), jetstream.WithRetryAttempts(40))
+	_, err := s.js.Publish(t.Context(), "S", fillsABlock, jetstream.WithRetryAttempts(40))
 	return err
 }
 
@@ -107,24 +109,29 @@ func (s *bareServer) secondBlock() string {
 	return filepath.Join(s.StoreDir(), "$G/streams/S/msgs/2.blk")
 }
 
+// After a write error, the node must stop, or the stream must work again.
+//
 //workaround:test write-error
 func TestStreamThatTakesNoMoreWritesStopsTheNode(t *testing.T) {
 	t.Parallel()
 	s := startBare(t, &server.Options{})
 	s.createStream(t, 1)
 	must(t, os.Mkdir(s.secondBlock(), 0o700))
-	if s.publish(t) == nil {
-		t.Fatal("the write has not failed")
+	must(t, s.js.Conn().Publish("S", fillsABlock)) // a failed write gets no answer
+	eventually(t, "the log has the server's error", s.logged.Load)
+	if s.failed.Load() {
+		return
 	}
 	must(t, os.RemoveAll(s.secondBlock()))
-	if err := s.publish(t); err != nil && s.JetStreamEnabled() && !s.failed.Load() {
+	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
+	defer cancel()
+	if _, err := s.js.Publish(ctx, "S", nil); err != nil && s.JetStreamEnabled() {
 		t.Errorf("the disk works again, but the server runs on without the stream: %v", err)
-	}
-	if s.failed.Load() && !s.logged.Load() {
-		t.Error("the log lacks the server's error")
 	}
 }
 
+// A follower cannot store one entry, and gets more.
+//
 //workaround:test log-deleted
 func TestFullDiskKeepsTheRaftLog(t *testing.T) {
 	t.Parallel()
