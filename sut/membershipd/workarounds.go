@@ -56,7 +56,7 @@ func checkServer(cfg Config, set *workaround.Set, log *slog.Logger) (serverBuild
 	}
 	untested, err := check(cfg.AllowUntestedServer)
 	switch {
-	case errors.Is(err, seam.ErrUntested) && !errors.Is(err, seam.ErrServer):
+	case errors.Is(err, seam.ErrUntested):
 		return serverBuild{}, fmt.Errorf("%w: %w; build with a tested version, or give --allow-untested-server",
 			ErrConfig, err)
 	case err != nil:
