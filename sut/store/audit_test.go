@@ -121,3 +121,18 @@ func TestAuditOfRaftGroups(t *testing.T) {
 		t.Errorf("%d groups are damaged", damaged)
 	}
 }
+
+// A sync removes an empty block without a new index, and a crash follows.
+func TestRemovedEmptyBlockIsNoDamage(t *testing.T) {
+	t.Parallel()
+	s := newServer(t, "")
+	emptyABlock(t, s, damageStream)
+	s.stop(syscall.SIGTERM)
+	must(t, os.Remove(inStream(s.dir, "msgs/2.blk")))
+	if found := auditOf(t, s.dir); len(found.Damaged) > 0 {
+		t.Errorf("damage: %+v", found.Damaged)
+	}
+	read := copyMessages(t, readCopy(t, s.dir, damageStream))
+	s.start()
+	sameMessages(t, read, s.messages(damageStream))
+}

@@ -125,6 +125,15 @@ var fills = []fill{
 		}
 		return "HOLE"
 	}, 2, ""},
+	{"an emptied block with a tombstone", func(t *testing.T, s *server) string {
+		return emptyABlock(t, s, "KEPT")
+	}, 3, "2.11"},
+	{"emptied blocks at the end", func(t *testing.T, s *server) string {
+		return emptyABlock(t, s, "KEPTEND", 9, 8, 7)
+	}, 3, "2.11"},
+	{"emptied blocks at the start", func(t *testing.T, s *server) string {
+		return emptyABlock(t, s, "KEPTSTART", 1, 3)
+	}, 1, "2.11"},
 	{"all deleted one by one", func(t *testing.T, s *server) string {
 		st := s.create(jetstream.StreamConfig{Name: "GONE", Subjects: []string{"GONE"}})
 		s.publish(20, one("GONE"), 50)
@@ -203,6 +212,19 @@ var fills = []fill{
 		s.create(jetstream.StreamConfig{Name: "FIRST0", Subjects: []string{"FIRST0"}, FirstSeq: 1000})
 		return "FIRST0"
 	}, 1, "2.11"},
+}
+
+// emptyABlock fills three blocks with three messages each. It empties the second, which stays for its tombstone of a
+// message in the first. Then it deletes more messages.
+func emptyABlock(t *testing.T, s *server, name string, more ...uint64) string {
+	st := s.create(jetstream.StreamConfig{Name: name, MaxBytes: smallBlocks})
+	s.publish(5, one(name), 10_000)
+	must(t, st.DeleteMsg(bg(t), 2))
+	s.publish(4, one(name), 10_000)
+	for _, seq := range append([]uint64{4, 5, 6}, more...) {
+		must(t, st.DeleteMsg(bg(t), seq))
+	}
+	return name
 }
 
 func kvFill(t *testing.T, s *server, cfg jetstream.KeyValueConfig) {

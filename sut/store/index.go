@@ -268,6 +268,9 @@ func (x *indexState) byNumber() map[uint32]indexBlock {
 func (x *indexState) consistent() bool {
 	var msgs, size, last, first uint64
 	for _, b := range x.blocks {
+		if !x.needs(b) {
+			continue
+		}
 		if first == 0 || b.first < first {
 			first = b.first
 		}
@@ -278,6 +281,10 @@ func (x *indexState) consistent() bool {
 	}
 	return first <= 1 || first == x.first
 }
+
+// needs is false for an empty block before the last one. It is listed for its tombstones, and a sync may have removed
+// it since.
+func (x *indexState) needs(b indexBlock) bool { return b.msgs() > 0 || b.index == x.lastBlock }
 
 // readBlockIndex reads N.idx. sum is the checksum of the last record at the time of writing.
 func readBlockIndex(blockPath string, index uint32) (b indexBlock, sum [sumLen]byte, err error) {

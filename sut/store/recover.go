@@ -322,7 +322,7 @@ func (r *recovery) loadState() error {
 }
 
 // current reports whether nats-server would use this index.db. The last block must end with the
-// record that the index names as the last one, and every block of the index must exist.
+// record that the index names as the last one, and every block with messages must exist.
 func (r *recovery) current(x *indexState) bool {
 	if !x.consistent() || len(r.blocks) == 0 || len(x.blocks) == 0 {
 		return false
@@ -341,7 +341,7 @@ func (r *recovery) current(x *indexState) bool {
 	}
 	complete := true
 	for _, ib := range x.blocks {
-		if r.block(ib.index) == nil {
+		if x.needs(ib) && r.block(ib.index) == nil {
 			complete = false
 			r.damage = append(r.damage, Damage{Block: ib.index, Kind: MissingBlock, Seq: ib.first,
 				Why: fmt.Sprintf("index.db counts %d messages in this block, but its file is missing", ib.msgs())})
