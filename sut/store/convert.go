@@ -13,7 +13,7 @@ import (
 
 // Convert brings a stopped store to Key and its cipher, from plain files, Previous or the other cipher.
 // A new key replaces only the key files. Damage stays as it is. It calls progress before each block, and
-// returns at once if there is nothing to do. After a crash, call [FinishRepairs] and then this again.
+// returns at once if there is nothing to do. After a crash, call [Keys.FinishRepairs] and then this again.
 //
 // nats-server 2.15 converts, too. But it overwrites blocks in place and without a sync, and it does not
 // apply prev_key to Raft logs and consumers.
@@ -102,7 +102,7 @@ func (s Stream) convertBlock(b blockFile) error {
 	if err := writeSynced(b.path+newSuffix, content); err != nil {
 		return err
 	}
-	return f.install(key)
+	return f.install(key, newSuffix)
 }
 
 // convertMeta converts the files of a meta.key. name is that in their checksum.
@@ -132,15 +132,15 @@ func (f keyFile) convertMeta(name string) error {
 	reseal(files, name, old, key)
 	for _, path := range encryptedBy(f.path) {
 		if b, ok := files[filepath.Base(path)]; ok {
-			err = errors.Join(err, writeSynced(path+newSuffix, b))
+			err = errors.Join(err, writeSynced(path+stagedSuffix, b))
 		} else {
-			err = errors.Join(err, os.RemoveAll(path+newSuffix)) // of an interrupted attempt
+			err = errors.Join(err, os.RemoveAll(path+stagedSuffix)) // of an interrupted attempt
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return f.install(key)
+	return f.install(key, stagedSuffix)
 }
 
 // reseal changes the data key of files, by their names. A wrong checksum stays wrong.

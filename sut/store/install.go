@@ -5,19 +5,20 @@ import (
 	"io/fs"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
 // install replaces a key file together with the files that it encrypts. These are synced already, under
-// names with newSuffix. Once the key is there under such a name too, FinishRepairs completes the rest.
-func (f keyFile) install(d *dataKey) error {
+// names with the suffix. After a crash, FinishRepairs leaves all of them old or all new.
+func (f keyFile) install(d *dataKey, suffix string) error {
 	if err := syncDir(filepath.Dir(f.path)); err != nil {
 		return err
 	}
-	if err := replaceFile(f.path+newSuffix, f.keys.wrap(d, f.label)); err != nil {
+	if err := replaceFile(f.path+suffix, f.keys.wrap(d, f.label)); err != nil {
 		return err
 	}
-	return finishInstall(f.path)
+	return finishInstall(f.path, suffix)
 }
 
 // encryptedBy lists the files that change together with a key file.
@@ -29,27 +30,29 @@ func encryptedBy(key string) []string {
 	return []string{strings.TrimSuffix(key, keySuffix) + blockSuffix}
 }
 
-func finishInstall(key string) error {
+func finishInstall(key, suffix string) error {
 	for _, path := range encryptedBy(key) {
-		if err := os.Rename(path+newSuffix, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		if err := os.Rename(path+suffix, path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
 		}
 	}
 	if err := syncDir(filepath.Dir(key)); err != nil {
 		return err
 	}
-	return errors.Join(os.Rename(key+newSuffix, key), syncDir(filepath.Dir(key)))
+	return errors.Join(os.Rename(key+suffix, key), syncDir(filepath.Dir(key)))
 }
 
 // finishInstalls completes those that a crash has interrupted. The audit reports directories that cannot
 // be listed.
-func finishInstalls(dir string) error {
+func (k Keys) finishInstalls(dir string) error {
 	return filepath.WalkDir(dir+string(filepath.Separator), func(path string, _ fs.DirEntry, _ error) error {
-		switch name := filepath.Base(path); {
+		switch name, suffix := filepath.Base(path), filepath.Ext(path); {
 		case name == metaFile+ownSuffix, name == metaSumFile+ownSuffix:
 			return Stream{Dir: filepath.Dir(path)}.RestoreLimits()
-		case strings.HasSuffix(path, keySuffix+newSuffix):
-			return finishInstall(strings.TrimSuffix(path, newSuffix))
+		case (suffix == newSuffix || suffix == stagedSuffix) && slices.Contains(metaNames, strings.TrimSuffix(name, suffix)):
+			return k.stagingIn(filepath.Dir(path), suffix).finish()
+		case strings.HasSuffix(path, keySuffix+newSuffix): // of a block, which is complete by then
+			return finishInstall(strings.TrimSuffix(path, newSuffix), newSuffix)
 		case strings.HasSuffix(path, keySuffix) && filepath.Base(filepath.Dir(path)) == newMsgsDir:
 			return undoHalfPurge(path)
 		}

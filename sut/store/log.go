@@ -260,13 +260,18 @@ func writeSynced(path string, content []byte) error {
 	return errors.Join(err, f.Sync(), f.Close())
 }
 
-// FinishRepairs completes the replacement of Raft logs and of encrypted files after a crash.
-func FinishRepairs(root string) error {
+// FinishRepairs completes the replacement of Raft logs, encrypted files and metadata after a crash. It discards a
+// replacement that was not committed.
+func FinishRepairs(root string) error { return Keys{}.FinishRepairs(root) }
+
+// FinishRepairs is [FinishRepairs] for a store that may be encrypted. It needs the keys only where nats-server itself
+// has crashed while it changed the cipher.
+func (k Keys) FinishRepairs(root string) error {
 	dirs, err := filepath.Glob(filepath.Join(root, jetstreamDir, "*", raftDir))
 	for _, d := range dirs {
 		err = errors.Join(err, finishAdoption(d))
 	}
-	return errors.Join(err, finishInstalls(filepath.Join(root, jetstreamDir)))
+	return errors.Join(err, k.finishInstalls(filepath.Join(root, jetstreamDir)))
 }
 
 // finishAdoption renames staged logs whose predecessor was moved away. It removes the others, which

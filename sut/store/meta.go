@@ -134,6 +134,29 @@ func (s Stream) ConfirmMetadata(ctx context.Context, meta Stream) (bool, error) 
 	return true, replaceFile(filepath.Join(s.Dir, metaSumFile), hex.AppendEncode(nil, checksum(s.Name, stored)))
 }
 
+// ConfirmConsumers corrects the checksum of each consumer of a stopped stream whose metadata are readable, and returns
+// the names of those that it has changed. nats-server up to 2.15.3 leaves a wrong one if it crashes within an edit,
+// and never compares it. Later releases open the stream without that consumer.
+func (s Stream) ConfirmConsumers() (confirmed []string, err error) {
+	names, _ := subdirs(filepath.Join(s.Dir, consumersDir)) // there may be none
+	for _, name := range names {
+		dir, owner := filepath.Join(s.Dir, consumersDir, name), s.Name+"/"+name
+		stored, errMeta := readFile(filepath.Join(dir, metaFile), maxMetaFile)
+		sum, errSum := readFile(filepath.Join(dir, metaSumFile), maxMetaFile)
+		if errors.Join(errMeta, errSum) != nil || sumMatches(owner, stored, sum) {
+			continue
+		}
+		if plain, err := s.consumerKey(name).open(stored); err != nil || !json.Valid(plain) {
+			continue
+		}
+		if err := replaceFile(filepath.Join(dir, metaSumFile), hex.AppendEncode(nil, checksum(owner, stored))); err != nil {
+			return confirmed, err
+		}
+		confirmed = append(confirmed, name)
+	}
+	return confirmed, nil
+}
+
 // MoveInto moves a stream or Raft log of a stopped server out of the store.
 func (s Stream) MoveInto(dir string) error {
 	if err := os.Rename(s.Dir, filepath.Join(dir, s.Name)); err != nil {

@@ -15,7 +15,7 @@ import (
 	"time"
 )
 
-// newSuffix ends the names of incomplete blocks. The server ignores such files.
+// newSuffix ends the names of incomplete blocks. The server ignores those, but see stagedSuffix.
 const newSuffix = ".new"
 
 // Fill repairs a hole of a stopped stream. It writes new blocks with the valid records of the
@@ -344,7 +344,7 @@ func (s Stream) installBlock(b newBlock) error {
 	if b.key == nil {
 		return os.Rename(b.path+newSuffix, b.path)
 	}
-	return s.blockKey(b.blockFile).install(b.key)
+	return s.blockKey(b.blockFile).install(b.key, newSuffix)
 }
 
 const flushSize = 1 << 20

@@ -1,6 +1,6 @@
 // Package store reads and repairs the JetStream file store of a stopped nats-server. It shows which
 // messages each replica has in its own files, without asking a leader. Fill, Merge, Cut, Adopt,
-// UseSentSnapshot, Unlock, Convert, ConfirmMetadata, and the Drop and Limits methods write; everything
+// UseSentSnapshot, Unlock, Convert, and the Confirm, Drop and Limits methods write; everything
 // else only reads. An encrypted store is opened through [Keys].
 //
 // It finds the messages as nats-server does when it starts: from index.db if that is current, else
@@ -232,18 +232,23 @@ func subdirs(dir string) ([]string, error) {
 // open reads the metadata of one directory.
 func (k Keys) open(account, name, dir string) Stream {
 	s := Stream{Account: account, Name: name, Dir: dir, keys: &k}
-	s.Config, s.Err = s.readMeta()
+	s.Config, s.Err = s.readMeta(s.metaKey(), metaFile)
+	if s.Err != nil {
+		if staged, err := s.readStagedMeta(); err == nil {
+			s.Config, s.Err = staged, nil
+		}
+	}
 	s.Config.Name = name
 	return s
 }
 
-func (s Stream) readMeta() (Config, error) {
+func (s Stream) readMeta(with keyFile, file string) (Config, error) {
 	dir, name := s.Dir, s.Name
-	key, err := s.metaKey().read()
+	key, err := with.read()
 	if err != nil {
 		return Config{}, cmp.Or(s.locked(), fmt.Errorf("%w: %w", ErrMeta, err))
 	}
-	b, err := readFile(filepath.Join(dir, metaFile), maxMetaFile)
+	b, err := readFile(filepath.Join(dir, file), maxMetaFile)
 	if err != nil {
 		return Config{}, fmt.Errorf("%w: %w", ErrMeta, err)
 	}

@@ -38,7 +38,25 @@ func (g *Guard) afterCrash(set *workaround.Set) error {
 			g.log.Warn("cannot sync the last block", "dir", s.Dir, "error", err)
 		}
 	}
-	return err
+	return errors.Join(err, g.confirmConsumers(set, streams))
+}
+
+// confirmConsumers also follows a clean stop: an older server runs on with a wrong checksum.
+func (g *Guard) confirmConsumers(set *workaround.Set, streams []store.Stream) error {
+	if !set.On(workaround.UpdateCrash) {
+		return nil
+	}
+	for _, s := range streams {
+		names, err := s.ConfirmConsumers()
+		if err != nil {
+			return fmt.Errorf("correct the checksum of a consumer of %s: %w", s.Target(), err)
+		}
+		for _, name := range names {
+			set.Count(workaround.UpdateCrash)
+			g.log.Warn("the checksum of a consumer's metadata was corrected", "stream", s.Target(), "consumer", name)
+		}
+	}
+	return nil
 }
 
 // rewriteEnds writes again the last blocks that the server was appending to. It may have died before it could

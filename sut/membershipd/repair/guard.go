@@ -124,7 +124,7 @@ func (g *Guard) updateStatus(change func(*health.Store)) {
 
 // Repair returns true when the server may start. It returns false when ctx ended before.
 func (g *Guard) Repair(ctx context.Context, connect streams.Connector) (bool, error) {
-	if err := store.FinishRepairs(g.cfg.DataDir); err != nil {
+	if err := g.cfg.Keys.FinishRepairs(g.cfg.DataDir); err != nil {
 		return false, fmt.Errorf("finish the last repair: %w", err)
 	}
 	if err := g.afterCrash(workaround.FromContext(ctx)); err != nil {
