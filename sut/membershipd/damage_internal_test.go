@@ -149,6 +149,8 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 
 // TestStreamIsRecreatedWhileMetaLogIsDamaged holds that a node which takes over the log of the meta
 // group drops its copy of a stream that was deleted meanwhile, and no other copy.
+//
+//workaround:test stream-superseded
 func TestStreamIsRecreatedWhileMetaLogIsDamaged(t *testing.T) {
 	t.Parallel()
 	if testing.Short() {

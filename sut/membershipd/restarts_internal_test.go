@@ -28,6 +28,8 @@ import (
 var restartSeed = flag.Uint64("restart-seed", 1, "the seed of TestRestartChangesNoData")
 
 // TestRestartChangesNoData draws calls, and starts all nodes from the files that a crash would leave.
+//
+//workaround:test replay-applied
 func TestRestartChangesNoData(t *testing.T) {
 	t.Parallel()
 	c := newInProcess(t, nil)
@@ -76,6 +78,8 @@ func TestRestartChangesNoData(t *testing.T) {
 }
 
 // TestReplayExpiresInTime loses the stores' last writes, and replays them when the messages have expired.
+//
+//workaround:test replay-expiry
 func TestReplayExpiresInTime(t *testing.T) {
 	t.Parallel()
 	cases := []struct {

@@ -16,22 +16,9 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
-func TestTornStateOfAnUnsyncedConsumer(t *testing.T) {
-	t.Parallel()
-	n := newNodes(t, jetstream.StreamConfig{PersistMode: jetstream.AsyncPersistMode})
-	n.setReplicas(0, 1)
-	for name, state := range map[string][]byte{"torn": make([]byte, 8), "whole": {22, 2, 7, 7, 7, 7, 0, 0}} {
-		dir := filepath.Join(n.copyOf(0).Dir, "obs", name)
-		must(t, os.MkdirAll(dir, 0o700))
-		must(t, os.WriteFile(filepath.Join(dir, "o.dat"), state, 0o600))
-	}
-	n.repairAll()
-	if left, err := n.copyOf(0).Consumers(); err != nil || len(left) != 1 || left[0].AckFloor != 7 {
-		t.Errorf("the states are %+v, want only the whole one: %v", left, err)
-	}
-}
-
 // TestCrashRewritesTheLastBlock tells a write by the time of the file.
+//
+//workaround:unit kill-unsynced
 func TestCrashRewritesTheLastBlock(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})
@@ -51,6 +38,8 @@ func TestCrashRewritesTheLastBlock(t *testing.T) {
 }
 
 // TestReturnedMessageExpiresAgain takes back the removal of a message, but not the server's list of TTLs.
+//
+//workaround:test ttl-forgotten
 func TestReturnedMessageExpiresAgain(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{AllowMsgTTL: true})

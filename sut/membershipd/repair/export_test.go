@@ -10,3 +10,6 @@ func (g *Guard) Gates() int {
 	}
 	return 0
 }
+
+// ForgetChecks is what RecheckAcks does after its wait.
+var ForgetChecks = forgetChecks

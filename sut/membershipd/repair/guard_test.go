@@ -268,6 +268,8 @@ func TestScaledStream(t *testing.T) {
 
 // TestIndexAhead cuts the last message off a replica, as a power failure can. The server must then
 // know that it lacks the message.
+//
+//workaround:test index-ahead
 func TestIndexAhead(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{})

@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -41,7 +42,9 @@ func (n *nodes) watch(i, size int) watched {
 	_, err = hub.Subscribe(repair.Subject, w.Answer)
 	must(n.t, err)
 	go func() { _ = w.Watch(n.t.Context(), hub, func() bool { return !w.stalled.Load() }, "$G") }()
-	until(n.t, "the blocks have gates", func() bool { return w.Gates() == 3 })
+	if workaround.FromContext(n.t.Context()).On(workaround.BadRecord) {
+		until(n.t, "the blocks have gates", func() bool { return w.Gates() == 3 })
+	}
 	return w
 }
 
@@ -64,6 +67,7 @@ func (w watched) readUntilFrozen(t *testing.T, seq int) {
 	}
 }
 
+//workaround:test bad-record flipped
 func TestRunningServerNeverReadsDamage(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {

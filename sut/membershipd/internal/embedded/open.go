@@ -39,7 +39,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		seam.ShortenSourceWait()
 	}
 	// Without this, a replica that catches up by a snapshot does not learn how far its sources are copied.
-	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: true}
+	cfg.Options.FeatureFlags = map[string]bool{server.FeatureFlagJsSnapshotSources: set.On(workaround.SourceForgotten)}
 	if s.NATS, err = server.NewServer(cfg.Options); err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrFailed, err)
 	}
@@ -51,7 +51,8 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	}
 	cfg.Guard.Use(s.NATS)
 	cfg.Events.On(seam.BadRecord, func(bad seam.Event) {
-		if set.Use(workaround.BadRecord) && !cfg.Guard.MayRebuild(bad.Path) {
+		if set.On(workaround.BadRecord) && !cfg.Guard.MayRebuild(bad.Path) {
+			set.Count(workaround.BadRecord)
 			bad.Block() // the process ends before the server can cut the block off
 		}
 	})

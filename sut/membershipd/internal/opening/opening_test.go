@@ -135,6 +135,7 @@ var starts = map[string]struct {
 	}, tombstone},
 }
 
+//workaround:test open-limits
 func TestAStartKeepsTheMessages(t *testing.T) {
 	t.Parallel()
 	for name, tc := range starts {
@@ -147,10 +148,7 @@ func TestAStartKeepsTheMessages(t *testing.T) {
 				tc.fill(n)
 				want, reserved := n.info(), n.reserved()
 				n.srv.Shutdown()
-				plain, next := n.crash(tc.unwritten), n.crash(tc.unwritten)
-				if plain.start(); reflect.DeepEqual(plain.info().State.Subjects, want.State.Subjects) {
-					t.Errorf("nats-server %s needs no help with this", server.VERSION)
-				}
+				next := n.crash(tc.unwritten)
 				n.must(nil, opening.Rewrite(filepath.Join(next.dir, server.JetStreamStoreDir), time.Time{}))
 				for range 2 { // the first start ends in a crash
 					var err error
@@ -172,6 +170,8 @@ func TestAStartKeepsTheMessages(t *testing.T) {
 }
 
 // TestErasedEndOfABlock has a block with an expired message, a live one and an erased one. A second block follows.
+//
+//workaround:test block-times
 func TestErasedEndOfABlock(t *testing.T) {
 	t.Parallel()
 	for name, fields := range map[string]string{"max_age": `,"max_age":3600000000000`, "no limit": ""} {
@@ -196,19 +196,16 @@ func TestErasedEndOfABlock(t *testing.T) {
 			for _, file := range []string{"meta.inf", "meta.sum"} {
 				n.must(nil, os.Rename(filepath.Join(meta, file), filepath.Join(stored.Dir, file)))
 			}
-			plain, next := n.crash(0), n.crash(0)
+			next := n.crash(0)
 			var err error
 			next.streams, err = opening.Prepare(next.keys, next.dir, nil)
 			n.must(nil, err)
-			for _, started := range []*node{plain, next} {
-				started.start()
-				_, missing := started.js.GetMsg("S", 2)
-				ack, err := started.js.Publish("a", nil, nats.MsgId("2"))
-				n.must(nil, err)
-				t.Logf("with help: %t, message 2: %v, its id is known: %t", started == next, missing, ack.Duplicate)
-				if whole := missing == nil && ack.Duplicate; whole != (started == next) {
-					t.Fail()
-				}
+			next.start()
+			_, missing := next.js.GetMsg("S", 2)
+			ack, err := next.js.Publish("a", nil, nats.MsgId("2"))
+			n.must(nil, err)
+			if missing != nil || !ack.Duplicate {
+				t.Errorf("message 2: %v, its id is known: %t", missing, ack.Duplicate)
 			}
 		})
 	}
@@ -232,12 +229,19 @@ func (n *node) meta() string {
 
 // TestEmptiedBlock empties the second block, which stays for its tombstone of a message in the first. The server
 // restarts, and crashes later.
+//
+//workaround:test block-forgotten
 func TestEmptiedBlock(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		deleted []uint64 // after the restart
-		want    uint64
-	}{"its tombstone counts": {nil, 6}, "its messages stay deleted": {[]uint64{1, 3, 7, 8, 9}, 1}} {
+		deleted  []uint64 // after the restart
+		want     uint64
+		unlisted bool // an earlier start has forgotten the block
+	}{
+		"its tombstone counts":        {nil, 6, false},
+		"its messages stay deleted":   {[]uint64{1, 3, 7, 8, 9}, 1, false},
+		"an older server has left it": {[]uint64{1, 3, 7, 8, 9}, 1, true},
+	} {
 		for _, key := range []string{"", "encrypted"} {
 			t.Run(name+" "+key, func(t *testing.T) {
 				n := &node{t: t, dir: t.TempDir(), keys: store.Keys{Key: key}}
@@ -256,12 +260,20 @@ func TestEmptiedBlock(t *testing.T) {
 				publish(5)
 				remove(2)
 				publish(4)
+				stored, _ := n.keys.Find(n.dir, "$G/S", false)
+				second, err := os.ReadFile(stored.Block(2).Path)
+				n.must(nil, err)
 				remove(4, 5, 6)
 				m, _ := seam.MachineOf(n.srv, "$G", "S")
 				end := seam.OpenAppender(m.Store())
 				n.must(nil, end.Tombstone(6)) // as package replay does, for the last message of a block
 				n.srv.Shutdown()
-				var err error
+				if tc.unlisted { // as by nats-server 2.15.3, which also keeps the deleted messages in the file
+					n.must(nil, os.Remove(stored.Block(2).Path))
+					n.start()
+					n.srv.Shutdown()
+					n.must(nil, os.WriteFile(stored.Block(2).Path, second, 0o600))
+				}
 				n.streams, err = opening.Prepare(n.keys, n.dir, nil)
 				n.must(nil, err)
 				n.start()

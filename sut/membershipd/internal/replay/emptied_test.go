@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 )
 
+//workaround:test purged-counted
 func TestPurgeUpToADeletedMessage(t *testing.T) {
 	t.Parallel()
 	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})

@@ -1,6 +1,7 @@
 package replay_test
 
 import (
+	"errors"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -19,6 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -133,4 +135,43 @@ func churn(t *testing.T, store server.StreamStore, rng *rand.Rand) {
 
 func newKeeper(srv *server.Server, logs ...store.Stream) *replay.Keeper {
 	return replay.New(replay.Config{Server: srv, Logs: logs, Log: slog.New(slog.DiscardHandler)})
+}
+
+// A compaction drops a subject's deleted last message from the end of its block. If the server then takes that one for
+// the subject's first message, it tries to evict it for ever.
+//
+//workaround:test subject-spin
+func TestSubjectIsCurrentAfterACompaction(t *testing.T) {
+	t.Parallel()
+	store := recorded(t, `"max_msgs_per_subject":3,"max_bytes":127000`)
+	for i, subject := range []string{"other", "key", "key", "key", "other"} { // the last one begins a block
+		_, _, err := store.StoreMsg(subject, nil, make([]byte, []int{9, 9, 9, 20_000, 20_000}[i]), 0)
+		must(t, err)
+	}
+	_, err := store.RemoveMsg(4)
+	must(t, errors.Join(err, store.FlushAllPending()))
+	_, err = store.RemoveMsg(2)
+	must(t, err)
+	if got := store.SubjectsState("key")["key"]; got.First != 3 || got.Last != 3 {
+		t.Errorf("the subject has %+v, want only message 3", got)
+	}
+}
+
+// Without the workaround nothing keeps the mark true.
+func TestMarkEndsWithItsWorkaround(t *testing.T) {
+	t.Parallel()
+	srv, store := logged(t, `"max_msgs":1`)
+	dir := appender(t, store).Dir()
+	off, err := workaround.New([]string{"limit-forgotten", "replay-applied"})
+	must(t, errors.Join(err, mark.Mark{Block: 1, First: 1}.Write(dir, false)))
+	keeper := newKeeper(srv)
+	keeper.Workarounds = off
+	m, _ := seam.MachineOf(srv, "$G", "S")
+	for range 3 {
+		_, _, err := store.StoreMsg("S", nil, nil, 0)
+		must(t, errors.Join(err, keeper.Checkpoint(m)))
+	}
+	if got := mark.Read(dir); got != (mark.Mark{}) {
+		t.Errorf("the mark is %+v", got)
+	}
 }

@@ -20,6 +20,8 @@ import (
 )
 
 // TestFilesRecordEveryRemoval draws calls on small blocks, and opens copies of the files as after a kill.
+//
+//workaround:test limit-forgotten
 func TestFilesRecordEveryRemoval(t *testing.T) {
 	t.Parallel()
 	for seed := range *seeds {
@@ -32,7 +34,7 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 				for range 20 {
 					calls = append(calls, drawCall(t, store, rng))
 				}
-				if got, want := reopened(t, srv, store), sequences(store); !slices.Equal(got, want) {
+				if got, want := sequences(reopened(t, srv, store)), sequences(store); !slices.Equal(got, want) {
 					t.Fatalf("the files have %d, want %d, after %q", got, want, calls)
 				}
 			}
@@ -41,6 +43,8 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 }
 
 // TestPeriodicSyncKeepsADeletion has the tombstone of a block's first message in a block that the timer compacts.
+//
+//workaround:test tombstone-dropped
 func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	t.Parallel()
 	srv, store := logged(t, `"max_bytes":127000`)
@@ -67,7 +71,7 @@ func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	}) {
 		t.Fatal("no sync compacts the third block")
 	}
-	if got := reopened(t, srv, store); !slices.Equal(got, []uint64{1, 2, 4, 6, 7}) {
+	if got := sequences(reopened(t, srv, store)); !slices.Equal(got, []uint64{1, 2, 4, 6, 7}) {
 		t.Errorf("the files have %d", got)
 	}
 }
@@ -101,17 +105,16 @@ func drawCall(t *testing.T, store server.StreamStore, rng *rand.Rand) (call stri
 	return call
 }
 
-// reopened returns the messages that a starting node finds in a copy of the store.
-func reopened(t *testing.T, srv *server.Server, store server.StreamStore) []uint64 {
+// reopened returns what a starting node finds in a copy of the store.
+func reopened(t *testing.T, srv *server.Server, store server.StreamStore) server.StreamStore {
 	must(t, appender(t, store).Flush())
 	dir := t.TempDir()
 	must(t, os.CopyFS(filepath.Join(dir, "jetstream"), os.DirFS(srv.StoreDir())))
 	must(t, os.RemoveAll(filepath.Join(dir, "jetstream/$G/streams/S/msgs/index.db")))
 	next := serve(t, dir)
-	defer next.Shutdown()
 	must(t, newKeeper(next).Recovered(t.Context(), "$G", "S"))
 	m, _ := seam.MachineOf(next, "$G", "S")
-	return sequences(m.Store())
+	return m.Store()
 }
 
 func appender(t *testing.T, store server.StreamStore) *seam.Appender {
@@ -125,4 +128,18 @@ func sequences(store server.StreamStore) (live []uint64) {
 		}
 	}
 	return live
+}
+
+//workaround:test source-forgotten
+func TestSourcePositionOutlivesItsMessage(t *testing.T) {
+	t.Parallel()
+	srv, store := logged(t, `"sources":[{"name":"ORIGIN"}]`)
+	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
+	seq, _, err := store.StoreMsg("a", []byte("NATS/1.0\r\nNats-Stream-Source: ORIGIN 7 > > a\r\n\r\n"), nil, 0)
+	must(t, err)
+	_, err = store.RemoveMsg(seq)
+	must(t, err)
+	if got := reopened(t, srv, store).SourcesState(); got["ORIGIN > >"].Seq != 7 {
+		t.Errorf("the positions are %+v", got)
+	}
 }

@@ -93,7 +93,8 @@ var table = [...]Workaround{
 	},
 	OpenLimits: {
 		Name: "open-limits", Harm: Loss, BugIDs: []string{"never-expires", "rollup-crash"},
-		Bug: "Opening a store expires messages with `Nats-TTL: never`, and applies limits in the wrong order.",
+		Bug: "Opening a store expires messages with `Nats-TTL: never`, applies limits in the wrong order, and leaves " +
+			"an interrupted roll-up unfinished.",
 	},
 	SentSnapshot: {
 		Name: "sent-snapshot", Harm: Loss, BugIDs: []string{"scaled"},
@@ -103,10 +104,11 @@ var table = [...]Workaround{
 		Name: "compressed-block", Harm: Loss, FixedIn: "2.15.4",
 		BugIDs: []string{"compressed-block", "compressed-append"},
 		Bug:    "After a crash, a compressed block is cut or extended as if it were plain.",
+		Kept:   "An older server may have left the last block compressed, with a current index. 2.15.4 appends to it.",
 	},
 	UpdateCrash: {
 		Name: "update-crash", Harm: Loss, FixedIn: "2.15.4", BugIDs: []string{"update-crash"},
-		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream.",
+		Bug:  "A crash between the writes of `meta.inf` and `meta.sum` hides the stream, or from 2.15.4 the consumer.",
 		Kept: "An older server may have left the store so.",
 	},
 	FalseTombstone: {
@@ -254,7 +256,7 @@ var table = [...]Workaround{
 	},
 	AsyncMetadata: {
 		Name: "async-metadata", Harm: Outage, BugIDs: []string{"async-metadata"},
-		Bug: "With `persist_mode: async`, a power failure leaves a consumer that cannot start.",
+		Bug: "With `persist_mode: async`, a power failure can leave a consumer that cannot start.",
 	},
 	SubjectSpin: {
 		Name: "subject-spin", Harm: Outage, FixedIn: "2.15.4",
@@ -278,6 +280,7 @@ var table = [...]Workaround{
 		Name: "block-forgotten", Harm: Wrong, FixedIn: "2.15.4",
 		Bug: "A start forgets an emptied block that holds tombstones, so deleted messages return after a later " +
 			"crash.",
+		Kept: "An older server may have left an index without that block.",
 	},
 	PurgedCounted: {
 		Name: "purged-counted", Harm: Wrong, FixedIn: "2.15.4", BugIDs: []string{"purged-counted"},
@@ -297,7 +300,8 @@ var table = [...]Workaround{
 	},
 	BlockTimes: {
 		Name: "block-times", Harm: Wrong,
-		Bug: "A read from a start time skips the blocks before one that has no messages left.",
+		Bug: "A read from a start time skips the blocks before one that has no messages left, or ends with an " +
+			"erased one.",
 	},
 	AckAllStale: {
 		Name: "ack-all-stale", Harm: Wrong,

@@ -1,0 +1,170 @@
+package replay_test
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"net/netip"
+	"os"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/repair"
+)
+
+// A pair is a cluster of two plain servers.
+type pair struct {
+	t        *testing.T
+	servers  [2]*server.Server
+	stranded [2]atomic.Bool // its replica lacks messages, and has no leader to ask
+	js       nats.JetStreamContext
+}
+
+func startPair(t *testing.T, dirs ...string) *pair {
+	p := &pair{t: t}
+	ports, err := loopback.ReserveAll(len(dirs))
+	must(t, err)
+	t.Cleanup(func() { must(t, loopback.ReleaseAll(ports)) })
+	for i, dir := range dirs {
+		const host = "127.0.0.1"
+		p.servers[i], err = server.NewServer(&server.Options{ServerName: fmt.Sprint("n", i), Host: host,
+			Port: server.RANDOM_PORT, NoSigs: true, JetStream: true, StoreDir: dir, SyncAlways: true,
+			Cluster: server.ClusterOpts{Name: "c", Host: host, Port: int(netip.MustParseAddrPort(ports[i].Addr).Port())},
+			Routes:  server.RoutesFromStr("nats://" + ports[1-i].Addr)})
+		must(t, err)
+		events := seam.NewEvents(slog.New(slog.DiscardHandler))
+		events.On(seam.StreamLeaderless, func(seam.Event) { p.stranded[i].Store(true) })
+		must(t, events.Attach(p.servers[i], false))
+		p.servers[i].Start()
+		t.Cleanup(p.servers[i].Shutdown)
+	}
+	nc, err := nats.Connect("", nats.InProcessServer(p.servers[0]), nats.Timeout(time.Minute), nats.NoReconnect())
+	must(t, err)
+	p.js, err = nc.JetStream(nats.MaxWait(time.Second))
+	must(t, err)
+	return p
+}
+
+func (p *pair) until(what string, ok func() bool) {
+	p.t.Helper()
+	ctx, cancel := context.WithTimeout(p.t.Context(), 90*time.Second)
+	defer cancel()
+	if !await.Until(ctx, 20*time.Millisecond, ok) {
+		p.t.Fatal("it does not come true that", what)
+	}
+}
+
+func (p *pair) create(replicas int) {
+	p.until("the stream exists", func() bool {
+		_, err := p.js.AddStream(&nats.StreamConfig{Name: "S", Replicas: replicas})
+		return err == nil
+	})
+}
+
+func (p *pair) publishes() bool { _, err := p.js.Publish("S", nil); return err == nil }
+
+// atRest reports whether both replicas have applied the same whole log.
+func (p *pair) atRest() bool {
+	var indexes []uint64
+	for _, srv := range p.servers {
+		m, ok := seam.MachineOf(srv, "$G", "S")
+		if !ok || m.Node() == nil || m.Node().Leaderless() {
+			return false
+		}
+		last, _, applied := m.Node().Progress()
+		indexes = append(indexes, last, applied)
+	}
+	return len(slices.Compact(indexes)) == 1
+}
+
+// A follower would delete what a snapshot lists as deleted, and may have the last copy.
+func TestCheckpointListsNoLostMessageAsDeleted(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, t.TempDir(), t.TempDir())
+	p.create(2)
+	for range 4 {
+		p.until("a message is stored", p.publishes)
+	}
+	p.until("the replicas are at rest", p.atRest)
+	m, _ := seam.MachineOf(p.servers[0], "$G", "S")
+	keeper := newKeeper(p.servers[0])
+	check := func(what string, deleted seqset.Set) {
+		var state *server.StreamReplicatedState
+		p.until("a snapshot has the last message", func() bool {
+			must(t, keeper.Checkpoint(m))
+			_, encoded, _ := m.Node().LoadLastSnapshot()
+			state, _ = server.DecodeStreamState(encoded)
+			return state != nil && state.LastSeq == m.Store().State().LastSeq
+		})
+		if got := seqset.Range(1, state.LastSeq).Without(seqset.Held(state)); !slices.Equal(got, deleted) {
+			t.Errorf("%s lists %v as deleted, want %v", what, got, deleted)
+		}
+	}
+	for _, seq := range []uint64{2, 3} {
+		_, err := m.Store().RemoveMsg(seq)
+		must(t, err)
+	}
+	check("a snapshot before the loss is known", seqset.Range(2, 3))
+	keeper.Absences(m).Add(seqset.Range(2, 2), nil)
+	check("the snapshot that stays", seqset.Range(3, 3))
+	p.until("a message is stored", p.publishes)
+	p.until("the replicas are at rest", p.atRest)
+	check("a new snapshot", seqset.Range(3, 3))
+}
+
+//workaround:test sent-snapshot
+func TestCrashAfterAScaleUp(t *testing.T) {
+	t.Parallel()
+	p := startPair(t, t.TempDir(), t.TempDir())
+	p.create(1)
+	load, stop := context.WithCancel(t.Context())
+	defer stop()
+	acked := make(chan uint64, 1)
+	go func() {
+		var last uint64
+		for load.Err() == nil {
+			if ack, err := p.js.Publish("S", nil); err == nil {
+				last = ack.Sequence
+			}
+		}
+		acked <- last
+	}()
+	p.until("the stream is scaled", func() bool {
+		_, err := p.js.UpdateStream(&nats.StreamConfig{Name: "S", Replicas: 2})
+		return err == nil
+	})
+	p.until("both have a replica", func() bool {
+		info, err := p.js.StreamInfo("S")
+		return err == nil && len(info.Cluster.Replicas) == 1 && info.Cluster.Replicas[0].Current
+	})
+	stop()
+	want := <-acked
+	p.until("the replicas are at rest", p.atRest)
+	var dirs [2]string
+	for i, srv := range p.servers {
+		p.until("no file goes away while it is copied", func() bool {
+			dirs[i] = t.TempDir()
+			return os.CopyFS(dirs[i]+"/jetstream", os.DirFS(srv.StoreDir())) == nil
+		})
+		guard := repair.New(repair.Config{DataDir: dirs[i], Policy: repair.PolicyIgnore}, slog.New(slog.DiscardHandler))
+		_, err := guard.Repair(t.Context(), nil)
+		must(t, err)
+	}
+	p = startPair(t, dirs[:]...)
+	p.until("the stream has all messages", func() bool {
+		if p.stranded[0].Load() && p.stranded[1].Load() {
+			t.Fatal("each replica waits for messages from the other")
+		}
+		info, err := p.js.StreamInfo("S")
+		return err == nil && p.atRest() && info.State.Msgs >= want
+	})
+}
