@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/repair"
+	"github.com/unibus/unibus/sut/store"
 )
 
 // A pair is a cluster of two plain servers.
@@ -121,23 +122,22 @@ func TestCheckpointListsNoLostMessageAsDeleted(t *testing.T) {
 	check("a new snapshot", seqset.Range(3, 3))
 }
 
+// In a scale-up the leader takes a snapshot, and sends another one through its log a moment later. A message that
+// comes in between is in no entry.
+//
 //workaround:test sent-snapshot
 func TestCrashAfterAScaleUp(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, t.TempDir(), t.TempDir())
 	p.create(1)
-	load, stop := context.WithCancel(t.Context())
-	defer stop()
-	acked := make(chan uint64, 1)
-	go func() {
-		var last uint64
-		for load.Err() == nil {
-			if ack, err := p.js.Publish("S", nil); err == nil {
-				last = ack.Sequence
-			}
+	p.until("a message is stored", p.publishes)
+	var early []byte
+	for _, srv := range p.servers {
+		if m, ok := seam.MachineOf(srv, "$G", "S"); ok {
+			early = m.State()
 		}
-		acked <- last
-	}()
+	}
+	p.until("a message is stored", p.publishes)
 	p.until("the stream is scaled", func() bool {
 		_, err := p.js.UpdateStream(&nats.StreamConfig{Name: "S", Replicas: 2})
 		return err == nil
@@ -146,8 +146,6 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 		info, err := p.js.StreamInfo("S")
 		return err == nil && len(info.Cluster.Replicas) == 1 && info.Cluster.Replicas[0].Current
 	})
-	stop()
-	want := <-acked
 	p.until("the replicas are at rest", p.atRest)
 	var dirs [2]string
 	for i, srv := range p.servers {
@@ -155,9 +153,13 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 			dirs[i] = t.TempDir()
 			return os.CopyFS(dirs[i]+"/jetstream", os.DirFS(srv.StoreDir())) == nil
 		})
+		backdateSnapshot(t, dirs[i], early)
 		guard := repair.New(repair.Config{DataDir: dirs[i], Policy: repair.PolicyIgnore}, slog.New(slog.DiscardHandler))
 		_, err := guard.Repair(t.Context(), nil)
 		must(t, err)
+	}
+	for _, srv := range p.servers {
+		srv.Shutdown()
 	}
 	p = startPair(t, dirs[:]...)
 	p.until("the stream has all messages", func() bool {
@@ -165,6 +167,21 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 			t.Fatal("each replica waits for messages from the other")
 		}
 		info, err := p.js.StreamInfo("S")
-		return err == nil && p.atRest() && info.State.Msgs >= want
+		return err == nil && p.atRest() && info.State.Msgs > 1
 	})
+}
+
+// backdateSnapshot gives an earlier state to a snapshot that a sent one follows. A test cannot time a publish so well.
+func backdateSnapshot(t *testing.T, dir string, state []byte) {
+	logs, err := store.RaftGroups(dir)
+	must(t, err)
+	for _, log := range slices.DeleteFunc(logs, func(l store.Stream) bool { return l.Owner() == "" }) {
+		first, err := log.Snapshot()
+		must(t, err)
+		sent := false
+		must(t, log.Entries(t.Context(), first, func(e store.Entry) error { sent = sent || e.State != nil; return nil }))
+		if base, _ := first.Alone(); sent && first.Name != "" {
+			must(t, log.InstallSnapshot(base, state))
+		}
+	}
 }

@@ -137,14 +137,14 @@ func newKeeper(srv *server.Server, logs ...store.Stream) *replay.Keeper {
 	return replay.New(replay.Config{Server: srv, Logs: logs, Log: slog.New(slog.DiscardHandler)})
 }
 
-// A compaction drops a subject's deleted last message from the end of its block. If the server then takes that one for
-// the subject's first message, it tries to evict it for ever.
+// A compaction drops a subject's deleted last message from the end of its block. The server then stops updating the
+// subject's first message, and would try to evict a removed one for ever.
 //
 //workaround:test subject-spin
 func TestSubjectIsCurrentAfterACompaction(t *testing.T) {
 	t.Parallel()
-	store := recorded(t, `"max_msgs_per_subject":3,"max_bytes":127000`)
-	for i, subject := range []string{"other", "key", "key", "key", "other"} { // the last one begins a block
+	store := recorded(t, `"max_msgs_per_subject":4,"max_bytes":127000`)
+	for i, subject := range []string{"other", "key", "key", "key", "key"} { // the last one begins a block
 		_, _, err := store.StoreMsg(subject, nil, make([]byte, []int{9, 9, 9, 20_000, 20_000}[i]), 0)
 		must(t, err)
 	}
@@ -152,8 +152,8 @@ func TestSubjectIsCurrentAfterACompaction(t *testing.T) {
 	must(t, errors.Join(err, store.FlushAllPending()))
 	_, err = store.RemoveMsg(2)
 	must(t, err)
-	if got := store.SubjectsState("key")["key"]; got.First != 3 || got.Last != 3 {
-		t.Errorf("the subject has %+v, want only message 3", got)
+	if got := store.SubjectsState("key")["key"]; got.First != 3 {
+		t.Errorf("the subject has %+v, and should begin at 3", got)
 	}
 }
 

@@ -48,9 +48,6 @@ func TestFilesRecordEveryRemoval(t *testing.T) {
 func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	t.Parallel()
 	srv, store := logged(t, `"max_bytes":127000`)
-	config, err := seamtest.Field[server.FileStoreConfig](reflect.ValueOf(store).Elem(), "fcfg")
-	must(t, err)
-	config.SyncInterval = 50 * time.Millisecond
 	write := func(count int) {
 		for range count {
 			_, _, err := store.StoreMsg("S", nil, make([]byte, 15_000), 0) // two fill a block
@@ -63,6 +60,9 @@ func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	write(1)
 	remove(5)
 	must(t, newKeeper(srv).Recovered(t.Context(), "$G", "S"))
+	timer, err := seamtest.Field[*time.Timer](reflect.ValueOf(store).Elem(), "syncTmr")
+	must(t, err)
+	(*timer).Reset(0)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	if !await.Until(ctx, 10*time.Millisecond, func() bool {
