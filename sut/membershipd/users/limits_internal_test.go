@@ -33,6 +33,7 @@ func TestLimits(t *testing.T) {
 	srv, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
 		CustomClientAuthentication: limiter{t, limits},
+		WriteDeadline:              time.Hour, // it would count the slow connection a second time
 	})
 	if err != nil {
 		t.Fatal(err)
