@@ -33,8 +33,29 @@ jobs:
       - run: sudo apt-get update && sudo apt-get install -y debootstrap
       - run: make release-tools packages
       - run: sudo env "PATH=$PATH" make test-packages
+  # The tests of nats.go must pass on the daemon as on plain nats-server: that of go.mod, and the newest.
+  conformance:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    strategy:
+      fail-fast: false
+      matrix: { nats: ["", newest] }
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
+        with: { go-version: 1.26.x, check-latest: true }
+      - run: make conformance NATS=${{ matrix.nats }}
+      - if: always()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: conformance-${{ matrix.nats || 'default' }}
+          path: |
+            proofs-conformance/report.json
+            proofs-conformance/logs
+          overwrite: true
+          retention-days: 30
   report:
-    needs: [harness, packages]
+    needs: [harness, packages, conformance]
     # A job that takes too long is cancelled.
     if: >-
       always() && github.event_name == 'schedule' &&

@@ -1,0 +1,184 @@
+package main
+
+import (
+	"context"
+	_ "embed"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+const (
+	clientModule = "github.com/nats-io/nats.go"
+	testerModule = "github.com/synadia-io/orbit.go/ntf-client"
+)
+
+var (
+	//go:embed testdata/hooks.go
+	hooksSource string
+	//go:embed testdata/tester.go
+	testerSource string
+)
+
+// mainSource replaces the TestMain that starts upstream's own servers.
+const mainSource = `package test
+
+import "os"
+
+func init() { testerURL = os.Getenv("CONFORMANCE_URLS") }
+`
+
+// wrapped are the methods in nats.go that testdata/hooks.go takes the place of.
+var wrapped = []struct{ file, method string }{
+	{"nats.go", "func (o Options) Connect"},
+	{"nats.go", "func (nc *Conn) publish"},
+	{"nats.go", "func (nc *Conn) request"},
+	{"context.go", "func (nc *Conn) requestWithContext"},
+}
+
+// A suite is a package of tests in nats.go.
+type suite struct {
+	name, dir string
+	files     []string // patterns, without _test.go
+}
+
+// The files that are left out test core NATS. Some of them dial default ports and other hosts.
+var suites = []suite{
+	{"jetstream", "jetstream/test", []string{"*"}},
+	{"legacy", "test", []string{"js", "js_*", "kv", "object", "norace", "*helper", "main"}},
+}
+
+// A test is a top-level test function.
+type test struct{ suite, function, program, dir string }
+
+func (t test) name() string { return t.suite + "/" + t.function }
+
+// paging are the tests that list up to 1,025 streams or consumers. So many Raft groups would overload a
+// small machine, so they run as they were written, and after the others.
+var paging = []string{"TestListStreams", "TestStreamNames", "TestStreamLister", "TestListConsumers",
+	"TestConsumerNames", "TestConsumersLister", "TestListKeyValueStores", "TestListObjectStores"}
+
+// output runs a program with further environment variables.
+func output(ctx context.Context, dir string, env []string, args ...string) (string, error) {
+	cmd := exec.CommandContext(ctx, args[0], args[1:]...)
+	var stderr strings.Builder
+	cmd.Dir, cmd.Stderr = dir, &stderr
+	cmd.Env = append(cmd.Environ(), env...)
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", strings.Join(args, " "), err, &stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+// buildTests compiles the suites in a scratch module. It ignores GOFLAGS, so every server meets the
+// release of nats.go that go.mod names.
+func (w workspace) buildTests(ctx context.Context) (version string, tests []test, err error) {
+	env := append(w.goEnv(), "GOFLAGS=-trimpath -buildvcs=false", "GOWORK=off")
+	found, err := output(ctx, w.tree, env, "go", "list", "-f", "{{.Module.Version}} {{.Dir}}", clientModule)
+	if err != nil {
+		return "", nil, err
+	}
+	version, source, _ := strings.Cut(found, " ")
+	if err := w.wire(source); err != nil {
+		return "", nil, fmt.Errorf("the wiring does not fit nats.go %s: %w", version, err)
+	}
+	for _, s := range suites {
+		program, dir := w.program(s.name+".test"), filepath.Join(w.scratch, "client", s.dir)
+		if _, err := output(ctx, w.scratch, env, "go", "test", "-c", "-vet=off", "-tags=internal_testing",
+			"-ldflags=-s -w", "-o", program, path.Join(clientModule, s.dir)); err != nil {
+			return "", nil, err
+		}
+		functions, err := output(ctx, dir, nil, program, "-test.list=^Test")
+		if err != nil {
+			return "", nil, err
+		}
+		for function := range strings.FieldsSeq(functions) {
+			tests = append(tests, test{s.name, function, program, dir})
+		}
+	}
+	return version, tests, nil
+}
+
+// wire writes the scratch module: our requirements, a patched copy of nats.go, and the tester.
+func (w workspace) wire(source string) error {
+	client := filepath.Join(w.scratch, "client")
+	mod, errMod := os.ReadFile(filepath.Join(w.tree, "go.mod"))
+	sum, errSum := os.ReadFile(filepath.Join(w.tree, "go.sum"))
+	if err := errors.Join(errMod, errSum, os.CopyFS(client, os.DirFS(source))); err != nil {
+		return err
+	}
+	files := map[string]string{
+		"go.mod": fmt.Sprintf("%s\nreplace %s => ./client\nrequire %s v0.0.0\nreplace %[3]s => ./tester\n",
+			mod, clientModule, testerModule),
+		"go.sum":                      string(sum),
+		"client/conformance_hooks.go": hooksSource,
+		"tester/go.mod":               "module " + testerModule + "\ngo 1.26.0\n",
+		"tester/tester.go":            testerSource,
+	}
+	// This check is an expected difference. It must not end the test, which has many more.
+	const wrongID = "\"wrong last msg\") {\n\t\t\tt."
+	errs := []error{patch(filepath.Join(client, "test/js_test.go"), wrongID+"Fatalf", wrongID+"Errorf"),
+		borrowHelpers(filepath.Join(client, "test"))}
+	for _, m := range wrapped {
+		errs = append(errs, patch(filepath.Join(client, m.file), m.method+"(", m.method+"Upstream("))
+	}
+	for _, s := range suites {
+		errs = append(errs, keepOnly(filepath.Join(client, s.dir), s.files))
+		files[path.Join("client", s.dir, "main_test.go")] = mainSource
+	}
+	for name, text := range files {
+		errs = append(errs, writeFile(filepath.Join(w.scratch, name), []byte(text)))
+	}
+	return errors.Join(errs...)
+}
+
+// patch replaces a text that the file must have exactly once.
+func patch(file, from, to string) error {
+	text, err := os.ReadFile(file)
+	if err != nil {
+		return err
+	}
+	if n := strings.Count(string(text), from); n != 1 {
+		return fmt.Errorf("%s has %q %d times, not once", filepath.Base(file), from, n)
+	}
+	return writeFile(file, []byte(strings.Replace(string(text), from, to, 1)))
+}
+
+// borrowHelpers saves the functions that the legacy suite needs from a file that is left out. The
+// compiler names one that is missing.
+func borrowHelpers(dir string) error {
+	const header = `package test; import ("testing"; "time"; "` + clientModule + `");`
+	helpers := regexp.MustCompile(`(?ms)^func (emptyAccountsBody|noSystemAccountBody|forceReconnect)\(.*?^}\n`)
+	text, err := os.ReadFile(filepath.Join(dir, "conn_test.go"))
+	source := header + strings.Join(helpers.FindAllString(string(text), -1), "")
+	return errors.Join(err, writeFile(filepath.Join(dir, "conn_helper_test.go"), []byte(source)))
+}
+
+// keepOnly removes the test files that match no pattern. Each pattern must match one.
+func keepOnly(dir string, patterns []string) error {
+	others, _ := fs.Glob(os.DirFS(dir), "*_test.go") // the patterns are well-formed
+	var errs []error
+	for _, pattern := range patterns {
+		kept, _ := fs.Glob(os.DirFS(dir), pattern+"_test.go")
+		if len(kept) == 0 {
+			return fmt.Errorf("%s_test.go is gone", pattern)
+		}
+		others = slices.DeleteFunc(others, func(file string) bool { return slices.Contains(kept, file) })
+	}
+	for _, file := range others {
+		errs = append(errs, os.Remove(filepath.Join(dir, file)))
+	}
+	return errors.Join(errs...)
+}
+
+func writeFile(name string, content []byte) error {
+	return errors.Join(os.MkdirAll(filepath.Dir(name), 0o755), os.WriteFile(name, content, 0o644))
+}
