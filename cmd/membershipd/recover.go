@@ -46,7 +46,7 @@ Use a backup instead if it has more than the surviving node.`,
 			if cfg.DataDir == "" || len(cfg.Routes) == 0 {
 				return fmt.Errorf("--data-dir and --routes are required: those of the node's \"serve\"")
 			}
-			embedded, err := membershipd.DescribeServer(cfg.DisableWorkarounds)
+			embedded, err := membershipd.DescribeServer(cfg.DisableWorkaround)
 			if err != nil {
 				return failed(err)
 			}

@@ -58,7 +58,7 @@ func workaroundRows(s health.Server) (rows []string) {
 
 // addServerFlags is for the commands that open a store.
 func addServerFlags(fl *pflag.FlagSet, cfg *membershipd.Config) {
-	fl.StringSliceVar(&cfg.DisableWorkarounds, "disable-workaround", nil,
+	fl.StringSliceVar(&cfg.DisableWorkaround, "disable-workaround", nil,
 		"`name` of a workaround to turn off, which can lose messages; repeat it, or use commas; "+
 			`"membershipd workarounds" lists them`)
 	fl.BoolVar(&cfg.AllowUntestedServer, "allow-untested-server", false,

@@ -89,9 +89,9 @@ type Config struct {
 
 	FastFailover bool // elect new leaders as soon as a quorum has lost the old ones
 
-	// DisableWorkarounds names workarounds to turn off; see [DescribeServer]. The node then has those bugs of
+	// DisableWorkaround names workarounds to turn off; see [DescribeServer]. The node then has those bugs of
 	// nats-server, some of which lose messages.
-	DisableWorkarounds []string
+	DisableWorkaround []string
 	// AllowUntestedServer runs a nats-server that is neither a tested release nor a later patch of one.
 	AllowUntestedServer bool
 
@@ -99,8 +99,6 @@ type Config struct {
 	Log *slog.Logger
 
 	file *settings.File // see ReadSettings; nil for none
-
-	checkSeam func(allowUntested bool) (untested bool, err error) // replaces seam.Check in tests
 }
 
 // DefaultConfig returns every setting that does not depend on the host.

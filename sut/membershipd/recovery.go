@@ -45,14 +45,14 @@ const (
 // If this node was copying a stream when the others were lost, its replica waits for them for ever.
 // Then all this begins again, without the Raft log of that stream.
 func Recover(ctx context.Context, cfg Config) (r *Recovery, err error) {
-	workarounds, err := newWorkarounds(cfg.DisableWorkarounds)
+	workarounds, err := newWorkarounds(cfg.DisableWorkaround)
 	if err != nil {
 		return nil, err
 	}
-	if _, err := checkServer(cfg, workarounds, cfg.logger()); err != nil {
+	ctx = workaround.NewContext(ctx, workarounds)
+	if _, err := checkServer(ctx, cfg, cfg.logger()); err != nil {
 		return nil, err
 	}
-	ctx = workaround.NewContext(ctx, workarounds)
 	if err := refuseWhileOthersAnswer(ctx, cfg.Routes); err != nil {
 		return nil, err
 	}

@@ -15,7 +15,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
-	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -74,7 +73,7 @@ func (n *node) start(ctx context.Context) error {
 }
 
 func (n *node) checkServer(ctx context.Context) (err error) {
-	n.build, err = checkServer(n.cfg, workaround.FromContext(ctx), n.log)
+	n.build, err = checkServer(ctx, n.cfg, n.log)
 	return err
 }
 

@@ -1,6 +1,7 @@
 package membershipd
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -14,7 +15,7 @@ import (
 )
 
 // DescribeServer describes the nats-server in this binary, and its workarounds as a node with these
-// [Config.DisableWorkarounds] would use them. It fails if the daemon cannot attach to that server.
+// [Config.DisableWorkaround] would use them. It fails if the daemon cannot attach to that server.
 func DescribeServer(disable []string) (health.Server, error) {
 	set, err := newWorkarounds(disable)
 	if err != nil {
@@ -47,12 +48,15 @@ type serverBuild struct {
 	untested    bool
 }
 
+// seamCheckKey lets a test replace seam.Check for one node: the real server passes it.
+type seamCheckKey struct{}
+
 // checkServer must pass before anything touches the data directory: a server to which the workarounds cannot attach
 // drops messages when it opens the store.
-func checkServer(cfg Config, set *workaround.Set, log *slog.Logger) (serverBuild, error) {
-	check := seam.Check
-	if cfg.checkSeam != nil {
-		check = cfg.checkSeam
+func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild, error) {
+	check, replaced := ctx.Value(seamCheckKey{}).(func(bool) (bool, error))
+	if !replaced {
+		check = seam.Check
 	}
 	untested, err := check(cfg.AllowUntestedServer)
 	switch {
@@ -66,6 +70,7 @@ func checkServer(cfg Config, set *workaround.Set, log *slog.Logger) (serverBuild
 		log.Warn("the daemon is not tested with this nats-server: a workaround may fail unnoticed",
 			"nats_server", server.VERSION, "tested", strings.Join(seam.Tested(), " "))
 	}
+	set := workaround.FromContext(ctx)
 	for _, w := range set.List() {
 		if w.State == workaround.Disabled {
 			log.Warn("a workaround is disabled", "name", w.Name, "harm", w.Harm, "bug", w.Bug)
