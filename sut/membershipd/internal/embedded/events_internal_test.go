@@ -45,6 +45,8 @@ func TestEndedRaftGroupIsFatal(t *testing.T) {
 
 // A stream applies no more entries after one that did not fit on the disk. nats-server deals with
 // its other errors itself.
+//
+//workaround:unit log-deleted
 func TestFullDiskEndsTheStream(t *testing.T) {
 	full := errors.New("write 1.blk: no space left on device")
 	for cause, ends := range map[error]bool{full: true, errors.New("last sequence mismatch"): false} {
