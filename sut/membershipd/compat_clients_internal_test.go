@@ -28,7 +28,7 @@ func TestClientsOfTheFirstRelease(t *testing.T) {
 		Streams: []access.StreamGrant{{Name: "ORDERS", Access: access.StreamRead}}}
 	s.role(t, role)
 	nc := s.user(t, "app", "app", 1)
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(patience()))
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(settleWait))
 	if err != nil {
 		t.Fatal(err)
 	}

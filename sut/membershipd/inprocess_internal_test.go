@@ -24,7 +24,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
-	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -237,19 +236,10 @@ func fullyLinked(node *testNode, p health.Peer) bool {
 	return len(routes) > server.DEFAULT_ROUTE_POOL_SIZE
 }
 
-// patience is shorter while a workaround is off, and a wait is expected to fail.
-func patience() time.Duration {
-	off := func(w workaround.Status) bool { return w.State == workaround.Disabled }
-	if slices.ContainsFunc((*workaround.Set)(nil).List(), off) {
-		return 25 * time.Second
-	}
-	return settleWait
-}
-
 // untilTrue waits for a condition.
 func untilTrue(t testing.TB, what string, ok func() bool) {
 	t.Helper()
-	deadline := time.Now().Add(patience())
+	deadline := time.Now().Add(settleWait)
 	tick := time.NewTicker(settlePoll)
 	defer tick.Stop()
 	for !ok() {

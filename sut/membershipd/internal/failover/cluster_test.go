@@ -21,7 +21,6 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
-	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
 //go:linkname minElectionTimeout github.com/nats-io/nats-server/v2/server.minElectionTimeout
@@ -193,17 +192,9 @@ func (c *cluster) leaderOf(stream string, nodes ...int) int {
 	return nodes[i]
 }
 
-// patience is shorter while a workaround is off, and a wait is expected to fail.
-func patience() time.Duration {
-	if set := (*workaround.Set)(nil); !set.On(workaround.SlowCatchUp) || !set.On(workaround.RouteBacklog) {
-		return 20 * time.Second
-	}
-	return time.Minute
-}
-
 func (c *cluster) until(what string, done func() bool) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), patience())
+	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
 	defer cancel()
 	if !await.Until(ctx, 20*time.Millisecond, done) {
 		c.t.Fatalf("waited in vain until %s", what)

@@ -182,7 +182,7 @@ func sendBacklog(t *testing.T, prepare func(c *cluster, node int)) {
 		c.check(nc.Publish("burst", make([]byte, size)))
 	}
 	for i := range messages {
-		if _, err := sub.NextMsg(patience()); err != nil {
+		if _, err := sub.NextMsg(time.Minute); err != nil {
 			t.Fatalf("%d of %d messages came: %v", i, messages, err)
 		}
 	}
