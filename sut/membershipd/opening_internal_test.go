@@ -12,8 +12,6 @@ import (
 )
 
 // The node also finds its metadata as a crash between their two files leaves them.
-//
-//workaround:test update-crash
 func TestTTLNeverOutlivesARestart(t *testing.T) {
 	t.Parallel()
 	c := newInProcess(t, nil)

@@ -112,6 +112,8 @@ func TestTornStateOfAnUnsyncedConsumer(t *testing.T) {
 
 // nats-server 2.15.3 has written meta.inf, but not meta.sum. 2.15.4 would open the stream without that consumer, and
 // remove the message that only the other one has acknowledged.
+//
+//workaround:test update-crash
 func TestCrashWithinAConsumersEdit(t *testing.T) {
 	t.Parallel()
 	s := newSingle(t, jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, "edited", "other")
