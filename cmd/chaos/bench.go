@@ -43,9 +43,10 @@ with TLS 1.3 and sync always. Each ratio has its 95 % interval. Rates depend on 
 load, so compare the ratios.
 
 With --at-size it measures a start, the scrub, a backup and its verify, an access file, the audit
-trail and idle nodes. Scale 1 is a store of 2 GB, 10,000 users and 30 streams. Scale 10 needs 34 GB in
-TMPDIR. Each row names its baseline, because nats-server lacks some of these. A start is the median
-of --rounds, and the rest is measured once. A missed aim does not change the exit code. Linux only.
+trail, idle nodes, a work queue (jobs), unacknowledged deliveries (pending) and many used streams.
+Scale 1 is a store of 2 GB, 10,000 users or jobs, and 30 empty or 100 used streams. Scale 10 needs 34 GB
+in TMPDIR. Each row names its baseline, because nats-server lacks some of these. Starts, backups, jobs
+and pending are the median of --rounds. A missed aim does not change the exit code. Linux only.
 
 With --simulation it compares how long scenarios take on real clusters and on simulated machines. The
 simulation does fewer operations. It then prints how many runs 'chaos explore' does in a processor

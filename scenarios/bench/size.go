@@ -23,6 +23,7 @@ const (
 	usualBytes   = 2e9
 	usualUsers   = 10_000
 	usualStreams = 30
+	usedStreams  = 100 // of the row "streams"
 
 	minScale, maxScale = 0.001, 100
 	spareBytes         = 1 << 30 // of the disk and of a node's limit, for Raft logs and the control plane
@@ -30,7 +31,8 @@ const (
 
 // SizeRows lists what [AtSize] measures.
 func SizeRows() []string {
-	return []string{"start", "scrub", "compare", "backup", "verify", "access", "audit", "idle"}
+	return []string{"start", "scrub", "compare", "backup", "verify", "access", "audit", "idle", "jobs", "pending",
+		"streams"}
 }
 
 // Sizes choose what [AtSize] measures.
@@ -122,7 +124,8 @@ func AtSize(ctx context.Context, o Options, s Sizes) (figures []Figure, err erro
 	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 	t := &trial{Options: o, Sizes: s, dir: dir}
 	for _, t.scale = range slices.Compact(slices.Sorted(slices.Values(s.Scales))) {
-		for _, measure := range []func(context.Context) error{t.store, t.scrub, t.compare, t.users, t.idle} {
+		for _, measure := range []func(context.Context) error{t.store, t.scrub, t.compare, t.users, t.idle, t.jobs,
+			t.pending, t.manyStreams} {
 			if err := measure(ctx); err != nil {
 				return t.complete(), fmt.Errorf("scale %v: %w", t.scale, cmp.Or(ctx.Err(), err))
 			}

@@ -23,7 +23,10 @@ func TestAtSize(t *testing.T) {
 		}
 	}
 	want := []string{"start 2.0 MB", "start-reads 2.0 MB", "backup 2.0 MB", "verify-memory 2.0 MB", "scrub 200 kB",
-		"compare-cpu 667 kB", "compare-memory 667 kB", "access 10 users", "audit 10 users", "idle 1 stream"}
+		"compare-cpu 667 kB", "compare-memory 667 kB", "access 10 users", "audit 10 users", "idle 1 stream",
+		"publish-cpu 10 messages", "publish-memory 10 messages", "ack-cpu 10 messages", "ack-memory 10 messages",
+		"deliver-cpu 10 messages", "deliver-memory 10 messages", "streams-cpu 1 stream", "streams-memory 1 stream",
+		"streams-growth 1 stream"}
 	if !slices.Equal(got, want) {
 		t.Errorf("got %q, want %q", got, want)
 	}

@@ -97,15 +97,21 @@ func (s *session) large(ctx context.Context) (leader, messages int, err error) {
 			return err
 		}
 		info := stream.CachedInfo()
-		for i, n := range s.cluster.Nodes() {
-			if info.Cluster != nil && info.Cluster.Leader == string(n.ID()) && s.conns[i].IsConnected() {
-				leader, messages = i, int(info.State.Msgs)
-				return nil
-			}
-		}
-		return errors.New("the large stream has no leader")
+		messages = int(info.State.Msgs)
+		leader, err = s.leaderOf(info.Cluster)
+		return err
 	})
 	return leader, messages, err
+}
+
+// leaderOf returns the index of a node.
+func (s *session) leaderOf(group *jetstream.ClusterInfo) (int, error) {
+	for i, n := range s.cluster.Nodes() {
+		if group != nil && group.Leader == string(n.ID()) && s.conns[i].IsConnected() {
+			return i, nil
+		}
+	}
+	return 0, errors.New("the stream or consumer has no leader")
 }
 
 // start measures the median time from a start until /healthz answers 200, after a clean stop.

@@ -31,6 +31,18 @@ func usageOfNode(ctx context.Context, n cluster.Node) (usage, error) {
 	return usageOf(state.PID)
 }
 
+// usage has the processor time of all nodes, and the peak memory of the largest.
+func (s *session) usage(ctx context.Context) (all usage, err error) {
+	for _, n := range s.cluster.Nodes() {
+		used, err := usageOfNode(ctx, n)
+		if err != nil {
+			return usage{}, err
+		}
+		all.processor, all.peakMB = all.processor+used.processor, max(all.peakMB, used.peakMB)
+	}
+	return all, nil
+}
+
 // command runs a program to its end. It samples the peak memory, because the figure that Linux
 // reports at the exit includes the memory of the parent.
 func (t *trial) command(ctx context.Context, b cluster.Build, args ...string) (used usage, err error) {
