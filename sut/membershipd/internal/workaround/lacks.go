@@ -12,7 +12,6 @@ var unguarded = []struct {
 	in   string
 	bugs []string
 }{{Newest, []string{
-	"Removing an empty block can write a tombstone for the last message, which a crash then loses.",
 	"New block files and directories are not synced, even with `--sync always`.",
 	"The snapshot for a scale-up can lack entries that are still in the Raft log.",
 	"A late removal of a consumer can delete its successor of the same name.",

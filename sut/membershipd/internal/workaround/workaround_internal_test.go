@@ -53,7 +53,7 @@ func TestAFixTurnsAWorkaroundOff(t *testing.T) {
 func TestSwitchesAndCounters(t *testing.T) {
 	t.Parallel()
 	for name, refusal := range map[string]string{"ack_wait": "no workaround", "": "no workaround",
-		"failed-assignment": "needs failed-assignment"} {
+		"failed-assignment": "needs failed-assignment", "wildcard-allowed": "cannot disable"} {
 		if _, err := New([]string{name}); err == nil || !strings.Contains(err.Error(), refusal) {
 			t.Errorf("%q: got %v", name, err)
 		}
@@ -101,6 +101,9 @@ func generated() string {
 		}
 		if w.Kept != "" {
 			fixed += ", but it stays on. " + w.Kept
+		}
+		if w.Always != "" {
+			w.Bug += " You cannot turn it off. " + w.Always
 		}
 		fmt.Fprintf(&b, "| %s | %s | %s | %s |\n", name, w.Harm, w.Bug, fixed)
 	}
