@@ -5,7 +5,7 @@ project_name: unibus
 
 before:
   hooks:
-    - sh -c 'printenv UNIBUS_NATS || { echo "run make packages or make release, which select nats-server"; exit 1; }'
+    - sh -c 'printenv EMBEDDED_NATS || { echo "run make packages or make release, which select nats-server"; exit 1; }'
     - go run ./cmd/pack amd64 arm64
     - sut/deploy/packages/licenses.sh bin/licenses/membershipd.txt ./cmd/membershipd
     - sut/deploy/packages/licenses.sh bin/licenses/chaos.txt ./cmd/...

@@ -32,7 +32,8 @@ on = $(filter-out 0 no false,$(1))
 
 # NATS selects the nats-server that the daemon embeds, for every target: a version that sut/internal/pins has,
 # or 'newest'. The default is the server in go.mod. What ships, and the night that proves it, have the newest.
-NATS ?= $(if $(filter packages release nightly nightly-report,$(MAKECMDGOALS)),newest)
+# Only the command line sets it: in the environment that name is often the URL of a server.
+NATS = $(if $(filter packages release nightly nightly-report,$(MAKECMDGOALS)),newest)
 CHOOSE = GOFLAGS= GOOS= GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./sut/internal/pins/choose
 export GOFLAGS := $(shell $(GO) env GOFLAGS)
 ifneq ($(NATS),)
@@ -41,9 +42,9 @@ unpinned := -unpinned $(if $(call on,$(PIN)),,-folder)
 endif
 chosen := $(or $(shell $(CHOOSE) $(unpinned) -- "$(NATS)"),$(error cannot build with NATS=$(NATS)))
 chosen_dir := $(wordlist 3,$(words $(chosen)),$(chosen))
-# The overlay replaces go.mod and go.sum of this tree alone. Programs that build others read UNIBUS_NATS.
+# The overlay replaces go.mod and go.sum of this tree alone. Programs that build others read EMBEDDED_NATS.
 override GOFLAGS += "-overlay=$(chosen_dir)/overlay.json"
-export UNIBUS_NATS := $(or $(filter-out -,$(word 1,$(chosen))),$(chosen_dir))
+export EMBEDDED_NATS := $(or $(filter-out -,$(word 1,$(chosen))),$(chosen_dir))
 ifneq ($(word 2,$(chosen)),-)
 override GOTOOLCHAIN := $(word 2,$(chosen))
 export GOTOOLCHAIN
@@ -105,11 +106,11 @@ test: ## the tests, and what they skipped for lack of Docker, root or a tool; wi
 race: export GORACE = atexit_sleep_ms=0
 race: ## the tests with the race detector, in about three times as long
 	$(GO_TEST) -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
-	$(GO_TEST) -race $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
+	$(GO_TEST) -race -timeout 40m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
 seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
-	@$(if $(and $(call on,$(PIN)),$(NATS)),$(CHOOSE) -save "$$UNIBUS_NATS")
+	@$(if $(and $(call on,$(PIN)),$(NATS)),$(CHOOSE) -save "$$EMBEDDED_NATS")
 
 .PHONY: conformance
 conformance: OUT = proofs-conformance

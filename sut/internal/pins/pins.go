@@ -28,7 +28,8 @@ const (
 	// Newest is a name for the highest version that a tree can embed.
 	Newest = "newest"
 	// Variable is the environment variable in which make passes its choice on, as a name for [Find].
-	Variable = "UNIBUS_NATS"
+	// The daemon inherits it, and refuses unknown variables that begin with UNIBUS_.
+	Variable = "EMBEDDED_NATS"
 )
 
 // ErrNotPinned means that a tree has no checksums for a version.
