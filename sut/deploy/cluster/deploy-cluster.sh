@@ -29,7 +29,7 @@ Options:
   --nodes FILE            the list of nodes (see nodes.env)
   --secrets DIR           folder made by generate-cluster-certs.sh (default: secrets, beside this script)
   --binary FILE           the membershipd to install (default: built from this source tree)
-  --nats VERSION          the nats-server to build it with, as NATS of make (default: newest)
+  --nats VERSION          the nats-server to build it with, such as newest (default: that of go.mod)
   --proof DIR             reports of "chaos run"; "chaos gate" must pass for this very binary. Repeatable
   --statement FILE        instead of --proof: the result of "chaos gate --sign" for this binary
   --proof-key FILE        public key that must have signed the reports or the statement. Repeatable
@@ -109,14 +109,28 @@ digest=''
 provenance=''
 find_binary() {
 	if [[ -z $binary ]]; then
-		need go make
+		need go
 		binary=$work/build/membershipd
-		say "building from $tree with NATS=${nats:=newest}"
-		GOOS=linux make -s --no-print-directory -C "$tree" daemon NATS="$nats" DAEMON="$binary"
+		build "$binary"
 	fi
 	[[ -f $binary && -x $binary ]] || die "$binary is not an executable file"
 	digest=$(sha256sum "$binary" | cut -d' ' -f1)
 	say "binary: $binary, sha256:$digest"
+}
+
+# build FILE: uses the same flags as the harness, so that the same tree gives the same digest.
+build() {
+	local version
+	version=$("$tree/cmd/membershipd/version.sh")
+	say "building $version from $tree"
+	mkdir -p "$(dirname "$1")"
+	if [[ -n $nats ]]; then
+		need make
+		GOOS=linux make -s --no-print-directory -C "$tree" daemon NATS="$nats" DAEMON="$1"
+		return
+	fi
+	(cd "$tree" && CGO_ENABLED=0 GOOS=linux \
+		go build -trimpath -buildvcs=false -ldflags="-s -w -X main.version=$version" -o "$1" ./cmd/membershipd)
 }
 
 find_chaos() {
