@@ -20,6 +20,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
+	"github.com/unibus/unibus/sut/store"
 )
 
 // single is a server with the stream Q.
@@ -111,9 +112,9 @@ func TestTornStateOfAnUnsyncedConsumer(t *testing.T) {
 }
 
 // nats-server 2.15.3 has written meta.inf, but not meta.sum. 2.15.4 would open the stream without that consumer, and
-// remove the message that only the other one has acknowledged.
+// remove the message that only the other one has acknowledged. On 2.15.3 only the checksum shows that risk.
 //
-//workaround:test update-crash
+//workaround:unit update-crash
 func TestCrashWithinAConsumersEdit(t *testing.T) {
 	t.Parallel()
 	s := newSingle(t, jetstream.StreamConfig{Retention: jetstream.InterestPolicy}, "edited", "other")
@@ -126,6 +127,12 @@ func TestCrashWithinAConsumersEdit(t *testing.T) {
 	s.start()
 	s.wantMessages(1)
 	s.consume("edited", 1)
+	s.stop()
+	stream, err := store.Streams(s.dir)
+	must(t, err)
+	if wrong, err := stream[0].ConfirmConsumers(); len(wrong) > 0 || err != nil {
+		t.Errorf("the checksums of %q were still wrong: %v", wrong, err)
+	}
 }
 
 // nats-server 2.15.3 leaves its last block compressed after a kill or a truncation, and can then write an index.
