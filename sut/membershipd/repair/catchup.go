@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/prometheus/client_golang/prometheus"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -65,6 +66,10 @@ func (c *Catchup) Run(ctx context.Context) {
 }
 
 func (c *Catchup) help(set *workaround.Set) {
+	if raft := seam.OpenRaft(c.srv); raft != nil && !slices.ContainsFunc(raft.Groups(), leadsLaggard) {
+		clear(c.looks)
+		return // a list of all streams costs much more than that look
+	}
 	j, err := c.srv.Jsz(&server.JSzOptions{Accounts: true, Streams: true})
 	if err != nil {
 		return // JetStream is starting or ending: others say so
@@ -78,6 +83,10 @@ func (c *Catchup) help(set *workaround.Set) {
 			set.Count(workaround.SlowCatchUp)
 		}
 	}
+}
+
+func leadsLaggard(node server.RaftNode) bool {
+	return node.Leader() && slices.ContainsFunc(node.Peers(), func(p *server.Peer) bool { return !p.Current })
 }
 
 // lagging lists the replicas of streams that this node leads which are behind although they are

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 	"sync/atomic"
 	"time"
 
@@ -42,32 +43,44 @@ type Asset struct {
 
 // Assets returns the assignments to all nodes in all accounts, by name and with the streams first.
 func (j *JetStream) Assets() []Asset {
-	streams, consumers := j.assignments()
-	byName := func(a, b Asset) int {
-		return cmp.Or(cmp.Compare(a.Account, b.Account), cmp.Compare(a.Stream, b.Stream),
-			cmp.Compare(a.ConsumerName, b.ConsumerName))
-	}
-	slices.SortFunc(streams, byName)
-	slices.SortFunc(consumers, byName)
-	return append(streams, consumers...)
+	all := j.assignments()
+	slices.SortFunc(all, func(a, b Asset) int {
+		switch {
+		case (a.Consumer == nil) != (b.Consumer == nil):
+			return strings.Compare(a.ConsumerName, b.ConsumerName) // a stream has none
+		case a.Account != b.Account:
+			return strings.Compare(a.Account, b.Account)
+		default:
+			return cmp.Or(strings.Compare(a.Stream, b.Stream), strings.Compare(a.ConsumerName, b.ConsumerName))
+		}
+	})
+	return all
 }
 
-func (j *JetStream) assignments() (streams, consumers []Asset) {
+// assignments counts first, because a list that grows would be most of an idle node's garbage.
+func (j *JetStream) assignments() []Asset {
 	jsLock.of(j.js).RLock()
 	defer jsLock.of(j.js).RUnlock()
 	cluster := *jsCluster.of(j.js)
 	if cluster == nil {
-		return nil, nil
+		return nil
 	}
+	var size int
+	for _, byName := range *clusterStreams.of(cluster) {
+		for _, sa := range byName {
+			size += 1 + len(*saConsumers.of(sa))
+		}
+	}
+	all := make([]Asset, 0, size)
 	for account, byName := range *clusterStreams.of(cluster) {
 		for stream, sa := range byName {
-			streams = append(streams, sa.asset(account, stream))
+			all = append(all, sa.asset(account, stream))
 			for name, ca := range *saConsumers.of(sa) {
-				consumers = append(consumers, ca.asset(account, stream, name))
+				all = append(all, ca.asset(account, stream, name))
 			}
 		}
 	}
-	return streams, consumers
+	return all
 }
 
 // Replica is this server's copy of an asset, or of the meta group.

@@ -80,7 +80,7 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 	if c := *raftCatchup.of(n); c != nil && *catchupIndex.of(c) == s.LastIndex {
 		s.CatchupStalled = time.Since(*catchupActive.of(c))
 	}
-	s.Members = slices.Collect(maps.Keys(*raftPeers.of(n)))
+	s.Members = slices.AppendSeq(make([]string, 0, len(*raftPeers.of(n))), maps.Keys(*raftPeers.of(n)))
 	return s, true
 }
 
