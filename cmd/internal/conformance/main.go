@@ -34,7 +34,7 @@ func main() {
 	flag.TextVar(&o.run, "run", regexp.MustCompile(""), "only the top-level tests that match this `regexp`, "+
 		"such as jetstream/TestKeyValue")
 	flag.StringVar(&o.out, "out", "proofs-conformance", "`folder` for report.json and the logs of failures")
-	flag.IntVar(&o.procs, "procs", min(2*runtime.NumCPU(), 8), "tests at a time, each with two clusters")
+	flag.IntVar(&o.procs, "procs", min(runtime.NumCPU(), 8), "tests at a time, each with two clusters")
 	flag.BoolVar(&o.json, "json", false, "print the report as JSON")
 	flag.Parse()
 	if flag.NArg() > 0 || o.procs < 1 || o.out == "" {

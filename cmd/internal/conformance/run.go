@@ -79,7 +79,7 @@ func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests 
 	)
 	group, ctx := errgroup.WithContext(ctx)
 	for range procs {
-		group.Go(func() (err error) {
+		group.Go(func() (err error) { //nolint:contextcheck // the cleanup outlasts ctx
 			backend := process.New(process.Options{})
 			defer func() { err = errors.Join(err, backend.Close()) }()
 			var sides [2]*side
