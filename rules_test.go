@@ -87,7 +87,8 @@ func TestOneFunctionOpensAStore(t *testing.T) {
 		}, map[string]exception{
 			"sut/membershipd/internal/embedded/open.go":       {1, "embedded.Open"},
 			"sut/membershipd/internal/embedded/routesonly.go": {1, "it runs without JetStream"},
-			"sut/membershipd/backup/trial.go":                 {1, "it begins with an empty directory, which nothing opens again"},
+			"sut/membershipd/internal/seam/selftest.go":       {1, "its stores are temporary"},
+			"sut/membershipd/backup/trial.go":                 {1, "nothing opens its empty directory again"},
 		})
 }
 

@@ -233,6 +233,7 @@ func (n *node) connect(ctx context.Context) error {
 
 // inPlane makes a step of a function that adds tasks to the control plane. The function gets their context.
 func (n *node) inPlane(start func(context.Context, *supervisor.Group, *running) error) func(context.Context) error {
+	//nolint:contextcheck // the tasks outlast the context of the start
 	return func(context.Context) error { return start(n.plane.ctx, n.plane.tasks, n.running.Load()) }
 }
 

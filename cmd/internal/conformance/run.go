@@ -79,9 +79,9 @@ func (w workspace) runTests(ctx context.Context, builds [2]cluster.Build, tests 
 	)
 	group, ctx := errgroup.WithContext(ctx)
 	for range procs {
-		group.Go(func() (err error) { //nolint:contextcheck // the cleanup outlasts ctx
+		group.Go(func() (err error) {
 			backend := process.New(process.Options{})
-			defer func() { err = errors.Join(err, backend.Close()) }()
+			defer func() { err = errors.Join(err, backend.Close()) }() //nolint:contextcheck // it outlasts ctx
 			var sides [2]*side
 			for i, b := range builds {
 				// The deadlines in the tests assume nats-server's default: no fsync for each message.

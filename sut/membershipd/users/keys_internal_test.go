@@ -15,7 +15,8 @@ import (
 
 func TestPostQuantumKeysAreRefused(t *testing.T) {
 	t.Parallel()
-	seed, nonce := []byte("SUPQ2AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACFJQ"), []byte("nonce") // ML-DSA-44, all zeros
+	// The seed is of ML-DSA-44, and all zeros.
+	seed, nonce := []byte("SUPQ2AAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAACFJQ"), []byte("nonce")
 	pair, err := nkeys.FromSeed(seed)
 	if err != nil {
 		t.Skip("this release of nkeys has no such keys")

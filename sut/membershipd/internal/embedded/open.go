@@ -65,7 +65,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 	if err := s.guardOpening(life, errStop != nil); err != nil {
 		return nil, err
 	}
-	s.Calls.Attach(cfg.Events)
+	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
 	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
 		return nil, err
 	}

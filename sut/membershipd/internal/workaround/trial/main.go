@@ -8,7 +8,7 @@ import (
 	"errors"
 	"flag"
 	"fmt"
-	"io"
+	"log"
 	"os"
 	"os/signal"
 	"slices"
@@ -23,8 +23,7 @@ const usage = `usage: make seam [NATS=VERSION|FOLDER] [ONLY="NAME..."] [PIN=1]
        go run ./sut/membershipd/internal/workaround/trial [flags] [NAME...]
 
 Says of each workaround whether this nats-server needs it. Exits with 1 if the seam or a workaround
-is broken, or if the table has a workaround on that is not needed; with 2 if the trial could not run.
-`
+is broken, or if the table has a workaround on that is not needed; with 2 if the trial could not run.`
 
 const (
 	exitMismatch = 1
@@ -78,9 +77,9 @@ func run(ctx context.Context, o options) error {
 	if err != nil {
 		return err
 	}
-	var out io.Writer = os.Stdout
+	out := log.New(os.Stdout, "", 0)
 	if o.json {
-		out = os.Stderr
+		out.SetOutput(os.Stderr)
 	}
 	tests, err := newRunner(o.logs)
 	if err != nil {
@@ -126,15 +125,15 @@ func (o options) rows() ([]workaround.Status, error) {
 }
 
 // summarize reports whether the daemon fits the server.
-func (r *report) summarize(out io.Writer) bool {
+func (r *report) summarize(out *log.Logger) bool {
 	count := map[verdict]int{}
 	for _, w := range r.Workarounds {
 		count[w.Verdict]++
 	}
-	fmt.Fprintf(out, "\nnats-server %s: %d needed, %d assumed, %d not needed, %d broken\n", r.Server, count[needed],
+	out.Printf("\nnats-server %s: %d needed, %d assumed, %d not needed, %d broken\n", r.Server, count[needed],
 		count[assumed], count[notNeeded], count[broken])
 	if r.Seam != "" {
-		fmt.Fprintf(out, "the seam is broken:\n%s", r.Seam)
+		out.Printf("the seam is broken:\n%s", r.Seam)
 	}
 	return r.Seam == "" && !slices.ContainsFunc(r.Workarounds, func(w result) bool { return !w.Expected })
 }

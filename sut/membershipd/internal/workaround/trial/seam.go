@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
+	"log"
 )
 
 // The tests of this package compare it with the server's source.
@@ -14,18 +14,18 @@ const (
 )
 
 // checkSeam does not take a changed function for a failure: every release has some, and a maintainer reads them.
-func (r *report) checkSeam(ctx context.Context, tests *runner, out io.Writer) error {
-	fmt.Fprintf(out, "nats-server %s: checking signatures, fields, constants and log texts\n", r.Server)
+func (r *report) checkSeam(ctx context.Context, tests *runner, out *log.Logger) error {
+	out.Printf("nats-server %s: checking signatures, fields, constants and log texts\n", r.Server)
 	if err := tests.build(ctx, seamDir); err != nil {
 		return err
 	}
 	if said, err := tests.exec(ctx, seamDir, nil, "-test.run", sourceTests, "-test.skip", digestTest); err != nil {
 		r.Seam = fmt.Sprintf("%s%v\n", said, err)
-		fmt.Fprintf(out, "the seam is broken:\n%s", r.Seam)
+		out.Printf("the seam is broken:\n%s", r.Seam)
 	}
 	if said, err := tests.exec(ctx, seamDir, nil, "-test.run", digestTest); err != nil {
 		r.Changed = string(said)
-		fmt.Fprintf(out, "read these functions, on which the daemon relies:\n%s", said)
+		out.Printf("read these functions, on which the daemon relies:\n%s", said)
 	}
 	return ctx.Err()
 }

@@ -3,7 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
-	"io"
+	"log"
 	"os"
 	"slices"
 	"time"
@@ -40,12 +40,12 @@ type result struct {
 }
 
 // tryAll prints each result as soon as it has it.
-func tryAll(ctx context.Context, r *runner, rows []workaround.Status, parallel int, out io.Writer) ([]result, error) {
+func tryAll(ctx context.Context, r *runner, rows []workaround.Status, parallel int, out *log.Logger) ([]result, error) {
 	tests, err := findTests(os.DirFS("."))
 	if err != nil {
 		return nil, err
 	}
-	fmt.Fprintf(out, "building and running the tests of %d workarounds\n", len(rows))
+	out.Printf("building and running the tests of %d workarounds\n", len(rows))
 	for _, w := range rows {
 		for _, t := range tests[w.Name] {
 			if err := r.build(ctx, t.dir); err != nil {
@@ -60,7 +60,7 @@ func tryAll(ctx context.Context, r *runner, rows []workaround.Status, parallel i
 		trials.Go(func() (err error) {
 			results[i], err = try(w, tests[w.Name], func(a attempt) (outcome, error) { return r.run(ctx, a) })
 			if err == nil {
-				fmt.Fprintf(out, "%-22s %-11s %s\n", w.Name, results[i].Verdict, results[i].Why)
+				out.Printf("%-22s %-11s %s\n", w.Name, results[i].Verdict, results[i].Why)
 			}
 			return err
 		})
