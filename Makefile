@@ -116,7 +116,7 @@ seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONL
 conformance: OUT = proofs-conformance
 conformance: ## nats.go's own JetStream tests on three daemons, beside plain nats-server (RUN=KeyValue PROCS=2 JSON=1)
 	@CGO_ENABLED=0 $(GO) build -trimpath -o bin/ ./cmd/internal/conformance
-	@exec bin/conformance --out "$(OUT)" --run '$(value RUN)' $(PROCS_FLAG) $(if $(call on,$(JSON)),--json)
+	@exec bin/conformance --out "$(OUT)" $(if $(RUN),--run '$(value RUN)') $(PROCS_FLAG) $(if $(call on,$(JSON)),--json)
 
 matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 	@$(CHAOS) matrix --suts $(SUTS) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
