@@ -44,7 +44,7 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 	c.all(map[string]func(*cluster, string){
 		"schedules": refused(schedules, sealed, "seal that one"),
 		"counters":  refused(`,"allow_msg_counter":true`, sealed, "seal that one"),
-		"filter":    refused("", `,"sources":[{"name":"FIRST","filter_subject":"a..b"}]`, "not a valid subject"),
+		"filter":    refused("", `,"sources":[{"name":"FIRST","filter_subject":"a..b"}]`, "a..b"),
 		"markers": func(c *cluster, name string) {
 			c.create(name, markers)
 			c.check(c.edit(name, markers+sealed))
@@ -65,7 +65,7 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 			c.check(c.consumer(name, "a", `,"filter_subject":"queue.a"`))
 			c.check(c.consumer(name, "b", `,"filter_subject":"queue.b"`))
 			c.refuses(c.consumer(name, "b", `,"filter_subjects":["queue.b","queue.a"]`), "not unique")
-			c.refuses(c.consumer(name, "b", ""), "not unique")
+			c.refuses(c.consumer(name, "b", ""), "on workqueue stream") // 2.15.4 has another code for it
 			c.check(c.consumer(name, "b", `,"filter_subject":"queue.r"`))
 		},
 		"mirror-at-once": func(c *cluster, name string) {
