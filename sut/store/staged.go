@@ -63,7 +63,7 @@ func (c staging) read(suffix string) (metaFiles, error) {
 	return files, nil
 }
 
-// finish completes a committed change, and discards any other. A crash between its steps leaves the decision as it is.
+// finish completes a committed change, and discards any other. After a crash, the next call decides the same way.
 func (c staging) finish() error {
 	staged, errStaged := c.read(c.suffix)
 	placed, err := c.read("")

@@ -178,7 +178,7 @@ type message struct {
 	subject, reply   []byte
 	headers, payload []byte // payload is nil for a subject where it does not matter
 	empty            bool   // there is no payload
-	passesID         bool   // an expected message id goes to the server as it is
+	passesID         bool   // the firewall leaves Nats-Expected-Last-Msg-Id to the server
 }
 
 // publish checks "subject [reply] size", or "subject [reply] header-size size" if sizes is 2. The

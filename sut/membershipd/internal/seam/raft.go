@@ -61,7 +61,7 @@ type RaftStatus struct {
 	CatchupStalled      time.Duration // for how long its catch-up has brought no entry; 0 without one
 }
 
-// Status returns false if the member is locked, as it is while it waits for the disk.
+// Status returns false while the server holds the member's lock, for example during a write to the disk.
 func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 	n := raftOf(node)
 	if !raftLock.of(n).TryRLock() {
