@@ -1,6 +1,6 @@
 go 1.27.0
 
-toolchain go1.27.3
+toolchain go1.27.5
 
 require (
 	github.com/klauspost/compress v1.21.0
