@@ -1,7 +1,6 @@
 package repair
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -50,11 +49,7 @@ func forgetChecks(set *workaround.Set, account *server.Account) error {
 
 // passedJob reports whether a queue has a job of this consumer that no check would visit.
 func passedJob(jobs server.StreamStore, c seam.Ledger) bool {
-	filters := c.Config().FilterSubjects
-	if len(filters) == 0 {
-		filters = []string{cmp.Or(c.Config().FilterSubject, ">")}
-	}
-	return slices.ContainsFunc(filters, func(filter string) bool {
+	return slices.ContainsFunc(seam.FiltersOf(c.Config()), func(filter string) bool {
 		_, seq, err := jobs.LoadNextMsg(filter, strings.ContainsAny(filter, "*>"), 0, nil)
 		return err == nil && seq < *c.CheckFloor()
 	})

@@ -158,12 +158,5 @@ func jobsOf(c server.ConsumerConfig) []string {
 	if c.Direct || c.Sourcing {
 		return nil
 	}
-	return filtersOf(c)
-}
-
-func filtersOf(c server.ConsumerConfig) []string {
-	if len(c.FilterSubjects) > 0 {
-		return c.FilterSubjects
-	}
-	return []string{cmp.Or(c.FilterSubject, ">")}
+	return seam.FiltersOf(&c)
 }

@@ -30,7 +30,7 @@ type spending struct {
 // Spend holds an account to a budget. Call it after Start.
 func (g *Guard) Spend(account string, budget *space.Budget) error {
 	g.spending.Store(&spending{budget, account})
-	js := g.assigner.Load()
+	js := seam.OpenAssigner(g.srv)
 	if js == nil {
 		return nil // the server stops
 	}

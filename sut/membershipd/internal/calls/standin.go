@@ -36,7 +36,7 @@ func (g *Guard) overlooked(a seam.Asset) bool {
 // standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all that are
 // overlooked.
 func (g *Guard) standIn(name streamName, consumers ...string) {
-	js := g.assignments()
+	js := seam.OpenAssigner(g.srv)
 	replica, here := seam.MachineOf(g.srv, name.Account, name.Stream)
 	if !g.set.On(workaround.InterestMoved) || js == nil || !here || replica.Config().Retention != server.InterestPolicy {
 		return
@@ -98,12 +98,12 @@ func (g *Guard) followConsumer(js *seam.Assigner, name streamName, s *stream, co
 		delete(s.standIns.of, consumer)
 	case !away && !paces(a.Consumer) && js.Replica(a).Exists:
 		delete(s.standIns.of, consumer)
-	case had && old.away == away && slices.Equal(old.filters, filtersOf(*a.Consumer)):
+	case had && old.away == away && slices.Equal(old.filters, seam.FiltersOf(a.Consumer)):
 		return
 	default:
-		added := s.replica.AddStandIn(filtersOf(*a.Consumer))
+		added := s.replica.AddStandIn(seam.FiltersOf(a.Consumer))
 		g.set.Count(workaround.InterestMoved)
-		s.standIns.of[consumer] = standIn{added, filtersOf(*a.Consumer), away}
+		s.standIns.of[consumer] = standIn{added, seam.FiltersOf(a.Consumer), away}
 	}
 	if had {
 		_ = old.Delete() // it has no store that could fail

@@ -35,7 +35,7 @@ func (s *stream) listen(consumer string) {
 	var deaf *seam.Ledger
 	var filters []string
 	s.ledgers.Named(consumer, func(c seam.Ledger) {
-		filters = filtersOf(*c.Config())
+		filters = seam.FiltersOf(c.Config())
 		if !slices.Equal(c.Signals(), filters) {
 			deaf = &c
 		}

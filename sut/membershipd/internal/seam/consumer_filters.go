@@ -1,6 +1,10 @@
 package seam
 
-import "github.com/nats-io/nats-server/v2/server"
+import (
+	"cmp"
+
+	"github.com/nats-io/nats-server/v2/server"
+)
 
 // Signals returns the subjects for which, as far as the consumer knows, its stream tells it of new messages.
 func (l Ledger) Signals() []string { return *consumerSignals.of(l.c) }
@@ -54,4 +58,12 @@ func (m Machine) SelectStart(consumer string) (selected bool) {
 		*skipListResume.of(*consumerSkipList.of(c)) = listed[len(listed)-1] // the filters match nothing after it
 	}
 	return true
+}
+
+// FiltersOf returns the subjects that a consumer selects. Without a filter that is ">".
+func FiltersOf(c *server.ConsumerConfig) []string {
+	if len(c.FilterSubjects) > 0 {
+		return c.FilterSubjects
+	}
+	return []string{cmp.Or(c.FilterSubject, ">")}
 }
