@@ -22,7 +22,7 @@ func (c Config) Check() error {
 			return fmt.Errorf("%w: %w", ErrConfig, err)
 		}
 	}
-	_, err := newWorkarounds(c.DisableWorkaround)
+	_, err := c.workarounds()
 	return err
 }
 

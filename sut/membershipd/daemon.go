@@ -45,7 +45,7 @@ func New(cfg Config) (*Daemon, error) {
 	}
 	_ = cfg.translateOnDamage() // Check has tried it
 	d := &Daemon{cfg: cfg, log: cfg.logger().With("node", cfg.Name), reloads: make(chan struct{}, 1)}
-	d.workarounds, _ = newWorkarounds(cfg.DisableWorkaround) // this too
+	d.workarounds, _ = cfg.workarounds() // this too
 	d.node = newNode(cfg, d.log, d.reloads)
 	return d, nil
 }

@@ -16,7 +16,6 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
-	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -117,8 +116,7 @@ func (s *storage) waitForClock(ctx context.Context, peers streams.Connector) err
 // true when the server may start.
 func (s *storage) resyncStreams(ctx context.Context, peers streams.Connector) (bool, error) {
 	left, err := s.clocks.WasWrong()
-	ignored := s.cfg.OnClock == clock.Ignore || !workaround.FromContext(ctx).On(workaround.ClockAge)
-	if err != nil || !left || ignored || mutant.Planted == mutant.ForgottenKept {
+	if err != nil || !left || mutant.Planted == mutant.ForgottenKept {
 		return err == nil, err
 	}
 	whole, err := s.guard.Resync(ctx, peers)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
+	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/health"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -32,6 +33,14 @@ func DescribeServer(disable []string) (health.Server, error) {
 		w.Harm, w.Bug, w.FixedIn, w.Kept = string(row.Harm), row.Bug, row.FixedIn, row.Kept
 	}
 	return s, nil
+}
+
+// workarounds takes --on-clock=ignore as another way to disable clock-age.
+func (c Config) workarounds() (*workaround.Set, error) {
+	if c.OnClock == clock.Ignore {
+		return newWorkarounds(append([]string{workaround.ClockAge.String()}, c.DisableWorkaround...))
+	}
+	return newWorkarounds(c.DisableWorkaround)
 }
 
 func newWorkarounds(disable []string) (*workaround.Set, error) {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
@@ -101,5 +102,15 @@ func TestNoteOfAFailureWaitsForTheRewrite(t *testing.T) {
 	}
 	if err := d.store.rewriteAfterFailure(t.Context()); err != nil || !missing(note) {
 		t.Errorf("a start with the workaround leaves the note: %v", err)
+	}
+}
+
+func TestIgnoredClockShowsAsDisabled(t *testing.T) {
+	t.Parallel()
+	for onClock, want := range map[string]bool{clock.StayOut: true, clock.Ignore: false} {
+		set, err := Config{OnClock: onClock}.workarounds()
+		if err != nil || set.On(workaround.ClockAge) != want {
+			t.Errorf("--on-clock=%s: clock-age is on: %v, error %v", onClock, set.On(workaround.ClockAge), err)
+		}
 	}
 }
