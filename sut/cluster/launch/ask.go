@@ -1,6 +1,7 @@
 package launch
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -72,7 +73,7 @@ func ask(ctx context.Context, spec cluster.Spec, id cluster.NodeID) error {
 
 // writeSample writes the files of a node that is never started, and returns its arguments.
 func writeSample(spec cluster.Spec, id cluster.NodeID, dir string) ([]string, error) {
-	key, noKey := nkeys.Encode(nkeys.PrefixByteUser, make([]byte, 32))
+	key, noKey := nkeys.Encode(nkeys.PrefixByteUser, bytes.Repeat([]byte{1}, 32)) // servers refuse one of zeros
 	secrets, err := NewCredentials(spec)
 	if err := cmp.Or(noKey, err); err != nil {
 		return nil, err

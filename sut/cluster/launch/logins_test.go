@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	natsserver "github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nkeys"
 
@@ -85,17 +86,21 @@ func TestAskServers(t *testing.T) {
 	script := []byte(`#!/bin/sh
 		[ "$1" = --version ] && exec echo nats-server: v2.9.0
 		echo "nats-server: $2:1:0: invalid use of field \"ping_interval\": a warning"
+		cp "$2" "$0.conf"
 		grep -q strict "$2" && echo "$2:4:2: unknown field \"strict\""
 		exit 1`)
 	if err := os.WriteFile(server, script, 0o700); err != nil {
 		t.Fatal(err)
 	}
 	for content, want := range map[string]string{
-		"ping_interval: 5": "<nil>", "jetstream { strict: true }": `refuses the configuration of n1: unknown field "strict"`,
+		"ping_interval: 5s": "<nil>", "jetstream { strict: true }": `refuses the configuration of n1: unknown field "strict"`,
 	} {
 		err := launch.AskServers(t.Context(), cluster.Spec{Config: config(t, content, "")}, server, t.Output())
 		if !strings.HasSuffix(fmt.Sprint(err), want) {
 			t.Errorf("%s: %v, want %s", content, err, want)
+		}
+		if _, err := natsserver.ProcessConfigFile(server + ".conf"); err != nil {
+			t.Errorf("a real server refuses the sample for %s: %v", content, err)
 		}
 	}
 }
