@@ -9,6 +9,8 @@ import (
 	"os"
 	"path"
 	"strings"
+
+	"github.com/unibus/unibus/sut/internal/pins"
 )
 
 // contained is the module's tree, as far as builds need it; nil for none.
@@ -33,14 +35,16 @@ func containedDigest() (string, error) {
 }
 
 // difference names a file that a tree has changed, lost, or added to a package of this program. It
-// returns "" if there is none. Tests do not count.
+// returns "" if there is none. Tests do not count. Nor do go.mod and go.sum if this program was built with a pin
+// of the tree: it then contains the merged files.
 func difference(tree string) string {
+	pin, _ := pins.Find(tree, linkedServer()) // without one, all files count
 	other, found := os.DirFS(tree), ""
 	_ = fs.WalkDir(contained, ".", func(name string, d fs.DirEntry, _ error) error { // the tree is in memory
 		names := []string{name}
 		if d.IsDir() && name != "." {
 			names, _ = fs.Glob(other, path.Join(name, "[a-z]*.go")) // the pattern is well-formed
-		} else if d.IsDir() {
+		} else if d.IsDir() || pin.Differs() && (name == "go.mod" || name == "go.sum") {
 			return nil
 		}
 		for _, n := range names {

@@ -238,7 +238,7 @@ func TestHelpersAreStaticAndKeptByContent(t *testing.T) {
 	if string(b[:4]) != "\x7fELF" || strings.Contains(string(b), "ld-linux") {
 		t.Errorf("%s is no static binary for Linux", first)
 	}
-	entries, err := filepath.Glob(filepath.Join(opts.Cache, "pause-linux-"+strings.Repeat("?", 16)))
+	entries, err := filepath.Glob(filepath.Join(opts.Cache, "pause-*linux-"+strings.Repeat("?", 16)))
 	if err != nil || len(entries) != 1 {
 		t.Errorf("the cache holds %v, %v; want one program", entries, err)
 	}

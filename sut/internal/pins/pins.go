@@ -69,7 +69,7 @@ func All(tree string) ([]Pin, error) {
 	if err != nil {
 		return nil, err
 	}
-	all := []Pin{first}
+	var all []Pin
 	files, _ := fs.Glob(os.DirFS(tree), Folder+"/v*.mod") // the pattern is well-formed
 	for _, file := range files {
 		p, err := read(tree, filepath.Join(tree, strings.TrimSuffix(file, ".mod")))
@@ -77,6 +77,10 @@ func All(tree string) ([]Pin, error) {
 			return nil, err
 		}
 		all = append(all, p)
+	}
+	// The source in a program that was built with a pin has that server in go.mod. Only the pin names its Go.
+	if !slices.ContainsFunc(all, func(p Pin) bool { return p.Version == first.Version }) {
+		all = append(all, first)
 	}
 	slices.SortStableFunc(all, func(a, b Pin) int { return semver.Compare(a.Version, b.Version) })
 	return all, nil
