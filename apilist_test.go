@@ -201,6 +201,9 @@ func spell(typ types.Type) string {
 		if p := t.Obj().Pkg(); p != nil {
 			name = shortPath(p) + "." + name
 		}
+		if name == "encoding/json/jsontext.Value" {
+			name = "encoding/json.RawMessage" // an alias of it since Go 1.27
+		}
 		if t.TypeArgs().Len() > 0 {
 			name += "[" + join(slices.Collect(t.TypeArgs().Types()), spell) + "]"
 		}

@@ -185,6 +185,7 @@ func (p place) look() holdings {
 		c := s.CachedInfo().Config
 		c.Description, _, _ = strings.Cut(c.Description, "[left")
 		c.Subjects, c.Replicas, c.Placement = subjects, 0, nil
+		delete(c.Metadata, "_nats.ver") // that of the server which answers
 		for _, source := range c.Sources {
 			source.OptStartSeq = 0
 		}
@@ -195,6 +196,7 @@ func (p place) look() holdings {
 			if c := info.Config; c.Durable != "" && c.Metadata["_nats.src.stream"]+c.Metadata["_nats.mirror.stream"] == "" {
 				c.Replicas, c.PauseUntil = 0, nil
 				delete(c.Metadata, "_nats.req.level") // a pause raises it
+				delete(c.Metadata, "_nats.ver")
 				h.lines, h.consumers[name+"/"+info.Name] = append(h.lines, name+string(sure(json.Marshal(c)))), info
 			}
 		}
