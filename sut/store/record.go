@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"encoding/binary"
+	"slices"
 
 	"github.com/minio/highwayhash"
 )
@@ -108,11 +109,13 @@ func parse(buf []byte, off int, h *highwayhash.Digest64) (r raw, why string) {
 		}
 		r.header, r.payload = body[:n], body[n:]
 	}
-	if bytes.ContainsAny(r.subject, " \t\r\n\x00") {
+	if slices.ContainsFunc(r.subject, endsSubject) {
 		return raw{}, "the subject is invalid"
 	}
 	return r, ""
 }
+
+func endsSubject(c byte) bool { return c == ' ' || c == '\t' || c == '\r' || c == '\n' || c == 0 }
 
 func verify(h *highwayhash.Digest64, rec []byte, subj int, body []byte) bool {
 	var sum [sumLen]byte

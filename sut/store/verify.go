@@ -1,7 +1,9 @@
 package store
 
 import (
+	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strconv"
@@ -9,6 +11,8 @@ import (
 	"sync"
 	"syscall"
 	"time"
+
+	"github.com/minio/highwayhash"
 )
 
 // A Block is one file of a stream or Raft log.
@@ -37,7 +41,7 @@ func (s Stream) BlockNumbers() (all []uint32, err error) {
 // changes at the same time counts as damaged, but one that it appends does not. An error says nothing
 // about the block.
 func (s Stream) Verify(b Block) (*Damage, error) {
-	if s.whole(b) {
+	if s.plainAndWhole(b) || s.whole(b) {
 		return nil, nil
 	}
 	r := newRecovery(s, time.Time{})
@@ -66,6 +70,52 @@ func (s Stream) Verify(b Block) (*Damage, error) {
 	return nil, nil
 }
 
+// windowSize fits into a processor's cache. A buffer for a whole block costs more than its checksums do.
+const windowSize = 256 << 10
+
+var windows = sync.Pool{New: func() any { return new([windowSize]byte) }}
+
+// plainAndWhole is whole for the usual block: it is neither encrypted nor compressed, and each of its records fits
+// into a window. It is false for any other.
+func (s Stream) plainAndWhole(b Block) bool {
+	var e encoder
+	file := blockFile{b.Number, b.Path}
+	if key, err := s.blockKey(file).read(); key != nil || err != nil || e.block(s.Name, b.Number) != nil {
+		return false
+	}
+	f, err := s.openBlock(file)
+	if err != nil {
+		return false
+	}
+	defer func() { _ = f.Close() }() // opened for reading
+	window, _ := windows.Get().(*[windowSize]byte)
+	defer windows.Put(window)
+	var messages uint64
+	for offset := 0; offset < maxBlockFile; {
+		n, err := f.ReadAt(window[:], int64(offset))
+		valid, bytes := validPrefix(window[:n], e.hash)
+		offset, messages = offset+valid, messages+bytes
+		if err != nil || valid == 0 {
+			return errors.Is(err, io.EOF) && valid == n && messages >= b.Written
+		}
+	}
+	return false
+}
+
+// validPrefix returns the length of the valid records at the start of buf, and how many of these bytes are messages.
+func validPrefix(buf []byte, h *highwayhash.Digest64) (length int, messages uint64) {
+	for {
+		r, why := parse(buf, length, h)
+		if why != "" {
+			return length, messages
+		}
+		if r.seq&seqBits == 0 {
+			messages += uint64(r.size) //nolint:gosec // it is positive
+		}
+		length += r.size
+	}
+}
+
 var loaders = sync.Pool{New: func() any { return new(loader) }}
 
 // whole is the fast path of Verify, for which a server may be waiting. It keeps nothing of the records.
@@ -77,13 +127,8 @@ func (s Stream) whole(b Block) bool {
 	if err != nil || l.why != "" || e.block(s.Name, b.Number) != nil {
 		return false
 	}
-	var bytes uint64
-	gaps := scan(l.buf, e.hash, 0, func(x raw) {
-		if x.seq&seqBits == 0 {
-			bytes += uint64(x.size)
-		}
-	})
-	return len(gaps) == 0 && bytes >= b.Written
+	valid, messages := validPrefix(l.buf, e.hash)
+	return valid == len(l.buf) && messages >= b.Written
 }
 
 // skipped offers a block of a current index to skip. If skip takes it, the index stands in for the file.
