@@ -45,7 +45,7 @@ type replica struct {
 	unsureAfter         *uint64  // see contents.recent
 	suspected           seqset.Set
 	finding             *finding
-	verified            seqset.Span // ahead of the last read of contents
+	verified            verification
 }
 
 type progress struct{ index, messages, last uint64 }
@@ -84,6 +84,7 @@ func (c *Comparer) list() {
 	}
 	c.listed = meta.Processed
 	var all []*replica
+	var config server.StreamConfig // one allocation for all
 	byGroup, streams := map[string]*replica{}, map[[2]string]*replica{}
 	for _, a := range c.js.Assets() {
 		if len(a.Peers) < 2 || !slices.Contains(a.Peers, c.self) {
@@ -103,8 +104,8 @@ func (c *Comparer) list() {
 		if a.Consumer == nil {
 			streams[key] = r
 		}
-		if cfg := m.StreamConfig(); !reflect.DeepEqual(cfg, r.config) {
-			r.config = cfg
+		if config = m.StreamConfig(); !reflect.DeepEqual(&config, &r.config) {
+			r.config = config
 			c.update(r.doubt)
 		}
 	}

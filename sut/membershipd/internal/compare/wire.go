@@ -19,7 +19,6 @@ const (
 	subject     = "unibus.compare." // and a node's id, in the system account
 	answerLimit = 10 * time.Second
 	chunkSize   = 60 << 10 // below the least max_payload
-	maxChunks   = 1024     // in flight
 	maxSpans    = 1000     // so that a request is one chunk
 )
 
@@ -95,8 +94,13 @@ func (c *Comparer) ask(ctx context.Context, node string, q request) (a answer, e
 	}
 	ctx, cancel := context.WithTimeout(ctx, answerLimit)
 	defer cancel()
-	chunks := make(chan *nats.Msg, maxChunks)
-	inbox, err := c.System.ChanSubscribe(c.System.NewInbox(), chunks)
+	chunks := make(chan *nats.Msg)
+	inbox, err := c.System.Subscribe(c.System.NewInbox(), func(m *nats.Msg) {
+		select {
+		case chunks <- m:
+		case <-ctx.Done():
+		}
+	})
 	if err != nil {
 		return a, err
 	}
