@@ -38,6 +38,6 @@ func (s *Server) GuardPorts(ctx context.Context) {
 func (s *Server) CoalesceHeartbeats(ctx context.Context) {
 	c := seam.Coalescer{Server: s.NATS}
 	for tick.Wait(ctx, seam.RaftHeartbeat) {
-		c.Beat(time.Now())
+		c.Beat(ctx, time.Now())
 	}
 }

@@ -1,11 +1,14 @@
 package seam
 
 import (
+	"context"
 	"slices"
 	"strings"
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/await"
 )
 
 const (
@@ -13,8 +16,11 @@ const (
 	RaftHeartbeat = time.Second
 	// LeaderSilence is longer than an idle leader is silent. After it, a follower has lost touch.
 	LeaderSilence = 3 * RaftHeartbeat
-	// maxCoalesced keeps the burst short for clients. Further groups use their own timers.
-	maxCoalesced = 128
+	// Messages of clients wait behind a burst of heartbeats, so bursts are short and have a pause between them.
+	maxBurst   = 128
+	burstPause = 10 * time.Millisecond
+	// Later heartbeats would mostly come after those of the groups' own timers.
+	maxCoalesced = maxBurst * int(RaftHeartbeat/4/burstPause)
 )
 
 // Coalescer sends the heartbeats of idle Raft groups together. In nats-server each leader has its own
@@ -29,9 +35,12 @@ type Coalescer struct {
 }
 
 // Beat sends one round, and returns for how many groups. Call it every [RaftHeartbeat].
-func (c *Coalescer) Beat(now time.Time) (groups int) {
+func (c *Coalescer) Beat(ctx context.Context, now time.Time) (groups int) {
 	leaders := raftLeaders(c.Server)
-	for _, n := range leaders[:min(len(leaders), maxCoalesced)] {
+	for i, n := range leaders[:min(len(leaders), maxCoalesced)] {
+		if i > 0 && i%maxBurst == 0 && !await.Sleep(ctx, burstPause) {
+			break
+		}
 		if c.markIfIdle(n, now) {
 			sendHeartbeat(raftOf(n))
 			groups++

@@ -47,7 +47,7 @@ func TestCoalescer(t *testing.T) {
 	defer cancel()
 	leader, follower := metaPair(ctx, t)
 	beats := func(c *Coalescer, now time.Time) bool {
-		groups := c.Beat(now)
+		groups := c.Beat(ctx, now)
 		return groups > 0
 	}
 	c := &Coalescer{Server: leader}
