@@ -55,6 +55,7 @@ type watched struct {
 
 	// Only search uses these.
 	round   int // of the last search that found it
+	turn    int // spreads the tests of files over the searches
 	size    uint64
 	written time.Time
 	pin     seam.Cache
@@ -112,7 +113,7 @@ func (w *watch) search(ctx context.Context, accounts []string) {
 func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	b := w.known[block]
 	if b == nil {
-		b = &watched{Block: block, path: block.Path()}
+		b = &watched{Block: block, path: block.Path(), turn: len(w.known)}
 		w.mu.Lock()
 		w.known[block] = b
 		w.mu.Unlock()
@@ -123,7 +124,8 @@ func (w *watch) visit(ctx context.Context, block seam.Block, last bool) {
 	} else {
 		b.pin = nil
 	}
-	if hasTurn := (int(b.Number())+w.round)%(1+len(w.known)/statsAtMost) == 0; hasTurn || w.lacksGate(b) {
+	hasTurn, empty := (b.turn+w.round)%(1+len(w.known)/statsAtMost) == 0, last && b.size == 0
+	if hasTurn || !empty && w.lacksGate(b) {
 		w.protect(ctx, b)
 	}
 }
