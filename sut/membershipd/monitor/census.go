@@ -1,9 +1,11 @@
 package monitor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,7 +48,8 @@ type Census struct {
 	asked   chan struct{} // see Fresh
 
 	meta     track
-	replicas map[replicaKey]*track
+	looks    uint64
+	replicas map[replicaKey]*listed
 	refused  map[replicaKey]bool // see withdrawRefused
 }
 
@@ -66,7 +69,7 @@ func keyOf(a seam.Asset) replicaKey {
 // when its verdict on this node changes.
 func NewCensus(srv *server.Server, log *slog.Logger, up func() map[string]bool, changed func()) *Census {
 	return &Census{srv: srv, log: log, self: srv.NodeName(), up: up, changed: changed, started: time.Now(),
-		asked: make(chan struct{}, 1)}
+		asked: make(chan struct{}, 1), replicas: map[replicaKey]*listed{}}
 }
 
 // Facts returns the last look at once.
@@ -102,9 +105,11 @@ func (c *Census) Run(ctx context.Context) error {
 	if err := seam.Resolved(); err != nil {
 		return fmt.Errorf("examine the streams: %w", err)
 	}
+	var js *seam.JetStream // it remembers the list of assets
 	for wasWhole := false; ; {
 		l := &look{began: time.Now()}
-		if js := seam.OpenJetStream(c.srv); js != nil {
+		if running := seam.OpenJetStream(c.srv); running != nil {
+			js = cmp.Or(js, running)
 			l.data = c.take(js, l.began)
 		}
 		c.latest.Store(l)
@@ -141,28 +146,22 @@ func (c *Census) take(js source, now time.Time) health.Data {
 	// The meta group comes first: only if it is current are the assignments after it complete.
 	d := health.Data{Examined: c.meta.judge(js.Meta(), true, now) == whole}
 	up := c.up()
-	known := c.replicas
-	c.replicas = make(map[replicaKey]*track, len(known))
+	c.looks++
 	var onlyHere health.List
+	var p placement
 	assets := js.Assets()
 	c.withdrawRefused(js, assets, now)
 	for _, a := range assets {
 		if !count(&d, a) {
 			continue
 		}
-		p := place(js, a.Peers, c.self, up)
+		p.set(js, a.Peers, c.self, up)
 		if p.noQuorum() {
 			d.NoQuorum.Add(func() string { return assetName(a) + ": " + p.outage() })
 		}
 		voters := len(a.Peers)
 		if slices.Contains(a.Peers, c.self) {
-			key := keyOf(a)
-			t := known[key]
-			if t == nil {
-				t = &track{}
-			}
-			c.replicas[key] = t
-			voters = c.examine(&d, t, a, js.Replica(a), p, now)
+			voters = c.examine(&d, c.trackOf(a), a, js.Replica(a), &p, now)
 			if voters < safeReplicas {
 				onlyHere.Add(func() string { return assetName(a) })
 			}
@@ -172,12 +171,30 @@ func (c *Census) take(js source, now time.Time) health.Data {
 		}
 	}
 	d.OnlyHere, d.OnlyHereCount = onlyHere.First, onlyHere.Count
+	maps.DeleteFunc(c.replicas, func(_ replicaKey, t *listed) bool { return t.look != c.looks })
 	return d
+}
+
+// listed is a replica, with the last look that has found it.
+type listed struct {
+	track
+
+	look uint64
+}
+
+func (c *Census) trackOf(a seam.Asset) *track {
+	t := c.replicas[keyOf(a)]
+	if t == nil {
+		t = &listed{}
+		c.replicas[keyOf(a)] = t
+	}
+	t.look = c.looks
+	return &t.track
 }
 
 // examine judges this node's copy of an asset. It returns how many replicas have a vote, which are
 // fewer than the assigned ones while new ones are filled.
-func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica, p placement,
+func (c *Census) examine(d *health.Data, t *track, a seam.Asset, r seam.Replica, p *placement,
 	now time.Time) (voters int) {
 	if r.Err == nil && !r.Exists {
 		r.Err = a.Err
@@ -234,8 +251,8 @@ func escape(s string) string {
 // placement names the nodes of an asset, and those of them that are down.
 type placement struct{ nodes, down []string }
 
-func place(js source, peers []string, self string, up map[string]bool) placement {
-	p := placement{nodes: make([]string, 0, len(peers))}
+func (p *placement) set(js source, peers []string, self string, up map[string]bool) {
+	p.nodes, p.down = p.nodes[:0], p.down[:0]
 	for _, id := range peers {
 		name := js.NodeName(id)
 		p.nodes = append(p.nodes, name)
@@ -243,19 +260,18 @@ func place(js source, peers []string, self string, up map[string]bool) placement
 			p.down = append(p.down, name)
 		}
 	}
-	return p
 }
 
-func (p placement) noQuorum() bool { return len(p.nodes)-len(p.down) <= len(p.nodes)/2 }
+func (p *placement) noQuorum() bool { return len(p.nodes)-len(p.down) <= len(p.nodes)/2 }
 
-func (p placement) outage() string {
+func (p *placement) outage() string {
 	if len(p.nodes) == 1 {
 		return "its only node " + p.nodes[0] + " is down"
 	}
 	return fmt.Sprintf("%d of its %d nodes are down: %s", len(p.down), len(p.nodes), sorted(p.down))
 }
 
-func (p placement) replication(voters int) string {
+func (p *placement) replication(voters int) string {
 	if voters < len(p.nodes) {
 		return fmt.Sprintf("%d of %d replicas are filled", voters, len(p.nodes))
 	}

@@ -64,7 +64,7 @@ func stream(name string, peers ...string) seam.Asset {
 
 func newWorld(assets ...seam.Asset) (w *world, look func(second int) health.Data) {
 	w = &world{meta: at(9, 9), replica: at(9, 9), assets: assets, up: map[string]bool{"n2": true, "n3": true}}
-	c := &Census{self: "n1", started: start, log: slog.New(slog.DiscardHandler),
+	c := &Census{self: "n1", started: start, log: slog.New(slog.DiscardHandler), replicas: map[replicaKey]*listed{},
 		up: func() map[string]bool { return w.up }}
 	return w, func(second int) health.Data { return c.take(w, start.Add(time.Duration(second)*time.Second)) }
 }

@@ -102,7 +102,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 		}
 	})
 	tasks.Go(func() {
-		clock := watchJumps()
+		clock, all := watchJumps(), map[streamName]*stream{}
 		for tick.Wait(ctx, interval) {
 			clock.distrust() // or an idle stream would find an old jump
 			for name := range g.marks.Range {
@@ -110,8 +110,9 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 					g.endRestore(name.(streamName))
 				}
 			}
+			clear(all)
 			g.mu.Lock()
-			all := maps.Clone(g.streams)
+			maps.Copy(all, g.streams)
 			g.mu.Unlock()
 			for name, s := range all {
 				s.tend(clock.distrust)

@@ -21,6 +21,8 @@ type expirer struct {
 	overdue []expiry // by the node's clock; the earliest first
 	log     seam.Lookahead
 	reached uint64 // the last sequence that the start does not apply again
+
+	state server.StreamState // of stored, which would allocate one for each message
 }
 
 type expiry struct {
@@ -73,8 +75,8 @@ func (e *expirer) collect(files *seam.Appender) {
 
 // stored follows each new message.
 func (e *expirer) stored(m seam.Machine, store server.StreamStore, seq uint64) error {
-	var state server.StreamState
-	store.FastState(&state)
+	state := &e.state
+	store.FastState(state)
 	age := time.Since(state.LastTime)
 	if age < shortestLife && len(e.overdue) == 0 {
 		return nil

@@ -2,11 +2,7 @@ package seam
 
 import (
 	"cmp"
-	"maps"
-	"slices"
-	"strings"
 	"sync/atomic"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 )
@@ -18,69 +14,18 @@ const metaGroup = "_meta_"
 type JetStream struct {
 	srv *server.Server
 	js  *jetStream
+
+	assets atomic.Pointer[[]Asset] // the last result of Assets
 }
 
 // OpenJetStream returns nil if the meta group does not run.
 func OpenJetStream(srv *server.Server) *JetStream {
 	if MetaNode(srv) != nil {
 		if js := serverJS.of(srv).Load(); js != nil {
-			return &JetStream{srv, js}
+			return &JetStream{srv: srv, js: js}
 		}
 	}
 	return nil
-}
-
-// Asset is the assignment of a stream or a consumer.
-type Asset struct {
-	Account, Stream string
-	Consumer        *server.ConsumerConfig // nil for a stream; do not change it
-	ConsumerName    string
-	Group           string   // name of the Raft group; also an asset with one replica has one
-	Peers           []string // ids of the nodes, as in Server.NodeName
-	Created         time.Time
-	Err             error // why this server could not create it
-}
-
-// Assets returns the assignments to all nodes in all accounts, by name and with the streams first.
-func (j *JetStream) Assets() []Asset {
-	all := j.assignments()
-	slices.SortFunc(all, func(a, b Asset) int {
-		switch {
-		case (a.Consumer == nil) != (b.Consumer == nil):
-			return strings.Compare(a.ConsumerName, b.ConsumerName) // a stream has none
-		case a.Account != b.Account:
-			return strings.Compare(a.Account, b.Account)
-		default:
-			return cmp.Or(strings.Compare(a.Stream, b.Stream), strings.Compare(a.ConsumerName, b.ConsumerName))
-		}
-	})
-	return all
-}
-
-// assignments counts first, because a list that grows would be most of an idle node's garbage.
-func (j *JetStream) assignments() []Asset {
-	jsLock.of(j.js).RLock()
-	defer jsLock.of(j.js).RUnlock()
-	cluster := *jsCluster.of(j.js)
-	if cluster == nil {
-		return nil
-	}
-	var size int
-	for _, byName := range *clusterStreams.of(cluster) {
-		for _, sa := range byName {
-			size += 1 + len(*saConsumers.of(sa))
-		}
-	}
-	all := make([]Asset, 0, size)
-	for account, byName := range *clusterStreams.of(cluster) {
-		for stream, sa := range byName {
-			all = append(all, sa.asset(account, stream))
-			for name, ca := range *saConsumers.of(sa) {
-				all = append(all, ca.asset(account, stream, name))
-			}
-		}
-	}
-	return all
 }
 
 // Replica is this server's copy of an asset, or of the meta group.
@@ -192,58 +137,6 @@ func (j *JetStream) NodeName(id string) string { return cmp.Or(serverNameForNode
 // Withdraw asks the meta leader to delete a consumer, but not a later one of the same name. No answer comes.
 func (j *JetStream) Withdraw(a Asset) {
 	deleteAssignment(j.srv, a.Account, a.Stream, a.ConsumerName, a.Created)
-}
-
-func (sa *streamAssignment) asset(account, stream string) Asset {
-	return Asset{Account: account, Stream: stream, Created: *saCreated.of(sa), Err: *saErr.of(sa)}.in(*saGroup.of(sa))
-}
-
-func (ca *consumerAssignment) asset(account, stream, name string) Asset {
-	return Asset{Account: account, Stream: stream, ConsumerName: name, Created: *caCreated.of(ca), Err: *caErr.of(ca),
-		Consumer: cmp.Or(*caConfig.of(ca), &server.ConsumerConfig{})}.in(*caGroup.of(ca))
-}
-
-func (a Asset) in(group *raftGroup) Asset {
-	if group != nil {
-		a.Group, a.Peers = *groupName.of(group), slices.Clone(*groupPeers.of(group))
-	}
-	return a
-}
-
-// appliedStream needs the lock of js. It returns nil if there is no such assignment, like appliedConsumer.
-func appliedStream(js *jetStream, account, stream string) *streamAssignment {
-	if cluster := *jsCluster.of(js); cluster != nil {
-		return (*clusterStreams.of(cluster))[account][stream]
-	}
-	return nil
-}
-
-func appliedConsumer(js *jetStream, account, stream, name string) *consumerAssignment {
-	if sa := appliedStream(js, account, stream); sa != nil {
-		return (*saConsumers.of(sa))[name]
-	}
-	return nil
-}
-
-// Consumer returns false if the meta group has not assigned that consumer to any node.
-func (j *JetStream) Consumer(account, stream, name string) (Asset, bool) {
-	jsLock.of(j.js).RLock()
-	defer jsLock.of(j.js).RUnlock()
-	ca := appliedConsumer(j.js, account, stream, name)
-	if ca == nil || *caConfig.of(ca) == nil {
-		return Asset{}, false
-	}
-	return ca.asset(account, stream, name), true
-}
-
-// ConsumerNames lists the consumers of a stream on all nodes.
-func (j *JetStream) ConsumerNames(account, stream string) (names []string) {
-	jsLock.of(j.js).RLock()
-	defer jsLock.of(j.js).RUnlock()
-	if sa := appliedStream(j.js, account, stream); sa != nil {
-		names = slices.Sorted(maps.Keys(*saConsumers.of(sa)))
-	}
-	return names
 }
 
 // ResignStream hands the lead of a stream and of its consumers to other nodes. It takes no lock of theirs.

@@ -56,7 +56,7 @@ func (g *Assigner) With(account, stream string, f func(Assignment)) {
 	jsLock.of(g.js).Lock()
 	defer jsLock.of(g.js).Unlock()
 	if sa := proposedStream(g.js, account, stream); sa != nil {
-		f(Assignment{sa.asset(account, stream), *saConfig.of(sa),
+		f(Assignment{sa.view(account, stream).detached(), *saConfig.of(sa),
 			*saSubject.of(sa), *groupPreferred.of(*saGroup.of(sa)), g, sa})
 	}
 }

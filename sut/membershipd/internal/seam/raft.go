@@ -39,7 +39,8 @@ func raftOf(node server.RaftNode) *raft { return pointerIn[raft](node) }
 func (r *Raft) Groups() []server.RaftNode {
 	serverGroupsLock.of(r.srv).RLock()
 	defer serverGroupsLock.of(r.srv).RUnlock()
-	return slices.Collect(maps.Values(*serverGroups.of(r.srv)))
+	groups := *serverGroups.of(r.srv)
+	return slices.AppendSeq(make([]server.RaftNode, 0, len(groups)), maps.Values(groups))
 }
 
 // RaftStatus is the state of one member of a group. Nodes appear by their peer id.

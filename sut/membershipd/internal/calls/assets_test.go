@@ -1,0 +1,30 @@
+package calls_test
+
+import (
+	"reflect"
+	"testing"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+)
+
+// The guards keep their handles, and each remembers its last list of assets.
+func TestRememberedAssetsFollowEachChange(t *testing.T) {
+	c := newCluster(t, true)
+	kept := seam.OpenJetStream(c.servers[0])
+	for _, change := range []func(){
+		func() { c.create("A", "") },
+		func() { c.check(c.consumer("A", "c", "")) },
+		func() { c.check(c.consumer("A", "c", `,"max_deliver":3`)) },
+		func() { c.check(c.edit("A", `,"num_replicas":1`)) },
+		func() { c.check(c.api("CONSUMER.DELETE.A.c", "")) },
+		func() { c.check(c.api("STREAM.DELETE.A", "")); c.create("B", "") },
+	} {
+		before := kept.Assets()
+		change()
+		c.until("the list has changed, equals a new one, and is returned again", func() bool {
+			list, again, fresh := kept.Assets(), kept.Assets(), seam.OpenJetStream(c.servers[0]).Assets()
+			return !reflect.DeepEqual(list, before) && reflect.DeepEqual(list, fresh) &&
+				min(len(list), len(again)) > 0 && &list[0] == &again[0]
+		})
+	}
+}
