@@ -99,6 +99,9 @@ type Config struct {
 	Log *slog.Logger
 
 	file *settings.File // see ReadSettings; nil for none
+
+	// checkSeam replaces seam.Check in tests, because the real server passes it.
+	checkSeam func(allowUntested bool) (untested bool, err error)
 }
 
 // DefaultConfig returns every setting that does not depend on the host.

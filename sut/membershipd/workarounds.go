@@ -57,14 +57,11 @@ type serverBuild struct {
 	untested    bool
 }
 
-// seamCheckKey lets a test replace seam.Check for one node: the real server passes it.
-type seamCheckKey struct{}
-
 // checkServer must pass before anything touches the data directory: a server to which the workarounds cannot attach
 // drops messages when it opens the store.
 func checkServer(ctx context.Context, cfg Config, log *slog.Logger) (serverBuild, error) {
-	check, replaced := ctx.Value(seamCheckKey{}).(func(bool) (bool, error))
-	if !replaced {
+	check := cfg.checkSeam
+	if check == nil {
 		check = seam.Check
 	}
 	untested, err := check(cfg.AllowUntestedServer)

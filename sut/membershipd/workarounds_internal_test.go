@@ -20,7 +20,7 @@ func TestFailedCheckLeavesTheDataDirectoryAlone(t *testing.T) {
 	t.Parallel()
 	for _, refusal := range []error{seam.ErrServer, seam.ErrUntested} {
 		cfg := newInProcess(t, nil).confs[0]
-		check := func(bool) (bool, error) { return true, refusal }
+		cfg.checkSeam = func(bool) (bool, error) { return true, refusal }
 		// Both commands would lock this directory, and finish its recovery.
 		putFiles(t, cfg.DataDir, ownerOfN1, identityFile, "jetstream.recovering/previous/jetstream/block")
 		before := listFiles(t, cfg.DataDir)
@@ -28,7 +28,7 @@ func TestFailedCheckLeavesTheDataDirectoryAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(context.WithValue(t.Context(), seamCheckKey{}, check), settleWait)
+		ctx, cancel := context.WithTimeout(t.Context(), settleWait)
 		_, errRecover := Recover(ctx, cfg)
 		errRun := d.Run(ctx)
 		cancel()
@@ -50,11 +50,8 @@ func TestNodeShowsItsWorkarounds(t *testing.T) {
 	c := newInProcess(t, func(cfg *Config) {
 		cfg.DisableWorkaround, cfg.AllowUntestedServer = []string{"write-error"}, true
 		cfg.Log = slog.New(slog.NewTextHandler(&log, nil))
+		cfg.checkSeam = func(allowed bool) (untested bool, err error) { return allowed, nil }
 	})
-	c.prepare = func(n *testNode) {
-		run, check := n.Run, func(allowed bool) (untested bool, err error) { return allowed, nil }
-		n.Run = func(ctx context.Context) error { return run(context.WithValue(ctx, seamCheckKey{}, check)) }
-	}
 	putFiles(t, c.confs[0].DataDir, "", failedFile, "jetstream/block")
 	c.start(0)
 	untilTrue(t, "the node waits", func() bool { return c.nodes[0].eval.View().Facts.Gathering })
