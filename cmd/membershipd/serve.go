@@ -70,6 +70,9 @@ one of its guarantees or that contradicts a flag. It reads the file only when it
 				return err
 			}
 			defer onHangup(d.Reload)()
+			if getenv("GOGC") == "" { // else the operator has chosen when to collect
+				go collectWhenIdle(c.Context())
+			}
 			return failed(restartToRepair(c.Context(), cfg.Log, d.Run(c.Context())))
 		},
 	}
