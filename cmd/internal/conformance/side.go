@@ -104,7 +104,8 @@ func (s *side) execute(ctx context.Context, t test, replicate bool) ([]byte, err
 		"-test.timeout="+testTimeout.String())
 	cmd.Dir, cmd.ExtraFiles = t.dir, []*os.File{theirOrders, theirAnswers}
 	cmd.Env = []string{"TMPDIR=" + s.temp(), "CONFORMANCE_URLS=" + strings.Join(urls, ","),
-		"CONFORMANCE_NKEY_FILE=" + s.keyFile(), fmt.Sprint("CONFORMANCE_REPLICATE=", replicate)}
+		"CONFORMANCE_NKEY_FILE=" + s.keyFile(), fmt.Sprint("CONFORMANCE_REPLICATE=", replicate),
+		fmt.Sprint("CONFORMANCE_PAGING=", slices.Contains(paging, t.function))}
 	return cmd.CombinedOutput()
 }
 

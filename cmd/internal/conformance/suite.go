@@ -61,7 +61,7 @@ type test struct{ suite, function, program, dir string }
 func (t test) name() string { return t.suite + "/" + t.function }
 
 // paging are the tests that list up to 1,025 streams or consumers. So many Raft groups would overload a
-// small machine, so they run as they were written, and after the others.
+// small machine, so they keep the replicas that they ask for, and run after the others.
 var paging = []string{"TestListStreams", "TestStreamNames", "TestStreamLister", "TestListConsumers",
 	"TestConsumerNames", "TestConsumersLister", "TestListKeyValueStores", "TestListObjectStores"}
 

@@ -61,6 +61,9 @@ func (nc *Conn) publish(subject, reply string, validate bool, header, data []byt
 	if isCall(subject, "STREAM.CREATE.", "STREAM.UPDATE.") && os.Getenv("CONFORMANCE_REPLICATE") == "true" {
 		data = replicated(data)
 	}
+	if isCall(subject, "CONSUMER.CREATE.") && os.Getenv("CONFORMANCE_PAGING") == "true" {
+		data = lasting(data)
+	}
 	return nc.publishUpstream(subject, reply, validate, header, data)
 }
 
@@ -107,4 +110,18 @@ func replicated(config []byte) []byte {
 	fields["num_replicas"] = json.RawMessage("3")
 	config, _ = json.Marshal(fields) // it was JSON before
 	return config
+}
+
+// lasting keeps an ephemeral consumer for an hour. By default it ends after five seconds, and a cluster on a small
+// machine cannot create hundreds of them in that time.
+func lasting(request []byte) []byte {
+	var fields, config map[string]json.RawMessage
+	if json.Unmarshal(request, &fields) != nil || json.Unmarshal(fields["config"], &config) != nil || config == nil ||
+		config["durable_name"] != nil || config["inactive_threshold"] != nil {
+		return request
+	}
+	config["inactive_threshold"], _ = json.Marshal(time.Hour) // none of these can fail
+	fields["config"], _ = json.Marshal(config)
+	request, _ = json.Marshal(fields)
+	return request
 }
