@@ -31,23 +31,6 @@ const (
 // A summer returns what a replica has at a sequence, and how many bytes it has read for that.
 type summer func(seq uint64) (sum uint64, size int, err error)
 
-// verifiedFor is how long the kernel surely keeps the bytes that Config.VerifyAhead has read.
-const verifiedFor = 5 * time.Second
-
-// A verification has the sequences whose blocks have just verified. After an edit, all nodes ask for the same ones.
-type verification struct {
-	seqset.Span
-
-	began time.Time
-}
-
-func (v *verification) add(first, last uint64) {
-	if v.began.IsZero() || first != v.Last+1 {
-		v.First, v.began = first, time.Now()
-	}
-	v.Last = last
-}
-
 func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 	var sumOf summer
 	if r.stream == nil {
@@ -58,20 +41,20 @@ func (c *Comparer) read(r *replica, q request) (a answer, err error) {
 	if err != nil {
 		return a, err
 	}
-	var verified verification
-	c.update(func() { verified = r.verified })
-	if time.Since(verified.began) > verifiedFor {
-		verified = verification{}
+	verified := seqset.Span{Last: seqset.Endless}
+	if q.Gently {
+		c.update(func() { verified = r.verified })
+		defer c.update(func() { r.verified = verified })
 	}
 	for seq := range q.Spans.All {
-		if q.Gently && (seq < verified.First || seq > verified.Last) {
+		if seq < verified.First || seq > verified.Last {
 			last, err := c.VerifyAhead(r.asset.Account, r.asset.Stream, seq)
 			if err != nil {
 				return a, err
 			}
-			verified.add(seq, last)
-			c.update(func() { r.verified = verified })
+			verified.Last = last
 		}
+		verified.First = seq + 1
 		sum, size, err := sumOf(seq)
 		if err != nil {
 			return a, fmt.Errorf("read message %d: %w", seq, err)

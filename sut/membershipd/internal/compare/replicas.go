@@ -45,7 +45,7 @@ type replica struct {
 	unsureAfter         *uint64  // see contents.recent
 	suspected           seqset.Set
 	finding             *finding
-	verified            verification
+	verified            seqset.Span // ahead of the last read of contents
 }
 
 type progress struct{ index, messages, last uint64 }
