@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
@@ -41,11 +42,10 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 	}
 	nodes, doubts := []string{chosen}, false
 	for _, node := range assets[i].Peers {
-		if node != chosen && node != c.self && !c.Up()[c.js.NodeName(node)] {
-			continue
-		}
-		a, err := c.ask(ctx, node, request{Verb: choose, Group: group})
+		needed := node == chosen || node == c.self || c.Up()[c.js.NodeName(node)]
+		a, err := c.askForDoubts(ctx, node, group, needed)
 		switch {
+		case err != nil && !needed:
 		case err != nil:
 			return control.Errorf(control.Unavailable, "cannot ask %s: %v", c.js.NodeName(node), err)
 		case node == chosen && a.Forked:
@@ -69,6 +69,16 @@ func (c *Comparer) Resolve(ctx context.Context, req control.ResolveRequest, reco
 		}
 	}
 	return nil
+}
+
+// askForDoubts waits only briefly for a node that counts as down. It may have just returned with the doubt.
+func (c *Comparer) askForDoubts(ctx context.Context, node, group string, needed bool) (answer, error) {
+	if !needed {
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(ctx, time.Second/4) // the whole request has two seconds
+		defer cancel()
+	}
+	return c.ask(ctx, node, request{Verb: choose, Group: group})
 }
 
 // choose takes the operator's choice, or "" to learn whether one is needed. The chosen replica says so in its
