@@ -218,7 +218,7 @@ func afterEdit(a seam.Assignment, reports []report, runs bool) (*server.StreamCo
 // noteFailedRestore is needed because the server notes the failure in the restore's own assignment. A client may have
 // replaced that by creating or editing the stream.
 func (g *Guard) noteFailedRestore(name streamName) {
-	if js := seam.OpenAssigner(g.srv); js != nil {
+	if js := g.assigner.Load(); js != nil {
 		go js.With(name.Account, name.Stream, func(a seam.Assignment) {
 			if a.LogDeleted() {
 				g.unrestored.Store(a.Group, true)

@@ -46,6 +46,7 @@ type Guard struct {
 	streams map[streamName]*stream
 
 	spending   atomic.Pointer[spending]
+	assigner   atomic.Pointer[seam.Assigner]
 	system     atomic.Pointer[nats.Conn]
 	unrestored sync.Map     // Raft groups whose restore has failed here, until they run
 	receives   sync.Map     // Raft group of a restore -> *atomic.Bool, true while this node waits to lead it
@@ -61,6 +62,15 @@ type streamName struct{ Account, Stream string }
 // New takes a server that has not started. failOn gets nil, or an error after which the node must stop.
 func New(srv *server.Server, set *workaround.Set, aside *diverged.Dir, log *slog.Logger, failOn func(error)) *Guard {
 	return &Guard{srv: srv, set: set, aside: aside, log: log, failOn: failOn, streams: map[streamName]*stream{}}
+}
+
+// assignments returns nil until the meta group runs; the server's notices can come before Start. The kept handle
+// outlasts that group, so that the hooks also protect logs and restores while the server stops.
+func (g *Guard) assignments() *seam.Assigner {
+	if js := g.assigner.Load(); js != nil {
+		return js
+	}
+	return seam.OpenAssigner(g.srv)
 }
 
 // watch returns nil if the server has no replica.
@@ -91,6 +101,7 @@ func (g *Guard) Start(ctx context.Context, tasks *sync.WaitGroup, sys *nats.Conn
 	if assigner == nil || raft == nil {
 		return nil // the server stops
 	}
+	g.assigner.Store(assigner)
 	g.system.Store(sys)
 	m := &mender{Guard: g, js: assigner, raft: raft, sys: sys, self: g.srv.NodeName()}
 	tasks.Go(func() {

@@ -25,7 +25,7 @@ type catchUpRequest struct {
 // repeatCatchUps sends a follower's first request again if that brings no message, until ctx ends. The leader drops
 // requests while it hands the restored consumers to the meta group, and the follower would wait for five seconds.
 func (r restored) repeatCatchUps(ctx context.Context) {
-	sys, js := r.system.Load(), seam.OpenAssigner(r.srv)
+	sys, js := r.system.Load(), r.assignments()
 	if sys == nil || js == nil {
 		return
 	}

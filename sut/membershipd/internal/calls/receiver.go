@@ -44,7 +44,7 @@ func (g *Guard) expectRestore(assignment []byte, self string) {
 
 // leadOrStop makes the member of a group stop at the first entry of another leader, as long as it waits.
 func (g *Guard) leadOrStop(name streamName, group string, waits *atomic.Bool) {
-	js := seam.OpenAssigner(g.srv)
+	js := g.assignments()
 	if js == nil {
 		return
 	}

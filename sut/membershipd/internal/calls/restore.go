@@ -34,7 +34,7 @@ func (g *Guard) beginRestore(name streamName) {
 
 // nodeOf returns this server's member of a stream's Raft group, or nil. The stream need not exist.
 func (g *Guard) nodeOf(name streamName) (node server.RaftNode) {
-	if js := seam.OpenAssigner(g.srv); js != nil {
+	if js := g.assignments(); js != nil {
 		js.With(name.Account, name.Stream, func(a seam.Assignment) { node = a.Node() })
 	}
 	return node

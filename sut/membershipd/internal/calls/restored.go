@@ -136,7 +136,7 @@ func (m *mender) copyState(name streamName) copyState {
 // awaitCopies waits until a majority has the messages and the consumers, so that the stream outlives this node. It
 // also waits a little for the rest: a node that learns of a consumer by a snapshot of the meta group lacks its state.
 func (r restored) awaitCopies() error {
-	js := seam.OpenAssigner(r.srv)
+	js := r.assignments()
 	if r.node == nil || js == nil {
 		return nil
 	}

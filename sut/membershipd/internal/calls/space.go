@@ -30,7 +30,7 @@ type spending struct {
 // Spend holds an account to a budget. Call it after Start.
 func (g *Guard) Spend(account string, budget *space.Budget) error {
 	g.spending.Store(&spending{budget, account})
-	js := seam.OpenAssigner(g.srv)
+	js := g.assigner.Load()
 	if js == nil {
 		return nil // the server stops
 	}

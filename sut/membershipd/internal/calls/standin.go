@@ -36,7 +36,7 @@ func (g *Guard) overlooked(a seam.Asset) bool {
 // standIn begins, renews or ends the stand-ins of some consumers of a stream. Without names it takes all that are
 // overlooked.
 func (g *Guard) standIn(name streamName, consumers ...string) {
-	js := seam.OpenAssigner(g.srv)
+	js := g.assignments()
 	replica, here := seam.MachineOf(g.srv, name.Account, name.Stream)
 	if !g.set.On(workaround.InterestMoved) || js == nil || !here || replica.Config().Retention != server.InterestPolicy {
 		return

@@ -14,7 +14,7 @@ import (
 // keepLog stops the Raft group of a stream that does not start. The server is about to delete its log, which
 // may have acknowledged messages that the store lacks.
 func (g *Guard) keepLog(name streamName) {
-	if js := seam.OpenAssigner(g.srv); js != nil && g.hasFiles(name) {
+	if js := g.assignments(); js != nil && g.hasFiles(name) {
 		g.set.Count(workaround.UnstartedLog)
 		stopGroup(js, seam.Asset{Account: name.Account, Stream: name.Stream})
 	}
@@ -31,7 +31,7 @@ func (g *Guard) hasFiles(name streamName) bool {
 // A scale-down lowers num_replicas of a stream before that of its consumers. A node that restarts in between
 // refuses them, so they start with the stream's number.
 func (g *Guard) saveConsumer(e seam.Event) {
-	js := seam.OpenAssigner(g.srv)
+	js := g.assignments()
 	if js == nil {
 		return
 	}
