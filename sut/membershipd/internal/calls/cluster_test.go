@@ -199,6 +199,13 @@ func (c *cluster) create(name, more string) {
 	c.Helper()
 	c.check(c.api("STREAM.CREATE."+name, settings(name, more)))
 	c.everywhere(name, "exists", func(seam.Machine) bool { return true })
+	for _, srv := range c.servers { // a meta leader without a replica may lag, and would answer "stream not found"
+		c.until("the meta leader knows "+name, func() bool {
+			js := seam.OpenJetStream(srv)
+			return js == nil || !srv.JetStreamIsLeader() ||
+				slices.ContainsFunc(js.Assets(), func(a seam.Asset) bool { return a.Stream == name })
+		})
+	}
 }
 
 func (c *cluster) edit(name, more string) error {
