@@ -197,7 +197,12 @@ func settings(name, more string) string {
 
 func (c *cluster) create(name, more string) {
 	c.Helper()
-	c.check(c.api("STREAM.CREATE."+name, settings(name, more)))
+	var err error
+	c.until("all nodes take replicas", func() bool { // in its first seconds a cluster can lose sight of one again
+		err = c.api("STREAM.CREATE."+name, settings(name, more))
+		return !server.IsNatsErr(err, server.JSClusterNoPeersErrF)
+	})
+	c.check(err)
 	c.everywhere(name, "exists", func(seam.Machine) bool { return true })
 	for _, srv := range c.servers { // a meta leader without a replica may lag, and would answer "stream not found"
 		c.until("the meta leader knows "+name, func() bool {
