@@ -225,6 +225,7 @@ func (c *inProcess) ready(nodes ...int) {
 
 // fullyLinked reports whether a ready node can place streams on a peer, and has all routes to it. The route of the
 // system account is enough for the first. Each other account reaches the peer only through its own route of the pool.
+// The first of those makes the server forget the peer's statistics, and the status may be older than that.
 func fullyLinked(node *testNode, p health.Peer) bool {
 	running := node.running.Load()
 	if running == nil || !p.Placeable {
@@ -233,7 +234,8 @@ func fullyLinked(node *testNode, p health.Peer) bool {
 	routes := slices.DeleteFunc(streams.Routes(running.server.NATS), func(r *server.RouteInfo) bool {
 		return r.RemoteName != p.Name
 	})
-	return len(routes) > server.DEFAULT_ROUTE_POOL_SIZE
+	return len(routes) > server.DEFAULT_ROUTE_POOL_SIZE &&
+		running.peerStats.Reported(p.Name, streams.NewestRoutes(routes)[p.Name].Rid)
 }
 
 // untilTrue waits for a condition.

@@ -79,11 +79,15 @@ func insist[T any](ctx context.Context, ask func(context.Context) (T, error)) (T
 	}
 }
 
-// errNoMetaLeader is a node's answer in place of a meta leader.
-var errNoMetaLeader = &jetstream.APIError{ErrorCode: 10008}
+var (
+	// errNoMetaLeader is a node's answer in place of a meta leader.
+	errNoMetaLeader = &jetstream.APIError{ErrorCode: 10008}
+	// errNoPeers is the answer to a creation for a second after each new route; see monitor.PeerStats.
+	errNoPeers = &jetstream.APIError{ErrorCode: 10005}
+)
 
 func unanswered(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, nats.ErrTimeout) ||
 		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrNoStreamResponse) ||
-		errors.Is(err, errNoMetaLeader)
+		errors.Is(err, errNoMetaLeader) || errors.Is(err, errNoPeers)
 }

@@ -140,6 +140,11 @@ func (c *cluster) start(guarded bool) {
 	var err error
 	c.js, err = jetstream.New(c.connect(c.servers[0], "BUS"), jetstream.WithDefaultTimeout(*patience))
 	c.check(err)
+	for _, srv := range c.servers { // the first route of a pool makes a server forget the statistics of that peer
+		c.until("all routes are up", func() bool {
+			return srv.NumRoutes() >= (len(c.servers)-1)*(server.DEFAULT_ROUTE_POOL_SIZE+1)
+		})
+	}
 	c.until("there is a meta leader", func() bool {
 		return slices.ContainsFunc(c.servers, (*server.Server).JetStreamIsLeader)
 	})
@@ -197,12 +202,7 @@ func settings(name, more string) string {
 
 func (c *cluster) create(name, more string) {
 	c.Helper()
-	var err error
-	c.until("all nodes take replicas", func() bool { // in its first seconds a cluster can lose sight of one again
-		err = c.api("STREAM.CREATE."+name, settings(name, more))
-		return !server.IsNatsErr(err, server.JSClusterNoPeersErrF)
-	})
-	c.check(err)
+	c.check(c.api("STREAM.CREATE."+name, settings(name, more)))
 	c.everywhere(name, "exists", func(seam.Machine) bool { return true })
 	for _, srv := range c.servers { // a meta leader without a replica may lag, and would answer "stream not found"
 		c.until("the meta leader knows "+name, func() bool {
