@@ -40,6 +40,7 @@ func TestRestoreFailsUnderALeaderThatMissedIt(t *testing.T) {
 			return has
 		})
 	}
+	seam.MetaNode(receiver).SetObserver(true) // after a later election it would lead, and know of the restore
 	c.until("another node leads the meta group", func() bool {
 		_ = seam.MetaNode(receiver).StepDown() // it fails on a follower
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
