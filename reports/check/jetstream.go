@@ -24,13 +24,15 @@ type JetStream struct {
 	// Quotas says that the account or the servers limit storage or assets. Mirrors, sources and schedules
 	// may then stall.
 	Quotas bool `json:"quotas,omitempty"`
+	// StreamPrefix limits the claim to the streams whose names begin with it, and to their consumers.
+	StreamPrefix string `json:"stream_prefix,omitempty"`
 }
 
 // Name implements Checker.
 func (JetStream) Name() string { return "jetstream" }
 
 func (c JetStream) options() jsmodel.Options {
-	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced, Quotas: c.Quotas,
+	return jsmodel.Options{Version: c.Version, Unsynced: c.Unsynced, Quotas: c.Quotas, StreamPrefix: c.StreamPrefix,
 		SyncInterval: time.Duration(c.SyncSeconds * float64(time.Second))}
 }
 

@@ -71,9 +71,9 @@ func (s *stream) findPublishers() {
 	for _, e := range s.entries {
 		i := slices.IndexFunc(e.seen, func(x sighting) bool { return !x.partial && x.Data != "" })
 		if i >= 0 { // a message without a publisher breaks one of these
-			s.report.Examined[neverSent]++
-			s.report.Examined[refusedStored]++
-			s.report.Examined[cameBack]++
+			s.examine(neverSent)
+			s.examine(refusedStored)
+			s.examine(cameBack)
 		}
 		if e.by != nil || i < 0 {
 			continue

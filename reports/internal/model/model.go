@@ -11,6 +11,7 @@ package model
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -24,6 +25,7 @@ type Options struct {
 	Quotas   bool   // limits of the account or the servers may keep a stream from storing
 
 	SyncInterval time.Duration // of periodic syncs; 0 for the default of nats-server
+	StreamPrefix string        // of the only streams to judge; "" judges everything
 }
 
 // Rule is one promise of NATS.
@@ -74,9 +76,10 @@ type model struct {
 	faults    semantics.Trouble
 	trouble   semantics.Spans // of faults and elections
 	outages   []outage
-	lies      int64 // from when on a disk may have ignored syncs; forever for never
-	clocks    Span  // from the first wrong clock on; never for none
-	audit     int64 // when it began; forever for none
+	lies      int64  // from when on a disk may have ignored syncs; forever for never
+	clocks    Span   // from the first wrong clock on; never for none
+	audit     int64  // when it began; forever for none
+	current   string // the stream that a step is at; "" for none
 }
 
 // Check judges the operations of a history that have a [history.Wire].
@@ -149,14 +152,26 @@ func (m *model) nameGaps() {
 // each takes one step for all streams.
 func (m *model) each(step func(*stream)) {
 	for _, s := range m.streams {
+		m.current = s.name
 		step(s)
+	}
+	m.current = ""
+}
+
+func (m *model) selected() bool { return strings.HasPrefix(m.current, m.StreamPrefix) }
+
+// examine counts that a rule could have been broken.
+func (m *model) examine(r *Rule) {
+	if m.selected() {
+		m.report.Examined[r]++
 	}
 }
 
 // demand counts that a rule was examined, and adds a violation unless it holds. It returns holds.
 func (m *model) demand(r *Rule, holds bool, ops []*history.Op, format string, args ...any) bool {
-	if m.report.Examined[r]++; holds {
-		return true
+	m.examine(r)
+	if holds || !m.selected() {
+		return holds
 	}
 	v := Violation{Rule: r}
 	for _, op := range ops {

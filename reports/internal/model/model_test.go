@@ -43,6 +43,20 @@ func TestEachRuleRejectsAHistoryThatBreaksIt(t *testing.T) {
 	}
 }
 
+func TestAPrefixSelectsStreams(t *testing.T) {
+	t.Parallel()
+	for _, x := range examples() {
+		var bad script
+		x.write(&bad, true)
+		if r := Check(&bad.History, Options{StreamPrefix: "other"}); len(r.Violations)+len(r.Examined)+len(r.Firm) > 0 {
+			t.Errorf("%s counts for another stream: %+v", x.name, r)
+		}
+		if x.rule == ackedMissing && len(Check(&bad.History, Options{StreamPrefix: "S"}).Violations) == 0 {
+			t.Errorf("%s does not count for its own stream", x.name)
+		}
+	}
+}
+
 // A script writes a history in which each operation begins after the one before has ended.
 type script struct {
 	history.History

@@ -243,7 +243,7 @@ func (s *stream) judgeReads() {
 	blamed := map[*entry]bool{}
 	for _, r := range s.reads {
 		reported := map[string]bool{} // one loss for each past, so that a known bug hides no other
-		s.report.Examined[ackedMissing]++
+		s.examine(ackedMissing)
 		s.lacking(r, func(e *entry) {
 			if r.during.To >= e.removed.From || !r.fresh && r.during.To >= e.excused || blamed[e] {
 				return
@@ -268,7 +268,7 @@ func (s *stream) judgeReads() {
 		firm = append(firm, s.firmGets(e)...)
 		e.removed.From = min(e.removed.From, e.removed.To) // later rules need not repeat a violation
 	}
-	if len(firm) > 0 {
+	if len(firm) > 0 && s.selected() {
 		s.report.Firm = append(s.report.Firm, firm)
 	}
 }
@@ -300,7 +300,8 @@ func (s *stream) judgePresence(e *entry) bool {
 		return true
 	}
 	cause := cmp.Or(e.cause, "it was gone")
-	if s.report.Examined[cameBack]++; e.held > e.removed.To {
+	s.examine(cameBack)
+	if e.held > e.removed.To {
 		return s.demand(cameBack, false, append(ops(e.by), e.heldBy), "%v still had sequence %d after %s.%s", s, e.seq,
 			cause, s.returned(e, e.held))
 	}

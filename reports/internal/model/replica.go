@@ -29,7 +29,7 @@ func (s *stream) judgeReplicas() {
 					"%v has a replica on %s that lacks sequence %d, which nothing removed.%s", s, r.Node, e.seq, met)
 			}
 		}
-		s.report.Examined[ackedMissing]++
+		s.examine(ackedMissing)
 		if r.Msgs >= uint64(len(firm)) {
 			continue
 		}
