@@ -125,7 +125,7 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 	}
 	properties := [][2]string{
 		{"run", ev.Plan.Run}, {"plan", strings.Join(ev.Plan.Scenarios, ",")}, {"seed", fmt.Sprint(ev.Seed)},
-		{"harness", ev.Harness.Digest},
+		{"harness", ev.Harness.Digest}, {"list of regressions", strings.Join(ev.Plan.Regressions, ",")},
 	}
 	if ev.Variant == "" {
 		if c.Build.Digest == "" {

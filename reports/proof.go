@@ -75,6 +75,8 @@ func (e Environment) Simulated() bool { return e.Backend == "simulation" }
 type Plan struct {
 	Run       string   `json:"run"`       // id of the run
 	Scenarios []string `json:"scenarios"` // names, sorted
+	// Regressions are the scenarios of fixed bugs that the harness has for the build, planned or not.
+	Regressions []string `json:"regressions,omitempty"`
 }
 
 // Evidence is everything that is known before judgement. It is on disk before the first checker

@@ -24,6 +24,10 @@ require:
   # A negative control: a fault that was not injected must be measured as absent.
   - noop-faults
 
+# The run must also include every scenario of fixed bugs that its chaos has for the build. To reject a run
+# that had no source to test, or none of your own files, add regressions-tests or own-regressions above.
+require_regressions: true
+
 # Planned scenarios that this machine may lack support for. Others that were not run stop the gate.
 allow_not_run: []
 

@@ -161,6 +161,7 @@ func (g Gate) Decide(dirs []string) Decision {
 	}
 	d.planned(g.Policy, run.Plan, proofs)
 	d.required(g.Policy, proofs)
+	d.regressions(g.Policy, run.Plan, proofs)
 	d.requirements(g.Policy, proofs)
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)

@@ -57,6 +57,8 @@ type Policy struct {
 	MaxAge        time.Duration `yaml:"max_age"`        // 0 for any age
 	AllowBackends []string      `yaml:"allow_backends"` // empty for any
 	Bounds        []Bound       `yaml:"bounds"`
+	// RequireRegressions demands each scenario in [reports.Plan.Regressions].
+	RequireRegressions bool `yaml:"require_regressions"`
 
 	// Of a policy in an earlier format: what it asks for beyond the above, and how it is read.
 	requirements []requirement
