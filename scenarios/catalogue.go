@@ -18,6 +18,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/catalogue/network"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/nodes"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/operations"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/restart"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/selftest"
 	"github.com/unibus/unibus/scenarios/internal/label"
@@ -50,6 +51,7 @@ func All() []engine.Scenario {
 		list{daemon.AuthColdStart(), rehearsal.Scenario(), features.EveryWorkload(), elections.Scenario()},
 		daemon.UserAdds(), disk.PowerFailures(), network.Partitions(), network.GrayFailures(), disk.Faults(),
 		nodes.FaultSequences(), disk.DamagedData(), operations.Plans(), operations.Topologies(), restart.Scenarios(),
+		regressions.Scenarios(),
 	)
 }
 

@@ -80,6 +80,9 @@ func TestPlansHaveSeedsOfTheirOwn(t *testing.T) {
 func TestBrokenClusters(t *testing.T) {
 	t.Setenv("TMPDIR", t.TempDir())
 	for _, s := range scenarios.All() {
+		if s.NoCluster {
+			continue
+		}
 		builds := func(set *engine.Settings) {
 			set.Build = cluster.Build{Kind: enginetest.Kinds(s)[0]}
 			set.Previous = map[cluster.Kind]cluster.Build{

@@ -7,10 +7,11 @@ import (
 	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 )
 
 // Expected returns what a gate must find in the bundle of a recorded run: the family and the claims
-// of the scenario in this catalogue.
+// of the scenario in this catalogue. A user's own regression has the claims that its bundle records.
 func Expected(ev reports.Evidence, h *history.History) (gate.Expected, error) {
 	for _, s := range All() {
 		if s.Name != ev.Scenario || s.Variant() != ev.Variant {
@@ -22,15 +23,18 @@ func Expected(ev reports.Evidence, h *history.History) (gate.Expected, error) {
 		claims, err := engine.RecordedClaims(s, ev, h)
 		return gate.Expected{Family: s.Family, Claims: claims}, err
 	}
+	if ev.Family == regressions.OwnFamily {
+		return gate.Expected{Family: ev.Family, Claims: ev.Claims}, nil
+	}
 	return gate.Expected{}, fmt.Errorf("this version has no scenario %s", ev.Name())
 }
 
-// SetsSync reports whether a scenario sets JetStream's sync policy itself.
+// SetsSync reports whether a scenario sets JetStream's sync policy itself. One from a user's file may.
 func SetsSync(scenario string) bool {
 	for _, s := range All() {
 		if s.Name == scenario {
 			return s.Sync != ""
 		}
 	}
-	return false
+	return renamed[scenario] == ""
 }

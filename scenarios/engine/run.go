@@ -147,6 +147,7 @@ func newRun(s Scenario, set Settings, rec *history.Recorder) *Run {
 	return &Run{
 		Plan: NewPlan(s, build.Kind, set.Seed, set.Full, set.Random), Scenario: s, Settings: set, Build: build, Rec: rec,
 		Chosen: map[string][]cluster.NodeID{}, active: map[string]*activeFault{}, started: time.Now(),
+		unwatched: s.NoCluster,
 	}
 }
 
@@ -271,6 +272,12 @@ func (r *Run) run(ctx context.Context, first cluster.Build) {
 	stopTicker := r.tick()
 	defer stopTicker()
 	r.Steps = r.Scenario.Steps(r.Plan) // before the cluster: claims need the plan even when none can be created
+	if r.Scenario.NoCluster {
+		if r.allSteps(ctx) {
+			r.Rec.Mark(stepsDone)
+		}
+		return
+	}
 	if p := r.Settings.Prepared; p != nil {
 		r.takeOver(p)
 	} else if err := r.createCluster(ctx, first); err != nil {

@@ -56,6 +56,8 @@ type Scenario struct {
 	Control bool
 	Upgrade bool // nodes start with the previous build, see Settings.Previous
 	Hosts   bool // it needs hosts with systemd on which nothing is installed, see Settings.Hosts
+	// NoCluster says that the steps examine the build in another way. Run.Cluster and Run.Env are nil.
+	NoCluster bool
 
 	Size        int                   // nodes; 0 means 3
 	Spare       int                   // further nodes that can join later, see [cluster.Resizable]

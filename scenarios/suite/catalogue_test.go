@@ -10,12 +10,13 @@ import (
 	. "github.com/onsi/gomega"
 
 	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/scenarios/internal/label"
 )
 
 var _ = Describe("The rest of the catalogue", func() {
 	for _, s := range scenarios.All() {
-		if !label.IsFounding(s) {
+		if !label.IsFounding(s) && s.Family != regressions.Family {
 			Describe(s.Name+": "+s.Doc, scenario(s.Name), func() { run() })
 		}
 	}

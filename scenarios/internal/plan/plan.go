@@ -25,6 +25,7 @@ const Format = "unibus-plan/1"
 type Plan struct {
 	Format  string  `json:"format"`
 	Name    string  `json:"name"`
+	Family  string  `json:"family,omitempty"`  // "" is "experiment"
 	Doc     string  `json:"doc,omitempty"`     // one sentence; "" is made from the topology and the steps
 	Command string  `json:"command,omitempty"` // that runs it again, without --seed; "" for none
 	Seed    *uint64 `json:"seed,omitempty"`    // nil leaves it to the run

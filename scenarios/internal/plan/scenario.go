@@ -47,8 +47,8 @@ func (p Plan) Scenario() engine.Scenario {
 	}
 	loads, _ := p.loads(p.ServerKind()) // Check reports it
 	s := engine.Scenario{
-		Name: p.Name, Family: "experiment", Doc: cmp.Or(p.Doc, p.Shape()+": "+p.Story()), Seconds: p.seconds(),
-		Only: p.ServerKind(), Needs: distinct(caps), Sync: p.Sync, Config: p.Config,
+		Name: p.Name, Family: cmp.Or(p.Family, "experiment"), Doc: cmp.Or(p.Doc, p.Shape()+": "+p.Story()),
+		Seconds: p.seconds(), Only: p.ServerKind(), Needs: distinct(caps), Sync: p.Sync, Config: p.Config,
 		Topology: p.Layout(), Size: len(p.Layout().Members()), Builds: p.builds(), Accounts: p.accounts(loads),
 		PowerFS:  slices.Contains(caps, cluster.CapPowerFail) || slices.Contains(caps, cluster.CapDiskFaults),
 		Recovery: p.recovery(), ServerSettings: p.Settings, FileSystem: p.FileSystem,

@@ -27,6 +27,9 @@ import (
 // queue minutes for the removal of jobs.
 const ReadWithin = 2*time.Minute + check.LateRemoval
 
+// Unprobed is what the verdict on a script with faults leaves out.
+const Unprobed = "Whether the faults were in force: a script has no time for probes."
+
 // Scripted makes a scenario play a script on its cluster, in the place of its own steps and claims. The steps
 // first follow the start, and may fill in the script.
 func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine.Scenario {
@@ -43,7 +46,7 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 			cs = append(cs, engine.NoUnplannedExit(r))
 		}
 		if len(sc.Faults()) > 0 {
-			r.NotExamined("Whether the faults were in force: a script has no time for probes.")
+			r.NotExamined(Unprobed)
 		}
 		return append(append(cs, engine.Converged(r), load.ModelAllows(r)), replicas.Files{Generated: true}.Claims(r)...)
 	}

@@ -1,0 +1,43 @@
+package regressions
+
+import (
+	"maps"
+	"slices"
+
+	"github.com/unibus/unibus/scenarios/engine"
+)
+
+// A Mutant is a scenario of the family on a daemon with one workaround switched off. It must fail.
+type Mutant struct {
+	Workaround string
+	Scenario   engine.Scenario
+	// Claims are those that may show it: the entry's own, and those that an outage fails before anything is read.
+	Claims []string
+}
+
+// Mutants returns one for each workaround against a loss or an outage.
+func Mutants() (all []Mutant) {
+	for _, workaround := range slices.Sorted(maps.Keys(entryOf)) {
+		if m, ok := mutantOf(workaround); ok {
+			all = append(all, m)
+		}
+	}
+	return all
+}
+
+func mutantOf(workaround string) (Mutant, bool) {
+	name := entryOf[workaround]
+	for _, c := range clusters {
+		if slices.ContainsFunc(c.scripts(), func(e scripted) bool { return e.Name == name }) {
+			s := c.scenario()
+			s.Flags = []string{"--disable-workaround=" + workaround}
+			return Mutant{workaround, s, []string{name, "converged", engine.ExitsClaim}}, true
+		}
+	}
+	for _, e := range tests {
+		if e.Name == name {
+			return Mutant{workaround, testRun{[]tested{e}, workaround}.scenario(), []string{name, allTests}}, true
+		}
+	}
+	return Mutant{}, false
+}

@@ -1,0 +1,83 @@
+// Package regressions has the scenarios that try the daemon's fixed bugs again.
+//
+//	scripts/*.json ── script.Together ──> three clusters of the binary under test ──> the model
+//	table.go ──────── go test ──────────> the source that gives this binary ────────> passed or failed
+//
+// Each entry has a claim of its name.
+package regressions
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/engine"
+)
+
+// The families.
+const (
+	Family    = "regressions"
+	OwnFamily = "own-regressions" // a user's findings and experiments
+)
+
+// An Entry is one fixed bug.
+type Entry struct {
+	Name string
+	Doc  string // what must hold
+}
+
+// Scenarios returns the family.
+func Scenarios() (all []engine.Scenario) {
+	for _, c := range clusters {
+		all = append(all, c.scenario())
+	}
+	return append(all, testRun{entries: tests}.scenario())
+}
+
+// Entries returns those that a scenario of the family has.
+func Entries(scenario string) []Entry {
+	for _, c := range clusters {
+		if c.name == scenario {
+			return entriesOf(c.scripts())
+		}
+	}
+	return entriesOf(tests)
+}
+
+func (e Entry) entry() Entry { return e }
+
+type hasEntry interface{ entry() Entry }
+
+func entriesOf[E hasEntry](all []E) (entries []Entry) {
+	for _, e := range all {
+		entries = append(entries, e.entry())
+	}
+	return entries
+}
+
+const entriesNote = "entries"
+
+// listing records which entries a run has. A later release has more, and must not miss them in a stored bundle.
+func listing[E hasEntry](all []E) engine.Step {
+	var names []string
+	for _, e := range all {
+		names = append(names, e.entry().Name)
+	}
+	return engine.Do(fmt.Sprintf("list the %d entries", len(names)), func(_ context.Context, r *engine.Run) error {
+		r.Note(entriesNote, strings.Join(names, " "))
+		return nil
+	})
+}
+
+// listed keeps the entries of a run's [listing], if it has one.
+func listed[E hasEntry](r *engine.Run, all []E) []E {
+	r.Rec.Last(func(h *history.History) {
+		if i := slices.IndexFunc(h.Events, func(e history.Event) bool { return e.Name == entriesNote }); i >= 0 {
+			names := strings.Fields(h.Events[i].Detail)
+			all = slices.DeleteFunc(slices.Clone(all), func(e E) bool { return !slices.Contains(names, e.entry().Name) })
+		}
+	})
+	return all
+}

@@ -1,0 +1,144 @@
+package regressions
+
+import (
+	"bytes"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/engine/enginetest"
+	"github.com/unibus/unibus/scenarios/internal/script"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/membershipd"
+)
+
+func must(t *testing.T, err error) {
+	t.Helper()
+	if err != nil {
+		t.Fatal(err)
+	}
+}
+
+func TestEachWorkaroundAgainstALossOrAnOutageHasAnEntry(t *testing.T) {
+	server, err := membershipd.DescribeServer(nil)
+	must(t, err)
+	grave := 0
+	for _, w := range server.Workarounds {
+		if w.Harm != "loss" && w.Harm != "outage" {
+			continue
+		}
+		grave++
+		if _, ok := mutantOf(w.Name); !ok {
+			t.Errorf("%s needs a script or a test that fails without it, and a line in entryOf", w.Name)
+		}
+	}
+	if grave != len(entryOf) {
+		t.Errorf("entryOf has %d workarounds, and the daemon %d against a loss or an outage", len(entryOf), grave)
+	}
+}
+
+func TestScriptsCanShareACluster(t *testing.T) {
+	all, err := readScripts()
+	must(t, err)
+	for _, e := range all {
+		if e.Doc == "" || strings.ContainsAny(e.Name, separator+". ") {
+			t.Errorf("%s needs a doc, and a name of words and hyphens", e.Name)
+		}
+		for _, step := range e.script.Steps {
+			if step.Subject != "" && !strings.Contains(step.Subject, e.Name+separator) {
+				t.Errorf("%s: the subject %s names none of its streams", e.Name, step.Subject)
+			}
+			if step.Do == script.Fault && !slices.Contains([]string{"kill", "stop", "pause"}, step.Fault.Verb) {
+				t.Errorf("%s: not every machine has the fault %s; write a Go test", e.Name, step.Fault.Verb)
+			}
+		}
+	}
+	for _, c := range clusters {
+		must(t, c.script().Check(cluster.Single(3, 0)))
+	}
+}
+
+func TestTheTestsOfEntriesExist(t *testing.T) {
+	root, err := program.FindSource(".")
+	must(t, err)
+	for _, e := range tests {
+		name, _, _ := strings.Cut(e.name, "/")
+		files, err := filepath.Glob(filepath.Join(root, e.dir, "*_test.go"))
+		must(t, err)
+		if slices.Contains(leftOut, name) || !slices.ContainsFunc(files, func(file string) bool {
+			source, err := os.ReadFile(file)
+			return err == nil && bytes.Contains(source, []byte("func "+name+"("))
+		}) {
+			t.Errorf("%s: the scenario runs no test %s", e.Name, e.test)
+		}
+	}
+}
+
+func TestAStoredRunNeedsNoLaterEntry(t *testing.T) {
+	r := enginetest.DryRun(t, testRun{entries: tests}.scenario(), cluster.Membershipd, 1, false)
+	must(t, listing(tests[:2]).Do(t.Context(), r))
+	if got := listed(r, tests); !slices.Equal(got, tests[:2]) {
+		t.Errorf("the run has the entries %v", got)
+	}
+}
+
+// tinyTree writes the source of a daemon that does nothing.
+func tinyTree(t *testing.T) string {
+	const server = "github.com/nats-io/nats-server/v2"
+	const release = server + " " + program.LatestServer
+	tree := fstest.MapFS{}
+	for name, text := range map[string]string{
+		"go.mod": "module " + strings.TrimSuffix(module, "/") + "\ngo 1.21\nrequire " + release +
+			"\nreplace " + release + " => ./s",
+		"go.sum": "", "s/go.mod": "module " + server, "cmd/membershipd/main.go": "package main; func main() {}",
+		"cmd/membershipd/main_test.go": `package main; import "testing"
+			func TestGood(t *testing.T) {}
+			func TestSkipped(t *testing.T) { t.Skip() }
+			func TestBad(t *testing.T) { t.Run("one case", func(t *testing.T) { t.Error("a message is gone") }) }`,
+	} {
+		tree[name] = &fstest.MapFile{Data: []byte(text)}
+	}
+	dir := t.TempDir()
+	must(t, os.CopyFS(dir, tree))
+	return dir
+}
+
+func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
+	t.Setenv("TMPDIR", t.TempDir())
+	tree := tinyTree(t)
+	build, err := program.Resolve(t.Context(), tree, program.Options{})
+	must(t, err)
+	var run testRun
+	for entry, name := range map[string]string{"good": "TestGood", "good-once": "TestBad/one_case",
+		"skipped": "TestSkipped", "deleted": "TestGone"} {
+		run.entries = append(run.entries, tested{Entry{entry, "It holds."}, test{"cmd/membershipd", name}})
+	}
+	execute := func() enginetest.Result {
+		return enginetest.Execute(t.Context(), t, run.scenario(), &enginetest.Backend{T: t},
+			func(set *engine.Settings) { set.Build = build })
+	}
+	result := execute()
+	for claim, want := range map[string]check.Verdict{"good": check.Pass, "good-once": check.Fail, allTests: check.Fail,
+		"skipped": check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass} {
+		if !slices.ContainsFunc(result.Claims, func(c reports.ClaimResult) bool {
+			return c.Claim.ID == claim && c.Result.Verdict == want
+		}) {
+			t.Errorf("the claim %s is not %s: %s", claim, want, result.Why)
+		}
+	}
+	log, err := os.ReadFile(filepath.Join(result.Dir, "logs", "cmd-membershipd.log"))
+	if result.Status != reports.StatusFail || !bytes.Contains(log, []byte("a message is gone")) {
+		t.Errorf("%s, with the log %q (%v)", result.Status, log, err)
+	}
+
+	must(t, os.WriteFile(filepath.Join(tree, "cmd/membershipd/main.go"), []byte("package main; func main() { print() }"),
+		0o600))
+	execute().WantInconclusive(t, "the source tree gives the binary")
+}
