@@ -13,6 +13,7 @@ FULL ?=
 BACKEND ?= auto
 SHARD ?=
 RUN_ID ?=
+REGRESSIONS ?=
 # Random faults (SCENARIO=random-faults) and the soak.
 FOR ?=
 ALLOW_QUORUM_LOSS ?= $(ANY)
@@ -55,7 +56,8 @@ PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
 RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
-	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID))
+	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
+	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)")
 
 .PHONY: bin/chaos daemon seam release help chaos simulate explore test race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 

@@ -47,6 +47,7 @@ replaces its server.`,
   chaos run node-kill --seed 7
   chaos run lone-node quorum-loss --procs 2
   chaos run --sut nats-server@v2.15.3 --out proofs-plain
+  chaos run regressions --regressions ours  the fixed bugs, and your own
   chaos run chaos.yaml                    test your own NATS, see 'chaos init'
   chaos run chaos.yaml --server v2.15.3   the same with another release
   chaos run findings/stream-intact.json   try a simulated finding on containers
@@ -81,10 +82,12 @@ replaces its server.`,
 			"is run")
 	cmd.Flags().BoolVar(&f.Race, "race", false,
 		"build the servers with Go's race detector, and fail on its reports; needs child processes and a C compiler")
+	cmd.Flags().StringVar(&f.Regressions, "regressions", "",
+		"`folder` of your own findings and experiments; they run after the scenarios, on the same build")
 	cmd.Flags().StringVarP(&file, "file", "f", "", "run this experiment, plan or finding, whatever the name of its file")
 	cmd.Flags().StringVar(&server, "server", "", "run the file on this server instead of its own, such as v2.15.3")
 	for _, other := range []string{"sut", "previous", "shard", "run-id", "full", "sync", "file-system", "for",
-		"allow-quorum-loss", "only-faults"} {
+		"allow-quorum-loss", "only-faults", "regressions"} {
 		cmd.MarkFlagsMutuallyExclusive("file", other)
 	}
 	return cmd

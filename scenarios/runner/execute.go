@@ -28,7 +28,11 @@ func (s *session) execute(ctx context.Context) error {
 	x := s.executor(simulator)
 	x.Command = s.commandWithoutMake
 	runErr := Parallel(ctx, procs, s.list, func(sc engine.Scenario) error {
-		_, err := x.Run(ctx, sc, display.show)
+		one := x
+		if own, ok := s.own[sc.Name]; ok {
+			one.Experiment = own.job()
+		}
+		_, err := one.Run(ctx, sc, display.show)
 		return err
 	})
 	_, err = x.RepeatStalled(ctx, display.show)
@@ -36,8 +40,11 @@ func (s *session) execute(ctx context.Context) error {
 }
 
 func (s *session) executor(simulator *simulated.Runner) executor.Executor {
-	return executor.Executor{Config: s.cfg, Simulator: simulator,
-		Experiment: simulated.Job{Experiment: s.experiment.File, Files: s.experiment.Files, Apps: s.experiment.machines}}
+	return executor.Executor{Config: s.cfg, Simulator: simulator, Experiment: s.experiment.job()}
+}
+
+func (x Experiment) job() simulated.Job {
+	return simulated.Job{Experiment: x.File, Files: x.Files, Apps: x.machines}
 }
 
 // lines is a writer that makes a note of each write.

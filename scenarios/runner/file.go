@@ -74,12 +74,17 @@ func runJSON(ctx context.Context, o *Options, out io.Writer, path string) error 
 	return err
 }
 
-func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error {
+func readYAML(ctx context.Context, path, server string) (*experiment.File, error) {
 	f, err := experiment.Read(path)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if err := f.AskServers(ctx, o.SUT, os.Stderr); err != nil {
+	return f, f.AskServers(ctx, server, os.Stderr)
+}
+
+func runYAML(ctx context.Context, o *Options, out io.Writer, path string) error {
+	f, err := readYAML(ctx, path, o.SUT)
+	if err != nil {
 		return err
 	}
 	_, err = runPlan(ctx, o, out, f.Plan(), f.Notes())
@@ -95,10 +100,24 @@ func RunPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan) ([]rep
 }
 
 func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes []string) ([]reports.Proof, error) {
+	x, err := newExperiment(ctx, o, p, notes)
+	if err != nil {
+		return nil, err
+	}
 	own := *o
+	if !own.Seeded && p.Seed != nil {
+		own.Seed, own.Seeded = *p.Seed, true
+	}
+	proofs, err := runExperiment(ctx, &own, out, x)
+	o.Seed, o.Seeded = own.Seed, own.Seeded
+	return proofs, err
+}
+
+// newExperiment checks a plan, and fits it to the server and the backend of the options.
+func newExperiment(ctx context.Context, o *Options, p plan.Plan, notes []string) (Experiment, error) {
 	p, err := withServer(p, cmp.Or(o.SUT, p.Server, string(engine.DefaultKind)))
 	if err := cmp.Or(err, p.Check()); err != nil {
-		return nil, err
+		return Experiment{}, err
 	}
 	if Simulated(o.Backend) {
 		if alone := p.WithoutProject(); alone.LacksApp && alone.Check() == nil { // or its steps need the project
@@ -107,24 +126,19 @@ func runPlan(ctx context.Context, o *Options, out io.Writer, p plan.Plan, notes 
 	}
 	p, project, err := withServices(ctx, p)
 	if err != nil {
-		return nil, err
+		return Experiment{}, err
 	}
 	if project != nil {
 		notes = append(notes, p.App.HostNotes()...)
-	}
-	if !own.Seeded && p.Seed != nil {
-		own.Seed, own.Seeded = *p.Seed, true
 	}
 	if o.SUT != "" && p.Command != "" {
 		p.Command += " --server " + plan.Quoted(o.SUT)
 	}
 	x := Experiment{Scenario: p.Scenario(), Server: p.Server, Notes: notes, plan: &p, project: project}
 	if x.File, x.Files, err = p.Packed(); err != nil && (Simulated(o.Backend) || p.App == nil) {
-		return nil, err
+		return Experiment{}, err
 	}
-	proofs, err := runExperiment(ctx, &own, out, x)
-	o.Seed, o.Seeded = own.Seed, own.Seeded
-	return proofs, err
+	return x, nil
 }
 
 // withServer returns the plan for a server, which may be another one than its own.

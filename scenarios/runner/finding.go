@@ -16,20 +16,25 @@ import (
 
 // runFinding runs the plan of a finding, and says whether it fails as the explored run did.
 func runFinding(ctx context.Context, o *Options, out io.Writer, path string) error {
-	f, err := explore.ReadFinding(path)
+	f, p, err := readFinding(path)
 	if err != nil {
 		return err
 	}
-	p, err := f.Plan()
-	if err != nil {
-		return err
-	}
-	p.Command = explore.RunCommand(path)
 	proofs, err := RunPlan(ctx, o, out, p)
 	if len(proofs) > 0 && !o.JSON {
 		say(out, "", verdictOn(f, proofs[0], os.DirFS(filepath.Join(o.Out, proofs[0].Evidence.Scenario)), path))
 	}
 	return err
+}
+
+func readFinding(path string) (explore.Finding, plan.Plan, error) {
+	f, err := explore.ReadFinding(path)
+	if err != nil {
+		return f, plan.Plan{}, err
+	}
+	p, err := f.Plan()
+	p.Command = explore.RunCommand(path)
+	return f, p, err
 }
 
 func verdictOn(f explore.Finding, p reports.Proof, bundle fs.FS, path string) string {

@@ -46,4 +46,6 @@ type Options struct {
 	Version string // of this program, for the proofs
 
 	FileSystem cluster.FileSystem // of scenarios with power failures or disk faults
+	// Regressions is a folder of findings and experiments that run after the scenarios, on the same build.
+	Regressions string
 }

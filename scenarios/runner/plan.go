@@ -1,6 +1,7 @@
 package runner
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -91,7 +92,7 @@ func (s *session) printPlans() error {
 // publicPlan is one run of a scenario as data, without secrets.
 func (s *session) publicPlan(sc engine.Scenario, run *engine.Plan) plan.Plan {
 	var p plan.Plan
-	if own := s.experiment.plan; own != nil {
+	if own := cmp.Or(s.experiment.plan, s.own[sc.Name].plan); own != nil {
 		p = own.Drawn(run)
 	} else {
 		p = plan.Of(sc, run)

@@ -73,7 +73,7 @@ func (s *session) command() string {
 		return s.list[0].Command(engine.Settings{Seed: s.cfg.Seed, Env: s.cfg.Env, Build: s.cfg.Build.Build})
 	}
 	if s.cfg.Source == "" || s.opts.Race || s.opts.FileSystem != "" {
-		return s.commandWithoutMake(s.opts.Scenarios)
+		return s.commandWithoutMake(s.opts.Scenarios) + s.ownFolder(" --regressions ")
 	}
 	c := fmt.Sprintf("make chaos SEED=%d", s.cfg.Seed)
 	if s.named {
@@ -88,7 +88,7 @@ func (s *session) command() string {
 	if s.opts.Full {
 		c += " FULL=1"
 	}
-	return c + " BACKEND=" + s.usedBackend()
+	return c + s.ownFolder(" REGRESSIONS=") + " BACKEND=" + s.usedBackend()
 }
 
 // usedBackend is the backend that repeats the run. Only "auto" moves some scenarios to processes again.
@@ -215,7 +215,7 @@ func (s *session) required(names []string) []string {
 	}
 	var out []string
 	for _, sc := range s.list {
-		if slices.Contains(names, sc.Name) && slices.Contains(scenarios.RequiredFamilies, sc.Family) {
+		if slices.Contains(names, sc.Name) && (slices.Contains(scenarios.RequiredFamilies, sc.Family) || isOwn(sc)) {
 			out = append(out, sc.Name)
 		}
 	}

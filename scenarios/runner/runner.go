@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -39,6 +40,8 @@ type session struct {
 	lock    *os.File // of the output folder; nil before it is locked
 	// experiment is what runs instead of scenarios of the catalogue.
 	experiment Experiment
+	// own are the files of Options.Regressions, by the names of their scenarios.
+	own map[string]Experiment
 	// quickStart means that founding scenarios come first, and wait for no build that they do not need.
 	quickStart bool
 	// sweepErr is why containers of this run may be left.
@@ -111,6 +114,9 @@ func (s *session) close() {
 
 // run does everything, and leaves the output folder locked.
 func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
+	if err := s.readOwn(ctx); err != nil {
+		return nil, fmt.Errorf("--regressions: %w", err)
+	}
 	if err := s.check(); err != nil {
 		return nil, err
 	}
@@ -121,7 +127,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 	if err := s.prepare(ctx); err != nil {
 		return nil, err
 	}
-	runErr := s.suite(ctx)
+	runErr := s.suiteThenOwn(ctx)
 	s.sweepOwn(ctx)
 	return s.report(ctx, runErr, time.Since(s.began))
 }
@@ -153,6 +159,9 @@ func (s *session) check() error {
 			continue
 		}
 		s.list = append(s.list, sc)
+	}
+	for _, name := range slices.Sorted(maps.Keys(s.own)) {
+		s.list = append(s.list, s.own[name].Scenario)
 	}
 	if len(s.list) == 0 {
 		other := string(engine.DefaultKind)
@@ -207,6 +216,10 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.chooseBackend(ctx, withoutContainers()); err != nil {
 		return err
 	}
+	fixedBugs, err := s.planRegressions(ctx)
+	if err != nil {
+		return err
+	}
 	s.note("seed %d, %s on %s, up to %d at once, proofs in %s", o.Seed, countScenarios(len(s.list)), o.SUT,
 		o.Procs, o.Out)
 	if len(s.skipped) > 0 {
@@ -216,13 +229,16 @@ func (s *session) prepare(ctx context.Context) error {
 	if err := s.build(ctx); err != nil {
 		return err
 	}
+	if err := s.buildOwn(ctx); err != nil {
+		return err
+	}
 	if err := s.clearOut(); err != nil {
 		return err
 	}
-	for _, sc := range s.list {
+	for _, sc := range slices.DeleteFunc(slices.Clone(s.list), isOwn) {
 		s.cfg.Scenarios = append(s.cfg.Scenarios, sc.Name)
 	}
-	s.cfg.Plan = reports.Plan{Run: cmp.Or(o.RunID, s.cfg.RunID), Scenarios: s.planned}
+	s.cfg.Plan = reports.Plan{Run: cmp.Or(o.RunID, s.cfg.RunID), Scenarios: s.planned, Regressions: fixedBugs}
 	return nil
 }
 

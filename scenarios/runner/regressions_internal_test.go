@@ -1,0 +1,89 @@
+package runner
+
+import (
+	"io"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
+)
+
+func withRegressions(t *testing.T, o Options, files map[string]string) (*session, error) {
+	t.Helper()
+	if files != nil {
+		o.Regressions = t.TempDir()
+	}
+	for name, text := range files {
+		if err := os.WriteFile(filepath.Join(o.Regressions, name), []byte(text), 0o600); err != nil {
+			t.Fatal(err)
+		}
+	}
+	o.Procs = 1
+	s := newSession(&o, io.Discard)
+	s.cfg.Backend = o.Backend
+	if err := s.readOwn(t.Context()); err != nil {
+		return nil, err
+	}
+	return s, s.check()
+}
+
+func TestTheGateAsksForGoTestsWhereThereIsSource(t *testing.T) {
+	for _, c := range []struct {
+		sut, backend, source, scenarios string
+		asked, planned                  bool
+	}{
+		{"membershipd", "docker", "../..", "", true, true},
+		{"membershipd", "docker", "../..", "founding", true, false},
+		{"../..", "process", "", "", true, true},
+		{"membershipd", "docker", "", "", false, false},
+		{"membershipd", "simulation", "../..", "", false, false},
+		{"membershipd@last-release", "docker", "../..", "", false, false},
+		{"nats-server@v2.15.3", "docker", "../..", "", false, false},
+	} {
+		s, err := withRegressions(t, Options{SUT: c.sut, Backend: c.backend, Scenarios: c.scenarios}, nil)
+		if err != nil {
+			t.Fatal(err)
+		}
+		s.cfg.Source = c.source
+		asked, err := s.planRegressions(t.Context())
+		if err != nil || slices.Contains(asked, regressions.Tests) != c.asked ||
+			slices.Contains(s.planned, regressions.Tests) != c.planned || len(s.list) != len(s.planned) {
+			t.Errorf("%+v: the gate asks for %v, and the run has %v (%v)", c, asked, s.planned, err)
+		}
+	}
+}
+
+func TestAUsersRegressions(t *testing.T) {
+	content, err := os.ReadFile("../regress/testdata/scripts/limit-change.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	finding, o := string(content), Options{SUT: "membershipd", Backend: "simulation", Scenarios: "node-kill"}
+	s, err := withRegressions(t, o, map[string]string{"a.json": finding, "B.JSON": finding, "notes.md": "", "._a.json": ""})
+	if err != nil {
+		t.Fatal(err)
+	}
+	asked, err := s.planRegressions(t.Context())
+	if !slices.Equal(s.planned, []string{"node-kill", "own-B", "own-a"}) || !slices.Contains(asked, "own-a") {
+		t.Errorf("the run has %v, and the gate asks for %v (%v)", s.planned, asked, err)
+	}
+	own := s.own["own-a"].Scenario
+	want, err := scenarios.Expected(reports.Evidence{Scenario: own.Name, Family: own.Family}, nil)
+	if want.Family != regressions.OwnFamily || own.Only != s.kind {
+		t.Errorf("it runs on %s, and the gate expects %+v (%v)", own.Only, want, err)
+	}
+	for says, files := range map[string]map[string]string{
+		"has 0 files":      {"notes.md": ""},
+		"torn.json":        {"a.json": finding, "torn.json": finding[:100]},
+		"another file has": {"a.json": finding, "a.yaml": finding},
+	} {
+		if _, err := withRegressions(t, o, files); err == nil || !strings.Contains(err.Error(), says) {
+			t.Errorf("%v, want %q", err, says)
+		}
+	}
+}
