@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"strings"
@@ -26,15 +27,19 @@ included, is not. Then the clean build must pass the same scenarios. The results
 'chaos track-record' in OUT/track-record.md, which compares real with simulated clusters.
 OUT/mutants.md and OUT/mutants.json have this run alone.
 
+It also switches off each workaround against a loss or an outage, as the bug without-NAME. The
+workaround's entry in the scenarios 'regressions' must then fail. This needs real clusters.
+
 With --explore no scenario runs. 'chaos explore' must find each bug by itself. Any claim counts
 that holds in the same run of the clean build.
 
 Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the clean build failed,
 2 bad input, 3 interrupted, or a run said nothing.`,
 		Example: "  chaos mutants\n  chaos mutants --mutant healthz-cached,cas-ignored --seed 7\n" +
+			"  chaos mutants --mutant workarounds\n" +
 			"  chaos mutants --backend simulation\n  chaos mutants --explore 400\n  chaos mutants --list",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			all, err := regress.SelectSeeded(regress.SeededBugs(), words)
+			all, err := selectMutants(words, runs > 0)
 			if err != nil {
 				return err
 			}
@@ -48,7 +53,7 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 		},
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&words, "mutant", "", "seeded bugs, comma separated (default all; see --list)")
+	fl.StringVar(&words, "mutant", "", "seeded bugs, comma separated, or \"workarounds\" (default all; see --list)")
 	fl.BoolVar(&list, "list", false, "list the bugs with the claims that must catch them, and run nothing")
 	fl.Uint64Var(&f.Seed, "seed", 1, "seed of victims, orders and times")
 	fl.StringVar(&f.Out, "out", "proofs/track-record", "folder for the table and the bundles")
@@ -62,6 +67,17 @@ Exit codes: 0 all caught and the clean build passes, 1 a bug was missed or the c
 	return cmd
 }
 
+// selectMutants takes the word "workarounds" for all of those. Exploration has only the seeded bugs.
+func selectMutants(words string, explore bool) ([]regress.SeededBug, error) {
+	switch {
+	case explore:
+		return regress.SelectSeeded(regress.SeededBugs(), words)
+	case words == "workarounds":
+		return trackrecord.Workarounds(), nil
+	}
+	return regress.SelectSeeded(append(regress.SeededBugs(), trackrecord.Workarounds()...), words)
+}
+
 func listMutants(w io.Writer, all []regress.SeededBug, asJSON bool) error {
 	if asJSON {
 		return printJSON(w, withSigns(all))
@@ -70,7 +86,7 @@ func listMutants(w io.Writer, all []regress.SeededBug, asJSON bool) error {
 	for _, m := range all {
 		var signs []string
 		for _, s := range m.Signatures {
-			signs = append(signs, s.Claim+" ("+strings.Join(s.Codes, ", ")+")")
+			signs = append(signs, s.Claim+" ("+cmp.Or(strings.Join(s.Codes, ", "), "any reason")+")")
 		}
 		_, _ = fmt.Fprintf(tw, "%s\t%s\n\tin %s, by %s\n", m.Name, m.Mistake, m.Scenario, strings.Join(signs, " or "))
 	}

@@ -42,6 +42,7 @@ type mutantRow struct {
 type mutantRun struct {
 	flags *runner.Options
 	opts  program.Options
+	bugs  []regress.SeededBug
 	out   io.Writer
 	began time.Time
 	note  func(format string, a ...any)
@@ -65,8 +66,14 @@ func Mutants(ctx context.Context, f *runner.Options, all []regress.SeededBug, ou
 		f.Backend, _ = runner.AutoBackend(ctx)
 	}
 	m.opts.GOOS = backend.Named(f.Backend).GOOS
+	if m.bugs, err = m.possible(ctx, all); err != nil {
+		return err
+	}
+	if len(m.bugs) == 0 && len(all) > 0 {
+		return errors.New("none of the chosen bugs can be tried in this run")
+	}
 	return runner.WithLock(f.Out, func() error {
-		err := runner.Parallel(ctx, f.Procs, append(cleanRuns(all), all...),
+		err := runner.Parallel(ctx, f.Procs, append(cleanRuns(m.bugs), m.bugs...),
 			func(job regress.SeededBug) error { return m.one(ctx, job) })
 		return m.verdict(ctx, err)
 	})
@@ -93,6 +100,9 @@ func (m *mutantRun) one(ctx context.Context, job regress.SeededBug) error {
 		return err
 	}
 	row.Finding, row.Seconds = job.Signatures.Judge(p), p.Evidence.Seconds
+	if without, is := switchedOff(job.Name); is {
+		row.Finding = judgeWithout(without, p)
+	}
 	row.Showing, row.Caught = row.Outcome, row.Outcome == regress.Reproduced
 	if job.Name == cleanBuild {
 		row.Caught = row.Outcome == regress.Clean
@@ -128,7 +138,10 @@ func (m *mutantRun) run(ctx context.Context, job regress.SeededBug, row *mutantR
 	// beside it, which is what timing figures are held against.
 	one := *m.flags
 	one.SUT, one.Scenarios, one.Out = string(cluster.Membershipd), job.Scenario, dir
-	if job.Name != cleanBuild {
+	run := func() error { return errors.New(runner.RunChild(ctx, one).Why) }
+	if without, is := switchedOff(job.Name); is {
+		run = func() error { return runWithout(ctx, one, without) }
+	} else if job.Name != cleanBuild {
 		sub, err := program.Mutant(ctx, job.Name, m.opts)
 		if err != nil {
 			return reports.Proof{}, err
@@ -138,10 +151,10 @@ func (m *mutantRun) run(ctx context.Context, job regress.SeededBug, row *mutantR
 	if err := os.RemoveAll(row.Bundle); err != nil {
 		return reports.Proof{}, fmt.Errorf("remove the earlier bundle: %w", err)
 	}
-	r := runner.RunChild(ctx, one) // it fails if a claim fails, and the proof tells which
+	failure := run() // it fails if a claim fails, and the proof tells which
 	p, err := reports.ReadProof(row.Bundle)
 	if err != nil || ctx.Err() != nil {
-		return p, errors.Join(ctx.Err(), err, errors.New(r.Why))
+		return p, errors.Join(ctx.Err(), err, failure)
 	}
 	if p.Stalled() { // in its repeat too
 		return p, errors.New(p.Why)
@@ -186,6 +199,7 @@ func (m *mutantRun) verdict(ctx context.Context, failed error) error {
 			bugs-len(missed), bugs,
 			len(m.rows)-bugs-len(dirty), len(m.rows)-bugs, time.Since(m.began).Round(time.Second),
 			filepath.Join(m.flags.Out, trackMarkdown))
+		_, _ = io.WriteString(m.out, workaroundScore(m.bugs, m.rows))
 	}
 	switch {
 	case ctx.Err() != nil:
