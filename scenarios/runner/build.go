@@ -9,7 +9,9 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/backend"
+	"github.com/unibus/unibus/scenarios/internal/executor"
 	"github.com/unibus/unibus/scenarios/suite"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
@@ -70,7 +72,7 @@ func (s *session) build(ctx context.Context) error {
 	if err := s.buildHelpers(ctx, opts, more && !s.backend().Simulated); err != nil {
 		return err
 	}
-	if err := s.buildEarlier(ctx, opts, sub, plain); err != nil {
+	if err := s.buildPrevious(ctx); err != nil {
 		return err
 	}
 	if err := s.buildNamed(ctx); err != nil {
@@ -96,52 +98,23 @@ func (s *session) buildHelpers(ctx context.Context, opts program.Options, powerF
 	return err
 }
 
-// buildEarlier builds the previous versions that upgrades begin with. If one cannot be built, the
-// scenario is not run. A bad file of the user is an error.
-func (s *session) buildEarlier(ctx context.Context, opts program.Options, sub, plain cluster.Build) error {
-	if s.quickStart && s.opts.Previous == "" && !s.backend().Simulated {
+// buildPrevious builds the versions that upgrades begin with. A bad file of the user is an error.
+func (s *session) buildPrevious(ctx context.Context) error {
+	say := func(text string) { s.note("%s", text) }
+	switch {
+	case s.opts.Previous != "" && slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return sc.Upgrade }):
+		from, err := program.File(ctx, s.cfg.Build.Kind, s.opts.Previous)
+		if err != nil {
+			return fmt.Errorf("--previous: %w", err)
+		}
+		executor.UsePrevious(&s.cfg, from, say)
+	case s.quickStart && !s.backend().Simulated:
 		return nil // the executor builds it when an upgrade is due
 	}
-	targets := map[cluster.Kind]cluster.Build{}
 	for _, sc := range s.list {
-		switch {
-		case sc.Upgrade && sc.Control:
-			targets[plain.Kind] = plain
-		case sc.Upgrade:
-			targets[sub.Kind] = sub
-		}
+		executor.AddPrevious(ctx, &s.cfg, sc, say)
 	}
-	for kind, to := range targets {
-		from, err := s.earlier(ctx, opts, to, kind == sub.Kind)
-		if err != nil {
-			return err
-		}
-		if from.Path == "" {
-			continue
-		}
-		s.cfg.Previous = append(s.cfg.Previous, suite.Binary{Build: from, File: from.Path})
-		s.note("upgrades begin with %s %s (%s)", kind, from.Version, short(from.Digest))
-	}
-	return nil
-}
-
-// earlier returns the previous version of a build, without a path if it cannot be built.
-func (s *session) earlier(ctx context.Context, opts program.Options, to cluster.Build,
-	underTest bool) (cluster.Build, error) {
-	if s.opts.Previous != "" && underTest {
-		from, err := program.File(ctx, to.Kind, s.opts.Previous)
-		if err != nil {
-			return from, fmt.Errorf("--previous: %w", err)
-		}
-		return from, nil
-	}
-	from, err := program.Previous(ctx, to, opts)
-	if err == nil {
-		return from, nil
-	}
-	s.cfg.NoPrevious = err.Error()
-	s.note("no previous build of %s: %v", to.Kind, err)
-	return cluster.Build{}, ctx.Err()
+	return ctx.Err()
 }
 
 // Harness describes this program for proofs.

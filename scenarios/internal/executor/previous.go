@@ -2,40 +2,66 @@ package executor
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/backend"
 	"github.com/unibus/unibus/scenarios/suite"
+	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-// withPrevious builds what an upgrade starts from, unless the run has done or tried that. Compiling another
-// nats-server takes a minute, for which the first scenarios of a run should not wait.
-func withPrevious(ctx context.Context, cfg suite.Config, s engine.Scenario, progress func(engine.Progress)) (
-	suite.Config, error) {
-	to, b := cfg.Build, backend.Named(cfg.Backend)
+// AddPrevious builds what an upgrade starts from, unless the run has it already. It returns the path of a
+// new build, or "". If the build fails, the scenario is reported as not run.
+func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say func(string)) string {
+	to := cfg.Build
 	if s.Control {
 		to = cfg.NATSServer
 	}
 	built := slices.ContainsFunc(cfg.Previous, func(p suite.Binary) bool { return p.Kind == to.Kind })
-	if !s.Upgrade || built || cfg.NoPrevious != "" {
+	if !s.Upgrade || built {
+		return ""
+	}
+	say("building the version that upgrades begin with")
+	from, err := program.Previous(ctx, to.Resolve(),
+		program.Options{Source: cfg.Source, GOOS: backend.Named(cfg.Backend).GOOS, Race: to.Race})
+	if err != nil {
+		cfg.NoPrevious = err.Error()
+		say(fmt.Sprintf("no previous build of %s: %v", to.Kind, err))
+		return ""
+	}
+	UsePrevious(cfg, from, say)
+	return from.Path
+}
+
+// UsePrevious lets upgrades start from a build.
+func UsePrevious(cfg *suite.Config, from cluster.Build, say func(string)) {
+	cfg.Previous = append(slices.Clip(cfg.Previous), suite.Binary{Build: from, File: from.Path})
+	say(fmt.Sprintf("upgrades begin with %s %s (%.19s)", from.Kind, from.Version, from.Digest))
+}
+
+// withPrevious calls [AddPrevious] when an upgrade is due, and builds the image. Compiling another server takes a
+// minute, for which the first scenarios of a run should not wait.
+func withPrevious(ctx context.Context, cfg suite.Config, s engine.Scenario, progress func(engine.Progress)) (
+	suite.Config, error) {
+	if cfg.NoPrevious != "" { // the run has tried
 		return cfg, nil
 	}
-	if progress != nil {
-		progress(engine.Progress{Scenario: s.Name, Phase: "building the version that it upgrades from"})
-	}
-	from, err := program.Previous(ctx, to.Resolve(), program.Options{Source: cfg.Source, GOOS: b.GOOS, Race: to.Race})
-	if err != nil {
-		cfg.NoPrevious = err.Error() // the scenario is reported as not run
+	path := AddPrevious(ctx, &cfg, s, func(text string) {
+		if progress != nil {
+			progress(engine.Progress{Scenario: s.Name, Phase: text})
+		}
+	})
+	if cfg.NoPrevious != "" {
 		return cfg, ctx.Err()
 	}
-	cfg.Previous = []suite.Binary{{Build: from, File: from.Path}}
-	if b.Prepare == nil {
+	b := backend.Named(cfg.Backend)
+	if path == "" || b.Prepare == nil {
 		return cfg, nil
 	}
-	prepared, err := b.Prepare(ctx, backend.Helpers{Agent: cfg.Agent, Pause: cfg.Pause}, []string{from.Path})
+	prepared, err := b.Prepare(ctx, backend.Helpers{Agent: cfg.Agent, Pause: cfg.Pause}, []string{path})
 	if err != nil {
 		return cfg, err
 	}
