@@ -56,6 +56,7 @@ jobs:
     timeout-minutes: 30
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: { fetch-depth: 0 } # rolling-upgrade builds the last release
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - run: echo user_allow_other | sudo tee -a /etc/fuse.conf # for power and disk faults in containers

@@ -13,7 +13,6 @@ import (
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
-	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -125,8 +124,7 @@ func addRunFlags(cmd *cobra.Command, f *runner.Options) {
 	fl.BoolVar(&f.JSON, "json", false, "progress and result as JSON lines on standard output")
 	addRandomFaults(fl, f)
 	fl.StringVar(&f.Previous, "previous", "",
-		"binary that upgrades to the system under test begin with, such as the release in production (default: this tree "+
-			"around nats-server "+program.PreviousEmbedded+")")
+		"binary that upgrades begin with, such as the one in production (default: the last release, from git's history)")
 	cmd.PreRun = func(_ *cobra.Command, args []string) {
 		f.Seeded = fl.Changed("seed")
 		f.Scenarios = strings.Join(args, ",")

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"path/filepath"
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports"
@@ -54,16 +55,19 @@ type Settings struct {
 // Command is what a reader types to run a scenario with the same plan. Only a clone has make.
 func (set Settings) Command(scenario string) string {
 	c := fmt.Sprintf("make chaos SCENARIO=%s SEED=%d", scenario, set.Seed)
-	sut, full, backend := " SUT=", " FULL=1", " BACKEND="
+	sut, full, backend, previous := " SUT=", " FULL=1", " BACKEND=", " PREVIOUS="
 	if set.Source == "" || set.Build.Race || set.FileSystem != "" {
 		c = fmt.Sprintf("chaos run %s --seed %d", scenario, set.Seed)
-		sut, full, backend = " --sut ", " --full", " --backend "
+		sut, full, backend, previous = " --sut ", " --full", " --backend ", " --previous "
 	} else if set.Build.Selected {
 		c += " NATS=" + set.Build.Embeds
 		set.Build.Selected = false // SUT need not repeat it
 	}
 	if name := set.Build.Name(); name != string(DefaultKind) {
 		c += sut + name
+	}
+	if from := set.Previous[set.Build.Kind].Source; filepath.IsAbs(from) {
+		c += previous + from
 	}
 	if set.Build.Race {
 		c += " --race"

@@ -101,8 +101,11 @@ func (s *session) buildHelpers(ctx context.Context, opts program.Options, powerF
 // buildPrevious builds the versions that upgrades begin with. A bad file of the user is an error.
 func (s *session) buildPrevious(ctx context.Context) error {
 	say := func(text string) { s.note("%s", text) }
+	toBuildUnderTest := func(sc engine.Scenario) bool {
+		return sc.Upgrade && (!sc.Control || s.cfg.NATSServer.Kind == s.cfg.Build.Kind)
+	}
 	switch {
-	case s.opts.Previous != "" && slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return sc.Upgrade }):
+	case s.opts.Previous != "" && slices.ContainsFunc(s.list, toBuildUnderTest):
 		from, err := program.File(ctx, s.cfg.Build.Kind, s.opts.Previous)
 		if err != nil {
 			return fmt.Errorf("--previous: %w", err)

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"io"
 	"path/filepath"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -47,6 +48,9 @@ type Build struct {
 
 	Embeds   string `json:"embeds,omitempty"`   // the release of nats-server in the daemon; "" if unknown
 	Selected bool   `json:"selected,omitempty"` // the daemon was built with a choice of that release
+
+	// StandsInFor names the build that an upgrade should have started from, and why it cannot.
+	StandsInFor string `json:"stands_in_for,omitempty"`
 }
 
 // String returns "membershipd" or "nats-server@v2.15.3".
@@ -57,10 +61,10 @@ func (s Build) String() string {
 	return string(s.Kind) + "@" + s.Version
 }
 
-// Name is what --sut takes to test the build again: [Build.String], "membershipd+v2.15.4", a folder or a
-// program.
+// Name is what --sut takes to test the build again: [Build.String], "membershipd+v2.15.4",
+// "membershipd@COMMIT", a folder or a program.
 func (s Build) Name() string {
-	if filepath.IsAbs(s.Source) {
+	if filepath.IsAbs(s.Source) || strings.HasPrefix(s.Source, string(Membershipd)+"@") {
 		return s.Source
 	}
 	if s.Selected {

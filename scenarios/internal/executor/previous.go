@@ -39,7 +39,11 @@ func AddPrevious(ctx context.Context, cfg *suite.Config, s engine.Scenario, say 
 // UsePrevious lets upgrades start from a build.
 func UsePrevious(cfg *suite.Config, from cluster.Build, say func(string)) {
 	cfg.Previous = append(slices.Clip(cfg.Previous), suite.Binary{Build: from, File: from.Path})
-	say(fmt.Sprintf("upgrades begin with %s %s (%.19s)", from.Kind, from.Version, from.Digest))
+	origin := from.Source
+	if from.StandsInFor != "" {
+		origin = "the present source, in place of " + from.StandsInFor
+	}
+	say(fmt.Sprintf("upgrades begin with %s %s (%.19s) from %s", from.Kind, from.Version, from.Digest, origin))
 }
 
 // withPrevious calls [AddPrevious] when an upgrade is due, and builds the image. Compiling another server takes a

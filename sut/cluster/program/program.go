@@ -51,12 +51,12 @@ var natsVersion = regexp.MustCompile(`^v2\.(0|[1-9][0-9]*)\.(0|[1-9][0-9]*)(-[0-
 
 // Parse parses the form that --sut takes: "membershipd", "nats-server@v2.15.3", a program of that
 // name, or a folder with the source of one. "membershipd+v2.15.4" and "membershipd+newest" also choose
-// the server that the daemon embeds.
+// the server that the daemon embeds. "membershipd@COMMIT" and "membershipd@last-release" come from git's history.
 func Parse(name string) (cluster.Kind, string, error) {
 	first, version, versioned := strings.Cut(name, "@")
 	kind := cluster.Kind(first)
 	switch {
-	case kind == cluster.Membershipd && !versioned, embeddedIn(name) != "":
+	case kind == cluster.Membershipd && (!versioned || ownRevision.MatchString(version)), embeddedIn(name) != "":
 		return cluster.Membershipd, "", nil
 	case kind == cluster.NATSServer && natsVersion.MatchString(version):
 		return cluster.NATSServer, version, nil
@@ -106,6 +106,9 @@ func Resolve(ctx context.Context, name string, o Options) (cluster.Build, error)
 	if kind == cluster.Membershipd {
 		if server := embeddedIn(name); server != "" || name == string(kind) {
 			return daemon(ctx, o, "", variant{server: server})
+		}
+		if revision, ok := strings.CutPrefix(name, string(kind)+"@"); ok && !isSource(name) {
+			return daemonAt(ctx, revision, "", o)
 		}
 		if o.Source, err = filepath.Abs(name); err != nil {
 			return cluster.Build{}, fmt.Errorf("find the source tree: %w", err)
@@ -162,6 +165,7 @@ const LatestServer = "v2.15.3"
 
 // Checkout puts the source tree of a commit into a new folder.
 func Checkout(ctx context.Context, revision, dir string, o Options) error {
+	revision = withoutAlias(revision)
 	tree, err := findClone() // the source that chaos contains has no history
 	if o.Source != "" {
 		tree, err = (&builder{Options: o}).source(ctx)
@@ -190,13 +194,12 @@ func Checkout(ctx context.Context, revision, dir string, o Options) error {
 // previous minor version. It writes an older format of the store.
 const PreviousServer = "v2.14.9"
 
-// PreviousEmbedded is the same for the daemon. It is the oldest release that the daemon accepts.
+// PreviousEmbedded is the oldest release that the daemon accepts. See [Previous].
 const PreviousEmbedded = LatestServer
 
 // Previous builds the version from which an upgrade to the given build starts. For nats-server it
-// is the release PreviousServer. For the daemon it is this source tree with PreviousEmbedded, and a
-// version of its own: so the binary differs even if the server is the same. An earlier commit might need
-// other flags and certificates. See [File] for a released program.
+// is the release PreviousServer. For the daemon it is the last release, from git's history. Without that history
+// this source tree stands in, with PreviousEmbedded and a version of its own. See [File] for a deployed program.
 func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, error) {
 	if of.Kind != cluster.Membershipd {
 		if semver.Compare(semver.MajorMinor(of.Version), semver.MajorMinor(PreviousServer)) <= 0 {
@@ -204,8 +207,17 @@ func Previous(ctx context.Context, of cluster.Build, o Options) (cluster.Build, 
 		}
 		return Resolve(ctx, string(of.Kind)+"@"+PreviousServer, o)
 	}
-	return daemon(ctx, o, " with "+natsPackage+"@"+PreviousEmbedded, variant{kind: "-previous",
+	b, err := daemonAt(ctx, lastRelease, of.Embeds, o)
+	why := "the build under test is that release"
+	if errors.Is(err, errNoHistory) {
+		why = errNoHistory.Error()
+	} else if err != nil || b.Digest != of.Digest {
+		return b, err
+	}
+	b, err = daemon(ctx, o, " with "+natsPackage+"@"+PreviousEmbedded, variant{kind: "-previous",
 		suffix: "+nats-server-" + PreviousEmbedded, server: PreviousEmbedded})
+	b.StandsInFor = fmt.Sprintf("the last release (%s): %s", lastRelease, why)
+	return b, err
 }
 
 // File returns a program that was built elsewhere, such as the release in production. Its file must

@@ -1,6 +1,7 @@
 package operations
 
 import (
+	"context"
 	"fmt"
 
 	"github.com/unibus/unibus/reports"
@@ -30,7 +31,8 @@ func RollingUpgrade(plain bool) engine.Scenario {
 	}
 	s.Steps = func(p *engine.Plan) []engine.Step {
 		u := &upgrade.Rolling{}
-		steps := append([]engine.Step{engine.Mark("upgrade")}, u.Restart(restartedOnly, false)...)
+		steps := append([]engine.Step{engine.Do("record the previous build", recordPrevious), engine.Mark("upgrade")},
+			u.Restart(restartedOnly, false)...)
 		for i := range p.Nodes() {
 			steps = append(steps, u.Restart(fmt.Sprintf("%s%d", upgrade.Upgraded, i+1), true)...)
 			steps = append(steps, engine.Hold("both builds in the cluster", upgrade.MixedFor),
@@ -40,6 +42,16 @@ func RollingUpgrade(plain bool) engine.Scenario {
 	}
 	s.Claims = upgradeClaims
 	return s
+}
+
+func recordPrevious(_ context.Context, r *engine.Run) error {
+	from := r.Settings.Previous[r.Build.Kind]
+	r.Note("previous build", fmt.Sprintf("%s, version %s, %s", from.Source, from.Version, from.Digest))
+	if from.StandsInFor != "" {
+		r.NotExamined(fmt.Sprintf("An upgrade from %s. The nodes began with the present source and nats-server %s. "+
+			"Name the deployed binary with --previous.", from.StandsInFor, from.Embeds))
+	}
+	return nil
 }
 
 func upgradeClaims(r *engine.Run) []reports.Claim {
