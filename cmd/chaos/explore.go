@@ -55,11 +55,12 @@ OUT/exploration.json has the totals, and the functions that no run has reached.
 			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
 			titled("Features:", explore.Features()) + `
 It needs neither Docker nor privileges. Exit codes: 0 no finding or only known bugs, 1 findings,
-2 bad input, 3 no run has ended, every run was inconclusive, or --against could not decide.`,
+2 bad input, 3 no run has ended, most runs were inconclusive, or --against could not decide.`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
   chaos explore --sut ../nats-server --against nats-server@v2.15.3   exit code 1 means your change
+  chaos explore --against membershipd@last-release   or membershipd@COMMIT
   chaos explore -f chaos.yaml                   your configuration, streams and Go application
   chaos explore --faults kill,pause,partition   leave out what you know to fail
   chaos explore --faults kill,edit-stream,purge operator actions, too
@@ -82,7 +83,8 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.StringVar(&f.target.Build, "sut", string(engine.DefaultKind),
 		"`build` under test: membershipd, nats-server@VERSION, or a folder with the source of one")
 	fl.StringVar(&f.against, "against", "",
-		"baseline `build`: only failures that it lacks are findings; with -f it replaces the file's server")
+		"baseline `build`: findings are the failures that it lacks, and losses on membershipd; with -f it replaces "+
+			"the file's server")
 	fl.StringVar(&f.target.Sync, "sync", "", "when the nodes sync writes: always, or every `duration`")
 	fl.Var(&f.target.FileSystem, "file-system", fileSystemUsage)
 	fl.StringVarP(&f.target.Experiment, "file", "f", "",

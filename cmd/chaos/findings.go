@@ -30,7 +30,7 @@ func (fs *findings) save(f explore.Finding) error {
 	out := printable(fs.out)
 	switch {
 	case f.Known != "":
-		_, _ = fmt.Fprintf(out, "known   %s: %s\n", f.Known, f.Detail)
+		_, _ = fmt.Fprintf(out, "known   %s%s: %s\n", f.Known, onBaseline(f.Baseline), f.Detail)
 	case f.SetAside():
 		_, _ = fmt.Fprintf(out, "aside   baseline %s: %s\n", f.Baseline, f.Detail)
 	default:
@@ -87,8 +87,9 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	case s.Undecided() > 0:
 		return reports.StatusInconclusive.Errorf("%d failures are too rare to tell whether %s has them too; see %s",
 			s.Undecided(), s.Against, dir)
-	case s.Inconclusive == s.Runs:
-		return reports.StatusInconclusive.Errorf("no run had enough evidence for all its claims")
+	case 2*s.Inconclusive > s.Runs:
+		return reports.StatusInconclusive.Errorf("%d of %d runs had too little evidence for some claim", s.Inconclusive,
+			s.Runs)
 	}
 	return nil
 }
@@ -152,8 +153,15 @@ func printKnown(out io.Writer, known []explore.Cause) {
 			_, _ = fmt.Fprintln(out, "known bug", explore.DescribeBug(c.Bug))
 		}
 		last = c.Bug
-		_, _ = fmt.Fprintf(out, "  %4d  %s\n", c.Runs, cmp.Or(c.File, c.Name))
+		_, _ = fmt.Fprintf(out, "  %4d  %s%s\n", c.Runs, cmp.Or(c.File, c.Name), onBaseline(c.Baseline))
 	}
+}
+
+func onBaseline(verdict string) string {
+	if verdict == "" {
+		return ""
+	}
+	return " (baseline " + verdict + ")"
 }
 
 // printOutcome says what was expected of a finding's run, and what came.

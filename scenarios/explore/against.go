@@ -1,12 +1,14 @@
 package explore
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"io"
 	"math"
 	"math/bits"
+	"slices"
 
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/spelling"
@@ -17,6 +19,8 @@ const (
 	baselinePasses = "passes"    // so the change is to blame
 	baselineFails  = "fails too" // about as often
 	undecided      = "undecided" // the failure is too rare to tell
+
+	accepted = "undecided, but accepted" // by the reviewed list
 )
 
 const (
@@ -26,10 +30,13 @@ const (
 	byChance = 1. / 128
 	// ownShare is the part of the one-sided failures that a bad build is expected to have.
 	ownShare = .95
+	// sameRate is how many failures of the build under test each one of the baseline excuses.
+	sameRate = 1.5
 )
 
 // Against returns a Setup whose explorations also try each failure on another build of the same program. Only
-// those that the baseline lacks are then findings. With an experiment, the build replaces its server.
+// those that the baseline lacks are then findings, and each [Finding.Loss]. With an experiment, the build
+// replaces its server.
 func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup, error) {
 	b, err := program.Named(ctx, build, program.Options{GOOS: program.Simulated, Log: log})
 	if err != nil {
@@ -90,7 +97,7 @@ func (c comparison) decide() string {
 	switch {
 	case ratio*byChance >= 1:
 		return baselinePasses
-	case c.baseline > 0 && c.own <= 2*c.baseline:
+	case c.baseline > 0 && float64(c.own) <= sameRate*float64(c.baseline):
 		return baselineFails
 	}
 	return undecided
@@ -98,14 +105,53 @@ func (c comparison) decide() string {
 
 // settled reports whether more variations are unlikely to change the verdict.
 func (c comparison) settled() bool {
-	hopeless := c.runs >= comparedRuns/2 && c.own == 0
-	return c.verdict == baselinePasses || c.verdict == baselineFails && c.baseline > 2 || hopeless ||
-		c.runs == comparedRuns
+	noWorse := c.own <= c.baseline && (c.baseline > 2 || c.runs >= comparedRuns/2)
+	return c.verdict == baselinePasses || noWorse || c.runs == comparedRuns
 }
 
-// compare repeats a failing run on the baseline. Builds that differ little mostly run in step. Once they have
-// parted, a pass there proves little, so variations on both decide. A signature can fit a new bug, so known
-// failures are compared too.
+// rates sums up the comparisons of one cause over a whole search.
+type rates struct {
+	sum              comparison
+	shared, oneSided uint // failing runs, by whether their repetition on the baseline failed too
+}
+
+// begin counts a failing run. It returns what is known without variations, and whether they are due. If no single
+// run matters, they are due only the first, second, fourth time and so on.
+func (t *rates) begin(f Finding, shared bool) (_ comparison, vary bool) {
+	switch {
+	case t.sum.verdict == baselinePasses:
+		return t.sum, false
+	case shared: // the baseline's failure excuses this run alone
+		t.shared++
+		return comparison{}.with(true, true), bits.OnesCount(t.shared) == 1
+	}
+	t.oneSided++
+	if f.Known == "" && !f.Loss || bits.OnesCount(t.oneSided) == 1 {
+		return comparison{}, true // this run was chosen for failing, so it is no evidence against the build
+	}
+	t.sum.verdict = t.sum.decide()
+	return t.sum, false
+}
+
+// add returns the comparison that counts for a run. The sum can blame the build. It does not overrule a run's own
+// variations otherwise, because a new bug may share its cause with an old one.
+func (t *rates) add(c comparison) comparison {
+	switch s := t.sum; baselinePasses {
+	case s.verdict:
+	case c.verdict:
+		t.sum = c
+	default:
+		t.sum = comparison{runs: s.runs + c.runs, own: s.own + c.own, baseline: s.baseline + c.baseline,
+			both: s.both + c.both}
+		if t.sum.verdict = t.sum.decide(); t.sum.verdict != baselinePasses {
+			return c
+		}
+	}
+	return t.sum
+}
+
+// compare repeats a failing run on the baseline. One run says little about rates, so variations on both builds
+// decide. A signature can fit a new bug, so known failures are compared too.
 func (e *explorer) compare(ctx context.Context, r *Result) error {
 	if e.baseline == nil || len(r.Failed) == 0 {
 		return nil
@@ -116,45 +162,33 @@ func (e *explorer) compare(ctx context.Context, r *Result) error {
 	}
 	compared, varied := map[Failure]comparison{}, &pairs{run: r.Run}
 	for _, f := range r.Failed {
-		var c comparison
 		found := e.Finding(*r, f)
-		switch {
-		case there.resembling(found) != nil:
-			c.verdict = baselineFails
-		case e.blamed(found):
-			c.verdict = baselinePasses
-		case found.Known == "" || e.doubts(found.Known):
-			if c, err = e.confirm(ctx, *r, f, varied); err != nil {
+		cause := Cause{Name: f.Name(), Text: found.Cause, Bug: found.Known}
+		e.mu.Lock()
+		t := cmp.Or(e.rates[cause], &rates{})
+		e.rates[cause] = t
+		c, vary := t.begin(found, there.resembling(found) != nil)
+		e.mu.Unlock()
+		if vary {
+			if c, err = e.confirm(ctx, *r, f, varied, c); err != nil {
 				return fmt.Errorf("compare a run with the baseline: %w", err)
 			}
+			e.mu.Lock()
+			c = t.add(c)
+			e.mu.Unlock()
 		}
-		if found.Known == "" || c.verdict == baselinePasses {
-			compared[f] = c
+		if c.verdict == undecided && r.symptoms[f].accepted {
+			c.verdict = accepted
 		}
+		compared[f] = c
 	}
 	r.compared = compared
 	return nil
 }
 
-// blamed reports whether an earlier run has shown that the baseline lacks a cause.
-func (e *explorer) blamed(f Finding) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	return e.summary.CauseOf(f.Name(), f.Cause) != nil
-}
-
-// doubts counts a known bug that a repetition on the baseline lacks. It reports whether that gets variations: the
-// first, second, fourth time and so on. Known bugs are too frequent for more.
-func (e *explorer) doubts(bug string) bool {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.oneSided[bug]++
-	return bits.OnesCount(e.oneSided[bug]) == 1
-}
-
 // aside is the [Cause.Baseline] of a verdict.
-func aside(verdict string) string {
-	if verdict == baselinePasses {
+func aside(verdict string, loss bool) string {
+	if verdict == baselinePasses || loss {
 		return ""
 	}
 	return verdict
@@ -185,8 +219,8 @@ func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ erro
 	return both, nil
 }
 
-// confirm prefers variations of the failure's script: those of the run itself draw other requests.
-func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs) (c comparison, _ error) {
+// confirm adds variations to c. It prefers those of the failure's script: those of the run itself draw other requests.
+func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs, c comparison) (comparison, error) {
 	found := &shrinker{player: &player{Setup: s}, best: s.Finding(r, f), shown: r, report: func(int, Run) {}}
 	if _, err := found.lift(ctx); err != nil {
 		return c, err
@@ -194,8 +228,8 @@ func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs) 
 	if found.best.IsScript() {
 		varied = &pairs{run: found.best.Run}
 	}
-	for !c.settled() {
-		both, err := s.pair(ctx, varied, c.runs)
+	for n := 0; !c.settled(); n++ {
+		both, err := s.pair(ctx, varied, n)
 		if err != nil {
 			return c, err
 		}
@@ -206,12 +240,12 @@ func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs) 
 
 // SetAside reports whether a finding does not count: it is a known bug, or was not shown to be new in this build.
 func (f Finding) SetAside() bool {
-	return f.Known != "" || aside(f.Baseline) != ""
+	return f.Known != "" || aside(f.Baseline, f.Loss) != ""
 }
 
-// Undecided counts the failures that were too rare for a comparison with the baseline.
+// Undecided counts the failures that were too rare for a comparison with the baseline, known bugs too.
 func (s Summary) Undecided() (n int) {
-	for _, c := range s.Aside {
+	for _, c := range slices.Concat(s.Aside, s.Known) {
 		if c.Baseline == undecided {
 			n++
 		}

@@ -12,8 +12,8 @@ import (
 func TestComparison(t *testing.T) {
 	for want, all := range map[string][][3]int{
 		baselinePasses: {{8, 0}, {12, 1}, {40, 15, 15}},
-		baselineFails:  {{0, 1}, {2, 1}, {40, 40, 40}},
-		undecided:      {{0, 0}, {7, 0}, {8, 1}},
+		baselineFails:  {{0, 1}, {3, 2}, {40, 40, 40}},
+		undecided:      {{0, 0}, {7, 0}, {8, 1}, {6, 3}},
 	} {
 		for _, failed := range all {
 			if got := (comparison{own: failed[0], baseline: failed[1], both: failed[2]}).decide(); got != want {
@@ -53,8 +53,61 @@ func TestNeitherASignatureNorAnotherRunExcusesAFailure(t *testing.T) {
 	count("limit-change", baselinePasses)
 	count("", baselineFails)
 	count("", undecided)
-	if s.Findings() != 1 || s.Undecided() != 1 || len(s.Known) > 0 {
+	count("limit-change", undecided)
+	if s.Findings() != 1 || s.Undecided() != 2 || len(s.Known) != 1 {
 		t.Errorf("%v, %d undecided", s, s.Undecided())
+	}
+}
+
+func TestOneFailureOfTheBaselineDoesNotExcuseMany(t *testing.T) {
+	c, vary := new(rates).begin(Finding{}, true)
+	for vary && !c.settled() {
+		c = c.with(true, false)
+	}
+	if c.verdict != baselinePasses {
+		t.Errorf("%s: %v", c.verdict, c)
+	}
+}
+
+func TestRatesAddUpOverASearch(t *testing.T) {
+	r, known := rates{oneSided: 4}, Finding{Known: "limit-change"}
+	for _, want := range []string{undecided, baselinePasses} {
+		added := r.add(comparison{verdict: undecided, runs: comparedRuns, own: 7})
+		if next, vary := r.begin(known, false); added.verdict != want || next.verdict != want || vary {
+			t.Errorf("%s, and %s for the next run; want %s", added.verdict, next.verdict, want)
+		}
+	}
+}
+
+// Each failure follows a lesser one of its stream, and the baseline has both.
+func TestOnlyTheListExcusesALossOfTheDaemon(t *testing.T) {
+	const listed = "R3, memory; after purge, restart"
+	for _, c := range []struct {
+		build, code, options, feature string
+		findings                      int
+	}{
+		{"membershipd", "sequence-reused", listed, "peer_remove", 0},
+		{"membershipd", "sequence-reused", listed, "purge", 1},
+		{"membershipd", "sequence-reused", "R3, file; after restart", "peer_remove", 1},
+		{"membershipd", "acked-missing", listed, "peer_remove", 1},
+		{"membershipd", "over-limit", listed, "purge", 0},
+		{"nats-server@v2.15.3", "acked-missing", listed, "purge", 0},
+	} {
+		for _, known := range []string{"", "batch-at-limit"} {
+			r := Result{build: c.build, options: map[string]string{"S1": c.options}, compared: map[Failure]comparison{}}
+			r.Run.Features = []string{c.feature}
+			r.fail("model-allows", "wrong-state", symptom{detail: "Stream S1 counts 2."})
+			r.fail("model-allows", c.code, symptom{detail: "Stream S1 is wrong."})
+			for f, s := range r.symptoms {
+				s.known = known
+				r.symptoms[f], r.compared[f] = s, comparison{verdict: baselineFails}
+			}
+			var s Summary
+			counting := slices.DeleteFunc(s.Count(r), func(f Failure) bool { return Setup{}.Finding(r, f).SetAside() })
+			if s.Findings() != c.findings || len(counting) != c.findings {
+				t.Errorf("%+v, known as %q: %v, %v", c, known, s, counting)
+			}
+		}
 	}
 }
 

@@ -26,6 +26,9 @@ type symptom struct {
 	errors []string // see [Finding.Errors]
 	stream string   // the generated one that the detail names; "" for none
 	known  string   // the bug whose signature it has
+
+	accepted bool // see [bugs.Accepted]
+	loss     bool // see [Finding.Loss]
 }
 
 // toldByWitness are the codes whose reason does not say which object is wrong, or how.

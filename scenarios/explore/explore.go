@@ -126,7 +126,7 @@ type explorer struct {
 	stale   int
 	summary Summary
 
-	oneSided map[string]uint     // see [explorer.doubts]
+	rates    map[Cause]*rates    // of the comparisons with the baseline
 	examples map[string]examples // by name and cause
 }
 
@@ -149,9 +149,9 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	e := &explorer{Setup: s, opts: opts, began: time.Now(), next: opts.Seed + c.Seeds + uint64(opts.Shard-1),
 		swarm: swarm{Setup: s, opts: opts, themes: shuffled(rand.New(rand.NewPCG(opts.Seed, uint64(opts.Shard))),
 			among(c.Themes, s.features(opts)))}, corpus: c,
-		oneSided: map[string]uint{}, examples: map[string]examples{},
+		rates: map[Cause]*rates{}, examples: map[string]examples{},
 		summary: Summary{Target: s.Target, Digest: s.job.Build.Digest, Seed: opts.Seed, Shard: opts.Shard,
-			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{},
+			Shards: opts.Shards, Failed: map[string]int{}, NotJudged: map[string]int{}, Version: s.job.Build.Version,
 			Notes: slices.Concat(s.notes, notes), NotTried: append(tried(opts.Verbs, opts.Workloads), s.variety(opts)...)}}
 	if s.baseline != nil {
 		e.summary.Against = s.baseline.Build

@@ -47,8 +47,13 @@ type Finding struct {
 	Fix    string   `json:"fix,omitempty"`   // that usually mends an application
 	// App is a digest of the applications, with their arguments and variables; "" for none.
 	App string `json:"app,omitempty"`
-	// Baseline is what the build of [Setup.Against] does: "passes", "fails too" or "undecided".
+	// Baseline is what the build of [Setup.Against] does: "passes", "fails too", "undecided" or
+	// "undecided, but accepted".
 	Baseline string `json:"baseline,omitempty"`
+	Against  string `json:"against,omitempty"` // names that build
+	// Loss is set if membershipd lost acknowledged data, and the reviewed list has no entry for that. Neither the
+	// baseline nor a known bug excuses it.
+	Loss bool `json:"loss,omitempty"`
 	// Repeats is how often a shrunk or compared finding fails with other random events: "7 of 10".
 	Repeats string `json:"repeats,omitempty"`
 	Run
@@ -89,9 +94,12 @@ func (s Setup) Finding(r Result, f Failure) Finding {
 	seen := r.symptoms[f]
 	found := Finding{Format: FindingFormat, Target: s.Target, Digest: s.job.Build.Digest, Hash: r.Hash, Failure: f,
 		Cause: seen.cause, Promise: seen.promise, Errors: seen.errors, Known: r.Known(f), Fix: seen.fix, App: s.appDigest,
-		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String()}
+		Run: r.Run, Baseline: r.compared[f].verdict, Repeats: r.compared[f].String(), Loss: seen.loss}
 	if r.Run.script != nil && r.history != nil {
 		found.script = new(r.Run.script.Answered(r.history, seen.ops))
+	}
+	if s.baseline != nil {
+		found.Against = s.baseline.Build
 	}
 	if r.build != s.Build {
 		found.Server = r.build
@@ -107,6 +115,9 @@ func (f Finding) Explanation() (lines []string) {
 	}
 	if f.Repeats != "" {
 		lines = append(lines, "repeats: "+f.Repeats)
+	}
+	if f.Loss && f.Baseline != "" && f.Baseline != baselinePasses {
+		lines = append(lines, "loss:    baseline "+f.Baseline+", but only the reviewed list excuses a loss")
 	}
 	if f.Fix != "" {
 		lines = append(lines, "fix:     "+f.Fix)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/bugs"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/sut/cluster"
@@ -14,9 +15,9 @@ import (
 
 // Known returns the name of the known bug that a failure of the run shows, or "". Once a known bug has
 // damaged a stream, it also explains its stalls and wrong counts in the run, but no loss. A failure that the
-// baseline lacks is never known.
+// baseline lacks is never known, nor is a [Finding.Loss].
 func (r Result) Known(f Failure) string {
-	if r.compared[f].verdict == baselinePasses {
+	if r.compared[f].verdict == baselinePasses || r.symptoms[f].loss {
 		return ""
 	}
 	s := r.symptoms[f]
@@ -38,11 +39,19 @@ func DescribeBug(name string) string {
 	return name // only another release of chaos knows it
 }
 
-func (r Result) recognise(f Failure, s symptom) string {
+// recognise looks a symptom up among the known bugs and in the reviewed list.
+func (r Result) recognise(f Failure, s symptom) symptom {
 	found := Finding{Target: Target{Nodes: len(r.logs.text)}, Failure: f, Errors: s.errors, Run: r.Run}
 	marks := found.Marks()
 	marks.Stream, marks.Logs = s.stream, slices.Collect(maps.Values(r.logs.text))
-	return bugs.Recognise(r.build, marks)
+	if r.build == string(engine.DefaultKind) {
+		s.accepted = bugs.Accepted(marks, r.options[s.stream])
+		s.loss = bugs.IsLoss(f.Code) && !s.accepted
+	}
+	if !s.loss {
+		s.known = bugs.Recognise(r.build, marks)
+	}
+	return s
 }
 
 // forgetKnown makes all failures of the run new.

@@ -105,9 +105,12 @@ func (r *Result) fail(claim, code string, all ...symptom) {
 		f := Failure{claim, code, s.detail}
 		if !isAppClaim(claim) {
 			s.errors = r.logs.recent(s.at)
-			s.known = r.recognise(f, s)
+			s = r.recognise(f, s)
 		}
 		if !slices.ContainsFunc(r.Failed, func(o Failure) bool {
+			if s.loss && !r.symptoms[o].loss { // the other failure may be excused
+				return false
+			}
 			follows := s.stream != "" && o.Claim == claim && r.symptoms[o].stream == s.stream && r.Known(o) == ""
 			return o == f || follows || o.Name() == f.Name() && r.Cause(o) == s.cause && r.Known(o) == s.known
 		}) {

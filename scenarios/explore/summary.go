@@ -21,6 +21,8 @@ type Summary struct {
 	Shard  int    `json:"shard"` // from 1
 	Shards int    `json:"shards"`
 
+	Version string `json:"version,omitempty"` // of the build
+
 	Runs     int    `json:"runs"`
 	Clusters int    `json:"clusters,omitempty"` // that were formed for them
 	Virtual  Offset `json:"virtual"`            // that all runs together lasted
@@ -34,7 +36,7 @@ type Summary struct {
 	// Against is the baseline. Aside has the failures that were not shown to be new; Causes and Failed leave them out.
 	Against string  `json:"against,omitempty"`
 	Aside   []Cause `json:"aside,omitempty"`
-	// Inconclusive counts the other runs with too little evidence for some claim.
+	// Inconclusive counts the runs without a finding that have too little evidence for some claim.
 	Inconclusive int `json:"inconclusive"`
 	// NotJudged counts these by claim and reason.
 	NotJudged map[string]int `json:"not_judged"`
@@ -59,7 +61,7 @@ type Cause struct {
 	File string `json:"file,omitempty"` // in the folder of the summary; "" means [FindingFile]
 	Bug  string `json:"bug,omitempty"`  // see [Result.Known]
 
-	Baseline string `json:"baseline,omitempty"` // why it is in [Summary.Aside]: "fails too" or "undecided"
+	Baseline string `json:"baseline,omitempty"` // see [Finding.Baseline]; "" in [Summary.Causes]
 	// Examples are the files of [Options.Example] and [Summary.JoinScripts], with spaces between them: callers
 	// compare causes with ==.
 	Examples string `json:"examples,omitempty"`
@@ -78,21 +80,22 @@ func (s *Summary) Count(r Result) (found []Failure) {
 	had := tried(s.countSteps(r), r.Run.Workloads)
 	s.NotTried = slices.DeleteFunc(slices.Clone(s.NotTried), func(x string) bool { return slices.Contains(had, x) })
 	s.addNotes(r.notes())
-	if len(r.Failed) == 0 && len(r.Open) > 0 {
-		s.Inconclusive++
-		for _, why := range r.Open {
-			s.NotJudged[why]++
-		}
-	}
 	counted := map[string]bool{}
 	for _, f := range r.Failed {
-		c := Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f), Baseline: aside(r.compared[f].verdict)}
+		c := Cause{Name: f.Name(), Text: r.Cause(f), Runs: 1, Bug: r.Known(f),
+			Baseline: aside(r.compared[f].verdict, r.symptoms[f].loss)}
 		if c.Bug == "" && c.Baseline == "" && !counted[f.Name()] {
 			counted[f.Name()] = true
 			s.Failed[f.Name()]++
 		}
 		if s.addCause(c) {
 			found = append(found, f)
+		}
+	}
+	if len(counted) == 0 && len(r.Open) > 0 {
+		s.Inconclusive++
+		for _, why := range r.Open {
+			s.NotJudged[why]++
 		}
 	}
 	return found
@@ -173,7 +176,7 @@ func (s *Summary) addCause(c Cause) bool {
 // Saved notes the file of a finding that the summary has counted, or that of an [Options.Example].
 func (s Summary) Saved(f Finding, file string) {
 	name := filepath.Base(file)
-	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline)})
+	c := s.cause(Cause{Name: f.Name(), Text: f.Cause, Bug: f.Known, Baseline: aside(f.Baseline, f.Loss)})
 	switch {
 	case c == nil:
 	case f.example:
@@ -228,7 +231,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 	first, smallest := shards[0], map[string]Finding{}
 	whole := Summary{Target: first.Target, Digest: first.Digest, Seed: first.Seed, Shard: 1, Shards: 1,
 		Failed: map[string]int{}, NotJudged: map[string]int{}, Functions: first.Functions, Against: first.Against,
-		Unreached: slices.Clone(first.Unreached), NotTried: slices.Clone(first.NotTried)}
+		Version: first.Version, Unreached: slices.Clone(first.Unreached), NotTried: slices.Clone(first.NotTried)}
 	for i, s := range shards {
 		whole.add(s)
 		for _, file := range s.files(dirs[i]) {
@@ -236,7 +239,7 @@ func Merge(dirs []string) (Summary, []Finding, error) {
 			if err != nil {
 				return Summary{}, nil, err
 			}
-			name := f.Name() + " " + f.Cause + " " + f.Known + " " + f.Baseline
+			name := f.Name() + " " + f.Cause + " " + f.Known + " " + aside(f.Baseline, f.Loss)
 			if have, ok := smallest[name]; !ok || len(f.Steps) < len(have.Steps) {
 				smallest[name] = f
 			}
