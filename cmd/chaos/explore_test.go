@@ -44,9 +44,9 @@ func TestExploreNamesEachCauseWithItsFile(t *testing.T) {
 func TestExploreWithoutEvidenceDoesNotPass(t *testing.T) {
 	for inconclusive, passes := range map[int]bool{1: true, 2: false} {
 		var out strings.Builder
-		err := saveSummary(&out, t.TempDir(), explore.Summary{Runs: 2, Inconclusive: inconclusive})
+		err := saveSummary(&out, t.TempDir(), explore.Summary{Runs: 3, Inconclusive: inconclusive})
 		if (err == nil) != passes || !strings.Contains(out.String(), "runs inconclusive") {
-			t.Errorf("%d of 2 runs are inconclusive: %v\n%s", inconclusive, err, &out)
+			t.Errorf("%d of 3 runs are inconclusive: %v\n%s", inconclusive, err, &out)
 		}
 	}
 }
@@ -58,6 +58,18 @@ func TestExploreListsKnownBugsApart(t *testing.T) {
 	for _, want := range []string{"0 findings", "known bug job-stays: a job", "3  known-job-stays.json"} {
 		if err != nil || !strings.Contains(out.String(), want) {
 			t.Errorf("the verdict is %v; want none, and %q in:\n%s", err, want, &out)
+		}
+	}
+}
+
+func TestExportDoesNotClearTheDaemon(t *testing.T) {
+	for want, f := range map[string]explore.Finding{
+		"does not clear":             {Baseline: "fails too"},
+		"membershipd@abcdef0 passes": {Baseline: "passes", Against: "membershipd@abcdef0"},
+		"seeded bug cas-ignored":     {Target: explore.Target{Mutant: "cas-ignored"}},
+	} {
+		if got := whoseBug(f); !strings.Contains(got, want) {
+			t.Errorf("%q lacks %q", got, want)
 		}
 	}
 }

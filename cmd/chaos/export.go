@@ -27,7 +27,7 @@ is missing.
 A finding of 'chaos explore' becomes a report in the form of nats-server's issue template, in FILE or
 on standard output. Shrink it first. If that has made a script of it, export also writes a Go test
 with the report, to DIR/ or to reproduce-NAME. A finding of membershipd is first tried on plain
-nats-server, to tell whose bug it is.`,
+nats-server, and exported if both fail. The daemon may still be to blame: it guards against such bugs.`,
 		Example: `  chaos export proofs/track-record/6888-v2.10.22/track-6888
   cd reproduce-track-6888 && go test -mod=mod -v -count=5 -failfast .
   chaos export findings/model-allows-acked-missing.small.json issue/`,

@@ -77,6 +77,7 @@ func onPlainServer(ctx context.Context, f explore.Finding, log io.Writer) (explo
 	}) {
 		return f, export.ErrNotServer
 	}
+	blame := whoseBug(f)
 	f.Build, f.Server, f.Mutant = string(cluster.NATSServer)+"@"+program.LatestServer, "", ""
 	_, _ = fmt.Fprintf(log, "the finding is of membershipd: trying it on %s\n", f.Build)
 	setup, err := prepare(ctx, f.Target, log)
@@ -88,10 +89,23 @@ func onPlainServer(ctx context.Context, f explore.Finding, log io.Writer) (explo
 			return f, err
 		}
 		if same := res.Same(f); same != nil {
-			_, _ = fmt.Fprintln(log, "it fails in the same way, so the bug is nats-server's")
+			_, _ = fmt.Fprintln(log, "both fail in the same way; the report and its test cover only nats-server")
+			_, _ = fmt.Fprintln(printable(log), blame)
 			return setup.Finding(res, *same), nil
 		}
 	}
 	return f, fmt.Errorf("none of %d runs fails so there, so the bug is likely membershipd's: %w", renewRuns,
 		export.ErrNotServer)
+}
+
+// whoseBug says what a finding means for the daemon, given that plain nats-server fails too.
+func whoseBug(f explore.Finding) string {
+	switch {
+	case f.Mutant != "":
+		return "this membershipd has the seeded bug " + f.Mutant + ", which may be what lets it fail"
+	case f.Baseline == "passes":
+		return fmt.Sprintf("the baseline %s passes, so a change of membershipd since then is to blame",
+			cmp.Or(f.Against, "of the search"))
+	}
+	return "that does not clear membershipd: its guard against this bug may be missing or broken"
 }
