@@ -8,20 +8,27 @@ jobs:
   # The seed is the number of the run, so a shard that is run again still fits the others.
   shard:
     runs-on: ubuntu-24.04
-    timeout-minutes: 180
+    timeout-minutes: 260
     strategy:
       fail-fast: false
       matrix: { shard: [1, 2, 3] }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: { fetch-depth: 0 } # the daemon's version, and so its digest, depend on the history
+        with: { fetch-depth: 0 } # for the daemon's version, the last release and the baseline
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - name: Provide FUSE for containers, and the tools that build Debian hosts
         run: |
           sudo apt-get update && sudo apt-get install -y fuse3 mmdebstrap uidmap debian-archive-keyring
           echo user_allow_other | sudo tee -a /etc/fuse.conf
-      - run: make nightly PROCS=2 SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3
+      # The record names the baseline: the last build that a night admitted.
+      - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: proofs-nightly/nights.json, key: "nights-${{ github.run_id }}", restore-keys: nights- }
+      - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
+      - run: make nightly PROCS=2 EXPLORE=40m SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3
+      - if: always() && matrix.shard == 1
+        run: go test -timeout 20m ./scenarios/regress -older
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: "shard-${{ matrix.shard }}", path: proofs-nightly/shards, overwrite: true, retention-days: 30 }
@@ -44,6 +51,12 @@ jobs:
       - if: always()
         uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/nights.json, key: "nights-${{ github.run_id }}-${{ github.run_attempt }}" }
+      - if: always()
+        uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}" }
+      - if: always()
+        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with: { name: findings, path: proofs-nightly/exploration, overwrite: true, retention-days: 90 }
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with:
@@ -77,58 +90,8 @@ jobs:
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - run: make seam NATS=latest
-  # Random faults on simulated clusters. A finding is a small file that repeats the run. Each night goes on
-  # from the corpus of the last one. A failure that the daemon of a week before lacks fails the night.
-  explore:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    strategy:
-      fail-fast: false
-      matrix: { shard: [1, 2] }
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: { fetch-depth: 0 }
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
-      - run: make bin/chaos
-      - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
-        with: { path: findings/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
-      - name: check out the baseline
-        run: |
-          earlier=$(git rev-list -1 --first-parent --min-age=$(($(git log -1 --format=%ct) - 7 * 86400)) HEAD)
-          git worktree add --detach ../baseline "${earlier:-HEAD^}"
-      - name: explore # exit code 3 is for a failure that is too rare to compare; the job findings warns of it
-        run: >-
-          bin/chaos explore --against ../baseline --for 1h --seed ${{ github.run_number }}000000
-          --shard ${{ matrix.shard }}/2 || [ $? = 3 ]
-      - if: always() && matrix.shard == 1
-        run: go test -timeout 20m ./scenarios/regress -older
-      - if: always()
-        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: "explored-${{ matrix.shard }}", path: findings, overwrite: true, retention-days: 30 }
-  findings:
-    needs: explore
-    if: always()
-    runs-on: ubuntu-24.04
-    timeout-minutes: 15
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-      - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: { go-version: 1.26.x, check-latest: true }
-      - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
-        with: { pattern: explored-*, path: parts }
-      - run: make bin/chaos
-      - run: >-
-          bin/chaos merge --out findings parts/explored-* >> "$GITHUB_STEP_SUMMARY" ||
-          { [ $? = 3 ] && echo "::warning::the exploration is inconclusive; see its summary"; }
-      - if: always()
-        uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
-        with: { path: findings/corpus.json, key: "corpus-${{ github.run_id }}" }
-      - if: always()
-        uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
-        with: { name: findings, path: findings, overwrite: true, retention-days: 90 }
   report:
-    needs: [shard, matrix, packaged, seam, explore, findings]
+    needs: [shard, matrix, packaged, seam]
     # A job that takes too long is cancelled.
     if: >-
       always() && github.event_name == 'schedule' &&

@@ -9,12 +9,14 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -28,6 +30,9 @@ type night struct {
 	planFile string
 	plan     []nightly.Column
 	out      io.Writer
+
+	exploreFor time.Duration
+	baseline   string // of the exploration
 }
 
 func nightlyCmd() *cobra.Command {
@@ -40,11 +45,16 @@ server and on releases of nats-server. Then it verifies all bundles, applies the
 draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
 			nightly.NightsFile + ` from night to night: the page then shows what is new.
 
+With --explore it also searches for failures of membershipd that the baseline lacks. A green night then
+admits the build as the next baseline. The first baseline is the last release.
+
 With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
 
 Exit code 0: every result is the expected one. 1: one is not. 2: bad input, or shards that are not
-one run. 3: a scenario is inconclusive, or was not run although the plan does not skip it.`,
+one run. 3: a scenario or the exploration is inconclusive, or a scenario was not run although the
+plan does not skip it.`,
 		Example: `  chaos nightly
+  chaos nightly --explore 1h              compare with the last build that a night admitted
   chaos nightly --seed 7 --shard 2/3      on one of three machines
   chaos nightly --report                  with all three in proofs-nightly/shards
   chaos nightly --print-plan > plan.yaml  edit it, and give it to --plan`,
@@ -73,6 +83,8 @@ one run. 3: a scenario is inconclusive, or was not run although the plan does no
 	fl.StringVar(&n.planFile, "plan", "", "`file` with builds and their expected results, up to 1 MiB")
 	fl.BoolVar(&printPlan, "print-plan", false, "print the built-in plan and exit")
 	fl.BoolVar(&report, "report", false, "run nothing: join the shards in OUT/shards, and judge them")
+	fl.Var(spelling.Flag(&n.exploreFor, 0), "explore", "`duration` of the search against the baseline, in each shard")
+	cmd.MarkFlagsMutuallyExclusive("report", "explore")
 	cmd.MarkFlagsMutuallyExclusive("report", "shard")
 	cmd.MarkFlagsMutuallyExclusive("report", "seed")
 	return cmd
@@ -103,6 +115,9 @@ func (n *night) run(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := os.RemoveAll(filepath.Join(dir, explorationFolder)); err != nil {
+		return err
+	}
 	n.announce(ctx)
 	var surprises, troubles []error
 	for i, c := range n.plan {
@@ -119,6 +134,11 @@ func (n *night) run(ctx context.Context) error {
 			troubles = append(troubles, fmt.Errorf("%s: %w", c.Build, err))
 		}
 		surprises = append(surprises, own...)
+	}
+	if err := n.explore(ctx, dir, runs[0].Seed); ctx.Err() != nil {
+		return cmp.Or(err, ctx.Err())
+	} else if err != nil {
+		troubles = append(troubles, fmt.Errorf("explore against %s: %w", n.baseline, err))
 	}
 	if n.opts.Shard != "" {
 		return worstOf(append(troubles, surprises...))
@@ -141,7 +161,8 @@ func (n *night) runs(dir string) (all []runner.Options, err error) {
 		}
 		all = append(all, o)
 	}
-	_, err = nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+	record, err := nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+	n.baseline = record.Baseline()
 	return all, err
 }
 

@@ -42,13 +42,17 @@ func (n *night) report(shards []string, problems []error) error {
 			tonight.Seed, tonight.Outcomes = p.Evidence.Seed, append(tonight.Outcomes, reports.OutcomeOf(c.Build, p))
 		}
 	}
+	explored, err := n.joinExploration(shards)
+	if err != nil {
+		problems = append(problems, fmt.Errorf("exploration: %w", err))
+	}
 	m.Night = &reports.Night{Problems: []string{}, Expected: func(o reports.Outcome) bool {
 		return slices.ContainsFunc(n.plan, func(c nightly.Column) bool { return c.Build == o.Build && c.Judge(o) == nil })
 	}}
 	for _, err := range problems {
 		m.Night.Problems = append(m.Night.Problems, err.Error())
 	}
-	if err := n.publish(m, tonight); err != nil {
+	if err := n.publish(m, tonight, explored); err != nil {
 		return err
 	}
 	return worstOf(problems)
@@ -91,7 +95,7 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 }
 
 // publish writes the page and the record of nights, and prints the result.
-func (n *night) publish(m reports.Matrix, tonight nightly.Night) error {
+func (n *night) publish(m reports.Matrix, tonight nightly.Night, explored string) error {
 	recordFile, pageFile := filepath.Join(n.opts.Out, nightly.NightsFile), filepath.Join(n.opts.Out, reports.MatrixHTML)
 	record, err := nightly.ReadNights(recordFile)
 	if err != nil {
@@ -102,6 +106,7 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night) error {
 	if n.planFile != "" {
 		m.Command += fmt.Sprintf(" --plan %q", n.planFile)
 	}
+	admission := n.admit(&record, m, explored)
 	page, err := m.HTML()
 	if err != nil {
 		return err
@@ -114,7 +119,8 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night) error {
 			nightly.Night
 
 			Problems []string `json:"problems"`
-		}{tonight, m.Night.Problems})
+			Baseline string   `json:"baseline"` // of the next night
+		}{tonight, m.Night.Problems, record.Baseline()})
 	}
 	w := printable(n.out)
 	drawMatrix(w, m)
@@ -128,6 +134,7 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night) error {
 	if len(m.Night.Problems) == 0 {
 		_, _ = fmt.Fprintf(w, "PASS  all %d results are the expected ones\n", len(tonight.Outcomes))
 	}
+	_, _ = fmt.Fprintln(w, admission)
 	_, err = fmt.Fprintln(w, "to publish:", pageFile)
 	return err
 }

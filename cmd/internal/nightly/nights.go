@@ -1,11 +1,13 @@
 package nightly
 
 import (
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
+	"regexp"
 	"slices"
 
 	"github.com/unibus/unibus/reports"
@@ -23,6 +25,8 @@ const (
 type Nights struct {
 	Format string  `json:"format"`
 	Nights []Night `json:"nights"` // the latest first
+	// Admitted is the last build that passed a whole night, as "membershipd@COMMIT". It outlasts that night's entry.
+	Admitted string `json:"admitted,omitempty"`
 }
 
 // A Night is known by its seed: a second attempt replaces the first.
@@ -58,6 +62,21 @@ func (n *Nights) Add(tonight Night) (earlier []reports.Outcome) {
 	}
 	n.Nights = append([]Night{tonight}, others...)
 	return earlier
+}
+
+// Baseline is the build with which the next night compares its failures.
+func (n *Nights) Baseline() string { return cmp.Or(n.Admitted, "membershipd@last-release") }
+
+// committed matches what cmd/membershipd/version.sh prints for a clean tree without a tag.
+var committed = regexp.MustCompile(`-dev\+([0-9a-f]+)$`)
+
+// Admit makes a version of the daemon the baseline, if git can give its source again.
+func (n *Nights) Admit(version string) bool {
+	m := committed.FindStringSubmatch(version)
+	if m != nil {
+		n.Admitted = "membershipd@" + m[1]
+	}
+	return m != nil
 }
 
 // Write replaces the file as a whole.

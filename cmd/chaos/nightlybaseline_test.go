@@ -1,0 +1,51 @@
+package main
+
+import (
+	"cmp"
+	"io"
+	"path/filepath"
+	"testing"
+
+	"github.com/unibus/unibus/cmd/internal/nightly"
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/scenarios/runner"
+)
+
+func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
+	const clean, dirty = "0.5.0-dev+abcdef0", "0.5.0-dev+abcdef0-dirty"
+	for name, c := range map[string]struct {
+		proved, explored, admitted string
+		inconclusive, lostShards   int
+		ungated                    bool
+		problems                   []string
+	}{
+		"green":         {admitted: "membershipd@abcdef0"},
+		"red":           {problems: []string{"a claim failed"}},
+		"inconclusive":  {inconclusive: 2},
+		"lost shard":    {lostShards: 1},
+		"no gate":       {ungated: true},
+		"uncommitted":   {proved: dirty, explored: dirty},
+		"another build": {proved: dirty},
+	} {
+		shard := t.TempDir()
+		n := night{opts: &runner.Options{Out: t.TempDir()}, out: io.Discard,
+			plan: []nightly.Column{{Build: "membershipd", Gate: !c.ungated}}}
+		s := explore.Summary{Version: cmp.Or(c.explored, clean), Runs: 3, Inconclusive: c.inconclusive, Shard: 1,
+			Shards: 1 + c.lostShards}
+		if err := s.Write(filepath.Join(shard, explorationFolder)); err != nil {
+			t.Fatal(err)
+		}
+		explored, searchErr := n.joinExploration([]string{shard})
+		proof := reports.Proof{Evidence: reports.Evidence{Build: reports.Build{Version: cmp.Or(c.proved, clean)}}}
+		m := reports.Matrix{Night: &reports.Night{Problems: c.problems},
+			Columns: []reports.MatrixColumn{{Proofs: []reports.Proof{proof}}}}
+		if err := n.publish(m, nightly.Night{}, explored); err != nil {
+			t.Fatal(err)
+		}
+		record, err := nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+		if got := record.Baseline(); err != nil || got != cmp.Or(c.admitted, "membershipd@last-release") {
+			t.Errorf("%s: the baseline is %s (%v, %v)", name, got, searchErr, err)
+		}
+	}
+}
