@@ -5,7 +5,6 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
-	"github.com/unibus/unibus/scenarios/internal/raft"
 )
 
 // An acceptance lets a build of membershipd pass with a failure that somebody has traced. It never covers a failure
@@ -30,10 +29,10 @@ var losses = []string{
 	check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeWrongSequence, check.CodeWrongSubject,
 	check.CodeWrongValue, check.CodeExpiredEarly, check.CodeHistoryLost, check.CodeRevReused, check.CodeCASViolation,
 	check.CodeNotLinear, check.CodeHalfWritten, check.CodeStartLost, check.CodeStreamGone, check.CodeStreamReset,
-	check.CodeConsumerGone, check.CodeConfigChanged, raft.CommitLost,
-	// Rules of the model.
+	check.CodeConsumerGone, check.CodeConfigChanged,
+	// Rules of the model, and of Raft.
 	"stream-lost", "sequence-reused", "content-changed", "wrong-duplicate", "config-lost", "consumer-lost",
-	"batch-not-atomic", "fast-batch-gap", "copy-skipped", "counter-wrong",
+	"batch-not-atomic", "fast-batch-gap", "copy-skipped", "counter-wrong", "commit-lost",
 }
 
 // IsLoss reports whether the code of a failure means a loss of acknowledged data.
