@@ -14,6 +14,8 @@ BACKEND ?= auto
 SHARD ?=
 RUN_ID ?=
 REGRESSIONS ?=
+PREVIOUS ?=
+EXPLORE ?=
 # Random faults (SCENARIO=random-faults) and the soak.
 FOR ?=
 ALLOW_QUORUM_LOSS ?= $(ANY)
@@ -57,7 +59,7 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
-	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)")
+	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)")
 
 .PHONY: bin/chaos daemon seam release help chaos simulate explore test race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
@@ -127,7 +129,8 @@ matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 # Each build of the night gets its own Go: that of its pin, the installed one, or the one that it asks for.
 nightly nightly-report: OUT = proofs-nightly
 nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
-	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD))
+	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD)) \
+		$(if $(EXPLORE),--explore $(EXPLORE))
 
 nightly-report: bin/chaos ## join, verify and gate the shards of a night, and draw its page
 	@$(CHAOS) nightly --out $(OUT) --report
@@ -147,7 +150,7 @@ benchmark: bin/chaos ## how many real bugs of nats-server plain exploration find
 	@$(CHAOS) track-record --explore $(RUNS) --out $(OUT) --procs $(or $(PROCS),6) $(if $(call on,$(HELD_OUT)),--held-out) \
 		$(if $(SEED),--seed $(SEED))
 
-mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness must find all of them (MUTANT=cas-ignored)
+mutants: bin/chaos ## plant bugs in membershipd, one build each: the harness must find all of them (MUTANT=cas-ignored, or workarounds)
 	@$(CHAOS) mutants --out $(OUT)/track-record --copy-table-to $(OUT)/mutants --backend $(BACKEND) \
 		$(if $(MUTANT),--mutant $(MUTANT)) $(if $(SEED),--seed $(SEED))
 
