@@ -24,7 +24,7 @@ var accepted = []acceptance{{
 	reason: "A client removed one of the two replicas that had the message in memory, and the other restarted.",
 }}
 
-// losses are the codes which say that something acknowledged is gone or was overwritten.
+// losses are the codes which say that something acknowledged is gone, was overwritten, or is never delivered.
 var losses = []string{
 	check.CodeAckedMissing, check.CodeUnackedMissing, check.CodeWrongSequence, check.CodeWrongSubject,
 	check.CodeWrongValue, check.CodeExpiredEarly, check.CodeHistoryLost, check.CodeRevReused, check.CodeCASViolation,
@@ -32,7 +32,7 @@ var losses = []string{
 	check.CodeConsumerGone, check.CodeConfigChanged,
 	// Rules of the model, and of Raft.
 	"stream-lost", "sequence-reused", "content-changed", "wrong-duplicate", "config-lost", "consumer-lost",
-	"batch-not-atomic", "fast-batch-gap", "copy-skipped", "counter-wrong", "commit-lost",
+	"batch-not-atomic", "fast-batch-gap", "copy-skipped", "counter-wrong", "commit-lost", "consumer-skipped",
 }
 
 // IsLoss reports whether the code of a failure means a loss of acknowledged data.
