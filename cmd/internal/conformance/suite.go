@@ -40,6 +40,7 @@ var wrapped = []struct{ file, method string }{
 	{"nats.go", "func (o Options) Connect"},
 	{"nats.go", "func (nc *Conn) publish"},
 	{"nats.go", "func (nc *Conn) request"},
+	{"nats.go", "func (nc *Conn) Drain"},
 	{"context.go", "func (nc *Conn) requestWithContext"},
 }
 

@@ -55,7 +55,7 @@ func (nc *Conn) publish(subject, reply string, validate bool, header, data []byt
 	if !isCreation(subject) && !isCall(subject, "INFO") { // that call begins the creation of a bucket
 		awaitSpread(&lastCreation)
 	}
-	if !isCall(subject, "") {
+	if !isCall(subject, "") || isCall(subject, "CONSUMER.DELETE.") { // Drain awaits no answer to that
 		defer note(&lastWrite)
 	}
 	if isCall(subject, "STREAM.CREATE.", "STREAM.UPDATE.") && os.Getenv("CONFORMANCE_REPLICATE") == "true" {
@@ -65,6 +65,13 @@ func (nc *Conn) publish(subject, reply string, validate bool, header, data []byt
 		data = lasting(data)
 	}
 	return nc.publishUpstream(subject, reply, validate, header, data)
+}
+
+// Drain waits first. It closes the connection within milliseconds, and a delayed deletion would never be sent.
+func (nc *Conn) Drain() error {
+	awaitSpread(&lastCreation)
+	awaitSpread(&lastWrite)
+	return nc.DrainUpstream()
 }
 
 func (nc *Conn) request(subject string, header, data []byte, timeout time.Duration) (*Msg, error) {
