@@ -13,10 +13,10 @@ var _ = Describe("A bug that was once fixed", func() {
 			proof := run()
 
 			var table []TableEntry
-			for _, e := range regressions.Entries(s.Name) {
-				table = append(table, Entry(e.Name+": "+e.Doc, e.Name))
+			for e, claims := range regressions.Entries(s.Name) {
+				table = append(table, Entry(e.Name+": "+e.Doc, claims))
 			}
-			DescribeTable("stays fixed", func(entry string) { Expect(proof).To(Prove(entry)) }, table)
+			DescribeTable("stays fixed", func(claims []string) { Expect(proof).To(Prove(claims...)) }, table)
 		})
 	}
 })

@@ -74,8 +74,7 @@ func (p *Player) AwaitClients(ctx context.Context) {
 // Play takes the n-th step, which is one of a client.
 func (p *Player) Play(ctx context.Context, n int, s script.Step) {
 	client := p.clients[s.Client]
-	a, m := client.fork(client.client), script.Message(s.Subject, s.Header, s.Data, s.Padding)
-	a.step = uint64(n)
+	a, m := p.sender(n, s)
 	if s.Call().API == script.Ack {
 		p.mu.Lock()
 		m.Subject = p.deliveries[script.Delivery{Consumer: s.Subject, Seq: s.Seq}]
@@ -107,6 +106,25 @@ func (p *Player) Play(ctx context.Context, n int, s script.Step) {
 			await.Sleep(ctx, script.Settles(m))
 		}
 	}
+}
+
+// Ask takes the n-th step, which reads, and returns the gist of its answers.
+func (p *Player) Ask(ctx context.Context, n int, s script.Step) string {
+	a, m := p.sender(n, s)
+	within, more := script.Awaits(m)
+	var answers []*nats.Msg
+	a.exchange(ctx, m, within, func() {}, func(answer *nats.Msg) bool {
+		answers = append(answers, answer)
+		return more(answer)
+	})
+	return script.Gist(answers...)
+}
+
+func (p *Player) sender(n int, s script.Step) (*actor, *nats.Msg) {
+	client := p.clients[s.Client]
+	a := client.fork(client.client)
+	a.step = uint64(n) //nolint:gosec // it is positive
+	return a, script.Message(s.Subject, s.Header, s.Data, s.Padding)
 }
 
 func (p *Player) request(ctx context.Context, a *actor, s script.Step, m *nats.Msg, sent func()) {

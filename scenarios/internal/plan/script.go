@@ -48,6 +48,7 @@ func Scripted(s engine.Scenario, sc *script.Script, first ...engine.Step) engine
 		if len(sc.Faults()) > 0 {
 			r.NotExamined(Unprobed)
 		}
+		cs = append(cs, WantedAnswers("wanted-answers", *sc)...)
 		return append(append(cs, engine.Converged(r), load.ModelAllows(r)), replicas.Files{Generated: true}.Claims(r)...)
 	}
 	return s
@@ -92,7 +93,7 @@ func (p *performance) play(ctx context.Context) (err error) {
 		return engine.ClusterFailed(p.clients.Audit(limited))
 	})
 	steps := replicas.OrElse(engine.Do("take the steps", p.takeAll), []engine.Step{replicas.Record(), audit})
-	err = p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.Consumed()))
+	err = p.r.Play(ctx, steps, audit, replicas.Converge("at the end", p.Consumed() && !p.Prompt))
 	return cmp.Or(err, p.short)
 }
 
@@ -122,7 +123,11 @@ func (p *performance) take(ctx context.Context, n int, s script.Step) error {
 	case script.Fault:
 		return p.fault(ctx, s)
 	default:
-		p.clients.Play(ctx, n, s)
+		if s.Want == "" {
+			p.clients.Play(ctx, n, s)
+		} else {
+			p.awaitAnswer(ctx, n, s)
+		}
 	}
 	return nil
 }
@@ -132,7 +137,7 @@ func (p *performance) converge(ctx context.Context) error {
 		return nil
 	}
 	defer p.clients.AwaitClients(ctx)
-	return replicas.Converge("after the faults", p.Consumed()).Do(ctx, p.r)
+	return replicas.Converge("after the faults", p.Consumed() && !p.Prompt).Do(ctx, p.r)
 }
 
 // fault goes on without one that the cluster cannot take, such as the kill of a node that is down.

@@ -31,6 +31,8 @@ type Script struct {
 	Audit []Step `json:"audit,omitempty"`
 	// Unseen says that the failure shows in messages to a subscription, which no step has.
 	Unseen bool `json:"unseen,omitempty"`
+	// Prompt says that no replica can miss an ack. The cluster then gets no more time to converge for that.
+	Prompt bool `json:"prompt,omitempty"`
 }
 
 // A Kind is what a step does.
@@ -66,6 +68,9 @@ type Step struct {
 	Padding int                 `json:"padding,omitempty"` // dots before Data
 	Stream  string              `json:"stream,omitempty"`  // that the step is about
 	Seq     uint64              `json:"seq,omitempty"`     // that an ack is for, or that a publish got
+
+	// Want is the [Gist] that a read must get, where the model allows others too. It is repeated until it does.
+	Want string `json:"want,omitempty"`
 
 	Got     string `json:"got,omitempty"`     // the [Gist] of the answers in the run that failed
 	Witness bool   `json:"witness,omitempty"` // the violation names this request
@@ -150,6 +155,9 @@ func (s Script) Check(t cluster.Topology) error {
 }
 
 func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
+	if s.Want != "" && (s.Do != Request || s.Async || !s.reads()) {
+		return errors.New("'want' is for a request that changes nothing, and is not async")
+	}
 	label := s.Fault.Label
 	switch s.Do {
 	case Request, Send, Subscribe, Unsubscribe:

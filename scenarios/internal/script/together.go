@@ -40,7 +40,7 @@ func (s Script) Prefixed(prefix string) Script {
 		}
 		step.Subject, step.Data, step.Stream = rename(step.Subject), rename(step.Data), rename(step.Stream)
 		step.Header = mapValues(step.Header, func(_, value string) string { return rename(value) })
-		step.Fault.Target.Stream = rename(step.Fault.Target.Stream)
+		step.Fault.Target.Stream, step.Want = rename(step.Fault.Target.Stream), rename(step.Want)
 	})}
 }
 

@@ -28,15 +28,16 @@ func Mutants() (all []Mutant) {
 func mutantOf(workaround string) (Mutant, bool) {
 	name := entryOf[workaround]
 	for _, c := range clusters {
-		if slices.ContainsFunc(c.scripts(), func(e scripted) bool { return e.Name == name }) {
+		all := c.scripts()
+		if i := slices.IndexFunc(all, func(e scripted) bool { return e.Name == name }); i >= 0 {
 			s := c.scenario()
 			s.Flags = []string{"--disable-workaround=" + workaround}
-			return Mutant{workaround, s, []string{name, "converged", engine.ExitsClaim}}, true
+			return Mutant{workaround, s, append(all[i].claims(), "converged", engine.ExitsClaim)}, true
 		}
 	}
 	for _, e := range tests {
 		if e.Name == name {
-			return Mutant{workaround, testRun{[]tested{e}, workaround}.scenario(), []string{name, allTests}}, true
+			return Mutant{workaround, testRun{[]tested{e}, workaround}.scenario(), append(e.claims(), allTests)}, true
 		}
 	}
 	return Mutant{}, false

@@ -9,6 +9,7 @@ package regressions
 import (
 	"context"
 	"fmt"
+	"iter"
 	"slices"
 	"strings"
 
@@ -36,31 +37,38 @@ func Scenarios() (all []engine.Scenario) {
 	return append(all, testRun{entries: tests}.scenario())
 }
 
-// Entries returns those that a scenario of the family has.
-func Entries(scenario string) []Entry {
+// Entries yields those that a scenario of the family has, with the ids of their claims.
+func Entries(scenario string) iter.Seq2[Entry, []string] {
 	for _, c := range clusters {
 		if c.name == scenario {
-			return entriesOf(c.scripts())
+			return withClaims(c.scripts())
 		}
 	}
-	return entriesOf(tests)
+	return withClaims(tests)
+}
+
+// evidence is a script or a test.
+type evidence interface {
+	entry() Entry
+	claims() []string
 }
 
 func (e Entry) entry() Entry { return e }
 
-type hasEntry interface{ entry() Entry }
-
-func entriesOf[E hasEntry](all []E) (entries []Entry) {
-	for _, e := range all {
-		entries = append(entries, e.entry())
+func withClaims[E evidence](all []E) iter.Seq2[Entry, []string] {
+	return func(yield func(Entry, []string) bool) {
+		for _, e := range all {
+			if !yield(e.entry(), e.claims()) {
+				return
+			}
+		}
 	}
-	return entries
 }
 
 const entriesNote = "entries"
 
 // listing records which entries a run has. A later release has more, and must not miss them in a stored bundle.
-func listing[E hasEntry](all []E) engine.Step {
+func listing[E evidence](all []E) engine.Step {
 	var names []string
 	for _, e := range all {
 		names = append(names, e.entry().Name)
@@ -72,7 +80,7 @@ func listing[E hasEntry](all []E) engine.Step {
 }
 
 // listed keeps the entries of a run's [listing], if it has one.
-func listed[E hasEntry](r *engine.Run, all []E) []E {
+func listed[E evidence](r *engine.Run, all []E) []E {
 	r.Rec.Last(func(h *history.History) {
 		if i := slices.IndexFunc(h.Events, func(e history.Event) bool { return e.Name == entriesNote }); i >= 0 {
 			names := strings.Fields(h.Events[i].Detail)

@@ -32,7 +32,18 @@ type scripted struct {
 	script script.Script
 }
 
-const separator = "_"
+const (
+	separator = "_"
+	answers   = "-answers" // ends the id of a script's second claim
+)
+
+func (e scripted) claims() []string {
+	ids := []string{e.Name}
+	for _, c := range plan.WantedAnswers(e.Name+answers, e.script) {
+		ids = append(ids, c.ID)
+	}
+	return ids
+}
 
 var readScripts = sync.OnceValues(func() (all []scripted, _ error) {
 	list, err := files.ReadDir("scripts")
@@ -91,7 +102,9 @@ func (c shared) script() script.Script {
 	for _, e := range c.scripts() {
 		all = append(all, e.script)
 	}
-	return script.Together(all...)
+	joined := script.Together(all...)
+	joined.Prompt = true // or the comparison of replicas would end an outage before it counts
+	return joined
 }
 
 func (c shared) scenario() engine.Scenario {
@@ -138,6 +151,7 @@ func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
 		own := model
 		own.StreamPrefix = e.Name + separator
 		cs = append(cs, engine.Claim(e.Name, e.Doc+" Evidence: a script, played by the binary.", own))
+		cs = append(cs, plan.WantedAnswers(e.Name+answers, e.script)...)
 	}
 	return append(append(cs,
 		engine.Claim("model-allows", "A model of JetStream and core NATS allows all that the scripts saw.", model),

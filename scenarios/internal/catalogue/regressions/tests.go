@@ -28,6 +28,8 @@ type tested struct {
 	test
 }
 
+func (e tested) claims() []string { return []string{e.Name} }
+
 // allTests is the claim about the tests without an entry too.
 const allTests = "all-tests"
 
