@@ -189,6 +189,7 @@ var floors = []string{
 	"scenarios/secondsite",
 	"scenarios/internal/catalogue/move",
 	"scenarios/internal/catalogue/elections",
+	"scenarios/internal/catalogue/regressions",
 	"scenarios/internal/catalogue/restart",
 	"scenarios/acl",
 	"scenarios/operator",
