@@ -2,6 +2,8 @@ package api
 
 import (
 	"context"
+	"fmt"
+	"slices"
 	"testing"
 	"time"
 
@@ -44,9 +46,27 @@ func TestAUserIsAppliedWithItsRole(t *testing.T) {
 	a := c.node("n1")
 	clerk := c.change(a.rolePut, map[string]string{"name": "clerk"})
 	c.change(a.rolePut, map[string]string{"name": "other"})
-	if builtIn, got := a.revisionOfRoles("admin"), a.revisionOfRoles("clerk", "admin"); builtIn != 0 ||
-		got != clerk.Revision {
-		t.Errorf("the revisions are %d and %d, want 0 and %d", builtIn, got, clerk.Revision)
+	a.health = func() health.Snapshot {
+		return health.Snapshot{At: time.Now(), Facts: health.Facts{Internal: true}, Judgement: health.Judgement{
+			Quorum: health.Quorum{Have: 3, Need: 2}, Peers: []health.Peer{{Name: "has"}, {Name: "lacks"}}}}
+	}
+	for node, roles := range map[string]uint64{"has": clerk.Revision, "lacks": clerk.Revision - 1} {
+		applied := access.Revisions{access.Users: 100, access.Roles: roles}
+		untilTrue(t, node+" is heard", func() bool {
+			err := c.js.NC.Publish("unibus.internal.applied",
+				fmt.Appendf(nil, `{"node":%q,"applied":%s}`, node, mustEncode(t, applied)))
+			heard, _, _, _ := a.users.Behind(map[string]bool{node: true}, applied)
+			return err == nil && len(heard) > 0
+		})
+	}
+	added := c.change(a.userAdd, control.UserAddRequest{Name: "ann", Key: userKey(t), Role: "clerk"})
+	resp, err := a.userImport(t.Context(), self, mustEncode(t, control.UserImportRequest{
+		Users: []control.UserAddRequest{{Name: "bob", Key: userKey(t), Role: "clerk"}}}))
+	imported, _ := resp.(control.UserImportResponse)
+	for _, nodes := range [][]string{added.Applied, imported.Applied} {
+		if !slices.Contains(nodes, "has") || slices.Contains(nodes, "lacks") {
+			t.Errorf("the user counts as applied on %v (%v)", nodes, err)
+		}
 	}
 }
 
