@@ -15,9 +15,10 @@ func TestRememberedAssetsFollowEachChange(t *testing.T) {
 		func() { c.create("A", "") },
 		func() { c.check(c.consumer("A", "c", "")) },
 		func() { c.check(c.consumer("A", "c", `,"max_deliver":3`)) },
-		func() { c.check(c.edit("A", `,"num_replicas":1`)) },
 		func() { c.check(c.api("CONSUMER.DELETE.A.c", "")) },
 		func() { c.check(c.api("STREAM.DELETE.A", "")); c.create("B", "") },
+		// This comes last: while the leaders move, a deletion may get no answer.
+		func() { c.check(c.consumer("B", "c", "")); c.check(c.edit("B", `,"num_replicas":1`)) },
 	} {
 		before := kept.Assets()
 		change()
@@ -26,5 +27,14 @@ func TestRememberedAssetsFollowEachChange(t *testing.T) {
 			return !reflect.DeepEqual(list, before) && reflect.DeepEqual(list, fresh) &&
 				min(len(list), len(again)) > 0 && &list[0] == &again[0]
 		})
+	}
+}
+
+// A replica can fail to start while the server stops. Without the assignments, no hook could keep its Raft log.
+func TestHooksOutlastTheMetaGroup(t *testing.T) {
+	c := newCluster(t, true)
+	c.stop()
+	if c.lastGuard.Assignments() == nil {
+		t.Error("the hooks have no assignments any more")
 	}
 }

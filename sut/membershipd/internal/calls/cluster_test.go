@@ -37,7 +37,8 @@ type cluster struct {
 	routes, dirs   []string
 	servers        []*server.Server
 	stops          []func()
-	overhear       []func() // the two steps that give each server its Guard
+	lastGuard      *calls.Guard // of the server that started last
+	overhear       []func()     // the two steps that give each server its Guard
 	guard          []func()
 	syncAlways     bool
 	onStart        func(*server.Server) // nil, or called before the next server starts
@@ -112,6 +113,7 @@ func (c *cluster) start(guarded bool) {
 		})
 		events := c.listen(srv)
 		guard.Attach(events)
+		c.lastGuard = guard
 		c.overhear = append(c.overhear, func() { c.check(events.Attach(srv, false)) })
 		if guarded {
 			c.check(calls.DropUnfinished(dir, "BUS", log))
