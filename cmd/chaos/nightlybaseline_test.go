@@ -49,3 +49,13 @@ func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
 		}
 	}
 }
+
+func TestANightMissesTheGoTestsOnlyOfABuildWithSource(t *testing.T) {
+	c := nightly.Column{Build: "membershipd", Only: []string{"regressions"}}
+	for excused, has := range [][]string{{"regressions-calls", "regressions-tests"}, {"regressions-calls"}} {
+		proof := reports.Proof{Evidence: reports.Evidence{Scenario: has[0], Plan: reports.Plan{Regressions: has}}}
+		if cells := skippedCells(c, []reports.Proof{proof}); len(cells) != excused {
+			t.Errorf("a build with %v need not run %+v", has, cells)
+		}
+	}
+}

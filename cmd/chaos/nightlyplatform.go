@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/gate"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/runner"
 )
 
@@ -70,13 +71,19 @@ func platformOf(proofs []reports.Proof) string {
 // skippedCells stand in the matrix for the scenarios that the plan has skipped. They have no bundles.
 func skippedCells(c nightly.Column, proofs []reports.Proof) (cells []reports.Proof) {
 	platform := platformOf(proofs)
-	_, skipped := c.On(platform)
-	for _, s := range skipped {
+	due, skipped := c.On(platform)
+	withoutSource := slices.DeleteFunc(due, func(s engine.Scenario) bool {
+		return !s.NoCluster || len(proofs) == 0 || slices.Contains(proofs[0].Evidence.Plan.Regressions, s.Name)
+	})
+	for i, s := range append(skipped, withoutSource...) {
 		if slices.ContainsFunc(proofs, func(p reports.Proof) bool { return p.Evidence.Scenario == s.Name }) {
 			continue // it ran by another plan
 		}
 		run := proofs[0].Evidence
 		why := "the plan skips it on " + platform + withoutGate(c, platform)
+		if i >= len(skipped) {
+			why = "it needs a real binary and its source"
+		}
 		cells = append(cells, reports.Proof{Status: reports.StatusNotRun, Why: why, Evidence: reports.Evidence{
 			Scenario: s.Name, Doc: s.Doc, NotRun: why, Seed: run.Seed, Started: run.Started, Env: run.Env,
 			Build: run.Build, Harness: run.Harness}})
