@@ -64,7 +64,7 @@ func TestAUsersRegressions(t *testing.T) {
 		t.Fatal(err)
 	}
 	finding, o := string(content), Options{SUT: "membershipd", Backend: "simulation", Scenarios: "node-kill"}
-	s, err := withRegressions(t, o, map[string]string{"a.json": finding, "B.JSON": finding, "notes.md": "", "._a.json": ""})
+	s, err := withRegressions(t, o, map[string]string{"a.json": finding, "B.JSON": finding, "a.md": "", "._a.json": ""})
 	if err != nil {
 		t.Fatal(err)
 	}

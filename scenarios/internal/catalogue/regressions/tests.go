@@ -127,7 +127,9 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 	}
 	by := map[outcome][]string{}
 	for _, name := range slices.Sorted(maps.Keys(p.tests)) {
-		by[p.tests[name]] = append(by[p.tests[name]], name)
+		if !strings.Contains(name, "/") { // a subtest that fails takes its test along
+			by[p.tests[name]] = append(by[p.tests[name]], name)
+		}
 	}
 	r.Measure(ofPackage+p.dir, strings.TrimPrefix(strings.Join(by[fail], ", ")+see, "; "),
 		map[string]any{check.FigureFailed: p.outcome == fail, passed: len(by[pass]), skipped: len(by[skip])})
