@@ -53,7 +53,7 @@ jobs:
       - run: go run ./cmd/chaos replay scenarios/regress/testdata/update-crash.json --runs 20
   chaos:
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0 } # rolling-upgrade builds the last release
