@@ -132,7 +132,8 @@ func (c *Consistent) Add(dir string, ev Evidence) string {
 			c.Build = ev.Build
 		}
 		properties = append(properties, [2]string{"build under test", ev.Build.Digest})
-		if c.SetsSync == nil || !c.SetsSync(ev.Scenario) {
+		ownSync := c.SetsSync != nil && c.SetsSync(ev.Scenario)
+		if !ownSync && !slices.Contains(ev.Plan.Regressions, ev.Scenario) { // a user's file may choose one too
 			properties = append(properties, [2]string{"sync policy", ev.Build.Sync})
 		}
 	}

@@ -29,12 +29,12 @@ func Expected(ev reports.Evidence, h *history.History) (gate.Expected, error) {
 	return gate.Expected{}, fmt.Errorf("this version has no scenario %s", ev.Name())
 }
 
-// SetsSync reports whether a scenario sets JetStream's sync policy itself. One from a user's file may.
+// SetsSync reports whether a scenario sets JetStream's sync policy itself.
 func SetsSync(scenario string) bool {
 	for _, s := range All() {
 		if s.Name == scenario {
 			return s.Sync != ""
 		}
 	}
-	return renamed[scenario] == ""
+	return false
 }

@@ -390,7 +390,7 @@ func TestListJSON(t *testing.T) {
 	var names []string
 	for _, l := range decode[[]listed](t, inProcess(t, "list", "--json", "--steps", "--seed", "7")) {
 		names = append(names, l.Name)
-		if l.Family == "" || l.Doc == "" || l.Seconds == 0 || len(l.Steps) == 0 || len(l.Needs) == 0 {
+		if l.Family == "" || l.Doc == "" || l.Seconds == 0 || len(l.Steps) == 0 || len(l.Needs)+len(l.NotOn) == 0 {
 			t.Errorf("%+v lacks something", l)
 		}
 	}

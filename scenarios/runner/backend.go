@@ -20,6 +20,7 @@ import (
 
 var (
 	errNotSimulated       = errors.New("the simulation cannot run programs for this system: add --backend process")
+	errNoGoTests          = errors.New("the simulation runs no Go tests")
 	errRaceNeedsProcesses = errors.New("--race needs child processes: leave --backend out")
 )
 
@@ -125,6 +126,8 @@ func Cannot(name string, sc engine.Scenario) string {
 	switch {
 	case b.Name == "":
 		return fmt.Sprintf("no backend is called %q", name)
+	case sc.NoCluster && b.Simulated:
+		return errNoGoTests.Error()
 	case sc.Hosts && b.OpenHosts == nil:
 		return "needs hosts with systemd, which run in containers"
 	case sc.Hosts && b.NoHosts() != "":

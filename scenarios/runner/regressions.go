@@ -44,7 +44,7 @@ func (s *session) planRegressions(ctx context.Context) ([]string, error) {
 // withoutSource returns why no Go test can say anything about the build, or nil.
 func (s *session) withoutSource(ctx context.Context) error {
 	if s.backend().Simulated {
-		return errors.New("the simulation runs no Go tests")
+		return errNoGoTests
 	}
 	if strings.HasPrefix(s.opts.SUT, string(s.kind)+"@") {
 		return errors.New("it needs a folder with the source of that version")
