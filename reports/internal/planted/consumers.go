@@ -68,6 +68,19 @@ func (r record) appConsumers() []Object {
 	return r.readers(got)
 }
 
+// oneConsumed returns a delivered message that has left its stream, if there is one. A sample of deliveries may have
+// only refused jobs. Those are still in their queue, and so not lost.
+func (r record) oneConsumed(target string, delivered []uint64) []uint64 {
+	held := map[uint64]bool{}
+	for _, i := range r.held(target) {
+		held[r.Items[i].Seq] = true
+	}
+	if i := slices.IndexFunc(delivered, func(seq uint64) bool { return !held[seq] }); i >= 0 {
+		return delivered[i : i+1]
+	}
+	return nil
+}
+
 // readers prefers the deliveries of messages that must still be there, or that only their ack removed.
 func (r record) readers(got map[reader][]uint64) (all []Object) {
 	for who, seqs := range got {
@@ -75,7 +88,7 @@ func (r record) readers(got map[reader][]uint64) (all []Object) {
 		owed := slices.DeleteFunc(slices.Clone(seqs), r.mayBeGone(o.Targets))
 		o.Emptied = len(owed) == 0
 		slices.Sort(owed)
-		for _, seq := range append(spread(owed), spread(seqs)...) {
+		for _, seq := range slices.Concat(spread(owed), spread(seqs), r.oneConsumed(who.target, seqs)) {
 			o.Losses = append(o.Losses, Loss{fmt.Sprintf("removed every delivery of sequence %d by %s", seq, o.Name),
 				func(h *history.History) {
 					dropDeliveries(h, place{who.target, seq}, func(name string) bool { return name == who.consumer })
