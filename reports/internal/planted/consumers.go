@@ -71,11 +71,7 @@ func (r record) appConsumers() []Object {
 // oneConsumed returns a delivered message that has left its stream, if there is one. A sample of deliveries may have
 // only refused jobs. Those are still in their queue, and so not lost.
 func (r record) oneConsumed(target string, delivered []uint64) []uint64 {
-	held := map[uint64]bool{}
-	for _, i := range r.held(target) {
-		held[r.Items[i].Seq] = true
-	}
-	if i := slices.IndexFunc(delivered, func(seq uint64) bool { return !held[seq] }); i >= 0 {
+	if i := slices.IndexFunc(delivered, r.notHeld(target)); i >= 0 {
 		return delivered[i : i+1]
 	}
 	return nil
@@ -102,12 +98,19 @@ func (r record) readers(got map[reader][]uint64) (all []Object) {
 
 // mayBeGone tells the sequences of a stream that may have been removed without a delivery.
 func (r record) mayBeGone(targets []string) func(uint64) bool {
-	held := map[uint64]bool{}
 	for _, target := range targets {
 		if c, name := r.config(target); c.Retention != "" && c.Consumes() && !r.expires(target) {
 			acked, rolledUp := r.ackedBy(name), r.lastRollUp(name)
 			return func(seq uint64) bool { return seq < rolledUp || !acked(seq) && r.byApp[place{name, seq}] == nil }
 		}
+	}
+	return r.notHeld(targets...)
+}
+
+// notHeld returns whether no read at the end found a sequence.
+func (r record) notHeld(targets ...string) func(uint64) bool {
+	held := map[uint64]bool{}
+	for _, target := range targets {
 		for _, i := range r.held(target) {
 			held[r.Items[i].Seq] = true
 		}
