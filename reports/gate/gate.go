@@ -160,8 +160,7 @@ func (g Gate) Decide(dirs []string) Decision {
 		d.add("build", Inconclusive, "No bundle names the binary under test (digest %q).", d.Build.Digest)
 	}
 	d.planned(g.Policy, run.Plan, proofs)
-	d.required(g.Policy, proofs)
-	d.regressions(g.Policy, run.Plan, proofs)
+	d.required(g.Policy, run.Plan, proofs)
 	d.requirements(g.Policy, proofs)
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)
@@ -256,9 +255,15 @@ func matches(name string, p reports.Proof) bool {
 	return name == p.Evidence.Scenario || name == p.Evidence.Family
 }
 
-// required demands that the run included what the policy names.
-func (d *Decision) required(policy Policy, proofs map[string]*reports.Proof) {
-	for _, name := range policy.Require {
+// required demands that the run included what the policy names. The runs of releases that had no regressions list none.
+func (d *Decision) required(policy Policy, plan reports.Plan, proofs map[string]*reports.Proof) {
+	names := slices.Clone(policy.Require)
+	for _, name := range plan.Regressions {
+		if policy.RequireRegressions && !slices.Contains(names, name) {
+			names = append(names, name)
+		}
+	}
+	for _, name := range names {
 		passed := 0
 		for _, p := range proofs {
 			if matches(name, *p) && p.Status == reports.StatusPass {
