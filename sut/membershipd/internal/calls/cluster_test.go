@@ -30,7 +30,7 @@ var patience = flag.Duration("patience", 90*time.Second, "of each wait")
 const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
 system_account: SYS`
 
-// cluster is three nats-servers in this process.
+// cluster is a few nats-servers in this process.
 type cluster struct {
 	*testing.T
 
@@ -48,10 +48,12 @@ type cluster struct {
 	js             jetstream.JetStream
 }
 
-func newCluster(t *testing.T, guarded bool) *cluster {
+func newCluster(t *testing.T, guarded bool) *cluster { return clusterOf(t, 3, guarded) }
+
+func clusterOf(t *testing.T, size int, guarded bool) *cluster {
 	t.Parallel()
 	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), warnings: new(sync.Map)}
-	ports, err := loopback.ReserveAll(3)
+	ports, err := loopback.ReserveAll(size)
 	c.check(err)
 	for _, p := range ports {
 		c.routes, c.dirs = append(c.routes, p.Addr), append(c.dirs, t.TempDir())
@@ -62,7 +64,7 @@ func newCluster(t *testing.T, guarded bool) *cluster {
 	})
 	c.start(guarded)
 	c.until("all nodes take replicas", func() bool {
-		return c.api("STREAM.CREATE.FIRST", `{"name":"FIRST","num_replicas":3}`) == nil
+		return c.api("STREAM.CREATE.FIRST", fmt.Sprintf(`{"name":"FIRST","num_replicas":%d}`, size)) == nil
 	})
 	return c
 }

@@ -17,35 +17,48 @@ const (
 	logSubject  = "unibus.assignment.log."  // where its log ends
 )
 
-// strayVoters returns the other voters in the Raft group of an asset that is assigned to this node alone.
+// strayVoters returns the voters in the Raft group of an asset that are not assigned to it, and that no leader will
+// remove.
 //
 // A scale-down can overtake a scale-up: the leader reports itself as the only member while its proposal to add
 // a peer is still queued. That peer deletes its replica, and then counts in a quorum of two.
+//
+// A member can also miss the removal of a peer, and then be the only one whose log outlives a restart. Empty votes
+// elect it only if all members that it knows have voted.
 func (m *mender) strayVoters(a seam.Asset) []string {
-	if len(a.Peers) != 1 {
-		return nil // a larger group keeps its quorum, and removes the peer itself
-	}
 	node := m.js.Replica(a).Node
-	if node == nil || node.Group() != a.Group || !m.set.On(workaround.StrayVoters) {
+	if node == nil || node.Group() != a.Group || len(a.Peers) > 1 && !node.Leaderless() ||
+		!m.set.On(workaround.StrayVoters) {
 		return nil
 	}
-	return slices.DeleteFunc(node.VotingPeerNames(), func(id string) bool { return id == m.self })
+	return slices.DeleteFunc(node.VotingPeerNames(), func(id string) bool { return slices.Contains(a.Peers, id) })
 }
 
-// evict removes voters without a quorum, once each has confirmed that it has no replica.
+// evict removes voters without a quorum, once each has left the cluster or has confirmed that it has no replica.
 func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error {
+	node, meta := m.js.Replica(a).Node, m.js.Meta().Node
+	if node == nil || meta == nil || node.Group() != a.Group {
+		return nil
+	}
 	for _, id := range voters {
-		if left, err := ask[bool](ctx, m.sys, leftSubject+id, a.Group); !left {
+		left, err := ask[bool](ctx, m.sys, leftSubject+id, a.Group)
+		if !left && slices.Contains(meta.VotingPeerNames(), id) {
 			return err
 		}
 	}
-	node := m.js.Replica(a).Node
-	if node == nil || node.Group() != a.Group {
+	own, known := m.raft.Status(node)
+	if len(a.Peers) == 1 {
+		_ = node.StepDown() // it fails unless this node leads; the server evicts only without a leader
+		m.raft.Rejoin(node) // a move may have replaced this node with one that an operator has removed since
+	} else if !known || !m.hasNewestLog(ctx, a, own) {
 		return nil
 	}
-	_ = node.StepDown() // it fails unless this node leads; the server evicts only without a leader
-	m.raft.Rejoin(node) // a move may have replaced this node with one that an operator has removed since
-	if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
+	if others := len(own.Members) - len(voters) - 1; known && others >= own.Quorum {
+		// The server refuses to evict then. A rescue with the same quorum only lets empty votes count.
+		if _, _, err := node.RescueQuorum(own.Quorum); err != nil {
+			return err
+		}
+	} else if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
 		return err
 	}
 	m.set.Count(workaround.StrayVoters)
@@ -80,7 +93,15 @@ func (m *mender) endOfLog(group string) *logEnd {
 	return nil
 }
 
-// admit lets a new member campaign if no assigned node leads, or has a newer log.
+// hasNewestLog reports whether all assigned nodes answer, and none leads or has a newer log than this one.
+func (m *mender) hasNewestLog(ctx context.Context, a seam.Asset, own seam.RaftStatus) bool {
+	return !slices.ContainsFunc(a.Peers, func(id string) bool {
+		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group)
+		return err != nil || !end.yields(own)
+	})
+}
+
+// admit lets a new member campaign if it has the newest log.
 //
 // The server waits for a leader to confirm a new member, and can forget that in a restart. If the leader is lost
 // then, a member with the newest log neither campaigns nor votes for another.
@@ -93,12 +114,7 @@ func (m *mender) admit(ctx context.Context, a seam.Asset) {
 	if !own.Joining || own.LastIndex == 0 || !m.set.On(workaround.StrayVoters) {
 		return
 	}
-	for _, id := range a.Peers {
-		if end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group); err != nil || !end.yields(own) {
-			return
-		}
-	}
-	if m.raft.Admit(node, own) {
+	if m.hasNewestLog(ctx, a, own) && m.raft.Admit(node, own) {
 		m.set.Count(workaround.StrayVoters)
 		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
 			"stream", a.Stream, "consumer", a.ConsumerName)

@@ -1,6 +1,7 @@
 package calls_test
 
 import (
+	"fmt"
 	"reflect"
 	"slices"
 	"sync"
@@ -25,6 +26,34 @@ func TestScaleDownOvertakesANewVoter(t *testing.T) {
 		},
 	})
 }
+
+// The first member has missed the removal of a node, and the others have restarted.
+//
+//workaround:test stray-voters
+func TestTheLastLogHasARemovedVoter(t *testing.T) {
+	t.Parallel()
+	for _, size := range []int{3, 5} {
+		t.Run(fmt.Sprint(size), func(t *testing.T) {
+			c := clusterOf(t, size, true)
+			c.create("S", fmt.Sprintf(`%s,"num_replicas":%d`, inMemory, size))
+			c.publish("S", "ab")
+			c.holds("S", 2, 2)
+			members := c.outlive("S", "")
+			c.locked(members[0].Node, func(fields reflect.Value) { addPeer(fields.Addr().UnsafePointer(), "departed") })
+			for _, m := range members {
+				m.Node.SetObserver(false)
+			}
+			c.publish("S", "c")
+			c.holds("S", 3, 3)
+			c.until("the voter is gone", func() bool {
+				return !slices.ContainsFunc(members, func(m seam.Member) bool { return len(m.Node.VotingPeerNames()) != size })
+			})
+		})
+	}
+}
+
+//go:linkname addPeer github.com/nats-io/nats-server/v2/server.(*raft).addPeer
+func addPeer(raft unsafe.Pointer, id string)
 
 //go:linkname removePeer github.com/nats-io/nats-server/v2/server.(*raft).removePeer
 func removePeer(raft unsafe.Pointer, id string)
