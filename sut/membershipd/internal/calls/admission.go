@@ -45,12 +45,8 @@ func (a *admission) before(subject string, refusal check) error {
 	nameAt := strings.Index(subject, "*")
 	return seam.Intercept(a.srv, subject, func(c *seam.Call) {
 		stream, _, _ := strings.Cut(c.Subject[nameAt:], ".")
-		switch s := a.watch(streamName{c.Account.Name, stream}); {
-		case s == nil:
-		case subject != server.JSApiStreamUpdate:
+		if s := a.watch(streamName{c.Account.Name, stream}); s != nil && subject != server.JSApiStreamUpdate {
 			s.prepareStart(c)
-		case a.set.On(workaround.FailedAssignment):
-			s.replica.AllowGroup()
 		}
 		if a.srv.JetStreamIsLeader() {
 			a.turn.Lock()

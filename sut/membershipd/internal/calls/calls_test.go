@@ -243,6 +243,12 @@ func TestRestores(t *testing.T) {
 					return seam.OpenJetStream(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Node != nil
 				})
 			})
+			// The next assignment can overtake the request for it.
+			c.until("the replica would apply another log", func() bool {
+				return !slices.ContainsFunc(c.servers, func(srv *server.Server) bool {
+					return seam.OpenJetStream(srv).Replica(seam.Asset{Account: "BUS", Stream: name}).Running
+				})
+			})
 			c.check(c.edit(name, ""))
 			c.everywhere(name, "is one of three", func(m seam.Machine) bool { return m.Config().Replicas == 3 })
 			c.holds(name, 2, 2)

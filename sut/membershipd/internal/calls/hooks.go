@@ -39,6 +39,8 @@ func (g *Guard) hooks() []hook {
 		{seam.StreamAwaits, workaround.InterestMoved, byName(func(name streamName) { g.standIn(name) })},
 		{seam.StreamLeads, workaround.RestoreCommit, byName(g.endRestore)},
 		{seam.StreamLeads, workaround.RestoreReceiver, byName(g.releaseLog)},
+		// A scale-down to one replica ends with this event, before the server applies the next assignment.
+		{seam.StreamLeads, workaround.FailedAssignment, g.ofStream(func(s *stream) { s.replica.AllowGroup() })},
 		{seam.StreamLeads, workaround.MirrorStart, g.ofStream((*stream).leadMirror)},
 		{seam.StreamLeads, workaround.SourceTwice, g.ofStream((*stream).startSources)},
 
