@@ -142,6 +142,7 @@ func (w *testWriter) step(n int, s steps.Step) {
 		}
 	case steps.Converge:
 		w.recover()
+	case steps.Intact: // plain nats-server heals nothing
 	case steps.Fault:
 		w.inject(n, s)
 	case steps.Heal:

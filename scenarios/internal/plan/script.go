@@ -118,6 +118,8 @@ func (p *performance) take(ctx context.Context, n int, s script.Step) error {
 		await.Sleep(ctx, time.Duration(s.For))
 	case script.Converge:
 		return p.converge(ctx)
+	case script.Intact:
+		p.lookForHealings(ctx, s)
 	case script.Heal:
 		return p.heal(ctx, s.Fault.Label)
 	case script.Fault:

@@ -1,7 +1,10 @@
 package plan
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"strings"
 	"time"
 
 	"github.com/unibus/unibus/reports"
@@ -10,6 +13,8 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/cluster/observe"
+	"github.com/unibus/unibus/sut/membershipd/health"
 )
 
 // A source or a new leader may need some seconds until a read gets its wanted answer.
@@ -18,7 +23,7 @@ const wantedWithin, askEvery = 20 * time.Second, 500 * time.Millisecond
 // Figures of the measurement of an answer.
 const answered, wanted = "the answer", "the wanted one"
 
-func answerTo(s script.Step) string { return "[" + s.Subject + "]" }
+func answerTo(s script.Step) string { return "[" + cmp.Or(s.Subject, "stream "+s.Stream) + "]" }
 
 // awaitAnswer records nothing after a request that was refused: the wanted answer may depend on it.
 func (p *performance) awaitAnswer(ctx context.Context, n int, s script.Step) {
@@ -33,11 +38,37 @@ func (p *performance) awaitAnswer(ctx context.Context, n int, s script.Step) {
 	}
 }
 
-// WantedAnswers returns the claim about [script.Step.Want], if the script has such steps.
+// lookForHealings takes a [script.Intact] step. It records nothing if a node cannot tell.
+func (p *performance) lookForHealings(ctx context.Context, s script.Step) {
+	const none = "no healing"
+	prefix := fmt.Sprintf("stream %s/%s: ", cmp.Or(s.Account, p.r.Env.Account()), s.Stream)
+	ctx, cancel := context.WithTimeout(ctx, wantedWithin)
+	defer cancel()
+	var healed []string
+	complete := true
+	for _, n := range p.r.Env.Nodes() {
+		var status health.Status
+		if url := n.Endpoints().Status; url != "" && observe.GetJSON(ctx, url, &status) != nil {
+			complete = false
+		}
+		list := status.Replicas.Healed
+		complete = complete && list.Count == len(list.First)
+		for _, line := range list.First {
+			if how, ok := strings.CutPrefix(line, prefix); ok {
+				healed = append(healed, fmt.Sprintf("a healing on %s, which %s", n.ID(), how))
+			}
+		}
+	}
+	if complete || len(healed) > 0 {
+		p.r.Measure(answerTo(s), "", map[string]any{answered: cmp.Or(strings.Join(healed, "; "), none), wanted: none})
+	}
+}
+
+// WantedAnswers returns the claim about [script.Step.Want] and [script.Intact], if the script has such steps.
 func WantedAnswers(id string, sc script.Script) []reports.Claim {
 	c := check.Measured{Same: [][2]string{{answered, wanted}}}
 	for _, s := range sc.Steps {
-		if s.Want != "" {
+		if s.Want != "" || s.Do == script.Intact {
 			c.Names, c.Min = append(c.Names, answerTo(s)), c.Min+1
 		}
 	}

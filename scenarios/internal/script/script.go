@@ -46,6 +46,9 @@ const (
 	Unsubscribe Kind = "unsubscribe"
 	Wait        Kind = "wait"
 	Converge    Kind = "converge" // does nothing while a fault is in force
+	// Intact wants that no node of membershipd has healed its replica of Stream since it started. A healing would
+	// hide the bug that made the replica differ.
+	Intact Kind = "intact"
 	// Fault lasts until the Heal with its label. Without one it ends at once, and the cluster must converge.
 	Fault Kind = "fault"
 	Heal  Kind = "heal"
@@ -170,6 +173,10 @@ func (s Step) check(t cluster.Topology, inForce map[string]bool) error {
 	case Wait, Converge:
 		if s.For < 0 || s.For > maxWait {
 			return fmt.Errorf("a wait lasts up to %v", maxWait)
+		}
+	case Intact:
+		if s.Stream == "" {
+			return errors.New("it needs a stream")
 		}
 	case Fault:
 		d, known := faults.Lookup(s.Fault.Verb)

@@ -34,6 +34,8 @@ func (s Script) Describe(step Step) string {
 	switch step.Do {
 	case Wait:
 		words = append(words, step.For.String())
+	case Intact:
+		words = append(words, step.Stream)
 	case Fault:
 		words = []string{f.Verb, parse(string(f.Args)).plain(), "on", cmp.Or(f.Target.String(), "meta"),
 			labelIf(!s.Lasts(f.Label) && !step.Async, "and recover")}
