@@ -58,9 +58,22 @@ func (s *session) withoutSource(ctx context.Context) error {
 	if !slices.Contains(s.planned, regressions.Tests) {
 		return nil // not worth a build
 	}
-	given, err := program.File(ctx, s.kind, s.opts.SUT)
-	if err == nil {
-		_, _, err = program.SourceOf(ctx, given, s.buildOptions())
+	if s.isOfOtherSource(ctx) {
+		return regressions.ErrOtherSource
 	}
-	return err
+	return nil
+}
+
+// isOfOtherSource reports whether the given binary is shown not to be that of the tree. A build that fails shows
+// nothing: the scenario then stays in the run, and reports the error.
+func (s *session) isOfOtherSource(ctx context.Context) bool {
+	given, err := program.File(ctx, s.kind, s.opts.SUT)
+	if err != nil {
+		return false
+	}
+	if given.Embeds == "" { // such as a script that starts the daemon
+		return true
+	}
+	again, _, err := program.SourceOf(ctx, given, s.buildOptions())
+	return err == nil && again.Digest != given.Digest
 }

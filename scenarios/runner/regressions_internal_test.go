@@ -11,6 +11,7 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 func withRegressions(t *testing.T, o Options, files map[string]string) (*session, error) {
@@ -33,12 +34,17 @@ func withRegressions(t *testing.T, o Options, files map[string]string) (*session
 }
 
 func TestTheGateAsksForGoTestsWhereThereIsSource(t *testing.T) {
+	built, err := program.Resolve(t.Context(), "membershipd", program.Options{})
+	if err != nil {
+		t.Fatal(err)
+	}
 	for _, c := range []struct {
 		sut, backend, source, scenarios string
 		asked, planned                  bool
 	}{
 		{"membershipd", "docker", "../..", "", true, true},
 		{"membershipd", "docker", "../..", "founding", true, false},
+		{built.Path, "docker", t.TempDir(), "", true, true}, // a tree that does not compile
 		{"../..", "process", "", "", true, true},
 		{"membershipd", "docker", "", "", false, false},
 		{"membershipd", "simulation", "../..", "", false, false},

@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
 )
@@ -67,24 +68,24 @@ func withClaims[E evidence](all []E) iter.Seq2[Entry, []string] {
 
 const entriesNote = "entries"
 
-// listing records which entries a run has. A later release has more, and must not miss them in a stored bundle.
+// listing records the claims of a run's entries. A later release has more, and must not miss them in a stored bundle.
 func listing[E evidence](all []E) engine.Step {
-	var names []string
+	var ids []string
 	for _, e := range all {
-		names = append(names, e.entry().Name)
+		ids = append(ids, e.claims()...)
 	}
-	return engine.Do(fmt.Sprintf("list the %d entries", len(names)), func(_ context.Context, r *engine.Run) error {
-		r.Note(entriesNote, strings.Join(names, " "))
+	return engine.Do(fmt.Sprintf("list the %d entries", len(all)), func(_ context.Context, r *engine.Run) error {
+		r.Note(entriesNote, strings.Join(ids, " "))
 		return nil
 	})
 }
 
-// listed keeps the entries of a run's [listing], if it has one.
-func listed[E evidence](r *engine.Run, all []E) []E {
+// listed keeps the claims of a run's [listing], if it has one.
+func listed(r *engine.Run, all []reports.Claim) []reports.Claim {
 	r.Rec.Last(func(h *history.History) {
 		if i := slices.IndexFunc(h.Events, func(e history.Event) bool { return e.Name == entriesNote }); i >= 0 {
-			names := strings.Fields(h.Events[i].Detail)
-			all = slices.DeleteFunc(slices.Clone(all), func(e E) bool { return !slices.Contains(names, e.entry().Name) })
+			ids := strings.Fields(h.Events[i].Detail)
+			all = slices.DeleteFunc(all, func(c reports.Claim) bool { return !slices.Contains(ids, c.ID) })
 		}
 	})
 	return all

@@ -2,6 +2,7 @@ package regressions
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"os"
 	"path/filepath"
 	"slices"
@@ -84,8 +85,9 @@ func TestTheTestsOfEntriesExist(t *testing.T) {
 func TestAStoredRunNeedsNoLaterEntry(t *testing.T) {
 	r := enginetest.DryRun(t, testRun{entries: tests}.scenario(), cluster.Membershipd, 1, false)
 	must(t, listing(tests[:2]).Do(t.Context(), r))
-	if got := listed(r, tests); !slices.Equal(got, tests[:2]) {
-		t.Errorf("the run has the entries %v", got)
+	later := []reports.Claim{{ID: tests[0].Name + answers}, {ID: tests[1].Name}, {ID: tests[2].Name}}
+	if got := listed(r, later); len(got) != 1 || got[0].ID != tests[1].Name {
+		t.Errorf("the run has the claims %v", got)
 	}
 }
 
@@ -138,7 +140,41 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 		t.Errorf("%s, with the log %q (%v)", result.Status, log, err)
 	}
 
-	must(t, os.WriteFile(filepath.Join(tree, "cmd/membershipd/main.go"), []byte("package main; func main() { print() }"),
+	run.entries = nil
+	must(t, os.WriteFile(filepath.Join(tree, "cmd/membershipd/main_test.go"), []byte(`package main
+		import ("os"; "testing")
+		func TestEdit(t *testing.T) { os.WriteFile("main.go", []byte("package main; func main() { print(1) }"), 0) }`),
 		0o600))
-	execute().WantInconclusive(t, "the source tree gives the binary")
+	if edited := execute(); edited.Status != reports.StatusInconclusive || !strings.Contains(edited.Why, "same-source") {
+		t.Errorf("with an edit during the tests, the run is %s: %s", edited.Status, edited.Why)
+	}
+	execute().WantInconclusive(t, ErrOtherSource.Error())
+}
+
+func TestNeighboursOfEachScriptCanRun(t *testing.T) {
+	all, err := Scripts()
+	must(t, err)
+	three := cluster.Single(3, 0)
+	for _, s := range all {
+		before, shapes := s.Lines(), map[string]bool{}
+		const seeds = 5
+		for seed := range uint64(seeds) {
+			near := s.Neighbours(rand.New(rand.NewPCG(seed, uint64(len(s.Steps)))), three.Members())
+			must(t, near.Check(three))
+			shapes[near.Shape()] = true
+			streams, payloads := near.Streams(), map[string]bool{}
+			for _, step := range near.Steps {
+				if step.Want != "" || step.Do == script.Intact || step.Subject != "" && !slices.Contains(streams, step.Stream) {
+					t.Fatalf("the step %+v wants an answer, or is about none of %v", step, streams)
+				}
+				if step.Call().API == script.Publish && payloads[step.Data] {
+					t.Fatalf("the model cannot tell two messages %q apart", step.Data)
+				}
+				payloads[step.Data] = true
+			}
+		}
+		if len(shapes) != seeds || !slices.Equal(s.Lines(), before) {
+			t.Errorf("%d seeds give %d scripts, and leave %q of %q", seeds, len(shapes), s.Lines(), before)
+		}
+	}
 }

@@ -30,6 +30,7 @@ type scripted struct {
 	Entry
 
 	script script.Script
+	alone  script.Script // with the names that its file has
 }
 
 const (
@@ -57,6 +58,15 @@ var readScripts = sync.OnceValues(func() (all []scripted, _ error) {
 	return all, err
 })
 
+// Scripts returns those of the fixed bugs, as their files have them.
+func Scripts() (all []script.Script, _ error) {
+	entries, err := readScripts()
+	for _, e := range entries {
+		all = append(all, e.alone)
+	}
+	return all, err
+}
+
 // readScript reads a plan, or that of a finding.
 func readScript(file string) (e scripted, _ error) {
 	content, err := files.ReadFile("scripts/" + file)
@@ -75,7 +85,7 @@ func readScript(file string) (e scripted, _ error) {
 		return e, cmp.Or(err, errors.New("it has no script; 'chaos shrink' makes one"))
 	}
 	name := strings.TrimSuffix(file, ".json")
-	return scripted{Entry{name, cmp.Or(p.Doc, finding.Promise)}, p.Script.Prefixed(name + separator)}, nil
+	return scripted{Entry{name, cmp.Or(p.Doc, finding.Promise)}, p.Script.Prefixed(name + separator), *p.Script}, nil
 }
 
 // A shared cluster plays all scripts with faults, or all without: a restart hides the bugs that live in memory.
@@ -147,13 +157,13 @@ func (c shared) claims(r *engine.Run) (cs []reports.Claim) {
 		r.NotExamined("The fixed bugs that only a Go test shows: " + Tests + " needs a real binary and its source.")
 	}
 	model := check.JetStream{Unsynced: c.syncInterval > 0, SyncSeconds: c.syncInterval.Seconds()}
-	for _, e := range listed(r, c.scripts()) {
+	for _, e := range c.scripts() {
 		own := model
 		own.StreamPrefix = e.Name + separator
 		cs = append(cs, engine.Claim(e.Name, e.Doc+" Evidence: a script, played by the binary.", own))
 		cs = append(cs, plan.WantedAnswers(e.Name+answers, e.script)...)
 	}
-	return append(append(cs,
+	return append(append(listed(r, cs),
 		engine.Claim("model-allows", "A model of JetStream and core NATS allows all that the scripts saw.", model),
 		engine.Claim("scripts-played", "The cluster took each request that a script needs to reach its bug.",
 			check.Measured{Names: []string{requests}, Needs: []check.Bound{check.Exactly(refused, 0)}}),

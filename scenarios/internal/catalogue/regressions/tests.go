@@ -1,7 +1,9 @@
 package regressions
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"maps"
 	"os"
@@ -39,6 +41,7 @@ const (
 	ofSource  = "source of "
 	passed    = "passed"
 	skipped   = "skipped"
+	changed   = "changed"
 )
 
 func (e tested) measurement() string { return "the test [" + e.Name + "]" } // no other name begins with it
@@ -64,21 +67,26 @@ func (t testRun) claims(r *engine.Run) (cs []reports.Claim) {
 	passes := func(name string) check.Measured {
 		return check.Measured{Names: []string{name}, Bounds: []check.Bound{check.Exactly(check.FigureFailed, 0)}}
 	}
-	for _, e := range listed(r, t.entries) {
+	for _, e := range t.entries {
 		cs = append(cs, engine.Claim(e.Name, fmt.Sprintf("%s Evidence: the Go test %s, on the binary's source.", e.Doc,
 			e.test), passes(e.measurement())))
 	}
-	return append(cs, engine.Claim(allTests, "The Go tests of each package in the binary pass.", passes(ofPackage)),
+	return append(listed(r, cs),
+		engine.Claim(allTests, "The Go tests of each package in the binary pass.", passes(ofPackage)),
 		engine.Claim("same-source", "Before and after the tests, their source gave a binary with the digest of this one.",
-			passes(ofSource+r.Build.Digest)))
+			check.Measured{Names: []string{ofSource + r.Build.Digest}, Needs: []check.Bound{check.Exactly(changed, 0)}}))
 }
 
-func (t testRun) run(ctx context.Context, r *engine.Run) (err error) {
-	var g goCommand
+// ErrOtherSource means that the Go tests at hand can say nothing about a binary.
+var ErrOtherSource = errors.New("the source tree gives another binary")
+
+func (t testRun) run(ctx context.Context, r *engine.Run) error {
 	source := program.Options{Source: r.Settings.Source}
-	if g.tree, g.env, err = program.SourceOf(ctx, r.Build, source); err != nil {
-		return err
+	before, env, err := program.SourceOf(ctx, r.Build, source)
+	if err != nil || before.Digest != r.Build.Digest {
+		return cmp.Or(err, ErrOtherSource)
 	}
+	g := goCommand{tree: before.Source, env: env}
 	args, err := t.arguments(ctx, &g)
 	if err != nil {
 		return err
@@ -89,10 +97,11 @@ func (t testRun) run(ctx context.Context, r *engine.Run) (err error) {
 	if err != nil {
 		return err
 	}
-	if _, _, err := program.SourceOf(ctx, r.Build, source); err != nil {
-		return fmt.Errorf("the source changed during the tests: %w", err)
+	after, _, err := program.SourceOf(ctx, r.Build, source)
+	if err != nil {
+		return err
 	}
-	r.Measure(ofSource+r.Build.Digest, "", map[string]any{check.FigureFailed: false})
+	r.Measure(ofSource+before.Digest, "afterwards it gave "+after.Digest, map[string]any{changed: after.Digest != before.Digest})
 	return nil
 }
 
