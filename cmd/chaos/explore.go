@@ -65,6 +65,7 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
   chaos explore --faults kill,pause,partition   leave out what you know to fail
   chaos explore --faults kill,edit-stream,purge operator actions, too
   chaos explore --features purge,max_msgs       only these features of JetStream
+  chaos explore --stages script                 only fixed bugs, with a few things changed
   chaos explore --nodes 5                       a larger cluster
   chaos explore --workloads key-value --faults-for 20s    one feature, with longer outages
   chaos explore --for 1h --shard 2/4            one of four jobs; 'chaos merge' joins them
@@ -104,7 +105,8 @@ It needs neither Docker nor privileges. Exit codes: 0 no finding or only known b
 	fl.Var(spelling.Flag(&f.opts.FaultsFor, 0), "faults-for",
 		"virtual `time` of the faults in each run (default 5s, and up to 30s in some clusters)")
 	fl.StringSliceVar(&f.opts.Stages, "stages", nil,
-		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+" (default all)")
+		"`when` the faults begin, comma separated: "+strings.Join(explore.Stages(), ", ")+
+			"; script varies the scripts of membershipd's fixed bugs (default all)")
 	fl.IntVar(&f.opts.Findings, "findings", 0, "end after this `number` of findings; 0 for no limit")
 	fl.BoolVar(&f.opts.AllNew, "all-new", false, "do not recognise known bugs: they are findings like any other")
 	fl.BoolVar(&f.target.Checkup, "check", false, checkUsage)

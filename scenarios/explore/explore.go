@@ -15,9 +15,11 @@ import (
 
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
 	"github.com/unibus/unibus/scenarios/internal/explore/variant"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/script"
 	"github.com/unibus/unibus/scenarios/simulated"
 	"github.com/unibus/unibus/sut/cluster/simulation"
 )
@@ -64,6 +66,7 @@ type Options struct {
 
 	fixed      map[string]planner.Args // see [Options.withVerbs]
 	namesVerbs bool                    // every run then has some of them
+	neighbours int                     // percent of the clusters; see [Setup.withNeighbours]
 }
 
 // Check returns what is wrong with the options for any target.
@@ -72,7 +75,8 @@ func (o Options) Check() error {
 		return fmt.Errorf("faults go on for 1s to %v, not for %v", maxFaultsFor, o.FaultsFor)
 	}
 	verbs := o.withVerbs().Verbs
-	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs), allKnown("stage", o.Stages, Stages()),
+	errs := []error{allKnown("fault", o.Kinds, Kinds()), planner.CheckVerbs(verbs),
+		allKnown("stage", o.Stages, append(Stages(), guest.Scripted)),
 		allKnown("topology", o.Topologies, Topologies()), allKnown("feature", o.Features, Features()),
 		allKnown("setting", o.Settings, append(Settings(), NoSettings))}
 	for _, verb := range verbs {
@@ -188,6 +192,9 @@ func (s Setup) complete(opts Options) (_ Options, notes []string, err error) {
 			return opts, nil, err
 		}
 	}
+	if opts, err = s.withNeighbours(opts); err != nil {
+		return opts, nil, err
+	}
 	if len(opts.Stages) == 0 {
 		// A first start is the same with all workloads, and a node lags only after minutes. So these two
 		// are drawn less often.
@@ -279,6 +286,9 @@ func (e *explorer) seed() uint64 {
 // exploreCluster forms a cluster, and does runs on copies of it for as long as they gain something.
 func (e *explorer) exploreCluster(ctx context.Context) error {
 	seed := e.seed()
+	if draws(rand.New(rand.NewPCG(seed, 4)), e.opts.neighbours) {
+		return e.exploreNeighbours(ctx, seed)
+	}
 	e.mu.Lock()
 	start := e.swarm.next(e.corpus, seed)
 	e.mu.Unlock()
@@ -291,6 +301,11 @@ func (e *explorer) exploreCluster(ctx context.Context) error {
 	if c.best.Score = 0; !p.loaded {
 		c.space, c.best.Reseeds, runs = planner.Space{}, nil, 1 // the claims say why
 	}
+	return e.search(ctx, c, runs)
+}
+
+// search does so many runs on a cluster, and more if they gain something.
+func (e *explorer) search(ctx context.Context, c *search, runs int) error {
 	for ; c.runs < min(runs, maxRuns) && c.failed < maxFailed && e.wanted(1); c.runs++ {
 		score, err := e.run(ctx, c)
 		if err != nil {
@@ -320,6 +335,8 @@ type search struct {
 	failed int
 	best   sample   // of the corpus, until a run has a score
 	todo   []moment // at which something was new
+
+	scripts []script.Script // whose neighbours take the place of space; they get no score
 }
 
 // run does one run, and returns its score.
@@ -368,7 +385,7 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 	}
 	if len(res.Failed) > 0 {
 		c.failed++
-	} else {
+	} else if c.scripts == nil {
 		e.mu.Lock()
 		score = usual.score(v.gain)
 		e.mu.Unlock()
@@ -384,6 +401,10 @@ func (e *explorer) run(ctx context.Context, c *search) (score float64, err error
 
 // next continues from a moment, forks the run of a sample, or begins anew. It returns where it began.
 func (c *search) next(ctx context.Context, seed uint64, obs observer) (_ Result, from Offset, err error) {
+	if c.scripts != nil {
+		res, err := c.nextNeighbours(ctx, seed, obs)
+		return res, 0, err
+	}
 	m := c.root
 	if len(c.todo) > 0 {
 		m, c.todo = c.todo[0], c.todo[1:]

@@ -135,12 +135,11 @@ func (r Run) check(t cluster.Topology) error {
 		}
 	}
 	if r.script == nil {
-		return r.Start.check()
+		return cmp.Or(allKnown("stage", []string{cmp.Or(r.Stage, Running)}, Stages()), r.Start.check())
 	}
 	if r.Stage != guest.Scripted || len(r.Steps)+len(r.Workloads) > 0 {
 		return fmt.Errorf("a run with a script has the stage %q, and no other steps or workloads", guest.Scripted)
 	}
-	r.Stage = Running
 	return cmp.Or(r.script.Check(t), r.Start.check())
 }
 

@@ -115,7 +115,11 @@ func (r Result) notes() (notes []string) {
 
 // countSteps counts the steps that were not taken, and returns the verbs of the others.
 func (s *Summary) countSteps(r Result) (taken []string) {
-	for _, step := range r.Run.Steps {
+	steps := r.Run.Steps
+	if r.Run.script != nil {
+		steps = r.Run.script.Faults()
+	}
+	for _, step := range steps {
 		taken = append(taken, step.Verb)
 	}
 	for _, verb := range r.notTaken {

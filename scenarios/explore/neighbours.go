@@ -1,0 +1,56 @@
+package explore
+
+import (
+	"context"
+	"fmt"
+	"math/rand/v2"
+	"slices"
+
+	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+// neighboursPercent of the clusters play neighbours of the scripts of fixed bugs, if there are other stages too.
+const neighboursPercent = 15
+
+// withNeighbours takes the stage of scripts out of the options, and sets its share of the clusters. The scripts are
+// those of membershipd, and have their own cluster, requests and faults.
+func (s Setup) withNeighbours(o Options) (Options, error) {
+	suits := s.job.Build.Kind == cluster.Membershipd && s.Experiment == "" && s.Nodes == 0 && o.FaultsFor == 0 &&
+		len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
+	named, others := slices.Contains(o.Stages, guest.Scripted), without(o.Stages, guest.Scripted)
+	switch {
+	case named && !suits:
+		return o, fmt.Errorf("the stage %s is for membershipd, and chooses its own nodes, workloads and faults",
+			guest.Scripted)
+	case named && len(others) == 0:
+		o.neighbours = 100
+	case named, suits && len(others) == 0:
+		o.neighbours = neighboursPercent
+	}
+	o.Stages = others
+	return o, nil
+}
+
+// exploreNeighbours forms an empty cluster, and plays changed scripts on copies of it.
+func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
+	known, err := regressions.Scripts()
+	if err != nil {
+		return err
+	}
+	start := Start{Seed: seed, Stage: guest.Scripted, FaultsFor: Offset(maxFaultsFor)}
+	p, err := newPlayer(ctx, e.Setup, start, Output{})
+	if err != nil {
+		return err
+	}
+	c := &search{player: p, visit: visit{all: &e.corpus.reached}, scripts: known}
+	return e.search(ctx, c, maxRuns)
+}
+
+// nextNeighbours plays those of one script.
+func (c *search) nextNeighbours(ctx context.Context, seed uint64, obs observer) (Result, error) {
+	rng, start := rand.New(rand.NewPCG(seed, 5)), c.root.run.Start
+	near := pick(rng, c.scripts).Neighbours(rng, c.layout(start).Members())
+	return c.repeat(ctx, Run{Start: start, Reseeds: []Reseed{{0, seed}}, script: &near}, obs)
+}

@@ -1,0 +1,36 @@
+package explore
+
+import (
+	"slices"
+	"testing"
+
+	"github.com/unibus/unibus/scenarios/internal/explore/guest"
+	"github.com/unibus/unibus/sut/cluster"
+)
+
+func TestNeighboursLeaveANarrowedSearchAlone(t *testing.T) {
+	const refused = -1
+	scripts := []string{guest.Scripted}
+	for name, c := range map[string]struct {
+		kind    cluster.Kind
+		opts    Options
+		percent int
+	}{
+		"by default":     {cluster.Membershipd, Options{}, neighboursPercent},
+		"alone":          {cluster.Membershipd, Options{Stages: scripts}, 100},
+		"among others":   {cluster.Membershipd, Options{Stages: []string{Running, guest.Scripted}}, neighboursPercent},
+		"other stages":   {cluster.Membershipd, Options{Stages: []string{Running}}, 0},
+		"named faults":   {cluster.Membershipd, Options{Verbs: []string{"kill"}}, 0},
+		"plain server":   {cluster.NATSServer, Options{}, 0},
+		"asked of plain": {cluster.NATSServer, Options{Stages: scripts}, refused},
+		"contradictory":  {cluster.Membershipd, Options{Stages: scripts, Workloads: []string{"users"}}, refused},
+	} {
+		var s Setup
+		s.job.Build.Kind = c.kind
+		got, err := s.withNeighbours(c.opts)
+		if (err != nil) != (c.percent == refused) ||
+			err == nil && (got.neighbours != c.percent || slices.Contains(got.Stages, guest.Scripted)) {
+			t.Errorf("%s: %d %%, with the stages %v (%v)", name, got.neighbours, got.Stages, err)
+		}
+	}
+}
