@@ -77,14 +77,17 @@ func TestReadmeMapsTheFolder(t *testing.T) {
 
 // Each open finding has a row with its cause.
 func TestOpenFindingsAreExplained(t *testing.T) {
-	files, err := fs.Glob(os.DirFS("regress"), "testdata/open/*.json")
-	if err != nil {
-		t.Fatal(err)
-	}
-	page := read(t, "regress/OPEN.md")
-	for _, file := range files {
-		if !strings.Contains(page, "]("+file+") | ") {
-			t.Errorf("regress/OPEN.md has no row for %s", file)
+	for name, findings := range map[string]string{"regress/OPEN.md": "testdata/open/*.json",
+		"regress/testdata/untraced/README.md": "*.json"} {
+		files, err := fs.Glob(os.DirFS(path.Dir(name)), findings)
+		if err != nil {
+			t.Fatal(err)
+		}
+		page := read(t, name)
+		for _, file := range files {
+			if !strings.Contains(page, "]("+file+") | ") {
+				t.Errorf("%s has no row for %s", name, file)
+			}
 		}
 	}
 }
