@@ -17,8 +17,8 @@ import (
 )
 
 // inherited are the bugs with a script that membershipd has too.
-var inherited = []string{"batch-at-limit", "expected-wildcard", "filter-ignored", "mirror-unlimited",
-	"paced-redelivery"}
+var inherited = []string{"batch-at-limit", "expected-wildcard", "filter-ignored", "mirror-shifted",
+	"mirror-unlimited", "paced-redelivery"}
 
 // scripts yields them by the id of their bug.
 func scripts(t *testing.T) iter.Seq2[string, explore.Finding] {
@@ -94,5 +94,21 @@ func TestPageShowsTheScripts(t *testing.T) {
 	}
 	if err != nil || !bytes.Equal(page, want) {
 		t.Errorf("FINDINGS.md is outdated: go test ./scenarios/regress -run Page -update (%v)", err)
+	}
+}
+
+// A node is away while a message of S1 expires and max_age is lifted. It returns with that message, and is healed.
+func TestAHealingFailsTheStepIntact(t *testing.T) {
+	if testing.Short() {
+		t.Skip("builds the daemon for the simulation")
+	}
+	f, err := explore.ReadFinding("testdata/healed/expired-while-away.json")
+	if err != nil {
+		t.Fatal(err)
+	}
+	res, err := explore.Replay(t.Context(), built.setup(t, f.Target), f, explore.Output{})
+	if err != nil || len(res.Failed) != 1 ||
+		!strings.Contains(res.Failed[0].Detail, "[stream S1]: the answer is a healing on n3") {
+		t.Errorf("the script fails with %+v (%v)", res.Failed, err)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 )
 
-// An acceptance lets a build of membershipd pass with a failure that somebody has traced. It never covers a failure
+// An acceptance lets a build of membershipd pass with a failure whose cause is traced. It never covers a failure
 // that the baseline is shown to lack.
 type acceptance struct {
 	finding  string   // its row in scenarios/regress/OPEN.md

@@ -140,6 +140,12 @@ func ofStreams() []Bug {
 			{Name: `model-allows-over-limit`, Text: []string{replicated + `discard_new` + then + `mirror`}},
 		},
 	}, {
+		ID: "mirror-shifted", Membershipd: true,
+		Signatures: []Signature{
+			{Name: `model-allows-copy-differs`,
+				Text: []string{`^Stream \w+ \[R1` + then + `discard_new` + then + `mirror`, `has another message there`}},
+		},
+	}, {
 		ID: "emptied-store", Damages: true,
 		Signatures: []Signature{
 			{Name: stalled + `|raft-rules-election-stalled`, Steps: powerLoss,

@@ -2341,6 +2341,11 @@ bugs:
   link: scenarios/regress/testdata/scripts/mirror-unlimited.json
   releases: [v2.15.3..]
 
+- id: mirror-shifted
+  what: after a mirror with one replica has refused a message at its limit, it stores later ones at lower sequences
+  link: scenarios/regress/testdata/scripts/mirror-shifted.json
+  releases: [v2.15.3..]
+
 - id: emptied-store
   what: a power failure takes the last sequence of an emptied stream; a majority of such replicas elects no leader
   link: scenarios/regress/testdata/generated/emptied-store.json
