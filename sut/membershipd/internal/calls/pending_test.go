@@ -137,20 +137,24 @@ func TestLastPerSubjectAwaitsTheAckOfItsLastMessage(t *testing.T) {
 	}
 }
 
-func TestFollowersForgetAMessageThatLeftTheFilter(t *testing.T) {
-	const name, wait = "refiltered", `,"ack_wait":2000000000`
+// A replica can lack a message that the others have. If it took that for an ack, it would remove the job from all of
+// them once it is healed and leads.
+func TestAFollowerAwaitsTheAckOfAJobThatItLacks(t *testing.T) {
+	const name, ticks = "lacking", 4
 	c := newCluster(t, true)
-	c.create(name, `,"max_msgs":1`)
-	c.check(c.consumer(name, "c", wait))
-	c.publish(name, "b")
+	c.create(name, `,"retention":"workqueue"`)
+	c.check(c.consumer(name, "c", ""))
+	c.publish(name, "ab")
+	c.holds(name, 2, 2)
 	c.next(name)
 	c.pending(name, 1)
-	c.check(c.consumer(name, "c", wait+onlyA))
-	c.everywhere(name, "has the new filter", func(m seam.Machine) (filtered bool) {
-		ledgers := m.Ledgers()
-		ledgers.Named("c", func(l seam.Ledger) { filtered = l.Config().FilterSubject != "" })
-		return filtered
+	c.everywhere(name, "leads the consumer, or has lost the job", func(m seam.Machine) bool {
+		if !m.Member().Consumers()[0].Node.Leader() {
+			_, _ = m.Store().RemoveMsg(1) // the result shows
+			return m.Store().State().FirstSeq == 2
+		}
+		return true
 	})
-	c.publish(name, "c")
-	c.pending(name)
+	await.Sleep(t.Context(), ticks*time.Second) // of the Guard, which must do nothing
+	c.pending(name, 1)
 }

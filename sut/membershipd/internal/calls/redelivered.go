@@ -1,9 +1,6 @@
 package calls
 
 import (
-	"maps"
-	"slices"
-
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -28,22 +25,6 @@ func (s *stream) forgetRedeliveries(c seam.Ledger) {
 		if seq < state.AckFloor.Stream && state.Pending[seq] == nil && !failed {
 			s.set.Count(workaround.RedeliveredStays)
 			c.AckHere(0, seq)
-		}
-	}
-}
-
-// forgetGone ends a follower's wait for the acks of messages before the stream's first one. The leader replicates
-// that only if the consumer's filters still match them.
-func (s *stream) forgetGone(c seam.Ledger) {
-	first := s.state().FirstSeq
-	state, err := c.Store().BorrowState()
-	if err != nil || state == nil || len(state.Pending) == 0 || state.AckFloor.Stream+1 >= first {
-		return
-	}
-	for _, seq := range slices.Sorted(maps.Keys(state.Pending)) {
-		if p := state.Pending[seq]; seq < first && p != nil {
-			s.set.Count(workaround.RedeliveredStays)
-			c.AckHere(p.Sequence, seq)
 		}
 	}
 }

@@ -100,8 +100,6 @@ func (s *stream) tend(keepIDsFor func() time.Duration) {
 			case !l.counted && !l.checked:
 				uncounted = append(uncounted, c)
 			}
-		} else if rests && s.set.On(workaround.RedeliveredStays) {
-			s.forgetGone(c)
 		}
 	})
 	for _, name := range deaf {

@@ -339,7 +339,7 @@ var table = [...]Workaround{
 	},
 	RedeliveredStays: {
 		Name: "redelivered-stays", Harm: Minor, BugIDs: []string{"redelivered-stays"},
-		Bug: "Followers keep counting messages that are acknowledged or gone.",
+		Bug: "Followers keep counting acknowledged messages as redelivered.",
 	},
 	JobStays: {
 		Name: "job-stays", Harm: Minor, BugIDs: []string{"job-stays"},
