@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
 	"github.com/unibus/unibus/sut/membershipd/repair"
+	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 // TestAReplicaThatReturnsIsNotTrusted edits streams while n3 is down. It must catch up without any healing.
@@ -58,6 +59,21 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 	if s := aged.status(2); s.Healed.Count+s.Differ.Count > 0 {
 		t.Errorf("n3 has come to differ: %+v", s)
 	}
+	t.Run("missed edit", func(t *testing.T) {
+		counted.T = t
+		watch, replica, consumer := c.nodes[2].server.Probation, counted.member(2, ""), counted.member(2, "c").Node
+		untilTrue(t, "n3 leads the consumer", func() bool {
+			for i := range 2 {
+				_ = counted.member(i, "c").Node.StepDown(consumer.ID()) // fails unless it leads
+			}
+			return consumer.Leader()
+		})
+		term := consumer.Term()
+		watch.MissesEdit(streams.AccountBus, replica.Machine())
+		untilTrue(t, "it has stepped down, and serves again", func() bool {
+			return consumer.Term() > term && !watch.Holds(replica.Machine()) && !consumer.IsObserver()
+		})
+	})
 	t.Run("alone", func(t *testing.T) {
 		aged.T = t
 		loseTouchAndReturn(t, c, aged)
@@ -65,9 +81,12 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 }
 
 func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
-	// A node that has lost the others may miss an edit too.
+	// A node that has lost the others may miss an edit too, such as that which sets a first limit.
+	unlimited := newComparedStream(t, c, jetstream.StreamConfig{Name: "unlimited"})
+	unlimited.awaitEqual()
 	c.stop(0)
 	c.stop(1)
+	untilTrue(t, "n3 would lead no consumer", unlimited.member(2, "c").Node.IsObserver)
 	aged.connect(2)
 	untilTrue(t, "n3 neither reads nor campaigns", func() bool {
 		return !aged.answersDirect() && aged.member(2, "c").Node.IsObserver()

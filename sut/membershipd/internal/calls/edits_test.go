@@ -15,14 +15,16 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-// orderEdits gives all servers the barrier of package edits. The map takes a checkpoint function for each stream.
+// orderEdits gives all servers the barrier of package edits. The map takes a checkpoint function for each stream,
+// and gets the replicas that miss an edit.
 func (c *cluster) orderEdits(set *workaround.Set) *sync.Map {
 	var checkpoints sync.Map
 	var running sync.WaitGroup
 	ctx, cancel := context.WithCancel(workaround.NewContext(c.Context(), set))
 	for _, srv := range c.servers {
 		cfg := edits.Config{Server: srv, System: c.connect(srv, "SYS"), Log: slog.New(slog.DiscardHandler),
-			Peers: func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
+			Peers:  func() map[string]bool { return map[string]bool{"n0": true, "n1": true, "n2": true} },
+			Missed: func(_ string, m seam.Machine) { checkpoints.Store(m, true) },
 			Checkpoint: func(m seam.Machine) error {
 				if f, ok := checkpoints.Load(m.Config().Name); ok {
 					return f.(func(seam.Machine) error)(m)
@@ -90,6 +92,10 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 			c.create(name, "")
 			checkpoints.Store(name, hangsIf(false))
 			c.until("the edit is made", func() bool { return c.edit(name, limited) == nil })
+			c.everywhere(name, "knows whether it has missed the edit", func(m seam.Machine) bool {
+				_, missed := checkpoints.Load(m)
+				return missed || m.Node().Leader()
+			})
 		},
 		"leaderless": func(c *cluster, name string) {
 			c.create(name, "")

@@ -11,6 +11,7 @@
 //
 // Every step has a time limit. The edit is refused if the stream's leader misses one of the first two, or if a
 // checkpoint fails. A follower that misses a step is like one that is down: it may come to differ, and is then healed.
+// Until then it is on probation, see [Config.Missed].
 package edits
 
 import (
@@ -44,13 +45,16 @@ type Config struct {
 	Log        *slog.Logger
 	Peers      func() map[string]bool // the other nodes, and whether each is up
 	Checkpoint func(seam.Machine) error
+	// Missed gets a replica whose limits change although it has taken no checkpoint for that. It may evict other
+	// messages than its peers.
+	Missed func(account string, m seam.Machine)
 }
 
 type barrier struct {
 	Config
 
 	js   *seam.Assigner
-	held map[target]context.CancelFunc // only receive uses it
+	held sync.Map // target -> *hold
 
 	mu      sync.Mutex
 	waiting map[target][]edit // has a key while a goroutine works on that stream
@@ -77,7 +81,7 @@ func Run(ctx context.Context, cfg Config) error {
 	if js == nil {
 		return nil // the server stops
 	}
-	b := &barrier{Config: cfg, js: js, waiting: map[target][]edit{}, held: map[target]context.CancelFunc{}}
+	b := &barrier{Config: cfg, js: js, waiting: map[target][]edit{}}
 	if err := b.interceptAll(ctx); err != nil {
 		return err
 	}
@@ -93,6 +97,9 @@ func Run(ctx context.Context, cfg Config) error {
 func (b *barrier) interceptAll(ctx context.Context) error {
 	if !workaround.FromContext(ctx).On(workaround.EditBarrier) {
 		return nil
+	}
+	if meta := seam.MetaNode(b.Server); meta != nil {
+		b.js.OnEdits(meta, b.beforeEdit)
 	}
 	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesRules, changesRules),
 		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))

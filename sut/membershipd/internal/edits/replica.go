@@ -3,6 +3,7 @@ package edits
 import (
 	"context"
 	"encoding/json"
+	"sync/atomic"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -38,20 +39,34 @@ type response struct {
 	Failed bool `json:"failed,omitempty"` // its checkpoint
 }
 
+// A hold is a replica's part in a round. It ends with the release, or after holdLimit.
+type hold struct {
+	release context.CancelFunc
+	ready   atomic.Bool // the replica has applied all writes before the edit
+}
+
+// holdOn returns nil outside a round.
+func (b *barrier) holdOn(t target) *hold {
+	found, _ := b.held.Load(t)
+	h, _ := found.(*hold)
+	return h
+}
+
 // receive begins and ends holds in the order of the requests, and waits for nothing.
 func (b *barrier) receive(ctx context.Context, msg *nats.Msg) {
 	var r request
 	if json.Unmarshal(msg.Data, &r) != nil {
 		return
 	}
-	if release := b.held[r.target]; release != nil && (r.Step == stepHold || r.Step == stepRelease) {
-		release()
-		delete(b.held, r.target)
+	if h := b.holdOn(r.target); h != nil && (r.Step == stepHold || r.Step == stepRelease) {
+		h.release()
 	}
 	switch r.Step {
 	case stepHold:
 		held, release := context.WithTimeout(ctx, holdLimit)
-		b.held[r.target] = release
+		h := &hold{release: release}
+		b.held.Store(r.target, h)
+		context.AfterFunc(held, func() { b.held.CompareAndDelete(r.target, h) })
 		go b.answer(held, r, msg)
 	case stepCheckpoint, stepConfirm:
 		go b.answer(ctx, r, msg)
@@ -75,16 +90,37 @@ func (b *barrier) answer(ctx context.Context, r request, msg *nats.Msg) {
 	case r.Step == stepConfirm:
 		reach(limited, seam.MetaNode(b.Server), r.Index)
 	default:
-		node := m.Node()
-		reach(limited, node, r.Index)
+		node, h := m.Node(), b.holdOn(r.target)
+		reached := reach(limited, node, r.Index)
 		if err := b.Checkpoint(m); err != nil {
 			b.Log.Warn("cannot make a stream durable before its edit", "stream", r.Stream, "error", err)
 			resp.Failed = true
+		}
+		if h != nil {
+			h.ready.Store(reached)
 		}
 		resp.Unheld = node != nil && !node.Leader()
 	}
 	body, _ := json.Marshal(resp) // cannot fail
 	_ = msg.Respond(body)         // the step has a time limit
+}
+
+// beforeEdit may take no lock of the server.
+func (b *barrier) beforeEdit(account string, old, next *server.StreamConfig) {
+	h := b.holdOn(target{account, next.Name})
+	if h != nil && h.ready.Load() || old != nil && limitsOf(old) == limitsOf(next) {
+		return
+	}
+	go func() { // the server writes the new settings to the disk before it evicts anything
+		m, ok := seam.MachineOf(b.Server, account, next.Name)
+		if ok && (old != nil || limitsOf(new(m.Config())) != limitsOf(next)) {
+			b.Missed(account, m)
+		}
+	}()
+}
+
+func limitsOf(c *server.StreamConfig) [4]int64 {
+	return [4]int64{max(c.MaxMsgs, 0), max(c.MaxBytes, 0), max(c.MaxMsgsPer, 0), int64(c.MaxAge)}
 }
 
 // holdWrites keeps a leader from proposing until ctx ends. It returns false for a follower.
@@ -105,11 +141,8 @@ func drain(ctx context.Context, node server.RaftNode) (committed uint64, drained
 	return committed, drained
 }
 
-func reach(ctx context.Context, node server.RaftNode, index uint64) {
-	if node == nil {
-		return
-	}
-	await.Until(ctx, poll, func() bool {
+func reach(ctx context.Context, node server.RaftNode, index uint64) bool {
+	return node == nil || await.Until(ctx, poll, func() bool {
 		_, _, applied := node.Progress()
 		return applied >= index
 	})

@@ -125,7 +125,7 @@ func (s *Server) StartGuards(ctx context.Context, tasks *supervisor.Group, sys *
 	})
 	tasks.GoOrFail("edit barrier", func(ctx context.Context) error {
 		return edits.Run(ctx, edits.Config{Server: s.NATS, System: sys, Log: s.cfg.Log, Peers: peersUp,
-			Checkpoint: s.Keeper.Checkpoint})
+			Checkpoint: s.Keeper.Checkpoint, Missed: s.Probation.MissesEdit})
 	})
 	return nil
 }

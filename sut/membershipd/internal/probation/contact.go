@@ -9,6 +9,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -71,6 +72,20 @@ func (w *Watch) checkContact() {
 	}
 }
 
+// MissesEdit begins a probation of a replica that gets new limits at another point than its peers. Its consumers step
+// down: they would pass over what only this replica evicts, and a work queue would then remove that everywhere.
+func (w *Watch) MissesEdit(account string, m seam.Machine) {
+	if !w.Workarounds.On(workaround.Probation) || account != streams.AccountBus || m.Group() == nil {
+		return
+	}
+	r, _ := w.hold(account, m)
+	for _, consumer := range r.reads.Consumers() {
+		r.keepFromLeading(consumer.Node)
+		_ = consumer.Node.StepDown() // it fails unless this node leads
+	}
+	r.mute()
+}
+
 // lostTouch may be called again during a probation, in which the replica can have got a max_age.
 func (w *Watch) lostTouch(m seam.Machine) {
 	r, began := w.hold(streams.AccountBus, m)
@@ -108,14 +123,14 @@ func (w *Watch) follows(node server.RaftNode) bool {
 	return !known || node.Leader() && node.Quorum() || s.State == server.Follower && time.Since(s.Heard) < silence
 }
 
-// exposed yields the replicas that a missed edit can harm.
+// exposed yields the replicas that a missed edit can harm. That may be the one which sets their first limit.
 func (w *Watch) exposed(yield func(seam.Machine) bool) {
 	account, err := w.Server.LookupAccount(streams.AccountBus)
 	if err != nil {
 		return // the server is stopping
 	}
 	for _, m := range seam.Machines(account) {
-		if cfg := m.Config(); cfg.Replicas > 1 && editsMatter(account.Name, cfg) && !yield(m) {
+		if m.Config().Replicas > 1 && !yield(m) {
 			return
 		}
 	}

@@ -2,6 +2,7 @@ package seam
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -17,6 +18,7 @@ const (
 	opAssignStream   = 0
 	opAssignConsumer = 1
 	opRemoveConsumer = 3
+	opUpdateStream   = 11
 )
 
 // OnAssignments lets f replace the JSON of each assignment before this server applies it. One is late if the meta
@@ -38,6 +40,37 @@ func OnAssignments(srv *server.Server, f func(assignment []byte, late bool) []by
 			}
 		}
 	})
+}
+
+// OnEdits tells f of each edit of a stream that this server is about to apply. f runs under the lock of the meta group.
+// old is nil if the present settings cannot be read without waiting. The edits in a snapshot are missed.
+func (j *JetStream) OnEdits(meta server.RaftNode, f func(account string, old, next *server.StreamConfig)) {
+	onCommitted(meta, func(committed *server.CommittedEntry) {
+		for _, e := range committed.Entries {
+			if e.Type != server.EntryNormal || len(e.Data) == 0 || e.Data[0] != opUpdateStream {
+				continue
+			}
+			var edit struct {
+				Client server.ClientInfo
+				Stream server.StreamConfig
+			}
+			if json.Unmarshal(e.Data[1:], &edit) == nil {
+				account := cmp.Or(edit.Client.Service, edit.Client.Account)
+				f(account, j.tryConfig(account, edit.Stream.Name), &edit.Stream)
+			}
+		}
+	})
+}
+
+func (j *JetStream) tryConfig(account, stream string) *server.StreamConfig {
+	if !jsLock.of(j.js).TryRLock() { // its holder may wait for the lock of the meta group
+		return nil
+	}
+	defer jsLock.of(j.js).RUnlock()
+	if sa := appliedStream(j.js, account, stream); sa != nil {
+		return *saConfig.of(sa)
+	}
+	return nil
 }
 
 // onCommitted lets f change entries before this server applies them. It runs under the lock of the group.

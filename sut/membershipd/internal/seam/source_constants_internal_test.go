@@ -18,7 +18,8 @@ func TestServerHasRestatedConstants(t *testing.T) {
 	want := map[string]string{"defaultMetaGroupName": strconv.Quote(metaGroup)}
 	for name, n := range map[string]int64{
 		"assignStreamOp": opAssignStream, "assignConsumerOp": opAssignConsumer, "removeConsumerOp": opRemoveConsumer,
-		"streamMsgOp": opMessage, "purgeStreamOp": opPurge, "deleteMsgOp": opDelete, "updateAcksOp": opAck,
+		"updateStreamOp": opUpdateStream,
+		"streamMsgOp":    opMessage, "purgeStreamOp": opPurge, "deleteMsgOp": opDelete, "updateAcksOp": opAck,
 		"compressedStreamMsgOp": opCompressedMessage, "deleteRangeOp": opSkip, "batchMsgOp": opBatch,
 		"batchCommitMsgOp": opBatchCommit,
 
