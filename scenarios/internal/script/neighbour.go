@@ -37,7 +37,12 @@ var (
 func (s Script) Neighbours(rng *rand.Rand, nodes []cluster.NodeID) Script {
 	shared := &neighbour{rng: rng, nodes: nodes}
 	// After a change, other answers may be right, and a healing too.
-	shared.Steps = each(s.Unanswered().Steps, func(step *Step) { step.Want = "" })
+	shared.Steps = each(s.Unanswered().Steps, func(step *Step) {
+		step.Want = ""
+		if step.Fault.Target.Stream != "" { // or each copy would need a fault of its own
+			step.Fault.Target = shared.oneNode()
+		}
+	})
 	shared.Steps = slices.DeleteFunc(shared.Steps, func(step Step) bool { return step.Do == Intact })
 	shared.change(rng.IntN(3), shared.nodeAway, shared.restart)
 	var copies []Script
@@ -68,7 +73,11 @@ func (n *neighbour) change(times int, ways ...func()) {
 // nodeAway lets a node miss some steps.
 func (n *neighbour) nodeAway() {
 	from := n.after(0)
-	until := from + n.rng.IntN(len(n.Steps)-from+1)
+	rest := Script{Steps: n.Steps[from:]}
+	if slices.ContainsFunc(n.Steps[:from], func(s Step) bool { return s.Do == Fault && rest.Lasts(s.Fault.Label) }) {
+		return // without a quorum, each request would wait for its timeout
+	}
+	until := n.after(from - 1)
 	if next := slices.IndexFunc(n.Steps[from:until], func(s Step) bool { return s.Do == Fault }); next >= 0 {
 		until = from + next
 	}

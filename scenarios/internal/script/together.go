@@ -39,7 +39,9 @@ func (s Script) Prefixed(prefix string) Script {
 			step.Data = prefix + step.Data // the model knows a message by its payload
 		}
 		step.Subject, step.Data, step.Stream = rename(step.Subject), rename(step.Data), rename(step.Stream)
-		step.Header = mapValues(step.Header, func(_, value string) string { return rename(value) })
+		step.Header = mapValues(step.Header, func(key, value string) string {
+			return labelIf(key == "Nats-Batch-Id", prefix) + rename(value) // and a batch by its id
+		})
 		step.Fault.Target.Stream, step.Want = rename(step.Fault.Target.Stream), rename(step.Want)
 	})}
 }

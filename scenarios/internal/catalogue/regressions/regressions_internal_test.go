@@ -161,6 +161,9 @@ func TestNeighboursOfEachScriptCanRun(t *testing.T) {
 		for seed := range uint64(seeds) {
 			near := s.Neighbours(rand.New(rand.NewPCG(seed, uint64(len(s.Steps)))), three.Members())
 			must(t, near.Check(three))
+			if n := len(near.Faults()); n > len(s.Faults())+2 {
+				t.Errorf("the copies of %q do not share their %d faults", before, n)
+			}
 			shapes[near.Shape()] = true
 			streams, payloads := near.Streams(), map[string]bool{}
 			for _, step := range near.Steps {
