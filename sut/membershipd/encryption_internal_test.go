@@ -12,6 +12,7 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/backup"
@@ -100,7 +101,11 @@ func (c vaultCluster) fill() {
 		consumer, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
 		return err == nil
 	})
-	m, err := consumer.Next()
+	var m jetstream.Msg
+	untilTrue(c.t, "this node knows where the consumer takes pulls", func() bool {
+		m, err = consumer.Next()
+		return !errors.Is(err, nats.ErrNoResponders)
+	})
 	c.must(err)
 	c.must(m.DoubleAck(ctx))
 	c.wantVault()
