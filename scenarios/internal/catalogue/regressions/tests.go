@@ -101,7 +101,8 @@ func (t testRun) run(ctx context.Context, r *engine.Run) error {
 	if err != nil {
 		return err
 	}
-	r.Measure(ofSource+before.Digest, "afterwards it gave "+after.Digest, map[string]any{changed: after.Digest != before.Digest})
+	r.Measure(ofSource+before.Digest, "afterwards it gave "+after.Digest,
+		map[string]any{changed: after.Digest != before.Digest})
 	return nil
 }
 
