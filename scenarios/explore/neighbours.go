@@ -8,7 +8,6 @@ import (
 
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
 	"github.com/unibus/unibus/scenarios/internal/explore/guest"
-	"github.com/unibus/unibus/sut/cluster"
 )
 
 // neighboursPercent of the clusters play neighbours of the scripts of fixed bugs, if there are other stages too.
@@ -17,7 +16,7 @@ const neighboursPercent = 15
 // withNeighbours takes the stage of scripts out of the options, and sets its share of the clusters. The scripts are
 // those of membershipd, and have their own cluster, requests and faults.
 func (s Setup) withNeighbours(o Options) (Options, error) {
-	suits := s.job.Build.Kind == cluster.Membershipd && s.Experiment == "" && s.Nodes == 0 && o.FaultsFor == 0 &&
+	suits := s.job.Build.Kind.Server().HasControlAPI() && s.Experiment == "" && s.Nodes == 0 && o.FaultsFor == 0 &&
 		len(slices.Concat(o.Verbs, o.Kinds, o.Workloads, o.Features, o.Topologies)) == 0
 	named, others := slices.Contains(o.Stages, guest.Scripted), without(o.Stages, guest.Scripted)
 	switch {
