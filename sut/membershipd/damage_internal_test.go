@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -75,14 +76,18 @@ func flipInFirstBlock(t *testing.T, dataDir, account, stream string) {
 	flipIn(t, path)
 }
 
+// flipIn writes in place. A running node would see a rewritten file as empty for a moment, which is other damage.
 func flipIn(t *testing.T, path string) {
 	t.Helper()
-	b, err := os.ReadFile(path)
+	f, err := os.OpenFile(path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	b[len(b)/3] ^= 1
-	if err := os.WriteFile(path, b, 0o600); err != nil {
+	b, err := io.ReadAll(f)
+	if err == nil {
+		_, err = f.WriteAt([]byte{b[len(b)/3] ^ 1}, int64(len(b)/3))
+	}
+	if err := errors.Join(err, f.Close()); err != nil {
 		t.Fatal(err)
 	}
 }
