@@ -52,6 +52,13 @@ func secretStore(t *testing.T, k store.Keys, compression jetstream.StoreCompress
 	m, err := c.Next()
 	must(t, err)
 	must(t, m.DoubleAck(bg(t)))
+	s.wait("the ack on the disk", func() error { // a stop waits only 100 ms for a write that has begun
+		all, err := openWith(t, k, s.dir).Consumers()
+		if err == nil && (len(all) != 1 || all[0].AckFloor != 1) {
+			return fmt.Errorf("the consumers are %+v", all)
+		}
+		return err
+	})
 	want = s.messages(damageStream)
 	if compression != jetstream.NoCompression {
 		s.wait("compression", func() error {
