@@ -79,6 +79,10 @@ func (w *Watch) MissesEdit(account string, m seam.Machine) {
 		return
 	}
 	r, _ := w.hold(account, m)
+	for !r.restart() {
+		<-r.serves
+		r, _ = w.hold(account, m)
+	}
 	for _, consumer := range r.reads.Consumers() {
 		r.keepFromLeading(consumer.Node)
 		_ = consumer.Node.StepDown() // it fails unless this node leads

@@ -97,7 +97,7 @@ func (w *Watch) Run(ctx context.Context) error {
 		began, all := time.Now(), w.all()
 		w.observe(&now)
 		for _, r := range all {
-			if w.advance(r, &now) {
+			if r.endIf(func(since time.Time) bool { return w.advance(r, since, &now) }) {
 				tasks.Go(func() { w.release(r) })
 			}
 		}

@@ -29,19 +29,19 @@ type replica struct {
 	asset   seam.Asset
 	reads   seam.Member
 	expiry  *seam.Expiry
-	since   time.Time
 	muted   atomic.Bool   // it answers no read, and expires nothing
 	apply   chan struct{} // closed when it may apply its log
 	serves  chan struct{} // closed when its probation ends
 	verdict atomic.Int32
 
 	// Only Run uses these.
-	applies, leaving, expires bool
-	current, asked            time.Time // since when it has caught up; when it asked for a comparison
-	term                      uint64    // see spread
+	applies, expires bool
+	current, asked   time.Time // since when it has caught up; when it asked for a comparison
+	term             uint64    // see spread
 
 	mu        sync.Mutex
-	ending    bool // its release has begun
+	since     time.Time // what was found earlier does not count
+	ending    bool      // its release has begun
 	released  bool
 	observers []server.RaftNode // of its consumers
 	pauses    seam.Pauses
@@ -64,6 +64,31 @@ func (w *Watch) hold(account string, m seam.Machine) (r *replica, began bool) {
 	w.wakeUp()
 	w.Workarounds.CountIf(first == r, workaround.Probation)
 	return first, first == r
+}
+
+// restart takes back what has spoken for the replica so far. It returns false if the release has begun.
+func (r *replica) restart() bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.since = time.Now()
+	if r.result() != Differs {
+		r.verdict.Store(int32(Pending))
+	}
+	return !r.ending
+}
+
+// endIf reports whether the release begins now: over says so, and no restart has come meanwhile.
+func (r *replica) endIf(over func(since time.Time) bool) bool {
+	r.mu.Lock()
+	since, ending := r.since, r.ending
+	r.mu.Unlock()
+	if ending || !over(since) {
+		return false
+	}
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	r.ending = r.since.Equal(since)
+	return r.ending
 }
 
 // mute stops reads and expiry for the rest of the probation.
@@ -93,15 +118,14 @@ func (r *replica) keepFromLeading(node server.RaftNode) {
 	})
 }
 
-// advance reports once that a probation is over.
-func (w *Watch) advance(r *replica, v *view) bool {
-	if r.leaving || !v.assigned {
+// advance reports whether a probation is over.
+func (w *Watch) advance(r *replica, since time.Time, v *view) bool {
+	if !v.assigned {
 		return false
 	}
 	node := r.machine.Group()
 	if now, _ := seam.MachineOf(w.Server, r.asset.Account, r.asset.Stream); now != r.machine || node == nil {
-		r.leaving = now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
-		return r.leaving
+		return now != r.machine || v.informed || time.Since(v.led) > settingsLimit // it is replicated no more
 	}
 	if r.muted.Load() {
 		r.whileHeld(func() { r.pauses.Set(r.reads, true) })
@@ -117,14 +141,14 @@ func (w *Watch) advance(r *replica, v *view) bool {
 	case node.Leaderless() || log.Copying || !log.CaughtUp():
 		r.current = time.Time{}
 	case !led:
-	case r.current.IsZero():
+	case r.current.Before(since):
 		r.current, v.changed = time.Now(), time.Now()
 		fallthrough
 	default:
 		uninformed := min(time.Since(r.current), time.Since(v.led))
-		r.leaving = (v.informed || uninformed > settingsLimit) && w.compared(r, node.Group())
+		return (v.informed || uninformed > settingsLimit) && w.compared(r, node.Group())
 	}
-	return r.leaving
+	return false
 }
 
 // foresees reports whether a replica knows the next write, if it needs to: a message with a TTL counts against a
@@ -163,7 +187,6 @@ func (w *Watch) compared(r *replica, group string) bool {
 }
 
 func (w *Watch) release(r *replica) {
-	r.whileHeld(func() { r.ending = true })
 	if r.muted.Load() {
 		r.expiry.Resume()
 	}
@@ -197,8 +220,16 @@ func (w *Watch) CompareWith(ask func(group string) bool) {
 
 // Compared takes the result of a comparison, and when that began.
 func (w *Watch) Compared(m seam.Machine, began time.Time, result Result) {
-	if r := w.find(m); r != nil && !began.Before(r.since) {
-		r.verdict.Store(int32(result))
+	if r := w.find(m); r != nil {
+		r.record(began, result)
 		w.wakeUp()
 	}
+}
+
+func (r *replica) record(began time.Time, result Result) {
+	r.whileHeld(func() {
+		if !began.Before(r.since) {
+			r.verdict.Store(int32(result))
+		}
+	})
 }
