@@ -54,17 +54,26 @@ func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error
 		return nil
 	}
 	if others := len(own.Members) - len(voters) - 1; known && others >= own.Quorum {
-		// The server refuses to evict then. A rescue with the same quorum only lets empty votes count.
-		if _, _, err := node.RescueQuorum(own.Quorum); err != nil {
-			return err
-		}
-	} else if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
+		return m.countEmptyVotes(a, node, own.Quorum) // the server refuses to evict from such a group
+	}
+	if evicted, err := node.EvictPeers(voters); len(evicted) == 0 {
 		return err
 	}
 	m.set.Count(workaround.StrayVoters)
 	m.log.Warn("a voter without a replica is evicted", "account", a.Account, "stream", a.Stream,
 		"consumer", a.ConsumerName)
 	return node.Campaign() // after CampaignImmediately it would count the votes of empty logs for good
+}
+
+// countEmptyVotes lets members with empty logs elect this one. The server ends that after five minutes at most.
+func (m *mender) countEmptyVotes(a seam.Asset, node server.RaftNode, quorum int) error {
+	if _, _, err := node.RescueQuorum(quorum); err != nil {
+		return err
+	}
+	m.set.Count(workaround.StrayVoters)
+	m.log.Warn("a voter has no replica, so the votes of empty logs count for the newest log", "account", a.Account,
+		"stream", a.Stream, "consumer", a.ConsumerName)
+	return node.Campaign()
 }
 
 func (m *mender) hasLeft(group string) bool {
