@@ -136,11 +136,11 @@ func claimIndex(p *reports.Proof, id string) int {
 // exitsClaim is made only about runs that recorded the exits of their servers.
 const exitsClaim = "no-unplanned-exit"
 
-// unwatched is the caveat of a proof that says nothing about exits, as those of earlier versions. A scenario of
-// regressions is never so old; it may have no server to watch.
+// unwatched is the caveat of a proof that says nothing about exits, as those of earlier versions. Regressions
+// without operations are Go tests, which have no server to watch.
 func unwatched(p *reports.Proof) string {
 	if p.Evidence.NotRun != "" || claimIndex(p, exitsClaim) >= 0 || strings.Contains(p.Why, "panicked or exited") ||
-		slices.Contains(p.Evidence.Plan.Regressions, p.Evidence.Scenario) {
+		p.Ops == 0 && slices.Contains(p.Evidence.Plan.Regressions, p.Evidence.Scenario) {
 		return ""
 	}
 	return " Not examined: whether a server panicked or exited by itself; the run has no claim " + exitsClaim + "."
