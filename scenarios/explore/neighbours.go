@@ -44,6 +44,10 @@ func (e *explorer) exploreNeighbours(ctx context.Context, seed uint64) error {
 		return err
 	}
 	c := &search{player: p, visit: visit{all: &e.corpus.reached}, scripts: known}
+	if !p.loaded {
+		c.scripts, c.best.Start = nil, start
+		return e.search(ctx, c, 1) // the claims say why
+	}
 	return e.search(ctx, c, maxRuns)
 }
 
