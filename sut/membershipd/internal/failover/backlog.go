@@ -15,8 +15,8 @@ import (
 // maxRouteSilence is how long one route may bring nothing while its peer is heard on another.
 const maxRouteSilence = 10 * time.Second
 
-// KeepRoutes is the part of [Run] that a node without fast failover needs too: a backlog closes no route.
-func KeepRoutes(ctx context.Context, srv *server.Server) error {
+// runPassive is the part of [Run] that a node without fast failover needs too: a backlog closes no route.
+func runPassive(ctx context.Context, srv *server.Server) {
 	routes := seam.OpenRoutes(srv)
 	d := newDetector(srv, slog.New(slog.DiscardHandler), func() {})
 	set := workaround.FromContext(ctx)
@@ -24,7 +24,6 @@ func KeepRoutes(ctx context.Context, srv *server.Server) error {
 		d.tick()
 		d.keepRoutes(routes, set)
 	}
-	return nil
 }
 
 func (d *detector) keepRoutes(routes seam.Routes, set *workaround.Set) {

@@ -34,6 +34,8 @@ type Config struct {
 	Server *server.Server // started
 	System *nats.Conn     // in its system account
 	Log    *slog.Logger
+	// Passive leaves elections to nats-server. Only Server is needed then.
+	Passive bool
 	// Beat sends a message to all other nodes. With ask, they answer it.
 	Beat func(ask bool)
 	// Wake shall be signalled when a route opens or closes. Otherwise the next tick notices it.
@@ -58,6 +60,10 @@ func (s Signal) Send() {
 
 // Run watches the other nodes and all Raft groups of the server, until ctx ends.
 func Run(ctx context.Context, cfg Config) error {
+	if cfg.Passive {
+		runPassive(ctx, cfg.Server)
+		return nil
+	}
 	raft := seam.OpenRaft(cfg.Server)
 	if raft == nil {
 		return nil // the server stops

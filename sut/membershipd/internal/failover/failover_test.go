@@ -159,7 +159,7 @@ func TestBacklogClosesNoRoute(t *testing.T) {
 			var running sync.WaitGroup
 			t.Cleanup(running.Wait)
 			running.Go(func() {
-				if err := failover.KeepRoutes(t.Context(), c.servers[node]); err != nil {
+				if err := failover.Run(t.Context(), failover.Config{Server: c.servers[node], Passive: true}); err != nil {
 					t.Error(err)
 				}
 			})
