@@ -4,12 +4,14 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/internal/catalogue/regressions"
@@ -20,6 +22,20 @@ import (
 const maxOwn = 200
 
 func isOwn(sc engine.Scenario) bool { return sc.Family == regressions.OwnFamily }
+
+// selected returns the scenarios that the options name. All of the user's regressions are among them, unless the
+// options name some.
+func (s *session) selected() ([]engine.Scenario, error) {
+	var own []engine.Scenario
+	for _, name := range slices.Sorted(maps.Keys(s.own)) {
+		own = append(own, s.own[name].Scenario)
+	}
+	o := s.opts
+	if list, err := scenarios.Select(scenarios.All(), o.Scenarios, o.Full); err == nil {
+		return slices.Concat(list, own), nil
+	}
+	return scenarios.Select(slices.Concat(scenarios.All(), own), o.Scenarios, o.Full)
+}
 
 // readOwn reads the folder Options.Regressions. Each file of JSON or YAML in it must be able to run.
 func (s *session) readOwn(ctx context.Context) error {

@@ -83,6 +83,18 @@ func TestAUsersRegressions(t *testing.T) {
 	if want.Family != regressions.OwnFamily || own.Only != s.kind {
 		t.Errorf("it runs on %s, and the gate expects %+v (%v)", own.Only, want, err)
 	}
+	for words, want := range map[string][]string{regressions.OwnFamily: {"own-a", "own-b"}, "own-b": {"own-b"}} {
+		named := o
+		named.Scenarios = words
+		s, err := withRegressions(t, named, map[string]string{"a.json": finding, "b.json": finding})
+		if err != nil {
+			t.Fatal(err)
+		}
+		asked, err := s.planRegressions(t.Context())
+		if !slices.Equal(s.planned, want) || !slices.Contains(asked, "own-a") {
+			t.Errorf("%s selects %v, and the gate asks for %v (%v)", words, s.planned, asked, err)
+		}
+	}
 	for says, files := range map[string]map[string]string{
 		"has 0 files":      {"notes.md": ""},
 		"torn.json":        {"a.json": finding, "torn.json": finding[:100]},

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"maps"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -135,7 +134,7 @@ func (s *session) run(ctx context.Context) ([]reports.Proof, error) {
 // check validates the options before anything is built.
 func (s *session) check() error {
 	o := s.opts
-	list, err := scenarios.Select(scenarios.All(), o.Scenarios, o.Full)
+	list, err := s.selected()
 	if err != nil {
 		return err
 	}
@@ -154,14 +153,11 @@ func (s *session) check() error {
 		return fmt.Errorf("--sut: %w", err)
 	}
 	for _, sc := range list {
-		if !scenarios.AppliesTo(s.kind, sc) {
+		if !isOwn(sc) && !scenarios.AppliesTo(s.kind, sc) {
 			s.skipped = append(s.skipped, sc.Name)
 			continue
 		}
 		s.list = append(s.list, sc)
-	}
-	for _, name := range slices.Sorted(maps.Keys(s.own)) {
-		s.list = append(s.list, s.own[name].Scenario)
 	}
 	if len(s.list) == 0 {
 		other := string(engine.DefaultKind)
