@@ -48,6 +48,10 @@ func TestTheLastLogHasARemovedVoter(t *testing.T) {
 			c.until("the voter is gone", func() bool {
 				return !slices.ContainsFunc(members, func(m seam.Member) bool { return len(m.Node.VotingPeerNames()) != size })
 			})
+			c.until("empty logs cannot elect the first member again", func() (done bool) {
+				c.locked(members[0].Node, func(fields reflect.Value) { done = !fields.FieldByName("maybeLeader").Bool() })
+				return done
+			})
 		})
 	}
 }

@@ -1,0 +1,38 @@
+package membershipd
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats-server/v2/server"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// A first leader whose disk lists only itself could lead alone after a crash.
+func TestEachNodeSavesAllMembersAtTheFirstStart(t *testing.T) {
+	t.Parallel()
+	c := newInProcess(t, nil)
+	c.startAll()
+	for _, cfg := range c.confs {
+		if members, size, err := store.Peers(cfg.DataDir); len(members) != 3 || size != 3 {
+			t.Errorf("%s has saved the members %q of %d (%v)", cfg.Name, members, size, err)
+		}
+	}
+}
+
+// After a crash during the first start, the buckets must not get fewer replicas than the cluster will have nodes.
+func TestAStoreWithoutStreamsExpectsAllRoutes(t *testing.T) {
+	t.Parallel()
+	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	srv.Start()
+	defer srv.Shutdown()
+	m := &membership{cfg: Config{Routes: []string{"192.0.2.1:6222", "192.0.2.2:6222", "192.0.2.3:6222"}}}
+	m.size.Store(2)
+	if got := m.expectedMembers(&embedded.Server{NATS: srv}); got != 3 {
+		t.Errorf("it waits for %d members, want 3", got)
+	}
+}
