@@ -81,7 +81,7 @@ func TestAReplicaThatReturnsIsNotTrusted(t *testing.T) {
 }
 
 func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
-	// A node that has lost the others may miss an edit too, such as that which sets a first limit.
+	// A stream without limits goes on probation too: the others may give it a limit meanwhile.
 	unlimited := newComparedStream(t, c, jetstream.StreamConfig{Name: "unlimited"})
 	unlimited.awaitEqual()
 	c.stop(0)

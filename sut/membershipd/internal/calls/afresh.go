@@ -89,11 +89,6 @@ func (m *mender) neverAdded(ctx context.Context, a seam.Asset, own seam.RaftStat
 	if own.LastIndex == 0 || own.Commit > 0 || slices.Contains(own.Members, m.self) || len(a.Peers) == 1 {
 		return false
 	}
-	return !slices.ContainsFunc(a.Peers, func(id string) bool {
-		if id == m.self {
-			return false
-		}
-		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group)
-		return err != nil || !end.yields(seam.RaftStatus{})
-	})
+	others := slices.DeleteFunc(slices.Clone(a.Peers), func(id string) bool { return id == m.self })
+	return m.allYield(ctx, a.Group, others, seam.RaftStatus{})
 }

@@ -50,7 +50,7 @@ func (m *mender) evict(ctx context.Context, a seam.Asset, voters []string) error
 	if len(a.Peers) == 1 {
 		_ = node.StepDown() // it fails unless this node leads; the server evicts only without a leader
 		m.raft.Rejoin(node) // a move may have replaced this node with one that an operator has removed since
-	} else if !known || !m.hasNewestLog(ctx, a, own) {
+	} else if !known || !m.allYield(ctx, a.Group, a.Peers, own) {
 		return nil
 	}
 	if others := len(own.Members) - len(voters) - 1; known && others >= own.Quorum {
@@ -102,11 +102,11 @@ func (m *mender) endOfLog(group string) *logEnd {
 	return nil
 }
 
-// hasNewestLog reports whether all assigned nodes answer, and none leads or has a newer log than this one.
-func (m *mender) hasNewestLog(ctx context.Context, a seam.Asset, own seam.RaftStatus) bool {
-	return !slices.ContainsFunc(a.Peers, func(id string) bool {
-		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, a.Group)
-		return err != nil || !end.yields(own)
+// allYield reports whether all these nodes answer, and none leads the group or has a newer log than that member.
+func (m *mender) allYield(ctx context.Context, group string, nodes []string, to seam.RaftStatus) bool {
+	return !slices.ContainsFunc(nodes, func(id string) bool {
+		end, err := ask[*logEnd](ctx, m.sys, logSubject+id, group)
+		return err != nil || !end.yields(to)
 	})
 }
 
@@ -123,7 +123,7 @@ func (m *mender) admit(ctx context.Context, a seam.Asset) {
 	if !own.Joining || own.LastIndex == 0 || !m.set.On(workaround.StrayVoters) {
 		return
 	}
-	if m.hasNewestLog(ctx, a, own) && m.raft.Admit(node, own) {
+	if m.allYield(ctx, a.Group, a.Peers, own) && m.raft.Admit(node, own) {
 		m.set.Count(workaround.StrayVoters)
 		m.log.Warn("a new member has the newest log and no leader, so it may campaign", "account", a.Account,
 			"stream", a.Stream, "consumer", a.ConsumerName)

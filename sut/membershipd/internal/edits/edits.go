@@ -115,14 +115,14 @@ func never(seam.Assignment, []byte) bool { return false }
 func changesRules(old seam.Assignment, request []byte) bool {
 	rules := func(c server.StreamConfig) server.StreamConfig {
 		return server.StreamConfig{
-			MaxMsgs: max(c.MaxMsgs, 0), MaxBytes: max(c.MaxBytes, 0), MaxMsgsPer: max(c.MaxMsgsPer, 0), MaxAge: c.MaxAge,
 			Retention: c.Retention, SubjectTransform: c.SubjectTransform, Sealed: c.Sealed, DenyPurge: c.DenyPurge,
 			AllowRollup: c.AllowRollup, AllowMsgTTL: c.AllowMsgTTL, SubjectDeleteMarkerTTL: c.SubjectDeleteMarkerTTL,
 			AllowMsgSchedules: c.AllowMsgSchedules,
 		}
 	}
 	var next server.StreamConfig
-	return json.Unmarshal(request, &next) == nil && !reflect.DeepEqual(rules(*old.Config), rules(next))
+	return json.Unmarshal(request, &next) == nil &&
+		(limitsOf(old.Config) != limitsOf(&next) || !reflect.DeepEqual(rules(*old.Config), rules(next)))
 }
 
 // changesInterest reports whether the stream's consumers decide which messages several replicas store. A stream

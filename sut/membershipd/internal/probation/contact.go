@@ -35,8 +35,8 @@ func (w *Watch) watchContact(ctx context.Context) {
 func (w *Watch) precedeTimers(ctx context.Context,
 	known map[seam.Machine]*seam.Expiry) map[seam.Machine]*seam.Expiry {
 	timers := map[seam.Machine]*seam.Expiry{}
-	for m := range w.exposed {
-		if m.Config().MaxAge == 0 {
+	for m, maxAge := range w.exposed {
+		if maxAge == 0 {
 			continue
 		}
 		timer := known[m]
@@ -127,14 +127,15 @@ func (w *Watch) follows(node server.RaftNode) bool {
 	return !known || node.Leader() && node.Quorum() || s.State == server.Follower && time.Since(s.Heard) < silence
 }
 
-// exposed yields the replicas that a missed edit can harm. That may be the one which sets their first limit.
-func (w *Watch) exposed(yield func(seam.Machine) bool) {
+// exposed yields the replicas that a missed edit can harm, each with its max_age. That includes those without
+// limits, because the edit may set their first one.
+func (w *Watch) exposed(yield func(seam.Machine, time.Duration) bool) {
 	account, err := w.Server.LookupAccount(streams.AccountBus)
 	if err != nil {
 		return // the server is stopping
 	}
 	for _, m := range seam.Machines(account) {
-		if m.Config().Replicas > 1 && !yield(m) {
+		if cfg := m.Config(); cfg.Replicas > 1 && !yield(m, cfg.MaxAge) {
 			return
 		}
 	}
