@@ -140,7 +140,7 @@ func (n *neighbour) consumer() {
 func (n *neighbour) copy() {
 	origin, name := n.Streams()[0], n.fresh("M") // the model does not know copies of copies
 	from := fmt.Sprintf(oneOf(n.rng, `"mirror":{"name":%q}`, `"sources":[{"name":%q}]`), origin)
-	n.insert(n.after(n.creation(origin, "")), request(CreateStream, name,
+	n.insert(n.after(n.creation(origin)), request(CreateStream, name,
 		fmt.Sprintf(`{"name":%q,"storage":"file","num_replicas":3,%s}`, name, from)))
 }
 
@@ -158,7 +158,7 @@ func (n *neighbour) leader() {
 
 func (n *neighbour) publish() {
 	name := n.Streams()[0] // a copy has no subjects
-	at := n.after(n.creation(name, ""))
+	at := n.after(n.creation(name))
 	for range 1 + n.rng.IntN(3) {
 		n.insert(at, Step{Do: Request, Subject: name + oneOf(n.rng, ".a", ".b"), Data: n.fresh("more-")})
 	}
@@ -188,7 +188,7 @@ func (n *neighbour) handOver() {
 // stream draws one, and returns the step that creates it.
 func (n *neighbour) stream() (name string, created int) {
 	name = oneOf(n.rng, n.Streams()...)
-	return name, n.creation(name, "")
+	return name, n.creation(name)
 }
 
 // consumerOf returns the first consumer of a stream, and the step that creates it. It adds one if there is none.
@@ -205,8 +205,8 @@ func (n *neighbour) consumerOf(stream string, streamCreated int) (name string, c
 	return name, streamCreated + 1
 }
 
-func (n *neighbour) creation(stream, consumer string) int {
-	return slices.IndexFunc(n.Steps, func(s Step) bool { return s.configures(stream, consumer) })
+func (n *neighbour) creation(stream string) int {
+	return slices.IndexFunc(n.Steps, func(s Step) bool { return s.configures(stream, "") })
 }
 
 // after draws a place behind a step.
