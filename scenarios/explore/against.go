@@ -36,7 +36,7 @@ const (
 
 // Against returns a Setup whose explorations also try each failure on another build of the same program. Only
 // those that the baseline lacks are then findings, and each [Finding.Loss]. With an experiment, the build
-// replaces its server.
+// replaces its server. log gets what is built, and the progress of each comparison; it may be nil.
 func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup, error) {
 	b, err := program.Named(ctx, build, program.Options{GOOS: program.Simulated, Log: log})
 	if err != nil {
@@ -49,7 +49,7 @@ func (s Setup) Against(ctx context.Context, build string, log io.Writer) (Setup,
 	base := s
 	base.Build, base.Mutant, b.Source = b.Name(), "", ""
 	base.job.Build, base.job.NATSServer = b, b
-	s.baseline = &base
+	s.baseline, s.comparisons = &base, log
 	return s, s.runner.Add(ctx, b)
 }
 
@@ -220,8 +220,9 @@ func (s Setup) pair(ctx context.Context, p *pairs, n int) (both []Result, _ erro
 }
 
 // confirm adds variations to c. It prefers those of the failure's script: those of the run itself draw other requests.
-func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs, c comparison) (comparison, error) {
-	found := &shrinker{player: &player{Setup: s}, best: s.Finding(r, f), shown: r, report: func(int, Run) {}}
+func (e *explorer) confirm(ctx context.Context, r Result, f Failure, varied *pairs, c comparison) (comparison, error) {
+	e.comparing(f, "this can take minutes")
+	found := &shrinker{player: &player{Setup: e.Setup}, best: e.Finding(r, f), shown: r, report: func(int, Run) {}}
 	if _, err := found.lift(ctx); err != nil {
 		return c, err
 	}
@@ -229,13 +230,22 @@ func (s Setup) confirm(ctx context.Context, r Result, f Failure, varied *pairs, 
 		varied = &pairs{run: found.best.Run}
 	}
 	for n := 0; !c.settled(); n++ {
-		both, err := s.pair(ctx, varied, n)
+		both, err := e.pair(ctx, varied, n)
 		if err != nil {
 			return c, err
 		}
 		c = c.with(both[0].resembling(found.best) != nil, both[1].resembling(found.best) != nil)
+		e.comparing(f, "it repeats in "+c.String())
 	}
 	return c, nil
+}
+
+func (e *explorer) comparing(f Failure, progress string) {
+	e.mu.Lock() // Options.Report may write to the same place
+	defer e.mu.Unlock()
+	if e.comparisons != nil {
+		_, _ = fmt.Fprintf(e.comparisons, "comparing %s: %s\n", f.Name(), progress)
+	}
 }
 
 // SetAside reports whether a finding does not count: it is a known bug, or was not shown to be new in this build.
