@@ -15,9 +15,10 @@ func TestEachNodeSavesAllMembersAtTheFirstStart(t *testing.T) {
 	c := newInProcess(t, nil)
 	c.startAll()
 	for _, cfg := range c.confs {
-		if members, size, err := store.Peers(cfg.DataDir); len(members) != 3 || size != 3 {
-			t.Errorf("%s has saved the members %q of %d (%v)", cfg.Name, members, size, err)
-		}
+		untilTrue(t, cfg.Name+" has saved three members", func() bool {
+			members, size, err := store.Peers(cfg.DataDir)
+			return err == nil && len(members) == 3 && size == 3
+		})
 	}
 }
 
