@@ -1,11 +1,13 @@
 package reports
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports/check"
+	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -77,12 +79,15 @@ type highlights struct {
 	Actions        int     // of operators, whose effect was seen
 	Doubt          bool    // a scenario did not pass, so something may be lost that Lost does not count
 
+	Excused ledger.Excuses // messages that are gone for a reason
+
 	App               bool   // there is an application, whose publishes these are not
 	Publishes, Failed int    // attempts, and those without an ack
 	Errors            string // of these, in words; "" for several scenarios
 }
 
 func highlightsOfAll(proofs []Proof) (all highlights) {
+	all.Excused = ledger.Excuses{}
 	for _, p := range proofs {
 		if p.Evidence.Variant == "" { // a negative control's figures say nothing about the build
 			all.add(highlightsOf(p))
@@ -94,7 +99,7 @@ func highlightsOfAll(proofs []Proof) (all highlights) {
 
 // highlightsOf reads them from the results of the claims that have a verdict.
 func highlightsOf(p Proof) highlights {
-	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.doubtful()}
+	h := highlights{GapIn: p.Evidence.Name(), Doubt: p.doubtful(), Excused: excusedIn(p)}
 	for _, f := range p.Faults {
 		switch {
 		case f.Noop || f.InForce == 0:
@@ -143,12 +148,41 @@ func highlightsOf(p Proof) highlights {
 	return h
 }
 
+// excusedIn counts the messages that the claims have excused. Two claims may judge the same writes.
+func excusedIn(p Proof) ledger.Excuses {
+	all := ledger.Excuses{}
+	for _, reason := range ledger.Reasons {
+		byTarget := map[string]int{}
+		for _, r := range p.Claims {
+			if n, ok := r.Result.Figure(reason.Figure()); ok && !r.Claim.NegativeControl() {
+				target := cmp.Or(r.Claim.Spec.Headline(r.Result).Target, r.Claim.ID)
+				byTarget[target] = max(byTarget[target], int(n))
+			}
+		}
+		for _, n := range byTarget {
+			all[reason] += n
+		}
+	}
+	return all
+}
+
+// Gone is "messages gone for a reason: 564 by max_msgs", or "".
+func (h highlights) Gone() string {
+	if reasons := h.Excused.String(); reasons != "" {
+		return "messages gone for a reason: " + reasons
+	}
+	return ""
+}
+
 // add sums up scenarios. Return, ClientGap and Recovery are only shown for one.
 func (h *highlights) add(o highlights) {
 	h.Acked, h.Lost, h.Faults = h.Acked+o.Acked, h.Lost+o.Lost, h.Faults+o.Faults
 	h.Actions, h.App = h.Actions+o.Actions, h.App || o.App
 	h.Messages, h.Keys = h.Messages || o.Messages, h.Keys || o.Keys
 	h.AppGap, h.DeliveryGap = max(h.AppGap, o.AppGap), max(h.DeliveryGap, o.DeliveryGap)
+	for reason, n := range o.Excused {
+		h.Excused[reason] += n
+	}
 	if o.Failed > 0 {
 		if h.Errors = o.Errors; h.Failed > 0 {
 			h.Errors = ""

@@ -86,7 +86,7 @@ func confirm(said Proof, s *Sealed) (*judgement, error) {
 }
 
 // rulesRevision is today's [Evidence.Rules].
-const rulesRevision = 2
+const rulesRevision = 3
 
 // onlyRulesDiffer reports whether a revision of the rules explains why two proofs have other verdicts.
 func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
@@ -106,20 +106,19 @@ func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
 // stream that removes nothing have not.
 func revised(c Claim, s *Sealed) bool {
 	var intact check.StreamAccounting
-	switch c.Spec.Checker {
-	case check.JetStream{}.Name(), check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name():
+	switch rules := s.Evidence.Rules; c.Spec.Checker {
+	case check.JetStream{}.Name(), check.ConsumerDelivery{}.Name():
+		return rules < 1
 	case check.Application{}.Name():
-		return s.Evidence.Rules < 2
+		return rules < 2
+	case check.Retention{}.Name(), check.CatchUp{}.Name():
+		return rules < 3
 	case intact.Name():
 		_ = json.Unmarshal(c.Spec.Params, &intact) // its checker has read them
 		stream := ledger.New(s.History).Streams[intact.Target]
-		if !intact.AsConfigured || stream == nil || !stream.Removes() {
-			return false
-		}
-	default:
-		return false
+		return rules < 3 && intact.AsConfigured && stream != nil && stream.Removes()
 	}
-	return s.Evidence.Rules < 1
+	return false
 }
 
 // caveat adds to what is shown beside the verdict.

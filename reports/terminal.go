@@ -75,7 +75,7 @@ func (s screen) headline(proofs []Proof) string {
 		rest += s.wrap(notExaminedLabel, what)
 	}
 	h := highlightsOfAll(proofs)
-	for _, line := range []string{h.Loss(), h.Rest()} {
+	for _, line := range []string{h.Loss(), h.Gone(), h.Rest()} {
 		if line != "" {
 			rest += s.wrap("", line)
 		}

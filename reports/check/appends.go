@@ -16,6 +16,8 @@ type Appends struct {
 	MinAcked int    `json:"min_acked,omitempty" sparse:"true"` // fewer are Inconclusive; 0 means 1
 	// FirstAsConfigured is that of [StreamAccounting].
 	FirstAsConfigured bool `json:"first_as_configured,omitempty"`
+	// AsConfigured is that of [StreamAccounting].
+	AsConfigured bool `json:"as_configured,omitempty"`
 }
 
 // Name implements Checker.
@@ -24,7 +26,8 @@ func (Appends) Name() string { return "appends" }
 func (c Appends) headline(r Result) Headline { return ackedWrites(c.Target, r, "acked_missing") }
 
 func (c Appends) accounting() StreamAccounting {
-	return StreamAccounting{Target: c.Target, MinAcked: c.MinAcked, FirstAsConfigured: c.FirstAsConfigured}
+	return StreamAccounting{Target: c.Target, MinAcked: c.MinAcked, FirstAsConfigured: c.FirstAsConfigured,
+		AsConfigured: c.AsConfigured}
 }
 
 func (c Appends) judge(h *history.History) (judgement, error) {
@@ -67,7 +70,7 @@ func (c Appends) judge(h *history.History) (judgement, error) {
 	}
 	j.broken = append(j.broken, same, ignored)
 	j.pass = fmt.Sprintf("All %d messages of %s follow the message that they expected, and no two acked publishes "+
-		"expected the same.", len(rb.items), c.Target)
+		"expected the same.", max(len(rb.items), len(first)), c.Target)
 	return j, nil
 }
 

@@ -12,6 +12,9 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
+// codeNotCopied warns of messages that NATS does not promise to copy.
+const codeNotCopied = "not-copied"
+
 // CatchUp judges a mirror, or a stream with sources, by its own configuration. It must have every
 // message that its filters select, under the transformed subject, once and in order. That includes
 // messages that the origin has since removed, if there was time to copy them. [StreamCopy] compares
@@ -49,12 +52,21 @@ func (c CatchUp) judge(h *history.History) (judgement, error) {
 	for seq := range s.Holes {
 		holes.add(atTime(s.Drain.At), "sequence %d is missing", seq)
 	}
+	excused, rest := s.Excused(func(e *ledger.Entry) bool { return e.Link != nil }), "none is missing"
+	if reasons := excused.String(); reasons != "" {
+		rest = "each missing one has a reason: " + reasons
+	}
+	outrun := newViolation(codeNotCopied, "", "messages of %s are not in its copy %s. The origin may have removed them "+
+		"before the copy could get them", origins, c.Target)
+	outrun.count = excused[ledger.NotCopied]
 	return judgement{
-		figures: []Figure{count("copied", copied), count("items", len(s.Items))},
-		broken:  slices.Concat([]*violation{skipped}, judgeCopies(s), []*violation{behind, holes}),
-		doubt:   doubt,
-		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and none is missing.",
-			c.Target, origins, copied),
+		figures: slices.Concat([]Figure{count("copied", copied), count("items", len(s.Items))}, excusedFigures(excused),
+			firstMissed(s)),
+		warned: []*violation{outrun},
+		broken: slices.Concat([]*violation{skipped}, judgeCopies(s), []*violation{behind, holes}),
+		doubt:  doubt,
+		pass: fmt.Sprintf("%s has caught up with %s: %d messages arrived, each once and in order, and %s.",
+			c.Target, origins, copied, rest),
 	}, nil
 }
 

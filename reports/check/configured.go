@@ -1,6 +1,8 @@
 package check
 
 import (
+	"slices"
+
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/reports/internal/ledger"
 )
@@ -41,4 +43,31 @@ func atEntry(e *ledger.Entry) moment {
 		return atOps(e.Op)
 	}
 	return atTime(e.From)
+}
+
+// excusedFigures has a count for each reason that occurred.
+func excusedFigures(excused ledger.Excuses) (figures []Figure) {
+	for _, r := range ledger.Reasons {
+		if excused[r] > 0 {
+			figures = append(figures, count(r.Figure(), excused[r]))
+		}
+	}
+	return figures
+}
+
+// firstMissed has the time at which a client first missed a lost message, if there is one.
+func firstMissed(s *ledger.Stream) []Figure {
+	var times []int64
+	for _, e := range s.Entries {
+		if !e.Sure || e.Present {
+			continue
+		}
+		if a := s.Absence(e); a.Reason == ledger.NoReason {
+			times = append(times, a.At)
+		}
+	}
+	if len(times) == 0 {
+		return nil
+	}
+	return []Figure{secs(ledger.FirstMissed, slices.Min(times))}
 }

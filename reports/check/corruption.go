@@ -55,7 +55,11 @@ func RunSelfTests(s Spec, h *history.History, seed uint64) []SelfTest {
 		return nil // Run has reported it
 	}
 	if outer, ok := c.(Trimmed); ok {
-		if c, h, err = outer.unwrap(h); err != nil {
+		stream, err := outer.model(h)
+		if err != nil {
+			return nil
+		}
+		if c, h, err = outer.view(stream); err != nil {
 			return nil
 		}
 	}

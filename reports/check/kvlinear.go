@@ -46,7 +46,7 @@ func (KVLinearizable) Name() string { return "kv-linearizable" }
 
 // headline counts reused revisions: a bucket gives one out again only if it has lost it.
 func (c KVLinearizable) headline(r Result) Headline {
-	return Headline{Target: c.Target, Keys: true, Lost: r.sum("revision_reused")}
+	return Headline{Target: c.Target, Keys: true, Acked: r.sum("acked"), Lost: r.sum("revision_reused")}
 }
 
 func (c KVLinearizable) judge(h *history.History) (judgement, error) {
@@ -63,7 +63,8 @@ func (c KVLinearizable) judge(h *history.History) (judgement, error) {
 	}
 	j := judgement{
 		figures: []Figure{count("ok", b.ok), count("keys", len(b.keys)), count("unknown_writes", b.unknown),
-			count("failed", b.failed), count("conflicts", len(b.conflicts)), count("unknown_reads", b.unknownReads)},
+			count("failed", b.failed), count("conflicts", len(b.conflicts)), count("unknown_reads", b.unknownReads),
+			count("acked", len(b.all))},
 		broken: []*violation{sameExpectation(h, c.Target), b.reused(), b.order(), b.refused()},
 	}
 	if c.StaleSeconds > 0 {

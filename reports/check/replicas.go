@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
 )
 
 // defaultNodes is the size of the clusters that scenarios run.
@@ -30,6 +31,9 @@ type ReplicaAgreement struct {
 	// asked for at the end, on any nodes, or one on each member of a cluster that is too small for
 	// them.
 	Configured bool `json:"configured,omitempty"`
+	// Running is for nodes that were read while they ran. A replica may then lack a message that has just expired,
+	// and files may lack the last writes of their node. Neither explains a wrong checksum.
+	Running bool `json:"running,omitempty"`
 }
 
 // replicaSet is the last record of every replica from one source.
@@ -45,6 +49,11 @@ type agreement struct {
 	doubt                    error
 	targets, replicas        int
 	fewest                   int // replicas that a target must have
+
+	history *history.History
+	lags    map[string]lag // by target
+	lagging int            // replicas that were not compared by their content
+	excused ledger.Excuses
 }
 
 // Name implements Checker.
@@ -61,6 +70,7 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 		damaged: newViolation(CodeReplicaDamaged, promiseReplicas, "replicas are damaged or lack sequences"),
 		differ:  newViolation(CodeReplicasDiffer, promiseReplicas, "replicas differ from the others"),
 		missing: newViolation(CodeReplicaMissing, promiseReplicas, "replicas are missing"),
+		history: h, lags: c.lagsOf(h), excused: ledger.Excuses{},
 	}
 	for _, source := range c.sources() {
 		set := newReplicaSet(h, source)
@@ -83,13 +93,18 @@ func (c ReplicaAgreement) judge(h *history.History) (judgement, error) {
 	if a.targets == 0 {
 		return judgement{}, inconclusive(CodeNoReplicas, "The record has no replica (source %q).", c.Source)
 	}
-	return judgement{
-		figures: []Figure{count("copies", a.replicas), count("targets", a.targets)},
+	j := judgement{
+		figures: append([]Figure{count("copies", a.replicas), count("targets", a.targets)}, excusedFigures(a.excused)...),
 		broken:  []*violation{a.damaged, a.differ, a.missing},
 		doubt:   a.doubt,
 		pass: fmt.Sprintf("All %d replicas of %d streams or consumers agree, at least %d of each.", a.replicas, a.targets,
 			a.fewest),
-	}, nil
+	}
+	if a.lagging > 0 {
+		j.figures = append(j.figures, count("lagging", a.lagging))
+		j.pass += fmt.Sprintf(" %d of them were still changing, and lack no message without a reason.", a.lagging)
+	}
+	return j, nil
 }
 
 func (c ReplicaAgreement) sources() []string {
@@ -144,6 +159,10 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		if set.hasSoundTwin(r) { // so its empty blocks have lost nothing
 			r.Damaged -= r.EmptyBlocks
 		}
+		if r.Damaged > 0 && a.lags[target].outdatedIndex(r) {
+			r.Damaged = 0
+		}
+		earlier, wasDamaged := earlierDamage(a.history, r)
 		switch {
 		case r.Err != "":
 			a.doubt = cmp.Or(a.doubt, inconclusive(CodeUnreadable, "%s's replica of %s (%s) could not be read: %s", node,
@@ -157,6 +176,8 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 		case r.Damaged > 0 || r.Deleted > 0 && !c.AllowDeleted:
 			a.damaged.add(atTime(r.At), "%s's replica of %s (%s): %d damaged records, %d sequences missing inside, %d "+
 				"messages from %d to %d", node, target, set.source, r.Damaged, r.Deleted, r.Msgs, r.First, r.Last)
+		case wasDamaged:
+			a.damaged.add(atTime(earlier.At), "%s's replica of %s was damaged in %s", node, target, earlier.Damage)
 		}
 		readable = append(readable, r)
 	}
@@ -166,7 +187,7 @@ func (c ReplicaAgreement) judgeTarget(set replicaSet, target string, want int, a
 			set.source, want)
 		a.missing.count += lack - 1
 	}
-	compareReplicas(readable, a.differ)
+	compareReplicas(a.lags[target].current(readable, a), a.differ)
 }
 
 // hasSoundTwin reports whether a replica without any damage has the same messages.
@@ -253,8 +274,10 @@ func sameReplica(a, b history.Replica) bool {
 }
 
 func (c ReplicaAgreement) dropMessage(h *history.History, rng *rand.Rand) string {
-	judged := c.judged(h)
-	replicated := func(r *history.Replica) bool { return judged(r) && c.wanted(h, r.Target) > 1 }
+	judged, lags := c.judged(h), c.lagsOf(h)
+	replicated := func(r *history.Replica) bool {
+		return judged(r) && c.wanted(h, r.Target) > 1 && lags[r.Target].stoodStill(newReplicaSet(h, r.Source).last[r.Target])
+	}
 	return change(rng, &h.Replicas, replicated, func(r *history.Replica) string {
 		r.Bytes++
 		r.Digest = "sha256:0000 " + neverSent
@@ -266,6 +289,7 @@ func (c ReplicaAgreement) dropMessage(h *history.History, rng *rand.Rand) string
 func (c ReplicaAgreement) damageReplica(h *history.History, rng *rand.Rand) string {
 	return change(rng, &h.Replicas, c.judged(h), func(r *history.Replica) string {
 		r.Damaged++
+		r.BadRecords++
 		return fmt.Sprintf("damaged a record of %s's replica of %s (%s)", r.Node, r.Target, r.Source)
 	})
 }

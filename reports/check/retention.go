@@ -1,11 +1,9 @@
 package check
 
 import (
-	"cmp"
 	"fmt"
 	"math/rand/v2"
 	"slices"
-	"sort"
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
@@ -94,32 +92,22 @@ func (c Retention) judge(h *history.History) (judgement, error) {
 	return j, nil
 }
 
-// judgeLookups judges what clients found while messages expired. It counts the lookups that it
-// could judge: during a fault a deposed leader may answer.
+// judgeLookups judges what clients found while messages expired. It counts the lookups.
 func judgeLookups(s *ledger.Stream, late *violation) (early *violation, judged int) {
 	early = newViolation(CodeExpiredEarly, promiseAge, "messages were gone from %s before a limit or their age allowed it",
 		s.Target)
-	placed := without(s.Entries, func(e *ledger.Entry) bool { return e.Seq == 0 })
-	slices.SortStableFunc(placed, func(a, b *ledger.Entry) int { return cmp.Compare(a.Seq, b.Seq) })
 	blamed := map[*ledger.Entry]bool{}
-	for op := range operations(s.History, s.Target, history.Lookup) {
-		if op.Outcome != history.OK || s.Troubled(semantics.Between(op.Invoke, op.Complete)) {
-			continue
-		}
+	for op := range s.Lookups {
 		judged++
 		if e := s.At(op.Value, op.Seq); e != nil && !blamed[e] && s.Overdue(e, op.Invoke) {
 			blamed[e] = true
 			late.add(atOps(op), "%q was at sequence %d when it was %.1f s old", e.Value, e.Seq, seconds(op.Invoke-e.To))
 		}
-		for _, e := range placed[sort.Search(len(placed), func(i int) bool { return placed[i].Seq >= op.Prev }):] {
-			if op.Seq != 0 && e.Seq >= op.Seq {
-				break
-			}
-			if !blamed[e] && s.Young(e, op) {
-				blamed[e] = true
-				early.add(atOps(op), "%q was gone from sequence %d when it was at most %.1f s old", e.Value, e.Seq,
-					seconds(op.Complete-e.From))
-			}
+	}
+	for e, op := range s.Misses {
+		if s.MustFind(e, op) {
+			early.add(atOps(op), "%q was gone from sequence %d when it was at most %.1f s old", e.Value, e.Seq,
+				seconds(op.Complete-e.From))
 		}
 	}
 	return early, judged
@@ -166,7 +154,7 @@ func (c Retention) corruptions() []Corruption {
 		{"expire-early", Fail, CodeExpiredEarly, "a lookup before a message expired", c.changeLookup(
 			func(s *ledger.Stream, e *ledger.Entry, op *history.Op) bool {
 				op.Prev, op.Seq, op.Value = e.Seq, 0, ""
-				return s.Young(e, op)
+				return s.MustFind(e, op)
 			})},
 	}
 }

@@ -67,7 +67,6 @@ type accounts struct {
 	trim     trimming
 	site     siteLoss
 	config   *ledger.Stream // nil unless AsConfigured
-	early    readback       // see firstReadBack
 
 	missing, sequence, never, subject, failed, twice, reordered, gap, kept, over *violation
 }
@@ -106,9 +105,6 @@ func (c StreamAccounting) judge(h *history.History) (judgement, error) {
 		over: newViolation(CodeOverLimit, promiseLimits, "messages of %s are more than its limit", c.Target),
 	}
 	l.trim = c.trimming(h, rb)
-	if config != nil {
-		l.early = firstReadBack(h, c.Target)
-	}
 	if err := l.enter(h); err != nil {
 		return judgement{}, err
 	}

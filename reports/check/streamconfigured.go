@@ -43,12 +43,7 @@ func (l *accounts) mayBeRemoved(a publish) bool {
 		return false
 	}
 	e := l.config.At(a.Value, a.Seq)
-	if e.Present {
-		return false
-	}
-	_, had := l.early.at(a.Seq)
-	lacked := !had && a.Complete < l.early.drain.At && l.config.MustHoldAt(e, l.early.drain.At)
-	return !lacked && !l.config.MustHold(e) && !l.config.Overwritten(e)
+	return !e.Present && l.config.Absence(e).Reason != ledger.NoReason
 }
 
 // givenUp ends the witness of a lost message that had used up its deliveries.
@@ -65,27 +60,18 @@ func (l *accounts) givenUp(a publish) string {
 	return ""
 }
 
-// firstReadBack returns that of the publishers, or nothing. The last one may follow minutes later, when
-// messages have expired.
-func firstReadBack(h *history.History, target string) readback {
-	i := slices.IndexFunc(h.Drains, func(d history.Drain) bool { return d.Target == target })
-	items := itemsOf(h.Items, target)
-	if i < 0 || !h.Drains[i].Complete || h.Drains[i].Items > len(items) || h.Drains[i].Items < 0 {
-		return readback{}
-	}
-	return readback{h.Drains[i], items[:h.Drains[i].Items]}
-}
-
 func (l *accounts) configuredJudgement(lost [3]int) judgement {
 	s := l.config
 	if s.KeepsAll() && !s.HasOtherWriters() && len(s.Links) == 0 {
 		l.findGaps()
 	}
 	j := l.judgement(lost)
+	excused := s.Excused(func(e *ledger.Entry) bool { return e.Link == nil && e.Op != nil && e.Op.Outcome == history.OK })
+	j.figures = slices.Concat(j.figures, excusedFigures(excused), firstMissed(s))
 	kept := len(without(l.order, func(m *message) bool { return m.acked == 0 || m.seq == 0 }))
 	if removed := l.missing.of - kept; removed > 0 {
-		j.pass = fmt.Sprintf("%s has %d of %d acked messages, each once and in order. Its configuration or an operator "+
-			"action allows the removal of the other %d.", l.Target, kept, l.missing.of, removed)
+		j.pass = fmt.Sprintf("%s has %d of %d acked messages, each once and in order. Each of the other %d had a "+
+			"reason to be gone: %s.", l.Target, kept, l.missing.of, removed, excused)
 	}
 	return j
 }

@@ -24,13 +24,21 @@ func (Trimmed) Name() string { return "trimmed" }
 func (c Trimmed) headline(r Result) Headline { return c.Check.Headline(r) }
 
 func (c Trimmed) judge(h *history.History) (judgement, error) {
-	inner, view, err := c.unwrap(h)
+	s, err := c.model(h)
+	if err != nil {
+		return judgement{}, err
+	}
+	inner, view, err := c.view(s)
 	if err != nil {
 		return judgement{}, err
 	}
 	j, err := inner.judge(view)
-	if err != nil || view == h || shortage(j.doubt) == "" {
+	if err != nil || view == h {
 		return j, err
+	}
+	j.figures = withExcused(j.figures, s, view)
+	if shortage(j.doubt) == "" {
+		return j, nil
 	}
 	// Removals explain a lack of evidence only if the writers had given enough.
 	whole, err := inner.judge(h)
@@ -39,6 +47,26 @@ func (c Trimmed) judge(h *history.History) (judgement, error) {
 		j.doubt = whole.doubt
 	}
 	return j, err
+}
+
+// withExcused completes the figures of a checker from which a view has hidden some acks.
+func withExcused(figures []Figure, s *ledger.Stream, view *history.History) []Figure {
+	i := slices.IndexFunc(figures, func(f Figure) bool { return f.Name == "acked" })
+	if i < 0 {
+		return figures
+	}
+	ackedIn := func(h *history.History) map[string]bool {
+		values := map[string]bool{}
+		for op := range operations(h, cmp.Or(s.Bucket, s.Target), writes...) {
+			if op.Outcome == history.OK {
+				values[op.Value] = true
+			}
+		}
+		return values
+	}
+	all := ackedIn(s.History)
+	figures[i].Value += float64(len(all) - len(ackedIn(view)))
+	return append(figures, excusedFigures(s.Excused(func(e *ledger.Entry) bool { return all[e.Value] }))...)
 }
 
 // shortage returns the code of an error of [tooFew], and "" for any other.
@@ -58,18 +86,24 @@ func (c Trimmed) corruptions() []Corruption {
 	return inner.corruptions()
 }
 
-// unwrap returns the inner checker, and the history as it must see it.
-func (c Trimmed) unwrap(h *history.History) (Checker, *history.History, error) {
+func (c Trimmed) model(h *history.History) (*ledger.Stream, error) {
+	s := ledger.New(h).Streams[c.Stream]
+	if s == nil {
+		return nil, inconclusive(CodeNotPromised, "The record has no configuration of %s.", c.Stream)
+	}
+	return s, loadReadBacks(h, s)
+}
+
+// view returns the inner checker, and the history as it must see it.
+func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
+	h := s.History
 	inner, err := c.Check.checker()
 	if err != nil {
 		return nil, nil, inconclusive(CodeBadParams, "%v.", err)
 	}
-	s := ledger.New(h).Streams[c.Stream]
-	if s == nil {
-		return nil, nil, inconclusive(CodeNotPromised, "The record has no configuration of %s.", c.Stream)
-	}
-	if err := loadReadBacks(h, s); err != nil {
-		return nil, nil, err
+	if appends, ok := inner.(Appends); ok {
+		appends.AsConfigured = !s.KeepsAll()
+		return appends, h, nil
 	}
 	view := *h
 	excuse := func(mayBeGone func(*ledger.Entry) bool) int {

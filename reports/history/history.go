@@ -73,7 +73,8 @@ const (
 	Edit  Kind = "edit"  // a stream's limit changed to Prev messages
 	// a message that the server is to publish at the time Due; Key is its subject then, Value the unique id
 	Schedule Kind = "schedule"
-	// a read of the first message of a stream from the sequence Prev on; Seq is 0 if there is none
+	// a read of the first message of a stream from the sequence Prev on; Seq is 0 if there is none, and After the
+	// message at the sequence before Prev, if the client has read it
 	Lookup Kind = "lookup"
 	// a publish to the subject Key that the stream must answer, and cannot store
 	Probe Kind = "probe"
@@ -226,6 +227,8 @@ type Replica struct {
 	Members int `json:"members,omitempty"` // of the node's cluster, where they can change; else 0
 	// EmptyBlocks of the Damaged are empty files. A server also leaves one when it compacts a block without messages.
 	EmptyBlocks int `json:"empty_blocks,omitempty"`
+	// BadRecords of the Damaged have a wrong checksum, or cannot be read. The rest is about whole blocks and index.db.
+	BadRecords int `json:"bad_records,omitempty"`
 }
 
 // Conn is a change of a client's connection.

@@ -53,6 +53,9 @@ func Record(nodeID string, s store.Stream, c store.Copy, err error) history.Repl
 		if d.Kind == store.EmptyBlock && !d.Crash {
 			r.EmptyBlocks++
 		}
+		if (d.Kind == store.Checksum || d.Kind == store.Unreadable) && !d.Crash {
+			r.BadRecords++
+		}
 	}
 	return r
 }

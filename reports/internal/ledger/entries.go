@@ -29,15 +29,19 @@ type Entry struct {
 	Present bool // it was read back
 
 	Kept      int64  // until then nothing but its consumers can have removed it
-	Trimmed   int64  // the same, if the stream's first max_msgs_per_subject did not count either
+	removedBy Reason // what can from then on
+	missed    int64  // when a client first missed it; 0 for no earlier than the last read-back
+	Trimmed   int64  // as Kept, if the stream's first max_msgs_per_subject did not count either
 	gone      int64  // by then it has certainly been removed
 	unseen    int64  // how many later sequences no client saw
 	outlasted bool   // an older message was read back
 	successor *Entry // that got the same sequence later
 
-	Link   *Link  // over which it was copied; nil for none
-	Origin *Entry // that it is a copy of
-	Rank   int    // of origin in its stream; -1 if the record leaves that open
+	Link     *Link  // over which it was copied; nil for none
+	Origin   *Entry // that it is a copy of
+	Rank     int    // of origin in its stream; -1 if the record leaves that open
+	selected bool   // its link had to copy it, if the origin kept it long enough
+	owed     bool   // the origin did
 }
 
 // placement identifies an entry that a client saw.
@@ -77,6 +81,7 @@ func (s *Stream) Load(read Reader) error {
 	s.sortEntries()
 	s.findAnswers()
 	s.findRemovals()
+	s.findAbsences()
 	return nil
 }
 

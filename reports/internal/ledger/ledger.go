@@ -209,3 +209,12 @@ func (s *Stream) Removes() bool {
 		return c.Consumes() || c.AllowTTL || c.AllowRollup || max(c.MaxMsgs, c.MaxBytes, c.MaxPerSubject, c.MaxAge) > 0
 	})
 }
+
+// RemovesUnasked reports whether messages could leave the stream without a publish, in a run of this length. A mirror
+// writes the gaps of its origin as it would a removal.
+func (s *Stream) RemovesUnasked() bool {
+	return s.Configs.Ever(since(0), func(c *streamConfig) bool {
+		return c.Consumes() || c.AllowTTL || c.Mirror != nil ||
+			c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < s.History.End()
+	})
+}

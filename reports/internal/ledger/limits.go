@@ -20,7 +20,7 @@ const (
 )
 
 // limit lets max_msgs or max_bytes remove the oldest messages, whenever the stream may have been full.
-func (s *Stream) limit(l semantics.Limit) {
+func (s *Stream) limit(l semantics.Limit, why Reason) {
 	if !s.Configs.Ever(since(0), l.On) {
 		return
 	}
@@ -29,9 +29,10 @@ func (s *Stream) limit(l semantics.Limit) {
 		if !l.On(v.config) {
 			continue
 		}
+		room := s.roomUntil(l, l.Of(v.config), func(*Entry) string { return "" })
 		for i, t := range displaced(log, l.Of(v.config)) {
 			if e := entries[i]; e != nil && !e.outlasted && t <= s.displacesUntil(l, k) {
-				e.trim(max(t, v.From))
+				e.trim(max(t, v.From, room[e]), why)
 			}
 		}
 		has := int64(s.Last.Msgs)
@@ -40,7 +41,7 @@ func (s *Stream) limit(l semantics.Limit) {
 		}
 		for _, e := range s.Entries {
 			if e.Seq == 0 && e.Link != nil && l.Refuses(v.config) && has+s.weight(l, e.bytes) > l.Of(v.config) {
-				e.trim(v.From) // a full copy refuses it
+				e.trim(v.From, why) // a full copy refuses it
 			}
 		}
 	}
@@ -123,16 +124,17 @@ func (s *Stream) limitSubjects() {
 		if !l.On(v.config) {
 			continue
 		}
+		room := s.roomUntil(l, l.Of(v.config), func(e *Entry) string { return e.Subject })
 		for _, entries := range bySubject {
 			for e, t := range s.superseded(entries, bySubject[""], v.config) {
 				switch {
 				case e.Seq == 0 && l.Refuses(v.config): // a copy refuses it
-					e.trim(v.From)
+					e.trim(v.From, PerSubject)
 				case t > s.displacesUntil(l, k):
 				case k > 0:
-					e.trim(max(t, v.From))
+					e.trim(max(t, v.From, room[e]), PerSubject)
 				default:
-					e.Kept = min(e.Kept, max(t, e.From))
+					e.keepUntil(max(t, room[e]), PerSubject)
 				}
 			}
 		}

@@ -9,15 +9,8 @@ import (
 	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
-const (
-	// copyLag is how long an undisturbed mirror or source may take to copy a message.
-	copyLag = int64(5 * time.Second)
-	// copyRetry is how long it may take to connect again after a fault. nats-server backs off that
-	// long.
-	copyRetry = int64(2 * time.Minute)
-	// copyHeader is more than the bytes that a source adds to a message.
-	copyHeader = 512
-)
+// copyHeader is more than the bytes that a source adds to a message.
+const copyHeader = 512
 
 // Link is the mirror, or one source, of a stream.
 type Link struct {
@@ -65,10 +58,11 @@ func (s *Stream) addCopied(read Reader) error {
 	for _, same := range s.ByValue {
 		for i, e := range same { // deduplication may drop all but one, and no client can tell which
 			if e.Link != nil && len(same) > 1 {
-				e.Sure, e.Rank = e.Sure && i == 0, -1
+				e.selected, e.Rank = e.selected && i == 0, -1
 			}
 		}
 	}
+	s.findOwed()
 	return nil
 }
 
@@ -114,8 +108,8 @@ func (s *Stream) addCopy(l *Link, o *Entry, rank int) {
 	}
 	_, restored := l.Origin.restoredAfter(o.From)
 	s.add(&Entry{Span: since(o.From), Value: o.Value, Subject: s.Stores(subject, since(o.From)), ttl: o.ttl, Op: o.Op,
-		Once: o.Once && !restored && !l.circle, Sure: copied && s.mustCopy(l, o), Link: l, Origin: o, Rank: rank,
-		bytes: s.grown(o.bytes, true)})
+		Once: o.Once && !restored && !l.circle, selected: copied && s.mustCopy(l, o), Link: l, Origin: o,
+		Rank: rank, bytes: s.grown(o.bytes, true)})
 }
 
 // owedFrom returns since when a link had to exist to get a message. One that names its start also
@@ -133,7 +127,7 @@ func (s *Stream) owedFrom(l *Link, o *Entry) int64 {
 	return from
 }
 
-// mustCopy reports whether a link had to copy a message that its filters select.
+// mustCopy reports whether a link had to copy a message that its filters select, given the time.
 func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 	start, _ := time.Parse(time.RFC3339, l.StartTime) // it is zero for none
 	if o.Seq == 0 || o.Seq < l.StartSeq || !s.after(o.From, start) || o.To >= l.lapses {
@@ -152,7 +146,7 @@ func (s *Stream) mustCopy(l *Link, o *Entry) bool {
 	if slices.ContainsFunc(s.resets(), func(c history.Change) bool { return s.effect(c).To >= o.From }) {
 		return o.Present && l.lapses == forever // the new stream begins with what the origin has then
 	}
-	return o.Kept > s.Drain.At || o.Kept-o.To > copyLag && !s.Troubled(span(o.From-copyRetry, o.To+copyLag))
+	return true
 }
 
 // CopiedAway reports whether another stream may copy a subject from this one.
@@ -172,7 +166,7 @@ func (s *Stream) CopiedAway(subject string) bool {
 
 // Lacks reports whether the stream must have a copy of a message, and has none.
 func (s *Stream) Lacks(e *Entry) bool {
-	return e.Link != nil && !s.holds(e.Value) && s.MustHold(e)
+	return e.Link != nil && !s.holds(e.Value) && e.Sure && s.Absence(e).Reason == NoReason
 }
 
 // ProvablyCopied reports whether the model would demand an entry and its subject, had no client
@@ -180,7 +174,7 @@ func (s *Stream) Lacks(e *Entry) bool {
 func (s *Stream) ProvablyCopied(e *Entry) bool {
 	subject, copied := e.Link.Selects(e.Origin.Subject)
 	limited := func(c *streamConfig) bool { return c.Consumes() || max(c.MaxPerSubject, c.MaxMsgs, c.MaxBytes) > 0 }
-	return copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != "" && s.mustCopy(e.Link, e.Origin) &&
+	return copied && e.Origin.Subject != "" && s.Stores(subject, since(e.From)) != "" && e.owed &&
 		s.MustHold(e) && !s.Configs.Ever(since(0), limited) && len(s.purged) == 0 && (e.Op == nil || e.Op.Rollup == "")
 }
 

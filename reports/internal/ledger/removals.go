@@ -14,27 +14,44 @@ import (
 // This file and limits.go say when a message may be gone.
 
 // findRemovals sets how long each entry is certainly kept. What consumers remove is left to
-// [Stream.MustHold].
+// [Stream.Excuse].
 func (s *Stream) findRemovals() {
 	s.findSurvivors()
 	for _, e := range s.Entries {
-		e.Trimmed = min(s.deletes(e), s.purges(e), s.expires(e))
-		e.Kept, e.gone = e.Trimmed, min(s.expired(e), s.released(e))
+		e.Kept, e.Trimmed, e.gone = forever, forever, min(s.expired(e), s.released(e))
+		e.trim(s.deletes(e), Deleted)
+		e.trim(s.purges(e), Purged)
+		e.trim(s.expires(e), e.life())
 	}
 	s.rollUp()
 	s.limitSubjects()
-	s.limit(semantics.MaxMsgs)
-	s.limit(semantics.MaxBytes)
+	s.limit(semantics.MaxMsgs, MaxMsgs)
+	s.limit(semantics.MaxBytes, MaxBytes)
 }
 
 // trim notes that an entry may be removed from a time on.
-func (e *Entry) trim(t int64) {
-	t = max(t, e.From)
-	e.Trimmed, e.Kept = min(e.Trimmed, t), min(e.Kept, t)
+func (e *Entry) trim(t int64, why Reason) {
+	e.Trimmed = min(e.Trimmed, max(t, e.From))
+	e.keepUntil(t, why)
+}
+
+// keepUntil is trim for the removals that [Entry.Trimmed] leaves out.
+func (e *Entry) keepUntil(t int64, why Reason) {
+	if until := max(t, e.From); until < e.Kept {
+		e.Kept, e.removedBy = until, why
+	}
+}
+
+// life is the setting by which an entry expires.
+func (e *Entry) life() Reason {
+	if e.ttl > 0 && e.ttl < forever {
+		return TTL
+	}
+	return MaxAge
 }
 
 // findSurvivors marks the entries that an older message has outlasted. Limits and max_age remove the
-// oldest first, so they explain no such hole. It also counts the sequences that no client saw.
+// oldest first, so they explain no such hole in the read-back. It also counts the sequences that no client saw.
 func (s *Stream) findSurvivors() {
 	epoch, older := len(s.resets()), false
 	for _, e := range s.Entries {
@@ -125,10 +142,14 @@ func (s *Stream) expires(e *Entry) int64 {
 	earliest := int64(forever)
 	for _, v := range s.Configs.since(e.From) {
 		life := v.config.Life(e.ttl).Least
-		if life == forever || e.outlasted && e.ttl == 0 && !v.config.AllowTTL {
+		if life == forever {
 			continue
 		}
-		if t := s.trouble.Expires(e.From, life); t <= v.To {
+		t := s.trouble.Expires(e.From, life)
+		if e.outlasted && e.ttl == 0 && !v.config.AllowTTL {
+			t = max(t, s.Drain.At+1)
+		}
+		if t <= v.To {
 			earliest = min(earliest, max(t, v.From))
 		}
 	}
@@ -147,9 +168,9 @@ func (s *Stream) rollUp() {
 		}
 	}
 	for _, e := range slices.Backward(s.Entries) {
-		e.trim(newer.first(e.Subject))
+		e.trim(newer.first(e.Subject), RolledUp)
 		if e.unseen > 0 {
-			e.trim(unplaced.first(e.Subject))
+			e.trim(unplaced.first(e.Subject), RolledUp)
 		}
 		if e.Seq != 0 {
 			newer.add(e)
@@ -177,30 +198,10 @@ func (r rollUps) first(subject string) int64 {
 	return min(cmp.Or(r[subject], forever), cmp.Or(r[""], forever))
 }
 
-// MustHold reports whether an entry must have been read back.
-func (s *Stream) MustHold(e *Entry) bool { return s.MustHoldAt(e, s.Drain.At) }
-
-// MustHoldAt is the same for a read-back that ended at an earlier time.
-func (s *Stream) MustHoldAt(e *Entry, at int64) bool {
-	return e.Sure && e.Kept > at && (s.Exists() || s.vanished()) && !s.mayBeConsumed(e)
-}
-
 // KeepsAll reports whether the stream may have removed nothing.
 func (s *Stream) KeepsAll() bool {
 	return !s.Configs.Ever(since(0), (*streamConfig).Consumes) && len(s.resets()) == 0 &&
 		!slices.ContainsFunc(s.Entries, func(e *Entry) bool { return e.Kept <= s.Drain.At })
-}
-
-// Young reports whether a lookup had to find an entry.
-func (s *Stream) Young(e *Entry, op *history.Op) bool {
-	return e.To < op.Invoke && e.Kept > op.Complete && e.Op != nil &&
-		(e.Link == nil || e.Epoch == len(s.resets())) && !s.Configs.Ever(since(e.From), (*streamConfig).Consumes)
-}
-
-// Overwritten reports whether the stream gave an entry's sequence to a later message, while it had to
-// keep the entry. That shows a loss even if a limit would have removed the entry by the end.
-func (s *Stream) Overwritten(e *Entry) bool {
-	return e.successor != nil && s.ordered(e) && s.ordered(e.successor) && !s.mayBeConsumed(e)
 }
 
 // MayBeTrimmed reports whether an entry may have been removed by a time, and before a later message of

@@ -1,0 +1,149 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+
+	"github.com/unibus/unibus/reports/history"
+)
+
+// This file has the rule for absences: a message that is missing at some moment needs a reason of its own,
+// which holds at that moment.
+
+// Excuse returns why an entry may be missing at a time.
+func (s *Stream) Excuse(e *Entry, at int64) Reason {
+	switch {
+	case s.mayBeConsumed(e):
+		return Consumed
+	case e.Kept <= at:
+		return e.removedBy
+	case at >= s.Last.At && !s.Exists() && !s.vanished():
+		return Deleted
+	}
+	return NoReason
+}
+
+// MustHold reports whether an entry must have been read back.
+func (s *Stream) MustHold(e *Entry) bool { return e.Sure && s.Excuse(e, s.Drain.At) == NoReason }
+
+// Absence is when the record first shows that a message is missing, and its reason then.
+type Absence struct {
+	At     int64
+	Reason Reason
+}
+
+// Absence judges an entry that was not read back at the end.
+func (s *Stream) Absence(e *Entry) Absence {
+	at := cmp.Or(e.missed, s.Drain.At)
+	if next := e.successor; next != nil && e.Link == nil && s.ordered(e) && s.ordered(next) && !s.mayBeConsumed(e) {
+		return Absence{min(at, next.To), NoReason} // no limit frees a sequence
+	}
+	return Absence{at, s.Excuse(e, at)}
+}
+
+// Excused counts the stored messages that were not read back, by their reasons.
+func (s *Stream) Excused(counts func(*Entry) bool) Excuses {
+	excused := Excuses{}
+	for _, e := range s.Entries {
+		if (e.Sure || e.selected) && counts(e) && !s.holds(e.Value) {
+			reason := s.Absence(e).Reason
+			if !e.Sure {
+				reason = cmp.Or(reason, NotCopied)
+			}
+			excused[reason]++
+		}
+	}
+	return excused
+}
+
+// Lookups yields those that are evidence. During a fault a deposed leader may answer.
+func (s *Stream) Lookups(yield func(*history.Op) bool) {
+	for i := range s.History.Ops {
+		op := &s.History.Ops[i]
+		if op.Kind == history.Lookup && op.Target == s.Target && op.Outcome == history.OK &&
+			!s.Troubled(span(op.Invoke, op.Complete)) && !yield(op) {
+			return
+		}
+	}
+}
+
+// Misses yields the entries that a lookup went past, each with the first such lookup.
+func (s *Stream) Misses(yield func(*Entry, *history.Op) bool) {
+	lookups := slices.SortedStableFunc(s.Lookups, func(a, b *history.Op) int { return cmp.Compare(a.Invoke, b.Invoke) })
+	if len(lookups) == 0 {
+		return
+	}
+	open := without(s.Entries, func(e *Entry) bool { return e.Seq == 0 || e.Op == nil })
+	slices.SortStableFunc(open, func(a, b *Entry) int { return cmp.Compare(a.Seq, b.Seq) })
+	from := func(seq uint64) int { return sort.Search(len(open), func(i int) bool { return open[i].Seq >= seq }) }
+	for _, op := range lookups {
+		first, end := from(op.Prev), len(open)
+		if op.Seq != 0 {
+			end = max(first, from(op.Seq))
+		}
+		var unborn []*Entry
+		for _, e := range open[first:end] {
+			if !s.storedBefore(e, op.Invoke) {
+				unborn = append(unborn, e)
+			} else if !yield(e, op) {
+				return
+			}
+		}
+		open = slices.Replace(open, first, end, unborn...)
+	}
+}
+
+// MustFind reports whether a lookup had to find an entry.
+func (s *Stream) MustFind(e *Entry, op *history.Op) bool {
+	return s.storedBefore(e, op.Invoke) && s.Excuse(e, op.Complete) == NoReason
+}
+
+// storedBefore reports whether a client's message had its sequence at a time. A copy that is created again gives
+// it another one.
+func (s *Stream) storedBefore(e *Entry, at int64) bool {
+	return e.To < at && e.Op != nil && (e.Link == nil || e.Epoch == len(s.resets()))
+}
+
+// findAbsences notes when a lookup or the writers' own read-back first missed each entry. The last read-back may
+// follow minutes later, when the entry has expired anyway.
+func (s *Stream) findAbsences() {
+	for e, op := range s.Misses {
+		if e.Link == nil { // a copy may get it again
+			e.missed = min(op.Complete, s.Drain.At)
+		}
+	}
+	s.findMissedCopies()
+	h := s.History
+	i := slices.IndexFunc(h.Drains, func(d history.Drain) bool { return d.Target == s.Target })
+	if i < 0 || !h.Drains[i].Complete || h.Drains[i].At >= s.Drain.At {
+		return
+	}
+	first, had := h.Drains[i], map[uint64]bool{}
+	for _, it := range h.Items {
+		if it.Target == s.Target && len(had) < first.Items {
+			had[it.Seq] = true
+		}
+	}
+	for _, e := range s.Entries {
+		if e.Link == nil && !had[e.Seq] && s.storedBefore(e, first.At) {
+			e.missed = min(cmp.Or(e.missed, first.At), first.At)
+		}
+	}
+}
+
+// Expiring counts the messages that may have expired within a span, in which the first sequence went from one
+// number to another. Only a TTL removes a message from the middle.
+func (s *Stream) Expiring(during Span, from, to uint64) Excuses {
+	due := Excuses{}
+	for _, e := range s.Entries {
+		switch {
+		case !e.Present || e.Seq < from:
+		case e.Op == nil && s.Configs.Latest().AllowTTL: // the record lacks the headers of other writers
+			due[TTL]++
+		case s.expires(e) <= during.To && (e.Seq < to || e.life() == TTL && e.gone > during.From):
+			due[e.life()]++
+		}
+	}
+	return due
+}

@@ -1,0 +1,157 @@
+package ledger
+
+import (
+	"cmp"
+	"slices"
+	"sort"
+	"time"
+
+	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
+)
+
+// This file says which messages a copy had the time to get, and when it was seen without them.
+
+const (
+	// copyLag is how long an undisturbed mirror or source may take to copy a message.
+	copyLag = int64(5 * time.Second)
+	// copyRetry is how long it may take to connect again after a fault. nats-server backs off that long.
+	copyRetry = int64(2 * time.Minute)
+)
+
+// findOwed marks the entries that the stream had to store. Those of each link must be in their origin's order.
+func (s *Stream) findOwed() {
+	if len(s.Links) == 0 {
+		return
+	}
+	seen := s.sightings()
+	if len(s.resets()) > 0 { // they may be of the stream that was deleted
+		clear(seen)
+	}
+	// A link copies in order. So it has copied all that the origin still had when a later message arrived.
+	passed := map[*Link]int64{}
+	for _, e := range slices.Backward(s.Entries) {
+		by := s.Last.At // the clients have waited for the copy until then
+		if e.Rank >= 0 {
+			by = min(cmp.Or(passed[e.Link], by), cmp.Or(seen[e], by))
+			passed[e.Link] = by
+		}
+		e.owed = seen[e] > 0 || e.selected && (e.Origin.Kept > by || e.Origin.Present)
+	}
+	// It must also copy promptly, unless a fault came after the last sign that it was connected.
+	connected := map[*Link]int64{}
+	for _, e := range s.Entries {
+		if o := e.Origin; e.selected && o.Kept-o.To > copyLag {
+			e.owed = e.owed || !s.Troubled(span(max(o.From-copyRetry, min(connected[e.Link], o.From)), o.To+copyLag))
+		}
+		if at := seen[e]; at > 0 && at-e.From < copyLag {
+			connected[e.Link] = e.From
+		}
+		e.Sure = e.Sure || e.owed
+	}
+}
+
+// sightings returns when a client first found an entry at the end of the copy.
+func (s *Stream) sightings() map[*Entry]int64 {
+	seen := map[*Entry]int64{}
+	for i := range s.History.Ops {
+		op := &s.History.Ops[i]
+		if op.Kind != history.Get || op.Target != s.Target || op.Outcome != history.OK {
+			continue
+		}
+		if e := s.copyOf(op.Value); e != nil {
+			seen[e] = cmp.Or(seen[e], op.Complete)
+		}
+	}
+	return seen
+}
+
+// copyOf returns the entry of a copied message. It is nil for one that can have come in several ways.
+func (s *Stream) copyOf(value string) *Entry {
+	if same := s.ByValue[value]; len(same) == 1 && same[0].Link != nil && same[0].Once {
+		return same[0]
+	}
+	return nil
+}
+
+// inOriginOrder returns for each link the entries whose order is known.
+func (s *Stream) inOriginOrder() map[*Link][]*Entry {
+	byLink := map[*Link][]*Entry{}
+	for _, e := range s.Entries {
+		if e.Link != nil && e.Rank >= 0 {
+			byLink[e.Link] = append(byLink[e.Link], e)
+		}
+	}
+	for _, entries := range byLink {
+		slices.SortFunc(entries, func(a, b *Entry) int { return cmp.Compare(a.Rank, b.Rank) })
+	}
+	return byLink
+}
+
+// findMissedCopies notes when a lookup showed that an entry is not in the copy, and will not come: the copy had gone
+// past it, or it had left the origin too.
+func (s *Stream) findMissedCopies() {
+	if len(s.resets()) > 0 {
+		return
+	}
+	for _, open := range s.inOriginOrder() {
+		for op := range s.Lookups {
+			first, end := s.passedOver(op, open)
+			mayCome := without(open[first:end], func(e *Entry) bool {
+				if op.Seq != 0 || cmp.Or(e.Origin.missed, forever) < op.Invoke-copyLag {
+					e.missed = min(op.Complete, s.Drain.At)
+				}
+				return e.missed > 0
+			})
+			open = slices.Replace(open, first, end, mayCome...)
+		}
+	}
+}
+
+// passedOver returns the range of a link's entries that a lookup would have found before its result.
+func (s *Stream) passedOver(op *history.Op, entries []*Entry) (first, end int) {
+	index := func(value string, offset, unknown int) int {
+		e := s.copyOf(value)
+		if e == nil || e.Rank < 0 || len(entries) == 0 || e.Link != entries[0].Link {
+			return unknown
+		}
+		return sort.Search(len(entries), func(i int) bool { return entries[i].Rank >= e.Rank+offset })
+	}
+	if op.Prev > 1 {
+		first = index(op.After, 1, len(entries))
+	}
+	if op.Seq == 0 {
+		return first, len(entries)
+	}
+	return first, max(first, index(op.Value, 0, 0))
+}
+
+// roomUntil returns until when a limit certainly left room for each copied entry. No client has seen the sequences
+// of most that a copy has removed, so it goes by the order of their origin. Entries count within their groups.
+func (s *Stream) roomUntil(l semantics.Limit, limit int64, group func(*Entry) string) map[*Entry]int64 {
+	if len(s.Links) == 0 || s.MayHold(history.Foreign) {
+		return nil
+	}
+	until := map[*Entry]int64{}
+	for link, ordered := range s.inOriginOrder() {
+		room := limit
+		for _, e := range s.Entries {
+			if e.Link != link || e.Rank < 0 || e.Subject == "" { // it may be anywhere
+				room -= s.weight(l, e.bytes)
+			}
+		}
+		logs, entries, stored := map[string][]semantics.Held{}, map[string][]*Entry{}, int64(0)
+		for _, e := range ordered {
+			g := group(e)
+			stored, until[e] = max(stored, e.From), s.Last.At
+			logs[g] = append(logs[g], semantics.Held{Span: since(stored), Weight: s.weight(l, e.bytes)})
+			entries[g] = append(entries[g], e)
+		}
+		for g, log := range logs {
+			for i, t := range displaced(log, max(room, 0)) {
+				until[entries[g][i]] = t
+			}
+		}
+	}
+	return until
+}
