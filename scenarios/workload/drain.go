@@ -121,22 +121,30 @@ func (c *Client) steadyState(ctx context.Context, stream string) (state, error) 
 }
 
 // drain reads a stream back from its leader, message by message. The record is complete if the
-// leader reports the same sequences and number of messages before and after, and exactly that many
-// were read.
+// leader reports the same sequences and number of messages before and after.
 func (c *Client) drain(ctx context.Context, target, stream string, item func(*message) history.Item) error {
 	ctx, cancel := context.WithTimeout(ctx, drainTimeout)
 	defer cancel()
-	var (
-		got []*message
-		st  state
-		err error
-	)
-	for range drainPasses {
-		if got, st, err = c.readAll(ctx, stream); err == nil || ctx.Err() != nil {
-			break
-		}
-	}
+	got, st, err := c.readRepeatedly(ctx, stream, func(err error) bool { return err != nil })
 	return c.recordDrain(target, got, st, err, item)
+}
+
+// readRepeatedly reads a stream again after some errors. If in each pass the leader counts messages that it does not
+// return, these are missing, and the rest is all that the stream has.
+func (c *Client) readRepeatedly(ctx context.Context, stream string, again func(error) bool) (got []*message, st state,
+	err error) {
+	withheld := true
+	for range drainPasses {
+		got, st, err = c.readAll(ctx, stream)
+		if !again(err) || ctx.Err() != nil {
+			return got, st, err
+		}
+		withheld = withheld && errors.Is(err, errMiscounted) && uint64(len(got)) < st.msgs
+	}
+	if withheld {
+		return got, st, nil
+	}
+	return got, st, err
 }
 
 // recordDrain records what was read of a stream. err is why that is not all.
@@ -157,7 +165,10 @@ func (c *Client) recordDrain(target string, got []*message, st state, err error,
 	return err
 }
 
-var errChanged = errors.New("it changed while it was read")
+var (
+	errChanged    = errors.New("it changed while it was read")
+	errMiscounted = errors.New("its leader miscounts")
+)
 
 // readAll reads the stream once.
 func (c *Client) readAll(ctx context.Context, stream string) ([]*message, state, error) {
@@ -176,7 +187,8 @@ func (c *Client) readAll(ctx context.Context, stream string) ([]*message, state,
 	case after != before:
 		return got, after, fmt.Errorf("%w: %+v, then %+v", errChanged, before, after)
 	case uint64(len(got)) != before.msgs:
-		return got, after, fmt.Errorf("its leader says that it holds %d messages and returned %d", before.msgs, len(got))
+		return got, after, fmt.Errorf("%w: it says that it holds %d messages and returned %d", errMiscounted,
+			before.msgs, len(got))
 	}
 	return got, after, nil
 }

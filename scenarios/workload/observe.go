@@ -31,7 +31,7 @@ type Observed struct {
 // one workload:
 //
 //	start  describe streams and consumers
-//	run    look up messages that expire; probe the subjects after each edit
+//	run    look up messages that expire, and the last one of each copy; probe the subjects after each edit
 //	end    read the consumers, and wait for copies ─> wait for removals ─> describe, read back
 //	       ─> probe the subjects, and see the last messages expire
 func Observe(streams []Observed) []Workload {
@@ -60,12 +60,13 @@ type observers struct {
 // observer watches one stream.
 type observer struct {
 	Observed
-	group    *observers
-	c        *Client // see connect
-	config   jetstream.StreamConfig
-	readers  []*Consume
-	expiring []expiry // acked messages with a TTL
-	seenOps  int      // how many operations of the record expiring covers
+	group     *observers
+	c         *Client // see connect
+	config    jetstream.StreamConfig
+	readers   []*Consume
+	expiring  []expiry // acked messages with a TTL
+	seenOps   int      // how many operations of the record expiring covers
+	restarted bool     // a fault has ended a node
 }
 
 // Name implements Workload.
@@ -234,7 +235,8 @@ func (o *observer) readBack(ctx context.Context) error {
 	}
 	var got []*message
 	if err == nil {
-		if got, st, err = o.c.readAll(ctx, o.Use.Name); errors.Is(err, errChanged) {
+		got, st, err = o.c.readRepeatedly(ctx, o.Use.Name, func(err error) bool { return errors.Is(err, errMiscounted) })
+		if errors.Is(err, errChanged) {
 			err = nil // messages expire, or schedules fire; checkers allow for that
 		}
 	}

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"slices"
 	"time"
 
@@ -21,6 +22,8 @@ const (
 	observeEvery = 500 * time.Millisecond
 	// watchedLife is the longest max_age or TTL whose end the observers wait for.
 	watchedLife = time.Minute
+	// listedGaps is the most deleted sequences that an observer lets a leader list.
+	listedGaps = 10_000
 	// probeToken fills the wildcards of a subject, and names the stream that a probe expects.
 	probeToken = "chaos-probe"
 )
@@ -38,9 +41,10 @@ func (o *observer) watch(ctx context.Context) {
 	rng := o.c.RandFor("lookups of " + o.Target)
 	for known := 0; !o.DescribeOnly && await.Sleep(ctx, observeEvery); {
 		changes := o.follow()
-		trims := len(o.expiring) > 0 || o.config.MaxAge > 0 && o.config.MaxAge <= watchedLife ||
+		trims := len(o.expiring) > 0 || o.expiresSoon() ||
 			max(o.config.MaxMsgs, o.config.MaxBytes, o.config.MaxMsgsPerSubject) > 0 && !o.Use.Shared
-		if changes == known && !trims && len(deaf) == 0 || o.connect(ctx) != nil {
+		copies := len(o.Use.Origins) > 0
+		if changes == known && !trims && !copies && len(deaf) == 0 || o.connect(ctx) != nil {
 			continue
 		}
 		if changes != known {
@@ -59,7 +63,47 @@ func (o *observer) watch(ctx context.Context) {
 		if trims {
 			o.lookup(ctx, 1)
 		}
+		if trims && o.restarted {
+			o.lookIntoGap(ctx, rng)
+		}
+		if copies {
+			o.readLast(ctx)
+		}
 	}
+}
+
+// expiresSoon reports whether the first messages reach max_age within a minute, or have done so.
+func (o *observer) expiresSoon() bool {
+	return o.config.MaxAge > 0 && o.config.MaxAge <= time.Duration(o.c.env.Recorder.Now())+watchedLife
+}
+
+// lookIntoGap looks up one of the sequences that the leader lacks between its messages. A lost message shows there
+// before a limit or its age would excuse it.
+func (o *observer) lookIntoGap(ctx context.Context, rng *rand.Rand) {
+	asking, cancel := context.WithTimeout(ctx, opTimeout)
+	defer cancel()
+	s, err := o.c.JS.Stream(asking, o.Use.Name)
+	if err != nil || s.CachedInfo().State.NumDeleted == 0 || s.CachedInfo().State.NumDeleted > listedGaps {
+		return
+	}
+	info, err := s.Info(asking, jetstream.WithDeletedDetails(true))
+	if err != nil || len(info.State.Deleted) == 0 {
+		return
+	}
+	deleted := info.State.Deleted
+	i := rng.IntN(len(deleted))
+	for i > 0 && deleted[i-1] == deleted[i]-1 {
+		i--
+	}
+	if before, err := o.c.get(asking, o.Use.Name, msgGet{Seq: deleted[i] - 1}); err == nil {
+		o.read(ctx, &history.Op{Kind: history.Lookup, Target: o.Target, Prev: deleted[i],
+			After: o.c.valueOf(before.header(), before.Data)}, msgGet{Seq: deleted[i], Next: ">"})
+	}
+}
+
+// readLast records the last message of a copy. It shows how far the copy had got at that time.
+func (o *observer) readLast(ctx context.Context) {
+	o.read(ctx, &history.Op{Kind: history.Get, Target: o.Target, Key: ">"}, msgGet{LastBy: ">"})
 }
 
 // follow reads what is new in the record. It returns how often operator actions changed the stream.
@@ -71,6 +115,9 @@ func (o *observer) follow() (changes int) {
 			}
 		}
 		o.seenOps = len(h.Ops)
+		o.restarted = o.restarted || slices.ContainsFunc(history.Faults(h), func(f history.FaultRun) bool {
+			return f.Traits.Has(history.FaultEndsProcess)
+		})
 		for _, c := range history.Changes(h) {
 			if c.Stream == o.Use.Name && c.Consumer == "" {
 				changes++
@@ -83,8 +130,14 @@ func (o *observer) follow() (changes int) {
 // lookup records the first message from a sequence on, and returns its sequence; 0 for none.
 func (o *observer) lookup(ctx context.Context, from uint64) (seq uint64, answered bool) {
 	op := history.Op{Kind: history.Lookup, Target: o.Target, Prev: from}
-	outcome := o.c.Do(ctx, &op, opTimeout, func(ctx context.Context) error {
-		m, err := o.c.get(ctx, o.Use.Name, msgGet{Seq: from, Next: ">"})
+	outcome := o.read(ctx, &op, msgGet{Seq: from, Next: ">"})
+	return op.Seq, outcome == history.OK
+}
+
+// read records an operation with the message that the stream's leader returns, if any.
+func (o *observer) read(ctx context.Context, op *history.Op, req msgGet) history.Outcome {
+	return o.c.Do(ctx, op, opTimeout, func(ctx context.Context) error {
+		m, err := o.c.get(ctx, o.Use.Name, req)
 		if errors.Is(err, errNone) {
 			return nil
 		} else if err == nil {
@@ -92,7 +145,6 @@ func (o *observer) lookup(ctx context.Context, from uint64) (seq uint64, answere
 		}
 		return err
 	})
-	return op.Seq, outcome == history.OK
 }
 
 // awaitExpiry goes on with lookups until the last short-lived message is gone, or overdue.
