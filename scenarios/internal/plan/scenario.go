@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/internal/planner"
+	"github.com/unibus/unibus/scenarios/internal/replicas"
 	"github.com/unibus/unibus/scenarios/traffic"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/cluster"
@@ -178,6 +179,9 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 		before, watch, after = guest.Steps()
 		verify = guest.Verification()
 	}
+	if slices.ContainsFunc(p.Steps, losesData) {
+		verify = append(verify, replicas.VerifyChecksums())
+	}
 	var early []engine.Step
 	if p.FaultsFirst {
 		early, own = own, nil
@@ -193,6 +197,11 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 		loads.Begin(), []engine.Step{steady(traffic.OpsBefore, loads)}, before,
 		[]engine.Step{engine.Mark(firstMark)}, own, watch, []engine.Step{rest}, after, []engine.Step{engine.Mark(lastMark)},
 		verify, loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
+}
+
+func losesData(s engine.StepSpec) bool {
+	d, ok := faults.Lookup(s.Verb)
+	return ok && d.Has(faults.LosesData)
 }
 
 // steady waits for n more operations. The steps go on without them: claims say whether the clients

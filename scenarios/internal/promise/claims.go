@@ -179,34 +179,36 @@ func (c *claims) ofStream(s *stream) {
 	c.made = append(c.made, kept)
 }
 
-// ofReplicas compares files where they are current, and otherwise what the nodes say.
+// ofReplicas compares the files that can be read. It compares what the nodes report where there are none, and where
+// a removal may not have reached them yet.
 func (c *claims) ofReplicas(encrypted bool) {
-	which := "streams that are in memory, or that remove messages by age or ack."
+	which := "streams that are in memory, or that remove messages."
 	if encrypted {
 		which = "every stream."
 		c.leaveOut("The files of replicas: the configuration has encryption. What the nodes report is compared.")
 	}
 	var files, reported []string
 	for _, s := range c.all {
-		switch d := c.described(s); {
-		case d.gone:
-		case c.stillChanges(s, d):
-			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
-		case encrypted || d.Storage == "memory" || d.filesMayLag(c.h.End()) || d.buffers(c.h.Replicas):
-			reported = append(reported, d.group)
-		default:
+		d := c.described(s)
+		if d.gone {
+			continue
+		}
+		readable := !encrypted && d.Storage != "memory"
+		if readable {
 			files = append(files, d.group)
 		}
+		if !readable || d.removes() || d.Mirror != nil {
+			reported = append(reported, d.group)
+		}
 	}
-	if len(files) > 0 {
-		c.made = append(c.made, engine.Claim("replicas-agree", "The files of all replicas hold the same messages, every "+
-			"checksum verified.", check.ReplicaAgreement{Targets: files, Source: history.SourceBlocks, Configured: true,
-			AllowDeleted: true}))
+	compare := func(targets []string, source, text string) {
+		if len(targets) > 0 {
+			c.made = append(c.made, engine.Claim("replicas-agree", text,
+				check.ReplicaAgreement{Targets: targets, Source: source, Configured: true, AllowDeleted: true, Running: true}))
+		}
 	}
-	if len(reported) > 0 {
-		c.made = append(c.made, engine.Claim("replicas-agree", "The nodes report the same sequences and bytes for "+which,
-			check.ReplicaAgreement{Targets: reported, Source: history.SourceJsz, Configured: true, AllowDeleted: true}))
-	}
+	compare(files, history.SourceBlocks, "The files of all replicas hold the same messages, every checksum verified.")
+	compare(reported, history.SourceJsz, "The nodes report the same sequences and bytes for "+which)
 }
 
 func (c *claims) ofFailures() {

@@ -3,14 +3,9 @@ package promise
 import (
 	"cmp"
 	"encoding/json"
-	"slices"
-	"time"
 
 	"github.com/unibus/unibus/reports/history"
 )
-
-// readingTime is more than the time that it takes to read the replicas of all nodes.
-const readingTime = int64(2 * time.Second)
 
 // description is the part of a stream's last configuration that decides which claims are made.
 type description struct {
@@ -55,41 +50,4 @@ func (d description) removes() bool {
 	return d.consumes() || max(d.Msgs, d.Bytes, d.PerSubject, d.Age) > 0 || d.TTL
 }
 
-// filesMayLag reports whether the stream removes messages without a publish, in a run of that
-// length. If a removal is a node's first write after its start, the node buffers that block until
-// its next sync, and relies on the Raft log (filestore.go, enableForWriting).
-func (d description) filesMayLag(run int64) bool {
-	return d.consumes() || d.TTL || d.Age > 0 && d.Age < run
-}
-
-// buffers reports whether a node has the end of a mirror only in memory and in its Raft log. A mirror
-// writes the gaps of its origin as it would a removal.
-func (d description) buffers(replicas []history.Replica) bool {
-	reported := map[string]uint64{}
-	for _, r := range replicas {
-		if r.Target == d.group && r.Source == history.SourceJsz {
-			reported[r.Node] = r.Last
-		}
-	}
-	return d.Mirror != nil && slices.ContainsFunc(replicas, func(r history.Replica) bool {
-		return r.Target == d.group && r.Source == history.SourceBlocks && r.Err == "" && r.Damaged == 0 &&
-			r.Last < reported[r.Node]
-	})
-}
-
 func (d description) consumes() bool { return d.Retention != "" && d.Retention != "limits" }
-
-// stillChanges reports whether messages expired while the nodes were asked, one after the other.
-func (c *claims) stillChanges(s *stream, d description) bool {
-	var read history.Replica
-	for _, r := range c.h.Replicas {
-		if r.Target == d.group && r.Msgs > 0 && r.Source == history.SourceJsz {
-			read = r
-		}
-	}
-	return read.At > 0 && slices.ContainsFunc(c.h.Ops, func(op history.Op) bool {
-		life := cmp.Or(op.TTL, d.Age)
-		return life > 0 && (op.Target == s.Target && op.Kind == history.Publish || len(s.origins) > 0) &&
-			op.Invoke+life > read.At-readingTime && op.Invoke+life < read.At+readingTime
-	})
-}

@@ -107,6 +107,8 @@ func filesLag(h *history.History, target string) bool {
 	for _, r := range h.Replicas {
 		switch {
 		case r.Target != target:
+		case r.BadRecords > 0: // no lag explains a wrong checksum
+			return false
 		case r.Source == history.SourceJsz:
 			reported[r.Node] = size{r.Msgs, r.First, r.Last}
 		case r.Source == history.SourceBlocks && r.Err == "" && !strings.Contains(r.Damage, "index.db"):

@@ -1,0 +1,69 @@
+package replicas
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"slices"
+
+	"github.com/unibus/unibus/reports/history"
+	stored "github.com/unibus/unibus/reports/replicas"
+	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/observe"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// copyAttempts is how often the files of a running node are copied. It may remove one meanwhile.
+const copyAttempts = 5
+
+// VerifyChecksums records the replicas with wrong checksums, on the nodes whose data a fault has damaged. It belongs
+// before the end of a run, which drains work queues and waits until short-lived messages have expired.
+func VerifyChecksums() engine.Step {
+	return engine.Do("verify the checksums of damaged nodes", func(ctx context.Context, r *engine.Run) error {
+		var faults []history.FaultRun
+		r.Rec.Last(func(h *history.History) { faults = history.Faults(h) })
+		for _, n := range r.Cluster.Nodes() {
+			if slices.ContainsFunc(faults, func(f history.FaultRun) bool {
+				return f.Traits.Has(history.FaultLosesData) && slices.Contains(f.Nodes, string(n.ID()))
+			}) {
+				recordDamaged(ctx, r, n)
+			}
+		}
+		return nil
+	})
+}
+
+func recordDamaged(ctx context.Context, r *engine.Run, n cluster.Node) {
+	found, err := readRunning(ctx, n)
+	for i := 1; i < copyAttempts && err != nil; i++ {
+		found, err = readRunning(ctx, n)
+	}
+	if err != nil && !errors.Is(err, store.ErrNoStore) {
+		r.Note("cannot read the files of a running node", err.Error(), n.ID())
+		r.NotExamined(fmt.Sprintf("The files of %s before the end of the run: they could not be read.", n.ID()))
+	}
+	for _, replica := range found {
+		if replica.BadRecords > 0 {
+			replica.Target = observe.InDomain(replica.Target, observe.Domain(r.Scenario.Topology, n.ID()))
+			r.Rec.Replica(replica)
+		}
+	}
+}
+
+func readRunning(ctx context.Context, n cluster.Node) (_ []history.Replica, err error) {
+	storage, ok := n.(cluster.Storage)
+	if !ok {
+		return nil, store.ErrNoStore
+	}
+	dir, err := os.MkdirTemp("", "unibus-stores-")
+	if err != nil {
+		return nil, err
+	}
+	defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
+	if err := storage.CopyStore(ctx, dir); err != nil {
+		return nil, err
+	}
+	return stored.Read(ctx, dir, string(n.ID()))
+}
