@@ -51,10 +51,11 @@ func appends() Definition {
 		if own == nil {
 			return l, nil
 		}
-		if why := own.Deletes(); why != "" {
-			return l, errors.New("the clients could not tell how the stream ends: " + why)
+		if len(own.Origins()) > 0 || own.StreamConfig.SubjectTransform != nil {
+			return l, errors.New("the clients could not tell how the stream ends: its messages come from other streams, " +
+				"or get other subjects")
 		}
-		w.Subject = subject.Fill(c.subjects()[0], "ledger")
+		w.Subject, l.removes = subject.Fill(c.subjects()[0], "ledger"), own.Deletes()
 		return l, own.Refuses(nil, 0, false)
 	})
 }
