@@ -113,7 +113,7 @@ func (c configuration) expires() bool {
 }
 
 // pairs lists all that go together, shuffled.
-func pairs(rng *rand.Rand) (all []configuration) {
+func pairs(options []option, rng *rand.Rand) (all []configuration) {
 	for i, a := range options {
 		for _, b := range options[:i] {
 			if (configuration{a}).takes(b) {
@@ -170,7 +170,7 @@ func fileOf(all []configuration) string {
 // fail, and a planted loss must show in each stream and consumer.
 func TestEveryOptionIsJudged(t *testing.T) {
 	const streamsInARun = 20
-	all := pairs(rand.New(rand.NewPCG(*drawnSeed, 0)))
+	all := pairs(options, rand.New(rand.NewPCG(*drawnSeed, 0)))
 	if *drawn > 0 {
 		all = all[:min(*drawn, len(all))]
 	} else {
