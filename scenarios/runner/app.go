@@ -40,7 +40,7 @@ func withServices(ctx context.Context, p plan.Plan) (plan.Plan, *compose.Project
 	if p.App == nil || p.App.Compose == nil {
 		return p, nil, nil
 	}
-	source, err := compose.Read(ctx, p.App.Compose.Files, p.App.Compose.Profiles, nil)
+	source, err := compose.Read(ctx, p.App.Compose.Files, p.App.Compose.Profiles, nil, p.App.Compose.Without...)
 	if err != nil {
 		return p, nil, fmt.Errorf("read the Compose project: %w", err)
 	}

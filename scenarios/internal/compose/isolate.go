@@ -85,7 +85,8 @@ func (p *Project) isolateService(s *types.ServiceConfig, images map[string]strin
 		}
 		s.Networks[name] = n
 	}
-	s.ContainerName, s.Ports, s.Profiles, s.Develop, s.Attach, s.LabelFiles = "", nil, nil, nil, nil, nil
+	s.ContainerName, s.Ports, s.Profiles, s.Develop, s.Attach = "", nil, nil, nil, nil
+	s.EnvFiles, s.LabelFiles = nil, nil // they are resolved
 	if p.isNATS(s.Name) {
 		return
 	}

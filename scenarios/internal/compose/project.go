@@ -44,9 +44,6 @@ func (s *Source) ForTest(c app.Config, nodes []cluster.NodeID) (*app.Config, *Pr
 			errs = append(errs, p.noService("without", name))
 		}
 	}
-	for _, file := range s.Missing {
-		errs = append(errs, fmt.Errorf("the env_file %s is missing: create it", file))
-	}
 	if err := errors.Join(append(errs, p.refusals()...)...); err != nil {
 		return nil, nil, err
 	}

@@ -30,18 +30,17 @@ import (
 	"github.com/unibus/unibus/sut/spelling"
 )
 
-const maxFileBytes = 4 << 20
-
 // Source is a project as its files describe it. The environment of its services is resolved.
 type Source struct {
 	*types.Project
-	EnvFiles []string // that were read
-	Missing  []string // env_files that active services require
+	EnvFiles []string // that were read, and can be read again
+	Missing  []string // env_files and label_files that active services require
 }
 
 // Read takes files as 'docker compose -f' does, and a folder as 'docker compose' does in it. Without
 // profiles it takes COMPOSE_PROFILES. text replaces the content of the first file, unless it is nil.
-func Read(ctx context.Context, paths, profiles []string, text []byte) (*Source, error) {
+// The files of the services in without are not read.
+func Read(ctx context.Context, paths, profiles []string, text []byte, without ...string) (*Source, error) {
 	logrus.SetOutput(io.Discard) // compose-go warns there
 	if len(paths) == 0 {
 		return nil, errors.New("no file is named")
@@ -50,12 +49,15 @@ func Read(ctx context.Context, paths, profiles []string, text []byte) (*Source, 
 	if !isDir(dir) {
 		dir = filepath.Dir(dir)
 	}
-	if dotEnv := filepath.Join(dir, ".env"); isFile(dotEnv) {
-		values, err := s.readEnv(types.EnvFile{Path: dotEnv}, env)
+	if dotEnv := filepath.Join(dir, ".env"); hasContent(dotEnv) {
+		values, err := readEnv(ctx, types.EnvFile{Path: dotEnv}, env)
 		if err != nil {
 			return nil, err
 		}
 		env.Merge(values)
+		if isFile(dotEnv) {
+			s.EnvFiles = append(s.EnvFiles, dotEnv)
+		}
 	}
 	if isDir(paths[0]) {
 		paths = append(usualFiles(dir, env), paths[1:]...)
@@ -66,34 +68,44 @@ func Read(ctx context.Context, paths, profiles []string, text []byte) (*Source, 
 	if len(profiles) == 0 {
 		profiles = strings.Split(env["COMPOSE_PROFILES"], ",")
 	}
-	details, err := readFiles(paths, text, env)
+	details, err := readFiles(ctx, paths, text, env)
 	if err != nil {
 		return nil, err
 	}
-	s.Project, err = loader.LoadWithContext(ctx, details, func(o *loader.Options) {
-		name := env["COMPOSE_PROJECT_NAME"]
-		o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir)), "default"), name != "")
-		o.Profiles, o.SkipConsistencyCheck, o.SkipResolveEnvironment = profiles, true, true
-		o.ResourceLoaders = append(o.ResourceLoaders, &oversized{[]string{details.WorkingDir}, env})
-	})
-	if err != nil {
+	if s.Project, err = load(ctx, details, profiles); err != nil {
 		return nil, err
 	}
 	s.ComposeFiles = paths
-	return s, s.resolveEnvironments()
+	return s, s.resolveServices(ctx, without)
 }
 
-func readFiles(paths []string, first []byte, env types.Mapping) (details types.ConfigDetails, err error) {
-	for i, path := range paths {
-		text := first
-		if i > 0 || text == nil {
-			if text, err = spelling.ReadFile(path, maxFileBytes); err != nil {
-				return details, err
-			}
+func load(ctx context.Context, details types.ConfigDetails, profiles []string) (*types.Project, error) {
+	name := details.Environment["COMPOSE_PROJECT_NAME"]
+	options := func(o *loader.Options) {
+		o.SetProjectName(cmp.Or(name, loader.NormalizeProjectName(filepath.Base(details.WorkingDir)), "default"), name != "")
+		o.Profiles, o.SkipConsistencyCheck, o.SkipResolveEnvironment, o.SkipResolveLabels = profiles, true, true, true
+	}
+	// This only sets COMPOSE_PROJECT_NAME, which the name of a file may have.
+	_, _ = loader.LoadModelWithContext(ctx, details, options, func(o *loader.Options) {
+		o.SkipInclude, o.SkipExtends, o.ResolvePaths = true, true, false
+	})
+	seen, top := visits{}, scope{dir: details.WorkingDir, base: details.WorkingDir, env: details.Environment}
+	for _, file := range details.ConfigFiles {
+		if err := seen.follow(ctx, file.Content, top); err != nil {
+			return nil, err
 		}
-		if err := new(spelling.Expansion).Add(string(text), env); err != nil {
-			return details, fmt.Errorf("%s: %w", path, err)
+	}
+	return loader.LoadWithContext(ctx, details, options)
+}
+
+func readFiles(ctx context.Context, paths []string, first []byte,
+	env types.Mapping) (details types.ConfigDetails, err error) {
+	for _, path := range paths {
+		text, err := readFile(ctx, path, first, env)
+		if err != nil {
+			return details, err
 		}
+		first = nil
 		details.ConfigFiles = append(details.ConfigFiles, types.ConfigFile{Filename: path, Content: text})
 	}
 	details.Environment = env
@@ -117,28 +129,69 @@ func usualFiles(dir string, env types.Mapping) (paths []string) {
 	return paths
 }
 
-func (s *Source) resolveEnvironments() error {
+func (s *Source) resolveServices(ctx context.Context, without []string) error {
 	for _, name := range s.ServiceNames() {
-		service, env := s.Services[name], types.Mapping{}
-		for _, file := range service.EnvFiles {
-			values, err := s.readEnv(file, s.Environment.Clone().Merge(env))
-			if err != nil && !errors.Is(err, fs.ErrNotExist) {
-				return err
-			}
-			if err != nil && bool(file.Required) && !slices.Contains(s.Missing, file.Path) {
-				s.Missing = append(s.Missing, file.Path)
-			}
-			maps.Copy(env, values)
+		if slices.Contains(without, name) {
+			continue
 		}
-		maps.Copy(env, service.Environment.Resolve(s.Environment.Resolve).ToMapping())
-		service.Environment, service.EnvFiles = env.ToMappingWithEquals(), nil
+		service := s.Services[name]
+		err := s.resolveFiles(ctx, &service.ContainerSpec)
+		for _, hook := range service.PreStart { // only for the limits: the user's Compose reads their files
+			err = cmp.Or(err, s.resolveFiles(ctx, &hook.ContainerSpec))
+		}
+		if err != nil {
+			return err
+		}
 		s.Services[name] = service
 	}
 	return nil
 }
 
-func (s *Source) readEnv(file types.EnvFile, outer types.Mapping) (types.Mapping, error) {
-	text, err := spelling.ReadEnvFile(file.Path, outer)
+// resolveFiles adds the content of env_file and label_file to the environment and the labels.
+func (s *Source) resolveFiles(ctx context.Context, c *types.ContainerSpec) error {
+	env, err := s.readValues(ctx, c.EnvFiles, s.Environment)
+	if err != nil {
+		return err
+	}
+	for _, file := range c.EnvFiles {
+		if isFile(file.Path) && file.Format != "raw" {
+			s.EnvFiles = append(s.EnvFiles, file.Path)
+		}
+	}
+	labels, err := s.readValues(ctx, labelFiles(*c), nil)
+	if err != nil {
+		return err
+	}
+	maps.Copy(env, c.Environment.Resolve(s.Environment.Resolve).ToMapping())
+	maps.Copy(labels, c.Labels)
+	c.Environment, c.Labels = env.ToMappingWithEquals(), types.Labels(labels)
+	return nil
+}
+
+func labelFiles(c types.ContainerSpec) (files []types.EnvFile) {
+	for _, path := range c.LabelFiles {
+		files = append(files, types.EnvFile{Path: path, Required: true})
+	}
+	return files
+}
+
+func (s *Source) readValues(ctx context.Context, files []types.EnvFile, outer types.Mapping) (types.Mapping, error) {
+	all := types.Mapping{}
+	for _, file := range files {
+		values, err := readEnv(ctx, file, outer.Clone().Merge(all))
+		if err != nil && !errors.Is(err, fs.ErrNotExist) {
+			return nil, err
+		}
+		if err != nil && bool(file.Required) && !slices.Contains(s.Missing, file.Path) {
+			s.Missing = append(s.Missing, file.Path)
+		}
+		maps.Copy(all, values)
+	}
+	return all, nil
+}
+
+func readEnv(ctx context.Context, file types.EnvFile, outer types.Mapping) (types.Mapping, error) {
+	text, err := inTime(ctx, file.Path, func() ([]byte, error) { return spelling.ReadEnvFile(file.Path, outer) })
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +202,6 @@ func (s *Source) readEnv(file types.EnvFile, outer types.Mapping) (types.Mapping
 	if err != nil { // it quotes the line, which may be secret
 		return nil, fmt.Errorf("%s has a line that is not NAME=value", file.Path)
 	}
-	s.EnvFiles = append(s.EnvFiles, file.Path)
 	return values, nil
 }
 
@@ -170,6 +222,13 @@ func resolve(dir, name string) string {
 	return filepath.Join(dir, name)
 }
 
+func relative(dir, path string) string {
+	if rel, err := filepath.Rel(dir, path); err == nil {
+		return rel
+	}
+	return path
+}
+
 func isFile(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.Mode().IsRegular()
@@ -178,37 +237,4 @@ func isFile(path string) bool {
 func isDir(path string) bool {
 	info, err := os.Stat(path)
 	return err == nil && info.IsDir()
-}
-
-// oversized is a loader for 'include' and 'extends'. It accepts the files that are too large, or whose
-// .env is, to refuse them: compose-go reads without limits.
-type oversized struct {
-	dirs []string // of the files so far; compose-go does not say which of them has named the next
-	env  types.Mapping
-}
-
-func (o *oversized) Accept(name string) bool                             { return o.check(name) != nil }
-func (o *oversized) Load(_ context.Context, name string) (string, error) { return "", o.check(name) }
-func (o *oversized) Dir(string) string                                   { return o.dirs[0] }
-
-func (o *oversized) check(name string) error {
-	for _, dir := range o.dirs {
-		file := resolve(dir, name)
-		if info, err := os.Stat(file); err != nil || info.IsDir() {
-			continue
-		}
-		if _, err := spelling.ReadFile(file, maxFileBytes); err != nil {
-			return err
-		}
-		beside := filepath.Dir(file)
-		if dotEnv := filepath.Join(beside, ".env"); isFile(dotEnv) {
-			if _, err := spelling.ReadEnvFile(dotEnv, o.env); err != nil {
-				return err
-			}
-		}
-		if !slices.Contains(o.dirs, beside) {
-			o.dirs = append(o.dirs, beside)
-		}
-	}
-	return nil
 }

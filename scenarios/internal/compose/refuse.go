@@ -1,6 +1,7 @@
 package compose
 
 import (
+	"cmp"
 	"fmt"
 	"io/fs"
 	"os"
@@ -11,30 +12,87 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// refusals names what reaches beyond the test's copy, unless the experiment allows it.
-func (p *Project) refusals() (errs []error) {
-	refused := map[string]bool{}
-	refuse := func(kind, name, why string) {
-		if why != "" && !p.allows(name) && !refused[kind+name] {
-			refused[kind+name] = true
-			errs = append(errs, fmt.Errorf("the %s %s %s, so a test could change your own data: name the service in "+
-				"'compose.without', or %[2]s in 'compose.allow'", kind, name, why))
+// Kind is the part of a project that is refused.
+type Kind string
+
+// Kinds of refusals.
+const (
+	OfService Kind = "service"
+	OfNetwork Kind = "network"
+	OfVolume  Kind = "volume"
+)
+
+// Refusal is a reason why a test does not start a service.
+type Refusal struct {
+	Kind      Kind
+	Name, Why string
+	Key       string // of a service, that has the cause
+	Target    string // of the mount that is the cause
+	Missing   string // the file that is the cause
+}
+
+// ReachesHost reports whether the service itself could act on this machine.
+func (r Refusal) ReachesHost() bool { return r.Kind == OfService && r.Missing == "" }
+
+func (r Refusal) String() string {
+	if r.Missing != "" {
+		return fmt.Sprintf("the %s %s is missing", r.Key, r.Missing)
+	}
+	return fmt.Sprintf("the %s %s %s", r.Kind, r.Name, r.Why)
+}
+
+// Refusals lists all that a run has against a service, if it allows nothing. Of a server only the networks stay.
+func (s *Source) Refusals(name string, isServer bool) (all []Refusal) {
+	service := s.Services[name]
+	add := func(r Refusal) {
+		if r.Why+r.Missing != "" {
+			r.Kind, r.Name = cmp.Or(r.Kind, OfService), cmp.Or(r.Name, name)
+			all = append(all, r)
 		}
 	}
+	for _, network := range service.NetworksByPriority() {
+		add(Refusal{Kind: OfNetwork, Name: network, Why: networkRisk(s.Networks[network])})
+	}
+	add(Refusal{Key: "network_mode", Why: namespaceRisk(service.NetworkMode)})
+	if isServer {
+		return all
+	}
+	for _, r := range slices.Concat(serviceRisks(service), missing("env_file", service.EnvFiles),
+		missing("label_file", labelFiles(service.ContainerSpec))) {
+		add(r)
+	}
+	for _, v := range service.Volumes {
+		if v.Type == types.VolumeTypeVolume {
+			add(Refusal{Kind: OfVolume, Name: v.Source, Why: volumeRisk(s.Volumes[v.Source])})
+		}
+	}
+	return all
+}
+
+func missing(key string, files []types.EnvFile) (all []Refusal) {
+	for _, file := range files {
+		if bool(file.Required) && isMissing(file.Path) {
+			all = append(all, Refusal{Key: key, Missing: file.Path})
+		}
+	}
+	return all
+}
+
+// refusals names missing files, and what reaches beyond the test's copy unless the experiment allows it.
+func (p *Project) refusals() (errs []error) {
+	source, said := Source{Project: p.model}, map[string]bool{}
 	for _, name := range p.model.ServiceNames() {
-		s := p.model.Services[name]
-		for _, network := range s.NetworksByPriority() {
-			refuse("network", network, networkRisk(p.model.Networks[network]))
-		}
-		if p.isNATS(name) { // only its networks stay
-			refuse("service", name, namespaceRisk(s.NetworkMode))
-			continue
-		}
-		refuse("service", name, serviceRisk(s))
-		for _, v := range s.Volumes {
-			if v.Type == types.VolumeTypeVolume {
-				refuse("volume", v.Source, volumeRisk(p.model.Volumes[v.Source]))
+		for _, r := range source.Refusals(name, p.isNATS(name)) {
+			about := cmp.Or(r.Missing, string(r.Kind)+r.Name)
+			switch {
+			case said[about]:
+			case r.Missing != "":
+				errs = append(errs, fmt.Errorf("%s: create it", r))
+			case !p.allows(r.Name):
+				errs = append(errs, fmt.Errorf("%s, so a test could change your own data: name the service in "+
+					"'compose.without', or %s in 'compose.allow'", r, r.Name))
 			}
+			said[about] = true
 		}
 	}
 	return errs
@@ -67,46 +125,47 @@ func volumeRisk(v types.VolumeConfig) string {
 // hostCapabilities let a container act on its host.
 var hostCapabilities = []string{"ALL", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "SYS_TIME", "DAC_READ_SEARCH"}
 
-func serviceRisk(s types.ServiceConfig) string {
-	privileged := func(h types.ServiceHook) bool { return h.Privileged }
-	switch {
-	case s.Privileged, slices.ContainsFunc(slices.Concat(s.PostStart, s.PreStop), privileged):
-		return "is privileged"
-	case s.UseAPISocket:
-		return "uses the Docker socket"
-	case len(s.Devices)+len(s.DeviceCgroupRules) > 0:
-		return "uses devices of the host"
-	case s.Provider != nil, len(s.PreStart) > 0, s.VolumeDriver != "":
-		return "has a provider, a volume driver or pre_start hooks"
-	case len(s.ExternalLinks) > 0:
-		return "has external links"
-	}
-	for _, capability := range s.CapAdd {
-		if slices.Contains(hostCapabilities, strings.TrimPrefix(strings.ToUpper(capability), "CAP_")) {
-			return "has the capability " + capability
+func serviceRisks(s types.ServiceConfig) (all []Refusal) {
+	add := func(key string, applies bool, why string) {
+		if applies {
+			all = append(all, Refusal{Key: key, Why: why})
 		}
+	}
+	privileged := func(h types.ServiceHook) bool { return h.Privileged }
+	add("privileged", s.Privileged, "is privileged")
+	add("post_start", slices.ContainsFunc(s.PostStart, privileged), "is privileged")
+	add("pre_stop", slices.ContainsFunc(s.PreStop, privileged), "is privileged")
+	add("use_api_socket", s.UseAPISocket, "uses the Docker socket")
+	add("devices", len(s.Devices) > 0, "uses devices of the host")
+	add("device_cgroup_rules", len(s.DeviceCgroupRules) > 0, "uses devices of the host")
+	add("provider", s.Provider != nil, "has a provider")
+	add("pre_start", len(s.PreStart) > 0, "has pre_start hooks")
+	add("volume_driver", s.VolumeDriver != "", "has a volume driver")
+	add("external_links", len(s.ExternalLinks) > 0, "has external links")
+	for _, capability := range s.CapAdd {
+		add("cap_add", slices.Contains(hostCapabilities, strings.TrimPrefix(strings.ToUpper(capability), "CAP_")),
+			"has the capability "+capability)
 	}
 	for _, v := range s.Volumes {
 		if leadsToHost(v) {
-			return "mounts " + v.Source + ", which is or has a socket or a device"
+			all = append(all,
+				Refusal{Key: "volumes", Target: v.Target, Why: "mounts " + v.Source + ", which is or has a socket or a device"})
 		}
 	}
 	for _, from := range s.VolumesFrom {
-		if strings.HasPrefix(from, types.ContainerPrefix) {
-			return "has the volumes of " + from
-		}
+		add("volumes_from", strings.HasPrefix(from, types.ContainerPrefix), "has the volumes of "+from)
 	}
-	return namespaceRisk(s.NetworkMode, s.Pid, s.Ipc)
+	add("pid", namespaceRisk(s.Pid) != "", namespaceRisk(s.Pid))
+	add("ipc", namespaceRisk(s.Ipc) != "", namespaceRisk(s.Ipc))
+	return all
 }
 
-func namespaceRisk(modes ...string) string {
-	for _, mode := range modes {
-		if !slices.Contains([]string{"", "none", "private", "shareable"}, mode) &&
-			!strings.HasPrefix(mode, types.ServicePrefix) {
-			return fmt.Sprintf("shares a namespace (%s)", mode)
-		}
+func namespaceRisk(mode string) string {
+	if slices.Contains([]string{"", "none", "private", "shareable"}, mode) ||
+		strings.HasPrefix(mode, types.ServicePrefix) {
+		return ""
 	}
-	return ""
+	return fmt.Sprintf("shares a namespace (%s)", mode)
 }
 
 // leadsToHost reports whether a mount gives more than files. A read-only socket still takes requests.
