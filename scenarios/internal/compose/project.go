@@ -30,6 +30,8 @@ type Project struct {
 	routes   []app.Route
 	specs    []app.Spec
 
+	variables []string // secret, for the environment of Compose
+
 	tool       []string // the user's Compose
 	relayImage string
 }
@@ -38,7 +40,7 @@ type Project struct {
 // the user's own data, one on each line. It needs no engine.
 func (s *Source) ForTest(c app.Config, nodes []cluster.NodeID) (*app.Config, *Project, error) {
 	p := &Project{model: s.WithServicesDisabled(c.Compose.Without...), settings: *c.Compose}
-	errs := []error{p.findRoutes(nodes)}
+	errs := []error{p.findRoutes(nodes), p.findVariables()}
 	for _, name := range c.Compose.Without {
 		if _, ok := p.model.DisabledServices[name]; !ok {
 			errs = append(errs, p.noService("without", name))

@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -108,5 +109,41 @@ func TestOnlyAServiceThatStartsNeedsItsFiles(t *testing.T) {
 		if _, err := readForTest(t.Context(), "a"); err != nil {
 			t.Errorf("%s: %v", key, err)
 		}
+	}
+}
+
+func TestSecretsReachComposeOnlyInItsEnvironment(t *testing.T) {
+	enterProject(t, `include: [d/a.yml, d/e/a.yml]
+services: {nats: {image: nats, secrets: [idle]}, a: {secrets: [d, e], configs: [c], build: {secrets: [b]}}}
+secrets: {b: {environment: BUILD}, idle: {environment: IDLE}}
+configs: {c: {environment: CONF}}
+-- .env --
+BUILD='s3cret$b'
+CONF=s3cret-c
+IDLE=s3cret
+-- d/a.yml --
+secrets: {d: {environment: WORD}}
+-- d/.env --
+WORD=s3cret-d
+-- d/e/a.yml --
+secrets: {e: {environment: WORD}}
+-- d/e/.env --
+WORD=s3cret-e`)
+	p, err := readForTest(t.Context())
+	if err != nil {
+		t.Fatal(err)
+	}
+	model, _ := p.isolate(nil)
+	file, err := render(model)
+	if err != nil || strings.Contains(string(file), "s3cret") || !strings.Contains(string(file), "environment: WORD_") {
+		t.Errorf("%v:\n%s", err, file)
+	}
+	p.tool = []string{"sh", "-c", `test "$BUILD $CONF $WORD $WORD_ $IDLE" = 's3cret$b s3cret-c s3cret-d s3cret-e '`}
+	if err := p.compose(t.Context(), "copy", file, "up"); err != nil {
+		t.Error(err)
+	}
+	t.Setenv("TMPDIR", t.TempDir())
+	if _, environ, err := (&stack{Project: p}).WrapCompose(); err != nil || !slices.Contains(environ, "CONF=s3cret-c") {
+		t.Errorf("commands get %q: %v", environ, err)
 	}
 }

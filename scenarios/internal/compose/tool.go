@@ -31,7 +31,7 @@ func (p *Project) compose(ctx context.Context, name string, file []byte, args ..
 	cmd := exec.CommandContext(ctx, p.tool[0], slices.Concat(p.tool[1:],
 		[]string{"--project-name", name, "--file", "-"}, args)...)
 	cmd.Dir, cmd.Stdin = "/", bytes.NewReader(file) // where it finds no .env
-	cmd.Env = append(os.Environ(), "COMPOSE_HTTP_TIMEOUT=300")
+	cmd.Env = slices.Concat(os.Environ(), p.variables, []string{"COMPOSE_HTTP_TIMEOUT=300"})
 	cmd.Cancel, cmd.WaitDelay = func() error { return cmd.Process.Signal(os.Interrupt) }, 10*time.Second
 	out, err := cmd.CombinedOutput()
 	if err == nil || ctx.Err() != nil {

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 )
 
@@ -66,7 +67,7 @@ func (s *stack) WrapCompose() (dir string, environ []string, err error) {
 		err = errors.Join(err, writeScript(filepath.Join(s.wrappers, "docker"),
 			fmt.Sprintf(dockerWrapper, shellWords(compose), shellWords(docker))))
 	}
-	return s.wrappers, []string{"COMPOSE_PROJECT_NAME=" + s.name, "COMPOSE_FILE=" + file}, err
+	return s.wrappers, append(slices.Clip(s.variables), "COMPOSE_PROJECT_NAME="+s.name, "COMPOSE_FILE="+file), err
 }
 
 func writeScript(path, text string) error {
