@@ -12,6 +12,7 @@ import (
 
 	"github.com/compose-spec/compose-go/v2/types"
 
+	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/sut/cluster"
 )
@@ -54,7 +55,7 @@ func (s *Source) ForTest(c app.Config, nodes []cluster.NodeID) (*app.Config, *Pr
 	for _, name := range p.model.ServiceNames() {
 		service := p.model.Services[name]
 		if !p.isNATS(name) && service.GetScale() > 0 {
-			p.specs = append(p.specs, p.spec(service))
+			p.specs = append(p.specs, p.withFreeName(p.spec(service)))
 		}
 		for _, port := range service.Ports {
 			if _, err := strconv.Atoi(port.Published); err == nil && port.Protocol != "udp" {
@@ -119,8 +120,25 @@ func plainName(service string) string {
 	return strings.Trim(notInName.ReplaceAllString(strings.ToLower(service), "-"), "-")
 }
 
+// withFreeName renames a service whose name is another target of faults already.
+func (p *Project) withFreeName(spec app.Spec) app.Spec {
+	taken := []string{string(faults.RoleAll)}
+	for _, r := range p.routes {
+		taken = append(taken, r.Node)
+	}
+	for _, other := range p.specs {
+		taken = append(append(taken, other.Name), other.Names()...)
+	}
+	isTaken := func(name string) bool { return slices.Contains(taken, name) }
+	for isTaken(spec.Name) || slices.ContainsFunc(spec.Names(), isTaken) {
+		spec.Name += "-service"
+	}
+	return spec
+}
+
 func (p *Project) spec(s types.ServiceConfig) app.Spec {
-	spec := app.Spec{Name: plainName(s.Name), Service: s.Name, Instances: s.GetScale(), Restart: "never"}
+	spec := app.Spec{Name: plainName(s.Name), Service: s.Name, Restart: "never"}
+	spec.Instances = min(s.GetScale(), app.MaxInstances+1) // enough to be refused
 	policy, _, _ := strings.Cut(s.Restart, ":")
 	if s.Deploy != nil && s.Deploy.RestartPolicy != nil {
 		policy = cmp.Or(s.Deploy.RestartPolicy.Condition, "any")
