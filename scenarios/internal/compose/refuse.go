@@ -12,48 +12,44 @@ import (
 	"github.com/compose-spec/compose-go/v2/types"
 )
 
-// Kind is the part of a project that is refused.
-type Kind string
+// kind is the part of a project that is refused.
+type kind string
 
-// Kinds of refusals.
 const (
-	OfService Kind = "service"
-	OfNetwork Kind = "network"
-	OfVolume  Kind = "volume"
+	ofService kind = "service"
+	ofNetwork kind = "network"
+	ofVolume  kind = "volume"
 )
 
-// Refusal is a reason why a test does not start a service.
-type Refusal struct {
-	Kind      Kind
-	Name, Why string
-	Key       string // of a service, that has the cause
-	Target    string // of the mount that is the cause
-	Missing   string // the file that is the cause
+// refusal is a reason why a test does not start a service.
+type refusal struct {
+	kind      kind
+	name, why string
+	key       string // of a service, that has the cause
+	target    string // of the mount that is the cause
+	missing   string // the file that is the cause
 }
 
-// ReachesHost reports whether the service itself could act on this machine.
-func (r Refusal) ReachesHost() bool { return r.Kind == OfService && r.Missing == "" }
-
-func (r Refusal) String() string {
-	if r.Missing != "" {
-		return fmt.Sprintf("the %s %s is missing", r.Key, r.Missing)
+func (r refusal) String() string {
+	if r.missing != "" {
+		return fmt.Sprintf("the %s %s is missing", r.key, r.missing)
 	}
-	return fmt.Sprintf("the %s %s %s", r.Kind, r.Name, r.Why)
+	return fmt.Sprintf("the %s %s %s", r.kind, r.name, r.why)
 }
 
-// Refusals lists all that a run has against a service, if it allows nothing. Of a server only the networks stay.
-func (s *Source) Refusals(name string, isServer bool) (all []Refusal) {
+// refusals lists all that a run has against a service, if it allows nothing. Of a server only the networks stay.
+func (s *Source) refusals(name string, isServer bool) (all []refusal) {
 	service := s.Services[name]
-	add := func(r Refusal) {
-		if r.Why+r.Missing != "" {
-			r.Kind, r.Name = cmp.Or(r.Kind, OfService), cmp.Or(r.Name, name)
+	add := func(r refusal) {
+		if r.why+r.missing != "" {
+			r.kind, r.name = cmp.Or(r.kind, ofService), cmp.Or(r.name, name)
 			all = append(all, r)
 		}
 	}
 	for _, network := range service.NetworksByPriority() {
-		add(Refusal{Kind: OfNetwork, Name: network, Why: networkRisk(s.Networks[network])})
+		add(refusal{kind: ofNetwork, name: network, why: networkRisk(s.Networks[network])})
 	}
-	add(Refusal{Key: "network_mode", Why: namespaceRisk(service.NetworkMode)})
+	add(refusal{key: "network_mode", why: namespaceRisk(service.NetworkMode)})
 	if isServer {
 		return all
 	}
@@ -63,16 +59,16 @@ func (s *Source) Refusals(name string, isServer bool) (all []Refusal) {
 	}
 	for _, v := range service.Volumes {
 		if v.Type == types.VolumeTypeVolume {
-			add(Refusal{Kind: OfVolume, Name: v.Source, Why: volumeRisk(s.Volumes[v.Source])})
+			add(refusal{kind: ofVolume, name: v.Source, why: volumeRisk(s.Volumes[v.Source])})
 		}
 	}
 	return all
 }
 
-func missing(key string, files []types.EnvFile) (all []Refusal) {
+func missing(key string, files []types.EnvFile) (all []refusal) {
 	for _, file := range files {
 		if bool(file.Required) && isMissing(file.Path) {
-			all = append(all, Refusal{Key: key, Missing: file.Path})
+			all = append(all, refusal{key: key, missing: file.Path})
 		}
 	}
 	return all
@@ -82,15 +78,15 @@ func missing(key string, files []types.EnvFile) (all []Refusal) {
 func (p *Project) refusals() (errs []error) {
 	source, said := Source{Project: p.model}, map[string]bool{}
 	for _, name := range p.model.ServiceNames() {
-		for _, r := range source.Refusals(name, p.isNATS(name)) {
-			about := cmp.Or(r.Missing, string(r.Kind)+r.Name)
+		for _, r := range source.refusals(name, p.isNATS(name)) {
+			about := cmp.Or(r.missing, string(r.kind)+r.name)
 			switch {
 			case said[about]:
-			case r.Missing != "":
+			case r.missing != "":
 				errs = append(errs, fmt.Errorf("%s: create it", r))
-			case !p.allows(r.Name):
+			case !p.allows(r.name):
 				errs = append(errs, fmt.Errorf("%s, so a test could change your own data: name the service in "+
-					"'compose.without', or %s in 'compose.allow'", r, r.Name))
+					"'compose.without', or %s in 'compose.allow'", r, r.name))
 			}
 			said[about] = true
 		}
@@ -125,10 +121,10 @@ func volumeRisk(v types.VolumeConfig) string {
 // hostCapabilities let a container act on its host.
 var hostCapabilities = []string{"ALL", "SYS_ADMIN", "SYS_MODULE", "SYS_RAWIO", "SYS_TIME", "DAC_READ_SEARCH"}
 
-func serviceRisks(s types.ServiceConfig) (all []Refusal) {
+func serviceRisks(s types.ServiceConfig) (all []refusal) {
 	add := func(key string, applies bool, why string) {
 		if applies {
-			all = append(all, Refusal{Key: key, Why: why})
+			all = append(all, refusal{key: key, why: why})
 		}
 	}
 	privileged := func(h types.ServiceHook) bool { return h.Privileged }
@@ -149,7 +145,7 @@ func serviceRisks(s types.ServiceConfig) (all []Refusal) {
 	for _, v := range s.Volumes {
 		if leadsToHost(v) {
 			all = append(all,
-				Refusal{Key: "volumes", Target: v.Target, Why: "mounts " + v.Source + ", which is or has a socket or a device"})
+				refusal{key: "volumes", target: v.Target, why: "mounts " + v.Source + ", which is or has a socket or a device"})
 		}
 	}
 	for _, from := range s.VolumesFrom {
