@@ -27,22 +27,33 @@ type service struct {
 	container
 	spec  types.ServiceConfig
 	hosts []string
+
+	protocols []protocol // for which it has the address of a server
+}
+
+// composeSource is the code with which a run judges the files.
+type composeSource interface {
+	Uses(service, server string) bool
+	HostRisk(service string) string
+	Override(services, servers []string) (file string, open, settled []string)
 }
 
 // project is one way to start a Compose file.
 type project struct {
 	*types.Project
-	doc             document
-	paths, profiles []string
-	envFiles        []string
-	servers, others []service
-	uses            func(service, server string) bool
+	doc               document
+	paths, profiles   []string
+	envFiles, missing []string
+	servers, others   []service
+	guessed           []string // ready images that may be the application
+	source            composeSource
 }
 
 // What a project has, from the least to the most.
 const (
 	hasNothing = iota
 	hasServer
+	hasLikelyApplication
 	hasApplication
 )
 
@@ -52,12 +63,13 @@ func (p *project) has() int {
 		return hasNothing
 	case len(p.applications()) == 0:
 		return hasServer
+	case !slices.ContainsFunc(p.applications(), p.isSurelyApplication):
+		return hasLikelyApplication
 	}
 	return hasApplication
 }
 
-// addComposeFiles takes the first file and profile with a nats-server and an application, or else the first
-// with a nats-server.
+// addComposeFiles takes the first of the files and profiles that have the most.
 func (d *Draft) addComposeFiles(ctx context.Context, docs []document) error {
 	var best *project
 	var others []string
@@ -105,16 +117,19 @@ func bestProject(ctx context.Context, doc document, base *project) (*project, er
 	if err != nil {
 		return nil, err
 	}
-	profiles := slices.Sorted(slices.Values(best.DisabledServices.GetProfiles()))
+	active, profiles := best.profiles, slices.Sorted(slices.Values(best.DisabledServices.GetProfiles()))
 	for _, profile := range append(profiles[:min(len(profiles), maxProfiles)], "*") {
 		if len(profiles) == 0 || best.has() == hasApplication {
 			break
 		}
-		if p, _ := readProject(ctx, doc, best.paths, []string{profile}); p.has() > best.has() {
+		if p, _ := readProject(ctx, doc, best.paths, append(slices.Clip(active), profile)); p.has() > best.has() {
 			best = p
 		}
 	}
-	return best, nil
+	if has := best.has(); has == hasNothing || has == hasApplication {
+		return best, nil
+	}
+	return best.withGuesses(ctx)
 }
 
 func readProject(ctx context.Context, doc document, paths, profiles []string) (*project, error) {
@@ -126,8 +141,9 @@ func readProject(ctx context.Context, doc document, paths, profiles []string) (*
 	if err != nil {
 		return nil, err
 	}
-	p := &project{Project: source.Project, doc: doc, paths: paths, profiles: profiles, envFiles: source.EnvFiles,
-		uses: source.Uses}
+	p := &project{Project: source.Project, doc: doc, paths: paths, envFiles: source.EnvFiles, missing: source.Missing,
+		source: source}
+	p.profiles = slices.DeleteFunc(slices.Clone(p.Profiles), func(name string) bool { return name == "" })
 	for _, name := range p.ServiceNames() {
 		image, err := imageOf(p.Services[name])
 		if err != nil {
@@ -141,6 +157,9 @@ func readProject(ctx context.Context, doc document, paths, profiles []string) (*
 			p.others = append(p.others, s)
 		}
 	}
+	for i, s := range p.others {
+		p.others[i].protocols = p.protocolsOf(s)
+	}
 	return p, nil
 }
 
@@ -150,6 +169,10 @@ func (d *Draft) addProject(p *project) {
 		d.secrets.offer(file, text)
 	}
 	d.noteUnset(p.doc, p.Environment)
+	d.noteProtocols(p)
+	if len(p.missing) > 0 {
+		d.note(NotFound, "files that services name: %s", some(p.missing))
+	}
 	if len(p.DisabledServices) > 0 {
 		d.note(LeftOut, "%s: their profiles are not active", some(p.DisabledServiceNames()))
 	}

@@ -3,6 +3,7 @@ package discover_test
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/discover"
 	"github.com/unibus/unibus/scenarios/experiment"
+	"github.com/unibus/unibus/scenarios/runner"
 )
 
 // secret is in every password of the test data.
@@ -34,6 +36,7 @@ type expected struct {
 	Writes map[string]any // keys of the experiment
 	Copies []string       // the new files that have a secret
 	Todo   bool
+	Broken bool // the sources are, so that no experiment can run with them
 }
 
 // TestFolders reads each archive as it is, and as Windows saves it.
@@ -78,6 +81,9 @@ func compare(t *testing.T, d *discover.Draft, expectation string) {
 		t.Fatal(err)
 	}
 	text := report.Text("")
+	if err := dryRun(t); (err != nil) != want.Broken {
+		t.Errorf("the dry run ends with: %v", err)
+	}
 	if report.Ready == want.Todo || strings.Contains(text, secret) {
 		t.Errorf("wrong report:\n%s", text)
 	}
@@ -94,6 +100,15 @@ func compare(t *testing.T, d *discover.Draft, expectation string) {
 	if copies := copiesOfSecrets(t, report.Wrote); !slices.Equal(copies, want.Copies) {
 		t.Errorf("secrets are in %q, want %q", copies, want.Copies)
 	}
+}
+
+// dryRun leaves out one step of 'chaos run --dry-run': it builds no other release to check the configuration.
+func dryRun(t *testing.T) error {
+	f, err := experiment.Read("chaos.yaml")
+	if err == nil {
+		_, err = runner.RunPlan(t.Context(), &runner.Options{Backend: "auto", DryRun: true}, io.Discard, f.Plan())
+	}
+	return err
 }
 
 func copiesOfSecrets(t *testing.T, roots []string) (files []string) {

@@ -19,6 +19,7 @@ type source struct {
 	route, subject string // the first that takes a POST, and the first that it subscribes to
 	ticks          bool   // it publishes in a file with a timer
 	readsURL       bool
+	sure           bool // it is surely part of the application
 }
 
 var (
@@ -69,7 +70,13 @@ func readSource(host, dir string) source {
 func (d *Draft) draftDrive(all []source) string {
 	const draft = "\n# Give it work. ${ID} is a UUID of each request's own, and ${NUMBER} the same as a number:\n" +
 		`# drive: {%s: %q, body: '{"id": "${ID}"}'}`
-	rank := func(s source) int { return 4*min(len(s.route), 1) + 2*min(len(s.port), 1) + min(len(s.subject), 1) }
+	rank := func(s source) int {
+		n := 8*min(len(s.route), 1) + 4*min(len(s.port), 1) + 2*min(len(s.subject), 1)
+		if s.sure {
+			n++
+		}
+		return n
+	}
 	s := slices.MaxFunc(all, func(a, b source) int { return rank(a) - rank(b) })
 	if s.route+s.port != "" {
 		d.note(ToDo, "give the application work: complete 'drive' with a request that %s accepts", s.host)

@@ -27,10 +27,14 @@ var (
 )
 
 // addPrograms takes those in Go.
-func (d *Draft) addPrograms(dir string) (all []source) {
-	for i, main := range goClients(dir) {
-		name := strings.Trim(notInName.ReplaceAllString(strings.ToLower(filepath.Base(main)), "-"), "-")
-		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) {
+func (d *Draft) addPrograms(p *project) (all []source) {
+	plain := func(name string) string {
+		return strings.Trim(notInName.ReplaceAllString(strings.ToLower(name), "-"), "-")
+	}
+	for i, main := range goClients(p.WorkingDir) {
+		name := plain(filepath.Base(main))
+		if name == "" || slices.ContainsFunc(d.application.Apps, func(a app) bool { return a.Name == name }) ||
+			slices.ContainsFunc(p.others, func(s service) bool { return plain(s.name) == name }) {
 			name = fmt.Sprint("app", i+1)
 		}
 		d.application.Apps = append(d.application.Apps, app{name, d.rel(main)})
@@ -44,16 +48,24 @@ func (d *Draft) addPrograms(dir string) (all []source) {
 }
 
 // noteClients names the others. Only the user knows their command lines.
-func (d *Draft) noteClients(dir string) {
+func (d *Draft) noteClients(p *project) {
 	var files []string
-	for file, text := range sourceFiles(dir) {
+	for file, text := range sourceFiles(p.WorkingDir) {
 		if importsClient.Match(text) {
 			files = append(files, d.rel(file))
 		}
 	}
 	if len(files) > 0 {
 		d.note(ToDo, "name the command that starts your application (%s) in 'app', and add 'compose: %s' for its "+
-			"database and ports", some(files), d.rel(dir))
+			"database and ports", some(files), d.rel(p.WorkingDir))
+	}
+	inactive := slices.DeleteFunc(p.DisabledServiceNames(), func(name string) bool {
+		s := service{container: container{image: p.DisabledServices[name].Image}}
+		return s.isServer() || s.isTool() || s.isDatabase()
+	})
+	if len(inactive) > 0 {
+		d.note(ToDo, "if your application is among the inactive services (%s), add 'compose' with its profile in "+
+			"'compose.profiles'", some(inactive))
 	}
 }
 

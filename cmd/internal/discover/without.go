@@ -1,0 +1,65 @@
+package discover
+
+import (
+	"slices"
+	"strings"
+)
+
+// This file chooses the services of a test, so that a run refuses none. It never writes 'compose.allow'.
+
+// leaveOut names the services that only watch or that reach the host, unless a service that stays needs them.
+func (d *Draft) leaveOut(p *project) (without []string) {
+	var kept, spare []service
+	for _, s := range p.others {
+		if s.isMonitor() || !p.isApplication(s) && p.source.HostRisk(s.name) != "" {
+			spare = append(spare, s)
+		} else {
+			kept = append(kept, s)
+		}
+	}
+	for i := 0; i < len(kept); i++ {
+		spare = slices.DeleteFunc(spare, func(s service) bool {
+			needed := kept[i].needs(s)
+			if needed {
+				kept = append(kept, s)
+			}
+			return needed
+		})
+	}
+	var monitors []string
+	for _, s := range spare {
+		without = append(without, s.name)
+		if s.isMonitor() {
+			monitors = append(monitors, s.name)
+		} else {
+			d.note(LeftOut, "%s; no other service shows a need for it", p.source.HostRisk(s.name))
+		}
+	}
+	if len(monitors) > 0 {
+		d.note(LeftOut, "services that only watch: %s", some(monitors))
+	}
+	return without
+}
+
+// override writes a Compose file that takes from the other services what a run refuses, if there is any such thing.
+func (d *Draft) override(p *project, keys *composeKeys) {
+	var servers []string
+	for _, address := range keys.NATS {
+		name, _, _ := strings.Cut(address, ":")
+		servers = append(servers, name)
+	}
+	text, open, settled := p.source.Override(slices.DeleteFunc(p.ServiceNames(), func(name string) bool {
+		return slices.Contains(keys.Without, name) || slices.Contains(servers, name)
+	}), servers)
+	if text == "" {
+		return
+	}
+	file := d.side.write("compose.yaml", "# What the test's copy of the project does without.\n"+text)
+	keys.Files = append(keys.Files, d.rel(file))
+	for _, change := range open {
+		d.note(ToDo, "%s (see %s)", change, file)
+	}
+	for _, change := range settled {
+		d.note(LeftOut, "%s (see %s)", change, file)
+	}
+}
