@@ -61,7 +61,14 @@ type matrixHead struct {
 	Name        string // "nats-server 2.15.2"
 	Notes       string // address of the release notes, or ""
 	Passed, All int
+	Controls    int // negative controls, which have no rows
 }
+
+// Parts are the pieces of the name between which a line may break.
+func (h matrixHead) Parts() []string { return strings.SplitAfter(h.Name, "+") }
+
+// Total is the number of scenarios that the terminal and the index of the build count.
+func (h matrixHead) Total() int { return h.All + h.Controls }
 
 type matrixRow struct {
 	MatrixRow
@@ -94,6 +101,11 @@ func (m Matrix) HTML() ([]byte, error) {
 		h := matrixHead{Name: strings.Replace(c.Build, "@v", " ", 1)}
 		if _, version, ok := strings.Cut(c.Build, "nats-server@"); ok {
 			h.Notes = "https://github.com/nats-io/nats-server/releases/tag/" + version
+		}
+		for _, proof := range c.Proofs {
+			if proof.Evidence.Variant != "" {
+				h.Controls++
+			}
 		}
 		p.Heads = append(p.Heads, h)
 	}

@@ -40,7 +40,8 @@ func TestMatrix(t *testing.T) {
 	page, err := m.HTML()
 	must(t, err)
 	for _, want := range []string{"passes 1 of 2", "nats-server 2.10.22</a>", "releases/tag/v2.10.22", "1 claim failed",
-		"7 of 9 acked messages are missing.", "why it is inconclusive", "chaos matrix --seed 7"} {
+		"7 of 9 acked messages are missing.", "why it is inconclusive", "chaos matrix --seed 7",
+		"1 negative control, of 3 scenarios in all"} {
 		if !strings.Contains(string(page), want) {
 			t.Errorf("the page does not say %q", want)
 		}
