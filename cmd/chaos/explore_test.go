@@ -3,9 +3,12 @@ package main
 import (
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 )
 
@@ -38,6 +41,20 @@ func TestExploreNamesEachCauseWithItsFile(t *testing.T) {
 		if !strings.Contains(out.String(), want) {
 			t.Errorf("%q is not in:\n%s", want, &out)
 		}
+	}
+}
+
+func TestExploreAbridgesALongFinding(t *testing.T) {
+	var out strings.Builder
+	f := explore.Finding{Failure: explore.Failure{Claim: "a", Code: "b"}}
+	f.Steps = slices.Repeat([]engine.StepSpec{{Verb: "kill", At: new(faults.Duration)}}, 193)
+	saved := &findings{dir: t.TempDir(), out: &out}
+	if err := saved.save(f); err != nil {
+		t.Fatal(err)
+	}
+	if strings.Count(out.String(), "kill on") != 29 ||
+		!strings.Contains(out.String(), "164 more steps; "+saved.saved[0].file) {
+		t.Error(&out)
 	}
 }
 

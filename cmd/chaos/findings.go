@@ -35,7 +35,11 @@ func (fs *findings) save(f explore.Finding) error {
 		_, _ = fmt.Fprintf(out, "aside   baseline %s: %s\n", f.Baseline, f.Detail)
 	default:
 		_, _ = fmt.Fprintf(out, "FOUND   %s (%s): %s\n", f.Claim, f.Code, f.Detail)
-		printIndented(out, f.Explanation()...)
+		lines := f.Explanation()
+		if err == nil {
+			lines = abridged(lines, path)
+		}
+		printIndented(out, lines...)
 	}
 	if err != nil {
 		return err
@@ -45,6 +49,16 @@ func (fs *findings) save(f explore.Finding) error {
 	}
 	fs.saved = append(fs.saved, savedFinding{f, path})
 	return nil
+}
+
+// abridged leaves out the middle of a long explanation, where its steps are.
+func abridged(lines []string, file string) []string {
+	const head, tail = 10, 20
+	hidden := len(lines) - head - tail
+	if hidden < 2 {
+		return lines
+	}
+	return slices.Replace(lines, head, head+hidden, fmt.Sprintf("         ... %d more steps; %s has all", hidden, file))
 }
 
 // saveExample prints nothing: the totals name the file.
