@@ -50,24 +50,41 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 			c.check(c.api("STREAM.PEER.REMOVE."+name, fmt.Sprintf(`{"peer":%q}`, old.Name())))
 			c.publishUntil(name, func() bool { return !hosts(old, name) && c.consumerReplicas(name) == 2 })
 		},
-		"shrunk": func(c *cluster, name string) { // any replica may lead until it has left
-			c.create(name, interestR3)
-			c.check(c.consumer(name, "c", onlyA))
-			c.until("the consumer runs", func() bool { return c.consumerReplicas(name) == len(c.servers) })
-			c.publish(name, "aa")
-			c.holds(name, 2, 2)
-			for _, srv := range c.servers {
-				m, _ := seam.MachineOf(srv, "BUS", name)
-				seam.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
-					if hosts(srv, name) {
-						c.Errorf("%s has removed messages (sequence %d)", srv.Name(), seq)
-					}
-				})
-			}
-			c.check(c.edit(name, interestR1))
-			c.everywhere(name, "runs without Raft", func(m seam.Machine) bool { return m.Group() == nil })
+		"shrunk": func(c *cluster, name string) {
+			c.createWithTwoMessages(name, onlyA)
+			c.shrinkWithoutRemovals(name)
+		},
+		"paced": func(c *cluster, name string) {
+			c.createWithTwoMessages(name, onlyA+`,"replay_policy":"original","ack_wait":3600000000000`)
+			c.next(name)
+			second, _ := c.next(name)
+			c.check(second.AckSync(nats.AckWait(*patience)))
+			c.holds(name, 1, 2) // so the stand-ins have given up both, and only the consumer keeps the first
+			c.shrinkWithoutRemovals(name)
 		},
 	})
+}
+
+func (c *cluster) createWithTwoMessages(name, consumer string) {
+	c.create(name, interestR3)
+	c.check(c.consumer(name, "c", consumer))
+	c.until("the consumer runs", func() bool { return c.consumerReplicas(name) == len(c.servers) })
+	c.publish(name, "aa")
+	c.holds(name, 2, 2)
+}
+
+// shrinkWithoutRemovals watches all replicas, because any may lead until it has left.
+func (c *cluster) shrinkWithoutRemovals(name string) {
+	for _, srv := range c.servers {
+		m, _ := seam.MachineOf(srv, "BUS", name)
+		seam.BeforeRemovals(m.Store(), func(seq uint64, _ string) {
+			if hosts(srv, name) {
+				c.Errorf("%s has removed messages (sequence %d)", srv.Name(), seq)
+			}
+		})
+	}
+	c.check(c.edit(name, interestR1))
+	c.everywhere(name, "runs without Raft", func(m seam.Machine) bool { return m.Group() == nil })
 }
 
 func TestAConsumerThatIsCreatedDuringAMoveGetsItsMessages(t *testing.T) {
