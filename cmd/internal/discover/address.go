@@ -5,6 +5,7 @@ import (
 	"maps"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/unibus/unibus/sut/spelling"
@@ -85,8 +86,9 @@ func (p *project) protocolsOf(s service) (found []protocol) {
 			continue
 		}
 		for _, value := range s.settings() {
-			if known, ok := protocols[value]; ok && strings.Trim(value, "0123456789") == "" {
-				found = append(found, known)
+			_, err := strconv.ParseUint(value, 10, 16)
+			if err == nil && (protocols[value] != "" || slices.Contains(server.settings(), value)) {
+				found = append(found, cmp.Or(protocols[value], overNATS))
 			}
 		}
 	}
