@@ -225,6 +225,7 @@ var floors = []string{
 	"scenarios/room",
 	"scenarios/admission",
 	"scenarios/internal/queue",
+	"scenarios/internal/redact",
 	"scenarios/internal/stall",
 	"scenarios/internal/backend",
 	"scenarios/internal/bugs",

@@ -136,7 +136,8 @@ func record(ctx context.Context, s Scenario, set Settings) (*Run, reports.Eviden
 		ev.EachObject, ev.Unjudged = r.eachObject, r.unjudged
 	}
 	ev.Seconds = time.Since(r.started).Seconds()
-	return r, ev, nil
+	ev, err = r.hideSecrets(ev)
+	return r, ev, err
 }
 
 func newRun(s Scenario, set Settings, rec *history.Recorder) *Run {
