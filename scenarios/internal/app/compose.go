@@ -57,7 +57,7 @@ type Stack interface {
 	Restart(ctx context.Context, instance string) error
 	// Signal takes SIGTERM for a stop as the service asks for it, and those of [process].
 	Signal(ctx context.Context, instance string, sig syscall.Signal) error
-	Exec(ctx context.Context, instance, line string, stdout, stderr io.Writer) (int, error)
+	Exec(ctx context.Context, instance, line string, environ []string, stdout, stderr io.Writer) (int, error)
 	// Dial connects to SERVICE:PORT in this copy, once Up has returned.
 	Dial(ctx context.Context, addr string) (net.Conn, error)
 	// WrapCompose returns a folder for the head of PATH, and variables. With them Compose means this copy.

@@ -124,7 +124,7 @@ func (g *Guest) request(ctx context.Context, service, line string) error {
 func (g *Guest) execute(ctx context.Context, service, line string, stdout, stderr io.Writer) (int, error) {
 	if service != "" {
 		names, _ := g.Select(service) // the file was checked
-		return g.stack.Exec(ctx, names[0], line, stdout, stderr)
+		return g.stack.Exec(ctx, names[0], line, nil, stdout, stderr)
 	}
 	c, err := (&instance{guest: g, spec: Spec{Run: line}}).command()
 	if err != nil {

@@ -223,9 +223,10 @@ func (s *stack) Signal(ctx context.Context, instance string, sig syscall.Signal)
 }
 
 // Exec implements app.Stack.
-func (s *stack) Exec(ctx context.Context, instance, line string, stdout, stderr io.Writer) (int, error) {
+func (s *stack) Exec(ctx context.Context, instance, line string, environ []string,
+	stdout, stderr io.Writer) (int, error) {
 	made, err := s.api.ExecCreate(ctx, s.instances[instance],
-		client.ExecCreateOptions{Cmd: []string{"sh", "-c", line}, AttachStdout: true, AttachStderr: true})
+		client.ExecCreateOptions{Cmd: []string{"sh", "-c", line}, Env: environ, AttachStdout: true, AttachStderr: true})
 	if err != nil {
 		return 0, err
 	}
