@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/scenarios/internal/redact"
 	"github.com/unibus/unibus/scenarios/internal/tap"
 	"github.com/unibus/unibus/scenarios/workload"
 	"github.com/unibus/unibus/sut/await"
@@ -33,6 +34,7 @@ const (
 	appConnects    = "start of the application"
 	appRecovers    = "recovery of the application"
 	appReadable    = "reading a claim of the application"
+	setupFailed    = "the setup failed"
 	unexaminedNote = "not examined"
 )
 
@@ -48,6 +50,7 @@ type Guest struct {
 	roots     []byte // the authorities of TLS, as PEM; nil for plain text
 	instances []*instance
 	drivers   drivers
+	secrets   []redact.Secret
 	started   atomic.Bool // the faults have begun
 
 	// Of a Compose project.
@@ -165,7 +168,7 @@ func (g *Guest) Run(ctx context.Context, e *workload.Env) error {
 		switch {
 		case i == len(g.instances):
 			return g.drive(life)
-		case g.instances[i].spec.Service != "" || g.awaitProject(life):
+		case g.instances[i].spec.Service != "" || awaitClosed(life, g.up):
 			return g.instances[i].run(life)
 		}
 		return nil

@@ -29,9 +29,9 @@ const useProcesses = "run it as a child process: chaos run --backend process (or
 // CanSimulate returns an error unless all applications are Go packages. [Config.Build] looks at their
 // imports.
 func (c Config) CanSimulate() error {
-	if c.Compose != nil || len(c.Verify) > 0 || slices.ContainsFunc(c.Drive, drive.Spec.NeedsHost) {
-		return fmt.Errorf("%w with Compose, HTTP requests or commands: use chaos run --backend docker (or process), "+
-			"or name only its Go packages, as in 'apps: [{go: ./cmd/shop}]'", ErrNotSimulated)
+	if c.Compose != nil || len(c.SetupSteps)+len(c.Verify) > 0 || slices.ContainsFunc(c.Drive, drive.Spec.NeedsHost) {
+		return fmt.Errorf("%w with Compose, 'setup', HTTP requests or commands: use chaos run --backend docker "+
+			"(or process), or name only its Go packages, as in 'apps: [{go: ./cmd/shop}]'", ErrNotSimulated)
 	}
 	if slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Go == "" }) {
 		return fmt.Errorf("%w from a command line: name its Go package, as in 'go: ./cmd/shop', or %s",

@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/engine"
+	"github.com/unibus/unibus/scenarios/internal/drive"
 )
 
 var piped = regexp.MustCompile(`[^|]\|[^|]`)
@@ -20,13 +21,17 @@ var piped = regexp.MustCompile(`[^|]\|[^|]`)
 // Claims are about the applications: their traffic, their lives, and what they report. Gaps are
 // measured in the window.
 func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) {
+	h := snapshot(r.Rec)
+	if slices.ContainsFunc(h.Events, func(e history.Event) bool { return e.Name == setupFailed }) {
+		r.NotExamined("The application: 'setup' failed, so no fault was injected.")
+		return nil
+	}
 	if limit, ok := allowed(c.Checks.Start); ok {
 		cs = append(cs, holds("app-connects", fmt.Sprintf("The application connects within %v, before the first fault.",
 			limit), appConnects))
 	} else {
 		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
 	}
-	h := snapshot(r.Rec)
 	for _, v := range c.Verify {
 		cs = append(cs, v.claim(h))
 	}
@@ -101,7 +106,7 @@ func (c Config) traffic(servers int) Traffic {
 
 // reportedClaims are about what the applications print, and what their health URLs answer.
 func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports.Claim) {
-	said := reported(r)
+	said := c.reported(r)
 	for _, sentence := range said.unexamined {
 		r.NotExamined(sentence)
 	}
@@ -152,11 +157,12 @@ type appRecord struct {
 	claims, unexamined        []string
 }
 
-func reported(r *engine.Run) (said appRecord) {
+func (c Config) reported(r *engine.Run) (said appRecord) {
 	r.Rec.Last(func(h *history.History) {
 		for i := range h.Ops {
 			said.calls = said.calls || h.Ops[i].Target == appTarget
-			said.driven = said.driven || h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK
+			said.driven = said.driven || h.Ops[i].Target == history.TargetDriven && h.Ops[i].Outcome == history.OK &&
+				!slices.ContainsFunc(c.SetupSteps, func(s drive.Spec) bool { return s.Name == h.Ops[i].Client })
 		}
 		for i := range h.Events {
 			e := &h.Events[i]

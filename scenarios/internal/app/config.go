@@ -37,6 +37,8 @@ type Config struct {
 	Verify  []Verify     `json:"verify,omitempty"`
 	Dir     string       `json:"dir,omitempty"` // in which their commands run
 
+	SetupSteps []drive.Spec `json:"setup,omitempty"`
+
 	Certificates []Certificate `json:"certificates,omitempty"`
 	MapsUsers    bool          `json:"maps_users,omitempty"` // the certificate of a client is its login
 }
@@ -133,9 +135,9 @@ func (c Config) checkWork(taken map[string]bool) error {
 		known := slices.ContainsFunc(c.Specs, func(s Spec) bool { return s.Service != "" && s.isCalled(service) })
 		switch {
 		case len(c.Specs) == 0 && c.Compose == nil:
-			return errors.New("drive and verify are about an application, and the file has no 'app' or 'compose'")
-		case len(c.Drive)+len(c.Verify) > MaxInstances:
-			return fmt.Errorf("drive and verify can have %d entries together", MaxInstances)
+			return errors.New("setup, drive and verify are about an application, and the file has no 'app' or 'compose'")
+		case len(c.requests())+len(c.Verify) > MaxInstances:
+			return fmt.Errorf("setup, drive and verify can have %d entries together", MaxInstances)
 		case taken[name] || !validName.MatchString(name):
 			return fmt.Errorf("%q is taken, or is no name: give the entry another 'name'", name)
 		case service != "" && !known && !c.Compose.unread():
@@ -144,13 +146,18 @@ func (c Config) checkWork(taken map[string]bool) error {
 		taken[name] = true
 		return nil
 	}
-	for _, d := range c.Drive {
-		if err := cmp.Or(check(d.Name, d.In), d.Check(), c.checkDestination(d)); err != nil {
+	saved := map[string]string{}
+	for _, d := range c.requests() {
+		d.Saved = saved
+		if err := cmp.Or(check(d.Name, d.In), d.Check(), c.checkDestination(d), c.checkCommand(d.Run, saved)); err != nil {
+			return err
+		}
+		if err := declare(saved, d); err != nil {
 			return err
 		}
 	}
 	for _, v := range c.Verify {
-		if err := check(v.Name, v.In); err != nil {
+		if err := cmp.Or(check(v.Name, v.In), c.checkCommand(v.Run, saved)); err != nil {
 			return err
 		}
 		if v.Of != "" && !slices.ContainsFunc(c.Drive, func(d drive.Spec) bool { return d.Name == v.Of }) {

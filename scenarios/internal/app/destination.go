@@ -55,7 +55,7 @@ func (c Config) checkDestination(d drive.Spec) error {
 
 // checkVacant must precede the start of the test's programs. Whatever has their port by then is the user's own.
 func (c Config) checkVacant(ctx context.Context) error {
-	for _, d := range c.Drive {
+	for _, d := range c.requests() {
 		if !c.confines(d) {
 			continue
 		}

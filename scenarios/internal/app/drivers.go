@@ -23,6 +23,9 @@ type drivers struct {
 	requests []*drive.Driver
 	programs []*instance
 
+	saved    map[string]string // by the setup
+	prepared chan struct{}     // is closed when the setup has succeeded
+
 	halt, done chan struct{}
 	ended      func() // closes done
 }
@@ -30,14 +33,19 @@ type drivers struct {
 func newDrivers() drivers {
 	done := make(chan struct{})
 	return drivers{values: drive.NewValues(), halt: make(chan struct{}), done: done,
-		ended: sync.OnceFunc(func() { close(done) })}
+		saved: map[string]string{}, prepared: make(chan struct{}), ended: sync.OnceFunc(func() { close(done) })}
+}
+
+func (g *Guest) driver(spec drive.Spec) *drive.Driver {
+	spec.Saved = g.drivers.saved
+	return &drive.Driver{Spec: spec, Values: g.drivers.values, Dial: g.dialer(spec), Exec: g.request,
+		Published: g.tap.Driven}
 }
 
 func (g *Guest) setUpDrivers() error {
 	for _, spec := range g.Drive {
 		if !spec.IsProgram() {
-			g.drivers.requests = append(g.drivers.requests, &drive.Driver{Spec: spec, Values: g.drivers.values,
-				Dial: g.dialer(spec), Exec: g.request, Published: g.tap.Driven})
+			g.drivers.requests = append(g.drivers.requests, g.driver(spec))
 			continue
 		}
 		in, err := g.newInstance(Spec{Name: spec.Name, Run: spec.Run, Dir: g.Dir, Restart: "always"}, 0)
@@ -54,7 +62,7 @@ func (g *Guest) setUpDrivers() error {
 func (g *Guest) drive(ctx context.Context) error {
 	ds := &g.drivers
 	defer ds.ended()
-	if len(g.Drive) == 0 || !g.awaitProject(ctx) {
+	if len(g.Drive) == 0 || !awaitClosed(ctx, g.up) || len(g.SetupSteps) > 0 && !awaitClosed(ctx, ds.prepared) {
 		return nil
 	}
 	ctx, cancel := context.WithCancel(ctx)
@@ -111,11 +119,15 @@ func (ds *drivers) failing() string {
 }
 
 // request runs the command of a driver once.
-func (g *Guest) request(ctx context.Context, service, line string) error {
+func (g *Guest) request(ctx context.Context, service, line string, stdout io.Writer) error {
 	var stderr captured
-	code, err := g.execute(ctx, service, line, io.Discard, &stderr)
-	if err == nil && code != 0 {
-		return fmt.Errorf("exit status %d: %s", code, cmp.Or(stderr.lastLine(), "no output"))
+	code, err := g.execute(ctx, service, line, stdout, &stderr)
+	if err != nil || code == 0 {
+		return err
+	}
+	err = fmt.Errorf("exit status %d: %s", code, cmp.Or(stderr.lastLine(), "no output"))
+	if code == notExecutable || code == notFound {
+		return drive.Refusal{Why: err.Error()}
 	}
 	return err
 }
@@ -124,7 +136,7 @@ func (g *Guest) request(ctx context.Context, service, line string) error {
 func (g *Guest) execute(ctx context.Context, service, line string, stdout, stderr io.Writer) (int, error) {
 	if service != "" {
 		names, _ := g.Select(service) // the file was checked
-		return g.stack.Exec(ctx, names[0], line, nil, stdout, stderr)
+		return g.stack.Exec(ctx, names[0], line, g.drivers.environ(), stdout, stderr)
 	}
 	c, err := (&instance{guest: g, spec: Spec{Run: line}}).command()
 	if err != nil {

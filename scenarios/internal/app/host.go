@@ -98,5 +98,8 @@ func (in *instance) command() (command, error) {
 	for _, name := range slices.Sorted(maps.Keys(env)) {
 		c.environ = append(c.environ, name+"="+expand(env[name]))
 	}
+	if in.line == nil {
+		c.environ = append(c.environ, in.guest.drivers.environ()...)
+	}
 	return c, nil
 }

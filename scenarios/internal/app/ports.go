@@ -31,7 +31,7 @@ func (c Config) onHost() string {
 	for _, s := range c.Specs {
 		texts = slices.Concat(texts, []string{s.Run, s.Go, s.Health}, s.Args, slices.Collect(maps.Values(s.Env)))
 	}
-	for _, d := range c.Drive {
+	for _, d := range c.requests() {
 		if d.In == "" {
 			texts = append(texts, d.Run)
 		}

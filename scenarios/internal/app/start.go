@@ -51,10 +51,10 @@ func (g *Guest) crashed() string {
 	return ""
 }
 
-// awaitProject is false if ctx ends before Compose has started the project.
-func (g *Guest) awaitProject(ctx context.Context) bool {
+// awaitClosed is false if ctx ends first.
+func awaitClosed(ctx context.Context, c <-chan struct{}) bool {
 	select {
-	case <-g.up:
+	case <-c:
 		return true
 	case <-ctx.Done():
 		return false

@@ -52,6 +52,9 @@ func (g *Guest) Steps() (before, watching, after []engine.Step) {
 	if g.Compose != nil {
 		before = do("start the Compose project", g.startProject)
 	}
+	if len(g.SetupSteps) > 0 {
+		before = append(before, do("set the application up", g.runSetup)...)
+	}
 	before = append(before, do(name, func(ctx context.Context) error {
 		if ok {
 			if err := g.awaitConnection(ctx, limit); err != nil {

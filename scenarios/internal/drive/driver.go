@@ -28,12 +28,14 @@ const (
 	otherTimeout = 35 * time.Second
 )
 
+const formType = "application/x-www-form-urlencoded"
+
 // Driver makes the requests of one [Spec].
 type Driver struct {
 	Spec
 	Values *Values
 	Dial   func(ctx context.Context, network, addr string) (net.Conn, error)
-	Exec   func(ctx context.Context, service, line string) error
+	Exec   func(ctx context.Context, service, line string, stdout io.Writer) error
 	// Published is told of each message that was sent, and of its ack if a stream has it.
 	Published func(at int64, m *nats.Msg, ack *jetstream.PubAck)
 
@@ -65,31 +67,48 @@ func (d *Driver) Work(ctx context.Context, e *workload.Env) (skipped int, err er
 }
 
 func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
-	op := history.Op{Client: d.Name, Kind: history.Call, Target: history.TargetDriven, Key: d.String(),
-		Outcome: history.OK}
 	var v value
+	var name string
 	if d.Unique() {
-		v, op.Value = d.Values.next(strings.Contains(d.templates(), idVariable))
+		v, name = d.Values.next(strings.Contains(d.templates(), idVariable))
 	}
-	rec.Invoke(&op)
+	op := d.invoke(rec, name)
 	var err error
-	switch one := d.with(v); {
-	case d.Unique() && v == "":
+	if d.Unique() && v == "" {
 		err = errors.New("the run has used its million unique values: lower the rate")
-	case one.HTTP != "":
-		err = d.overHTTP(ctx, one)
-	case one.Run != "":
-		err = d.Exec(ctx, one.In, one.Run)
-	default:
-		err = d.overNATS(ctx, one, op.Invoke)
+	} else {
+		_, err = d.send(ctx, d.with(v.id(), string(v)), op.Invoke)
 	}
-	if err != nil {
-		op.Outcome, op.Err = history.Unknown, workload.Shorten(err.Error()) // it may have its effect all the same
-	}
-	rec.Complete(&op)
+	complete(rec, op, err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.accepted, d.failure = d.accepted || err == nil || errors.Is(err, errNoAck), op.Err
+}
+
+func (d *Driver) invoke(rec *history.Recorder, value string) *history.Op {
+	op := &history.Op{Client: d.Name, Kind: history.Call, Target: history.TargetDriven, Key: d.String(), Value: value,
+		Outcome: history.OK}
+	rec.Invoke(op)
+	return op
+}
+
+func complete(rec *history.Recorder, op *history.Op, err error) {
+	if err != nil {
+		op.Outcome, op.Err = history.Unknown, workload.Shorten(err.Error()) // it may have its effect all the same
+	}
+	rec.Complete(op)
+}
+
+func (d *Driver) send(ctx context.Context, s Spec, began int64) (a answer, err error) {
+	switch {
+	case s.HTTP != "":
+		err = d.overHTTP(ctx, s, &a)
+	case s.Run != "":
+		err = d.Exec(ctx, s.In, s.Run, &a)
+	default:
+		err = d.overNATS(ctx, s, began, &a)
+	}
+	return a, err
 }
 
 // Forget begins the time that [Driver.Failing] is about.
@@ -109,16 +128,16 @@ func (d *Driver) Failing() string {
 	return "no request of '" + d.Name + "' is accepted: " + cmp.Or(d.failure, "none has an answer")
 }
 
-func (d *Driver) overHTTP(ctx context.Context, s Spec) error {
+func (d *Driver) overHTTP(ctx context.Context, s Spec, a *answer) error {
 	method, target := s.methodAndURL()
 	req, err := http.NewRequestWithContext(ctx, method, target, strings.NewReader(s.Body))
 	if err != nil {
-		return errors.New("the request is not valid") // err has the URL
+		return Refusal{"the request is not valid"} // err has the URL
 	}
 	if json.Valid([]byte(s.Body)) {
 		req.Header.Set("Content-Type", "application/json")
 	} else if s.Body != "" {
-		req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		req.Header.Set("Content-Type", formType)
 	}
 	if password, ok := req.URL.User.Password(); ok {
 		req.SetBasicAuth(req.URL.User.Username(), password)
@@ -133,29 +152,31 @@ func (d *Driver) overHTTP(ctx context.Context, s Spec) error {
 		return err
 	}
 	defer func() { _ = resp.Body.Close() }() // read-only
-	if resp.StatusCode/100 != 2 {
+	a.status, a.header = resp.StatusCode, resp.Header
+	_, err = io.Copy(a, resp.Body) // an early close would cancel the handler
+	switch resp.StatusCode / 100 {
+	case 2:
+		return err
+	case 5:
 		return errors.New(resp.Status)
 	}
-	_, err = io.Copy(io.Discard, resp.Body) // an early close would cancel the handler
-	return err
+	return Refusal{resp.Status}
 }
 
 // errNoAck is the outcome of a message that was sent, and that NATS does not promise to deliver.
 var errNoAck = errors.New("no stream has its subject")
 
-func (d *Driver) overNATS(ctx context.Context, s Spec, began int64) error {
+func (d *Driver) overNATS(ctx context.Context, s Spec, began int64, a *answer) error {
 	m := nats.NewMsg(s.Publish + s.Request)
 	m.Data = []byte(s.Body)
 	for name, value := range s.Headers {
 		m.Header.Set(name, value)
 	}
 	switch {
+	case !isSubject(m.Subject):
+		return Refusal{"the subject is not valid with the values of 'setup'"}
 	case s.Request != "":
-		answer, err := d.js.Conn().RequestMsgWithContext(ctx, m)
-		if err == nil && answer.Header.Get("Nats-Service-Error-Code") != "" {
-			return errors.New("service error " + answer.Header.Get("Nats-Service-Error-Code"))
-		}
-		return err
+		return d.ask(ctx, m, a)
 	case d.isStored(ctx, m.Subject):
 		ack, err := d.js.PublishMsg(ctx, m, jetstream.WithRetryAttempts(0))
 		if err == nil {
@@ -168,6 +189,21 @@ func (d *Driver) overNATS(ctx context.Context, s Spec, began int64) error {
 	}
 	d.Published(began, m, nil)
 	return errNoAck
+}
+
+func (d *Driver) ask(ctx context.Context, m *nats.Msg, a *answer) error {
+	reply, err := d.js.Conn().RequestMsgWithContext(ctx, m)
+	if err != nil {
+		return err
+	}
+	a.header, a.body = http.Header{}, reply.Data
+	for name := range reply.Header {
+		a.header.Set(name, reply.Header.Get(name))
+	}
+	if code := reply.Header.Get("Nats-Service-Error-Code"); code != "" {
+		return Refusal{"service error " + code}
+	}
+	return nil
 }
 
 // isStored asks until a stream has the subject: the application may create one late.

@@ -23,7 +23,7 @@ const (
 	maxRate     = 1000
 )
 
-// Spec is one driver. It has one of HTTP, Publish, Request and Run.
+// Spec is one driver, or one step of a setup. It has one of HTTP, Publish, Request and Run.
 type Spec struct {
 	Name    string            `json:"name"`
 	HTTP    string            `json:"http,omitempty"`    // [METHOD] URL
@@ -35,6 +35,9 @@ type Spec struct {
 	Headers map[string]string `json:"headers,omitempty"`
 	Rate    float64           `json:"rate,omitempty"`    // requests a second
 	Outside bool              `json:"outside,omitempty"` // HTTP goes past the copy of a Compose project
+
+	Save  map[string]string `json:"save,omitempty"` // where the answer to a step has each value: "field token"
+	Saved map[string]string `json:"-"`              // the values of earlier steps; none is empty
 }
 
 // The two forms of a unique value.
@@ -63,28 +66,11 @@ func (s Spec) NeedsHost() bool { return s.HTTP+s.Run != "" || len(s.environment(
 // environment lists the variables that the templates take from the user's.
 func (s Spec) environment() (names []string) {
 	for _, v := range variable.FindAllString(s.templates(), -1) {
-		if v != idVariable && v != numberVariable && s.Run == "" {
-			names = append(names, strings.Trim(v, "${}"))
+		if name := strings.Trim(v, "${}"); v != idVariable && v != numberVariable && s.Run == "" && s.Saved[name] == "" {
+			names = append(names, name)
 		}
 	}
 	return names
-}
-
-// with returns a request. The shell of a command has the environment itself.
-func (s Spec) with(v value) Spec {
-	pairs := []string{idVariable, v.id(), numberVariable, string(v)}
-	for _, name := range s.environment() {
-		pairs = append(pairs, "${"+name+"}", os.Getenv(name))
-	}
-	expand := strings.NewReplacer(pairs...).Replace
-	for _, text := range []*string{&s.HTTP, &s.Publish, &s.Request, &s.Run, &s.Body} {
-		*text = expand(*text)
-	}
-	s.Headers = maps.Clone(s.Headers)
-	for name, text := range s.Headers {
-		s.Headers[name] = expand(text)
-	}
-	return s
 }
 
 func (s Spec) methodAndURL() (method, target string) {
@@ -99,13 +85,25 @@ func (s Spec) methodAndURL() (method, target string) {
 
 // Address returns the HOST:PORT of the HTTP requests; "" if the URL is not valid.
 func (s Spec) Address() string {
-	_, target := s.with("1").methodAndURL()
+	_, target := s.sample().methodAndURL()
 	u, err := url.Parse(target)
 	if err != nil {
 		return ""
 	}
 	return net.JoinHostPort(u.Hostname(), cmp.Or(u.Port(), map[string]string{"http": "80", "https": "443"}[u.Scheme]))
 }
+
+// addressIsSaved reports whether an answer of the application would decide where requests go.
+func (s Spec) addressIsSaved() bool {
+	other := s
+	other.Saved = map[string]string{}
+	for name, value := range s.Saved {
+		other.Saved[name] = value + "0"
+	}
+	return other.Address() != s.Address()
+}
+
+func isSubject(s string) bool { return subject.Valid(s) && !strings.ContainsAny(s, "*>") }
 
 var urlPath = regexp.MustCompile(`://[^/]*(/[^?#]*)`)
 
@@ -127,19 +125,27 @@ func (s Spec) String() string {
 func (s Spec) Check() error {
 	for _, name := range s.environment() {
 		if _, set := os.LookupEnv(name); !set {
-			return fmt.Errorf("${%s} is not in your environment; the unique values are ${ID} and ${NUMBER}", name)
+			return fmt.Errorf("${%s} is not in your environment, and no earlier step of 'setup' saves it; "+
+				"the unique values are ${ID} and ${NUMBER}", name)
 		}
 	}
-	one := s.with("1")
+	for _, source := range slices.Sorted(maps.Values(s.Save)) {
+		if err := s.checkSource(source); err != nil {
+			return err
+		}
+	}
+	one := s.sample()
 	_, target := one.methodAndURL()
 	u, err := url.Parse(target)
 	kinds := slices.DeleteFunc([]string{s.HTTP, s.Publish, s.Request, s.Run}, func(k string) bool { return k == "" })
 	switch to := one.Publish + one.Request; {
 	case len(kinds) != 1:
-		return errors.New("a driver needs one of the keys http, publish, request and run")
+		return errors.New("a driver or a step needs one of the keys http, publish, request and run")
+	case s.addressIsSaved():
+		return errors.New("a value of 'setup' cannot be in the host or the port: put it after a / or a ?")
 	case s.HTTP != "" && (err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https"):
 		return errors.New("http is not a request such as POST http://api:8080/orders")
-	case to != "" && (!subject.Valid(to) || strings.ContainsAny(to, "*>")):
+	case to != "" && !isSubject(to):
 		return fmt.Errorf("%q is not a subject such as orders.new", s.Publish+s.Request)
 	case s.Run != "" && (s.Body != "" || len(s.Headers) > 0):
 		return errors.New("a command has no body and no headers: write them into 'run'")
