@@ -41,6 +41,8 @@ type File struct {
 	Drive   []driver   `yaml:"drive,single" doc:"work for the application: HTTP requests, messages or a command"`
 	Verify  []verifier `yaml:"verify,single" doc:"commands that look at its effects at the end"`
 
+	Setup []setupStep `yaml:"setup,single" doc:"steps that run once before the drivers, such as a login"`
+
 	found
 }
 

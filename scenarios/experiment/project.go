@@ -37,6 +37,21 @@ type driver struct {
 	Name    string            `yaml:"name" words:"name" doc:"in reports"`
 }
 
+// setupStep is one request that precedes that work.
+type setupStep struct {
+	Line    int               // in the file
+	Run     string            `yaml:"run,scalar" doc:"a command line for sh"`
+	HTTP    string            `yaml:"http" doc:"such as POST http://api:8080/login"`
+	Publish string            `yaml:"publish" doc:"a subject"`
+	Request string            `yaml:"request" doc:"a subject on which the application answers"`
+	Body    string            `yaml:"body" doc:"${NAME} comes from an earlier step, or from your environment"`
+	Headers map[string]string `yaml:"headers" doc:"of HTTP or NATS"`
+	Save    map[string]string `yaml:"save" doc:"values for ${NAME}: field PATH, header NAME, cookie NAME or output"`
+	In      string            `yaml:"in" doc:"the service in which 'run' runs; default: this machine"`
+	Outside bool              `yaml:"outside" doc:"'http' is sent from this machine, even if it reaches your own stack"`
+	Name    string            `yaml:"name" words:"name" doc:"in reports"`
+}
+
 // verifier looks at the effects of that work.
 type verifier struct {
 	Line   int    // in the file
@@ -66,7 +81,7 @@ func (f *File) project(p *Problems) *app.Compose {
 	return c
 }
 
-// addWork adds the drivers and the commands that verify, up to the first with a mistake.
+// addWork adds the setup, the drivers and the commands that verify, up to the first with a mistake.
 func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
 	valid := func(line int) bool {
 		err := c.Check(top)
@@ -74,6 +89,15 @@ func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
 			p.at(line, "%v", err)
 		}
 		return err == nil
+	}
+	for i, s := range f.Setup {
+		c.Dir = f.path("")
+		c.SetupSteps = append(c.SetupSteps, drive.Spec{Name: cmp.Or(s.Name, fmt.Sprint("setup-step-", i+1)), HTTP: s.HTTP,
+			Publish: s.Publish, Request: s.Request, Run: s.Run, In: s.In, Body: s.Body, Headers: s.Headers, Save: s.Save,
+			Outside: s.Outside})
+		if !valid(s.Line) {
+			return
+		}
 	}
 	for i, d := range f.Drive {
 		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, numbered("drive", i)), HTTP: d.HTTP, Publish: d.Publish,
