@@ -18,7 +18,7 @@ services:
   worker: &service
     build: .
     command: worker
-    environment: [SHOP_BUG]
+    environment: [SHOP_BUG, SHOP_PASSWORD]
     restart: on-failure
     depends_on:
       nats: {condition: service_started}

@@ -4,13 +4,17 @@
 //	row-twice    the worker inserts a row for each delivery
 //	ack-first    the worker acknowledges before it inserts
 //	hide-errors  the API accepts an order whose publish has failed
+//
+// With SHOP_PASSWORD an order needs the token of a login.
 package main
 
 import (
 	"context"
+	"crypto/sha256"
 	"database/sql"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"log"
 	"net/http"
 	"os"
@@ -26,7 +30,11 @@ const (
 	databaseURL = "postgres://postgres@db/postgres?sslmode=disable"
 )
 
-var bug = os.Getenv("SHOP_BUG")
+var (
+	bug      = os.Getenv("SHOP_BUG")
+	password = os.Getenv("SHOP_PASSWORD")
+	token    = fmt.Sprintf("%x", sha256.Sum256([]byte(password))) // stands for a session that outlives a restart
+)
 
 type shop struct {
 	js jetstream.JetStream
@@ -57,6 +65,7 @@ func run(ctx context.Context, role string) error {
 	case "worker":
 		return s.work(ctx)
 	case "api":
+		http.HandleFunc("POST /login", login)
 		http.HandleFunc("POST /orders", s.order)
 		return http.ListenAndServe(":8080", nil)
 	}
@@ -75,7 +84,21 @@ func (s shop) migrate(ctx context.Context) error {
 	return err
 }
 
+func login(w http.ResponseWriter, r *http.Request) {
+	var user struct{ Password string }
+	if err := json.NewDecoder(r.Body).Decode(&user); err != nil || user.Password != password {
+		http.Error(w, "wrong password", http.StatusUnauthorized)
+		return
+	}
+	log.Print("issued the token ", token) // careless, and common
+	_, _ = fmt.Fprintf(w, `{"token": %q}`, token)
+}
+
 func (s shop) order(w http.ResponseWriter, r *http.Request) {
+	if password != "" && r.Header.Get("Authorization") != "Bearer "+token {
+		http.Error(w, "log in first", http.StatusUnauthorized)
+		return
+	}
 	var order struct{ ID string }
 	if err := json.NewDecoder(r.Body).Decode(&order); err != nil || order.ID == "" {
 		http.Error(w, "an order needs an id", http.StatusBadRequest)
