@@ -1,7 +1,6 @@
 package app
 
 import (
-	"bytes"
 	"cmp"
 	"context"
 	"fmt"
@@ -120,7 +119,7 @@ func (g *Guest) lookUntilSettled(ctx context.Context, v Verify, requests map[str
 func (g *Guest) look(ctx context.Context, v Verify, requests map[string]bool) look {
 	ctx, cancel := context.WithTimeout(ctx, verifyWithin)
 	defer cancel()
-	l := look{outcome: history.Unknown, printed: map[string]uint64{}}
+	l := look{outcome: history.Unknown}
 	code, err := g.execute(ctx, v.In, v.Run, &l.stdout, &l.stderr)
 	l.why = fmt.Sprintf("exit status %d: %s", code, cmp.Or(l.stderr.lastLine(), l.stdout.lastLine(), "no output"))
 	switch {
@@ -135,21 +134,17 @@ func (g *Guest) look(ctx context.Context, v Verify, requests map[string]bool) lo
 	case code != notExecutable && code != notFound:
 		l.outcome = history.Failed
 	}
-	for line := range bytes.Lines(l.stdout.text) {
-		values := g.drivers.values.Each(line)
-		if len(values) == 0 { // a program has values of its own
-			values = []string{string(bytes.TrimSpace(line))}
-		}
-		for _, value := range values {
-			if _, known := requests[value]; known {
-				l.printed[value]++
-			}
-		}
-	}
+	var unclear bool
+	l.printed, unclear = countRows(l.stdout.text, g.drivers.values.Each, requests)
 	for value, accepted := range requests {
 		if accepted && l.printed[value] == 0 {
 			l.missing++
 		}
+		unclear = unclear && l.printed[value] <= 1 // a certain repeat counts for more
+	}
+	if unclear && l.outcome == history.OK && l.missing == 0 && v.Expect != AtLeastOnce {
+		l.outcome, l.why = history.Unknown, "a value is twice on one line, which may be one row or two; print one "+
+			"column, and each row on a line of its own"
 	}
 	return l
 }
