@@ -43,7 +43,7 @@ type Driver struct {
 	toStream atomic.Bool
 
 	mu       sync.Mutex
-	accepted bool // since [Driver.Forget]
+	accepted int // since [Driver.Forget]
 	failure  string
 }
 
@@ -82,7 +82,10 @@ func (d *Driver) request(ctx context.Context, rec *history.Recorder) {
 	complete(rec, op, err)
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.accepted, d.failure = d.accepted || err == nil || errors.Is(err, errNoAck), op.Err
+	d.failure = op.Err
+	if err == nil || errors.Is(err, errNoAck) {
+		d.accepted++
+	}
 }
 
 func (d *Driver) invoke(rec *history.Recorder, value string) *history.Op {
@@ -115,14 +118,21 @@ func (d *Driver) send(ctx context.Context, s Spec, began int64) (a answer, err e
 func (d *Driver) Forget() {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	d.accepted = false
+	d.accepted = 0
+}
+
+// Accepted counts the requests that succeeded in that time.
+func (d *Driver) Accepted() int {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	return d.accepted
 }
 
 // Failing tells why no request was accepted, or returns "".
 func (d *Driver) Failing() string {
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.accepted {
+	if d.accepted > 0 {
 		return ""
 	}
 	return "no request of '" + d.Name + "' is accepted: " + cmp.Or(d.failure, "none has an answer")
