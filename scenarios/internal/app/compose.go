@@ -18,10 +18,11 @@ type Compose struct {
 
 	// The rest is known once the files are read.
 
-	Routes    []Route           `json:"-"`
-	Published []Port            `json:"-"`
-	Hosts     map[string]string `json:"-"` // services by each of their names, in lower case
-	Project   Project           `json:"-"`
+	Routes    []Route             `json:"-"`
+	Published []Port              `json:"-"`
+	Hosts     map[string]string   `json:"-"` // services by each of their names, in lower case
+	Callers   map[string][]string `json:"-"` // of each service, those that may send it requests
+	Project   Project             `json:"-"`
 }
 
 // Route is an address in the project's network that leads to a node.

@@ -52,6 +52,7 @@ func (s *Source) ForTest(c app.Config, nodes []cluster.NodeID) (*app.Config, *Pr
 	}
 	settings := *c.Compose
 	settings.Routes, settings.Hosts, settings.Project = p.routes, p.hosts(), p
+	settings.Callers = p.callers()
 	for _, name := range p.model.ServiceNames() {
 		service := p.model.Services[name]
 		if !p.isNATS(name) && service.GetScale() > 0 {
