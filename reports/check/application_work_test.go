@@ -149,3 +149,21 @@ func TestSlowConsumersInLogs(t *testing.T) {
 		}
 	}
 }
+
+func TestCallerInTheProjectMayHaveGotTheError(t *testing.T) {
+	loses := func(subject, called string, driven bool) func(*shopRun) {
+		return func(s *shopRun) {
+			x := s.unstored(subject, 1, "1", history.Failed)
+			if driven {
+				x.Values = s.ask(history.OK)
+			}
+			s.add(history.Traffic{Kind: history.AppCalled, Subject: called, Text: "generator"})
+		}
+	}
+	judgeShops(t, check.AppPublishes, []appCase{
+		{"the work of a generator", "?caller-unseen", loses("orders", "orders", false)},
+		{"its own work", "publish-lost", loses("ticks", "orders", false)},
+		{"an accepted request", "publish-lost", loses("orders", "orders", true)},
+		{"the result of a delivery", "publish-lost", loses("invoices", "invoices", false)},
+	})
+}

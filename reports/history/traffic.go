@@ -52,6 +52,9 @@ const (
 	AppVerified TrafficKind = "verified" // it has ended: Outcome, and Text unless that is OK
 
 	AppDriven TrafficKind = "driven" // as AppPublish, but of a driver; none has failed
+	// AppCalled says that the instance published nothing to the [Traffic.Family] in Subject while its callers were
+	// frozen, but before and after. Text names them.
+	AppCalled TrafficKind = "called"
 
 	AppEnd  TrafficKind = "end"  // the run is over; the application may still finish its work
 	AppFull TrafficKind = "full" // the record has reached [MaxTraffic], and has no later messages

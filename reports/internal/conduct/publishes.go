@@ -13,6 +13,8 @@ func (r *Run) Publishes() (rep Report) {
 		"Nats-Msg-Id until the ack comes."
 	lost := rep.proof("publish-lost", "Messages lost, because their publish got no ack and was not repeated", fix)
 	unsure := rep.hint("publish-not-repeated", "Publishes that got no ack and were not repeated", fix)
+	unseen := rep.hint("caller-unseen", "Lost publishes whose caller may have got the error",
+		"Only 'drive' can tell: let it send these requests, so that the test sees their answers.")
 	blind := rep.hint("publish-without-ack", "Publishes to a stream that ask for no ack",
 		"Publish through the JetStream API if the message must not be lost.")
 
@@ -44,9 +46,14 @@ func (r *Run) Publishes() (rep Report) {
 			unsure.add(x.At, "%s %s", published(x), where)
 		case handed.over(m) != "":
 			unsure.add(x.At, "%s %s %s", published(x), where, handed.over(m))
+		case handed.caller(x) != "":
+			unseen.add(x.At, "%s %s Such work comes from %s.", published(x), where, handed.caller(x))
 		default:
 			lost.add(x.At, "%s It was never sent again. %s%s", published(x), where, handed.requests.tell(x))
 		}
+	}
+	if len(handed.requests.pending) == 0 {
+		lost.Fix += " If the application passes the error on to a caller, let 'drive' be that caller."
 	}
 	r.unsent(rep.proof("accepted-not-sent", "Requests that were accepted, although their message was never sent",
 		"Answer a request only after the stream has acknowledged its message."), handed.requests)
@@ -89,6 +96,7 @@ type handovers struct {
 	reported, unfinished spansBy
 	requests             requests
 	stored               map[content]int64 // when a unique value was last acknowledged on a subject
+	called               []*traffic        // of the kind [history.AppCalled]
 	// The families of subjects that it publishes to only on behalf of a request, a delivery, or a driver.
 	forRequest, forDelivery, forDriver map[string]bool
 }
@@ -119,7 +127,7 @@ func (r *Run) handovers(messages []*message) handovers {
 	}
 	h.reported, h.unfinished = h.reported.merged(), h.unfinished.merged()
 	h.forRequest, h.forDelivery = within(messages, answering.merged()), within(messages, working.merged())
-	h.forDriver = r.driven(h.requests, messages)
+	h.forDriver, h.called = r.driven(h.requests, messages), r.of(history.AppCalled)
 	return h
 }
 
@@ -148,6 +156,17 @@ func within(messages []*message, times spansBy) map[string]bool {
 // resent reports whether a later message carried the value of x, whatever else it said.
 func (h handovers) resent(x *traffic) bool {
 	return len(x.Values) > 0 && h.stored[content{subject: x.Family(), key: x.Values[0]}] > x.At
+}
+
+// caller names the services that may have been told of the failure of x, or returns "".
+func (h handovers) caller(x *traffic) string {
+	for _, c := range h.called {
+		if c.Instance == x.Instance && c.Subject == x.Family() && x.Reply && len(x.Values) == 0 &&
+			!h.forDelivery[c.Subject] {
+			return c.Text
+		}
+	}
+	return ""
 }
 
 // over says why the application need not have repeated m, or returns "".

@@ -29,11 +29,14 @@ func do(name string, f func(context.Context) error) []engine.Step {
 }
 
 // Verification follows all [Guest.Steps]. It stops the drivers, so no gap may be measured across it.
-func (g *Guest) Verification() []engine.Step {
-	if len(g.Drive)+len(g.Verify) == 0 {
-		return nil
+func (g *Guest) Verification() (steps []engine.Step) {
+	if len(g.Drive)+len(g.Verify) > 0 {
+		steps = do("stop the drivers, and look at the effects", g.verify)
 	}
-	return do("stop the drivers, and look at the effects", g.verify)
+	if g.Compose != nil {
+		steps = append(steps, do("find the services that work for others", g.findCalled)...)
+	}
+	return steps
 }
 
 // Steps returns those before the first fault, those for when the cluster has converged after the last
