@@ -167,3 +167,27 @@ func TestCallerInTheProjectMayHaveGotTheError(t *testing.T) {
 		{"the result of a delivery", "publish-lost", loses("invoices", "invoices", false)},
 	})
 }
+
+func TestEvidenceNamesOnlyTheFaultThatStruckItsMessage(t *testing.T) {
+	for _, struck := range []bool{true, false} {
+		var at int64
+		h := shopHistory(func(s *shopRun) {
+			rows(history.OK, 2)(s) // during the kill
+			order := s.order(1)
+			first := s.at(20).deliver(order, 1)
+			ack, second := s.say(history.SaidAck, first), s.at(40).deliver(order, 2)
+			first.Values, second.Values, at = []string{"v3"}, []string{"v3"}, second.At
+			for _, stage := range []history.Stage{history.StageDecided, history.StageInForce} {
+				if struck {
+					at = ack.At
+					s.Events = append(s.Events,
+						history.Event{At: at, Name: "f", Stage: stage, Nodes: []string{"shop"}}.OfFault("deliver-twice", 0))
+				}
+			}
+		})
+		w := check.Judge(appClaim(check.AppEffects), &h).Witnesses[0]
+		if w.At != at || strings.Contains(w.Text, "deliver-twice") != struck || strings.Contains(w.Text, "kill") {
+			t.Errorf("struck: %t; at %d, want %d: %s", struck, w.At, at, w.Text)
+		}
+	}
+}

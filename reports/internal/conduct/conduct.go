@@ -86,6 +86,8 @@ type Run struct {
 	faults    spans
 	disturbed spans // by faults and their aftermath
 	work      []*work
+	answers   map[*traffic]*traffic // to deliveries, during faults
+	aimed     []history.FaultRun    // that struck one message; they have its time
 }
 
 // life is the time from a start of an instance to its exit.
@@ -124,6 +126,9 @@ func New(h *history.History, patience time.Duration) *Run {
 	for _, f := range history.Faults(h) {
 		r.faults = append(r.faults, between(f.Decided, f.Until()))
 		r.disturbed = append(r.disturbed, between(f.Decided, f.Until()+aftermath))
+		if f.InForce == f.Decided {
+			r.aimed = append(r.aimed, f)
+		}
 	}
 	r.faults, r.disturbed = r.faults.Merged(), r.disturbed.Merged()
 	r.findLives()

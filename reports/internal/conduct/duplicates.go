@@ -100,7 +100,8 @@ func (d duplicates) byContent(rep *Report, messages []*message) {
 			}
 			maybe.add(first.At, "%s", text)
 		case p.why == redelivery:
-			again.add(second.At, "%s got %s a second time at %s, and published %s again. %s has it as %s.",
+			d.addAbout(again, second.At, deliveries(p.work.prev),
+				"%s got %s a second time at %s, and published %s again. %s has it as %s.",
 				second.Instance, p.work, seconds(p.work.At), named(second.traffic), first.stream, stored)
 		case d.absorbed(first):
 			absorbed.add(first.At, "%s %s has it as %s.", text, first.stream, stored)

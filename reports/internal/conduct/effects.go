@@ -59,8 +59,8 @@ func (r *Run) Effects(rule history.Rule) (rep Report) {
 		switch acked := e.finished(c); {
 		case have > len(c.causes.keys) && !rule.OrMore:
 			last := *c.effects.at(c.effects.keys[have-1])
-			repeated.add(c.repeatedAt(last), "%s led to %d messages on %s. Deliveries of it: %d.", name, have, last.Subject,
-				max(len(c.work), 1))
+			r.addAbout(repeated, c.repeatedAt(last), deliveries(c.work...),
+				"%s led to %d messages on %s. Deliveries of it: %d.", name, have, last.Subject, max(len(c.work), 1))
 		case have > 0 && acked != nil && c.begun != nil && c.begun.Instance == acked.Instance && acked.answer.At < c.begun.At:
 			early.add(acked.answer.At, "%s acknowledged %s, and published %s only %s later.", acked.Instance, name,
 				c.begun.Subject, seconds(c.begun.At-acked.answer.At))

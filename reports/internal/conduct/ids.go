@@ -79,8 +79,9 @@ func (d duplicates) surplus(rep *Report, messages []*message) {
 					fixRedelivery, again[0].Family(), family))
 			for _, w := range again {
 				if causing([]*work{w.prev, w}, *stored) == 2 {
-					f.add(w.At, "%s got %s a second time at %s, and stored a new message on %s both times.", w.Instance, w,
-						seconds(w.At), family)
+					d.addAbout(f, w.At, deliveries(w.prev),
+						"%s got %s a second time at %s, and stored a new message on %s both times.",
+						w.Instance, w, seconds(w.At), family)
 				}
 			}
 		}

@@ -111,8 +111,8 @@ func (r *Run) handledTwice(rep *Report, own func(*traffic) bool) {
 				replayed.add(w.At, "%s had acknowledged %s at %s. %s was deleted, and delivered it again at %s.",
 					w.prev.Instance, w, seconds(w.prev.answer.At), c, seconds(w.At))
 			case w.said(history.SaidAck) && !seen && len(w.Keys) == 0:
-				unseen.add(w.At, "%s acknowledged %s as %s at %s, and again at %s.", w.Instance, named(w.traffic), w,
-					seconds(w.prev.answer.At), seconds(w.answer.At))
+				r.addAbout(unseen, w.At, deliveries(w.prev), "%s acknowledged %s as %s at %s, and again at %s.",
+					w.Instance, named(w.traffic), w, seconds(w.prev.answer.At), seconds(w.answer.At))
 			}
 		}
 	}

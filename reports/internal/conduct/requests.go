@@ -131,17 +131,16 @@ func (r *Run) unsent(f *Finding, all requests) {
 	for _, d := range drivers.all {
 		for _, op := range d.unsent {
 			if d.early >= several && d.stored == d.early {
-				f.add(op.Complete, "No message has the value %s. %s", op.Value, r.story(op, nil))
+				f.add(op.Complete, "No message has the value %s. %s", op.Value, answered(op))
 			}
 		}
 	}
 }
 
-// story tells of a request, its first messages, and the fault that they met.
-func (r *Run) story(op *history.Op, carriers []*traffic) string {
-	parts, during := []string{answered(op)}, between(op.Invoke, op.Complete)
+// story tells of a request and its first messages.
+func story(op *history.Op, carriers []*traffic) string {
+	parts := []string{answered(op)}
 	for _, x := range carriers[:min(len(carriers), several)] {
-		during.To = max(during.To, x.At, x.Done)
 		plain := *x
 		plain.Values, plain.MsgID = nil, ""
 		if x.Kind == history.AppPublish {
@@ -149,15 +148,6 @@ func (r *Run) story(op *history.Op, carriers []*traffic) string {
 		} else if x.Stream != "" {
 			parts = append(parts, fmt.Sprintf("%s got %s #%d at %s.", x.Instance, x.Stream, x.Seq, seconds(x.At)))
 		}
-	}
-	faults := slices.DeleteFunc(history.Faults(r.history), func(f history.FaultRun) bool {
-		return !between(f.Decided-slowAck, f.Until()+aftermath).Overlaps(during)
-	})
-	if len(faults) > 0 {
-		i := slices.IndexFunc(faults, func(f history.FaultRun) bool { return f.Until() >= during.From })
-		f := faults[(i+len(faults))%len(faults)] // the first one that it met, or else the last one before it
-		parts = append(parts, fmt.Sprintf("The fault: %s on %s at %s.", f.Kind, strings.Join(f.Nodes, ", "),
-			seconds(f.Decided)))
 	}
 	return strings.Join(parts, " ")
 }
@@ -208,13 +198,13 @@ func (r *Run) account(rep *Report, printed map[string]uint64, driver string, exp
 	all, carriers, refused := r.requests(), r.carriers(), 0
 	tell := func(f *Finding, op *history.Op, what string) {
 		if len(f.Evidence) < maxEvidence {
-			what += " " + r.story(op, carriers[op.Value])
+			what += " " + story(op, carriers[op.Value])
 		}
 		at := op.Invoke
 		for _, x := range carriers[op.Value] {
 			at = max(at, x.At)
 		}
-		f.add(at, "%s %s", op.Value, what)
+		r.addAbout(f, at, carriers[op.Value], "%s %s", op.Value, what)
 	}
 	rep.Examined = 0
 	for value, q := range all.byValue.all {

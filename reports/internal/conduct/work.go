@@ -54,6 +54,12 @@ func (r *Run) findWork() {
 			}
 		}
 	}
+	r.answers = map[*traffic]*traffic{}
+	for _, w := range r.work {
+		if w.answer != nil && r.faults.Have(w.answer.At) {
+			r.answers[w.traffic] = w.answer
+		}
+	}
 }
 
 // hear gives an answer to the delivery that it is for: w, or an earlier one.
