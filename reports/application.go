@@ -17,6 +17,17 @@ const appPrefix = "app-"
 // aboutApp reports whether the claim is about the user's application. Reports begin with those.
 func (c Claim) aboutApp() bool { return strings.HasPrefix(c.ID, appPrefix) }
 
+// alsoStruck continues [Diagnosis.Fault] with the faults that were aimed at the messages of further evidence.
+func (d Diagnosis) alsoStruck(faults []history.FaultRun) (more string) {
+	for _, w := range d.Evidence[:min(len(d.Evidence), shownEvidence)] {
+		struck := func(f history.FaultRun) bool { return f.Decided == w.At && f.InForce == w.At }
+		if i := slices.IndexFunc(faults, struck); i >= 0 && w.At != d.at() {
+			more += fmt.Sprintf("; for another message, %s at %s", faults[i].Label(), text.Stamp(w.At))
+		}
+	}
+	return more
+}
+
 // instance counts what one instance of an application did.
 type instance struct {
 	Name                         string

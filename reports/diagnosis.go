@@ -41,7 +41,7 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 	case d.Code == check.CodeGapTooLong || d.Code == check.CodeStranded:
 		ahead = 2 * time.Second
 	}
-	d.Fault = faultsNear(p.Faults, d.at(), ahead)
+	d.Fault = faultsNear(p.Faults, d.at(), ahead) + d.alsoStruck(p.Faults)
 	d.Fix = fixOf(r, d.Fault != "" && d.Fault != noFaultBefore)
 	return d
 }
@@ -51,7 +51,7 @@ func (p Proof) Warnings() (all []Diagnosis) {
 	for _, r := range p.Claims {
 		for _, w := range r.Result.Warnings {
 			d := Diagnosis{Claim: r.Claim.ID, Code: w.Code, Observed: sentence(w.Reason), Evidence: w.Witnesses, Fix: w.Fix}
-			d.Fault = faultsNear(p.Faults, d.at(), inFlight)
+			d.Fault = faultsNear(p.Faults, d.at(), inFlight) + d.alsoStruck(p.Faults)
 			all = append(all, d)
 		}
 	}
