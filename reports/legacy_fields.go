@@ -37,19 +37,10 @@ func (f evidenceFile) sameNames(c *comparison) {
 
 type proofFile struct {
 	Proof
-	Evidence evidenceFile      `json:"evidence"`
-	Claims   []claimResultFile `json:"claims"`
-	Faults   []faultFile       `json:"faults"`
-	Controls []controlFile     `json:"controls"` // SelfTests
-}
-
-type claimResultFile struct {
-	Claim struct {
-		Claim
-		FormerID string `json:"former_id,omitempty"`
-	} `json:"claim"`
-	Result    check.Result `json:"result"`
-	Satisfied bool         `json:"satisfied"`
+	Evidence evidenceFile  `json:"evidence"`
+	Claims   []ClaimResult `json:"claims"` // with the ids of the first release too
+	Faults   []faultFile   `json:"faults"`
+	Controls []controlFile `json:"controls"` // SelfTests
 }
 
 type faultFile struct {
@@ -85,10 +76,9 @@ func converted[A, B any](from []A, convert func(A) B) []B {
 func (p Proof) file() proofFile {
 	return proofFile{
 		Proof: p, Evidence: p.Evidence.file(),
-		Claims: converted(p.Claims, func(r ClaimResult) claimResultFile {
-			f := claimResultFile{Result: r.Result, Satisfied: r.Satisfied}
-			f.Claim.Claim, f.Claim.FormerID = r.Claim, former.ClaimID(p.Evidence.Scenario, r.Claim.ID)
-			return f
+		Claims: converted(p.Claims, func(r ClaimResult) ClaimResult {
+			r.Claim.FormerID = cmp.Or(r.Claim.FormerID, former.ClaimID(p.Evidence.Scenario, r.Claim.ID))
+			return r
 		}),
 		Faults:   converted(p.Faults, func(f history.FaultRun) faultFile { return faultFile{f, f.Others} }),
 		Controls: converted(p.SelfTests, func(t SelfTest) controlFile { return controlFile(t) }),
@@ -98,8 +88,11 @@ func (p Proof) file() proofFile {
 func (f proofFile) current() Proof {
 	p := f.Proof
 	p.Evidence = f.Evidence.current()
-	p.Claims = converted(f.Claims, func(r claimResultFile) ClaimResult {
-		return ClaimResult{r.Claim.Claim, r.Result, r.Satisfied}
+	p.Claims = converted(f.Claims, func(r ClaimResult) ClaimResult {
+		if !r.Claim.aboutApp() {
+			r.Claim.FormerID = "" // the evidence does not have it
+		}
+		return r
 	})
 	p.Faults = converted(f.Faults, func(x faultFile) history.FaultRun {
 		x.Others = cmp.Or(x.Others, x.Bystander)

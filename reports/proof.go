@@ -34,6 +34,8 @@ type Claim struct {
 	ExpectCode string        `json:"expect_code,omitempty"`
 	// Information is shown and does not count, because the claim is no promise.
 	Information bool `json:"information,omitempty"`
+	// FormerID also names a claim about an application: "app-works-2" for "app-works-billing".
+	FormerID string `json:"former_id,omitempty"`
 }
 
 // NegativeControl reports whether the claim must fail, to show that its checker can detect a

@@ -436,3 +436,18 @@ func FuzzPolicy(f *testing.F) {
 		}
 	})
 }
+
+func TestPolicyTakesTheFormerIDOfAnApplicationsClaim(t *testing.T) {
+	named := claims()
+	named[0].ID, named[0].FormerID = "app-works-billing", "app-works-2"
+	dir := bundle(t, t.TempDir(), plan("a"), "a", 0, func(ev *reports.Evidence) { ev.Claims = named })
+	for id, known := range map[string]bool{"app-works-billing": true, "app-works-2": true, "app-works": false} {
+		policy := parse(t, "require: [a]\nbounds: [{scenario: a, claim: "+id+", figure: acked, max: 10}]")
+		d := gate.Gate{Policy: policy, Now: now, Catalogue: func(reports.Evidence, *history.History) (gate.Expected, error) {
+			return gate.Expected{Family: "a", Claims: named}, nil
+		}}.Decide([]string{dir})
+		if (d.Outcome == gate.Passed) != known {
+			t.Errorf("%s: %+v", id, d)
+		}
+	}
+}

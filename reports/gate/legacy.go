@@ -129,7 +129,7 @@ func claimIndex(p *reports.Proof, id string) int {
 		return i
 	}
 	return slices.IndexFunc(p.Claims, func(r reports.ClaimResult) bool {
-		return former.SameClaim(p.Evidence.Scenario, r.Claim.ID, id)
+		return id != "" && r.Claim.FormerID == id || former.SameClaim(p.Evidence.Scenario, r.Claim.ID, id)
 	})
 }
 

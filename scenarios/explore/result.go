@@ -2,6 +2,7 @@ package explore
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"path"
@@ -37,6 +38,7 @@ type Result struct {
 	logs        nodeLogs
 	options     map[string]string // see [check.Modelled]
 	states      []string
+	renamed     map[string]string // the ids of claims, by their former ones
 	symptoms    map[Failure]symptom
 	notExamined []string               // as in the evidence
 	warnings    []string               // what the traffic of an application suggests
@@ -61,6 +63,7 @@ func (r Result) Like(f Failure) *Failure { return r.find(f, func(Failure) bool {
 
 // find returns the first failure with the name of like that fits, or nil.
 func (r Result) find(like Failure, fits func(Failure) bool) *Failure {
+	like.Claim = cmp.Or(r.renamed[like.Claim], like.Claim)
 	for i, f := range r.Failed {
 		if f.Name() == like.Name() && fits(f) {
 			return &r.Failed[i]
@@ -147,9 +150,13 @@ func (r *Result) judge(w *simulation.World) error {
 func (r *Result) judgeRecord(ev reports.Evidence, h *history.History, logs nodeLogs) error {
 	r.notExamined, r.build, r.logs, r.history = ev.NotExamined, buildOf(ev.Build), logs, h
 	r.options, r.states = check.Modelled(h)
+	r.renamed = map[string]string{}
 	exited := false
 	for _, c := range ev.Claims {
 		r.Claims = append(r.Claims, c.ID)
+		if c.FormerID != "" {
+			r.renamed[c.FormerID] = c.ID
+		}
 		res, err := c.Spec.Run(h)
 		for _, w := range res.Warnings {
 			r.warnings = append(r.warnings, warning(c, w))
