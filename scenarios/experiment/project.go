@@ -100,8 +100,9 @@ func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
 		}
 	}
 	for i, d := range f.Drive {
-		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, numbered("drive", i)), HTTP: d.HTTP, Publish: d.Publish,
-			Request: d.Request, Run: d.Run, In: d.In, Body: d.Body, Headers: d.Headers, Rate: d.Rate, Outside: d.Outside})
+		c.Drive = append(c.Drive, drive.Spec{Name: cmp.Or(d.Name, app.Numbered("drive", i)), HTTP: d.HTTP,
+			Publish: d.Publish, Request: d.Request, Run: d.Run, In: d.In, Body: d.Body, Headers: d.Headers, Rate: d.Rate,
+			Outside: d.Outside})
 		if d.Run != "" {
 			c.Dir = f.path("")
 		}
@@ -112,16 +113,9 @@ func (f *File) addWork(p *Problems, c *app.Config, top cluster.Topology) {
 	for i, v := range f.Verify {
 		c.Dir = f.path("")
 		c.Verify = append(c.Verify,
-			app.Verify{Name: cmp.Or(v.Name, numbered("verify", i)), Run: v.Run, In: v.In, Of: v.Of, Expect: v.Expect})
+			app.Verify{Name: cmp.Or(v.Name, app.Numbered("verify", i)), Run: v.Run, In: v.In, Of: v.Of, Expect: v.Expect})
 		if !valid(v.Line) {
 			return
 		}
 	}
-}
-
-func numbered(name string, i int) string {
-	if i == 0 {
-		return name
-	}
-	return fmt.Sprint(name, "-", i+1)
 }

@@ -32,8 +32,8 @@ func (c Config) Claims(r *engine.Run, window check.Window) (cs []reports.Claim) 
 	} else {
 		r.NotExamined("Whether the application connects before the first fault: the file says 'app_start: any'.")
 	}
-	for _, v := range c.Verify {
-		cs = append(cs, v.claim(h))
+	for i, v := range c.Verify {
+		cs = append(cs, named(v.claim(h), i, v.Name, Numbered("verify", i)))
 	}
 	ofTraffic, unexamined := c.traffic(c.servers(r.Scenario.Layout())).Claims(h)
 	cs = append(cs, ofTraffic...)
@@ -79,7 +79,7 @@ func (c Config) workClaims(r *engine.Run, h *history.History) (cs []reports.Clai
 		case s.Service == "" && len(last) == 0, slices.ContainsFunc(s.Names(), func(name string) bool {
 			return last[name] > since || waited[name] || last[name] > 0 && s.Service == ""
 		}):
-			cs = append(cs, WorkClaim("The application "+s.Name, s.Names()...))
+			cs = append(cs, named(WorkClaim("The application "+s.Name, s.Names()...), len(cs), s.Name, DefaultName))
 		case last[s.Names()[0]] > 0:
 			r.NotExamined(s.Name + " under faults: it used NATS only before them, as a job that sets things up does.")
 		}
@@ -117,13 +117,15 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 		cs = append(cs, serves("app-accepts", "The requests of the drivers succeed", history.TargetDriven, window,
 			c.Checks.LongestGap))
 	}
+	first := len(cs)
 	for _, s := range c.Specs {
 		if piped.MatchString(s.Run) {
 			r.NotExamined("What the application prints at its end: SIGTERM also ends the programs behind the '|' in 'run'.")
 		}
 		if s.Health != "" {
-			cs = append(cs, serves("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,
-				c.Checks.LongestUnhealthy))
+			healthy := serves("app-healthy", "The health URL of "+s.Name+" answers 2xx", s.healthTarget(), window,
+				c.Checks.LongestUnhealthy)
+			cs = append(cs, named(healthy, len(cs)-first, s.Name, DefaultName))
 		}
 	}
 	if said.unreadable {
@@ -134,6 +136,24 @@ func (c Config) reportedClaims(r *engine.Run, window check.Window) (cs []reports
 			claimPrefix+strconv.Quote(text)))
 	}
 	return cs
+}
+
+// named puts a name into the id of a claim that follows i others of its kind, unless the name is the default.
+func named(c reports.Claim, i int, name, byDefault string) reports.Claim {
+	if name == byDefault {
+		c.ID = Numbered(c.ID, i)
+	} else {
+		c.ID, c.FormerID = c.ID+"-"+name, Numbered(c.ID, i)
+	}
+	return c
+}
+
+// Numbered names the entry at an index: "verify", and then "verify-2".
+func Numbered(id string, i int) string {
+	if i == 0 {
+		return id
+	}
+	return fmt.Sprint(id, "-", i+1)
 }
 
 // holds claims that [recordOutcome] has recorded a name, and never with a failure.

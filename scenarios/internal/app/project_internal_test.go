@@ -70,3 +70,17 @@ func TestProgramWaitsForItsDatabaseOnlyBeforeTheFaults(t *testing.T) {
 		}
 	}
 }
+
+func TestClaimsCarryNames(t *testing.T) {
+	c := Config{Specs: []Spec{{Name: "api"}, {Name: DefaultName}, {Name: "billing", Health: "x"}}, Checks: unconnected,
+		Verify: []Verify{{Name: "rows"}, {Name: "verify-2"}}}
+	got := ""
+	for _, claim := range c.Claims(&engine.Run{Rec: history.Recorded(&history.History{})}, engine.Window("a", "b")) {
+		got += strings.ReplaceAll(claim.ID+"="+claim.FormerID+" ", "app-", "")
+	}
+	const want = "effects-rows=effects effects-2= works-api=works works-2= works-billing=works-3 exits= " +
+		"healthy-billing=healthy "
+	if got != want {
+		t.Errorf("got %s, want %s", got, want)
+	}
+}
