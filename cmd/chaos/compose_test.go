@@ -19,7 +19,8 @@ func TestComposeProject(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	example, _ := filepath.Abs("../../scenarios/experiment/examples/compose")
-	env := append(os.Environ(), "EXAMPLE="+example, "SHOP_BUG=row-twice", "OWN="+filepath.Base(filepath.Dir(dir)))
+	env := append(os.Environ(), "EXAMPLE="+example, "SHOP_BUG=row-twice", "SHOP_PASSWORD=example",
+		"OWN="+filepath.Base(filepath.Dir(dir)))
 	sh := func(script string) string {
 		t.Helper()
 		r := executeWithin(t, runBound, dir, "sh", env, "-ec", script)
@@ -40,7 +41,10 @@ END
 cat >chaos.yaml <<'END'
 cluster: {size: 1}
 compose: .
-drive: {http: POST http://localhost:8080/orders, body: '{"id": "${ID}"}'}
+setup:
+  - {http: POST http://api:8080/login, body: '{"password": "${SHOP_PASSWORD}"}', save: {TOKEN: field token}}
+  - {in: db, run: 'echo "Bearer ${TOKEN}"', save: {LOGIN: output}}
+drive: {http: POST http://localhost:8080/orders, body: '{"id": "${ID}"}', headers: {Authorization: "${LOGIN}"}}
 verify:
   - {in: db, run: psql -Atc 'select id from orders'}
   - {in: db, expect: exit-0, run: 'set -e; for f in /files/note /single; do test -s $f; echo test >$f; done'}
@@ -55,6 +59,7 @@ END`)
 			t.Fatalf("exit %d, want %q:\n%s%s", r.code, want, r.out, r.err)
 		}
 	}
+	sh(`grep -E 'issued the token ?\[hidden:[A-Z]+]$' proofs/chaos/logs/application-api.log`)
 	if got := sh(`docker exec $OWN psql -Atc 'table orders'; cat files/note single`); got != "mine\nmine\nmine\n" {
 		t.Errorf("the user's data is now %q", got)
 	}
