@@ -23,13 +23,13 @@ type lag struct {
 // lagsOf has the targets whose streams remove messages without a publish. Any other stream stands still
 // once its writers have stopped, and its files are current.
 func (c ReplicaAgreement) lagsOf(h *history.History) map[string]lag {
-	if !c.Running {
+	if !c.Running || len(h.Replicas) == 0 {
 		return nil
 	}
 	lags, reported := map[string]lag{}, newReplicaSet(h, history.SourceJsz)
 	for _, s := range ledger.New(h).Streams {
 		group := s.Last.Use.Group
-		if !s.App && s.RemovesUnasked() {
+		if !s.App && s.RemovesUnasked(h.Replicas[len(h.Replicas)-1].At) {
 			lags[group] = lag{s, reported.last[group]}
 		}
 	}

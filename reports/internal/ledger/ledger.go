@@ -210,11 +210,11 @@ func (s *Stream) Removes() bool {
 	})
 }
 
-// RemovesUnasked reports whether messages could leave the stream without a publish, in a run of this length. A mirror
+// RemovesUnasked reports whether messages could leave the stream without a publish, by a time. A mirror
 // writes the gaps of its origin as it would a removal.
-func (s *Stream) RemovesUnasked() bool {
+func (s *Stream) RemovesUnasked(by int64) bool {
 	return s.Configs.Ever(since(0), func(c *streamConfig) bool {
 		return c.Consumes() || c.AllowTTL || c.Mirror != nil ||
-			c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < s.History.End()
+			c.MaxAge > 0 && s.trouble.Expires(0, c.MaxAge) < by
 	})
 }
