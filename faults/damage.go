@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -176,10 +177,22 @@ func compareAll(ctx context.Context, n cluster.Node, edits []cluster.Edited) (f 
 			return f, nodeError(n.ID(), "read "+e.Path+" of", err)
 		}
 	}
+	for _, e := range edits {
+		f.figures[ownerOf(e.Path)]++
+	}
 	if len(edits) > 1 {
 		f.detail += fmt.Sprintf("; %d more files alike", len(edits)-1)
 	}
 	return f, nil
+}
+
+// ownerOf names the figure that counts a damaged file. By it reports tell which stream a fault can have hurt.
+func ownerOf(path string) string {
+	if _, below, ok := strings.Cut(path, "/streams/"); ok {
+		stream, _, _ := strings.Cut(below, "/")
+		return "files_of." + stream
+	}
+	return "shared_files" // such as a Raft log
 }
 
 // compare compares a file with its state before the edit. Package export reads the detail.

@@ -1,7 +1,6 @@
 package reports
 
 import (
-	"cmp"
 	"strings"
 
 	"github.com/unibus/unibus/reports/history"
@@ -22,33 +21,13 @@ func (p *Proof) advise(h *history.History) {
 		if b := p.Evidence.Build; b.Kind == "nats-server" {
 			f.Release = b.Version
 		}
-		p.Claims[i].Result.Fix = f.Fix()
+		p.Claims[i].Result.Fix, p.Claims[i].Result.Suspects = f.Fix(), f.Suspects()
 	}
 }
 
-// fixOf says what to do about a failed claim, or nothing.
-func fixOf(r ClaimResult, afterFault bool) string {
-	if r.Claim.aboutApp() {
-		return cmp.Or(r.Result.Fix, appAdvice(r.Claim.ID, afterFault))
-	}
-	return r.Result.Fix
-}
-
-func appAdvice(claim string, afterFault bool) string {
-	switch kind, _, _ := strings.Cut(strings.TrimPrefix(claim, appPrefix), "-"); kind {
-	case "connects":
-		return "Connect to the servers in NATS_URL. If the application starts slowly, raise checks.app_start."
-	case "exits":
-		return "Repeat a request after a timeout or \"no responders\", and do not exit. If a restart is intended, " +
-			"raise checks.app_failures."
-	case "recovers", "serves", "healthy":
-		return "Reconnect without a limit, to all servers in NATS_URL. Give each request a timeout, and repeat it."
-	case "readable":
-		return `Print each claim as one line of JSON: {"claim": "...", "ok": true}.`
-	}
-	if !afterFault {
-		return ""
-	}
-	return "Open this time in the report, which has the application's log and traffic. After a fault, expect " +
-		"redeliveries, and publishes that are stored although they timed out."
+// appAdvice is for the claims about an application whose failure says by itself what to do.
+var appAdvice = map[string]string{
+	"app-connects": "Connect to the servers in NATS_URL. If the application starts slowly, raise checks.app_start.",
+	"app-exits":    "The report has the application's last output. If a restart is intended, raise checks.app_failures.",
+	"app-readable": `Print each claim as one line of JSON: {"claim": "...", "ok": true}.`,
 }

@@ -18,10 +18,12 @@ type Diagnosis struct {
 	Claim    string          `json:"claim"`
 	Code     string          `json:"code"`
 	Expected string          `json:"expected,omitempty"` // the claim's sentence; "" for a warning
-	Fault    string          `json:"fault,omitempty"`    // near the first evidence; it need not be the cause
+	Fault    string          `json:"fault,omitempty"`    // a suspect, or one near the first evidence; maybe not the cause
 	Observed string          `json:"observed"`
 	Evidence []check.Witness `json:"evidence,omitempty"`
 	Fix      string          `json:"fix,omitempty"`
+
+	FormerID string `json:"former_id,omitempty"` // see [Claim.FormerID]
 }
 
 // inFlight is how long after a message was sent a fault may still hit it.
@@ -31,7 +33,7 @@ const inFlight = 100 * time.Millisecond
 func (p Proof) Failures() []Diagnosis { return converted(p.Failed(), p.diagnose) }
 
 func (p Proof) diagnose(r ClaimResult) Diagnosis {
-	d := Diagnosis{Claim: r.Claim.ID, Code: r.Result.Code, Expected: r.Claim.Text,
+	d := Diagnosis{Claim: r.Claim.ID, FormerID: r.Claim.FormerID, Code: r.Result.Code, Expected: r.Claim.Text,
 		Observed: sentence(r.Result.Reason), Evidence: r.Result.Witnesses}
 	// The evidence of a loss is an ack, and that of a gap the last success. Their fault comes later.
 	ahead := inFlight
@@ -41,9 +43,20 @@ func (p Proof) diagnose(r ClaimResult) Diagnosis {
 	case d.Code == check.CodeGapTooLong || d.Code == check.CodeStranded:
 		ahead = 2 * time.Second
 	}
-	d.Fault = faultsNear(p.Faults, d.at(), ahead) + d.alsoStruck(p.Faults)
-	d.Fix = fixOf(r, d.Fault != "" && d.Fault != noFaultBefore)
+	d.Fault = cmp.Or(p.oneOf(r.Result.Suspects), faultsNear(p.Faults, d.at(), ahead)+d.alsoStruck(p.Faults))
+	d.Fix = cmp.Or(r.Result.Fix, appAdvice[r.Claim.ID])
 	return d
+}
+
+// oneOf describes the faults with these names, in their order.
+func (p Proof) oneOf(names []string) string {
+	var faults []string
+	for _, f := range p.Faults {
+		if slices.Contains(names, f.Name) {
+			faults = append(faults, f.Label()+" at "+text.Stamp(f.Decided))
+		}
+	}
+	return strings.Join(faults, ", or ")
 }
 
 // Warnings explains what the history suggests, and does not prove.

@@ -43,6 +43,9 @@ func gravityOf(r ClaimResult) gravity {
 	case check.CodeNotInForce, check.CodeNotHealed, check.CodeOthersAffected, check.CodeWasThere:
 		return gravityFault
 	}
+	if r.Result.Code == check.CodeSkipped && r.Claim.Spec.Checker == (check.CatchUp{}).Name() {
+		return gravityLoss
+	}
 	if h := r.Claim.Spec.Headline(r.Result); h.Lost > 0 { // under a code of the checker's own
 		return gravityLoss
 	}

@@ -116,6 +116,8 @@ type Result struct {
 	Witnesses []Witness `json:"witnesses,omitempty"` // at most MaxWitnesses
 	Fix       string    `json:"fix,omitempty"`       // of a Fail: what usually mends it
 	Warnings  []Warning `json:"warnings,omitempty"`
+	// Suspects are the faults that destroyed data of its streams while a loss happened, by their names in the record.
+	Suspects []string `json:"suspects,omitempty"`
 }
 
 // Warning is something that a history suggests, and does not prove. It changes no verdict.

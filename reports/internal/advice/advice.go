@@ -3,7 +3,6 @@
 package advice
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 
@@ -23,44 +22,21 @@ type Failure struct {
 	Sync    string // the servers' sync_interval; "" if it is not known
 }
 
-// Fix returns the advice, or "".
+// Fix returns the advice, or "". It has none for a loss that has several possible causes.
 func (f Failure) Fix() string {
 	streams := f.streams()
 	for _, s := range streams {
-		if fix := cmp.Or(f.explainLoss(s), f.explainOutage(s)); fix != "" {
+		switch causes := f.causes(s); {
+		case len(causes) == 1:
+			return causes[0]
+		case len(causes) > 1:
+			return ""
+		}
+		if fix := f.explainOutage(s); fix != "" {
 			return fix
 		}
 	}
 	return f.likelyBugs(streams)
-}
-
-func (f Failure) explainLoss(s *stream) string {
-	if !f.Loss {
-		return ""
-	}
-	// A fault that was over before a message was acknowledged has not taken it.
-	since := int64(0)
-	if f.Result.Code == check.CodeAckedMissing || f.Result.Code == check.CodeUnackedMissing {
-		since = f.At
-	}
-	hit := func(trait history.FaultTraits, replicas int) bool {
-		return slices.ContainsFunc(s.spans(with(trait), replicas), func(x span) bool { return x.to >= since })
-	}
-	switch {
-	case s.Storage == "memory" && hit(history.FaultEndsProcess, s.majority()):
-		return fmt.Sprintf("%s is in memory, so it cannot survive a stop of %s. Give it file storage.",
-			s.name, s.quorum())
-	case s.Storage == "memory":
-	case s.Replicas == 1 && hit(history.FaultLosesData, 1):
-		return fmt.Sprintf("A step damaged the only copy of %s. Give it three replicas.", s.name)
-	case hit(history.FaultLosesData, s.majority()):
-		return fmt.Sprintf("%s cannot survive damage to %s. Keep a backup or a mirror.", s.name, s.quorum())
-	case s.PersistMode == "async" && hit(history.FaultKills, 1):
-		return fmt.Sprintf("%s has 'persist_mode: async', and its server was killed. Create it without that.", s.name)
-	case f.Sync != "" && f.Sync != "always" && hit(history.FaultLosesUnsynced, 1):
-		return "The power failed, and the servers acknowledge writes before they sync them. Set 'sync_interval: always'."
-	}
-	return ""
 }
 
 const (

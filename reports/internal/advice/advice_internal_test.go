@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/faults"
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/ledger"
 	"github.com/unibus/unibus/sut/knownbugs"
 )
 
@@ -73,6 +74,7 @@ func TestAdviceNeedsItsFacts(t *testing.T) {
 		{lost, one + `,"persist_mode":"async"`, "kill n1", "persist_mode"},
 		{lost, "", "power-failure n1 n2 n3, sync 2m", "sync_interval"},
 		{lost, "", "power-failure n1 n2 n3", ""},
+		{lost, "", "power-failure n1, sync 2m", ""},
 		{gap, one, "kill n1, gap 9", "three replicas"},
 		{gap, "", "kill n2 n3, gap 15", "fewer were up"},
 		{gap, "", "kill n2 n3, gap 119", ""},
@@ -161,6 +163,31 @@ func TestSymptomsUseKnownWords(t *testing.T) {
 					t.Errorf("%s needs %q, which no run has", id, word)
 				}
 			}
+		}
+	}
+}
+
+func TestALossIsTiedToItsFault(t *testing.T) {
+	for _, c := range []struct {
+		steps    string
+		probe    map[string]any // of the first fault
+		missed   float64
+		want     string
+		suspects int
+	}{
+		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.S": 1.0}, 20, "the only copy", 1},
+		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.LOGS": 1.0}, 20, "", 0},
+		{"damage n1, power-failure n1", map[string]any{"n1.size_before": 9.0}, 20, "sync_interval", 1},
+		{"power-failure n1", map[string]any{"n1.dropped_pages": 3.0}, 20, "sync_interval", 1},
+		{"power-failure n1", map[string]any{"n1.dropped_pages": 0.0}, 20, "", 0},
+		{"wipe n1, power-failure n1", nil, 20, "", 2},
+		{"wipe n1", nil, 9, "", 0},
+	} {
+		f := failure("", lost, one, "", c.steps+", sync 2m")
+		f.At, f.History.Events[2].Data = 5e9, c.probe
+		f.Result.Figures = []check.Figure{{Name: ledger.FirstMissed, Value: c.missed}}
+		if got := f.Fix(); !strings.Contains(got, c.want) || c.want == "" && got != "" || len(f.Suspects()) != c.suspects {
+			t.Errorf("%+v: got %q, and the suspects %v", c, got, f.Suspects())
 		}
 	}
 }

@@ -84,6 +84,7 @@ func (f Failure) stream(target string, p parameters, described []history.Metadat
 		}
 	}
 	s.place(f.History, group)
+	s.narrow(f.History)
 	f.addFacts(s)
 	return s
 }
