@@ -32,6 +32,8 @@ func RunFile(ctx context.Context, o *Options, out io.Writer, path string) error 
 	} else if _, isPlan, err := readJSON(path); err == nil && !isPlan {
 		run = runYAML
 	}
+	o.file = fileArguments(path, o.SUT)
+	defer func() { o.file = "" }()
 	err := run(ctx, o, out, path)
 	if errors.As(err, new(plan.Mistakes)) {
 		return fmt.Errorf("%s: %s", path, strings.ReplaceAll(err.Error(), "\n", "\n"+path+": "))

@@ -48,4 +48,6 @@ type Options struct {
 	FileSystem cluster.FileSystem // of scenarios with power failures or disk faults
 	// Regressions is a folder of findings and experiments that run after the scenarios, on the same build.
 	Regressions string
+
+	file string // see fileArguments; "" unless a file runs
 }

@@ -28,8 +28,8 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 		Backend: s.cfg.Backend, Missing: s.missing(), Command: s.command(), Shard: s.shard.String()}
 	idxErr := reports.WriteIndex(s.cfg.OutDir, info)
 	if s.opts.JSON {
-		if err := json.NewEncoder(s.out).Encode(map[string]any{"run": info, "proofs": summary(proofs),
-			"missing": missing, "stalled": summary(s.stalledProofs())}); err != nil {
+		if err := json.NewEncoder(s.out).Encode(map[string]any{"run": info, "proofs": s.summary(proofs),
+			"missing": missing, "stalled": s.summary(s.stalledProofs())}); err != nil {
 			return proofs, fmt.Errorf("print result: %w", err)
 		}
 	} else {
@@ -50,6 +50,7 @@ func (s *session) report(ctx context.Context, runErr error, took time.Duration) 
 			_, _ = fmt.Fprintln(s.out)
 		}
 		_ = reports.PrintHeadline(s.out, s.withMissing(proofs))
+		s.printClosing(proofs)
 		say(s.out, "", fmt.Sprintf("%s in %v; report: %s", countScenarios(len(proofs)), took.Round(time.Second),
 			filepath.Join(s.opts.Out, page)))
 		_ = reports.PrintFamilies(s.out, s.withMissing(proofs))
@@ -222,7 +223,7 @@ func (s *session) required(names []string) []string {
 	return out
 }
 
-func summary(ps []reports.Proof) []map[string]any {
+func (s *session) summary(ps []reports.Proof) []map[string]any {
 	var out []map[string]any
 	for _, p := range ps {
 		one := map[string]any{"scenario": p.Evidence.Scenario, "status": p.Status, "why": p.Why,
@@ -231,7 +232,7 @@ func summary(ps []reports.Proof) []map[string]any {
 			one["not_examined"] = p.Evidence.NotExamined
 		}
 		if failures := p.Failures(); len(failures) > 0 {
-			one["failures"] = failures
+			one["failures"], one["next"] = failures, s.nextCommand(p)
 		}
 		if warnings := p.Warnings(); len(warnings) > 0 {
 			one["warnings"] = warnings

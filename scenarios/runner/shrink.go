@@ -84,7 +84,11 @@ func (s *shrinker) randomFaults(ctx context.Context) error {
 
 // randomCommand is what a reader types to run the random faults of the options.
 func (o Options) randomCommand() string {
-	c := fmt.Sprintf("chaos run %s --seed %d", scenarios.RandomFaults, o.Seed)
+	return "chaos run " + scenarios.RandomFaults + o.randomFlags()
+}
+
+func (o Options) randomFlags() string {
+	c := fmt.Sprintf(" --seed %d", o.Seed)
 	if o.Random.For > 0 {
 		c += fmt.Sprintf(" --for %v", o.Random.For)
 	}
@@ -100,7 +104,10 @@ func (o Options) randomCommand() string {
 	if o.Sync != "" {
 		c += " --sync " + o.Sync
 	}
-	return c + " --only-faults " + commas(o.Random.OnlyFaults) + o.backendFlag()
+	if len(o.Random.OnlyFaults) > 0 {
+		c += " --only-faults " + commas(o.Random.OnlyFaults)
+	}
+	return c + o.backendFlag()
 }
 
 func (o Options) backendFlag() string {
@@ -130,10 +137,7 @@ func (s *shrinker) file(ctx context.Context, path string) error {
 	if err != nil {
 		return err
 	}
-	again := "chaos shrink " + plan.Quoted(path) // no file has the plan of a try
-	if s.opts.SUT != "" {
-		again += " --sut " + plan.Quoted(s.opts.SUT)
-	}
+	again := "chaos shrink " + fileArguments(path, s.opts.SUT) // no file has the plan of a try
 	p = s.opts.fixed(p)
 	fails := func(steps []engine.StepSpec) (bool, error) {
 		next := p

@@ -1,0 +1,66 @@
+package runner
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/text"
+	"github.com/unibus/unibus/scenarios"
+	"github.com/unibus/unibus/scenarios/internal/plan"
+)
+
+// closingField is how many characters a field of the closing has, so that all fit on the last screen.
+const closingField = 240
+
+// printClosing repeats the gravest failure of the first failed scenario, whose diagnosis may have scrolled away.
+func (s *session) printClosing(proofs []reports.Proof) {
+	i := slices.IndexFunc(proofs, func(p reports.Proof) bool {
+		return p.Status == reports.StatusFail && len(p.Failed()) > 0
+	})
+	if i < 0 {
+		return
+	}
+	p, d := proofs[i], proofs[i].Failures()[0]
+	field := func(label, value string) {
+		if value != "" {
+			say(s.out, fmt.Sprintf("  %-10s", label), text.Ellipsis(reports.OneLine(value), closingField))
+		}
+	}
+	_, _ = fmt.Fprintln(s.out)
+	say(s.out, "", reports.OneLine("In short, "+p.Evidence.Name()+" failed "+d.Claim+":"))
+	field("What", d.Observed)
+	if len(d.Evidence) > 0 && !strings.Contains(d.Observed, d.Evidence[0].Text) {
+		field("Where", d.Evidence[0].Text)
+	}
+	field("Fault", d.Fault)
+	field("Fix", d.Fix)
+	if next := s.nextCommand(p); next != "" {
+		_, _ = fmt.Fprintf(s.out, "  %-10s%s\n", "Next", reports.Printable(next)) // on one line, to be copied
+	}
+	_, _ = fmt.Fprintln(s.out)
+}
+
+// nextCommand finds the faults that a failure needs, if the record does not show its cause. Otherwise it repeats the
+// run, to try the fix.
+func (s *session) nextCommand(p reports.Proof) string {
+	o := *s.opts
+	o.Backend = p.Evidence.Env.Backend
+	switch {
+	case p.Failures()[0].Fix != "" || len(p.Faults) == 0:
+	case o.file != "":
+		return fmt.Sprintf("chaos shrink %s --seed %d%s", o.file, o.Seed, o.backendFlag())
+	case p.Evidence.Scenario == scenarios.RandomFaults:
+		return "chaos shrink" + o.randomFlags()
+	}
+	return p.Evidence.Command
+}
+
+// fileArguments names a file and its server for 'chaos shrink'.
+func fileArguments(path, server string) string {
+	if server == "" {
+		return plan.Quoted(path)
+	}
+	return plan.Quoted(path) + " --sut " + plan.Quoted(server)
+}
