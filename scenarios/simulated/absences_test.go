@@ -88,8 +88,11 @@ func losses(row configuration) map[string]string {
 	if slices.Contains(row, oneReplica) {
 		one, all = "leader of S", "leader of S"
 	}
-	const damage = ", {fault: damage, target: %s, stream: S, how: %s, position: 50, graceful: true, for: 1s}"
-	return map[string]string{"one": fmt.Sprintf(damage, one, "bit-flip"), "all": fmt.Sprintf(damage, all, "truncate")}
+	const damage = ", {fault: damage, target: %s, stream: S, how: %s, position: %g, graceful: true, for: 1s}"
+	// S has about 80 messages by then, so the bit is in the payload of the second. A node would notice a wrong length
+	// at its start, and get the messages again.
+	return map[string]string{"one": fmt.Sprintf(damage, one, "bit-flip", 2.0),
+		"all": fmt.Sprintf(damage, all, "truncate", 50.0)}
 }
 
 // TestNoSettingHidesALoss plays each row without a fault, with harmless ones, and with messages taken from one
