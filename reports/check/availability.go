@@ -6,10 +6,11 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // Availability measures the longest time without an acked operation. The times before the first and
-// after the last ack of the window count too.
+// after the last ack of the window count too. A time in which the plan paused the clients does not.
 type Availability struct {
 	Window        Window   `json:"window"`
 	Kinds         []string `json:"kinds,omitempty"`           // empty means all writes: publish, put, create, update
@@ -66,40 +67,41 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 		return judgement{}, inconclusive(CodeNoOps, "No operation was attempted in the window.")
 	}
 	slices.Sort(acks)
-	gap := longestGap(acks, w)
+	pauses := semantics.Pauses(h)
+	gap, length := longestGap(acks, w, pauses)
 	j := judgement{
-		figures: []Figure{secs("longest_gap_s", gap.length()), count("ok", len(acks)), count("attempts", tried),
+		figures: []Figure{secs("longest_gap_s", length), count("ok", len(acks)), count("attempts", tried),
 			count("failed", failed), count("unknown", unknown), secs("longest_gap_from_s", gap.From-w.From),
 			secs("window_s", w.length())},
 		doubt: tooFew(CodeTooFewAcked, len(acks), max(c.MinOK, 1), "operations were acked in the window"),
 		pass: fmt.Sprintf("%d of %d operations were acked; the longest time without an ack was %.3f s.", len(acks), tried,
-			seconds(gap.length())),
+			seconds(length)),
 	}
 	none := &violation{code: CodeUnavailable, promise: promiseAvail,
 		reason: fmt.Sprintf("None of %d operations in %.1f s was acked.", tried, seconds(w.length()))}
 	long := &violation{code: CodeGapTooLong, promise: promiseAvail,
-		reason: fmt.Sprintf("No operation was acked for %.3f s, %g s are allowed.", seconds(gap.length()), c.MaxGapSeconds)}
+		reason: fmt.Sprintf("No operation was acked for %.3f s, %g s are allowed.", seconds(length), c.MaxGapSeconds)}
 	late := &violation{code: CodeLate, promise: promiseAvail,
 		reason: fmt.Sprintf("No operation invoked in the window was acked within %g s of its start.", c.WithinSeconds)}
 	j.broken = []*violation{none, long, late}
 	if first != nil {
-		j.figures = append(j.figures, secs("first_ok_s", first.Complete-w.From))
+		j.figures = append(j.figures, secs("first_ok_s", pauses.Outside(w.From, first.Complete)))
 	}
 	if len(acks) == 0 {
 		none.add(atTime(w.From).after(gaveUp(w)), "no ack from here to %.3f s later", seconds(w.length()))
 		return j, nil
 	}
-	if c.MaxGapSeconds > 0 && gap.length() > nanos(c.MaxGapSeconds) {
-		delays := longGaps(acks, w, c.MaxGapSeconds)
+	if c.MaxGapSeconds > 0 && length > nanos(c.MaxGapSeconds) {
+		delays := longGaps(acks, w, pauses, c.MaxGapSeconds)
 		if n := c.triedDuring(h, gap); n > 0 {
 			long.add(atTime(gap.From).after(delays...), "no ack from %.3f s to %.3f s into the window, %d attempts",
 				seconds(gap.From-w.From), seconds(gap.To-w.From), n)
 		} else {
 			j.doubt = delayed(delays, CodeWorkloadIdle, "Nothing was acked for %.3f s, but no client tried either.",
-				seconds(gap.length()))
+				seconds(length))
 		}
 	}
-	if c.WithinSeconds > 0 && (first == nil || first.Complete-w.From > nanos(c.WithinSeconds)) {
+	if c.WithinSeconds > 0 && (first == nil || pauses.Outside(w.From, first.Complete) > nanos(c.WithinSeconds)) {
 		d := waited(w, c.WithinSeconds, true)
 		if first != nil {
 			d = overran(Span{w.From, first.Complete}, c.WithinSeconds)
@@ -124,16 +126,17 @@ func (c Availability) triedDuring(h *history.History, gap Span) (n int) {
 	return n
 }
 
-// longestGap returns the longest time between the ascending times, and to both ends of w.
-func longestGap(times []int64, w Span) Span {
+// longestGap returns the longest time between the ascending times, and to both ends of w. Its length
+// is without the pauses.
+func longestGap(times []int64, w Span, pauses semantics.Spans) (gap Span, length int64) {
 	gap, last := Span{w.From, w.From}, w.From
 	for _, t := range append(slices.Clone(times), w.To) {
-		if t = min(max(t, w.From), w.To); t-last > gap.length() {
-			gap = Span{last, t}
+		if t = min(max(t, w.From), w.To); pauses.Outside(last, t) > length {
+			gap, length = Span{last, t}, pauses.Outside(last, t)
 		}
 		last = max(last, t)
 	}
-	return gap
+	return gap, length
 }
 
 func (c Availability) corruptions() []Corruption {
@@ -161,8 +164,10 @@ func (c Availability) noAcks(h *history.History, _ *rand.Rand) string {
 func (c Availability) stretchGap(h *history.History, rng *rand.Rand) string {
 	w, _ := c.Window.Span(h)
 	f, long := newFilter(c.Kinds, c.Targets), nanos(c.MaxGapSeconds)+1e6
+	pauses := semantics.Pauses(h)
 	i := pick(rng, h.Ops, func(op *history.Op) bool {
-		return w.length() >= 2*long && f.has(op) && acked(op, "") && op.Invoke >= w.From && op.Complete <= w.To-long
+		return w.length() >= 2*long && f.has(op) && acked(op, "") && op.Invoke >= w.From && op.Complete <= w.To-long &&
+			!pauses.Overlap(semantics.Between(op.Invoke, op.Invoke+long))
 	})
 	if i < 0 {
 		return ""

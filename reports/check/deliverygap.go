@@ -43,13 +43,13 @@ func (c DeliveryGap) judge(h *history.History) (judgement, error) {
 			if m == nil {
 				return judgement{}, inconclusive(CodeNoOps, "The record has no consumer %s/%s.", target, name)
 			}
-			gap := Span(m.LongestGap())
-			what := fmt.Sprintf("%s/%s delivered nothing for %.1f s while messages waited", s.Name, name, seconds(gap.length()))
-			if gap.length() > longest {
-				longest, j.pass = gap.length(), what+"."
+			gap, length := m.LongestGap()
+			what := fmt.Sprintf("%s/%s delivered nothing for %.1f s while messages waited", s.Name, name, seconds(length))
+			if length > longest {
+				longest, j.pass = length, what+"."
 			}
-			if c.MaxSeconds > 0 && gap.length() > nanos(c.MaxSeconds) {
-				long.add(moment{time: gap.From, delays: []delay{overran(gap, c.MaxSeconds)}}, "%s", what)
+			if c.MaxSeconds > 0 && length > nanos(c.MaxSeconds) {
+				long.add(moment{time: gap.From, delays: []delay{{Span(gap), length - nanos(c.MaxSeconds)}}}, "%s", what)
 				long.fix = cmp.Or(long.fix, heldUp(m.Configs.Latest(), c.MaxSeconds))
 			}
 		}

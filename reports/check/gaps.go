@@ -7,12 +7,13 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // ClientGaps measures the longest time that each client went without success: an operation with
 // outcome OK, or a delivery. The time before the first success counts from the client's first
 // activity or the start of the window, whichever is later. The time after the last one counts until
-// the end of the window.
+// the end of the window. A time in which the plan paused the clients does not count.
 type ClientGaps struct {
 	Window        Window   `json:"window"`
 	Clients       []string `json:"clients,omitempty"`         // prefixes of names; empty means all
@@ -31,6 +32,7 @@ type ClientActivity struct {
 	Client string
 	Gap    Span // the longest time without success
 
+	waited    int64 // the length of Gap without pauses
 	from      int64 // first activity, at least the start of the window
 	successes []int64
 	lastConn  history.Conn
@@ -49,16 +51,16 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 		"clients were stranded: they had no success in the last %g s, or their connection closed", seconds(end))
 	long := newViolation(CodeGapTooLong, promiseMoved, "clients were without success for longer than %g s",
 		c.MaxGapSeconds)
-	clients := c.Activity(h, w)
+	clients, pauses := c.Activity(h, w), semantics.Pauses(h)
 	stranded.of, long.of = len(clients), len(clients)
 	var longest, strandedFor int64
 	for _, a := range clients {
-		longest = max(longest, a.Gap.length())
+		longest = max(longest, a.waited)
 		switch n := len(a.successes); {
 		case a.lastConn.State == "closed":
 			stranded.add(atTime(a.lastConn.At), "the connection of %s ended closed: %s", a.Client, orDash(a.lastConn.Err))
 		case n == 0:
-			strandedFor = max(strandedFor, a.Gap.length())
+			strandedFor = max(strandedFor, a.waited)
 			stranded.add(atTime(a.from).after(gaveUp(a.Gap)), "%s had no success at all", a.Client)
 		case a.successes[n-1] < w.To-end:
 			since := Span{a.successes[n-1], w.To}
@@ -66,9 +68,9 @@ func (c ClientGaps) judge(h *history.History) (judgement, error) {
 			stranded.add(atTime(since.From).after(waited(since, seconds(end), true)),
 				"%s had its last success %.3f s before the end of the window", a.Client, seconds(since.length()))
 		}
-		if c.MaxGapSeconds > 0 && a.Gap.length() > nanos(c.MaxGapSeconds) {
-			long.add(atTime(a.Gap.From).after(longGaps(a.successes, Span{a.from, w.To}, c.MaxGapSeconds)...),
-				"%s had no success for %.3f s", a.Client, seconds(a.Gap.length()))
+		if c.MaxGapSeconds > 0 && a.waited > nanos(c.MaxGapSeconds) {
+			long.add(atTime(a.Gap.From).after(longGaps(a.successes, Span{a.from, w.To}, pauses, c.MaxGapSeconds)...),
+				"%s had no success for %.3f s", a.Client, seconds(a.waited))
 		}
 	}
 	figures := []Figure{secs("longest_gap_s", longest), count("clients", len(clients)), secs("window_s", w.length())}
@@ -113,11 +115,12 @@ func (c ClientGaps) Activity(h *history.History, w Span) []*ClientActivity {
 	for _, x := range byTime(h.Conns) {
 		enter(x.Client, x.At).lastConn = x
 	}
+	pauses := semantics.Pauses(h)
 	var clients []*ClientActivity
 	for _, name := range sortedKeys(byName) {
 		a := byName[name]
 		slices.Sort(a.successes)
-		a.Gap = longestGap(a.successes, Span{a.from, w.To})
+		a.Gap, a.waited = longestGap(a.successes, Span{a.from, w.To}, pauses)
 		clients = append(clients, a)
 	}
 	return clients
@@ -134,7 +137,7 @@ func (c ClientGaps) classFigures(clients []*ClientActivity) []Figure {
 		var gaps []float64
 		for _, a := range clients {
 			if hasPrefix(a.Client, classes[class]) {
-				gaps = append(gaps, seconds(a.Gap.length()))
+				gaps = append(gaps, seconds(a.waited))
 			}
 		}
 		slices.Sort(gaps)

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 )
 
 // CodeStalled is Inconclusive: a claim about time was missed, and stalls of the machine explain that.
@@ -48,11 +49,11 @@ func waited(s Span, allowedSeconds float64, cutOff bool) delay {
 
 // longGaps returns every gap between the ascending times that is too long. A stall in the longest
 // one must not excuse the others.
-func longGaps(times []int64, w Span, allowedSeconds float64) (delays []delay) {
+func longGaps(times []int64, w Span, pauses semantics.Spans, allowedSeconds float64) (delays []delay) {
 	last := w.From
 	for i, t := range append(slices.Clone(times), w.To) {
-		if t-last > nanos(allowedSeconds) {
-			delays = append(delays, waited(Span{last, t}, allowedSeconds, i == len(times)))
+		if length := pauses.Outside(last, t); length > nanos(allowedSeconds) {
+			delays = append(delays, waited(Span{last, t}, allowedSeconds+seconds(t-last-length), i == len(times)))
 		}
 		last = t
 	}

@@ -86,6 +86,10 @@ type ConsumerState struct {
 // and "busy", until when the reader worked on its last message.
 const ConsumerMissed = "consumer-missed"
 
+// ClientsResumed is the kind of the event that ends a pause of the clients. Data has "paused", the time
+// at which the plan stopped them.
+const ClientsResumed = "clients-resumed"
+
 // MetadataEvent makes the event that records m under a name such as "before".
 func MetadataEvent(name string, m Metadata) Event {
 	e := Event{Kind: metadataKind, Name: name, Detail: m.Target + " " + m.Status}

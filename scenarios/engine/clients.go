@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/unibus/unibus/reports/history"
 	"github.com/unibus/unibus/scenarios/internal/verb"
 	"github.com/unibus/unibus/scenarios/workload"
 )
@@ -42,6 +43,7 @@ func StartLoad(ws ...workload.Workload) Step {
 				return fmt.Errorf("set up workload %s: %w", w.Name(), err)
 			}
 		}
+		r.endPause()
 		for _, w := range ws {
 			r.running = append(r.running, r.start(ctx, w))
 		}
@@ -90,7 +92,7 @@ func StopLoad() Step {
 // PauseLoad stops the workloads until [ResumeLoad]. Operations in flight are recorded first.
 func PauseLoad() Step {
 	return Do("pause the clients", func(_ context.Context, r *Run) error {
-		r.paused = append(r.paused, r.running...)
+		r.paused, r.pausedAt = append(r.paused, r.running...), cmp.Or(r.pausedAt, r.Rec.Now())
 		r.stopRunning()
 		return nil
 	}).As(StepSpec{Verb: verb.PauseClients})
@@ -99,12 +101,21 @@ func PauseLoad() Step {
 // ResumeLoad continues the workloads that [PauseLoad] stopped.
 func ResumeLoad() Step {
 	return Do("resume the clients", func(ctx context.Context, r *Run) error {
+		r.endPause()
 		for _, w := range r.paused {
 			r.running = append(r.running, r.start(ctx, w.Workload))
 		}
 		r.paused = nil
 		return nil
 	}).As(StepSpec{Verb: verb.ResumeClients})
+}
+
+// endPause records the time without clients, if there was one.
+func (r *Run) endPause() {
+	if r.pausedAt > 0 {
+		r.Rec.Event(history.Event{Kind: history.ClientsResumed, Data: map[string]any{"paused": float64(r.pausedAt)}})
+		r.pausedAt = 0
+	}
 }
 
 // ReadBack reads the data of the paused workloads back and closes them. It gives up early on a

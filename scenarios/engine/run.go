@@ -62,6 +62,7 @@ type Run struct {
 	started   time.Time
 	running   []*activeWorkload
 	paused    []*activeWorkload
+	pausedAt  int64 // since when no client runs; 0 while some do
 	sampler   *activeWorkload
 	injector  *faults.Injector
 	operator  *faults.Operator

@@ -152,8 +152,9 @@ func (c *Consumer) Skipped(e *Entry) bool {
 }
 
 // LongestGap returns the longest time in which messages waited for their first delivery, and the
-// consumer delivered nothing.
-func (c *Consumer) LongestGap() (longest Span) {
+// consumer delivered nothing. Its length is without the pauses of the clients.
+func (c *Consumer) LongestGap() (longest Span, length int64) {
+	pauses := semantics.Pauses(c.Stream.History)
 	var waited semantics.Spans
 	for _, e := range c.Stream.Entries {
 		wait := span(max(e.To, c.began()), c.answers[e].arrived)
@@ -171,13 +172,13 @@ func (c *Consumer) LongestGap() (longest Span) {
 	for _, w := range waited.Merged() {
 		for i, _ := slices.BinarySearch(arrivals, w.From); w.From < w.To; i++ {
 			gap := span(w.From, min(w.To, arrivals[i]))
-			if gap.To-gap.From > longest.To-longest.From {
-				longest = gap
+			if n := pauses.Outside(gap.From, gap.To); n > length {
+				longest, length = gap, n
 			}
 			w.From = gap.To
 		}
 	}
-	return longest
+	return longest, length
 }
 
 // began returns from when on the consumer certainly existed.

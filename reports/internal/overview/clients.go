@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/reports/internal/semantics"
 	"github.com/unibus/unibus/reports/text"
 )
 
@@ -46,15 +47,16 @@ func writeRows(h *history.History, expected []bool, claims []check.Availability,
 	for _, target := range targets[1:] {
 		others = append(others, byTarget[target]...)
 	}
-	return []Row{{targets[0] + " writes", writeSpans(byTarget[targets[0]], faults)},
-		{"other writes", writeSpans(others, nil)}}
+	pauses := semantics.Pauses(h)
+	return []Row{{targets[0] + " writes", writeSpans(byTarget[targets[0]], faults, pauses)},
+		{"other writes", writeSpans(others, nil, pauses)}}
 }
 
 // writeSpans shows when writes were acknowledged, and every outage. Of the shorter gaps it shows the
 // longest during each fault, and the longest since the first fault.
-func writeSpans(writes []*history.Op, faults []fault) []Span {
+func writeSpans(writes []*history.Op, faults []fault, pauses semantics.Spans) []Span {
 	resting := func(g Span) bool { return g.Class == Pace && g.length() >= outage }
-	gaps := slices.DeleteFunc(gapsOf(writes), resting)
+	gaps := slices.DeleteFunc(gapsOf(writes, pauses), resting)
 	longest := map[Span]bool{}
 	for _, f := range faults {
 		longest[longestIn(gaps, f.From, f.To)] = true
@@ -80,9 +82,9 @@ func writeSpans(writes []*history.Op, faults []fault) []Span {
 	return append(acked, shown...)
 }
 
-// gapsOf cuts the time from the first write to the last at each ack. A piece is a [Gap] if a write
-// failed in it, or waited for half of it.
-func gapsOf(writes []*history.Op) (gaps []Span) {
+// gapsOf cuts the time from the first write to the last at each ack and pause. A piece is a [Gap] if
+// a write failed in it, or waited for half of it.
+func gapsOf(writes []*history.Op, pauses semantics.Spans) (gaps []Span) {
 	if len(writes) == 0 {
 		return nil
 	}
@@ -91,6 +93,11 @@ func gapsOf(writes []*history.Op) (gaps []Span) {
 		cuts[0], cuts[1] = min(cuts[0], op.Invoke), max(cuts[1], op.Invoke, op.Complete)
 		if op.Outcome == history.OK {
 			cuts = append(cuts, op.Complete)
+		}
+	}
+	for _, p := range pauses {
+		if cuts[0] < p.From && p.To < cuts[1] {
+			cuts = append(cuts, p.From, p.To)
 		}
 	}
 	slices.Sort(cuts)

@@ -74,6 +74,18 @@ func (ss Spans) Overlap(s Span) bool {
 // Have reports whether t is in one of them.
 func (ss Spans) Have(t int64) bool { return ss.Overlap(Span{t, t}) }
 
+// Outside returns how much of the time between two moments is in none of them.
+func (ss Spans) Outside(from, to int64) int64 {
+	length := to - from
+	for _, s := range ss.From(from) {
+		if s.From >= to {
+			break
+		}
+		length -= min(s.To, to) - max(s.From, from)
+	}
+	return length
+}
+
 // LongestGap is the longest part of within that none of them touches.
 func (ss Spans) LongestGap(within Span) (longest int64) {
 	for _, s := range ss.From(within.From) {

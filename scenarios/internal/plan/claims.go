@@ -13,6 +13,7 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/internal/app"
 	"github.com/unibus/unibus/scenarios/internal/load"
+	"github.com/unibus/unibus/scenarios/internal/verb"
 )
 
 // density is the share of the usual operations that claims demand: users may choose low rates.
@@ -121,17 +122,23 @@ func (p Plan) enoughTraffic(loads load.Set) reports.Claim {
 	}
 	if want.MinOps = 100; len(p.actions()) > 0 && !p.FaultsFirst {
 		want.MinBefore, want.MinAfter = 50, 20
-		if slices.ContainsFunc(p.actions(), lasts) {
+		if p.faultMeetsClients() {
 			want.MinDuring = 10
 		}
 	}
 	return engine.EnoughTraffic(want)
 }
 
-// lasts reports whether a step is in force for a time.
-func lasts(s engine.StepSpec) bool {
-	d, _ := faults.Lookup(s.Verb)
-	return !d.Has(faults.Instant)
+// faultMeetsClients reports whether a step that is in force for a time begins while the clients run.
+func (p Plan) faultMeetsClients() bool {
+	paused := false
+	for _, s := range p.Steps {
+		paused = s.Verb == verb.PauseClients || paused && s.Verb != verb.ResumeClients
+		if d, ok := faults.Lookup(s.Verb); ok && !d.Has(faults.Instant) && !paused {
+			return true
+		}
+	}
+	return false
 }
 
 // Numbered tells claims with the same id apart, as for two streams. All demand as much traffic as
