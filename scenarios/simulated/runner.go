@@ -252,7 +252,7 @@ func (r *Runner) snapshot(ctx context.Context, p engine.Preparation, job Job) *s
 }
 
 func (r *Runner) prepare(ctx context.Context, p engine.Preparation, job Job) (*simulation.Snapshot, error) {
-	job.Scenario, job.RunID, job.Prepare = "", "prepared", &p // the same for all scenarios and runs
+	job.Scenario, job.Prepare = "", &p // the same for all scenarios and runs
 	job.Experiment, job.Files, job.Builds = nil, nil, nil
 	w, harness, err := r.worldWithWorkstation(job)
 	if err != nil {
@@ -280,7 +280,7 @@ func Judge(harness *simulation.Machine, job Job, dir string, began time.Time) (r
 	if err != nil {
 		return reports.Proof{}, err
 	}
-	ev.Harness = job.Harness
+	job.unmask(&ev)
 	ev.Started = began.UTC() // the machines' clocks begin in the same second in every run
 	from := path.Join(OutDir, job.Scenario)
 	for _, name := range harness.Root.Files(from) {

@@ -91,6 +91,7 @@ func (r *Runner) added() map[string]*simulation.Program {
 
 // writeJob writes a job where the harness reads it.
 func writeJob(harness *simulation.Machine, job Job) error {
+	job, _ = job.masked()
 	b, err := json.Marshal(job)
 	if err != nil {
 		return fmt.Errorf("encode the job: %w", err)
