@@ -26,7 +26,7 @@ type File struct {
 	Streams   []Stream   `yaml:"streams" doc:"streams to create: settings, or files from 'nats stream info --json'"`
 	Consumers []Exported `yaml:"consumers" doc:"consumers to create: settings, or files from 'nats consumer info --json'"`
 	Buckets   []bucket   `yaml:"buckets" doc:"key-value buckets and object stores to create: settings, or files"`
-	Load      []Load     `yaml:"load" doc:"test clients; default: publishers to a stream CHAOS"`
+	Load      []Load     `yaml:"load" doc:"test clients; default: writers to each stream and bucket, and to CHAOS"`
 	App       *App       `yaml:"app" doc:"your application, started beside the cluster with NATS_URL set"`
 	Faults    []Fault    `yaml:"faults" doc:"faults and operator actions: in this order, or each at its time"`
 	Random    *Random    `yaml:"random" doc:"faults that the seed draws, after the others"`
@@ -58,7 +58,7 @@ type found struct {
 	configs  map[cluster.NodeID]*cluster.ServerConfig // of nodes that have their own
 	accounts map[string]string                        // public keys, by the names in cluster.accounts
 	lines    []int                                    // of Objects
-	renamed  []string                                 // notes about former names
+	remarks  []string                                 // notes that are not about the verdict
 
 	certificates []app.Certificate
 	mapsUsers    bool // the configuration has verify_and_map

@@ -39,7 +39,7 @@ func Read(path string) (*File, error) {
 		p.applyEnvFiles(doc)
 		p.decode(doc, reflect.ValueOf(f).Elem(), field{name: "the experiment"})
 	}
-	f.Source, f.Dir, f.renamed = path, filepath.Dir(path), p.renamed
+	f.Source, f.Dir, f.remarks = path, filepath.Dir(path), p.renamed
 	if f.Name == "" {
 		f.Name = strings.ToLower(strings.TrimSuffix(filepath.Base(path), filepath.Ext(path)))
 	}
@@ -64,11 +64,11 @@ func syntaxError(path string, err error) error {
 // complete reads the named files, and checks what one value means for another. Each stage takes the
 // one before it for granted.
 func (f *File) complete(p *Problems) {
+	stages := []func(*Problems){f.readCluster, f.readCertificates, f.emptyStores, f.readObjects, f.readReloads}
 	if len(f.Load) == 0 {
-		f.Load = []Load{{Do: load.Publish, To: "CHAOS"}}
+		f.Load, stages = []Load{{Do: load.Publish, To: ownStream}}, append(stages, f.addDefaultLoad)
 	}
-	for _, stage := range []func(*Problems){f.readCluster, f.readCertificates, f.emptyStores, f.readObjects,
-		f.readReloads, f.check} {
+	for _, stage := range append(stages, f.check) {
 		if stage(p); len(p.List) > 0 {
 			return
 		}
@@ -97,6 +97,10 @@ func relative(dir, name string) string {
 	return name
 }
 
-// Notes tell what was left out of the user's configuration, streams and consumers, and which
-// faults have new names.
-func (f *File) Notes() []string { return slices.Concat(f.LeftOut, f.renamed) }
+// Notes tell what was left out of the user's configuration, streams and consumers, which faults have
+// new names, and what the run chose where the file is silent.
+func (f *File) Notes() []string { return slices.Concat(f.LeftOut, f.remarks) }
+
+func (f *File) remark(format string, args ...any) {
+	f.remarks = append(f.remarks, fmt.Sprintf(format, args...))
+}

@@ -31,8 +31,9 @@ func TestJudgedOrNamed(t *testing.T) {
 		{"streams", `{"name": "C", "sources": [{"name": "CHAOS"}]}`, "copy-c", ""},
 		{"streams", `{"name": "C", "mirror": {"name": "CHAOS", "filter_subject": "a"}}`, "copy-c", ""},
 		{"streams", `{"name": "C", "mirror": {"name": "CHAOS"}, "max_msgs": 5}`, "retention-c", ""},
-		{"streams", `{"name": "C"}`, "kept-c", "of C: no test client"},
-		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kept-kv_a", "of KV_a: no test"},
+		{"streams", `{"name": "C"}`, "stream-intact-2", ""},
+		{"streams", `{"name": "C", "no_ack": true}`, "kept-c", "of C: no test client"},
+		{"streams", `{"name": "KV_a", "subjects": ["$KV.a.>"]}`, "kv-durable", ""},
 		{"streams", `{"name": "CHAOS", "colour": 3}`, "kept-chaos", `"colour" is unknown`},
 		{"consumers", billing, "consumer-chaos-billing", ""},
 	} {

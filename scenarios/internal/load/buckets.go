@@ -17,6 +17,7 @@ import (
 const (
 	KeyValue = "key-value"
 	Watch    = "watch"
+	Objects  = "objects"
 )
 
 // maxStale is how old a value may be that a deposed leader returns, in seconds.
@@ -160,7 +161,7 @@ func keyRemoval() Definition {
 const LargeObjects = "large-objects"
 
 func objects() Definition {
-	return stored(Definition{Name: "objects",
+	return stored(Definition{Name: Objects,
 		Doc: "puts, reads and deletes small objects; a deleted one stays gone, and every other is read whole",
 		Features: []Feature{feature("object store", func(w *workload.Files) string { return w.Target },
 			check.KeyRemoval{})}}, 200)

@@ -14,7 +14,7 @@ import (
 const (
 	MaxBytes     = 16 << 20 // of a file with a plan
 	maxObjects   = 2000
-	maxWorkloads = 200
+	MaxWorkloads = 200
 	maxSteps     = 20_000
 	maxDuration  = 24 * time.Hour
 	maxBound     = 1_000_000 * time.Hour // of a check: a very long one turns it off
@@ -29,7 +29,7 @@ func (p Plan) checkLimits() error {
 		}
 	}
 	count(InObjects, "streams and consumers", len(p.Objects), maxObjects)
-	count(InWorkloads, "workloads", len(p.Workloads), maxWorkloads)
+	count(InWorkloads, "workloads", len(p.Workloads), MaxWorkloads)
 	count(InSteps, "steps", len(p.Steps), maxSteps)
 	for i, o := range p.Objects {
 		ms.add(InObjects, i, checkWellFormed(o))
