@@ -21,7 +21,7 @@ const (
 const promiseFilter = "NATS (JetStream documentation, consumers): a consumer delivers the messages that match its " +
 	"filters, as they are stored, and no others. With headers_only it leaves their payloads out."
 
-// ConsumerDelivery judges a durable consumer by its own configuration, and by what operator actions
+// ConsumerDelivery judges a consumer by its own configuration, and by what operator actions
 // made of it. Every message of its filters must arrive, unless the stream may have removed it
 // first. During a fault that holds only for a consumer that delivers again what was not
 // acknowledged.
@@ -88,6 +88,9 @@ func (c ConsumerDelivery) judge(h *history.History) (judgement, error) {
 		j.pass += fmt.Sprintf(" It did not owe %d more: limits, operator actions, its start or its ack policy explain them.",
 			excused)
 	}
+	if m.Renewed > 0 {
+		j.pass += " The server deleted it during the run, and its reader created it again."
+	}
 	if why := m.Unfinished(); why != "" && !c.Partly {
 		j.doubt = inconclusive(CodeNotPromised, "Whether the consumer %s delivers everything: %s.", name, why)
 	} else if len(m.Deliveries) == 0 {
@@ -125,6 +128,11 @@ func existence(c *ledger.Consumer, name string) *violation {
 		if c.Configs.Latest().Inactive > 0 {
 			v.reason += " It had not been without a reader for its inactive_threshold."
 		}
+	case c.Renewed > 0 && !c.MayHaveExpired():
+		v.reason = fmt.Sprintf("The consumer %s was gone, although it had not been without a reader for its "+
+			"inactive_threshold.", name)
+		v.add(atTime(c.Renewed), "its reader created it again")
+		return v
 	case c.State != nil && !c.Configs.Ever(end, ledger.AnyConfig):
 		v.code, v.reason = CodeCameBack, fmt.Sprintf("The consumer %s exists again, although it was deleted.", name)
 	case c.State != nil && c.LostConfig():

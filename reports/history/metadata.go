@@ -86,6 +86,10 @@ type ConsumerState struct {
 // and "busy", until when the reader worked on its last message.
 const ConsumerMissed = "consumer-missed"
 
+// ConsumerRenewed is the kind of the event in which a reader finds its ephemeral consumer again, after it
+// has created it anew. Name and "heard" are as in [ConsumerMissed].
+const ConsumerRenewed = "consumer-renewed"
+
 // ClientsResumed is the kind of the event that ends a pause of the clients. Data has "paused", the time
 // at which the plan stopped them.
 const ClientsResumed = "clients-resumed"

@@ -128,7 +128,7 @@ type Exported struct {
 	Line    int    // in the file
 	File    string `yaml:"file,scalar" doc:"from 'nats consumer info STREAM NAME --json'"`
 	Stream  string `yaml:"stream" doc:"the name of its stream"`
-	Name    string `yaml:"name" doc:"its durable name"`
+	Name    string `yaml:"name" doc:"makes it durable, unless durable_name is empty; default: it is ephemeral"`
 	Account string `yaml:"account" doc:"default: that of its stream"`
 	Cluster string `yaml:"cluster" doc:"default: that of its stream"`
 	arguments

@@ -32,8 +32,8 @@ func (f *File) readObjects(p *Problems) {
 		o.Account, o.Cluster = f.account(s.Account), s.Cluster
 		add(s.Line, o, err)
 	}
-	for _, c := range consumers {
-		o, err := consumer(c)
+	for i, c := range consumers {
+		o, err := f.consumer(c, i)
 		if s, ok := f.implied(o.Stream); ok && err == nil {
 			stream, err := f.stream(s)
 			stream.Account = f.account(s.Account)
@@ -97,15 +97,26 @@ func (f *File) stream(s Stream) (workload.Object, error) {
 	return workload.ReadStream(b)
 }
 
-func consumer(c Exported) (workload.Object, error) {
-	settings := object{}
-	overlay(settings, c.args, object{"durable_name": c.Name})
-	if delete(settings, "name"); settings["durable_name"] == nil || c.Stream == "" {
-		if c.File != "" {
-			return workload.Object{}, fmt.Errorf(`%s lacks the stream or the durable name of a consumer: `+
-				`add "stream" or "name" to its entry in consumers`, c.File)
+// consumer returns the i-th one. The name of an entry makes it durable, unless durable_name is "".
+func (f *File) consumer(c Exported, i int) (workload.Object, error) {
+	switch {
+	case c.Stream == "" && c.File != "":
+		return workload.Object{}, fmt.Errorf(`%s lacks the stream of a consumer: add "stream" to its entry in consumers`,
+			c.File)
+	case c.Stream == "":
+		return workload.Object{}, errors.New(`consumers needs the key "stream" or "file"`)
+	}
+	settings := maps.Clone(c.args)
+	name, _ := settings["name"].(string)
+	durable, stated := settings["durable_name"].(string)
+	if durable == "" && (stated || c.Name == "") {
+		settings["name"] = cmp.Or(c.Name, name, fmt.Sprint("ephemeral-", i+1))
+		f.remark("the consumer %s/%s is ephemeral: it has no durable name", c.Stream, settings["name"])
+	} else {
+		if !stated && (c.File != "" || settings["inactive_threshold"] != nil) {
+			f.remark(`'name' makes the consumer %s/%s durable; for an ephemeral one add durable_name: ""`, c.Stream, c.Name)
 		}
-		return workload.Object{}, errors.New(`consumers needs the keys "stream" and "name", or "file"`)
+		settings["name"], settings["durable_name"] = "", cmp.Or(c.Name, durable)
 	}
 	b, _ := json.Marshal(object{"stream_name": c.Stream, "config": settings}) // plain values
 	return workload.ReadConsumer(b)
@@ -235,10 +246,10 @@ func ParseObjects(name string, text []byte) (objects []workload.Object, err erro
 		o, wrong := new(File).stream(s)
 		objects, err = append(objects, o), cmp.Or(err, wrong)
 	}
-	for _, c := range (Exported{File: name}).with(file) {
+	for i, c := range (Exported{File: name}).with(file) {
 		named := c.Stream
 		c.Stream = cmp.Or(named, "unknown")
-		o, wrong := consumer(c)
+		o, wrong := new(File).consumer(c, i)
 		o.Stream = named
 		objects, err = append(objects, o), cmp.Or(err, wrong)
 	}

@@ -198,7 +198,7 @@ func (c *Client) ensureConsumer(ctx context.Context, stream string, cfg jetstrea
 		return err
 	})
 	if err != nil {
-		return fmt.Errorf("create consumer %s of %s: %w", cfg.Durable, stream, err)
+		return fmt.Errorf("create consumer %s of %s: %w", cmp.Or(cfg.Durable, cfg.Name), stream, err)
 	}
 	return nil
 }

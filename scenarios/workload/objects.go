@@ -53,8 +53,8 @@ func ReadConsumer(exported []byte) (Object, error) {
 	if err := json.Unmarshal(exported, &info); err != nil {
 		return Object{}, fmt.Errorf("read the consumer: %w", err)
 	}
-	if info.Stream == "" || info.Config == nil || info.Config.Durable == "" {
-		return Object{}, errors.New("read the consumer: it has no stream, or is not durable; " +
+	if info.Stream == "" || info.Config == nil || cmp.Or(info.Config.Durable, info.Config.Name) == "" {
+		return Object{}, errors.New("read the consumer: it has no stream or no name; " +
 			"export it with 'nats consumer info STREAM NAME --json'")
 	}
 	info.Config.Metadata = nil

@@ -27,8 +27,8 @@ const (
 	maxRefusals = 3 // of one message, without a max_deliver
 )
 
-// Consume reads a durable consumer as an application does, whatever its configuration is: it pulls
-// or subscribes, works on each message, and answers it. It creates nothing, and follows edits.
+// Consume reads a consumer as an application does, whatever its configuration is: it pulls
+// or subscribes, works on each message, and answers it. It follows edits.
 type Consume struct {
 	Stream, Consumer string
 	Target           string        // the stream in the record; "" means Stream
@@ -37,6 +37,8 @@ type Consume struct {
 	// Shares of the messages that get a nak, a term or no answer: at each delivery if the consumer has a
 	// max_deliver, and else at the first three.
 	Nak, Term, Ignore float64
+	// Ephemeral is the consumer, if the first client is to create it whenever it is gone.
+	Ephemeral *jetstream.ConsumerConfig
 
 	Group
 	hurry   atomic.Bool // messages take no time
@@ -51,7 +53,11 @@ func (w *Consume) Name() string { return "readers of " + w.Stream + "/" + w.Cons
 
 // Setup implements Workload.
 func (w *Consume) Setup(ctx context.Context, e *Env) error {
-	return w.Connect(ctx, e, "consume", cmp.Or(w.Clients, 3))
+	if err := w.Connect(ctx, e, "consume", cmp.Or(w.Clients, 3)); err != nil || w.Ephemeral == nil {
+		return err
+	}
+	defer w.start(ctx) // it would expire while other clients are set up
+	return w.Members[0].ensureConsumer(ctx, w.Stream, *w.Ephemeral)
 }
 
 // Run implements Workload. The clients go on reading until Drain.
@@ -59,8 +65,10 @@ func (w *Consume) Run(ctx context.Context, _ *Env) error {
 	if len(w.Members) == 0 {
 		return ErrNotSetUp
 	}
+	w.hurry.Store(false)
 	w.start(ctx)
 	<-ctx.Done()
+	w.hurry.Store(w.Ephemeral != nil) // its Drain comes after the observers have waited for the backlog
 	return nil
 }
 
@@ -168,6 +176,7 @@ type reader struct {
 	acks  sync.WaitGroup
 
 	heard, busy atomic.Int64 // see [history.ConsumerMissed]
+	lost        int64        // heard, while the reader creates its consumer again; else 0
 }
 
 // arrival is a message with what is known of its delivery when it arrives.
@@ -179,10 +188,9 @@ type arrival struct {
 func (r *reader) run(ctx context.Context) {
 	defer r.acks.Wait()
 	for ctx.Err() == nil {
-		info, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
+		info, err := r.find(ctx)
 		switch {
 		case err != nil:
-			r.miss(err)
 		case info.config.Subject == "":
 			for err == nil && ctx.Err() == nil {
 				err = r.pull(ctx, info)
@@ -195,6 +203,27 @@ func (r *reader) run(ctx context.Context) {
 		r.c.env.Logger().Debug("consume", "client", r.c.Name, "err", err)
 		await.Sleep(ctx, consumerRetry)
 	}
+}
+
+// find describes the consumer. If an ephemeral one is gone, it creates it for the next call.
+func (r *reader) find(ctx context.Context) (consumerInfo, error) {
+	heard := r.heard.Load()
+	info, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
+	r.miss(err)
+	switch {
+	case errors.Is(err, errNoConsumer) && r.Ephemeral != nil && r.first:
+		r.lost = cmp.Or(r.lost, heard, 1)
+		ctx, cancel := context.WithTimeout(ctx, APITimeout)
+		defer cancel()
+		_, refused := r.c.JS.CreateOrUpdateConsumer(ctx, r.Stream, *r.Ephemeral)
+		return info, errors.Join(err, refused)
+	case err == nil && r.lost > 0:
+		r.c.env.Recorder.Event(history.Event{Kind: history.ConsumerRenewed,
+			Name: cmp.Or(r.Target, r.Stream) + "/" + r.Consumer, Data: map[string]any{"heard": float64(r.lost)}})
+		r.heard.Store(r.lost)
+		r.lost = 0
+	}
+	return info, err
 }
 
 // miss records that the consumer is gone, if that is the error and the reader has used it.
@@ -278,9 +307,8 @@ func (r *reader) subscribe(ctx context.Context, info consumerInfo) error {
 	watching.Go(func() {
 		for await.Sleep(ctx, readExpires) {
 			asked := r.c.env.Recorder.Now()
-			now, err := r.c.consumerInfo(ctx, r.Stream, r.Consumer)
+			now, err := r.find(ctx)
 			if err != nil {
-				r.miss(err)
 				continue
 			}
 			r.heard.Store(asked)

@@ -71,7 +71,7 @@ func (d *Draft) has(file objectFile) bool {
 
 func nameOf(o workload.Object) string {
 	if o.ConsumerConfig != nil {
-		return strings.TrimPrefix(o.Stream+"/"+o.ConsumerConfig.Durable, "/")
+		return strings.TrimPrefix(o.Stream+"/"+cmp.Or(o.ConsumerConfig.Durable, o.ConsumerConfig.Name), "/")
 	}
 	return o.Stream
 }

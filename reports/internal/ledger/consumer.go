@@ -26,6 +26,7 @@ type Consumer struct {
 	Read    bool // by test clients alone
 	Configs timeline[consumerConfig]
 	created int64                  // when an operator action last created it; 0 for never
+	Renewed int64                  // when its reader last created it again; 0 for never
 	born    int64                  // it was not created before this time
 	rival   int64                  // until then an earlier consumer of its name may have delivered
 	State   *history.ConsumerState // at the end; nil if it did not exist
@@ -93,7 +94,24 @@ func (s *Stream) consumer(name string) *Consumer {
 	if c.State != nil && !c.Configs.Ever(since(0), AnyConfig) { // another client has created it
 		c.Configs.replace(since(0), cmp.Or(parseConsumer(c.State.Config), &consumerConfig{}))
 	}
+	c.findRenewals()
 	return c
+}
+
+// findRenewals adds the times in which an ephemeral consumer may have been gone.
+func (c *Consumer) findRenewals() {
+	for _, e := range c.Stream.History.Events {
+		if e.Kind == history.ConsumerRenewed && e.Name == c.Stream.Target+"/"+c.name {
+			heard, _ := e.Data["heard"].(float64)
+			c.Configs, c.Renewed = append(c.Configs, version[consumerConfig]{Span: span(int64(heard), e.At)}), e.At
+		}
+	}
+}
+
+// ephemeral reports whether the plan has declared the consumer without a durable name.
+func (c *Consumer) ephemeral() bool {
+	cfg := c.Configs.Latest()
+	return c.Read && cfg.Durable == "" && cfg.Inactive > 0
 }
 
 // restore brings back the versions that a backup may have.
@@ -158,10 +176,10 @@ func (c *Consumer) MayWant(subject string, during Span) bool {
 // Wants reports whether the consumer certainly selected an entry, from when it was stored until a
 // time.
 func (c *Consumer) Wants(e *Entry, until int64) bool {
-	s, from := c.Stream, e.From
-	if policy := c.Configs.Latest().DeliverPolicy; e.From <= c.created && c.created < until &&
+	s, from, created := c.Stream, e.From, max(c.created, c.Renewed)
+	if policy := c.Configs.Latest().DeliverPolicy; e.From <= created && created < until &&
 		(policy == "all" || policy == "by_start_sequence") && !s.Configs.Ever(since(from), (*streamConfig).Consumes) {
-		from = c.created + 1 // a new consumer begins with what the stream has
+		from = created + 1 // a new consumer begins with what the stream has
 	}
 	return c.Configs.Always(span(from, max(from, until)), func(cfg *consumerConfig) bool {
 		return cfg.Selects(e.Subject) && max(e.Seq, e.floor) >= cfg.StartSeq && s.after(e.From, cfg.StartTime)
@@ -229,7 +247,8 @@ func (s *Stream) LeftBehind(e *Entry) bool {
 
 // Repeats reports whether the consumer delivers an entry more often than faults can have lost it.
 func (c *Consumer) Repeats(e *Entry) bool {
-	return c.Configs.Always(since(max(e.From, c.created+1)), func(cfg *consumerConfig) bool { return c.repeats(cfg, e) })
+	from := max(e.From, c.created+1, c.Renewed+1)
+	return c.Configs.Always(since(from), func(cfg *consumerConfig) bool { return c.repeats(cfg, e) })
 }
 
 func (c *Consumer) repeats(cfg *consumerConfig, e *Entry) bool {
@@ -253,7 +272,9 @@ func (c *Consumer) remembers(cfg *consumerConfig, e *Entry) bool {
 
 // durable reports whether the consumer's state outlasts the crash of a node.
 func (c *Consumer) durable(cfg *consumerConfig) bool {
-	return !cfg.Memory && cfg.Replicas != 1 &&
+	// On a stream with limits an ephemeral consumer has one replica by default.
+	single := cfg.Replicas == 1 || cfg.Replicas == 0 && c.ephemeral() && !c.Stream.Configs.Latest().Consumes()
+	return !cfg.Memory && !single &&
 		!c.Stream.Configs.Ever(since(0), func(s *streamConfig) bool { return s.Replicas <= 1 })
 }
 
@@ -343,6 +364,9 @@ func (c *Consumer) MayHaveExpired() bool {
 		if e.At < later(used-semantics.ClockSlack, threshold) && !s.Troubled(span(int64(heard), e.At)) {
 			return false
 		}
+	}
+	if c.Renewed > 0 && c.State != nil { // its reader has seen each time that it went
+		return true
 	}
 	return later(max(c.born, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
 }

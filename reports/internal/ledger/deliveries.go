@@ -14,9 +14,13 @@ const kindPull, kindPush = "pull", "push"
 
 // BeforeStart reports whether a delivery is of a message that the stream had when the consumer was
 // created, and that its deliver policy skips. Later messages are not judged: given a start beyond
-// the end of the stream, a server may begin with the next message.
+// the end of the stream, a server may begin with the next message. An ephemeral consumer that did not
+// must keep to its start.
 func (c *Consumer) BeforeStart(d Delivered) bool {
 	s, e, cfg := c.Stream, d.Entry, c.Configs.Latest()
+	if c.ephemeral() && d.Seq < cfg.StartSeq && c.Deliveries[0].Seq >= cfg.StartSeq && c.created == 0 {
+		return true
+	}
 	if e == nil || e.To >= c.born || c.sentAfter(d) < c.rival {
 		return false
 	}

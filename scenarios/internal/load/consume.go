@@ -40,7 +40,8 @@ func consume() Definition {
 		}
 		stream, consumer, _ := strings.Cut(c.To, "/")
 		return Load{Clients: clients(&workload.Consume{Stream: stream, Consumer: consumer, Clients: o.Clients,
-			Takes: time.Duration(o.Takes), Nak: o.Nak, Term: o.Term, Ignore: o.Ignore})}, nil
+			Takes: time.Duration(o.Takes), Nak: o.Nak, Term: o.Term, Ignore: o.Ignore,
+			Ephemeral: c.renewed().ConsumerConfig})}, nil
 	})
 }
 
@@ -53,7 +54,7 @@ func WithOwnConsumers(specs []Spec, objects []workload.Object) []Spec {
 			if s.Do != Refusals || o.ConsumerConfig == nil || o.Stream != s.Stream() {
 				continue
 			}
-			workers := With(Consume, o.Stream+"/"+o.ConsumerConfig.Durable, ConsumeOptions{
+			workers := With(Consume, o.Stream+"/"+ConsumerName(o), ConsumeOptions{
 				Clients: peek[ClientOptions](s.Args).Clients, Nak: refused.Nak, Term: refused.Term, Ignore: refused.Ignore})
 			workers.Account, workers.From = s.Account, s.From
 			all[i].Do, all[i].To = Publish, o.Stream

@@ -114,10 +114,19 @@ func (c *call) canUse(stream workload.Object) bool {
 	if d.To != ToConsumer {
 		return d.Has(Reads) || len(stream.Origins()) == 0 || len(stream.Subjects) > 0
 	}
-	return slices.ContainsFunc(c.Context.Objects, func(o workload.Object) bool {
-		return o.ConsumerConfig != nil && o.Stream+"/"+o.ConsumerConfig.Durable == c.To &&
+	return c.consumerOf(stream) != nil
+}
+
+// consumerOf returns the workload's consumer if a stream of the user's has it, or nil.
+func (c *call) consumerOf(stream workload.Object) *workload.Object {
+	at := slices.IndexFunc(c.Context.Objects, func(o workload.Object) bool {
+		return o.ConsumerConfig != nil && o.Stream+"/"+ConsumerName(o) == c.To &&
 			c.named(o.Account) == c.account() && c.domainOf(o) == c.domainOf(stream)
 	})
+	if at < 0 {
+		return nil
+	}
+	return &c.Context.Objects[at]
 }
 
 // copies are the user's streams that mirror or source the target.

@@ -249,8 +249,8 @@ func (p Plan) identity(o workload.Object) [3]string {
 
 // nameOf is STREAM or STREAM/consumer.
 func nameOf(o workload.Object) string {
-	if c := o.ConsumerConfig; c != nil {
-		return o.Stream + "/" + c.Durable
+	if o.ConsumerConfig != nil {
+		return o.Stream + "/" + load.ConsumerName(o)
 	}
 	return o.Stream
 }

@@ -135,7 +135,10 @@ func (p Plan) loads(kind cluster.Kind) (load.Set, error) {
 		Objects: p.Objects, Steps: p.Steps, App: p.App != nil, Stated: true})
 }
 
-func (p Plan) workloads() []load.Spec { return load.WithOwnConsumers(p.Workloads, p.Objects) }
+func (p Plan) workloads() []load.Spec {
+	return load.WithReaders(load.WithOwnConsumers(p.Workloads, p.Objects),
+		load.Context{Topology: p.Topology, Account: p.account(), Objects: p.Objects, App: p.App != nil})
+}
 
 func (p Plan) promises() promise.Promises {
 	return promise.Promises{Objects: p.Objects, Workloads: p.workloads(), Steps: p.Steps, Topology: p.Layout(),

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/faults"
+	"github.com/unibus/unibus/scenarios/internal/load"
 	"github.com/unibus/unibus/scenarios/workload"
 )
 
@@ -55,8 +56,8 @@ var objectName = regexp.MustCompile(`^[^\s.*>/\\]{1,255}$`)
 // checkWellFormed refuses what all other checks take for granted.
 func checkWellFormed(o workload.Object) error {
 	names := []string{o.Stream}
-	if c := o.ConsumerConfig; c != nil && c.Durable != "" {
-		names = append(names, c.Durable)
+	if o.ConsumerConfig != nil {
+		names = append(names, load.ConsumerName(o))
 	}
 	for _, name := range names {
 		if !objectName.MatchString(name) {

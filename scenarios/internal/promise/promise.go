@@ -87,7 +87,7 @@ func (all streams) whyNoCopy(name string, allowLoss bool) string {
 // Clients returns the clients that create the objects, those of the workloads, and the observers.
 func (p Promises) Clients(ofLoad []workload.Workload) []workload.Workload {
 	all := p.streams()
-	var ws []workload.Workload
+	var ws, lasting []workload.Workload
 	if len(p.Objects) > 0 {
 		ws = append(ws, &workload.Objects{List: p.objects()})
 	}
@@ -99,6 +99,10 @@ func (p Promises) Clients(ofLoad []workload.Workload) []workload.Workload {
 			if s := all.find(at); s != nil {
 				c.Target = s.Target
 			}
+			if c.Ephemeral != nil {
+				lasting = append(lasting, w)
+				continue
+			}
 		}
 		ws = append(ws, w)
 	}
@@ -109,5 +113,7 @@ func (p Promises) Clients(ofLoad []workload.Workload) []workload.Workload {
 	if len(observed) == 0 {
 		return ws
 	}
-	return append(ws, workload.Observe(observed)...)
+	// An ephemeral consumer needs its readers from before the first description until after the last.
+	ws = append(ws, workload.Observe(observed)...)
+	return slices.Insert(ws, len(ws)-1, lasting...)
 }

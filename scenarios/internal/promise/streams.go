@@ -93,7 +93,7 @@ func (p Promises) streams() (all streams) {
 		if s.DescribeOnly = false; o.StreamConfig != nil {
 			s.object, s.origins = &o, o.Origins()
 		} else {
-			s.consumers = append(s.consumers, o.ConsumerConfig.Durable)
+			s.consumers = append(s.consumers, load.ConsumerName(o))
 		}
 	}
 	for i, home := range p.homes() {
