@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/unibus/unibus/reports/history"
 )
@@ -16,6 +17,10 @@ type Followed struct {
 	Target        string `json:"target"`                                 // as in Delivery.Target
 	MinClients    int    `json:"min_clients,omitempty"`                  // that received something
 	MinDeliveries int    `json:"min_deliveries,omitempty" sparse:"true"` // fewer are Inconclusive; 0 means 1
+
+	Kind string `json:"kind,omitempty"` // as in Delivery.Kind; "" means "ordered"
+	// Config has the filters and the start of the consumers, as JSON of the JetStream API; "" for none.
+	Config string `json:"config,omitempty"`
 }
 
 // FollowedTo names the note in which ordered consumers record, as "last", the sequence that their
@@ -30,13 +35,19 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 	if err != nil {
 		return judgement{}, err
 	}
+	sel, err := c.selection(h)
+	if err != nil {
+		return judgement{}, err
+	}
+	outside := newViolation(CodeOutsideFilter, promiseFilter,
+		"deliveries from %s were outside the filters of their ordered consumer, or before its start", c.Target)
 	rb.items = c.due(h, rb)
 	a := Consumers{Target: c.Target, Complete: true}.arrivals(h, rb)
 	sent := map[string]bool{}
 	for op := range operations(h, "") {
 		sent[op.Value] = true
 	}
-	clients := a.clients[kindOrdered]
+	clients, total, items := sel.clients, 0, a.rb.items
 	for _, client := range sortedKeys(clients) {
 		for _, d := range clients[client] {
 			if it, held := rb.at(d.Seq); held && (otherKey(it.Key, d.Key) || sent[it.Value] && it.Value != d.Value) {
@@ -44,21 +55,31 @@ func (c Followed) judge(h *history.History) (judgement, error) {
 					d.Key, d.Seq, it.Value, it.Key)
 			}
 		}
+		owed, unwanted := sel.of(client, items)
+		for _, d := range unwanted {
+			outside.add(atTime(d.At), "%s received sequence %d under %s", client, d.Seq, d.Key)
+		}
+		a.rb.items, total = owed, total+len(clients[client])
 		a.judgeOrdered(client, clients[client])
 	}
-	if silent := c.MinClients - len(clients); silent > 0 && len(rb.items) > 0 {
-		a.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent, len(rb.items))
+	owed, _ := sel.of("", items)
+	if silent := c.MinClients - len(clients); silent > 0 && len(owed) > 0 {
+		a.behind.add(atTime(rb.drain.At), "%d ordered clients received none of %d messages", silent, len(owed))
 	}
-	total := a.total[kindOrdered]
-	return judgement{
+	j := judgement{
 		figures: []Figure{count("items", len(rb.items)), count("clients", len(clients)), count("deliveries", total)},
-		broken:  []*violation{a.differs, a.skipped, a.order, a.behind},
+		broken:  []*violation{a.differs, outside, a.skipped, a.order, a.behind},
 		doubt: cmp.Or(
 			tooFew(CodeTooFewClients, len(clients), c.MinClients, "ordered clients received anything from %s", c.Target),
 			tooFew(CodeTooFewArrived, total, max(c.MinDeliveries, 1), "deliveries from %s are in the record", c.Target)),
 		pass: fmt.Sprintf("%d deliveries from %s are in order, and include the %d messages that it still has.", total,
 			c.Target, len(rb.items)),
-	}, nil
+	}
+	if c.Config != "" {
+		j.pass = fmt.Sprintf("%d deliveries from %s are in order, and are those that filters and start select.", total,
+			c.Target)
+	}
+	return j, nil
 }
 
 // due returns the messages that the stream had when the consumers ended.
@@ -81,13 +102,21 @@ func (c Followed) corruptions() []Corruption {
 	}
 }
 
-// held selects the deliveries of the messages that are due, but for the last one.
+// held selects the deliveries of the messages that are due, but for the last one of each client.
 func (c Followed) held(h *history.History) func(d *history.Delivery) bool {
 	rb, _ := drained(h, c.Target)
-	due := c.due(h, rb)
-	rb.items = due[:max(len(due)-1, 0)]
-	return func(d *history.Delivery) bool {
-		_, held := rb.at(d.Seq)
-		return held && d.Target == c.Target && d.Kind == kindOrdered
+	sel, _ := c.selection(h)
+	due := map[string][]history.Item{}
+	for client := range sel.clients {
+		owed, _ := sel.of(client, c.due(h, rb))
+		due[client] = owed[:max(len(owed)-1, 0)]
 	}
+	return func(d *history.Delivery) bool {
+		_, held := slices.BinarySearchFunc(due[d.Client], d.Seq, bySeq)
+		return held && c.covers(d) && d.Seq > sel.starts[d.Client].after
+	}
+}
+
+func (c Followed) covers(d *history.Delivery) bool {
+	return d.Target == c.Target && d.Kind == cmp.Or(c.Kind, kindOrdered)
 }

@@ -90,6 +90,11 @@ const ConsumerMissed = "consumer-missed"
 // has created it anew. Name and "heard" are as in [ConsumerMissed].
 const ConsumerRenewed = "consumer-renewed"
 
+// ConsumerBegan is the kind of the event in which an ordered client has created a consumer by its deliver
+// policy. Name is the kind of its deliveries, and Detail the client. Data has the last sequence of the
+// stream "before" and "after" that.
+const ConsumerBegan = "consumer-began"
+
 // ClientsResumed is the kind of the event that ends a pause of the clients. Data has "paused", the time
 // at which the plan stopped them.
 const ClientsResumed = "clients-resumed"

@@ -3,6 +3,7 @@ package workload
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -13,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
+	"github.com/unibus/unibus/sut/await"
 )
 
 const (
@@ -22,6 +24,9 @@ const (
 	// After a timeout the client allows for a slow cluster.
 	createConsumer      = 600 * time.Millisecond
 	createConsumerAgain = time.Second
+
+	startAfter = 2 * time.Second        // in an empty stream all deliver policies are alike
+	replicated = 500 * time.Millisecond // until every replica has what the leader had
 )
 
 // follower is clients that each follow a stream with an ordered consumer: ephemeral, R1 in memory,
@@ -32,11 +37,12 @@ type follower struct {
 	kind   string // of the deliveries
 	target string
 	first  jetstream.ConsumerConfig // of the first consumer; later ones begin after the last message
+	skips  bool                     // it begins within the stream, and the record must tell where
 	beat   time.Duration
 	item   func(m jetstream.Msg) (key, value string)
 
 	received []atomic.Uint64 // the last sequence of each client
-	began    []int64         // when each client's first consumer existed; written by its own goroutine
+	began    []int64         // when each client's first consumer existed, or with skips its present one
 	consumers
 }
 
@@ -50,6 +56,9 @@ func (w *follower) setup(ctx context.Context, e *Env, stream string, clients int
 // follow reads until ctx ends.
 func (w *follower) follow(ctx context.Context, c *Client, i int) {
 	usual := cmp.Or(2*w.beat, createConsumer)
+	if w.skips {
+		await.Sleep(ctx, startAfter)
+	}
 	for patience := usual; ctx.Err() == nil; {
 		err := w.readOn(ctx, c, i, patience)
 		c.env.Logger().Debug("ordered consumer", "client", c.Name, "err", err)
@@ -66,13 +75,20 @@ func (w *follower) follow(ctx context.Context, c *Client, i int) {
 func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.Duration) error {
 	ctx, release := c.whileConnected(ctx)
 	defer release()
+	begun, err := w.begin(ctx, c, i)
+	if err != nil {
+		return fmt.Errorf("begin: %w", err)
+	}
 	asked := time.Now()
 	cons, err := w.create(ctx, c, w.received[i].Load(), patience)
 	if err != nil {
 		return fmt.Errorf("create: %w", err)
 	}
 	heartbeat := max(cmp.Or(w.beat, pullHeartbeat), time.Since(asked)) // a distant or busy cluster gets more time
-	if w.received[i].Load() == 0 {
+	if err := begun(); err != nil {
+		return fmt.Errorf("begin: %w", err)
+	}
+	if w.received[i].Load() == 0 || w.skips {
 		w.began[i] = c.env.Recorder.Now()
 	}
 	for n := uint64(0); ; {
@@ -92,15 +108,36 @@ func (w *follower) readOn(ctx context.Context, c *Client, i int, patience time.D
 	}
 }
 
+// begin precedes the creation of a consumer, and begun follows it. They record a [history.ConsumerBegan].
+func (w *follower) begin(ctx context.Context, c *Client, i int) (begun func() error, err error) {
+	if !w.skips || w.received[i].Load() > 0 {
+		return func() error { return nil }, nil
+	}
+	before, err := c.state(ctx, w.stream)
+	await.Sleep(ctx, replicated)
+	if err == nil && before.last < w.first.OptStartSeq { // some releases would begin with the next message
+		err = errors.New("the stream has not reached the start")
+	}
+	return func() error {
+		after, err := c.state(ctx, w.stream)
+		if err == nil {
+			c.env.Recorder.Event(history.Event{Kind: history.ConsumerBegan, Name: w.kind, Detail: c.Name,
+				Data: map[string]any{"before": float64(before.last), "after": float64(after.last)}})
+		}
+		return err
+	}, err
+}
+
 // create creates a consumer that begins after last.
 func (w *follower) create(ctx context.Context, c *Client, last uint64,
 	patience time.Duration) (jetstream.Consumer, error) {
 	ctx, cancel := context.WithTimeout(ctx, patience)
 	defer cancel()
 	cfg := w.first
-	cfg.AckPolicy, cfg.InactiveThreshold, cfg.Replicas, cfg.MemoryStorage = jetstream.AckNonePolicy, idleThreshold, 1, true
+	cfg.AckPolicy, cfg.Replicas, cfg.MemoryStorage = jetstream.AckNonePolicy, 1, true
+	cfg.InactiveThreshold = cmp.Or(cfg.InactiveThreshold, idleThreshold)
 	if last > 0 {
-		cfg.DeliverPolicy, cfg.OptStartSeq = jetstream.DeliverByStartSequencePolicy, last+1
+		cfg.DeliverPolicy, cfg.OptStartSeq, cfg.OptStartTime = jetstream.DeliverByStartSequencePolicy, last+1, nil
 	}
 	return c.JS.CreateConsumer(ctx, w.stream, cfg)
 }
@@ -132,11 +169,14 @@ func (w *follower) missing(_ context.Context, _ *Client, last uint64) error {
 	return nil
 }
 
-// OrderedConsumer is clients that each read a whole stream in order.
+// OrderedConsumer is clients that each read a stream in order.
 type OrderedConsumer struct {
 	Target    string        // the stream; "" means "ORDERS"
 	Clients   int           // 0 means 3
 	Heartbeat time.Duration // after two missed ones a client replaces its consumer; 0 means 400 ms
+	// Config has filters, start and inactive_threshold as JSON of the JetStream API; "" reads everything.
+	Config string
+	Kind   string // of the deliveries, to tell those of several configurations apart; "" means "ordered"
 
 	follower
 }
@@ -148,9 +188,29 @@ func (w *OrderedConsumer) Name() string { return "ordered consumer of " + cmp.Or
 
 // Setup implements Workload: the stream must exist by the time Run is called.
 func (w *OrderedConsumer) Setup(ctx context.Context, e *Env) error {
-	w.kind, w.target, w.beat = "ordered", cmp.Or(w.Target, "ORDERS"), w.Heartbeat
+	w.kind, w.target, w.beat = cmp.Or(w.Kind, "ordered"), cmp.Or(w.Target, "ORDERS"), w.Heartbeat
 	w.item = func(m jetstream.Msg) (string, string) { return m.Subject(), idOf(m.Data()) }
-	return w.setup(ctx, e, w.target, w.Clients)
+	if err := w.setup(ctx, e, w.target, w.Clients); err != nil || w.Config == "" {
+		return err
+	}
+	if err := json.Unmarshal([]byte(w.Config), &w.first); err != nil {
+		return fmt.Errorf("read the configuration: %w", err)
+	}
+	w.skips, w.behind = w.first.DeliverPolicy != jetstream.DeliverAllPolicy, w.missingSelected
+	return nil
+}
+
+// missingSelected is missing for the messages of the filters.
+func (w *OrderedConsumer) missingSelected(ctx context.Context, c *Client, last uint64) error {
+	for i := range w.received {
+		last = min(last, w.received[i].Load())
+	}
+	for _, f := range filtersOf(w.Config) {
+		if _, err := c.getWithRetry(ctx, w.stream, msgGet{Seq: last + 1, Next: f}); !errors.Is(err, errNone) {
+			return cmp.Or(err, fmt.Errorf("a client is at %d, and %s has later messages", last, f))
+		}
+	}
+	return nil
 }
 
 // Drain implements Workload. It notes how far the consumers had to come.

@@ -143,6 +143,11 @@ func (c *call) filters() (all []string) {
 	for _, o := range c.Context.Objects {
 		all = append(all, o.Filters(c.To)...)
 	}
+	for _, s := range c.all {
+		if s.Do == OrderedConsumer && s.To == c.To {
+			all = append(all, peek[OrderedOptions](s.Args).filters()...)
+		}
+	}
 	for _, s := range c.Context.Steps {
 		if s.Target.Stream == c.To {
 			set := peek[struct {
