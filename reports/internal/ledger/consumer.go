@@ -19,6 +19,10 @@ const InTransit = int64(3 * time.Second)
 // wait longer than that.
 const stalled = int64(20 * time.Second)
 
+// deleteRetry is how long a node may wait before it asks again for the deletion of an inactive consumer.
+// It doubles that time with each failure (consumer.go, deleteNotActive).
+const deleteRetry = int64(time.Minute)
+
 // Consumer is one consumer of a [Stream].
 type Consumer struct {
 	Stream  *Stream
@@ -361,12 +365,22 @@ func (c *Consumer) MayHaveExpired() bool {
 			wait, _ := cfg.Waits()
 			used = max(used, min(int64(busy), used+wait, last.Entry.Kept))
 		}
-		if e.At < later(used-semantics.ClockSlack, threshold) && !s.Troubled(span(int64(heard), e.At)) {
+		if e.At < later(used-semantics.ClockSlack, threshold) && !s.Troubled(span(int64(heard), e.At)) &&
+			!c.deletedLate(e.At, threshold) {
 			return false
 		}
 	}
-	if c.Renewed > 0 && c.State != nil { // its reader has seen each time that it went
+	if c.Renewed > 0 && c.State != nil || c.deletedLate(c.End, threshold) {
 		return true
 	}
 	return later(max(c.born, last.Asked), threshold) <= c.End || threshold < forever && s.trouble.Clocks.To > 0
+}
+
+// deletedLate reports whether an ephemeral consumer may have expired during a fault that put its deletion
+// off until a time. It serves its readers meanwhile.
+func (c *Consumer) deletedLate(at, threshold int64) bool {
+	return c.ephemeral() && slices.ContainsFunc(c.Stream.trouble.Spans, func(t Span) bool {
+		length := t.To - t.From
+		return length >= threshold && t.From < at && at < later(t.To, later(length, deleteRetry))
+	})
 }
