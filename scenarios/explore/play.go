@@ -206,7 +206,7 @@ func (p *player) play(ctx context.Context, w *simulation.World, in *injector, ru
 		}
 	}
 	inspect()
-	err := res.judge(w)
+	err := res.judge(w, p.job)
 	if run.script == nil { // the monitor knows nothing of a script's faults
 		res.judgeRaft(in.raft)
 	}

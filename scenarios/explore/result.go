@@ -139,11 +139,12 @@ func (r *Result) repeatsStall(code string) bool {
 const HarnessClaim = "harness"
 
 // judge checks all claims on the history that the harness has recorded.
-func (r *Result) judge(w *simulation.World) error {
+func (r *Result) judge(w *simulation.World, job simulated.Job) error {
 	ev, h, err := evidence(simulated.HarnessOf(w))
 	if err != nil {
 		return err
 	}
+	job.Unmask(&ev)
 	return r.judgeRecord(ev, h, logsOf(w, h.Start))
 }
 

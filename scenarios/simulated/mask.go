@@ -62,8 +62,8 @@ func (j Job) masked() (Job, masks) {
 	return j, m
 }
 
-// unmask gives the evidence what the harness did not get of the job.
-func (j Job) unmask(ev *reports.Evidence) {
+// Unmask gives [Evidence] the paths and texts of the job, for which the harness had placeholders.
+func (j Job) Unmask(ev *reports.Evidence) {
 	ev.Harness, ev.Env, ev.Plan.Run = j.Harness, j.Env, j.RunID
 	if j.Plan.Run != "" {
 		ev.Plan = j.Plan

@@ -280,7 +280,7 @@ func Judge(harness *simulation.Machine, job Job, dir string, began time.Time) (r
 	if err != nil {
 		return reports.Proof{}, err
 	}
-	job.unmask(&ev)
+	job.Unmask(&ev)
 	ev.Started = began.UTC() // the machines' clocks begin in the same second in every run
 	from := path.Join(OutDir, job.Scenario)
 	for _, name := range harness.Root.Files(from) {
