@@ -102,6 +102,10 @@ load: [{do: mirror}, {do: mirror, to: AGED}, {do: work-queue, slow: 0.2}, {do: i
 faults: [{fault: purge, target: SALES}, {fault: edit-stream, target: AGED_MIRROR, set: {max_msgs: 20}},
   {fault: pause-consumer, target: JOBS/workers}, {fault: edit-consumer, target: NOTICES/mail, set: {ack_wait: 20s}},
   {fault: restart, target: n1}]`, reports.StatusPass, ""},
+		"paused clients, ephemeral and ordered consumers": {alone + `
+consumers: [{stream: E, filter_subject: e.a, inactive_threshold: 1s, ack_policy: none}]
+load: [{do: publish, to: E}, {do: ordered-consumer, to: E, filter_subject: e.b, deliver_policy: last, clients: 1}]
+faults: [{fault: pause-clients}, {fault: pause, for: 30s}, {fault: resume-clients}]`, reports.StatusPass, ""},
 		"a wrong clock needs no label": {alone + `
 streams: [{name: EVENTS, subjects: [events.>], max_age: 20s}]
 load: [{do: publish, to: EVENTS}]
