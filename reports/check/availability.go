@@ -81,6 +81,9 @@ func (c Availability) judge(h *history.History) (judgement, error) {
 		reason: fmt.Sprintf("None of %d operations in %.1f s was acked.", tried, seconds(w.length()))}
 	long := &violation{code: CodeGapTooLong, promise: promiseAvail,
 		reason: fmt.Sprintf("No operation was acked for %.3f s, %g s are allowed.", seconds(length), c.MaxGapSeconds)}
+	if paused := gap.length() - length; paused > 0 {
+		long.reason += fmt.Sprintf(" That is without %.3f s in which the plan paused the clients.", seconds(paused))
+	}
 	late := &violation{code: CodeLate, promise: promiseAvail,
 		reason: fmt.Sprintf("No operation invoked in the window was acked within %g s of its start.", c.WithinSeconds)}
 	j.broken = []*violation{none, long, late}

@@ -13,7 +13,7 @@ func TestPauseOfTheClientsIsNoGap(t *testing.T) {
 	pause := func(from, to int64) history.History {
 		s := newStory("").consumer("", upTo(9)...).publish(11, 11, 98*sec).deliver(10, 98*sec, 1).deliver(11, 99*sec, 1)
 		s.h.Ops = append(s.h.Ops, history.Op{Kind: history.Publish, Target: "S", Invoke: 11 * sec, Complete: 12 * sec,
-			Outcome: history.Failed})
+			Outcome: history.Failed, ID: 99, Client: s.h.Ops[0].Client})
 		s.h.Events = append(s.h.Events, history.Event{Kind: history.ClientsResumed, At: to * sec,
 			Data: map[string]any{"paused": float64(from * sec)}})
 		return s.holds(upTo(11)...).end()
