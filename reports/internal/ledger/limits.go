@@ -213,7 +213,11 @@ func nth(entries []*Entry, n int64) int64 {
 // mayFollow counts, up to most, the entries that may have been stored after e and before a time.
 func mayFollow(e *Entry, others []*Entry, before, most int64) (n int64) {
 	for i := 0; i < len(others) && n < most; i++ {
-		if o := others[i]; o != e && o.From < before && (o.Link != nil || o.Op == nil || o.Op.Complete+lateArrival > e.From) {
+		o := others[i]
+		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link keeps the order
+			continue
+		}
+		if o != e && o.From < before && (o.Link != nil || o.Op == nil || o.Op.Complete+lateArrival > e.From) {
 			n++
 		}
 	}
