@@ -168,7 +168,7 @@ func (s *Stream) superseded(entries, nameless []*Entry, c *streamConfig) iter.Se
 				e.gone = min(e.gone, newer[n-1].To)
 			}
 			t := nth(newer, n)
-			hidden := min(e.unseen, mayFollow(e, unplaced, t, n)) + mayFollow(e, nameless, t, n)
+			hidden := mayFollow(e, unplaced, t, min(n, e.unseen)) + mayFollow(e, nameless, t, n)
 			switch {
 			case e.Subject == "":
 				t = e.From
@@ -212,7 +212,7 @@ func nth(entries []*Entry, n int64) int64 {
 
 // mayFollow counts, up to most, the entries that may have been stored after e and before a time.
 func mayFollow(e *Entry, others []*Entry, before, most int64) (n int64) {
-	for i := 0; i < len(others) && n < most; i++ {
+	for i := len(others) - 1; i >= 0 && n < most; i-- { // the last ones most likely follow
 		o := others[i]
 		if o.Link != nil && o.Link == e.Link && 0 <= o.Rank && o.Rank < e.Rank { // a link keeps the order
 			continue
