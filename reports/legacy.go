@@ -107,11 +107,11 @@ func onlyRulesDiffer(said, now Proof, s *Sealed) (explained bool) {
 func revised(c Claim, s *Sealed) bool {
 	var intact check.StreamAccounting
 	switch rules := s.Evidence.Rules; c.Spec.Checker {
-	case check.JetStream{}.Name(), check.ConsumerDelivery{}.Name():
+	case check.JetStream{}.Name():
 		return rules < 1
 	case check.Application{}.Name():
 		return rules < 2
-	case check.Retention{}.Name(), check.CatchUp{}.Name():
+	case check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name():
 		return rules < 3
 	case intact.Name():
 		_ = json.Unmarshal(c.Spec.Params, &intact) // its checker has read them
