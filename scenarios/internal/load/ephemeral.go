@@ -15,7 +15,7 @@ func ConsumerName(o workload.Object) string {
 }
 
 func isEphemeral(o workload.Object) bool {
-	return o.ConsumerConfig != nil && o.ConsumerConfig.Durable == ""
+	return o.ConsumerConfig != nil && o.ConsumerConfig.Durable == "" && o.ConsumerConfig.Name != ""
 }
 
 // WithReaders appends a reader for each ephemeral consumer that has none: the server would delete it.

@@ -56,7 +56,7 @@ var objectName = regexp.MustCompile(`^[^\s.*>/\\]{1,255}$`)
 // checkWellFormed refuses what all other checks take for granted.
 func checkWellFormed(o workload.Object) error {
 	names := []string{o.Stream}
-	if o.ConsumerConfig != nil {
+	if o.ConsumerConfig != nil && load.ConsumerName(o) != "" {
 		names = append(names, load.ConsumerName(o))
 	}
 	for _, name := range names {
