@@ -103,8 +103,11 @@ func (c Appends) corruptions() []Corruption {
 // expectAnother changes the expectation of an acked publish, and perhaps removes its ack.
 func (c Appends) expectAnother(unanswered bool) corruptFunc {
 	return func(h *history.History, rng *rand.Rand) string {
+		rb, _ := drained(h, c.Target)
 		return change(rng, &h.Ops, func(op *history.Op) bool {
-			return acked(op, c.Target, history.Append) && (op.After == "" || op.Seq > 1) // the first message follows no other
+			_, held := rb.at(op.Seq) // without an ack nothing else shows its sequence
+			return acked(op, c.Target, history.Append) && (held || !unanswered) &&
+				(op.After == "" || op.Seq > 1) // the first message follows no other
 		}, func(op *history.Op) string {
 			if op.After != "" {
 				op.After = neverSent
@@ -128,7 +131,7 @@ func (c Appends) expectTheSame(h *history.History, rng *rand.Rand) string {
 	}
 	op := h.Ops[i]
 	op.Value, op.Invoke, op.Complete = neverSent, rb.drain.At, rb.drain.At
-	op.Seq = appendItem(h, c.Target, history.Item{Key: op.Key, Value: neverSent}).Seq
+	op.Seq = appendItem(h, c.Target, history.Item{Seq: rb.drain.Last + 1, Key: op.Key, Value: neverSent}).Seq
 	addOp(h, op)
 	return fmt.Sprintf("added an acked publish that expects what publish %d expects", h.Ops[i].ID)
 }

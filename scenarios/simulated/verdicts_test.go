@@ -106,6 +106,10 @@ faults: [{fault: purge, target: SALES}, {fault: edit-stream, target: AGED_MIRROR
 consumers: [{stream: E, filter_subject: e.a, inactive_threshold: 1s, ack_policy: none}]
 load: [{do: publish, to: E}, {do: ordered-consumer, to: E, filter_subject: e.b, deliver_policy: last, clients: 1}]
 faults: [{fault: pause-clients}, {fault: pause, for: 30s}, {fault: resume-clients}]`, reports.StatusPass, ""},
+		"appends to streams that remove messages": {alone + `
+streams: [{name: LONG, subjects: [a], max_age: 12h}, {name: BRIEF, subjects: [b], max_age: 1s},
+  {name: FEW, subjects: [c], max_msgs: 5}]
+load: [{do: append, to: LONG}, {do: append, to: BRIEF}, {do: append, to: FEW}]`, reports.StatusPass, ""},
 		"a wrong clock needs no label": {alone + `
 streams: [{name: EVENTS, subjects: [events.>], max_age: 20s}]
 load: [{do: publish, to: EVENTS}]
