@@ -89,9 +89,9 @@ func losses(row configuration) map[string]string {
 		one, all = "leader of S", "leader of S"
 	}
 	const damage = ", {fault: damage, target: %s, stream: S, how: %s, position: %g, graceful: true, for: 1s}"
-	// S has about 80 messages by then, so the bit is in the payload of the second. A node would notice a wrong length
+	// S has about 85 messages by then, so the bit is in the payload of the second. A node would notice a wrong length
 	// at its start, and get the messages again.
-	return map[string]string{"one": fmt.Sprintf(damage, one, "bit-flip", 2.0),
+	return map[string]string{"one": fmt.Sprintf(damage, one, "bit-flip", 1.9),
 		"all": fmt.Sprintf(damage, all, "truncate", 50.0)}
 }
 

@@ -179,8 +179,9 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 		before, watch, after = guest.Steps()
 		verify = guest.Verification()
 	}
+	opsBefore := int64(traffic.OpsBefore)
 	if slices.ContainsFunc(p.Steps, losesData) {
-		verify = append(verify, replicas.VerifyChecksums())
+		opsBefore, verify = opsBeforeDamage, append(verify, replicas.VerifyChecksums())
 	}
 	var early []engine.Step
 	if p.FaultsFirst {
@@ -194,10 +195,14 @@ func (p Plan) steps(kind cluster.Kind) []engine.Step {
 	}
 	return slices.Concat(
 		[]engine.Step{engine.StartAll()}, early, []engine.Step{engine.Converge("first start"), engine.StartLoad(clients...)},
-		loads.Begin(), []engine.Step{steady(traffic.OpsBefore, loads)}, before,
+		loads.Begin(), []engine.Step{steady(opsBefore, loads)}, before,
 		[]engine.Step{engine.Mark(firstMark)}, own, watch, []engine.Step{rest}, after, []engine.Step{engine.Mark(lastMark)},
 		verify, loads.Before(), []engine.Step{engine.StopLoad(), engine.Converge("at the end")}, loads.After())
 }
+
+// opsBeforeDamage is prime, and so is the simulation's tenth of it. In a file with a round number of equal messages,
+// each round position is the start of a record. A node notices damage there by itself, which tests little.
+const opsBeforeDamage = 229
 
 func losesData(s engine.StepSpec) bool {
 	d, ok := faults.Lookup(s.Verb)
