@@ -110,6 +110,14 @@ faults: [{fault: pause-clients}, {fault: pause, for: 30s}, {fault: resume-client
 streams: [{name: LONG, subjects: [a], max_age: 12h}, {name: BRIEF, subjects: [b], max_age: 1s},
   {name: FEW, subjects: [c], max_msgs: 5}]
 load: [{do: append, to: LONG}, {do: append, to: BRIEF}, {do: append, to: FEW}]`, reports.StatusPass, ""},
+		"a queue hides no damaged replica": {`
+streams: [{name: JOBS, subjects: [jobs.>], retention: workqueue}]
+load: [{do: publish, to: JOBS}]
+faults: [{fault: damage, target: follower of JOBS, position: 30, graceful: true}]`,
+			reports.StatusFail, "replica-damaged"},
+		"revisions expire while a bucket is read": {`
+buckets: [{name: busy, history: 64, ttl: 10s}]
+load: [{do: key-value, to: busy, rate: 10}]`, reports.StatusPass, ""},
 		"a wrong clock needs no label": {alone + `
 streams: [{name: EVENTS, subjects: [events.>], max_age: 20s}]
 load: [{do: publish, to: EVENTS}]

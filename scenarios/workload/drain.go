@@ -129,19 +129,19 @@ func (c *Client) drain(ctx context.Context, target, stream string, item func(*me
 	return c.recordDrain(target, got, st, err, item)
 }
 
-// readRepeatedly reads a stream again after some errors. If in each pass the leader counts messages that it does not
-// return, these are missing, and the rest is all that the stream has.
+// readRepeatedly reads a stream again after some errors. Two of them are none if each pass ends so, because the
+// checkers can judge what is missing: messages expire all the time, or the leader counts some that it does not return.
 func (c *Client) readRepeatedly(ctx context.Context, stream string, again func(error) bool) (got []*message, st state,
 	err error) {
-	withheld := true
+	lacksSome := true
 	for range drainPasses {
 		got, st, err = c.readAll(ctx, stream)
 		if !again(err) || ctx.Err() != nil {
 			return got, st, err
 		}
-		withheld = withheld && errors.Is(err, errMiscounted) && uint64(len(got)) < st.msgs
+		lacksSome = lacksSome && (errors.Is(err, errShrank) || errors.Is(err, errMiscounted) && uint64(len(got)) < st.msgs)
 	}
-	if withheld {
+	if lacksSome {
 		return got, st, nil
 	}
 	return got, st, err
@@ -167,6 +167,7 @@ func (c *Client) recordDrain(target string, got []*message, st state, err error,
 
 var (
 	errChanged    = errors.New("it changed while it was read")
+	errShrank     = fmt.Errorf("%w: messages have left it", errChanged)
 	errMiscounted = errors.New("its leader miscounts")
 )
 
@@ -184,6 +185,8 @@ func (c *Client) readAll(ctx context.Context, stream string) ([]*message, state,
 	switch {
 	case err != nil:
 		return got, before, err
+	case after.first > before.first || after.msgs < before.msgs:
+		return got, after, fmt.Errorf("%w: %+v, then %+v", errShrank, before, after)
 	case after != before:
 		return got, after, fmt.Errorf("%w: %+v, then %+v", errChanged, before, after)
 	case uint64(len(got)) != before.msgs:
