@@ -21,6 +21,7 @@ func TestAnAbsenceIsJudgedWhenItWasSeen(t *testing.T) {
 	t.Parallel()
 	intact, retention := check.StreamAccounting{Target: "S", AsConfigured: true}, check.Retention{Target: "S"}
 	copied, skipped := check.CatchUp{Target: "C"}, fail(check.CodeSkipped)
+	durable, _ := example{}.Trimmed()
 	young := func() *story { return newStory(`"max_age":110000000000,`).holds(upTo(10)...) }
 	afterPause := func() *story {
 		return newStory(maxMsgs3).holds(8, 9, 10).fault("pause", sec/2).copyOf("").holdsFrom1("C", "", upTo(10, 4)...)
@@ -36,6 +37,8 @@ func TestAnAbsenceIsJudgedWhenItWasSeen(t *testing.T) {
 		{"gone early after the read-back", retention, young().lookup(112*sec, 5).end(), fail(check.CodeExpiredEarly)},
 		{"missed when old", intact, newStory(maxAge5s).lookup(7*sec, 2).holds().end(), pass},
 		{"missed when young", intact, newStory(maxAge5s).lookup(4*sec, 2).holds().end(), fail(check.CodeAckedMissing)},
+		{"a key is missed when old", durable, bucketStory(maxAge5s).lookup(16*sec, 0).end(), pass},
+		{"a key is missed when young", durable, bucketStory(maxAge5s).lookup(12*sec, 0).end(), fail(check.CodeAckedMissing)},
 		{"the copy had it", copied, afterPause().readsCopy(last, 4500*ms, 4).end(), skipped},
 		{"the copy went past it", copied, afterPause().readsCopy(last, 5500*ms, 5).end(), skipped},
 		{"the origin had removed it by then", copied, afterPause().readsCopy(last, 7500*ms, 7).end(), pass},

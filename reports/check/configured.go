@@ -59,11 +59,8 @@ func excusedFigures(excused ledger.Excuses) (figures []Figure) {
 func firstMissed(s *ledger.Stream) []Figure {
 	var times []int64
 	for _, e := range s.Entries {
-		if !e.Sure || e.Present {
-			continue
-		}
-		if a := s.Absence(e); a.Reason == ledger.NoReason {
-			times = append(times, a.At)
+		if s.Lost(e) {
+			times = append(times, s.Absence(e).At)
 		}
 	}
 	if len(times) == 0 {

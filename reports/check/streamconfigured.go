@@ -43,7 +43,7 @@ func (l *accounts) mayBeRemoved(a publish) bool {
 		return false
 	}
 	e := l.config.At(a.Value, a.Seq)
-	return !e.Present && l.config.Absence(e).Reason != ledger.NoReason
+	return !e.Present && !l.config.Lost(e)
 }
 
 // givenUp ends the witness of a lost message that had used up its deliveries.

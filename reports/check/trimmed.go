@@ -127,7 +127,7 @@ func (c Trimmed) view(s *ledger.Stream) (Checker, *history.History, error) {
 	case KVLinearizable:
 		view.Ops = withoutAbsences(s)
 	case KVDurable: // the revisions that replaced one may be gone too
-		excuse(func(e *ledger.Entry) bool { return e.Kept <= rb.drain.At })
+		excuse(func(e *ledger.Entry) bool { return e.Kept <= rb.drain.At && !s.Lost(e) })
 	case WorkQueue: // a delivery would show that the job was stored
 		gone := func(e *ledger.Entry) bool { return !e.Present && e.MayBeTrimmed(rb.drain.At) && !s.LeftBehind(e) }
 		excuse(gone)

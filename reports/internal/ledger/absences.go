@@ -42,6 +42,9 @@ func (s *Stream) Absence(e *Entry) Absence {
 	return Absence{at, s.Excuse(e, at)}
 }
 
+// Lost reports whether a stored entry went missing without a reason.
+func (s *Stream) Lost(e *Entry) bool { return e.Sure && !e.Present && s.Absence(e).Reason == NoReason }
+
 // Excused counts the stored messages that were not read back, by their reasons.
 func (s *Stream) Excused(counts func(*Entry) bool) Excuses {
 	excused := Excuses{}

@@ -166,7 +166,7 @@ func (s *Stream) CopiedAway(subject string) bool {
 
 // Lacks reports whether the stream must have a copy of a message, and has none.
 func (s *Stream) Lacks(e *Entry) bool {
-	return e.Link != nil && !s.holds(e.Value) && e.Sure && s.Absence(e).Reason == NoReason
+	return e.Link != nil && !s.holds(e.Value) && s.Lost(e)
 }
 
 // ProvablyCopied reports whether the model would demand an entry and its subject, had no client
