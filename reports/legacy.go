@@ -111,7 +111,8 @@ func revised(c Claim, s *Sealed) bool {
 		return rules < 1
 	case check.Application{}.Name():
 		return rules < 2
-	case check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name(), check.Trimmed{}.Name():
+	case check.Retention{}.Name(), check.CatchUp{}.Name(), check.ConsumerDelivery{}.Name(),
+		check.Trimmed{}.Name():
 		return rules < 3
 	case intact.Name():
 		_ = json.Unmarshal(c.Spec.Params, &intact) // its checker has read them

@@ -98,6 +98,7 @@ func TestAReplicaNeedsAReasonForEachMessage(t *testing.T) {
 	differ, damaged := fail(check.CodeReplicasDiffer), fail(check.CodeReplicaDamaged)
 	runTable(t, []tableCase{
 		{"not flushed", c, filesOfN3(isQueue, files{First: 2, Last: 8, Msgs: 7}), pass},
+		{"nor the end of a mirror", c, filesOfN3(`"mirror":{"name":"X"},`, files{First: 2, Last: 8, Msgs: 7}), pass},
 		{"a plain stream flushes", c, filesOfN3("", files{First: 2, Last: 8, Msgs: 7}), differ},
 		{"a removal is not flushed", c, filesOfN3(isQueue, files{First: 1, Last: 10, Msgs: 10}), pass},
 		{"a hole beside that", c, filesOfN3(isQueue, files{First: 2, Last: 8, Msgs: 6}), differ},

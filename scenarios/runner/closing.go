@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/unibus/unibus/reports"
-	"github.com/unibus/unibus/reports/text"
+	format "github.com/unibus/unibus/reports/text"
 	"github.com/unibus/unibus/scenarios"
 	"github.com/unibus/unibus/scenarios/internal/plan"
 )
@@ -25,7 +25,7 @@ func (s *session) printClosing(proofs []reports.Proof) {
 	p, d := proofs[i], proofs[i].Failures()[0]
 	field := func(label, value string) {
 		if value != "" {
-			say(s.out, fmt.Sprintf("  %-10s", label), text.Ellipsis(reports.OneLine(value), closingField))
+			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), closingField))
 		}
 	}
 	_, _ = fmt.Fprintln(s.out)

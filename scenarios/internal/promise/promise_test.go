@@ -144,15 +144,3 @@ func TestOnlyAFullStreamMayRefusePublishes(t *testing.T) {
 		}
 	}
 }
-
-func TestOnlyAMirrorMayBufferItsEnd(t *testing.T) {
-	read := func(last uint64, damaged int) []history.Replica {
-		return []history.Replica{{Source: history.SourceJsz, Last: 9},
-			{Source: history.SourceBlocks, Last: last, Damaged: damaged}}
-	}
-	mirror := description{Mirror: &struct{}{}}
-	if !mirror.buffers(read(2, 0)) || mirror.buffers(read(9, 0)) || mirror.buffers(read(2, 1)) ||
-		(description{}).buffers(read(2, 0)) {
-		t.Error("the files of a stream are compared unless it is a mirror whose sound files end early")
-	}
-}
