@@ -56,7 +56,7 @@ func (s Spec) checkSource(source string) error {
 func (a answer) values(sources map[string]string) (found map[string]string, first error) {
 	found = map[string]string{}
 	for _, name := range slices.Sorted(maps.Keys(sources)) {
-		why := ""
+		var why string
 		switch value := a.read(sources[name]); {
 		case len(a.body) > maxAnswer:
 			why = fmt.Sprintf("the answer has more than %d MiB", maxAnswer>>20)
