@@ -38,13 +38,16 @@ func audit(id string) reports.Claim {
 		check.Measured{Names: []string{"audit"}, Bounds: []check.Bound{check.Exactly("ok", 1)}})
 }
 
-func TestFailureNamesFaultDeedAndFix(t *testing.T) {
+func TestFailureNamesFaultAndDeed(t *testing.T) {
 	p, all := outputs(t, shopHistory(), sampleEvidence("shop", tooSlow(), audit("app-claim")))
 	wantInOrder(t, all, "audit failed: order 7 has no invoice")
 	wantNowhere(t, all, "ok is 0|wanted ok")
 	delete(all, "why")
 	delete(all, "matrix")
-	wantInOrder(t, all, "app-claim", "kill[n2] at +27.000s, 2 s earlier", "After a fault, expect redeliveries")
+	wantInOrder(t, all, "app-claim", "kill[n2] at +27.000s, 2 s earlier")
+	if fix := p.Failures()[0].Fix; fix != "" {
+		t.Errorf("the record shows no cause, and the advice is %q", fix)
+	}
 	all["table"] = reports.Table([]reports.Proof{p}, reports.Claims)
 	wantInOrder(t, all, "app-claim", "write-gap")
 }

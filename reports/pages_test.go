@@ -40,7 +40,7 @@ func TestPagesInChromium(t *testing.T) {
 	t.Run("a report begins with the application", func(t *testing.T) {
 		b.open(t, out+"/shop/report.html", desktop)
 		b.want(t, `$("h2").innerText`, "Your application")
-		b.want(t, `$(".fix").getBoundingClientRect().bottom < innerHeight`, "true")
+		b.want(t, `$(".diagnosis dl").getBoundingClientRect().bottom < innerHeight`, "true")
 		b.want(t, `$$(".app .ttl title").map(e => e.textContent)`, "shop-1,shop-2")
 		b.want(t, `$$(".barlab", $(".app")).map(e => e.textContent)`, "n2,no connection,n1")
 		b.want(t, `Math.round($(".app .log-alarm rect").getBoundingClientRect().x -
