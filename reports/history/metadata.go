@@ -57,6 +57,8 @@ type Use struct {
 	// App says that its publishes are those in the application's traffic. The same stream may have
 	// another target for those of test clients.
 	App bool `json:"app,omitempty"`
+	// AllFiles says that its files are compared even if it removes messages. Records up to 0.4.0 lack it.
+	AllFiles bool `json:"all_files,omitempty"`
 }
 
 // IsNamed reports whether a [Change] or a step with that stream and account may mean the stream.

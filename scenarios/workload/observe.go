@@ -77,7 +77,7 @@ func (w *observers) Setup(ctx context.Context, e *Env) error {
 	defer w.Close()
 	w.env = e
 	return w.each(ctx, func(o *observer, ctx context.Context) error {
-		o.Use.Group = o.c.env.Group(o.Use.Name)
+		o.Use.Group, o.Use.AllFiles = o.c.env.Group(o.Use.Name), true
 		o.awaitLinks(ctx)
 		o.describe(ctx, DescribedFirst)
 		return ctx.Err()

@@ -182,29 +182,33 @@ func (c *claims) ofStream(s *stream) {
 // ofReplicas compares the files that can be read. It compares what the nodes report where there are none, and where
 // a removal may not have reached them yet.
 func (c *claims) ofReplicas(encrypted bool) {
-	which := "streams that are in memory, or that remove messages."
+	which := "streams that are in memory, or that remove messages by age or ack."
 	if encrypted {
 		which = "every stream."
 		c.leaveOut("The files of replicas: the configuration has encryption. What the nodes report is compared.")
 	}
+	// The gate derives the claims of a stored run again, and must get those that the run has made.
+	allFiles := slices.ContainsFunc(c.all, func(s *stream) bool {
+		use := c.described(s).last.Use
+		return use != nil && use.AllFiles
+	})
 	var files, reported []string
 	for _, s := range c.all {
-		d := c.described(s)
-		if d.gone {
-			continue
-		}
-		readable := !encrypted && d.Storage != "memory"
-		if readable {
-			files = append(files, d.group)
-		}
-		if !readable || d.removes() || d.Mirror != nil {
+		switch d := c.described(s); {
+		case d.gone:
+		case encrypted || d.Storage == "memory", !allFiles && d.wasOnlyReported(c.h.End()):
 			reported = append(reported, d.group)
+		case allFiles && (d.consumes() || d.TTL || d.Age > 0 || d.Mirror != nil):
+			files, reported = append(files, d.group), append(reported, d.group)
+		default:
+			files = append(files, d.group)
 		}
 	}
 	compare := func(targets []string, source, text string) {
 		if len(targets) > 0 {
 			c.made = append(c.made, engine.Claim("replicas-agree", text,
-				check.ReplicaAgreement{Targets: targets, Source: source, Configured: true, AllowDeleted: true, Running: true}))
+				check.ReplicaAgreement{Targets: targets, Source: source, Configured: true, AllowDeleted: true,
+					Running: allFiles}))
 		}
 	}
 	compare(files, history.SourceBlocks, "The files of all replicas hold the same messages, every checksum verified.")
