@@ -34,8 +34,7 @@ func TestReleasedGoAPIIsKept(t *testing.T) {
 		return
 	}
 	today := loadAPI(t, ".")
-	// Advice needs the table of bugs, and package reports can import nothing below sut/internal.
-	released := map[string]bool{"sut/knownbugs package": true}
+	released := map[string]bool{}
 	for _, folder := range glob(t, "testdata/*/api") {
 		var stored []string
 		for _, file := range glob(t, folder+"/*.txt") {

@@ -143,10 +143,13 @@ func TestStoredFailoversPassTheGate(t *testing.T) {
 }
 
 func TestStoredQuickFailoverPassesTheGate(t *testing.T) {
-	run := storedRun(t, "f3fc52bb")
-	key := filepath.Join(run, "key.pub")
-	proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.")
-	proofCommand(t, exitOK, []string{"gate", "--key", key, "--policy", "testdata/f3fc52bb/policy.yaml", run}, "gate pass")
+	for _, release := range []string{"f3fc52bb", "cb3bef2b"} {
+		run := storedRun(t, release)
+		key := filepath.Join(run, "key.pub")
+		proofCommand(t, exitOK, []string{"verify", "--key", key, run}, ": pass.")
+		proofCommand(t, exitOK, []string{"gate", "--key", key, "--policy", "testdata/" + release + "/policy.yaml", run},
+			"gate pass")
+	}
 }
 
 // rewrite replaces words in all files of a bundle but its reports, and brings its digests up to date.
@@ -218,7 +221,7 @@ func TestEarlierFormatsAreStillChecked(t *testing.T) {
 }
 
 func TestStoredPoliciesOpen(t *testing.T) {
-	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb"} {
+	for _, release := range []string{"5da7d72", "a09a63c", "6e58a22c", "f3fc52bb", "cb3bef2b"} {
 		p, err := gate.Parse([]byte(fileText(t, "testdata", release, "built-in-policy.yaml")))
 		if err != nil || !slices.Contains(p.Require, "noop-faults") || p.MinSelfTests == 0 || p.BuildKind == "" {
 			t.Errorf("%s: %v: %+v", release, err, p)

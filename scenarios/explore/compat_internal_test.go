@@ -14,16 +14,19 @@ import (
 )
 
 func TestStoredPlanIsReadWhole(t *testing.T) {
-	was := must(os.ReadFile("testdata/6e58a22c/plan.json"))(t)
-	p := must(plan.Parse(was))(t)
-	if err := p.Check(); err != nil {
-		t.Error(err)
+	for _, release := range []string{"6e58a22c", "cb3bef2b"} {
+		was := must(os.ReadFile("testdata/" + release + "/plan.json"))(t)
+		p := must(plan.Parse(was))(t)
+		if err := p.Check(); err != nil {
+			t.Error(err)
+		}
+		wantWhole(t, was, must(p.JSON())(t))
 	}
-	wantWhole(t, was, must(p.JSON())(t))
 }
 
 func TestStoredFindingIsReadWhole(t *testing.T) {
-	for _, file := range []string{"testdata/6e58a22c/finding.json", "testdata/f3fc52bb/finding.json"} {
+	for _, release := range []string{"6e58a22c", "f3fc52bb", "cb3bef2b"} {
+		file := filepath.Join("testdata", release, "finding.json")
 		f := must(ReadFinding(file))(t)
 		wantWhole(t, must(os.ReadFile(file))(t), must(f.encode())(t))
 	}

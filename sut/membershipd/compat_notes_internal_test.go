@@ -16,17 +16,23 @@ import (
 	"github.com/unibus/unibus/sut/store"
 )
 
-// TestStoredNotesOpen has one of each note that a release left in data directories. Packages clock and repair
-// read the rest of them.
+// TestStoredNotesOpen has one of each note that a release left in data directories. Packages clock, repair
+// and replay read the rest of them.
 func TestStoredNotesOpen(t *testing.T) {
 	t.Parallel()
+	for _, release := range []string{"f3fc52bb", "cb3bef2b"} {
+		t.Run(release, func(t *testing.T) { checkStoredNotes(t, "testdata/"+release+"/notes") })
+	}
+}
+
+func checkStoredNotes(t *testing.T, notes string) {
 	d, _, err := unstarted(t, func(*Config) {})
 	if err != nil {
 		t.Fatal(err)
 	}
 	dir, log := d.cfg.DataDir, slog.New(slog.DiscardHandler)
 	half := filepath.Join(dir, "jetstream/BUS/streams/HALF")
-	if err := errors.Join(os.CopyFS(dir, os.DirFS("testdata/f3fc52bb/notes")), os.MkdirAll(half, 0o700)); err != nil {
+	if err := errors.Join(os.CopyFS(dir, os.DirFS(notes)), os.MkdirAll(half, 0o700)); err != nil {
 		t.Fatal(err)
 	}
 	if o, err := readOwner(dir); o.Name != "n3" || o.Cluster != "unibus" {

@@ -18,3 +18,13 @@ func TestStoredNightsOpen(t *testing.T) {
 		t.Errorf("%#v", o)
 	}
 }
+
+func TestStoredNightsKeepTheirBaseline(t *testing.T) {
+	n, err := nightly.ReadNights("testdata/cb3bef2b/nights.json")
+	if err != nil || len(n.Nights) != 1 || len(n.Nights[0].Outcomes) != 1 {
+		t.Fatalf("%+v, %v", n, err)
+	}
+	if n.Admitted != "membershipd@22567a43e601" || n.Nights[0].Outcomes[0].Status != reports.StatusPass {
+		t.Errorf("%+v", n)
+	}
+}

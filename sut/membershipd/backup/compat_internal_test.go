@@ -3,9 +3,11 @@ package backup
 import "testing"
 
 func TestStoredFactsOpen(t *testing.T) {
-	b := sure(Open(t.Context(), "testdata/f3fc52bb/backup.tar"))
-	defer b.Close() //nolint:errcheck // only read
-	if f := b.Streams[0].facts; f.Redelivered["worker"] != 1 {
-		t.Errorf("%+v", f)
+	for _, release := range []string{"f3fc52bb", "cb3bef2b"} {
+		b := sure(Open(t.Context(), "testdata/"+release+"/backup.tar"))
+		defer b.Close() //nolint:errcheck // only read
+		if f := b.Streams[0].facts; f.Redelivered["worker"] != 1 {
+			t.Errorf("%s: %+v", release, f)
+		}
 	}
 }
