@@ -38,18 +38,23 @@ var errEmpty = errors.New("it lists nothing")
 
 // Missing returns the lines of a file that are not in have. A # starts a comment.
 func Missing(file string, have []string) ([]string, error) {
-	b, err := os.ReadFile(file)
+	listed, err := readLines(file)
 	if err != nil {
 		return nil, err
-	}
-	var listed []string
-	for line := range strings.Lines(string(b)) {
-		if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) != "" {
-			listed = append(listed, strings.TrimSpace(line))
-		}
 	}
 	if len(listed) == 0 {
 		return nil, fmt.Errorf("read %s: %w", file, errEmpty)
 	}
 	return slices.DeleteFunc(listed, func(line string) bool { return slices.Contains(have, line) }), nil
+}
+
+// readLines leaves out comments and empty lines.
+func readLines(file string) (lines []string, err error) {
+	b, err := os.ReadFile(file)
+	for line := range strings.Lines(string(b)) {
+		if line, _, _ = strings.Cut(line, "#"); strings.TrimSpace(line) != "" {
+			lines = append(lines, strings.TrimSpace(line))
+		}
+	}
+	return lines, err
 }
