@@ -43,17 +43,20 @@ func knownVariables() []string {
 // serviceLink matches what Kubernetes sets in every pod beside a service named "unibus".
 var serviceLink = regexp.MustCompile(`_SERVICE_(HOST|PORT(_\w+)?)=|_PORT=\w+://|_PORT_\d+_(TCP|UDP|SCTP)(_\w+)?=`)
 
+// ofHarness matches the variables of chaos, and those of this project's tests.
+var ofHarness = regexp.MustCompile(`^UNIBUS_CHAOS_|_TEST(_|$)`)
+
 // check refuses variables with the daemon's prefix that no command reads: a misspelt setting would
 // silently have no effect.
 func (e environment) check() error {
 	// A shell often has those of the other commands.
 	known := knownVariables()
-	for _, flag := range append([]string{"server", "nkey-file"}, clientTLSFlags...) {
+	for _, flag := range append([]string{"server", "nkey-file", "yes", "json"}, clientTLSFlags...) {
 		known = append(known, variableOf(flag))
 	}
 	for _, name := range slices.Sorted(maps.Keys(e)) {
-		if !strings.HasPrefix(name, membershipd.EnvPrefix) || slices.Contains(known, name) ||
-			serviceLink.MatchString(name+"="+e[name]) {
+		ofOthers := ofHarness.MatchString(name) || serviceLink.MatchString(name+"="+e[name])
+		if !strings.HasPrefix(name, membershipd.EnvPrefix) || slices.Contains(known, name) || ofOthers {
 			continue
 		}
 		nearest := slices.MinFunc(known, func(a, b string) int {

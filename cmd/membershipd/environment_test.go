@@ -2,11 +2,15 @@ package main
 
 import (
 	"bytes"
+	"io/fs"
 	"os"
+	"path"
 	"regexp"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/spf13/pflag"
 )
 
 func TestUnknownVariables(t *testing.T) {
@@ -17,6 +21,8 @@ func TestUnknownVariables(t *testing.T) {
 		{"serve", "UNIBUS_REPLICA=1", "UNIBUS_REPLICAS"},
 		{"serve", "UNIBUS_ENFROCE=false", "UNIBUS_ENFORCE"},
 		{"serve", "UNIBUS_HTTP_PORT=8080", "UNIBUS_HTTP_LISTEN"},
+		{"serve", "UNIBUS_ALLOW_UNTESTED=true", "UNIBUS_ALLOW_UNTESTED_SERVER"},
+		{"serve", "UNIBUS_CHAOS_QUEUE=4", ""},
 		{"serve", "UNIBUS_SYNC=", ""},
 		{"serve", "HOME=/", ""},
 		{"serve", "UNIBUS_NKEY_FILE=admin.nk", ""}, // for the other commands, in the same shell
@@ -39,6 +45,41 @@ func TestUnknownVariables(t *testing.T) {
 		refused := strings.Contains(errs.String(), "unknown variable")
 		if refused != (c.nearest != "") || refused && (code != exitUsage || !strings.Contains(errs.String(), want)) {
 			t.Errorf("%s with %s: exit code %d, %s", c.args, c.variable, code, errs.String())
+		}
+	}
+}
+
+func TestServeAcceptsTheVariablesOfRecover(t *testing.T) {
+	newRecover(noEnv).Flags().VisitAll(func(f *pflag.Flag) {
+		if err := (environment{variableOf(f.Name): "x"}).check(); err != nil {
+			t.Error(err)
+		}
+	})
+}
+
+// A node must start from a shell that has the variables of any other program, script or test of this project.
+func TestServeAcceptsTheProjectsVariables(t *testing.T) {
+	root, word := os.DirFS("../.."), regexp.MustCompile(`UNIBUS_[A-Z][A-Z0-9_]*[A-Z0-9]\b`)
+	noVariables := []string{"UNIBUS_AUDIT", "UNIBUS_GATE_PASSED"}
+	visit := func(file string, entry fs.DirEntry, err error) error {
+		if file == "cmd/membershipd" { // its tests have wrong names on purpose
+			return fs.SkipDir
+		}
+		isCode := slices.Contains([]string{".go", ".sh", ".yml", ""}, path.Ext(file))
+		if err != nil || !isCode || !entry.Type().IsRegular() {
+			return err
+		}
+		text, err := fs.ReadFile(root, file)
+		for _, name := range word.FindAllString(string(text), -1) {
+			if (environment{name: "x"}).check() != nil && !slices.Contains(noVariables, name) {
+				t.Errorf("%s has %s, which serve refuses: begin it with UNIBUS_CHAOS_ or UNIBUS_TEST_", file, name)
+			}
+		}
+		return err
+	}
+	for _, top := range strings.Fields("Makefile action.yml .ci .github cmd docker faults reports scenarios sut") {
+		if err := fs.WalkDir(root, top, visit); err != nil && !os.IsNotExist(err) { // a copy may lack the files for CI
+			t.Error(err)
 		}
 	}
 }

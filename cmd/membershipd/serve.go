@@ -42,8 +42,8 @@ func newServe(getenv func(string) string) *cobra.Command {
 		Long: `Run a node until SIGTERM or SIGINT, which move leaders and clients to the other nodes first; a
 second signal ends it at once. SIGHUP reads certificates, keys and authorities again, which also
 happens by itself when the files change. Every flag can also be given in the environment:
---data-dir as UNIBUS_DATA_DIR. The flag wins. An unknown UNIBUS_ variable is an error. Secrets
-are given as files only.
+--data-dir as UNIBUS_DATA_DIR. The flag wins. An unknown UNIBUS_ variable is an error, except
+for UNIBUS_CHAOS_* and names with the word TEST. Secrets are given as files only.
 
 --config adds a file in nats-server's syntax, of at most 4 MiB: websockets, max_payload, encryption
 at rest, tags, JetStream's limits and more. The node refuses by name each setting that would undo
