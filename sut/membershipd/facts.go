@@ -43,6 +43,7 @@ func (c facts) changed(before, after *health.Snapshot) {
 	if r == nil || before == nil {
 		return
 	}
+	c.cluster.noteJoined(after)
 	c.cluster.followSize(r.server, before, after)
 	if nodesLeader(before.Facts) != nodesLeader(after.Facts) || before.Quorum.Have < after.Quorum.Have {
 		r.probe.Kick()

@@ -40,6 +40,7 @@ type membership struct {
 	routesChanged failover.Signal
 
 	size         atomic.Int64                       // as far as this node knows
+	joined       atomic.Bool                        // the node was ready once, with all others up
 	routeRefused atomic.Pointer[time.Time]          // when another node last refused the password for routes
 	meeting      atomic.Pointer[rendezvous.Meeting] // set while the node waits for the others before its first start
 }
@@ -95,6 +96,7 @@ func (m *membership) meet(ctx context.Context, routeTLS *tls.Config) (met, formi
 
 // attach follows the routes of a server that has not started yet.
 func (m *membership) attach(events *seam.Events) {
+	events.Joining = func() bool { return !m.joined.Load() }
 	events.On(seam.RouteChanges, func(seam.Event) { m.routesChanged.Send() })
 	events.On(seam.RouteRefused, func(seam.Event) { m.routeRefused.Store(new(time.Now())) })
 }
@@ -153,6 +155,13 @@ func (m *membership) learnSize(f *health.Facts) {
 	}
 	if members, incomplete := founding.Joined(f.Meta); incomplete { // replicas need nodes that the cluster knows
 		f.WantReplicas = min(f.WantReplicas, members)
+	}
+}
+
+// noteJoined ends the start: from then on, a closed route or port is an error at once.
+func (m *membership) noteJoined(s *health.Snapshot) {
+	if s.Ready && s.Quorum.Have >= s.Facts.ClusterSize {
+		m.joined.Store(true)
 	}
 }
 

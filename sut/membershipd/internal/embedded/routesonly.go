@@ -38,6 +38,7 @@ func RoutesOnly(opts *server.Options, id Identity, log *slog.Logger, set *workar
 	opts.JetStream = false // the server shares the options, and reads this one at its start
 	auth.Use(srv)
 	events := NewEvents(log.With("from", "nats-server without JetStream"), set, fail)
+	events.Joining = func() bool { return true }
 	if err := events.Attach(srv, false); err != nil {
 		return nil, nil, err
 	}

@@ -20,6 +20,8 @@ const (
 	RoutesUnverified // the routes' TLS settings skip the standard verification
 	RouteChanges     // a route is about to open or close
 	RouteRefused     // another node has refused the password for routes
+	RouteUnanswered  // the first attempt at a route has found the other node's port closed
+	RouteHungUp      // the other node has closed a route during a write
 
 	StreamOpens      // the starting server has read a stream's metadata, and opens its store next
 	StreamOpened     // it has read the store, and starts the Raft group next
@@ -66,6 +68,10 @@ func (Event) Block() { select {} }
 // Events is the logger of one server. It turns some lines into events, because the server has no other hooks.
 type Events struct {
 	Cues Cues
+	// Joining, if set, reports that the other nodes may still be starting. They open their ports later, and close
+	// the routes over which they asked whether they may start. The server calls both an error. It repeats that error
+	// for a port that stays closed.
+	Joining func() bool
 
 	log   *slog.Logger
 	hooks map[Kind][]func(Event)
@@ -133,7 +139,14 @@ func (e *Events) Warnf(format string, v ...any) {
 
 // Errorf implements server.Logger.
 func (e *Events) Errorf(format string, v ...any) {
-	e.sendAndLog(matchLine(atError, format, v), renderLine(format, v))
+	event := matchLine(atError, format, v)
+	peerClosed := event.Kind == RouteUnanswered || event.Kind == RouteHungUp
+	if peerClosed && e.Joining != nil && e.Joining() {
+		e.log.Info("another node is not up yet", "why", event.Err)
+		e.send(event)
+		return
+	}
+	e.sendAndLog(event, renderLine(format, v))
 }
 
 // Fatalf implements server.Logger.

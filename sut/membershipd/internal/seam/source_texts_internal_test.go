@@ -17,6 +17,8 @@ var callers = map[Kind]string{
 	RoutesUnverified: "(*Server).startRouteAcceptLoop",
 	RouteChanges:     "(*Server).createRoute (*client).markConnAsClosed",
 	RouteRefused:     "(*client).processErr",
+	RouteUnanswered:  "(*Server).connectToRoute",
+	RouteHungUp:      "(*client).flushOutbound",
 	StreamOpens:      "(*Account).EnableJetStream",
 	StreamOpened:     "(*Account).EnableJetStream",
 	StreamLeads:      "(*jetStream).processStreamLeaderChange",
@@ -49,6 +51,8 @@ var expressions = map[arg]string{
 	argConsumer: `name|consumerName|n?ca\.Name`,
 	argGroup:    `n\.Group\(\)`,
 	argPath:     `mb\.mfn`,
+	argFirst:    `attempts`,
+	argClosed:   `err`,
 	argRefusal:  `errStr`, argCause: `err`, argNoLeader: `err`, argNoSpace: `err`,
 }
 
@@ -57,6 +61,9 @@ func (x text) isLoggedBy(c call) bool {
 	short := strings.ToLower(strings.TrimSuffix(method, "f"))
 	method = map[source]string{ofServer: "s." + method, ofRoute: "c." + method, ofStore: "fs." + short,
 		ofRaft: "n." + short}[x.source]
+	if x.kind == RouteHungUp {
+		method = "report" // c.Errorf for all but clients
+	}
 	return strings.HasSuffix("."+c.method, "."+method) && slices.Contains(strings.Fields(callers[x.kind]), c.function) &&
 		slices.EqualFunc(x.args, c.args, func(a arg, e ast.Expr) bool {
 			return regexp.MustCompile("^(" + expressions[a] + ")$").MatchString(types.ExprString(e))

@@ -34,6 +34,8 @@ var texts = []text{
 	{RouteChanges, atNotice, ofRoute, "%s connection closed: %s", []arg{argUnused, argUnused}},
 	{RouteChanges, atNotice, ofRoute, "%s connection closed: %s - %s", []arg{argUnused, argUnused, argUnused}},
 	{RouteRefused, atError, ofRoute, "Route Error %s", []arg{argRefusal}},
+	{RouteUnanswered, atError, ofServer, "Error trying to connect to route (attempt %v): %v", []arg{argFirst, argClosed}},
+	{RouteHungUp, atError, ofRoute, "Error flushing: %v", []arg{argClosed}},
 
 	{StreamOpens, atNotice, ofServer, "  Starting restore for stream '%s > %s'", []arg{argAccount, argStream}},
 	{StreamOpened, atNotice, ofServer, "  Restored %s messages for stream '%s > %s' in %v",

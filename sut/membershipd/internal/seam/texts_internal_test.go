@@ -28,6 +28,10 @@ func (x text) example(name string) (format string, v []any, want Event) {
 			want.Path = name
 		case argRefusal:
 			value = "'Authorization Violation'"
+		case argFirst:
+			value = 1
+		case argClosed:
+			value, want.Err = syscall.ECONNRESET, syscall.ECONNRESET
 		case argCause, argNoLeader, argNoSpace:
 			want.Err = fmt.Errorf("%w for %s", map[arg]error{argCause: syscall.EIO, argNoSpace: syscall.ENOSPC,
 				argNoLeader: errors.New(noLeaderText)}[a], name)

@@ -3,6 +3,7 @@ package seam
 import (
 	"errors"
 	"strings"
+	"syscall"
 )
 
 // matchLine takes the arguments of a call of the server's logger. Most lines are no event.
@@ -39,6 +40,8 @@ const (
 	argRefusal  // the other side's protocol error for a failed login
 	argNoLeader // the error of a catch-up without a leader
 	argNoSpace  // an error that the server takes for a full disk
+	argFirst    // the number of a first attempt
+	argClosed   // the error of a port or a connection that the other side has closed
 )
 
 // take reports whether the value is such an argument.
@@ -60,6 +63,12 @@ func (e *Event) take(a arg, value any) (ok bool) {
 		e.Err, ok = value.(error)
 	case argRefusal:
 		return value == "'"+refusalText+"'"
+	case argFirst:
+		return value == 1
+	case argClosed:
+		e.Err, _ = value.(error)
+		return errors.Is(e.Err, syscall.ECONNREFUSED) || errors.Is(e.Err, syscall.ECONNRESET) ||
+			errors.Is(e.Err, syscall.EPIPE)
 	case argNoLeader:
 		return e.take(argCause, value) && errors.Unwrap(e.Err) != nil && errors.Unwrap(e.Err).Error() == noLeaderText
 	case argNoSpace:
