@@ -16,8 +16,9 @@ func newRoot(getenv func(string) string) *cobra.Command {
 		Use:   "membershipd",
 		Short: "A node of a unibus cluster, and the tool that administers one",
 		Long: `membershipd is the daemon of the unibus message bus: nats-server with JetStream
-and a replicated control plane in one process. "serve" runs a node. The other
-commands administer a running cluster through any of its nodes.
+and a replicated control plane in one process. "serve" runs a node, and "dev"
+three of them to try out. The other commands administer a running cluster
+through any of its nodes.
 
 Exit codes: 0 success, 1 refused or failed, 2 wrong usage or settings.`,
 		SilenceErrors: true, SilenceUsage: true,
@@ -29,7 +30,7 @@ Exit codes: 0 success, 1 refused or failed, 2 wrong usage or settings.`,
 	root.CompletionOptions.HiddenDefaultCmd = true
 	root.AddCommand(newServe(getenv), newStatus(getenv), newUser(getenv), newRole(getenv), newRoom(getenv),
 		newApply(getenv), newExport(getenv), newBackup(getenv), newRestore(getenv), newRecover(getenv),
-		newMove(getenv), newResolve(getenv), newWorkarounds(),
+		newMove(getenv), newResolve(getenv), newWorkarounds(), newDev(getenv),
 		newMirror(getenv), newAudit(getenv), newNode(getenv), newKey(), newSetting(getenv), newScale(getenv))
 	buildinfo.AddVersion(root, version)
 	return root

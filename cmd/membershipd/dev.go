@@ -1,0 +1,76 @@
+package main
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io"
+	"math"
+	"os"
+	"os/signal"
+	"syscall"
+
+	"github.com/spf13/cobra"
+
+	"github.com/unibus/unibus/cmd/membershipd/internal/dev"
+)
+
+func newDev(getenv func(string) string) *cobra.Command {
+	var cfg dev.Config
+	var asJSON bool
+	c := &cobra.Command{
+		Use: "dev", Short: "Run three nodes on this machine, to try them out", Args: cobra.NoArgs,
+		Long: `Run three ordinary nodes on 127.0.0.1, with an administrator and without TLS. When they are
+ready, the command prints the lines for a first message and for killing a node. It goes on when
+a node ends, and SIGUSR1 starts that node again. UNIBUS_ variables have no effect on the nodes.
+
+Ctrl-C, SIGTERM or SIGHUP stops the nodes and removes their data, unless you gave --data-dir.
+
+Exit codes: 0 stopped by one of these signals, 1 failed, 2 wrong usage.`,
+		Example: `  membershipd dev
+  membershipd dev --data-dir bus --port 4222   # the same data, key and URLs at each start
+  membershipd dev --json                       # for scripts: wait for the event "ready"`,
+		RunE: func(c *cobra.Command, _ []string) (err error) {
+			if last := math.MaxUint16 - dev.Size + 1; cfg.Port < 0 || cfg.Port > last {
+				return fmt.Errorf("--port %d: want 1 to %d, or 0 for any free ports", cfg.Port, last)
+			}
+			if c.Flags().Changed("data-dir") && cfg.DataDir == "" {
+				return errors.New("--data-dir is empty: name a directory, or omit the flag for a temporary one")
+			}
+			if cfg.Program, err = os.Executable(); err != nil {
+				return failed(err)
+			}
+			lines := json.NewEncoder(c.OutOrStdout())
+			cfg.Report = func(e dev.Event) error {
+				if asJSON {
+					return lines.Encode(e)
+				}
+				_, err := io.WriteString(c.OutOrStdout(), devText(e, cfg.Program, getenv))
+				return err
+			}
+			ctx, stop := devSignals(c.Context())
+			defer stop()
+			if err = dev.Run(ctx, cfg); err != nil && asJSON {
+				err = errors.Join(err, lines.Encode(errorDocument(err)))
+			}
+			return failed(err)
+		},
+	}
+	c.Flags().StringVar(&cfg.DataDir, "data-dir", "",
+		"keep the cluster in this `directory`: a new or empty one, or that of an earlier start")
+	c.Flags().IntVar(&cfg.Port, "port", 0, "clients connect to this `port` and the next two (default any free ones)")
+	c.Flags().BoolVar(&asJSON, "json", false, "print each event as a line of JSON")
+	return c
+}
+
+// devSignals takes over from [signals], so that neither a second Ctrl-C nor a closed pipe cuts the clean-up short.
+func devSignals(ctx context.Context) (context.Context, context.CancelFunc) {
+	stops := []os.Signal{os.Interrupt, syscall.SIGTERM}
+	signal.Reset(stops...)
+	signal.Ignore(syscall.SIGPIPE)
+	if !signal.Ignored(syscall.SIGHUP) { // as under nohup
+		stops = append(stops, syscall.SIGHUP)
+	}
+	return signal.NotifyContext(ctx, stops...)
+}
