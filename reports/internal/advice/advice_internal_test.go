@@ -177,7 +177,8 @@ func TestALossIsTiedToItsFault(t *testing.T) {
 	}{
 		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.S": 1.0}, 20, "the only copy", 1},
 		{"damage n1", map[string]any{"n1.size_before": 9.0, "n1.files_of.LOGS": 1.0}, 20, "", 0},
-		{"damage n1, power-failure n1", map[string]any{"n1.size_before": 9.0}, 20, "sync_interval", 1},
+		{"damage n1, power-failure n1", map[string]any{"n1.files_of.LOGS": 1.0}, 20, "sync_interval", 1},
+		{"damage n1", map[string]any{"n1.size_before": 9.0}, 20, "the only copy", 1}, // as 0.4.0 recorded it
 		{"power-failure n1", map[string]any{"n1.dropped_pages": 3.0}, 20, "sync_interval", 1},
 		{"power-failure n1", map[string]any{"n1.dropped_pages": 0.0}, 20, "", 0},
 		{"wipe n1, power-failure n1", nil, 20, "", 2},

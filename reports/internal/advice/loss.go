@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/unibus/unibus/reports/check"
 	"github.com/unibus/unibus/reports/history"
@@ -83,10 +84,10 @@ func (s *stream) narrow(h *history.History) {
 		if i < 0 {
 			continue
 		}
-		_, editsFiles := measured(e, "size_before")
-		if own, _ := measured(e, "files_of."+s.name, "files_of.KV_"+s.name, "files_of.OBJ_"+s.name); editsFiles && own == 0 {
+		own, _ := measured(e, filesOf+s.name, filesOf+"KV_"+s.name, filesOf+"OBJ_"+s.name)
+		if own == 0 && countsFiles(e) {
 			s.faults[i].Traits &^= history.FaultLosesData
-			if shared, _ := measured(e, "shared_files"); shared > 0 {
+			if shared, _ := measured(e, sharedFiles); shared > 0 {
 				s.facts["damaged"] = true
 			}
 		}
@@ -94,6 +95,24 @@ func (s *stream) narrow(h *history.History) {
 			s.faults[i].Traits &^= history.FaultLosesUnsynced
 		}
 	}
+}
+
+// The figures in which a probe counts damaged files: those of each stream, and the others.
+const (
+	filesOf     = "files_of."
+	sharedFiles = "shared_files"
+)
+
+// countsFiles reports whether a probe says whose files were damaged. Records up to 0.4.0 do not.
+func countsFiles(e history.Event) bool {
+	for _, node := range e.Nodes {
+		for figure := range e.Data {
+			if figure == node+"."+sharedFiles || strings.HasPrefix(figure, node+"."+filesOf) {
+				return true
+			}
+		}
+	}
+	return false
 }
 
 // measured sums up figures of a probe over the fault's nodes.
