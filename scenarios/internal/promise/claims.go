@@ -196,7 +196,9 @@ func (c *claims) ofReplicas(encrypted bool) {
 	for _, s := range c.all {
 		switch d := c.described(s); {
 		case d.gone:
-		case encrypted || d.Storage == "memory", !allFiles && d.wasOnlyReported(c.h.End()):
+		case !allFiles && c.expiredDuringRead(s, d):
+			c.leaveOut("Whether the replicas of %s agree: its messages still expired while they were read.", s.Target)
+		case encrypted || d.Storage == "memory", !allFiles && d.wasOnlyReported(c.h):
 			reported = append(reported, d.group)
 		case allFiles && (d.consumes() || d.TTL || d.Age > 0 || d.Mirror != nil):
 			files, reported = append(files, d.group), append(reported, d.group)

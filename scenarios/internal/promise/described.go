@@ -51,8 +51,3 @@ func (d description) removes() bool {
 }
 
 func (d description) consumes() bool { return d.Retention != "" && d.Retention != "limits" }
-
-// wasOnlyReported reports whether releases up to 0.4.0 left the stream's files out, in a run of that length.
-func (d description) wasOnlyReported(run int64) bool {
-	return d.consumes() || d.TTL || d.Age > 0 && d.Age < run
-}
