@@ -86,6 +86,16 @@ func (p Proof) gravity() gravity {
 	return g
 }
 
+// Gravest returns the failed proof with which a report leads. It returns false if no claim has failed.
+func Gravest(proofs []Proof) (Proof, bool) {
+	for _, p := range notPassed(proofs) {
+		if p.Status == StatusFail && len(p.Failed()) > 0 {
+			return p, true
+		}
+	}
+	return Proof{}, false
+}
+
 // worseProof orders proofs as a reader looks for problems: by status, then by gravity.
 func worseProof(a, b Proof) int {
 	return cmp.Or(cmp.Compare(urgency(a.Status), urgency(b.Status)), cmp.Compare(a.gravity(), b.gravity()))

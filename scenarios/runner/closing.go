@@ -2,7 +2,6 @@ package runner
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/unibus/unibus/reports"
@@ -14,15 +13,13 @@ import (
 // closingField is how many characters a field of the closing has, so that all fit on the last screen.
 const closingField = 240
 
-// printClosing repeats the gravest failure of the first failed scenario, whose diagnosis may have scrolled away.
+// printClosing repeats the gravest failure of the run, whose diagnosis may have scrolled away.
 func (s *session) printClosing(proofs []reports.Proof) {
-	i := slices.IndexFunc(proofs, func(p reports.Proof) bool {
-		return p.Status == reports.StatusFail && len(p.Failed()) > 0
-	})
-	if i < 0 {
+	p, failed := reports.Gravest(proofs)
+	if !failed {
 		return
 	}
-	p, d := proofs[i], proofs[i].Failures()[0]
+	d := p.Failures()[0]
 	field := func(label, value string) {
 		if value != "" {
 			say(s.out, fmt.Sprintf("  %-10s", label), format.Ellipsis(reports.OneLine(value), closingField))

@@ -29,3 +29,17 @@ func TestAFailedRunEndsWithItsLossAndACommand(t *testing.T) {
 		}
 	}
 }
+
+func TestAFailedRunEndsWithItsGravestScenario(t *testing.T) {
+	var proofs []reports.Proof
+	for _, code := range []string{check.CodeGapTooLong, check.CodeAckedMissing, check.CodeUnavailable} {
+		result := check.Result{Verdict: check.Fail, Code: code, Reason: code}
+		proofs = append(proofs, reports.Proof{Status: reports.StatusFail,
+			Claims: []reports.ClaimResult{{Claim: reports.Claim{Expect: check.Pass}, Result: result}}})
+	}
+	var out strings.Builder
+	(&session{out: &out, opts: &Options{}}).printClosing(proofs)
+	if !strings.Contains(out.String(), check.CodeAckedMissing) {
+		t.Errorf("the loss is not in:%s", &out)
+	}
+}
