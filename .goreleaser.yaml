@@ -6,6 +6,8 @@ project_name: unibus
 before:
   hooks:
     - sh -c 'printenv EMBEDDED_NATS || { echo "run make packages or make release, which select nats-server"; exit 1; }'
+    # Refuses a tag whose sources are not recorded as that release.
+    - sh cmd/membershipd/version.sh {{ if not .IsSnapshot }}-tag {{ .Tag }}{{ end }}
     - go run ./cmd/pack amd64 arm64
     - sut/deploy/packages/licenses.sh bin/licenses/membershipd.txt ./cmd/membershipd
     - sut/deploy/packages/licenses.sh bin/licenses/chaos.txt ./cmd/...

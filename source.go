@@ -7,7 +7,7 @@ import "embed"
 // Source has the files that builds need. The patterns name files, not whole trees: operators keep
 // secrets below sut/deploy.
 //
-//go:embed go.mod go.sum cmd/internal/buildinfo/release.txt cmd/membershipd/version.sh
+//go:embed go.mod go.sum cmd/internal/buildinfo/release*.txt cmd/membershipd/version.sh
 //go:embed cmd/*/[a-z]*.go cmd/*/*/[a-z]*.go cmd/*/internal/*/[a-z]*.go cmd/internal/nightly/plan.yaml
 //go:embed docker/[a-z]*.go docker/*/[a-z]*.go docker/Dockerfile
 //go:embed faults/[a-z]*.go faults/*/[a-z]*.go faults/*/*/[a-z]*.go

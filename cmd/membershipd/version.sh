@@ -1,19 +1,10 @@
 #!/bin/sh
-# Prints the version to link into membershipd: RELEASE-dev+COMMIT, with the last commit that changed its sources.
-# Commits to documents, tests or the harness keep the version, so the same sources give the same binary.
-# Its digest then still matches the proofs that were made of it. A tagged commit has the number of its tag.
+# Prints the version to link into membershipd: RELEASE-dev+DIGEST of its sources, or the number of a release.
+# Git, documents, tests and the harness do not change it, so the binary keeps the digest that its proofs name.
+#
+#   version.sh -release 1.2.0    records these sources as that release
+#   version.sh -tag v1.2.0       fails unless they are that release
 set -eu
-cd "$(dirname "$0")/../.."
-dev=$(cat cmd/internal/buildinfo/release.txt)-dev
-# The source that an installed chaos unpacks has no history, but may lie within another repository.
-git cat-file -e HEAD:./go.mod 2>/dev/null || { echo "$dev"; exit; }
-packages=$(GOOS=linux CGO_ENABLED=0 go list -deps -f '{{with .Module}}{{if .Main}}{{$.ImportPath}}{{end}}{{end}}' ./cmd/membershipd)
-set -- go.mod go.sum 'sut/internal/pins/v*' ':(exclude,glob)**/*_test.go' ':(exclude,glob)**/*.md' ':(exclude,glob)**/*.sh'
-for p in $packages; do set -- "$@" ":(glob)${p#*/*/*/}/*"; done
-commit=$(git log -1 --abbrev=12 --format=%h -- "$@")
-changed=$(git status --porcelain -- "$@")
-if [ -z "$changed" ] && tag=$(git describe --tags --exact-match --match 'v[0-9]*' 2>/dev/null); then
-	echo "${tag#v}"
-else
-	echo "$dev+$commit${changed:+-dirty}"
-fi
+CDPATH='' cd "$(dirname "$0")/../.."
+GOFLAGS='' GOOS='' GOARCH='' GOWORK=off CGO_ENABLED=0 \
+	go run -trimpath -buildvcs=false ./sut/internal/sources/version "$@"

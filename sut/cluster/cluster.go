@@ -49,6 +49,10 @@ type Build struct {
 	Embeds   string `json:"embeds,omitempty"`   // the release of nats-server in the daemon; "" if unknown
 	Selected bool   `json:"selected,omitempty"` // the daemon was built with a choice of that release
 
+	// Commit is that of the clone in which the daemon was built, with "-dirty" if the daemon's sources differ from it.
+	// It is "" without a clone. The binary does not contain it.
+	Commit string `json:"commit,omitempty"`
+
 	// StandsInFor names the build that an upgrade should have started from, and why it cannot.
 	StandsInFor string `json:"stands_in_for,omitempty"`
 }

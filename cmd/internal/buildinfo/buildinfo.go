@@ -33,7 +33,7 @@ func Version(linked string) string {
 	return recorded(info)
 }
 
-// recorded spells what the toolchain knows of a build as version.sh does.
+// recorded spells what the toolchain knows of a build in the form of version.sh.
 func recorded(info *debug.BuildInfo) string {
 	v := info.Main.Version
 	if semver.IsValid(v) && !module.IsPseudoVersion(v) && semver.Build(v) == "" {
@@ -52,7 +52,8 @@ func recorded(info *debug.BuildInfo) string {
 		}
 	}
 	dev := strings.TrimSpace(release) + "-dev"
-	if commit == "" {
+	// The toolchain also records a repository that only surrounds the module, but derives no version from that.
+	if commit == "" || !semver.IsValid(v) {
 		return dev
 	}
 	return fmt.Sprintf("%s+%.12s%s", dev, commit, dirty)

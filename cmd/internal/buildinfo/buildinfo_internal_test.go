@@ -3,12 +3,12 @@ package buildinfo
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
+	"regexp"
 	"runtime/debug"
 	"strings"
 	"testing"
-	"testing/fstest"
 
+	"github.com/unibus/unibus"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -26,7 +26,7 @@ func TestRecordedVersion(t *testing.T) {
 	}{
 		{"", nil, next + "-dev"},
 		{"(devel)", nil, next + "-dev"},
-		{"(devel)", clean, dev},
+		{"(devel)", clean, next + "-dev"}, // an archive within another repository
 		{"v0.0.0-20260101000000-" + commit, nil, dev},
 		{"v0.4.1-0.20260101000000-" + commit, clean, dev},
 		{"v0.0.0-20260101000000-" + commit + "+dirty", dirty, dev + "-dirty"},
@@ -41,43 +41,29 @@ func TestRecordedVersion(t *testing.T) {
 }
 
 func TestScriptSpellsVersionsAlike(t *testing.T) {
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("git is not installed")
-	}
-	const script = "cmd/membershipd/version.sh"
-	text, err := os.ReadFile(filepath.Join("../../..", script))
-	if err != nil {
-		t.Fatal(err)
-	}
 	tree := t.TempDir()
-	if err := os.CopyFS(tree, fstest.MapFS{
-		script: {Data: text}, "cmd/internal/buildinfo/release.txt": {Data: []byte(release)},
-		"go.mod": {Data: []byte("module example.com/a/b\n")}, "cmd/membershipd/main.go": {Data: []byte("package main\n")},
-	}); err != nil {
+	if err := os.CopyFS(tree, unibus.Source); err != nil {
 		t.Fatal(err)
 	}
-	sh := func(line string) string {
+	const refused = "refused"
+	dev := regexp.QuoteMeta(next) + `-dev\+[0-9a-f]{12}`
+	for _, c := range []struct{ before, args, want string }{
+		{"rm -f cmd/internal/buildinfo/released.txt", "", dev},
+		{"", "-tag v" + next, refused},
+		{"", "-release 0.0.1", refused},
+		{"", "-release " + next + "-rc.1", next + "-rc.1"},
+		{"", "-tag v" + next, refused},
+		{"", "-release " + next, next},
+		{"export GOOS=plan9; echo >README.md", "-tag v" + next, next},
+		{"echo >>cmd/membershipd/main.go", "", dev},
+	} {
+		line := c.before + "\nsh cmd/membershipd/version.sh " + c.args + " || echo " + refused
 		cmd := exec.CommandContext(t.Context(), "sh", "-ec", line)
 		cmd.Dir, cmd.Stderr = tree, t.Output()
-		cmd.Env = append(os.Environ(), "GIT_CONFIG_GLOBAL="+os.DevNull)
-		out, err := cmd.Output()
-		if err != nil {
-			t.Fatalf("%s: %v", line, err)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	after := func(step, want string) {
-		if got := sh(step + "; sh " + script); got != want {
-			t.Errorf("after %q the version is %s, want %s", step, got, want)
+		if out, err := cmd.Output(); !regexp.MustCompile("^" + c.want + "\n$").Match(out) {
+			t.Errorf("%q prints %q, want %s (%v)", line, out, c.want, err)
 		}
 	}
-	after("true", next+"-dev")
-	after("git init -q -b main", next+"-dev")
-	sh("git add .; git -c user.name=t -c user.email=t@example.com commit -qm first")
-	dev := next + "-dev+" + sh("git rev-parse --short=12 HEAD")
-	after("git tag verified", dev)
-	after("git tag v0.4.0", "0.4.0")
-	after("echo >> cmd/membershipd/main.go", dev+"-dirty")
 }
 
 // The harness asks less of an old nats-server, and tells it by the version of the build alone.

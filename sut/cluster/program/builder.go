@@ -429,13 +429,3 @@ func stderrOf(err error) string {
 func lastLine(text string) string {
 	return strings.TrimSpace(text[strings.LastIndexByte(text, '\n')+1:])
 }
-
-// treeVersion returns the version of the daemon's sources. Commits that do not change them keep the
-// version, and so the digest of the program. It is "devel" if the tree's script fails.
-func treeVersion(ctx context.Context, tree string) string {
-	out, err := exec.CommandContext(ctx, "sh", filepath.Join(tree, "cmd/membershipd/version.sh")).Output()
-	if v := strings.TrimSpace(string(out)); err == nil && v != "" && !strings.ContainsAny(v, " '\"") {
-		return v
-	}
-	return "devel"
-}

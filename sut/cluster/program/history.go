@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -60,16 +59,16 @@ func historyOf(ctx context.Context, o Options, revisions ...string) (history, er
 }
 
 func (h history) git(ctx context.Context, args ...string) ([]string, error) {
-	return git(ctx, append([]string{"-C", string(h)}, args...)...)
+	return git(ctx, append([]string{"--git-dir", string(h)}, args...)...)
 }
 
 // git returns the words that git prints.
 func git(ctx context.Context, args ...string) ([]string, error) {
-	out, err := exec.CommandContext(ctx, "git", args...).Output()
+	out, err := runGit(ctx, args...)
 	if err != nil {
-		return nil, fmt.Errorf("read the history of nats-server: %w: %s", ErrUnavailable, lastLine(stderrOf(err)))
+		return nil, fmt.Errorf("read the history of nats-server: %w: %w", ErrUnavailable, err)
 	}
-	return strings.Fields(string(out)), nil
+	return strings.Fields(out), nil
 }
 
 // VersionOfCommit returns a version that names the last release before a commit of nats-server, and

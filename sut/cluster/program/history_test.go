@@ -9,21 +9,12 @@ import (
 	"github.com/unibus/unibus/sut/cluster/program"
 )
 
-func needGit(t *testing.T) {
-	t.Helper()
-	if _, err := exec.LookPath("git"); err != nil {
-		t.Skip("git is not installed")
-	}
-}
-
 // TestHistory: a bisection tests a merged branch first, and then its commits.
 func TestHistory(t *testing.T) {
-	needGit(t)
+	program.NeedGit(t)
 	repo := t.TempDir()
 	for key, value := range map[string]string{
 		"GIT_CONFIG_COUNT": "1", "GIT_CONFIG_KEY_0": "url." + repo + ".insteadOf", "GIT_CONFIG_VALUE_0": program.Repository,
-		"GIT_AUTHOR_NAME": "a", "GIT_AUTHOR_EMAIL": "a@example.org", "GIT_COMMITTER_NAME": "a",
-		"GIT_COMMITTER_EMAIL": "a@example.org",
 	} {
 		t.Setenv(key, value)
 	}

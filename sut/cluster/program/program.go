@@ -12,7 +12,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -135,7 +134,7 @@ func daemon(ctx context.Context, o Options, change string, v variant) (cluster.B
 		return cluster.Build{}, err
 	}
 	path, version, err := b.own(ctx, daemonPackage, v)
-	return describe(cluster.Build{Kind: cluster.Membershipd, Version: version, Path: path,
+	return describe(cluster.Build{Kind: cluster.Membershipd, Version: version, Path: path, Commit: commitOf(ctx, o),
 		Source: module + strings.TrimPrefix(daemonPackage, ".") + change,
 		Embeds: b.pin.Version, Selected: v.server != "" || semver.Compare(b.pin.Version, LatestServer) > 0}, err)
 }
@@ -162,33 +161,6 @@ func Mutant(ctx context.Context, bug string, o Options) (cluster.Build, error) {
 // LatestServer is the release of nats-server in go.mod, which the daemon embeds unless its build
 // selects another. It is tested where none is named.
 const LatestServer = "v2.15.3"
-
-// Checkout puts the source tree of a commit into a new folder.
-func Checkout(ctx context.Context, revision, dir string, o Options) error {
-	revision = withoutAlias(revision)
-	tree, err := findClone() // the source that chaos contains has no history
-	if o.Source != "" {
-		tree, err = (&builder{Options: o}).source(ctx)
-	}
-	if err != nil {
-		return err
-	}
-	git := func(args ...string) (string, error) {
-		out, err := exec.CommandContext(ctx, "git", args...).Output()
-		if err != nil {
-			return "", fmt.Errorf("check out %q: %w: %s", revision, err, lastLine(stderrOf(err)))
-		}
-		return strings.TrimSpace(string(out)), nil
-	}
-	commit, err := git("-C", tree, "rev-parse", "--verify", "--end-of-options", revision+"^{commit}")
-	if err == nil {
-		_, err = git("clone", "--quiet", "--shared", "--no-checkout", tree, dir)
-	}
-	if err == nil {
-		_, err = git("-C", dir, "checkout", "--quiet", "--detach", commit)
-	}
-	return err
-}
 
 // PreviousServer is the release of nats-server from which upgrades start: the last one of the
 // previous minor version. It writes an older format of the store.

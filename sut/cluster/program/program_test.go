@@ -75,14 +75,7 @@ func TestFindSource(t *testing.T) {
 }
 
 func TestCheckout(t *testing.T) {
-	needGit(t)
-	tree, err := program.FindSource(".")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := os.Stat(filepath.Join(tree, ".git")); err != nil {
-		t.Skip("the source has no git history")
-	}
+	t.Chdir(program.SmallClone(t))
 	dir := filepath.Join(t.TempDir(), "tree")
 	if err := program.Checkout(t.Context(), "HEAD", dir, program.Options{}); err != nil {
 		t.Fatal(err)
@@ -90,7 +83,7 @@ func TestCheckout(t *testing.T) {
 	if _, _, err := program.Parse(dir); err != nil {
 		t.Errorf("what was checked out cannot be tested: %v", err)
 	}
-	err = program.Checkout(t.Context(), "--help", filepath.Join(t.TempDir(), "tree"), program.Options{})
+	err := program.Checkout(t.Context(), "--help", filepath.Join(t.TempDir(), "tree"), program.Options{})
 	if err == nil || !strings.Contains(err.Error(), "--help") {
 		t.Errorf("a commit that does not exist: %v", err)
 	}

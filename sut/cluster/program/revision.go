@@ -14,10 +14,13 @@ import (
 )
 
 // lastRelease is the newest commit in the table of CHANGELOG.md. Users name it by the alias.
-const lastRelease, lastReleaseAlias = "f3fc52bb", "last-release"
+const lastRelease, lastReleaseAlias = "cb3bef2b", "last-release"
+
+// LastRelease names the daemon of the last release, for [Resolve].
+const LastRelease = string(cluster.Membershipd) + "@" + lastReleaseAlias
 
 // ownRevision matches the commits of this project.
-var ownRevision = regexp.MustCompile(`^([0-9a-f]{7,40}|` + lastReleaseAlias + `)$`)
+var ownRevision = regexp.MustCompile(`^([0-9a-f]{7,64}|` + lastReleaseAlias + `)$`)
 
 var errNoHistory = errors.New("no git history with that commit is available")
 
@@ -43,7 +46,7 @@ func daemonAt(ctx context.Context, revision, maxServer string, o Options) (clust
 	}
 	defer func() { _ = os.RemoveAll(tree) }() // not needed again
 	if err := Checkout(ctx, revision, tree, o); err != nil {
-		return cluster.Build{}, fmt.Errorf("%w: %w; use a full clone", errNoHistory, err)
+		return cluster.Build{}, fmt.Errorf("%w: %w", errNoHistory, err)
 	}
 	all, err := pins.All(tree)
 	if err != nil {

@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strings"
 	"testing"
 	"testing/fstest"
 
@@ -20,6 +21,7 @@ func TestLastReleaseIsThatOfTheChangelog(t *testing.T) {
 
 // The daemon prints one word. A tag has the name of the release's commit.
 func TestUpgradesBeginWithTheLastReleaseIfGitHasIt(t *testing.T) {
+	NeedGit(t)
 	const server, file = natsPackage + " " + LatestServer, "cmd/membershipd/main.go"
 	source := func(word string) []byte { return []byte(`package main; func main() { print("` + word + `") }`) }
 	t.Chdir(t.TempDir())
@@ -45,6 +47,9 @@ func TestUpgradesBeginWithTheLastReleaseIfGitHasIt(t *testing.T) {
 		out, _ := exec.Command(b.Path).CombinedOutput() // then it is empty
 		if string(out) != want || (b.StandsInFor == "") != (want == "released") {
 			t.Errorf("%+v prints %q, want %q (%v)", b, out, want, err)
+		}
+		if b.Commit == "" || strings.HasSuffix(b.Commit, "-dirty") != (want == "present") {
+			t.Errorf("the %s source has the commit %q", want, b.Commit)
 		}
 		git("tag", "--force", lastRelease)
 	}

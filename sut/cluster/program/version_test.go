@@ -3,11 +3,11 @@ package program_test
 import (
 	"cmp"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus"
 	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/internal/pins"
 )
@@ -15,29 +15,18 @@ import (
 // TestVersionFollowsTheSources: a proof is about a binary, so a commit that changes no source of
 // the daemon must not change the version that is linked into it.
 func TestVersionFollowsTheSources(t *testing.T) {
-	needGit(t)
-	tree, err := program.FindSource(".")
-	if err != nil {
+	clone := t.TempDir()
+	if err := os.CopyFS(clone, unibus.Source); err != nil {
 		t.Fatal(err)
 	}
-	clone := filepath.Join(t.TempDir(), "tree")
-	run := func(dir, program string, args ...string) string {
+	version := func() string {
 		t.Helper()
-		cmd := exec.Command(program, args...)
-		cmd.Dir = dir
-		cmd.Env = append(os.Environ(), "GIT_AUTHOR_NAME=t", "GIT_AUTHOR_EMAIL=t@t", "GIT_COMMITTER_NAME=t",
-			"GIT_COMMITTER_EMAIL=t@t")
-		out, err := cmd.CombinedOutput()
+		v, err := program.SourceVersion(os.DirFS(clone))
 		if err != nil {
-			t.Fatalf("%s %v: %v\n%s", program, args, err, out)
+			t.Fatal(err)
 		}
-		return strings.TrimSpace(string(out))
+		return v
 	}
-	if _, err := os.Stat(filepath.Join(tree, ".git")); err != nil {
-		t.Skip("the source has no git history")
-	}
-	run(tree, "git", "clone", "-q", "--shared", tree, clone)
-	version := func() string { return run(clone, "sh", "cmd/membershipd/version.sh") }
 	change := func(name string) {
 		t.Helper()
 		f, err := os.OpenFile(filepath.Join(clone, name), os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o644)
@@ -52,19 +41,13 @@ func TestVersionFollowsTheSources(t *testing.T) {
 	for _, name := range []string{"README.md", "sut/deploy/cluster/nodes.env", "cmd/membershipd/main_test.go",
 		"cmd/chaos/main.go", "reports/html.go"} {
 		change(name)
-		run(clone, "git", "add", "-A")
-		run(clone, "git", "commit", "-q", "-m", "change "+name)
 		if got := version(); got != before {
 			t.Errorf("a change of %s changes the version from %s to %s", name, before, got)
 		}
 	}
 	change("cmd/membershipd/main.go")
-	if got := version(); got != before+"-dirty" {
-		t.Errorf("the version of changed sources is %s, want %s-dirty", got, before)
-	}
-	run(clone, "git", "commit", "-q", "-a", "-m", "change the daemon")
 	if got := version(); got == before || strings.HasSuffix(got, "-dirty") {
-		t.Errorf("a new commit of the daemon has the version %s, as before", got)
+		t.Errorf("a changed daemon has the version %s, as before", got)
 	}
 }
 
