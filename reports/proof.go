@@ -47,6 +47,8 @@ type Build struct {
 	Kind    string `json:"kind"` // "membershipd", "nats-server" or "chaos"
 	Version string `json:"version"`
 	Digest  string `json:"digest"` // sha256:<hex> of the binary
+	// Commit is that of the clone in which the daemon was built, if any, with "-dirty" if its sources were changed.
+	Commit string `json:"commit,omitempty"`
 	// Sync is JetStream's sync policy in this run: "always", an interval, or why it has neither.
 	Sync string `json:"sync,omitempty"`
 	// FileSystem is the model of the nodes' disks, if the run chose one.
@@ -113,6 +115,8 @@ type Evidence struct {
 	Rules int `json:"rules,omitempty"`
 	// Repeats is the evidence digest of the stalled run that this one repeats, see [Proof.Replaces].
 	Repeats string `json:"repeats,omitempty"`
+	// UpgradedFrom is the digest of the binary with which an upgrade began. It is "" if the present source stood in.
+	UpgradedFrom string `json:"upgraded_from,omitempty"`
 }
 
 // Name is the scenario with its variant, for people.

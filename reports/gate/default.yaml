@@ -28,6 +28,13 @@ require:
 # that had no source to test, or none of your own files, add regressions-tests or own-regressions above.
 require_regressions: true
 
+# Optional: rolling-upgrade must have begun with the last release or with --previous. Without git's
+# history it begins with the present source.
+# require_real_upgrade: true
+
+# Optional, and only for `chaos nightly --policy`: the night must explore against an earlier build.
+# require_night_baseline: true
+
 # Planned scenarios that this machine may lack support for. Others that were not run stop the gate.
 allow_not_run: []
 

@@ -162,6 +162,9 @@ func (g Gate) Decide(dirs []string) Decision {
 	d.planned(g.Policy, run.Plan, proofs)
 	d.required(g.Policy, run.Plan, proofs)
 	d.requirements(g.Policy, proofs)
+	if g.Policy.RequireRealUpgrade {
+		d.realUpgrade(proofs)
+	}
 	d.selfTests(g.Policy, proofs)
 	d.bounds(g.Policy, proofs)
 	if g.Baseline != nil {
@@ -274,6 +277,19 @@ func (d *Decision) required(policy Policy, plan reports.Plan, proofs map[string]
 			d.add("require "+name, Inconclusive, "No scenario of that name or family has passed in this run.")
 		}
 	}
+}
+
+// realUpgrade demands that the build under test has passed an upgrade from another one.
+func (d *Decision) realUpgrade(proofs map[string]*reports.Proof) {
+	for _, p := range proofs {
+		ev := p.Evidence
+		fromAnother := ev.UpgradedFrom != "" && ev.UpgradedFrom != ev.Build.Digest
+		if fromAnother && ev.Variant == "" && p.Status == reports.StatusPass {
+			return
+		}
+	}
+	d.add("require_real_upgrade", Inconclusive, "No bundle shows a passed upgrade from an earlier build. "+
+		"Run rolling-upgrade in a full clone, or name the deployed binary with --previous.")
 }
 
 // selfTests demands that the checkers have detected enough corrupted histories.

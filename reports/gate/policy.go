@@ -59,6 +59,11 @@ type Policy struct {
 	Bounds        []Bound       `yaml:"bounds"`
 	// RequireRegressions demands each scenario in [reports.Plan.Regressions].
 	RequireRegressions bool `yaml:"require_regressions"`
+	// RequireRealUpgrade demands an upgrade from another build, see [reports.Evidence.UpgradedFrom].
+	RequireRealUpgrade bool `yaml:"require_real_upgrade"`
+	// RequireNightBaseline demands that a night explores against an earlier build. No bundle shows that, so
+	// 'chaos nightly' checks it, and [Gate] does not.
+	RequireNightBaseline bool `yaml:"require_night_baseline"`
 
 	// Of a policy in an earlier format: what it asks for beyond the above, and how it is read.
 	requirements []requirement

@@ -201,6 +201,14 @@ func (r *Run) firstBuild() (b cluster.Build, missing string) {
 	return b, ""
 }
 
+// upgradedFrom returns [reports.Evidence.UpgradedFrom].
+func (r *Run) upgradedFrom() string {
+	if from := r.Settings.Previous[r.Build.Kind]; r.Scenario.Upgrade && from.StandsInFor == "" {
+		return from.Digest
+	}
+	return ""
+}
+
 // judgeGrace is how long a cancelled run waits for its proof. Only a very long record takes more.
 const judgeGrace = 5 * time.Second
 
@@ -259,7 +267,9 @@ func (r *Run) evidence() reports.Evidence {
 	return reports.Evidence{
 		Plan: plan, Scenario: s.Name, Family: s.Family, Doc: s.Doc, Variant: s.Variant(), Repeats: set.Repeats,
 		Seed: set.Seed, Command: command, Started: r.started.UTC(), Harness: set.Harness, Env: set.Env,
+		UpgradedFrom: r.upgradedFrom(),
 		Build: reports.Build{Kind: string(r.Build.Kind), Version: r.Build.Version, Digest: r.Build.Digest,
+			Commit: r.Build.Commit,
 			Sync: launch.SyncPolicy(cluster.Spec{Build: r.Build, Sync: cmp.Or(s.Sync, set.Sync), Config: s.Config,
 				Settings: s.ServerSettings}),
 			FileSystem: string(s.fileSystem(set)),

@@ -98,6 +98,17 @@ func (s *session) buildHelpers(ctx context.Context, opts program.Options, powerF
 	return err
 }
 
+// sayMissingHistory tells before the first build that the daemon's upgrade cannot begin with the last release.
+func (s *session) sayMissingHistory(ctx context.Context) {
+	upgrades := slices.ContainsFunc(s.list, func(sc engine.Scenario) bool { return sc.Upgrade && !sc.Control })
+	if !upgrades || s.kind != engine.DefaultKind || s.opts.Previous != "" {
+		return
+	}
+	if err := program.CheckHistory(ctx, program.LastRelease, s.buildOptions()); err != nil {
+		s.note("no real upgrade is tested: %v, or name the deployed binary with --previous", err)
+	}
+}
+
 // buildPrevious builds the versions that upgrades begin with. A bad file of the user is an error.
 func (s *session) buildPrevious(ctx context.Context) error {
 	say := func(text string) { s.note("%s", text) }

@@ -221,6 +221,7 @@ func (s *session) prepare(ctx context.Context) error {
 	if len(s.skipped) > 0 {
 		s.note("does not apply to %s: %s", o.SUT, strings.Join(s.skipped, ", "))
 	}
+	s.sayMissingHistory(ctx)
 	s.meetNeeds()
 	if err := s.build(ctx); err != nil {
 		return err

@@ -28,6 +28,7 @@ func (m masks) of(text string) string {
 }
 
 func (m masks) build(b cluster.Build) cluster.Build {
+	b.Commit = "" // no placeholder: a copy without git must give the same run
 	if filepath.IsAbs(b.Source) {
 		b.Source = m.of(b.Source)
 	}
@@ -67,6 +68,9 @@ func (j Job) Unmask(ev *reports.Evidence) {
 	ev.Harness, ev.Env, ev.Plan.Run = j.Harness, j.Env, j.RunID
 	if j.Plan.Run != "" {
 		ev.Plan = j.Plan
+	}
+	if ev.Build.Digest == j.Build.Digest {
+		ev.Build.Commit = j.Build.Commit
 	}
 	_, m := j.masked()
 	var pairs []string

@@ -18,7 +18,7 @@ func jobIn(dir string) Job {
 "steps": [{"verb": "upgrade", "args": {"to": "DIR/fork"}},
   {"verb": "push-account", "args": {"credentials": "DIR/user"}}]}`
 	return Job{Experiment: []byte(strings.ReplaceAll(experiment, "DIR", dir)), RunID: dir, Plan: reports.Plan{Run: dir},
-		Env: reports.Environment{Kernel: dir}, Build: cluster.Build{Source: dir + "/server"},
+		Env: reports.Environment{Kernel: dir}, Build: cluster.Build{Source: dir + "/server", Commit: dir},
 		Files: map[string][]byte{dir + "/user": {1}}, Builds: map[string]cluster.Build{dir + "/fork": {Source: dir}}}
 }
 
@@ -37,7 +37,7 @@ func TestNoPathEntersTheSimulation(t *testing.T) {
 	ev := reports.Evidence{Command: p.Command + " --seed 1", NotExamined: p.LeftOut}
 	jobIn("/a").Unmask(&ev)
 	if ev.Command != "chaos run /a/x.yaml --seed 1" || ev.NotExamined[0] != "/a/s.json has a colour" ||
-		ev.Plan.Run != "/a" || ev.Env.Kernel != "/a" {
+		ev.Plan.Run != "/a" || ev.Env.Kernel != "/a" || ev.Build.Commit != "/a" {
 		t.Errorf("the evidence lacks the real texts: %+v", ev)
 	}
 }
