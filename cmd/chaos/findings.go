@@ -98,6 +98,8 @@ func saveSummary(out io.Writer, dir string, s explore.Summary) error {
 	switch {
 	case s.Findings() > 0:
 		return reports.StatusFail.Errorf("%d findings; see %s", s.Findings(), dir)
+	case s.Interrupted:
+		return reports.StatusInconclusive.Errorf("the search was interrupted before its limit, after %d runs", s.Runs)
 	case s.Undecided() > 0:
 		return reports.StatusInconclusive.Errorf("%d failures are too rare to tell whether %s has them too; see %s",
 			s.Undecided(), s.Against, dir)

@@ -29,7 +29,8 @@ Every planned scenario must have exactly one, or a stalled one and its repeat.
 For the shards of 'chaos explore' it adds up the totals, joins the corpora, and keeps the smallest
 finding of each cause.
 
-Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused.`,
+Exit code 0: joined. 1: joined, and an exploration has findings. 2: refused. 3: joined, and an
+exploration is inconclusive, for example because a shard was interrupted.`,
 		Example: `  chaos run --seed 7 --run-id nightly-42 --shard 1/3 --out part-1      on one machine each
   chaos merge --out proofs part-1 part-2 part-3
   chaos gate proofs

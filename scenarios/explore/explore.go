@@ -172,6 +172,8 @@ func Explore(ctx context.Context, s Setup, opts Options) (Summary, error) {
 	if err := workers.Wait(); err != nil && ctx.Err() == nil {
 		return e.summary, err
 	}
+	limited := opts.For > 0 || opts.Runs > 0 || opts.Stale > 0
+	e.summary.Interrupted = limited && ctx.Err() != nil
 	if runs := e.summary.Runs; runs < opts.Runs && opts.For > 0 && time.Since(e.began) >= opts.For {
 		e.summary.addNotes([]string{fmt.Sprintf("the %v were over after %d of %d runs", opts.For, runs, opts.Runs)})
 	}

@@ -22,8 +22,10 @@ spec:
   completions: 8 # as in --shard
   parallelism: 8
   backoffLimitPerIndex: 0
-  podFailurePolicy: # a pod that is evicted starts again
+  podFailurePolicy: # a pod that is evicted exits with 3, and starts again
     rules:
+      - action: FailIndex # unless it has findings: a second start would replace their list
+        onExitCodes: { operator: In, values: [1] }
       - action: Ignore
         onPodConditions: [{ type: DisruptionTarget }]
   template:

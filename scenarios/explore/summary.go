@@ -22,6 +22,8 @@ type Summary struct {
 	Shards int    `json:"shards"`
 
 	Version string `json:"version,omitempty"` // of the build
+	// Interrupted means that the search, or one of its shards, was stopped before its limit of time or runs.
+	Interrupted bool `json:"interrupted,omitempty"`
 
 	Runs     int    `json:"runs"`
 	Clusters int    `json:"clusters,omitempty"` // that were formed for them
@@ -330,6 +332,7 @@ func readShards(dirs []string) ([]Summary, error) {
 func (s *Summary) add(shard Summary) {
 	s.Runs, s.Virtual, s.Elapsed = s.Runs+shard.Runs, s.Virtual+shard.Virtual, max(s.Elapsed, shard.Elapsed)
 	s.Clusters += shard.Clusters
+	s.Interrupted = s.Interrupted || shard.Interrupted
 	s.Checkups = s.Checkups.plus(shard.Checkups)
 	for name, n := range shard.Failed {
 		s.Failed[name] += n
