@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/spelling"
 )
 
@@ -31,6 +32,8 @@ type exploreFlags struct {
 	corpus  string
 	against string
 	json    bool
+
+	againstSource string // folder with the source of against; "" if the name is enough to build it
 }
 
 const checkUsage = "run 'chaos check' at the end of each run, and compare it with the claims"
@@ -55,7 +58,8 @@ OUT/exploration.json has the totals, and the functions that no run has reached.
 			titled("Topologies:", explore.Topologies()) + titled("Settings:", explore.Settings()) +
 			titled("Features:", explore.Features()) + `
 It needs neither Docker nor privileges. Exit codes: 0 no finding or only known bugs, 1 findings,
-2 bad input, 3 no run has ended, most runs were inconclusive, or --against could not decide.`,
+2 bad input, 3 no run has ended, most runs were inconclusive, --against could not decide, or the
+search was interrupted before its limit.`,
 		Example: `  chaos explore --for 10m
   chaos explore --for 10m --sut nats-server@v2.10.22
   chaos explore --for 10m --sut ../nats-server  your own clone, with its uncommitted changes
@@ -142,6 +146,10 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	if err := cmp.Or(err, f.opts.Check(), f.target.Check()); err != nil {
 		return err
 	}
+	baseline := cmp.Or(f.againstSource, f.against)
+	if err := program.CheckHistory(ctx, baseline, program.Options{}); err != nil {
+		return fmt.Errorf("--against: %w", err)
+	}
 	out := stdout
 	if f.json {
 		out = io.Discard
@@ -151,7 +159,7 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	}
 	setup, err := prepare(ctx, f.target, out)
 	if err == nil && f.against != "" {
-		setup, err = setup.Against(ctx, f.against, out)
+		setup, err = setup.Against(ctx, baseline, out)
 	}
 	if err != nil {
 		return err
@@ -170,6 +178,9 @@ func (f *exploreFlags) explore(ctx context.Context, stdout io.Writer) error {
 	saved := &findings{dir: f.out, out: out}
 	f.opts.Found, f.opts.Example = saved.save, saved.saveExample
 	s, err := explore.Explore(ctx, setup, f.opts)
+	if f.againstSource != "" {
+		s.Against = f.against // each shard has another folder
+	}
 	saved.nameFiles(s)
 	if err == nil && f.json {
 		err = printJSON(stdout, s)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/cmd/internal/nightly"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/reports/gate"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/spelling"
 )
@@ -31,8 +32,12 @@ type night struct {
 	plan     []nightly.Column
 	out      io.Writer
 
-	exploreFor time.Duration
-	baseline   string // of the exploration
+	policyFile string
+	policy     gate.Policy
+
+	exploreFor     time.Duration
+	baseline       string // of the exploration
+	baselineSource string // its folder, if it does not come from git
 }
 
 func nightlyCmd() *cobra.Command {
@@ -46,7 +51,8 @@ draws OUT/` + reports.MatrixHTML + `. Keep OUT/` +
 			nightly.NightsFile + ` from night to night: the page then shows what is new.
 
 With --explore it also searches for failures of membershipd that the baseline lacks. A green night then
-admits the build as the next baseline. The first baseline is the last release.
+admits the build as the next baseline. The first baseline is the last release. Where git lacks
+the baseline, the night takes it from OUT/` + nightly.SourceFile + `, or says in its first lines what stands in.
 
 With --shard it runs one part, into OUT/shards. --report does the rest when all parts are there.
 
@@ -67,6 +73,14 @@ plan does not skip it.`,
 			if err := n.readPlan(); err != nil {
 				return fmt.Errorf("--plan: %w", err)
 			}
+			if err := n.readPolicy(); err != nil {
+				return fmt.Errorf("--policy: %w", err)
+			}
+			record, err := nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
+			if err != nil {
+				return err
+			}
+			n.baseline = record.Baseline()
 			if report {
 				return n.reportShards()
 			}
@@ -81,6 +95,7 @@ plan does not skip it.`,
 	fl.StringVar(&n.opts.Backend, "backend", "docker", "where the clusters run, as for 'chaos run'")
 	fl.BoolVar(&n.opts.JSON, "json", false, "print progress and the result as JSON lines")
 	fl.StringVar(&n.planFile, "plan", "", "`file` with builds and their expected results, up to 1 MiB")
+	fl.StringVar(&n.policyFile, "policy", "", "`file` with the policy of the gate (default: the built-in one)")
 	fl.BoolVar(&printPlan, "print-plan", false, "print the built-in plan and exit")
 	fl.BoolVar(&report, "report", false, "run nothing: join the shards in OUT/shards, and judge them")
 	fl.Var(spelling.Flag(&n.exploreFor, 0), "explore", "`duration` of the search against the baseline, in each shard")
@@ -104,6 +119,14 @@ func (n *night) readPlan() (err error) {
 	return err
 }
 
+func (n *night) readPolicy() (err error) {
+	for i := range n.plan {
+		n.plan[i].Policy = n.policyFile
+	}
+	n.policy, _, err = gateFlags{policy: n.policyFile}.loadPolicy()
+	return err
+}
+
 // run runs one shard. A night without shards is one of one, and gets its report at once.
 func (n *night) run(ctx context.Context) error {
 	shard, err := runner.ParseShard(cmp.Or(n.opts.Shard, "1/1"), os.Getenv)
@@ -113,6 +136,17 @@ func (n *night) run(ctx context.Context) error {
 	dir := filepath.Join(n.opts.Out, shardsFolder, fmt.Sprintf("%d-of-%d", shard.Index, shard.Count))
 	runs, err := n.runs(dir)
 	if err != nil {
+		return err
+	}
+	if err := n.checkHistory(ctx); err != nil {
+		return err
+	}
+	scratch, err := os.MkdirTemp("", "unibus-baseline-")
+	if err != nil {
+		return err
+	}
+	defer func() { _ = os.RemoveAll(scratch) }() // not needed again
+	if err := n.chooseBaseline(ctx, scratch); err != nil {
 		return err
 	}
 	if err := os.RemoveAll(filepath.Join(dir, explorationFolder)); err != nil {
@@ -161,9 +195,7 @@ func (n *night) runs(dir string) (all []runner.Options, err error) {
 		}
 		all = append(all, o)
 	}
-	record, err := nightly.ReadNights(filepath.Join(n.opts.Out, nightly.NightsFile))
-	n.baseline = record.Baseline()
-	return all, err
+	return all, nil
 }
 
 func judgeColumn(c nightly.Column, proofs []reports.Proof) (surprises []error) {

@@ -13,9 +13,10 @@ import (
 )
 
 func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
-	const clean, dirty = "0.5.0-dev+abcdef0", "0.5.0-dev+abcdef0-dirty"
+	const clean, other = "0.5.0-dev+0123456789ab", "0.5.0-dev+ba9876543210"
 	for name, c := range map[string]struct {
 		proved, explored, admitted string
+		commit                     string
 		inconclusive, lostShards   int
 		ungated                    bool
 		problems                   []string
@@ -25,8 +26,9 @@ func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
 		"inconclusive":  {inconclusive: 2},
 		"lost shard":    {lostShards: 1},
 		"no gate":       {ungated: true},
-		"uncommitted":   {proved: dirty, explored: dirty},
-		"another build": {proved: dirty},
+		"uncommitted":   {commit: "abcdef0-dirty"},
+		"a release":     {proved: "0.5.0", explored: "0.5.0", admitted: "membershipd@abcdef0"},
+		"another build": {proved: other},
 	} {
 		shard := t.TempDir()
 		n := night{opts: &runner.Options{Out: t.TempDir()}, out: io.Discard,
@@ -37,7 +39,8 @@ func TestOnlyAWholeGreenNightMovesTheBaseline(t *testing.T) {
 			t.Fatal(err)
 		}
 		explored, searchErr := n.joinExploration([]string{shard})
-		proof := reports.Proof{Evidence: reports.Evidence{Build: reports.Build{Version: cmp.Or(c.proved, clean)}}}
+		proof := reports.Proof{Evidence: reports.Evidence{Build: reports.Build{Version: cmp.Or(c.proved, clean),
+			Commit: cmp.Or(c.commit, "abcdef0")}}}
 		m := reports.Matrix{Night: &reports.Night{Problems: c.problems},
 			Columns: []reports.MatrixColumn{{Proofs: []reports.Proof{proof}}}}
 		if err := n.publish(m, nightly.Night{}, explored); err != nil {

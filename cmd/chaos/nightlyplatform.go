@@ -50,11 +50,11 @@ func (n *night) saySkips(c nightly.Column, platform string) {
 }
 
 // withoutGate ends a sentence about skipped scenarios if the gate cannot pass without them.
-// Otherwise it returns "".
+// Otherwise it returns "". A policy of the user is always applied.
 func withoutGate(c nightly.Column, platform string) string {
 	policy, _ := gate.Default() // without it nothing is required, and the gate reports the error
 	required := c.SkippedOf(platform, policy.Require)
-	if !c.Gate || len(required) == 0 {
+	if !c.Gate || c.Policy != "" || len(required) == 0 {
 		return ""
 	}
 	return "; the deploy gate is not applied, because it requires " + strings.Join(required, ", ")

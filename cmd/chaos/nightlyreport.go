@@ -86,7 +86,7 @@ func (n *night) join(c nightly.Column, shards []string) (proofs []reports.Proof,
 		err = merge(printable(n.text()), whole, parts)
 	}
 	if err == nil && c.Gate && withoutGate(c, platform) == "" {
-		err = runGate(printable(n.text()), gateFlags{}, scenarios.Expected, []string{whole})
+		err = runGate(printable(n.text()), gateFlags{policy: c.Policy}, scenarios.Expected, []string{whole})
 	}
 	if err != nil {
 		errs = append(errs, fmt.Errorf("%s: %w", c.Build, err))
@@ -106,7 +106,13 @@ func (n *night) publish(m reports.Matrix, tonight nightly.Night, explored string
 	if n.planFile != "" {
 		m.Command += fmt.Sprintf(" --plan %q", n.planFile)
 	}
-	admission := n.admit(&record, m, explored)
+	if n.policyFile != "" {
+		m.Command += fmt.Sprintf(" --policy %q", n.policyFile)
+	}
+	admission, err := n.admit(&record, m, explored)
+	if err != nil {
+		return err
+	}
 	page, err := m.HTML()
 	if err != nil {
 		return err

@@ -7,10 +7,13 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
-	"regexp"
+	"path/filepath"
 	"slices"
 
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/sut/cluster/program"
+	"github.com/unibus/unibus/sut/membershipd/durable"
+	"github.com/unibus/unibus/sut/spelling"
 )
 
 const (
@@ -19,6 +22,8 @@ const (
 
 	nightsFormat = "unibus-nights/1"
 	keptNights   = 14
+
+	maxNightsBytes = 32 << 20
 )
 
 // Nights is the record of the last nights.
@@ -26,6 +31,7 @@ type Nights struct {
 	Format string  `json:"format"`
 	Nights []Night `json:"nights"` // the latest first
 	// Admitted is the last build that passed a whole night, as "membershipd@COMMIT". It outlasts that night's entry.
+	// A build without a commit is "membershipd@VERSION", and only [SourceFile] has its source.
 	Admitted string `json:"admitted,omitempty"`
 }
 
@@ -37,7 +43,7 @@ type Night struct {
 
 // ReadNights returns an empty record if the file does not exist.
 func ReadNights(path string) (n Nights, err error) {
-	text, err := os.ReadFile(path)
+	text, err := spelling.ReadFile(path, maxNightsBytes)
 	if errors.Is(err, fs.ErrNotExist) {
 		return Nights{Format: nightsFormat}, nil
 	}
@@ -65,19 +71,7 @@ func (n *Nights) Add(tonight Night) (earlier []reports.Outcome) {
 }
 
 // Baseline is the build with which the next night compares its failures.
-func (n *Nights) Baseline() string { return cmp.Or(n.Admitted, "membershipd@last-release") }
-
-// committed matches what cmd/membershipd/version.sh prints for a clean tree without a tag.
-var committed = regexp.MustCompile(`-dev\+([0-9a-f]+)$`)
-
-// Admit makes a version of the daemon the baseline, if git can give its source again.
-func (n *Nights) Admit(version string) bool {
-	m := committed.FindStringSubmatch(version)
-	if m != nil {
-		n.Admitted = "membershipd@" + m[1]
-	}
-	return m != nil
-}
+func (n *Nights) Baseline() string { return cmp.Or(n.Admitted, program.LastRelease) }
 
 // Write replaces the file as a whole.
 func (n *Nights) Write(path string) error {
@@ -85,8 +79,22 @@ func (n *Nights) Write(path string) error {
 	if err != nil {
 		return err
 	}
-	if err := os.WriteFile(path+".new", append(text, '\n'), 0o644); err != nil {
+	return replaceFile(path, append(text, '\n'))
+}
+
+// replaceFile leaves the old file or the new one, also after a power failure. Others may read it.
+func replaceFile(path string, content []byte) error {
+	f, err := os.OpenFile(path+".new", os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o644)
+	if err != nil {
 		return err
 	}
-	return os.Rename(path+".new", path)
+	_, err = f.Write(content)
+	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
+		return err
+	}
+	if err := os.Rename(f.Name(), path); err != nil {
+		return err
+	}
+	_ = durable.SyncDir(filepath.Dir(path)) // Windows and some shared folders cannot
+	return nil
 }

@@ -30,6 +30,9 @@ type Column struct {
 	Also  []string `yaml:"also"` // the same, in addition
 	Gate  bool     `yaml:"gate"` // the deploy gate must pass
 
+	// Policy is the file of --policy; "" for the built-in policy.
+	Policy string `yaml:"-"`
+
 	// SkipOn lists the scenarios that a platform cannot run, by a pattern of GOOS/GOARCH.
 	SkipOn map[string][]string `yaml:"skip_on"`
 
