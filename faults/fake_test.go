@@ -112,9 +112,8 @@ func (n *fakeNode) life() cluster.State {
 	return cluster.State{Running: true, PID: 10 + n.lives, StartTime: uint64(1000 * n.lives)}
 }
 
-func (n *fakeNode) ID() cluster.NodeID           { return n.id }
-func (n *fakeNode) Endpoints() cluster.Endpoints { return cluster.Endpoints{Monitor: n.monitor} }
-func (n *fakeNode) Agent() cluster.Agent         { return n }
+func (n *fakeNode) ID() cluster.NodeID   { return n.id }
+func (n *fakeNode) Agent() cluster.Agent { return n }
 func (n *fakeNode) Logs(context.Context) (io.ReadCloser, error) {
 	return io.NopCloser(strings.NewReader("")), nil
 }
@@ -446,25 +445,6 @@ func (c *fakeCluster) lost() []string {
 		}
 	}
 	return out
-}
-
-// telling gives every node a /varz with its clock.
-func (c *fakeCluster) telling(t *testing.T) {
-	t.Helper()
-	for _, n := range c.nodes {
-		srv := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
-			n.c.mu.Lock()
-			defer n.c.mu.Unlock()
-			if n.mute > 0 {
-				n.mute--
-				http.Error(w, "it is down", http.StatusBadGateway)
-				return
-			}
-			_ = json.NewEncoder(w).Encode(map[string]any{"now": time.Now().Add(n.wrong.Ahead(time.Since(n.wrongSince)))})
-		}))
-		t.Cleanup(srv.Close)
-		n.monitor = srv.URL
-	}
 }
 
 // view is the monitoring of a group: its leader and the nodes with replicas.

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/unibus/unibus/faults"
@@ -20,7 +21,7 @@ var wholeRun = []string{"absent", "decided", "in-force", "others", "still-on", "
 func prepare(t *testing.T, e faults.Definition, c *fakeCluster, victims ...cluster.NodeID) {
 	t.Helper()
 	if e.Group == "clock" {
-		c.telling(t)
+		c.telling()
 	}
 	if e.Name != "wipe" {
 		return
@@ -48,8 +49,7 @@ func TestEveryFaultRunsThroughItsStages(t *testing.T) {
 				victims = []cluster.NodeID{"n1", "n2", "n3"}
 				f = e.New(victims...)
 			}
-			t.Run(f.Name(), func(t *testing.T) {
-				t.Parallel()
+			t.Run(f.Name(), inVirtualTime(func(t *testing.T) {
 				c := newFake(3)
 				prepare(t, e, c, victims...)
 				i, s := newInjector(c)
@@ -71,7 +71,7 @@ func TestEveryFaultRunsThroughItsStages(t *testing.T) {
 				if !s.seen["in-force"].InForce || s.seen["absent"].InForce || s.seen["healed"].InForce || s.seen["healed"].Partial {
 					t.Errorf("observations: %+v", s.seen)
 				}
-			})
+			}))
 		}
 	}
 }
@@ -83,8 +83,7 @@ func enough(e faults.Definition) []cluster.NodeID {
 
 func TestNoopIsNeverInForce(t *testing.T) {
 	for _, e := range faults.Catalogue() {
-		t.Run(e.Name, func(t *testing.T) {
-			t.Parallel()
+		t.Run(e.Name, inVirtualTime(func(t *testing.T) {
 			c := newFake(3)
 			prepare(t, e, c, "n2", "n3")
 			i, s := newInjector(c)
@@ -100,7 +99,7 @@ func TestNoopIsNeverInForce(t *testing.T) {
 			if slices.Contains(s.stages, "in-force") || !slices.Contains(s.stages, "not-seen") {
 				t.Errorf("stages %v", s.stages)
 			}
-		})
+		}))
 	}
 }
 
@@ -201,8 +200,7 @@ func TestIneffectiveFaultIsNotInForce(t *testing.T) {
 		{"cut-clients", func(n *fakeNode) { n.leaky = true }},
 	}
 	for _, tc := range cases {
-		t.Run(tc.fault, func(t *testing.T) {
-			t.Parallel()
+		t.Run(tc.fault, inVirtualTime(func(t *testing.T) {
 			c := newFake(3)
 			tc.spoil(c.node("n2"))
 			e, ok := faults.Lookup(tc.fault)
@@ -210,7 +208,7 @@ func TestIneffectiveFaultIsNotInForce(t *testing.T) {
 				t.Fatal("no such fault")
 			}
 			if e.Group == "clock" {
-				c.telling(t)
+				c.telling()
 			}
 			i, _ := newInjector(c)
 			patient(i, e)
@@ -222,7 +220,7 @@ func TestIneffectiveFaultIsNotInForce(t *testing.T) {
 			if !errors.As(err, &stage) || stage.Last.Detail == "" {
 				t.Errorf("the error %v carries no observation", err)
 			}
-		})
+		}))
 	}
 }
 
@@ -422,9 +420,9 @@ func TestFaultThatEndsDuringTheHoldIsSeen(t *testing.T) {
 // The probe notices a clock skew that has expired.
 func TestClockThatLapsesIsSeen(t *testing.T) {
 	for _, fault := range []string{"clock-forward", "clock-strobe", "clock-drift"} {
-		t.Run(fault, func(t *testing.T) {
+		t.Run(fault, inVirtualTime(func(t *testing.T) {
 			c := newFake(3)
-			c.telling(t)
+			c.telling()
 			i, s := newInjector(c)
 			e, _ := faults.Lookup(fault)
 			patient(i, e)
@@ -438,7 +436,7 @@ func TestClockThatLapsesIsSeen(t *testing.T) {
 			if !errors.Is(err, faults.ErrNotInForce) || s.seen["not-seen"].InForce || s.stages[len(s.stages)-1] != "healed" {
 				t.Errorf("run: %v, stages %v, %+v", err, s.stages, s.seen["not-seen"])
 			}
-		})
+		}))
 	}
 }
 
@@ -447,10 +445,9 @@ func TestClockThatLapsesIsSeen(t *testing.T) {
 func TestClockOfADaemonThatIsDown(t *testing.T) {
 	for _, fault := range []string{"clock-forward", "clock-strobe", "clock-drift"} {
 		for name, mute := range map[string]int{"for a moment": 5, "for good": math.MaxInt} {
-			t.Run(fault+" "+name, func(t *testing.T) {
-				t.Parallel()
+			t.Run(fault+" "+name, inVirtualTime(func(t *testing.T) {
 				c := newFake(3)
-				c.telling(t)
+				c.telling()
 				i, s := newInjector(c)
 				e, _ := faults.Lookup(fault)
 				patient(i, e)
@@ -469,7 +466,7 @@ func TestClockOfADaemonThatIsDown(t *testing.T) {
 				case mute == math.MaxInt && (err == nil || faults.IsProbeError(err)):
 					t.Errorf("run: %v, as if it had been seen; stages %v", err, s.stages)
 				}
-			})
+			}))
 		}
 	}
 }
@@ -498,7 +495,7 @@ func TestHealTriesAgain(t *testing.T) {
 
 func TestInterruptedRunIsHealed(t *testing.T) {
 	for _, e := range faults.Catalogue() {
-		t.Run(e.Name, func(t *testing.T) {
+		t.Run(e.Name, inVirtualTime(func(t *testing.T) {
 			c := newFake(3)
 			prepare(t, e, c, "n2", "n3")
 			i, s := newInjector(c)
@@ -511,7 +508,7 @@ func TestInterruptedRunIsHealed(t *testing.T) {
 			if len(c.drops) > 0 || e.Name != "wipe" && (!c.node("n2").state.Running || c.node("n2").state.Paused) {
 				t.Errorf("something was left: %+v, %v", c.node("n2").state, c.drops)
 			}
-		})
+		}))
 	}
 }
 
@@ -644,7 +641,9 @@ func TestIsolateRulesAreOnBothEnds(t *testing.T) {
 	}
 }
 
-func TestIsolateKeepsItsLease(t *testing.T) {
+func TestIsolateKeepsItsLease(t *testing.T) { synctest.Test(t, isolateKeepsItsLease) }
+
+func isolateKeepsItsLease(t *testing.T) {
 	c := newFake(3)
 	f := faults.Isolate()("n2")
 	if err := f.Inject(t.Context(), c); err != nil {
@@ -848,7 +847,7 @@ func TestProbeThatFails(t *testing.T) {
 			return none, nil
 		}, faults.ErrNotInForce, false},
 	} {
-		t.Run(name, func(t *testing.T) {
+		t.Run(name, inVirtualTime(func(t *testing.T) {
 			looks = 0
 			i, s := newInjector(newFake(3))
 			f := &blind{Fault: faults.Kill()("n2"), probe: c.probe}
@@ -861,7 +860,7 @@ func TestProbeThatFails(t *testing.T) {
 				strings.Contains(last.Detail, "docker") {
 				t.Errorf("the record says %+v", last)
 			}
-		})
+		}))
 	}
 }
 
