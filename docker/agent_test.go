@@ -92,6 +92,7 @@ func startTogether(t *testing.T, c cluster.Cluster) {
 
 // TestUpAndDown runs membershipd. The other tests run nats-server.
 func TestUpAndDown(t *testing.T) {
+	t.Parallel()
 	d, _ := backend(t)
 	sub, err := program.Resolve(t.Context(), "membershipd", program.Options{GOOS: "linux"})
 	if err != nil {
@@ -128,6 +129,7 @@ func TestUpAndDown(t *testing.T) {
 
 // TestSignalsAndAgents uses one node for each test.
 func TestSignalsAndAgents(t *testing.T) {
+	t.Parallel()
 	d, sub := backend(t)
 	c := newCluster(t, d, sub, "test-agent")
 	t.Run("state after each signal", func(t *testing.T) { stateAfterEachSignal(t, c.Nodes()[2]) })

@@ -124,6 +124,7 @@ func awaitHealthy(t *testing.T, n cluster.Node) {
 
 // A leaf finds its hub again by name, and the harness by the same URL.
 func TestANodeReturnsWithAnotherAddress(t *testing.T) {
+	t.Parallel()
 	d, sub := backend(t)
 	ctx := t.Context()
 	c, err := d.NewCluster(ctx, cluster.Spec{RunID: "test-move", Name: "t", Build: sub, AdminKey: adminKey,
@@ -170,6 +171,7 @@ func awaitAnswer(t *testing.T, url, part string) {
 }
 
 func TestLifeOfACluster(t *testing.T) {
+	t.Parallel()
 	d, sub := backend(t)
 	c := newCluster(t, d, sub, "test-life")
 	_, err := d.NewCluster(t.Context(), cluster.Spec{RunID: "test-life", Name: "t", Build: sub, AdminKey: adminKey})

@@ -16,6 +16,7 @@ import (
 )
 
 func TestExample(t *testing.T) {
+	t.Parallel()
 	if err := docker.Available(t.Context()); err != nil {
 		t.Skipf("needs containers: %v", err)
 	}

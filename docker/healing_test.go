@@ -32,6 +32,7 @@ func ahead(t *testing.T, n cluster.Node) time.Duration {
 // TestStoppedAgentHeals stops the agent's container while it keeps a partition and a wrong clock:
 // both end by themselves within the lease.
 func TestStoppedAgentHeals(t *testing.T) {
+	t.Parallel()
 	d, sub := backend(t)
 	const run, wrong = "test-agent-stop", time.Hour
 	c := newCluster(t, d, sub, run)

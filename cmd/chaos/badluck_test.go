@@ -29,10 +29,10 @@ import (
 // wait ends when its condition holds.
 const (
 	badLuckStart = 8 * time.Minute // building what a run needs, on a cold cache and a busy machine
-	badLuckEnd   = 60 * time.Second
-	badLuckGone  = 2 * time.Minute // the engine vanishes: everything that talks to it has to notice by itself
-	badLuckPoll  = 50 * time.Millisecond
-	podThings    = 9 + 1 + 3 // containers, a network and volumes of a cluster of three
+	badLuckEnd   = commandBound
+	badLuckGone  = 2 * time.Minute        // the engine vanishes: everything that talks to it has to notice by itself
+	badLuckPoll  = 250 * time.Millisecond // a look costs the engine three lists
+	podThings    = 9 + 1 + 3              // containers, a network and volumes of a cluster of three
 	sweptTries   = 3
 )
 
@@ -96,7 +96,7 @@ func aRun(t *testing.T, e *containerEngine, phases bool, env ...string) *child {
 	if phases {
 		c.cmd.Args = append(c.cmd.Args, "--json")
 	}
-	c.cmd.Env = append(append(os.Environ(), "TMPDIR="+c.tmp), env...)
+	c.cmd.Env = append(append(os.Environ(), "TMPDIR="+c.tmp, noQueue), env...)
 	c.cmd.Stdout, c.cmd.Stderr = &c.out, &c.err
 	if err := c.cmd.Start(); err != nil {
 		t.Fatal(err)
@@ -501,6 +501,7 @@ func TestEngineGoneInMidRun(t *testing.T) {
 // TestSweepSilentEngine: a sweep fails if the engine accepts connections and never answers, because
 // it may still run containers of the harness.
 func TestSweepSilentEngine(t *testing.T) {
+	t.Parallel()
 	dir, err := os.MkdirTemp("", "silent-") // a test's own folder may be too long a path for a socket
 	if err != nil {
 		t.Fatal(err)

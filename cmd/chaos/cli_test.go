@@ -501,6 +501,7 @@ func TestMatrixListJSON(t *testing.T) {
 // TestAuditor: the installed binary alone judges bundles, on a machine without toolchain, source or
 // engine.
 func TestAuditor(t *testing.T) {
+	t.Parallel()
 	b, err := os.ReadFile(binary(t))
 	if err != nil {
 		t.Fatal(err)

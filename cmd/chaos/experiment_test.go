@@ -20,6 +20,7 @@ tls { cert_file: /etc/nats/cert.pem, key_file: /etc/nats/key.pem }
 `
 
 func TestSimulatedExperiment(t *testing.T) {
+	t.Parallel()
 	dir := t.TempDir()
 	write := func(name, content string) string {
 		path := filepath.Join(dir, name)

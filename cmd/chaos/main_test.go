@@ -14,10 +14,13 @@ import (
 )
 
 // commandBound is far more than a command needs that starts no cluster, on a busy machine.
-const commandBound = time.Minute
+const commandBound = 2 * time.Minute
 
 // runBound is the same for one that builds and runs clusters, on a cold cache.
 const runBound = 10 * time.Minute
+
+// noQueue lets a run start at once. Beside other tests, the queue would wait long for a quiet machine.
+const noQueue = "UNIBUS_CHAOS_QUEUE=off"
 
 // built is the installed command. It is built once, when the first test asks for it.
 var built struct {

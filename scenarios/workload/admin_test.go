@@ -19,6 +19,7 @@ import (
 
 // TestOperatorActions plays the actions on data, each first as a no-op, against one real server.
 func TestOperatorActions(t *testing.T) {
+	t.Parallel()
 	ctx, b := newTestbed(t, 1)
 	b.start(ctx, t)
 	fillOrders(ctx, t, b)

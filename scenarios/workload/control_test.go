@@ -120,6 +120,7 @@ func (s *settings) serve(t *testing.T, nc *nats.Conn) {
 }
 
 func TestControl(t *testing.T) {
+	t.Parallel()
 	ctx, b := newTestbed(t, 1)
 	b.start(ctx, t)
 	nc, err := nats.Connect(b.Nodes()[0].Endpoints().Client, nats.Nkey(b.env.Identity.Public(), b.env.Identity.Sign))

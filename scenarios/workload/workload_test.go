@@ -65,6 +65,7 @@ func (b *testbed) awaitOK(ctx context.Context, t *testing.T, kind history.Kind, 
 // All workloads run on a healthy cluster, pause, and go on while a leader is killed. The checkers
 // must accept the record, and detect every corruption of it.
 func TestWorkloads(t *testing.T) {
+	t.Parallel()
 	ctx, b := newTestbed(t, 3)
 	b.start(ctx, t)
 	notices := &workload.WorkQueue{Target: "NOTICES", Consumers: []string{"mail", "audit"}, MaxMsgs: 10}
@@ -188,6 +189,7 @@ func TestWorkloads(t *testing.T) {
 // Without a quorum no write is acknowledged, every operation returns within its timeout, and no
 // outcome claims more than it can.
 func TestWithoutQuorum(t *testing.T) {
+	t.Parallel()
 	ctx, b := newTestbed(t, 3)
 	if err := b.Nodes()[1].Start(ctx); err != nil {
 		t.Fatal(err)
@@ -258,6 +260,7 @@ func TestNotConnected(t *testing.T) {
 // A paused node does not answer: operations in flight have an unknown outcome, and their clients go
 // on.
 func TestPausedNode(t *testing.T) {
+	t.Parallel()
 	ctx, b := newTestbed(t, 1)
 	b.start(ctx, t)
 	ws := []workload.Workload{&workload.Streams{Publishers: 2, Timeout: 700 * time.Millisecond}}
