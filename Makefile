@@ -16,6 +16,8 @@ RUN_ID ?=
 REGRESSIONS ?=
 PREVIOUS ?=
 EXPLORE ?=
+# The policy of 'make gate' and 'make nightly'. Only the command line sets it.
+POLICY =
 # Random faults (SCENARIO=random-faults) and the soak.
 FOR ?=
 ALLOW_QUORUM_LOSS ?= $(ANY)
@@ -39,6 +41,8 @@ on = $(filter-out 0 no false,$(1))
 NATS = $(if $(filter packages release nightly nightly-report,$(MAKECMDGOALS)),newest)
 CHOOSE = GOFLAGS= GOOS= GOARCH= CGO_ENABLED=0 $(GO) run -trimpath ./sut/internal/pins/choose
 export GOFLAGS := $(shell $(GO) env GOFLAGS)
+# An unpacked archive may lie within another repository, which says nothing about it.
+override GOFLAGS += $(if $(wildcard .git),,-buildvcs=false)
 ifneq ($(NATS),)
 ifeq ($(MAKECMDGOALS),seam)
 unpinned := -unpinned $(if $(call on,$(PIN)),,-folder)
@@ -55,6 +59,7 @@ endif
 endif
 
 PROCS_FLAG = $(if $(PROCS),--procs $(PROCS))
+POLICY_FLAG = $(if $(POLICY),--policy "$(POLICY)")
 RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(SCENARIO) $(if $(SEED),--seed $(SEED)) $(if $(call on,$(FULL)),--full) \
 	$(if $(FOR),--for $(FOR)) $(if $(call on,$(ALLOW_QUORUM_LOSS)),--allow-quorum-loss) \
@@ -130,10 +135,10 @@ matrix: bin/chaos ## scenarios x systems under test (SUTS=a,b), drawn as a table
 nightly nightly-report: OUT = proofs-nightly
 nightly: bin/chaos ## every scenario on containers, nats-server beside it, the gate and the matrix page (SHARD=1/3 SEED=7)
 	@GOTOOLCHAIN=auto GOFLAGS= $(CHAOS) nightly --out $(OUT) $(PROCS_FLAG) $(if $(SEED),--seed $(SEED)) $(if $(SHARD),--shard $(SHARD)) \
-		$(if $(EXPLORE),--explore $(EXPLORE))
+		$(if $(EXPLORE),--explore $(EXPLORE)) $(POLICY_FLAG)
 
 nightly-report: bin/chaos ## join, verify and gate the shards of a night, and draw its page
-	@$(CHAOS) nightly --out $(OUT) --report
+	@$(CHAOS) nightly --out $(OUT) --report $(POLICY_FLAG)
 
 soak: bin/chaos ## N rounds of random faults (or of SCENARIO), each on a new cluster
 	@$(CHAOS) soak --rounds $(N) $(PROCS_FLAG) --sut $(SUT) --out $(OUT) --backend $(BACKEND) $(SCENARIO) \
@@ -184,7 +189,7 @@ verify: bin/chaos ## check every bundle in OUT, and every one that its index lis
 	@$(CHAOS) verify $(OUT)
 
 gate: bin/chaos $(if $(NATS),daemon) ## pass or stop a deploy on the bundles in OUT; with NATS they must be of that daemon
-	@$(CHAOS) gate $(if $(NATS),--build "$(DAEMON)") $(OUT)
+	@$(CHAOS) gate $(POLICY_FLAG) $(if $(NATS),--build "$(DAEMON)") $(OUT)
 
 doctor: bin/chaos ## what this machine can do
 	@$(CHAOS) doctor
@@ -200,7 +205,7 @@ build: daemon ## static binaries in bin/
 
 # With the flags of chaos and of the packages, so that the binary has the digest that its proofs name.
 DAEMON = bin/membershipd
-DAEMON_VERSION = $$(cmd/membershipd/version.sh)
+DAEMON_VERSION = $(or $(shell sh cmd/membershipd/version.sh),$(error cannot tell the daemon's version))
 daemon:
 	CGO_ENABLED=0 $(GO) build -trimpath -buildvcs=false -ldflags "-s -w -X main.version=$(DAEMON_VERSION)" -o "$(DAEMON)" ./cmd/membershipd
 

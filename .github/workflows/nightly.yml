@@ -14,7 +14,7 @@ jobs:
       matrix: { shard: [1, 2, 3] }
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: { fetch-depth: 0 } # for the daemon's version, the last release and the baseline
+        with: { fetch-depth: 0 } # for the last release and the baseline
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: 1.26.x, check-latest: true }
       - name: Provide FUSE for containers, and the tools that build Debian hosts
@@ -24,6 +24,8 @@ jobs:
       # The record names the baseline: the last build that a night admitted.
       - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/nights.json, key: "nights-${{ github.run_id }}", restore-keys: nights- }
+      - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: proofs-nightly/baseline.zip, key: "baseline-${{ github.run_id }}", restore-keys: baseline- }
       - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
       - run: make nightly PROCS=2 EXPLORE=40m SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3
@@ -47,12 +49,17 @@ jobs:
         with: { pattern: shard-*, path: proofs-nightly/shards, merge-multiple: true }
       - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/nights.json, key: "nights-${{ github.run_id }}", restore-keys: nights- }
+      - uses: actions/cache/restore@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: proofs-nightly/baseline.zip, key: "baseline-${{ github.run_id }}", restore-keys: baseline- }
       - run: make nightly-report
       - if: always()
         run: cat proofs-nightly/membershipd/summary.md >> "$GITHUB_STEP_SUMMARY"
       - if: always()
         uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/nights.json, key: "nights-${{ github.run_id }}-${{ github.run_attempt }}" }
+      - if: always()
+        uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
+        with: { path: proofs-nightly/baseline.zip, key: "baseline-${{ github.run_id }}-${{ github.run_attempt }}" }
       - if: always()
         uses: actions/cache/save@8b402f58fbc84540c8b491a91e594a4576fec3d7 # v5.0.2
         with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}" }
