@@ -88,6 +88,7 @@ func TestOneFunctionOpensAStore(t *testing.T) {
 			"sut/membershipd/internal/embedded/open.go":       {1, "embedded.Open"},
 			"sut/membershipd/internal/embedded/routesonly.go": {1, "it runs without JetStream"},
 			"sut/membershipd/internal/seam/selftest.go":       {1, "its stores are temporary"},
+			"sut/membershipd/internal/servertest/server.go":   {1, "only tests use it"},
 			"sut/membershipd/backup/trial.go":                 {1, "nothing opens its empty directory again"},
 		})
 }

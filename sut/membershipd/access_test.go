@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -21,7 +22,7 @@ const waitShort = 2 * time.Second
 
 func connect(t *testing.T, addr string, opts ...nats.Option) (*nats.Conn, error) {
 	t.Helper()
-	nc, err := nats.Connect("nats://"+addr, append(opts, nats.Timeout(waitLong), nats.MaxReconnects(0))...)
+	nc, err := servertest.Dial("nats://"+addr, append(opts, nats.MaxReconnects(0))...)
 	if err == nil {
 		t.Cleanup(nc.Close)
 	}
@@ -87,10 +88,7 @@ func (c *testCluster) testOutOfReach(t *testing.T, addr string) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := servertest.JetStream(t, nc)
 	if s, err := js.Stream(t.Context(), "KV_"+streams.BucketSettings); err == nil {
 		t.Errorf("the settings' stream can be seen: %+v", s.CachedInfo())
 	}
@@ -130,10 +128,7 @@ func (c *testCluster) testForged(t *testing.T, addr string) {
 			t.Errorf("accepted with %s: %s", header, resp.Data)
 		}
 	}
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := servertest.JetStream(t, nc)
 	// a stream that repeats what it gets, in the server's own name
 	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{
 		Name: "TRICK", Subjects: []string{"trick"}, RePublish: &jetstream.RePublish{Source: "trick",
@@ -161,7 +156,7 @@ func (c *testCluster) testDiscovery(t *testing.T, addr string) {
 		t.Fatal(err)
 	}
 	for i := range testShape {
-		m, err := sub.NextMsg(waitLong / 10)
+		m, err := sub.NextMsg(servertest.Patience)
 		if err != nil {
 			t.Fatalf("answer %d: %v", i+1, err)
 		}

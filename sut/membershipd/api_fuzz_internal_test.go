@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // FuzzRequests sends requests of an administrator to a cluster. Each must be answered with a
@@ -77,7 +78,7 @@ func FuzzRequests(f *testing.F) {
 	f.Fuzz(func(t *testing.T, n uint8, body []byte) {
 		subject := subjects[int(n)%len(subjects)]
 		before, _ := index.Revisions()
-		ctx, cancel := context.WithTimeout(context.Background(), settleWait)
+		ctx, cancel := context.WithTimeout(context.Background(), servertest.Patience)
 		defer cancel()
 		m, err := nc.RequestWithContext(ctx, subject, body)
 		if err != nil {

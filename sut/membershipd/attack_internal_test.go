@@ -22,10 +22,14 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // attackWait is how long a forbidden message has to appear.
 const attackWait = 300 * time.Millisecond
+
+// refusalWait is how long a forbidden request has to succeed. The server does not answer it.
+const refusalWait = time.Second
 
 // stage is a cluster with a stream that belongs to others, a room, and users who want more than
 // they may.
@@ -100,7 +104,7 @@ func (s *stage) byHand(t *testing.T, key nkeys.KeyPair, text string) string {
 	sig, err2 := key.Sign([]byte(info.Nonce))
 	_, err3 := fmt.Fprintf(conn, "CONNECT {\"nkey\":%q,\"sig\":%q,\"headers\":true,\"protocol\":1}\r\n%sPING\r\n", pub,
 		base64.RawURLEncoding.EncodeToString(sig), text)
-	if err := errors.Join(err1, err2, err3, conn.SetReadDeadline(time.Now().Add(settleWait))); err != nil {
+	if err := errors.Join(err1, err2, err3, conn.SetReadDeadline(time.Now().Add(servertest.Patience))); err != nil {
 		t.Fatal(err)
 	}
 	var said strings.Builder
@@ -133,7 +137,7 @@ func TestAnswersGoToTheAsker(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(sven.Flush(), s.owner.Flush()); err != nil {
+	if err := errors.Join(servertest.Flush(sven), servertest.Flush(s.owner)); err != nil {
 		t.Fatal(err)
 	}
 	const create, remove = "$JS.API.STREAM.CREATE.EVIL", "$JS.API.STREAM.DELETE.ORDERS"
@@ -165,11 +169,11 @@ func TestAnswersGoToTheAsker(t *testing.T) {
 		}
 		what := fmt.Sprintf("%s, reply %s", a.subject, a.reply)
 		if err := errors.Join(a.who.PublishMsg(&nats.Msg{Subject: a.subject, Reply: a.reply, Data: a.body}),
-			a.who.Flush()); err != nil {
+			servertest.Flush(a.who)); err != nil {
 			t.Fatal(err)
 		}
 		if m, err := self.NextMsg(attackWait); err == nil { // sven answers itself, and may use the reply that it chose
-			if err := errors.Join(sven.Publish(m.Reply, a.body), sven.Flush()); err != nil {
+			if err := errors.Join(sven.Publish(m.Reply, a.body), servertest.Flush(sven)); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -183,7 +187,7 @@ func TestAnswersGoToTheAsker(t *testing.T) {
 			t.Errorf("%s: there is a stream that collects payments", what)
 		}
 	}
-	if m, err := rita.Request("svc.echo", []byte("hello"), settleWait); err != nil || string(m.Data) != "hello" {
+	if m, err := rita.Request("svc.echo", []byte("hello"), servertest.Patience); err != nil || string(m.Data) != "hello" {
 		t.Errorf("an honest request: %v", err)
 	}
 	s.storeTrace(t, s.add(t, s.admin, "tina", "reader"))
@@ -211,8 +215,8 @@ func (s *stage) storeTrace(t *testing.T, key nkeys.KeyPair) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		untilTrue(t, "the stream answers", func() bool {
-			_, err := nc.Request("$JS.API.DIRECT.GET.LOGS.svc.logs.1", nil, settleWait)
+		servertest.Ask(t, "the stream answers", func(ctx context.Context) bool {
+			_, err := nc.RequestWithContext(ctx, "$JS.API.DIRECT.GET.LOGS.svc.logs.1", nil)
 			return err == nil
 		})
 	}
@@ -238,7 +242,7 @@ func TestControlAPICannotBeFaked(t *testing.T) {
 func (s *stage) wantRequestsHidden(t *testing.T) {
 	t.Helper()
 	for _, subject := range []string{"unibus.v1.>", "unibus.v1.users.disable"} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), refusalWait)
 		_, err := s.js.CreateStream(ctx, jetstream.StreamConfig{Name: "EVIL", Subjects: []string{subject}})
 		cancel()
 		if err == nil {
@@ -252,7 +256,7 @@ func (s *stage) wantRequestsHidden(t *testing.T) {
 	if _, err := s.owner.SubscribeSync("unibus.v1.users.disable"); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.owner.Flush(), s.owner.LastError()); !errors.Is(err, nats.ErrPermissionViolation) {
+	if err := errors.Join(servertest.Flush(s.owner), s.owner.LastError()); !errors.Is(err, nats.ErrPermissionViolation) {
 		t.Errorf("a subscription to requests: %v", err)
 	}
 	if _, err := s.admin.Status(t.Context()); err != nil {
@@ -274,7 +278,7 @@ func (s *stage) forgeCaller(t *testing.T) {
 	ritaKey, err1 := rita.PublicKey()
 	adminKey, err2 := s.inProcess.admin.PublicKey()
 	answers, err3 := s.owner.SubscribeSync("_INBOX_" + ritaKey + ".forged")
-	if err := errors.Join(err1, err2, err3, s.owner.Flush()); err != nil {
+	if err := errors.Join(err1, err2, err3, servertest.Flush(s.owner)); err != nil {
 		t.Fatal(err)
 	}
 	forged := `{"acc":"BUS","kind":"Client","user":"` + adminKey + `"}`
@@ -301,7 +305,7 @@ func (s *stage) republish(t *testing.T, rita nkeys.KeyPair, forged string) {
 		t.Fatal(err)
 	}
 	js := NewPatientJetStream(t, nc)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	ctx, cancel := context.WithTimeout(t.Context(), refusalWait)
 	defer cancel()
 	if _, err := js.JetStream.CreateStream(ctx, jetstream.StreamConfig{Name: "TRICK", Subjects: []string{"trick"},
 		RePublish: &jetstream.RePublish{Source: "trick", Destination: control.SubjectUsersDisable}}); err != nil {
@@ -355,7 +359,7 @@ func TestRevokedReaderGetsNothing(t *testing.T) {
 		"$JS.API.CONSUMER.DURABLE.CREATE.ORDERS.left": `{"stream_name":"ORDERS","config":` + left + `}`,
 		"$JS.API.CONSUMER.MSG.NEXT.ORDERS.work":       `{"batch":1000000}`,
 	} {
-		if err := errors.Join(rita.PublishRequest(subject, inbox+".pull", []byte(body)), rita.Flush()); err != nil {
+		if err := errors.Join(rita.PublishRequest(subject, inbox+".pull", []byte(body)), servertest.Flush(rita)); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -378,7 +382,7 @@ func TestRevokedReaderGetsNothing(t *testing.T) {
 	for range 20 {
 		publish()
 	}
-	if err := rita.Flush(); err != nil {
+	if err := servertest.Flush(rita); err != nil {
 		t.Fatal(err)
 	}
 	<-time.After(attackWait)
@@ -410,7 +414,7 @@ func TestDenyHoldsForStreams(t *testing.T) {
 		t.Fatal(err)
 	}
 	within := func(f func(ctx context.Context) error) error {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), refusalWait)
 		defer cancel()
 		return f(ctx)
 	}
@@ -434,7 +438,7 @@ func TestDenyHoldsForStreams(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			_, err = c.Next(jetstream.FetchMaxWait(time.Second))
+			_, err = c.Next(jetstream.FetchMaxWait(refusalWait))
 			return err
 		},
 	} {

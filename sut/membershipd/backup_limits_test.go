@@ -22,6 +22,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // backupLab is a cluster with an administrator who makes streams and backups.
@@ -158,9 +159,9 @@ func (l backupLab) testLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if _, ok := until(waitLong, func() bool {
+	if !servertest.Eventually(func() bool {
 		return l.info(t, "COPY").State.Msgs == 2 && l.info(t, "MIRROR").State.Msgs == 2
-	}); !ok {
+	}) {
 		t.Fatal("the messages are not copied")
 	}
 	l.update(t, "MIRROR", func(c *jetstream.StreamConfig) { c.MaxMsgSize = 1000 })
@@ -231,13 +232,11 @@ func (l backupLab) testRefusals(t *testing.T) {
 	if err := l.replace(t.Context(), f, false, quiet, "A", "B"); err != nil {
 		t.Errorf("replace streams that have each other's subjects: %v", err)
 	}
-	if _, ok := until(waitLong, func() bool { // the nodes report their free storage only now and then
-		_, err := l.js.JetStream.CreateStream(t.Context(), jetstream.StreamConfig{Name: "D", Replicas: testShape,
+	servertest.Ask(t, "a large stream fits", func(ctx context.Context) bool { // nodes report their storage seldom
+		_, err := l.js.JetStream.CreateStream(ctx, jetstream.StreamConfig{Name: "D", Replicas: testShape,
 			MaxBytes: l.configs[0].MaxStore / 2})
 		return err == nil
-	}); !ok {
-		t.Fatal("cannot reserve the store")
-	}
+	})
 	refuses(f, "C", "raise --max-store")
 	l.deleteAll(t, "A", "B", "C", "D")
 }
@@ -248,30 +247,24 @@ func (l backupLab) testNodeDown(t *testing.T) {
 	down := l.create(t, jetstream.StreamConfig{Name: "SCRATCH"}, 1).CachedInfo().Cluster.Leader
 	l.create(t, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.a"}, Replicas: testShape}, 1, 2, 3)
 	ackFirst(ctx, t, l.js, 2)
-	if _, ok := until(waitLong, func() bool {
+	servertest.Ask(t, "a consumer is placed on "+down, func(ctx context.Context) bool {
 		_ = l.js.DeleteConsumer(ctx, "ORDERS", "single") // there is none at first
 		c, err := l.js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{Durable: "single", Replicas: 1})
 		return err == nil && c.CachedInfo().Cluster.Leader == down
-	}); !ok {
-		t.Fatalf("no consumer is placed on %s", down)
-	}
+	})
 	want, complete := l.content(t, "ORDERS")[1:], l.save(t, "ORDERS", "SCRATCH")
 	dead := slices.IndexFunc(l.configs, func(c membershipd.Config) bool { return c.Name == down })
 	alive := (dead + 1) % testShape
 	l.nodes[dead].killAndWait()
 	l.client = l.dial(t, l.admin, alive)
 	l.js = membershipd.NewPatientJetStream(t, l.client.Conn())
-	if _, ok := until(waitLong, func() bool {
-		ctx, cancel := context.WithTimeout(ctx, time.Second)
-		defer cancel()
+	servertest.Ask(t, "the other nodes elect leaders", func(ctx context.Context) bool {
 		worker, err := l.js.Consumer(ctx, "ORDERS", "worker")
 		s, err2 := l.js.Stream(ctx, "ORDERS")
 		_, err3 := l.client.Export(ctx)
 		return errors.Join(err, err2, err3) == nil && worker.CachedInfo().Cluster.Leader != "" &&
 			s.CachedInfo().Cluster.Leader != ""
-	}); !ok {
-		t.Fatal("the other nodes elect no leaders")
-	}
+	})
 	key, err := client.LoadSeed(l.identities[alive])
 	if err != nil {
 		t.Fatal(err)

@@ -19,13 +19,14 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/backup"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // testBackup takes a backup with the node's own key while a client publishes, deletes a stream and a
 // user, and restores them.
 func (c *testCluster) testBackup(t *testing.T) {
 	t.Run("backup", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 3*waitLong) // each restore waits for the replicas
+		ctx, cancel := context.WithTimeout(t.Context(), 3*servertest.Patience) // each restore waits for the replicas
 		defer cancel()
 		admin := c.dial(t, c.admin, 0)
 		key0, err := client.LoadSeed(c.identities[0])
@@ -158,7 +159,7 @@ func (c *testCluster) testBackup(t *testing.T) {
 			t.Error(err)
 		}
 		refusesDamage(ctx, t, path)
-		if _, ok := until(waitLong, func() bool { return c.lastBackup(t) != first }); !ok {
+		if !servertest.Eventually(func() bool { return c.lastBackup(t) != first }) {
 			t.Errorf("the metrics do not show the backup: %s", first)
 		}
 	})
@@ -167,11 +168,11 @@ func (c *testCluster) testBackup(t *testing.T) {
 // lastBackup returns what the metrics say of the last backup.
 func (c *testCluster) lastBackup(t *testing.T) (line string) {
 	t.Helper()
-	if _, ok := until(waitLong, func() bool {
+	if !servertest.Eventually(func() bool {
 		_, body := c.ask(0, "metrics")
 		line = regexp.MustCompile(`(?m)^unibus_last_backup_timestamp_seconds .*$`).FindString(body)
 		return line != ""
-	}); !ok {
+	}) {
 		t.Error("the metrics do not show the last backup")
 	}
 	return line

@@ -1,7 +1,6 @@
 package membershipd
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"strings"
@@ -12,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/space"
 )
 
@@ -29,8 +29,7 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 		}
 	}
 	c.startAll()
-	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
-	defer cancel()
+	ctx := servertest.Context(t)
 	works := func(_ any, err error) {
 		t.Helper()
 		if err != nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/clock"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // ahead tells whether node i says that its clock is ahead of node j's by so much, within what an
@@ -159,9 +160,7 @@ func TestRefetchKeepsAcks(t *testing.T) {
 			"/"+stream+":")
 	})
 	nc := c.nodes[0].running.Load().Control
-	untilTrue(t, "the node leads the consumer", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second) // without a leader there is no answer
-		defer cancel()
+	servertest.Ask(t, "the node leads the consumer", func(ctx context.Context) bool {
 		info, err := worker.Info(ctx)
 		if err != nil || info.Cluster == nil {
 			return false
@@ -170,8 +169,8 @@ func TestRefetchKeepsAcks(t *testing.T) {
 			return true
 		}
 		// it is asked for again
-		_, _ = nc.Request("$JS.API.CONSUMER.LEADER.STEPDOWN."+stream+"."+durable,
-			[]byte(`{"placement":{"preferred":"`+c.confs[2].Name+`"}}`), time.Second)
+		_, _ = nc.RequestWithContext(ctx, "$JS.API.CONSUMER.LEADER.STEPDOWN."+stream+"."+durable,
+			[]byte(`{"placement":{"preferred":"`+c.confs[2].Name+`"}}`))
 		<-time.After(time.Second)
 		return false
 	})
@@ -210,8 +209,8 @@ func TestOutvotedNodeKeepsItsMessages(t *testing.T) {
 	c.clock[1].Store(int64(time.Hour))
 	untilTrue(t, "the right one leaves", c.left[2].Load)
 	c.stop(2)
-	untilTrue(t, "the others drop messages", func() bool {
-		return s.Purge(t.Context(), jetstream.WithPurgeKeep(left)) == nil
+	servertest.Ask(t, "the others drop messages", func(ctx context.Context) bool {
+		return s.Purge(ctx, jetstream.WithPurgeKeep(left)) == nil
 	})
 	for i := range 2 { // a polite stop takes snapshots, which know only what is left
 		c.stop(i)

@@ -22,19 +22,17 @@ import (
 
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/internal/child"
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
 const (
-	waitLong = 60 * time.Second // for what needs elections, on a loaded machine
-	waitPoll = 30 * time.Millisecond
-	waitAsk  = 20 * time.Second // for answers that a process gives at once when it is scheduled
+	promptly = 20 * time.Second // for what the daemon promises to do within a few seconds
 
 	testShape = 3
 
@@ -218,7 +216,7 @@ func (n *testNode) stop(t *testing.T) time.Duration {
 	n.signal(syscall.SIGTERM)
 	select {
 	case <-n.done:
-	case <-time.After(waitLong):
+	case <-time.After(servertest.Patience):
 		t.Fatal("the node does not stop")
 	}
 	if code := n.cmd.ProcessState.ExitCode(); code != 0 {
@@ -229,7 +227,7 @@ func (n *testNode) stop(t *testing.T) time.Duration {
 
 // ask requests an HTTP endpoint of a node. The code is 0 without an answer.
 func (c *testCluster) ask(i int, page string) (int, string) {
-	client := http.Client{Timeout: waitAsk}
+	client := http.Client{Timeout: servertest.Patience}
 	resp, err := client.Get("http://" + c.configs[i].HTTPListen + "/" + page)
 	if err != nil {
 		return 0, err.Error()
@@ -242,10 +240,10 @@ func (c *testCluster) ask(i int, page string) (int, string) {
 	return resp.StatusCode, string(b)
 }
 
-func (c *testCluster) untilHTTP(t *testing.T, i int, page string, code int, contains string) time.Duration {
+func (c *testCluster) untilHTTP(t *testing.T, i int, page string, code int, contains string) {
 	t.Helper()
 	var last string
-	took, ok := until(waitLong, func() bool {
+	ok := servertest.Eventually(func() bool {
 		got, body := c.ask(i, page)
 		last = fmt.Sprintf("%d %s", got, body)
 		return got == code && strings.Contains(body, contains)
@@ -253,28 +251,23 @@ func (c *testCluster) untilHTTP(t *testing.T, i int, page string, code int, cont
 	if !ok {
 		t.Fatalf("%s: /%s is not %d with %q, but %s", c.configs[i].Name, page, code, contains, last)
 	}
-	return took
 }
 
-// until polls until a condition holds.
-func until(limit time.Duration, condition func() bool) (time.Duration, bool) {
-	start := time.Now()
-	t := time.NewTicker(waitPoll)
-	defer t.Stop()
-	for !condition() {
-		if time.Since(start) > limit {
-			return time.Since(start), false
-		}
-		<-t.C
-	}
-	return time.Since(start), true
+// within reports whether a condition that must not hold does so within d.
+func within(d time.Duration, condition func() bool) (held bool) {
+	began := time.Now()
+	servertest.Eventually(func() bool {
+		held = condition()
+		return held || time.Since(began) > d
+	})
+	return held
 }
 
 // neverReady requires that a node is not ready for a while.
 func (c *testCluster) neverReady(t *testing.T, i int, d time.Duration, contains string) {
 	t.Helper()
 	bad := ""
-	_, ok := until(d, func() bool {
+	ok := within(d, func() bool {
 		code, body := c.ask(i, "healthz")
 		if live, _ := c.ask(i, "livez"); code != 503 || !strings.Contains(body, contains) || live != 200 {
 			bad = fmt.Sprintf("%d (livez %d) %s", code, live, body)
@@ -303,7 +296,7 @@ func (c *testCluster) converge(t *testing.T, replicas int, nodes ...int) {
 	for _, i := range nodes {
 		c.untilHTTP(t, i, "healthz", 200, "ok")
 		var s health.Status
-		_, ok := until(waitLong, func() bool {
+		ok := servertest.Eventually(func() bool {
 			s = c.status(t, i)
 			for _, b := range append(s.Buckets, s.Audit) {
 				if !b.Exists || !b.Current || b.Replicas != replicas || b.WantReplicas != replicas {
@@ -330,21 +323,14 @@ func (c *testCluster) dial(t *testing.T, key nkeys.KeyPair, nodes ...int) *contr
 	for _, i := range nodes {
 		urls = append(urls, "nats://"+c.configs[i].ClientListen)
 	}
-	conn, err := control.Dial(t.Context(), client.Options{Servers: urls, Key: key})
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(conn.Close)
-	return conn
+	return membershipd.DialControl(t, key, urls)
 }
 
 func (c *testCluster) put(t *testing.T, client *control.Client, name, value string) {
 	t.Helper()
 	var err error
-	_, ok := until(waitLong, func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
-		_, err = client.Put(ctx, name, value, nil)
+	ok := servertest.Eventually(func() bool {
+		_, err = client.Put(t.Context(), name, value, nil)
 		return err == nil
 	})
 	if !ok {
@@ -356,8 +342,8 @@ func (c *testCluster) wantSetting(t *testing.T, client *control.Client, name, va
 	t.Helper()
 	var s control.Setting
 	var err error
-	until(waitLong, func() bool { // on a busy machine an election can happen at any time
-		ctx, cancel := context.WithTimeout(t.Context(), waitAsk)
+	servertest.Eventually(func() bool { // on a busy machine an election can happen at any time
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
 		defer cancel()
 		s, err = client.Get(ctx, name)
 		var e *control.Error
@@ -404,7 +390,7 @@ func TestClusterLife(t *testing.T) {
 func (c *testCluster) testStatus(t *testing.T) {
 	t.Run("status", func(t *testing.T) {
 		var s health.Status
-		_, ok := until(waitLong, func() bool { s = c.status(t, 0); return s.Posture.State == health.PostureOK })
+		ok := servertest.Eventually(func() bool { s = c.status(t, 0); return s.Posture.State == health.PostureOK })
 		if !ok || s.Node != "n1" || s.Version != "test" || !strings.HasPrefix(s.Digest, "sha256:") ||
 			s.ClusterSize != 3 ||
 			s.Quorum != (health.Quorum{Have: 3, Need: 2}) || s.MetaLeader == "" || len(s.Peers) != 2 ||
@@ -423,7 +409,7 @@ func (c *testCluster) testStatus(t *testing.T) {
 
 func (c *testCluster) testControl(t *testing.T) {
 	t.Run("control", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), waitLong)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
 		defer cancel()
 		admin, user := c.dial(t, c.admin, 0), c.dial(t, c.user, 1)
 		first, err := admin.Put(ctx, "a", "one", ptr(0))
@@ -519,7 +505,7 @@ func (c *testCluster) testAuditTrail(t *testing.T) {
 		const changes = 2 + 1 + testShape*8 // a twice, b.c, the counter
 		for i := range testShape {
 			got := -1
-			if _, ok := until(waitLong, func() bool { got = c.auditRecords(t, i); return got == changes }); !ok {
+			if !servertest.Eventually(func() bool { got = c.auditRecords(t, i); return got == changes }) {
 				t.Errorf("%s holds %d records of %d changes", c.configs[i].Name, got, changes)
 			}
 		}
@@ -569,7 +555,7 @@ func (c *testCluster) testOwnNode(t *testing.T) {
 			t.Helper()
 			for _, i := range nodes {
 				for range 8 {
-					ctx, cancel := context.WithTimeout(t.Context(), waitAsk)
+					ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
 					s, err := clients[i].Status(ctx)
 					cancel()
 					if err != nil || s.Node != c.configs[i].Name {
@@ -590,8 +576,7 @@ func (c *testCluster) testOwnNode(t *testing.T) {
 // failure wrongly.
 func (c *testCluster) wantUnavailable(t *testing.T, client *control.Client) {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
-	defer cancel()
+	ctx := servertest.Context(t)
 	start := time.Now()
 	_, err := client.Put(ctx, "lost", "x", nil)
 	wantCode(t, err, control.Unavailable)
@@ -599,14 +584,14 @@ func (c *testCluster) wantUnavailable(t *testing.T, client *control.Client) {
 	wantCode(t, err, control.Unavailable)
 	_, err = client.List(ctx)
 	wantCode(t, err, control.Unavailable)
-	if took := time.Since(start); took > waitAsk {
+	if took := time.Since(start); took > promptly {
 		t.Errorf("it took %s to be refused", took)
 	}
 }
 
 func (c *testCluster) testStopAndRestart(t *testing.T) {
 	t.Run("stop and restart", func(t *testing.T) {
-		limit := c.configs[0].LameDuck + waitAsk
+		limit := c.configs[0].LameDuck + promptly
 		if took := c.nodes[0].stop(t); took > limit {
 			t.Errorf("with two others it took %s to stop", took)
 		}

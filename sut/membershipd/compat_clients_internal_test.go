@@ -6,13 +6,13 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -28,10 +28,7 @@ func TestClientsOfTheFirstRelease(t *testing.T) {
 		Streams: []access.StreamGrant{{Name: "ORDERS", Access: access.StreamRead}}}
 	s.role(t, role)
 	nc := s.user(t, "app", "app", 1)
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(settleWait))
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := servertest.JetStream(t, nc)
 	t.Run("expected-id", func(t *testing.T) { testExpectedID(t, js) })
 	t.Run("push consumer", func(t *testing.T) { s.testPushConsumer(t, nc, js, role) })
 }
@@ -79,7 +76,7 @@ func (s *stage) testPushConsumer(t *testing.T, nc *nats.Conn, js jetstream.JetSt
 	// one that it may only subscribe to, one that a stream stores, and two of the servers
 	for _, subject := range []string{"prices.mine", "app.logs", "$JS.API.INFO", "unibus.v1.users.show"} {
 		body := fmt.Appendf(nil, `{"stream_name":"ORDERS","config":{"deliver_subject":%q}}`, subject)
-		if err := errors.Join(nc.Publish("$JS.API.CONSUMER.CREATE.ORDERS", body), nc.Flush()); err != nil {
+		if err := errors.Join(nc.Publish("$JS.API.CONSUMER.CREATE.ORDERS", body), servertest.Flush(nc)); err != nil {
 			t.Fatal(err)
 		}
 		if err := nc.LastError(); err == nil || !strings.Contains(err.Error(), "deliver_subject."+subject) {
@@ -104,13 +101,11 @@ func (s *stage) testPushConsumer(t *testing.T, nc *nats.Conn, js jetstream.JetSt
 		if owner := c.CachedInfo().Config.Metadata[firewall.OwnerKey]; owner != "app" {
 			t.Errorf("the consumer belongs to %q", owner)
 		}
-		if m, err := sub.NextMsg(settleWait); err != nil || string(m.Data) != "pushed" {
+		if m, err := sub.NextMsg(servertest.Patience); err != nil || string(m.Data) != "pushed" {
 			t.Fatalf("the consumer delivers %v, %v", m, err)
 		}
 		s.role(t, less)
-		untilTrue(t, "the consumer is deleted", func() bool {
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
+		servertest.Ask(t, "the consumer is deleted", func(ctx context.Context) bool {
 			_, err := streams.Client{NC: s.owner}.ConsumerInfo(ctx, "ORDERS", name)
 			return streams.NotFound(err)
 		})

@@ -14,12 +14,12 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
@@ -33,8 +33,7 @@ func (c *inProcess) fillStream(name string) { c.fillStreamWith(name, damagedMsgs
 func (c *inProcess) fillStreamWith(name string, messages int) {
 	c.t.Helper()
 	js := NewPatientJetStream(c.t, c.nodes[0].running.Load().Control)
-	ctx, cancel := context.WithTimeout(context.Background(), settleWait)
-	defer cancel()
+	ctx := c.t.Context()
 	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: name, Subjects: []string{name},
 		Replicas: 3}); err != nil {
 		c.t.Fatal(err)
@@ -124,9 +123,7 @@ func TestDamagedNodeIsRepaired(t *testing.T) {
 		s.AuditedBytes < damagedMsgs*(32<<10) {
 		t.Errorf("the status says %+v", s)
 	}
-	untilTrue(t, "the audit trail has the repair", func() bool {
-		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
-		defer cancel()
+	servertest.Ask(t, "the audit trail has the repair", func(ctx context.Context) bool {
 		m, err := (streams.Client{NC: c.nodes[0].running.Load().Control}).Last(ctx, streams.AuditStream,
 			streams.AuditSubject("store"))
 		var r control.AuditRecord
@@ -173,9 +170,8 @@ func TestStreamIsRecreatedWhileMetaLogIsDamaged(t *testing.T) {
 	flipIn(t, snapshots[0])
 	c.ready(0, 2)
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
-	untilTrue(t, "the stream is deleted", func() bool { // no node answers the first request if n2 led it
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
+	// No node answers the first request if n2 led the stream.
+	servertest.Ask(t, "the stream is deleted", func(ctx context.Context) bool {
 		return errors.Is(js.DeleteStream(ctx, "AGAIN"), jetstream.ErrStreamNotFound)
 	})
 	c.fillStreamWith("AGAIN", 2)
@@ -213,9 +209,8 @@ func TestNoLossInADeletedStream(t *testing.T) {
 	c.ready(0, 2)
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
 	for _, name := range names[:2] {
-		untilTrue(t, "the stream is deleted", func() bool { // no node answers the first request if n2 led it
-			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			defer cancel()
+		// No node answers the first request if n2 led the stream.
+		servertest.Ask(t, "the stream is deleted", func(ctx context.Context) bool {
 			return errors.Is(js.DeleteStream(ctx, name), jetstream.ErrStreamNotFound)
 		})
 	}
@@ -275,8 +270,7 @@ func TestDamageOnAllNodes(t *testing.T) {
 	c := newInProcess(t, nil)
 	c.startAll()
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Control)
-	ctx, cancel := context.WithTimeout(context.Background(), settleWait)
-	defer cancel()
+	ctx := t.Context()
 	// blocks of 32,000 bytes
 	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "CUT", Subjects: []string{"CUT"}, Replicas: 3,
 		MaxBytes: 127_000}); err != nil {

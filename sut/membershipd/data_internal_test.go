@@ -1,7 +1,6 @@
 package membershipd
 
 import (
-	"context"
 	"os"
 	"slices"
 	"strings"
@@ -11,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -29,10 +29,8 @@ func TestHealthCoversUsersStreams(t *testing.T) {
 	}
 	c := newInProcess(t, func(c *Config) { c.MaxMemory = 6 * size })
 	c.startAll()
-	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
-	defer cancel()
-	js, err := jetstream.New(c.nodes[0].running.Load().Bus)
-	must(js, err)
+	ctx := servertest.Context(t)
+	js := servertest.JetStream(t, c.nodes[0].running.Load().Bus)
 	must(js.CreateStream(ctx, jetstream.StreamConfig{Name: "BIG", Replicas: 3}))
 	must(js.CreateConsumer(ctx, "BIG", jetstream.ConsumerConfig{Durable: "billing"}))
 	single, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ONE", Storage: jetstream.MemoryStorage})

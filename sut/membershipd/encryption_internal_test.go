@@ -2,6 +2,7 @@ package membershipd
 
 import (
 	"bytes"
+	"context"
 	"errors"
 	"io/fs"
 	"maps"
@@ -16,6 +17,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/backup"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -97,13 +99,13 @@ func (c vaultCluster) fill() {
 		c.must(err)
 	}
 	var consumer jetstream.Consumer
-	untilTrue(c.t, "the consumer exists", func() bool {
+	servertest.Ask(c.t, "the consumer exists", func(ctx context.Context) bool {
 		consumer, err = s.CreateOrUpdateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
 		return err == nil
 	})
 	var m jetstream.Msg
 	untilTrue(c.t, "this node knows where the consumer takes pulls", func() bool {
-		m, err = consumer.Next()
+		m, err = servertest.Next(consumer)
 		return !errors.Is(err, nats.ErrNoResponders)
 	})
 	c.must(err)

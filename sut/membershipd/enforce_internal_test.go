@@ -3,9 +3,9 @@ package membershipd
 import (
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -21,10 +21,10 @@ func (s *stage) wantEnforced(t *testing.T, enforce bool) {
 	if err := nc.Publish("anything.at.all", []byte("x")); err != nil {
 		t.Fatal(err)
 	}
-	if err := nc.Flush(); err != nil {
+	if err := servertest.Flush(nc); err != nil {
 		t.Fatal(err)
 	}
-	wait := settleWait
+	wait := servertest.Patience
 	if enforce {
 		wait = quiet // no message may arrive
 	}
@@ -35,10 +35,10 @@ func (s *stage) wantEnforced(t *testing.T, enforce bool) {
 	if s.nodes[0].status().Posture.Enforce != enforce {
 		t.Errorf("enforce is %v, and the posture says %v", enforce, !enforce)
 	}
-	if _, err := nc.Request("$JS.API.STREAM.NAMES", nil, 2*time.Second); enforce && err == nil {
+	if _, err := nc.Request("$JS.API.STREAM.NAMES", nil, 2*refusalWait); enforce && err == nil {
 		t.Error("JetStream's API answers a user without rights")
 	}
-	m, err := nc.Request("$JS.API.STREAM.INFO.KV_"+streams.BucketUsers, nil, 2*time.Second)
+	m, err := nc.Request("$JS.API.STREAM.INFO.KV_"+streams.BucketUsers, nil, 2*refusalWait)
 	if err == nil && !strings.Contains(string(m.Data), `"error"`) {
 		t.Errorf("enforce is %v, and the control plane's bucket is in reach: %s", enforce, m.Data)
 	}

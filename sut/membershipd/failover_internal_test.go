@@ -10,33 +10,23 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // A nats-server with other log lines would delay every failover until the detector's next tick.
 func TestRoutesWakeTheFailureDetector(t *testing.T) {
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true,
-		Cluster: server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: server.RANDOM_PORT}})
-	if err != nil {
-		t.Fatal(err)
-	}
 	wake := failover.NewSignal()
 	events := seam.NewEvents(slog.New(slog.DiscardHandler))
 	events.On(seam.RouteChanges, func(seam.Event) { wake.Send() })
-	if err := events.Attach(srv, false); err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	defer srv.Shutdown()
-	if !srv.ReadyForConnections(time.Minute) {
-		t.Fatal("the server does not start")
-	}
+	options := &server.Options{Cluster: server.ClusterOpts{Name: "c", Host: "127.0.0.1", Port: server.RANDOM_PORT}}
+	srv := servertest.Start(t, options, func(srv *server.Server) error { return events.Attach(srv, false) })
 	woken := func(event string, err error) {
 		if err != nil {
 			t.Fatal(err)
 		}
 		select {
 		case <-wake:
-		case <-time.After(time.Minute):
+		case <-time.After(servertest.Patience):
 			t.Fatalf("no wake-up when a route %s", event)
 		}
 	}

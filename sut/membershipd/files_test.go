@@ -1,7 +1,6 @@
 package membershipd_test
 
 import (
-	"context"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +9,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/membershipd"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func write(t *testing.T, path, content string, mode os.FileMode) string {
@@ -47,8 +47,7 @@ func refusal(t *testing.T, c membershipd.Config) string {
 	if err != nil {
 		return err.Error()
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), waitLong)
-	defer cancel()
+	ctx := servertest.Context(t)
 	if err := d.Run(ctx); err != nil {
 		return err.Error()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const atOnce = 8 // requests of one member that a node works on
@@ -49,7 +50,7 @@ func TestFlood(t *testing.T) {
 				_ = nc.PublishRequest(control.At(control.SubjectUsersShow, "n1"), fmt.Sprintf("%s.%d", inbox, i),
 					[]byte(`{}`))
 			}
-			_ = nc.Flush() // a slow machine gets a smaller flood
+			_ = servertest.Flush(nc) // a slow machine gets a smaller flood
 		}
 	})
 	untilTrue(t, "the flood is more than the node works on", func() bool { return refused.Load() > 10*atOnce })

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/micro"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // application is a user whose role has every grant.
@@ -40,9 +41,9 @@ func TestApplicationNeedsNoAdministrator(t *testing.T) {
 		Buckets: []access.BucketGrant{{Name: "carts", Access: access.BucketWrite}}}
 	s.role(t, before)
 	nc := s.user(t, "shop", "shop", 1)
-	js, err2 := jetstream.New(nc, jetstream.WithDefaultTimeout(settleWait))
+	js := servertest.JetStream(t, nc)
 	app := application{nc, js}
-	app.must(t, err1, err2)
+	app.must(t, err1)
 	app.refused(t, "$JS.API.STREAM.LIST", "$JS.API.CONSUMER.PAUSE.ORDERS.shop", "$O.images.C.x", "$SRV.INFO")
 
 	role := before
@@ -87,7 +88,7 @@ func (a application) testService(t *testing.T) {
 	service, err := micro.AddService(a.nc, micro.Config{Name: "shop", Version: "1.0.0"})
 	a.must(t, err)
 	for _, subject := range []string{"$SRV.PING.shop", "$SRV.INFO.shop", "$SRV.STATS.shop." + service.Info().ID} {
-		_, err := a.nc.Request(subject, nil, settleWait)
+		_, err := a.nc.Request(subject, nil, servertest.Patience)
 		a.must(t, err)
 	}
 	if !maySubscribe(t, a.nc, "$SRV.PING") || maySubscribe(t, a.nc, "$SRV.PING.other") {
@@ -112,7 +113,7 @@ func (a application) testLists(t *testing.T) {
 		``: {own, 3}, `{"offset":2}`: {own[2:], 3}, `{"offset":9}`: {nil, 3}, `{"offset":-1}`: {own, 3},
 		`{"subject":"orders.1"}`: {own[2:], 1}, `{"subject":"foreign.1"}`: {}, `{`: {},
 	} {
-		m, err := a.nc.Request("$JS.API.STREAM.NAMES", []byte(request), settleWait)
+		m, err := a.nc.Request("$JS.API.STREAM.NAMES", []byte(request), servertest.Patience)
 		a.must(t, err)
 		var got struct {
 			Streams []string

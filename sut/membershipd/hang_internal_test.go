@@ -16,6 +16,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // hang blocks every use of a file, like a hanging disk, until answer is called.
@@ -91,7 +92,7 @@ func TestDiskThatHangs(t *testing.T) {
 	if _, err := c.login(users["third"], 1); err != nil {
 		t.Errorf("a user who may: %v", err)
 	}
-	web := http.Client{Timeout: soonest}
+	web := http.Client{Timeout: servertest.Patience}
 	for _, path := range []string{"/livez", "/statusz", "/metrics"} {
 		resp, err := web.Get("http://" + c.confs[1].HTTPListen + path) //nolint:noctx // has a timeout
 		if err != nil {
@@ -116,7 +117,7 @@ func TestDiskThatHangs(t *testing.T) {
 		if !errors.Is(err, ErrDiskLost) {
 			t.Errorf("it ended: %v", err)
 		}
-	case <-time.After(settleWait):
+	case <-time.After(servertest.Patience):
 		t.Fatal("it does not end")
 	}
 	if _, err := claimDataDir(c.confs[1]); err == nil {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"os"
 	"path/filepath"
 	"slices"
@@ -24,13 +25,11 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-const (
-	settleWait = 90 * time.Second // for what needs elections, on a loaded machine
-	settlePoll = 20 * time.Millisecond
-)
+const settlePoll = 20 * time.Millisecond
 
 // inProcess is a cluster of three daemons in the test's process. Tests cannot kill them, but can
 // inspect them.
@@ -239,18 +238,7 @@ func fullyLinked(node *testNode, p health.Peer) bool {
 }
 
 // untilTrue waits for a condition.
-func untilTrue(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	deadline := time.Now().Add(settleWait)
-	tick := time.NewTicker(settlePoll)
-	defer tick.Stop()
-	for !ok() {
-		if time.Now().After(deadline) {
-			t.Fatalf("it does not come true that %s", what)
-		}
-		<-tick.C
-	}
-}
+var untilTrue = servertest.Until
 
 func (c *inProcess) url(i int) string { return "nats://" + c.confs[i].ClientListen }
 
@@ -261,11 +249,26 @@ func (c *inProcess) api(key nkeys.KeyPair, nodes ...int) *control.Client {
 	for _, i := range nodes {
 		urls = append(urls, c.url(i))
 	}
-	conn, err := control.Dial(context.Background(), client.Options{Servers: urls, Key: key})
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.t.Cleanup(conn.Close)
+	return DialControl(c.t, key, urls)
+}
+
+// DialControl connects to the control API until the test ends. It is exported for package membershipd_test.
+func DialControl(t testing.TB, key nkeys.KeyPair, urls []string) (conn *control.Client) {
+	t.Helper()
+	// By default, the client leaves a node that is silent for seconds. Its limit for a login is fixed.
+	patient := []nats.Option{nats.PingInterval(servertest.Patience), nats.FlusherTimeout(servertest.Patience)}
+	untilTrue(t, "a node answers the login", func() bool {
+		var err error
+		conn, err = control.Dial(context.Background(), client.Options{Servers: urls, Key: key, NATS: patient})
+		if late, ok := errors.AsType[net.Error](err); ok && late.Timeout() {
+			return false
+		}
+		if err != nil {
+			t.Fatal(err)
+		}
+		return true
+	})
+	t.Cleanup(conn.Close)
 	return conn
 }
 
@@ -276,8 +279,8 @@ func (c *inProcess) login(key nkeys.KeyPair, i int, opts ...nats.Option) (*nats.
 	if err != nil {
 		c.t.Fatal(err)
 	}
-	nc, err := nats.Connect(c.url(i), append([]nats.Option{nats.Nkey(pub, key.Sign), nats.NoReconnect(),
-		nats.IgnoreDiscoveredServers(), nats.Timeout(settleWait),
+	nc, err := servertest.Dial(c.url(i), append([]nats.Option{nats.Nkey(pub, key.Sign), nats.NoReconnect(),
+		nats.IgnoreDiscoveredServers(),
 		nats.CustomInboxPrefix("_INBOX_" + pub), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})},
 		opts...)...)
 	if err == nil {

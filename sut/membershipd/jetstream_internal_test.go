@@ -11,9 +11,10 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
-// answerWait is how long a request waits before it is sent again.
+// answerWait is how long a request waits before it is sent again. Each timeout doubles it.
 const answerWait = 5 * time.Second
 
 // PatientJetStream repeats requests that no leader answered. On a loaded machine there are two
@@ -24,16 +25,17 @@ type PatientJetStream struct{ jetstream.JetStream }
 // NewPatientJetStream is exported for package membershipd_test.
 func NewPatientJetStream(t testing.TB, nc *nats.Conn) PatientJetStream {
 	t.Helper()
-	js, err := jetstream.New(nc)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return PatientJetStream{js}
+	return PatientJetStream{servertest.JetStream(t, nc)}
 }
 
 // CreateStream succeeds if the same stream exists.
 func (js PatientJetStream) CreateStream(ctx context.Context, c jetstream.StreamConfig) (jetstream.Stream, error) {
 	return insist(ctx, func(ctx context.Context) (jetstream.Stream, error) { return js.JetStream.CreateStream(ctx, c) })
+}
+
+// Stream looks a stream up.
+func (js PatientJetStream) Stream(ctx context.Context, name string) (jetstream.Stream, error) {
+	return insist(ctx, func(ctx context.Context) (jetstream.Stream, error) { return js.JetStream.Stream(ctx, name) })
 }
 
 // CreateConsumer succeeds if the same consumer exists.
@@ -67,11 +69,14 @@ func NextMessage(t testing.TB, c jetstream.Consumer) (m jetstream.Msg) {
 
 // insist asks until there is an answer.
 func insist[T any](ctx context.Context, ask func(context.Context) (T, error)) (T, error) {
-	ctx, cancel := context.WithTimeout(ctx, settleWait)
+	ctx, cancel := context.WithTimeout(ctx, servertest.Patience)
 	defer cancel()
-	for {
-		attempt, cancel := context.WithTimeout(ctx, answerWait)
+	for limit := answerWait; ; {
+		attempt, cancel := context.WithTimeout(ctx, limit)
 		v, err := ask(attempt)
+		if attempt.Err() != nil {
+			limit *= 2
+		}
 		cancel()
 		if !unanswered(err) || !await.Sleep(ctx, settlePoll) {
 			return v, err

@@ -16,9 +16,9 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -93,8 +93,7 @@ func keepsRevocation(t *testing.T, c *inProcess) {
 	admin := c.api(c.admin, 0)
 	var revocation control.Change
 	untilTrue(t, "a user is added and disabled", func() bool {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-		defer cancel()
+		ctx := t.Context()
 		_, _ = admin.AddUser(ctx, control.UserAddRequest{Name: "mallory", Key: key, Role: "member"}) // or earlier
 		revocation, _ = admin.DisableUser(ctx, "mallory")
 		return revocation.Revision > 0
@@ -207,18 +206,17 @@ func (c *inProcess) restartAll() {
 // connect waits until a node runs, and sends the next requests through it.
 func (s *comparedStream) connect(node int) {
 	untilTrue(s, "the node runs", func() bool { return s.c.nodes[node].running.Load() != nil })
-	js, err := jetstream.New(s.c.nodes[node].running.Load().Bus)
-	s.must(err)
+	js := servertest.JetStream(s, s.c.nodes[node].running.Load().Bus)
 	s.js = js
 }
 
 // fill publishes up to a count. Nine of these messages fill a small block.
 func (s *comparedStream) fill(count int) {
 	s.padding = 3400
-	untilTrue(s, "the messages are stored", func() bool {
+	servertest.Ask(s, "the messages are stored", func(ctx context.Context) bool {
 		for before := -1; before < s.sent && s.sent < count; {
 			before = s.sent
-			s.publish()
+			s.publish(ctx)
 		}
 		return s.sent == count
 	})
@@ -226,8 +224,8 @@ func (s *comparedStream) fill(count int) {
 
 // request repeats a call of the stream's API until it is answered.
 func (s *comparedStream) request(verb, body string) {
-	untilTrue(s, verb+" is answered", func() bool {
-		_, err := s.js.Conn().Request("$JS.API.STREAM."+verb+"."+s.cfg.Name, []byte(body), time.Second)
+	servertest.Ask(s, verb+" is answered", func(ctx context.Context) bool {
+		_, err := s.js.Conn().RequestWithContext(ctx, "$JS.API.STREAM."+verb+"."+s.cfg.Name, []byte(body))
 		return err == nil
 	})
 }
@@ -248,10 +246,8 @@ func (s *comparedStream) held(node int) seqset.Set {
 
 func (s *comparedStream) awaitHeld(want seqset.Set, nodes ...int) {
 	s.Helper()
-	ctx, cancel := context.WithTimeout(s.Context(), settleWait)
-	defer cancel()
 	for _, node := range nodes {
-		if !await.Until(ctx, settlePoll, func() bool { return slices.Equal(s.held(node), want) }) {
+		if !servertest.Eventually(func() bool { return slices.Equal(s.held(node), want) }) {
 			s.Fatalf("n%d has %v of %s, want %v; %+v", node+1, s.held(node), s.cfg.Name, want, s.status(node))
 		}
 	}
@@ -273,7 +269,7 @@ func (s *comparedStream) resolve(keep string) (err error) {
 	admin := s.c.api(s.c.admin, 1)
 	defer admin.Close()
 	untilTrue(s, "the cluster answers", func() bool {
-		ctx, cancel := context.WithTimeout(s.Context(), settleWait)
+		ctx, cancel := context.WithTimeout(s.Context(), servertest.Patience)
 		defer cancel()
 		err = admin.Resolve(ctx, control.ResolveRequest{Stream: "BUS/" + s.cfg.Name, Keep: keep})
 		e, refused := errors.AsType[*control.Error](err)

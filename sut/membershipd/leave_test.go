@@ -10,13 +10,14 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // testMembers adds a node under another name, and removes one that runs. Meanwhile the password of the
 // routes is replaced: the new node uses the new one.
 func (c *testCluster) testMembers(t *testing.T) {
 	t.Run("another node", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*waitLong)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*servertest.Patience)
 		defer cancel()
 		admin := c.dial(t, c.admin, 0)
 		_, err := admin.RemoveNode(ctx, control.NodeRequest{Name: "n2"})
@@ -40,7 +41,7 @@ func (c *testCluster) testMembers(t *testing.T) {
 		c.start(t, 3)
 		for i := range c.configs { // as "node add" does: the others learn of n4 later than n4 itself
 			c.untilHTTP(t, i, "healthz", 200, "ok")
-			if _, ok := until(waitLong, func() bool { return c.status(t, i).Quorum.Have == 4 }); !ok {
+			if !servertest.Eventually(func() bool { return c.status(t, i).Quorum.Have == 4 }) {
 				t.Fatalf("n4 has not joined: %+v", c.status(t, i))
 			}
 		}
@@ -65,10 +66,10 @@ func (c *testCluster) testMembers(t *testing.T) {
 			t.Errorf("the removed node ends with %d", code)
 		}
 		c.converge(t, 3, 0, 2, 3)
-		if _, ok := until(waitLong, func() bool {
+		if !servertest.Eventually(func() bool {
 			s := c.status(t, 0)
 			return s.ClusterSize == 3 && s.Quorum.Need == 2 && len(s.Peers) == 2
-		}); !ok {
+		}) {
 			t.Errorf("after the removal: %+v", c.status(t, 0))
 		}
 		c.untilReplicated(ctx, t, js, "ORDERS", "n1", "n3", "n4")

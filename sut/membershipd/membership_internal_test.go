@@ -3,9 +3,8 @@ package membershipd
 import (
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
-
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -25,12 +24,7 @@ func TestEachNodeSavesAllMembersAtTheFirstStart(t *testing.T) {
 // After a crash during the first start, the buckets must not get fewer replicas than the cluster will have nodes.
 func TestAStoreWithoutStreamsExpectsAllRoutes(t *testing.T) {
 	t.Parallel()
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	defer srv.Shutdown()
+	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
 	m := &membership{cfg: Config{Routes: []string{"192.0.2.1:6222", "192.0.2.2:6222", "192.0.2.3:6222"}}}
 	m.size.Store(2)
 	if got := m.expectedMembers(&embedded.Server{NATS: srv}); got != 3 {

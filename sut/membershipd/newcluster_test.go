@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const twoSurveys = 3 * time.Second // with a campaign after each
@@ -26,18 +27,18 @@ func (c *testCluster) wantNodes(t *testing.T, have int, why string) {
 	t.Helper()
 	var s health.Status
 	size := len(c.configs)
-	if _, ok := until(waitLong, func() bool {
+	if !servertest.Eventually(func() bool {
 		s = c.status(t, 0)
 		return s.ClusterSize == size && s.Quorum == health.Quorum{Have: have, Need: size/2 + 1} &&
 			strings.Contains(s.Posture.Why, why) && (s.Posture.State == health.PostureOK) == (have == size)
-	}); !ok {
+	}) {
 		t.Fatalf("want %d of %d nodes and %q, got %+v of %d, %+v", have, size, why, s.Quorum, s.ClusterSize, s.Posture)
 	}
 }
 
 func (c *testCluster) noMetaLeader(t *testing.T) {
 	t.Helper()
-	if _, elected := until(twoSurveys, func() bool { return c.status(t, 0).MetaLeader != "" }); elected {
+	if within(twoSurveys, func() bool { return c.status(t, 0).MetaLeader != "" }) {
 		t.Fatal("the nodes have elected a meta leader")
 	}
 }

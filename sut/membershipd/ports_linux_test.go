@@ -15,6 +15,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"github.com/unibus/unibus/sut/membershipd"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestStoreKeepsItsDescriptors(t *testing.T) {
@@ -44,7 +45,7 @@ func TestStoreKeepsItsDescriptors(t *testing.T) {
 		conn, err := net.Dial("tcp", address)
 		check(err)
 		crowd = append(crowd, conn)
-		_ = conn.SetDeadline(time.Now().Add(time.Minute))
+		_ = conn.SetDeadline(time.Now().Add(servertest.Patience))
 		_, _ = io.WriteString(conn, greeting)
 		buffer := make([]byte, 100)
 		n, err := conn.Read(buffer)
@@ -67,19 +68,19 @@ func TestStoreKeepsItsDescriptors(t *testing.T) {
 		}
 	}
 	hears := func() bool { return strings.Contains(call(n1.ClientListen, ""), "open files") }
-	if _, told := until(time.Minute, hears); !told {
+	if !servertest.Eventually(hears) {
 		t.Error("a client is not told why it is refused")
 	}
 	for _, conn := range crowd {
 		check(conn.Close())
 	}
-	if _, open := until(time.Minute, func() bool { return call(n1.LeafnodeListen, "") != "" }); !open {
+	if !servertest.Eventually(func() bool { return call(n1.LeafnodeListen, "") != "" }) {
 		t.Error("a port stays closed")
 	}
 
 	key, err := c.admin.PublicKey()
 	check(err)
-	nc, err := nats.Connect(c.configs[1].ClientListen, nats.Nkey(key, c.admin.Sign), nats.Timeout(time.Minute))
+	nc, err := servertest.Dial(c.configs[1].ClientListen, nats.Nkey(key, c.admin.Sign))
 	check(err)
 	defer nc.Close()
 	js := membershipd.NewPatientJetStream(t, nc)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -88,8 +89,8 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	c.stop(1)
 	untilTrue(t, "n3 would lead no consumer", unlimited.member(2, "c").Node.IsObserver)
 	aged.connect(2)
-	untilTrue(t, "n3 neither reads nor campaigns", func() bool {
-		return !aged.answersDirect() && aged.member(2, "c").Node.IsObserver()
+	servertest.Ask(t, "n3 neither reads nor campaigns", func(ctx context.Context) bool {
+		return !aged.answersDirect(ctx) && aged.member(2, "c").Node.IsObserver()
 	})
 	replica := aged.member(2, "")
 	cfg, outdated := replica.StreamConfig(), replica.StreamConfig()
@@ -108,9 +109,9 @@ func loseTouchAndReturn(t *testing.T, c *inProcess, aged *comparedStream) {
 	c.start(1)
 	untilTrue(t, "n1 does not campaign", aged.member(0, "c").Node.IsObserver)
 	c.nodes[0].server.Probation.Compared(aged.member(0, "").Machine(), time.Now(), probation.Agrees)
-	untilTrue(t, "a direct get is answered", aged.answersDirect)
-	untilTrue(t, "a job is delivered", func() bool {
-		m, err := aged.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT.aged.c", []byte(`{"no_wait":true}`), time.Second)
+	servertest.Ask(t, "a direct get is answered", aged.answersDirect)
+	servertest.Ask(t, "a job is delivered", func(ctx context.Context) bool {
+		m, err := aged.js.Conn().RequestWithContext(ctx, "$JS.API.CONSUMER.MSG.NEXT.aged.c", []byte(`{"no_wait":true}`))
 		return err == nil && len(m.Data) > 0
 	})
 	aged.cfg.MaxAge = time.Second
@@ -164,8 +165,8 @@ func TestALossDoesNotSpread(t *testing.T) {
 	queues[0].awaitHeld(seqset.Range(1, 35), 1, 2, 0)
 }
 
-func (s *comparedStream) answersDirect() bool {
-	_, err := s.js.Conn().Request("$JS.API.DIRECT.GET."+s.cfg.Name, []byte(`{"seq":5}`), time.Second)
+func (s *comparedStream) answersDirect(ctx context.Context) bool {
+	_, err := s.js.Conn().RequestWithContext(ctx, "$JS.API.DIRECT.GET."+s.cfg.Name, []byte(`{"seq":5}`))
 	return err == nil
 }
 

@@ -15,12 +15,13 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // testRecovery loses two of three hosts for good. The third one goes on, and the cluster grows back.
 func (c *testCluster) testRecovery(t *testing.T) {
 	t.Run("two of three hosts are lost", func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), 5*waitLong)
+		ctx, cancel := context.WithTimeout(t.Context(), 5*servertest.Patience)
 		defer cancel()
 		js := c.jetstream(t, 0)
 		if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "ORDERS", Subjects: []string{"orders.>"},
@@ -129,7 +130,7 @@ func (c *testCluster) untilReplicated(ctx context.Context, t *testing.T, js memb
 	nodes ...string) {
 	t.Helper()
 	var have []string
-	if _, ok := until(waitLong, func() bool {
+	if !servertest.Eventually(func() bool {
 		s, err := js.Stream(ctx, stream)
 		if err != nil {
 			return false
@@ -142,7 +143,7 @@ func (c *testCluster) untilReplicated(ctx context.Context, t *testing.T, js memb
 		}
 		slices.Sort(have)
 		return slices.Equal(have, nodes)
-	}); !ok {
+	}) {
 		t.Errorf("%s has current replicas on %v, want %v", stream, have, nodes)
 	}
 }

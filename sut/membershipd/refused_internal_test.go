@@ -1,13 +1,14 @@
 package membershipd
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // nats-server keeps the assignment of a filtered consumer that it refuses beside an unfiltered one.
@@ -18,8 +19,7 @@ func TestRefusedConsumerLeavesNothingBehind(t *testing.T) {
 	t.Parallel()
 	c := newInProcess(t, func(*Config) {})
 	c.startAll()
-	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
-	defer cancel()
+	ctx := servertest.Context(t)
 	js := NewPatientJetStream(t, c.nodes[0].running.Load().Bus)
 	for _, replicas := range []int{1, 3} {
 		name := fmt.Sprint("JOBS", replicas)

@@ -23,6 +23,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/absence"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -89,9 +90,9 @@ type comparedStream struct {
 
 func newComparedStream(t *testing.T, c *inProcess, cfg jetstream.StreamConfig) *comparedStream {
 	cfg.Replicas, cfg.Subjects = 3, []string{cfg.Name + ".*"}
-	js, err := jetstream.New(c.nodes[haltingNode].running.Load().Bus, jetstream.WithDefaultTimeout(settleWait))
+	js := servertest.JetStream(t, c.nodes[haltingNode].running.Load().Bus)
 	s := &comparedStream{T: t, c: c, js: js, cfg: cfg}
-	s.must(err)
+	var err error
 	s.stream, err = PatientJetStream{js}.CreateStream(t.Context(), cfg)
 	s.must(err)
 	s.consumer, err = PatientJetStream{js}.CreateConsumer(t.Context(), cfg.Name, jetstream.ConsumerConfig{Durable: "c"})
@@ -99,7 +100,10 @@ func newComparedStream(t *testing.T, c *inProcess, cfg jetstream.StreamConfig) *
 	for node := range c.nodes {
 		s.member(node, "c")
 	}
-	untilTrue(t, "ten messages are stored", func() bool { s.publish(); return s.sent == 10 })
+	servertest.Ask(t, "ten messages are stored", func(ctx context.Context) bool {
+		s.publish(ctx)
+		return s.sent == 10
+	})
 	s.awaitEqual()
 	return s
 }
@@ -111,9 +115,7 @@ func (s *comparedStream) must(err error) {
 	}
 }
 
-func (s *comparedStream) publish() {
-	ctx, cancel := context.WithTimeout(s.Context(), time.Second)
-	defer cancel()
+func (s *comparedStream) publish(ctx context.Context) {
 	opts := []jetstream.PublishOpt{jetstream.WithMsgID(fmt.Sprint(s.sent))}
 	if s.cfg.AllowMsgTTL && s.cfg.MaxMsgs == 0 {
 		opts = append(opts, jetstream.WithMsgTTL(time.Second))
@@ -234,7 +236,9 @@ func (s *comparedStream) raisesNoAlarm(ctx context.Context) {
 	s.must(err)
 	defer worker.Stop()
 	for await.Sleep(ctx, 30*time.Millisecond) {
-		s.publish() //nolint:contextcheck // the end of the load cuts no publish short
+		attempt, cancel := context.WithTimeout(context.WithoutCancel(ctx), answerWait) // outlasts the load
+		s.publish(attempt)
+		cancel()
 		for node := range s.c.nodes {
 			if alarm := s.in(s.status(node).Differ) + s.in(s.status(node).Healed); alarm != "" {
 				s.Fatal(alarm)
@@ -246,7 +250,10 @@ func (s *comparedStream) raisesNoAlarm(ctx context.Context) {
 func (s *comparedStream) healsBusyLeader() {
 	s.lead(healingNode, "")
 	s.remove(5, healingNode)
-	untilTrue(s, "the replica is healed", func() bool { s.publish(); return s.healed() })
+	servertest.Ask(s, "the replica is healed", func(ctx context.Context) bool {
+		s.publish(ctx)
+		return s.healed()
+	})
 	s.awaitEqual()
 	s.lead(healingNode, "")
 	s.lead(healingNode, "c")
@@ -276,8 +283,8 @@ func (s *comparedStream) keepsWhatOnlyItHas() {
 func (s *comparedStream) dropsLeftover() {
 	s.lead(haltingNode, "")
 	var ack *jetstream.PubAck
-	untilTrue(s, "a publish is acknowledged", func() bool {
-		ack, _ = s.js.Publish(s.Context(), "markers.0", nil, jetstream.WithMsgTTL(time.Second))
+	servertest.Ask(s, "a publish is acknowledged", func(ctx context.Context) bool {
+		ack, _ = s.js.Publish(ctx, "markers.0", nil, jetstream.WithMsgTTL(time.Second))
 		return ack != nil
 	})
 	_, _ = s.member(haltingNode, "").Store().RemoveMsg(ack.Sequence) // it may have expired
@@ -327,8 +334,8 @@ func (s *comparedStream) healsConsumer() {
 	s.checkSoon()
 	untilTrue(s, "the replica is healed", s.healed)
 	s.lead(healingNode, "c")
-	untilTrue(s, "the first message is delivered", func() bool {
-		_, _ = s.consumer.Next(jetstream.FetchMaxWait(time.Second))
+	servertest.Ask(s, "the first message is delivered", func(ctx context.Context) bool {
+		_, _ = s.consumer.Next(jetstream.FetchContext(ctx))
 		state, _, err := s.member(healingNode, "c").ConsumerState()
 		return err == nil && state.Pending[1] != nil
 	})
@@ -344,8 +351,8 @@ func (s *comparedStream) fences() {
 			!s.member(haltingNode, "").Node.Leader() && !s.member(haltingNode, "c").Node.Leader()
 	})
 	answers := 0
-	untilTrue(s, "other replicas answer direct gets", func() bool {
-		m, err := s.js.Conn().Request("$JS.API.DIRECT.GET.fenced", []byte(`{"seq":5}`), time.Second)
+	servertest.Ask(s, "other replicas answer direct gets", func(ctx context.Context) bool {
+		m, err := s.js.Conn().RequestWithContext(ctx, "$JS.API.DIRECT.GET.fenced", []byte(`{"seq":5}`))
 		if err == nil && len(m.Data) == 0 {
 			s.Fatalf("the fenced replica answers %v", m.Header)
 		}
@@ -387,7 +394,10 @@ func (s *comparedStream) strand(last [3]uint64) {
 	for node := range last {
 		s.member(node, "").Node.SetObserver(false)
 	}
-	untilTrue(s, "the stream takes a message", func() bool { s.publish(); return s.sent == 11 })
+	servertest.Ask(s, "the stream takes a message", func(ctx context.Context) bool {
+		s.publish(ctx)
+		return s.sent == 11
+	})
 	s.awaitEqual()
 }
 

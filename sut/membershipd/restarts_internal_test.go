@@ -214,9 +214,12 @@ func (s *drawnStream) draw(n int, edits bool) {
 	}
 }
 
+// drawnWait limits a drawn call, which may get no answer.
+const drawnWait = 10 * time.Second
+
 func (s *drawnStream) call(api, body string) {
 	s.calls = append(s.calls, api+body)
-	_, _ = s.js.Conn().Request("$JS.API.STREAM."+api+"."+s.cfg.Name, []byte(body), 10*time.Second)
+	_, _ = s.js.Conn().Request("$JS.API.STREAM."+api+"."+s.cfg.Name, []byte(body), drawnWait)
 }
 
 func (s *drawnStream) edit() {
@@ -232,7 +235,7 @@ func (s *drawnStream) editUnderLoad() {
 	defer stop()
 	load.Go(func() {
 		for i := 0; ctx.Err() == nil; i++ {
-			_, _ = s.js.Conn().Request(fmt.Sprintf("%s.%d", s.cfg.Name, i%4), nil, 10*time.Second)
+			_, _ = s.js.Conn().Request(fmt.Sprintf("%s.%d", s.cfg.Name, i%4), nil, drawnWait)
 		}
 	})
 	s.edit()
@@ -240,7 +243,7 @@ func (s *drawnStream) editUnderLoad() {
 
 func (s *drawnStream) publish(h nats.Header) (ack jetstream.PubAck) {
 	m := &nats.Msg{Subject: s.subject(), Header: h, Data: make([]byte, []int{1, 9000}[s.rng.IntN(2)])}
-	if answer, err := s.js.Conn().RequestMsg(m, 10*time.Second); err == nil {
+	if answer, err := s.js.Conn().RequestMsg(m, drawnWait); err == nil {
 		_ = json.Unmarshal(answer.Data, &ack)
 	}
 	s.last, s.calls = max(s.last, ack.Sequence), append(s.calls, fmt.Sprint(ack.Sequence, ":", m.Subject, h))

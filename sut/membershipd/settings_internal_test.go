@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // withFiles reads a.conf, beside b.conf and so on, for a node with the flags --name n1 and --sync 2m.
@@ -135,19 +136,18 @@ func TestSettingsHaveTheirEffect(t *testing.T) {
 	change, err := c.api(c.admin, 0).AddUser(t.Context(), control.UserAddRequest{Name: "ann", Key: public, Role: "admin"})
 	must(err)
 	c.wantEverywhere(t, access.Users, change)
-	if _, err := nats.Connect(urls[0], nats.Timeout(settleWait)); !errors.Is(err, nats.ErrAuthorization) {
+	if _, err := servertest.Dial(urls[0]); !errors.Is(err, nats.ErrAuthorization) {
 		t.Error("a websocket without a key:", err)
 	}
-	nc, err := nats.Connect(urls[0], nats.Nkey(public, key.Sign), nats.Timeout(settleWait),
+	nc, err := servertest.Dial(urls[0], nats.Nkey(public, key.Sign),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 	must(err)
 	defer nc.Close()
-	must(nc.Flush())
+	must(servertest.Flush(nc))
 	if slices.Sort(urls); !slices.Equal(slices.Sorted(slices.Values(nc.Servers())), urls) || nc.MaxPayload() != 2<<20 {
 		t.Errorf("the client knows of %v, and may send %d bytes", nc.Servers(), nc.MaxPayload())
 	}
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(settleWait))
-	must(err)
+	js := servertest.JetStream(t, nc)
 	s, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "BIG",
 		Placement: &jetstream.Placement{Tags: []string{"az:n3"}}})
 	must(err)
@@ -161,7 +161,7 @@ func TestSettingsHaveTheirEffect(t *testing.T) {
 		_, err = nc.SubscribeSync("a")
 		must(err)
 	}
-	if must(nc.Flush()); !errors.Is(nc.LastError(), nats.ErrMaxSubscriptionsExceeded) {
+	if must(servertest.Flush(nc)); !errors.Is(nc.LastError(), nats.ErrMaxSubscriptionsExceeded) {
 		t.Error("17 subscriptions:", nc.LastError())
 	}
 	logs.mu.Lock()

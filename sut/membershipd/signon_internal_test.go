@@ -20,6 +20,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/sso"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
@@ -67,8 +68,8 @@ func (c *signOnCluster) logIn(node int, name, sub string, groups ...string) (*na
 	if err != nil {
 		return nil, err
 	}
-	nc, err := nats.Connect(c.url(node), nats.Token(oidctest.SignIDToken(c.signer, "k", oidc.ES256, string(claims))),
-		nats.NoReconnect(), nats.Timeout(settleWait))
+	nc, err := servertest.Dial(c.url(node), nats.Token(oidctest.SignIDToken(c.signer, "k", oidc.ES256, string(claims))),
+		nats.NoReconnect())
 	if err == nil {
 		c.t.Cleanup(nc.Close)
 	}
@@ -265,7 +266,7 @@ func (c *signOnCluster) testSignOnWithoutQuorum(t *testing.T) {
 	c.ready(0, 1)
 	c.refuses(t, 0, "cleo", "3", `the token of cleo@example.com has sub \"3\"`)
 	c.wantSub(t, "cleo", "1")
-	if err := held.Flush(); err != nil {
+	if err := servertest.Flush(held); err != nil {
 		t.Errorf("storing the binding ends the connection of its own account: %v", err)
 	}
 }

@@ -23,6 +23,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/certs"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/mirror"
 	"github.com/unibus/unibus/sut/membershipd/users"
 	"github.com/unibus/unibus/sut/pki"
@@ -143,17 +144,15 @@ func (s *twoSites) start(t *testing.T, name string, sites Sites) *siteServer {
 	n.cache.Use((&embedded.Server{NATS: n.srv}).Clients())
 	n.srv.Start()
 	t.Cleanup(n.stop)
-	if !n.srv.ReadyForConnections(settleWait) {
+	if !n.srv.ReadyForConnections(servertest.Patience) {
 		t.Fatal("the server does not start")
 	}
-	if n.conn, err = nats.Connect("nats://"+address, as(t, s.admin), nats.RootCAs(s.files.TLSCA),
+	if n.conn, err = servertest.Dial("nats://"+address, as(t, s.admin), nats.RootCAs(s.files.TLSCA),
 		nats.ClientCert(s.files.TLSCert, s.files.TLSKey), nats.NoReconnect()); err != nil {
 		t.Fatal(err)
 	}
 	t.Cleanup(n.conn.Close)
-	if n.js, err = jetstream.New(n.conn); err != nil {
-		t.Fatal(err)
-	}
+	n.js = servertest.JetStream(t, n.conn)
 	return n
 }
 
@@ -237,7 +236,8 @@ func (s *twoSites) testApart(t *testing.T) {
 	for _, pair := range [][2]*siteServer{{s.west, s.east}, {s.east, s.west}} {
 		from, to := pair[0], pair[1]
 		heard, err := to.conn.SubscribeSync("news.>")
-		if err := errors.Join(err, to.conn.Flush(), from.conn.Publish("news.1", nil), from.conn.Flush()); err != nil {
+		if err := errors.Join(err, servertest.Flush(to.conn), from.conn.Publish("news.1", nil),
+			servertest.Flush(from.conn)); err != nil {
 			t.Fatal(err)
 		}
 		if m, err := heard.NextMsg(attackWait); err == nil {

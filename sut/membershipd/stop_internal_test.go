@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestClientsAreClosedBeforeRoutes: what a node that is about to stop has taken from a client
@@ -22,7 +24,7 @@ func TestClientsAreClosedBeforeRoutes(t *testing.T) {
 	if _, err := sub.ChanSubscribe(subject, got); err != nil {
 		t.Fatal(err)
 	}
-	if err := sub.Flush(); err != nil {
+	if err := servertest.Flush(sub); err != nil {
 		t.Fatal(err)
 	}
 	pub, err := c.login(c.admin, 1)
@@ -45,7 +47,7 @@ func TestClientsAreClosedBeforeRoutes(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := pub.FlushTimeout(settleWait); err != nil { // the server has received them
+	if err := servertest.Flush(pub); err != nil { // the server has received them
 		t.Fatal(err)
 	}
 	srv := c.nodes[1].running.Load().server
@@ -61,7 +63,7 @@ func TestClientsAreClosedBeforeRoutes(t *testing.T) {
 			if len(m.Data) > 0 {
 				n++
 			}
-		case <-time.After(settleWait):
+		case <-time.After(servertest.Patience):
 			t.Fatalf("%d of %d messages arrived", n, all)
 		}
 	}

@@ -16,17 +16,17 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
 const (
 	quiet    = 300 * time.Millisecond // in which no forbidden message may arrive
-	soonest  = 10 * time.Second       // for what should happen at once, on a loaded machine
+	promptly = 20 * time.Second       // for what the daemon promises to do within a few seconds
 	allThree = 3
 )
 
@@ -99,7 +99,7 @@ func (c *inProcess) wantEverywhere(t *testing.T, b access.Bucket, ch control.Cha
 			now[b] < ch.Revision {
 			t.Errorf("%s says that it has revision %d, and has %d: %+v", conf.Name, ch.Revision, now[b], ch)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), soonest)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
 		if err := c.nodes[i].access.users.WaitApplied(ctx, b, ch.Revision); err != nil {
 			t.Errorf("%s does not follow: %+v", conf.Name, ch)
 		}
@@ -457,7 +457,7 @@ func allowed(t *testing.T, nc *nats.Conn, subject string, h nats.Header) bool {
 
 func refusals(t *testing.T, nc *nats.Conn, subject string) bool {
 	t.Helper()
-	if err := nc.FlushTimeout(soonest); err != nil {
+	if err := servertest.Flush(nc); err != nil {
 		t.Fatal(err)
 	}
 	err := nc.LastError()
@@ -624,7 +624,7 @@ func (c *inProcess) testInboxes(t *testing.T, admin *control.Client) {
 	if _, err := service.Subscribe("svc.echo", func(m *nats.Msg) { _ = m.Respond(m.Data) }); err != nil {
 		t.Fatal(err)
 	}
-	if err := service.FlushTimeout(soonest); err != nil {
+	if err := servertest.Flush(service); err != nil {
 		t.Fatal(err)
 	}
 	var heard []*nats.Subscription
@@ -636,8 +636,8 @@ func (c *inProcess) testInboxes(t *testing.T, admin *control.Client) {
 		}
 		heard = append(heard, sub)
 	}
-	untilTrue(t, "the service answers", func() bool {
-		m, err := asker.Request("svc.echo", []byte("secret"), time.Second)
+	servertest.Ask(t, "the service answers", func(ctx context.Context) bool {
+		m, err := asker.RequestWithContext(ctx, "svc.echo", []byte("secret"))
 		return err == nil && string(m.Data) == "secret"
 	})
 	if allowed(t, service, "_INBOX_spy-s.x", nil) {
@@ -794,8 +794,8 @@ func (c *inProcess) testAudit(t *testing.T, admin *control.Client) {
 		streams.BucketUsers: {"users.disable", by}, streams.BucketRoles: {"roles.put", by},
 		streams.BucketRooms: {"rooms.create", by}, streams.BucketMembers: {"rooms.revoke", `"user":"olga"`},
 	} {
-		untilTrue(t, want[0]+" is in the audit trail", func() bool {
-			m, err := js.Last(t.Context(), streams.AuditStream, streams.AuditSubject(bucket))
+		servertest.Ask(t, want[0]+" is in the audit trail", func(ctx context.Context) bool {
+			m, err := js.Last(ctx, streams.AuditStream, streams.AuditSubject(bucket))
 			return err == nil && strings.Contains(string(m.Data), `"`+want[0]+`"`) &&
 				strings.Contains(string(m.Data), want[1])
 		})
@@ -828,10 +828,8 @@ func (c *inProcess) testAuditOfStreams(t *testing.T, admin *control.Client) {
 	want := []string{"consumers.create AUDITED.worker", "consumers.delete AUDITED.worker", "streams.create AUDITED",
 		"streams.delete AUDITED"}
 	var got []string
-	limited, cancel := context.WithTimeout(ctx, soonest)
-	defer cancel()
 	next := control.AuditRequest{Since: time.Now().Add(-time.Minute)}
-	if !await.Until(limited, settlePoll, func() bool {
+	if !servertest.Eventually(func() bool {
 		page, err := admin.Audit(ctx, next)
 		if err != nil {
 			return false
@@ -853,8 +851,7 @@ func (c *inProcess) testAuditOfStreams(t *testing.T, admin *control.Client) {
 func (c *inProcess) plant(t *testing.T, bucket, key, value string) {
 	t.Helper()
 	js := streams.Client{NC: c.nodes[0].running.Load().Control}
-	ctx, cancel := context.WithTimeout(t.Context(), soonest)
-	defer cancel()
+	ctx := servertest.Context(t)
 	seq, err := js.Publish(ctx, streams.KeySubject(bucket, key), nil, []byte(value), nil)
 	if err != nil {
 		t.Fatal(err)
@@ -954,7 +951,7 @@ func (c *inProcess) testRestart(t *testing.T, admin *control.Client) {
 	wantControl(t, err, control.Unavailable)
 	_, err = c.api(c.admin, 1).DisableUser(t.Context(), "good")
 	wantControl(t, err, control.Unavailable)
-	if took := time.Since(start); took > 2*soonest {
+	if took := time.Since(start); took > promptly {
 		t.Errorf("it took %s to be refused", took)
 	}
 	c.stop(1)

@@ -1,13 +1,13 @@
 package membershipd
 
 import (
-	"context"
 	"errors"
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -32,8 +32,7 @@ func TestUsersCannotFillTheStore(t *testing.T) {
 		t.Fatal(err)
 	}
 	js := NewPatientJetStream(t, nc)
-	ctx, cancel := context.WithTimeout(t.Context(), settleWait)
-	defer cancel()
+	ctx := servertest.Context(t)
 	if _, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "LOGS", Subjects: []string{"logs"},
 		Replicas: 3}); err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -28,7 +29,7 @@ func TestFailedCheckLeavesTheDataDirectoryAlone(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), settleWait)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
 		_, errRecover := Recover(ctx, cfg)
 		errRun := d.Run(ctx)
 		cancel()

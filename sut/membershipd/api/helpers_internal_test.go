@@ -18,19 +18,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 	"github.com/nats-io/nkeys"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
 
-const (
-	settleWait = 30 * time.Second       // for what should happen soon, even on a loaded machine
-	soonest    = 10 * time.Second       // for what should happen at once
-	quiet      = 300 * time.Millisecond // in which nothing forbidden may happen
-)
+const quiet = 300 * time.Millisecond // in which nothing forbidden may happen
 
 // oneServer returns a client of a nats-server with the settings bucket and, if wanted, the audit
 // stream.
@@ -75,10 +71,10 @@ func startServer(t *testing.T, o *server.Options) streams.Client {
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	})
-	if !srv.ReadyForConnections(settleWait) {
+	if !srv.ReadyForConnections(servertest.Patience) {
 		t.Fatal("the server does not start")
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
+	nc, err := servertest.Dial("", nats.InProcessServer(srv))
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -191,14 +187,7 @@ func userKey(t testing.TB) string {
 	return key
 }
 
-func untilTrue(t testing.TB, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(settleWait); !ok(); {
-		if !await.Sleep(t.Context(), 10*time.Millisecond) || time.Now().After(deadline) {
-			t.Fatalf("it does not come true that %s", what)
-		}
-	}
-}
+var untilTrue = servertest.Until
 
 func wantControl(t testing.TB, err error, want control.Code) {
 	t.Helper()

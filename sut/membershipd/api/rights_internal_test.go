@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -88,7 +89,7 @@ func TestRightsAreThoseOfTheMoment(t *testing.T) {
 			t.Fatal(err)
 		}
 		go func() {
-			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), settleWait)
+			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), servertest.Patience)
 			defer cancel()
 			_, err := w.handle(ctx, who, body)
 			answers <- answer{what, err}

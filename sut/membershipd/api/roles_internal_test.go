@@ -10,6 +10,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/membershipd/users"
 )
@@ -23,7 +24,7 @@ func TestAStoredRoleIsGivenOnlyIfItsBucketAnswers(t *testing.T) {
 	c.add(a, "ann", "admin")
 	c.add(a, "bob", "admin")
 	roles := streams.BucketStream(users.BucketNames[access.Roles])
-	if _, err := c.js.NC.Request("$JS.API.STREAM.DELETE."+roles, nil, time.Minute); err != nil {
+	if _, err := c.js.NC.Request("$JS.API.STREAM.DELETE."+roles, nil, servertest.Patience); err != nil {
 		t.Fatal(err)
 	}
 	eve := control.UserAddRequest{Name: "eve", Key: userKey(t), Role: "clerk"}
@@ -32,7 +33,7 @@ func TestAStoredRoleIsGivenOnlyIfItsBucketAnswers(t *testing.T) {
 		string(mustEncode(t, control.UserImportRequest{Users: []control.UserAddRequest{eve}})): a.userImport,
 		`{"name":"bob","role":"clerk"}`: a.userSetRole,
 	} {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		ctx, cancel := context.WithTimeout(t.Context(), quiet)
 		_, err := do(ctx, self, []byte(body))
 		cancel()
 		wantControl(t, err, control.Unavailable)

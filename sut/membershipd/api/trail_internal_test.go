@@ -14,6 +14,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -204,7 +205,7 @@ func TestTwoAuditors(t *testing.T) {
 	for range 2 {
 		both.Go(func() {
 			b := testAuditor(js, slog.New(slog.DiscardHandler), nil)
-			for deadline := time.Now().Add(settleWait); time.Now().Before(deadline); {
+			for deadline := time.Now().Add(servertest.Patience); time.Now().Before(deadline); {
 				if b.catchUp(t.Context(), streams.BucketSettings) == nil && b.audited(streams.BucketSettings) == 11 {
 					return
 				}
@@ -247,8 +248,7 @@ func TestTrailOfAnEarlierVersion(t *testing.T) {
 	node, fresh := testAuditor(js, slog.New(slog.DiscardHandler), func() {}),
 		testAuditor(js, slog.New(slog.DiscardHandler), nil)
 	node.slack, fresh.slack = 0, 0
-	ctx, cancel := context.WithTimeout(t.Context(), soonest)
-	defer cancel()
+	ctx := servertest.Context(t)
 	if err := node.waitForRecords(ctx, streams.BucketSettings, "full", history); err != nil {
 		t.Errorf("a change on a node that does not audit: %v", err)
 	}
@@ -264,7 +264,7 @@ func TestRoomInEveryCluster(t *testing.T) {
 	js := oneServer(t, true)
 	a := testAuditor(js, slog.New(slog.DiscardHandler), func() {})
 	for size := 3; size <= MaxClusterSize; size++ {
-		ctx, cancel := context.WithTimeout(t.Context(), soonest)
+		ctx, cancel := context.WithTimeout(t.Context(), servertest.Patience)
 		if err := a.waitForRecords(ctx, streams.BucketSettings,
 			"new", streams.History(streams.BucketSettings)-size*writesPerKey); err != nil {
 			t.Errorf("%d nodes: %v", size, err)
@@ -342,7 +342,7 @@ func TestUnstick(t *testing.T) {
 				a.failing[streams.BucketUsers] = &streak{since: c.since, warned: c.since, moved: c.since}
 			}
 			a.replaceStuckLeader(t.Context(), streams.BucketUsers, c.err)
-			if err := js.NC.Flush(); err != nil {
+			if err := servertest.Flush(js.NC); err != nil {
 				t.Fatal(err)
 			}
 			if got := strings.Contains(log.String(), "missing in the trail"); got != c.warns {

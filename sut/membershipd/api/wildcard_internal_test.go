@@ -3,12 +3,12 @@ package api
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -22,21 +22,12 @@ func TestARightToOneTokenOpensNoMore(t *testing.T) {
 		wantControl(t, err, control.Invalid)
 		return
 	}
-	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true, Users: []*server.User{{
+	srv := servertest.Start(t, &server.Options{DontListen: true, Users: []*server.User{{
 		Username: "app", Permissions: &server.Permissions{Subscribe: &server.SubjectPermission{Allow: []string{"a.*"}}},
 	}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	defer srv.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("app", ""), nats.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer nc.Close()
-	_, err = nc.SubscribeSync("a.>")
-	if err := errors.Join(err, nc.Flush(), nc.LastError()); !errors.Is(err, nats.ErrPermissionViolation) {
+	nc := servertest.Connect(t, srv, nats.UserInfo("app", ""))
+	_, err := nc.SubscribeSync("a.>")
+	if err := errors.Join(err, servertest.Flush(nc), nc.LastError()); !errors.Is(err, nats.ErrPermissionViolation) {
 		t.Errorf("a subscription to a.> is not refused: %v", err)
 	}
 }

@@ -15,13 +15,15 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
 
 // reaches waits until the stream ends at that sequence or later.
 func (s plainServer) reaches(stream string, last uint64) {
-	for sure(visit(s.t.Context(), s.c, stream)).State.Last < last && await.Sleep(s.t.Context(), movePoll) {
-	}
+	servertest.Until(s.t, stream+" has its last message", func() bool {
+		return sure(visit(s.t.Context(), s.c, stream)).State.Last >= last
+	})
 }
 
 // TestFindFailed has the messages 1 to 4. One consumer has passed them all, and another needs 3 and 4.
@@ -88,10 +90,10 @@ func (s plainServer) fail(stream string, h nats.Header) {
 	c := sure(s.CreateConsumer(ctx, stream, jetstream.ConsumerConfig{Durable: "c", MaxDeliver: 2, AckWait: time.Hour}))
 	sure(s.PublishMsg(ctx, &nats.Msg{Subject: stream, Header: h}))
 	for range 2 {
-		sure(s.c.Request(ctx, sure(c.Next()).Reply(), []byte("-NAK")))
+		sure(s.c.Request(ctx, sure(servertest.Next(c)).Reply(), []byte("-NAK")))
 	}
 	sure(s.PublishMsg(ctx, &nats.Msg{Subject: stream, Header: h}))
-	sure(0, sure(c.Next()).DoubleAck(ctx))
+	sure(0, sure(servertest.Next(c)).DoubleAck(ctx))
 }
 
 func TestFilesKeepAFailedJobThatNeverExpires(t *testing.T) {

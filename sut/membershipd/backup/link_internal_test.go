@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // line is a link to a server, with a large buffer in each direction.
@@ -56,7 +57,7 @@ func (l line) carry(to, from net.Conn) {
 
 func (s plainServer) over(l line) *control.Client {
 	l.to = s.c.Conn().Opts.InProcessServer
-	nc := sure(nats.Connect("", nats.InProcessServer(l), nats.NoReconnect()))
+	nc := sure(servertest.Dial("", nats.InProcessServer(l), nats.NoReconnect()))
 	s.t.Cleanup(nc.Close)
 	return control.Adopt(nc)
 }

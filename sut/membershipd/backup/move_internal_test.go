@@ -13,11 +13,11 @@ import (
 	"time"
 
 	"github.com/klauspost/compress/s2"
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -36,13 +36,10 @@ func sure[T any](v T, err error) T {
 }
 
 func startPlain(t *testing.T, config string, streams ...jetstream.StreamConfig) plainServer {
-	o := &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoLog: true, NoSigs: true}
-	srv := sure(server.NewServer(sure(o, o.ProcessConfigString("debug: false\n"+config))))
-	srv.Start()
-	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	nc := sure(nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.UserInfo("u", "p")))
-	t.Cleanup(nc.Close)
-	s := plainServer{sure(jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))), t, control.Adopt(nc)}
+	o := servertest.Standalone(t.TempDir())
+	srv := servertest.Start(t, sure(o, o.ProcessConfigString("debug: false\n"+config)))
+	nc := servertest.Connect(t, srv, nats.UserInfo("u", "p"))
+	s := plainServer{servertest.JetStream(t, nc), t, control.Adopt(nc)}
 	for _, c := range streams {
 		sure(s.CreateStream(t.Context(), c))
 	}
@@ -57,7 +54,7 @@ func (s plainServer) work(stream string) {
 		sure(s.Publish(ctx, stream, make([]byte, 1000*i), jetstream.WithMsgID(fmt.Sprint(i+1))))
 	}
 	for i := range 3 {
-		if m := sure(c.Next()); i != 1 {
+		if m := sure(servertest.Next(c)); i != 1 {
 			sure(0, m.DoubleAck(ctx))
 		}
 	}
@@ -114,7 +111,8 @@ func TestMoveThereAndBack(t *testing.T) {
 			}
 			var delivered []uint64
 			for range 4 {
-				delivered = append(delivered, sure(sure(sure(a.Consumer(ctx, "S", "c")).Next()).Metadata()).Sequence.Stream)
+				m := sure(servertest.Next(sure(a.Consumer(ctx, "S", "c"))))
+				delivered = append(delivered, sure(m.Metadata()).Sequence.Stream)
 			}
 			if slices.Sort(delivered); !slices.Equal(delivered, []uint64{2, 4, 5, 7}) {
 				t.Errorf("the consumer gets %v", delivered)
@@ -134,7 +132,7 @@ func TestMoveFollowers(t *testing.T) {
 		for _, name := range []string{"A", "B"} {
 			c := sure(s.OrderedConsumer(ctx, name, jetstream.OrderedConsumerConfig{
 				DeliverPolicy: jetstream.DeliverByStartSequencePolicy, OptStartSeq: uint64(i + 1)}))
-			if data := sure(c.Next()).Data(); data[0] != byte(i) {
+			if data := sure(servertest.Next(c)).Data(); data[0] != byte(i) {
 				t.Errorf("%s has copied message %d again", name, data[0]+1)
 			}
 		}

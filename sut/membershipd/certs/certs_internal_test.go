@@ -23,12 +23,8 @@ import (
 
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/loopback"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/pki"
-)
-
-const (
-	testWait = 30 * time.Second // far above what anything here takes on a loaded machine
-	testPoll = 10 * time.Millisecond
 )
 
 // lab is a cluster's authorities and the files of its nodes.
@@ -317,6 +313,7 @@ func startPeer(t *testing.T, c testNode) *peer {
 		t.Fatal(err)
 	}
 	o := &server.Options{ServerName: c.Name, NoSigs: true, AlwaysEnableNonce: true,
+		AuthTimeout:                servertest.Patience.Seconds(),
 		CustomClientAuthentication: anyKey{}}
 	o.Host, o.Port = hostPort(t, c.ClientListen)
 	o.Cluster.Name = "unibus"
@@ -338,36 +335,21 @@ func startPeer(t *testing.T, c testNode) *peer {
 			t.Logf("log of %s:\n%s", c.Name, p.log.lines.String())
 		}
 	})
-	if !p.srv.ReadyForConnections(testWait) {
+	if !p.srv.ReadyForConnections(servertest.Patience) {
 		t.Fatalf("%s does not start", c.Name)
 	}
 	return p
 }
 
-func eventually(t *testing.T, what string, condition func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), testWait)
-	defer cancel()
-	tick := time.NewTicker(testPoll)
-	defer tick.Stop()
-	for !condition() {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("not in %v: %s", testWait, what)
-		case <-tick.C:
-		}
-	}
-}
-
 // speaks dials like a node or client and returns the first line it is told; TLS 1.3 shows a refusal
 // of the dialer's certificate only then.
 func speaks(addr string, c *tls.Config) (string, error) {
-	conn, err := net.DialTimeout("tcp", addr, testWait)
+	conn, err := net.DialTimeout("tcp", addr, servertest.Patience)
 	if err != nil {
 		return "", err
 	}
 	defer conn.Close() //nolint:errcheck // only read
-	if err := conn.SetDeadline(time.Now().Add(testWait)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(servertest.Patience)); err != nil {
 		return "", err
 	}
 	if c != nil {
@@ -384,7 +366,9 @@ func TestRoutesNeedTheirOwnAuthority(t *testing.T) {
 	l := newLab(t)
 	routes := threeRoutes(t)
 	one, two := startPeer(t, l.config(0, routes)), startPeer(t, l.config(1, routes))
-	eventually(t, "routes between the two", func() bool { return one.srv.NumRoutes() > 0 && two.srv.NumRoutes() > 0 })
+	servertest.Until(t, "routes between the two", func() bool {
+		return one.srv.NumRoutes() > 0 && two.srv.NumRoutes() > 0
+	})
 
 	if !one.log.contains(UnverifiedRoutes) {
 		t.Error("the server does not warn any more of what is done in verifyDialed: drop the daemon's filter")
@@ -431,8 +415,8 @@ func TestRoutesNeedTheirOwnAuthority(t *testing.T) {
 		l.write(c, l.issue(stranger.clients, pki.Request{Usage: pki.Server}), stranger.clients.PEM(),
 			l.issue(l.clients, pki.Request{}), l.clients.PEM())
 		three := startPeer(t, c)
-		eventually(t, "its calls refused", func() bool { return three.log.contains("TLS route handshake error") })
-		eventually(t, "its answers refused", func() bool { return one.log.contains("TLS route handshake error") })
+		servertest.Until(t, "its calls refused", func() bool { return three.log.contains("TLS route handshake error") })
+		servertest.Until(t, "its answers refused", func() bool { return one.log.contains("TLS route handshake error") })
 		if n := three.srv.NumRoutes(); n != 0 {
 			t.Errorf("it has %d routes", n)
 		}
@@ -482,6 +466,7 @@ func TestClientListener(t *testing.T) {
 		"that does not insist on anything": {client.Options{}, false},
 	} {
 		tc.o.Servers, tc.o.Key = []string{"nats://" + p.cfg.ClientListen}, key
+		tc.o.NATS = []nats.Option{nats.Timeout(servertest.Patience)}
 		conn, err := client.Connect(t.Context(), tc.o)
 		if (err == nil) != tc.ok {
 			t.Errorf("a client %s: %v", name, err)
@@ -496,7 +481,7 @@ func TestClientListener(t *testing.T) {
 	if _, err := speaks(p.cfg.ClientListen, nil); err != nil {
 		t.Errorf("the server does not greet first: %v", err)
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(p.srv), nats.Timeout(testWait)) // as the daemon itself does
+	nc, err := servertest.Dial("", nats.InProcessServer(p.srv)) // as the daemon itself does
 	if err != nil {
 		t.Fatalf("from this very process: %v", err)
 	}
@@ -509,7 +494,9 @@ func TestRotation(t *testing.T) {
 	l := newLab(t)
 	routes := threeRoutes(t)
 	one, two := startPeer(t, l.config(0, routes)), startPeer(t, l.config(1, routes))
-	eventually(t, "routes between the two", func() bool { return one.srv.NumRoutes() > 0 && two.srv.NumRoutes() > 0 })
+	servertest.Until(t, "routes between the two", func() bool {
+		return one.srv.NumRoutes() > 0 && two.srv.NumRoutes() > 0
+	})
 	ctx, stop := context.WithCancel(t.Context())
 	reloads := make(chan struct{}, 1)
 	var watching sync.WaitGroup
@@ -527,7 +514,8 @@ func TestRotation(t *testing.T) {
 	closed := make(chan error, 1)
 	conn, err := client.Connect(t.Context(), client.Options{
 		Servers: []string{"nats://" + one.cfg.ClientListen}, Key: key, RootCAs: old.clients.Pool(),
-		NATS: []nats.Option{nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { closed <- err })},
+		NATS: []nats.Option{nats.Timeout(servertest.Patience), nats.PingInterval(servertest.Patience),
+			nats.DisconnectErrHandler(func(_ *nats.Conn, err error) { closed <- err })},
 	})
 	if err != nil {
 		t.Fatal(err)
@@ -535,7 +523,7 @@ func TestRotation(t *testing.T) {
 	defer conn.Close()
 	var routed []string
 	since := time.Now()
-	eventually(t, "routes that have settled: the pool's, and one for the system account", func() bool {
+	servertest.Until(t, "routes that have settled: the pool's, and one for the system account", func() bool {
 		if now := routeIDs(t, one.srv); !slices.Equal(now, routed) {
 			routed, since = now, time.Now()
 		}
@@ -557,17 +545,17 @@ func TestRotation(t *testing.T) {
 		l.put(p.cfg.TLSCA, pki.Bundle(old.clients, fresh.clients))
 		l.put(p.cfg.ClusterTLSCA, pki.Bundle(old.routes, fresh.routes))
 	}
-	eventually(t, "both bundles in force", loaded(1))
+	servertest.Until(t, "both bundles in force", loaded(1))
 	for _, p := range both {
 		fresh.client(p.cfg, pki.Request{Usage: pki.Server})
 		fresh.route(p.cfg, fresh.routes, pki.Request{})
 	}
-	eventually(t, "new leaves in force", loaded(2))
+	servertest.Until(t, "new leaves in force", loaded(2))
 	for _, p := range both {
 		l.put(p.cfg.TLSCA, fresh.clients.PEM())
 		l.put(p.cfg.ClusterTLSCA, fresh.routes.PEM())
 	}
-	eventually(t, "the old authority gone", loaded(3))
+	servertest.Until(t, "the old authority gone", loaded(3))
 
 	if _, err := speaks(routes[0], &tls.Config{RootCAs: old.routes.Pool(),
 		ServerName: "127.0.0.1", Certificates: []tls.Certificate{
@@ -586,7 +574,7 @@ func TestRotation(t *testing.T) {
 	case err := <-closed:
 		t.Errorf("the client was disconnected: %v", err)
 	default:
-		if err := conn.FlushTimeout(testWait); err != nil {
+		if err := servertest.Flush(conn); err != nil {
 			t.Errorf("the client's connection: %v", err)
 		}
 	}
@@ -602,7 +590,7 @@ func TestRotation(t *testing.T) {
 		before := one.certs.Of(Routes).current.Load()
 		l.put(one.cfg.ClusterTLSCert, []byte("garbage"))
 		reloads <- struct{}{}
-		eventually(t, "the failure reported", func() bool {
+		servertest.Until(t, "the failure reported", func() bool {
 			s := one.certs.Status(time.Now()).Routes
 			return s.ReloadError != "" && s.ReloadFailures > 0 && strings.Contains(s.Warning, "cannot be used")
 		})
@@ -610,14 +598,14 @@ func TestRotation(t *testing.T) {
 			t.Error("the old ones are not kept, or nothing is said")
 		}
 		fresh.route(one.cfg, fresh.routes, pki.Request{})
-		eventually(t, "the repair noticed", func() bool {
+		servertest.Until(t, "the repair noticed", func() bool {
 			return one.certs.Status(
 				time.Now()).Routes.ReloadError == ""
 		})
 	})
 	t.Run("a new route after all that", func(t *testing.T) {
 		three := startPeer(t, fresh.config(2, routes))
-		eventually(t, "routes to both", func() bool {
+		servertest.Until(t, "routes to both", func() bool {
 			return three.srv.NumRoutes() >= 2*one.srv.NumRoutes()/2 &&
 				three.srv.NumRoutes() > 0
 		})
@@ -634,7 +622,7 @@ func (l *lab) dialedWith(addr string, authorities *lab) string {
 		l.t.Fatal(err)
 	}
 	defer ln.Close() //nolint:errcheck // nothing is written
-	give := time.AfterFunc(testWait, func() { _ = ln.Close() })
+	give := time.AfterFunc(servertest.Patience, func() { _ = ln.Close() })
 	defer give.Stop()
 	conn, err := ln.Accept()
 	if err != nil {

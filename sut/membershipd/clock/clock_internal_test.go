@@ -12,6 +12,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestJudgeClock(t *testing.T) {
@@ -268,7 +270,7 @@ func TestClockIsSetDuringAQuestion(t *testing.T) {
 			srv := must(server.NewServer(&server.Options{DontListen: true, NoSigs: true}))
 			srv.Start()
 			t.Cleanup(srv.Shutdown)
-			nc := must(nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute)))
+			nc := must(servertest.Dial("", nats.InProcessServer(srv)))
 			t.Cleanup(nc.Close)
 			var ahead atomic.Int64
 			node := func(name string) *Monitor {

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -21,18 +22,16 @@ func must[T any](v T, err error) T {
 
 // withDelayedMessage starts a server that is to deliver one message again in an hour.
 func withDelayedMessage(t *testing.T) (*server.Server, *server.Account) {
-	opts := &server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true}
+	opts := servertest.Standalone(t.TempDir())
 	must(opts, opts.ProcessConfigString(`accounts {`+streams.AccountBus+` {jetstream: true, users: [{user: u}]}}`))
-	srv := must(server.NewServer(opts))
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	nc := must(nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("u", ""), nats.Timeout(time.Minute)))
+	srv := servertest.Start(t, opts)
+	nc := servertest.Connect(t, srv, nats.UserInfo("u", ""))
 	defer nc.Close()
-	js := must(nc.JetStream())
+	js := must(nc.JetStream(nats.MaxWait(servertest.Patience)))
 	must(js.AddStream(&nats.StreamConfig{Name: "JOBS"}))
 	must(js.Publish("JOBS", nil))
 	job := must(must(js.PullSubscribe("JOBS", "workers")).Fetch(1))[0]
-	must(nc.Request(job.Reply, []byte("-NAK 1h"), time.Minute))
+	must(nc.Request(job.Reply, []byte("-NAK 1h"), servertest.Patience))
 	return srv, must(srv.LookupAccount(streams.AccountBus))
 }
 

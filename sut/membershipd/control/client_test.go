@@ -3,7 +3,6 @@ package control_test
 import (
 	"errors"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/sut/client"
 	"github.com/unibus/unibus/sut/membershipd/control"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestAcknowledgementIsNoAnswer: a stream that stores requests acknowledges them. The client must
@@ -23,10 +23,10 @@ func TestAcknowledgementIsNoAnswer(t *testing.T) {
 	}
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
-	if !srv.ReadyForConnections(10 * time.Second) {
+	if !srv.ReadyForConnections(servertest.Patience) {
 		t.Fatal("the server does not start")
 	}
-	nc, err := nats.Connect(srv.ClientURL())
+	nc, err := servertest.Dial(srv.ClientURL())
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -35,7 +35,7 @@ func TestAcknowledgementIsNoAnswer(t *testing.T) {
 	if _, err := nc.Subscribe("unibus.v1.>", func(m *nats.Msg) { _ = m.Respond([]byte(answer)) }); err != nil {
 		t.Fatal(err)
 	}
-	if err := nc.Flush(); err != nil {
+	if err := servertest.Flush(nc); err != nil {
 		t.Fatal(err)
 	}
 	key, err := nkeys.CreateUser()

@@ -9,6 +9,8 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const (
@@ -84,10 +86,8 @@ type scene struct {
 func newScene(t *testing.T, guarded bool) *scene {
 	s := &scene{t: t, srv: start(t, guarded, nil)}
 	s.admin, s.user = dial(t, s.srv, "admin"), dial(t, s.srv, alice)
+	s.js = servertest.JetStream(t, s.admin)
 	var err error
-	if s.js, err = jetstream.New(s.admin); err != nil {
-		t.Fatal(err)
-	}
 	if s.room, err = s.admin.SubscribeSync(room); err != nil {
 		t.Fatal(err)
 	}
@@ -180,12 +180,12 @@ func TestAttacks(t *testing.T) {
 				if err := s.user.PublishMsg(m); err != nil {
 					t.Fatal(err)
 				}
-				if err := s.user.FlushTimeout(wait); err != nil {
+				if err := servertest.Flush(s.user); err != nil {
 					t.Fatal(err)
 				}
 				works := !guarded && !a.refused
 				harm := s.harm(a.within)
-				for end := time.Now().Add(wait); works && harm == "" && time.Now().Before(end); {
+				for end := time.Now().Add(servertest.Patience); works && harm == "" && time.Now().Before(end); {
 					harm = s.harm(a.within) // a busy machine is slow to do harm
 				}
 				if works != (harm != "") {
@@ -244,13 +244,14 @@ func TestClientIsTold(t *testing.T) {
 // TestNoStreamAnswersForTheDaemon holds for administrators, too.
 func TestNoStreamAnswersForTheDaemon(t *testing.T) {
 	srv := start(t, true, nil)
-	js, err := jetstream.New(dial(t, srv, "admin"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	js := servertest.JetStream(t, dial(t, srv, "admin"))
 	for subject, allowed := range map[string]bool{"unibus.v1.>": false, "*.v1.users.disable": false, "unibus": true,
 		"a.unibus.v1": true} {
-		ctx, cancel := contextOf(t, time.Second)
+		limit := time.Second // a refused request gets no answer
+		if allowed {
+			limit = servertest.Patience
+		}
+		ctx, cancel := contextOf(t, limit)
 		_, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Subjects: []string{subject}})
 		cancel()
 		if (err == nil) != allowed {

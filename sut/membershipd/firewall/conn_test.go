@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestNothingIsChanged sends messages of all lengths without a pause, and compares each.
@@ -21,7 +23,7 @@ func TestNothingIsChanged(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(sub.SetPendingLimits(-1, -1), admin.Flush()); err != nil {
+	if err := errors.Join(sub.SetPendingLimits(-1, -1), servertest.Flush(admin)); err != nil {
 		t.Fatal(err)
 	}
 	nc := dial(t, srv, alice)
@@ -46,7 +48,7 @@ func TestNothingIsChanged(t *testing.T) {
 		}
 	}
 	for i := range n {
-		m, err := sub.NextMsg(wait)
+		m, err := sub.NextMsg(servertest.Patience)
 		if err != nil {
 			t.Fatal(i, err)
 		}
@@ -72,7 +74,7 @@ func TestForgery(t *testing.T) {
 	}); err != nil {
 		t.Fatal(err)
 	}
-	if err := admin.Flush(); err != nil {
+	if err := servertest.Flush(admin); err != nil {
 		t.Fatal(err)
 	}
 	end := time.Now().Add(2 * time.Second)
@@ -89,7 +91,7 @@ func TestForgery(t *testing.T) {
 		_, _ = io.Copy(io.Discard, conn) // until the server has read everything
 		_ = conn.Close()
 	}
-	if err := admin.Flush(); err != nil {
+	if err := servertest.Flush(admin); err != nil {
 		t.Fatal(err)
 	}
 	if seen.Load() == 0 || forged.Load() > 0 {

@@ -5,13 +5,12 @@ import (
 	"fmt"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestUnmodifiedClient does what clients do that know nothing of their user's inbox.
@@ -23,8 +22,7 @@ func TestUnmodifiedClient(t *testing.T) {
 	}
 	plain := func() *nats.Conn { return dial(t, s.srv, alice, nats.CustomInboxPrefix("_INBOX")) }
 	nc := plain()
-	ctx, cancel := contextOf(t, 6*wait)
-	defer cancel()
+	ctx := servertest.Context(t)
 	must := func(what string, err error) {
 		t.Helper()
 		if err != nil {
@@ -32,7 +30,7 @@ func TestUnmodifiedClient(t *testing.T) {
 		}
 	}
 	for _, size := range []int{0, 1, 100, 5000, 16 << 10, 100 << 10, 1000 << 10} {
-		m, err := nc.Request("svc.echo", []byte(strings.Repeat("x", size)), wait)
+		m, err := nc.Request("svc.echo", []byte(strings.Repeat("x", size)), servertest.Patience)
 		must("request", err)
 		if len(m.Data) != size || !strings.HasPrefix(m.Subject, "_INBOX.") {
 			t.Errorf("%d bytes of %d came back on %s", len(m.Data), size, m.Subject)
@@ -41,14 +39,13 @@ func TestUnmodifiedClient(t *testing.T) {
 	self, err := nc.SubscribeSync(nc.NewInbox())
 	must("subscribe", err)
 	must("publish to itself", nc.Publish(self.Subject, nil))
-	if m, err := self.NextMsg(wait); err != nil || m.Subject != self.Subject {
+	if m, err := self.NextMsg(servertest.Patience); err != nil || m.Subject != self.Subject {
 		t.Errorf("a message to itself: %v", err)
 	}
-	if _, err := nc.Request("svc.none", nil, wait); !errors.Is(err, nats.ErrNoResponders) {
+	if _, err := nc.Request("svc.none", nil, servertest.Patience); !errors.Is(err, nats.ErrNoResponders) {
 		t.Errorf("no service: %v", err)
 	}
-	js, err := jetstream.New(nc)
-	must("JetStream", err)
+	js := servertest.JetStream(t, nc)
 	for i := range 50 {
 		_, err := js.PublishAsync(fmt.Sprintf("room.logs.%d", i), []byte("_INBOX_alice.-.x"))
 		must("publish", err)
@@ -60,17 +57,17 @@ func TestUnmodifiedClient(t *testing.T) {
 	}
 	pull, err := js.CreateConsumer(ctx, "ORDERS", jetstream.ConsumerConfig{AckPolicy: jetstream.AckExplicitPolicy})
 	must("create a consumer", err)
-	m, err := pull.Next()
+	m, err := servertest.Next(pull)
 	must("fetch", err)
 	must("acknowledge", m.DoubleAck(ctx))
-	legacy, err := nc.JetStream()
+	legacy, err := nc.JetStream(nats.MaxWait(servertest.Patience))
 	must("JetStream", err)
 	push := []nats.SubOpt{nats.Durable("push"), nats.DeliverAll(), nats.AckNone()}
 	for i, opts := range [][]nats.SubOpt{{nats.OrderedConsumer()}, {nats.DeliverAll(), nats.AckNone()}, push, push} {
 		sub, err := legacy.SubscribeSync("orders.>", append(opts, nats.BindStream("ORDERS"))...)
 		must("a push consumer", err)
 		if i < 3 { // the last one continues where the one before it stopped
-			_, err = sub.NextMsg(wait)
+			_, err = sub.NextMsg(servertest.Patience)
 			must("a pushed message", err)
 		}
 		info, err := sub.ConsumerInfo()
@@ -81,9 +78,9 @@ func TestUnmodifiedClient(t *testing.T) {
 		if i == 2 { // the durable consumer stays
 			nc.Close()
 			nc = plain()
-			legacy, err = nc.JetStream()
+			legacy, err = nc.JetStream(nats.MaxWait(servertest.Patience))
 			must("JetStream", err)
-			await.Until(ctx, 10*time.Millisecond, func() bool { // the server notices the close a moment later
+			servertest.Until(t, "the server notices the close", func() bool {
 				info, err := legacy.ConsumerInfo("ORDERS", "push")
 				return err != nil || !info.PushBound
 			})
@@ -107,7 +104,7 @@ func TestInboxesArePrivate(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if err := user.Flush(); err != nil {
+	if err := servertest.Flush(user); err != nil {
 		t.Fatal(err)
 	}
 	for subject, want := range map[string]string{"_INBOX.1.a": "", "_INBOX_bob.1.a": "",

@@ -10,9 +10,11 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/pki"
 )
 
@@ -20,7 +22,7 @@ import (
 // does not use them any more. Then read Install, and getServerListener in server.go.
 func TestFitsThisServer(t *testing.T) {
 	srv := start(t, true, nil)
-	if err := dial(t, srv, alice).FlushTimeout(wait); err != nil {
+	if err := dial(t, srv, alice).FlushTimeout(servertest.Patience); err != nil {
 		t.Error("clients do not come through the firewall:", err)
 	}
 	if got := srv.Addr().String(); !strings.HasPrefix(got, "127.0.0.1:") {
@@ -62,11 +64,11 @@ func TestTLS(t *testing.T) {
 		if err := nc.Publish("room.x", make([]byte, size)); err != nil {
 			t.Fatal(err)
 		}
-		if m, err := sub.NextMsg(wait); err != nil || len(m.Data) != size {
+		if m, err := sub.NextMsg(servertest.Patience); err != nil || len(m.Data) != size {
 			t.Fatalf("%d bytes: %v", size, err)
 		}
 	}
-	if _, err := nats.Connect("nats://"+srv.Addr().String(), nats.UserInfo(alice, "")); err == nil {
+	if _, err := servertest.Dial("nats://"+srv.Addr().String(), nats.UserInfo(alice, "")); err == nil {
 		t.Error("a client that does not trust the certificate is connected")
 	}
 }
@@ -75,13 +77,13 @@ func TestTLS(t *testing.T) {
 func TestSilentClient(t *testing.T) {
 	config, _ := secured(t)
 	for _, config := range []*tls.Config{nil, config} {
-		srv := start(t, true, config)
+		srv := startWith(t, firewall.Options{TLS: config}, func(o *server.Options) { o.AuthTimeout = 1 })
 		conn, err := net.Dial("tcp", srv.Addr().String())
 		if err != nil {
 			t.Fatal(err)
 		}
 		defer conn.Close() //nolint:errcheck // the test has ended
-		if err := conn.SetReadDeadline(time.Now().Add(wait)); err != nil {
+		if err := conn.SetReadDeadline(time.Now().Add(servertest.Patience)); err != nil {
 			t.Fatal(err)
 		}
 		got, err := io.ReadAll(conn)
@@ -102,7 +104,7 @@ func TestLameDuck(t *testing.T) {
 	for what, done := range map[string]chan struct{}{"told": told, "closed": closed} {
 		select {
 		case <-done:
-		case <-time.After(wait):
+		case <-time.After(servertest.Patience):
 			t.Errorf("the client is not %s", what)
 		}
 	}
@@ -124,7 +126,7 @@ func TestShutdownBeforeStart(t *testing.T) {
 	}()
 	select {
 	case <-done:
-	case <-time.After(wait):
+	case <-time.After(servertest.Patience):
 		t.Error("the shutdown hangs")
 	}
 }
@@ -146,7 +148,7 @@ func TestAddressInUse(t *testing.T) {
 		if _, ok := errors.AsType[*net.OpError](err); !ok {
 			t.Error(err)
 		}
-	case <-time.After(wait):
+	case <-time.After(servertest.Patience):
 		t.Error("nothing is said")
 	}
 }
@@ -158,7 +160,7 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 		t.Fatal(err)
 	}
 	srv.Start()
-	if !srv.ReadyForConnections(wait) {
+	if !srv.ReadyForConnections(servertest.Patience) {
 		t.Fatal("the server does not start")
 	}
 	greeted := func() (net.Conn, bool) {
@@ -168,7 +170,7 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { _ = c.Close() }) // some are closed already
-		_ = c.SetReadDeadline(time.Now().Add(wait))
+		_ = c.SetReadDeadline(time.Now().Add(servertest.Patience))
 		line, _ := bufio.NewReader(c).ReadString('\n')
 		accepted := strings.HasPrefix(line, "INFO ")
 		if !accepted && !strings.HasPrefix(line, "-ERR 'maximum connections exceeded") {
@@ -189,7 +191,7 @@ func TestOneSourceCannotTakeAllConnections(t *testing.T) {
 	if err := first.Close(); err != nil {
 		t.Fatal(err)
 	}
-	for deadline := time.Now().Add(wait); ; {
+	for deadline := time.Now().Add(servertest.Patience); ; {
 		if _, ok := greeted(); ok {
 			return
 		}

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const quietLogin = `CONNECT {"verbose":false,"headers":true}` + "\r\n"
@@ -25,7 +26,7 @@ func answers(t testing.TB, srv *server.Server, text string) []string {
 		t.Fatal(err)
 	}
 	defer conn.Close() //nolint:errcheck // all is read
-	_ = conn.SetDeadline(time.Now().Add(wait))
+	_ = conn.SetDeadline(time.Now().Add(servertest.Patience))
 	if _, err := io.WriteString(conn, text); err != nil {
 		t.Fatal(err)
 	}

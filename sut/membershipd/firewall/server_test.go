@@ -16,9 +16,8 @@ import (
 
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
-
-const wait = 10 * time.Second
 
 // alice may use the room "room.>" and read the stream ORDERS. Other users may do everything.
 const alice = "alice"
@@ -85,9 +84,9 @@ func start(t testing.TB, guarded bool, config *tls.Config) *server.Server {
 }
 
 // startWith runs a server behind a firewall with these options.
-func startWith(t testing.TB, o firewall.Options) (srv *server.Server) {
+func startWith(t testing.TB, o firewall.Options, changes ...func(*server.Options)) (srv *server.Server) {
 	t.Helper()
-	srv, o.Address = prepare(t, true, o.Limits.Apply)
+	srv, o.Address = prepare(t, true, append(changes, o.Limits.Apply)...)
 	o.Fail = func(err error) { t.Error(err) }
 	if err := o.Install(srv); err != nil {
 		t.Fatal(err)
@@ -98,7 +97,7 @@ func startWith(t testing.TB, o firewall.Options) (srv *server.Server) {
 func run(t testing.TB, srv *server.Server) *server.Server {
 	t.Helper()
 	srv.Start()
-	if !srv.ReadyForConnections(wait) {
+	if !srv.ReadyForConnections(servertest.Patience) {
 		t.Fatal("the server does not start")
 	}
 	return srv
@@ -126,7 +125,7 @@ func prepare(t testing.TB, guarded bool, changes ...func(*server.Options)) (*ser
 		DisableJetStreamBanner:     true,
 		CustomClientAuthentication: logins{guarded}, LameDuckDuration: 300 * time.Millisecond,
 		LameDuckGracePeriod: 50 * time.Millisecond,
-		AuthTimeout:         1,
+		AuthTimeout:         servertest.Patience.Seconds(),
 	}
 	for _, change := range changes {
 		change(o)
@@ -144,9 +143,9 @@ func prepare(t testing.TB, guarded bool, changes ...func(*server.Options)) (*ser
 
 func dial(t testing.TB, srv *server.Server, name string, more ...nats.Option) *nats.Conn {
 	t.Helper()
-	opts := append([]nats.Option{nats.UserInfo(name, ""), nats.CustomInboxPrefix("_INBOX_" + name), nats.Timeout(wait),
+	opts := append([]nats.Option{nats.UserInfo(name, ""), nats.CustomInboxPrefix("_INBOX_" + name),
 		nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {})}, more...)
-	nc, err := nats.Connect("nats://"+srv.Addr().String(), opts...)
+	nc, err := servertest.Dial("nats://"+srv.Addr().String(), opts...)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -176,7 +175,7 @@ func say(t testing.TB, srv *server.Server, name, text string) string {
 	t.Helper()
 	conn := speak(t, srv, name)
 	defer conn.Close() //nolint:errcheck // the test has ended
-	if err := conn.SetDeadline(time.Now().Add(wait)); err != nil {
+	if err := conn.SetDeadline(time.Now().Add(servertest.Patience)); err != nil {
 		t.Fatal(err)
 	}
 	if _, err := io.WriteString(conn, text+"PING\r\n"); err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func startWebsocket(t *testing.T, o server.WebsocketOpts) (srv *server.Server, address string) {
@@ -29,21 +30,21 @@ func TestWebsocketHasTheSameRules(t *testing.T) {
 	srv, address := startWebsocket(t, server.WebsocketOpts{TLSConfig: own, Compression: true})
 	admin := dial(t, srv, "admin")
 	_, err := admin.Subscribe("svc.echo", func(m *nats.Msg) { _ = m.Respond(m.Data) })
-	if err != nil || admin.Flush() != nil {
+	if err != nil || servertest.Flush(admin) != nil {
 		t.Fatal(err)
 	}
 	for _, compress := range []bool{false, true} {
-		nc, err := nats.Connect("wss://"+address, nats.UserInfo(alice, ""), nats.Secure(theirs), nats.Timeout(wait),
+		nc, err := servertest.Dial("wss://"+address, nats.UserInfo(alice, ""), nats.Secure(theirs),
 			nats.Compression(compress), nats.ErrorHandler(func(*nats.Conn, *nats.Subscription, error) {}))
 		if err != nil {
 			t.Fatal(err)
 		}
 		t.Cleanup(nc.Close)
 		data := bytes.Repeat([]byte("INFO {}\r\n"), 30_000) // no payload is translated
-		if m, err := nc.Request("svc.echo", data, wait); err != nil || !bytes.Equal(m.Data, data) {
+		if m, err := nc.Request("svc.echo", data, servertest.Patience); err != nil || !bytes.Equal(m.Data, data) {
 			t.Errorf("compression %t: no equal echo: %v", compress, err)
 		}
-		if err := nc.PublishRequest("svc.echo", room, nil); err != nil || nc.Flush() != nil ||
+		if err := nc.PublishRequest("svc.echo", room, nil); err != nil || servertest.Flush(nc) != nil ||
 			!strings.Contains(fmt.Sprint(nc.LastError()), "_R_.reply."+room) {
 			t.Errorf("compression %t: a forbidden reply: %v, %v", compress, err, nc.LastError())
 		}

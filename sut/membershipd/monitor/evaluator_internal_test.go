@@ -5,9 +5,11 @@ import (
 	"log/slog"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // readyFacts returns the minimum for a ready node.
@@ -49,7 +51,9 @@ func TestStaleJudgementIsNotReady(t *testing.T) {
 	}
 }
 
-func TestEvaluatorHangs(t *testing.T) {
+func TestEvaluatorHangs(t *testing.T) { synctest.Test(t, testEvaluatorHangs) }
+
+func testEvaluatorHangs(t *testing.T) {
 	release := make(chan struct{})
 	calls := 0
 	e := NewEvaluator(slog.New(slog.DiscardHandler), func() health.Facts {
@@ -62,20 +66,6 @@ func TestEvaluatorHangs(t *testing.T) {
 	done := make(chan struct{})
 	go func() { e.Run(ctx); close(done) }()
 	defer func() { cancel(); close(release); <-done }()
-	deadline := time.NewTimer(20 * time.Second)
-	defer deadline.Stop()
-	tick := time.NewTicker(20 * time.Millisecond)
-	defer tick.Stop()
-	for wasReady := false; ; {
-		v := e.View()
-		if wasReady && !v.Ready {
-			return
-		}
-		wasReady = wasReady || v.Ready
-		select {
-		case <-tick.C:
-		case <-deadline.C:
-			t.Fatal("a hanging evaluator is still ready")
-		}
-	}
+	servertest.Until(t, "the node is ready", func() bool { return e.View().Ready })
+	servertest.Until(t, "it is not ready while its evaluator hangs", func() bool { return !e.View().Ready })
 }

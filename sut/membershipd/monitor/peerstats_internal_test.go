@@ -11,7 +11,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func routeTo(name, id string, rid uint64) *server.RouteInfo {
@@ -86,7 +86,7 @@ func TestResourcesAreAskedFor(t *testing.T) {
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
 	dial := func() *nats.Conn {
-		nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
+		nc, err := servertest.Dial("", nats.InProcessServer(srv))
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -98,7 +98,7 @@ func TestResourcesAreAskedFor(t *testing.T) {
 		if err := peer.Publish("$SYS.SERVER."+id+".STATSZ", statistics("n2", id, fullStatistics)); err != nil {
 			t.Fatal(err)
 		}
-		if err := peer.Flush(); err != nil {
+		if err := servertest.Flush(peer); err != nil {
 			t.Fatal(err)
 		}
 	}
@@ -106,7 +106,7 @@ func TestResourcesAreAskedFor(t *testing.T) {
 	if _, err := peer.ChanSubscribe("$SYS.REQ.SERVER.*.STATSZ", asked); err != nil {
 		t.Fatal(err)
 	}
-	if err := peer.Flush(); err != nil {
+	if err := servertest.Flush(peer); err != nil {
 		t.Fatal(err)
 	}
 	r := NewPeerStats(dial())
@@ -131,16 +131,16 @@ func TestResourcesAreAskedFor(t *testing.T) {
 			if m.Subject != "$SYS.REQ.SERVER.A.STATSZ" || m.Reply != "" || len(m.Data) != 0 {
 				t.Errorf("asked %s with reply %q: %s", m.Subject, m.Reply, m.Data)
 			}
-		case <-time.After(testWait):
+		case <-time.After(servertest.Patience):
 			t.Fatal("no request for statistics")
 		}
 	}
 	next()
 	next()
 	tell("A")
-	eventually(t, "the statistics arrive", func() bool { return r.Reported("n2", 1) })
+	servertest.Until(t, "the statistics arrive", func() bool { return r.Reported("n2", 1) })
 	stale.Store(true)
-	eventually(t, "the new route is seen", func() bool { return len(asked) > 0 && rid.Load() == 2 })
+	servertest.Until(t, "the new route is seen", func() bool { return len(asked) > 0 && rid.Load() == 2 })
 	for len(asked) > 0 {
 		<-asked
 	}
@@ -149,20 +149,9 @@ func TestResourcesAreAskedFor(t *testing.T) {
 		t.Error("what was told before the new route counts")
 	}
 	tell("A")
-	eventually(t, "newer statistics arrive", func() bool { return r.Reported("n2", 2) })
+	servertest.Until(t, "newer statistics arrive", func() bool { return r.Reported("n2", 2) })
 	cancel()
 	if err := <-ended; err != nil {
 		t.Error(err)
-	}
-}
-
-const testWait = 30 * time.Second // for what takes milliseconds on an idle machine
-
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	for deadline := time.Now().Add(testWait); !ok(); {
-		if !await.Sleep(t.Context(), 5*time.Millisecond) || time.Now().After(deadline) {
-			t.Fatalf("it does not come true that %s", what)
-		}
 	}
 }

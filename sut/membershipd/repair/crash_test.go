@@ -1,7 +1,6 @@
 package repair_test
 
 import (
-	"context"
 	"errors"
 	"io/fs"
 	"os"
@@ -12,7 +11,7 @@ import (
 
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -44,19 +43,15 @@ func TestReturnedMessageExpiresAgain(t *testing.T) {
 	t.Parallel()
 	n := newNodes(t, jetstream.StreamConfig{AllowMsgTTL: true})
 	n.setReplicas(0, 1)
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
+	ctx := t.Context()
 	expire := func(first func(jetstream.JetStream)) {
 		srv := startServer(t, n.dirs[0])
-		js, err := jetstream.New(dial(t, srv))
-		must(t, err)
+		js := servertest.JetStream(t, dial(t, srv))
 		first(js)
-		if !await.Until(ctx, 50*time.Millisecond, func() bool {
+		servertest.Until(t, "the message expires", func() bool {
 			s, err := js.Stream(ctx, stream)
 			return err == nil && s.CachedInfo().State.Msgs == messages
-		}) {
-			t.Fatal("the message does not expire")
-		}
+		})
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -173,7 +174,7 @@ func TestDamageRightAfterTheSnapshot(t *testing.T) {
 	n := newNodes(t, jetstream.StreamConfig{})
 	n.setReplicas(0, 1)
 	srv := startServer(t, n.dirs[0])
-	_, err := dial(t, srv).Request(stream, nil, patience)
+	_, err := dial(t, srv).Request(stream, nil, servertest.Patience)
 	must(t, err)
 	srv.Shutdown()
 	n.setReplicas(0, 3)

@@ -19,6 +19,7 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -26,7 +27,6 @@ import (
 const (
 	stream   = "S"
 	messages = 400
-	patience = 30 * time.Second
 )
 
 func must(t *testing.T, err error) {
@@ -43,7 +43,7 @@ func startServer(t *testing.T, storeDir string) *server.Server {
 	must(t, err)
 	s.Start()
 	t.Cleanup(s.Shutdown)
-	if !s.ReadyForConnections(patience) {
+	if !s.ReadyForConnections(servertest.Patience) {
 		t.Fatal("the server does not start")
 	}
 	return s
@@ -73,10 +73,9 @@ func newNodes(t *testing.T, config jetstream.StreamConfig) *nodes {
 		n.dirs[i] = t.TempDir()
 	}
 	s := startServer(t, n.dirs[0])
-	js, err := jetstream.New(dial(t, s))
-	must(t, err)
+	js := servertest.JetStream(t, dial(t, s))
 	config.Name, config.Subjects, config.MaxBytes = stream, []string{stream}, 127_000 // blocks of 32,000 bytes
-	_, err = js.CreateStream(t.Context(), config)
+	_, err := js.CreateStream(t.Context(), config)
 	must(t, err)
 	for i := range messages {
 		_, err := js.Publish(t.Context(), stream, fmt.Appendf(nil, "%0200d", i))
@@ -200,7 +199,7 @@ func (n *nodes) await(done <-chan error) {
 	select {
 	case err := <-done:
 		must(n.t, err)
-	case <-time.After(patience):
+	case <-time.After(servertest.Patience):
 		n.t.Fatal("the guard does not let the node start")
 	}
 }
@@ -208,14 +207,15 @@ func (n *nodes) await(done <-chan error) {
 // waits until the guard reports why the node does not start.
 func (n *nodes) waits(g *repair.Guard, done <-chan error, why string) {
 	n.t.Helper()
-	for end := time.After(patience); !strings.Contains(g.Reason(), why); {
+	if !servertest.Eventually(func() bool {
 		select {
 		case err := <-done:
 			n.t.Fatalf("the node started: %v", err)
-		case <-end:
-			n.t.Fatalf("it says %q, want %q", g.Reason(), why)
-		case <-time.After(10 * time.Millisecond):
+		default:
 		}
+		return strings.Contains(g.Reason(), why)
+	}) {
+		n.t.Fatalf("it says %q, want %q", g.Reason(), why)
 	}
 }
 
@@ -277,8 +277,7 @@ func TestIndexAhead(t *testing.T) {
 	_, done := n.start(0, repair.PolicyRepair)
 	n.await(done)
 	n.setReplicas(0, 1) // for a single server
-	js, err := jetstream.New(dial(t, startServer(t, n.dirs[0])))
-	must(t, err)
+	js := servertest.JetStream(t, dial(t, startServer(t, n.dirs[0])))
 	s, err := js.Stream(t.Context(), stream)
 	must(t, err)
 	if last := s.CachedInfo().State.LastSeq; last != messages-1 {
@@ -509,5 +508,5 @@ func TestMetadata(t *testing.T) {
 }
 
 func connect(s *server.Server) (*nats.Conn, error) {
-	return nats.Connect("", nats.InProcessServer(s), nats.Timeout(time.Minute))
+	return servertest.Dial("", nats.InProcessServer(s))
 }

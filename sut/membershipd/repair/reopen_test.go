@@ -10,14 +10,13 @@ import (
 	"path/filepath"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/minio/highwayhash"
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/store"
@@ -52,8 +51,7 @@ func (s *single) start() {
 	must(s.t, err)
 	must(s.t, g.ProtectCompressed(s.t.Context()))
 	s.srv = startServer(s.t, s.dir)
-	s.js, err = jetstream.New(dial(s.t, s.srv), jetstream.WithDefaultTimeout(patience))
-	must(s.t, err)
+	s.js = servertest.JetStream(s.t, dial(s.t, s.srv))
 }
 
 func (s *single) stop() {
@@ -81,7 +79,7 @@ func (s *single) consume(consumer string, want uint64) {
 	s.t.Helper()
 	c, err := s.js.Consumer(s.t.Context(), "Q", consumer)
 	must(s.t, err)
-	m, err := c.Next()
+	m, err := servertest.Next(c)
 	must(s.t, err)
 	if got, err := m.Metadata(); err != nil || got.Sequence.Stream != want {
 		s.t.Errorf("%s gets %+v, want message %d: %v", consumer, got, want, err)
@@ -194,7 +192,7 @@ func TestReplayedJobIsRemoved(t *testing.T) {
 	m, _ := seam.MachineOf(s.srv, "$G", "Q")
 	consumers := m.Ledgers()
 	check := func() { _, _ = consumers.CheckInterest(new(m.Store().State())) } // fails while the store is behind
-	await.Until(t.Context(), time.Millisecond, func() bool { return m.Store().State().Msgs == 0 })
+	servertest.Until(t, "the job is removed", func() bool { return m.Store().State().Msgs == 0 })
 	must(t, m.Store().Truncate(0))
 	check()
 	_, _, err := m.Store().StoreMsg("Q", nil, nil, 0)

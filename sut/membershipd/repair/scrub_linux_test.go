@@ -16,7 +16,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -55,19 +55,6 @@ func (n *nodes) run(i int, g *repair.Guard) *server.Server {
 }
 
 func (n *nodes) block(number uint32) string { return n.copyOf(0).Block(number).Path }
-
-func within(t *testing.T) context.Context {
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	t.Cleanup(cancel)
-	return ctx
-}
-
-func until(t *testing.T, what string, done func() bool) {
-	t.Helper()
-	if !await.Until(within(t), time.Millisecond, done) {
-		t.Fatal("never happens: " + what)
-	}
-}
 
 // inBackground runs f until stop, which returns its result.
 func inBackground(t *testing.T, f func(context.Context) bool) (stop func() bool) {
@@ -144,7 +131,7 @@ func TestScrubFindsDamage(t *testing.T) {
 			g, _ := n.alone(16 << 20)
 			srv := n.run(0, g)
 			damage(n)
-			if !g.Scrub(within(t)) || !strings.Contains(g.Status().Damaged[0], "$G/S: block 2") {
+			if !g.Scrub(servertest.Context(t)) || !strings.Contains(g.Status().Damaged[0], "$G/S: block 2") {
 				t.Fatalf("got %+v", g.Status())
 			}
 			srv.Shutdown()
@@ -173,8 +160,7 @@ func TestScrubBesideAServerThatRewrites(t *testing.T) {
 	n.stop(g, time.Hour)
 	g, _ = n.alone(64 << 20)
 	srv := n.run(0, g)
-	js, err := jetstream.New(dial(t, srv))
-	must(t, err)
+	js := servertest.JetStream(t, dial(t, srv))
 	s, err := js.Stream(t.Context(), stream)
 	must(t, err)
 	stop := inBackground(t, g.Scrub)
@@ -190,7 +176,7 @@ func TestScrubBesideAServerThatRewrites(t *testing.T) {
 		}
 	}
 	now := time.Now()
-	until(t, "a pass ends", func() bool { return g.Status().Scrub.LastPass.After(now) })
+	servertest.Until(t, "a pass ends", func() bool { return g.Status().Scrub.LastPass.After(now) })
 	if stop() || len(g.Status().Damaged) > 0 {
 		t.Errorf("a false alarm: %+v", g.Status())
 	}
@@ -203,7 +189,7 @@ func TestScrubResumes(t *testing.T) {
 	srv := n.run(0, g)
 	scrub := func() int64 {
 		defer inBackground(t, g.Scrub)()
-		until(t, "a block is done", func() bool { return g.Status().Scrub.DoneBytes > 0 })
+		servertest.Until(t, "a block is done", func() bool { return g.Status().Scrub.DoneBytes > 0 })
 		return g.Status().Scrub.ReadBytes
 	}
 	scrub()
@@ -232,11 +218,11 @@ func TestOneNodeRestartsAtATime(t *testing.T) {
 	refused := func(i int, by string) {
 		t.Helper()
 		stop := inBackground(t, func(ctx context.Context) bool { return guards[i].WaitForTurn(ctx, nc) })
-		until(t, "it waits for "+by, func() bool { return strings.HasPrefix(guards[i].Status().Scrub.Waits, by) })
+		servertest.Until(t, "it waits for "+by, func() bool { return strings.HasPrefix(guards[i].Status().Scrub.Waits, by) })
 		stop()
 	}
 	refused(2, "n1") // which is not ready
-	if !guards[0].WaitForTurn(within(t), nc) {
+	if !guards[0].WaitForTurn(servertest.Context(t), nc) {
 		t.Fatal("n1 does not get its turn")
 	}
 	ready.Store(true)
@@ -252,7 +238,8 @@ func TestRunningNodeDoesNotVouchForALostBlock(t *testing.T) {
 	_, err := nc.Subscribe(repair.Subject, g.Answer)
 	must(t, err)
 	vouches := func() bool {
-		m, err := nc.Request(repair.Subject, []byte(`{"node":"n2","target":"$G/S","after":199,"before":202}`), patience)
+		m, err := nc.Request(repair.Subject, []byte(`{"node":"n2","target":"$G/S","after":199,"before":202}`),
+			servertest.Patience)
 		must(t, err)
 		return strings.Contains(string(m.Data), `"whole":true`)
 	}
@@ -262,11 +249,11 @@ func TestRunningNodeDoesNotVouchForALostBlock(t *testing.T) {
 	if removed(n); vouches() {
 		t.Error("it vouches for a missing block")
 	}
-	until(t, "the server misses the block", func() bool {
+	servertest.Until(t, "the server misses the block", func() bool {
 		runtime.GC() // empties its cache
-		_, err := nc.Request("$JS.API.STREAM.MSG.GET.S", []byte(`{"seq":200}`), patience)
+		_, err := nc.Request("$JS.API.STREAM.MSG.GET.S", []byte(`{"seq":200}`), servertest.Patience)
 		must(t, err)
-		info, err := nc.Request("$JS.API.STREAM.INFO.S", nil, patience)
+		info, err := nc.Request("$JS.API.STREAM.INFO.S", nil, servertest.Patience)
 		must(t, err)
 		return !strings.Contains(string(info.Data), fmt.Sprintf(`"messages":%d`, messages))
 	})
@@ -274,5 +261,5 @@ func TestRunningNodeDoesNotVouchForALostBlock(t *testing.T) {
 		t.Error("it vouches for a block that the server has given up")
 	}
 	defer inBackground(t, g.Scrub)()
-	until(t, "the scrub reports it", func() bool { return len(g.Status().Lost) == 1 })
+	servertest.Until(t, "the scrub reports it", func() bool { return len(g.Status().Lost) == 1 })
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -40,9 +41,8 @@ func TestASyncDeletesNoLastMessage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			dir := t.TempDir()
 			srv := startServer(t, dir)
-			js, err := jetstream.New(dial(t, srv))
-			must(t, err)
-			_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", MaxBytes: 127_000,
+			js := servertest.JetStream(t, dial(t, srv))
+			_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", MaxBytes: 127_000,
 				Compression: x.compression})
 			must(t, err)
 			queue := queueOf(srv)
@@ -92,9 +92,8 @@ func TestASyncDeletesNoLastMessage(t *testing.T) {
 func TestAVanishingBlockGetsNoTime(t *testing.T) {
 	t.Parallel()
 	srv := startServer(t, t.TempDir())
-	js, err := jetstream.New(dial(t, srv))
-	must(t, err)
-	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", MaxBytes: 127_000})
+	js := servertest.JetStream(t, dial(t, srv))
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "Q", MaxBytes: 127_000})
 	must(t, err)
 	_, err = js.Publish(t.Context(), "Q", nil)
 	must(t, err)

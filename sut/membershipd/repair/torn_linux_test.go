@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestTornWriteIsNoLoss damages the end of a stream with one replica. Only the last write can be unacknowledged.
@@ -61,9 +63,8 @@ func singleReplica(t *testing.T, payload []byte, count int) *nodes {
 	t.Helper()
 	n := &nodes{t: t, dirs: [3]string{t.TempDir()}}
 	s := startServer(t, n.dirs[0])
-	js, err := jetstream.New(dial(t, s))
-	must(t, err)
-	_, err = js.CreateStream(t.Context(), jetstream.StreamConfig{Name: stream})
+	js := servertest.JetStream(t, dial(t, s))
+	_, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: stream})
 	must(t, err)
 	for range count {
 		_, err := js.Publish(t.Context(), stream, payload)

@@ -10,10 +10,10 @@ import (
 	"syscall"
 	"testing"
 
-	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
@@ -32,18 +32,18 @@ func (n *nodes) watch(i, size int) watched {
 	w.Guard = repair.New(repair.Config{Name: fmt.Sprintf("n%d", i+1), DataDir: n.dirs[i], Policy: repair.PolicyRepair,
 		ClusterSize: func() int { return size }, Fail: func(err error) { w.failed <- err }}, slog.New(slog.DiscardHandler))
 	n.setReplicas(i, 1)
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: n.dirs[i], NoSigs: true})
-	must(n.t, err)
+	srv := servertest.New(n.t, servertest.Standalone(n.dirs[i]))
 	srv.Start()
 	w.Use(srv)
-	w.nc, err = nats.Connect("", nats.InProcessServer(srv), nats.Timeout(patience))
+	var err error
+	w.nc, err = servertest.Dial("", nats.InProcessServer(srv))
 	must(n.t, err)
 	hub := dial(n.t, n.hub)
 	_, err = hub.Subscribe(repair.Subject, w.Answer)
 	must(n.t, err)
 	go func() { _ = w.Watch(n.t.Context(), hub, func() bool { return !w.stalled.Load() }, "$G") }()
 	if workaround.FromContext(n.t.Context()).On(workaround.BadRecord) {
-		until(n.t, "the blocks have gates", func() bool { return w.Gates() == 3 })
+		servertest.Until(n.t, "the blocks have gates", func() bool { return w.Gates() == 3 })
 	}
 	return w
 }
@@ -57,7 +57,7 @@ func (w watched) readUntilFrozen(t *testing.T, seq int) {
 	for len(w.Status().Damaged) == 0 {
 		runtime.GC() // empties the server's cache
 		must(t, w.nc.PublishRequest("$JS.API.STREAM.MSG.GET.S", "answer", fmt.Appendf(nil, `{"seq":%d}`, seq)))
-		until(t, "it answers or freezes", func() bool { return len(answers)+len(w.Status().Damaged) > 0 })
+		servertest.Until(t, "it answers or freezes", func() bool { return len(answers)+len(w.Status().Damaged) > 0 })
 		if len(answers) == 0 {
 			return
 		}
@@ -105,14 +105,16 @@ func TestFrozenNodesTakeTurns(t *testing.T) {
 		w.readUntilFrozen(t, 200)
 	}
 	n.watch(2, 3)
-	until(t, "one stops", func() bool { return len(both[0].failed)+len(both[1].failed) > 0 })
+	servertest.Until(t, "one stops", func() bool { return len(both[0].failed)+len(both[1].failed) > 0 })
 	other := both[min(len(both[0].failed), 1)]
-	until(t, "the other waits for it", func() bool { return strings.Contains(other.Status().Scrub.Waits, "restart") })
+	servertest.Until(t, "the other waits for it", func() bool {
+		return strings.Contains(other.Status().Scrub.Waits, "restart")
+	})
 	if len(other.failed) > 0 {
 		t.Error("both have stopped")
 	}
 	other.stalled.Store(true)
-	until(t, "it stops when it serves nobody", func() bool { return len(other.failed) > 0 })
+	servertest.Until(t, "it stops when it serves nobody", func() bool { return len(other.failed) > 0 })
 }
 
 func TestEmptiedBlockIsFoundWithoutARead(t *testing.T) {
@@ -120,7 +122,7 @@ func TestEmptiedBlockIsFoundWithoutARead(t *testing.T) {
 	n := newNodes(t, jetstream.StreamConfig{})
 	w := n.watch(0, 1)
 	must(t, os.Truncate(n.block(2), 0))
-	until(t, "the node stops", func() bool { return len(w.failed) > 0 })
+	servertest.Until(t, "the node stops", func() bool { return len(w.failed) > 0 })
 }
 
 func TestWatchedBlocksCanBeCopiedAndRead(t *testing.T) {
@@ -132,12 +134,12 @@ func TestWatchedBlocksCanBeCopiedAndRead(t *testing.T) {
 		must(t, err)
 		must(t, f.Close())
 		runtime.GC() // empties the server's cache
-		m, err := w.nc.Request("$JS.API.STREAM.MSG.GET.S", fmt.Appendf(nil, `{"seq":%d}`, seq), patience)
+		m, err := w.nc.Request("$JS.API.STREAM.MSG.GET.S", fmt.Appendf(nil, `{"seq":%d}`, seq), servertest.Patience)
 		must(t, err)
 		if strings.Contains(string(m.Data), `"error"`) {
 			t.Fatalf("message %d: %s", seq, m.Data)
 		}
-		until(t, "the blocks have gates again", func() bool { return w.Gates() == 3 })
+		servertest.Until(t, "the blocks have gates again", func() bool { return w.Gates() == 3 })
 	}
 }
 
@@ -148,8 +150,8 @@ func TestGateComesAndGoesWithItsStream(t *testing.T) {
 		subject, body string
 		gates         int
 	}{{"$JS.API.STREAM.CREATE.NEW", `{"name":"NEW"}`, 3}, {"NEW", "", 4}, {"$JS.API.STREAM.DELETE.NEW", "", 3}} {
-		_, err := w.nc.Request(step.subject, []byte(step.body), patience)
+		_, err := w.nc.Request(step.subject, []byte(step.body), servertest.Patience)
 		must(t, err)
-		until(t, "the gates follow "+step.subject, func() bool { return w.Gates() == step.gates })
+		servertest.Until(t, "the gates follow "+step.subject, func() bool { return w.Gates() == step.gates })
 	}
 }

@@ -21,6 +21,8 @@ import (
 	"github.com/coreos/go-oidc/v3/oidc"
 	"github.com/coreos/go-oidc/v3/oidc/oidctest"
 	"github.com/nats-io/nkeys"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // fakeIssuer signs with one key, and counts how often it is asked for its keys.
@@ -183,9 +185,7 @@ func TestRunFetchesTheKeys(t *testing.T) {
 		i.Run(ctx)
 	}()
 	f.down.Store(false)
-	for i.verifier.Load() == nil && t.Context().Err() == nil {
-		<-time.After(time.Millisecond)
-	}
+	servertest.Until(t, "the keys are fetched", func() bool { return i.verifier.Load() != nil })
 	stop()
 	<-done
 }

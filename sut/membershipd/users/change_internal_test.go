@@ -20,10 +20,11 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
-const patience = 10 * time.Second
+const patience = servertest.Patience
 
 // bus is one server whose users come from a Cache.
 type bus struct {
@@ -54,6 +55,7 @@ func newBus(t *testing.T) *bus {
 	}
 	t.Cleanup(func() { _ = port.Release() })
 	b.srv, err = server.NewServer(&server.Options{NoSigs: true, NoLog: true, AlwaysEnableNonce: true,
+		AuthTimeout:                patience.Seconds(),
 		CustomClientAuthentication: auth, Accounts: []*server.Account{server.NewAccount(streams.AccountBus)}})
 	if err != nil {
 		t.Fatal(err)
@@ -118,7 +120,7 @@ func (b *bus) login(name, role string) peer {
 	p := peer{user: access.User{Schema: access.Schema, Name: name, Key: public, Role: role},
 		failed: make(chan error, 100)}
 	b.put(access.Users, name, p.user)
-	p.Conn, err = nats.Connect("nats://"+b.srv.Addr().String(), nats.Nkey(public, kp.Sign), nats.NoReconnect(),
+	p.Conn, err = servertest.Dial("nats://"+b.srv.Addr().String(), nats.Nkey(public, kp.Sign), nats.NoReconnect(),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { p.failed <- err }),
 		nats.ClosedHandler(func(*nats.Conn) { p.failed <- nats.ErrConnectionClosed }))
 	if err != nil {
@@ -131,7 +133,7 @@ func (b *bus) login(name, role string) peer {
 func (p peer) subscribe(t *testing.T, subject string) *nats.Subscription {
 	t.Helper()
 	sub, err := p.SubscribeSync(subject)
-	if err := errors.Join(err, p.Flush()); err != nil {
+	if err := errors.Join(err, servertest.Flush(p.Conn)); err != nil {
 		t.Fatal(err)
 	}
 	return sub
@@ -140,7 +142,7 @@ func (p peer) subscribe(t *testing.T, subject string) *nats.Subscription {
 // send publishes, and waits until the server has the message.
 func (p peer) send(t *testing.T, subject, text string) {
 	t.Helper()
-	if err := errors.Join(p.Publish(subject, []byte(text)), p.Flush()); err != nil {
+	if err := errors.Join(p.Publish(subject, []byte(text)), servertest.Flush(p.Conn)); err != nil {
 		t.Fatal(err)
 	}
 }
@@ -255,7 +257,7 @@ func manyChanges(t *testing.T, b *bus, admin, alice peer) {
 		"ask.>":  func(m *nats.Msg) { _ = m.Respond(nil) },
 	} {
 		sub, err := alice.Subscribe(subject, f)
-		if err := errors.Join(err, alice.Flush()); err != nil {
+		if err := errors.Join(err, servertest.Flush(alice.Conn)); err != nil {
 			t.Fatal(err)
 		}
 		defer sub.Unsubscribe() //nolint:errcheck // the connection may have failed
@@ -264,7 +266,7 @@ func manyChanges(t *testing.T, b *bus, admin, alice peer) {
 	go func() {
 		var err error
 		for !stop.Load() && err == nil {
-			err = errors.Join(alice.Publish("work.n", fmt.Append(nil, sent.Add(1))), alice.Flush())
+			err = errors.Join(alice.Publish("work.n", fmt.Append(nil, sent.Add(1))), servertest.Flush(alice.Conn))
 		}
 		done <- err
 	}()
@@ -288,9 +290,7 @@ func manyChanges(t *testing.T, b *bus, admin, alice peer) {
 	if err := errors.Join(<-done, <-done); err != nil {
 		t.Error(err)
 	}
-	for end := time.Now().Add(patience); received.Load() < sent.Load() && time.Now().Before(end); {
-		await.Sleep(t.Context(), time.Millisecond)
-	}
+	servertest.Eventually(func() bool { return received.Load() >= sent.Load() })
 	if sent.Load() < changes || received.Load() != sent.Load() || answered.Load() == 0 || leaked.Load() > 0 {
 		t.Errorf("sent %d, received %d, answered %d, denied messages received %d", sent.Load(), received.Load(),
 			answered.Load(), leaked.Load())

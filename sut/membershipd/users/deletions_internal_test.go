@@ -6,22 +6,13 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestANodeWaitsForTheDeletionOfAnother(t *testing.T) {
 	t.Parallel()
-	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
+	nc := servertest.Connect(t, servertest.Start(t, &server.Options{DontListen: true}))
 	var n1, n2 deletions
 	_, err1 := n1.listen(nc, "n1")
 	_, err2 := n2.listen(nc, "n2")
@@ -35,7 +26,7 @@ func TestANodeWaitsForTheDeletionOfAnother(t *testing.T) {
 		}
 		return nil
 	})
-	if _, err := nc.Request(subjectDeleted+"n2", nil, time.Minute); err != nil {
+	if _, err := nc.Request(subjectDeleted+"n2", nil, servertest.Patience); err != nil {
 		t.Errorf("n2 after its deletion: %v", err)
 	}
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // limiter lets every client in with the same limits.
@@ -33,6 +34,7 @@ func TestLimits(t *testing.T) {
 	srv, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
 		CustomClientAuthentication: limiter{t, limits},
+		AuthTimeout:                patience.Seconds(),
 		WriteDeadline:              time.Hour, // it would count the slow connection a second time
 	})
 	if err != nil {
@@ -43,7 +45,7 @@ func TestLimits(t *testing.T) {
 		srv.Shutdown()
 		srv.WaitForShutdown()
 	})
-	if !srv.ReadyForConnections(10 * time.Second) {
+	if !srv.ReadyForConnections(patience) {
 		t.Fatal("the server does not start")
 	}
 	nc, failed := connect(t, srv)
@@ -57,15 +59,15 @@ func TestLimits(t *testing.T) {
 		if !errors.Is(err, nats.ErrMaxSubscriptionsExceeded) {
 			t.Errorf("one subscription too many: %v", err)
 		}
-	case <-time.After(10 * time.Second):
+	case <-time.After(patience):
 		t.Error("one subscription too many is accepted")
 	}
 
 	nc, _ = connect(t, srv)
-	if err := errors.Join(nc.Publish("b", make([]byte, limits.Payload)), nc.Flush()); err != nil {
+	if err := errors.Join(nc.Publish("b", make([]byte, limits.Payload)), servertest.Flush(nc)); err != nil {
 		t.Errorf("a message of the largest size: %v", err)
 	}
-	if err := errors.Join(nc.Publish("b", make([]byte, limits.Payload+1)), nc.FlushTimeout(time.Second)); err == nil {
+	if err := errors.Join(nc.Publish("b", make([]byte, limits.Payload+1)), servertest.Flush(nc)); err == nil {
 		t.Error("a message over the limit is accepted")
 	}
 
@@ -85,7 +87,7 @@ func TestLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := nc.Flush(); err != nil {
+	if err := servertest.Flush(nc); err != nil {
 		t.Fatal(err)
 	}
 	if n := srv.NumSlowConsumers(); n != 1 {
@@ -96,7 +98,7 @@ func TestLimits(t *testing.T) {
 func connect(t *testing.T, srv *server.Server) (*nats.Conn, <-chan error) {
 	t.Helper()
 	failed := make(chan error, 10)
-	nc, err := nats.Connect(srv.ClientURL(), nats.NoReconnect(),
+	nc, err := servertest.Dial(srv.ClientURL(), nats.NoReconnect(),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { failed <- err }))
 	if err != nil {
 		t.Fatal(err)

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestTokens logs in with tokens. A token "KEY" names the user with that key.
@@ -28,7 +29,7 @@ func TestTokens(t *testing.T) {
 	connect := func(login nats.Option) (peer, error) {
 		p := peer{user: alice, failed: make(chan error, 100)}
 		var err error
-		p.Conn, err = nats.Connect("nats://"+b.srv.Addr().String(), login, nats.NoReconnect(),
+		p.Conn, err = servertest.Dial("nats://"+b.srv.Addr().String(), login, nats.NoReconnect(),
 			nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { p.failed <- err }),
 			nats.ClosedHandler(func(*nats.Conn) { p.failed <- nats.ErrConnectionClosed }))
 		if err == nil {

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -66,7 +67,7 @@ func plainConnection(t *testing.T) *nats.Conn {
 	}
 	srv.Start()
 	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
+	nc, err := servertest.Dial("", nats.InProcessServer(srv))
 	if err != nil {
 		t.Fatal(err)
 	}

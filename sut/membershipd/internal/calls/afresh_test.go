@@ -85,7 +85,7 @@ func (c *cluster) keptAside(stream, letters string) {
 	if off(workaround.MemoryAfresh) {
 		return
 	}
-	paths, err := filepath.Glob(filepath.Join(c.dirs[0], "diverged", "*", "BUS", stream, "messages.jsonl"))
+	paths, err := filepath.Glob(filepath.Join(c.options[0].StoreDir, "diverged", "*", "BUS", stream, "messages.jsonl"))
 	c.check(err)
 	var got string
 	for _, path := range paths {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const batches = `,"allow_atomic":true,"discard":"new","discard_new_per_subject":true,"max_msgs":9999`
@@ -80,7 +82,7 @@ func (c *cluster) sendBatch(stream, letters string) *nats.Subscription {
 
 func (c *cluster) answer(to *nats.Subscription) (ack server.JSPubAckResponse) {
 	c.Helper()
-	m, err := to.NextMsg(*patience)
+	m, err := to.NextMsg(servertest.Patience)
 	c.check(err)
 	c.check(json.Unmarshal(m.Data, &ack))
 	return ack

@@ -1,6 +1,7 @@
 package calls_test
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"os"
@@ -13,6 +14,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const (
@@ -78,8 +80,8 @@ func TestCallsLeaveStreamsThatStartAgain(t *testing.T) {
 			c.publish(origin, "yy")
 			full := fmt.Sprintf(`,"subjects":null,"mirror":{"name":%q,"filter_subject":"%[1]s.y"},"discard":"new"`, origin)
 			c.create(name, full+`,"max_msgs":1,"num_replicas":1`)
-			c.until("the mirror refuses a message", func() bool {
-				info, err := c.js.Stream(c.Context(), name)
+			servertest.Ask(c, "the mirror refuses a message", func(ctx context.Context) bool {
+				info, err := c.js.Stream(ctx, name)
 				return err == nil && info.CachedInfo().State.Msgs == 1 && info.CachedInfo().Mirror.Lag == 0
 			})
 			c.check(c.edit(name, full))
@@ -141,7 +143,7 @@ func TestFailuresOfEarlierReleasesAreMended(t *testing.T) {
 		})
 	})
 	// One node keeps the files of a consumer that was deleted and created again.
-	files, kept := filepath.Join(c.dirs[2], "jetstream/BUS/streams/again/obs/c"), t.TempDir()
+	files, kept := filepath.Join(c.options[2].StoreDir, "jetstream/BUS/streams/again/obs/c"), t.TempDir()
 	c.create("again", `,"retention":"interest"`)
 	c.check(c.consumer("again", "c", `,"ack_policy":"all"`))
 	c.pending("again")
@@ -220,7 +222,7 @@ func TestRestores(t *testing.T) {
 			chunks := c.backup(name, "")
 			c.restore(name, "", chunks[:len(chunks)-1])
 			c.depose(name)
-			c.until("the stream exists", func() bool { return c.api("STREAM.CREATE."+name, settings(name, "")) == nil })
+			c.insist("the stream exists", func(c *cluster) error { return c.api("STREAM.CREATE."+name, settings(name, "")) })
 			c.publish(name, "a")
 			c.holds(name, 1, 1)
 		},
@@ -308,7 +310,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 	c.everyNodeKnows(sub.Subject)
 	c.check(c.api("STREAM.SNAPSHOT."+name, `{"deliver_subject":"`+sub.Subject+`"}`))
 	for len(chunks) == 0 || len(chunks[len(chunks)-1]) > 0 {
-		msg, err := sub.NextMsg(*patience)
+		msg, err := sub.NextMsg(servertest.Patience)
 		c.check(err)
 		chunks = append(chunks, msg.Data)
 		_ = msg.Respond(nil) // not each asks for it
@@ -325,7 +327,7 @@ func (c *cluster) saveAndDelete(name string) (chunks [][]byte) {
 
 func (c *cluster) restore(name, more string, chunks [][]byte) (subject string) {
 	request := []byte(`{"config":` + settings(name, more) + `}`)
-	msg, err := c.js.Conn().Request("$JS.API.STREAM.RESTORE."+name, request, *patience)
+	msg, err := c.js.Conn().Request("$JS.API.STREAM.RESTORE."+name, request, servertest.Patience)
 	c.check(err)
 	var answer server.JSApiStreamRestoreResponse
 	c.check(json.Unmarshal(msg.Data, &answer))
@@ -338,7 +340,7 @@ func (c *cluster) restore(name, more string, chunks [][]byte) (subject string) {
 }
 
 func (c *cluster) upload(subject string, chunk []byte) error {
-	msg, err := c.js.Conn().Request(subject, chunk, *patience)
+	msg, err := c.js.Conn().Request(subject, chunk, servertest.Patience)
 	if err != nil || len(msg.Data) == 0 {
 		return err
 	}

@@ -3,11 +3,8 @@ package calls_test
 import (
 	"context"
 	"encoding/json"
-	"flag"
 	"fmt"
 	"log/slog"
-	"net/netip"
-	"net/url"
 	"slices"
 	"sync"
 	"testing"
@@ -17,15 +14,15 @@ import (
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
-var patience = flag.Duration("patience", 90*time.Second, "of each wait")
+// lostAfter is when a request counts as lost in an election. A wait has time to repeat it.
+const lostAfter = servertest.Patience / 4
 
 const accounts = `accounts { SYS: {users: [{user: SYS}]}, BUS: {jetstream: enabled, users: [{user: BUS}]} }
 system_account: SYS`
@@ -34,7 +31,7 @@ system_account: SYS`
 type cluster struct {
 	*testing.T
 
-	routes, dirs   []string
+	options        []*server.Options
 	servers        []*server.Server
 	stops          []func()
 	lastGuard      *calls.Guard // of the server that started last
@@ -46,6 +43,7 @@ type cluster struct {
 	onElection     *sync.Map            // by stream: a func(server.RaftNode) that its next leader calls
 	warnings       *sync.Map            // by seam.Kind
 	js             jetstream.JetStream
+	apiWait        time.Duration
 }
 
 func newCluster(t *testing.T, guarded bool) *cluster { return clusterOf(t, 3, guarded) }
@@ -53,18 +51,11 @@ func newCluster(t *testing.T, guarded bool) *cluster { return clusterOf(t, 3, gu
 func clusterOf(t *testing.T, size int, guarded bool) *cluster {
 	t.Parallel()
 	c := &cluster{T: t, firstSnapshots: new(sync.Map), onElection: new(sync.Map), warnings: new(sync.Map)}
-	ports, err := loopback.ReserveAll(size)
-	c.check(err)
-	for _, p := range ports {
-		c.routes, c.dirs = append(c.routes, p.Addr), append(c.dirs, t.TempDir())
-	}
-	t.Cleanup(func() {
-		c.stop()
-		c.check(loopback.ReleaseAll(ports))
-	})
+	c.options, c.apiWait = servertest.Cluster(t, size, accounts), servertest.Patience
+	t.Cleanup(c.stop)
 	c.start(guarded)
-	c.until("all nodes take replicas", func() bool {
-		return c.api("STREAM.CREATE.FIRST", fmt.Sprintf(`{"name":"FIRST","num_replicas":%d}`, size)) == nil
+	c.insist("all nodes take replicas", func(c *cluster) error {
+		return c.api("STREAM.CREATE.FIRST", fmt.Sprintf(`{"name":"FIRST","num_replicas":%d}`, size))
 	})
 	return c
 }
@@ -96,17 +87,9 @@ func (c *cluster) listen(srv *server.Server) *seam.Events {
 }
 
 func (c *cluster) start(guarded bool) {
-	for i, dir := range c.dirs {
-		o := &server.Options{}
-		c.check(o.ProcessConfigString(accounts))
-		o.ServerName, o.Host, o.Port, o.NoSigs = fmt.Sprint("n", i), "127.0.0.1", server.RANDOM_PORT, true
-		o.JetStream, o.StoreDir, o.AuthTimeout, o.SyncAlways = true, dir, 60, c.syncAlways
-		o.Cluster = server.ClusterOpts{Name: "c", Host: o.Host, Port: int(netip.MustParseAddrPort(c.routes[i]).Port())}
-		for _, route := range c.routes {
-			o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: route})
-		}
-		srv, err := server.NewServer(o)
-		c.check(err)
+	for i, o := range c.options {
+		o.SyncAlways = c.syncAlways
+		srv, dir := servertest.New(c, o), o.StoreDir
 		log := slog.New(slog.NewTextHandler(c.Output(), nil)).With("node", o.ServerName)
 		guard := calls.New(srv, nil, &diverged.Dir{DataDir: dir}, log, func(err error) {
 			if err != nil {
@@ -141,9 +124,7 @@ func (c *cluster) start(guarded bool) {
 			c.onStart(srv)
 		}
 	}
-	var err error
-	c.js, err = jetstream.New(c.connect(c.servers[0], "BUS"), jetstream.WithDefaultTimeout(*patience))
-	c.check(err)
+	c.js = servertest.JetStream(c, c.connect(c.servers[0], "BUS"))
 	for _, srv := range c.servers { // the first route of a pool makes a server forget the statistics of that peer
 		c.until("all routes are up", func() bool {
 			return srv.NumRoutes() >= (len(c.servers)-1)*(server.DEFAULT_ROUTE_POOL_SIZE+1)
@@ -182,15 +163,11 @@ func (c *cluster) stop() {
 }
 
 func (c *cluster) connect(srv *server.Server, account string) *nats.Conn {
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.UserInfo(account, ""), nats.Timeout(*patience),
-		nats.NoReconnect())
-	c.check(err)
-	c.Cleanup(nc.Close)
-	return nc
+	return servertest.Connect(c, srv, nats.UserInfo(account, ""))
 }
 
 func (c *cluster) api(subject, body string) error {
-	msg, err := c.js.Conn().Request("$JS.API."+subject, []byte(body), *patience/3)
+	msg, err := c.js.Conn().Request("$JS.API."+subject, []byte(body), c.apiWait)
 	if err != nil {
 		return err
 	}
@@ -232,7 +209,7 @@ func (c *cluster) publish(stream, letters string) {
 	for _, letter := range letters {
 		id := jetstream.WithMsgID(nats.NewInbox())
 		c.until(stream+" takes a message", func() bool { // an election may drop it
-			ctx, cancel := context.WithTimeout(c.Context(), *patience/6)
+			ctx, cancel := context.WithTimeout(c.Context(), lostAfter/2)
 			defer cancel()
 			_, err := c.js.Publish(ctx, stream+"."+string(letter), nil, id)
 			return err == nil
@@ -249,7 +226,7 @@ func (c *cluster) next(stream string) (msg *nats.Msg, seq uint64) {
 		defer inbox.Unsubscribe() //nolint:errcheck // or a request that was given up would take the message
 		c.everyNodeKnows(inbox.Subject)
 		c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+stream+".c", inbox.Subject, nil))
-		if msg, err = inbox.NextMsg(*patience / 3); err != nil {
+		if msg, err = inbox.NextMsg(lostAfter); err != nil {
 			return false
 		}
 		if meta, err := msg.Metadata(); err == nil {
@@ -299,11 +276,15 @@ func (c *cluster) healthy() {
 
 func (c *cluster) until(what string, done func() bool) {
 	c.Helper()
-	ctx, cancel := context.WithTimeout(c.Context(), *patience)
-	defer cancel()
-	if !await.Until(ctx, 50*time.Millisecond, done) {
-		c.Fatalf("waited in vain until %s", what)
-	}
+	servertest.Until(c, what, done)
+}
+
+// insist repeats a call of the API that is refused or lost.
+func (c *cluster) insist(what string, call func(*cluster) error) {
+	c.Helper()
+	hasty := *c
+	hasty.apiWait = lostAfter
+	c.until(what, func() bool { return call(&hasty) == nil })
 }
 
 func (c *cluster) check(err error) {

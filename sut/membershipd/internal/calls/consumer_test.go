@@ -14,6 +14,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -50,7 +51,7 @@ func TestOnlyAcksMoveTheFloor(t *testing.T) {
 				c.check(err)
 				c.everyNodeKnows(advisories.Subject)
 				remove(c, name)
-				_, err = advisories.NextMsg(*patience)
+				_, err = advisories.NextMsg(servertest.Patience)
 				c.check(err)
 				c.comesAgain(name, msgs[0], 1)
 				c.check(msgs[0].Respond(server.AckAck))
@@ -73,7 +74,7 @@ func TestOnlyAcksMoveTheFloor(t *testing.T) {
 			msgs := c.deliver(name, more, "", "abba")
 			removals["purge"](c, name)
 			c.pending(name, 1, 4)
-			c.check(msgs[3].AckSync(nats.AckWait(*patience)))
+			c.check(msgs[3].AckSync(nats.AckWait(servertest.Patience)))
 			c.comesAgain(name, msgs[0], 1)
 			c.check(msgs[0].Respond(server.AckAck))
 			c.pending(name)
@@ -97,7 +98,7 @@ func bulk(c *cluster, name string) {
 // on 2.15.3 would apply it to the earlier ones too.
 func inherited(c *cluster, name string) {
 	msgs := c.deliver(name, "", `,"ack_policy":"all"`, "aaba")
-	c.check(msgs[0].AckSync(nats.AckWait(*patience)))
+	c.check(msgs[0].AckSync(nats.AckWait(servertest.Patience)))
 	c.check(c.api("STREAM.MSG.DELETE."+name, `{"seq":3}`))
 	c.holds(name, 3, 4)
 	var term uint64
@@ -139,7 +140,7 @@ func paced(c *cluster, name string) {
 	sub, err := c.js.Conn().SubscribeSync("paced")
 	c.check(err)
 	for {
-		msg, err := sub.NextMsg(*patience)
+		msg, err := sub.NextMsg(servertest.Patience)
 		c.check(err)
 		meta, err := msg.Metadata()
 		c.check(err)
@@ -167,7 +168,7 @@ func TestAnAckOutlastsAHeldRedelivery(t *testing.T) {
 	next := func(seq uint64) *nats.Msg {
 		var msg *nats.Msg
 		c.until(fmt.Sprint("message ", seq, " comes"), func() bool {
-			msg, err = sub.NextMsg(*patience)
+			msg, err = sub.NextMsg(servertest.Patience)
 			c.check(err)
 			meta, err := msg.Metadata()
 			c.check(err)
@@ -179,7 +180,7 @@ func TestAnAckOutlastsAHeldRedelivery(t *testing.T) {
 	c.leads(name, "holds the redelivery back", func(consumer reflect.Value) bool {
 		return consumer.FieldByName("rdc").MapIndex(reflect.ValueOf(uint64(2))).IsValid()
 	})
-	c.check(msg.AckSync(nats.AckWait(*patience)))
+	c.check(msg.AckSync(nats.AckWait(servertest.Patience)))
 	next(3) // it needs the room of the second one
 	c.leads(name, "waits for two other acks", func(consumer reflect.Value) bool {
 		pending := consumer.FieldByName("pending")
@@ -198,10 +199,10 @@ func held(c *cluster, name string) {
 	sub, err := c.js.Conn().SubscribeSync(name)
 	c.check(err)
 	c.check(c.consumer(name, "c", `,"rate_limit_bps":8,"deliver_subject":"held"`))
-	msg, err := sub.NextMsg(*patience)
+	msg, err := sub.NextMsg(servertest.Patience)
 	c.check(err)
 	c.everyNodeKnows(msg.Reply)
-	c.check(msg.AckSync(nats.AckWait(*patience)))
+	c.check(msg.AckSync(nats.AckWait(servertest.Patience)))
 	c.leads(name, "holds a message back", func(l reflect.Value) bool { return l.FieldByName("sseq").Uint() == 3 })
 	removals["purge"](c, name)
 	c.stores(name, "owes the second message", func(state *server.ConsumerState) bool {
@@ -254,7 +255,7 @@ func (c *cluster) comesAgain(name string, msg *nats.Msg, want uint64) {
 			return applied >= committed
 		})
 	}
-	c.check(msg.Nak(nats.AckWait(*patience)))
+	c.check(msg.Nak(nats.AckWait(servertest.Patience)))
 	if _, seq := c.next(name); seq != want {
 		c.Fatalf("after a nak of %d comes %d", want, seq)
 	}

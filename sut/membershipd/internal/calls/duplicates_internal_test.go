@@ -1,18 +1,16 @@
 package calls
 
 import (
-	"context"
 	"log/slog"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestOnlyAJumpAheadIsDistrusted(t *testing.T) {
@@ -35,24 +33,6 @@ func TestOnlyAJumpAheadIsDistrusted(t *testing.T) {
 	})
 }
 
-func startAlone(t *testing.T) (*server.Server, jetstream.JetStream) {
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	if err != nil {
-		t.Fatal(err)
-	}
-	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	return srv, js
-}
-
 // TestIDsOutlastAJump ages an id by shortening the window.
 //
 //workaround:unit duplicate-window
@@ -63,7 +43,8 @@ func TestIDsOutlastAJump(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	srv, js := startAlone(t)
+	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
+	js := servertest.JetStream(t, servertest.Connect(t, srv))
 	window := func(d time.Duration) {
 		_, err := js.CreateOrUpdateStream(t.Context(), jetstream.StreamConfig{Name: "S", Duplicates: d})
 		must(err)
@@ -88,9 +69,5 @@ func TestIDsOutlastAJump(t *testing.T) {
 	}
 
 	delay.Store(0)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if !await.Until(ctx, poll, stored) {
-		t.Error("the id never leaves the window")
-	}
+	servertest.Until(t, "the id leaves the window", stored)
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -80,7 +81,7 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 			c.publish(name, "a")
 			c.holds(name, 3, 3)
 			checkpoints.Delete(name)
-			c.until("the edit is made", func() bool { return c.edit(name, limited) == nil })
+			c.insist("the edit is made", func(c *cluster) error { return c.edit(name, limited) })
 			c.holds(name, 1, 3)
 		}
 	}
@@ -91,7 +92,7 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 		"hungFollowers": func(c *cluster, name string) {
 			c.create(name, "")
 			checkpoints.Store(name, hangsIf(false))
-			c.until("the edit is made", func() bool { return c.edit(name, limited) == nil })
+			c.insist("the edit is made", func(c *cluster) error { return c.edit(name, limited) })
 			c.everywhere(name, "knows whether it has missed the edit", func(m seam.Machine) bool {
 				_, missed := checkpoints.Load(m)
 				return missed || m.Node().Leader()
@@ -108,7 +109,7 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 		},
 		"consumer": func(c *cluster, name string) {
 			c.create(name, interestR3)
-			c.until("it has a consumer", func() bool { return c.consumer(name, "early", "") == nil })
+			c.insist("it has a consumer", func(c *cluster) error { return c.consumer(name, "early", "") })
 			checkpoints.Store(name, broken)
 			c.postponed(c.consumer(name, "c", ""))
 			c.check(c.api("CONSUMER.DELETE."+name+".early", ""))
@@ -137,7 +138,7 @@ func editBehindBacklog(c *cluster, name string) {
 	})
 	_ = c.edit(name, "") // the barrier refuses it
 	resume()
-	c.until("the edit is made", func() bool { return c.edit(name, "") == nil })
+	c.insist("the edit is made", func(c *cluster) error { return c.edit(name, "") })
 	c.everywhere(name, "has the second message", func(m seam.Machine) bool { return m.Store().State().LastSeq == 2 })
 	if msgs := leader.Store().State().Msgs; msgs != 1 {
 		c.Errorf("the leader has %d messages, and its followers one", msgs)
@@ -152,7 +153,7 @@ func TestANodeWithoutTheBarrierAnswersItsPeers(t *testing.T) {
 	c.orderEdits(set).Store("S", func(seam.Machine) error { return errors.New("the disk fails") })
 	c.check(c.edit("S", `,"max_msgs":1`))
 	answer, err := c.connect(c.servers[0], "SYS").Request("unibus.internal.edit.n1",
-		[]byte(`{"account":"BUS","stream":"S","step":"checkpoint"}`), *patience)
+		[]byte(`{"account":"BUS","stream":"S","step":"checkpoint"}`), servertest.Patience)
 	c.check(err)
 	if !strings.Contains(string(answer.Data), `"failed":true`) {
 		t.Errorf("it has tried no checkpoint: %s", answer.Data)

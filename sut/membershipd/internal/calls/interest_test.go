@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -28,7 +29,7 @@ func TestALateAckEndsFailedJobs(t *testing.T) {
 			c.check(msgs[1].Nak())
 			c.check(msgs[2].Nak())
 			_, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".c", []byte(`{"batch":1,"expires":100000000}`),
-				*patience) // the leader gives them up when it looks for a message
+				servertest.Patience) // the leader gives them up when it looks for a message
 			c.check(err)
 			c.pending(name, 1)
 			c.check(msgs[0].Ack())
@@ -48,7 +49,7 @@ func TestALateAckEndsFailedJobs(t *testing.T) {
 func (c *cluster) failFirstJob(name string) {
 	msgs := c.deliver(name, "", `,"max_deliver":1`, "ab")
 	c.check(msgs[0].Nak())
-	c.check(msgs[1].AckSync(nats.AckWait(*patience)))
+	c.check(msgs[1].AckSync(nats.AckWait(servertest.Patience)))
 	c.publish(name, "c")
 	later, _ := c.next(name)
 	c.pending(name, 3)
@@ -92,8 +93,8 @@ func restoredLaggard(c *cluster, name string) {
 	}
 	c.everywhere(name, "has the consumers", func(m seam.Machine) bool { return len(consumers(m)) > ahead })
 	for i := range ahead {
-		c.until("a consumer is past the messages", func() bool {
-			return c.api(fmt.Sprint("CONSUMER.RESET.", name, ".a", i), `{"seq":3}`) == nil
+		c.insist("a consumer is past the messages", func(c *cluster) error {
+			return c.api(fmt.Sprint("CONSUMER.RESET.", name, ".a", i), `{"seq":3}`)
 		})
 	}
 	c.restore(name, interest, c.saveAndDelete(name))
@@ -121,7 +122,7 @@ func TestAReplayedRedeliveryIsNoFailedJob(t *testing.T) {
 	c.next(name)
 	second, _ := c.next(name)
 	c.next(name)
-	c.check(second.AckSync())
+	c.check(second.AckSync(nats.AckWait(servertest.Patience)))
 	stores := func(what string, good func(server.ConsumerStore, *server.ConsumerState) bool) {
 		c.everywhere(name, what, func(m seam.Machine) (ok bool) {
 			ledgers := m.Ledgers()

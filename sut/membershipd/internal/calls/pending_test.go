@@ -10,6 +10,7 @@ import (
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // The races are too rare for a test, so this one sets their results.
@@ -111,7 +112,7 @@ func purgeListed(c *cluster, name string) {
 	c.holds(name, 1, 9)
 	sub, err := c.js.Conn().SubscribeSync(name)
 	c.check(err)
-	msg, err := sub.NextMsg(*patience)
+	msg, err := sub.NextMsg(servertest.Patience)
 	c.check(err)
 	if meta, err := msg.Metadata(); err != nil || meta.Sequence.Stream != 9 {
 		c.Errorf("the consumer delivers %+v (%v)", meta, err)
@@ -133,7 +134,7 @@ func TestLastPerSubjectAwaitsTheAckOfItsLastMessage(t *testing.T) {
 		if _, seq := c.next(name); seq != 2 {
 			t.Fatalf("the consumer delivers %d", seq)
 		}
-		c.until("the leader steps down", func() bool { return c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", "") == nil })
+		c.insist("the leader steps down", func(c *cluster) error { return c.api("CONSUMER.LEADER.STEPDOWN."+name+".c", "") })
 	}
 }
 

@@ -10,6 +10,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -30,7 +31,7 @@ func resetParked(c *cluster, name, more string) {
 	c.check(c.consumer(name, "c", `,"ack_policy":"flow_control","deliver_subject":"`+name+`"`))
 	ack := func(delivery, seq string) {
 		c.until("flow control asks", func() bool {
-			msg, err := sub.NextMsg(*patience)
+			msg, err := sub.NextMsg(servertest.Patience)
 			c.check(err)
 			if msg.Header.Get("Status") == "" || msg.Reply == "" {
 				return false
@@ -74,7 +75,7 @@ func resetPostponed(c *cluster, name string) {
 		l.Postpone(2, 2, l.Pending()[2].Timestamp)
 		resume()
 	})
-	_, err = answers.NextMsg(*patience)
+	_, err = answers.NextMsg(servertest.Patience)
 	c.check(err)
 	c.next(name)
 	c.pending(name, 1)

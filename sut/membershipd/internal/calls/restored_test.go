@@ -3,12 +3,11 @@ package calls_test
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // A crash keeps what the nodes have in the moment of the answer, so this test waits for nothing after it.
@@ -53,16 +52,16 @@ func TestADroppedCatchUpOfARestoreIsRepeated(t *testing.T) {
 	sys := c.connect(c.servers[0], "SYS")
 	requests, err := sys.SubscribeSync("$JSC.SYNC.*")
 	c.check(err)
-	c.check(sys.Flush())
+	c.check(servertest.Flush(sys))
 	subject := c.restore(name, `,"storage":"memory"`, chunks[:len(chunks)-1])
 	c.onElection.Store(name, func(server.RaftNode) { // the leader listens only after this
-		await.Until(c.Context(), time.Millisecond, func() bool { n, _, _ := requests.Pending(); return n >= 2 })
+		servertest.Eventually(func() bool { n, _, _ := requests.Pending(); return n >= 2 })
 	})
 	c.check(c.upload(subject, nil))
-	c.check(sys.Flush())
+	c.check(servertest.Flush(sys))
 	seen := map[string]bool{}
 	for n, _, _ := requests.Pending(); n > 0; n-- { // a follower's own retry has another reply subject
-		msg, err := requests.NextMsg(*patience)
+		msg, err := requests.NextMsg(servertest.Patience)
 		c.check(err)
 		if seen[msg.Reply] {
 			return

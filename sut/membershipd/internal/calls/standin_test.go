@@ -15,6 +15,7 @@ import (
 	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const (
@@ -58,7 +59,7 @@ func TestAnInterestStreamKeepsItsMessagesWhileItMigrates(t *testing.T) {
 			c.createWithTwoMessages(name, onlyA+`,"replay_policy":"original","ack_wait":3600000000000`)
 			c.next(name)
 			second, _ := c.next(name)
-			c.check(second.AckSync(nats.AckWait(*patience)))
+			c.check(second.AckSync(nats.AckWait(servertest.Patience)))
 			c.holds(name, 1, 2) // so the stand-ins have given up both, and only the consumer keeps the first
 			c.shrinkWithoutRemovals(name)
 		},
@@ -97,7 +98,7 @@ func TestAConsumerThatIsCreatedDuringAMoveGetsItsMessages(t *testing.T) {
 	c.until("the new replica exists", func() bool {
 		return slices.ContainsFunc(c.servers, func(srv *server.Server) bool { return srv != old && hosts(srv, name) })
 	})
-	c.until("the consumer is created", func() bool { return c.consumer(name, "c", onlyA) == nil })
+	c.insist("the consumer is created", func(c *cluster) error { return c.consumer(name, "c", onlyA) })
 	c.publishUntil(name, func() bool { return !hosts(old, name) })
 }
 
@@ -144,7 +145,7 @@ func (c *cluster) editSoon(name, more string) {
 func (c *cluster) move(stream string) *server.Server {
 	old := c.servers[slices.IndexFunc(c.servers, func(srv *server.Server) bool { return hosts(srv, stream) })]
 	msg, err := c.connect(old, "SYS").Request(fmt.Sprintf(server.JSApiServerStreamMoveT, "BUS", stream),
-		fmt.Appendf(nil, `{"server":%q}`, old.Name()), *patience)
+		fmt.Appendf(nil, `{"server":%q}`, old.Name()), servertest.Patience)
 	c.check(err)
 	var answer server.ApiResponse
 	c.check(json.Unmarshal(msg.Data, &answer))
@@ -163,7 +164,7 @@ func (c *cluster) publishUntil(stream string, done func() bool) {
 	})
 	c.holds(stream, pairs, 2*pairs)
 	first, _ := c.next(stream)
-	c.check(first.AckSync())
+	c.check(first.AckSync(nats.AckWait(servertest.Patience)))
 	c.holds(stream, pairs-1, 2*pairs)
 }
 
@@ -182,17 +183,17 @@ func TestAnInterestStreamKeepsAMessageThatIsHeldBack(t *testing.T) {
 	c.check(err)
 	c.everyNodeKnows(paced.Subject)
 	c.check(c.js.Conn().PublishRequest("$JS.API.CONSUMER.MSG.NEXT."+name+".c", paced.Subject, []byte("2")))
-	first, err := paced.NextMsg(*patience)
+	first, err := paced.NextMsg(servertest.Patience)
 	c.check(err)
 	c.leads(name, "holds the second message", func(consumer reflect.Value) bool {
 		return consumer.FieldByName("sseq").Uint() == 3
 	})
 	for range 2 {
-		msg, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".quick", nil, *patience)
+		msg, err := c.js.Conn().Request("$JS.API.CONSUMER.MSG.NEXT."+name+".quick", nil, servertest.Patience)
 		c.check(err)
-		c.check(msg.AckSync(nats.AckWait(*patience)))
+		c.check(msg.AckSync(nats.AckWait(servertest.Patience)))
 	}
-	c.check(first.AckSync(nats.AckWait(*patience)))
+	c.check(first.AckSync(nats.AckWait(servertest.Patience)))
 	c.holds(name, 1, 2)
 	c.check(c.api("CONSUMER.DELETE."+name+".c", ""))
 	c.holds(name, 0, 2)

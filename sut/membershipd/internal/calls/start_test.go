@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // straddled creates the messages a, a, b, b, and returns the time between the first two.
@@ -51,7 +52,7 @@ func TestEphemeralConsumersBeginAtTheirStartTime(t *testing.T) {
 			c.check(err)
 			c.everyNodeKnows(name)
 			c.ephemeral(name, c.straddled(name, ""), `,"deliver_subject":"pushed"`)
-			msg, err := sub.NextMsg(*patience)
+			msg, err := sub.NextMsg(servertest.Patience)
 			c.check(err)
 			if meta, err := msg.Metadata(); err != nil || meta.Sequence.Stream != 2 || meta.NumPending != 2 {
 				c.Errorf("the consumer begins with %+v (%v)", meta, err)

@@ -11,6 +11,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 type unreadable struct{ server.StreamStore }
@@ -21,7 +22,8 @@ func (unreadable) LoadLastMsg(string, *server.StoreMsg) (*server.StoreMsg, error
 
 func TestAMarkerRemovesNoUnreadableMessage(t *testing.T) {
 	t.Parallel()
-	srv, js := startAlone(t)
+	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
+	js := servertest.JetStream(t, servertest.Connect(t, srv))
 	if _, err := js.CreateStream(t.Context(), jetstream.StreamConfig{Name: "S"}); err != nil {
 		t.Fatal(err)
 	}

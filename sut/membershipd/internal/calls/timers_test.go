@@ -12,6 +12,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // overtake writes first, which starts a timer. When that fires, second gets ahead of the timer's message.
@@ -55,7 +56,7 @@ func (c *cluster) overtake(stream string, first, second nats.Header) {
 func (c *cluster) write(subject string, h nats.Header) {
 	c.Helper()
 	c.everyNodeKnows(subject)
-	_, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: subject, Header: h}, *patience)
+	_, err := c.js.Conn().RequestMsg(&nats.Msg{Subject: subject, Header: h}, servertest.Patience)
 	c.check(err)
 }
 

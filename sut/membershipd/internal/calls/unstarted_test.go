@@ -87,7 +87,7 @@ func (c *cluster) limitAckPending(name string, limit int) {
 func (c *cluster) restartWithoutMetaLeader(f func()) {
 	c.onStart = func(srv *server.Server) {
 		seam.MetaNode(srv).SetObserver(true)
-		if len(c.servers) < len(c.dirs) {
+		if len(c.servers) < len(c.options) {
 			return
 		}
 		c.until("the assignments are applied", func() bool { return c.assigner(c.servers[0]).Meta().Running })

@@ -13,9 +13,9 @@ import (
 	"testing"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/durable"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestDiskProbe(t *testing.T) {
@@ -60,7 +60,8 @@ func TestDiskProbeDecides(t *testing.T) {
 		if err := p.Lost(); errors.Is(err, ErrLost) != c.fatal {
 			t.Errorf("%v: %v", c.err, err)
 		}
-		ctx, cancel := context.WithTimeout(t.Context(), 60*time.Millisecond)
+		const briefly = 60 * time.Millisecond
+		ctx, cancel := context.WithTimeout(t.Context(), briefly)
 		if p.Wait(ctx) {
 			t.Errorf("%v: it starts", c.err)
 		}
@@ -85,9 +86,7 @@ func TestDiskProbeThatHangs(t *testing.T) {
 		defer close(ended)
 		p.Run(ctx)
 	}()
-	limited, stop := context.WithTimeout(ctx, time.Minute)
-	defer stop()
-	await.Until(limited, p.interval, func() bool { return p.Lost() != nil })
+	servertest.Until(t, "the disk counts as lost", func() bool { return p.Lost() != nil })
 	if err := p.Lost(); !errors.Is(err, ErrLost) {
 		t.Errorf("of a disk that hangs: %v", err)
 	}

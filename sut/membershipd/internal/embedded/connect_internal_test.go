@@ -7,6 +7,8 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nkeys"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // pausedOnce is a server that stays silent on its first connection.
@@ -32,13 +34,7 @@ func TestInternalLoginSurvivesAPause(t *testing.T) {
 		t.Fatal(err)
 	}
 	public, _ := key.PublicKey() // a new pair has one
-	srv, err := server.NewServer(&server.Options{DontListen: true, NoSigs: true,
-		Nkeys: []*server.NkeyUser{{Nkey: public}}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	defer srv.Shutdown()
+	srv := servertest.Start(t, &server.Options{DontListen: true, Nkeys: []*server.NkeyUser{{Nkey: public}}})
 	nc, err := Identity{public, key.Sign}.connect(&pausedOnce{Server: srv}, "test")
 	if err != nil {
 		t.Fatal(err)

@@ -2,23 +2,18 @@ package embedded_test
 
 import (
 	"bytes"
-	"context"
 	"log/slog"
 	"os"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
-
-const patience = time.Minute // on a loaded machine
 
 var fillsABlock = make([]byte, 20_000)
 
@@ -46,30 +41,15 @@ func must(t *testing.T, err error) {
 	}
 }
 
-func eventually(t *testing.T, what string, ok func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), patience)
-	defer cancel()
-	if !await.Until(ctx, 20*time.Millisecond, ok) {
-		t.Fatalf("it does not come true that %s", what)
-	}
-}
-
 func startBare(t *testing.T) *bareServer {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true,
-		JetStream: true, StoreDir: t.TempDir(), SyncAlways: true})
-	must(t, err)
+	srv := servertest.New(t, &server.Options{JetStream: true, StoreDir: t.TempDir(), SyncAlways: true})
 	s := &bareServer{Server: srv}
 	events := embedded.NewEvents(slog.New(slog.NewTextHandler(s, nil)), nil, func(error) { s.failed.Store(true) })
 	must(t, events.Attach(srv, false))
 	srv.Start()
 	t.Cleanup((&embedded.Server{NATS: srv}).StopAndWait)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(patience))
-	must(t, err)
-	t.Cleanup(nc.Close)
-	s.js, err = jetstream.New(nc, jetstream.WithDefaultTimeout(patience))
-	must(t, err)
+	s.js = servertest.JetStream(t, servertest.Connect(t, srv))
 	return s
 }
 
@@ -89,14 +69,12 @@ func TestStreamThatTakesNoMoreWritesStopsTheNode(t *testing.T) {
 	must(t, err)
 	must(t, os.Mkdir(s.secondBlock(), 0o700))
 	must(t, s.js.Conn().Publish("S", fillsABlock)) // a failed write gets no answer
-	eventually(t, "the log has the server's error", s.logged.Load)
+	servertest.Until(t, "the log has the server's error", s.logged.Load)
 	if s.failed.Load() {
 		return
 	}
 	must(t, os.RemoveAll(s.secondBlock()))
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Second)
-	defer cancel()
-	if _, err := s.js.Publish(ctx, "S", nil); err != nil && s.JetStreamEnabled() {
+	if _, err := s.js.Publish(t.Context(), "S", nil); err != nil && s.JetStreamEnabled() {
 		t.Errorf("the disk works again, but the server runs on without the stream: %v", err)
 	}
 }

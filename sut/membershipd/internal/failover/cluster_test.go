@@ -2,11 +2,8 @@ package failover_test
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
-	"net/netip"
-	"net/url"
 	"os"
 	"slices"
 	"sync"
@@ -21,6 +18,7 @@ import (
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 //go:linkname minElectionTimeout github.com/nats-io/nats-server/v2/server.minElectionTimeout
@@ -61,19 +59,14 @@ system_account: SYS`
 func newCluster(t *testing.T, size int, changes ...func(*server.Options)) *cluster {
 	t.Parallel()
 	c := &cluster{t: t}
-	ports, err := loopback.ReserveAll(size + 1)
+	unused, err := loopback.Reserve()
 	c.check(err)
-	t.Cleanup(func() { c.check(loopback.ReleaseAll(ports)) })
-	for i := range size {
-		o := &server.Options{}
-		c.check(o.ProcessConfigString(accounts))
-		o.ServerName, o.Host, o.Port, o.NoSigs = fmt.Sprint("n", i), "127.0.0.1", server.RANDOM_PORT, true
-		o.JetStream, o.StoreDir, o.AuthTimeout = true, t.TempDir(), 60
+	t.Cleanup(func() { c.check(unused.Release()) })
+	for i, o := range servertest.Cluster(t, size, accounts) {
 		// The advertised port has no listener, so gossip finds no way around the proxies.
-		o.Cluster = server.ClusterOpts{Name: "c", Host: o.Host, Port: int(netip.MustParseAddrPort(ports[i].Addr).Port()),
-			Advertise: ports[size].Addr, PoolSize: 1}
-		for j := range size {
-			o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: c.proxy(i, j, ports[j].Addr)})
+		o.Cluster.Advertise, o.Cluster.PoolSize = unused.Addr, 1
+		for j, route := range o.Routes {
+			route.Host = c.proxy(i, j, route.Host)
 		}
 		for _, change := range changes {
 			change(o)
@@ -84,11 +77,7 @@ func newCluster(t *testing.T, size int, changes ...func(*server.Options)) *clust
 }
 
 func (c *cluster) start(o *server.Options) {
-	srv, err := server.NewServer(o)
-	c.check(err)
-	srv.Start()
-	c.t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	c.servers, c.stop = append(c.servers, srv), append(c.stop, nil)
+	c.servers, c.stop = append(c.servers, servertest.Start(c.t, o)), append(c.stop, nil)
 	c.activate(len(c.servers) - 1)
 }
 
@@ -112,11 +101,7 @@ func (c *cluster) activate(node int) {
 }
 
 func (c *cluster) connect(node int, account string) *nats.Conn {
-	nc, err := nats.Connect("", nats.InProcessServer(c.servers[node]), nats.UserInfo(account, ""),
-		nats.Timeout(time.Minute))
-	c.check(err)
-	c.t.Cleanup(nc.Close)
-	return nc
+	return servertest.Connect(c.t, c.servers[node], nats.UserInfo(account, ""))
 }
 
 func (c *cluster) proxy(from, to int, target string) (address string) {
@@ -194,11 +179,7 @@ func (c *cluster) leaderOf(stream string, nodes ...int) int {
 
 func (c *cluster) until(what string, done func() bool) {
 	c.t.Helper()
-	ctx, cancel := context.WithTimeout(c.t.Context(), time.Minute)
-	defer cancel()
-	if !await.Until(ctx, 20*time.Millisecond, done) {
-		c.t.Fatalf("waited in vain until %s", what)
-	}
+	servertest.Until(c.t, what, done)
 }
 
 func (c *cluster) check(err error) {

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 const (
@@ -22,17 +23,14 @@ const (
 
 // populate creates the groups, and returns the meta leader.
 func (c *cluster) populate() (leader int) {
-	js, err := jetstream.New(c.connect(0, "BUS"))
-	c.check(err)
+	js := servertest.JetStream(c.t, c.connect(0, "BUS"))
 	c.until("the meta group has all nodes", func() bool {
 		return slices.ContainsFunc(c.servers, func(s *server.Server) bool {
 			return len(s.JetStreamClusterPeers()) == len(c.servers)
 		})
 	})
 	for i := range streams {
-		c.until("a stream and its consumer exist", func() bool {
-			ctx, cancel := context.WithTimeout(c.t.Context(), 2*time.Second)
-			defer cancel()
+		servertest.Ask(c.t, "a stream and its consumer exist", func(ctx context.Context) bool {
 			s, err := js.CreateStream(ctx, jetstream.StreamConfig{Name: fmt.Sprint("S", i), Replicas: min(len(c.servers), 5)})
 			if err == nil {
 				_, err = s.CreateConsumer(ctx, jetstream.ConsumerConfig{Durable: "C"})
@@ -143,7 +141,7 @@ func TestLoneNodeReportsItsLostQuorum(t *testing.T) {
 	c.set(closed, 0, 1, 2)
 	reported := map[string]bool{}
 	for len(reported) < streams {
-		m, err := lost.NextMsg(time.Minute)
+		m, err := lost.NextMsg(servertest.Patience)
 		c.check(err)
 		reported[m.Subject] = true
 	}
@@ -182,7 +180,7 @@ func sendBacklog(t *testing.T, prepare func(c *cluster, node int)) {
 		c.check(nc.Publish("burst", make([]byte, size)))
 	}
 	for i := range messages {
-		if _, err := sub.NextMsg(time.Minute); err != nil {
+		if _, err := sub.NextMsg(servertest.Patience); err != nil {
 			t.Fatalf("%d of %d messages came: %v", i, messages, err)
 		}
 	}

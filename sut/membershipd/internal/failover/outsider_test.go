@@ -15,6 +15,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestEmptyMembersWaitForAnOutsider has two members that have lost their logs, and have not heard of the third.
@@ -22,9 +23,8 @@ func TestEmptyMembersWaitForAnOutsider(t *testing.T) {
 	const rounds = 30 // of pre-votes; one is enough to elect a leader
 	c := newCluster(t, 3)
 	c.populate()
-	js, err := jetstream.New(c.connect(0, "BUS"))
-	c.check(err)
-	_, err = js.CreateStream(t.Context(),
+	js := servertest.JetStream(t, c.connect(0, "BUS"))
+	_, err := js.CreateStream(t.Context(),
 		jetstream.StreamConfig{Name: "M", Replicas: 3, Storage: jetstream.MemoryStorage})
 	c.check(err)
 	_, err = js.Publish(t.Context(), "M", nil)

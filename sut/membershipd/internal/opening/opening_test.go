@@ -13,9 +13,9 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -53,17 +53,17 @@ func (n *node) Noticef(format string, _ ...any) {
 }
 
 func (n *node) start() {
-	var err error
-	n.srv, err = server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: n.dir, NoSigs: true,
-		JetStreamKey: n.keys.Key})
-	n.must(nil, err)
+	o := servertest.Standalone(n.dir)
+	o.JetStreamKey = n.keys.Key
 	n.Logger = logger.NewTestLogger("", false)
-	n.srv.SetLogger(n, false, false)
-	n.srv.Start()
-	n.t.Cleanup(n.srv.Shutdown)
-	n.nc, err = nats.Connect("", nats.InProcessServer(n.srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	n.must(nil, err)
-	n.js, err = n.nc.JetStream(nats.MaxWait(time.Minute))
+	servertest.Start(n.t, o, func(srv *server.Server) error {
+		n.srv = srv
+		srv.SetLogger(n, false, false)
+		return nil
+	})
+	n.nc = servertest.Connect(n.t, n.srv)
+	var err error
+	n.js, err = n.nc.JetStream(nats.MaxWait(servertest.Patience))
 	n.must(nil, err)
 }
 
@@ -82,7 +82,7 @@ func (n *node) info() *nats.StreamInfo {
 }
 
 func (n *node) untilLeft(msgs uint64) {
-	await.Until(n.t.Context(), 10*time.Millisecond, func() bool { return n.info().State.Msgs == msgs })
+	servertest.Until(n.t, fmt.Sprint(msgs, " messages are left"), func() bool { return n.info().State.Msgs == msgs })
 }
 
 // crash returns a node with the files of this one, without indexes and without the last bytes.
@@ -213,7 +213,7 @@ func TestErasedEndOfABlock(t *testing.T) {
 
 func (n *node) create(fields string) {
 	n.must(n.nc.Request("$JS.API.STREAM.CREATE.S", fmt.Appendf(nil, `{"name":"S","subjects":["*"],%s}`, fields),
-		time.Minute))
+		servertest.Patience))
 }
 
 func (n *node) reserved() uint64 {

@@ -2,22 +2,19 @@ package replay_test
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
-	"net/netip"
 	"os"
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
-	"github.com/unibus/unibus/sut/await"
-	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seqset"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -27,51 +24,35 @@ type pair struct {
 	t        *testing.T
 	servers  [2]*server.Server
 	stranded [2]atomic.Bool // its replica lacks messages, and has no leader to ask
-	js       nats.JetStreamContext
+	js       jetstream.JetStream
 }
 
 func startPair(t *testing.T, dirs ...string) *pair {
 	p := &pair{t: t}
-	ports, err := loopback.ReserveAll(len(dirs))
-	must(t, err)
-	t.Cleanup(func() { must(t, loopback.ReleaseAll(ports)) })
-	for i, dir := range dirs {
-		const host = "127.0.0.1"
-		p.servers[i], err = server.NewServer(&server.Options{ServerName: fmt.Sprint("n", i), Host: host,
-			Port: server.RANDOM_PORT, NoSigs: true, JetStream: true, StoreDir: dir, SyncAlways: true,
-			Cluster: server.ClusterOpts{Name: "c", Host: host, Port: int(netip.MustParseAddrPort(ports[i].Addr).Port())},
-			Routes:  server.RoutesFromStr("nats://" + ports[1-i].Addr)})
-		must(t, err)
+	for i, o := range servertest.Cluster(t, len(dirs), "") {
+		o.StoreDir, o.SyncAlways = dirs[i], true
 		events := seam.NewEvents(slog.New(slog.DiscardHandler))
 		events.On(seam.StreamLeaderless, func(seam.Event) { p.stranded[i].Store(true) })
-		must(t, events.Attach(p.servers[i], false))
-		p.servers[i].Start()
-		t.Cleanup(p.servers[i].Shutdown)
+		p.servers[i] = servertest.Start(t, o, func(srv *server.Server) error { return events.Attach(srv, false) })
 	}
-	nc, err := nats.Connect("", nats.InProcessServer(p.servers[0]), nats.Timeout(time.Minute), nats.NoReconnect())
-	must(t, err)
-	p.js, err = nc.JetStream(nats.MaxWait(time.Second))
-	must(t, err)
+	p.js = servertest.JetStream(t, servertest.Connect(t, p.servers[0]))
 	return p
 }
 
-func (p *pair) until(what string, ok func() bool) {
-	p.t.Helper()
-	ctx, cancel := context.WithTimeout(p.t.Context(), 90*time.Second)
-	defer cancel()
-	if !await.Until(ctx, 20*time.Millisecond, ok) {
-		p.t.Fatal("it does not come true that", what)
-	}
-}
-
 func (p *pair) create(replicas int) {
-	p.until("the stream exists", func() bool {
-		_, err := p.js.AddStream(&nats.StreamConfig{Name: "S", Replicas: replicas})
+	servertest.Ask(p.t, "the stream exists", func(ctx context.Context) bool {
+		_, err := p.js.CreateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: replicas})
 		return err == nil
 	})
 }
 
-func (p *pair) publishes() bool { _, err := p.js.Publish("S", nil); return err == nil }
+func (p *pair) publish() {
+	id := jetstream.WithMsgID(nats.NewInbox())
+	servertest.Ask(p.t, "a message is stored", func(ctx context.Context) bool {
+		_, err := p.js.Publish(ctx, "S", nil, id)
+		return err == nil
+	})
+}
 
 // atRest reports whether both replicas have applied the same whole log.
 func (p *pair) atRest() bool {
@@ -93,14 +74,14 @@ func TestCheckpointListsNoLostMessageAsDeleted(t *testing.T) {
 	p := startPair(t, t.TempDir(), t.TempDir())
 	p.create(2)
 	for range 4 {
-		p.until("a message is stored", p.publishes)
+		p.publish()
 	}
-	p.until("the replicas are at rest", p.atRest)
+	servertest.Until(t, "the replicas are at rest", p.atRest)
 	m, _ := seam.MachineOf(p.servers[0], "$G", "S")
 	keeper := newKeeper(p.servers[0])
 	check := func(what string, deleted seqset.Set) {
 		var state *server.StreamReplicatedState
-		p.until("a snapshot has the last message", func() bool {
+		servertest.Until(t, "a snapshot has the last message", func() bool {
 			must(t, keeper.Checkpoint(m))
 			_, encoded, _ := m.Node().LoadLastSnapshot()
 			state, _ = server.DecodeStreamState(encoded)
@@ -117,8 +98,8 @@ func TestCheckpointListsNoLostMessageAsDeleted(t *testing.T) {
 	check("a snapshot before the loss is known", seqset.Range(2, 3))
 	keeper.Absences(m).Add(seqset.Range(2, 2), nil)
 	check("the snapshot that stays", seqset.Range(3, 3))
-	p.until("a message is stored", p.publishes)
-	p.until("the replicas are at rest", p.atRest)
+	p.publish()
+	servertest.Until(t, "the replicas are at rest", p.atRest)
 	check("a new snapshot", seqset.Range(3, 3))
 }
 
@@ -130,26 +111,26 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 	t.Parallel()
 	p := startPair(t, t.TempDir(), t.TempDir())
 	p.create(1)
-	p.until("a message is stored", p.publishes)
+	p.publish()
 	var early []byte
 	for _, srv := range p.servers {
 		if m, ok := seam.MachineOf(srv, "$G", "S"); ok {
 			early = m.State()
 		}
 	}
-	p.until("a message is stored", p.publishes)
-	p.until("the stream is scaled", func() bool {
-		_, err := p.js.UpdateStream(&nats.StreamConfig{Name: "S", Replicas: 2})
+	p.publish()
+	servertest.Ask(t, "the stream is scaled", func(ctx context.Context) bool {
+		_, err := p.js.UpdateStream(ctx, jetstream.StreamConfig{Name: "S", Replicas: 2})
 		return err == nil
 	})
-	p.until("both have a replica", func() bool {
-		info, err := p.js.StreamInfo("S")
-		return err == nil && len(info.Cluster.Replicas) == 1 && info.Cluster.Replicas[0].Current
+	servertest.Ask(t, "both have a replica", func(ctx context.Context) bool {
+		s, err := p.js.Stream(ctx, "S")
+		return err == nil && len(s.CachedInfo().Cluster.Replicas) == 1 && s.CachedInfo().Cluster.Replicas[0].Current
 	})
-	p.until("the replicas are at rest", p.atRest)
+	servertest.Until(t, "the replicas are at rest", p.atRest)
 	var dirs [2]string
 	for i, srv := range p.servers {
-		p.until("no file goes away while it is copied", func() bool {
+		servertest.Until(t, "no file goes away while it is copied", func() bool {
 			dirs[i] = t.TempDir()
 			return os.CopyFS(dirs[i]+"/jetstream", os.DirFS(srv.StoreDir())) == nil
 		})
@@ -162,12 +143,12 @@ func TestCrashAfterAScaleUp(t *testing.T) {
 		srv.Shutdown()
 	}
 	p = startPair(t, dirs[:]...)
-	p.until("the stream has all messages", func() bool {
+	servertest.Ask(t, "the stream has all messages", func(ctx context.Context) bool {
 		if p.stranded[0].Load() && p.stranded[1].Load() {
 			t.Fatal("each replica waits for messages from the other")
 		}
-		info, err := p.js.StreamInfo("S")
-		return err == nil && p.atRest() && info.State.Msgs > 1
+		s, err := p.js.Stream(ctx, "S")
+		return err == nil && p.atRest() && s.CachedInfo().State.Msgs > 1
 	})
 }
 

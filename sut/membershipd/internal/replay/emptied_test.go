@@ -4,28 +4,18 @@ import (
 	"runtime"
 	"strings"
 	"testing"
-	"time"
 
-	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 //workaround:test purged-counted
 func TestPurgeUpToADeletedMessage(t *testing.T) {
 	t.Parallel()
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	defer srv.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	if err != nil {
-		t.Fatal(err)
-	}
+	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
+	nc := servertest.Connect(t, srv)
 	ask := func(subject string, bodies ...string) (answer string) {
 		for _, body := range bodies {
-			m, err := nc.Request(subject, []byte(body), time.Minute)
+			m, err := nc.Request(subject, []byte(body), servertest.Patience)
 			if err != nil {
 				t.Fatal(err)
 			}

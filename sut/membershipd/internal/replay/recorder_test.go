@@ -11,15 +11,14 @@ import (
 	"slices"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/internal/mark"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 	"github.com/unibus/unibus/sut/store"
 )
@@ -45,9 +44,8 @@ func recorded(t *testing.T, settings string) server.StreamStore {
 func logged(t *testing.T, settings string) (*server.Server, server.StreamStore) {
 	t.Helper()
 	srv := serve(t, t.TempDir())
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	must(t, err)
-	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), time.Minute)
+	nc := servertest.Connect(t, srv)
+	_, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S",`+settings+`}`), servertest.Patience)
 	must(t, err)
 	m, _ := seam.MachineOf(srv, "$G", "S")
 	reliesOnLog(t, m.Store()).Store(true)
@@ -63,11 +61,7 @@ func reliesOnLog(t *testing.T, store server.StreamStore) *atomic.Bool {
 
 func serve(t *testing.T, dir string) *server.Server {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: dir, NoSigs: true})
-	must(t, err)
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	return srv
+	return servertest.Start(t, servertest.Standalone(dir))
 }
 
 // TestRoomMovesTheMark has an eviction whose tombstone a power failure could take, while the deletion lasts.

@@ -1,7 +1,6 @@
 package replay_test
 
 import (
-	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
@@ -14,9 +13,9 @@ import (
 
 	"github.com/nats-io/nats-server/v2/server"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam/seamtest"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // TestFilesRecordEveryRemoval draws calls on small blocks, and opens copies of the files as after a kill.
@@ -63,14 +62,10 @@ func TestPeriodicSyncKeepsADeletion(t *testing.T) {
 	timer, err := seamtest.Field[*time.Timer](reflect.ValueOf(store).Elem(), "syncTmr")
 	must(t, err)
 	(*timer).Reset(0)
-	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
-	defer cancel()
-	if !await.Until(ctx, 10*time.Millisecond, func() bool {
+	servertest.Until(t, "a sync compacts the third block", func() bool {
 		info, err := os.Stat(filepath.Join(srv.StoreDir(), "$G/streams/S/msgs/3.blk"))
 		return err == nil && info.Size() < 20_000
-	}) {
-		t.Fatal("no sync compacts the third block")
-	}
+	})
 	if got := sequences(reopened(t, srv, store)); !slices.Equal(got, []uint64{1, 2, 4, 6, 7}) {
 		t.Errorf("the files have %d", got)
 	}

@@ -8,9 +8,9 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
-	"github.com/nats-io/nats.go"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -45,13 +45,9 @@ func newMachine(t *testing.T) (seam.Machine, func(...error)) {
 			t.Fatal(err)
 		}
 	}
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	check(err)
-	srv.Start()
-	t.Cleanup(srv.Shutdown)
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute), nats.NoReconnect())
-	check(err)
-	_, err = nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), time.Minute)
+	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
+	nc := servertest.Connect(t, srv)
+	_, err := nc.Request("$JS.API.STREAM.CREATE.S", []byte(`{"name":"S","storage":"file"}`), servertest.Patience)
 	check(err)
 	m, _ := seam.MachineOf(srv, "$G", "S")
 	return m, check

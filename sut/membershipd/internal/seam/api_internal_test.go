@@ -5,10 +5,11 @@ import (
 	"errors"
 	"strings"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestIntercept(t *testing.T) {
@@ -19,7 +20,7 @@ func TestIntercept(t *testing.T) {
 		}
 	}
 	srv, nc := standalone(t)
-	js, err := nc.JetStream(nats.MaxWait(time.Minute))
+	js, err := nc.JetStream(nats.MaxWait(servertest.Patience))
 	must(err)
 
 	for _, edit := range [][2]string{{"second", "third"}, {"first", "second"}} {

@@ -2,10 +2,11 @@ package seam
 
 import (
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 // The stream takes every subject, so the server refuses any push consumer. Others would expire at once.
@@ -17,18 +18,12 @@ func TestNoSettingRefusesAStandIn(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	options := &server.Options{DontListen: true, StoreDir: t.TempDir(), NoSigs: true}
+	options := &server.Options{DontListen: true, StoreDir: t.TempDir()}
 	must(options.ProcessConfigString(`jetstream { limits { max_ack_pending: 1, max_request_batch: 1 } }
 		accounts { A: { users: [{user: A}], jetstream { max_consumers: 1, max_ack_pending: 1 } } }`))
-	srv, err := server.NewServer(options)
-	must(err)
-	srv.Start()
-	defer srv.WaitForShutdown()
-	defer srv.Shutdown()
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.UserInfo("A", ""), nats.Timeout(time.Minute))
-	must(err)
-	defer nc.Close()
-	js, err := nc.JetStream(nats.MaxWait(time.Minute))
+	srv := servertest.Start(t, options)
+	nc := servertest.Connect(t, srv, nats.UserInfo("A", ""))
+	js, err := nc.JetStream(nats.MaxWait(servertest.Patience))
 	must(err)
 	config := &nats.StreamConfig{Name: "S", Subjects: []string{">"}, NoAck: true, Retention: nats.InterestPolicy,
 		MaxConsumers: 1, ConsumerLimits: nats.StreamConsumerLimits{InactiveThreshold: 1, MaxAckPending: 1}}

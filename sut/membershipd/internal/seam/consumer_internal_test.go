@@ -1,39 +1,27 @@
 package seam
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"slices"
 	"testing"
-	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 
-	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func standalone(t *testing.T) (*server.Server, *nats.Conn) {
 	t.Helper()
-	srv, err := server.NewServer(&server.Options{DontListen: true, JetStream: true, StoreDir: t.TempDir(), NoSigs: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	srv.Start()
-	t.Cleanup(func() { srv.Shutdown(); srv.WaitForShutdown() })
-	nc, err := nats.Connect("", nats.InProcessServer(srv), nats.Timeout(time.Minute))
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(nc.Close)
-	return srv, nc
+	srv := servertest.Start(t, servertest.Standalone(t.TempDir()))
+	return srv, servertest.Connect(t, srv)
 }
 
 func request(t *testing.T, nc *nats.Conn, api, body string) {
 	t.Helper()
 	var response server.ApiResponse
-	answer, err := nc.Request("$JS.API."+api, []byte(body), time.Minute)
+	answer, err := nc.Request("$JS.API."+api, []byte(body), servertest.Patience)
 	if err != nil || json.Unmarshal(answer.Data, &response) != nil || response.Error != nil {
 		t.Fatal(api, err, response.Error)
 	}
@@ -49,11 +37,9 @@ func TestEachLeavesTheListOfConsumersUnlocked(t *testing.T) {
 			`{"stream_name":"S","config":{"durable_name":%q,"filter_subject":%[1]q,"ack_policy":"explicit"}}`, name))
 	}
 	m, _ := MachineOf(srv, "$G", "S")
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
 	var visited []string
 	m.Ledgers().Each("b", func(l Ledger) {
-		if list := streamListLock.of(m.stream); await.Until(ctx, time.Millisecond, list.TryLock) {
+		if list := streamListLock.of(m.stream); servertest.Eventually(list.TryLock) {
 			visited = append(visited, l.Name())
 			list.Unlock()
 		}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/sut/await"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -23,11 +24,12 @@ func TestMirrorGivesUpALostRequest(t *testing.T) {
 		t.Fatal(err)
 	}
 	request(t, nc, "STREAM.CREATE.M", `{"name":"M","mirror":{"name":"S","external":{"api":"origin"}}}`)
-	lost, err := origin.NextMsg(time.Minute)
+	lost, err := origin.NextMsg(servertest.Patience)
 	if err != nil || lost.Reply == "" {
 		t.Fatalf("the origin got %v: %v", lost, err)
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), 25*time.Second) // the server's own wait is longer
+	const soon = 25 * time.Second // the server's own wait is longer
+	ctx, cancel := context.WithTimeout(t.Context(), soon)
 	defer cancel()
 	givenUp := func() bool { return !srv.GlobalAccount().SubscriptionInterest(lost.Reply) }
 	if !await.Until(ctx, 50*time.Millisecond, givenUp) {

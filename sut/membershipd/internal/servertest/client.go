@@ -1,0 +1,38 @@
+package servertest
+
+import (
+	"testing"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+)
+
+// Dial is [nats.Connect] with [Patience].
+func Dial(url string, options ...nats.Option) (*nats.Conn, error) {
+	return nats.Connect(url, append([]nats.Option{nats.Timeout(Patience)}, options...)...)
+}
+
+// Connect opens a connection within this process until the test ends. It does not reconnect.
+func Connect(t testing.TB, srv nats.InProcessConnProvider, options ...nats.Option) *nats.Conn {
+	t.Helper()
+	nc, err := Dial("", append([]nats.Option{nats.InProcessServer(srv), nats.NoReconnect()}, options...)...)
+	must(t, err)
+	t.Cleanup(nc.Close)
+	return nc
+}
+
+// JetStream returns a client whose calls wait with [Patience], unless their context has a deadline.
+func JetStream(t testing.TB, nc *nats.Conn) jetstream.JetStream {
+	t.Helper()
+	js, err := jetstream.New(nc, jetstream.WithDefaultTimeout(Patience))
+	must(t, err)
+	return js
+}
+
+// Flush is [nats.Conn.Flush] with [Patience].
+func Flush(nc *nats.Conn) error { return nc.FlushTimeout(Patience) }
+
+// Next is [jetstream.Consumer.Next] with [Patience]. By default, that gives up after ten seconds without a heartbeat.
+func Next(c jetstream.Consumer) (jetstream.Msg, error) {
+	return c.Next(jetstream.FetchMaxWait(Patience), jetstream.FetchHeartbeat(Patience/2))
+}
