@@ -7,6 +7,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
 
@@ -89,10 +90,27 @@ var (
 	errNoMetaLeader = &jetstream.APIError{ErrorCode: 10008}
 	// errNoPeers is the answer to a creation for a second after each new route; see monitor.PeerStats.
 	errNoPeers = &jetstream.APIError{ErrorCode: 10005}
+	// errInProcess is the answer to a repeated publish while the first one still waits for its quorum.
+	errInProcess = &jetstream.APIError{ErrorCode: 10158}
 )
 
 func unanswered(err error) bool {
 	return errors.Is(err, context.DeadlineExceeded) || errors.Is(err, nats.ErrTimeout) ||
 		errors.Is(err, nats.ErrNoResponders) || errors.Is(err, jetstream.ErrNoStreamResponse) ||
-		errors.Is(err, errNoMetaLeader) || errors.Is(err, errNoPeers)
+		errors.Is(err, errNoMetaLeader) || errors.Is(err, errNoPeers) || errors.Is(err, errInProcess)
+}
+
+func TestAPatientPublishOutlastsASlowQuorum(t *testing.T) {
+	t.Parallel()
+	nc := servertest.Connect(t, servertest.Start(t, &server.Options{DontListen: true}))
+	answer := `{"error":{"code":409,"err_code":10158}}`
+	if _, err := nc.Subscribe("S", func(m *nats.Msg) {
+		_ = m.Respond([]byte(answer))
+		answer = `{"stream":"S","seq":1,"duplicate":true}`
+	}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := NewPatientJetStream(t, nc).Publish(t.Context(), "S", nil); err != nil {
+		t.Error(err)
+	}
 }
