@@ -2,10 +2,12 @@ package membershipd
 
 import (
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/nats-io/nats.go"
 	"github.com/nats-io/nats.go/jetstream"
@@ -46,15 +48,25 @@ func testExpectedID(t *testing.T, js jetstream.JetStream) {
 		if c.sequence > 0 {
 			opts = append(opts, jetstream.WithExpectLastSequence(c.sequence))
 		}
-		ack, err := js.Publish(t.Context(), "orders."+c.id, []byte("body"), opts...)
+		ack, err := insist(t.Context(), func(ctx context.Context) (*jetstream.PubAck, error) {
+			return js.Publish(ctx, "orders."+c.id, []byte("body"), opts...)
+		})
 		var refusal *jetstream.APIError
 		if c.want == 0 && !errors.As(err, &refusal) || c.want > 0 && (err != nil || ack.Sequence != c.want) {
 			t.Fatalf("%+v: %+v, %v", c, ack, err)
 		}
 	}
-	var chain []jetstream.PubAckFuture // each expects one that is not acknowledged yet
-	for i, last := 0, "d"; i < 5; i++ {
-		id := fmt.Sprint("chain", i)
+	servertest.Ask(t, "a whole chain is stored", func(ctx context.Context) bool { return publishChain(ctx, t, js) })
+}
+
+// publishChain sends messages that each expect one that is not acknowledged yet. It returns false if the cluster was
+// too slow for that. Any earlier refusal ends the test.
+func publishChain(ctx context.Context, t *testing.T, js jetstream.JetStream) bool {
+	const firewallWait = time.Second // for the expected message
+	var chain []jetstream.PubAckFuture
+	began, last := time.Now(), ""
+	for range 6 {
+		id := rand.Text()
 		f, err := js.PublishAsync("orders.chain", nil, jetstream.WithMsgID(id), jetstream.WithExpectLastMsgID(last))
 		if err != nil {
 			t.Fatal(err)
@@ -62,11 +74,19 @@ func testExpectedID(t *testing.T, js jetstream.JetStream) {
 		chain, last = append(chain, f), id
 	}
 	for i, f := range chain {
-		untilTrue(t, "the publish is answered", func() bool { return len(f.Ok())+len(f.Err()) > 0 })
-		if len(f.Err()) > 0 {
-			t.Errorf("message %d of a chain: %v", i, <-f.Err())
+		select {
+		case <-f.Ok():
+		case <-ctx.Done():
+			return false
+		case err := <-f.Err():
+			if time.Since(began) < firewallWait {
+				t.Fatalf("message %d of a chain: %v", i, err)
+			}
+			<-ctx.Done() // the firewall waits for each of the others too
+			return false
 		}
 	}
+	return true
 }
 
 func (s *stage) testPushConsumer(t *testing.T, nc *nats.Conn, js jetstream.JetStream, role access.Role) {
