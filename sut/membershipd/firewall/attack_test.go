@@ -243,6 +243,7 @@ func TestClientIsTold(t *testing.T) {
 
 // TestNoStreamAnswersForTheDaemon holds for administrators, too.
 func TestNoStreamAnswersForTheDaemon(t *testing.T) {
+	t.Parallel()
 	srv := start(t, true, nil)
 	js := servertest.JetStream(t, dial(t, srv, "admin"))
 	for subject, allowed := range map[string]bool{"unibus.v1.>": false, "*.v1.users.disable": false, "unibus": true,

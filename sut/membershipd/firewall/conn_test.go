@@ -17,6 +17,7 @@ import (
 
 // TestNothingIsChanged sends messages of all lengths without a pause, and compares each.
 func TestNothingIsChanged(t *testing.T) {
+	t.Parallel()
 	srv := start(t, true, nil)
 	admin := dial(t, srv, "admin")
 	sub, err := admin.SubscribeSync("room.>")
@@ -62,6 +63,7 @@ func TestNothingIsChanged(t *testing.T) {
 // TestForgery sends to a real server what is nearly the protocol, with forbidden replies hidden in
 // it.
 func TestForgery(t *testing.T) {
+	t.Parallel()
 	srv := start(t, true, nil)
 	admin := dial(t, srv, "admin")
 	var seen, forged atomic.Int64

@@ -75,6 +75,7 @@ func TestTLS(t *testing.T) {
 
 // TestSilentClient holds that the server closes clients that do not log in in time.
 func TestSilentClient(t *testing.T) {
+	t.Parallel()
 	config, _ := secured(t)
 	for _, config := range []*tls.Config{nil, config} {
 		srv := startWith(t, firewall.Options{TLS: config}, func(o *server.Options) { o.AuthTimeout = 1 })

@@ -30,6 +30,7 @@ func (l limiter) Check(c server.ClientAuthentication) bool {
 
 // TestLimits fails when a new version of nats-server keeps the limits of a client elsewhere.
 func TestLimits(t *testing.T) {
+	t.Parallel()
 	limits := access.Limits{Subscriptions: 3, Payload: 2000, Pending: 1 << 20}
 	srv, err := server.NewServer(&server.Options{
 		Host: "127.0.0.1", Port: server.RANDOM_PORT, NoSigs: true, NoLog: true,
