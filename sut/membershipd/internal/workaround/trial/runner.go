@@ -14,7 +14,7 @@ import (
 	"time"
 )
 
-// A runner builds and runs test binaries with the tag "trial".
+// A runner builds and runs test binaries with the tags "trial" and "long".
 type runner struct {
 	scratch, logs string
 	binaries      map[string]string // by folder
@@ -30,11 +30,11 @@ func newRunner(logs string) (*runner, error) {
 
 func (r *runner) close() { _ = os.RemoveAll(r.scratch) }
 
-// command passes the tag on to the programs that a test builds. The end of ctx also ends those that it has started.
+// command passes the tags on to the programs that a test builds. The end of ctx also ends those that it has started.
 func (r *runner) command(ctx context.Context, program string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, program, args...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "TMPDIR="+r.scratch,
-		"GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -tags=trial")
+		"GOFLAGS="+os.Getenv("GOFLAGS")+" -trimpath -tags=trial,long")
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
 	cmd.WaitDelay = time.Second
