@@ -19,6 +19,10 @@ const KindMeasured = "measured"
 // FigureFailed is true if a step did not succeed. The event's detail says why.
 const FigureFailed = "step_failed"
 
+// FigureWaits may accompany a true FigureFailed. It lists the start and the end of each part of the step that failed,
+// and may have run out of time. Stalls of the machine explain the failure if they take half of each.
+const FigureWaits = "failed_waits"
+
 // Measured judges what steps of the scenario measured. Every event with a fitting name must satisfy
 // every bound and pair.
 type Measured struct {
@@ -129,6 +133,8 @@ func (c Measured) judge(h *history.History) (judgement, error) {
 			case b.holds(v):
 			case i < len(c.Needs):
 				j.doubt = cmp.Or(j.doubt, inconclusive(CodeTooFewTries, "%s.", b.missedBy(e)))
+			case b.Figure == FigureFailed:
+				beyond.add(atTime(e.At).after(failedWaits(e)...), "%s", b.missedBy(e))
 			default:
 				beyond.add(atTime(e.At), "%s", b.missedBy(e))
 			}

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"encoding/json"
 	"errors"
 	"fmt"
 	"reflect"
@@ -19,6 +20,7 @@ var aboutTime = []string{
 	// failures
 	CodeGapTooLong, CodeLate, CodeTooSlow, CodeSilent, CodeStranded, CodeUnavailable, CodeNotConverged,
 	CodeNeverReady, CodeRefused,
+	CodeOutOfBounds, // only with FigureWaits
 	// lack of evidence
 	CodeNoMark, CodeUnsettled, CodeTooFewSamples, CodeTooFewOps, CodeTooFewAcked, CodeTooFewTries,
 	CodeTooFewBefore, CodeTooFewDuring, CodeTooFewAfter, CodeTooFewArrived, CodeWorkloadIdle,
@@ -82,6 +84,19 @@ func timedOutSteps(h *history.History) (delays []delay) {
 		if since, ok := number(&h.Events[i], history.DataTimedOut); ok {
 			delays = append(delays, gaveUp(Span{int64(since), h.Events[i].At}))
 		}
+	}
+	return delays
+}
+
+// failedWaits returns the [FigureWaits] of a measurement, and none if they are unreadable.
+func failedWaits(e *history.Event) (delays []delay) {
+	var waits [][2]int64
+	b, err := json.Marshal(e.Data[FigureWaits])
+	if err != nil || json.Unmarshal(b, &waits) != nil {
+		return nil
+	}
+	for _, w := range waits {
+		delays = append(delays, gaveUp(Span{w[0], w[1]}))
 	}
 	return delays
 }

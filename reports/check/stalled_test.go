@@ -42,6 +42,14 @@ func TestStallsExplainOnlyDelays(t *testing.T) {
 		h.Replicas = []history.Replica{{Node: "n1", Source: "jsz", Last: 9}, {Node: "n2", Source: "jsz", Last: lastOfN2}}
 		return h
 	}
+	failed := func(waits ...[2]int64) history.History {
+		return event(history.Event{Kind: check.KindMeasured, Name: "tests",
+			Data: map[string]any{check.FigureFailed: true, check.FigureWaits: waits, "lost": 1}})
+	}
+	none := func(figure string) check.Measured {
+		return check.Measured{Names: []string{"tests"}, Bounds: []check.Bound{check.Exactly(figure, 0)}}
+	}
+	succeeds, early, late := none(check.FigureFailed), [2]int64{0, 10 * s}, [2]int64{20 * s, 30 * s}
 	always := spans{{0, 30 * s}}
 	for _, c := range []struct {
 		name    string
@@ -72,6 +80,11 @@ func TestStallsExplainOnlyDelays(t *testing.T) {
 		{"a step timed out", steps, timedOut, spans{{24 * s, 30 * s}}, check.CodeStalled},
 		{"before that step", steps, timedOut, spans{{0, 22 * s}}, check.CodeNoMark},
 		{"a step failed", steps, event(history.Event{Kind: "note"}), always, check.CodeNoMark},
+		{"half of a failed wait", succeeds, failed(early), spans{{0, 5 * s}}, check.CodeStalled},
+		{"less of it", succeeds, failed(early), spans{{6 * s, 30 * s}}, check.CodeOutOfBounds},
+		{"one of two failed waits", succeeds, failed(early, late), spans{{0, 20 * s}}, check.CodeOutOfBounds},
+		{"a failure without a wait", succeeds, failed(), always, check.CodeOutOfBounds},
+		{"another figure", none("lost"), failed(early), always, check.CodeOutOfBounds},
 		{"a pass", gap, writes(), always, ""},
 	} {
 		c.h.Events = append(c.h.Events, history.Stalls{CPU: c.stalls, Disk: c.stalls}.Events()...)

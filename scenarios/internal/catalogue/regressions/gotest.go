@@ -31,6 +31,10 @@ const (
 	pass outcome = "pass"
 	fail outcome = "fail"
 	skip outcome = "skip"
+
+	started outcome = "start" // a package
+	running outcome = "run"
+	resumed outcome = "cont" // a parallel test has its turn
 )
 
 type packageResult struct {
@@ -38,6 +42,8 @@ type packageResult struct {
 	outcome outcome
 	tests   map[string]outcome
 	output  []byte
+	times   map[string]span // by test; "" is the package
+	orderly bool            // the program has reported its failure itself, and has not crashed
 }
 
 // goCommand runs the go command in a source tree.
@@ -105,23 +111,29 @@ func readResults(events io.Reader, done func(packageResult) error) error {
 	for decoder := json.NewDecoder(events); decoder.More(); {
 		var e struct {
 			Action                             outcome
+			Time                               time.Time
 			Package, Test, Output, FailedBuild string
 		}
 		if err := decoder.Decode(&e); err != nil {
 			return fmt.Errorf("read the results of go test: %w", err)
 		}
 		if packages[e.Package] == nil {
-			packages[e.Package] = &packageResult{dir: strings.TrimPrefix(e.Package, module), tests: map[string]outcome{}}
+			packages[e.Package] = &packageResult{dir: strings.TrimPrefix(e.Package, module), tests: map[string]outcome{},
+				times: map[string]span{}}
 		}
 		p := packages[e.Package]
 		p.output = append(p.output, e.Output...)
 		switch ended := e.Action == pass || e.Action == fail; {
 		case e.FailedBuild != "":
 			return fmt.Errorf("the tests of %s do not compile: %.600s", p.dir, packages[""].output)
+		case e.Action == started, e.Action == running, e.Action == resumed:
+			p.times[e.Test] = span{from: e.Time}
+		case e.Test == "" && e.Output == "FAIL\n": // a line of the protocol that has no action
+			p.orderly = true
 		case e.Test != "" && (ended || e.Action == skip):
-			p.tests[e.Test] = e.Action
+			p.tests[e.Test], p.times[e.Test] = e.Action, span{p.times[e.Test].from, e.Time}
 		case ended:
-			p.outcome = e.Action
+			p.outcome, p.times[""] = e.Action, span{p.times[""].from, e.Time}
 			if err := done(*p); err != nil {
 				return err
 			}

@@ -2,6 +2,7 @@ package regressions
 
 import (
 	"maps"
+	"runtime"
 	"slices"
 
 	"github.com/unibus/unibus/scenarios/engine"
@@ -15,17 +16,17 @@ type Mutant struct {
 	Claims []string
 }
 
-// Mutants returns one for each workaround against a loss or an outage.
+// Mutants returns one for each workaround against a loss or an outage, if its entry can run here.
 func Mutants() (all []Mutant) {
 	for _, workaround := range slices.Sorted(maps.Keys(entryOf)) {
-		if m, ok := mutantOf(workaround); ok {
+		if m, ok := mutantOf(workaround, runtime.GOOS); ok {
 			all = append(all, m)
 		}
 	}
 	return all
 }
 
-func mutantOf(workaround string) (Mutant, bool) {
+func mutantOf(workaround, goos string) (Mutant, bool) {
 	name := entryOf[workaround]
 	for _, c := range clusters {
 		all := c.scripts()
@@ -35,7 +36,7 @@ func mutantOf(workaround string) (Mutant, bool) {
 			return Mutant{workaround, s, append(all[i].claims(), "converged", engine.ExitsClaim)}, true
 		}
 	}
-	for _, e := range tests {
+	for _, e := range existOn(goos, tests) {
 		if e.Name == name {
 			return Mutant{workaround, testRun{[]tested{e}, workaround}.scenario(), append(e.claims(), allTests)}, true
 		}

@@ -10,6 +10,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -45,7 +46,7 @@ func Entries(scenario string) iter.Seq2[Entry, []string] {
 			return withClaims(c.scripts())
 		}
 	}
-	return withClaims(tests)
+	return withClaims(existOn(runtime.GOOS, tests))
 }
 
 // evidence is a script or a test.

@@ -2,6 +2,7 @@ package regressions
 
 import (
 	"bytes"
+	"go/build"
 	"math/rand/v2"
 	"os"
 	"path/filepath"
@@ -36,7 +37,7 @@ func TestEachWorkaroundAgainstALossOrAnOutageHasAnEntry(t *testing.T) {
 			continue
 		}
 		grave++
-		if _, ok := mutantOf(w.Name); !ok {
+		if _, ok := mutantOf(w.Name, "linux"); !ok {
 			t.Errorf("%s needs a script or a test that fails without it, and a line in entryOf", w.Name)
 		}
 	}
@@ -73,11 +74,22 @@ func TestTheTestsOfEntriesExist(t *testing.T) {
 		name, _, _ := strings.Cut(e.name, "/")
 		files, err := filepath.Glob(filepath.Join(root, e.dir, "*_test.go"))
 		must(t, err)
-		if slices.Contains(leftOut, name) || !slices.ContainsFunc(files, func(file string) bool {
+		i := slices.IndexFunc(files, func(file string) bool {
 			source, err := os.ReadFile(file)
 			return err == nil && bytes.Contains(source, []byte("func "+name+"("))
-		}) {
+		})
+		if slices.Contains(leftOut, name) || i < 0 {
 			t.Errorf("%s: the scenario runs no test %s", e.Name, e.test)
+			continue
+		}
+		for _, platform := range []string{"linux/amd64", "linux/arm64", "darwin/amd64", "darwin/arm64"} {
+			on := build.Context{BuildTags: []string{"long"}, ReleaseTags: build.Default.ReleaseTags}
+			on.GOOS, on.GOARCH, _ = strings.Cut(platform, "/")
+			compiled, err := on.MatchFile(filepath.Split(files[i]))
+			must(t, err)
+			if claimed := slices.Contains(existOn(on.GOOS, tests), e); claimed != compiled {
+				t.Errorf("%s on %s: claimed is %t, and compiled %t; see needLinux", e.Name, platform, claimed, compiled)
+			}
 		}
 	}
 }
@@ -100,6 +112,8 @@ func tinyTree(t *testing.T) string {
 		"go.mod": "module " + strings.TrimSuffix(module, "/") + "\ngo 1.21\nrequire " + release +
 			"\nreplace " + release + " => ./s",
 		"go.sum": "", "s/go.mod": "module " + server, "cmd/membershipd/main.go": "package main; func main() {}",
+		"cmd/membershipd/main_long_test.go": "//go:build long\n\n" + `package main; import "testing"
+			func TestLong(t *testing.T) {}`,
 		"cmd/membershipd/main_test.go": `package main; import "testing"
 			func TestGood(t *testing.T) {}
 			func TestSkipped(t *testing.T) { t.Skip() }
@@ -119,7 +133,7 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 	must(t, err)
 	var run testRun
 	for entry, name := range map[string]string{"good": "TestGood", "good-once": "TestBad/one_case",
-		"skipped": "TestSkipped", "deleted": "TestGone"} {
+		"skipped": "TestSkipped", "deleted": "TestGone", "long": "TestLong"} {
 		run.entries = append(run.entries, tested{Entry{entry, "It holds."}, test{"cmd/membershipd", name}})
 	}
 	execute := func() enginetest.Result {
@@ -128,7 +142,7 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 	}
 	result := execute()
 	for claim, want := range map[string]check.Verdict{"good": check.Pass, "good-once": check.Fail, allTests: check.Fail,
-		"skipped": check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass} {
+		"skipped": check.Inconclusive, "deleted": check.Inconclusive, "same-source": check.Pass, "long": check.Pass} {
 		if !slices.ContainsFunc(result.Claims, func(c reports.ClaimResult) bool {
 			return c.Claim.ID == claim && c.Result.Verdict == want
 		}) {
@@ -140,7 +154,12 @@ func TestOnlyATestThatPassesOnTheBinarysSourceCounts(t *testing.T) {
 		t.Errorf("%s, with the log %q (%v)", result.Status, log, err)
 	}
 
-	run.entries = nil
+	run = testRun{[]tested{{Entry{"long", "It holds."}, test{"cmd/membershipd", "TestLong"}}}, "any"}
+	if off := execute(); off.Status != reports.StatusPass {
+		t.Errorf("with a workaround off, a long test is %s: %s", off.Status, off.Why)
+	}
+
+	run = testRun{}
 	must(t, os.WriteFile(filepath.Join(tree, "cmd/membershipd/main_test.go"), []byte(`package main
 		import ("os"; "testing")
 		func TestEdit(t *testing.T) { os.WriteFile("main.go", []byte("package main; func main() { print(1) }"), 0) }`),

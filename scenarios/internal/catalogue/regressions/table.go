@@ -99,6 +99,9 @@ var tests = []tested{
 		test{internal + "embedded", "TestStreamThatTakesNoMoreWritesStopsTheNode"}},
 }
 
+// needLinux are the entries whose tests exist only there. A run elsewhere has no claim about them.
+var needLinux = []string{"bad-record"}
+
 // leftOut are the daemon's tests that the scenario does not run.
 var leftOut = []string{
 	"TestReleaseHasNone", // builds the daemon twice

@@ -9,8 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/reports/check"
@@ -31,6 +33,13 @@ type tested struct {
 }
 
 func (e tested) claims() []string { return []string{e.Name} }
+
+// existOn returns the entries whose tests an operating system has.
+func existOn(goos string, all []tested) []tested {
+	return slices.DeleteFunc(slices.Clone(all), func(e tested) bool {
+		return goos != "linux" && slices.Contains(needLinux, e.Name)
+	})
+}
 
 // allTests is the claim about the tests without an entry too.
 const allTests = "all-tests"
@@ -57,7 +66,7 @@ func (t testRun) scenario() engine.Scenario {
 		Name: Tests, Family: Family, Only: cluster.Membershipd, Seconds: 180, NoCluster: true, Alone: t.without == "",
 		Doc: "the Go tests of the daemon run on the source that gives this binary: no fixed bug is back",
 		Steps: func(*engine.Plan) []engine.Step {
-			return []engine.Step{listing(t.entries), engine.Do("compile the tests", t.run)}
+			return []engine.Step{listing(existOn(runtime.GOOS, t.entries)), engine.Do("compile the tests", t.run)}
 		},
 		Claims: t.claims,
 	}
@@ -106,18 +115,27 @@ func (t testRun) run(ctx context.Context, r *engine.Run) error {
 	return nil
 }
 
+// limit is the time that the tests of one package may take.
+func (t testRun) limit() time.Duration {
+	if t.without != "" {
+		return 5 * time.Minute // many bugs show as a wait that ends after two
+	}
+	return 15 * time.Minute
+}
+
 // arguments returns those of 'go test'. Most tests wait more than they compute.
 func (t testRun) arguments(ctx context.Context, g *goCommand) ([]string, error) {
+	timeout := "-timeout=" + t.limit().String()
 	if t.without != "" {
 		only := t.entries[0].test
 		g.env = append(g.env, "WORKAROUND_OFF="+t.without)
-		return []string{"-tags=trial", "-timeout=3m", "./" + only.dir,
+		return []string{"-tags=long,trial", timeout, "./" + only.dir,
 			"-run=^" + strings.ReplaceAll(regexp.QuoteMeta(only.name), "/", "$/^") + "$"}, nil
 	}
 	packages, err := g.packagesOf(ctx, "./cmd/membershipd")
 	slices.Reverse(packages) // those that import the most start clusters, and take longest
-	return append([]string{"-timeout=15m", "-p=4", "-parallel=8", "-skip=^(" + strings.Join(leftOut, "|") + ")$"},
-		packages...), err
+	return append([]string{"-tags=long", timeout, "-p=4", "-parallel=8",
+		"-skip=^(" + strings.Join(leftOut, "|") + ")$"}, packages...), err
 }
 
 // record keeps the output of a package that has failed. A test that did not run gets no measurement.
@@ -130,9 +148,11 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 			return fmt.Errorf("keep the output of the tests: %w", err)
 		}
 	}
+	zero := time.Now().Add(-time.Duration(r.Rec.Now()))
 	for _, e := range t.entries {
 		if o := p.tests[e.name]; e.dir == p.dir && (o == pass || o == fail) {
-			r.Measure(e.measurement(), e.name+see, map[string]any{check.FigureFailed: o == fail})
+			r.Measure(e.measurement(), e.name+see, map[string]any{check.FigureFailed: o == fail,
+				check.FigureWaits: p.failedWaits(e.name, t.limit(), zero)})
 		}
 	}
 	by := map[outcome][]string{}
@@ -142,6 +162,7 @@ func (t testRun) record(r *engine.Run, p packageResult) error {
 		}
 	}
 	r.Measure(ofPackage+p.dir, strings.TrimPrefix(strings.Join(by[fail], ", ")+see, "; "),
-		map[string]any{check.FigureFailed: p.outcome == fail, passed: len(by[pass]), skipped: len(by[skip])})
+		map[string]any{check.FigureFailed: p.outcome == fail, passed: len(by[pass]), skipped: len(by[skip]),
+			check.FigureWaits: p.failedWaits("", t.limit(), zero)})
 	return nil
 }
