@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/control"
@@ -89,6 +90,10 @@ func (s saving) round(ctx context.Context, names []string, last bool) (failed []
 		total.Add(size)
 		return err
 	})
+	var listed map[string][]string
+	if !last {
+		listed = s.listConsumers(ctx, names)
+	}
 	pass := beginPass(ctx, "saving", total.Load(), nil)
 	for i, err := range looks {
 		name := names[i]
@@ -97,7 +102,7 @@ func (s saving) round(ctx context.Context, names []string, last bool) (failed []
 			if e != nil {
 				return nil, e
 			}
-			if err = s.stream(ctx, name, last, pass); err != nil {
+			if err = s.stream(ctx, name, last, listed[name], pass); err != nil {
 				err = errors.Join(err, undo())
 			}
 		}
@@ -161,7 +166,7 @@ func (s saving) gone(ctx context.Context, name string) bool {
 
 // stream saves one stream, and reads it again. nats-server gives up a snapshot at the first consumer
 // that does not answer. With ownConsumers, the consumers are therefore asked from here.
-func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass Progress) error {
+func (s saving) stream(ctx context.Context, name string, ownConsumers bool, listed []string, pass Progress) error {
 	size, err := s.look(ctx, name) // the streams before it may have taken long
 	if err != nil {
 		return err
@@ -190,10 +195,44 @@ func (s saving) stream(ctx context.Context, name string, ownConsumers bool, pass
 	if err := s.addFrom(part, readBack(s.f, content, check)); err != nil {
 		return err
 	}
+	if err := s.checkConsumers(ctx, copied, listed); err != nil {
+		return err
+	}
 	s.saved.streams[part], s.saved.digests[part] = copied, s.manifest.SHA256[part]
 	s.manifest.Messages[name] = copied.Messages
 	s.manifest.Missing = append(s.manifest.Missing, missing...)
 	return nil
+}
+
+// listConsumers returns their names by stream. Without a meta leader it has none, and the snapshots know best.
+func (s saving) listConsumers(ctx context.Context, streams []string) map[string][]string {
+	var mu sync.Mutex
+	listed := map[string][]string{}
+	askAll(ctx, streams, func(ctx context.Context, stream string) error {
+		names, err := consumerNames(ctx, s.c, stream)
+		mu.Lock()
+		defer mu.Unlock()
+		listed[stream] = names
+		return err
+	})
+	return listed
+}
+
+// checkConsumers fails if a copy lacks a durable consumer that was listed before it, and still exists. A snapshot
+// has only the consumers of which the stream's leader has heard, and that node may lag behind the meta leader.
+func (s saving) checkConsumers(ctx context.Context, copied Stream, listed []string) error {
+	others := slices.DeleteFunc(listed, func(name string) bool { return slices.Contains(copied.Consumers, name) })
+	return errors.Join(askAll(ctx, others, func(ctx context.Context, name string) error {
+		var info jetstream.ConsumerInfo
+		err := call(ctx, s.c, "CONSUMER.INFO."+copied.Name+"."+name, nil, &info)
+		switch {
+		case errors.Is(err, jetstream.ErrConsumerNotFound), denied(err): // a backup does not need that right
+			return nil
+		case info.Config.Durable != "":
+			return fmt.Errorf("its snapshot lacks the consumer %s", name)
+		}
+		return err
+	})...)
 }
 
 // savedMeta is the first part of a stream in a backup.
