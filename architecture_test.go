@@ -396,7 +396,7 @@ var writtenByRelease = regexp.MustCompile(`(^|/)testdata/[0-9a-f]{7,8}/`)
 // TestNothingBuiltIsCommitted looks at what git tracks: a binary there is downloaded by everybody
 // for ever.
 func TestNothingBuiltIsCommitted(t *testing.T) {
-	out, err := exec.Command("git", "ls-files", "-z").Output()
+	out, err := exec.Command("git", "--git-dir=.git", "ls-files", "-z").Output()
 	if err != nil {
 		t.Skipf("not a git checkout: %v", err)
 	}

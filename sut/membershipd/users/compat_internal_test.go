@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nkeys"
 
 	"github.com/unibus/unibus/sut/membershipd/access"
+	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
 func TestStoredRoleCalledSiteAdmitsNoLeafNode(t *testing.T) {
@@ -38,7 +39,7 @@ func TestRoleWithoutLimits(t *testing.T) {
 	b.put(access.Users, "app", access.User{Schema: access.Schema, Name: "app", Key: key, Role: "app"})
 	var nc *nats.Conn
 	for i := range 200 {
-		nc, err = nats.Connect("nats://"+b.srv.Addr().String(), nats.Nkey(key, kp.Sign), nats.Timeout(patience))
+		nc, err = servertest.Dial("nats://"+b.srv.Addr().String(), nats.Nkey(key, kp.Sign))
 		if err != nil {
 			t.Fatalf("connection %d: %v", i+1, err)
 		}
@@ -49,7 +50,7 @@ func TestRoleWithoutLimits(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := nc.Flush(); err != nil || nc.LastError() != nil {
+	if err := servertest.Flush(nc); err != nil || nc.LastError() != nil {
 		t.Errorf("2000 subscriptions: %v, %v", err, nc.LastError())
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"io/fs"
 	"os"
-	"path"
 	"regexp"
 	"strings"
 	"testing"
@@ -35,7 +34,7 @@ func TestNoTestHasAPatienceOfItsOwn(t *testing.T) {
 	}
 	daemon := os.DirFS("../..")
 	err := fs.WalkDir(daemon, ".", func(name string, _ fs.DirEntry, err error) error {
-		if err != nil || !strings.HasSuffix(name, "_test.go") || strings.HasPrefix(path.Base(name), "compat_internal") {
+		if err != nil || !strings.HasSuffix(name, "_test.go") {
 			return err
 		}
 		source, err := fs.ReadFile(daemon, name)
