@@ -28,7 +28,7 @@ func (t toolchain) command(ctx context.Context, args ...string) *exec.Cmd {
 		return exec.CommandContext(ctx, "go", args...)
 	}
 	cmd := exec.CommandContext(ctx, filepath.Join(t.root, "bin", "go"), args...)
-	cmd.Env = append(os.Environ(), "GOROOT="+t.root)
+	cmd.Env = append(os.Environ(), "GOROOT="+t.root, "GOWASM=") // stackswitch keeps state outside of the memory
 	return cmd
 }
 

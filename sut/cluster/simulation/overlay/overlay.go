@@ -78,8 +78,6 @@ var patches = []patch{
 		"\t\tif sched_yield() != 0 {\n\t\t\tthrow(\"sched_yield failed\")\n\t\t}\n\t\tGosched()\n",
 		"\t\tsimNoteWait(n, ns)\n"},
 	{"number of signals", "runtime/os_wasm.go", "const _NSIG = 0", "const _NSIG = 32"},
-	// The host reuses memories. A program must not see how large the last one has made them.
-	{"first size of the memory", "runtime/os_wasm.go", "uintptr(currentMemory()) * physPageSize", "bloc"},
 	{"growth of the memory", "runtime/mem_wasm.go", "growMemory(int32(grow))",
 		"simGrow(uint64(blocMax + grow*physPageSize))"},
 	{"random scheduling", "runtime/proc.go", "const randomizeScheduler = raceenabled", "const randomizeScheduler = true"},
@@ -186,6 +184,20 @@ func inline(name string) patch {
 	return patch{"inline " + name, "internal/runtime/atomic/atomic_wasm.go", "//go:noinline\n" + head, head}
 }
 
+// patchesFor returns all patches for the standard library in src.
+func patchesFor(src string) []patch {
+	// The host reuses memories. A program must not see how large the last one has made them.
+	const firstSize = "first size of the memory"
+	all := slices.Concat(patches, locks, speedups)
+	if _, err := os.Stat(filepath.Join(src, "runtime", "os_wasmx.go")); err != nil {
+		return append(all, patch{firstSize, "runtime/os_wasm.go", "uintptr(currentMemory()) * physPageSize", "bloc"})
+	}
+	for i, p := range all { // since Go 1.28, wasm shares these files with wasm32
+		all[i].file = strings.Replace(p.file, "_wasm.go", "_wasmx.go", 1)
+	}
+	return append(all, patch{firstSize, "runtime/os_wasmx.go", "currentMemory()", "int32(bloc / physPageSize)"})
+}
+
 // Overlay is a patched part of one GOROOT.
 type Overlay struct {
 	src   string            // GOROOT/src
@@ -196,7 +208,7 @@ type Overlay struct {
 // apply.
 func New(goroot string) (*Overlay, error) {
 	o := &Overlay{src: filepath.Join(goroot, "src"), files: map[string]string{}}
-	for _, p := range slices.Concat(patches, locks, speedups) {
+	for _, p := range patchesFor(o.src) {
 		text, ok := o.files[p.file]
 		if !ok {
 			b, err := os.ReadFile(filepath.Join(o.src, filepath.FromSlash(p.file)))

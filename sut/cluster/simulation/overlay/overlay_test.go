@@ -38,8 +38,11 @@ func TestInstalledReleaseHasAllAnchors(t *testing.T) {
 func TestMovedAnchorIsNamed(t *testing.T) {
 	src, root := filepath.Join(goroot(t), "src"), t.TempDir()
 	for _, name := range []string{"runtime/netpoll_wasip1.go", "runtime/rt0_wasip1_wasm.s", "runtime/lock_wasip1.go",
-		"runtime/os_wasm.go"} {
+		"runtime/os_wasm.go", "runtime/os_wasmx.go"} {
 		b, err := os.ReadFile(filepath.Join(src, name))
+		if errors.Is(err, os.ErrNotExist) {
+			continue // a release has one of the last two
+		}
 		if err != nil {
 			t.Fatal(err)
 		}

@@ -16,6 +16,8 @@ type Layout struct {
 	bits   map[int]int // of the covered functions, by their position in the code section
 	ends   []int       // for each bit, the number after that of the function's last block
 	digest string
+
+	firstInTable int // the index for indirect calls of the first function
 }
 
 // Blocks is the number of blocks.
@@ -29,7 +31,7 @@ func (l Layout) FunctionOfBlock(block int) int { return sort.SearchInts(l.ends, 
 
 // FunctionAt returns the index in [Result.Functions] for a program counter, if that function is covered.
 func (l Layout) FunctionAt(pc uint64) (int, bool) {
-	bit, ok := l.bits[int(uint32(pc>>16))-firstInTable]
+	bit, ok := l.bits[int(uint32(pc>>16))-l.firstInTable]
 	return bit, ok
 }
 

@@ -45,7 +45,7 @@ var (
 		opLastTrunc - 1}
 )
 
-// addTo adds the instructions in the order of their opcodes. Go uses neither min nor max.
+// addTo adds the instructions in the order of their opcodes.
 func (f format[F]) addTo(all map[opcode]calculation) {
 	add := func(op opcode, operands int, group ...func(a, b uint64) uint64) {
 		for i, calculate := range group {
@@ -58,7 +58,8 @@ func (f format[F]) addTo(all map[opcode]calculation) {
 	add(f.abs, 1, func(a, _ uint64) uint64 { return a &^ f.sign }, func(a, _ uint64) uint64 { return a ^ f.sign },
 		f.unary(math.Ceil), f.unary(math.Floor), f.unary(math.Trunc), f.unary(math.RoundToEven), f.unary(math.Sqrt))
 	add(f.abs+7, 2, f.binary(func(a, b F) F { return a + b }), f.binary(func(a, b F) F { return a - b }),
-		f.binary(func(a, b F) F { return a * b }), f.binary(func(a, b F) F { return a / b }), nil, nil,
+		f.binary(func(a, b F) F { return a * b }), f.binary(func(a, b F) F { return a / b }),
+		f.choice(func(a, b F) F { return min(a, b) }), f.choice(func(a, b F) F { return max(a, b) }),
 		func(a, b uint64) uint64 { return a&^f.sign | b&f.sign })
 	add(f.convert, 1, func(a, _ uint64) uint64 { return f.bits(F(int64(a))) },
 		func(a, _ uint64) uint64 { return f.bits(F(a)) })
@@ -82,6 +83,16 @@ func (f format[F]) unary(of func(float64) float64) func(a, b uint64) uint64 {
 
 func (f format[F]) binary(of func(a, b F) F) func(a, b uint64) uint64 {
 	return func(a, b uint64) uint64 { return f.bits(of(f.value(a), f.value(b))) }
+}
+
+// choice is binary for min and max. Its NaN has the bits that wazero gives, unlike that of Go's functions.
+func (f format[F]) choice(of func(a, b F) F) func(a, b uint64) uint64 {
+	return f.binary(func(a, b F) F {
+		if chosen := of(a, b); !math.IsNaN(float64(chosen)) {
+			return chosen
+		}
+		return a + b
+	})
 }
 
 // saturate returns the integer towards zero that is in a range, or 0 for NaN.

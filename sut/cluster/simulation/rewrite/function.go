@@ -12,9 +12,6 @@ const (
 	localSP  = 1 // a copy of the stack pointer
 )
 
-// firstInTable is the index for indirect calls of the first function: funcValueOffset in Go's linker.
-const firstInTable = 0x1000
-
 // A function is a Go function as a list of basic blocks.
 type function struct {
 	locals []byte // the type of each, after the parameter
@@ -145,6 +142,8 @@ func parseBlock(r *reader, c code, table []int64, outer []opcode, later int) (co
 			}
 		case (in.op == opBr || in.op == opBrIf) && in.arg >= int64(depth):
 			switch label := int(in.arg) - depth - later; {
+			case label < 0 && in.op == opBr: // since Go 1.28, a jump forward does not use the table
+				in = instruction{opGoto, table[last] + 1 + int64(label)}
 			case label < 0 || label >= len(outer):
 				return nil, false
 			case outer[label] == opBlock && in.op == opBrIf:

@@ -3,7 +3,7 @@
 // host calls as before. [Translate] gives machine code for amd64, and [Module] WebAssembly for wazero.
 //
 // Go must be able to resume a function after any call. So its compiler wraps each function in a loop
-// around a jump table, and every jump goes through that table. wazero translates this as it stands,
+// around a jump table, and jumps go through that table. wazero translates this as it stands,
 // and adds 50 bytes of bounds check to most loads and stores. In Module each function passes these steps:
 //
 //	parse         split it into basic blocks                              function.go
@@ -36,6 +36,7 @@ const (
 	sectionFunction = 3
 	sectionMemory   = 5
 	sectionExport   = 7
+	sectionElement  = 9
 	sectionCode     = 10
 	sectionData     = 11
 )
@@ -101,7 +102,8 @@ func readModule(wasm []byte, prefixes []string) (*module, error) {
 	for r.more() {
 		m.sections = append(m.sections, section{r.byte(), r.sized()})
 	}
-	if err := cmp.Or(r.err, m.each(sectionCode, func(r *reader) { m.bodies = append(m.bodies, r.sized()) })); err != nil {
+	readBody := func(r *reader) { m.bodies = append(m.bodies, r.sized()) }
+	if err := cmp.Or(r.err, m.each(sectionCode, readBody), m.each(sectionElement, m.readTable)); err != nil {
 		return nil, fmt.Errorf("read the sections of the module: %w", err)
 	}
 	imported, names := functionNames(m.sections)
@@ -121,6 +123,12 @@ func readModule(wasm []byte, prefixes []string) (*module, error) {
 	})
 	m.number(m.Functions, m.targets)
 	return m, nil
+}
+
+// readTable reads where the functions begin in the table: at 4096, or at 0 since Go 1.28.
+func (m *module) readTable(r *reader) {
+	r.byte() // the only table
+	m.firstInTable = int(uint16(r.instruction().arg))
 }
 
 // each calls read for each entry of a section.

@@ -65,7 +65,7 @@ func Translate(wasm []byte, prefixes ...string) (Translation, error) {
 		return Translation{}, fmt.Errorf("translate a module without names: %w", errors.ErrUnsupported)
 	}
 	t.Code.Functions = make([]amd64.Function, len(m.bodies))
-	t.Code.Table = slices.Repeat([]int{-1}, 1<<bits.Len(uint(firstInTable+len(m.bodies))))
+	t.Code.Table = slices.Repeat([]int{-1}, 1<<bits.Len(uint(m.firstInTable+len(m.bodies))))
 	errs := make([]error, len(m.bodies))
 	inParallel(len(m.bodies), func(i int) {
 		f, err := t.translate(i)
@@ -150,7 +150,7 @@ var byteLoops = map[string]amd64.Routine{
 func (t *translator) translate(i int) (amd64.Function, error) {
 	self := t.callees[len(t.Imports)+i]
 	if self.convention == goFunction {
-		t.Code.Table[firstInTable+i] = i
+		t.Code.Table[t.Translation.firstInTable+i] = i
 	}
 	if routine, ok := byteLoops[t.names[i]]; ok {
 		var a amd64.Assembler

@@ -42,7 +42,7 @@ func floats[F float32 | float64](a, b F) string {
 	d := float64(a)
 	return fmt.Sprint(a+b, a-b, a*b, a/b, -a, a == b, a != b, a < b, a <= b, a > b, a >= b, int64(a*b), uint64(a*b),
 		float32(d), math.Abs(d), math.Ceil(d), math.Floor(d), math.Trunc(d), math.RoundToEven(d), math.Sqrt(d),
-		math.Copysign(d, float64(b)))
+		math.Copysign(d, float64(b)), min(a, b), max(a, b))
 }
 
 // ranges copies, clears, compares and searches bytes, with all kinds of lengths and overlaps.
