@@ -56,13 +56,20 @@ func doctorCmd() *cobra.Command {
 func examine(ctx context.Context) []finding {
 	source := tree()
 	fs := []finding{toolchain(), source}
+	if err := program.CheckSimulation(ctx); err != nil {
+		fs = append(fs, line("simulation", false, err.Error()))
+	}
+	backend, have := runner.AutoBackend(ctx)
+	instead := "; scenarios run as child processes"
+	if runner.Simulated(backend) {
+		instead = "; scenarios run in the simulation"
+	}
 	engine, err := docker.Engine(ctx)
 	if err != nil {
-		fs = append(fs, line("Docker engine", false, err.Error()+"; scenarios run in the simulation"))
+		fs = append(fs, line("Docker engine", false, err.Error()+instead))
 	} else {
 		fs = append(fs, line("Docker engine", true, engine), owned())
 	}
-	backend, have := runner.AutoBackend(ctx)
 	fs = append(fs, line("processors", runtime.NumCPU() >= 2,
 		fmt.Sprintf("%d; a cluster of three wants 2 or more", runtime.NumCPU())))
 	for _, e := range faults.Definitions() {

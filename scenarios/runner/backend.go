@@ -69,7 +69,7 @@ func (s *session) chooseBackend(ctx context.Context, otherwise backend.Backend) 
 		return err
 	}
 	if name == backend.Auto && s.experiment.plan != nil && Cannot(otherwise.Name, s.list[0]) == "" {
-		if lacks := Cannot(b.Name, s.list[0]); lacks != "" {
+		if lacks := Cannot(b.Name, s.list[0]); lacks != "" && otherwise.Available(ctx) == nil {
 			b, why = otherwise, lacks
 		}
 	}

@@ -56,7 +56,7 @@ func All() []Backend { return []Backend{Containers(), Simulation(), Processes()}
 // Simulation runs nodes on simulated machines in this process.
 func Simulation() Backend {
 	return Backend{Name: inside.Name, Nodes: "simulated machines", GOOS: program.Simulated, Simulated: true,
-		Available: func(context.Context) error { return nil }, Missing: inside.Missing}
+		Available: program.CheckSimulation, Missing: inside.Missing}
 }
 
 // Processes runs nodes as child processes.
@@ -92,7 +92,7 @@ func Named(name string) Backend {
 }
 
 // Choose returns the backend with a name, if it is available. [Auto] is the first of [All], or else the
-// other one. why is "" for the first of All, and otherwise says why it is not used.
+// other one, or else [Processes]. why is "" for the first of All, and otherwise says why it is not used.
 func Choose(ctx context.Context, name string, otherwise Backend) (b Backend, why string, err error) {
 	best := All()[0]
 	if b, why = Named(name), "as asked"; name == Auto {
@@ -100,6 +100,9 @@ func Choose(ctx context.Context, name string, otherwise Backend) (b Backend, why
 			return best, "", nil
 		}
 		b, why = otherwise, err.Error()
+		if err := b.Available(ctx); err != nil && Processes().Available(ctx) == nil {
+			b, why = Processes(), why+"; "+err.Error()
+		}
 	}
 	if b.Name == "" {
 		return b, "", fmt.Errorf("no backend is called %q", name)

@@ -3,7 +3,9 @@ package program
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"go/version"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -17,6 +19,7 @@ import (
 // if a module asks for one. It would then ignore the overlay of the older one without a word.
 type toolchain struct {
 	root, version string
+	downloaded    bool // by the go command, to its module cache
 	overlay       *overlay.Overlay
 }
 
@@ -45,35 +48,55 @@ func (t toolchain) writeOverlay(cache string, added map[string]string) (string, 
 
 // useOwnToolchain selects the Go release of this source tree. An old nats-server would accept an older one.
 func (b *builder) useOwnToolchain(ctx context.Context) error {
+	return b.useToolchain(ctx, b.ownModule(ctx))
+}
+
+// ownModule returns the source tree, or else a folder without a module.
+func (b *builder) ownModule(ctx context.Context) string {
 	dir, err := b.source(ctx)
 	if err != nil {
-		dir = b.Cache
+		return b.Cache
 	}
-	return b.useToolchain(ctx, dir)
+	return dir
 }
 
 // useToolchain selects the Go release that the module in dir needs, unless a newer one is selected.
 func (b *builder) useToolchain(ctx context.Context, dir string) error {
+	t, err := b.findToolchain(ctx, dir)
+	if err != nil {
+		return err
+	}
+	if t.downloaded {
+		if t.root, err = b.copyToolchain(ctx, t); err != nil {
+			return fmt.Errorf("copy %s out of the module cache: %w", t.version, err)
+		}
+		if t.overlay, err = overlay.New(t.root); err != nil {
+			return fmt.Errorf("%s: %w", t.version, err)
+		}
+	}
+	b.toolchain = t
+	return nil
+}
+
+// findToolchain returns the Go release that the go command uses in dir, if the simulation knows it.
+func (b *builder) findToolchain(ctx context.Context, dir string) (toolchain, error) {
 	var env struct{ GOROOT, GOVERSION, GOMODCACHE string }
 	out, err := b.run(ctx, dir, "env", "-json", "GOROOT", "GOVERSION", "GOMODCACHE")
 	if err == nil {
 		err = json.Unmarshal([]byte(out), &env)
 	}
 	if err != nil {
-		return fmt.Errorf("find the standard library: %w", err)
+		return toolchain{}, fmt.Errorf("find the standard library: %w", err)
 	}
-	t := toolchain{root: env.GOROOT}
+	t := toolchain{root: env.GOROOT, downloaded: strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator))}
 	t.version, _, _ = strings.Cut(env.GOVERSION, " ")
-	if strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
-		if t.root, err = b.copyToolchain(ctx, t); err != nil {
-			return fmt.Errorf("copy %s out of the module cache: %w", t.version, err)
-		}
+	if version.Compare(version.Lang(t.version), newestGo) > 0 {
+		return t, unknownGo(t.version, errors.New("it is newer than "+newestGo))
 	}
 	if t.overlay, err = overlay.New(t.root); err != nil {
-		return fmt.Errorf("%s: %w", t.version, err)
+		return t, unknownGo(t.version, err)
 	}
-	b.toolchain = t
-	return nil
+	return t, nil
 }
 
 // copyToolchain returns the root of a copy in the cache. The go command downloads releases to its module

@@ -8,11 +8,17 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation/overlay"
 )
 
 func goroot(t *testing.T) string {
 	t.Helper()
+	unknown := program.CheckSimulation(t.Context())
+	patchFails := errors.Is(unknown, overlay.ErrAnchor) || errors.Is(unknown, os.ErrNotExist)
+	if unknown != nil && !patchFails { // with a supported release, that is a bug
+		t.Skip(unknown)
+	}
 	out, err := exec.Command("go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)
