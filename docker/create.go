@@ -32,7 +32,7 @@ func (p *pod) create(ctx context.Context, role string, img image, req testcontai
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createBound)
 	defer cancel()
-	req.Image, req.Name, req.Labels = img.tag, p.name(role), p.c.b.Labels(p.c.spec, p.id, role)
+	req.Image, req.Name, req.Labels = img.fullName(), p.name(role), p.c.b.Labels(p.c.spec, p.id, role)
 	c, err := p.c.b.provider.CreateContainer(ctx, req)
 	if err != nil {
 		return "", fmt.Errorf("create %s: %w", role, Explain(err))

@@ -12,6 +12,7 @@ import (
 	"os"
 	"path"
 	"path/filepath"
+	"strings"
 
 	"github.com/containerd/errdefs"
 	"github.com/moby/moby/client"
@@ -33,6 +34,13 @@ const (
 
 // image is an image on the engine.
 type image struct{ tag, id string }
+
+// fullName is the tag with the registry that the engine implies. Given a name without one, testcontainers
+// would pull the image from the user's mirror.
+func (i image) fullName() string {
+	const implied = "index.docker.io/" // testcontainers takes the shorter form for no registry
+	return implied + strings.TrimPrefix(i.tag, implied)
+}
 
 // image returns the image of a binary, and builds it if necessary. The tag is a digest of the
 // content.
