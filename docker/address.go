@@ -16,6 +16,23 @@ import (
 
 var _ cluster.Relocatable = (*pod)(nil)
 
+// lastingName leads a harness on the cluster's network to a node that can move; otherwise it is "". The
+// node's ID would not do: the harness is on the networks of several clusters.
+func (p *pod) lastingName() string {
+	if p.publish || !p.c.spec.Topology.DNS {
+		return ""
+	}
+	return fmt.Sprintf("%s-%.12s", p.id, p.c.network)
+}
+
+// aliases are the node's names on the cluster's network.
+func (p *pod) aliases() []string {
+	if name := p.lastingName(); name != "" {
+		return []string{string(p.id), name}
+	}
+	return []string{string(p.id)}
+}
+
 // addressOf returns a container's address on the cluster's network.
 func (c *dockerCluster) addressOf(ctx context.Context, id string) (*container.NetworkSettings, string, error) {
 	r, err := c.b.cli.ContainerInspect(ctx, id, client.ContainerInspectOptions{})
@@ -83,7 +100,7 @@ func (p *pod) rejoin(ctx context.Context) (string, error) {
 		return "", err
 	}
 	_, err = engine.NetworkConnect(ctx, p.c.network, client.NetworkConnectOptions{Container: p.pauseID,
-		EndpointConfig: &network.EndpointSettings{Aliases: []string{string(p.id)}}})
+		EndpointConfig: &network.EndpointSettings{Aliases: p.aliases()}})
 	if err != nil {
 		return "", fmt.Errorf("join the network: %w", err)
 	}

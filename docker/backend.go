@@ -26,6 +26,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 	tclog "github.com/testcontainers/testcontainers-go/log"
 
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 )
@@ -48,7 +49,8 @@ type Options struct {
 	// and disk faults.
 	PowerFS string
 	// Publish publishes the nodes' ports on the host's loopback interface. The backend does so
-	// anyway if it cannot reach container addresses.
+	// anyway if it cannot reach container addresses. A harness in a container that joins the
+	// nodes' network publishes nothing.
 	Publish bool
 }
 
@@ -90,9 +92,18 @@ func newProvider() (*testcontainers.DockerProvider, error) {
 
 // Available checks that an engine answers. It returns ErrNoEngine if no engine accepts a
 // connection, and ErrSilentEngine if one does but does not answer within 15 seconds.
+//
+// Away from the engine's host, it also starts a small container once, and fails if it cannot reach it.
 func Available(ctx context.Context) error {
-	_, err := Engine(ctx)
-	return err
+	b, err := New(ctx, Options{})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = b.Close() }() // all requests have ended
+	if b.outOfReach(ctx) {
+		return errOutOfReach
+	}
+	return nil
 }
 
 // Engine returns the engine's name and version.
@@ -134,6 +145,9 @@ func engine(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%w: %w", engineError(ctx), err)
 	}
 	lastInfo.Store(&info.Info)
+	if err := job.Find(ctx, p.Client()); err != nil {
+		return "", err
+	}
 	return fmt.Sprintf("Docker Engine %s, API %s", v.Version, v.APIVersion), nil
 }
 
@@ -198,7 +212,7 @@ func engineError(ctx context.Context) error {
 
 // New connects to the engine.
 func New(ctx context.Context, opts Options) (*Backend, error) {
-	if err := Available(ctx); err != nil {
+	if _, err := Engine(ctx); err != nil {
 		return nil, err
 	}
 	p, err := newProvider()
@@ -235,6 +249,10 @@ func (b *Backend) Close() error {
 
 // API returns the connection to the engine.
 func (b *Backend) API() *client.Client { return b.cli.Client }
+
+// HostPath returns the source for a bind mount of a file. It differs from the path if this process runs
+// in a container of the engine.
+func (b *Backend) HostPath(path string) (string, error) { return job.Own().HostPath(path) }
 
 // Images returns the IDs of the used images by name.
 func (b *Backend) Images() map[string]string {

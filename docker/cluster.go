@@ -10,9 +10,9 @@ import (
 	"sync"
 	"time"
 
-	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
@@ -83,6 +83,9 @@ func (b *Backend) make(ctx context.Context, spec cluster.Spec, images podImages)
 	b.mu.Lock()
 	publish := b.publish || spec.Topology.DNS // clients keep their URLs when a node moves
 	b.mu.Unlock()
+	if job.Own().Joins {
+		publish = false // the engine's loopback interface is not ours
+	}
 	creds, err := launch.NewCredentials(spec)
 	if err != nil {
 		return nil, err
@@ -115,6 +118,9 @@ func (c *dockerCluster) build(ctx context.Context, images podImages, publish boo
 		return err
 	}
 	if !publish && !Reachable(ctx, c.pods[0].addr) {
+		if job.Own().Joins {
+			return errOutOfReach
+		}
 		return errUnreachable
 	}
 	return firstOf(c.each(func(p *pod) error { return p.createContainers(ctx) }))
@@ -127,8 +133,8 @@ func (c *dockerCluster) makeNetwork(ctx context.Context, name string) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), createBound)
 	defer cancel()
 	//nolint:staticcheck // its successor connects to the engine once more for each network, and chooses the name itself
-	n, err := c.b.provider.CreateNetwork(ctx,
-		testcontainers.NetworkRequest{Name: name, Labels: c.b.Labels(c.spec, "", "network"), Driver: "bridge"})
+	n, err := c.b.provider.CreateNetwork(ctx, testcontainers.NetworkRequest{Name: name,
+		Labels: c.b.Labels(c.spec, "", "network"), Driver: "bridge", Internal: job.Own().Joins})
 	if err != nil {
 		return fmt.Errorf("create network: %w", Explain(err))
 	}
@@ -137,7 +143,7 @@ func (c *dockerCluster) makeNetwork(ctx context.Context, name string) error {
 		return fmt.Errorf("create network: unexpected kind %T", n)
 	}
 	c.network = made.ID
-	return nil
+	return job.Own().Join(ctx, c.b.cli, c.network)
 }
 
 // errUnreachable means that this host cannot reach container addresses.
@@ -164,7 +170,7 @@ func (c *dockerCluster) Close(ctx context.Context) error {
 	defer cancel()
 	errs := []error{c.each(func(p *pod) error { return p.remove(ctx) })}
 	if c.network != "" {
-		if _, err := c.b.cli.NetworkRemove(ctx, c.network, client.NetworkRemoveOptions{}); Gone(err) {
+		if err := job.Own().RemoveNetwork(ctx, c.b.cli, c.network); Gone(err) {
 			c.network = ""
 		} else {
 			errs = append(errs, fmt.Errorf("remove network: %w", err))

@@ -1,6 +1,7 @@
 package docker
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,13 +82,13 @@ func (p *pod) portBindings() (network.PortMap, error) {
 }
 
 // startPause starts the pause container and reads the node's address.
-func (p *pod) startPause(ctx context.Context) error {
+func (p *pod) startPause(ctx context.Context, args ...string) error {
 	bindings, err := p.portBindings()
 	if err != nil {
 		return err
 	}
 	req := testcontainers.ContainerRequest{
-		Networks: []string{p.c.network}, NetworkAliases: map[string][]string{p.c.network: {string(p.id)}},
+		Networks: []string{p.c.network}, NetworkAliases: map[string][]string{p.c.network: p.aliases()}, Cmd: args,
 		ConfigModifier: func(c *container.Config) {
 			c.Hostname, c.Entrypoint = string(p.id), []string{"/" + filepath.Base(p.c.b.opts.Pause)}
 		},
@@ -124,7 +125,7 @@ func (p *pod) locate(ctx context.Context) error {
 		if p.publish {
 			return published(ns.Ports, port)
 		}
-		return net.JoinHostPort(p.addr, strconv.Itoa(port))
+		return net.JoinHostPort(cmp.Or(p.lastingName(), p.addr), strconv.Itoa(port))
 	}
 	p.endpoints = launch.Endpoints(p.c.spec, at(portClient), at(portHTTP), at(portMonitor))
 	if p.c.spec.Websocket {

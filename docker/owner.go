@@ -9,6 +9,7 @@ import (
 
 	"github.com/prometheus/procfs"
 
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -23,22 +24,28 @@ const (
 	labelStart   = "io.unibus.owner.start" // start time of that process: PIDs are reused
 	labelBoot    = "io.unibus.owner.boot"
 	labelHost    = "io.unibus.owner.host"
+	labelJob     = "io.unibus.owner.container" // "" for a harness outside of the engine's containers
 )
 
 // owner identifies the harness process that made a resource.
-type owner struct{ pid, start, boot, host string }
+type owner struct{ pid, start, boot, host, job string }
 
 func self() (owner, error) {
 	host, err := os.Hostname()
 	if err != nil {
 		return owner{}, fmt.Errorf("name this host: %w", err)
 	}
+	id := job.Own().ID
+	if id != "" {
+		host = id // a container may have the name of its host, and has other PIDs
+	}
 	pid := os.Getpid()
-	return owner{pid: strconv.Itoa(pid), start: startTime(pid), boot: bootID(), host: host}, nil
+	return owner{pid: strconv.Itoa(pid), start: startTime(pid), boot: bootID(), host: host, job: id}, nil
 }
 
 func (o owner) labels() map[string]string {
-	return map[string]string{LabelProject: "1", labelPID: o.pid, labelStart: o.start, labelBoot: o.boot, labelHost: o.host}
+	return map[string]string{LabelProject: "1", labelPID: o.pid, labelStart: o.start, labelBoot: o.boot,
+		labelHost: o.host, labelJob: o.job}
 }
 
 // Labels returns the labels of one resource of a cluster. node may be "".

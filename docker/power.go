@@ -11,6 +11,7 @@ import (
 	"github.com/moby/moby/api/types/container"
 	"github.com/moby/moby/api/types/mount"
 
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/powerfs/host"
 )
@@ -39,6 +40,9 @@ func Missing() cluster.Capabilities {
 func powerFSUnavailable() string {
 	if why := apart(); why != "" {
 		return why + ": its containers cannot mount a file system from here"
+	}
+	if job.Own().ID != "" {
+		return "chaos runs in a container: other containers cannot mount a file system from here"
 	}
 	return cmp.Or(host.Unavailable(), host.Unshared())
 }

@@ -23,7 +23,7 @@ var (
 // Hosts implements cluster.Rekeyed: the node's name and address, and the names under which the
 // harness reaches it.
 func (p *pod) Hosts() []string {
-	return []string{string(p.id), "localhost", loopback, p.PeerAddr()}
+	return append(p.aliases(), "localhost", loopback, p.PeerAddr())
 }
 
 // PutSecrets implements cluster.Rekeyed.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 	"time"
 
@@ -12,6 +11,7 @@ import (
 	"github.com/moby/moby/client"
 	"github.com/testcontainers/testcontainers-go"
 
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/await"
 )
 
@@ -21,7 +21,7 @@ const (
 )
 
 // SweepOptions says what to remove. The zero value removes what dead harnesses of this host left
-// behind.
+// behind, and harnesses whose container has ended.
 type SweepOptions struct {
 	RunID  string // everything of this run, even if its harness is alive
 	Images bool   // also the cached images
@@ -53,11 +53,7 @@ func Sweep(ctx context.Context, opts SweepOptions) (SweepReport, error) {
 	if err != nil {
 		return SweepReport{}, err
 	}
-	host, err := os.Hostname()
-	if err != nil {
-		return SweepReport{}, fmt.Errorf("name this host: %w", err)
-	}
-	s := &sweeper{cli: b.cli, opts: opts, host: host}
+	s := &sweeper{cli: b.cli, opts: opts, host: b.owner.host}
 	err = s.passes(ctx)
 	if opts.Images {
 		err = errors.Join(err, s.images(ctx))
@@ -85,12 +81,14 @@ func (s *sweeper) passes(ctx context.Context) error {
 
 func projectFilter() client.Filters { return make(client.Filters).Add("label", LabelProject+"=1") }
 
-func (s *sweeper) wanted(labels map[string]string) bool {
+func (s *sweeper) wanted(ctx context.Context, labels map[string]string) bool {
 	if s.opts.RunID != "" {
 		return labels[labelRun] == s.opts.RunID
 	}
-	return ownerDead(labels, s.host)
+	return ownerDead(labels, s.host) || jobOf(labels).Ended(ctx, s.cli)
 }
+
+func jobOf(labels map[string]string) job.Container { return job.Container{ID: labels[labelJob]} }
 
 // removed counts a removal, or notes its error. It ignores resources that are gone already.
 func (s *sweeper) removed(n *int, what string, err error) {
@@ -114,7 +112,7 @@ func (s *sweeper) containers(ctx context.Context) {
 	for _, shares := range []bool{true, false} {
 		for _, c := range r.Items {
 			role := c.Labels[labelRole]
-			if s.wanted(c.Labels) && (strings.HasPrefix(role, "daemon") || role == "agent") == shares {
+			if s.wanted(ctx, c.Labels) && (strings.HasPrefix(role, "daemon") || role == "agent") == shares {
 				_, err := s.cli.ContainerRemove(ctx, c.ID, client.ContainerRemoveOptions{Force: true, RemoveVolumes: true})
 				s.removed(&s.rep.Containers, "container "+c.ID, err)
 			}
@@ -129,8 +127,8 @@ func (s *sweeper) networks(ctx context.Context) {
 		return
 	}
 	for _, n := range r.Items {
-		if s.wanted(n.Labels) {
-			_, err := s.cli.NetworkRemove(ctx, n.ID, client.NetworkRemoveOptions{})
+		if s.wanted(ctx, n.Labels) {
+			err := jobOf(n.Labels).RemoveNetwork(ctx, s.cli, n.ID)
 			s.removed(&s.rep.Networks, "network "+n.Name, err)
 		}
 	}
@@ -143,7 +141,7 @@ func (s *sweeper) volumes(ctx context.Context) {
 		return
 	}
 	for _, v := range r.Items {
-		if s.wanted(v.Labels) {
+		if s.wanted(ctx, v.Labels) {
 			_, err := s.cli.VolumeRemove(ctx, v.Name, client.VolumeRemoveOptions{Force: true})
 			s.removed(&s.rep.Volumes, "volume "+v.Name, err)
 		}

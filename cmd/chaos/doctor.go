@@ -65,6 +65,9 @@ func examine(ctx context.Context) []finding {
 		instead = "; scenarios run in the simulation"
 	}
 	engine, err := docker.Engine(ctx)
+	if err == nil {
+		err = docker.Available(ctx)
+	}
 	if err != nil {
 		fs = append(fs, line("Docker engine", false, err.Error()+instead))
 	} else {

@@ -14,6 +14,7 @@ import (
 	"github.com/moby/moby/client"
 
 	"github.com/unibus/unibus/docker"
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/launch"
@@ -128,13 +129,13 @@ func (f *Fleet) name() string { return fmt.Sprintf("unibus-%s-%s", f.spec.RunID,
 func (f *Fleet) makeNetwork(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), makeBound)
 	defer cancel()
-	n, err := f.b.docker.API().NetworkCreate(ctx, f.name(),
-		client.NetworkCreateOptions{Driver: "bridge", Labels: f.b.docker.Labels(f.spec, "", "network")})
+	n, err := f.b.docker.API().NetworkCreate(ctx, f.name(), client.NetworkCreateOptions{Driver: "bridge",
+		Labels: f.b.docker.Labels(f.spec, "", "network"), Internal: job.Own().Joins})
 	if err != nil {
 		return fmt.Errorf("create network: %w", docker.Explain(err))
 	}
 	f.network = n.ID
-	return nil
+	return job.Own().Join(ctx, f.b.docker.API(), f.network)
 }
 
 // each calls do for all hosts at once.
@@ -228,7 +229,7 @@ func (f *Fleet) Close(ctx context.Context) error {
 	}
 	f.replaced = nil
 	if f.network != "" {
-		if _, err := f.b.docker.API().NetworkRemove(ctx, f.network, client.NetworkRemoveOptions{}); docker.Gone(err) {
+		if err := job.Own().RemoveNetwork(ctx, f.b.docker.API(), f.network); docker.Gone(err) {
 			f.network = ""
 		} else {
 			errs = append(errs, fmt.Errorf("remove network: %w", err))

@@ -70,6 +70,9 @@ func (p *Project) Create(ctx context.Context, accept func(app.Arrival)) (app.Sta
 func (s *stack) create(ctx context.Context, accept func(app.Arrival)) (err error) {
 	model, copies := s.isolate(s.engine.Labels(cluster.Spec{RunID: s.name, Name: s.name}, "", "service"))
 	s.addOwnNames(model)
+	if err := useHostPaths(model, s.engine.HostPath); err != nil {
+		return err
+	}
 	if s.file, err = render(model); err != nil {
 		return err
 	}

@@ -61,6 +61,9 @@ func (p *Project) Build(ctx context.Context, pause string) (err error) {
 		return err
 	}
 	model, _ := p.isolate(nil)
+	if err := useHostPaths(model, engine.HostPath); err != nil { // refuses before the build
+		return err
+	}
 	file, err := render(model)
 	if err != nil {
 		return err
