@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
@@ -21,6 +22,7 @@ tls { cert_file: /etc/nats/cert.pem, key_file: /etc/nats/key.pem }
 
 func TestSimulatedExperiment(t *testing.T) {
 	t.Parallel()
+	program.NeedSimulation(t)
 	dir := t.TempDir()
 	write := func(name, content string) string {
 		path := filepath.Join(dir, name)

@@ -5,10 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // TestNights plays two small nights in the simulation. A lone leader of nats-server stays ready.
 func TestNights(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("runs clusters")
 	}

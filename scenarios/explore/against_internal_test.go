@@ -114,6 +114,7 @@ func TestOnlyTheListExcusesALossOfTheDaemon(t *testing.T) {
 
 // The server under test loses messages when its power fails.
 func TestOnlyWhatTheBaselineLacksIsAFinding(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}

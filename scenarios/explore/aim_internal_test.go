@@ -45,6 +45,7 @@ func TestAimsBecomeSteps(t *testing.T) {
 
 // A real server shows that the monitor reads its traffic, and that the steps alone repeat the run.
 func TestAnAimedRunIsReplayedWithoutItsAims(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // TestApplication finds a bug of the example shop, shrinks it, replays it, and sees that its fix holds.
@@ -48,6 +49,7 @@ func TestApplication(t *testing.T) {
 
 func shop(t *testing.T, bug string) explore.Setup {
 	t.Helper()
+	program.NeedSimulation(t)
 	t.Setenv("SHOP_BUG", bug)
 	s, err := explore.Prepare(t.Context(), explore.Target{Experiment: "../experiment/examples/shop/chaos.yaml"}, nil)
 	if err != nil {

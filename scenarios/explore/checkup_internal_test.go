@@ -11,6 +11,7 @@ import (
 )
 
 func TestCheckIsCriticalOnlyOfTheRunThatEndsStuck(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/unibus/unibus/scenarios/explore"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // stored reads a finding in the format of a commit. These files are never rewritten.
@@ -41,6 +42,7 @@ func TestStoredFindingsOpen(t *testing.T) {
 
 // TestStoredFindingFailsAgain: its bug is in a release of nats-server, and so stays for ever.
 func TestStoredFindingFailsAgain(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}

@@ -11,11 +11,13 @@ import (
 	"github.com/unibus/unibus/scenarios/engine"
 	"github.com/unibus/unibus/scenarios/explore"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 // TestSilentDamage holds that explored runs reach the fast start: the audit misses the damage, and a
 // lease stops the node before its server reads the block.
 func TestSilentDamage(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds membershipd")
 	}

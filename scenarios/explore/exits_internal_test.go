@@ -28,6 +28,7 @@ func must[T any](v T, err error) func(*testing.T) T {
 }
 
 func TestPanicIsAFinding(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}
@@ -82,6 +83,7 @@ func TestPanicIsAFinding(t *testing.T) {
 
 // membershipd exits if its clock is wrong, its disk fails, or it has the disk of another node.
 func TestDocumentedExitsNeedTheirFault(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds membershipd")
 	}

@@ -18,6 +18,7 @@ import (
 
 // TestFindReplayShrink goes the whole way with a server that loses messages when its power fails.
 func TestFindReplayShrink(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}
@@ -90,6 +91,7 @@ func showsItsCause(t *testing.T, p reports.Proof, f explore.Finding) {
 }
 
 func TestMessagesAreJudgedWhateverAStepDoes(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}

@@ -12,6 +12,7 @@ import (
 
 // A single server forgets at a kill what a limit has removed, if there is room for it by then.
 func TestAFindingBecomesAScript(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server")
 	}

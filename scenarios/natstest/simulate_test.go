@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/unibus/unibus/scenarios/natstest"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 func TestSimulate(t *testing.T) {
+	program.NeedSimulation(t)
 	opts := natstest.Options{Seeds: 2, Config: "testdata/nats.conf"}
 	natstest.Simulate(t, opts, func(t *testing.T, c *natstest.Cluster) {
 		if _, err := os.Stat("testdata/nats.conf"); err != nil || time.Now().Year() != 2030 {
@@ -29,6 +31,7 @@ func TestSimulate(t *testing.T) {
 
 // The test starts itself, with a variable that makes it fail.
 func TestSimulateRepeatsAFailure(t *testing.T) {
+	program.NeedSimulation(t)
 	const child = "NATSTEST_CHILD"
 	if os.Getenv(child) != "" || runtime.GOOS == "wasip1" {
 		natstest.Simulate(t, natstest.Options{Nodes: 1, Seeds: 1}, func(*testing.T, *natstest.Cluster) {})

@@ -72,6 +72,7 @@ var built = builds{}
 
 func (b builds) setup(t *testing.T, target explore.Target) explore.Setup {
 	t.Helper()
+	program.NeedSimulation(t)
 	s, ok := b[target.Build]
 	if !ok {
 		var err error

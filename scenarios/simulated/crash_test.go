@@ -25,6 +25,7 @@ var (
 // TestCrashAtEveryWrite counts a node's changes to its disk, and repeats the run with a crash at each.
 // With -artifacts it keeps the bundles of runs that fail.
 func TestCrashAtEveryWrite(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds both servers for the simulation")
 	}

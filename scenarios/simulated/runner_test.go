@@ -7,12 +7,14 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // TestQuorumAndScaling tests membershipd where a real cluster would mostly wait. In virtual time a
 // busy machine delays nothing, so the claims hold the daemon to the times that it promises.
 func TestQuorumAndScaling(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds both servers for the simulation")
 	}

@@ -8,11 +8,13 @@ import (
 	"github.com/unibus/unibus/reports"
 	"github.com/unibus/unibus/scenarios/experiment"
 	"github.com/unibus/unibus/scenarios/runner"
+	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/cluster/simulation/inside"
 )
 
 // The switches of the example are named after the codes that they must fail with.
 func TestEachBugOfTheShopIsFound(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server and the shop for the simulation")
 	}

@@ -23,6 +23,7 @@ type player struct {
 
 func newPlayer(t *testing.T) player {
 	t.Helper()
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server for the simulation")
 	}

@@ -35,6 +35,7 @@ var supercluster = json.RawMessage(`{
 }`)
 
 func TestOneSeedIsOneRunOfAnyTopology(t *testing.T) {
+	program.NeedSimulation(t)
 	if testing.Short() {
 		t.Skip("builds nats-server for the simulation")
 	}

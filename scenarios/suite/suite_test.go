@@ -19,6 +19,7 @@ import (
 	"github.com/unibus/unibus/scenarios/internal/executor"
 	"github.com/unibus/unibus/scenarios/runner"
 	"github.com/unibus/unibus/scenarios/suite"
+	"github.com/unibus/unibus/sut/cluster/program"
 )
 
 const title = "unibus chaos"
@@ -63,6 +64,7 @@ func TestScenarios(t *testing.T) {
 		t.Skip("runs clusters")
 	case specs.LabelFilter == "" && len(specs.FocusStrings)+len(specs.FocusFiles) == 0:
 		specs.LabelFilter = "founding && !nightly"
+		program.NeedSimulation(t)
 		setDefaults(t, map[string]string{"backend": "simulation", "seed": "1", "out": t.TempDir()})
 	}
 	for _, spec := range PreviewSpecs(title, specs, reporter).SpecReports {

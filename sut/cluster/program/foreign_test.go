@@ -30,6 +30,7 @@ func shop(t *testing.T, store, lib string) program.Package {
 var simulated = program.Options{GOOS: program.Simulated}
 
 func TestObstaclesNameTheirImports(t *testing.T) {
+	program.NeedSimulation(t)
 	for _, c := range []struct{ store, lib, chain, why string }{
 		{`import _ "os/exec"`, "", "os/exec", "child processes"},
 		{`import _ "lib"`, `import "C"`, "lib", "cgo"},
@@ -46,6 +47,7 @@ func TestObstaclesNameTheirImports(t *testing.T) {
 }
 
 func TestMistakesAreNoObstacles(t *testing.T) {
+	program.NeedSimulation(t)
 	p := shop(t, "var _ = typo", "")
 	for dir, want := range map[string]string{
 		".": "undefined: typo", "../../store": "package main", "missing": "not the folder", "..": "no Go files",
@@ -58,6 +60,7 @@ func TestMistakesAreNoObstacles(t *testing.T) {
 }
 
 func TestAPackageChangesOnlyWithItsSource(t *testing.T) {
+	program.NeedSimulation(t)
 	digest := func(p program.Package) string {
 		b, err := p.Build(t.Context(), simulated)
 		if err != nil {

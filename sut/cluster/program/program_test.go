@@ -194,6 +194,7 @@ func (*Server) WaitForShutdown()       {}`)},
 
 // Developers of nats-server test their own clone, also in the simulation.
 func TestSourceOfNATSServer(t *testing.T) {
+	program.NeedSimulation(t)
 	needGo(t)
 	tree := t.TempDir()
 	if err := os.CopyFS(tree, clone); err != nil {
@@ -272,6 +273,7 @@ func TestDowngradable(t *testing.T) {
 // TestDownloadedToolchain builds for the simulation with a Go release in the module cache. The go command
 // puts it there if the installed one is too old.
 func TestDownloadedToolchain(t *testing.T) {
+	program.NeedSimulation(t)
 	root, err := exec.CommandContext(t.Context(), "go", "env", "GOROOT").Output()
 	if err != nil {
 		t.Fatal(err)

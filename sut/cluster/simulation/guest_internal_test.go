@@ -11,6 +11,7 @@ import (
 
 func loadGuest(t *testing.T) *Program {
 	t.Helper()
+	program.NeedSimulation(t)
 	path, err := program.Module(t.Context(), "./sut/cluster/simulation/testdata/guest", program.Options{})
 	if err != nil {
 		t.Fatal(err)

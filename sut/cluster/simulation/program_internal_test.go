@@ -17,6 +17,7 @@ import (
 // guests compiles testdata/guest as Go has written it, and for each engine of this host.
 func guests(tb testing.TB) (original *Program, engines map[string]*Program) {
 	tb.Helper()
+	program.NeedSimulation(tb)
 	path, err := program.Module(tb.Context(), "./sut/cluster/simulation/testdata/guest", program.Options{})
 	if err != nil {
 		tb.Fatal(err)

@@ -12,6 +12,7 @@ import (
 )
 
 func TestAnOrdinaryService(t *testing.T) {
+	program.NeedSimulation(t)
 	built, err := program.Package{Dir: "testdata/service"}.Build(t.Context(), program.Options{GOOS: program.Simulated})
 	if err != nil {
 		t.Fatal(err)

@@ -31,6 +31,7 @@ var guest = sync.OnceValues(func() (*simulation.Program, error) {
 
 func world(t *testing.T, seed uint64, machines int) *simulation.World {
 	t.Helper()
+	program.NeedSimulation(t)
 	p, err := guest()
 	if err != nil {
 		t.Fatal(err)
