@@ -17,6 +17,7 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/docker"
+	"github.com/unibus/unibus/docker/internal/job"
 	"github.com/unibus/unibus/sut/cluster"
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
@@ -244,6 +245,9 @@ func frozenAgentBlocksNoCall(t *testing.T, n cluster.Node) {
 }
 
 func TestPublishedPorts(t *testing.T) {
+	if docker.Available(t.Context()) == nil && job.Own().Joins {
+		t.Skip("the test itself runs in a container of the engine")
+	}
 	_, sub := backend(t)
 	options, _ := helpers() // backend has reported an error
 	options.Publish = true

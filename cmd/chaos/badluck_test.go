@@ -134,7 +134,7 @@ func (c *child) cleanUp() {
 	}
 }
 
-var runID = regexp.MustCompile(`r\d{8}t\d{6}-\d+`)
+var runID = regexp.MustCompile(`r\d{8}t\d{6}-\d{6}-\d+`)
 
 // runIDs reads the run's id off the names of its volumes.
 func (c *child) runIDs() (ids []string) {

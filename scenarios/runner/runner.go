@@ -255,8 +255,10 @@ func (s *session) findSource() error {
 // runsHere counts the runs of this process: two may begin in one second.
 var runsHere atomic.Int64
 
+// newRunID has microseconds: jobs in the containers of one engine begin together, and have the same PID.
 func newRunID() string {
-	id := "r" + strings.ToLower(time.Now().UTC().Format("20060102t150405")) + fmt.Sprintf("-%d", os.Getpid())
+	now := time.Now().UTC()
+	id := fmt.Sprintf("r%s-%06d-%d", now.Format("20060102t150405"), now.Nanosecond()/1000, os.Getpid())
 	if n := runsHere.Add(1); n > 1 {
 		id += fmt.Sprintf("-%d", n)
 	}
