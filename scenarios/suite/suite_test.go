@@ -47,9 +47,23 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// TestScenarios runs the specs that the chaos command or a filter selects. With neither, as in 'go test ./...',
-// it runs the six founding promises in the simulation.
+// TestScenarios runs the specs if the chaos command, ginkgo or a flag asks for them. Plain 'go test' does not.
 func TestScenarios(t *testing.T) {
+	cfg, err := underCommand()
+	asked := cfg != nil || err != nil
+	flag.Visit(func(f *flag.Flag) { asked = asked || f.Name == "test.run" || !strings.HasPrefix(f.Name, "test.") })
+	if !asked {
+		t.Skip("no flag asks for specs; the long tests run the founding ones")
+	}
+	runSpecs(t)
+}
+
+// runSpecs runs what the command or a filter selects. With neither, it runs the six founding promises in the
+// simulation. Ginkgo allows one run in a process.
+func runSpecs(t *testing.T) {
+	if selected != nil {
+		t.Skip("the specs have run")
+	}
 	cfg, err := underCommand()
 	if err != nil {
 		t.Fatal(err)

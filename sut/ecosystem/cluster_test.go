@@ -73,7 +73,6 @@ func converged(t *testing.T) *bus {
 }
 
 func startBus() (*bus, error) {
-	_, _ = cli() // first, because a build starves the cluster; the tests that need it report the error
 	s, err := program.Resolve(context.Background(), string(cluster.Membershipd), program.Options{})
 	if err != nil {
 		return nil, err

@@ -35,6 +35,9 @@ var errNoModule = errors.New("the module cannot be had")
 // cli is the nats command, built once for this machine.
 var cli = sync.OnceValues(buildCLI)
 
+// afterBuild waits for the cluster, which that build may have starved.
+var afterBuild sync.Once
+
 // buildCLI has the go command build a release in the user's cache.
 func buildCLI() (string, error) {
 	cache, err := os.UserCacheDir()
@@ -118,6 +121,7 @@ func (b *bus) nats(t *testing.T, seedFile string) tool {
 	if err != nil {
 		t.Fatal(err)
 	}
+	afterBuild.Do(func() { b.converge(t) })
 	login := []string{"--nkey", seedFile}
 	if b.caFile != "" {
 		login = append(login, "--tlsca", b.caFile)
