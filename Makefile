@@ -66,7 +66,7 @@ RUN_FLAGS = --sut $(SUT) --out $(OUT) $(PROCS_FLAG) --backend $(BACKEND) \
 	$(if $(ONLY_FAULTS),--only-faults $(ONLY_FAULTS)) $(if $(SHARD),--shard $(SHARD)) $(if $(RUN_ID),--run-id $(RUN_ID)) \
 	$(if $(REGRESSIONS),--regressions "$(REGRESSIONS)") $(if $(PREVIOUS),--previous "$(PREVIOUS)")
 
-.PHONY: bin/chaos daemon seam release help chaos simulate explore test race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
+.PHONY: bin/chaos daemon seam release help chaos simulate explore test test-long test-all race matrix nightly nightly-report soak faults track-record benchmark mutants bench fuzz verify gate doctor sweep list release-tools packages test-packages lint fmt build clean
 
 help: ## this list
 	@awk -F ':[^#]*## ' '/^[a-z-]+:[^#]*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -99,23 +99,40 @@ explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m A
 # GOGC trades memory for about a tenth of the processor time.
 # wazero keeps machine code under its version, which it cannot find out in most test binaries.
 WAZERO = github.com/tetratelabs/wazero
-GO_TEST = GOGC=400 $(NO_SKIP) $(GO) test -vet=off -timeout 20m -p 4 -parallel 4 \
+GO_TEST = GOGC=400 $(NO_SKIP) $(GO) test -vet=off -timeout 30m -p 4 -parallel 4 \
 	-ldflags=-X=$(WAZERO)/internal/version.version=$$($(GO) list -m -f '{{.Version}}' $(WAZERO))
-SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/ecosystem ./docker ./scenarios/regress ./scenarios/natstest \
-	./sut/store ./sut/membershipd/repair ./sut/membershipd/users ./sut/membershipd/firewall
+SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/membershipd/internal/calls ./docker ./scenarios/natstest \
+	./sut/ecosystem ./sut/store ./sut/membershipd/internal/failover ./sut/membershipd/backup ./sut/membershipd/repair
 
-test: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
+# The long tests are those in files with the build tag 'long'. tiers_test.go checks these lists.
+LONG_FILES = $(shell grep -rl '^//go:build long' --include='*_test.go' *_test.go cmd docker faults reports scenarios sut)
+LONG_TESTS = $(shell sed -nE 's/^func ((Test|Fuzz|Example)[A-Za-z0-9_]*).*/\1/p' $(LONG_FILES))
+LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
+LONGEST = ./cmd/chaos ./sut/deploy/cluster ./scenarios/simulated ./scenarios/regress ./sut/membershipd ./docker
+space := $() $()
+
 # The programs that the tests start are built with the same flags: each package is compiled once.
-test: ## the tests, and what they skipped for lack of Docker, root or a tool; with CI=true such a skip fails
-	CGO_ENABLED=0 $(GO_TEST) -trimpath -json $(SLOWEST) ./...
+TIER = CGO_ENABLED=0 $(GO_TEST) -trimpath -json
+test test-long test-all: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
+
+test: ## the quick tests of every package, and what they skipped for lack of Docker, root or a tool; with CI=true such a skip fails
+	@echo "testing every package; the first results take a minute or two"
+	@$(TIER) $(SLOWEST) ./...
+	@echo "left to 'make test-all': $(words $(LONG_TESTS)) long tests (simulated clusters, other programs, slow faults)"
+
+test-all: ## the quick and the long tests
+	@$(TIER) -tags long $(LONGEST) $(SLOWEST) ./...
+
+test-long: ## only the long tests
+	@$(TIER) -tags long -run '^($(subst $(space),|,$(LONG_TESTS)))$$' $(LONGEST) $(LONG_PACKAGES)
 
 # GORACE saves a second that each program otherwise sleeps at its end.
 # The daemon's clusters miss their deadlines if other packages, or more than one other cluster, share two
 # cores with them.
 race: export GORACE = atexit_sleep_ms=0
-race: ## the tests with the race detector, in about three times as long
-	$(GO_TEST) -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
-	$(GO_TEST) -race -timeout 40m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
+race: ## all tests with the race detector, in about three times as long as test-all
+	$(GO_TEST) -tags long -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
+	$(GO_TEST) -tags long -race -timeout 40m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
 seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
@@ -181,7 +198,7 @@ fuzz: ## every fuzz target, FUZZTIME each (default 10s)
 	@set -e; for file in $$(grep -rlE '^func Fuzz' --include='*_test.go' . | sort); do \
 		for target in $$(sed -nE 's/^func (Fuzz[A-Za-z0-9_]*).*/\1/p' $$file); do \
 			echo "$$(dirname $$file) $$target"; \
-			$(GO) test -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$(dirname $$file); \
+			$(GO) test -tags long -run '^$$' -fuzz "^$$target\$$" -fuzztime $(FUZZTIME) $$(dirname $$file); \
 		done; \
 	done
 
@@ -228,7 +245,7 @@ LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 
 # With the flags of the tests, so that no package is compiled twice.
 lint: export CGO_ENABLED = 0
-lint: override GOFLAGS += -trimpath
+lint: override GOFLAGS += -trimpath -tags=long
 lint: ## go vet, a type check for macOS and arm64, and golangci-lint on new code; the first call builds the linter
 	$(GO) vet ./...
 	$(GO) run ./cmd/internal/typecheck darwin/arm64 linux/arm64

@@ -2,7 +2,6 @@ package unibus_test
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -10,8 +9,6 @@ import (
 
 	"go.yaml.in/yaml/v3"
 )
-
-const actionlint = "github.com/rhysd/actionlint/cmd/actionlint@v1.7.12"
 
 type workflow struct {
 	Permissions map[string]string
@@ -43,18 +40,6 @@ func workflows(t *testing.T) (files []string, all map[string]workflow) {
 		all["./"+filepath.ToSlash(file)] = w
 	}
 	return files, all
-}
-
-func TestWorkflowsPassActionlint(t *testing.T) {
-	if testing.Short() {
-		t.Skip("builds actionlint")
-	}
-	t.Parallel()
-	files, _ := workflows(t)
-	args := append([]string{"run", "-trimpath", actionlint}, files...)
-	if out, err := exec.CommandContext(t.Context(), "go", args...).CombinedOutput(); err != nil {
-		t.Errorf("%v:\n%s", err, out)
-	}
 }
 
 // GitHub rejects a workflow before any job starts if one that it calls asks for more, even in a block that

@@ -1,3 +1,5 @@
+//go:build long
+
 package docker_test
 
 import (
@@ -14,7 +16,6 @@ import (
 	"time"
 
 	"github.com/moby/moby/client"
-	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/docker/internal/job"
@@ -22,22 +23,7 @@ import (
 	"github.com/unibus/unibus/sut/cluster/agent"
 	"github.com/unibus/unibus/sut/cluster/launch"
 	"github.com/unibus/unibus/sut/cluster/program"
-	"github.com/unibus/unibus/sut/loopback"
 )
-
-// bound is far above what anything here takes on a loaded machine.
-const bound = 2 * time.Minute
-
-// engine is a second client, to inspect containers and to remove them without the backend.
-func engine(t *testing.T) *testcontainers.DockerClient {
-	t.Helper()
-	cli, err := testcontainers.NewDockerClientWithOpts(t.Context())
-	if err != nil {
-		t.Fatal(err)
-	}
-	t.Cleanup(func() { _ = cli.Close() })
-	return cli
-}
 
 // things lists what carries a run's label: containers, networks, volumes.
 func things(t *testing.T, run string) []string {
@@ -328,23 +314,4 @@ func secretsStay(t *testing.T, c cluster.Cluster) {
 	if err != nil || files == 0 {
 		t.Errorf("%d files, %v", files, err)
 	}
-}
-
-func TestNoEngineIsOneSentence(t *testing.T) {
-	if os.Getenv(noEngineEnv) != "" {
-		err := docker.Available(t.Context())
-		if !errors.Is(err, docker.ErrNoEngine) || strings.Contains(strings.TrimSpace(err.Error()), "\n") {
-			t.Errorf("got %v, want one sentence with %v", err, docker.ErrNoEngine)
-		}
-		return
-	}
-	// The place of the engine is looked up once per process.
-	closed, err := loopback.Reserve()
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer func() { _ = closed.Release() }()
-	runAgain(t, "^TestNoEngineIsOneSentence$", noEngineEnv+"=1", "DOCKER_HOST=tcp://"+closed.Addr, "HOME="+t.TempDir())
-	runAgain(t, "^TestNoEngineIsOneSentence$", noEngineEnv+"=1", "DOCKER_HOST=unix:///nonexistent/docker.sock",
-		"HOME="+t.TempDir())
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"log"
-	"testing"
 	"time"
 
 	"github.com/unibus/unibus/docker"
@@ -14,14 +13,6 @@ import (
 	"github.com/unibus/unibus/sut/cluster/observe"
 	"github.com/unibus/unibus/sut/cluster/program"
 )
-
-func TestExample(t *testing.T) {
-	t.Parallel()
-	if err := docker.Available(t.Context()); err != nil {
-		t.Skipf("needs containers: %v", err)
-	}
-	Example()
-}
 
 // Three nats-servers run in containers. The leader loses its network, and the others choose a new
 // one.

@@ -1,42 +1,27 @@
+//go:build long
+
 package docker_test
 
 import (
 	"bufio"
-	"context"
 	"io"
 	"os"
 	"os/exec"
 	"strings"
 	"sync"
 	"testing"
-	"time"
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
 const (
-	noEngineEnv = "UNIBUS_TEST_NO_ENGINE"
-	harnessEnv  = "UNIBUS_TEST_HARNESS"
+	harnessEnv = "UNIBUS_TEST_HARNESS"
 
 	livingRun = "test-living"
 	deadRun   = "test-dead"
 	madeIt    = "made it"
 )
-
-// runAgain runs one test of this binary in a process of its own.
-func runAgain(t *testing.T, test string, env ...string) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), bound)
-	defer cancel()
-	began := time.Now()
-	cmd := exec.CommandContext(ctx, os.Args[0], "-test.run="+test, "-test.v")
-	cmd.Env = append(os.Environ(), env...)
-	out, err := cmd.CombinedOutput()
-	if err != nil {
-		t.Errorf("%v after %v: %v\n%s", env, time.Since(began), err, out)
-	}
-}
 
 // TestHarnessToKill is the child process of TestSweep: it makes a cluster and waits to be killed.
 func TestHarnessToKill(t *testing.T) {

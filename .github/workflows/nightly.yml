@@ -30,9 +30,9 @@ jobs:
         with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
       - run: make nightly PROCS=2 EXPLORE=40m SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3
       - if: always() && matrix.shard == 1
-        run: go test -timeout 20m ./scenarios/regress -older
+        run: go test -tags long -timeout 20m ./scenarios/regress -older
       - if: always() && matrix.shard == 2
-        run: go test -timeout 20m ./scenarios/simulated -run NoSettingHidesALoss -all-pairs
+        run: go test -tags long -timeout 20m ./scenarios/simulated -run NoSettingHidesALoss -all-pairs
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: "shard-${{ matrix.shard }}", path: proofs-nightly/shards, overwrite: true, retention-days: 30 }

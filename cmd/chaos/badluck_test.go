@@ -1,3 +1,5 @@
+//go:build long
+
 package main
 
 import (
@@ -30,27 +32,10 @@ import (
 const (
 	badLuckStart = 8 * time.Minute // building what a run needs, on a cold cache and a busy machine
 	badLuckEnd   = commandBound
-	badLuckGone  = 2 * time.Minute        // the engine vanishes: everything that talks to it has to notice by itself
-	badLuckPoll  = 250 * time.Millisecond // a look costs the engine three lists
-	podThings    = 9 + 1 + 3              // containers, a network and volumes of a cluster of three
+	badLuckGone  = 2 * time.Minute // the engine vanishes: everything that talks to it has to notice by itself
+	podThings    = 9 + 1 + 3       // containers, a network and volumes of a cluster of three
 	sweptTries   = 3
 )
-
-// eventually polls until the condition holds.
-func eventually(t *testing.T, within time.Duration, what string, cond func() bool) {
-	t.Helper()
-	ctx, cancel := context.WithTimeout(context.Background(), within)
-	defer cancel()
-	tick := time.NewTicker(badLuckPoll)
-	defer tick.Stop()
-	for !cond() {
-		select {
-		case <-ctx.Done():
-			t.Fatalf("not within %v: %s", within, what)
-		case <-tick.C:
-		}
-	}
-}
 
 // growingOutput is an output that is read while it grows.
 type growingOutput struct {

@@ -151,3 +151,19 @@ func oneSentence(t *testing.T, s said) {
 		}
 	}
 }
+
+// eventually polls until the condition holds.
+func eventually(t *testing.T, within time.Duration, what string, cond func() bool) {
+	t.Helper()
+	ctx, cancel := context.WithTimeout(context.Background(), within)
+	defer cancel()
+	tick := time.NewTicker(250 * time.Millisecond) // a look may cost the engine three lists
+	defer tick.Stop()
+	for !cond() {
+		select {
+		case <-ctx.Done():
+			t.Fatalf("not within %v: %s", within, what)
+		case <-tick.C:
+		}
+	}
+}

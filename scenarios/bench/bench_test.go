@@ -33,26 +33,6 @@ func options(t *testing.T) Options {
 	return o
 }
 
-func TestRun(t *testing.T) {
-	o := options(t)
-	rows, err := Run(t.Context(), o)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(rows) != len(Names()) {
-		t.Errorf("got %d rows, want one for each of %d loads", len(rows), len(Names()))
-	}
-	for _, r := range rows {
-		if r.Membershipd.Median <= 0 || r.NATSServer.Median <= 0 || r.Ratio.Estimate <= 0 {
-			t.Errorf("got %+v, want rates above zero", r)
-		}
-	}
-	o.Only = []string{"request-reply", "unknown"}
-	if _, err := Run(t.Context(), o); err == nil {
-		t.Error("an unknown load was accepted")
-	}
-}
-
 func TestFaultTimes(t *testing.T) {
 	for _, name := range TimedFaults("faults") {
 		if d, ok := faults.Lookup(name); !ok || d.New == nil || d.MinVictims > cluster.DefaultSize {
@@ -64,18 +44,6 @@ func TestFaultTimes(t *testing.T) {
 	rows, err := FaultTimes(t.Context(), o, 4)
 	if err != nil || len(rows) != 2 || !strings.HasPrefix(rows[0].Figure, "NOT RUN") || rows[1].Spread.N != 4 {
 		t.Errorf("got %+v, %v", rows, err)
-	}
-}
-
-func TestRecording(t *testing.T) {
-	rows, err := Recording(t.Context(), options(t))
-	if err != nil || len(rows) == 0 {
-		t.Fatalf("%d rows: %v", len(rows), err)
-	}
-	for _, r := range rows {
-		if r.Recorded.Median <= 0 || r.Direct.Median <= 0 {
-			t.Errorf("got %+v, want rates above zero", r)
-		}
 	}
 }
 

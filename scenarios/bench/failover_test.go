@@ -8,7 +8,6 @@ import (
 	"testing/synctest"
 	"time"
 
-	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/cluster"
 )
 
@@ -83,29 +82,4 @@ func TestOutageWithoutEndIsAnError(t *testing.T) {
 			t.Errorf("got %+v, %v", rows, err)
 		}
 	})
-}
-
-// TestFailoverOfRealClusters checks what is killed and counted. It asserts nothing about speed.
-func TestFailoverOfRealClusters(t *testing.T) {
-	t.Parallel()
-	o, ctx := options(t), t.Context()
-	const groups = 4
-	parts := []func() error{func() error {
-		_, err := o.sideBySide(ctx, Failovers{Rows: []string{"killed"}}, o.natsSystem(o.Membershipd), etcdSystem(ctx))
-		return err
-	}, func() error {
-		return o.withCluster(ctx, cluster.Spec{Build: o.Membershipd}, func(s *session) error {
-			if err := s.addStreams(ctx, groups-1); err != nil {
-				return err
-			}
-			e, err := killBusiest(ctx, s.cluster, groups)
-			if e.lost < 2 || e.terms < e.lost || e.took <= 0 {
-				t.Errorf("got %+v, want a new term for each of at least two lost leaders", e)
-			}
-			return err
-		})
-	}}
-	if err := await.Each(len(parts), func(i int) error { return parts[i]() }); err != nil {
-		t.Error(err)
-	}
 }

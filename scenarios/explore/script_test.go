@@ -1,3 +1,5 @@
+//go:build long
+
 package explore_test
 
 import (

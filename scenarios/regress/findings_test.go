@@ -1,3 +1,5 @@
+//go:build long
+
 package regress_test
 
 import (
@@ -14,7 +16,6 @@ import (
 )
 
 var (
-	update    = flag.Bool("update", false, "rewrite the findings in testdata, so that they repeat exactly with this tree")
 	older     = flag.Bool("older", false, "also build older releases of nats-server, and repeat their findings")
 	generated = flag.Bool("generated", false, "repeat the findings of the generator in place of the others")
 	// Any change of the harness makes another run of a finding. So the tests repeat its faults.

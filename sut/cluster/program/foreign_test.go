@@ -1,3 +1,5 @@
+//go:build long
+
 package program_test
 
 import (

@@ -1,3 +1,5 @@
+//go:build long
+
 package cluster_test
 
 import (
@@ -45,8 +47,6 @@ func withOldHosts(t *testing.T, old ...int) site {
 	}
 	return s
 }
-
-func (s site) runsOldUnit(i int) bool { return strings.TrimSpace(s.read(s.at(i, "active"))) == "old" }
 
 func (s site) mustDeploy(action string, more ...string) string {
 	s.t.Helper()

@@ -222,3 +222,5 @@ func (s site) stopped(i int) bool {
 }
 
 func (s site) store(i int) string { return s.read(s.at(i, "var/lib/unibus/data/jetstream")) }
+
+func (s site) runsOldUnit(i int) bool { return strings.TrimSpace(s.read(s.at(i, "active"))) == "old" }
