@@ -1,6 +1,7 @@
 version: "2"
 run:
   timeout: 10m
+  build-tags: [long]
 linters:
   default: standard
   enable:
@@ -38,6 +39,8 @@ linters:
     rules:
       - path: scenarios/suite/
         text: should not use dot imports
+      - path: docker/hosts/fleet.go # older than the replacement
+        text: SetNodes is deprecated
       - path: example_test.go
         linters: [forbidigo] # examples show their output
       # nothing in a simulated world waits, so that none of its calls takes a context

@@ -239,17 +239,17 @@ release: ## build the same for a tagged commit, and publish it
 test-packages: ## install the deb packages of dist/ on Debian hosts in containers
 	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
 
-# Code that is older than this commit gets no lint pass of its own.
-LINT_SINCE = a09a63c
 LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
+# 'go run' asks a proxy about a version even if it has that. With the cache as the first one, it needs no network.
+CACHE_FIRST = GOPROXY="file://$$($(GO) env GOMODCACHE)/cache/download,$$($(GO) env GOPROXY)"
 
 # With the flags of the tests, so that no package is compiled twice.
 lint: export CGO_ENABLED = 0
 lint: override GOFLAGS += -trimpath -tags=long
-lint: ## go vet, a type check for macOS and arm64, and golangci-lint on new code; the first call builds the linter
+lint: ## go vet, a type check for macOS and arm64, and golangci-lint; the first call builds the linter
 	$(GO) vet ./...
 	$(GO) run ./cmd/internal/typecheck darwin/arm64 linux/arm64
-	$(GO) run $(LINTER) run $$(git cat-file -e $(LINT_SINCE) 2>/dev/null && echo --new-from-rev $(LINT_SINCE)) ./...
+	$(CACHE_FIRST) $(GO) run $(LINTER) run ./...
 
 fmt: ## gofmt
 	gofmt -l -w .
