@@ -99,10 +99,10 @@ explore: bin/chaos ## search for unknown faults on simulated clusters (FOR=10m A
 # GOGC trades memory for about a tenth of the processor time.
 # wazero keeps machine code under its version, which it cannot find out in most test binaries.
 WAZERO = github.com/tetratelabs/wazero
-GO_TEST = GOGC=400 $(NO_SKIP) $(GO) test -vet=off -timeout 30m -p 4 -parallel 4 \
+GO_TEST = GOGC=400 $(NO_SKIP) $(GO) test -vet=off -timeout 30m -parallel 4 \
 	-ldflags=-X=$(WAZERO)/internal/version.version=$$($(GO) list -m -f '{{.Version}}' $(WAZERO))
-SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/membershipd/internal/calls ./docker ./scenarios/natstest \
-	./sut/ecosystem ./sut/store ./sut/membershipd/internal/failover ./sut/membershipd/backup ./sut/membershipd/repair
+SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/membershipd/internal/calls ./scenarios/natstest ./faults/faultd \
+	./sut/ecosystem ./sut/store ./sut/membershipd/internal/failover ./sut/membershipd/repair ./sut/cluster/simulation
 
 # The long tests are those in files with the build tag 'long'. tiers_test.go checks these lists.
 LONG_FILES = $(shell grep -rl '^//go:build long' --include='*_test.go' *_test.go cmd docker faults reports scenarios sut)
@@ -112,7 +112,7 @@ LONGEST = ./cmd/chaos ./sut/deploy/cluster ./scenarios/simulated ./scenarios/reg
 space := $() $()
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
-TIER = CGO_ENABLED=0 $(GO_TEST) -trimpath -json
+TIER = CGO_ENABLED=0 $(GO_TEST) -p 6 -trimpath -json
 test test-long test-all: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
 
 test: ## the quick tests of every package, and what they skipped for lack of Docker, root or a tool; with CI=true such a skip fails
@@ -132,7 +132,7 @@ test-long: ## only the long tests
 race: export GORACE = atexit_sleep_ms=0
 race: ## all tests with the race detector, in about three times as long as test-all
 	$(GO_TEST) -tags long -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
-	$(GO_TEST) -tags long -race -timeout 40m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
+	$(GO_TEST) -tags long -race -p 4 -timeout 40m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
 seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)
@@ -239,6 +239,8 @@ release: ## build the same for a tagged commit, and publish it
 test-packages: ## install the deb packages of dist/ on Debian hosts in containers
 	UNIBUS_TEST_PACKAGES=$(CURDIR)/dist $(GO) test -count=1 -v ./sut/deploy/packages
 
+# With a commit, only the changes since then are linted.
+LINT_SINCE =
 LINTER = github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.15.0
 # 'go run' asks a proxy about a version even if it has that. With the cache as the first one, it needs no network.
 CACHE_FIRST = GOPROXY="file://$$($(GO) env GOMODCACHE)/cache/download,$$($(GO) env GOPROXY)"
@@ -249,7 +251,7 @@ lint: override GOFLAGS += -trimpath -tags=long
 lint: ## go vet, a type check for macOS and arm64, and golangci-lint; the first call builds the linter
 	$(GO) vet ./...
 	$(GO) run ./cmd/internal/typecheck darwin/arm64 linux/arm64
-	$(CACHE_FIRST) $(GO) run $(LINTER) run ./...
+	$(CACHE_FIRST) $(GO) run $(LINTER) run $(if $(LINT_SINCE),--new-from-rev $(LINT_SINCE)) ./...
 
 fmt: ## gofmt
 	gofmt -l -w .

@@ -12,11 +12,17 @@ import (
 	"github.com/testcontainers/testcontainers-go"
 
 	"github.com/unibus/unibus/docker"
+	"github.com/unibus/unibus/sut/cluster/program"
 	"github.com/unibus/unibus/sut/loopback"
 )
 
 // bound is far above what anything here takes on a loaded machine.
 const bound = 2 * time.Minute
+
+// adminKey is a public key without a seed: these tests open no client connection.
+const adminKey = "UAOEXEGERXGB6EJZF6GVSPIJVDQLNONK7FJGNNVBP67DIVUDSEPC4PFR"
+
+const plainServer = "nats-server@" + program.LatestServer
 
 const noEngineEnv = "UNIBUS_TEST_NO_ENGINE"
 

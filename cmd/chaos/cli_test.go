@@ -242,6 +242,7 @@ func makes(t *testing.T, args ...string) *exec.Cmd {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("there is no make on this machine")
 	}
+	args = append(args, "--assume-old=bin/chaos")                             // the tests have their own
 	cmd := exec.CommandContext(t.Context(), "make", append(args, "NATS=")...) // not that of 'make test'
 	cmd.Dir = filepath.Join("..", "..")
 	return cmd

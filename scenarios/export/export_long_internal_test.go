@@ -3,8 +3,15 @@
 package export
 
 import (
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+
+	"github.com/unibus/unibus/faults"
 )
 
 const want = `c.form()
@@ -38,4 +45,54 @@ func TestReproduction(t *testing.T) {
 	}
 	compile(t, r, map[string]string{"README.md": "pull consumer", "n3.conf": "sync_interval: always",
 		"reproduce_test.go": "// a node is damaged\n"})
+}
+
+// compile writes the files, looks for texts in them, and compiles them with this module's version
+// of the client.
+func compile(t *testing.T, r *Reproduction, texts map[string]string) {
+	t.Helper()
+	if err := os.MkdirAll("testdata", 0o755); err != nil {
+		t.Fatal(err)
+	}
+	dir := filepath.Join("testdata", "reproduction")
+	t.Cleanup(func() {
+		if err := os.RemoveAll("testdata"); err != nil {
+			t.Error(err)
+		}
+	})
+	if err := r.Write(dir); err != nil {
+		t.Fatal(err)
+	}
+	for name, text := range texts {
+		if b, err := os.ReadFile(filepath.Join(dir, name)); err != nil || !strings.Contains(string(b), text) {
+			t.Errorf("%s: %s (%v)", name, b, err)
+		}
+	}
+	if err := os.Remove(filepath.Join(dir, "go.mod")); err != nil {
+		t.Fatal(err)
+	}
+	vet := exec.Command("go", "vet", "./"+dir)
+	// built like the programs of other tests, so that its packages are compiled already
+	vet.Env = append(os.Environ(), "CGO_ENABLED=0", "GOFLAGS=-trimpath")
+	if out, err := vet.CombinedOutput(); err != nil {
+		t.Errorf("vet: %v\n%s", err, out)
+	}
+}
+
+func TestEveryOperatorActionIsTranslated(t *testing.T) {
+	var steps []string
+	for _, d := range faults.Definitions() {
+		if d.Group == "operator" {
+			steps = append(steps, fmt.Sprintf(`{"verb":%q,"label":%[1]q,"target":{"stream":"S"}}`, d.Name))
+		}
+	}
+	r, err := New(typed(steps...))
+	if err != nil {
+		t.Fatal(err)
+	}
+	slices.Sort(r.Missing)
+	if want := []string{"push-account on S (here n2)", "reload on S (here n2)"}; !slices.Equal(r.Missing, want) {
+		t.Errorf("missing: %q", r.Missing)
+	}
+	compile(t, r, map[string]string{"n1.conf": `server_tags: ["ssd"]`, "n2.conf": `:16222"]`, "n3.conf": `:16223"]`})
 }

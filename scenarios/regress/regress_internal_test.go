@@ -75,7 +75,7 @@ func TestSeededBugs(t *testing.T) {
 	var files, listed []string
 	for _, e := range entries {
 		name := strings.TrimSuffix(e.Name(), ".go")
-		if slices.Contains([]string{"mutant", "clean", "mutant_test"}, name) {
+		if slices.Contains([]string{"mutant", "clean"}, name) || strings.HasSuffix(name, "_test") {
 			continue
 		}
 		files = append(files, strings.ReplaceAll(name, "_", "-"))

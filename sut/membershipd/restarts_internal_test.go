@@ -1,14 +1,13 @@
+//go:build long
+
 package membershipd
 
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
@@ -21,7 +20,6 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
-	"github.com/unibus/unibus/sut/membershipd/streams"
 	"github.com/unibus/unibus/sut/store"
 )
 
@@ -77,14 +75,81 @@ func TestRestartChangesNoData(t *testing.T) {
 	play(func(s *drawnStream) { s.publishOnce(true) })
 }
 
-// drawnStream makes calls whose errors do not matter: whatever they have done must stay.
-type drawnStream struct {
-	t     *testing.T
-	js    PatientJetStream
-	rng   *rand.Rand
-	cfg   jetstream.StreamConfig
-	last  uint64
-	calls []string
+// TestReplayExpiresInTime loses the stores' last writes, and replays them when the messages have expired.
+//
+//workaround:test replay-expiry
+func TestReplayExpiresInTime(t *testing.T) {
+	t.Parallel()
+	cases := []struct {
+		name         string
+		msgs         int64
+		age          time.Duration
+		synced, lost string // calls; a TTL is a publish
+	}{
+		{name: "evicted", msgs: 3, lost: "1h 2s 2s 1h wait 1h"},
+		{name: "live", msgs: 2, lost: "1h 1s wait 1h"},
+		{name: "aged", msgs: 2, age: time.Second, lost: "never 60s wait never"},
+		{name: "kept", lost: "1h 1s wait keep 1h 1h"},
+		{name: "synced", msgs: 2, synced: "1h 2s", lost: "wait 1h"},
+	}
+	c := newInProcess(t, nil)
+	c.startAll()
+	nc, err := c.login(c.admin, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer nc.Close()
+	var all []*drawnStream
+	play := func(s *drawnStream, calls string) {
+		for call := range strings.FieldsSeq(calls) {
+			switch call {
+			case "keep":
+				s.call("PURGE", `{"keep":1}`)
+			case "wait":
+				c.awaitExpiry(s)
+			default:
+				s.publish(nats.Header{server.JSMessageTTL: {call}})
+			}
+			untilTrue(t, "all replicas are at rest", func() bool { return c.atRest(all) })
+		}
+	}
+	for _, x := range cases {
+		s := &drawnStream{t: t, js: NewPatientJetStream(t, nc), rng: rand.New(rand.NewPCG(1, 1)),
+			cfg: jetstream.StreamConfig{Name: x.name, Subjects: []string{x.name + ".>"}, Replicas: 3, AllowMsgTTL: true,
+				MaxMsgs: x.msgs, MaxAge: x.age}}
+		s.create()
+		all = append(all, s)
+		play(s, x.synced)
+	}
+	synced := c.image(store.Streams)
+	for i, x := range cases {
+		play(all[i], x.lost)
+		all[i].call("PURGE", `{"filter":"none"}`) // the last entry of a log waits for an election
+	}
+	untilTrue(t, "all replicas are at rest", func() bool { return c.atRest(all) })
+	before := c.messagesOf(all, 0)
+	c.restartFrom([]map[string]string{synced, c.image(store.RaftGroups)})
+	untilTrue(t, "all replicas have replayed their logs", func() bool { return c.atRest(all) })
+	for i, x := range cases {
+		// On a node that stalls in its replay the server's timer comes first, so one replica is enough.
+		after := []string{c.messagesOf(all, 0)[i], c.messagesOf(all, 1)[i], c.messagesOf(all, 2)[i]}
+		if !slices.Contains(after, before[i]) {
+			t.Errorf("%s has %q, and had %q", x.name, after, before[i])
+		}
+	}
+}
+
+// awaitExpiry waits for the messages with a TTL of seconds.
+func (c *inProcess) awaitExpiry(s *drawnStream) {
+	for node := range c.nodes {
+		m, _ := c.machine(node, s.cfg.Name)
+		for seq := range s.last {
+			untilTrue(c.t, "a message expires", func() bool {
+				msg, err := seam.Read(m.Store().LoadMsg(seq+1, nil))
+				return err != nil || msg.TTL() < 0 || msg.TTL() > time.Minute
+			})
+		}
+	}
 }
 
 func newDrawnStream(name string, rng *rand.Rand) *drawnStream {
@@ -102,14 +167,6 @@ func (s *drawnStream) drawRules() {
 	s.cfg.MaxMsgsPerSubject = []int64{-1, -1, 1, 2}[s.rng.IntN(4)]
 	s.cfg.MaxBytes = []int64{-1, 60_000}[s.rng.IntN(2)] // with small blocks
 	s.cfg.SubjectTransform = &jetstream.SubjectTransformConfig{Source: s.subject(), Destination: s.subject()}
-}
-
-func (s *drawnStream) subject() string { return fmt.Sprintf("%s.%d", s.cfg.Name, s.rng.IntN(4)) }
-
-func (s *drawnStream) create() {
-	if _, err := s.js.CreateStream(s.t.Context(), s.cfg); err != nil {
-		s.t.Error(err)
-	}
 }
 
 func (s *drawnStream) draw(n int, edits bool) {
@@ -137,14 +194,6 @@ func (s *drawnStream) draw(n int, edits bool) {
 	}
 }
 
-// drawnWait limits a drawn call, which may get no answer.
-const drawnWait = 10 * time.Second
-
-func (s *drawnStream) call(api, body string) {
-	s.calls = append(s.calls, api+body)
-	_, _ = s.js.Conn().Request("$JS.API.STREAM."+api+"."+s.cfg.Name, []byte(body), drawnWait)
-}
-
 func (s *drawnStream) edit() {
 	s.drawRules()
 	body, _ := json.Marshal(s.cfg)
@@ -164,15 +213,6 @@ func (s *drawnStream) editUnderLoad() {
 	s.edit()
 }
 
-func (s *drawnStream) publish(h nats.Header) (ack jetstream.PubAck) {
-	m := &nats.Msg{Subject: s.subject(), Header: h, Data: make([]byte, []int{1, 9000}[s.rng.IntN(2)])}
-	if answer, err := s.js.Conn().RequestMsg(m, drawnWait); err == nil {
-		_ = json.Unmarshal(answer.Data, &ack)
-	}
-	s.last, s.calls = max(s.last, ack.Sequence), append(s.calls, fmt.Sprint(ack.Sequence, ":", m.Subject, h))
-	return ack
-}
-
 // publishOnce shows that the window for duplicates outlasts the message.
 func (s *drawnStream) publishOnce(again bool) {
 	var ack jetstream.PubAck
@@ -184,10 +224,6 @@ func (s *drawnStream) publishOnce(again bool) {
 		s.t.Errorf("%s has stored a message twice", s.cfg.Name)
 	}
 	s.call("MSG.DELETE", fmt.Sprintf(`{"seq":%d,"no_erase":true}`, ack.Sequence))
-}
-
-func (c *inProcess) machine(node int, stream string) (seam.Machine, bool) {
-	return seam.MachineOf(c.nodes[node].running.Load().server.NATS, streams.AccountBus, stream)
 }
 
 // atRest reports whether each stream has a leader, and all its replicas have applied the same whole log.
@@ -223,42 +259,4 @@ func (c *inProcess) messagesOf(all []*drawnStream, node int) (lists []string) {
 		lists = append(lists, strings.Join(list, " "))
 	}
 	return lists
-}
-
-// image copies the streams of users, or their Raft logs. It returns the copy of each directory.
-func (c *inProcess) image(list func(root string) ([]store.Stream, error)) map[string]string {
-	copies := map[string]string{}
-	for _, conf := range c.confs {
-		all, err := list(conf.DataDir)
-		if err != nil {
-			c.t.Fatal(err)
-		}
-		for _, s := range all {
-			if s.Account != streams.AccountBus && s.Config.Metadata["account"] != streams.AccountBus {
-				continue
-			}
-			untilTrue(c.t, "no file goes away while it is copied", func() bool {
-				copies[s.Dir] = filepath.Join(c.t.TempDir(), "copy")
-				return os.CopyFS(copies[s.Dir], os.DirFS(s.Dir)) == nil
-			})
-		}
-	}
-	return copies
-}
-
-func (c *inProcess) restartFrom(images []map[string]string) {
-	var err error
-	for i, conf := range c.confs {
-		c.stop(i)
-		err = errors.Join(err, os.RemoveAll(filepath.Join(conf.DataDir, "clean-stop.json")))
-	}
-	for _, image := range images {
-		for dir, saved := range image {
-			err = errors.Join(err, os.RemoveAll(dir), os.Rename(saved, dir))
-		}
-	}
-	if err != nil {
-		c.t.Fatal(err)
-	}
-	c.startAll()
 }

@@ -303,3 +303,48 @@ func TestGateDecides(t *testing.T) {
 		t.Error("the hosts do not learn what the proof was")
 	}
 }
+
+// giveCerts copies them to the desk.
+func (d desk) giveCerts() {
+	d.t.Helper()
+	dir, err := made()
+	if err != nil {
+		d.t.Fatal(err)
+	}
+	if err := os.CopyFS(d.certs, os.DirFS(filepath.Join(dir, "secrets"))); err != nil {
+		d.t.Fatal(err)
+	}
+}
+
+// actions returns a valid command line for everything that changes hosts.
+func (d desk) actions() [][]string {
+	binary := filepath.Join(d.dir, "membershipd")
+	deploy := func(action string, more ...string) []string {
+		return append([]string{"deploy-cluster.sh", action, "--nodes", d.nodes, "--secrets", d.certs}, more...)
+	}
+	return [][]string{
+		deploy("install", "--binary", binary, "--without-proof", "a test of the script"),
+		deploy("upgrade", "--binary", binary, "--without-proof", "a test of the script"),
+		deploy("start"), deploy("stop"), deploy("stop", "n2"), deploy("restart"), deploy("config"),
+		deploy("certs"), deploy("certs", "n2"),
+		{"backup-cluster.sh", "backup", "--nodes", d.nodes, "--out", filepath.Join(d.dir, "backup")},
+		{"backup-cluster.sh", "backup", "--nodes", d.nodes, "--out", filepath.Join(d.dir, "backup"), "--node", "n3"},
+	}
+}
+
+func TestPlaceholdersAreRefused(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t, filled)
+	d.giveCerts()
+	template, err := os.ReadFile("nodes.env")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, content := range []string{string(template), strings.Replace(filled, "192.0.2.1 root", "<address> root", 1)} {
+		d.write(d.nodes, content, 0o600)
+		d.refused("placeholder", "generate-cluster-certs.sh", "--nodes", d.nodes, "--out", filepath.Join(d.dir, "other"))
+		for _, a := range d.actions() {
+			d.refused("placeholder", a[0], append(a[1:], "--yes")...)
+		}
+	}
+}

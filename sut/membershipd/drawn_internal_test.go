@@ -1,0 +1,96 @@
+package membershipd
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"math/rand/v2"
+	"os"
+	"path/filepath"
+	"testing"
+	"time"
+
+	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+	"github.com/unibus/unibus/sut/store"
+)
+
+// drawnStream makes calls whose errors do not matter: whatever they have done must stay.
+type drawnStream struct {
+	t     *testing.T
+	js    PatientJetStream
+	rng   *rand.Rand
+	cfg   jetstream.StreamConfig
+	last  uint64
+	calls []string
+}
+
+func (s *drawnStream) subject() string { return fmt.Sprintf("%s.%d", s.cfg.Name, s.rng.IntN(4)) }
+
+func (s *drawnStream) create() {
+	if _, err := s.js.CreateStream(s.t.Context(), s.cfg); err != nil {
+		s.t.Error(err)
+	}
+}
+
+// drawnWait limits a drawn call, which may get no answer.
+const drawnWait = 10 * time.Second
+
+func (s *drawnStream) call(api, body string) {
+	s.calls = append(s.calls, api+body)
+	_, _ = s.js.Conn().Request("$JS.API.STREAM."+api+"."+s.cfg.Name, []byte(body), drawnWait)
+}
+
+func (s *drawnStream) publish(h nats.Header) (ack jetstream.PubAck) {
+	m := &nats.Msg{Subject: s.subject(), Header: h, Data: make([]byte, []int{1, 9000}[s.rng.IntN(2)])}
+	if answer, err := s.js.Conn().RequestMsg(m, drawnWait); err == nil {
+		_ = json.Unmarshal(answer.Data, &ack)
+	}
+	s.last, s.calls = max(s.last, ack.Sequence), append(s.calls, fmt.Sprint(ack.Sequence, ":", m.Subject, h))
+	return ack
+}
+
+func (c *inProcess) machine(node int, stream string) (seam.Machine, bool) {
+	return seam.MachineOf(c.nodes[node].running.Load().server.NATS, streams.AccountBus, stream)
+}
+
+// image copies the streams of users, or their Raft logs. It returns the copy of each directory.
+func (c *inProcess) image(list func(root string) ([]store.Stream, error)) map[string]string {
+	copies := map[string]string{}
+	for _, conf := range c.confs {
+		all, err := list(conf.DataDir)
+		if err != nil {
+			c.t.Fatal(err)
+		}
+		for _, s := range all {
+			if s.Account != streams.AccountBus && s.Config.Metadata["account"] != streams.AccountBus {
+				continue
+			}
+			untilTrue(c.t, "no file goes away while it is copied", func() bool {
+				copies[s.Dir] = filepath.Join(c.t.TempDir(), "copy")
+				return os.CopyFS(copies[s.Dir], os.DirFS(s.Dir)) == nil
+			})
+		}
+	}
+	return copies
+}
+
+func (c *inProcess) restartFrom(images []map[string]string) {
+	var err error
+	for i, conf := range c.confs {
+		c.stop(i)
+		err = errors.Join(err, os.RemoveAll(filepath.Join(conf.DataDir, "clean-stop.json")))
+	}
+	for _, image := range images {
+		for dir, saved := range image {
+			err = errors.Join(err, os.RemoveAll(dir), os.Rename(saved, dir))
+		}
+	}
+	if err != nil {
+		c.t.Fatal(err)
+	}
+	c.startAll()
+}
