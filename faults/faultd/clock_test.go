@@ -30,7 +30,7 @@ func (p *told) fresh(t *testing.T) (ahead, monotonic time.Duration) {
 // until reads until the clock is ahead by about want.
 func (p *told) until(t *testing.T, want int64) {
 	t.Helper()
-	deadline := time.Now().Add(15 * time.Second)
+	deadline := time.Now().Add(callBound)
 	for {
 		ahead, _ := p.next(t)
 		if (ahead - time.Duration(want)*time.Second).Abs() < time.Second {

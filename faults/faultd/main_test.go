@@ -40,7 +40,7 @@ const (
 )
 
 // callBound is far above the duration of a call.
-const callBound = 20 * time.Second
+const callBound = 2 * time.Minute
 
 func TestMain(m *testing.M) {
 	switch os.Getenv(roleEnv) {

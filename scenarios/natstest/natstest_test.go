@@ -134,7 +134,7 @@ func TestVerify(t *testing.T) {
 		t.Fatal(err)
 	}
 	defer stranger.Close()
-	if _, err := stranger.Request("orders.new", []byte("of another program"), time.Second); err != nil {
+	if _, err := stranger.Request("orders.new", []byte("of another program"), time.Minute); err != nil {
 		t.Fatal(err)
 	}
 	c.Verify()

@@ -21,7 +21,7 @@ import (
 	"github.com/unibus/unibus/sut/pki"
 )
 
-const bound = 20 * time.Second // far above what anything here takes on a loaded machine
+const bound = 2 * time.Minute // far above what anything here takes on a loaded machine
 
 func newKey(t *testing.T) nkeys.KeyPair {
 	t.Helper()

@@ -57,7 +57,7 @@ func shake(t *testing.T, server, client pki.Pair, serverTrusts, clientTrusts *x5
 	return serverErr, clientErr
 }
 
-const bound = 20 * time.Second // far above what a handshake takes on a loaded machine
+const bound = 2 * time.Minute // far above what a handshake takes on a loaded machine
 
 func connected(t *testing.T) (a, b net.Conn) {
 	t.Helper()

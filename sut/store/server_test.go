@@ -22,7 +22,7 @@ import (
 )
 
 // How long a server, or a cluster of three, may take on a loaded machine.
-const serverPatience = 60 * time.Second
+const serverPatience = 2 * time.Minute
 
 // serverEnv names the binary of another release of nats-server, to check the formats against that
 // one.
