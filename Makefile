@@ -131,8 +131,8 @@ test-long: ## only the long tests
 # cores with them.
 race: export GORACE = atexit_sleep_ms=0
 race: ## all tests with the race detector, in about three times as long as test-all
-	$(GO_TEST) -tags long -race -parallel 2 -timeout 40m ./sut/membershipd; daemon=$$?; \
-	$(GO_TEST) -tags long -race -p 4 -timeout 40m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
+	$(GO_TEST) -tags long -race -parallel 2 -timeout 90m ./sut/membershipd; daemon=$$?; \
+	$(GO_TEST) -tags long -race -p 4 -timeout 90m $$($(GO) list $(SLOWEST) ./... | grep -v '/sut/membershipd$$') && exit $$daemon
 
 seam: ## which workarounds a server needs (NATS=v2.15.4, latest or a folder; ONLY=NAME; PIN=1 pins a release that passes)
 	$(GO) run ./sut/membershipd/internal/workaround/trial $(if $(call on,$(PIN)),-record) $(ONLY)

@@ -8,7 +8,7 @@ jobs:
   # The seed is the number of the run, so a shard that is run again still fits the others.
   shard:
     runs-on: ubuntu-24.04
-    timeout-minutes: 260
+    timeout-minutes: 300
     strategy:
       fail-fast: false
       matrix: { shard: [1, 2, 3] }
@@ -30,9 +30,9 @@ jobs:
         with: { path: proofs-nightly/exploration/corpus.json, key: "corpus-${{ github.run_id }}", restore-keys: corpus- }
       - run: make nightly PROCS=2 EXPLORE=40m SEED=${{ github.run_number }} SHARD=${{ matrix.shard }}/3
       - if: always() && matrix.shard == 1
-        run: go test -tags long -timeout 20m ./scenarios/regress -older
+        run: go test -tags long -timeout 40m ./scenarios/regress -older
       - if: always() && matrix.shard == 2
-        run: go test -tags long -timeout 20m ./scenarios/simulated -run NoSettingHidesALoss -all-pairs
+        run: go test -tags long -timeout 40m ./scenarios/simulated -run NoSettingHidesALoss -all-pairs
       - if: always()
         uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: { name: "shard-${{ matrix.shard }}", path: proofs-nightly/shards, overwrite: true, retention-days: 30 }
@@ -93,7 +93,7 @@ jobs:
   # Tells of a release of nats-server that breaks a workaround, the night after it appears.
   seam:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 240
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0

@@ -8,6 +8,7 @@ permissions:
 concurrency:
   group: ${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
+# The time limits allow for empty caches and two cores, as the runners of a private repository have.
 jobs:
   # The simulation patches the standard library, so each supported Go release needs its own run.
   test:
@@ -16,15 +17,15 @@ jobs:
       matrix:
         include: [{ go: oldstable }, { go: stable }, { go: oldstable, nats: newest }] # that server brings its Go
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    timeout-minutes: 75
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: { go-version: "${{ matrix.go }}" }
-      - run: sudo -E env "PATH=$PATH" make test NATS=${{ matrix.nats }} # some tests need root, and here none may skip
+      - run: sudo -E env "PATH=$PATH" make test-all NATS=${{ matrix.nats }} # some tests need root, and here none may skip
   race:
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
@@ -32,7 +33,7 @@ jobs:
       - run: make race
   lint:
     runs-on: ubuntu-24.04
-    timeout-minutes: 20
+    timeout-minutes: 40
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
@@ -43,7 +44,7 @@ jobs:
       fail-fast: false
       matrix: { os: [windows-2025, macos-15] }
     runs-on: ${{ matrix.os }}
-    timeout-minutes: 30
+    timeout-minutes: 60
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
@@ -52,7 +53,7 @@ jobs:
       - run: go run ./cmd/chaos replay scenarios/regress/testdata/update-crash.json --runs 20
   chaos:
     runs-on: ubuntu-24.04
-    timeout-minutes: 40
+    timeout-minutes: 75
     steps:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: { fetch-depth: 0 } # rolling-upgrade builds the last release
