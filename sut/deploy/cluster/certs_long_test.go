@@ -11,7 +11,7 @@ import (
 func TestCertsSkipsDeadHosts(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.makeCerts()
+	s.giveCerts()
 	s.write(s.at(0, "dead"), "", 0o600)
 	s.remove(0, "active")
 	args := []string{"certs", "--nodes", s.nodes, "--secrets", s.certs, "--wait", "5", "--yes"}
@@ -39,7 +39,7 @@ func TestCertsSkipsDeadHosts(t *testing.T) {
 func TestCertsOfUnhealthyCluster(t *testing.T) {
 	t.Parallel()
 	s := newSite(t)
-	s.makeCerts()
+	s.giveCerts()
 	for i := range s.hosts {
 		s.write(s.at(i, "unhealthy"), "", 0o600)
 	}

@@ -304,18 +304,6 @@ func TestGateDecides(t *testing.T) {
 	}
 }
 
-// giveCerts copies them to the desk.
-func (d desk) giveCerts() {
-	d.t.Helper()
-	dir, err := made()
-	if err != nil {
-		d.t.Fatal(err)
-	}
-	if err := os.CopyFS(d.certs, os.DirFS(filepath.Join(dir, "secrets"))); err != nil {
-		d.t.Fatal(err)
-	}
-}
-
 // actions returns a valid command line for everything that changes hosts.
 func (d desk) actions() [][]string {
 	binary := filepath.Join(d.dir, "membershipd")

@@ -17,7 +17,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 	"testing"
 	"time"
 
@@ -136,32 +135,6 @@ func (d desk) read(path string) string {
 		d.t.Fatal(err)
 	}
 	return string(b)
-}
-
-// made makes the certificates of the filled list once, for all tests that need some.
-var made = sync.OnceValues(func() (string, error) {
-	dir, err := os.MkdirTemp("", "unibus-certs-")
-	if err != nil {
-		return "", err
-	}
-	nodes := filepath.Join(dir, "nodes.env")
-	if err := os.WriteFile(nodes, []byte(filled), 0o600); err != nil {
-		return dir, err
-	}
-	out, err := exec.Command("./generate-cluster-certs.sh", "--nodes", nodes,
-		"--out", filepath.Join(dir, "secrets")).CombinedOutput()
-	if err != nil {
-		err = fmt.Errorf("%w: %s", err, out)
-	}
-	return dir, err
-})
-
-func TestMain(m *testing.M) {
-	code := m.Run()
-	if dir, _ := made(); dir != "" {
-		_ = os.RemoveAll(dir) // only a leftover
-	}
-	os.Exit(code)
 }
 
 func (d desk) makeCerts(args ...string) string {

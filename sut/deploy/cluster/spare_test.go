@@ -22,7 +22,7 @@ func (s site) deploy(action string, more ...string) (string, int) {
 func installed(t *testing.T) site {
 	t.Helper()
 	s := newSite(t)
-	s.makeCerts()
+	s.giveCerts()
 	for i := range s.hosts {
 		s.write(s.at(i, "etc/systemd/system/any"), "", 0o600)
 	}
