@@ -4,15 +4,18 @@ package docker_test
 
 import (
 	"bufio"
+	"fmt"
 	"io"
 	"os"
 	"os/exec"
+	"path/filepath"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/sut/cluster"
+	"github.com/unibus/unibus/sut/flock"
 )
 
 const (
@@ -68,6 +71,12 @@ func TestSweep(t *testing.T) {
 // that happened every time.
 func sweepsDead(t *testing.T) bool {
 	t.Helper()
+	// Tests of cmd/chaos hold this lock while they need leftovers of their own.
+	lock, err := flock.Wait(t.Context(), filepath.Join(os.TempDir(), fmt.Sprint("unibus-test-sweeps-", os.Getuid())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = lock.Close() })
 	for range 3 {
 		killedHarness(t)
 		found := len(things(t, deadRun))

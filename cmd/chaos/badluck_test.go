@@ -25,6 +25,7 @@ import (
 
 	"github.com/unibus/unibus/docker"
 	"github.com/unibus/unibus/reports"
+	"github.com/unibus/unibus/sut/flock"
 )
 
 // Bounds of the tests that end a run in ways it did not ask for. They are far above what is seen; a
@@ -306,6 +307,12 @@ func TestCommandKilled(t *testing.T) {
 // machine may sweep it away at once.
 func leftovers(t *testing.T, e *containerEngine) *child {
 	t.Helper()
+	// TestSweep of package docker must wait for the end of this test.
+	lock, err := flock.Wait(t.Context(), filepath.Join(os.TempDir(), fmt.Sprint("unibus-test-sweeps-", os.Getuid())))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { _ = lock.Close() })
 	for range sweptTries {
 		c := aRun(t, e, false)
 		c.inContainers()
