@@ -6,7 +6,6 @@ package users
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -574,106 +573,6 @@ func (p *Cache) saveConfirmation() {
 	if err := p.store.Confirm(now.Add(-age)); err != nil {
 		p.log.Warn("write how fresh the users are", "error", err)
 	}
-}
-
-// applyNotice tells other nodes what this one has applied, and what it knows to be written.
-type applyNotice struct {
-	Node    string           `json:"node"`
-	Key     string           `json:"key"` // public key of the node's own identity
-	Applied access.Revisions `json:"applied"`
-	Written access.Revisions `json:"written"`
-	Grants  bool             `json:"grants"` // see Cache.LacksApplicationGrants
-}
-
-// Announce tells the other nodes. It is only a hint: they also look for themselves.
-func (p *Cache) Announce(nc *nats.Conn, written access.Revisions) {
-	body, err := json.Marshal(applyNotice{Node: p.node, Key: p.key, Applied: p.OnDisk(), Written: written, Grants: true})
-	if err == nil {
-		_ = nc.Publish(subjectApplied, body)
-	}
-}
-
-// appliedRevisions holds what the other nodes have announced.
-type appliedRevisions struct {
-	mu      sync.Mutex
-	nodes   map[string]nodeApplied
-	changed chan struct{}
-	written func(access.Revisions) // called with the revisions that others know to be written
-}
-
-type nodeApplied struct {
-	at       time.Time
-	key      string
-	revision access.Revisions
-	older    bool
-}
-
-func newAppliedRevisions() *appliedRevisions {
-	return &appliedRevisions{nodes: map[string]nodeApplied{}, changed: make(chan struct{})}
-}
-
-func (a *appliedRevisions) hear(self string, body []byte) {
-	var n applyNotice
-	if err := json.Unmarshal(body, &n); err != nil || n.Node == self || !streams.ValidName(n.Node) {
-		return
-	}
-	a.mu.Lock()
-	a.nodes[n.Node] = nodeApplied{at: time.Now(), key: n.Key, revision: n.Applied, older: !n.Grants}
-	written := a.written
-	a.mu.Unlock()
-	a.wake()
-	if written == nil {
-		return
-	}
-	for b := range n.Written {
-		n.Written[b] = max(n.Written[b], n.Applied[b])
-	}
-	written(n.Written)
-}
-
-// wake makes waiters check again.
-func (a *appliedRevisions) wake() {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	close(a.changed)
-	a.changed = make(chan struct{})
-}
-
-// isNode reports whether key is the identity of another node. Only nodes can announce keys here.
-func (a *appliedRevisions) isNode(key string) bool {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for _, n := range a.nodes {
-		if n.key != "" && n.key == key {
-			return true
-		}
-	}
-	return false
-}
-
-// onWritten sets the function to call.
-func (a *appliedRevisions) onWritten(f func(access.Revisions)) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	a.written = f
-}
-
-// behind lists which nodes have applied the revisions. nodes maps names to whether the node is up.
-// wait means that a pending node is worth waiting for.
-func (a *appliedRevisions) behind(nodes map[string]bool, want access.Revisions) (done, pending []string,
-	wait bool, changed <-chan struct{}) {
-	a.mu.Lock()
-	defer a.mu.Unlock()
-	for n, there := range nodes {
-		told, ok := a.nodes[n]
-		if ok && told.revision.Reached(want) {
-			done = append(done, n)
-			continue
-		}
-		pending = append(pending, n)
-		wait = wait || there && (!ok || time.Since(told.at) <= announceFresh)
-	}
-	return done, pending, wait, a.changed
 }
 
 // WaitApplied waits until this node has applied a revision.
