@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"testing"
 	"time"
 
+	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/health"
@@ -49,15 +51,24 @@ func TestAUserIsAppliedWithItsRole(t *testing.T) {
 	c.change(a.rolePut, map[string]string{"name": "other"})
 	a.health = func() health.Snapshot {
 		return health.Snapshot{At: time.Now(), Facts: health.Facts{Internal: true}, Judgement: health.Judgement{
-			Quorum: health.Quorum{Have: 3, Need: 2}, Peers: []health.Peer{{Name: "has"}, {Name: "lacks"}}}}
+			Quorum: health.Quorum{Have: 3, Need: 2}, Peers: []health.Peer{{Name: "has", Current: true}, {Name: "lacks"}}}}
 	}
+	ctx, cancel := context.WithCancel(t.Context())
+	var peers sync.WaitGroup
+	defer peers.Wait()
+	defer cancel()
 	for node, roles := range map[string]uint64{"has": clerk.Revision, "lacks": clerk.Revision - 1} {
-		applied := access.Revisions{access.Users: 100, access.Roles: roles}
+		peers.Go(func() { // each has all users
+			for await.Sleep(ctx, 5*time.Millisecond) {
+				applied, _ := a.users.Index().Revisions()
+				applied[access.Roles] = roles
+				_ = c.js.NC.Publish("unibus.internal.applied", // a loss shows below
+					fmt.Appendf(nil, `{"node":%q,"applied":%s}`, node, mustEncode(t, applied)))
+			}
+		})
 		untilTrue(t, node+" is heard", func() bool {
-			err := c.js.NC.Publish("unibus.internal.applied",
-				fmt.Appendf(nil, `{"node":%q,"applied":%s}`, node, mustEncode(t, applied)))
-			heard, _, _, _ := a.users.Behind(map[string]bool{node: true}, applied)
-			return err == nil && len(heard) > 0
+			heard, _, _, _ := a.users.Behind(map[string]bool{node: true}, access.Revisions{access.Roles: roles})
+			return len(heard) > 0
 		})
 	}
 	added := c.change(a.userAdd, control.UserAddRequest{Name: "ann", Key: userKey(t), Role: "clerk"})

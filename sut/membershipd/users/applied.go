@@ -39,8 +39,33 @@ type appliedRevisions struct {
 type nodeApplied struct {
 	at       time.Time
 	key      string
-	revision access.Revisions
+	progress [access.NumBuckets]progress
 	older    bool
+}
+
+// progress is how far another node has applied one bucket. If the bucket was replaced or lost its end, that
+// node may still announce a revision of the former content. So a revision counts only once this node has it too.
+type progress struct {
+	announced uint64
+	awaited   uint64 // an earlier announcement, because under constant writes the latest may always be ahead
+	confirmed uint64
+}
+
+func (p *progress) announce(revision uint64) {
+	p.announced, p.awaited, p.confirmed = revision, min(p.awaited, revision), min(p.confirmed, revision)
+}
+
+// confirm returns the revision that counts, given the one that this node has.
+func (p *progress) confirm(mine uint64) uint64 {
+	switch {
+	case p.announced <= mine:
+		p.confirmed, p.awaited = p.announced, p.announced
+	case p.awaited <= mine:
+		p.confirmed, p.awaited = p.awaited, p.announced
+	case p.confirmed > mine: // this node has read the bucket anew
+		p.confirmed = 0
+	}
+	return p.confirmed
 }
 
 func newAppliedRevisions() *appliedRevisions {
@@ -53,7 +78,11 @@ func (a *appliedRevisions) hear(self string, body []byte) {
 		return
 	}
 	a.mu.Lock()
-	a.nodes[n.Node] = nodeApplied{at: time.Now(), key: n.Key, revision: n.Applied, older: !n.Grants}
+	told := nodeApplied{at: time.Now(), key: n.Key, progress: a.nodes[n.Node].progress, older: !n.Grants}
+	for b, revision := range n.Applied {
+		told.progress[b].announce(revision)
+	}
+	a.nodes[n.Node] = told
 	written := a.written
 	a.mu.Unlock()
 	a.wake()
@@ -95,13 +124,14 @@ func (a *appliedRevisions) onWritten(f func(access.Revisions)) {
 
 // behind lists which nodes have applied the revisions. nodes maps names to whether the node is up.
 // wait means that a pending node is worth waiting for.
-func (a *appliedRevisions) behind(nodes map[string]bool, want access.Revisions) (done, pending []string,
+func (a *appliedRevisions) behind(nodes map[string]bool, want, mine access.Revisions) (done, pending []string,
 	wait bool, changed <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for n, there := range nodes {
 		told, ok := a.nodes[n]
-		if ok && told.revision.Reached(want) {
+		applied := a.confirm(n, mine)
+		if ok && applied.Reached(want) {
 			done = append(done, n)
 			continue
 		}
@@ -109,4 +139,17 @@ func (a *appliedRevisions) behind(nodes map[string]bool, want access.Revisions) 
 		wait = wait || there && (!ok || time.Since(told.at) <= announceFresh)
 	}
 	return done, pending, wait, a.changed
+}
+
+// confirm returns the revisions of a node that count. The caller holds the lock.
+func (a *appliedRevisions) confirm(node string, mine access.Revisions) (applied access.Revisions) {
+	told, ok := a.nodes[node]
+	if !ok {
+		return applied
+	}
+	for b := range applied {
+		applied[b] = told.progress[b].confirm(mine[b])
+	}
+	a.nodes[node] = told
+	return applied
 }

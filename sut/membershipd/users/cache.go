@@ -145,7 +145,8 @@ func (p *Cache) Sessions() int { return p.sessions.count() }
 // Behind lists which nodes have applied the revisions. See appliedRevisions.behind.
 func (p *Cache) Behind(nodes map[string]bool, want access.Revisions) (done, pending []string, wait bool,
 	changed <-chan struct{}) {
-	return p.applied.behind(nodes, want)
+	mine, _ := p.index.Revisions()
+	return p.applied.behind(nodes, want, mine)
 }
 
 // LacksApplicationGrants reports whether another node, when it was last heard, ran a release that
