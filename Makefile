@@ -108,23 +108,28 @@ SLOWEST = ./sut/membershipd ./cmd/chaos ./sut/membershipd/internal/calls ./scena
 LONG_FILES = $(shell grep -rl '^//go:build long' --include='*_test.go' *_test.go cmd docker faults reports scenarios sut)
 LONG_TESTS = $(shell sed -nE 's/^func ((Test|Fuzz|Example)[A-Za-z0-9_]*).*/\1/p' $(LONG_FILES))
 LONG_PACKAGES = $(addprefix ./,$(sort $(dir $(LONG_FILES))))
-LONGEST = ./cmd/chaos ./sut/deploy/cluster ./scenarios/simulated ./scenarios/regress ./sut/membershipd ./docker
 space := $() $()
+LONG_TIER = $(TIER) -tags long -run '^($(subst $(space),|,$(LONG_TESTS)))$$'
+# Simulations keep every core busy, and starve the engine and real clusters. So they run after the others.
+SIMULATING = $(addprefix ./scenarios/,simulated/ regress/ explore/ natstest/ export/ internal/generate/) \
+	./sut/cluster/program/ ./sut/cluster/simulation/
+LONGEST = ./cmd/chaos/ ./sut/deploy/cluster/ ./sut/membershipd/ ./docker/
 
 # The programs that the tests start are built with the same flags: each package is compiled once.
-TIER = CGO_ENABLED=0 $(GO_TEST) -p 6 -trimpath -json
-test test-long test-all: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
+TIER = CGO_ENABLED=0 $(GO_TEST) -trimpath -json
+test test-long: NO_SKIP = $(GO) run -trimpath ./cmd/internal/noskip $(if $(call on,$(CI)),-allowed .ci/skips)
 
 test: ## the quick tests of every package, and what they skipped for lack of Docker, root or a tool; with CI=true such a skip fails
 	@echo "testing every package; the first results take a minute or two"
-	@$(TIER) $(SLOWEST) ./...
+	@$(TIER) -p 6 $(SLOWEST) ./...
 	@echo "left to 'make test-all': $(words $(LONG_TESTS)) long tests (simulated clusters, other programs, slow faults)"
 
-test-all: ## the quick and the long tests
-	@$(TIER) -tags long $(LONGEST) $(SLOWEST) ./...
+test-all: test ## the quick and the long tests
+	@$(MAKE) --no-print-directory test-long
 
 test-long: ## only the long tests
-	@$(TIER) -tags long -run '^($(subst $(space),|,$(LONG_TESTS)))$$' $(LONGEST) $(LONG_PACKAGES)
+	@$(LONG_TIER) -p 4 $(LONGEST) $(filter-out $(SIMULATING),$(LONG_PACKAGES))
+	@$(LONG_TIER) -p 3 $(SIMULATING)
 
 # GORACE saves a second that each program otherwise sleeps at its end.
 # The daemon's clusters miss their deadlines if other packages, or more than one other cluster, share two

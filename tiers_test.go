@@ -39,10 +39,13 @@ func longTier(t *testing.T) (names *regexp.Regexp, folders []string) {
 	if _, err := exec.LookPath("make"); err != nil {
 		t.Skip("make is not installed")
 	}
-	_, arguments, _ := strings.Cut(output(t, ".", nil, "make", "-sn", "test-long", "NATS="), " -run '")
-	pattern, packages, _ := strings.Cut(arguments, "'")
-	for folder := range strings.FieldsSeq(packages) {
-		folders = append(folders, path.Clean(folder))
+	var pattern string
+	for command := range strings.Lines(output(t, ".", nil, "make", "-sn", "test-long", "NATS=")) {
+		_, arguments, _ := strings.Cut(command, " -run '")
+		pattern, arguments, _ = strings.Cut(arguments, "'")
+		for folder := range strings.FieldsSeq(arguments) {
+			folders = append(folders, path.Clean(folder))
+		}
 	}
 	return regexp.MustCompile(pattern), folders
 }
