@@ -107,6 +107,15 @@ func TestAnEditNeedsItsBarrier(t *testing.T) {
 			})
 			c.postponed(c.edit(name, limited))
 		},
+		"unchanged": func(c *cluster, name string) {
+			const markers = interestR3 + `,"subject_delete_marker_ttl":1000000000` // it implies other settings
+			c.create(name, markers)
+			c.insist("it has a consumer", func(c *cluster) error { return c.consumer(name, "c", "") })
+			checkpoints.Store(name, broken)
+			c.check(c.edit(name, markers))
+			c.check(c.consumer(name, "c", ""))
+			c.postponed(c.consumer(name, "c", `,"filter_subject":"other"`))
+		},
 		"consumer": func(c *cluster, name string) {
 			c.create(name, interestR3)
 			c.insist("it has a consumer", func(c *cluster) error { return c.consumer(name, "early", "") })

@@ -16,10 +16,8 @@ package edits
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"log/slog"
-	"reflect"
 	"slices"
 	"strings"
 	"sync"
@@ -65,14 +63,12 @@ type target struct {
 	Stream  string `json:"stream"`
 }
 
-// A rule judges a request for a stream.
-type rule func(stream seam.Assignment, request []byte) bool
-
 // edit is a call that waits for the barrier.
 type edit struct {
 	*seam.Call
 
-	risky rule // whether it could lose messages without the barrier
+	matters rule // whether it needs the barrier
+	risky   rule // whether it could lose messages without it
 }
 
 // Run orders edits until ctx ends. With the workaround off, it only takes the steps that another meta leader asks for.
@@ -104,31 +100,9 @@ func (b *barrier) interceptAll(ctx context.Context) error {
 	err := errors.Join(b.intercept(ctx, server.JSApiStreamUpdate, changesRules, changesRules),
 		b.intercept(ctx, server.JSApiConsumerDelete, changesInterest, never))
 	for _, api := range []string{server.JSApiConsumerCreateEx, server.JSApiConsumerCreate, server.JSApiDurableCreate} {
-		err = errors.Join(err, b.intercept(ctx, api, changesInterest, changesInterest))
+		err = errors.Join(err, b.intercept(ctx, api, b.declaresInterest, b.declaresInterest))
 	}
 	return err
-}
-
-func never(seam.Assignment, []byte) bool { return false }
-
-// changesRules reports whether an update changes what an entry of the stream's log does.
-func changesRules(old seam.Assignment, request []byte) bool {
-	rules := func(c server.StreamConfig) server.StreamConfig {
-		return server.StreamConfig{
-			Retention: c.Retention, SubjectTransform: c.SubjectTransform, Sealed: c.Sealed, DenyPurge: c.DenyPurge,
-			AllowRollup: c.AllowRollup, AllowMsgTTL: c.AllowMsgTTL, SubjectDeleteMarkerTTL: c.SubjectDeleteMarkerTTL,
-			AllowMsgSchedules: c.AllowMsgSchedules,
-		}
-	}
-	var next server.StreamConfig
-	return json.Unmarshal(request, &next) == nil &&
-		(limitsOf(old.Config) != limitsOf(&next) || !reflect.DeepEqual(rules(*old.Config), rules(next)))
-}
-
-// changesInterest reports whether the stream's consumers decide which messages several replicas store. A stream
-// that moves or shrinks has more of those than its settings say.
-func changesInterest(stream seam.Assignment, _ []byte) bool {
-	return stream.Config.Retention == server.InterestPolicy && max(stream.Config.Replicas, len(stream.Peers)) > 1
 }
 
 // assignment has no Config if the stream does not exist.
@@ -146,14 +120,19 @@ func (b *barrier) intercept(ctx context.Context, api string, matters, risky rule
 	streamToken := slices.Index(strings.Split(api, "."), "*")
 	return seam.Intercept(b.Server, api, func(c *seam.Call) {
 		t := target{c.Account.Name, strings.Split(c.Subject, ".")[streamToken]}
-		if !b.Server.JetStreamIsLeader() || !b.enqueue(ctx, t, edit{c, risky}, b.applies(matters, t, c)) {
+		if !b.Server.JetStreamIsLeader() {
+			c.Proceed()
+			return
+		}
+		if queued := b.enqueue(ctx, t, edit{c, matters, risky}); !queued {
 			c.Proceed()
 		}
 	})
 }
 
 // enqueue also takes a call that needs no barrier while earlier ones wait, so that it does not overtake them.
-func (b *barrier) enqueue(ctx context.Context, t target, c edit, needed bool) bool {
+func (b *barrier) enqueue(ctx context.Context, t target, c edit) bool {
+	needed := b.applies(c.matters, t, c.Call)
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	calls, busy := b.waiting[t]
@@ -162,13 +141,22 @@ func (b *barrier) enqueue(ctx context.Context, t target, c edit, needed bool) bo
 	}
 	b.waiting[t] = append(calls, c)
 	if !busy {
-		go func() {
-			for calls := b.take(t); len(calls) > 0; calls = b.take(t) {
-				b.order(ctx, t, calls)
-			}
-		}()
+		go b.work(ctx, t)
 	}
 	return true
+}
+
+// work makes the waiting calls of a stream in their order.
+func (b *barrier) work(ctx context.Context, t target) {
+	for calls := b.take(t); len(calls) > 0; calls = b.take(t) {
+		for i, c := range calls {
+			if b.applies(c.matters, t, c.Call) {
+				b.order(ctx, t, calls[i:])
+				break
+			}
+			c.Proceed()
+		}
+	}
 }
 
 func (b *barrier) take(t target) []edit {
