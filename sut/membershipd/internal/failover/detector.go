@@ -133,6 +133,18 @@ func (d *detector) latest() view {
 	return d.view()
 }
 
+// talking returns the nodes that this one hears, without those that may be about to be lost.
+func (d *detector) talking() (ids []string) {
+	d.mu.Lock()
+	defer d.mu.Unlock()
+	for _, l := range d.links {
+		if !l.lost && l.silence < minTimeout/2 {
+			ids = append(ids, l.id)
+		}
+	}
+	return ids
+}
+
 func (d *detector) view() view {
 	v := view{}
 	for _, l := range d.links {

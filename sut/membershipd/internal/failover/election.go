@@ -12,9 +12,11 @@ const (
 	minTurn       = 300 * time.Millisecond // for two synced writes on a busy disk
 	promptTurns   = 4                      // nats-server campaigns within 0.8 s of a vote that it refused
 	quickAttempts = 3                      // each later one waits twice as long
-	// maxPostponed ends the protection of a leader behind a cut link. Routes forward nothing, so this
-	// node's clients cannot reach that leader. nats-server's own elections then find one that they can.
+	// maxPostponed is how long a member in a minority keeps its term, so that it deposes no leader when it returns.
 	maxPostponed = time.Minute
+	// maxHandover is how long a leader behind a broken link has for its handover. A passive or older node makes
+	// none. nats-server's own elections then find a leader that both ends reach.
+	maxHandover = 2 * time.Second
 	// maxYielded is how long members that could elect a leader wait for an outsider. That one may never win: it
 	// can need the votes of all members that it knows.
 	maxYielded = 30 * time.Second
@@ -46,8 +48,9 @@ const (
 
 // next returns what to do after a pre-vote. A turn is the time that one election may take.
 func (e *election) next(now time.Time, self string, p prevote, turn time.Duration) action {
+	patience := maxPostponed
 	if len(p.ballots) >= p.quorum {
-		e.quorum = now
+		e.quorum, patience = now, maxHandover
 	}
 	outcome, turns := p.decide(self)
 	if e.yields(now, p, outcome) {
@@ -57,7 +60,7 @@ func (e *election) next(now time.Time, self string, p prevote, turn time.Duratio
 	if outcome == refused || outcome == abstain {
 		e.waiting = time.Time{}
 		// A short timer, as after a transfer of the leadership, expires within the first tick.
-		if age := now.Sub(e.began); outcome == refused && age >= tickInterval && age < maxPostponed {
+		if age := now.Sub(e.began); outcome == refused && age >= tickInterval && age < patience {
 			return postpone
 		}
 		return wait

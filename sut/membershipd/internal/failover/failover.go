@@ -6,7 +6,9 @@
 //	  ├─ this node follows it ──> ask the other members: the pre-vote        poll.go, passive.go
 //	  │    ├─ a quorum has no leader ──> the best log campaigns at once      prevote.go, election.go
 //	  │    └─ otherwise ──> postpone the timer, so that the term stays
-//	  └─ this node leads, and the lost nodes are a quorum ──> step down      elector.go
+//	  └─ this node leads
+//	       ├─ the lost nodes are a quorum ──> step down                      elector.go
+//	       └─ another member still hears the lost node ──> hand over to it   handover.go
 //
 // A group without any leader takes the same way, as after a cold start. Wherever a pre-vote cannot
 // decide, nats-server's timer runs on. Members in memory or with empty logs ask all nodes, and wait for one
@@ -20,6 +22,7 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/nats-io/nats-server/v2/server"
 	"github.com/nats-io/nats.go"
@@ -72,16 +75,16 @@ func Run(ctx context.Context, cfg Config) error {
 	d := newDetector(cfg.Server, cfg.Log, cfg.Wake.Send)
 	e := &elector{Config: cfg, self: cfg.Server.NodeName(), raft: raft, detector: d, catchups: catchups{},
 		conflicts: NewSignal(), workarounds: workaround.FromContext(ctx)}
-	sub, err := cfg.System.Subscribe(subjectPrevote+e.self, e.answer)
-	if err != nil {
-		return fmt.Errorf("listen for pre-votes: %w", err)
+	h := &handover{Config: cfg, self: e.self, raft: raft, detector: d, passed: map[string]time.Time{}}
+	for subject, answer := range map[string]nats.MsgHandler{
+		subjectPrevote: e.answer, subjectBound: e.answerBound, subjectReach: h.answer,
+	} {
+		sub, err := cfg.System.Subscribe(subject+e.self, answer)
+		if err != nil {
+			return fmt.Errorf("listen for the other nodes: %w", err)
+		}
+		defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
 	}
-	defer sub.Unsubscribe() //nolint:errcheck // the connection is about to close
-	bounds, err := cfg.System.Subscribe(subjectBound+e.self, e.answerBound)
-	if err != nil {
-		return fmt.Errorf("listen for followers: %w", err)
-	}
-	defer bounds.Unsubscribe() //nolint:errcheck // as above
 
 	ctx, cancel := context.WithCancel(ctx)
 	var tasks sync.WaitGroup
@@ -89,6 +92,7 @@ func Run(ctx context.Context, cfg Config) error {
 	defer cancel()
 	ticks := NewSignal()
 	tasks.Go(func() { e.dropConflicts(ctx) })
+	tasks.Go(func() { h.run(ctx) })
 	tasks.Go(func() { // on its own, because a pre-vote waits for answers
 		for tick.Wait(ctx, tickInterval) {
 			silent := d.tick()

@@ -13,6 +13,7 @@ import (
 	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
 
@@ -113,13 +114,31 @@ func TestCutLinkDeposesNoLeader(t *testing.T) {
 	c := newCluster(t, 3)
 	leader := c.populate()
 	follower, before := c.except(leader)[0], c.led(0, 1, 2)
-	leaderless := func() bool { return slices.ContainsFunc(c.groups(follower), server.RaftNode.Leaderless) }
+	c.stop[c.except(leader, follower)[0]]() // so it takes no handover
+	raft, meta := seam.OpenRaft(c.servers[follower]), seam.MetaNode(c.servers[follower])
+	silent := func() bool { return raft.AwaitStatus(meta).LeaderSilent() || meta.Leaderless() }
 	c.set(closed, leader, follower)
-	c.until("the follower admits that it has no leader", leaderless)
+	c.until("the follower has long missed its leader", silent)
 	c.set(open, leader, follower)
-	c.until("it follows again", func() bool { return !leaderless() })
+	c.until("it follows again", func() bool { return !silent() })
 	if after := c.led(0, 1, 2); !maps.Equal(before, after) {
 		t.Errorf("the terms were %v, and are %v", before, after)
+	}
+}
+
+func TestLeadersLeaveABrokenLink(t *testing.T) {
+	t.Parallel()
+	for name, tc := range map[string]struct {
+		size  int
+		fault linkState
+	}{"three, silent": {3, stalled}, "five, closed": {5, closed}} {
+		t.Run(name, func(t *testing.T) {
+			c := newCluster(t, tc.size)
+			leader := c.populate()
+			follower := c.except(leader)[0]
+			c.set(tc.fault, leader, follower)
+			c.untilLedBy(c.except(leader, follower)...)
+		})
 	}
 }
 

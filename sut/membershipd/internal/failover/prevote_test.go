@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -137,10 +138,28 @@ func TestAttemptsBackOff(t *testing.T) {
 }
 
 func TestTimerIsPostponedForAMinute(t *testing.T) {
-	e, cut := election{began: time.Unix(0, 0)}, among(3, orphan(9), orphan(9).hearing("c"))
-	for second, want := range map[int64]action{0: wait, 1: postpone, 59: postpone, 60: wait} {
-		if got := e.next(time.Unix(second, 0), "a", cut, minTurn); got != want {
+	wantActions(t, among(3, orphan(9)), map[int64]action{0: wait, 1: postpone, 59: postpone, 60: wait})
+}
+
+func TestTimerRunsOnIfALeaderMakesNoHandover(t *testing.T) {
+	wantActions(t, among(3, orphan(9), orphan(9).hearing("c")), map[int64]action{0: wait, 1: postpone, 2: wait})
+}
+
+func wantActions(t *testing.T, p prevote, bySecond map[int64]action) {
+	t.Helper()
+	e := election{began: time.Unix(0, 0)}
+	for second, want := range bySecond {
+		if got := e.next(time.Unix(second, 0), "a", p, minTurn); got != want {
 			t.Errorf("after %d s: action %d, want %d", second, got, want)
+		}
+	}
+}
+
+func TestOnlyANodeThatReachesMoreIsASuccessor(t *testing.T) {
+	members, lost := strings.Split("abcde", ""), []string{"d", "e"}
+	for reached, want := range map[string]bool{"abcde": true, "abcd": true, "abc": false, "abde": false, "abcx": false} {
+		if got := reachesMore(strings.Split(reached, ""), members, lost); got != want {
+			t.Errorf("%s: got %t", reached, got)
 		}
 	}
 }

@@ -48,7 +48,7 @@ func New() *Counters {
 			Help: "Elections that this node began early, because a quorum of a Raft group had no leader."}),
 		StepDowns: prometheus.NewCounter(prometheus.CounterOpts{
 			Name: "unibus_failover_stepdowns_total",
-			Help: "Raft groups that this node stopped leading, because it had lost a quorum of their members."}),
+			Help: "Raft groups that this node stopped leading, because it had lost a quorum or a link."}),
 	}
 }
 

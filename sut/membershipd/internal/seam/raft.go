@@ -56,7 +56,8 @@ type RaftStatus struct {
 	Heard               time.Time // from Leader
 	Members             []string  // fewer than Size before the first election of the meta group
 	Size, Quorum        int
-	Eligible            bool          // it has applied its log, and is no observer
+	Barred              bool          // from campaigns: it is an observer, is joining, or is paused
+	Eligible            bool          // it has applied its log, and is not barred
 	Catching            bool          // it fetches entries of the log, and does not note the leader's heartbeats
 	Joining             bool          // its log makes it a member, but only a leader would let it campaign
 	CatchupStalled      time.Duration // for how long its catch-up has brought no entry; 0 without one
@@ -69,6 +70,18 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 		return RaftStatus{}, false
 	}
 	defer raftLock.of(n).RUnlock()
+	return r.status(node), true
+}
+
+// AwaitStatus is [Raft.Status] for a caller that may wait for the disk.
+func (r *Raft) AwaitStatus(node server.RaftNode) RaftStatus {
+	raftLock.of(raftOf(node)).RLock()
+	defer raftLock.of(raftOf(node)).RUnlock()
+	return r.status(node)
+}
+
+func (r *Raft) status(node server.RaftNode) RaftStatus {
+	n := raftOf(node)
 	s := RaftStatus{
 		Account: *raftAccount.of(n), State: node.State(), Term: *raftTerm.of(n), Vote: *raftVote.of(n),
 		LastTerm: *raftLastTerm.of(n), LastIndex: *raftLastIndex.of(n), Leader: *raftLeader.of(n), Heard: r.heard(n),
@@ -76,13 +89,13 @@ func (r *Raft) Status(node server.RaftNode) (RaftStatus, bool) {
 		Catching: *raftCatchup.of(n) != nil, InMemory: *raftStorage.of(n) == server.MemoryStorage,
 		Joining: (*raftScaleUp.of(n) || r.changes(n, node.ID())) && r.peer(n, node.ID()) != nil,
 	}
-	s.Eligible = !*raftObserver.of(n) && !*raftScaleUp.of(n) && !s.Joining && !*raftPaused.of(n) &&
-		*raftProcessed.of(n) >= *raftCommit.of(n)
+	s.Barred = *raftObserver.of(n) || *raftScaleUp.of(n) || s.Joining || *raftPaused.of(n)
+	s.Eligible = !s.Barred && *raftProcessed.of(n) >= *raftCommit.of(n)
 	if c := *raftCatchup.of(n); c != nil && *catchupIndex.of(c) == s.LastIndex {
 		s.CatchupStalled = time.Since(*catchupActive.of(c))
 	}
 	s.Members = slices.AppendSeq(make([]string, 0, len(*raftPeers.of(n))), maps.Keys(*raftPeers.of(n)))
-	return s, true
+	return s
 }
 
 func (r *Raft) peer(n *raft, id string) *lps { return (*raftPeers.of(n))[id] }
