@@ -24,9 +24,10 @@ import (
 
 // Settings of the embedded server without a flag.
 const (
-	// A peer whose packets are dropped is noticed after two unanswered pings.
+	// A route outlasts each pause that a stock client does, with its timeout of 5 s. Then it closes, so that queue
+	// groups and direct gets avoid the silent node. Elections do not wait for that.
 	routePingInterval = time.Second
-	routeMaxPingsOut  = 2
+	routeMaxPingsOut  = 7
 	writeDeadline     = 4 * time.Second
 
 	clientPingInterval = 20 * time.Second
