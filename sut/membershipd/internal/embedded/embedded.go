@@ -11,6 +11,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
+	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
@@ -49,6 +50,7 @@ type Server struct {
 	Keeper    *replay.Keeper
 	Calls     *calls.Guard
 	Probation *probation.Watch
+	InFlight  *inflight.Tracker
 
 	cfg Config
 }

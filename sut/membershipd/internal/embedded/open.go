@@ -14,6 +14,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/calls"
 	"github.com/unibus/unibus/sut/membershipd/internal/diverged"
 	"github.com/unibus/unibus/sut/membershipd/internal/edits"
+	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/opening"
 	"github.com/unibus/unibus/sut/membershipd/internal/probation"
 	"github.com/unibus/unibus/sut/membershipd/internal/replay"
@@ -66,6 +67,7 @@ func Open(ctx, life context.Context, cfg Config) (s *Server, err error) {
 		return nil, err
 	}
 	s.Calls.Attach(cfg.Events) //nolint:contextcheck // the server calls the hooks
+	s.InFlight = inflight.New(s.NATS, cfg.Events, cfg.Log)
 	if err := cfg.Events.Attach(s.NATS, cfg.Options.Debug); err != nil {
 		return nil, err
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/loopback"
 	"github.com/unibus/unibus/sut/membershipd/internal/failover"
+	"github.com/unibus/unibus/sut/membershipd/internal/inflight"
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
 )
@@ -77,8 +78,23 @@ func newCluster(t *testing.T, size int, changes ...func(*server.Options)) *clust
 }
 
 func (c *cluster) start(o *server.Options) {
-	c.servers, c.stop = append(c.servers, servertest.Start(c.t, o)), append(c.stop, nil)
-	c.activate(len(c.servers) - 1)
+	var tracker *inflight.Tracker
+	srv := servertest.Start(c.t, o, func(srv *server.Server) error {
+		events := seam.NewEvents(slog.New(slog.DiscardHandler))
+		tracker = inflight.New(srv, events, slog.New(slog.NewTextHandler(c.t.Output(), nil)))
+		return events.Attach(srv, false)
+	})
+	node := len(c.servers)
+	c.servers, c.stop = append(c.servers, srv), append(c.stop, nil)
+	c.activate(node)
+	sys, bus := c.connect(node, "SYS"), c.connect(node, "BUS")
+	var running sync.WaitGroup
+	c.t.Cleanup(running.Wait)
+	running.Go(func() {
+		if err := tracker.Run(c.t.Context(), sys, bus); err != nil {
+			c.t.Error(err)
+		}
+	})
 }
 
 // activate runs the failover of a node.

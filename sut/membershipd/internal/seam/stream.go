@@ -37,6 +37,9 @@ func (m Machine) Store() server.StreamStore { return storeOf(m.stream) }
 // Config returns the settings that are in force here. The store's callbacks may call it.
 func (m Machine) Config() server.StreamConfig { return machineConfig(m.stream) }
 
+// Closed reports whether the server has stopped or removed this replica.
+func (m Machine) Closed() bool { return streamClosed.of(m.stream).Load() }
+
 // Node returns nil unless writes go through a Raft log.
 func (m Machine) Node() server.RaftNode {
 	if !machineIsClustered(m.stream) {

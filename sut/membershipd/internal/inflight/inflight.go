@@ -1,0 +1,112 @@
+// Package inflight answers the publishes that a stream's leader still had when it was deposed. nats-server drops
+// them, and their clients wait for a timeout. With fast failover, a pause of a second is enough for that.
+//
+// The answer is "no responders", which stock clients take as a reason to publish again. So it must be certain
+// that the first attempt is not stored, and never will be. The former leader cannot know that. Its proposal may
+// have reached its successor. And while it was paused, the other nodes sent each publish to both.
+//
+//	former leader                        successor
+//	has unanswered publishes ── asks ──> waits for those on its routes, and confirms that it leads
+//	                                     leaves out those that it works on, or has committed
+//	answers the rest <───────────────────┘
+//
+// Wherever a step fails, the publishes stay without an answer.
+package inflight
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"maps"
+	"sync"
+	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
+	"github.com/nats-io/nats.go"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/tick"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+const (
+	interval = 250 * time.Millisecond
+	ageEvery = 120 // ticks; clients have given up by then
+)
+
+// Tracker follows the publishes of the users' replicated streams on one server.
+type Tracker struct {
+	srv *server.Server
+	log *slog.Logger
+
+	mu      sync.Mutex
+	streams map[string]*requests
+}
+
+// New takes a server that has not started, and its events before they are attached.
+func New(srv *server.Server, events *seam.Events, log *slog.Logger) *Tracker {
+	t := &Tracker{srv: srv, log: log, streams: map[string]*requests{}}
+	events.On(seam.StreamStarts, t.track)
+	events.On(seam.StreamLeads, t.track) // a restored stream exists only then
+	return t
+}
+
+// track runs before a leader subscribes to its subjects.
+func (t *Tracker) track(e seam.Event) {
+	replica, ok := seam.MachineOf(t.srv, e.Account, e.Stream)
+	if !ok || e.Account != streams.AccountBus {
+		return
+	}
+	node := replica.Node()
+	if node == nil {
+		return
+	}
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if r := t.streams[e.Stream]; r == nil || r.replica != replica {
+		t.streams[e.Stream] = newRequests(replica)
+	}
+	t.streams[e.Stream].join(node)
+}
+
+func (t *Tracker) requestsOf(name string) *requests {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return t.streams[name]
+}
+
+// Run answers publishes and other nodes, until ctx ends. sys is in the system account, and bus in the users'.
+func (t *Tracker) Run(ctx context.Context, sys, bus *nats.Conn) error {
+	raft := seam.OpenRaft(t.srv)
+	if raft == nil {
+		return nil // the server stops
+	}
+	s := settler{t, raft, sys, bus, bus.NewInbox()}
+	if err := s.listen(ctx); err != nil {
+		return fmt.Errorf("listen for former leaders: %w", err)
+	}
+	all := map[string]*requests{}
+	for n := 1; tick.Wait(ctx, interval); n++ {
+		t.current(all)
+		var round sync.WaitGroup
+		for name, r := range all {
+			if n%ageEvery == 0 {
+				r.age()
+			}
+			if node, left := r.orphans(); len(left) > 0 {
+				round.Go(func() { s.settle(ctx, name, r, node, left) })
+			}
+		}
+		round.Wait()
+	}
+	return nil
+}
+
+// current forgets the replicas that have ended, and makes all a copy of the others.
+func (t *Tracker) current(all map[string]*requests) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	maps.DeleteFunc(t.streams, func(_ string, r *requests) bool { return r.replica.Closed() })
+	clear(all)
+	maps.Copy(all, t.streams)
+}
