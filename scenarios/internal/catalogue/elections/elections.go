@@ -41,6 +41,7 @@ const (
 type phase struct {
 	name, while    string
 	prepare, steps []engine.Step // only elections during steps count
+	handsOver      bool          // the leaders at a broken link move away from it
 }
 
 func phases(seed uint64, backlog *workload.Fill) []phase {
@@ -48,13 +49,15 @@ func phases(seed uint64, backlog *workload.Fill) []phase {
 	far := agent.Impairment{DelayMS: farDelayMS, JitterMS: farJitterMS, Loss: farLoss, Seed: seed}
 	held := func(name, while string, fault faults.Constructor, on faults.Selector) phase {
 		return phase{name, while, nil,
-			[]engine.Step{engine.Inject(name, fault, on), engine.Hold(while, troubleFor), engine.Heal(name)}}
+			[]engine.Step{engine.Inject(name, fault, on), engine.Hold(while, troubleFor), engine.Heal(name)}, false}
 	}
 	flap := engine.Single("cut", faults.CutLinks(), engine.Chosen("link"), flapDown, flapUp)
+	cut := held("cut-link", "one link is cut", faults.CutLinks(), link)
+	cut.handsOver = true
 	return []phase{
-		held("cut-link", "one link is cut", faults.CutLinks(), link),
+		cut,
 		{"flapping-link", "one link flaps", []engine.Step{engine.Choose("link", link)},
-			engine.Repeat(flapRounds, flap).Steps("flap")},
+			engine.Repeat(flapRounds, flap).Steps("flap"), true},
 		held("busy-machine", "a node has a tenth of a processor", faults.LimitCPU(busyCPU),
 			faults.Leader(traffic.OrdersReplicas)),
 		held("far-apart", "round trips take 150 ms, with jitter and 1 % loss",
@@ -62,7 +65,7 @@ func phases(seed uint64, backlog *workload.Fill) []phase {
 		{"catch-up", "a node catches up on 64 MB", []engine.Step{
 			engine.Inject("behind", faults.Stop(), faults.Follower(traffic.OrdersReplicas)),
 			engine.Do("publish a backlog", func(ctx context.Context, _ *engine.Run) error { return backlog.Publish(ctx) }),
-		}, []engine.Step{engine.Heal("behind")}},
+		}, []engine.Step{engine.Heal("behind")}, false},
 	}
 }
 
@@ -71,7 +74,7 @@ func Scenario() engine.Scenario {
 	return engine.Scenario{
 		Name: "needless-elections", Family: "needless-elections", Nightly: true, Seconds: 130,
 		Doc: "a link is cut, a link flaps, a node is busy, the nodes are 150 ms apart, and a node catches up: no leader " +
-			"is deposed",
+			"is deposed, except for one handover at a broken link",
 		Needs: []cluster.Capability{cluster.CapLifecycle, cluster.CapPartition, cluster.CapNetwork, cluster.CapResources},
 		Steps: func(p *engine.Plan) (steps []engine.Step) {
 			backlog := &workload.Fill{Messages: backlogMessages, Streams: workload.Streams{Target: backlogStream,
@@ -99,8 +102,8 @@ func (p phase) counted() []engine.Step {
 		engine.Do("count the elections of "+p.name, func(ctx context.Context, r *engine.Run) error {
 			after, err := leaderTerms(ctx, r)
 			if err == nil {
-				groups, deposed, added := after.since(before)
-				r.Measure(p.name, "", map[string]any{"groups": groups, "deposed": deposed, "terms": added})
+				groups, deposed, added, most := after.since(before)
+				r.Measure(p.name, "", map[string]any{"groups": groups, "deposed": deposed, "terms": added, "most": most})
 			}
 			return err
 		}),
@@ -109,9 +112,13 @@ func (p phase) counted() []engine.Step {
 
 func claims(r *engine.Run) (cs []reports.Claim) {
 	for _, p := range phases(r.Plan.Seed, nil) {
-		c := engine.Claim("no-election-"+p.name, fmt.Sprintf("No Raft group loses its leader while %s.", p.while),
-			check.Measured{Names: []string{p.name}, Needs: []check.Bound{check.AtLeast("groups", minGroups)},
-				Bounds: []check.Bound{check.AtMost("deposed", 0), check.AtMost("terms", 0)}})
+		text := "No Raft group loses its leader while %s."
+		bounds := []check.Bound{check.AtMost("deposed", 0), check.AtMost("terms", 0)}
+		if p.handsOver {
+			text, bounds = "No Raft group has more than one election while %s.", []check.Bound{check.AtMost("most", 1)}
+		}
+		c := engine.Claim("no-election-"+p.name, fmt.Sprintf(text, p.while),
+			check.Measured{Names: []string{p.name}, Needs: []check.Bound{check.AtLeast("groups", minGroups)}, Bounds: bounds})
 		c.Information = !r.FastFailover() // nats-server has no pre-vote, and does not promise it
 		cs = append(cs, c)
 	}

@@ -56,16 +56,17 @@ func (t terms) add(ctx context.Context, monitor string) error {
 	return nil
 }
 
-// since counts the groups that existed before, those whose leader was deposed, and their new terms.
-func (t terms) since(before terms) (groups, deposed, added int) {
+// since counts the groups that existed before, those whose leader was deposed, their new terms, and the most new
+// terms of one group.
+func (t terms) since(before terms) (groups, deposed, added, most int) {
 	for name, term := range t {
 		if was, ok := before[name]; ok {
 			groups++
 			if term != was {
 				deposed++
-				added += term - was
+				added, most = added+term-was, max(most, term-was)
 			}
 		}
 	}
-	return groups, deposed, added
+	return groups, deposed, added, most
 }
