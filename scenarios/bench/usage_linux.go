@@ -25,5 +25,5 @@ func usageOf(pid int) (usage, error) {
 func freeBytes(dir string) (uint64, error) {
 	var s unix.Statfs_t
 	err := unix.Statfs(dir, &s)
-	return s.Bavail * uint64(s.Bsize), err
+	return s.Bavail * uint64(s.Frsize), err
 }

@@ -10,6 +10,10 @@ func Measure(dir string) Volume {
 	if syscall.Statfs(dir, &s) != nil {
 		return Volume{}
 	}
-	block := uint64(s.Bsize)
+	return volumeOf(&s)
+}
+
+func volumeOf(s *syscall.Statfs_t) Volume {
+	block := blockSize(s)
 	return Volume{Size: int64((s.Blocks - s.Bfree + s.Bavail) * block), Free: int64(s.Bavail * block)}
 }
