@@ -317,6 +317,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"internal/signon", "health", "whether there is a quorum"},
 	{"internal/signon", "sso", "the person whom a token names"},
 	{"internal/signon", "users", "the index, and bindings that wait for a quorum"},
+	{"internal/space", "streams", "accounts, and questions to the other nodes"},
 	{"mirror", "access", "the subjects that another site receives"},
 	{"monitor", "health", "the facts that it collects, and their judgement"},
 	{"monitor", "internal/space", "the size and the reserve of the disk"},

@@ -21,12 +21,10 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 	}
 	t.Parallel()
 	const size, reserve = 1 << 30, 64 << 20
-	var used atomic.Int64 // on n3
+	var used atomic.Int64 // on each node
 	c := newInProcess(t, nil)
 	c.prepare = func(d *testNode) {
-		if d.cfg.Name == "n3" {
-			d.store.volume = func(string) space.Volume { return space.Volume{Size: size, Free: size - used.Load()} }
-		}
+		d.store.volume = func(string) space.Volume { return space.Volume{Size: size, Free: size - used.Load()} }
 	}
 	c.startAll()
 	ctx := servertest.Context(t)
@@ -36,7 +34,7 @@ func TestFullDiskRefusesOnlyNewData(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	refused := func(_ any, err error) bool { return err != nil && strings.Contains(err.Error(), "the disk of n3") }
+	refused := func(_ any, err error) bool { return err != nil && strings.Contains(err.Error(), "is too full") }
 	admin, js := c.api(c.admin, 0), NewPatientJetStream(t, c.nodes[0].running.Load().Bus)
 	c.add(t, admin, "eve", access.RoleMember)
 	kv, err := js.CreateKeyValue(ctx, jetstream.KeyValueConfig{Bucket: "K", Replicas: 3})

@@ -2,11 +2,12 @@
 // plane for users, roles, rooms and settings.
 //
 // It holds the configuration and the life cycle of a node, and composes the packages below it. A node ends in one of
-// three ways:
+// four ways:
 //
 //	ctx ends:                            stop the API, move clients away (lame duck), return nil
 //	disk or JetStream lost, clock wrong: return an error; the service manager starts the daemon again
 //	damage found:                        stop the server and begin again, or return repair.ErrDamaged
+//	disk almost full:                    stop the server, and begin again when there is room, or return ErrDiskFull
 //
 // A node without a quorum stays up, reports why it is not ready, and keeps trying. Only the very
 // first start needs all nodes, unless [Config.NewCluster] is set.
@@ -24,6 +25,7 @@ package membershipd
 import (
 	"context"
 	"errors"
+	"fmt"
 	"log/slog"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
@@ -58,12 +60,14 @@ func New(cfg Config) (*Daemon, error) {
 func (d *Daemon) Run(ctx context.Context) error {
 	ctx = workaround.NewContext(ctx, d.workarounds)
 	storeFree, err := d.node.run(ctx)
-	for errors.Is(err, errTurn) && storeFree && !d.cfg.EndOnDamage {
+	for storeFree && d.restartsAfter(err) {
 		if ctx.Err() != nil {
 			return nil //nolint:nilerr // the next start repairs
 		}
 		d.log.Warn("this node restarts", "why", err)
+		before := d.node.store
 		d.node = newNode(d.cfg, d.log, d.reloads)
+		d.node.store.volume, d.node.store.absence = before.volume, before.absence
 		storeFree, err = d.node.run(ctx)
 	}
 	if ended := ctx.Err(); ended != nil && errors.Is(err, ended) {
@@ -71,6 +75,11 @@ func (d *Daemon) Run(ctx context.Context) error {
 		return nil
 	}
 	return err
+}
+
+func (d *Daemon) restartsAfter(err error) bool {
+	repairs := errors.Is(err, errTurn) && !d.cfg.EndOnDamage
+	return repairs || errors.Is(err, ErrDiskFull)
 }
 
 // run has the results of stop.
@@ -81,7 +90,13 @@ func (n *node) run(ctx context.Context) (storeFree bool, err error) {
 	case err != nil:
 		return n.stop(err)
 	}
-	return n.stop(n.waitForEnd(ctx))
+	cause := n.waitForEnd(ctx)
+	full := n.store.fullDiskCaused(cause) // the stop can free some space
+	storeFree, err = n.stop(cause)
+	if full {
+		err = fmt.Errorf("%w: %w", ErrDiskFull, err)
+	}
+	return storeFree, err
 }
 
 // Reload makes the daemon read its certificates, keys and authorities again, like SIGHUP. It

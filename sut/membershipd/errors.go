@@ -6,6 +6,7 @@ import (
 	"fmt"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/diskprobe"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 )
 
@@ -20,6 +21,10 @@ var ErrDiskLost = diskprobe.ErrLost
 // ErrJetStreamLost stops a daemon whose embedded server disabled JetStream, for example on a full
 // disk.
 var ErrJetStreamLost = errors.New("JetStream was disabled by the embedded server")
+
+// ErrDiskFull stops a daemon whose disk filled up before it could step out in order. The next start
+// waits for room.
+var ErrDiskFull = space.ErrStepsOut
 
 // errTurn is repair.ErrDamaged where there is time for a lame duck.
 var errTurn = fmt.Errorf("scrub: %w", repair.ErrDamaged)

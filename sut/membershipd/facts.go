@@ -27,7 +27,7 @@ func (c facts) collect() health.Facts {
 	}
 	f.Started, f.Internal = r.server.NATS.Running(), r.Control.IsConnected()
 	r.observer.Observe(&f)
-	f.Data = r.census.Facts()
+	f.Data, f.Space = r.census.Facts(), r.budget.Complaint()
 	r.compare.Amend(&f.Data.Data)
 	r.server.Probation.Amend(&f.Data.Data)
 	if mutant.Planted == mutant.HealthzIgnoresStreams {

@@ -9,6 +9,7 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/leave"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -20,6 +21,7 @@ type running struct {
 	monitors
 	boot    *streams.Bootstrap
 	leave   *leave.Leaver
+	budget  *space.Budget
 	audit   *api.Trail
 	compare *compare.Comparer // nil if replicas are not compared
 }

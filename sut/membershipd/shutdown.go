@@ -66,6 +66,9 @@ func (p *controlPlane) stop() (err error) {
 
 // stopServer moves leaders and clients away if the server is well. It reports whether the server stopped in order.
 func (n *node) stopServer(cause error) (inOrder bool) {
+	if errors.Is(cause, ErrDiskFull) {
+		return n.stepOut()
+	}
 	if errors.Is(cause, clock.ErrWrong) {
 		n.server.StopRaft() // snapshots would lack the messages that this node has deleted too early
 	}
@@ -82,4 +85,16 @@ func (n *node) stopServer(cause error) (inOrder bool) {
 		n.sup.Abandon("embedded server")
 	}
 	return inOrder
+}
+
+// stepOut stops the server at once: the disk would go on filling during a lame duck.
+func (n *node) stepOut() (inOrder bool) {
+	n.store.absence.Begin()
+	n.server.Resign(n.life)
+	inOrder = n.server.LameDuck(0)
+	if !inOrder || n.store.guard.Stuck() {
+		n.store.noteFailure()
+		n.sup.Abandon("embedded server")
+	}
+	return inOrder && n.sup.Poll() == nil
 }

@@ -44,6 +44,7 @@ func (n *node) steps() []step {
 		{"wait for the disk", n.store.waitForDisk},
 		{"rewrite files after a failure", n.store.rewriteAfterFailure},
 		{"wait for the other nodes if new", n.waitForPeers},
+		{"stay out if short of space", n.waitForRoom},
 		{"compare the clock", n.waitForClock},
 		{"repair and open the store", n.openStore},
 		{"start the server", n.startServer},
@@ -51,7 +52,7 @@ func (n *node) steps() []step {
 		// The control plane needs no quorum to start. Its tasks keep trying.
 		{"connect to the server", n.connect},
 		{"guard the server", n.inPlane(n.guardServer)},
-		{"budget the disk", n.inPlane(n.store.startBudget)},
+		{"budget the disk", n.inPlane(startBudget)},
 		{"take part in the cluster", n.inPlane(n.cluster.start)},
 		{"monitor the cluster", n.inPlane(startMonitors)},
 		{"follow the users", n.inPlane(n.access.start)},
@@ -141,6 +142,10 @@ func (n *node) waitForPeers(ctx context.Context) error {
 	return waited(n.store.guard.WaitUntilReplicated(ctx, n.connectToPeers))
 }
 
+func (n *node) waitForRoom(ctx context.Context) error {
+	return n.store.waitForRoom(ctx, n.connectToPeers)
+}
+
 func (n *node) waitForClock(ctx context.Context) error {
 	return n.store.waitForClock(ctx, n.connectToPeers)
 }
@@ -225,6 +230,7 @@ func (n *node) connect(ctx context.Context) error {
 	r.boot = n.cluster.newBootstrap(n.server, r.js())
 	r.audit = api.NewTrail(r.js(), n.log, n.eval.leadsMeta)
 	r.leave = leave.New(n.cfg.Name, n.cfg.DataDir, n.server.NATS, conns.System)
+	r.budget = n.store.newBudget(r)
 	r.compare = n.store.compareReplicas(tasks, n.server, conns.System)
 	n.running.Store(r)
 	n.eval.Kick()
@@ -263,7 +269,7 @@ func (n *node) serveAPI(ctx context.Context, tasks *supervisor.Group, r *running
 		Node: n.cfg.Name, ClusterSize: n.cluster.clusterSize, JS: r.js(), Sys: streams.Client{NC: r.System}, Log: n.log,
 		Users: n.access.users, Identities: n.access.identities(n.secrets), Trail: r.audit,
 		Replicas: n.cluster.target, Scale: r.scaleTo, Health: n.eval.View, Status: n.report.freshStatus,
-		Count: n.metrics.Request, TakeDisk: n.store.budget.TakeRecord, Resolve: r.compare.Resolve,
+		Count: n.metrics.Request, TakeDisk: r.budget.TakeRecord, Resolve: r.compare.Resolve,
 	})
 	n.access.seed(tasks, api.NewSeeder(a, n.cfg.DataDir, n.secrets.seed))
 	tasks.Go("static keys", func(ctx context.Context) { n.secrets.static.Watch(ctx, n.log, r.server.Clients().CloseKey) })

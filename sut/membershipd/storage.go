@@ -28,10 +28,12 @@ type storage struct {
 	eval    *verdict
 	metrics *metrics.Counters
 
-	disk   *diskprobe.Probe
-	guard  *repair.Guard
-	clocks *clock.Monitor
-	budget *space.Budget // see startBudget
+	clusterSize func() int
+
+	disk    *diskprobe.Probe
+	guard   *repair.Guard
+	clocks  *clock.Monitor
+	absence space.Absence
 
 	foreign   []string  // streams in the data directory that the node does not serve
 	lastAlive time.Time // when the node was last up before this start
@@ -43,7 +45,7 @@ type storage struct {
 func newStorage(cfg Config, log *slog.Logger, eval *verdict, counters *metrics.Counters, sup *supervisor.Supervisor,
 	clusterSize func() int) *storage {
 	s := &storage{cfg: cfg, log: log, eval: eval, metrics: counters, disk: diskprobe.New(cfg.DataDir, log),
-		now: time.Now, volume: space.Measure}
+		clusterSize: clusterSize, now: time.Now, volume: space.Measure}
 	s.foreign, _ = foreignStreams(cfg.DataDir)
 	s.clocks = clock.New(clock.Config{
 		Name: cfg.Name, DataDir: cfg.DataDir, OnClock: cfg.OnClock, ClusterSize: clusterSize,

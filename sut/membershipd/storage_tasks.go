@@ -12,10 +12,8 @@ import (
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/clock"
 	"github.com/unibus/unibus/sut/membershipd/internal/compare"
-	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
 	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
-	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
 	"github.com/unibus/unibus/sut/membershipd/repair"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -77,18 +75,6 @@ func (s *storage) compareReplicas(tasks *supervisor.Group, srv *embedded.Server,
 	})
 	tasks.GoOrFail("comparison of replicas", c.Run)
 	return c
-}
-
-// startBudget makes the server refuse the users' writes that would fill a disk.
-func (s *storage) startBudget(_ context.Context, tasks *supervisor.Group, r *running) error {
-	s.budget = space.New(s.cfg.Name, func() space.Left {
-		return space.Left{Volume: s.volume(s.cfg.DataDir), NoFiles: !descriptors.ReplicaFits(r.server.Stores)}
-	})
-	if err := r.server.Calls.Spend(streams.AccountBus, s.budget); err != nil {
-		return err
-	}
-	tasks.GoOrFail("disk budget", func(ctx context.Context) error { return s.budget.Run(ctx, r.Control) })
-	return nil
 }
 
 // repairs describes what this start has repaired or lost, for the audit trail.

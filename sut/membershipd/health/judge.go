@@ -54,6 +54,7 @@ type Facts struct {
 	Enforce      bool
 	Data         *DataFacts // nil to judge the control plane alone
 	NewCluster   string     // what --new-cluster waits for, or why it is ignored; "" without the flag
+	Space        string     // says that the disk is down to its reserve; "" if it has room
 }
 
 // Group is a Raft group as this node's member sees it.
@@ -96,7 +97,7 @@ type BucketFacts struct {
 type Judgement struct {
 	Ready   bool
 	Reasons []string // why it is not ready
-	Serves  bool     // it is ready, or lacks only copies of streams and consumers
+	Serves  bool     // it is ready, or lacks only disk space, or copies of streams and consumers
 	// Rejects says why load balancers must not send clients to the node. An election is no reason:
 	// it would take every node out of rotation at once.
 	Rejects []string
@@ -123,6 +124,9 @@ func Judge(f Facts) Judgement {
 	j.judgeTraffic(f)
 	j.judgePosture(f)
 	j.Serves = len(j.Reasons) == 0
+	if f.Space != "" {
+		j.refuse("%s", f.Space)
+	}
 	j.judgeData(f)
 	j.Ready = len(j.Reasons) == 0
 	return j

@@ -29,6 +29,7 @@ const (
 
 // Limit is the use of a resource at whose end publishes fail. It is no reason against readiness:
 // a higher limit takes a restart of one node after the other, which waits for ready nodes.
+// For a disk, see Facts.Space.
 type Limit struct {
 	Name     string `json:"name"`
 	Bytes    uint64 `json:"bytes"`

@@ -15,6 +15,7 @@ func (g *Guard) Attach(events *seam.Events) {
 	for _, kind := range []seam.Kind{seam.StreamOpened, seam.StreamLeads, seam.ConsumerLeads} {
 		events.On(kind, byName(func(name streamName) { g.watch(name) }))
 	}
+	events.On(seam.StreamLeads, byName(g.locate))
 	for _, h := range g.hooks() {
 		if g.set.On(h.of) {
 			events.On(h.at, h.run)

@@ -65,6 +65,7 @@ func (g *Guard) takeMessages(account string, s *stream) {
 	if store := s.replica.Store(); store == nil || store.Type() != server.FileStorage {
 		return
 	}
+	var log space.Log
 	s.replica.OnArrivals(func(m seam.Arrival) {
 		budget := g.spending.Load()
 		if budget == nil || budget.account != account {
@@ -74,7 +75,11 @@ func (g *Guard) takeMessages(account string, s *stream) {
 		if m.Size <= maxRemoval && removes(m.Header) {
 			purpose = space.Maintain
 		}
-		if err := budget.Take(purpose, 2*(m.Size+recordOverhead)); err != nil { // in the Raft log, then in a block
+		var on space.Nodes
+		if known := s.nodes.Load(); known != nil {
+			on = *known
+		}
+		if err := budget.TakeMessage(purpose, m.Size+recordOverhead, on, &log); err != nil {
 			m.Refuse(noSpace(err))
 		}
 	})
@@ -105,7 +110,7 @@ func (a *admission) takeStream(c *seam.Call, name string) error {
 	if config.MaxMsgs > 0 || config.MaxMsgsPer > 0 || config.MaxAge > 0 || config.Retention != server.LimitsPolicy {
 		copied = 0 // it may keep only a few of them
 	}
-	return a.spending.Load().TakeReplica(space.Add, sizeWith(&config, copied))
+	return a.spending.Load().TakeReplica(space.Add, sizeWith(&config, copied), nil)
 }
 
 func (a *admission) takeRestore(c *seam.Call, _ string) error {
@@ -113,7 +118,7 @@ func (a *admission) takeRestore(c *seam.Call, _ string) error {
 	if json.Unmarshal(c.Body, &request) != nil || request.Config.Storage == server.MemoryStorage {
 		return nil //nolint:nilerr // the server answers it
 	}
-	return a.spending.Load().TakeReplica(space.Add, sizeWith(&request.Config, request.State.Bytes))
+	return a.spending.Load().TakeReplica(space.Add, sizeWith(&request.Config, request.State.Bytes), nil)
 }
 
 // sizeWith returns the least size of a new stream that gets so many bytes of messages.
@@ -128,11 +133,14 @@ func sizeWith(config *server.StreamConfig, messages uint64) int64 {
 func (a *admission) takeConsumer(c *seam.Call, stream string) error {
 	var request server.CreateConsumerRequest
 	var onDisk bool
-	a.js.With(c.Account.Name, stream, func(s seam.Assignment) { onDisk = s.Config.Storage == server.FileStorage })
+	var peers []string
+	a.js.With(c.Account.Name, stream, func(s seam.Assignment) {
+		onDisk, peers = s.Config.Storage == server.FileStorage, s.Peers
+	})
 	if !onDisk || json.Unmarshal(c.Body, &request) != nil || request.Config.MemoryStorage || request.Config.Direct {
 		return nil //nolint:nilerr // the server answers it
 	}
-	err := a.spending.Load().TakeReplica(space.Maintain, replicaSize)
+	err := a.spending.Load().TakeReplica(space.Maintain, replicaSize, nodesOf(a.js, peers))
 	if err == nil {
 		return nil
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/membershipd/internal/seam"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
 	"github.com/unibus/unibus/sut/membershipd/internal/workaround"
 )
 
@@ -19,6 +20,7 @@ type stream struct {
 	log     *slog.Logger
 	replica seam.Machine
 	mirror  atomic.Pointer[mirror]
+	nodes   atomic.Pointer[space.Nodes] // see locate
 
 	once      sync.Once
 	opened    atomic.Bool

@@ -1,7 +1,11 @@
 package embedded
 
 import (
+	"context"
+	"slices"
 	"time"
+
+	"github.com/nats-io/nats-server/v2/server"
 
 	"github.com/unibus/unibus/sut/await"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
@@ -30,6 +34,26 @@ func (s *Server) Stop() {
 
 // StopRaft ends all Raft groups, so that they take no snapshots when the server stops.
 func (s *Server) StopRaft() { seam.StopRaft(s.NATS) }
+
+// Resign hands this node's groups to the others, and waits a moment for their elections. A leader that shuts down
+// would drop the publishes that still reach it.
+func (s *Server) Resign(ctx context.Context) {
+	const within, poll = 250 * time.Millisecond, 10 * time.Millisecond
+	raft := seam.OpenRaft(s.NATS)
+	if raft == nil {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, within)
+	defer cancel()
+	await.AtMost(within, func() {
+		groups := raft.Groups()
+		for _, node := range groups {
+			node.SetObserver(true)
+			_ = node.StepDown() // fails on a follower
+		}
+		await.Until(ctx, poll, func() bool { return !slices.ContainsFunc(groups, server.RaftNode.Leaderless) })
+	})
+}
 
 // LameDuck moves leaders and clients to the other nodes, then stops the server. It is limited in
 // time, and reports whether the server has stopped in order.

@@ -1,32 +1,94 @@
 package space
 
 import (
+	"fmt"
 	"testing"
 	"time"
 )
 
-func TestBudget(t *testing.T) {
+const mib = 1 << 20
+
+// node has a reserve of 64 MiB.
+func node(name string, freeMiB int64) report {
+	return report{Node: name, Volume: Volume{Size: 1 << 30, Free: freeMiB * mib}, Current: true,
+		Accepted: map[string]int64{}}
+}
+
+func configOf(size int) Config { return Config{Node: "n1", ClusterSize: func() int { return size }} }
+
+func TestShortNodeStopsOnlyWritesThatNeedIt(t *testing.T) {
 	t.Parallel()
-	const room = 10 << 20
-	b, now := New("n1", func() Left { return Left{} }), time.Now()
-	take := func(when string, p Purpose, bytes int64, fits bool) {
+	three := Nodes{"n1", "n2", "n3"}
+	for name, c := range map[string]struct {
+		free        []int64
+		on          Nodes
+		purpose     Purpose
+		spare, fits bool
+	}{
+		"no replica there":      {free: []int64{70, 70, 70, 0}, on: three, fits: true},
+		"a quorum has room":     {free: []int64{500, 500, 50}, on: three, fits: true},
+		"it will step out":      {free: []int64{500, 500, 0}, on: three, spare: true, fits: true},
+		"it must stay":          {free: []int64{500, 500, 40}, on: three},
+		"one replica":           {free: []int64{500, 500, 60}, on: Nodes{"n3"}, spare: true},
+		"two replicas":          {free: []int64{500, 500, 60}, on: Nodes{"n2", "n3"}, spare: true},
+		"another node is down":  {free: []int64{500, 60}, on: three, spare: true},
+		"all fill up together":  {free: []int64{70, 70, 60}, on: three, spare: true},
+		"a deletion":            {free: []int64{40, 40, 40}, on: three, purpose: Maintain, fits: true},
+		"a deletion, too late":  {free: []int64{30, 30, 30}, on: three, purpose: Maintain},
+		"any nodes, one short":  {free: []int64{500, 500, 500, 0}, spare: true, fits: true},
+		"any nodes, half short": {free: []int64{500, 500, 60, 60}, spare: true},
+	} {
+		b, now := New(configOf(4), Server{}), time.Now()
+		for i, free := range c.free {
+			r := node(fmt.Sprint("n", i+1), free)
+			r.Spare = c.spare
+			b.note(r, now)
+		}
+		if err := b.Take(c.purpose, mib, c.on); (err == nil) != c.fits {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestWritesInFlight(t *testing.T) {
+	t.Parallel()
+	b, now := New(configOf(3), Server{}), time.Now()
+	take := func(when string, bytes int64, fits bool) {
 		t.Helper()
-		if err := b.Take(p, bytes); (err == nil) != fits {
+		if err := b.Take(Add, bytes, Nodes{"n2"}); (err == nil) != fits {
 			t.Errorf("%s: %v", when, err)
 		}
 	}
-	b.note(report{Node: "n2", Left: Left{Volume: Volume{Size: 1 << 30, Free: minReserve + room}}}, now)
-	b.note(report{Node: "n3", InFlight: room / 2}, now)
-	take("half of the room", Add, room/2, true)
-	take("n3 has taken the other half", Add, 1, false)
-	if len(b.kicks) == 0 || b.look(now).InFlight != room/2 {
-		t.Error("the other nodes do not hear of a large write")
+	b.note(node("n2", 64+12), now)
+	b.note(report{Node: "n3", Accepted: map[string]int64{"n2": 4 * mib, "n3": 1 << 40}}, now)
+	b.note(report{Node: "of 0.5.0", InFlight: 4 * mib}, now)
+	take("a third of the room", 4*mib, true)
+	take("other nodes have taken the rest", 1, false)
+	own := report{Node: "n1"}
+	b.account(&own, now)
+	if len(b.kicks) == 0 || own.InFlight != 4*mib || own.Accepted["n2"] != 4*mib {
+		t.Errorf("the other nodes do not hear of a large write: %+v", own)
 	}
-	take("the disk does not show it yet", Add, 1, false)
-	take("more than half of the reserve", Maintain, minReserve/2+1, false)
-	b.look(now.Add(inFlight + 1))
-	take("the write has not stayed on the disk", Add, room/2, true)
-	take("half of the reserve", Maintain, minReserve/2, true)
-	b.look(now.Add(forgetAfter + 1))
-	take("n2 is down, and no other size is known", Add, 1<<40, true)
+	take("the disk does not show it yet", 1, false)
+	b.account(&own, now.Add(inFlight+1))
+	take("the writes have not stayed on the disk", 8*mib, true)
+	b.account(&own, now.Add(forgetAfter+1))
+	take("n2 is down", 1<<40, true)
+}
+
+func TestUploadCountsOnce(t *testing.T) {
+	t.Parallel()
+	for _, lands := range []int64{0, 1} { // whether the disk shows each part at once
+		b, now := New(configOf(1), Server{}), time.Now()
+		var taken int64
+		for log := (Log{since: now.Add(time.Hour)}); taken < 100; taken++ {
+			b.account(new(node("n1", 130-lands*taken)), now)
+			if b.TakeMessage(Add, mib, nil, &log) != nil {
+				break
+			}
+		}
+		if want := int64(130 - 64 - 8); taken != want {
+			t.Errorf("%d MiB fit beside the reserve and a Raft log, want %d", taken, want)
+		}
+	}
 }

@@ -19,6 +19,9 @@ func (v Volume) Reserve() int64 {
 	return min(max(v.Size/reserveShare, minReserve), maxReserve, v.Size/2)
 }
 
+// Exhausted reports whether so little is free that a node steps out.
+func (v Volume) Exhausted() bool { return v.Free < v.last() }
+
 // A Purpose says how full the volumes may be for a write.
 type Purpose int
 
@@ -26,12 +29,19 @@ type Purpose int
 const (
 	Add      Purpose = iota // new data, which stay out of the reserve
 	Maintain                // a write that helps to read, change or remove data may use half of the reserve
-	purposes
 )
 
-func (v Volume) room(p Purpose) int64 {
+// floor is the free space that a write must leave.
+func (v Volume) floor(p Purpose) int64 {
 	if p == Maintain {
-		return v.Free - v.Reserve()/2
+		return v.last()
 	}
-	return v.Free - v.Reserve()
+	return v.Reserve()
 }
+
+// The levels of free space, as in the comment of the package.
+
+func (v Volume) ample() int64     { return v.Reserve() * 5 / 4 }
+func (v Volume) short() bool      { return v.Free < v.Reserve() }
+func (v Volume) overdraft() int64 { return v.Reserve() * 2 / 3 }
+func (v Volume) last() int64      { return v.Reserve() / 2 }

@@ -1,0 +1,48 @@
+package membershipd
+
+import (
+	"context"
+	"errors"
+	"syscall"
+
+	"github.com/unibus/unibus/sut/membershipd/internal/descriptors"
+	"github.com/unibus/unibus/sut/membershipd/internal/embedded"
+	"github.com/unibus/unibus/sut/membershipd/internal/space"
+	"github.com/unibus/unibus/sut/membershipd/internal/supervisor"
+	"github.com/unibus/unibus/sut/membershipd/streams"
+)
+
+func (s *storage) spaceConfig() space.Config {
+	return space.Config{Node: s.cfg.Name, Store: storeDir(s.cfg.DataDir), ClusterSize: s.clusterSize,
+		Volume: func() space.Volume { return s.volume(s.cfg.DataDir) }}
+}
+
+func (s *storage) waitForRoom(ctx context.Context, peers streams.Connector) error {
+	return s.absence.Wait(ctx, s.spaceConfig(), peers, s.guard.SetReason)
+}
+
+// fullDiskCaused reports whether a running node has failed for lack of space. The server's errors do not say why.
+func (s *storage) fullDiskCaused(err error) bool {
+	ofStore := errors.Is(err, embedded.ErrFailed) || errors.Is(err, ErrJetStreamLost) || errors.Is(err, syscall.ENOSPC)
+	return ofStore && s.volume(s.cfg.DataDir).Exhausted()
+}
+
+func (s *storage) newBudget(r *running) *space.Budget {
+	return space.New(s.spaceConfig(), space.Server{
+		NoFiles: func() bool { return !descriptors.ReplicaFits(r.server.Stores) },
+		Streams: r.server.Calls.Streams,
+		Current: func() bool {
+			data := r.census.Facts()
+			return data.Examined && data.Behind.Count == 0
+		},
+	})
+}
+
+// startBudget makes the server refuse the users' writes that would fill a disk, or the node step out.
+func startBudget(_ context.Context, tasks *supervisor.Group, r *running) error {
+	if err := r.server.Calls.Spend(streams.AccountBus, r.budget); err != nil {
+		return err
+	}
+	tasks.GoOrFail("disk budget", func(ctx context.Context) error { return r.budget.Run(ctx, r.Control) })
+	return nil
+}
