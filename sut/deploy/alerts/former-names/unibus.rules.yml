@@ -394,7 +394,7 @@ groups:
           runbook: >-
             "membershipd status" shows the sizes below "space". Purge or delete streams. Or raise
             --max-store (for "streams" and "store") or --max-memory on one node after the other, or
-            free space on the disk.
+            free space on the disk. If only one disk is short, its node steps out and writes go on.
 
   - name: unibus-api
     rules:
