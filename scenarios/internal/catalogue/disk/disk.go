@@ -28,10 +28,8 @@ const (
 
 // Faults are disks that fail, are slow, or lie.
 func Faults() []engine.Scenario {
-	full := diskFault("disk-full", "the leader's disk is full", faults.DiskFull())
-	full.Nightly = false
 	return []engine.Scenario{
-		full, diskFault("disk-eio", "every fsync of the leader fails", faults.FsyncError()),
+		diskFull(), diskShort(), diskFault("disk-eio", "every fsync of the leader fails", faults.FsyncError()),
 		slowDisk(), lyingFsync(),
 	}
 }
@@ -52,6 +50,50 @@ func diskFault(name, what string, fault faults.Constructor) engine.Scenario {
 		return cs
 	}
 	return s
+}
+
+// diskFull leaves the node no time to step out. With fast failover, that costs no more than a silent node.
+func diskFull() engine.Scenario {
+	const survivors = "with-room" // the evidence of earlier releases lacks them, and the claim
+	phase := catalogue.Phase("disk-full", faults.DiskFull(), catalogue.OrdersLeader())
+	s := diskFault(phase.Name, "the leader's disk is full", phase.Fault)
+	steps, claims := s.Steps, s.Claims
+	s.Nightly = false
+	s.Steps = func(p *engine.Plan) []engine.Step {
+		return append(steps(p), engine.Choose(survivors, engine.NotChosen(phase.Name)))
+	}
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		if len(r.Chosen[survivors]) == 0 {
+			return claims(r)
+		}
+		return append(claims(r), quorumWrites(r, phase))
+	}
+	return s
+}
+
+// diskShort leaves the node less than half of its reserve, so that it steps out.
+func diskShort() engine.Scenario {
+	phase := catalogue.Phase("disk-short", almostFull, catalogue.OrdersLeader())
+	s := diskFault(phase.Name, "the leader's disk is almost full", phase.Fault)
+	claims := s.Claims
+	s.Only = cluster.Membershipd
+	s.Claims = func(r *engine.Run) []reports.Claim {
+		if r.Settings.Env.Simulated() { // the daemon cannot measure its disk there
+			return append(onDisk(phase, "").Claims(r), quorumWrites(r, phase))
+		}
+		return append(claims(r), quorumWrites(r, phase))
+	}
+	return s
+}
+
+func almostFull(victims ...cluster.NodeID) faults.Fault {
+	d, _ := faults.Lookup("disk-full")
+	f, _ := d.Make(faults.Call{Victims: victims, Args: []byte(`{"free": "24MiB"}`)}) // the parameter is valid
+	return f
+}
+
+func quorumWrites(r *engine.Run, phase catalogue.FaultPhase) reports.Claim {
+	return catalogue.WritesGoOn("quorum-writes", phase.Window(), catalogue.Bound(r, catalogue.FastSilenceGap, diskGap), 20)
 }
 
 // slowDisk bounds no gap: nats-server keeps a leader whose disk is slow.
