@@ -14,7 +14,7 @@
     "*/arm64": [clock-jump, clock-strobe, clock-drift, clock-age, clock-running, every-fault]
     # Power and disk faults, limits, and hosts with systemd need chaos and the engine on one Linux kernel.
     "darwin/*": [power-failure, power-failure-control, power-failure-one, power-failure-one-control, user-add-power,
-      restart-power, disk-full, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
+      restart-power, disk-full, disk-short, disk-eio, slow-disk, lying-fsync, oom, descriptors, threads, every-fault,
       rebuild-in-turn, deploy-rehearsal]
 
 # The server of go.mod, which 'go install' embeds.
