@@ -23,8 +23,9 @@ type reply struct {
 
 // scriptedStream gives its replies in turn, and then the last one again.
 type scriptedStream struct {
-	jetstream.Publisher
+	jetstream.JetStream
 
+	configs []jetstream.StreamConfig // after each attempt, likewise
 	replies []reply
 	mu      sync.Mutex
 	ids     []string
@@ -42,33 +43,52 @@ func (s *scriptedStream) PublishMsg(ctx context.Context, m *nats.Msg, _ ...jetst
 	return &jetstream.PubAck{}, r.err
 }
 
-func TestPublishOutlivesAFailover(t *testing.T) {
-	const ms = time.Millisecond
-	var (
-		ack, lost, noLeader = reply{}, reply{after: time.Hour}, reply{err: jetstream.ErrNoStreamResponse}
-		inProcess           = reply{err: &jetstream.APIError{ErrorCode: 10158}}
-		conflict            = reply{err: &jetstream.APIError{ErrorCode: jetstream.JSErrCodeStreamWrongLastSequence}}
-	)
-	for name, c := range map[string]struct {
-		replies []reply
-		took    time.Duration // of virtual time
-		most    int           // attempts
-		err     error
-	}{
-		"a healthy stream":       {[]reply{ack}, 0, 1, nil},
-		"the leader dies":        {[]reply{lost, ack}, 200 * ms, 2, nil},
-		"an election":            {[]reply{noLeader, noLeader, ack}, 40 * ms, 3, nil},
-		"the client's node dies": {[]reply{{err: nats.ErrDisconnected}, ack}, 20 * ms, 2, nil},
-		"a slow stream":          {[]reply{{after: time.Second}, inProcess}, time.Second, 4, nil},
-		"a refusal":              {[]reply{conflict}, 0, 1, conflict.err},
-		"silence":                {[]reply{lost}, 5 * time.Second, 6, context.DeadlineExceeded},
-		"an unknown outcome":     {[]reply{lost, noLeader}, 5 * time.Second, 20, context.DeadlineExceeded},
-	} {
+func (*scriptedStream) Conn() *nats.Conn { return nil }
+
+func (*scriptedStream) StreamNameBySubject(context.Context, string) (string, error) { return "S", nil }
+
+func (s *scriptedStream) Stream(context.Context, string) (jetstream.Stream, error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return described{config: s.configs[min(len(s.ids), len(s.configs))-1]}, nil
+}
+
+type described struct {
+	jetstream.Stream
+
+	config jetstream.StreamConfig
+}
+
+func (d described) CachedInfo() *jetstream.StreamInfo { return &jetstream.StreamInfo{Config: d.config} }
+
+const ms = time.Millisecond
+
+var (
+	ack, slowAck, lost = reply{}, reply{after: time.Second}, reply{after: time.Hour}
+	noLeader, cutOff   = reply{err: jetstream.ErrNoStreamResponse}, reply{err: nats.ErrDisconnected}
+
+	inProcess = reply{err: &jetstream.APIError{ErrorCode: 10158}}
+	full      = reply{err: &jetstream.APIError{ErrorCode: 10002}}
+	conflict  = reply{err: &jetstream.APIError{ErrorCode: jetstream.JSErrCodeStreamWrongLastSequence}}
+
+	usual = jetstream.StreamConfig{Replicas: 3, Duplicates: 2 * time.Minute}
+)
+
+type publishCases map[string]struct {
+	replies []reply
+	took    time.Duration // of virtual time
+	most    int           // attempts
+	err     error
+}
+
+func (cases publishCases) run(t *testing.T, configs ...jetstream.StreamConfig) {
+	t.Helper()
+	for name, c := range cases {
 		synctest.Test(t, func(t *testing.T) {
-			stream, began, msg := &scriptedStream{replies: c.replies}, time.Now(), nats.NewMsg("orders.new")
+			stream, began, msg := &scriptedStream{replies: c.replies, configs: configs}, time.Now(), nats.NewMsg("a")
 			_, err := client.Publish(t.Context(), stream, msg)
 			synctest.Wait()
-			if !errors.Is(err, c.err) || errors.Is(err, noLeader.err) || time.Since(began) != c.took {
+			if isRefusal(err) != isRefusal(c.err) || !errors.Is(err, c.err) || time.Since(began) != c.took {
 				t.Errorf("%s: %v after %v, want %v after %v", name, err, time.Since(began), c.err, c.took)
 			}
 			if len(stream.ids) > c.most || stream.ids[0] == "" || len(slices.Compact(slices.Clone(stream.ids))) > 1 {
@@ -79,6 +99,55 @@ func TestPublishOutlivesAFailover(t *testing.T) {
 			}
 		})
 	}
+}
+
+func isRefusal(err error) bool {
+	return errors.As(err, new(*jetstream.APIError)) || errors.Is(err, noLeader.err)
+}
+
+func TestPublishOutlivesAFailover(t *testing.T) {
+	publishCases{
+		"a healthy stream":       {[]reply{ack}, 0, 1, nil},
+		"the leader dies":        {[]reply{lost, ack}, 200 * ms, 2, nil},
+		"an election":            {[]reply{noLeader, noLeader, ack}, 40 * ms, 3, nil},
+		"the client's node dies": {[]reply{cutOff, ack}, 20 * ms, 2, nil},
+		"a slow stream":          {[]reply{slowAck, inProcess}, time.Second, 4, nil},
+		"a refusal":              {[]reply{conflict}, 0, 1, conflict.err},
+		"silence":                {[]reply{lost}, 5 * time.Second, 6, context.DeadlineExceeded},
+		"an unknown outcome":     {[]reply{lost, noLeader}, 5 * time.Second, 20, context.DeadlineExceeded},
+	}.run(t, usual)
+}
+
+func TestARepeatNeverChangesTheResult(t *testing.T) {
+	unknown, lateConflict := context.DeadlineExceeded, reply{300 * ms, conflict.err}
+	for _, window := range []time.Duration{0, 10 * time.Second} {
+		publishCases{
+			"no window, slow":      {[]reply{slowAck}, time.Second, 1, nil},
+			"no window, silent":    {[]reply{lost, ack}, 5 * time.Second, 1, unknown},
+			"no window, cut off":   {[]reply{cutOff, ack}, 20 * ms, 1, unknown},
+			"no window, no leader": {[]reply{{time.Second, noLeader.err}, ack}, 1250 * ms, 2, nil},
+		}.run(t, jetstream.StreamConfig{Replicas: 3, Duplicates: window})
+	}
+	publishCases{"the window goes": {[]reply{lost}, 5 * time.Second, 2, unknown}}.run(t, usual, jetstream.StreamConfig{})
+	publishCases{
+		"the first fills the account": {[]reply{slowAck, full}, time.Second, 2, nil},
+		"and its ack is lost":         {[]reply{cutOff, full}, 20 * ms, 2, unknown},
+		"only the repeat is stored":   {[]reply{lateConflict, slowAck}, 1200 * ms, 2, nil},
+		"both are refused":            {[]reply{lateConflict}, 500 * ms, 2, conflict.err},
+		"a conflict after a failover": {[]reply{lost, conflict}, 250 * ms, 2, unknown},
+	}.run(t, usual)
+	publishCases{
+		"one replica checks the sequence first": {[]reply{slowAck, conflict}, time.Second, 2, nil},
+	}.run(t, jetstream.StreamConfig{Replicas: 1, Duplicates: usual.Duplicates})
+
+	synctest.Test(t, func(t *testing.T) {
+		stream := &scriptedStream{replies: []reply{slowAck}, configs: []jetstream.StreamConfig{usual}}
+		_, inBatch := client.Publish(t.Context(), stream, &nats.Msg{Header: nats.Header{"Nats-Batch-Id": {"b"}}})
+		_, blind := client.Publish(t.Context(), struct{ jetstream.Publisher }{stream}, &nats.Msg{})
+		if err := errors.Join(inBatch, blind); err != nil || len(stream.ids) != 2 {
+			t.Errorf("a batch and a mere publisher made %d attempts, want 2: %v", len(stream.ids), err)
+		}
+	})
 }
 
 func TestPublishKeepsTheCallersID(t *testing.T) {
