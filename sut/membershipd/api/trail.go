@@ -402,18 +402,18 @@ func (a *Trail) RecordRepairs(ctx context.Context, r Repairs) {
 	}
 }
 
-// appendOnce adds a record that is not about a bucket. It tries until ctx ends. The id tells the audit
-// stream which attempts are about the same record.
+// appendOnce adds a record that is not about a bucket. It tries until ctx ends.
 func (a *Trail) appendOnce(ctx context.Context, r control.AuditRecord, id string) {
 	body, err := json.Marshal(r)
 	if err != nil {
 		return
 	}
+	record := single{js: a.js, subject: streams.AuditSubject(r.Bucket), id: id, body: body}
 	t := time.NewTicker(auditRetry)
 	defer t.Stop()
 	for {
 		try, cancel := context.WithTimeout(ctx, auditTimeout)
-		_, err := a.js.Publish(try, streams.AuditSubject(r.Bucket), nats.Header{nats.MsgIdHdr: {id}}, body, nil)
+		err := record.store(try)
 		cancel()
 		if err == nil {
 			return
@@ -423,5 +423,42 @@ func (a *Trail) appendOnce(ctx context.Context, r control.AuditRecord, id string
 			return
 		case <-t.C:
 		}
+	}
+}
+
+// single is a record that only its id identifies.
+type single struct {
+	js          streams.Client
+	subject, id string
+	body        []byte
+	from        uint64 // the first sequence that an attempt can have got; 0 before the first attempt
+}
+
+// store looks for an earlier attempt first, because an outage can outlast the duplicate window.
+func (s *single) store(ctx context.Context) error {
+	if found, err := s.find(ctx); found || err != nil {
+		return err
+	}
+	_, err := s.js.Publish(ctx, s.subject, nats.Header{nats.MsgIdHdr: {s.id}}, s.body, nil)
+	return err
+}
+
+func (s *single) find(ctx context.Context) (bool, error) {
+	if s.from == 0 {
+		last, err := s.js.Last(ctx, streams.AuditStream, s.subject)
+		if err == nil {
+			s.from = last.Seq + 1
+		}
+		return false, err
+	}
+	for {
+		m, err := s.js.Next(ctx, streams.AuditStream, s.from, s.subject)
+		if err != nil || m.Seq == 0 {
+			return false, err
+		}
+		if m.Header.Get(nats.MsgIdHdr) == s.id {
+			return true, nil
+		}
+		s.from = m.Seq + 1
 	}
 }

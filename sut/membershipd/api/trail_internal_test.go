@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/nats-io/nats.go"
+	"github.com/nats-io/nats.go/jetstream"
 
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/internal/servertest"
@@ -392,5 +393,20 @@ func TestKeySlots(t *testing.T) {
 	wg.Wait()
 	if len(k.keys) != 0 {
 		t.Errorf("%d keys are remembered", len(k.keys))
+	}
+}
+
+func TestARecordIsNotRepeatedAfterTheDuplicateWindow(t *testing.T) {
+	js, trail := oneServer(t, false), streams.AuditConfig(1)
+	trail.Duplicates, trail.Sources = 0, []*jetstream.StreamSource{{Name: "NONE"}} // so it remembers no id
+	if err := js.CreateStream(t.Context(), trail); err != nil {
+		t.Fatal(err)
+	}
+	record := single{js: js, subject: streams.AuditSubject("store"), id: "a"}
+	other := single{js: js, subject: record.subject, id: "b"}
+	_, err := record.find(t.Context()) // an attempt that is lost on its way
+	err = errors.Join(err, other.store(t.Context()), record.store(t.Context()), record.store(t.Context()))
+	if err != nil || made(t, js) != 2 {
+		t.Errorf("the trail has %d records, want 2: %v", made(t, js), err)
 	}
 }
