@@ -88,3 +88,28 @@ func LimitClient(c server.ClientAuthentication, subscriptions, payload int32, pe
 	atomic.StoreInt32(clientMaxPayload.of(live), payload)
 	return nil
 }
+
+// ClientLoad is what a client holds of the server's memory.
+type ClientLoad struct {
+	Pending, MaxPending int64 // bytes
+	Subscriptions       int
+	Closed              bool // it holds nothing any more
+}
+
+// WatchClient returns a function that reads a client's load. The server's monitoring would miss a client that
+// it has given up, whose buffers stay until the write deadline.
+func WatchClient(c server.ClientAuthentication) (func() ClientLoad, error) {
+	live, err := clientOf(c)
+	if err != nil {
+		return nil, err
+	}
+	return func() ClientLoad {
+		clientLock.of(live).Lock()
+		defer clientLock.of(live).Unlock()
+		if *clientSocket.of(live) == nil {
+			return ClientLoad{Closed: true}
+		}
+		return ClientLoad{Pending: *clientPending.of(live), MaxPending: *clientMaxPending.of(live),
+			Subscriptions: len(*clientSubs.of(live))}
+	}, nil
+}

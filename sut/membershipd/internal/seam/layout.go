@@ -104,6 +104,9 @@ var (
 	clientMaxSubs    = find[client, int32]("msubs")
 	clientMaxPayload = find[client, int32]("mpay")
 	clientMaxPending = find[client, int64]("out.mp")
+	clientPending    = find[client, int64]("out.pb")
+	clientSubs       = find[client, map[string]*subscription]("subs")
+	clientSocket     = find[client, net.Conn]("nc") // nil once the buffers are free
 
 	newSubscription = maker[subscription]()
 	subSubject      = find[subscription, []byte]("subject")
