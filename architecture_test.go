@@ -330,6 +330,7 @@ var daemonImports = []struct{ from, to, why string }{
 	{"users", "control", "subjects that only administrators may publish to"},
 	{"users", "firewall", "the rules of each client that logs in"},
 	{"users", "health", "the age of what was never heard"},
+	{"users", "internal/memory", "the budget of each client that logs in"},
 	{"users", "streams", "the buckets that are watched"},
 }
 

@@ -44,6 +44,7 @@ type Conn struct {
 	socket     net.Conn // the network connection: raw, or what is below a websocket
 	greeted    bool     // INFO is out; it precedes the TLS handshake
 	handshaken atomic.Bool
+	writes     atomic.Uint64
 
 	limits  Limits
 	log     *slog.Logger                                // nil without a listener: then Read only returns a refusal
@@ -120,9 +121,13 @@ func Of(client server.ClientAuthentication) (*Conn, bool) {
 // Client returns the client's network address.
 func (c *Conn) Client() net.Addr { return c.raw.RemoteAddr() }
 
+// Writes counts the calls of Write. It stands still while the client does not read.
+func (c *Conn) Writes() uint64 { return c.writes.Load() }
+
 // Write implements net.Conn. The first thing that nats-server writes is INFO, in plain text. It
 // does not know about TLS, so the field that asks for it is added here.
 func (c *Conn) Write(p []byte) (int, error) {
+	c.writes.Add(1)
 	switch {
 	case !c.greeted && c.raw == c.Conn && bytes.HasPrefix(p, []byte("INFO {")):
 		c.greeted = true

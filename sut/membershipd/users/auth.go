@@ -17,6 +17,8 @@ import (
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/control"
 	"github.com/unibus/unibus/sut/membershipd/firewall"
+	"github.com/unibus/unibus/sut/membershipd/internal/memory"
+	"github.com/unibus/unibus/sut/membershipd/internal/seam"
 	"github.com/unibus/unibus/sut/membershipd/streams"
 )
 
@@ -67,6 +69,7 @@ type Authenticator struct {
 	unsure      func() bool   // whether users are refused only because none are known yet
 	account     func(name string) (*server.Account, error)
 	streams     firewall.Streams // of the users' account
+	memory      *memory.Budget   // nil counts nothing
 }
 
 // Tokens returns the nkey of the user whom a token names, and when the token expires. It also
@@ -162,10 +165,22 @@ func (a *Authenticator) admitted(d directory, publicKey string, conn connection)
 			return false
 		}
 		if !notes || noted.admit(g, conn) {
-			return true
+			return a.count(cmp.Or(g.name, publicKey), conn.client) == nil
 		}
 	}
 	return false
+}
+
+// count adds a client to the budget of memory. The node's own connections and leaf nodes are exempt.
+func (a *Authenticator) count(user string, c client) error {
+	if a.memory == nil || c.through == nil {
+		return nil
+	}
+	load, err := seam.WatchClient(c.server)
+	if err == nil {
+		a.memory.Add(user, c.through, load)
+	}
+	return err
 }
 
 // provesKey verifies the signature of this connection's nonce.

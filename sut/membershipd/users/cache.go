@@ -18,6 +18,7 @@ import (
 
 	"github.com/unibus/unibus/sut/membershipd/access"
 	"github.com/unibus/unibus/sut/membershipd/health"
+	"github.com/unibus/unibus/sut/membershipd/internal/memory"
 	"github.com/unibus/unibus/sut/membershipd/internal/mutant"
 	"github.com/unibus/unibus/sut/membershipd/internal/tick"
 	"github.com/unibus/unibus/sut/membershipd/streams"
@@ -53,6 +54,7 @@ type Cache struct {
 	index    *access.Index
 	buckets  [access.NumBuckets]*bucketWatcher // nil until Watch
 	sessions *sessions
+	memory   *memory.Budget
 
 	connections atomic.Pointer[Connections] // nil until the server runs
 
@@ -100,8 +102,8 @@ type Config struct {
 func New(c Config, log *slog.Logger) *Cache {
 	return &Cache{
 		log: log, node: c.Node, enforce: c.Enforce, maxStale: c.MaxStaleness, limits: c.Limits, index: access.NewIndex(),
-		sessions: newSessions(),
-		store:    access.NewStore(c.Dir), unwritten: make(chan struct{}, 1), applied: newAppliedRevisions(),
+		sessions: newSessions(), memory: memory.NewBudget(memory.Available(), log),
+		store: access.NewStore(c.Dir), unwritten: make(chan struct{}, 1), applied: newAppliedRevisions(),
 		revoked: newRevocations(),
 	}
 }
@@ -175,7 +177,7 @@ func (p *Cache) hasRoom(name string, limit int) bool {
 	return p.sessions.countOf(name) < limit
 }
 
-// Watch follows the buckets until ctx ends.
+// Watch follows the buckets, and bounds the memory of connections, until ctx ends.
 func (p *Cache) Watch(ctx context.Context, tasks *sync.WaitGroup, js streams.Client) {
 	for b := range access.Bucket(access.NumBuckets) {
 		p.buckets[b] = newBucketWatcher(b, js, p)
@@ -183,6 +185,7 @@ func (p *Cache) Watch(ctx context.Context, tasks *sync.WaitGroup, js streams.Cli
 	for _, f := range p.buckets {
 		tasks.Go(func() { f.run(ctx) })
 	}
+	tasks.Go(func() { p.memory.Run(ctx) })
 	p.applied.onWritten(func(r access.Revisions) {
 		for b := range r {
 			p.Hint(access.Bucket(b), r[b])

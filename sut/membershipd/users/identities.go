@@ -27,7 +27,7 @@ func (d Identities) Authenticator(log *slog.Logger, outcome func(ok bool)) *Auth
 	known := userDirectory{plane: d.users, log: log}
 	return &Authenticator{log: log, outcome: outcome, unsure: d.users.unsure, people: known, sites: siteDirectory{known},
 		directories: []directory{internalDirectory{d.own}, staticDirectory{d.static}, known},
-		streams:     &d.users.catalog}
+		streams:     &d.users.catalog, memory: d.users.memory}
 }
 
 // NewInternalAuthenticator authenticates only the node itself.
