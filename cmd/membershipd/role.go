@@ -88,11 +88,11 @@ func addRoleFlags(c *cobra.Command, f *roleFlags) {
 	fl.StringVar(&f.role.Control, "control", "", "`read` to see users, roles, rooms and settings")
 	fl.StringVar(&f.role.Description, "description", "", "`text` for people")
 	fl.IntVar(&f.role.Limits.Connections, "max-connections", 0,
-		"`number` of connections of each user to one node (default 1000)")
+		"`number` of connections of each user to one node (default 10000)")
 	fl.IntVar(&f.role.Limits.Subscriptions, "max-subscriptions", 0,
-		"`number` of subscriptions of one connection (default 10000)")
+		"`number` of subscriptions of one connection (default 1000000)")
 	fl.StringVar(&f.pending, "max-pending", "",
-		"`size` of what waits for a client that does not read, with K or M; then it is disconnected (default 8M)")
+		"`size` of what waits for a client that does not read, with K or M; then it is disconnected (default 64M)")
 	fl.StringVar(&f.payload, "max-payload", "",
 		"`size` of a message that the user publishes, with K or M (default and at most: the node's max_payload, 1M)")
 	fl.Int64Var(&f.expect, "expect", 0, "write only if the role has this `revision`; 0 if it must not exist")

@@ -28,10 +28,6 @@ const (
 	// groups and direct gets avoid the silent node. Elections do not wait for that.
 	routePingInterval = time.Second
 	routeMaxPingsOut  = 7
-	writeDeadline     = 4 * time.Second
-
-	clientPingInterval = 20 * time.Second
-	clientMaxPingsOut  = 2
 
 	// The lame duck mode of nats-server first moves leaders, which takes a second if there are any.
 	// Then it stops JetStream and tells the clients. After the grace period it closes them one by
@@ -92,9 +88,6 @@ func serverOptions(c Config, nodes int, routePass string, tls *certs.Set) (*serv
 	o.AlwaysEnableNonce = true
 	o.AuthTimeout = cmp.Or(file.AuthTimeout, authTimeout) + file.TLSTimeout // the firewall's handshake counts too
 	o.MaxConn = c.maxConnections()
-	o.WriteDeadline = writeDeadline
-	o.PingInterval = clientPingInterval
-	o.MaxPingsOut = clientMaxPingsOut
 	o.ConnectErrorReports = connectAttempts
 	o.ReconnectErrorReports = connectAttempts
 	setLameDuck(o, c.LameDuck)
@@ -194,7 +187,6 @@ func setRoutes(o *server.Options, c Config, pass string) {
 	}
 	o.Cluster.AuthTimeout = authTimeout
 	o.Cluster.PingInterval, o.Cluster.MaxPingsOut = routePingInterval, routeMaxPingsOut
-	o.Cluster.WriteDeadline = writeDeadline
 	for _, r := range c.Routes {
 		o.Routes = append(o.Routes, &url.URL{Scheme: "nats", Host: r, User: url.UserPassword(routeUser, pass)})
 	}

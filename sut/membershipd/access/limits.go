@@ -10,13 +10,9 @@ type Limits struct {
 	Payload       int   `json:"payload,omitempty"`       // bytes of a message that the user publishes
 }
 
-// defaultLimits are generous, because they also hold for roles that were stored before there were
-// limits. They stop a client that leaks. A user who is not trusted needs a role with lower ones:
-// connections that do not read take Connections times Pending of a node's memory.
-var defaultLimits = Limits{Connections: 1000, Subscriptions: 10_000, Pending: 8 << 20, Payload: 1 << 20}
-
-// adminLimits suit people and programs that look after the whole cluster.
-var adminLimits = Limits{Connections: 5000, Subscriptions: 100_000, Pending: 64 << 20}
+// defaultLimits have nats-server's sizes. The counts only stop a client that leaks. A node bounds the
+// memory of all connections together.
+var defaultLimits = Limits{Connections: 10_000, Subscriptions: 1_000_000, Pending: 64 << 20, Payload: 1 << 20}
 
 // maxLimits are the largest values that a role can have.
 var maxLimits = Limits{Connections: 100_000, Subscriptions: 10_000_000, Pending: 1 << 30, Payload: 64 << 20}

@@ -11,7 +11,8 @@ func TestLimitsWithinThoseOfANode(t *testing.T) {
 	for _, c := range []struct{ role, node, want limits }{
 		{},
 		{role: limits{Payload: 8 << 20, Pending: 1 << 30}, want: limits{Payload: 1 << 20, Pending: 1 << 30}},
-		{node: limits{Payload: 8 << 20}, want: limits{Payload: 8 << 20, Pending: 32 << 20}},
+		{node: limits{Payload: 32 << 20}, want: limits{Payload: 32 << 20, Pending: 128 << 20}},
+		{role: limits{Connections: 1000, Pending: 8 << 20}, want: limits{Connections: 1000, Pending: 8 << 20}},
 		{limits{Payload: 100, Subscriptions: 50}, limits{Payload: 2 << 20, Subscriptions: 20, Pending: 9 << 20},
 			limits{Payload: 100, Subscriptions: 20, Pending: 9 << 20}},
 	} {

@@ -119,7 +119,7 @@ func builtin(name string) (Role, bool) {
 func Builtins() []Role { return slices.Clone(builtins) }
 
 var builtins = []Role{
-	{Schema: Schema, Name: RoleAdmin, Control: ControlWrite, Respond: true, Limits: adminLimits,
+	{Schema: Schema, Name: RoleAdmin, Control: ControlWrite, Respond: true,
 		Description: "everything in the users' account, and the control API"},
 	{Schema: Schema, Name: RoleMember, Description: "its rooms and nothing else"},
 	{Schema: Schema, Name: RoleMonitor, Control: ControlRead,

@@ -56,6 +56,7 @@ func newBus(t *testing.T) *bus {
 	t.Cleanup(func() { _ = port.Release() })
 	b.srv, err = server.NewServer(&server.Options{NoSigs: true, NoLog: true, AlwaysEnableNonce: true,
 		AuthTimeout:                patience.Seconds(),
+		WriteDeadline:              time.Hour,
 		CustomClientAuthentication: auth, Accounts: []*server.Account{server.NewAccount(streams.AccountBus)}})
 	if err != nil {
 		t.Fatal(err)
@@ -107,7 +108,7 @@ type peer struct {
 }
 
 // login adds a user and connects it.
-func (b *bus) login(name, role string) peer {
+func (b *bus) login(name, role string, options ...nats.Option) peer {
 	b.t.Helper()
 	kp, err := nkeys.CreateUser()
 	if err != nil {
@@ -120,9 +121,10 @@ func (b *bus) login(name, role string) peer {
 	p := peer{user: access.User{Schema: access.Schema, Name: name, Key: public, Role: role},
 		failed: make(chan error, 100)}
 	b.put(access.Users, name, p.user)
-	p.Conn, err = servertest.Dial("nats://"+b.srv.Addr().String(), nats.Nkey(public, kp.Sign), nats.NoReconnect(),
+	options = append(options, nats.Nkey(public, kp.Sign), nats.NoReconnect(),
 		nats.ErrorHandler(func(_ *nats.Conn, _ *nats.Subscription, err error) { p.failed <- err }),
 		nats.ClosedHandler(func(*nats.Conn) { p.failed <- nats.ErrConnectionClosed }))
+	p.Conn, err = servertest.Dial("nats://"+b.srv.Addr().String(), options...)
 	if err != nil {
 		b.t.Fatal(err)
 	}
